@@ -238,7 +238,8 @@ func (w *worker) fail(ctx context.Context, cause error) error {
 		return nil
 	}
 	w.Log.Warn("cannot deliver alerts; retrying", "receiver", w.name, "err", cause)
-	if record.Error = cause.Error(); record.FailingSince == nil {
+	record.Error = cause.Error()
+	if record.FailingSince == nil {
 		record.FailingSince = new(storedTime(time.Now()))
 	}
 	return w.save(ctx, record)

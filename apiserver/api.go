@@ -135,7 +135,8 @@ type API struct {
 func New(cfg Config) *API {
 	a := &API{cfg: cfg, metrics: newMetrics(cfg.Metrics)}
 	a.lifetime, a.shutdown = context.WithCancelCause(context.Background())
-	if a.health = cfg.Health; a.health == nil {
+	a.health = cfg.Health
+	if a.health == nil {
 		a.health = health.NewMonitor(cfg.Store)
 	}
 	a.replica = &replica.Replica{Store: cfg.Store, ReadIndex: cfg.ReadIndex, Ready: cfg.Ready}

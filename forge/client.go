@@ -55,7 +55,8 @@ func (s *hostClient) Pulls(ctx context.Context) (all []Pull, err error) {
 		if err != nil {
 			return nil, s.wrapError("list the open pull requests", err)
 		}
-		if all = append(all, found...); !more {
+		all = append(all, found...)
+		if !more {
 			break
 		}
 	}

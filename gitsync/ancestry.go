@@ -74,7 +74,8 @@ func firstParents(objects storer.EncodedObjectStorer, hash plumbing.Hash, old ma
 		if err != nil || len(c.ParentHashes) == 0 {
 			break
 		}
-		if hash = c.ParentHashes[0]; old[hash] || objects.HasEncodedObject(hash) != nil {
+		hash = c.ParentHashes[0]
+		if old[hash] || objects.HasEncodedObject(hash) != nil {
 			break
 		}
 		skipped = append(skipped, hash)

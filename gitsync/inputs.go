@@ -29,7 +29,8 @@ type storedInputs struct {
 
 func (s storedInputs) Fetch(ctx context.Context, request remote.Request) (remote.Download, error) {
 	pins := storedPins(s.view)
-	if request.Pin = pins.Find(request); request.Pin != nil && hasInput(s.view, request.Pin.Digest) {
+	request.Pin = pins.Find(request)
+	if request.Pin != nil && hasInput(s.view, request.Pin.Digest) {
 		read := func(context.Context) ([]byte, error) { return readInput(s.view, request.Pin.Digest), nil }
 		return remote.Pinned(request.Pin, read), nil
 	}
@@ -38,7 +39,7 @@ func (s storedInputs) Fetch(ctx context.Context, request remote.Request) (remote
 	}
 	if tables.Cluster(s.view) != nil && tables.Level(s.view) < object.RemoteLevel {
 		const text = "%s is not locked, which needs format level %d: upgrade all servers, or run `mainstay lock`"
-		return remote.Download{}, remote.Failf(object.CodeUpgradeRequired, text, request.Ref, object.RemoteLevel)
+		return remote.Download{}, remote.Errorf(object.CodeUpgradeRequired, text, request.Ref, object.RemoteLevel)
 	}
 	download, err := s.next.Fetch(ctx, request)
 	if err != nil {

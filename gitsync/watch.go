@@ -109,7 +109,8 @@ func addWatches(watcher *fsnotify.Watcher, dirs []string, tree string) error {
 		if err != nil {
 			return err
 		}
-		if count++; count > maxWatchedDirs {
+		count++
+		if count > maxWatchedDirs {
 			return filepath.SkipAll
 		}
 		if err := watcher.Add(path); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -276,7 +276,8 @@ func (a *agent) initialRelist(ctx context.Context) (result relistResult, ok bool
 			a.state.Info, a.lastEngineResponse = info, time.Now()
 			a.observePressure(info.Available, a.lastEngineResponse)
 			a.restoreNetwork(ctx)
-			if result = a.deps.relister.relist(ctx, onUnresponsive); result.Err == nil {
+			result = a.deps.relister.relist(ctx, onUnresponsive)
+			if result.Err == nil {
 				a.state.Reserved = reservedResources(a.cfg.Reserved, info, result.Pods)
 				a.deps.allocatable = allocatable(info, a.state.Reserved)
 				return result, true

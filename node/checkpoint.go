@@ -175,7 +175,8 @@ func (c *checkpoint) run(ctx context.Context) error {
 		if err != nil && retry == nil {
 			c.log.Warn("cannot write the eviction checkpoint; retrying", "file", c.path, "err", err)
 		}
-		if retry = nil; err != nil {
+		retry = nil
+		if err != nil {
 			retry = time.After(nodeStatusInterval)
 		}
 	}

@@ -143,7 +143,8 @@ func (s *envData) resolveValueFrom(c *corev1.Container, e *corev1.EnvVar) (value
 		if cm == nil {
 			return "", false, err
 		}
-		if value, found = cm.Data[ref.Key]; !found && !ptr.Deref(ref.Optional, false) {
+		value, found = cm.Data[ref.Key]
+		if !found && !ptr.Deref(ref.Optional, false) {
 			err = s.missingKeyError("ConfigMap", ref.Name, ref.Key)
 		}
 		return value, found, err

@@ -39,7 +39,8 @@ func Fold(changes []ObjectChange) (folded []ObjectChange) {
 		case last >= 0 && folded[last].Title() == c.Title() && folded[last].Action == c.Action:
 			folded[last].absorb(c)
 		default:
-			if c.Fields = nil; c.Action == Update || c.Action == Replace {
+			c.Fields = nil
+			if c.Action == Update || c.Action == Replace {
 				c.Fields = slices.Clone(c.Compose.Fields)
 			}
 			folded = append(folded, c)

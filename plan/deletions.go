@@ -51,7 +51,8 @@ func (r *Report) RequestedDeletions() *object.RequestedDeletions {
 			o.Claims = append(o.Claims, claim)
 		}
 	}
-	if o.ClaimCount = len(o.Claims); o.ClaimCount+o.Workloads == 0 {
+	o.ClaimCount = len(o.Claims)
+	if o.ClaimCount+o.Workloads == 0 {
 		return nil
 	}
 	return o

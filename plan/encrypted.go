@@ -121,7 +121,8 @@ func setEncrypted(obj object.Object, annotation string) {
 	}
 	annotations := map[string]string{}
 	maps.Copy(annotations, obj.GetAnnotations())
-	if annotations[encryptedAnnotation] = annotation; annotation == "" {
+	annotations[encryptedAnnotation] = annotation
+	if annotation == "" {
 		delete(annotations, encryptedAnnotation)
 	}
 	obj.SetAnnotations(annotations)

@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// The limits of a record. Each Part has its own limits, so what one Part omits reveals nothing about the others.
+// The limits of a record. Each Section has its own limits, so what one Section omits reveals nothing about the others.
 const (
 	maxPartEntries = 1000
 	maxPartBytes   = 256 << 10
@@ -41,8 +41,9 @@ func scopeOf(kind object.Kind, namespace string) Scope {
 	return Scope{Group: kind.Group, Resource: kind.Resource, Namespace: namespace}
 }
 
-// Part holds a record's entries for one Scope. A record is a JSON list of Parts that describes a commit's changes.
-type Part struct {
+// Section holds a record's entries for one Scope. A record is a JSON list of Sections that describes a commit's
+// changes.
+type Section struct {
 	Scope
 	Entries []Entry `json:"entries,omitempty"`
 	Omitted int     `json:"leftOut,omitempty"` // entries that did not fit
@@ -186,8 +187,8 @@ func (r *recorder) warn(scope Scope, format string, args ...any) {
 	r.add(scope, func() Entry { return Entry{Warning: fmt.Sprintf(format, args...)} })
 }
 
-// encode writes the smallest Parts first, so that one huge Part does not crowd out the small Parts. The entries of
-// Parts that do not fit are counted under wildcardScope, for users who may read everything.
+// encode writes the smallest Sections first, so that one huge Section does not crowd out the small Sections. The
+// entries of Sections that do not fit are counted under wildcardScope, for users who may read everything.
 func (r *recorder) encode() []byte {
 	slices.SortStableFunc(r.scopes, func(a, b Scope) int { return cmp.Compare(len(r.entries[a]), len(r.entries[b])) })
 	record, dropped := []byte("["), 0
@@ -198,14 +199,15 @@ func (r *recorder) encode() []byte {
 		}
 		record = append(append(record, marshal(partOf(scope, r.entries[scope]))...), ',')
 	}
-	return append(append(record, marshal(Part{Scope: wildcardScope, Omitted: dropped})...), ']')
+	return append(append(record, marshal(Section{Scope: wildcardScope, Omitted: dropped})...), ']')
 }
 
-func partOf(scope Scope, entries []func() Entry) Part {
-	part, size := Part{Scope: scope}, 0
+func partOf(scope Scope, entries []func() Entry) Section {
+	part, size := Section{Scope: scope}, 0
 	for _, compute := range entries[:min(len(entries), maxPartEntries)] {
 		entry := compute()
-		if size += len(marshal(entry)); size > maxPartBytes {
+		size += len(marshal(entry))
+		if size > maxPartBytes {
 			break
 		}
 		part.Entries = append(part.Entries, entry)

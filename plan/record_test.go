@@ -32,7 +32,7 @@ func dataChange(namespace string, before, after map[string]string) plan.Change {
 	return updateOf(&corev1.ConfigMap{ObjectMeta: meta, Data: before}, &corev1.ConfigMap{ObjectMeta: meta, Data: after})
 }
 
-func partsOf(t *testing.T, record []byte) (parts []plan.Part) {
+func partsOf(t *testing.T, record []byte) (parts []plan.Section) {
 	t.Helper()
 	if err := json.Unmarshal(record, &parts); err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ func TestP14RecordShowsDetailsOfTransferOnlyToReadersOfEverything(t *testing.T) 
 		ToNode:    "n2",
 		Backup:    &plan.RestoredBackup{ID: "4f2a9c1e", Time: taken, AgeSeconds: 9 * 3600, Bytes: 3 << 29},
 	}}})
-	var parts []plan.Part
+	var parts []plan.Section
 	if err := json.Unmarshal(record, &parts); err != nil {
 		t.Fatal(err)
 	}

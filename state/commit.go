@@ -94,7 +94,8 @@ func (q *queue) take() []*submission {
 		n++
 	}
 	taken := q.waiting[:n:n]
-	if q.waiting = q.waiting[n:]; len(q.waiting) == 0 {
+	q.waiting = q.waiting[n:]
+	if len(q.waiting) == 0 {
 		q.waiting = nil // Frees the array, which still refers to every transaction that it held.
 	}
 	return taken

@@ -136,7 +136,8 @@ func (d *streamDecoder) snapshot(schema *Schema) (*Snapshot, error) {
 	snap := &Snapshot{schema: schema, Version: Version(d.uvarint()), Index: d.uvarint()}
 	snap.staged.id = d.uvarint()
 	for range d.uvarint() {
-		if snap.staged.parts = append(snap.staged.parts, d.bytes()); d.err != nil {
+		snap.staged.parts = append(snap.staged.parts, d.bytes())
+		if d.err != nil {
 			return nil, d.err
 		}
 	}

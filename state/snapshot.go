@@ -153,7 +153,8 @@ func (t *table) listBy(index, value string, yield func(object.Object) bool) {
 			if ir.value != value {
 				return false
 			}
-			if more = len(keys) == n; more {
+			more = len(keys) == n
+			if more {
 				from = ir
 				return false
 			}

@@ -55,8 +55,8 @@ type opened struct {
 	key   keyID
 }
 
-// Failure is a SealedSecret that cannot be opened. Its message repeats no secret value.
-type Failure struct {
+// Problem is a SealedSecret that cannot be opened. Its message repeats no secret value.
+type Problem struct {
 	Index   int // of the Secret
 	Pos     yamltree.Position
 	Message string
@@ -73,7 +73,7 @@ func (*KeyError) Error() string {
 // error is a *KeyError, or means that the work could not be done.
 func (o *Opener) Open(
 	ctx context.Context, secrets []*Secret, keys [][]byte, render gotemplate.Func,
-) (encrypted.Plaintexts, []Failure, error) {
+) (encrypted.Plaintexts, []Problem, error) {
 	previous := o.last.Load()
 	if previous == nil {
 		previous = &results{}
@@ -149,7 +149,7 @@ func (r *run) isOpen(e entry) bool {
 }
 
 // decryptAll fills in r.opened. It works in rounds, so that its failures do not depend on timing.
-func (r *run) decryptAll(ctx context.Context) (failures []Failure) {
+func (r *run) decryptAll(ctx context.Context) (failures []Problem) {
 	var todo []int
 	for i, s := range r.secrets {
 		if slices.ContainsFunc(s.values, func(e entry) bool { return !r.isOpen(e) }) {
@@ -174,7 +174,7 @@ func (r *run) decryptAll(ctx context.Context) (failures []Failure) {
 				moveToFront(r.order, value.key)
 			}
 			if done := len(values[i]); done < len(s.values) {
-				failures = append(failures, Failure{index, s.values[done].pos, s.whyNotOpened()})
+				failures = append(failures, Problem{index, s.values[done].pos, s.whyNotOpened()})
 			}
 		}
 		if len(failures) >= maxFailures {
@@ -243,7 +243,7 @@ func (r *run) unrendered() (jobs []job) {
 }
 
 // renderAll fills in r.outputs with one child process, or returns the first template that fails.
-func (r *run) renderAll(ctx context.Context, jobs []job) ([]Failure, error) {
+func (r *run) renderAll(ctx context.Context, jobs []job) ([]Problem, error) {
 	if len(jobs) == 0 {
 		return nil, nil
 	}
@@ -272,8 +272,8 @@ func (r *run) renderAll(ctx context.Context, jobs []job) ([]Failure, error) {
 	return nil, nil
 }
 
-func (j job) fail(format string, args ...any) []Failure {
-	return []Failure{{j.secret, j.pos, fmt.Sprintf(format, args...)}}
+func (j job) fail(format string, args ...any) []Problem {
+	return []Problem{{j.secret, j.pos, fmt.Sprintf(format, args...)}}
 }
 
 // requests returns a request for each Secret. A template sees the values, and the other templates as they are written.

@@ -17,7 +17,7 @@ import (
 )
 
 // Unseal opens SealedSecrets; see Opener.Open.
-type Unseal func(ctx context.Context, secrets []*Secret, keys [][]byte) (encrypted.Plaintexts, []Failure, error)
+type Unseal func(ctx context.Context, secrets []*Secret, keys [][]byte) (encrypted.Plaintexts, []Problem, error)
 
 // Resolve replaces each SealedSecret with its Secret, which has placeholders if unseal is nil. If the tree declares
 // their CustomResourceDefinition but no key, they stay custom resources. See resolve.Addon.

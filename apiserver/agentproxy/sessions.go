@@ -255,7 +255,8 @@ func (s *sessionLimiter) acquire(user string) (release func(), err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.total--
-		if s.byUser[user]--; s.byUser[user] == 0 {
+		s.byUser[user]--
+		if s.byUser[user] == 0 {
 			delete(s.byUser, user)
 		}
 	}, nil

@@ -47,7 +47,8 @@ func (a *Authenticator) Authenticate(r *http.Request) (Identity, error) {
 		return a.checkCertificate(r, id)
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	if token = strings.TrimSpace(token); token == "" || !strings.EqualFold(scheme, "Bearer") {
+	token = strings.TrimSpace(token)
+	if token == "" || !strings.EqualFold(scheme, "Bearer") {
 		return Identity{}, missingCredentialsError()
 	}
 	return a.authenticateToken(r.Context(), token)

@@ -76,7 +76,8 @@ func (h *ReviewHandler) reviewToken(
 	if !errors.Is(err, serviceaccount.ErrNotServiceAccountToken) {
 		return status, err
 	}
-	if status.Audiences = intersect(wanted, serviceaccount.APIAudiences()); len(status.Audiences) == 0 {
+	status.Audiences = intersect(wanted, serviceaccount.APIAudiences())
+	if len(status.Audiences) == 0 {
 		return status, errors.New("only service account tokens can have an audience other than the API")
 	}
 	id, err := h.Authn.authenticateToken(ctx, spec.Token)

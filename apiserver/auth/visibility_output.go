@@ -63,7 +63,8 @@ func (ra *RequestAuthz) redactEvent(e *corev1.Event) object.Object {
 		return e
 	}
 	redacted := *e
-	if redacted.Message = object.EventWithoutOutput(e.Reason, e.Message); redacted.Message == "" {
+	redacted.Message = object.EventWithoutOutput(e.Reason, e.Message)
+	if redacted.Message == "" {
 		return nil
 	}
 	return &redacted

@@ -90,7 +90,8 @@ func (r reading) report(s scope) health.Report {
 		const text = "the cluster has not started, because it has not read its repository yet"
 		addFinding(&report, clusterFinding("startup", "NotStarted", text, r.unstartedSince))
 	}
-	if report.Stale = !r.staleSince.IsZero(); report.Stale {
+	report.Stale = !r.staleSince.IsZero()
+	if report.Stale {
 		const text = "the server cannot confirm its state with a quorum of the servers"
 		addFinding(&report, clusterFinding("quorum", "Unconfirmed", text, r.staleSince))
 	}

@@ -46,7 +46,7 @@ func (s *servedHosts) contains(view state.Reader, t usage.Traffic) bool {
 	if _, ok := s.known.Load(key); ok {
 		return true
 	}
-	origin := ingress.Origin{Kind: t.Kind, Namespace: t.Namespace, Name: t.Name}
+	origin := ingress.RouteRef{Kind: t.Kind, Namespace: t.Namespace, Name: t.Name}
 	if len(hosts.RulesOf(view, ingress.Key(t.Host, t.Port), origin)) == 0 {
 		return false
 	}

@@ -50,7 +50,8 @@ func (c *filesCache) get(obj fileObject) ([]byte, error) {
 func (c *filesCache) addSize(size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.size += size; c.size > maxFilesCacheBytes {
+	c.size += size
+	if c.size > maxFilesCacheBytes {
 		c.size = 0
 		c.byKey = nil
 	}

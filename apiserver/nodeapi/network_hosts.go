@@ -95,7 +95,7 @@ func hostsOfClass(store *state.Store) func(state.Change[*networkingv1.IngressCla
 
 // routeHosts records each route's host keys as of the last change to the route or its Gateway. If both change together,
 // this is the only way to tell which hosts the route has lost.
-type routeHosts map[ingress.Origin][]string
+type routeHosts map[ingress.RouteRef][]string
 
 func routeHostsOf(r state.Reader) routeHosts {
 	known := routeHosts{}
@@ -107,9 +107,14 @@ func routeHostsOf(r state.Reader) routeHosts {
 
 // replace records keys as the route's hosts. It returns both the previous and the new hosts.
 func (h routeHosts) replace(route *traffic.Route, keys []string) []nodeproto.NetworkRef {
-	id := ingress.Origin{Kind: object.KindOf(route.Object).Kind, Namespace: route.GetNamespace(), Name: route.GetName()}
+	id := ingress.RouteRef{
+		Kind:      object.KindOf(route.Object).Kind,
+		Namespace: route.GetNamespace(),
+		Name:      route.GetName(),
+	}
 	refs := hostRefs(slices.Values(slices.Concat(h[id], keys)))
-	if h[id] = keys; len(keys) == 0 {
+	h[id] = keys
+	if len(keys) == 0 {
 		delete(h, id)
 	}
 	return refs

@@ -105,7 +105,7 @@ func entryOf(
 	if !bytes.Contains(text, []byte(`"`+source.Spec.Name+`"`)) && !bytes.Contains(text, []byte(`"leftOut"`)) {
 		return nil, true // most plans need not be decoded
 	}
-	var parts []plan.Part
+	var parts []plan.Section
 	complete = json.Unmarshal(text, &parts) == nil
 	own := plan.Scope{Group: kind.Group, Resource: kind.Resource, Namespace: source.Namespace}
 	for _, p := range parts {

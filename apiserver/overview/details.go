@@ -118,7 +118,7 @@ func sectionOf(o *Objects, record []byte, extraKind object.Kind) (*Section, erro
 	if len(record) == 0 {
 		return nil, nil
 	}
-	var parts []plan.Part
+	var parts []plan.Section
 	if err := json.Unmarshal(record, &parts); err != nil {
 		return nil, err
 	}

@@ -49,7 +49,8 @@ func (x *Index) unasked() (nodes []string, complete bool) {
 		if x.Agents == nil || a.received || !object.NodeReady(node) {
 			continue
 		}
-		if complete = false; !time.Now().Before(a.retryAt) {
+		complete = false
+		if !time.Now().Before(a.retryAt) {
 			nodes = append(nodes, node.Name)
 		}
 	}

@@ -56,7 +56,8 @@ func parseQuery(r *http.Request) (q Query, err error) {
 		Live:      !request.IsTrue(values.Get("deleted")),
 		Deleted:   true,
 	}
-	if q.Access = ListPods(q.Namespace); q.Name != "" {
+	q.Access = ListPods(q.Namespace)
+	if q.Name != "" {
 		q.Access = auth.AccessToGet(object.KindFor[*corev1.Pod](), q.Namespace, q.Name)
 	}
 	if q.Selector, err = labels.Parse(values.Get("labelSelector")); err != nil {

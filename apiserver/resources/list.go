@@ -81,7 +81,8 @@ func (h *Handler) get(w http.ResponseWriter, q readRequest, write objectWriter) 
 	visibility := auth.VisibilityOf(q.r, q.kind)
 	visibility.Sources.View = view
 	obj := h.lookup(view, q)
-	if obj = visibility.Apply(obj); obj == nil {
+	obj = visibility.Apply(obj)
+	if obj == nil {
 		return apierrors.NewNotFound(q.kind.GroupResource(), q.key.Name)
 	}
 	visibility.AuditSecrets(obj)
@@ -150,11 +151,13 @@ func (l listResponse) selectPage(
 		if after != nil && !isAfter(state.KeyOf(obj), *after) {
 			continue
 		}
-		if obj = l.selectVisible(obj); obj == nil {
+		obj = l.selectVisible(obj)
+		if obj == nil {
 			continue
 		}
 		if l.opts.Limit > 0 && int64(len(objs)) == l.opts.Limit {
-			if remaining++; !l.selectsAll() {
+			remaining++
+			if !l.selectsAll() {
 				return objs, remaining
 			}
 			continue

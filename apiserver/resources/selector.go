@@ -82,7 +82,8 @@ func (s *Selector) selectVisible(obj object.Object) object.Object {
 	if obj == nil || s.namespace != "" && obj.GetNamespace() != s.namespace {
 		return nil
 	}
-	if obj = s.visibility.Apply(obj); obj == nil || !s.Matches(obj) {
+	obj = s.visibility.Apply(obj)
+	if obj == nil || !s.Matches(obj) {
 		return nil
 	}
 	return obj
@@ -129,12 +130,14 @@ func fieldIndex(t reflect.Type, path string) (index [][]int, ok bool) {
 func fieldValue(obj object.Object, index [][]int) string {
 	v := reflect.ValueOf(obj)
 	for _, step := range index {
-		if v = reflect.Indirect(v); !v.IsValid() {
+		v = reflect.Indirect(v)
+		if !v.IsValid() {
 			return ""
 		}
 		v = v.FieldByIndex(step)
 	}
-	if v = reflect.Indirect(v); !v.IsValid() {
+	v = reflect.Indirect(v)
+	if !v.IsValid() {
 		return ""
 	}
 	return fmt.Sprint(v.Interface())

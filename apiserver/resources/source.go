@@ -190,7 +190,8 @@ func (b *backlog) next(buf []change, fill func() error) (int, error) {
 		}
 	}
 	n := copy(buf, *b)
-	if *b = (*b)[n:]; len(*b) == 0 {
+	*b = (*b)[n:]
+	if len(*b) == 0 {
 		*b = nil // frees the objects
 	}
 	return n, nil

@@ -108,7 +108,8 @@ func (s *watcher) start(ctx context.Context) (feed, error) {
 		return nil, err
 	}
 	for obj := range existing {
-		if obj = s.selectVisible(obj); obj == nil {
+		obj = s.selectVisible(obj)
+		if obj == nil {
 			continue
 		}
 		if err := s.send(watch.Added, obj); err != nil {

@@ -66,7 +66,8 @@ func (s *watchCache) add(key watchCacheKey, encode func() ([]byte, error)) func(
 		body, err := encode()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.size += len(body); s.size > maxWatchCacheBytes {
+		s.size += len(body)
+		if s.size > maxWatchCacheBytes {
 			s.rotate()
 		}
 		return body, err
@@ -78,7 +79,8 @@ func (s *watchCache) expire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rotate()
-	if s.timerSet = s.previous != nil; s.timerSet {
+	s.timerSet = s.previous != nil
+	if s.timerSet {
 		time.AfterFunc(watchCacheAge, s.expire)
 	}
 }

@@ -61,7 +61,8 @@ func parseLogRequest(values url.Values) (logRequest, error) {
 	case kind != "" || name != "":
 		q.Owner = kind + "/" + name
 	}
-	if q.Access = podlogs.ListPods(q.Namespace); q.Name != "" {
+	q.Access = podlogs.ListPods(q.Namespace)
+	if q.Name != "" {
 		q.Access = podlogs.AccessToLog(q.Namespace, q.Name)
 	}
 	return logRequest{

@@ -41,7 +41,8 @@ func rejectionMessage(view *state.Snapshot, obj object.Object, write rejectedWri
 func targetObject(view *state.Snapshot, info request.Info) object.Object {
 	kinds := slices.Concat(object.Kinds(), state.CustomKinds(view), []object.Kind{catalog.AutoscalerV1Kind})
 	kind, ok := info.Kind(kinds)
-	if kind = catalog.StoredAs(kind); !ok || info.Key.Name == "" || !state.HasKind(view, kind) {
+	kind = catalog.StoredAs(kind)
+	if !ok || info.Key.Name == "" || !state.HasKind(view, kind) {
 		return nil
 	}
 	obj, ok := state.GetKind(view, kind, info.Key)

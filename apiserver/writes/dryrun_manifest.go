@@ -111,7 +111,8 @@ func (d *dryRun) manifest(view *state.Snapshot, payload jsonMap) ([]byte, error)
 		if err != nil {
 			return nil, err
 		}
-		if manifest = nil; utiljson.Unmarshal(text, &manifest) != nil {
+		manifest = nil
+		if utiljson.Unmarshal(text, &manifest) != nil {
 			return nil, malformedBodyError()
 		}
 	}

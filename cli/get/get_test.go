@@ -13,7 +13,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	apiresource "k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
@@ -78,7 +77,7 @@ func TestFormatQuantity(t *testing.T) {
 		"120m":        "120m",
 		"0":           "0",
 	} {
-		if got := formatQuantity(apiresource.MustParse(in)); got != want {
+		if got := formatQuantity(resource.MustParse(in)); got != want {
 			t.Errorf("amount(%s) = %s, want %s", in, got, want)
 		}
 	}

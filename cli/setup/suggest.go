@@ -84,7 +84,7 @@ func (r *Repository) SuggestURLs(tree *survey.Survey) (settings []Setting) {
 		return nil
 	}
 	for _, app := range tree.Applications {
-		for _, origin := range app.Origins {
+		for _, origin := range app.Artifacts {
 			dir := path.Join(".", origin.Path)
 			if app.Status == survey.NotFetched && app.Kind == "Application" && dir != "." && r.dirs[dir] {
 				r.addURL(origin.URL)

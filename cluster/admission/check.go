@@ -32,8 +32,8 @@ type Declared struct {
 // have these fields, because only a PriorityClass sets them. A manifest may repeat the class's values.
 type StatedPriority struct{ Priority, PreemptionPolicy string }
 
-// Finding is a problem with a field of a declared object.
-type Finding struct {
+// Problem says what is wrong with a field of a declared object.
+type Problem struct {
 	Index   int // index of the object in the list that was checked
 	Field   string
 	Message string
@@ -55,7 +55,7 @@ func usesClasses(spec *corev1.PodSpec) bool {
 
 // Check returns all problems with classes, LimitRanges and ResourceQuotas that can be known without a cluster.
 // ExceededQuotas finds the others.
-func Check(all []Declared) []Finding {
+func Check(all []Declared) []Problem {
 	c := &checker{repository: indexRepository(all)}
 	c.checkPolicies()
 	if c.tooManyPolicies {
@@ -66,7 +66,7 @@ func Check(all []Declared) []Finding {
 		c.checkClaims(i)
 	}
 	for _, o := range c.exceededQuotas(LiveState{}) {
-		c.findings = append(c.findings, o.Finding)
+		c.findings = append(c.findings, o.Problem)
 	}
 	return c.findings
 }
@@ -118,17 +118,17 @@ func (r *repository) admittedPod(obj object.Object, spec *corev1.PodSpec) *corev
 	return pod
 }
 
-// checker collects the findings in a repository.
+// checker collects the problems in a repository.
 type checker struct {
 	*repository
-	findings        []Finding
+	findings        []Problem
 	negativeClass   *schedulingv1.PriorityClass // the first class with a negative value, or nil
 	tooManyPolicies bool                        // a namespace exceeds maxPerNamespace
 	counter         *demandCounter              // built on first use: see runsNoPods
 }
 
 func (c *checker) add(i int, field, format string, args ...any) {
-	c.findings = append(c.findings, Finding{Index: i, Field: field, Message: fmt.Sprintf(format, args...)})
+	c.findings = append(c.findings, Problem{Index: i, Field: field, Message: fmt.Sprintf(format, args...)})
 }
 
 // checkPolicies checks the classes, LimitRanges and ResourceQuotas themselves.

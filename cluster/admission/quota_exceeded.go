@@ -18,7 +18,7 @@ const maxConsumersShown = 3
 
 // ExceededQuota describes a resource whose demand in a namespace exceeds a quota. The finding refers to the quota.
 type ExceededQuota struct {
-	Finding
+	Problem
 	Excess resource.Quantity
 }
 
@@ -52,7 +52,7 @@ func (r *repository) exceededQuotas(live LiveState) (found []ExceededQuota) {
 			const text = "is %s, but the namespace needs %s: %s; raise the quota, or reduce usage"
 			message := fmt.Sprintf(text, &hard, &needed, largestConsumers(covered, canonical(name)))
 			needed.Sub(hard)
-			found = append(found, ExceededQuota{Finding{i, hardField(name), message}, needed})
+			found = append(found, ExceededQuota{Problem{i, hardField(name), message}, needed})
 		}
 	}
 	return found

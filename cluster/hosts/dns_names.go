@@ -131,7 +131,7 @@ func (all nameSet) addService(svc *corev1.Service) {
 	for _, port := range svc.Spec.Ports {
 		ports = append(ports, fmt.Sprintf("%s/%s:%d", svc.Namespace, svc.Name, port.Port))
 	}
-	from := ingress.Origin{Kind: "Service", Namespace: svc.Namespace, Name: svc.Name}
+	from := ingress.RouteRef{Kind: "Service", Namespace: svc.Namespace, Name: svc.Name}
 	for _, host := range splitList(svc.Annotations[dnsNameAnnotation]) {
 		name := all.getOrAdd(strings.ToLower(strings.TrimSuffix(host, ".")), addresses)
 		name.Targets = append(name.Targets, ingress.Target{Services: ports, From: from})
@@ -162,7 +162,7 @@ func backendsOf(r state.Reader, host *ingress.Host) []ingress.Target {
 }
 
 // routeAt returns the object that a rule comes from, or nil.
-func routeAt(r state.Reader, origin ingress.Origin) object.Object {
+func routeAt(r state.Reader, origin ingress.RouteRef) object.Object {
 	kind, ok := object.ByName(origin.Kind)
 	if !ok {
 		return nil

@@ -6,7 +6,7 @@ import (
 )
 
 // RulesOf returns the rules that one Ingress or route contributes to the Host with a key.
-func RulesOf(r state.Reader, key string, origin ingress.Origin) (rules []ingress.Rule) {
+func RulesOf(r state.Reader, key string, origin ingress.RouteRef) (rules []ingress.Rule) {
 	host, ok := Get(r, key)
 	if !ok {
 		return nil

@@ -74,7 +74,7 @@ func uiHost(r state.Reader, key string) (*ingress.Host, bool) {
 // uiPath is the only path that routers forward to the servers.
 const uiPath = "/ui"
 
-var uiOrigin = ingress.Origin{Kind: "Service", Namespace: object.UINamespace, Name: object.UIService}
+var uiOrigin = ingress.RouteRef{Kind: "Service", Namespace: object.UINamespace, Name: object.UIService}
 
 func uiRedirect(from ingress.Path, to ingress.Redirect) ingress.Rule {
 	to.Status = http.StatusFound

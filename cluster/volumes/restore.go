@@ -99,9 +99,9 @@ func isGivenUp(r state.Reader, volume *corev1.PersistentVolume) bool {
 }
 
 // sourceOf returns the dataSource of a claim that has never had a volume. Later, the source has no effect.
-func sourceOf(claim *corev1.PersistentVolumeClaim) datasource.Source {
+func sourceOf(claim *corev1.PersistentVolumeClaim) datasource.Ref {
 	if claim.Spec.VolumeName != "" {
-		return datasource.Source{}
+		return datasource.Ref{}
 	}
 	return datasource.Of(claim.Namespace, &claim.Spec)
 }

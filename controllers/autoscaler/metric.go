@@ -83,7 +83,8 @@ func (m *metricEvaluator) propose() (proposal, error) {
 	}
 	var result queryResult
 	if query := queryOf(m.autoscaler.Namespace, m.MetricSpec); query != "" {
-		if result = m.series(query); result.err != nil {
+		result = m.series(query)
+		if result.err != nil {
 			return proposal{}, result.err
 		}
 	}

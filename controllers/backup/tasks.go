@@ -108,7 +108,8 @@ func (s *claimSync) chooseNode() (node, whyNot string) {
 		return "", "the volume's data is missing from its node"
 	}
 	for _, node := range volumes.NodesOf(s.tx, s.claim) {
-		if whyNot = whyNodeCannot(s.tx, node); whyNot == "" {
+		whyNot = whyNodeCannot(s.tx, node)
+		if whyNot == "" {
 			return node, ""
 		}
 	}

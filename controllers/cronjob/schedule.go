@@ -119,7 +119,8 @@ func mostRecentScheduleTime(schedule cron.Schedule, since, now time.Time) (lates
 // tooManyMissed reports whether more than maxMissedSchedules runs were due after since.
 func tooManyMissed(schedule cron.Schedule, since, now time.Time) bool {
 	for range maxMissedSchedules + 1 {
-		if since = schedule.Next(since); !isDue(since, now) {
+		since = schedule.Next(since)
+		if !isDue(since, now) {
 			return false
 		}
 	}

@@ -34,7 +34,8 @@ func (r *deploymentSync) scaleDownOld() {
 	total, _ := r.totalReplicas()
 	unavailable := replicas(r.newRS) - r.pods.available(r.newRS)
 	budget := r.scaleDownOldBy(r.pods.healthy, total-minAvailable-unavailable)
-	if r.awaitedImages = r.missingImages(); r.awaitedImages != "" {
+	r.awaitedImages = r.missingImages()
+	if r.awaitedImages != "" {
 		minAvailable = r.desired() // Old Pods may be stopped only if new ones have already replaced them.
 	} else {
 		budget = r.scaleDownOldBy(r.pods.available, budget)
@@ -57,7 +58,8 @@ func (r *deploymentSync) scaleDownOldBy(minSize func(*appsv1.ReplicaSet) int32, 
 
 // rolloutRecreate stops all old Pods, waits until none is running, and then starts the new ones.
 func (r *deploymentSync) rolloutRecreate() {
-	if r.awaitedImages = r.missingImages(); r.awaitedImages != "" {
+	r.awaitedImages = r.missingImages()
+	if r.awaitedImages != "" {
 		return
 	}
 	running := false

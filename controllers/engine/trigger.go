@@ -180,7 +180,8 @@ func readFeed[T object.Object](
 			visit(c, addKeys)
 		}
 		clear(buf[:n])
-		if more = n == len(buf); more && n < maxFeedBatch {
+		more = n == len(buf)
+		if more && n < maxFeedBatch {
 			buf = make([]state.Change[T], 2*n)
 		}
 		return more, nil

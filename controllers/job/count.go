@@ -36,7 +36,8 @@ func (r *jobSync) countPods(pods []*corev1.Pod) {
 		} else {
 			r.countFailure(pod)
 		}
-		if pod = removeTrackingFinalizer(r.tx, pod); pod != nil {
+		pod = removeTrackingFinalizer(r.tx, pod)
+		if pod != nil {
 			r.classify(pod)
 		}
 	}

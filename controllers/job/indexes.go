@@ -21,7 +21,8 @@ func parseIndexes(text string, limit int) (set indexSet) {
 		}
 		first, errFirst := strconv.Atoi(from)
 		last, errLast := strconv.Atoi(to)
-		if last = min(last, limit-1); errFirst != nil || errLast != nil || first > last {
+		last = min(last, limit-1)
+		if errFirst != nil || errLast != nil || first > last {
 			continue
 		}
 		if n := len(set); n > 0 && set[n-1].last+1 == first {

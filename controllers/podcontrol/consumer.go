@@ -67,7 +67,8 @@ func consumerOf(r state.Reader, pod *corev1.Pod) Consumer {
 		return c
 	}
 	_, isDaemon := top.(*appsv1.DaemonSet) // Each of its Pods has one node, but the volume can be on any of them.
-	if c.Outdated = isOutdated(r, top, owner, pod); c.Outdated || isDaemon {
+	c.Outdated = isOutdated(r, top, owner, pod)
+	if c.Outdated || isDaemon {
 		c.Next = nextPod(r, top, pod.Name)
 		c.Next.OwnerReferences = pod.OwnerReferences
 	} else {

@@ -124,7 +124,8 @@ func describeExit(terminated *corev1.ContainerStateTerminated) (description, out
 func tailLines(message string) string {
 	var lines []string
 	for line := range strings.Lines(message) {
-		if line = display.OneLine(line); line != "" {
+		line = display.OneLine(line)
+		if line != "" {
 			lines = append(lines, line)
 		}
 	}

@@ -13,7 +13,8 @@ import (
 // new template is held back, the controller should continue with the previous template. previous is nil if there is
 // none.
 func HeldTemplate(r state.Reader, workload object.Object) (reason string, previous *corev1.PodTemplateSpec, err error) {
-	if reason = HeldReason(r, workload); reason == "" {
+	reason = HeldReason(r, workload)
+	if reason == "" {
 		return "", nil, nil
 	}
 	var last *appsv1.ControllerRevision

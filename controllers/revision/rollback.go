@@ -70,7 +70,8 @@ func (c rollbackCheck) skipReason(pending []pendingWorkload) (why string) {
 		if !pending[i].failed {
 			continue
 		}
-		if why = c.skipReasonFor(pending[i].object); why == "" {
+		why = c.skipReasonFor(pending[i].object)
+		if why == "" {
 			return ""
 		}
 	}
@@ -94,7 +95,8 @@ func (c rollbackCheck) skipReasonFor(failed object.Object) (why string) {
 		return job.Short().String() + " was interrupted"
 	}
 	for _, pod := range unreadyPods(c, failed) {
-		if why = c.nodeProblemForPod(pod); why == "" {
+		why = c.nodeProblemForPod(pod)
+		if why == "" {
 			return ""
 		}
 	}

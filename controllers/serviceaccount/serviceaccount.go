@@ -96,7 +96,8 @@ func trustedRoots(certificates []byte) (trusted string) {
 	const crossSigned = 1
 	for i := 0; ; i++ {
 		var block *pem.Block
-		if block, certificates = pem.Decode(certificates); block == nil {
+		block, certificates = pem.Decode(certificates)
+		if block == nil {
 			return trusted
 		}
 		if i != crossSigned {

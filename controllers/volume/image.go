@@ -34,7 +34,8 @@ func syncImageClaim(tx *state.Txn, key state.Key, now time.Time) {
 			if !isRequested && volumes.LastVolume(tx, key) == nil {
 				continue
 			}
-			if claim = volumes.ImageClaim(tx, pod, key.Name); claim == nil {
+			claim = volumes.ImageClaim(tx, pod, key.Name)
+			if claim == nil {
 				continue
 			}
 			tx.Create(claim)

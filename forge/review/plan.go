@@ -61,7 +61,8 @@ func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target
 		defer cancel()
 		var merged merge.Result
 		merged, err = merge.Commits(limited, objects, t.base, t.pull.Commit)
-		if out.Conflicts = merged.Conflicts; err == nil && len(merged.Conflicts) == 0 {
+		out.Conflicts = merged.Conflicts
+		if err == nil && len(merged.Conflicts) == 0 {
 			message := commitMessage(objects, t.pull.Commit)
 			out.Report, err = r.plan(limited, cluster.Status.Path, merged, message, t.audience)
 			out.Report.Stopped = plan.StoppedWorkloads(cluster, message)
@@ -76,7 +77,8 @@ func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target
 			err = errPlanTimeout
 		}
 	}
-	if out.SkipReason = skipReason(err); out.SkipReason != "" {
+	out.SkipReason = skipReason(err)
+	if out.SkipReason != "" {
 		err = nil
 	}
 	return out, err

@@ -164,7 +164,8 @@ func (r *reviewer) poll(ctx context.Context) error {
 		if !backoff.Sleep(ctx, took) {
 			return context.Cause(ctx)
 		}
-		if r.hasPendingTasks = time.Now().After(nextPoll); r.hasPendingTasks {
+		r.hasPendingTasks = time.Now().After(nextPoll)
+		if r.hasPendingTasks {
 			break // new pushes need not wait for the rest
 		}
 	}

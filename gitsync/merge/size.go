@@ -39,7 +39,8 @@ func (s *sizeCounter) countDir(ctx context.Context, dir string, before, after pl
 		if sameEntry(entry, oldEntries[name]) {
 			continue
 		}
-		if s.entries++; s.entries > MaxFiles {
+		s.entries++
+		if s.entries > MaxFiles {
 			return &LimitError{fmt.Sprintf("it changes more than %d files", MaxFiles)}
 		}
 		if err := s.countEntry(ctx, path.Join(dir, name), oldEntries[name], entry); err != nil {
@@ -63,7 +64,8 @@ func (s *sizeCounter) countEntry(ctx context.Context, entryPath string, before, 
 	if err != nil {
 		return fmt.Errorf("read file %s: %w", after.Hash, err)
 	}
-	if s.bytes += size; s.bytes > MaxBytes {
+	s.bytes += size
+	if s.bytes > MaxBytes {
 		return &LimitError{fmt.Sprintf("it changes more than %d MiB of files", MaxBytes>>20)}
 	}
 	return nil

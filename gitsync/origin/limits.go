@@ -80,7 +80,8 @@ func checkLimits(file io.Reader) (objects uint32, err error) {
 			return 0, &LimitError{fmt.Sprintf("the push has a file of %d MiB, more than the limit of %d MiB: "+
 				"the repository is for manifests", size>>20, maxObjectBytes>>20)}
 		}
-		if total += size; total > maxUnpackedBytes {
+		total += size
+		if total > maxUnpackedBytes {
 			return 0, &LimitError{fmt.Sprintf("the push has more than %d GiB, unpacked", maxUnpackedBytes>>30)}
 		}
 	}

@@ -102,7 +102,8 @@ func (v *verifier) verifySignature(ctx context.Context, hash plumbing.Hash) (obj
 
 // verifyMerge verifies a merge that has no trusted signature. It reads no tree until both parents are trusted.
 func (v *verifier) verifyMerge(ctx context.Context, c *commit) (object.Signer, error) {
-	if v.merges++; v.merges > maxMerges {
+	v.merges++
+	if v.merges > maxMerges {
 		return object.Signer{}, errTooMuchHistory
 	}
 	base, err := v.findBase(ctx, c)

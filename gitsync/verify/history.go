@@ -83,7 +83,8 @@ func (h *history) commit(ctx context.Context, hash plumbing.Hash) (*commit, erro
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	if h.steps++; h.steps > maxSteps {
+	h.steps++
+	if h.steps > maxSteps {
 		return nil, errTooMuchHistory
 	}
 	if c, ok := h.commits[hash]; ok {
@@ -120,7 +121,8 @@ func (h *history) read(hash plumbing.Hash) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read commit %s: %w", hash, err)
 	}
-	if h.steps += int(encoded.Size() / bytesPerStep); h.steps > maxSteps {
+	h.steps += int(encoded.Size() / bytesPerStep)
+	if h.steps > maxSteps {
 		return nil, errTooMuchHistory
 	}
 	reader, err := encoded.Reader()
@@ -229,7 +231,8 @@ func (w *comparison) hasDuplicate() bool {
 	sides := map[[sha256.Size]byte]marks{}
 	for c, marks := range w.marks {
 		if marks == fromOurs || marks == fromTheirs {
-			if sides[c.payload] |= marks; sides[c.payload] == fromBoth {
+			sides[c.payload] |= marks
+			if sides[c.payload] == fromBoth {
 				return true
 			}
 		}

@@ -10,38 +10,38 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// Source is where a claim gets its first data from.
-type Source struct {
+// Ref is where a claim gets its first data from.
+type Ref struct {
 	Field           string // dataSource or dataSourceRef
 	Group, Kind     string
 	Namespace, Name string
 }
 
 // Of returns the source of a claim in a namespace. It is the zero Source if the claim has none.
-func Of(namespace string, spec *corev1.PersistentVolumeClaimSpec) Source {
+func Of(namespace string, spec *corev1.PersistentVolumeClaimSpec) Ref {
 	if ref := spec.DataSourceRef; ref != nil {
 		namespace = cmp.Or(ptr.Deref(ref.Namespace, ""), namespace)
-		return Source{"dataSourceRef", ptr.Deref(ref.APIGroup, ""), ref.Kind, namespace, ref.Name}
+		return Ref{"dataSourceRef", ptr.Deref(ref.APIGroup, ""), ref.Kind, namespace, ref.Name}
 	}
 	if ref := spec.DataSource; ref != nil {
-		return Source{"dataSource", ptr.Deref(ref.APIGroup, ""), ref.Kind, namespace, ref.Name}
+		return Ref{"dataSource", ptr.Deref(ref.APIGroup, ""), ref.Kind, namespace, ref.Name}
 	}
-	return Source{}
+	return Ref{}
 }
 
 // IsClaim reports whether the source is the volume of a claim.
-func (s Source) IsClaim() bool { return s.Group == "" && s.Kind == "PersistentVolumeClaim" }
+func (s Ref) IsClaim() bool { return s.Group == "" && s.Kind == "PersistentVolumeClaim" }
 
 // IsBackup reports whether the source is the newest backup of a claim.
-func (s Source) IsBackup() bool { return s.Group == object.GroupVersion.Group && s.Kind == "Backup" }
+func (s Ref) IsBackup() bool { return s.Group == object.GroupVersion.Group && s.Kind == "Backup" }
 
 // IsVolSync reports whether the source is VolSync's way to restore a claim's own backup. Every claim does that anyway.
-func (s Source) IsVolSync() bool {
+func (s Ref) IsVolSync() bool {
 	return s.Group == "volsync.backube" && s.Kind == "ReplicationDestination"
 }
 
 // HasData reports whether a claim with this source must not start empty.
-func (s Source) HasData() bool { return s.IsClaim() || s.IsBackup() }
+func (s Ref) HasData() bool { return s.IsClaim() || s.IsBackup() }
 
 // String returns the source as namespace/name.
-func (s Source) String() string { return s.Namespace + "/" + s.Name }
+func (s Ref) String() string { return s.Namespace + "/" + s.Name }

@@ -42,8 +42,8 @@ type Secret struct {
 	Name      string `json:"name"`
 }
 
-// Origin is the object that a rule comes from, for logs, metrics and messages.
-type Origin struct {
+// RouteRef is the object that a rule comes from, for logs, metrics and messages.
+type RouteRef struct {
 	Kind      string `json:"kind"`
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
@@ -52,7 +52,7 @@ type Origin struct {
 // Rule describes how matching requests are handled: they are checked against Limits, pass the Middlewares, are modified
 // by Filters, and are forwarded to one of the Backends.
 type Rule struct {
-	Origin   Origin    `json:"origin"`
+	Origin   RouteRef  `json:"origin"`
 	Match    Match     `json:"match"`
 	Limits   Limits    `json:"limits,omitzero"`
 	Filters  Filters   `json:"filters,omitzero"`

@@ -18,7 +18,7 @@ type Name struct {
 type Target struct {
 	Path     string   `json:"path,omitempty"`     // "" for every path
 	Services []string `json:"services,omitempty"` // namespace/name:port; empty for a redirect
-	From     Origin   `json:"from"`
+	From     RouteRef `json:"from"`
 }
 
 // CertificateState says whether clients accept the certificate of a name.

@@ -65,7 +65,7 @@ func exampleEdits() []ingress.Middleware {
 
 // Like the other golden messages, this one is never rewritten. A guard whose field got another name would be lost.
 func TestMiddlewaresAreCompatibleAcrossVersions(t *testing.T) {
-	rule := ingress.Rule{Origin: ingress.Origin{Kind: "IngressRoute", Namespace: "a", Name: "web"}, Priority: 7}
+	rule := ingress.Rule{Origin: ingress.RouteRef{Kind: "IngressRoute", Namespace: "a", Name: "web"}, Priority: 7}
 	rule.Match.Path = ingress.Path{Type: ingress.Begins, Value: "/a"}
 	rule.Match.Condition = &ingress.Condition{
 		Type: ingress.Not,

@@ -67,7 +67,7 @@ func exampleMessages() map[string]any {
 		Blocks:    []PolicyBlock{{CIDR: "192.0.2.0/24", Except: []string{"192.0.2.8/29"}}},
 		Ports:     []PolicyPort{{Protocol: corev1.ProtocolTCP, First: 80, Last: 81, Pods: []string{"10.244.0.2"}}},
 	}}
-	rule := ingress.Rule{Origin: ingress.Origin{Kind: "Ingress", Namespace: "a", Name: "web"}}
+	rule := ingress.Rule{Origin: ingress.RouteRef{Kind: "Ingress", Namespace: "a", Name: "web"}}
 	rule.Match.Path = ingress.Path{Type: ingress.Prefix, Value: "/"}
 	rule.Backends = []ingress.Backend{{Namespace: "a", Service: "web", Port: 80, Weight: 1}}
 	certificates := []ingress.Secret{{Namespace: "a", Name: "web"}}

@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// Source is a directory to back up.
-type Source struct {
+// Directory is a directory to back up.
+type Directory struct {
 	Dir string
 	// Parent is the ID of an earlier snapshot of the same data, or "". Files that have not changed since are not read.
 	Parent string
@@ -32,7 +32,7 @@ type Source struct {
 // snapshot with its ID, Time, Store, sizes and Root set.
 //
 // A file that vanishes meanwhile is skipped. If any other cannot be read, there is no snapshot.
-func (r *Repo) Backup(ctx context.Context, source Source, snapshot Snapshot) (Snapshot, error) {
+func (r *Repo) Backup(ctx context.Context, source Directory, snapshot Snapshot) (Snapshot, error) {
 	saved, err := r.backupFiles(ctx, source, snapshot)
 	if errors.Is(err, errUnreadableFile) && source.Parent != "" {
 		// restic reports the same error for a file whose data in the parent is lost, as it is after a repair.
@@ -44,7 +44,7 @@ func (r *Repo) Backup(ctx context.Context, source Source, snapshot Snapshot) (Sn
 
 var errUnreadableFile = errors.New("cannot back up")
 
-func (r *Repo) backupFiles(ctx context.Context, source Source, snapshot Snapshot) (Snapshot, error) {
+func (r *Repo) backupFiles(ctx context.Context, source Directory, snapshot Snapshot) (Snapshot, error) {
 	if err := r.discard(ctx, r.cache.unfinished()); err != nil {
 		return Snapshot{}, err
 	}
@@ -74,7 +74,7 @@ func (r *Repo) backupFiles(ctx context.Context, source Source, snapshot Snapshot
 }
 
 // saveOrDiscard runs restic, which saves a snapshot before anybody knows whether it is complete.
-func (r *Repo) saveOrDiscard(ctx context.Context, source Source, snapshot Snapshot) (Snapshot, error) {
+func (r *Repo) saveOrDiscard(ctx context.Context, source Directory, snapshot Snapshot) (Snapshot, error) {
 	args := []string{".", "--force"}
 	if source.Parent != "" {
 		args = []string{".", "--parent=" + source.Parent}

@@ -13,7 +13,7 @@ import (
 
 func TestP13DiscardedSnapshotIsNeverChosen(t *testing.T) {
 	s3 := s3test.Start(t, "127.0.0.1:0")
-	repo, source := openRepo(t, s3.Target(), s3test.Credentials()), Source{Dir: t.TempDir()}
+	repo, source := openRepo(t, s3.Target(), s3test.Credentials()), Directory{Dir: t.TempDir()}
 	_, err := repo.Prepare(t.Context())
 	must(t, err)
 	good, err := repo.Backup(t.Context(), source, aBackup)

@@ -171,7 +171,7 @@ func testAttributes(t *testing.T, repo *Repo) {
 	for _, name := range []string{".", ".file"} {
 		must(t, unix.Setxattr(filepath.Join(from, name), "user.a", []byte("b,c"), 0))
 	}
-	saved, err := repo.Backup(t.Context(), Source{Dir: from}, aBackup)
+	saved, err := repo.Backup(t.Context(), Directory{Dir: from}, aBackup)
 	must(t, err)
 	must(t, repo.Restore(t.Context(), saved, to, func(int64, int64) {}))
 	const list = `find . -printf '%p %y %U:%G %m %n %l\n' | sort; cksum .file holes`
@@ -197,7 +197,7 @@ func testReadErrors(t *testing.T, repo *Repo) {
 	// No path may be longer than 4096 bytes, not even for root.
 	shell(t, dir, `echo a >file; n=$(printf %0200d 0)
 		for i in $(seq 21); do mkdir t; mv $n t 2>&- || :; mv t $n; done`)
-	_, err := repo.Backup(t.Context(), Source{Dir: dir}, aBackup)
+	_, err := repo.Backup(t.Context(), Directory{Dir: dir}, aBackup)
 	wantError(t, err, "cannot back up")
 	if n := countSnapshots(t, repo); n != before {
 		t.Errorf("%d snapshots, want %d", n, before)
@@ -216,7 +216,7 @@ func testReadErrors(t *testing.T, repo *Repo) {
 		_, _ = events.Read(make([]byte, 1024))
 		_ = os.Remove(dir + "/199")
 	}()
-	_, err = repo.Backup(t.Context(), Source{Dir: dir}, aBackup)
+	_, err = repo.Backup(t.Context(), Directory{Dir: dir}, aBackup)
 	must(t, err)
 }
 
@@ -282,7 +282,7 @@ func testLocks(t *testing.T, repo *Repo) {
 func testDamage(t *testing.T, repo *Repo) {
 	dir := t.TempDir()
 	shell(t, dir, "head -c 3M /dev/urandom >file")
-	saved, err := repo.Backup(t.Context(), Source{Dir: dir}, aBackup)
+	saved, err := repo.Backup(t.Context(), Directory{Dir: dir}, aBackup)
 	must(t, err)
 	must(t, repo.ReadBack(t.Context(), saved, io.Discard))
 	shell(t, repo.location, `printf damage | dd of=$(find data -size +2M) bs=1 seek=2000000 conv=notrunc`)
@@ -316,7 +316,7 @@ func TestP15TargetThatDisappearsIsNotRecreated(t *testing.T) {
 }
 
 func TestP16BackupWorksAfterARepair(t *testing.T) {
-	repo, source := openRepo(t, t.TempDir(), nil), Source{Dir: t.TempDir()}
+	repo, source := openRepo(t, t.TempDir(), nil), Directory{Dir: t.TempDir()}
 	shell(t, source.Dir, "head -c 200000 /dev/urandom > file")
 	_, err := repo.Prepare(t.Context())
 	must(t, err)

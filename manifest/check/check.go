@@ -50,7 +50,7 @@ func Checks() []Check {
 		Notes(subPathNotes),
 		Notes(apiClientNotes),
 		Notes(toolNotes),
-		Notes(remarkNotes),
+		Notes(declarationNotes),
 		forEach(noteDefinition),
 		checkEncryption,
 	}

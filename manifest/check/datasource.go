@@ -26,7 +26,7 @@ type sourcedClaim struct {
 	decode.Located // the claim, or the object with the template
 	spec           *corev1.PersistentVolumeClaimSpec
 	path           string // of spec
-	source         datasource.Source
+	source         datasource.Ref
 }
 
 func sourcedClaims(all []decode.Located) (claims []sourcedClaim) {
@@ -122,7 +122,7 @@ func checkOriginal(c *manifest.Compilation, s sourcedClaim) {
 }
 
 // claimSpec returns the spec of a declared claim, or of the template from which a StatefulSet creates it, or nil.
-func claimSpec(c *manifest.Compilation, claim datasource.Source) *corev1.PersistentVolumeClaimSpec {
+func claimSpec(c *manifest.Compilation, claim datasource.Ref) *corev1.PersistentVolumeClaimSpec {
 	if d, ok := c.ByID[decode.Identity{Kind: claimKind, Namespace: claim.Namespace, Name: claim.Name}]; ok {
 		return &d.Object.(*corev1.PersistentVolumeClaim).Spec
 	}
@@ -144,7 +144,7 @@ func claimSpec(c *manifest.Compilation, claim datasource.Source) *corev1.Persist
 }
 
 // leadsTo reports whether a chain of clones that begins at a source contains a claim.
-func leadsTo(c *manifest.Compilation, from datasource.Source, claim *corev1.PersistentVolumeClaimSpec) bool {
+func leadsTo(c *manifest.Compilation, from datasource.Ref, claim *corev1.PersistentVolumeClaimSpec) bool {
 	seen := map[*corev1.PersistentVolumeClaimSpec]bool{}
 	for from.IsClaim() {
 		spec := claimSpec(c, from)

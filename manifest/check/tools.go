@@ -102,7 +102,7 @@ func toolNotes(c *manifest.Compilation) []object.Problem {
 		for fieldPath, entries := range metadataMaps(d) {
 			for _, key := range toolKeys(entries) {
 				feature := requestedFeature(metadataEntry{d, key, entries[key], tree})
-				hasRemark := slices.ContainsFunc(d.Remarks, func(r decode.Remark) bool {
+				hasRemark := slices.ContainsFunc(d.Notes, func(r decode.Note) bool {
 					return r.IsNotPublic && r.Field == fieldPath+"["+key+"]"
 				})
 				if feature != nil && !hasRemark && !slices.Contains(noted, feature) {

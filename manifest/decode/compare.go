@@ -111,7 +111,7 @@ func (c Comparison) Mark(real *Manifest) (source.Place, bool) {
 		m.compare(nil, parseDeclared(d.Declared), parseDeclared(public.Declared))
 		d.Encrypted = m.fields
 		slices.SortFunc(d.Encrypted, func(a, b object.EncryptedField) int { return slices.Compare(a.Path, b.Path) })
-		d.Remarks, d.Facts.PlainValue = public.Remarks, public.Facts.PlainValue
+		d.Notes, d.Facts.PlainValue = public.Notes, public.Facts.PlainValue
 	}
 	return source.Place{}, true
 }

@@ -71,7 +71,7 @@ func (d *Decoder) decodeCustom(v *yamltree.Value) bool {
 		Facts:    Facts{Namespace: namespace},
 
 		Encrypted: d.encryptedFields(v),
-		Remarks:   defined.remarks,
+		Notes:     defined.notes,
 		value:     keptValue(obj.GroupVersionKind(), v),
 		candidate: &candidate{
 			gvk:                 obj.GroupVersionKind(),
@@ -83,14 +83,14 @@ func (d *Decoder) decodeCustom(v *yamltree.Value) bool {
 	return true
 }
 
-// dropGeneration returns v without metadata.generation, and adds a remark if it had one.
+// dropGeneration returns v without metadata.generation, and adds a note if it had one.
 func (d *Decoder) dropGeneration(v *yamltree.Value) *yamltree.Value {
 	key, generation := v.Get("metadata").Find("generation")
 	if generation == nil {
 		return v
 	}
 	const text = "has no effect: the cluster sets it"
-	d.remarks = append(d.remarks, Remark{Pos: key.Position, Field: "metadata.generation", Message: text})
+	d.notes = append(d.notes, Note{Pos: key.Position, Field: "metadata.generation", Message: text})
 	meta := yamltree.CloneOf(v.Get("metadata"))
 	meta.Remove("generation")
 	v = yamltree.CloneOf(v)
@@ -107,7 +107,7 @@ func (d *Decoder) decodeMetadata(obj *object.Custom, v *yamltree.Value) {
 	kind := object.KindFor[*object.CustomObject]()
 	rejected, ignored := kube.Review(kind, map[string]any{"metadata": meta.Raw()})
 	var invalidFields []string
-	fields := fieldDecoder{kind: kind.Kind, ignored: ignored, path: []pathStep{{name: "metadata"}}, remarks: &d.remarks}
+	fields := fieldDecoder{kind: kind.Kind, ignored: ignored, path: []pathStep{{name: "metadata"}}, notes: &d.notes}
 	fields.report = func(field string, p object.Problem) {
 		invalidFields = append(invalidFields, field)
 		d.Problems.Add(p)

@@ -35,7 +35,7 @@ type Declaration struct {
 	Rank  int // the index of its kind in object.Kinds
 	Facts Facts
 
-	Remarks   []Remark
+	Notes     []Note
 	Admission AdmissionFacts
 
 	valid      bool           // the object has passed decoding and validation
@@ -102,9 +102,9 @@ func itemAt(v *yamltree.Value, pos yamltree.Position) *yamltree.Value {
 	return items.Items[i]
 }
 
-// Remark is a note that the decoder has found in one declaration.
-type Remark struct {
+// Note is a warning of the decoder about one declaration.
+type Note struct {
 	Pos            yamltree.Position
 	Field, Message string
-	IsNotPublic    bool // it says that the object is not exposed, so it is never merged with other remarks
+	IsNotPublic    bool // it says that the object is not exposed, so it is never merged with other notes
 }

@@ -29,8 +29,8 @@ type Decoder struct {
 	declarations []Declaration
 	hooks        []Declaration
 	rejected     []Rejected
-	remarks      []Remark // the remarks on the object being decoded
-	buffer       []byte   // a buffer that is reused for each object
+	notes        []Note // the notes on the object being decoded
+	buffer       []byte // a buffer that is reused for each object
 	madeOf       []string
 	namespace    string // see source.Document
 
@@ -82,7 +82,7 @@ func (d *Decoder) RenderedManifest(renderer source.Renderer, out source.Output) 
 	m := &Manifest{Problems: out.Problems, Unparsed: Unparsed{All: true}}
 	if len(out.Problems) == 0 {
 		m = d.manifest()
-		m.Size, m.Inputs, m.Findings = out.Size, out.Inputs, out.Findings
+		m.Size, m.Inputs, m.Notes = out.Size, out.Inputs, out.Notes
 		locateProblems(renderer, m.Problems)
 	}
 	m.Encrypted, m.Releases = out.Encrypted, out.Releases
@@ -141,7 +141,7 @@ func (d *Decoder) decodeObject(v *yamltree.Value) {
 
 // declareObject decodes, completes, defaults and validates an object, and rejects what Mainstay does not support.
 func (d *Decoder) declareObject(v *yamltree.Value) {
-	d.remarks = nil
+	d.notes = nil
 	if kind, ok := object.AddonKind(kindOf(v)); ok {
 		d.declareAddon(kind, v)
 	} else if !d.decodeCustom(v) {
@@ -172,8 +172,8 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 		invalidFields = append(invalidFields, err.Field)
 	}
 	admission := admissionOf(obj, v)
-	d.remarkNamespace(kind, v)
-	d.remarkTemplateNamespace(v)
+	d.noteNamespace(kind, v)
+	d.noteTemplateNamespace(v)
 	if len(ignored) > 0 {
 		v = v.Without(ignored, "")
 	}
@@ -202,7 +202,7 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 		Facts:    factsOf(obj, v),
 
 		Encrypted: d.encryptedFields(v),
-		Remarks:   d.remarks,
+		Notes:     d.notes,
 		Admission: admission,
 		value:     keptValue(kind.GroupVersionKind, v),
 		rules:     compiledRulesFor(obj),
@@ -210,23 +210,23 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 	})
 }
 
-// remarkNamespace adds a remark if a ClusterRoleBinding has a namespace. The namespace looks like a restriction, but is
+// noteNamespace adds a note if a ClusterRoleBinding has a namespace. The namespace looks like a restriction, but is
 // ignored.
-func (d *Decoder) remarkNamespace(kind object.Kind, v *yamltree.Value) {
+func (d *Decoder) noteNamespace(kind object.Kind, v *yamltree.Value) {
 	key, namespace := v.Get("metadata").Find("namespace")
 	if kind.Kind == "ClusterRoleBinding" && yamltree.StringOf(namespace) != "" {
 		const text = "has no effect: the role is granted in all namespaces; for only one, use a RoleBinding"
-		d.remarks = append(d.remarks, Remark{Pos: key.Position, Field: "metadata.namespace", Message: text})
+		d.notes = append(d.notes, Note{Pos: key.Position, Field: "metadata.namespace", Message: text})
 	}
 }
 
-// remarkTemplateNamespace adds a remark if a Pod template names another namespace than its workload.
-func (d *Decoder) remarkTemplateNamespace(v *yamltree.Value) {
+// noteTemplateNamespace adds a note if a Pod template names another namespace than its workload.
+func (d *Decoder) noteTemplateNamespace(v *yamltree.Value) {
 	own := cmp.Or(yamltree.StringOf(v.Get("metadata").Get("namespace")), metav1.NamespaceDefault)
 	key, namespace := v.Get("spec").Get("template").Get("metadata").Find("namespace")
 	if name := yamltree.StringOf(namespace); name != "" && name != own {
 		const field, text = "spec.template.metadata.namespace", "has no effect: Pods run in their owner's namespace"
-		d.remarks = append(d.remarks, Remark{Pos: key.Position, Field: field, Message: text})
+		d.notes = append(d.notes, Note{Pos: key.Position, Field: field, Message: text})
 	}
 }
 
@@ -241,7 +241,7 @@ func (d *Decoder) decodeFields(
 		p.Object = objectTitle(kind, v)
 		d.Problems.Add(p)
 	}
-	fields := fieldDecoder{kind: kind.Kind, ignored: ignored, report: report, remarks: &d.remarks}
+	fields := fieldDecoder{kind: kind.Kind, ignored: ignored, report: report, notes: &d.notes}
 	fields.decode(v, reflect.ValueOf(obj).Elem())
 	return obj, invalidFields
 }

@@ -65,7 +65,7 @@ func (d *Decoder) declare(v *yamltree.Value) {
 	if setting != nil {
 		const text = "is encrypted, so its object is checked fully only when the commit is activated"
 		declared.Unverified = true
-		declared.Remarks = append(declared.Remarks, Remark{Pos: setting.Position, Message: text})
+		declared.Notes = append(declared.Notes, Note{Pos: setting.Position, Message: text})
 	}
 }
 
@@ -259,7 +259,7 @@ func (d *Declaration) decrypt(values encrypted.Plaintexts) (problems []object.Pr
 		panic("the object has no declaration") // acceptEncrypted ensures that its identity is the same
 	}
 	decrypted := decoder.declarations[0]
-	decrypted.Encrypted, decrypted.Remarks = d.Encrypted, d.Remarks
+	decrypted.Encrypted, decrypted.Notes = d.Encrypted, d.Notes
 	decrypted.Release, decrypted.Generated = d.Release, d.Generated
 	decrypted.Facts.PlainValue = d.Facts.PlainValue
 	*d = decrypted

@@ -30,7 +30,7 @@ type fieldDecoder struct {
 	path          []pathStep                           // the path to the value being decoded
 	unknownFields int                                  // how many unknown fields were found so far
 	ignoreCase    bool                                 // ignore case, and correct the names in the document
-	remarks       *[]Remark                            // where notes go; nil if they are not wanted
+	notes         *[]Note                              // where notes go; nil if they are not wanted
 }
 
 // FieldsIgnoringCase fills the struct that dst points to from v, and reports mistakes to p. It is for the files of
@@ -190,10 +190,10 @@ func (d *fieldDecoder) emptyEntry(k yamltree.Key, elemType reflect.Type) *yamltr
 		d.reportf(&yamltree.Value{Position: k.Position}, "has no value: give it one, or remove it")
 		return &yamltree.Value{Type: yamltree.Null, Position: k.Position}
 	}
-	if d.remarks != nil {
+	if d.notes != nil {
 		const text = `has no value, so it is empty: write "" if that is intended`
-		*d.remarks = append(*d.remarks,
-			Remark{Pos: k.Position, Field: apifield.Redact(d.kind, d.field()), Message: text})
+		*d.notes = append(*d.notes,
+			Note{Pos: k.Position, Field: apifield.Redact(d.kind, d.field()), Message: text})
 	}
 	return &yamltree.Value{Type: yamltree.String, Position: k.Position}
 }

@@ -11,7 +11,7 @@ import (
 
 // UnusedHook is an object that is a hook only for events that never occur in Mainstay.
 type UnusedHook struct {
-	Remark
+	Note
 	Title string
 	// Usable is the object's declaration, or nil if it has problems. The problems are not reported, since the object is
 	// skipped.
@@ -19,7 +19,7 @@ type UnusedHook struct {
 }
 
 // unusedHookOf returns the note for an object that is skipped because of its hook annotation.
-func unusedHookOf(v *yamltree.Value) (note Remark, ok bool) {
+func unusedHookOf(v *yamltree.Value) (note Note, ok bool) {
 	annotations := v.Get("metadata").Get("annotations")
 	name := object.ArgoHook // takes precedence, as in Argo CD
 	if annotations.Get(name) == nil {
@@ -29,10 +29,10 @@ func unusedHookOf(v *yamltree.Value) (note Remark, ok bool) {
 	hooks := object.SplitList(yamltree.StringOf(text))
 	installs := func(hook string) bool { return object.UnusedHook(name, hook) == "" }
 	if len(hooks) == 0 || slices.ContainsFunc(hooks, installs) {
-		return Remark{}, false
+		return Note{}, false
 	}
 	message := "the object is skipped: " + object.UnusedHook(name, hooks[0])
-	return Remark{Pos: key.Position, Field: "metadata.annotations[" + name + "]", Message: message}, true
+	return Note{Pos: key.Position, Field: "metadata.annotations[" + name + "]", Message: message}, true
 }
 
 // skipHook records v and returns true if it is an unused hook.
@@ -41,7 +41,7 @@ func (d *Decoder) skipHook(v *yamltree.Value) bool {
 	if !ok {
 		return false
 	}
-	hook := &UnusedHook{Remark: note, Title: TitleOf(v)}
+	hook := &UnusedHook{Note: note, Title: TitleOf(v)}
 	trial := Decoder{Addons: d.Addons, file: d.file, madeOf: d.madeOf}
 	trial.placeholders = d.placeholders
 	trial.declare(v)

@@ -10,7 +10,7 @@ import (
 type Manifest struct {
 	Declarations []Declaration
 	Hooks        []Declaration    // the objects that are skipped
-	Parts        []Part           // set instead of Declarations for a large file
+	Chunks       []Chunk          // set instead of Declarations for a large file
 	Problems     []object.Problem // the problems found; for a plain file, their Path is not set
 	Rejected     []Rejected       // the objects that Problems are about
 	Unparsed     Unparsed
@@ -20,8 +20,8 @@ type Manifest struct {
 	Encrypted []source.EncryptedFile // the files that hold the real values of the placeholders
 
 	// Only for a rendered unit:
-	Findings []source.Finding
-	Inputs   map[string]int // the sizes of its files, by path
+	Notes  []source.Note
+	Inputs map[string]int // the sizes of its files, by path
 	// See source.Output for the remaining fields.
 	Releases       []source.Release
 	NeedsKey       *source.Place
@@ -29,8 +29,8 @@ type Manifest struct {
 	Hidden         string
 }
 
-// Part is a document of a large file, which is parsed like a file of its own.
-type Part struct {
+// Chunk is a document of a large file, which is parsed like a file of its own.
+type Chunk struct {
 	*Manifest
 	LinesBefore int // the number of lines in the file before this part
 }
@@ -41,7 +41,7 @@ func (m *Manifest) HasFailed() bool { return m.Unparsed.All && len(m.Problems) >
 // Count returns how many objects the file declares.
 func (m *Manifest) Count() int {
 	n := len(m.Declarations)
-	for _, p := range m.Parts {
+	for _, p := range m.Chunks {
 		n += len(p.Declarations)
 	}
 	return n
@@ -58,7 +58,7 @@ func (m *Manifest) LocateHooks(all []Located, at Located) []Located {
 }
 
 func (m *Manifest) locateEach(all []Located, at Located, declarationsOf func(*Manifest) []Declaration) []Located {
-	for _, p := range append([]Part{{Manifest: m}}, m.Parts...) {
+	for _, p := range append([]Chunk{{Manifest: m}}, m.Chunks...) {
 		declarations := declarationsOf(p.Manifest)
 		for i := range declarations {
 			at.Declaration, at.LinesBefore = &declarations[i], p.LinesBefore

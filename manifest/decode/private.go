@@ -56,11 +56,11 @@ func (d *Decoder) markPrivate(kind object.Kind, v *yamltree.Value) *yamltree.Val
 	if why == "" || yamltree.StringOf(public) == "true" {
 		if kind.Kind == "Gateway" && v.Get("spec").Get("infrastructure") != nil {
 			const text = "has no effect: routers listen on all addresses of the nodes"
-			d.remarkAt(v, "spec.infrastructure", Remark{Message: text})
+			d.noteAt(v, "spec.infrastructure", Note{Message: text})
 		}
 		return v
 	}
-	d.remarkAt(v, field, Remark{Message: why + ": " + effect, IsNotPublic: true})
+	d.noteAt(v, field, Note{Message: why + ": " + effect, IsNotPublic: true})
 	return withAnnotation(v, key, "false")
 }
 
@@ -138,8 +138,8 @@ func choosesAddress(entries *yamltree.Value, keys *regexp.Regexp) bool {
 	return false
 }
 
-func (d *Decoder) remarkAt(v *yamltree.Value, field string, remark Remark) {
+func (d *Decoder) noteAt(v *yamltree.Value, field string, remark Note) {
 	_, remark.Pos, _ = v.Lookup(field)
 	remark.Field = field
-	d.remarks = append(d.remarks, remark)
+	d.notes = append(d.notes, remark)
 }

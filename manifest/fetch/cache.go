@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
-// User is the remote.Fetcher of a client command. It tries a host that is down only once, and reports it as a Failure.
+// User is the remote.Fetcher of a client command. It tries a host that is down only once, and reports it as an Error.
 type User struct {
 	Dir      string           // caches what is fetched; "" for no cache
 	Offline  bool             // use only the cache
@@ -43,7 +43,7 @@ func (u *User) Fetch(ctx context.Context, request remote.Request) (remote.Downlo
 		return cached, nil
 	}
 	download, err := u.download(ctx, request)
-	if failure, isFailure := remote.AsFailure(err); ok && isFailure && failure.Code == object.CodeUnavailable {
+	if failure, isFailure := remote.AsError(err); ok && isFailure && failure.Code == object.CodeUnavailable {
 		return cached, nil
 	}
 	if err == nil {

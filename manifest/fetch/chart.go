@@ -101,7 +101,7 @@ func (c *Client) chart(ctx context.Context, s *session) (remote.Download, error)
 	download := remote.NewDownload(chosen.Version, "", data)
 	if listed := "sha256:" + strings.TrimPrefix(chosen.Digest, "sha256:"); err == nil &&
 		len(listed) == len(download.Digest) && listed != download.Digest {
-		err = remote.Failf(object.CodeDigestMismatch, "%s: the archive differs from the digest in the index", s.Ref)
+		err = remote.Errorf(object.CodeDigestMismatch, "%s: the archive differs from the digest in the index", s.Ref)
 	}
 	return download, err
 }
@@ -132,7 +132,7 @@ func (x *index) find(s *session) (chartVersion, error) {
 		names = append(names, v.Version)
 	}
 	if len(names) == 0 {
-		return chartVersion{}, remote.Failf(object.CodeUndeclaredReference, "%s: there is no such chart", s.Ref)
+		return chartVersion{}, remote.Errorf(object.CodeUndeclaredReference, "%s: there is no such chart", s.Ref)
 	}
 	name, err := s.newest(names, s.version())
 	if err != nil {

@@ -42,7 +42,7 @@ type HostError struct{ Host, Reason string }
 
 func (e *HostError) Error() string { return "fetch from " + e.Host + ": " + e.Reason }
 
-// Fetch implements remote.Fetcher. The error is a *remote.Failure or a *HostError, unless ctx is done.
+// Fetch implements remote.Fetcher. The error is a *remote.Error or a *HostError, unless ctx is done.
 func (c *Client) Fetch(ctx context.Context, request remote.Request) (remote.Download, error) {
 	limited, cancel := context.WithTimeoutCause(ctx, maxTime, fmt.Errorf("not finished after %s", maxTime))
 	defer cancel()
@@ -50,7 +50,7 @@ func (c *Client) Fetch(ctx context.Context, request remote.Request) (remote.Down
 	if err == nil {
 		return download, nil
 	}
-	if failure, ok := remote.AsFailure(explainRefusal(request, err)); ok {
+	if failure, ok := remote.AsError(explainRefusal(request, err)); ok {
 		explained := *failure // several requests may share it
 		if failure.Code == object.CodeUnavailable || failure.Code == object.CodeUndeclaredReference {
 			explained.Message += missingSecretHint(ctx, request)
@@ -108,11 +108,11 @@ func (s *session) newest(versions []string, wanted string) (string, error) {
 		}
 	}
 	if err != nil {
-		return "", remote.Failf(object.CodeInvalidValue, "%s: that is neither a version nor a range", s.Ref)
+		return "", remote.Errorf(object.CodeInvalidValue, "%s: that is neither a version nor a range", s.Ref)
 	}
 	if best == nil {
 		const format = "%s: no version matches%s"
-		return "", remote.Failf(object.CodeUndeclaredReference, format, s.Ref, nameHighest(versions))
+		return "", remote.Errorf(object.CodeUndeclaredReference, format, s.Ref, nameHighest(versions))
 	}
 	return best.Original(), nil
 }

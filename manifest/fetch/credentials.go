@@ -51,7 +51,7 @@ func (s *session) readSecrets(ctx context.Context) {
 	}
 }
 
-// denied returns the Failure for a host that refuses access.
+// denied returns the Error for a host that refuses access.
 func (s *session) denied() error {
 	reason := "access to " + s.ShortName() + " is denied: check the address and the credentials"
 	return remote.Unavailable(remote.HostOf(s.URL), reason)
@@ -84,13 +84,14 @@ func (s *session) tlsConfig() (*tls.Config, error) {
 		system, _ := x509.SystemCertPool() // a host may have none
 		config.RootCAs = cmp.Or(system, x509.NewCertPool())
 		if !config.RootCAs.AppendCertsFromPEM(ca) {
-			return nil, remote.Failf(object.CodeInvalidValue, "%s: the CA certificate is not valid PEM", s.Ref)
+			return nil, remote.Errorf(object.CodeInvalidValue, "%s: the CA certificate is not valid PEM", s.Ref)
 		}
 	}
 	if certificate := s.secret.first("tls.crt", "certFile", "tlsClientCertData"); certificate != nil {
 		pair, err := tls.X509KeyPair(certificate, s.secret.first("tls.key", "keyFile", "tlsClientCertKey"))
 		if err != nil {
-			return nil, remote.Failf(object.CodeInvalidValue, "%s: the client certificate or its key is invalid", s.Ref)
+			return nil,
+				remote.Errorf(object.CodeInvalidValue, "%s: the client certificate or its key is invalid", s.Ref)
 		}
 		config.Certificates = []tls.Certificate{pair}
 	}

@@ -49,7 +49,7 @@ func chart(url, name, version string) remote.Request {
 func outcome(t *testing.T, f remote.Fetcher, request remote.Request) string {
 	t.Helper()
 	download, err := f.Fetch(t.Context(), request)
-	if failure, ok := remote.AsFailure(err); ok {
+	if failure, ok := remote.AsError(err); ok {
 		return string(failure.Code)
 	}
 	if err != nil {

@@ -63,8 +63,8 @@ func (s *session) git(ctx context.Context) (none remote.Download, err error) {
 		return none, withoutBody(s, err)
 	}
 	data, err := archiveCommit(ctx, store, commit)
-	if failure, ok := remote.AsFailure(err); ok {
-		return none, remote.Failf(failure.Code, "%s %s", s.Ref, failure.Message)
+	if failure, ok := remote.AsError(err); ok {
+		return none, remote.Errorf(failure.Code, "%s %s", s.Ref, failure.Message)
 	}
 	if len(data) > remote.MaxBytes {
 		return none, s.tooLarge(remote.MaxBytes)
@@ -130,7 +130,7 @@ func (s *session) fetchCommit(ctx context.Context, store *filesystem.Storage, di
 	found = slices.DeleteFunc(found, func(h plumbing.Hash) bool { return !strings.HasPrefix(h.String(), wanted) })
 	if err != nil || len(found) != 1 {
 		const text = "%s has no commit %s: choose another revision, or run `mainstay lock --update`"
-		return plumbing.ZeroHash, cmp.Or(err, remote.Failf(object.CodeUndeclaredReference, text, s.Ref, wanted))
+		return plumbing.ZeroHash, cmp.Or(err, remote.Errorf(object.CodeUndeclaredReference, text, s.Ref, wanted))
 	}
 	return found[0], nil
 }

@@ -34,20 +34,20 @@ var retryPolicy = &retry.GenericPolicy{
 	MaxRetry: 3,
 }
 
-// explainRefusal turns an error of the Rule into a Failure. That is not a policy violation, which would mean that all
+// explainRefusal turns an error of the Rule into an Error. That is not a policy violation, which would mean that all
 // objects of the commit are known.
 func explainRefusal(request remote.Request, err error) error {
 	switch {
 	case errors.Is(err, netguard.ErrForbidden):
 		const text = "inputs may not come from link-local, unspecified, multicast or metadata addresses"
-		return remote.Failf(object.CodeInvalidValue, text)
+		return remote.Errorf(object.CodeInvalidValue, text)
 	case errors.Is(err, netguard.ErrNotAllowed):
 		host := "that host"
 		if last, ok := errors.AsType[*url.Error](err); ok && remote.ParseURL(last.URL) != nil {
 			host = display.Shorten(remote.ParseURL(last.URL).Host) // it differs after a redirect
 		}
 		const text = "%s leads to an internal address: add %s to the servers' --allowed-hosts"
-		return remote.Failf(object.CodeInvalidValue, text, request.Ref, host)
+		return remote.Errorf(object.CodeInvalidValue, text, request.Ref, host)
 	}
 	return err
 }
@@ -67,7 +67,7 @@ type session struct {
 func (c *Client) newSession(ctx context.Context, request remote.Request) (*session, error) {
 	s := &session{Request: request, url: remote.ParseURL(request.URL), userConfig: c.UserConfig}
 	if s.url == nil {
-		return nil, remote.Failf(object.CodeInvalidValue, "the address has no host")
+		return nil, remote.Errorf(object.CodeInvalidValue, "the address has no host")
 	}
 	s.readSecrets(ctx)
 	config, err := s.tlsConfig()
@@ -123,7 +123,7 @@ func (s *session) RoundTrip(req *http.Request) (*http.Response, error) {
 func (s *session) get(ctx context.Context, address *url.URL) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String(), nil)
 	if err != nil || address.Scheme != "http" && address.Scheme != "https" {
-		return nil, remote.Failf(object.CodeInvalidValue, "%s: the address of the download is not HTTP", s.Ref)
+		return nil, remote.Errorf(object.CodeInvalidValue, "%s: the address of the download is not HTTP", s.Ref)
 	}
 	resp, err := s.client.Do(req)
 	if err != nil {
@@ -142,7 +142,7 @@ func (s *session) statusError(status int, what string) error {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return s.denied()
 	case http.StatusNotFound, http.StatusGone:
-		return remote.Failf(object.CodeUndeclaredReference, "%s does not exist", display.Printable(what))
+		return remote.Errorf(object.CodeUndeclaredReference, "%s does not exist", display.Printable(what))
 	}
 	return fmt.Errorf("status %d %s", status, http.StatusText(status))
 }
@@ -157,7 +157,7 @@ func (s *session) download(ctx context.Context, address *url.URL) ([]byte, error
 }
 
 func (s *session) tooLarge(limit int64) error {
-	return remote.Failf(object.CodeLimitExceeded, "%s: the download has more than %d MiB", s.Ref, limit>>20)
+	return remote.Errorf(object.CodeLimitExceeded, "%s: the download has more than %d MiB", s.Ref, limit>>20)
 }
 
 // limit returns a reader that fails after the given number of bytes.

@@ -40,9 +40,9 @@ func (s *session) artifact(ctx context.Context) (remote.Download, error) {
 	case errors.Is(err, auth.ErrBasicCredentialNotFound):
 		err = s.denied()
 	case errors.Is(err, errdef.ErrInvalidReference):
-		err = remote.Failf(object.CodeInvalidValue, "%s is not a valid reference to a registry", s.Ref)
+		err = remote.Errorf(object.CodeInvalidValue, "%s is not a valid reference to a registry", s.Ref)
 	case errors.Is(err, content.ErrMismatchedDigest):
-		err = remote.Failf(object.CodeDigestMismatch, "%s: the registry's bytes differ from their digest", s.Ref)
+		err = remote.Errorf(object.CodeDigestMismatch, "%s: the registry's bytes differ from their digest", s.Ref)
 	}
 	return download, err
 }
@@ -97,7 +97,7 @@ func (s *session) chooseTag(ctx context.Context, repo *registry.Repository) (ver
 			versions = append(versions, strings.ReplaceAll(tag, "_", "+"))
 		}
 		if len(versions) > maxTags {
-			return remote.Failf(object.CodeLimitExceeded, "%s has more than %d tags", s.Ref, maxTags)
+			return remote.Errorf(object.CodeLimitExceeded, "%s has more than %d tags", s.Ref, maxTags)
 		}
 		return nil
 	})
@@ -123,7 +123,7 @@ func (s *session) chooseLayer(text []byte) (layer ocispec.Descriptor, err error)
 	}
 	switch {
 	case layer.Digest.Validate() != nil:
-		return layer, remote.Failf(object.CodeInvalidReference, "%s has no layer of the right media type", s.Ref)
+		return layer, remote.Errorf(object.CodeInvalidReference, "%s has no layer of the right media type", s.Ref)
 	case layer.Size > remote.MaxBytes:
 		return layer, s.tooLarge(remote.MaxBytes)
 	}

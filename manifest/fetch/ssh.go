@@ -60,7 +60,7 @@ func (s *session) connectSSH(ctx context.Context, dir string) (uploadPack, error
 		name = strings.TrimPrefix(name, "/")
 	}
 	if strings.ContainsAny(name, "'\n") || strings.HasPrefix(name, "-") {
-		return nil, remote.Failf(object.CodeInvalidValue, "%s is not a valid address of a repository", s.Ref)
+		return nil, remote.Errorf(object.CodeInvalidValue, "%s is not a valid address of a repository", s.Ref)
 	}
 	return &sshUploadPack{conn, in, out}, errors.Join(inErr, outErr, command.Start("git-upload-pack '"+name+"'"))
 }
@@ -79,7 +79,7 @@ func (s *session) sshConfig(address, dir string) (*ssh.ClientConfig, error) {
 	}
 	hosts, err := knownhosts.NewDB(file)
 	if err != nil {
-		return nil, remote.Failf(object.CodeInvalidValue, "%s: known_hosts is not valid", s.Ref)
+		return nil, remote.Errorf(object.CodeInvalidValue, "%s: known_hosts is not valid", s.Ref)
 	}
 	signers, err := s.sshKeys(home)
 	return &ssh.ClientConfig{
@@ -94,7 +94,7 @@ func (s *session) sshKeys(home string) (signers []ssh.Signer, err error) {
 	if key := s.secret.first("identity", "sshPrivateKey"); key != nil {
 		keys, err := gitssh.NewPublicKeys("", key, s.secret.text("password"))
 		if err != nil {
-			return nil, remote.Failf(object.CodeInvalidValue, "%s: the SSH key is not valid", s.Ref)
+			return nil, remote.Errorf(object.CodeInvalidValue, "%s: the SSH key is not valid", s.Ref)
 		}
 		return []ssh.Signer{keys.Signer}, nil
 	}

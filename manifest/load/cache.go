@@ -45,8 +45,8 @@ func (c *manifestCache) put(id string, m *decode.Manifest) {
 
 // add puts a manifest into the young generation. The caller must hold mu.
 func (c *manifestCache) add(id string, m *decode.Manifest) {
-	cost := entryBytes + len(m.Parts)*partBytes
-	if m.Parts == nil { // otherwise the text is counted in the cache entries of the parts
+	cost := entryBytes + len(m.Chunks)*partBytes
+	if m.Chunks == nil { // otherwise the text is counted in the cache entries of the parts
 		cost += m.Size + int(m.AliasBytes)
 	}
 	c.bytes += cost

@@ -33,11 +33,11 @@ func TestCacheIsBoundedAndKeepsWhatIsUsed(t *testing.T) {
 // Versions of a large file share nearly all parts, but each version has a list of them, which costs memory.
 func TestCacheEvictsVersionsOfLargeFile(t *testing.T) {
 	var c manifestCache
-	parts := make([]decode.Part, limits.Objects)
+	parts := make([]decode.Chunk, limits.Objects)
 	for i := range 1000 {
-		c.put(fmt.Sprint(i), &decode.Manifest{Parts: parts})
+		c.put(fmt.Sprint(i), &decode.Manifest{Chunks: parts})
 	}
-	listed := uintptr(len(c.young)+len(c.old)) * uintptr(len(parts)) * reflect.TypeFor[decode.Part]().Size()
+	listed := uintptr(len(c.young)+len(c.old)) * uintptr(len(parts)) * reflect.TypeFor[decode.Chunk]().Size()
 	if listed > 2*maxCacheBytes {
 		t.Errorf("%d versions are kept, whose lists take %d MiB", len(c.young)+len(c.old), listed>>20)
 	}

@@ -132,7 +132,7 @@ func noClusterKey(at source.Place, more int) object.Problem {
 // unseal is a sealed.Unseal.
 func (l *Loader) unseal(
 	ctx context.Context, secrets []*sealed.Secret, keys [][]byte,
-) (encrypted.Plaintexts, []sealed.Failure, error) {
+) (encrypted.Plaintexts, []sealed.Problem, error) {
 	return l.opener.Open(ctx, secrets, keys, gotemplate.InChild(cmp.Or(l.Program, child.Self)))
 }
 

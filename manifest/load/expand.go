@@ -27,15 +27,15 @@ type expansion struct {
 	lookups *lookups
 	used    []Entry  // the files of the repository that it uses
 	taken   []string // the files that are no longer manifests, by their paths as problems show them
-	notes   []source.Finding
+	notes   []source.Note
 	// problems are those of the object itself. It then has no applications.
 	problems     []object.Problem
-	applications []*application
+	applications []*builtApplication
 	err          error // it fails the load only if the object is still declared in the end
 }
 
-// application is an application with its rendered units.
-type application struct {
+// builtApplication is an application with its rendered units.
+type builtApplication struct {
 	*source.Application
 	problems []object.Problem // why it has no units
 	units    []renderedUnit
@@ -290,7 +290,7 @@ func (p *pass) expand(ctx context.Context, x *index, d indexed) *expansion {
 	}
 	for _, app := range declared {
 		app.Skipped = skip.Application(app, scope.Cluster)
-		built := &application{Application: app}
+		built := &builtApplication{Application: app}
 		e.applications = append(e.applications, built)
 		if e.err == nil {
 			built.problems, e.err = splitError(p.build(ctx, built))
@@ -300,7 +300,7 @@ func (p *pass) expand(ctx context.Context, x *index, d indexed) *expansion {
 }
 
 // build renders the units of an application, unless it is skipped.
-func (p *pass) build(ctx context.Context, app *application) error {
+func (p *pass) build(ctx context.Context, app *builtApplication) error {
 	if app.Skipped != nil {
 		return nil
 	}

@@ -23,7 +23,7 @@ func (l *Loader) decodeContent(ctx context.Context, name string, data []byte) *d
 	if err != nil {
 		return nil
 	}
-	m := &decode.Manifest{Parts: parts, Size: len(data)}
+	m := &decode.Manifest{Chunks: parts, Size: len(data)}
 	if slices.ContainsFunc(parts, needsWholeFile) {
 		m = decodeFile(ctx, name, data)
 	}
@@ -34,17 +34,17 @@ func (l *Loader) decodeContent(ctx context.Context, name string, data []byte) *d
 }
 
 // needsWholeFile reports whether a part has a problem, whose message may depend on other documents, or is encrypted.
-func needsWholeFile(p decode.Part) bool {
+func needsWholeFile(p decode.Chunk) bool {
 	return len(p.Problems) > 0 || !p.Unparsed.IsEmpty() || len(p.Encrypted) > 0
 }
 
 // decodeParts decodes a large file document by document. It fails only if ctx is done.
-func (l *Loader) decodeParts(ctx context.Context, name string, documents []yamltree.Section) ([]decode.Part, error) {
-	parts := make([]decode.Part, len(documents))
+func (l *Loader) decodeParts(ctx context.Context, name string, documents []yamltree.Section) ([]decode.Chunk, error) {
+	parts := make([]decode.Chunk, len(documents))
 	inParallel(len(documents), runtime.GOMAXPROCS(0), func(i int) {
 		if ctx.Err() == nil {
 			d := documents[i]
-			parts[i] = decode.Part{Manifest: l.decodePart(ctx, name, d.Text), LinesBefore: d.LinesBefore}
+			parts[i] = decode.Chunk{Manifest: l.decodePart(ctx, name, d.Text), LinesBefore: d.LinesBefore}
 		}
 	})
 	return parts, context.Cause(ctx)

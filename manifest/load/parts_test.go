@@ -96,11 +96,11 @@ func TestChangeOfALargeFileDecodesWhatChanged(t *testing.T) {
 	text := manyDocuments(plain.LargeFile)
 	before := load.DecodeContent(&l, "all.yaml", []byte(text))
 	after := load.DecodeContent(&l, "all.yaml", []byte("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: new}\n"+text))
-	if len(before.Parts) < 100 || len(after.Parts) != len(before.Parts)+1 {
-		t.Fatalf("%d parts, then %d", len(before.Parts), len(after.Parts))
+	if len(before.Chunks) < 100 || len(after.Chunks) != len(before.Chunks)+1 {
+		t.Fatalf("%d parts, then %d", len(before.Chunks), len(after.Chunks))
 	}
-	for i, p := range before.Parts {
-		if after.Parts[i+1].Manifest != p.Manifest {
+	for i, p := range before.Chunks {
+		if after.Chunks[i+1].Manifest != p.Manifest {
 			t.Fatalf("part %d was decoded again", i)
 		}
 	}

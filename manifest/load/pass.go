@@ -188,7 +188,7 @@ func (e *expansion) addTo(t *manifest.Decoded) {
 		t.Rendered = append(t.Rendered, manifest.Rendered{Manifest: m, Application: app})
 	}
 	if len(e.notes) > 0 {
-		add(nil, &decode.Manifest{Findings: e.notes})
+		add(nil, &decode.Manifest{Notes: e.notes})
 	}
 	if len(e.problems) > 0 { // it counts as an application that cannot run
 		app := &source.Application{ID: e.object.ID, Object: e.object}
@@ -199,19 +199,19 @@ func (e *expansion) addTo(t *manifest.Decoded) {
 		t.Applications = append(t.Applications, app.Application)
 		switch {
 		case app.Skipped != nil:
-			note := source.Finding{Note: *app.Skipped, Cause: app.Skipped.Message}
-			add(app.Application, &decode.Manifest{Findings: []source.Finding{note}})
+			note := source.Note{Problem: *app.Skipped, Cause: app.Skipped.Message}
+			add(app.Application, &decode.Manifest{Notes: []source.Note{note}})
 		case len(app.problems) > 0:
 			add(app.Application, failedManifest(app.problems))
 		}
 		if app.Skipped == nil && len(app.Notes) > 0 {
-			add(app.Application, &decode.Manifest{Findings: app.Notes})
+			add(app.Application, &decode.Manifest{Notes: app.Notes})
 		}
 		if app.Digest != "" {
 			const text = "has values that are encrypted as a whole, so `lint` and `plan` render the chart without " +
 				"them: for exact plans, give each encrypted value its own key and a targetPath"
-			note := source.Finding{Note: app.Object.Problem(object.CodeSkipped, "", text), Cause: text}
-			add(app.Application, &decode.Manifest{Findings: []source.Finding{note}})
+			note := source.Note{Problem: app.Object.Problem(object.CodeSkipped, "", text), Cause: text}
+			add(app.Application, &decode.Manifest{Notes: []source.Note{note}})
 		}
 		for _, unit := range app.units {
 			add(app.Application, unit.Manifest)

@@ -13,10 +13,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 )
 
-// The checks treat placeholders like any other values. Findings that may be due to a placeholder are removed
+// The checks treat placeholders like any other values. Problems that may be due to a placeholder are removed
 // afterwards, so a new check need not know about encryption.
 
-// doubts identifies the findings that may be caused by placeholders.
+// doubts identifies the problems that may be caused by placeholders.
 type doubts struct {
 	objects       map[string]decode.Located // the objects with placeholders, by title
 	hasUnverified bool
@@ -33,7 +33,7 @@ func doubtsOf(all []decode.Located) doubts {
 	return found
 }
 
-// valueCodes are the codes of findings that can depend on the values of fields.
+// valueCodes are the codes of problems that can depend on the values of fields.
 var valueCodes = []object.ProblemCode{
 	object.CodeInvalidValue, object.CodeUnsupportedValue, object.CodeMissingField, object.CodeSuspiciousValue,
 	object.CodeUndeclaredReference, object.CodeInvalidReference, object.CodeConflict, object.CodeAdmissionDenied,

@@ -12,20 +12,20 @@ import (
 // applyPolicies adds what package policy finds. That never depends on placeholders.
 func (r *result) applyPolicies(ctx context.Context, t manifest.Decoded, policies policy.Checker) error {
 	tree := policy.Tree{Objects: r.Objects, Partial: t.Partial, Invalid: len(r.Problems) > 0}
-	findings, err := policies.CheckTree(ctx, tree)
-	if err != nil || len(findings) == 0 {
+	found, err := policies.CheckTree(ctx, tree)
+	if err != nil || len(found) == 0 {
 		return err
 	}
-	problems, notes := policyProblems(findings)
+	problems, notes := policyProblems(found)
 	r.Problems = manifest.SortProblems(append(r.Problems, t.WithoutWaived(problems)...))
 	r.Notes = append(notes, r.Notes...)
 	return nil
 }
 
-// policyProblems adds file and line to the findings of package policy. It keeps one note for each cause.
-func policyProblems(findings []policy.Finding) (problems, notes []object.Problem) {
+// policyProblems adds file and line to the problems of package policy. It keeps one note for each cause.
+func policyProblems(found []policy.Problem) (problems, notes []object.Problem) {
 	var groups manifest.NoteGroups
-	for _, f := range findings {
+	for _, f := range found {
 		locate := func() object.Problem {
 			p := f.Object.FieldProblem(f.Code, f.Field, "%s", f.Message)
 			p.Subject = f.Subject

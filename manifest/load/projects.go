@@ -22,10 +22,10 @@ func (p *pass) expandProjects(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	e.applications = make([]*application, len(apps))
+	e.applications = make([]*builtApplication, len(apps))
 	errs := make([]error, len(apps))
 	inParallel(len(apps), cap(p.slots), func(i int) {
-		e.applications[i] = &application{Application: apps[i]}
+		e.applications[i] = &builtApplication{Application: apps[i]}
 		errs[i] = p.build(ctx, e.applications[i])
 	})
 	if err := cmp.Or(errs...); err != nil {

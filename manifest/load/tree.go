@@ -76,7 +76,7 @@ func WithModes(files map[string][]byte, modes Modes, subdir, prefix string) Tree
 
 // withRemoteFailure turns an error into a problem if the files of a remote input have caused it.
 func withRemoteFailure(tree Tree, problems []object.Problem, err error) ([]object.Problem, error) {
-	failure, ok := remote.AsFailure(err)
+	failure, ok := remote.AsError(err)
 	if !ok {
 		return problems, err
 	}

@@ -111,7 +111,7 @@ func withoutDoubtfulProblems(m *decode.Manifest) *decode.Manifest {
 	return &decode.Manifest{
 		Unparsed:  decode.Unparsed{All: true},
 		Encrypted: m.Encrypted,
-		Findings:  []source.Finding{{Note: note, Cause: note.Message}},
+		Notes:     []source.Note{{Problem: note, Cause: note.Message}},
 		Releases:  m.Releases,
 		Hidden:    m.Hidden,
 	}

@@ -53,7 +53,7 @@ func (r *run) applyPolicies(ctx context.Context, objects []decode.Located) {
 			continue
 		}
 		key := digestOf(inputs[""], inputs[d.ID.Namespace], contentOf(d))
-		evaluate := func() []Remark { return r.evaluate(ctx, defaults.subjects(d), relevant) }
+		evaluate := func() []Violation { return r.evaluate(ctx, defaults.subjects(d), relevant) }
 		r.add(d, r.cached(key, evaluate)...)
 	}
 }
@@ -113,8 +113,8 @@ type evaluation struct {
 
 // evaluate applies bindings to a declared object and to the objects that controllers would create for it. A policy that
 // matches several of these reports each message once.
-func (r *run) evaluate(ctx context.Context, subjects []subject, bindings []*binding) (remarks []Remark) {
-	seen := map[Remark]bool{}
+func (r *run) evaluate(ctx context.Context, subjects []subject, bindings []*binding) (remarks []Violation) {
+	seen := map[Violation]bool{}
 	for _, s := range subjects {
 		for _, remark := range r.evaluateSubject(ctx, s, bindings) {
 			cause := remark
@@ -131,7 +131,7 @@ func (r *run) evaluate(ctx context.Context, subjects []subject, bindings []*bind
 	return remarks
 }
 
-func (r *run) evaluateSubject(ctx context.Context, s subject, bindings []*binding) []Remark {
+func (r *run) evaluateSubject(ctx context.Context, s subject, bindings []*binding) []Violation {
 	var namespace *corev1.Namespace
 	if s.kind.Namespaced {
 		namespace = r.namespace(s.GetNamespace())
@@ -166,8 +166,10 @@ func (r *run) evaluateSubject(ctx context.Context, s subject, bindings []*bindin
 	return remarks
 }
 
-// evaluationsFor returns the evaluations that a subject needs, and remarks for the bindings that lack parameters.
-func evaluationsFor(s subject, namespace *corev1.Namespace, bindings []*binding) (all []evaluation, missing []Remark) {
+// evaluationsFor returns the evaluations that a subject needs, and notes for the bindings that lack parameters.
+func evaluationsFor(
+	s subject, namespace *corev1.Namespace, bindings []*binding,
+) (all []evaluation, missing []Violation) {
 	for _, b := range bindings {
 		if !b.matches(s, namespace) || len(all) > maxEvaluations {
 			continue
@@ -200,8 +202,8 @@ func (b *binding) ignoresErrors() bool {
 	return b.policySpec.FailurePolicy != nil && *b.policySpec.FailurePolicy == admissionv1.Ignore
 }
 
-func (b *binding) remarkFor(s subject, failure kube.PolicyFailure) Remark {
-	remark := Remark{
+func (b *binding) remarkFor(s subject, failure kube.PolicyFailure) Violation {
+	remark := Violation{
 		Code:    object.CodePolicyViolation,
 		Subject: b.spec.PolicyName,
 		Field:   s.field(failure.Field),
@@ -215,13 +217,13 @@ func (b *binding) remarkFor(s subject, failure kube.PolicyFailure) Remark {
 }
 
 // stop ends the evaluation of expressions. If a limit was exceeded, it returns a problem with the message.
-func (r *run) stop(ctx context.Context, err error, message string) []Remark {
+func (r *run) stop(ctx context.Context, err error, message string) []Violation {
 	r.stopped = true
 	switch {
 	case ctx.Err() != nil:
 		r.err = context.Cause(ctx)
 	case errors.Is(err, child.ErrLimitExceeded):
-		return []Remark{{Code: object.CodeLimitExceeded, Message: message}}
+		return []Violation{{Code: object.CodeLimitExceeded, Message: message}}
 	default:
 		r.err = err
 	}

@@ -13,14 +13,14 @@ import (
 // ready to use. It is safe for concurrent use.
 type Cache struct {
 	mu         sync.Mutex
-	young, old map[digest][]Remark // guarded by mu
-	size       int                 // the entries and remarks in young; guarded by mu
+	young, old map[digest][]Violation // guarded by mu
+	size       int                    // the entries and notes in young; guarded by mu
 }
 
 // maxCacheSize leaves room for the largest tree, with a few notes for each object.
 const maxCacheSize = 4 * limits.Objects
 
-func (c *Cache) get(key digest) ([]Remark, bool) {
+func (c *Cache) get(key digest) ([]Violation, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if remarks, ok := c.young[key]; ok {
@@ -33,16 +33,16 @@ func (c *Cache) get(key digest) ([]Remark, bool) {
 	return remarks, ok
 }
 
-func (c *Cache) put(key digest, remarks []Remark) {
+func (c *Cache) put(key digest, remarks []Violation) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.add(key, remarks)
 }
 
 // add stores a result. The caller must hold mu.
-func (c *Cache) add(key digest, remarks []Remark) {
+func (c *Cache) add(key digest, remarks []Violation) {
 	if c.young == nil || c.size > maxCacheSize {
-		c.old, c.young = c.young, map[digest][]Remark{}
+		c.old, c.young = c.young, map[digest][]Violation{}
 		c.size = 0
 	}
 	c.young[key] = remarks
@@ -51,7 +51,7 @@ func (c *Cache) add(key digest, remarks []Remark) {
 
 // cached returns the result of compute, or nothing once the run has stopped. A result that stops the run is not cached,
 // because the limits are cumulative over the life of the process.
-func (r *run) cached(key digest, compute func() []Remark) []Remark {
+func (r *run) cached(key digest, compute func() []Violation) []Violation {
 	if r.stopped {
 		return nil
 	}

@@ -59,7 +59,7 @@ func (m *Minimum) CANetwork(active *object.CertificatesSpec) netguard.Rule {
 
 // unlistedHosts reports the addresses in an object that are not listed. Public ones must be listed too, because a
 // verdict must not depend on DNS.
-func (m *Minimum) unlistedHosts(d decode.Located) []Remark {
+func (m *Minimum) unlistedHosts(d decode.Located) []Violation {
 	if m.Network().Scope == netguard.Anywhere {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (m *Minimum) unlistedHosts(d decode.Located) []Remark {
 		field := "spec.provider." + name + ".server"
 		needsService := vault != nil && !m.listsStores
 		if needsService && (hasEncrypted(d, field) || !isService(vault.Server)) {
-			return []Remark{mustBeListed(field, "--secret-store-hosts")}
+			return []Violation{mustBeListed(field, "--secret-store-hosts")}
 		}
 	}
 	return nil
@@ -87,8 +87,8 @@ func hasEncrypted(d decode.Located, field string) bool {
 	return false
 }
 
-func mustBeListed(field, flag string) Remark {
-	return Remark{
+func mustBeListed(field, flag string) Violation {
+	return Violation{
 		Code:    object.CodePolicyViolation,
 		Subject: flag,
 		Field:   field,
@@ -96,7 +96,7 @@ func mustBeListed(field, flag string) Remark {
 	}
 }
 
-func (m *Minimum) unlistedSettings(d decode.Located, spec object.ClusterSpec) (remarks []Remark) {
+func (m *Minimum) unlistedSettings(d decode.Located, spec object.ClusterSpec) (remarks []Violation) {
 	require := func(field string, isListed bool) {
 		if hasEncrypted(d, field) || !isListed {
 			remarks = append(remarks, mustBeListed(field, "--allowed-hosts"))

@@ -21,14 +21,14 @@ import (
 const debugSubresource = "ephemeralcontainers"
 
 // CheckObject checks one valid object against the Minimum, and against the policies in view if that is not nil.
-func (c Checker) CheckObject(ctx context.Context, view state.Reader, declared *decode.Declaration) ([]Finding, error) {
+func (c Checker) CheckObject(ctx context.Context, view state.Reader, declared *decode.Declaration) ([]Problem, error) {
 	d := decode.Located{Declaration: declared}
 	r := c.newRun(c.Recorded.mark(liveInputs(view, d.ID.Namespace)))
 	defer r.process.close()
 	r.add(d, r.security(d)...)
 	r.add(d, r.Minimum.unlistedHosts(d)...)
 	r.applyPolicies(ctx, []decode.Located{d})
-	return r.findings, r.err
+	return r.found, r.err
 }
 
 // CheckDebug checks a new debug container. As in Kubernetes, the whole Pod must pass its Pod Security Standards, and
@@ -36,7 +36,7 @@ func (c Checker) CheckObject(ctx context.Context, view state.Reader, declared *d
 func (c Checker) CheckDebug(
 	ctx context.Context, view state.Reader, pod *corev1.Pod, added corev1.EphemeralContainer,
 	user authenticationv1.UserInfo,
-) ([]Finding, error) {
+) ([]Problem, error) {
 	old, changed := *pod, *pod
 	old.Spec.EphemeralContainers = nil // earlier ones cannot be removed, so they must not block this one
 	changed.Spec.EphemeralContainers = []corev1.EphemeralContainer{added}
@@ -48,7 +48,7 @@ func (c Checker) CheckDebug(
 	s.subresource, s.old = debugSubresource, &old
 	s.user = &user
 	r.add(d, r.evaluate(ctx, []subject{s}, r.bindings())...)
-	return r.findings, r.err
+	return r.found, r.err
 }
 
 // liveInputs returns the stored policies, and the objects that their results for a namespace depend on.

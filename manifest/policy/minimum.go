@@ -48,7 +48,7 @@ func NewMinimum(level string, exempt []string) (*Minimum, error) {
 
 // SetObjects sets the content of --policies, which must be valid. It returns problems for the objects that would have
 // no effect, and for references to anything outside of them. Call it before the Minimum is used.
-func (m *Minimum) SetObjects(objects []decode.Located) []Finding {
+func (m *Minimum) SetObjects(objects []decode.Located) []Problem {
 	m.objects, m.approved = objects, map[decode.Identity]object.Object{}
 	r := &run{objects: objects}
 	used := map[*decode.Declaration]bool{}
@@ -58,7 +58,7 @@ func (m *Minimum) SetObjects(objects []decode.Located) []Finding {
 			used[params.Declaration] = true
 		}
 		if b.usesParams() && len(b.params) == 0 {
-			r.add(b.Located, Remark{
+			r.add(b.Located, Violation{
 				Code:    object.CodeUndeclaredReference,
 				Field:   "spec.paramRef",
 				Message: "selects nothing in this directory: a server's policy takes no parameters from Git",
@@ -80,12 +80,12 @@ func (m *Minimum) SetObjects(objects []decode.Located) []Finding {
 			why = "binds a policy that is not in this directory"
 		}
 		if len(d.Encrypted) > 0 {
-			r.add(d, Remark{Code: object.CodeInvalidFile, Message: "must not be encrypted"})
+			r.add(d, Violation{Code: object.CodeInvalidFile, Message: "must not be encrypted"})
 		} else if why != "" && !used[d.Declaration] {
-			r.add(d, Remark{Code: object.CodeNoEffect, Message: why})
+			r.add(d, Violation{Code: object.CodeNoEffect, Message: why})
 		}
 	}
-	return r.findings
+	return r.found
 }
 
 // appliesTo reports whether the Pod Security level applies to a namespace.

@@ -30,7 +30,7 @@ var evaluator = sync.OnceValue(func() standards.Evaluator {
 })
 
 // namespaceLabelProblems reports the Pod Security labels of a namespace that are invalid.
-func namespaceLabelProblems(d decode.Located) (problems []Remark) {
+func namespaceLabelProblems(d decode.Located) (problems []Violation) {
 	if _, ok := d.Object.(*corev1.Namespace); !ok {
 		return nil
 	}
@@ -38,7 +38,7 @@ func namespaceLabelProblems(d decode.Located) (problems []Remark) {
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		if why := labelProblem(key, labels[key]); why != "" {
 			field := "metadata.labels[" + key + "]"
-			problems = append(problems, Remark{Code: object.CodePodSecurity, Field: field, Message: why})
+			problems = append(problems, Violation{Code: object.CodePodSecurity, Field: field, Message: why})
 		}
 	}
 	return problems
@@ -93,8 +93,8 @@ func (s standard) subject() string {
 	return s.mode + " " + string(s.Level)
 }
 
-func (s standard) remark(v violation) Remark {
-	return Remark{
+func (s standard) remark(v violation) Violation {
+	return Violation{
 		Code:    object.CodePodSecurity,
 		Subject: s.subject(),
 		Field:   v.field,
@@ -138,8 +138,8 @@ func templateOf(obj object.Object, kind object.Kind) (*corev1.PodTemplateSpec, s
 	return nil, ""
 }
 
-// podSecurity returns one remark for each field of an object that violates a standard of its namespace.
-func (r *run) podSecurity(d decode.Located) (remarks []Remark) {
+// podSecurity returns one note for each field of an object that violates a standard of its namespace.
+func (r *run) podSecurity(d decode.Located) (remarks []Violation) {
 	if pod, _ := templateOf(d.Object, d.Kind); pod == nil {
 		return nil
 	}

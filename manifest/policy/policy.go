@@ -23,14 +23,14 @@ type Checker struct {
 	Recorded RecordedFunc  // must be set if objects come from the store
 }
 
-// Finding is a problem or a note about one object. It never repeats a value of the object.
-type Finding struct {
+// Problem is a problem or a note about one object. It never repeats a value of the object.
+type Problem struct {
 	Object decode.Located
-	Remark
+	Violation
 }
 
-// Remark is the part of a Finding that does not depend on where the object is declared.
-type Remark struct {
+// Violation is the part of a Problem that does not depend on where the object is declared.
+type Violation struct {
 	Code    object.ProblemCode
 	Subject string
 	Field   string
@@ -49,7 +49,7 @@ type Tree struct {
 
 // CheckTree validates the policies of a tree, and applies them and the Minimum to its objects. An error means that the
 // tree could not be checked.
-func (c Checker) CheckTree(ctx context.Context, t Tree) ([]Finding, error) {
+func (c Checker) CheckTree(ctx context.Context, t Tree) ([]Problem, error) {
 	t.Objects = c.Recorded.mark(t.Objects)
 	r := c.newRun(t.Objects)
 	defer r.process.close()
@@ -58,7 +58,7 @@ func (c Checker) CheckTree(ctx context.Context, t Tree) ([]Finding, error) {
 	}
 	usable := r.validatePolicies(ctx, t)
 	if t.Partial {
-		return r.findings, r.err
+		return r.found, r.err
 	}
 	for _, d := range t.Objects {
 		r.add(d, r.security(d)...)
@@ -67,7 +67,7 @@ func (c Checker) CheckTree(ctx context.Context, t Tree) ([]Finding, error) {
 	if usable && !t.Invalid {
 		r.applyPolicies(ctx, t.Objects)
 	}
-	return r.findings, r.err
+	return r.found, r.err
 }
 
 // run is the state of one check.
@@ -76,7 +76,7 @@ type run struct {
 	objects    []decode.Located // the policies, and what they may depend on
 	namespaces map[string]*corev1.Namespace
 	process    *process
-	findings   []Finding
+	found      []Problem
 	stopped    bool  // a limit has been exceeded, or err is set
 	err        error // a failure that the policies did not cause
 }
@@ -96,9 +96,9 @@ func (c Checker) newRun(objects []decode.Located) *run {
 	return r
 }
 
-func (r *run) add(d decode.Located, remarks ...Remark) {
+func (r *run) add(d decode.Located, remarks ...Violation) {
 	for _, remark := range remarks {
-		r.findings = append(r.findings, Finding{d, remark})
+		r.found = append(r.found, Problem{d, remark})
 	}
 }
 
@@ -112,8 +112,8 @@ func (r *run) namespace(name string) *corev1.Namespace {
 	return r.namespaces[name]
 }
 
-// appendNew appends a remark, unless the list has one for the same field.
-func appendNew(list []Remark, fields map[string]bool, remark Remark) []Remark {
+// appendNew appends a note, unless the list has one for the same field.
+func appendNew(list []Violation, fields map[string]bool, remark Violation) []Violation {
 	if fields[remark.Field] {
 		return list
 	}

@@ -33,7 +33,7 @@ var judges = [privilege.Classes]judge{
 const needsApproval = "must match a copy of this object in the servers' --policies directory"
 
 // security checks an object against the Pod Security Standards, and its privileges against the Minimum.
-func (r *run) security(d decode.Located) []Remark {
+func (r *run) security(d decode.Located) []Violation {
 	remarks, m := r.podSecurity(d), r.Minimum
 	namespace := d.ID.Namespace
 	if _, ok := d.Object.(*corev1.Namespace); ok {

@@ -36,13 +36,14 @@ func (r *run) validatePolicies(ctx context.Context, t Tree) bool {
 	}
 	if len(all) > maxPolicyObjects {
 		message := fmt.Sprintf("the tree declares more than %d admission policies and bindings", maxPolicyObjects)
-		r.add(all[maxPolicyObjects], Remark{Code: object.CodeLimitExceeded, Message: message})
+		r.add(all[maxPolicyObjects], Violation{Code: object.CodeLimitExceeded, Message: message})
 		return false
 	}
-	before := len(r.findings)
+	before := len(r.found)
 	for _, d := range all {
 		if len(d.Encrypted) > 0 {
-			r.add(d, Remark{Code: object.CodeInvalidValue, Message: "must not be encrypted, so that lint can apply it"})
+			r.add(d,
+				Violation{Code: object.CodeInvalidValue, Message: "must not be encrypted, so that lint can apply it"})
 		} else if p, ok := d.Object.(*admissionv1.ValidatingAdmissionPolicy); ok {
 			r.add(d, r.compile(ctx, d)...)
 			r.add(d, unsupportedParts(&p.Spec)...)
@@ -51,19 +52,19 @@ func (r *run) validatePolicies(ctx context.Context, t Tree) bool {
 	if len(all) > 0 && !t.Partial && !t.Invalid {
 		r.checkBindings(all)
 	}
-	return !r.stopped && !slices.ContainsFunc(r.findings[before:], func(f Finding) bool { return !f.IsNote })
+	return !r.stopped && !slices.ContainsFunc(r.found[before:], func(f Problem) bool { return !f.IsNote })
 }
 
 // compile returns the errors in a policy's expressions.
-func (r *run) compile(ctx context.Context, d decode.Located) []Remark {
+func (r *run) compile(ctx context.Context, d decode.Located) []Violation {
 	spec := &d.Object.(*admissionv1.ValidatingAdmissionPolicy).Spec
-	return r.cached(digestOf([]byte("compile"), mustJSON(spec)), func() (remarks []Remark) {
+	return r.cached(digestOf([]byte("compile"), mustJSON(spec)), func() (remarks []Violation) {
 		responses, err := r.process.run(ctx, request{}, []evaluation{{policy: spec}})
 		if err != nil {
 			return r.stop(ctx, err, "its expressions take too much time or memory to compile: simplify them")
 		}
 		for _, e := range responses[0].Errors {
-			remarks = append(remarks, Remark{Code: object.CodeInvalidValue, Field: e.Field, Message: e.Message})
+			remarks = append(remarks, Violation{Code: object.CodeInvalidValue, Field: e.Field, Message: e.Message})
 		}
 		return remarks
 	})
@@ -88,7 +89,7 @@ func (r *run) checkBindings(all []decode.Located) {
 		case used[d.Declaration] || len(d.Encrypted) > 0:
 		case isBinding:
 			subject := "ValidatingAdmissionPolicy " + b.Spec.PolicyName
-			r.add(d, Remark{
+			r.add(d, Violation{
 				Code:    object.CodeUndeclaredReference,
 				Subject: subject,
 				Field:   "spec.policyName",
@@ -100,8 +101,8 @@ func (r *run) checkBindings(all []decode.Located) {
 	}
 }
 
-func note(code object.ProblemCode, field, message string) Remark {
-	return Remark{Code: code, Field: field, Message: message, IsNote: true}
+func note(code object.ProblemCode, field, message string) Violation {
+	return Violation{Code: code, Field: field, Message: message, IsNote: true}
 }
 
 var (
@@ -110,7 +111,7 @@ var (
 )
 
 // unsupportedParts returns notes on the parts of a policy that do not work as in Kubernetes.
-func unsupportedParts(spec *admissionv1.ValidatingAdmissionPolicySpec) (notes []Remark) {
+func unsupportedParts(spec *admissionv1.ValidatingAdmissionPolicySpec) (notes []Violation) {
 	add := func(field, message string) { notes = append(notes, note(object.CodeNoEffect, field, message)) }
 	if m := spec.MatchConstraints; m != nil {
 		for i, rule := range m.ResourceRules {

@@ -60,7 +60,7 @@ func PackMembers(members map[string]Member) ([]byte, error) {
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		header := members[name].header(name)
 		if err := w.WriteHeader(header); err != nil {
-			return nil, Failf(object.CodeInvalidFile, "%s cannot be archived", display.Printable(name))
+			return nil, Errorf(object.CodeInvalidFile, "%s cannot be archived", display.Printable(name))
 		}
 		_, _ = w.Write(members[name].Data[:header.Size]) // a buffer does not fail
 	}
@@ -90,10 +90,10 @@ func (m Member) header(name string) *tar.Header {
 }
 
 var (
-	errNotArchive   = Failf(object.CodeInvalidFile, "is not a valid tar.gz archive")
-	errUnsafeMember = Failf(object.CodeInvalidFile, "has a file whose path leaves the archive, or is too long")
-	// ErrTooLarge is the Failure for a tree of files that exceeds the limits.
-	ErrTooLarge = Failf(object.CodeLimitExceeded, "has more than %d files, or more than %d MiB unpacked",
+	errNotArchive   = Errorf(object.CodeInvalidFile, "is not a valid tar.gz archive")
+	errUnsafeMember = Errorf(object.CodeInvalidFile, "has a file whose path leaves the archive, or is too long")
+	// ErrTooLarge is the Error for a tree of files that exceeds the limits.
+	ErrTooLarge = Errorf(object.CodeLimitExceeded, "has more than %d files, or more than %d MiB unpacked",
 		MaxMembers, MaxUnpackedBytes>>20)
 )
 

@@ -13,7 +13,7 @@ const MaxBytes = 64 << 20
 // Fetcher gets the inputs that are not locked. It must be safe for concurrent use.
 type Fetcher interface {
 	// Fetch returns the version that request.Pin names, or else the newest one that matches. An error that is not a
-	// Failure fails the load.
+	// Error fails the load.
 	Fetch(ctx context.Context, request Request) (Download, error)
 }
 
@@ -44,7 +44,7 @@ func (m Memory) Fetch(_ context.Context, request Request) (Download, error) {
 	if download, ok := m[request.Ref]; ok {
 		return download, nil
 	}
-	return Download{}, Failf(object.CodeUndeclaredReference, "%s does not exist", request.Ref)
+	return Download{}, Errorf(object.CodeUndeclaredReference, "%s does not exist", request.Ref)
 }
 
 // fetchingTree is a tree with its own Fetcher.
@@ -88,7 +88,7 @@ func (p Pins) chart(request Request, version string) *object.RemoteInput {
 	return nil
 }
 
-// Check returns a Failure if a Download differs from request.Pin, or is a known version of a chart with other bytes.
+// Check returns an Error if a Download differs from request.Pin, or is a known version of a chart with other bytes.
 func (p Pins) Check(request Request, download Download) error {
 	for _, pin := range []*object.RemoteInput{request.Pin, p.chart(request, download.Resolved)} {
 		switch {
@@ -97,7 +97,8 @@ func (p Pins) Check(request Request, download Download) error {
 		default:
 			const text = "%s is pinned to %s, but its host now serves %s: if you trust the new content, " +
 				"run `mainstay lock --update %s`"
-			return Failf(object.CodeDigestMismatch, text, request.Ref, pin.Digest, download.Digest, request.ShortName())
+			return Errorf(object.CodeDigestMismatch, text, request.Ref, pin.Digest, download.Digest,
+				request.ShortName())
 		}
 	}
 	return nil

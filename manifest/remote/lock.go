@@ -66,7 +66,7 @@ func (l *Lock) Encode() []byte {
 	return text.Bytes()
 }
 
-// ReadLock returns the lock of a tree. It is empty if the tree has none. The error may be a Failure.
+// ReadLock returns the lock of a tree. It is empty if the tree has none. The error may be an Error.
 func ReadLock(ctx context.Context, tree filetree.Tree) (*Lock, error) {
 	l := &Lock{files: map[string]filetree.Entry{}}
 	if err := l.findFiles(ctx, tree, filetree.Entry{}); err != nil {
@@ -83,7 +83,7 @@ func ReadLock(ctx context.Context, tree filetree.Tree) (*Lock, error) {
 	decoder.KnownFields(true)
 	if decoder.Decode(l) != nil || len(l.Inputs) > maxInputs {
 		const text = "%s is not valid: restore it, or delete it and run `mainstay lock`"
-		return nil, Failf(object.CodeInvalidFile, text, LockFile)
+		return nil, Errorf(object.CodeInvalidFile, text, LockFile)
 	}
 	for _, e := range l.Inputs {
 		pin := e.Request().Input()
@@ -100,7 +100,7 @@ func (l *Lock) exists() bool { return l.files[LockFile].Path != "" }
 func (l *Lock) findFiles(ctx context.Context, tree filetree.Tree, dir filetree.Entry) error {
 	entries, err := tree.List(ctx, dir)
 	if _, tooLarge := errors.AsType[*filetree.TooLargeError](err); tooLarge {
-		return Failf(object.CodeLimitExceeded, "%s has too many entries", filetree.OrDot(dir.Path))
+		return Errorf(object.CodeLimitExceeded, "%s has too many entries", filetree.OrDot(dir.Path))
 	}
 	for _, e := range entries {
 		switch {
@@ -118,14 +118,14 @@ func (l *Lock) readFile(ctx context.Context, tree filetree.Tree, name string, li
 	switch l.files[name].Mode {
 	case filetree.ModeFile:
 	case filetree.ModeIgnored:
-		return nil, Failf(object.CodeInvalidFile, "%s is ignored by Git: add it with `git add --force`", shown)
+		return nil, Errorf(object.CodeInvalidFile, "%s is ignored by Git: add it with `git add --force`", shown)
 	default:
 		const text = "%s is missing or is no regular file: run `mainstay lock`, and commit %s"
-		return nil, Failf(object.CodeInvalidFile, text, shown, LockDir)
+		return nil, Errorf(object.CodeInvalidFile, text, shown, LockDir)
 	}
 	data, err := tree.Read(ctx, l.files[name], limit)
 	if _, tooLarge := errors.AsType[*filetree.TooLargeError](err); tooLarge {
-		return nil, Failf(object.CodeLimitExceeded, "%s %s", shown, err)
+		return nil, Errorf(object.CodeLimitExceeded, "%s %s", shown, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", shown, err)
@@ -141,7 +141,7 @@ func (l *Lock) open(ctx context.Context, tree filetree.Tree, pin *object.RemoteI
 		data, err := l.readFile(ctx, tree, name, MaxBytes)
 		if err == nil && DigestOf(data) != pin.Digest {
 			const text = "%s differs from its digest in %s: run `mainstay lock` to restore it"
-			return nil, Failf(object.CodeDigestMismatch, text, display.Printable(name), LockFile)
+			return nil, Errorf(object.CodeDigestMismatch, text, display.Printable(name), LockFile)
 		}
 		return data, err
 	}

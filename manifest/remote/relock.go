@@ -38,7 +38,7 @@ func (r *Resolver) resolveAgain(ctx context.Context, request Request, pin *objec
 		return r.fetch(ctx, request, r.lock.pins)
 	}
 	download, err := r.lock.open(ctx, r.tree, pin, r.cache)
-	if _, isDamaged := AsFailure(err); isDamaged {
+	if _, isDamaged := AsError(err); isDamaged {
 		request.Pin = pin
 		return r.fetch(ctx, request, nil)
 	}

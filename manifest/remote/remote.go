@@ -103,7 +103,7 @@ type Content struct {
 func (c *Content) Bytes(ctx context.Context) ([]byte, error) { return c.read(ctx) }
 
 // Tree returns the files of a Git repository or an Artifact. Its Prefix names the input. It is safe for concurrent use.
-// Its errors may be a Failure.
+// Its errors may be an Error.
 func (c *Content) Tree() filetree.Tree { return c.tree }
 
 // InMemory returns a Content with the given bytes or files.
@@ -117,22 +117,22 @@ func constant(data []byte) func(context.Context) ([]byte, error) {
 	return func(context.Context) ([]byte, error) { return data, nil }
 }
 
-// Failure is an error that a retry cannot fix, so it rejects the tree.
-type Failure struct {
+// Error cannot be fixed by a retry, so it rejects the tree.
+type Error struct {
 	Code             object.ProblemCode
 	Subject, Message string
 }
 
-func (f *Failure) Error() string { return f.Message }
+func (f *Error) Error() string { return f.Message }
 
-// Failf returns a Failure without a Subject.
-func Failf(code object.ProblemCode, format string, args ...any) error {
-	return &Failure{Code: code, Message: fmt.Sprintf(format, args...)}
+// Errorf returns an Error without a Subject.
+func Errorf(code object.ProblemCode, format string, args ...any) error {
+	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// Unavailable returns the Failure for a host that cannot be used.
+// Unavailable returns the Error for a host that cannot be used.
 func Unavailable(host, reason string) error {
-	return &Failure{Code: object.CodeUnavailable, Subject: host, Message: "cannot fetch from " + host + ": " + reason}
+	return &Error{Code: object.CodeUnavailable, Subject: host, Message: "cannot fetch from " + host + ": " + reason}
 }
 
 // OnePerHost returns problems with only the first of those that say that a host is unavailable.
@@ -148,5 +148,5 @@ func OnePerHost(problems []object.Problem) []object.Problem {
 	})
 }
 
-// AsFailure returns the Failure in err's chain.
-func AsFailure(err error) (*Failure, bool) { return errors.AsType[*Failure](err) }
+// AsError returns the Error in err's chain.
+func AsError(err error) (*Error, bool) { return errors.AsType[*Error](err) }

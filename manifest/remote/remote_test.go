@@ -9,7 +9,7 @@ import (
 )
 
 func codeOf(err error) object.ProblemCode {
-	if failure, ok := AsFailure(err); ok {
+	if failure, ok := AsError(err); ok {
 		return failure.Code
 	}
 	return ""

@@ -67,7 +67,7 @@ func (r *Resolver) Get(ctx context.Context, request Request) (*Content, error) {
 	}
 	s := r.slot(request.Key())
 	if s == nil {
-		return nil, Failf(object.CodeLimitExceeded, "the repository has more than %d remote inputs", maxInputs)
+		return nil, Errorf(object.CodeLimitExceeded, "the repository has more than %d remote inputs", maxInputs)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

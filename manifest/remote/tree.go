@@ -82,7 +82,7 @@ func (t *archiveTree) member(ctx context.Context, name string) (Member, error) {
 		return Member{}, fs.ErrNotExist
 	case m.omitted:
 		const text = "%s/%s is not in the lock, which has only the files that were used: run `mainstay lock`"
-		return Member{}, Failf(object.CodeUndeclaredReference, text, t.name, display.Printable(name))
+		return Member{}, Errorf(object.CodeUndeclaredReference, text, t.name, display.Printable(name))
 	case t.used != nil:
 		t.used[name] = true
 	}
@@ -96,8 +96,8 @@ func (t *archiveTree) open(ctx context.Context, download Download) error {
 		return err
 	}
 	members, err := unpack(ctx, data)
-	if failure, ok := AsFailure(err); ok {
-		return Failf(failure.Code, "%s %s", t.name, failure.Message)
+	if failure, ok := AsError(err); ok {
+		return Errorf(failure.Code, "%s %s", t.name, failure.Message)
 	}
 	if err != nil {
 		return fmt.Errorf("unpack %s: %w", t.name, err)

@@ -88,7 +88,7 @@ func (r Ref) displayName(version string) string {
 // maxRefBytes limits the text of a Ref, which Revisions record.
 const maxRefBytes = 2048
 
-// check returns a Failure unless an input may be fetched from the Ref's address.
+// check returns an Error unless an input may be fetched from the Ref's address.
 func (r Ref) check() error {
 	schemes := map[Type]string{
 		Chart:    "https://, http:// or oci://",
@@ -98,13 +98,13 @@ func (r Ref) check() error {
 	}[r.Type]
 	u := ParseURL(r.URL)
 	if u == nil || !strings.Contains(" "+schemes, " "+u.Scheme+"://") {
-		return Failf(object.CodeUnsupportedValue, "the address must begin with %s", schemes)
+		return Errorf(object.CodeUnsupportedValue, "the address must begin with %s", schemes)
 	}
 	if _, hasPassword := u.User.Password(); hasPassword || u.User != nil && u.Scheme != "ssh" && r.Type != Git {
-		return Failf(object.CodeInvalidValue, "the address contains credentials: move them to a Secret")
+		return Errorf(object.CodeInvalidValue, "the address contains credentials: move them to a Secret")
 	}
 	if len(r.URL)+len(r.Name)+len(r.Version)+len(r.Revision) > maxRefBytes {
-		return Failf(object.CodeLimitExceeded, "the address and version have more than %d bytes", maxRefBytes)
+		return Errorf(object.CodeLimitExceeded, "the address and version have more than %d bytes", maxRefBytes)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func withoutOverridden(all []decode.Located) []decode.Located {
 	}
 	last := map[key]*decode.Declaration{}
 	for _, d := range all {
-		if app := d.Application; app != nil && app.Kind == "Application" && len(app.Origins) > 1 {
+		if app := d.Application; app != nil && app.Kind == "Application" && len(app.Artifacts) > 1 {
 			last[key{app, d.SourceID()}] = d.Declaration
 		}
 	}

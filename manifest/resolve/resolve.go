@@ -75,7 +75,7 @@ func (r Resolver) Run(ctx context.Context, t manifest.Decoded) (*Result, error) 
 			a.Imply(c)
 		}
 	}
-	c.Note(withoutRepeats(append(findingNotes(t.Rendered), skipper.componentNotes()...))...)
+	c.Note(withoutRepeats(append(unitNotes(t.Rendered), skipper.componentNotes()...))...)
 	c.Note(skipper.ruleNotes(t.Partial)...)
 	result.Inventories = inventory.Build(c, t)
 	return result, nil

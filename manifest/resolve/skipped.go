@@ -104,9 +104,9 @@ func (s *skipper) countSkipped(t manifest.Decoded) {
 		}
 	}
 	for _, r := range t.Rendered {
-		for _, f := range r.Findings {
-			if skip.IsRuleNote(f.Note) && !isDeclaredItself(r.Application, s.spec) {
-				s.matches[f.Note.Subject]++
+		for _, f := range r.Notes {
+			if skip.IsRuleNote(f.Problem) && !isDeclaredItself(r.Application, s.spec) {
+				s.matches[f.Problem.Subject]++
 			}
 		}
 	}
@@ -278,25 +278,25 @@ func withoutRepeats(notes []object.Problem) []object.Problem {
 	})
 }
 
-// findingNotes returns the notes of all rendered units. It omits a note if any unit found the same location to be
+// unitNotes returns the notes of all rendered units. It omits a note if any unit found the same location to be
 // correct, because a shared component may have a patch that only some overlays need.
-func findingNotes(built []manifest.Rendered) []object.Problem {
-	locationOf := func(f source.Finding) object.Problem {
-		f.Note.Message = ""
-		return f.Note
+func unitNotes(built []manifest.Rendered) []object.Problem {
+	locationOf := func(f source.Note) object.Problem {
+		f.Problem.Message = ""
+		return f.Problem
 	}
 	handled := map[object.Problem]bool{}
 	for _, m := range built {
-		for _, f := range m.Findings {
-			handled[locationOf(f)] = handled[locationOf(f)] || f.Note.Message == ""
+		for _, f := range m.Notes {
+			handled[locationOf(f)] = handled[locationOf(f)] || f.Problem.Message == ""
 		}
 	}
 	var found manifest.NoteGroups
 	for _, m := range built {
-		for _, f := range m.Findings {
+		for _, f := range m.Notes {
 			if !handled[locationOf(f)] {
 				handled[locationOf(f)] = true
-				found.Add(f.Cause, func() object.Problem { return f.Note })
+				found.Add(f.Cause, func() object.Problem { return f.Problem })
 			}
 		}
 	}

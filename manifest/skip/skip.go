@@ -43,15 +43,15 @@ func Project(app *source.Application, cluster object.ClusterSpec) *object.Proble
 
 func applicationNote(app *source.Application, cluster object.ClusterSpec) *object.Problem {
 	for i, rule := range cluster.Skip {
-		byURL := func(o source.Origin) bool { return matchesURL(rule, o.URL) }
+		byURL := func(o source.Artifact) bool { return matchesURL(rule, o.URL) }
 		if Matches(rule, app.ID) || app.Object != nil && Matches(rule, app.Object.ID) ||
-			slices.ContainsFunc(app.Origins, byURL) {
+			slices.ContainsFunc(app.Artifacts, byURL) {
 			return ruleNote(i, source.Place{})
 		}
 	}
 	// Directories of this repository beside a known chart may hold the user's own objects.
 	var known *Component
-	for _, o := range app.Origins {
+	for _, o := range app.Artifacts {
 		c := byOrigin(o, cluster)
 		if c == nil {
 			return nil
@@ -66,12 +66,12 @@ func applicationNote(app *source.Application, cluster object.ClusterSpec) *objec
 
 // Base returns the note that says why a remote base of a kustomization is skipped, or nil if it is fetched.
 func Base(url string, at source.Place, cluster object.ClusterSpec) *object.Problem {
-	return Origin(source.Origin{URL: url}, at, cluster)
+	return Origin(source.Artifact{URL: url}, at, cluster)
 }
 
 // Origin is like Base for any part of an application: one of its sources, a dependency of its chart, or an entry of
 // helmCharts.
-func Origin(o source.Origin, at source.Place, cluster object.ClusterSpec) *object.Problem {
+func Origin(o source.Artifact, at source.Place, cluster object.ClusterSpec) *object.Problem {
 	for i, rule := range cluster.Skip {
 		if matchesURL(rule, o.URL) {
 			return ruleNote(i, at)
@@ -132,7 +132,7 @@ func matchesAny(patterns, text string) bool {
 
 // byOrigin returns the component that a remote chart or base installs, or nil. A directory of the loaded repository is
 // recognized only by the objects in it, since it may also hold the user's own.
-func byOrigin(o source.Origin, cluster object.ClusterSpec) *Component {
+func byOrigin(o source.Artifact, cluster object.ClusterSpec) *Component {
 	if o.URL == "" {
 		return nil
 	}

@@ -12,7 +12,7 @@ func TestOriginsAreRecognized(t *testing.T) {
 		DeployAnyway: []string{"metallb"},
 		Skip:         []object.SkipRule{{URL: "https://example.com/old*"}},
 	}
-	for origin, want := range map[source.Origin]string{
+	for origin, want := range map[source.Artifact]string{
 		{URL: "https://example.com", Chart: "traefik"}:              "traefik",
 		{URL: "oci://example.com/charts/cloudnative-pg"}:            "cloudnative-pg",
 		{URL: "example.com/fluxcd/flux2/manifests/install?ref=v2"}:  "flux",

@@ -21,8 +21,8 @@ type Application struct {
 	ID
 	// Object is the object that declares it, such as the ApplicationSet that generates it. Object.Owner is its parent.
 	Object *Object
-	// Origins say where its manifests come from, as far as that is known without fetching.
-	Origins         []Origin
+	// Artifacts say where its manifests come from, as far as that is known without fetching.
+	Artifacts       []Artifact
 	TargetNamespace string // "" if it has none
 	Keys            string // the composeview.Keys of a Compose project, as JSON
 	CreateNamespace bool   // TargetNamespace is created unless something declares it
@@ -33,7 +33,7 @@ type Application struct {
 	// Limit restricts its objects, as a tenant's service account or project does. See EffectiveLimit.
 	Limit *Limit
 	// Notes are shown unless the application is skipped. Equal causes share one note.
-	Notes []Finding
+	Notes []Note
 	// Build fetches what is needed, and returns the units to render. It is not called if the application is skipped.
 	// Its scope is that of Expand. The error may be Problems.
 	Build func(ctx context.Context) ([]Unit, error)
@@ -51,8 +51,8 @@ type Application struct {
 // IsProject reports whether the application is a Compose project. a may be nil.
 func (a *Application) IsProject() bool { return a != nil && a.Kind == object.ComposeKind }
 
-// Origin is a chart or a directory.
-type Origin struct {
+// Artifact is a chart or a directory.
+type Artifact struct {
 	URL     string // of a Helm repository, an OCI artifact or a Git repository; "" for the loaded repository
 	Path    string // a directory in that repository
 	Chart   string // the name of a chart, if known

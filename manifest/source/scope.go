@@ -66,7 +66,7 @@ func (s *Scope) Fetch(ctx context.Context, request remote.Request, at Place) (*r
 		return nil, Problems{at.Problem(object.CodeInvalidValue, text)}
 	}
 	content, err := s.Remotes.Get(ctx, request)
-	if failure, ok := remote.AsFailure(err); ok {
+	if failure, ok := remote.AsError(err); ok {
 		problem := at.Problem(failure.Code, "%s", failure.Message)
 		problem.Prefixed = true
 		problem.Subject = failure.Subject

@@ -17,7 +17,7 @@ import (
 type Report struct {
 	Object   *Object
 	Problems Problems
-	Notes    []Finding // for Application.Notes
+	Notes    []Note // for Application.Notes
 }
 
 // ReadSpec fills the struct that dst points to from the object's spec; see Report.Decode.
@@ -62,7 +62,7 @@ func (r *Report) Unsupported(remedy string, fields ...string) {
 
 // Note adds a note at a field. Notes with the same message share one line, also across objects.
 func (r *Report) Note(code object.ProblemCode, field, message string) {
-	r.Notes = append(r.Notes, Finding{Note: r.Object.Problem(code, field, "%s", message), Cause: message})
+	r.Notes = append(r.Notes, Note{Problem: r.Object.Problem(code, field, "%s", message), Cause: message})
 }
 
 // NoEffect adds a note at the first of the fields that is set, if any; see IsSet.

@@ -34,7 +34,7 @@ func TestReadSpecFillsStruct(t *testing.T) {
 		t.Errorf("spec %+v, problems %v", spec, report.Problems)
 	}
 	report.NoEffect("it is unused", "spec.prune", "spec.missing", "spec.labels", "spec.path")
-	if len(report.Notes) != 1 || report.Notes[0].Note.Field != "spec.labels" {
+	if len(report.Notes) != 1 || report.Notes[0].Problem.Field != "spec.labels" {
 		t.Errorf("notes %v, want one at the first field that is set", report.Notes)
 	}
 }

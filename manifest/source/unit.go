@@ -26,7 +26,7 @@ type Output struct {
 	Problems []object.Problem // if not empty, the emitted documents are discarded
 	Size     int              // bytes of rendered text
 	Inputs   map[string]int   // the sizes of the unit's files, by path in the repository
-	Findings []Finding
+	Notes    []Note
 
 	Encrypted []EncryptedFile
 	Releases  []Release
@@ -43,8 +43,8 @@ type Output struct {
 // ErrSlow means that a unit was not rendered because that would outlast the context's deadline.
 var ErrSlow = errors.New("building a kustomization takes too long")
 
-// Finding is what one unit reports about one location in its files. Other units may use the same file.
-type Finding struct {
-	Note  object.Problem // the note; its Message is "" if this unit found the location to be correct
-	Cause string         // findings with the same cause share one note
+// Note is what one unit reports about one location in its files. Other units may use the same file.
+type Note struct {
+	Problem object.Problem // the note; its Message is "" if this unit found the location to be correct
+	Cause   string         // notes with the same cause are merged
 }

@@ -40,7 +40,7 @@ func withCharts(t manifest.Decoded, survey *Survey, rejected []resolve.Rejected)
 // was built, that is the chart's own problems, or else all of them. Otherwise its objects' problems decide.
 func shareOf(chart *source.Application, built *decode.Manifest) *decode.Manifest {
 	if chart.Skipped != nil {
-		return &decode.Manifest{Findings: []source.Finding{{Note: *chart.Skipped}}}
+		return &decode.Manifest{Notes: []source.Note{{Problem: *chart.Skipped}}}
 	}
 	if built.Count() > 0 {
 		return &decode.Manifest{}

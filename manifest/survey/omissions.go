@@ -16,8 +16,8 @@ func (s *Surveyor) markBuiltIn(rendered []manifest.Rendered) {
 		}
 	}
 	for _, r := range rendered {
-		for _, f := range r.Findings {
-			installs(s.Of(r.Application), skip.ByName(f.Note.Subject))
+		for _, f := range r.Notes {
+			installs(s.Of(r.Application), skip.ByName(f.Problem.Subject))
 		}
 	}
 	for _, o := range s.Omitted {
@@ -62,11 +62,11 @@ func (s *Surveyor) addOmissions(rendered []manifest.Rendered) {
 		}
 	}
 	for _, r := range rendered {
-		for _, f := range r.Findings {
-			if c := skip.ByName(f.Note.Subject); c != nil {
+		for _, f := range r.Notes {
+			if c := skip.ByName(f.Problem.Subject); c != nil {
 				add(s.Of(r.Application), c, c.Name)
-			} else if skip.IsRuleNote(f.Note) {
-				add(s.Of(r.Application), nil, "what "+f.Note.Subject+" selects")
+			} else if skip.IsRuleNote(f.Problem) {
+				add(s.Of(r.Application), nil, "what "+f.Problem.Subject+" selects")
 			}
 		}
 	}

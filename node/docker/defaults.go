@@ -55,7 +55,8 @@ func (d *containerDefaults) useSlice(ctx context.Context, root string, engine *s
 	d.mu.Lock()
 	managed := engine.CgroupDriver == "systemd"
 	needed := managed && !d.checked
-	if d.checked = managed; !managed {
+	d.checked = managed
+	if !managed {
 		d.parent = ""
 	}
 	d.mu.Unlock()

@@ -54,7 +54,8 @@ func kernelHostname(p *corev1.Pod) (string, error) {
 	if domain == "" || !ptr.Deref(p.Spec.SetHostnameAsFQDN, false) {
 		return name, nil
 	}
-	if name += "." + domain; len(name) > maxFQDN {
+	name += "." + domain
+	if len(name) > maxFQDN {
 		return "", fmt.Errorf("setHostnameAsFQDN: %s has %d characters, but the limit is %d: "+
 			"shorten hostname or subdomain", name, len(name), maxFQDN)
 	}

@@ -66,7 +66,8 @@ func (c containerdPaths) configuredRoot() string {
 		if strings.HasPrefix(name, "[") {
 			break
 		}
-		if value, _, _ = strings.Cut(value, "#"); strings.TrimSpace(name) == "root" {
+		value, _, _ = strings.Cut(value, "#")
+		if strings.TrimSpace(name) == "root" {
 			return strings.Trim(strings.TrimSpace(value), `"'`)
 		}
 	}

@@ -148,7 +148,8 @@ func (r *rescuer) straysOf(c *container.Summary) (found []strayVolume) {
 		s.running, s.rank = state != runtime.Exited, rank
 		s.pod, s.subPath = p, sub
 		s.mount = &containers[rank].VolumeMounts[i]
-		if s.volume = volume.Declared(p, s.mount.Name); s.volume != nil && s.key() != "" {
+		s.volume = volume.Declared(p, s.mount.Name)
+		if s.volume != nil && s.key() != "" {
 			found = append(found, s)
 		}
 	}

@@ -166,7 +166,8 @@ func (p Periods) String() string {
 func parseList[V any](list, separator, example string, parse func(string) (V, error)) (map[Signal]V, error) {
 	values := map[Signal]V{}
 	for item := range strings.SplitSeq(list, ",") {
-		if item = strings.TrimSpace(item); item == "" {
+		item = strings.TrimSpace(item)
+		if item == "" {
 			continue
 		}
 		name, text, ok := strings.Cut(item, separator)

@@ -130,7 +130,8 @@ func letReap(pid int, children []int) {
 		if !ok || !status.Stopped() || status.StopSignal() == syscallStop && !isReaping(pid) {
 			return
 		}
-		if signal = 0; status.StopSignal() == unix.SIGCHLD {
+		signal = 0
+		if status.StopSignal() == unix.SIGCHLD {
 			signal = int(unix.SIGCHLD) // pass it on: some shells reap only after this signal
 		}
 	}

@@ -35,7 +35,8 @@ func collect(
 	h.Pod = pod
 	newer := map[string]int{}
 	for _, c := range newestFirst {
-		if newer[c.Name]++; newer[c.Name] > 2 {
+		newer[c.Name]++
+		if newer[c.Name] > 2 {
 			continue
 		}
 		log, readErr := readTail(ctx, rt, c.ID, tailFor(pod))

@@ -127,7 +127,8 @@ func (x *exchange) serve(t *routingTable) {
 		return
 	}
 	x.isForBackend = true
-	if x.backend = x.route.pickBackend(); x.backend == nil {
+	x.backend = x.route.pickBackend()
+	if x.backend == nil {
 		x.respond(http.StatusServiceUnavailable)
 		return
 	}

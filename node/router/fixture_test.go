@@ -82,7 +82,7 @@ func (s *testRouter) host(name string, rules ...ingress.Rule) ingress.Host {
 // prefixRule returns a rule that routes a path prefix to a Service.
 func prefixRule(service, prefix string) ingress.Rule {
 	return ingress.Rule{
-		Origin:   ingress.Origin{Kind: "Ingress", Namespace: "default", Name: "web"},
+		Origin:   ingress.RouteRef{Kind: "Ingress", Namespace: "default", Name: "web"},
 		Match:    ingress.Match{Path: ingress.Path{Type: ingress.Prefix, Value: prefix}},
 		Backends: []ingress.Backend{{Namespace: "default", Service: service, Port: 80, Weight: 1}},
 	}

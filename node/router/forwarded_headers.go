@@ -23,7 +23,8 @@ func (t *routingTable) clientAddress(in *http.Request) (client netip.Addr, proxi
 		if err != nil {
 			break
 		}
-		if client = address.Unmap(); !prefixesContain(t.settings.TrustedProxies, client) {
+		client = address.Unmap()
+		if !prefixesContain(t.settings.TrustedProxies, client) {
 			break
 		}
 	}

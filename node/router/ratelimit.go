@@ -30,7 +30,7 @@ type rateLimiter struct {
 
 // clientKey identifies a client address within the rules of one Ingress or route.
 type clientKey struct {
-	origin  unique.Handle[ingress.Origin]
+	origin  unique.Handle[ingress.RouteRef]
 	address netip.Addr
 }
 
@@ -109,7 +109,8 @@ func advance(due, now, period time.Duration, limit, burst int64) (next time.Dura
 func (l *rateLimiter) release(key clientKey) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.inFlight[key]--; l.inFlight[key] == 0 {
+	l.inFlight[key]--
+	if l.inFlight[key] == 0 {
 		delete(l.inFlight, key)
 	}
 }

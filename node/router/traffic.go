@@ -19,7 +19,7 @@ type trafficCounter struct {
 }
 
 type trafficKey struct {
-	origin ingress.Origin
+	origin ingress.RouteRef
 	host   string
 	port   int32
 }

@@ -258,7 +258,8 @@ func (r *route) pickBackend() *backend {
 	}
 	drawn := rand.Int32N(r.totalWeight)
 	for i := range r.backends {
-		if drawn -= r.backends[i].Weight; drawn < 0 {
+		drawn -= r.backends[i].Weight
+		if drawn < 0 {
 			return &r.backends[i]
 		}
 	}

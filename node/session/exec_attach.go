@@ -23,7 +23,8 @@ type targetContainer struct {
 // findTarget finds one of a Pod's declared or debug containers. It fails if the container is not running.
 func (m *Manager) findTarget(pod *corev1.Pod, name string) (target targetContainer, err error) {
 	target = targetContainer{pod: pod, name: name}
-	if target.debugger, target.id = m.debuggerOf(pod.UID, name); target.debugger != nil {
+	target.debugger, target.id = m.debuggerOf(pod.UID, name)
+	if target.debugger != nil {
 		return target, nil
 	}
 	if _, err := m.DebugID(pod.UID, name); err != nil {

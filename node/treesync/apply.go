@@ -150,7 +150,8 @@ func (a *applier) set(h *handle, want attributes, atime unix.Timespec, source st
 		return h.place.wrap("set the attributes of", h.setAttributes(want, atime))
 	}
 	blocks, err := a.edit.finish()
-	if a.edit = nil; err != nil {
+	a.edit = nil
+	if err != nil {
 		return err
 	}
 	if err := h.setAttributes(want, atime); err != nil {

@@ -69,7 +69,8 @@ func (e *edit) write(offset int64, data []byte) error {
 		return e.place.wrap("write", err)
 	}
 	e.blocks = e.hasher.appendBlocks(e.blocks, offset, data)
-	if e.dirty += int64(len(data)); e.dirty >= writebackSize {
+	e.dirty += int64(len(data))
+	if e.dirty >= writebackSize {
 		// This is only a hint. The sync at the end reports errors.
 		_ = unix.SyncFileRange(int(e.file.Fd()), e.dirtyFrom, e.offset-e.dirtyFrom, unix.SYNC_FILE_RANGE_WRITE)
 		e.dirty, e.dirtyFrom = 0, e.offset

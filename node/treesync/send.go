@@ -56,7 +56,8 @@ func (s *sender) readRequest(in *decoder) (old *inode, err error) {
 			"upgrade the older agent", v, version)
 	}
 	s.request = request{in.string(keySize), in.int(), in.int()}
-	if old = in.tree(new([]*inode), 0); in.err != nil {
+	old = in.tree(new([]*inode), 0)
+	if in.err != nil {
 		return nil, in.err
 	}
 	s.hasher, err = newHasher(s.request)

@@ -256,7 +256,8 @@ func (m *Manager) openLocal(ctx context.Context, name string) (dir string, unmou
 	if err != nil {
 		return "", nil, err
 	}
-	if dir = sources[storage.Whole]; dir == "" {
+	dir = sources[storage.Whole]
+	if dir == "" {
 		dir, err = m.local.Open(ctx, name)
 	}
 	switch {

@@ -200,7 +200,8 @@ func (r *readerCounts) add(name string, n int) {
 	if r.counts == nil {
 		r.counts = map[string]int{}
 	}
-	if r.counts[name] += n; r.counts[name] == 0 {
+	r.counts[name] += n
+	if r.counts[name] == 0 {
 		delete(r.counts, name)
 	}
 }

@@ -23,7 +23,7 @@ var errPodStarted = errors.New("a Pod uses the volume, which was to be backed up
 type backupRun struct {
 	*Job
 	repo     *restic.Repo
-	source   restic.Source
+	source   restic.Directory
 	snapshot restic.Snapshot // the one to create; it has an ID once it exists
 }
 
@@ -84,7 +84,7 @@ func (j *Job) newBackupRun(repo *restic.Repo, dir string, snapshots []restic.Sna
 	if snapshot.RestoredFrom != "" && snapshot.Since.IsZero() && len(snapshots) > 0 {
 		snapshot.Since = snapshots[0].LogicalTime()
 	}
-	source := restic.Source{Dir: dir, Parent: parent.ID, Progress: j.Progress}
+	source := restic.Directory{Dir: dir, Parent: parent.ID, Progress: j.Progress}
 	return &backupRun{Job: j, repo: repo, source: source, snapshot: snapshot}
 }
 

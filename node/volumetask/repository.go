@@ -164,7 +164,8 @@ type byteCounter struct {
 }
 
 func (c *byteCounter) Write(data []byte) (int, error) {
-	if c.total += int64(len(data)); c.onWrite != nil {
+	c.total += int64(len(data))
+	if c.onWrite != nil {
 		c.onWrite(c.total)
 	}
 	return len(data), nil

@@ -68,7 +68,8 @@ func estimateWork(p *plan.Plan) (n int) {
 		if c.Action == plan.Record {
 			continue // the object has only moved in the repository
 		}
-		if n++; c.After != nil && c.Kind.Workload != nil {
+		n++
+		if c.After != nil && c.Kind.Workload != nil {
 			n += int(c.Kind.Workload.Rollout(c.After).Desired)
 		}
 	}

@@ -118,7 +118,8 @@ func (p *pass) advanceUpcoming(pool *pool, m *object.Machine) {
 			return
 		}
 		p.setPhase(m, object.MachineRunning, "")
-		if pool.Status.Failure = nil; m.Spec.Template == templateHash(&pool.Spec) {
+		pool.Status.Failure = nil
+		if m.Spec.Template == templateHash(&pool.Spec) {
 			pool.Status.Observed = observe(node)
 		}
 	case m.Status.Phase == object.MachineCreating && createError != "":

@@ -102,7 +102,8 @@ func (p *pass) pool(name string) *pool {
 		found.NodePool = stored.DeepCopy()
 	}
 	found.Spec.Name = name
-	if found.Status.Removed = p.cluster.NodePool(name) == nil; found.Status.Removed {
+	found.Status.Removed = p.cluster.NodePool(name) == nil
+	if found.Status.Removed {
 		found.Spec.Min, found.Spec.Max = 0, new(int32(0))
 	}
 	p.pools = append(p.pools, found)

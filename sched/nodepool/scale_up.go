@@ -101,7 +101,8 @@ func (p *pass) estimate() *estimate {
 
 // grow adds the fewest machines of a pool that place as many Pods as its whole room would.
 func (e *estimate) grow(pool *pool, room int) {
-	if room = min(room, e.unplaced); room <= 0 || !e.helps(pool) {
+	room = min(room, e.unplaced)
+	if room <= 0 || !e.helps(pool) {
 		return
 	}
 	unplaced := e.try(e.newNodes(pool, room))

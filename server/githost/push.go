@@ -108,10 +108,12 @@ func (t *pendingPush) checkUpdates() {
 	after := maps.Clone(t.repo.References)
 	for i := range t.updates {
 		u := &t.updates[i]
-		if u.rejection = t.checkUpdate(u.RefUpdate); u.rejection != "" {
+		u.rejection = t.checkUpdate(u.RefUpdate)
+		if u.rejection != "" {
 			continue
 		}
-		if after[u.Name] = u.New; u.New.IsZero() {
+		after[u.Name] = u.New
+		if u.New.IsZero() {
 			delete(after, u.Name)
 		}
 	}

@@ -25,7 +25,8 @@ func (g *Gate) signNodeCertificate(
 ) ([]byte, error) {
 	id.Group = pki.GroupNodes
 	id.Hosts = []string{pki.NodeHost(id.Name)}
-	if from = from.Unmap(); from.IsValid() && !from.IsLoopback() && !g.mayBeServer(ctx, from) {
+	from = from.Unmap()
+	if from.IsValid() && !from.IsLoopback() && !g.mayBeServer(ctx, from) {
 		id.Hosts = append(id.Hosts, from.String())
 	}
 	certificate, err := g.CA.Sign([]byte(request), id)

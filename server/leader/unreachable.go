@@ -35,7 +35,8 @@ func (r *Runner) markUnreachableServers(ctx context.Context) error {
 			return err
 		}
 		for _, server := range probed {
-			if missed[server.ID]++; server.Reachable {
+			missed[server.ID]++
+			if server.Reachable {
 				delete(missed, server.ID)
 			} else if missed[server.ID] < unreachableThreshold {
 				continue

@@ -37,7 +37,8 @@ var remedies = map[string]string{
 // refusal returns the error for an error response of the issuer.
 func refusal(code, description string) error {
 	said := fmt.Sprintf("%.*s", maxCodeLength, code)
-	if description = strings.Join(strings.Fields(description), " "); description != "" {
+	description = strings.Join(strings.Fields(description), " ")
+	if description != "" {
 		said += fmt.Sprintf(": %.*s", maxDescriptionLength, description)
 	}
 	remedy := cmp.Or(remedies[code], "Try again, or show this message to an administrator")

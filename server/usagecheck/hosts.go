@@ -106,7 +106,7 @@ func (c *checker) judgeHost(view state.Reader, ref health.Ref, w *window, now ti
 	if check := health.JudgeTraffic(t, c.failing[ref], now); !check.State.IsFailing() {
 		return check // without the cost of building the host's rules
 	}
-	origin := ingress.Origin{Kind: ref.Kind, Namespace: ref.Namespace, Name: ref.Name}
+	origin := ingress.RouteRef{Kind: ref.Kind, Namespace: ref.Namespace, Name: ref.Name}
 	t.Rules = hosts.RulesOf(view, ingress.Key(ref.Host, w.port), origin)
 	if isInherited := w.node == ""; len(t.Rules) == 0 && !(isInherited && exists(view, ref)) {
 		return health.Check{Subject: ref, State: health.Healthy} // the host is no longer declared

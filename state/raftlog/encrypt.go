@@ -141,7 +141,8 @@ func (d *disk) copyEntries(target *raftboltdb.BoltStore, key *dataKey) error {
 			return asCorruption(fmt.Errorf("read log entry %d: %w", index, err))
 		}
 		batch = append(batch, key.encode(&entry))
-		if size += len(entry.Data); size < copyBatchBytes && index < last {
+		size += len(entry.Data)
+		if size < copyBatchBytes && index < last {
 			continue
 		}
 		if err := d.failpoints.around("copy entries", func() error { return target.StoreLogs(batch) }); err != nil {

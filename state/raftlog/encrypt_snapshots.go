@@ -76,7 +76,8 @@ func encryptSnapshots(cfg Config) error {
 	}
 	for _, id := range ids {
 		if state, err := openState(filepath.Join(s.dir, id), s.key); err == nil {
-			if _ = state.Close(); s.key.Matches(state.Recipients) {
+			_ = state.Close()
+			if s.key.Matches(state.Recipients) {
 				continue
 			}
 		}

@@ -31,7 +31,8 @@ type portWatch struct{ failures int }
 // record records the result of a check and reports whether the leader should transfer leadership. If no voter
 // responded, the check does not count: then the lease decides whether this server may stay leader.
 func (w *portWatch) record(reachable, unreachable int) bool {
-	if w.failures++; reachable > 0 || unreachable == 0 {
+	w.failures++
+	if reachable > 0 || unreachable == 0 {
 		w.failures = 0
 	}
 	if w.failures < portFailureThreshold {

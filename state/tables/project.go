@@ -31,7 +31,8 @@ func ProjectNode(r state.Reader, pod *corev1.Pod) (node string, isPinned bool) {
 		node = namespace.Annotations[dockeropts.ProjectNodeAnnotation]
 		return node, node != ""
 	}
-	if node = KnownProjectNode(r, namespace); node == "" {
+	node = KnownProjectNode(r, namespace)
+	if node == "" {
 		node = onlyNodeEver(r)
 	}
 	return node, true

@@ -146,7 +146,8 @@ func (h *history) estimate(s scale, percentile float64) float64 {
 	}
 	sum := 0.0
 	for bucket, weight := range weights {
-		if sum += weight; weight > 0 && sum >= percentile*total {
+		sum += weight
+		if weight > 0 && sum >= percentile*total {
 			return s.endOf(bucket) * safetyMargin
 		}
 	}

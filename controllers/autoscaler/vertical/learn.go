@@ -71,7 +71,8 @@ func (l *learner) sampleIfDue(r state.Reader, now time.Time) {
 		return
 	}
 	var reports []*usage.Report
-	if reports, l.cursor, _ = l.reports.Since(l.cursor); len(reports) > 0 {
+	reports, l.cursor, _ = l.reports.Since(l.cursor)
+	if len(reports) > 0 {
 		l.sampledAt = now
 		l.sample(r, reports, period, now)
 		l.prune(r)

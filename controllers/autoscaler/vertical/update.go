@@ -191,7 +191,8 @@ func (u *updater) mayDisrupt(pod *corev1.Pod) (o obstacle, ok bool) {
 	if isDownForMemory(pod) {
 		minReplicas = 1
 	}
-	if minReplicas = ptr.Deref(u.a.Spec.UpdatePolicy.MinReplicas, minReplicas); len(u.pods) < int(minReplicas) {
+	minReplicas = ptr.Deref(u.a.Spec.UpdatePolicy.MinReplicas, minReplicas)
+	if len(u.pods) < int(minReplicas) {
 		const text = "Pods are not restarted while there are fewer than %d: add replicas, or lower minReplicas"
 		return obstaclef("TooFewReplicas", text, minReplicas), false
 	}

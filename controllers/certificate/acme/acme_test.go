@@ -233,35 +233,35 @@ func TestACMEErrorsAreClassified(t *testing.T) {
 		account *object.CertificateAccount
 		publish publisher
 		fault   func(http.ResponseWriter, *http.Request) bool
-		want    Failure // its message is a substring of the real one
+		want    Error // its message is a substring of the real one
 	}{
 		"a host that points elsewhere": {
 			publish: silent,
-			want:    Failure{Message: "shop.test: validation failed", ValidationFailed: true},
+			want:    Error{Message: "shop.test: validation failed", ValidationFailed: true},
 		},
-		"a host that is not allowed": {host: "blocked.test", want: Failure{Message: "the CA rejected the " +
+		"a host that is not allowed": {host: "blocked.test", want: Error{Message: "the CA rejected the " +
 			"request: "}},
 		"a limit": {
 			fault: says(http.StatusTooManyRequests, "rateLimited", "3600"),
-			want: Failure{Message: "the CA's rate limit was " +
+			want: Error{Message: "the CA's rate limit was " +
 				"reached: because", RateLimited: true, RetryAfter: time.Hour},
 		},
 		"new terms": {
 			fault: says(http.StatusForbidden, "userActionRequired", ""),
-			want:  Failure{Message: "new terms at https://authority.test/terms", CAProblem: true},
+			want:  Error{Message: "new terms at https://authority.test/terms", CAProblem: true},
 		},
 		"an outage": {
 			fault: says(http.StatusServiceUnavailable, "serverInternal", "120"),
-			want:  Failure{Message: "Service Unavailable", CAProblem: true, RetryAfter: 2 * time.Minute},
+			want:  Error{Message: "Service Unavailable", CAProblem: true, RetryAfter: 2 * time.Minute},
 		},
 		"a bad request": {
 			fault: says(http.StatusBadRequest, "badCSR", ""),
-			want:  Failure{Message: "the CA rejected the request: because"},
+			want:  Error{Message: "the CA rejected the request: because"},
 		},
 		"an account that is gone": {
 			account: unknown,
 			fault:   says(http.StatusBadRequest, "accountDoesNotExist", ""),
-			want:    Failure{Message: "no longer knows", CAProblem: true, NoAccount: true},
+			want:    Error{Message: "no longer knows", CAProblem: true, NoAccount: true},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

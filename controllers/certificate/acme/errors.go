@@ -11,8 +11,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
-// Failure is an error that tells users why there is no certificate. Its flags decide when to retry.
-type Failure struct {
+// Error tells users why there is no certificate. Its flags decide when to retry.
+type Error struct {
 	Message          string
 	CAProblem        bool          // the problem is with the CA or account, not with this certificate
 	NoAccount        bool          // the CA does not know the account any more
@@ -21,13 +21,13 @@ type Failure struct {
 	RetryAfter       time.Duration // the CA's Retry-After; 0 if it sent none
 }
 
-func (e *Failure) Error() string { return e.Message }
+func (e *Error) Error() string { return e.Message }
 
 const unexpectedResponse = "unexpected response from the CA: "
 
-// Classify converts an error from a CA into a Failure. Its message may refer to the settings in mainstay.yaml.
-func Classify(err error) *Failure {
-	var failure *Failure
+// Classify converts an error from a CA into an Error. Its message may refer to the settings in mainstay.yaml.
+func Classify(err error) *Error {
+	var failure *Error
 	var authzErr *acme.AuthorizationError
 	var order *acme.OrderError
 	var problem *acme.Error
@@ -36,21 +36,21 @@ func Classify(err error) *Failure {
 		return failure
 	case errors.As(err, &authzErr):
 		const text = ": validation failed: the host must point to this cluster, with port 80 open; the CA reported: "
-		return &Failure{Message: authzErr.Identifier + text + detailsOf(authzErr), ValidationFailed: true}
+		return &Error{Message: authzErr.Identifier + text + detailsOf(authzErr), ValidationFailed: true}
 	case errors.As(err, &order) && order.Problem != nil:
 		e := classifyProblem(order.Problem)
 		e.CAProblem = false // the CA accepted the order, so it is available
 		return e
 	case errors.As(err, &order):
-		return &Failure{Message: "the CA marked the order invalid without giving a reason"}
+		return &Error{Message: "the CA marked the order invalid without giving a reason"}
 	case errors.As(err, &problem):
 		return classifyProblem(problem)
 	}
-	return &Failure{Message: unexpectedResponse + display.OneLine(err.Error()), CAProblem: true}
+	return &Error{Message: unexpectedResponse + display.OneLine(err.Error()), CAProblem: true}
 }
 
 // Explain is like Classify, but does not refer to the settings in mainstay.yaml.
-func Explain(err error) Failure {
+func Explain(err error) Error {
 	f := *Classify(err)
 	_, isProblem := errors.AsType[*acme.Error](err)
 	failed, isInvalid := errors.AsType[*acme.AuthorizationError](err)
@@ -88,10 +88,10 @@ func detailOf(err error) string {
 	return display.OneLine(strings.Join(details, "; "))
 }
 
-// classifyProblem converts a problem document (RFC 8555, 6.7) into a Failure.
-func classifyProblem(p *acme.Error) *Failure {
+// classifyProblem converts a problem document (RFC 8555, 6.7) into an Error.
+func classifyProblem(p *acme.Error) *Error {
 	detail := detailOf(p)
-	e := &Failure{RetryAfter: retryAfter(p.Header)}
+	e := &Error{RetryAfter: retryAfter(p.Header)}
 	switch kind := p.ProblemType[strings.LastIndexByte(p.ProblemType, ':')+1:]; kind {
 	case "rateLimited":
 		e.RateLimited = true

@@ -66,10 +66,10 @@ func (a *Client) Issue(ctx context.Context, o Order, solver Solver) ([]*x509.Cer
 	chain, err := x509.ParseCertificates(slices.Concat(ders...))
 	public := o.Key.Public().(interface{ Equal(crypto.PublicKey) bool })
 	if err != nil || len(chain) == 0 || !public.Equal(chain[0].PublicKey) {
-		return nil, &Failure{Message: "the CA returned an unusable certificate"}
+		return nil, &Error{Message: "the CA returned an unusable certificate"}
 	}
 	if slices.ContainsFunc(o.Hosts, func(host string) bool { return chain[0].VerifyHostname(host) != nil }) {
-		return nil, &Failure{Message: "the CA returned a certificate for other hosts"}
+		return nil, &Error{Message: "the CA returned a certificate for other hosts"}
 	}
 	return chain, nil
 }
@@ -112,7 +112,7 @@ func pendingChallenges(
 	ctx context.Context, client *acme.Client, order *acme.Order, hosts []string, solver Solver,
 ) (challenges []Challenge, err error) {
 	if len(order.AuthzURLs) > len(hosts) {
-		return nil, &Failure{Message: "the CA asks for more proofs than the order has hosts"}
+		return nil, &Error{Message: "the CA asks for more proofs than the order has hosts"}
 	}
 	for _, url := range order.AuthzURLs {
 		authorization, err := client.GetAuthorization(ctx, url)
@@ -127,16 +127,16 @@ func pendingChallenges(
 			c.Host = "*." + c.Host
 		}
 		if !slices.Contains(hosts, c.Host) {
-			return nil, &Failure{Message: "the CA asks for the proof of a host that is not in the order"}
+			return nil, &Error{Message: "the CA asks for the proof of a host that is not in the order"}
 		}
 		kind := solver.TypeFor(c.Host)
 		i := slices.IndexFunc(authorization.Challenges, func(offer *acme.Challenge) bool { return offer.Type == kind })
 		if i < 0 {
-			return nil, &Failure{Message: fmt.Sprintf("%s: the CA offers no %s challenge", c.Host, kind)}
+			return nil, &Error{Message: fmt.Sprintf("%s: the CA offers no %s challenge", c.Host, kind)}
 		}
 		c.offer, c.Token = authorization.Challenges[i], authorization.Challenges[i].Token
 		if len(c.Token) > maxToken {
-			return nil, &Failure{Message: "the CA's token is too long"}
+			return nil, &Error{Message: "the CA's token is too long"}
 		}
 		if c.KeyAuthorization, err = client.HTTP01ChallengeResponse(c.Token); err != nil {
 			return nil, err

@@ -114,7 +114,7 @@ func (m *manager) ensureAccounts(ctx context.Context, t *implied) error {
 	return nil
 }
 
-func classify(err error) *acme.Failure {
+func classify(err error) *acme.Error {
 	if errors.Is(err, netguard.ErrNotAllowed) {
 		err = fmt.Errorf("%w: add it to --allowed-hosts", err)
 	}
@@ -122,7 +122,7 @@ func classify(err error) *acme.Failure {
 }
 
 // recordAccountFailure records that a CA is unavailable or rejects the account, and when to retry.
-func (m *manager) recordAccountFailure(ctx context.Context, s *signer, failure acme.Failure) error {
+func (m *manager) recordAccountFailure(ctx context.Context, s *signer, failure acme.Error) error {
 	var wait time.Duration
 	err := m.updateAccount(ctx, s, func(a *object.CertificateAccountStatus) {
 		a.Failures++
@@ -236,7 +236,7 @@ func (t *implied) recordSuccess(
 
 // recordFailure records why an attempt failed, and when to retry.
 func (m *manager) recordFailure(
-	ctx context.Context, t *implied, ca *signer, dns dnsResults, failure acme.Failure,
+	ctx context.Context, t *implied, ca *signer, dns dnsResults, failure acme.Error,
 ) error {
 	now := time.Now()
 	m.log.Warn("certificate order rejected", "certificate", state.KeyOf(t).String(), "reason", failure.Message)

@@ -17,7 +17,7 @@ import (
 )
 
 func failValidation(o acme.Order) error {
-	return &acme.Failure{Message: o.Hosts[0] + " points elsewhere", ValidationFailed: true}
+	return &acme.Error{Message: o.Hosts[0] + " points elsewhere", ValidationFailed: true}
 }
 
 func TestCertificateIsStagedIssuedAndRenewed(t *testing.T) {
@@ -115,7 +115,7 @@ func TestRateLimitDelaysOnlyItsCertificate(t *testing.T) {
 		w.set(func() {
 			w.reject = func(o acme.Order) error {
 				if o.Account.Spec.Directory == real && o.Hosts[0] == "busy.example.com" {
-					return &acme.Failure{Message: "too many", RateLimited: true, RetryAfter: rest}
+					return &acme.Error{Message: "too many", RateLimited: true, RetryAfter: rest}
 				}
 				return nil
 			}
@@ -192,7 +192,7 @@ func TestCAErrorForOneHostBacksOff(t *testing.T) {
 		w.set(func() {
 			w.reject = func(o acme.Order) error {
 				if o.Hosts[0] == "odd.example.com" {
-					return &acme.Failure{Message: "internal error", CAProblem: true}
+					return &acme.Error{Message: "internal error", CAProblem: true}
 				}
 				return nil
 			}
@@ -212,7 +212,7 @@ func TestCAChangeResetsBackoff(t *testing.T) {
 		w.set(func() {
 			w.reject = func(o acme.Order) error {
 				if o.Account.Spec.Directory == staging {
-					return &acme.Failure{Message: "not for you"}
+					return &acme.Error{Message: "not for you"}
 				}
 				return nil
 			}

@@ -44,7 +44,7 @@ type Record struct {
 	Client  *http.Client // connects through Network
 }
 
-var errOrderTimeout = &acme.Failure{Message: "the CA did not complete the order within " + orderTimeout.String()}
+var errOrderTimeout = &acme.Error{Message: "the CA did not complete the order within " + orderTimeout.String()}
 
 // client returns the client for an issuer's CA.
 func (m *manager) client(ctx context.Context, s *signer) authority {
@@ -137,7 +137,7 @@ func (s *signer) binding() (*acme.Binding, error) {
 func (s *signer) text(ref certapi.KeyRef) string { return strings.TrimSpace(string(s.value(ref))) }
 
 // explain describes an error without the values of the issuer's Secrets, which a response may repeat.
-func (s *signer) explain(err error) acme.Failure {
+func (s *signer) explain(err error) acme.Error {
 	f := acme.Explain(err)
 	for _, ref := range s.Secrets() {
 		f.Message = redact.Values(f.Message, s.text(ref.KeyRef))
@@ -161,7 +161,7 @@ func (m *manager) order(ctx context.Context, o acme.Order, s *solver) ([]*x509.C
 func (m *manager) orderDeclared(ctx context.Context, t *task, key crypto.Signer) outcome {
 	account, err := m.account(ctx, t.signer)
 	if err != nil {
-		return outcome{Failure: t.signer.explain(err)}
+		return outcome{Error: t.signer.explain(err)}
 	}
 	account.Status.URL = t.signer.Status.ACME.URI
 	order := acme.Order{Account: account, Hosts: t.Hosts(), Subject: t.subject(), Key: key}
@@ -178,7 +178,7 @@ func (m *manager) orderDeclared(ctx context.Context, t *task, key crypto.Signer)
 		},
 	})
 	if err != nil {
-		return outcome{Failure: t.signer.explain(err)}
+		return outcome{Error: t.signer.explain(err)}
 	}
 	return outcome{chain: chain}
 }

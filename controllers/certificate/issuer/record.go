@@ -23,11 +23,11 @@ import (
 
 // outcome is the result of an attempt. It has succeeded if Message is "".
 type outcome struct {
-	acme.Failure
+	acme.Error
 	chain, root []*x509.Certificate
 }
 
-func failed(message string) outcome { return outcome{Failure: acme.Failure{Message: message}} }
+func failed(message string) outcome { return outcome{Error: acme.Error{Message: message}} }
 
 func (t *task) writeStatus(tx *state.Txn, s certapi.ManagedCertificateStatus) {
 	t.ManagedCertificate = t.DeepCopy()

@@ -94,9 +94,9 @@ func attach(objects Objects, route *traffic.Route, ref gatewayv1.ParentReference
 func kindOf(route *traffic.Route) string { return object.KindOf(route.Object).Kind }
 
 // gatewayOf returns the namespace and name of the Gateway that a route refers to.
-func gatewayOf(route *traffic.Route, ref *gatewayv1.ParentReference) ingress.Origin {
+func gatewayOf(route *traffic.Route, ref *gatewayv1.ParentReference) ingress.RouteRef {
 	namespace := cmp.Or(string(ptr.Deref(ref.Namespace, "")), route.GetNamespace())
-	return ingress.Origin{Kind: "Gateway", Namespace: namespace, Name: string(ref.Name)}
+	return ingress.RouteRef{Kind: "Gateway", Namespace: namespace, Name: string(ref.Name)}
 }
 
 // GatewaysOf returns the namespace/name of each Gateway that a route refers to.

@@ -16,7 +16,7 @@ import (
 
 // Rules converts a route to one rule per match, in the order in which the matches are written.
 func Rules(objects Objects, route *traffic.Route) (rules []ingress.Rule) {
-	origin := ingress.Origin{
+	origin := ingress.RouteRef{
 		Kind:      kindOf(route),
 		Namespace: route.GetNamespace(),
 		Name:      route.GetName(),

@@ -85,7 +85,7 @@ func RouteRules(r *traefikapi.IngressRoute, host string) (all []ingress.Rule) {
 			continue // validation rejects it
 		}
 		rule := ingress.Rule{
-			Origin:   ingress.Origin{Kind: "IngressRoute", Namespace: r.Namespace, Name: r.Name},
+			Origin:   ingress.RouteRef{Kind: "IngressRoute", Namespace: r.Namespace, Name: r.Name},
 			Priority: cmp.Or(route.Priority, int64(len(route.Match))),
 		}
 		var possible bool

@@ -189,7 +189,7 @@ type Route struct {
 // ConflictsWith reports whether two routes match the same requests but handle them differently.
 func (r *Route) ConflictsWith(other *Route) bool {
 	a, b := r.Rule, other.Rule
-	a.Origin, b.Origin = ingress.Origin{}, ingress.Origin{}
+	a.Origin, b.Origin = ingress.RouteRef{}, ingress.RouteRef{}
 	return reflect.DeepEqual(a.Match, b.Match) && !reflect.DeepEqual(a, b)
 }
 

@@ -233,7 +233,7 @@ func Problems(ing *networkingv1.Ingress) []Problem {
 // rule returns a Rule with the settings that all rules of an Ingress share.
 func (s *settings) rule(ing *networkingv1.Ingress) ingress.Rule {
 	rule := ingress.Rule{
-		Origin:   ingress.Origin{Kind: "Ingress", Namespace: ing.Namespace, Name: ing.Name},
+		Origin:   ingress.RouteRef{Kind: "Ingress", Namespace: ing.Namespace, Name: ing.Name},
 		Limits:   s.limits,
 		Timeouts: s.timeouts,
 		Priority: s.traefik.priority,

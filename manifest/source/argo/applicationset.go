@@ -46,7 +46,7 @@ type generation struct {
 // generate returns the Applications of an ApplicationSet. Their fields have the positions of its template.
 func (s Source) generate(
 	ctx context.Context, scope *source.Scope, o *source.Object,
-) (apps []*source.Object, notes []source.Finding, err error) {
+) (apps []*source.Object, notes []source.Note, err error) {
 	g := &generation{Source: s, scope: scope, object: o}
 	g.charge = func(bytes int64) error { return limits.Charge(ctx, overhead*bytes) }
 	r := o.ReadSpec(&g.spec)

@@ -127,7 +127,7 @@ func (s Source) application(scope *source.Scope, o, declared *source.Object) *so
 	}
 	for _, src := range b.sources {
 		if !src.hasOnlyValues() {
-			app.Origins = append(app.Origins, b.originOf(src))
+			app.Artifacts = append(app.Artifacts, b.originOf(src))
 		}
 	}
 	app.Build = func(ctx context.Context) ([]source.Unit, error) {

@@ -24,7 +24,7 @@ func (a *absent) Fetch(_ context.Context, request remote.Request) (remote.Downlo
 	for _, secret := range request.Secrets {
 		a.secret.Store(secret.Name)
 	}
-	return remote.Download{}, &remote.Failure{Code: object.CodeUndeclaredReference, Message: "is absent"}
+	return remote.Download{}, &remote.Error{Code: object.CodeUndeclaredReference, Message: "is absent"}
 }
 
 func problemsOf(t *testing.T, l *load.Loader, manifests string) string {

@@ -69,8 +69,8 @@ func isOwn(scope *source.Scope, url, revision string) bool {
 	return url == "" || scope.IsOwn(url) && !pinnedRevision.MatchString(revision)
 }
 
-func (b *builder) originOf(src sourceSpec) source.Origin {
-	origin := source.Origin{URL: src.RepoURL, Path: src.Path, Chart: src.Chart, Version: src.revision()}
+func (b *builder) originOf(src sourceSpec) source.Artifact {
+	origin := source.Artifact{URL: src.RepoURL, Path: src.Path, Chart: src.Chart, Version: src.revision()}
 	if src.Chart == "" && isOwn(b.scope, src.RepoURL, src.revision()) {
 		origin.URL, origin.Version = "", ""
 	}
@@ -136,7 +136,7 @@ func (b *builder) unitsOf(ctx context.Context, src sourceSpec) ([]source.Unit, e
 		return nil, nil
 	}
 	if note := skip.Origin(b.originOf(src), b.object.Place(src.field), b.scope.Cluster); note != nil {
-		b.report.Notes = append(b.report.Notes, source.Finding{Note: *note, Cause: note.Message})
+		b.report.Notes = append(b.report.Notes, source.Note{Problem: *note, Cause: note.Message})
 		return nil, nil
 	}
 	if src.Chart != "" {

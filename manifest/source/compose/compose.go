@@ -143,7 +143,7 @@ func newProject(r *rendering, used []filetree.Entry) *Project {
 	}
 	app := &source.Application{ID: id, Object: &source.Object{ID: id, Fragment: declaration}}
 	app.Keys = r.keys
-	app.TargetNamespace, app.Origins = r.namespace, []source.Origin{{Path: r.dir}}
+	app.TargetNamespace, app.Artifacts = r.namespace, []source.Artifact{{Path: r.dir}}
 	return &Project{rendering: r, application: app, used: used}
 }
 

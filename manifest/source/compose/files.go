@@ -108,7 +108,7 @@ type Files struct {
 	dirs       map[string]*Project
 
 	Used  []filetree.Entry // those that projects have read
-	Notes []source.Finding
+	Notes []source.Note
 }
 
 // filesOf returns the Files of projects.
@@ -144,7 +144,7 @@ func (f *Files) owner(of map[string]*Project, name string) *Project {
 func (f *Files) Takes(ctx context.Context, file filetree.Entry, decoded *decode.Manifest) (bool, error) {
 	note := func(text string) {
 		at := source.Place{Path: f.repository.DisplayPath(path.Join(f.repository.Subdir(), file.Path))}
-		f.Notes = append(f.Notes, source.Finding{Note: at.Problem(object.CodeSkipped, "%s", text), Cause: text})
+		f.Notes = append(f.Notes, source.Note{Problem: at.Problem(object.CodeSkipped, "%s", text), Cause: text})
 	}
 	if p := f.owner(f.inputs, file.Path); p != nil {
 		if len(decoded.Problems) == 0 && decoded.Count() > 0 {

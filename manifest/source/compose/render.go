@@ -92,7 +92,7 @@ func (r *rendering) convert(ctx context.Context, p *project.Project, cluster obj
 		return err
 	}
 	r.output = source.Output{Problems: result.Problems, Encrypted: p.Encrypted}
-	r.output.Findings = slices.Concat(p.Notes, result.Notes)
+	r.output.Notes = slices.Concat(p.Notes, result.Notes)
 	r.addSettings(p)
 	keys, _ := json.Marshal(result.Keys) // it has only texts
 	r.keys = string(keys)

@@ -39,7 +39,7 @@ type helmRepositorySpec struct {
 
 // chart is a chart that has not been fetched yet.
 type chart struct {
-	origin source.Origin
+	origin source.Artifact
 	load   func(context.Context, *helm.Release) error // sets the release's chart and its values files
 }
 
@@ -102,7 +102,7 @@ func (e *expansion) namedChart(ctx context.Context, r *source.Report, field stri
 		undeclared(r, refField, id, declareSource)
 	}
 	if !ok || o == nil {
-		return chart{origin: source.Origin{Chart: spec.Chart}}
+		return chart{origin: source.Artifact{Chart: spec.Chart}}
 	}
 	var repository helmRepositorySpec
 	report := e.read(o, &repository)

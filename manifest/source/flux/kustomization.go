@@ -97,7 +97,7 @@ func (e *expansion) kustomization(ctx context.Context) buildFunc {
 		in = e.input(ctx, use{Report: r, field: "spec.sourceRef", path: spec.Path}, spec.SourceRef)
 	}
 	in.origin.Path = path.Clean("/" + spec.Path)[1:]
-	e.app.Origins = []source.Origin{in.origin}
+	e.app.Artifacts = []source.Artifact{in.origin}
 	variables := e.variables(r, spec.PostBuild)
 	return func(ctx context.Context) (source.Unit, error) {
 		a, err := in.open(ctx)

@@ -83,7 +83,7 @@ func (e *expansion) helmRelease(ctx context.Context) buildFunc {
 	e.app.TargetNamespace, e.app.CreateNamespace = release.Namespace, spec.Install.CreateNamespace
 	e.app.NoWait = spec.Install.DisableWait || spec.Upgrade.DisableWait
 	c := e.chartOf(ctx, r, spec)
-	e.app.Origins = []source.Origin{c.origin}
+	e.app.Artifacts = []source.Artifact{c.origin}
 	e.addValues(r, &release, spec)
 	return func(ctx context.Context) (source.Unit, error) {
 		release := release

@@ -15,7 +15,7 @@ import (
 
 // input is a source of files that has not been fetched yet.
 type input struct {
-	origin source.Origin
+	origin source.Artifact
 	open   func(context.Context) (artifact, error) // the error may be source.Problems
 }
 
@@ -127,8 +127,8 @@ func (e *expansion) ociRequest(r *source.Report, spec ociSpec) remote.Request {
 	return request
 }
 
-func originOf(ref remote.Ref) source.Origin {
-	return source.Origin{URL: ref.URL, Chart: ref.Name, Version: cmp.Or(ref.Version, ref.Revision)}
+func originOf(ref remote.Ref) source.Artifact {
+	return source.Artifact{URL: ref.URL, Chart: ref.Name, Version: cmp.Or(ref.Version, ref.Revision)}
 }
 
 // input returns the source of files that a reference names. After a problem, it returns the zero value.

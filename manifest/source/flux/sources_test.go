@@ -24,7 +24,7 @@ func (a *absent) Fetch(_ context.Context, request remote.Request) (remote.Downlo
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refs = append(a.refs, request.Ref)
-	return remote.Download{}, &remote.Failure{Code: object.CodeUndeclaredReference, Message: "is absent"}
+	return remote.Download{}, &remote.Error{Code: object.CodeUndeclaredReference, Message: "is absent"}
 }
 
 func TestSourcesBecomeRemoteInputs(t *testing.T) {

@@ -77,7 +77,7 @@ func asProblem(err error, at source.Place, name string) error {
 		name = display.Printable(filetree.OrDot(name))
 		return source.Problems{at.Problem(object.CodeInvalidFile, "%s: %s", name, bad.Message)}
 	}
-	if failure, ok := remote.AsFailure(err); ok {
+	if failure, ok := remote.AsError(err); ok {
 		problem := at.Problem(failure.Code, "%s", failure.Message)
 		problem.Prefixed = true
 		problem.Subject = failure.Subject

@@ -72,10 +72,10 @@ func (u *unit) omit(d dependency) bool {
 	if !strings.Contains(d.repository, "://") || strings.HasPrefix(d.repository, "file:") {
 		return false
 	}
-	note := skip.Origin(source.Origin{URL: d.repository, Chart: d.name}, d.at, u.scope.Cluster)
+	note := skip.Origin(source.Artifact{URL: d.repository, Chart: d.name}, d.at, u.scope.Cluster)
 	if note != nil {
 		u.omitted = append(u.omitted, d.name)
-		u.notes = append(u.notes, source.Finding{Note: *note, Cause: note.Message})
+		u.notes = append(u.notes, source.Note{Problem: *note, Cause: note.Message})
 	}
 	return note != nil
 }

@@ -43,8 +43,8 @@ func TestOutputFollowsHelm(t *testing.T) {
 	if diff := cmp.Diff(want, got.json()); diff != "" {
 		t.Error(diff)
 	}
-	if d := got.documents[0]; d.Namespace != "shop" || d.Release != "shop/db" || len(got.Findings) != 1 {
-		t.Errorf("namespace %q, release %q, notes %v", d.Namespace, d.Release, got.Findings)
+	if d := got.documents[0]; d.Namespace != "shop" || d.Release != "shop/db" || len(got.Notes) != 1 {
+		t.Errorf("namespace %q, release %q, notes %v", d.Namespace, d.Release, got.Notes)
 	}
 }
 
@@ -135,8 +135,8 @@ func TestSchemaUsesOnlyTheChartsFiles(t *testing.T) {
 			"b": {"$ref": "file:///etc/passwd"}, "c": {"$ref": "more.json#/$defs/c"}}}`,
 		"app/more.json": `{"$defs": {"c": {"type": "string"}}}`,
 	}, "a: 1\nb: 1\nc: 1").try(t)
-	if len(got.Problems) != 1 || got.Problems[0].Line != 3 || len(got.Findings) != 1 {
-		t.Errorf("problems %v, notes %v", got.Problems, got.Findings)
+	if len(got.Problems) != 1 || got.Problems[0].Line != 3 || len(got.Notes) != 1 {
+		t.Errorf("problems %v, notes %v", got.Problems, got.Notes)
 	}
 }
 
@@ -147,7 +147,7 @@ func TestPlaceholderCausesNoProblem(t *testing.T) {
 		"app/templates/a.yaml":   `{{ if ne (len .Values.a) 16 }}{{ fail "wrong length" }}{{ end }}a: {{ .Values.a }}`,
 	}, "a: "+placeholder)
 	f.Values[0].Placeholders = encrypted.Placeholders{placeholder: {}}
-	if got := f.render(t); !got.NeedsPlaintext || got.field("a") != placeholder || len(got.Findings) != 1 {
+	if got := f.render(t); !got.NeedsPlaintext || got.field("a") != placeholder || len(got.Notes) != 1 {
 		t.Errorf("output %+v", got)
 	}
 }

@@ -38,9 +38,9 @@ func (r *rendering) Locate(pos yamltree.Position) (string, yamltree.Position) {
 	return place.Path, place.Position
 }
 
-func (r *rendering) unpack(line int) (document int, origin job.Origin, ok bool) {
+func (r *rendering) unpack(line int) (document int, origin job.Position, ok bool) {
 	document = line>>documentShift - 1
-	return document, job.Origin(line), document >= 0 && document < len(r.templates)
+	return document, job.Position(line), document >= 0 && document < len(r.templates)
 }
 
 func (r *rendering) place(line int) source.Place {
@@ -70,7 +70,7 @@ func (r *rendering) Template(pos yamltree.Position) string {
 func (r *rendering) parser(document int) func([]byte, *yamltree.Problems) []*yamltree.Value {
 	return func(text []byte, p *yamltree.Problems) []*yamltree.Value {
 		origins := r.response.Documents[document].Origins
-		position := func(origin job.Origin) yamltree.Position {
+		position := func(origin job.Position) yamltree.Position {
 			line := (document+1)<<documentShift | int(uint32(origin))
 			return yamltree.Position{Line: line, Column: r.place(line).Column}
 		}

@@ -33,7 +33,7 @@ type unit struct {
 	files        []input
 	layers       []layer
 	omitted      []string // see job.Request.Omit
-	notes        []source.Finding
+	notes        []source.Note
 	placeholders encrypted.Placeholders
 	// chartKey identifies the chart and the options. cacheKey adds the values, and all that Locate depends on.
 	chartKey, cacheKey string
@@ -183,7 +183,7 @@ func (u *unit) readChart(ctx context.Context) (err error) {
 func (u *unit) Render(ctx context.Context, p *yamltree.Problems, emit func(source.Document)) (source.Output, error) {
 	defer func() { u.request, u.texts = nil, nil }()
 	out := source.Output{Problems: u.problems, Encrypted: u.encrypted, Hidden: u.release.Hidden}
-	out.Findings = slices.Clone(u.notes)
+	out.Notes = slices.Clone(u.notes)
 	out.NeedsPlaintext = len(u.placeholders) > 0 || len(u.encrypted) > 0 || u.release.Hidden != ""
 	if len(u.problems) > 0 {
 		return out, nil
@@ -208,7 +208,7 @@ func (u *unit) Render(ctx context.Context, p *yamltree.Problems, emit func(sourc
 		out.Problems = append(out.Problems, locator.problem(problem))
 	}
 	for _, note := range response.Notes {
-		out.Findings = append(out.Findings, source.Finding{Note: locator.problem(note), Cause: note.Message})
+		out.Notes = append(out.Notes, source.Note{Problem: locator.problem(note), Cause: note.Message})
 	}
 	if keyless.Plan != nil {
 		out.NeedsKey = new(u.release.At)

@@ -77,7 +77,7 @@ func chartApplication(l *layer, chart library.Chart, release helm.Release) *sour
 	return &source.Application{
 		ID:              id,
 		Object:          &source.Object{ID: id, Fragment: l.fragment(entry)},
-		Origins:         []source.Origin{{URL: chart.Repo, Chart: chart.Name, Version: chart.Version}},
+		Artifacts:       []source.Artifact{{URL: chart.Repo, Chart: chart.Name, Version: chart.Version}},
 		TargetNamespace: release.Namespace,
 		Releases:        []source.Release{{Namespace: release.Namespace, Name: release.Name}},
 	}

@@ -150,8 +150,8 @@ configMapGenerator: [{name: tool, behavior: merge, literals: [a=b]}]
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	var lines []int
-	for _, f := range r.Findings {
-		lines = append(lines, f.Note.Line)
+	for _, f := range r.Notes {
+		lines = append(lines, f.Problem.Line)
 	}
 	if want := []int{1, 2, 4, 6, 7}; !slices.Equal(lines, want) {
 		t.Errorf("notes on the lines %v, want %v", lines, want)

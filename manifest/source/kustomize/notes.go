@@ -12,15 +12,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
-// findings returns the findings of the build about its kustomizations.
-func (b *build) findings(origins *origins) (all []source.Finding) {
+// problems returns the problems of the build about its kustomizations.
+func (b *build) findings(origins *origins) (all []source.Note) {
 	skipsParts := b.skipsParts()
 	for l := range b.layers() {
 		for _, d := range library.Deprecations(l.Kustomization) {
 			message := "works, but kustomize has deprecated it: use " + d.Successor
 			_, pos, _ := l.value.Lookup(d.Field)
 			note := l.problem(object.CodeDeprecated, pos, d.Field, message)
-			all = append(all, source.Finding{Note: note, Cause: d.Field})
+			all = append(all, source.Note{Problem: note, Cause: d.Field})
 		}
 		for _, use := range l.uses {
 			if use.As == library.Data && envField.MatchString(use.Field) {
@@ -28,7 +28,7 @@ func (b *build) findings(origins *origins) (all []source.Finding) {
 			}
 		}
 		for _, note := range l.notes {
-			all = append(all, source.Finding{Note: note, Cause: note.Message})
+			all = append(all, source.Note{Problem: note, Cause: note.Message})
 		}
 		if l.HelmGlobals != nil && l.HelmGlobals.ConfigHome != "" {
 			const message = "has no effect, because Helm's configuration and credentials are not read: remove it"
@@ -40,7 +40,7 @@ func (b *build) findings(origins *origins) (all []source.Finding) {
 		}
 		for _, field := range origins.orphans(l) {
 			const message = "has no effect: its object is not built, and may belong to a base or chart that is skipped"
-			all = append(all, source.Finding{Note: b.finding(l, field, message).Note, Cause: message})
+			all = append(all, source.Note{Problem: b.finding(l, field, message).Problem, Cause: message})
 		}
 	}
 	if skipsParts {
@@ -60,9 +60,9 @@ func (b *build) printsWarnings() bool {
 }
 
 // finding returns a finding about a field of a kustomization. message is "" if the field is correct.
-func (b *build) finding(l *layer, field, message string) source.Finding {
+func (b *build) finding(l *layer, field, message string) source.Note {
 	note := l.problem(object.CodeNoEffect, l.positionOf(field), field, message)
-	return source.Finding{Note: note, Cause: note.Path + " " + field}
+	return source.Note{Problem: note, Cause: note.Path + " " + field}
 }
 
 // envField matches the fields in which a generator names a file of KEY=VALUE lines.
@@ -70,14 +70,14 @@ var envField = regexp.MustCompile(`\.env(s\[\d+\])?$`)
 
 // envFindings returns a finding for each line of a generator's .env file that a shell or Docker Compose would read
 // differently. The messages never quote the line, which may be secret.
-func envFindings(path string, text []byte) (all []source.Finding) {
+func envFindings(path string, text []byte) (all []source.Note) {
 	number := 0
 	for line := range bytes.Lines(bytes.TrimPrefix(text, yamltree.ByteOrderMark)) {
 		number++
 		if message := envLineNote(strings.TrimRight(string(line), "\r\n")); message != "" {
 			note := source.NewProblem(object.CodeSuspiciousValue, path, yamltree.Position{Line: number, Column: 1},
 				message)
-			all = append(all, source.Finding{Note: note, Cause: fmt.Sprint(path, message)})
+			all = append(all, source.Note{Problem: note, Cause: fmt.Sprint(path, message)})
 		}
 	}
 	return all

@@ -36,7 +36,7 @@ func (u unit) Render(
 	}
 	built, err := b.render(ctx, p, emit)
 	out.Problems, out.Size, out.Encrypted = built.Problems, built.Size, built.Encrypted
-	out.Findings = append(out.Findings, built.Findings...)
+	out.Notes = append(out.Notes, built.Notes...)
 	return out, err
 }
 
@@ -144,7 +144,7 @@ func (b *build) emitObjects(
 		doc.Value, doc.File = v, &source.File{Text: text, Parse: b.reparser(from), Renderer: b}
 		emit(doc)
 	}
-	out.Findings = b.findings(origins)
+	out.Notes = b.findings(origins)
 	b.texts = nil
 	return out, nil
 }

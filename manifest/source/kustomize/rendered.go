@@ -157,7 +157,7 @@ func (r *repository) renderInputs(ctx context.Context, b *build) (all source.Out
 		out := input.rendered.output
 		b.problems, b.encrypted = append(b.problems, out.Problems...), append(b.encrypted, out.Encrypted...)
 		maps.Copy(all.Inputs, out.Inputs)
-		all.Findings = append(all.Findings, out.Findings...)
+		all.Notes = append(all.Notes, out.Notes...)
 		all.Releases = append(all.Releases, out.Releases...)
 		all.Hidden += out.Hidden
 		all.NeedsPlaintext = all.NeedsPlaintext || out.NeedsPlaintext

@@ -1,5 +1,7 @@
 package kustomize
 
+//lint:file-ignore SA1019 Kustomize still reads its old fields, and many repositories have them.
+
 import (
 	"cmp"
 	"fmt"
@@ -94,7 +96,7 @@ func (l *layer) targets() (all []target) {
 }
 
 // targetFindings returns a finding for each target of a layer.
-func (o *origins) targetFindings(l *layer) (all []source.Finding) {
+func (o *origins) targetFindings(l *layer) (all []source.Note) {
 	candidates := map[bool][]library.Candidate{} // keyed by target.isLate
 	for _, t := range l.targets() {
 		if candidates[t.isLate] == nil {

@@ -1,5 +1,7 @@
 package kustomize
 
+//lint:file-ignore SA1019 Kustomize still reads its old fields, and many repositories have them.
+
 import (
 	"cmp"
 	"fmt"
@@ -61,7 +63,7 @@ func (e *imageEntry) isResult(image string) bool {
 }
 
 // imageFindings returns a finding for each entry in the images of all layers.
-func (o *origins) imageFindings() (all []source.Finding) {
+func (o *origins) imageFindings() (all []source.Note) {
 	entries := map[*layer][]*imageEntry{}
 	for l := range o.build.layers() {
 		if len(l.Configurations)+len(l.Crds) > 0 {

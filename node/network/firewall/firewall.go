@@ -193,7 +193,8 @@ func (p *prober) probeOnce(ctx context.Context) time.Duration {
 		return probeInterval
 	}
 	p.closeLinks() // the links themselves may be broken
-	if p.failures++; p.failures < failureThreshold {
+	p.failures++
+	if p.failures < failureThreshold {
 		return probeRetryDelay
 	}
 	p.setProblem(&p.localErr, diagnoseLocal(ctx, blocked, cidrs.cluster))

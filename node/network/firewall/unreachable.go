@@ -37,7 +37,8 @@ func (s *unreachableCounts) probeTCP(ctx context.Context, noReply []peer, probe 
 		if responded[i] {
 			continue
 		}
-		if counts[p] = (*s)[p] + 1; counts[p] >= failureThreshold {
+		counts[p] = (*s)[p] + 1
+		if counts[p] >= failureThreshold {
 			unreachable = append(unreachable, fmt.Sprintf("%s at %s", p.name, p.address))
 		}
 	}

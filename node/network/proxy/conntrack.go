@@ -70,7 +70,8 @@ func (s staleConntrack) isStale(entry conntrackEntry) bool {
 
 // endpointsFor returns the endpoints of a frontend. known is false if the frontend is not ours.
 func (s staleConntrack) endpointsFor(f frontend) (list []endpoint, known bool) {
-	if list, known = s.endpoints[f]; known {
+	list, known = s.endpoints[f]
+	if known {
 		return list, true
 	}
 	if s.services.Contains(f.address) {

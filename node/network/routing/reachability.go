@@ -56,7 +56,8 @@ func (s *pingState) recordMiss() (changed bool) {
 // countTowardFlip counts a round that contradicts s.unreachable, and flips that field after threshold consecutive
 // rounds.
 func (s *pingState) countTowardFlip(threshold int) (changed bool) {
-	if s.streak++; s.streak < threshold {
+	s.streak++
+	if s.streak < threshold {
 		return false
 	}
 	s.unreachable = !s.unreachable

@@ -102,7 +102,8 @@ func parseProcAddress(text string) (addrPort netip.AddrPort, ok bool) {
 		}
 	}
 	ip, _ := netip.AddrFromSlice(raw)
-	if ip = ip.Unmap(); ip == netip.IPv6Unspecified() {
+	ip = ip.Unmap()
+	if ip == netip.IPv6Unspecified() {
 		ip = netip.IPv4Unspecified()
 	}
 	return netip.AddrPortFrom(ip, uint16(number)), ip.Is4()

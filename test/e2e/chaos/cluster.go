@@ -247,7 +247,8 @@ func (c *cluster) leader(ctx context.Context, timeout time.Duration) *server {
 // awaitLeader waits until a server is the leader, and returns it. No server may have a fault.
 func (c *cluster) awaitLeader() (leader *server, err error) {
 	err = wait(deadline(), "a leader is elected", func() error {
-		if leader = c.leader(context.Background(), requestTimeout); leader == nil {
+		leader = c.leader(context.Background(), requestTimeout)
+		if leader == nil {
 			return errors.New("there is no leader")
 		}
 		return nil

@@ -91,7 +91,8 @@ func Schedule(seed, stream uint64, within time.Duration) []Fault {
 	var all []Fault
 	for {
 		f := randomFault(rng)
-		if within -= f.Delay + f.Duration; within < 0 {
+		within -= f.Delay + f.Duration
+		if within < 0 {
 			return all
 		}
 		all = append(all, f)
@@ -106,7 +107,8 @@ func randomFault(rng *rand.Rand) Fault {
 	f := Fault{Delay: randomDuration(rng, maxDelay).Round(time.Millisecond), Seed: rng.Uint64()}
 	roll := rng.IntN(total)
 	for _, entry := range faultKinds {
-		if roll -= entry.weight; roll < 0 {
+		roll -= entry.weight
+		if roll < 0 {
 			f.Kind = entry.kind
 			f.Duration = (minDuration + randomDuration(rng, entry.maxDuration)).Round(time.Millisecond)
 			break

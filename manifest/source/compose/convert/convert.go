@@ -14,7 +14,7 @@ import (
 type Result struct {
 	Objects  []*Object
 	Problems []object.Problem
-	Notes    []source.Finding
+	Notes    []source.Note
 	Keys     composeview.Keys
 }
 

@@ -15,7 +15,7 @@ import (
 type report struct {
 	project  *project.Project
 	problems []object.Problem
-	notes    []source.Finding
+	notes    []source.Note
 	reported []project.Key // the keys with a problem or a note
 }
 
@@ -31,7 +31,7 @@ func (r *report) refuse(code object.ProblemCode, key project.Key, format string,
 func (r *report) note(code object.ProblemCode, key project.Key, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	note := r.project.Place(key).Problem(code, "%s: %s", key, text)
-	r.notes = append(r.notes, source.Finding{Note: note, Cause: text})
+	r.notes = append(r.notes, source.Note{Problem: note, Cause: text})
 	r.reported = append(r.reported, key)
 }
 

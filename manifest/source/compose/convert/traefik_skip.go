@@ -75,7 +75,7 @@ func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec) (*t
 		}
 		r.note(skip.CodeBuiltIn, s.key, "Traefik is skipped: Mainstay's routers serve its labels; if its own "+
 			"configuration puts a middleware on an entry point, add that to each router")
-		r.notes[len(r.notes)-1].Note.Subject = component
+		r.notes[len(r.notes)-1].Problem.Subject = component
 		t.skipped = append(t.skipped, s)
 		t.removeService(name)
 	}

@@ -38,7 +38,7 @@ func wantFindings(t *testing.T, result Result, want ...string) {
 		got = append(got, "refused "+problem.Message)
 	}
 	for _, finding := range result.Notes {
-		got = append(got, "noted "+finding.Note.Message)
+		got = append(got, "noted "+finding.Problem.Message)
 	}
 	for i := range got {
 		if j := slices.IndexFunc(want, func(w string) bool { return strings.HasPrefix(got[i], w) }); j >= 0 {

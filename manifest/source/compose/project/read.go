@@ -283,7 +283,7 @@ func (r *reader) refuse(code object.ProblemCode, key Key, n *node, format string
 }
 
 func (r *reader) note(code object.ProblemCode, at source.Place, text string) {
-	r.Notes = append(r.Notes, source.Finding{Note: at.Problem(code, "%s", text), Cause: text})
+	r.Notes = append(r.Notes, source.Note{Problem: at.Problem(code, "%s", text), Cause: text})
 }
 
 // checkFile reports whether the file that a value names could be read.

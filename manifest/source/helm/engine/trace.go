@@ -23,14 +23,14 @@ const maxCandidates = 100
 type tracer struct {
 	*release
 	scalars map[string][]*scalar // by text; those of later layers come first
-	origins []job.Origin
+	origins []job.Position
 	decode  bool // the document is a Secret
 }
 
 // scalar is a value in a layer.
 type scalar struct {
 	job.ValuePath
-	origin job.Origin // 0 until a field uses it
+	origin job.Position // 0 until a field uses it
 }
 
 // walkScalars calls visit for each scalar in v, in a fixed order. visit must not keep the path.
@@ -87,7 +87,7 @@ func (t *tracer) walk(v any, path []string, own, above *outline) {
 		nearest, children = own, own
 	}
 	index := len(t.origins)
-	t.origins = append(t.origins, job.Origin(nearest.line))
+	t.origins = append(t.origins, job.Position(nearest.line))
 	switch v := v.(type) {
 	case map[string]any:
 		for _, key := range slices.Sorted(maps.Keys(v)) {
@@ -134,7 +134,7 @@ func (t *tracer) traceScalar(index int, text string, path []string, o *outline) 
 	}
 	if best.origin == 0 {
 		t.Values = append(t.Values, best.ValuePath)
-		best.origin = job.Origin(-len(t.Values))
+		best.origin = job.Position(-len(t.Values))
 	}
 	t.origins[index] = best.origin
 }

@@ -72,12 +72,12 @@ type Document struct {
 	JSON     []byte
 	Template Template
 	// Origins has an entry for each value in JSON, in the order in which they begin.
-	Origins []Origin
+	Origins []Position
 	Secret  string // the namespace/name of a Secret, and otherwise ""
 }
 
-// Origin is a line of the document's template if it is positive. Otherwise it is Response.Values[-Origin-1].
-type Origin int32
+// Position is a line of the document's template if it is positive. Otherwise it is Response.Values[-Position-1].
+type Position int32
 
 // Template is a file of a chart or of one of its dependencies.
 type Template struct {

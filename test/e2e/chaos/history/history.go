@@ -155,7 +155,8 @@ type violations struct {
 }
 
 func (v *violations) add(format string, args ...any) {
-	if v.count++; v.count <= maxViolations {
+	v.count++
+	if v.count <= maxViolations {
 		v.first = append(v.first, fmt.Errorf(v.promise+": "+format, args...))
 	}
 }

@@ -5,11 +5,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest"
 )
 
-// remarkNotes returns the remarks of all declarations.
-func remarkNotes(c *manifest.Compilation) (notes []object.Problem) {
+// declarationNotes returns the notes of all declarations.
+func declarationNotes(c *manifest.Compilation) (notes []object.Problem) {
 	var found manifest.NoteGroups
 	for _, d := range c.Everything() {
-		for _, r := range d.Remarks {
+		for _, r := range d.Notes {
 			if r.IsNotPublic {
 				notes = append(notes, d.ProblemAt(object.CodeNotPublic, r.Pos, r.Field, "%s", r.Message))
 				continue
