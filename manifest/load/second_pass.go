@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"path"
 	"runtime"
 	"slices"
 	"sync"
@@ -190,7 +191,12 @@ func (d *decryption) secondPass(ctx context.Context, first *pass) (*pass, error)
 	p.rootUnits, p.rootLookups = first.rootUnits, first.rootLookups
 	p.definitions = first.definitions
 	p.composeFiles, p.projects = first.composeFiles, first.projects
-	inParallel(len(p.files), runtime.GOMAXPROCS(0), func(i int) { p.files[i] = d.decrypt(p.files[i]) })
+	ofProjects := p.claimed()
+	inParallel(len(p.files), runtime.GOMAXPROCS(0), func(i int) {
+		if !ofProjects[path.Join(p.prefix, p.listing.Files[i].Path)] {
+			p.files[i] = d.decrypt(p.files[i])
+		}
+	})
 	var err error
 	if slices.ContainsFunc(first.roots, func(u renderedUnit) bool { return isRenderedAgain(u.Manifest) }) {
 		err = p.renderRootsAgain(ctx)

@@ -12,8 +12,8 @@ const MaxBytes = 64 << 20
 
 // Fetcher gets the inputs that are not locked. It must be safe for concurrent use.
 type Fetcher interface {
-	// Fetch returns the version that request.Pin names, or else the newest one that matches. An error that is not a
-	// Error fails the load.
+	// Fetch returns the version that request.Pin names, or else the newest one that matches. An error that is not an
+	// *Error fails the load.
 	Fetch(ctx context.Context, request Request) (Download, error)
 }
 

@@ -1,5 +1,5 @@
 // Package skip decides what is not deployed: components that Mainstay has built in, operators that would write to the
-// API, and what mainstay.yaml lists. Package check removes the objects. Start at Application.
+// API, and what mainstay.yaml lists. Package resolve removes the objects. Start at Application.
 package skip
 
 import (
