@@ -47,7 +47,8 @@ func (s *server) httpServer() *http.Server {
 // serve serves agents, other servers and HTTP on listener until ctx is done.
 func (s *server) serve(ctx context.Context, listener net.Listener) error {
 	web := s.httpServer()
-	agents := func(ctx context.Context, conn *tls.Conn) { transport.Serve(ctx, conn, web.Handler, s.log) }
+	handler := web.Handler // serve.HTTP replaces it
+	agents := func(ctx context.Context, conn *tls.Conn) { transport.Serve(ctx, conn, handler, s.log) }
 	config := s.self.ServerTLSWith(transport.Protocol, s.trust.CheckNotRevoked, raftlog.Protocols()...)
 	port := mux.NewPort(listener, config, s.streams, agents)
 	g, ctx := errgroup.WithContext(ctx)

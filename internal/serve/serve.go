@@ -34,7 +34,7 @@ func TLS(ctx context.Context, server *http.Server, listener net.Listener, log *s
 	return HTTP(ctx, server, tls.NewListener(listener, server.TLSConfig.Clone()), log)
 }
 
-// HTTP runs server on a listener of TLS connections until ctx is done.
+// HTTP runs server on a listener of TLS connections until ctx is done. It modifies server.
 func HTTP(ctx context.Context, server *http.Server, listener net.Listener, log *slog.Logger) error {
 	server.ReadHeaderTimeout = readHeaderTimeout
 	server.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug) // failed handshakes are the client's problem
