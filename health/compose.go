@@ -2,7 +2,6 @@ package health
 
 import (
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -12,22 +11,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// inComposeWords returns a check whose title and commands name the services and volumes of Compose projects as Compose
-// does. check may be nil.
-func inComposeWords(view state.Reader, check *Check) *Check {
-	if check == nil {
-		return nil
-	}
-	reworded := *check
+// setComposeName records how users know the subject of a check, if it is part of a Compose project.
+func setComposeName(view state.Reader, check *Check) {
 	if part := composeview.NamedPart(namedAfter(view, check.Subject)); part != nil {
-		reworded.ComposeName = part.String()
+		check.ComposeName = part.String()
 	}
-	reworded.Steps = slices.Clone(check.Steps)
-	for i := range reworded.Steps {
-		step := &reworded.Steps[i]
-		step.Command = withServiceArgument(view, step.Command)
-	}
-	return &reworded
 }
 
 // name returns how texts name a subject.
@@ -53,19 +41,12 @@ func namedAfter(view state.Reader, subject Ref) object.Object {
 	}
 }
 
-// withServiceArgument turns `mainstay VERB KIND/NAME -n NAMESPACE` into `mainstay VERB PROJECT/SERVICE`, if it can.
-func withServiceArgument(view state.Reader, command string) string {
-	words := strings.Fields(command)
-	if len(words) != 5 || words[3] != "-n" {
-		return command
+// command returns the command that applies a verb to an object. A Compose service is named as PROJECT/SERVICE.
+func (in *inputs) command(verb string, ref Ref) string {
+	if argument := composeview.NamedPart(objectOf(in.view, ref)).Argument(); argument != "" {
+		return "mainstay " + verb + " " + argument
 	}
-	kindName, name, _ := strings.Cut(words[2], "/")
-	kind, _ := object.ByName(kindName)
-	obj := objectOf(view, Ref{Kind: kind.Kind, Namespace: words[4], Name: name})
-	if argument := composeview.NamedPart(obj).Argument(); argument != "" {
-		return "mainstay " + words[1] + " " + argument
-	}
-	return command
+	return objectCommand(verb, ref)
 }
 
 // memoryAdvice completes the text about a container that ran out of memory, if it is a Compose service with a limit.

@@ -38,7 +38,7 @@ func judgeJob(in *inputs, subject Ref) verdict {
 	case ptr.Deref(job.Spec.Suspend, false):
 		return newVerdict(subject, Suspended, reasonJobSuspended, name+" is suspended", "")
 	}
-	v := newVerdict(subject, Progressing, reasonJobRunning, name+" is running", describeCommand(subject))
+	v := newVerdict(subject, Progressing, reasonJobRunning, name+" is running", in.command("describe", subject))
 	if held := object.JobCondition(job, object.ReasonHeld); held != nil {
 		v.Steps[0].Text = withDetail(name+" is waiting", held.Message)
 	}
@@ -63,7 +63,7 @@ func cannotStart(pod *corev1.Pod, h podHealth) bool {
 
 // failedJob explains a Job's failure. job is nil if it has been deleted.
 func failedJob(in *inputs, subject Ref, job *batchv1.Job) verdict {
-	command := "mainstay logs job/" + subject.Name + " -n " + subject.Namespace
+	command := in.command("logs", subject)
 	v := newVerdict(subject, Degraded, reasonJobFailed, in.name(subject).String()+" has failed", command)
 	if pod := lastFailedPod(in.view, job); pod != nil {
 		v.Steps = append(v.Steps, podStep(pod, classify(in, pod)))

@@ -140,13 +140,15 @@ func newAdvisory(subject Ref, reason, text, command string) verdict {
 	return v
 }
 
-// describeCommand returns the command that describes an object.
-func describeCommand(ref Ref) string {
+// describeCommand returns the command that describes an object which is no Compose service.
+func describeCommand(ref Ref) string { return objectCommand("describe", ref) }
+
+func objectCommand(verb string, ref Ref) string {
 	kind := kindsByName[ref.Kind].Singular()
 	if ref.Kind == kindBackup {
 		kind += "." + object.GroupVersion.Group // a custom resource may have the same name
 	}
-	command := fmt.Sprintf("mainstay describe %s/%s", kind, ref.Name)
+	command := fmt.Sprintf("mainstay %s %s/%s", verb, kind, ref.Name)
 	if ref.Namespace != "" {
 		command += " -n " + ref.Namespace
 	}

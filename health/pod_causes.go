@@ -3,7 +3,6 @@ package health
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -42,7 +41,7 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	case reasonNotReady:
 		return append(steps, lastProbeFailure(in, pod)...), append(dependsOn, servicesUsedBy(in.view, pod)...)
 	case reasonExited:
-		return append(steps, restartAdvice(in.view, pod)), append(dependsOn, servicesUsedBy(in.view, pod)...)
+		return append(steps, restartAdvice(in, pod)), append(dependsOn, servicesUsedBy(in.view, pod)...)
 	case reasonCrashing, reasonSlowStart:
 		return steps, append(dependsOn, servicesUsedBy(in.view, pod)...)
 	}
@@ -50,14 +49,13 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 }
 
 // restartAdvice says how to start a container again that the option restart keeps stopped.
-func restartAdvice(view state.Reader, pod *corev1.Pod) Step {
+func restartAdvice(in *inputs, pod *corev1.Pod) Step {
 	step := Step{Ref: RefOf(pod), Text: "its Docker option restart keeps it stopped: restart it, or remove the option"}
 	if pod.Labels[object.ComposeServiceLabel] != "" {
 		step.Text = "its restart policy keeps it stopped: restart it, or set restart: unless-stopped"
 	}
-	if _, top := tables.Owners(view, pod); top != nil {
-		kind := strings.ToLower(object.KindOf(top).Kind)
-		step.Command = "mainstay restart " + kind + "/" + top.GetName() + " -n " + pod.Namespace
+	if _, top := tables.Owners(in.view, pod); top != nil {
+		step.Command = in.command("restart", RefOf(top))
 	}
 	return step
 }

@@ -39,7 +39,9 @@ func judgeService(in *inputs, svc *corev1.Service) verdict {
 		return verdict{Check: asFlapping(in.past.check)}
 	}
 	if symptom := ServiceSymptom(svc); symptom != nil {
-		return symptom.verdict(subject, subject.String())
+		v := symptom.verdict(subject, subject.String())
+		v.Steps[0].Command = in.command("describe", subject)
+		return v
 	}
 	return verdict{}
 }
@@ -80,7 +82,7 @@ func hasReadyEndpoint(view state.Reader, svc *corev1.Service) bool {
 
 func serviceWithoutPods(in *inputs, svc *corev1.Service) verdict {
 	subject, name := RefOf(svc), wording.Name(svc)
-	command := describeCommand(subject)
+	command := in.command("describe", subject)
 	workloads := selectedWorkloads(in, svc)
 	if len(workloads) == 0 {
 		return newAdvisory(subject, reasonSelectsNothing, name.String()+" selects no workload", command)
@@ -112,7 +114,7 @@ func serviceWithoutEndpoints(in *inputs, subject Ref) verdict {
 		name, wording.Pod)
 	v = failAfter(in, endpointGrace, v, text)
 	if v.State.IsFailing() {
-		v.Advisory, v.Steps[0].Command = true, describeCommand(subject)
+		v.Advisory, v.Steps[0].Command = true, in.command("describe", subject)
 	}
 	return v
 }

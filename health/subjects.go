@@ -138,7 +138,9 @@ func (s *subjects) checkOne(in *inputs, subject Ref) (changed bool) {
 	v := judge(in, subject)
 	v.Subject = subject
 	e.history = e.next(v, in.now)
-	e.check = inComposeWords(in.view, e.check)
+	if e.check != nil {
+		setComposeName(in.view, e.check)
+	}
 	s.setWatched(subject, e, in.watched)
 	s.setTimer(subject, e.recheckAt)
 

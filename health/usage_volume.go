@@ -58,7 +58,8 @@ func JudgeVolumeUsage(
 	check.Since = sinceOfUsage(check.State, previous, now)
 	in := &inputs{view: view, now: now}
 	check.Steps = append(check.Steps, spaceRemedy(in, c, used)...)
-	return *inComposeWords(view, &check)
+	setComposeName(view, &check)
+	return check
 }
 
 // sinceOfUsage returns when a subject entered a state.

@@ -3,7 +3,6 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -216,19 +215,19 @@ func resizingClaim(in *inputs, c *corev1.PersistentVolumeClaim, volume *corev1.P
 		v = stuck(volumes.ReasonResizeFailed, "its node has failed to resize it")
 	default:
 		v = stuck(volumes.ReasonRestartRequired, "its node cannot resize it while it is in use")
-		v.Steps = append(v.Steps, restartForResize(in.view, c)...)
+		v.Steps = append(v.Steps, restartForResize(in, c)...)
 	}
 	return v, true
 }
 
 // restartForResize returns the step that says how to free a claim's volume for a moment. There is none if no Pod uses
 // the volume.
-func restartForResize(view state.Reader, c *corev1.PersistentVolumeClaim) []Step {
-	pods := livePodsOfClaim(view, c)
+func restartForResize(in *inputs, c *corev1.PersistentVolumeClaim) []Step {
+	pods := livePodsOfClaim(in.view, c)
 	if len(pods) == 0 {
 		return nil
 	}
-	_, top := tables.Owners(view, pods[0])
+	_, top := tables.Owners(in.view, pods[0])
 	if top == nil || !slices.Contains([]string{"Deployment", "StatefulSet", "DaemonSet"}, RefOf(top).Kind) {
 		return []Step{{Ref: RefOf(pods[0]), Text: fmt.Sprintf("it grows once %s has stopped", wording.Short(pods[0]))}}
 	}
@@ -241,6 +240,6 @@ func restartForResize(view state.Reader, c *corev1.PersistentVolumeClaim) []Step
 	return []Step{{
 		Ref:     owner,
 		Text:    wording.Name(top).String() + " needs a restart",
-		Command: "mainstay restart " + strings.ToLower(owner.Kind) + "/" + owner.Name + " -n " + owner.Namespace,
+		Command: in.command("restart", owner),
 	}}
 }

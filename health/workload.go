@@ -49,7 +49,7 @@ func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdi
 	subject, name := RefOf(obj), wording.Name(obj)
 	isRollout := !in.past.complete
 	pods := surveyPods(in, obj)
-	v := newVerdict(subject, Progressing, reasonRollingOut, readyText(name, r), describeCommand(subject))
+	v := newVerdict(subject, Progressing, reasonRollingOut, readyText(name, r), in.command("describe", subject))
 	v.recheckAt, v.freesRoom = pods.nextDeadline, pods.freesRoom
 	if !isRollout {
 		v.Reason = reasonStarting
