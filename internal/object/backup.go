@@ -10,17 +10,6 @@ import (
 // BackupsLevel added Backups, VolumeTasks, and spec.backups of the Cluster.
 const BackupsLevel = 6
 
-// backupKind has "backups" only as a short name. Velero, Longhorn and CloudNativePG have resources of that name, and
-// clients prefer a resource to a short name.
-var backupKind = Kind{
-	GroupVersionKind: GroupVersion.WithKind("Backup"),
-	Resource:         "volumebackups",
-	ShortNames:       []string{"backups", "backup"},
-	Namespaced:       true,
-	New:              newObject[Backup],
-	Since:            BackupsLevel,
-}
-
 // BackupsSpec says where and when volumes are backed up.
 // +k8s:deepcopy-gen=true
 type BackupsSpec struct {

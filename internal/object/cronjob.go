@@ -13,7 +13,7 @@ import (
 )
 
 var cronJobWorkload = &Workload{
-	ChildKind: batch("Job"),
+	ChildKind: batch.WithKind("Job"),
 	PodSpec:   "spec.jobTemplate.spec.template.spec",
 	Template: func(obj Object) *corev1.PodTemplateSpec {
 		return &obj.(*batchv1.CronJob).Spec.JobTemplate.Spec.Template

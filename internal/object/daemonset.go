@@ -10,7 +10,7 @@ import (
 )
 
 var daemonSetWorkload = &Workload{
-	ChildKind:  core("Pod"),
+	ChildKind:  core.WithKind("Pod"),
 	PodSpec:    "spec.template.spec",
 	Template:   func(obj Object) *corev1.PodTemplateSpec { return &obj.(*appsv1.DaemonSet).Spec.Template },
 	Selector:   func(obj Object) *metav1.LabelSelector { return obj.(*appsv1.DaemonSet).Spec.Selector },

@@ -13,14 +13,6 @@ import (
 // ApplicationsLevel added Inventories, and BeforeAnnotation on other workloads than Jobs.
 const ApplicationsLevel = 6
 
-var inventoryKind = Kind{
-	GroupVersionKind: GroupVersion.WithKind("Inventory"),
-	Resource:         "inventories",
-	Namespaced:       true,
-	New:              newObject[Inventory],
-	Since:            ApplicationsLevel,
-}
-
 // Inventory records what one application deploys, and in which order. An application is a HelmRelease, a Flux
 // Kustomization, an Argo CD Application, or a chart of a kustomization. The loader derives Inventories from a commit,
 // so they are planned and rolled back like declared objects. InventoryName returns the name.

@@ -29,7 +29,7 @@ const (
 )
 
 var jobWorkload = &Workload{
-	ChildKind:  core("Pod"),
+	ChildKind:  core.WithKind("Pod"),
 	PodSpec:    "spec.template.spec",
 	Template:   func(obj Object) *corev1.PodTemplateSpec { return &obj.(*batchv1.Job).Spec.Template },
 	Selector:   jobSelector,

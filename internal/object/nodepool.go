@@ -12,21 +12,6 @@ import (
 // NodePoolsLevel added node pools and their machines.
 const NodePoolsLevel = 6
 
-var (
-	nodePoolKind = Kind{
-		GroupVersionKind: GroupVersion.WithKind("NodePool"),
-		Resource:         "nodepools",
-		New:              newObject[NodePool],
-		Since:            NodePoolsLevel,
-	}
-	machineKind = Kind{
-		GroupVersionKind: GroupVersion.WithKind("Machine"),
-		Resource:         "machines",
-		New:              newObject[Machine],
-		Since:            NodePoolsLevel,
-	}
-)
-
 const (
 	// PoolLabel of a Node names its pool.
 	PoolLabel = "mainstay.dev/pool"

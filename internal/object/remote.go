@@ -92,19 +92,3 @@ type WaitingCommit struct {
 
 // String says what the commit waits for.
 func (w *WaitingCommit) String() string { return "waiting for " + w.Host + ": " + w.Reason }
-
-var (
-	remotePinsKind = Kind{
-		GroupVersionKind: GroupVersion.WithKind("RemotePins"),
-		Resource:         "remotepins",
-		New:              newObject[RemotePins],
-		Since:            RemoteLevel,
-	}
-	remotePartKind = Kind{
-		GroupVersionKind: GroupVersion.WithKind("RemotePart"),
-		Resource:         "remoteparts",
-		New:              newObject[RemotePart],
-		Since:            RemoteLevel,
-		NoFeed:           true,
-	}
-)

@@ -9,7 +9,7 @@ import (
 )
 
 var replicationControllerWorkload = &Workload{
-	ChildKind: core("Pod"),
+	ChildKind: core.WithKind("Pod"),
 	PodSpec:   "spec.template.spec",
 	Template:  replicationControllerTemplate,
 	Selector: func(obj Object) *metav1.LabelSelector {

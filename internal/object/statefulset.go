@@ -12,7 +12,7 @@ import (
 )
 
 var statefulSetWorkload = &Workload{
-	ChildKind:      core("Pod"),
+	ChildKind:      core.WithKind("Pod"),
 	StableIdentity: true,
 	PodSpec:        "spec.template.spec",
 	Template:       func(obj Object) *corev1.PodTemplateSpec { return &obj.(*appsv1.StatefulSet).Spec.Template },

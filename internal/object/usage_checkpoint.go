@@ -2,18 +2,7 @@ package object
 
 import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 )
-
-var usageCheckpointKind = Kind{
-	GroupVersionKind: GroupVersion.WithKind("UsageCheckpoint"),
-	Resource:         "usagecheckpoints",
-	Namespaced:       true,
-	New:              newObject[UsageCheckpoint],
-	Since:            vpaapi.Tool.Since,
-	NoFeed:           true,
-}
 
 // UsageCheckpoint holds what the leader has measured for a VerticalPodAutoscaler, so that the next leader can continue.
 // It has the autoscaler's name. The API does not serve it.

@@ -9,14 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-var volumeTaskKind = Kind{
-	GroupVersionKind: GroupVersion.WithKind("VolumeTask"),
-	Resource:         "volumetasks",
-	Namespaced:       true,
-	New:              newObject[VolumeTask],
-	Since:            BackupsLevel,
-}
-
 // Entries of a Node's status.declaredFeatures.
 const (
 	FeatureVolumeTasks = "VolumeTasks" // the agent runs VolumeTasks

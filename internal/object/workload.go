@@ -30,7 +30,7 @@ type Workload struct {
 }
 
 // CreatesPods reports whether objects of the kind create Pods themselves.
-func (w *Workload) CreatesPods() bool { return w.ChildKind == core("Pod") }
+func (w *Workload) CreatesPods() bool { return w.ChildKind == core.WithKind("Pod") }
 
 // Rollout is the progress of a workload, in numbers of Pods.
 type Rollout struct {
@@ -69,7 +69,7 @@ func (r *Rollout) allAvailable() bool {
 }
 
 var deploymentWorkload = &Workload{
-	ChildKind:  apps("ReplicaSet"),
+	ChildKind:  apps.WithKind("ReplicaSet"),
 	PodSpec:    "spec.template.spec",
 	Template:   func(obj Object) *corev1.PodTemplateSpec { return &obj.(*appsv1.Deployment).Spec.Template },
 	Selector:   func(obj Object) *metav1.LabelSelector { return obj.(*appsv1.Deployment).Spec.Selector },
@@ -78,7 +78,7 @@ var deploymentWorkload = &Workload{
 }
 
 var replicaSetWorkload = &Workload{
-	ChildKind:  core("Pod"),
+	ChildKind:  core.WithKind("Pod"),
 	PodSpec:    "spec.template.spec",
 	Template:   func(obj Object) *corev1.PodTemplateSpec { return &obj.(*appsv1.ReplicaSet).Spec.Template },
 	Selector:   func(obj Object) *metav1.LabelSelector { return obj.(*appsv1.ReplicaSet).Spec.Selector },
