@@ -18,7 +18,7 @@ func BaselineID(o Object) string { return KindOf(o).Kind + " " + o.GetNamespace(
 
 // Baseline returns what SetBaseline has recorded.
 func (r *Revision) Baseline() Baseline {
-	b, _ := decodeAnnotation[Baseline](r, baselineAnnotation)
+	b, _ := DecodeAnnotation[Baseline](r, baselineAnnotation)
 	return b
 }
 
@@ -28,5 +28,5 @@ func (r *Revision) SetBaseline(b Baseline) {
 		delete(r.Annotations, baselineAnnotation)
 		return
 	}
-	encodeAnnotation(r, baselineAnnotation, b)
+	EncodeAnnotation(r, baselineAnnotation, b)
 }

@@ -1,7 +1,6 @@
 package object
 
 import (
-	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -61,17 +60,11 @@ func SameSchedule(a, b *batchv1.CronJob) bool {
 
 // Rescheduled returns a shallow copy of the CronJob, annotated with now as the time at which its schedule changed.
 func Rescheduled(c *batchv1.CronJob, now time.Time) *batchv1.CronJob {
-	changed := *c
-	changed.Annotations = maps.Clone(c.Annotations)
-	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, rescheduledAnnotation, now.UTC().Format(time.RFC3339))
-	return &changed
+	return WithAnnotation(c, rescheduledAnnotation, now.UTC().Format(time.RFC3339))
 }
 
 // RescheduledAt returns the time that Rescheduled has recorded, or the zero time.
 func RescheduledAt(c *batchv1.CronJob) time.Time {
-	at, err := time.Parse(time.RFC3339, c.Annotations[rescheduledAnnotation])
-	if err != nil {
-		return time.Time{}
-	}
+	at, _ := time.Parse(time.RFC3339, c.Annotations[rescheduledAnnotation]) // zero if there is none
 	return at
 }

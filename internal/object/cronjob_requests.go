@@ -2,14 +2,12 @@ package object
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 const (
@@ -74,10 +72,7 @@ func LastHandledRun(c *batchv1.CronJob) time.Time {
 
 // WithRunHandled returns a shallow copy of the CronJob in which a request, and all older ones, count as handled.
 func WithRunHandled(c *batchv1.CronJob, request time.Time) *batchv1.CronJob {
-	changed := *c
-	changed.Annotations = maps.Clone(c.Annotations)
-	metav1.SetMetaDataAnnotation(&changed.ObjectMeta, runHandledAnnotation, request.UTC().Format(time.RFC3339))
-	return &changed
+	return WithAnnotation(c, runHandledAnnotation, request.UTC().Format(time.RFC3339))
 }
 
 // ManualRunName returns the name of the Job that a CronJob starts for a request.

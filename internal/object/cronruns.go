@@ -1,12 +1,9 @@
 package object
 
 import (
-	"encoding/json"
-	"maps"
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 const (
@@ -78,37 +75,16 @@ func (r *CronRuns) Add(run CronRun) {
 
 // RecordedRuns returns what SetRuns has recorded. ok is false if there is no record.
 func RecordedRuns(c *batchv1.CronJob) (runs CronRuns, ok bool) {
-	return decodeAnnotation[CronRuns](c, runsAnnotation)
+	return DecodeAnnotation[CronRuns](c, runsAnnotation)
 }
 
 // SetRuns records the runs of a CronJob. c may be a shallow copy.
-func SetRuns(c *batchv1.CronJob, runs CronRuns) { encodeAnnotation(c, runsAnnotation, runs) }
+func SetRuns(c *batchv1.CronJob, runs CronRuns) { EncodeAnnotation(c, runsAnnotation, runs) }
 
 // RecordedFailedPod returns what SetFailedPod has recorded. ok is false if there is no record.
 func RecordedFailedPod(j *batchv1.Job) (pod FailedPod, ok bool) {
-	return decodeAnnotation[FailedPod](j, failedPodAnnotation)
+	return DecodeAnnotation[FailedPod](j, failedPodAnnotation)
 }
 
 // SetFailedPod records the Pod that made a Job fail, because the Pod may be deleted before the Job has finished.
-func SetFailedPod(j *batchv1.Job, pod FailedPod) { encodeAnnotation(j, failedPodAnnotation, pod) }
-
-// decodeAnnotation returns the value of an annotation that holds JSON. ok is false if it is missing or unreadable.
-func decodeAnnotation[T any](o metav1.Object, key string) (value T, ok bool) {
-	text, exists := o.GetAnnotations()[key]
-	if !exists || json.Unmarshal([]byte(text), &value) != nil {
-		return *new(T), false
-	}
-	return value, true
-}
-
-// encodeAnnotation sets an annotation to a value as JSON, in a copy of the annotations.
-func encodeAnnotation(o metav1.Object, key string, value any) {
-	text, err := json.Marshal(value)
-	if err != nil {
-		return // only a time after the year 9999 cannot be encoded
-	}
-	annotations := map[string]string{}
-	maps.Copy(annotations, o.GetAnnotations())
-	annotations[key] = string(text)
-	o.SetAnnotations(annotations)
-}
+func SetFailedPod(j *batchv1.Job, pod FailedPod) { EncodeAnnotation(j, failedPodAnnotation, pod) }

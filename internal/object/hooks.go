@@ -2,7 +2,6 @@ package object
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -168,20 +167,14 @@ func (s *Source) SetOrder(order Order) {
 	if len(order.Before)+len(order.After) == 0 && !order.Staged {
 		return
 	}
-	text, err := json.Marshal(order)
-	if err != nil {
-		panic(err) // impossible: an Order holds only numbers and text
-	}
-	metav1.SetMetaDataAnnotation(&s.ObjectMeta, orderAnnotation, string(text))
+	EncodeAnnotation(s, orderAnnotation, order)
 }
 
 // Run returns the run that SetJob has recorded, or "" if the Source does not declare a Job.
 func (s *Source) Run() string { return s.Annotations[RunAnnotation] }
 
 // Order returns the Order that SetOrder has recorded.
-func (s *Source) Order() (order Order) {
-	if text := s.Annotations[orderAnnotation]; text != "" && json.Unmarshal([]byte(text), &order) != nil {
-		return Order{}
-	}
+func (s *Source) Order() Order {
+	order, _ := DecodeAnnotation[Order](s, orderAnnotation)
 	return order
 }

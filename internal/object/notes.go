@@ -1,10 +1,7 @@
 package object
 
 import (
-	"encoding/json"
 	"fmt"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // maxNotes keeps a Revision below the size limit of an object.
@@ -41,17 +38,10 @@ func (r *Revision) setProblems(annotation string, notes []Problem) {
 		omitted := Problem{Path: notes[maxNotes].Path, Code: CodeTruncated, Message: message}
 		notes = append(notes[:maxNotes:maxNotes], omitted)
 	}
-	text, err := json.Marshal(notes)
-	if err != nil {
-		panic(err) // impossible: a Problem holds only numbers and text
-	}
-	metav1.SetMetaDataAnnotation(&r.ObjectMeta, annotation, string(text))
+	EncodeAnnotation(r, annotation, notes)
 }
 
 func (r *Revision) problems(annotation string) []Problem {
-	var notes []Problem
-	if json.Unmarshal([]byte(r.Annotations[annotation]), &notes) != nil {
-		return nil
-	}
+	notes, _ := DecodeAnnotation[[]Problem](r, annotation)
 	return notes
 }

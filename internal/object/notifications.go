@@ -2,11 +2,8 @@ package object
 
 import (
 	"cmp"
-	"encoding/json"
 	"iter"
 	"slices"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // notifiedAnnotation of a Revision records the last notification sent to each listener. It is an annotation, not a
@@ -27,18 +24,11 @@ func (r *Revision) SetLastNotification(listener, message string) {
 		sent = map[string]string{}
 	}
 	sent[listener] = message
-	text, err := json.Marshal(sent)
-	if err != nil {
-		panic(err) // impossible: the map holds only strings
-	}
-	metav1.SetMetaDataAnnotation(&r.ObjectMeta, notifiedAnnotation, string(text))
+	EncodeAnnotation(r, notifiedAnnotation, sent)
 }
 
-func (r *Revision) notifications() (sent map[string]string) {
-	text := r.Annotations[notifiedAnnotation]
-	if text == "" || json.Unmarshal([]byte(text), &sent) != nil {
-		return nil
-	}
+func (r *Revision) notifications() map[string]string {
+	sent, _ := DecodeAnnotation[map[string]string](r, notifiedAnnotation)
 	return sent
 }
 

@@ -1,11 +1,8 @@
 package object
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 )
@@ -34,18 +31,14 @@ func (r *Revision) SetRequestedDeletions(d RequestedDeletions) {
 		return
 	}
 	d.Claims = d.Claims[:min(len(d.Claims), maxListedClaims)]
-	text, err := json.Marshal(d)
-	if err != nil {
-		panic(err) // impossible: RequestedDeletions holds only numbers and text
-	}
-	metav1.SetMetaDataAnnotation(&r.ObjectMeta, requestedDeletionsAnnotation, string(text))
+	EncodeAnnotation(r, requestedDeletionsAnnotation, d)
 }
 
 // RequestedDeletions returns what SetRequestedDeletions has recorded. It returns nil if no deletions were recorded, or
 // if the revision was rolled back.
 func (r *Revision) RequestedDeletions() *RequestedDeletions {
-	var d RequestedDeletions
-	if r.Status.RolledBack || json.Unmarshal([]byte(r.Annotations[requestedDeletionsAnnotation]), &d) != nil {
+	d, ok := DecodeAnnotation[RequestedDeletions](r, requestedDeletionsAnnotation)
+	if !ok || r.Status.RolledBack {
 		return nil
 	}
 	return &d

@@ -1,8 +1,6 @@
 package object
 
 import (
-	"maps"
-
 	corev1 "k8s.io/api/core/v1"
 )
 
@@ -32,10 +30,4 @@ func IsRetainable(obj Object) bool {
 func IsRetained(obj Object) bool { return obj.GetAnnotations()[retainedAnnotation] != "" }
 
 // Retain returns a shallow copy of the object that is marked as retained.
-func Retain(obj Object) Object {
-	annotations := map[string]string{retainedAnnotation: "true"}
-	maps.Copy(annotations, obj.GetAnnotations())
-	marked := ShallowCopy(obj)
-	marked.SetAnnotations(annotations)
-	return marked
-}
+func Retain(obj Object) Object { return WithAnnotation(obj, retainedAnnotation, "true") }

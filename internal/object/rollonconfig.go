@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 const (
@@ -26,8 +27,5 @@ func ConfigChanges(annotations map[string]string) int {
 
 // SetConfigChanges sets the counter in a template's ConfigChangeAnnotation.
 func SetConfigChanges(template *corev1.PodTemplateSpec, n int) {
-	if template.Annotations == nil {
-		template.Annotations = map[string]string{}
-	}
-	template.Annotations[ConfigChangeAnnotation] = strconv.Itoa(n)
+	metav1.SetMetaDataAnnotation(&template.ObjectMeta, ConfigChangeAnnotation, strconv.Itoa(n))
 }

@@ -86,10 +86,7 @@ func (s *Source) Move(path string, line int) {
 		delete(s.Annotations, changedAtAnnotation)
 		return
 	}
-	if s.Annotations == nil {
-		s.Annotations = map[string]string{}
-	}
-	s.Annotations[changedAtAnnotation] = fmt.Sprintf("%s:%d", changedPath, changedLine)
+	metav1.SetMetaDataAnnotation(&s.ObjectMeta, changedAtAnnotation, fmt.Sprintf("%s:%d", changedPath, changedLine))
 }
 
 // Change replaces the spec after a commit has changed the object.

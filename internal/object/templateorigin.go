@@ -12,7 +12,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // templatesAnnotation on a Source lists where its object's Pod templates came from, as JSON, oldest first. The
@@ -40,17 +39,14 @@ func (s *Source) OriginOf(obj Object) TemplateOrigin {
 }
 
 // Templates returns the recorded origins, oldest first.
-func (s *Source) Templates() (all []TemplateOrigin) {
-	if json.Unmarshal([]byte(s.Annotations[templatesAnnotation]), &all) != nil {
-		return nil
-	}
+func (s *Source) Templates() []TemplateOrigin {
+	all, _ := DecodeAnnotation[[]TemplateOrigin](s, templatesAnnotation)
 	return all
 }
 
 // SetTemplates records the newest maxTemplates origins.
 func (s *Source) SetTemplates(all []TemplateOrigin) {
-	text, _ := json.Marshal(all[max(0, len(all)-maxTemplates):]) // it has only strings and numbers
-	metav1.SetMetaDataAnnotation(&s.ObjectMeta, templatesAnnotation, string(text))
+	EncodeAnnotation(s, templatesAnnotation, all[max(0, len(all)-maxTemplates):])
 }
 
 // TemplateOriginOf returns the commit that set the template of an object. chain lists that object and then its owners,

@@ -1,12 +1,11 @@
 package podspec
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // InPlaceImages is in a Node's status.declaredFeatures if its agent persists in-place image updates. An older agent
@@ -53,20 +52,14 @@ func WithImages(pod *corev1.Pod, images Images) *corev1.Pod {
 	return changed
 }
 
-// SetNewImages records the images that a Pod switches to once its node has pulled them. The Pod must not be shared.
+// SetNewImages records the images that a Pod switches to once its node has pulled them.
 func SetNewImages(pod *corev1.Pod, images Images) {
-	text, err := json.Marshal(images)
-	if err != nil {
-		panic(fmt.Sprintf("object: images cannot be encoded: %v", err))
-	}
-	metav1.SetMetaDataAnnotation(&pod.ObjectMeta, NewImagesAnnotation, string(text))
+	object.EncodeAnnotation(pod, NewImagesAnnotation, images)
 }
 
 // NewImages returns what SetNewImages has recorded, or nil.
-func NewImages(pod *corev1.Pod) (images Images) {
-	if json.Unmarshal([]byte(pod.Annotations[NewImagesAnnotation]), &images) != nil {
-		return nil
-	}
+func NewImages(pod *corev1.Pod) Images {
+	images, _ := object.DecodeAnnotation[Images](pod, NewImagesAnnotation)
 	return images
 }
 

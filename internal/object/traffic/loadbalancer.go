@@ -1,7 +1,6 @@
 package traffic
 
 import (
-	"encoding/json"
 	"maps"
 	"net/netip"
 	"slices"
@@ -65,11 +64,10 @@ func FormatPort(p *corev1.ServicePort) string {
 
 // BalancerOf returns a Service's allocation. It is empty if the Service's type is no longer LoadBalancer.
 func BalancerOf(svc *corev1.Service) Balancer {
-	var b Balancer
-	text := svc.Annotations[balancerAnnotation]
-	if text == "" || svc.Spec.Type != corev1.ServiceTypeLoadBalancer || json.Unmarshal([]byte(text), &b) != nil {
+	if svc.Spec.Type != corev1.ServiceTypeLoadBalancer {
 		return Balancer{}
 	}
+	b, _ := object.DecodeAnnotation[Balancer](svc, balancerAnnotation)
 	return b
 }
 
@@ -80,19 +78,11 @@ func HasBalancerAllocation(svc *corev1.Service) bool {
 
 // SetBalancer records a Service's allocation. It copies the annotations first, because the map may be shared.
 func SetBalancer(svc *corev1.Service, b Balancer) {
-	text, err := json.Marshal(b)
-	if err != nil {
-		panic(err) // impossible: a Balancer holds only strings
-	}
 	svc.Annotations = maps.Clone(svc.Annotations)
 	delete(svc.Annotations, balancerAnnotation)
-	if b.Address == "" && len(b.Ports) == 0 {
-		return
+	if b.Address != "" || len(b.Ports) > 0 {
+		object.EncodeAnnotation(svc, balancerAnnotation, b)
 	}
-	if svc.Annotations == nil {
-		svc.Annotations = map[string]string{}
-	}
-	svc.Annotations[balancerAnnotation] = string(text)
 }
 
 // BalancerAnnotations returns only the annotations that BalancerOf reads, or nil if there are none.
