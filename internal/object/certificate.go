@@ -1,9 +1,6 @@
 package object
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -111,7 +108,4 @@ type CertificateAccountStatus struct {
 }
 
 // AccountName returns the name of the CertificateAccount for the CA with this directory.
-func AccountName(directory string) string {
-	sum := sha256.Sum256([]byte(directory))
-	return hex.EncodeToString(sum[:8])
-}
+func AccountName(directory string) string { return shortHash(directory) }

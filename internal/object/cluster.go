@@ -142,44 +142,32 @@ func (c *Cluster) RollsBackOnFailure() bool {
 // clusterRequiredLevel returns the format level that a Cluster's spec needs. A new Cluster carries its own level in
 // its status.
 func clusterRequiredLevel(obj Object) int {
-	c := obj.(*Cluster)
-	hasOwnID := c.Spec.ID != "" || c.Status.ID != ""
-	if hasOwnID && c.Status.Level < ClusterIDLevel {
-		return ClusterIDLevel
+	spec, status := &obj.(*Cluster).Spec, &obj.(*Cluster).Status
+	usesLoadFields := spec.RepositoryURLs != nil || spec.Charts != nil || spec.Namespaces != nil ||
+		spec.IngressClasses != nil || spec.Skip != nil || spec.DeployAnyway != nil
+	usesNewFields := spec.StorageClasses != nil || spec.KeepVolumes != nil || spec.Forge != nil ||
+		spec.PullRequests != nil || spec.HoldDeletions != nil || status.HoldDeletions != nil ||
+		spec.TakeBackFailures || spec.LoadBalancer != nil || spec.Router != nil || spec.Certificates != nil
+	for _, fields := range []struct {
+		level  int // the highest first
+		isUsed bool
+	}{
+		{ClusterIDLevel, spec.ID != "" || status.ID != ""},
+		{RecoveryLevel, spec.Backups != nil && spec.Backups.Prune != nil},
+		{loadFieldsLevel, usesLoadFields},
+		{NodePoolsLevel, spec.NodePools != nil},
+		{BackupsLevel, spec.Backups != nil},
+		{HealthLevel, spec.Alerts != nil},
+		{SecretsLevel, spec.Secrets != nil},
+		{rollbackFieldLevel, spec.RollbackOnFailure != nil},
+		{workloadsLevel, spec.Prometheus != nil},
+		{volumesLevel, usesNewFields},
+	} {
+		if fields.isUsed && status.Level < fields.level {
+			return fields.level
+		}
 	}
-	if c.Spec.Backups != nil && c.Spec.Backups.Prune != nil && c.Status.Level < RecoveryLevel {
-		return RecoveryLevel
-	}
-	usesLoadFields := c.Spec.RepositoryURLs != nil || c.Spec.Charts != nil || c.Spec.Namespaces != nil ||
-		c.Spec.IngressClasses != nil || c.Spec.Skip != nil || c.Spec.DeployAnyway != nil
-	if usesLoadFields && c.Status.Level < loadFieldsLevel {
-		return loadFieldsLevel
-	}
-	if c.Spec.NodePools != nil && c.Status.Level < NodePoolsLevel {
-		return NodePoolsLevel
-	}
-	if c.Spec.Backups != nil && c.Status.Level < BackupsLevel {
-		return BackupsLevel
-	}
-	if c.Spec.Alerts != nil && c.Status.Level < HealthLevel {
-		return HealthLevel
-	}
-	if c.Spec.Secrets != nil && c.Status.Level < SecretsLevel {
-		return SecretsLevel
-	}
-	if c.Spec.RollbackOnFailure != nil && c.Status.Level < rollbackFieldLevel {
-		return rollbackFieldLevel
-	}
-	if c.Spec.Prometheus != nil && c.Status.Level < workloadsLevel {
-		return workloadsLevel
-	}
-	usesNewFields := c.Spec.StorageClasses != nil || c.Spec.KeepVolumes != nil || c.Spec.Forge != nil ||
-		c.Spec.PullRequests != nil || c.Spec.HoldDeletions != nil || c.Status.HoldDeletions != nil ||
-		c.Spec.TakeBackFailures || c.Spec.LoadBalancer != nil || c.Spec.Router != nil || c.Spec.Certificates != nil
-	if !usesNewFields || c.Status.Level >= volumesLevel {
-		return 0
-	}
-	return volumesLevel
+	return 0
 }
 
 // ClusterStatus is what the cluster knows about its repository. It is written only when something has changed, not at

@@ -84,9 +84,9 @@ func (k Kind) ListName() string {
 
 // FindKind finds a kind among the candidates. It accepts the same names as ByName.
 func FindKind(candidates []Kind, name string) (Kind, bool) {
-	name, group, qualified := strings.Cut(lower(name), ".")
+	name, group, qualified := strings.Cut(strings.ToLower(name), ".")
 	for _, k := range candidates {
-		names := append([]string{k.Resource, k.Singular(), lower(k.Kind)}, k.ShortNames...)
+		names := append([]string{k.Resource, k.Singular(), strings.ToLower(k.Kind)}, k.ShortNames...)
 		if (!qualified || k.Group == group) && slices.Contains(names, name) {
 			return k, true
 		}

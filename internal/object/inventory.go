@@ -73,7 +73,7 @@ const (
 )
 
 // InventoryName returns the name of an application's Inventory, such as helmrelease.db.
-func InventoryName(kind, name string) string { return lower(kind) + "." + name }
+func InventoryName(kind, name string) string { return strings.ToLower(kind) + "." + name }
 
 // Title names the application, as in "HelmRelease shop/db".
 func (i *Inventory) Title() string { return i.Spec.Kind + " " + i.Namespace + "/" + i.Spec.Name }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
@@ -87,5 +86,3 @@ func findKind(match func(Kind) bool) (Kind, bool) {
 	}
 	return kinds[i], true
 }
-
-func lower(s string) string { return strings.ToLower(s) }

@@ -88,3 +88,14 @@ type ServerSpec struct {
 	// UIURL is the public URL of the web UI, from the server's flags. It is empty below HealthLevel.
 	UIURL string `json:"uiURL,omitempty"`
 }
+
+// Role returns Voter, NonVoter, or Pending until the server is a member.
+func (s *Server) Role() string {
+	switch {
+	case s.Spec.Pending:
+		return "Pending"
+	case s.Spec.NonVoter:
+		return "NonVoter"
+	}
+	return "Voter"
+}

@@ -5,6 +5,7 @@ package object
 
 import (
 	"reflect"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -68,7 +69,7 @@ func (k Kind) Singular() string {
 	if k.Definition != nil && k.Definition.Spec.Names.Singular != "" {
 		return k.Definition.Spec.Names.Singular
 	}
-	return lower(k.Kind)
+	return strings.ToLower(k.Kind)
 }
 
 // ShallowCopy returns a shallow copy of obj. Its fields, and those of its metadata, may be replaced; everything that

@@ -2,6 +2,7 @@ package object
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -34,33 +35,25 @@ type Problem struct {
 // String formats a problem as compilers do: path:line:column: object: field: message. Unknown parts are omitted, and
 // there is no newline at the end.
 func (p Problem) String() string {
-	var b strings.Builder
-	b.WriteString(p.Path)
-	if p.Line > 0 {
-		fmt.Fprintf(&b, ":%d", p.Line)
-		if p.Column > 0 {
-			fmt.Fprintf(&b, ":%d", p.Column)
-		}
+	parts := []string{p.Path + p.position(), p.Object, p.Field, p.Message}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
+}
+
+// position returns ":line:column", as far as they are known.
+func (p Problem) position() string {
+	switch {
+	case p.Line <= 0:
+		return ""
+	case p.Column <= 0:
+		return fmt.Sprintf(":%d", p.Line)
 	}
-	for _, part := range []string{p.Object, p.Field, p.Message} {
-		if part != "" && b.Len() > 0 {
-			b.WriteString(": ")
-		}
-		b.WriteString(part)
-	}
-	return b.String()
+	return fmt.Sprintf(":%d:%d", p.Line, p.Column)
 }
 
 // Text formats a problem as `mainstay lint` prints it: path:line:column: field: message (object). All characters are
 // printable, even if the text is from a repository.
 func (p Problem) Text() string {
-	location := display.OneLine(p.Path)
-	if p.Line > 0 {
-		location += fmt.Sprintf(":%d", p.Line)
-		if p.Column > 0 {
-			location += fmt.Sprintf(":%d", p.Column)
-		}
-	}
+	location := display.OneLine(p.Path) + p.position()
 	message := display.OneLine(p.Message)
 	if p.Field != "" {
 		message = display.OneLine(p.Field) + ": " + message

@@ -1,8 +1,6 @@
 package object
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"maps"
 	"math"
@@ -158,6 +156,5 @@ func digestOf(template *corev1.PodTemplateSpec) string {
 		delete(plain.Labels, label)
 	}
 	text, _ := json.Marshal(plain) // Kubernetes' types can always be encoded
-	sum := sha256.Sum256(text)
-	return hex.EncodeToString(sum[:8])
+	return shortHash(string(text))
 }

@@ -261,7 +261,7 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("Age", "Time since it was first declared.")),
 
 	groupKind[*object.Server](): newPrinter(func(s *object.Server) []any {
-		return []any{s.Name, s.Spec.Address, serverRole(s), s.Spec.Version, age(s.CreationTimestamp)}
+		return []any{s.Name, s.Spec.Address, s.Role(), s.Spec.Version, age(s.CreationTimestamp)}
 	},
 		nameColumnWith("The server's name in the Raft cluster."),
 		stringColumn("Address", "The address at which agents and Pods reach it."),
@@ -271,13 +271,3 @@ var printers = map[schema.GroupKind]printer{
 }
 
 func groupKind[T object.Object]() schema.GroupKind { return object.KindFor[T]().GroupKind() }
-
-func serverRole(s *object.Server) string {
-	switch {
-	case s.Spec.Pending:
-		return "Pending"
-	case s.Spec.NonVoter:
-		return "NonVoter"
-	}
-	return "Voter"
-}

@@ -33,13 +33,6 @@ func (p PodProblem) Summary() string {
 	return p.Reason + ": " + p.Message
 }
 
-// SummaryWithOutput is like Summary, but prefers the container's output. The result must not be stored, or shown to
-// users who may not read the container's log.
-func (p PodProblem) SummaryWithOutput() string {
-	p.Message = cmp.Or(p.Output, p.Message)
-	return p.Summary()
-}
-
 // Severity orders the problems of Pods, so that a workload can report its worst Pod.
 type Severity int
 

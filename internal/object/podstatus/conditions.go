@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -61,10 +62,7 @@ func MarkTerminating(pod *corev1.Pod, now time.Time) *corev1.Pod {
 	if pod.DeletionTimestamp != nil {
 		return pod
 	}
-	grace := int64(corev1.DefaultTerminationGracePeriodSeconds)
-	if pod.Spec.TerminationGracePeriodSeconds != nil {
-		grace = *pod.Spec.TerminationGracePeriodSeconds
-	}
+	grace := ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)
 	terminating := pod.DeepCopy()
 	deadline := metav1.NewTime(now.Truncate(time.Second).Add(object.Seconds(grace)))
 	terminating.DeletionTimestamp, terminating.DeletionGracePeriodSeconds = &deadline, &grace

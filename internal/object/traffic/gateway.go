@@ -3,6 +3,7 @@
 package traffic
 
 import (
+	"cmp"
 	"regexp"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -115,11 +116,6 @@ func pathOfGRPC(m *gatewayv1.GRPCMethodMatch) *gatewayv1.HTTPPathMatch {
 	case !isRegex:
 		return path(gatewayv1.PathMatchRegularExpression, "/"+anyName+"/"+regexp.QuoteMeta(method))
 	}
-	if service == "" {
-		service = anyName
-	}
-	if method == "" {
-		method = anyName
-	}
+	service, method = cmp.Or(service, anyName), cmp.Or(method, anyName)
 	return path(gatewayv1.PathMatchRegularExpression, "/(?:"+service+")/(?:"+method+")")
 }

@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -55,11 +56,7 @@ func IsWithheld(svc *corev1.Service) bool {
 
 // FormatPort formats a Service's port in the usual notation, such as 80/TCP.
 func FormatPort(p *corev1.ServicePort) string {
-	protocol := p.Protocol
-	if protocol == "" {
-		protocol = corev1.ProtocolTCP
-	}
-	return strconv.Itoa(int(p.Port)) + "/" + string(protocol)
+	return strconv.Itoa(int(p.Port)) + "/" + string(cmp.Or(p.Protocol, corev1.ProtocolTCP))
 }
 
 // BalancerOf returns a Service's allocation. It is empty if the Service's type is no longer LoadBalancer.
