@@ -63,155 +63,101 @@ func (r Reference) Field() (path, name string) {
 // References yields the ConfigMaps and Secrets that a Pod's containers refer to in env, envFrom and volumes.
 func References(spec *corev1.PodSpec) iter.Seq[Reference] {
 	return func(yield func(Reference) bool) {
-		for r := range environmentReferences("initContainers", spec.InitContainers) {
-			if !yield(r) {
-				return
-			}
-		}
-		for r := range environmentReferences("containers", spec.Containers) {
-			if !yield(r) {
-				return
-			}
-		}
-		for r := range MountedReferences(spec) {
-			if !yield(r) {
-				return
-			}
-		}
+		w := referenceWalker{yield: yield}
+		w.walkEnvironment("initContainers", spec.InitContainers)
+		w.walkEnvironment("containers", spec.Containers)
+		w.walkVolumes(spec)
 	}
-}
-
-func environmentReferences(list string, containers []corev1.Container) iter.Seq[Reference] {
-	return func(yield func(Reference) bool) {
-		for i := range containers {
-			for j := range containers[i].Env {
-				r := envVarReference(&containers[i].Env[j])
-				r.location.list, r.location.index, r.location.source, r.location.number = list, i, "env", j
-				if r.Kind != "" && !yield(r) {
-					return
-				}
-			}
-			for j := range containers[i].EnvFrom {
-				r := envFromReference(&containers[i].EnvFrom[j])
-				r.location.list, r.location.index, r.location.source, r.location.number = list, i, "envFrom", j
-				if r.Kind != "" && !yield(r) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// envVarReference returns the Reference of an environment variable, or the zero value if it has none.
-func envVarReference(e *corev1.EnvVar) Reference {
-	if e.ValueFrom == nil {
-		return Reference{}
-	}
-	if ref := e.ValueFrom.ConfigMapKeyRef; ref != nil {
-		return Reference{
-			Kind:     "ConfigMap",
-			Name:     ref.Name,
-			Key:      ref.Key,
-			Optional: ptr.Deref(ref.Optional, false),
-			location: referenceLocation{field: "valueFrom.configMapKeyRef"},
-		}
-	}
-	if ref := e.ValueFrom.SecretKeyRef; ref != nil {
-		return Reference{
-			Kind:     "Secret",
-			Name:     ref.Name,
-			Key:      ref.Key,
-			Optional: ptr.Deref(ref.Optional, false),
-			location: referenceLocation{field: "valueFrom.secretKeyRef"},
-		}
-	}
-	return Reference{}
-}
-
-func envFromReference(e *corev1.EnvFromSource) Reference {
-	if ref := e.ConfigMapRef; ref != nil {
-		r := Reference{Kind: "ConfigMap", Name: ref.Name, Optional: ptr.Deref(ref.Optional, false)}
-		r.location.field = "configMapRef"
-		return r
-	}
-	if ref := e.SecretRef; ref != nil {
-		r := Reference{Kind: "Secret", Name: ref.Name, Optional: ptr.Deref(ref.Optional, false)}
-		r.location.field = "secretRef"
-		return r
-	}
-	return Reference{}
 }
 
 // MountedReferences yields the ConfigMaps and Secrets that a Pod's mounted volumes refer to. A volume that names keys
 // has a Reference for the object and one for each key.
 func MountedReferences(spec *corev1.PodSpec) iter.Seq[Reference] {
 	return func(yield func(Reference) bool) {
-		for i, v := range object.MountedVolumes(spec) {
-			for r := range volumeReferences(v) {
-				r.Mounted = true
-				r.location.list, r.location.index = "volumes", i
-				if !yield(r) {
-					return
-				}
+		w := referenceWalker{yield: yield}
+		w.walkVolumes(spec)
+	}
+}
+
+// referenceWalker visits the references of a spec.
+type referenceWalker struct {
+	yield   func(Reference) bool
+	stopped bool // yield has returned false
+	at      referenceLocation
+}
+
+func (w *referenceWalker) walkEnvironment(list string, containers []corev1.Container) {
+	for i := range containers {
+		w.at = referenceLocation{list: list, index: i, source: "env"}
+		for j, e := range containers[i].Env {
+			w.at.number = j
+			if e.ValueFrom != nil {
+				w.walkVariable(e.ValueFrom)
+			}
+		}
+		w.at.source = "envFrom"
+		for j, e := range containers[i].EnvFrom {
+			w.at.number = j
+			if ref := e.ConfigMapRef; ref != nil {
+				w.visit("configMapRef", Reference{Kind: "ConfigMap", Name: ref.Name}, ref.Optional, nil)
+			} else if ref := e.SecretRef; ref != nil {
+				w.visit("secretRef", Reference{Kind: "Secret", Name: ref.Name}, ref.Optional, nil)
 			}
 		}
 	}
 }
 
-func volumeReferences(v *corev1.Volume) iter.Seq[Reference] {
-	return func(yield func(Reference) bool) {
+func (w *referenceWalker) walkVariable(from *corev1.EnvVarSource) {
+	if ref := from.ConfigMapKeyRef; ref != nil {
+		r := Reference{Kind: "ConfigMap", Name: ref.Name, Key: ref.Key}
+		w.visit("valueFrom.configMapKeyRef", r, ref.Optional, nil)
+	} else if ref := from.SecretKeyRef; ref != nil {
+		r := Reference{Kind: "Secret", Name: ref.Name, Key: ref.Key}
+		w.visit("valueFrom.secretKeyRef", r, ref.Optional, nil)
+	}
+}
+
+func (w *referenceWalker) walkVolumes(spec *corev1.PodSpec) {
+	for i, v := range object.MountedVolumes(spec) {
+		w.at = referenceLocation{list: "volumes", index: i}
 		if ref := v.ConfigMap; ref != nil {
-			r := Reference{Kind: "ConfigMap", Name: ref.Name, Optional: ptr.Deref(ref.Optional, false)}
-			r.location.field = "configMap"
-			if !yieldWithItems(r, ref.Items, yield) {
-				return
-			}
+			w.visit("configMap", Reference{Kind: "ConfigMap", Name: ref.Name}, ref.Optional, ref.Items)
 		}
 		if ref := v.Secret; ref != nil {
-			r := Reference{Kind: "Secret", Name: ref.SecretName, Optional: ptr.Deref(ref.Optional, false)}
-			r.location.field = "secret"
-			if !yieldWithItems(r, ref.Items, yield) {
-				return
-			}
+			w.visit("secret", Reference{Kind: "Secret", Name: ref.SecretName}, ref.Optional, ref.Items)
 		}
 		if v.Projected == nil {
-			return
+			continue
 		}
-		for i, source := range v.Projected.Sources {
-			r := Reference{location: referenceLocation{source: "projected.sources", number: i}}
-			var items []corev1.KeyToPath
-			switch {
-			case source.ConfigMap != nil:
-				r.Kind, r.Name, items = "ConfigMap", source.ConfigMap.Name, source.ConfigMap.Items
-				r.Optional = ptr.Deref(source.ConfigMap.Optional, false)
-				r.location.field = "configMap"
-			case source.Secret != nil:
-				r.Kind, r.Name, items = "Secret", source.Secret.Name, source.Secret.Items
-				r.Optional = ptr.Deref(source.Secret.Optional, false)
-				r.location.field = "secret"
-			default:
-				continue
-			}
-			if !yieldWithItems(r, items, yield) {
-				return
+		for j, source := range v.Projected.Sources {
+			w.at.source, w.at.number = "projected.sources", j
+			if ref := source.ConfigMap; ref != nil {
+				w.visit("configMap", Reference{Kind: "ConfigMap", Name: ref.Name}, ref.Optional, ref.Items)
+			} else if ref := source.Secret; ref != nil {
+				w.visit("secret", Reference{Kind: "Secret", Name: ref.Name}, ref.Optional, ref.Items)
 			}
 		}
 	}
 }
 
-// yieldWithItems yields r, and then a Reference for each of its items. It returns false once yield has returned false.
-func yieldWithItems(r Reference, items []corev1.KeyToPath, yield func(Reference) bool) bool {
+// visit yields the reference in a field at the walker's location, and then a Reference for each of its items.
+func (w *referenceWalker) visit(field string, r Reference, optional *bool, items []corev1.KeyToPath) {
+	r.location = w.at
+	r.location.field = field
+	r.Optional = ptr.Deref(optional, false)
+	r.Mounted = w.at.list == "volumes"
 	r.KeysOnly = len(items) > 0
-	if !yield(r) {
-		return false
-	}
+	w.emit(r)
 	r.KeysOnly = false
 	for i, item := range items {
 		r.Key = item.Key
 		r.location.item = i + 1
-		if !yield(r) {
-			return false
-		}
+		w.emit(r)
 	}
-	return true
+}
+
+func (w *referenceWalker) emit(r Reference) {
+	if !w.stopped {
+		w.stopped = !w.yield(r)
+	}
 }
