@@ -8,6 +8,7 @@ const AfterAnnotation = "mainstay.dev/after"
 
 // Dependency is an entry of AfterAnnotation, such as Deployment/db or Deployment/cache:started:restart. Without
 // options, it is met when the workload has rolled out or, if it is a Job, has succeeded.
+// +k8s:deepcopy-gen=false
 type Dependency struct {
 	Kind, Name string
 	Started    bool // it is met as soon as the containers have started

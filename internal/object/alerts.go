@@ -9,7 +9,6 @@ import (
 )
 
 // AlertsSpec says who is told when something fails.
-// +k8s:deepcopy-gen=true
 type AlertsSpec struct {
 	// FireAfter is how long a problem must last before its alert fires. Read it with Delays.
 	FireAfter *metav1.Duration `json:"fireAfter,omitempty"`
@@ -59,7 +58,6 @@ const (
 )
 
 // AlertReceiver is a destination for alerts, and the route to it.
-// +k8s:deepcopy-gen=true
 type AlertReceiver struct {
 	Name string `json:"name,omitempty"` // the default is Type
 	Type string `json:"type"`
@@ -70,7 +68,6 @@ type AlertReceiver struct {
 }
 
 // AlertSilence keeps alerts from firing for a while. It matches a problem's root cause. An empty field matches all.
-// +k8s:deepcopy-gen=true
 type AlertSilence struct {
 	Namespace string       `json:"namespace,omitempty"`
 	Kind      string       `json:"kind,omitempty"`
@@ -80,14 +77,12 @@ type AlertSilence struct {
 }
 
 // AlertHeartbeat names a URL that the leader requests regularly.
-// +k8s:deepcopy-gen=true
 type AlertHeartbeat struct {
 	SecretRef SecretKeyRef `json:"secretRef"`
 }
 
 // AlertRecord holds the alerts of one receiver, so that a new leader continues where the last one stopped. It has the
 // receiver's name, exists only while it has content, and never contains an address. The API does not serve it.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type AlertRecord struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -97,7 +92,6 @@ type AlertRecord struct {
 }
 
 // AlertRecordSpec is the content of an AlertRecord.
-// +k8s:deepcopy-gen=true
 type AlertRecordSpec struct {
 	Namespaces []string       `json:"namespaces,omitempty"` // the receiver's, when the record was written
 	Pending    []PendingAlert `json:"pending,omitempty"`
@@ -112,21 +106,18 @@ type AlertRecordSpec struct {
 }
 
 // PendingAlert is a problem that has not lasted long enough to fire.
-// +k8s:deepcopy-gen=true
 type PendingAlert struct {
 	Since    metav1.Time `json:"since"`
 	Subjects []string    `json:"subjects"` // hashes of the affected subjects; sorted
 }
 
 // FiringAlert is an alert that has fired and not resolved.
-// +k8s:deepcopy-gen=true
 type FiringAlert struct {
 	Alert    Alert    `json:"alert"`
 	Subjects []string `json:"subjects"` // as in PendingAlert
 }
 
 // Alert is what a receiver is told. ID, Subject, Namespace, Reason and StartsAt do not change after it has fired.
-// +k8s:deepcopy-gen=true
 type Alert struct {
 	ID        string       `json:"id"`
 	Subject   string       `json:"subject"` // where the problem began, such as "Deployment shop/web"

@@ -9,7 +9,6 @@ import (
 )
 
 // PrometheusSpec names the Prometheus server that autoscalers query for Pods and External metrics.
-// +k8s:deepcopy-gen=true
 type PrometheusSpec struct {
 	URL string `json:"url"` // without /api/v1/query
 }

@@ -11,7 +11,6 @@ import (
 const BackupsLevel = 6
 
 // BackupsSpec says where and when volumes are backed up.
-// +k8s:deepcopy-gen=true
 type BackupsSpec struct {
 	// Repository is a location in restic's syntax. Each claim has a restic repository of its own below it.
 	Repository string `json:"repository"`
@@ -37,7 +36,6 @@ const (
 )
 
 // BackupRetention has the meaning of the --keep flags of restic forget.
-// +k8s:deepcopy-gen=true
 type BackupRetention struct {
 	Last    int `json:"last,omitempty"`
 	Hourly  int `json:"hourly,omitempty"`
@@ -83,7 +81,6 @@ func RepositoryPath(cluster, namespace, claim string) string {
 }
 
 // Backup describes the backups of one claim. It has the claim's namespace and name, and outlives the claim.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Backup struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -121,7 +118,6 @@ func (b *Backup) Problem() string {
 }
 
 // BackupStatus is what the cluster knows about a claim's restic repository.
-// +k8s:deepcopy-gen=true
 type BackupStatus struct {
 	Repository string `json:"repository,omitempty"` // the claim's own, without credentials
 	History    string `json:"history,omitempty"`    // the HistoryOf the volume that Backup, Prune and Verify refer to
@@ -149,7 +145,6 @@ type BackupStatus struct {
 const MaxListedSnapshots = 100
 
 // BackupRuns records the results of one recurring operation.
-// +k8s:deepcopy-gen=true
 type BackupRuns struct {
 	Next        *metav1.Time    `json:"next,omitempty"` // when the next run is due; in the past while it runs or waits
 	LastSuccess *metav1.Time    `json:"lastSuccess,omitempty"`
@@ -164,7 +159,6 @@ type BackupRuns struct {
 }
 
 // BackupSnapshot is one backup of a claim.
-// +k8s:deepcopy-gen=true
 type BackupSnapshot struct {
 	ID          string      `json:"id"` // restic's short ID
 	Time        metav1.Time `json:"time"`

@@ -7,6 +7,7 @@ import (
 )
 
 // BackupRequests numbers the calls of `mainstay backup now`. A backup serves all that were made before it started.
+// +k8s:deepcopy-gen=false
 type BackupRequests struct {
 	Made     int64 `json:"made,omitempty"`
 	Started  int64 `json:"started,omitempty"`  // Made, when the last backup started
@@ -17,14 +18,12 @@ type BackupRequests struct {
 const BackupNoticePeriod = 7 * 24 * time.Hour
 
 // VanishedBackups are backups that the target no longer has, although the cluster would have kept them.
-// +k8s:deepcopy-gen=true
 type VanishedBackups struct {
 	IDs     []string    `json:"ids"` // at most MaxListedSnapshots
 	Noticed metav1.Time `json:"noticed"`
 }
 
 // ShrunkBackup records that a backup, or its dump, was almost empty compared with the one before.
-// +k8s:deepcopy-gen=true
 type ShrunkBackup struct {
 	Before  BackupSnapshot `json:"before"` // the last one of full size
 	Noticed metav1.Time    `json:"noticed"`

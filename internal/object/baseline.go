@@ -5,6 +5,7 @@ package object
 const baselineAnnotation = "mainstay.dev/baseline"
 
 // Baseline lists the workloads and Pods that were already unavailable when a revision became active, by BaselineID.
+// +k8s:deepcopy-gen=false
 type Baseline struct {
 	// Unaffected lists those that no commit since the last converged revision has affected. The revision does not wait
 	// for them.

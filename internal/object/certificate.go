@@ -11,7 +11,6 @@ const (
 )
 
 // CertificatesSpec names the ACME (RFC 8555) CA that issues certificates for hosts that have none in Git.
-// +k8s:deepcopy-gen=true
 type CertificatesSpec struct {
 	Authority string `json:"authority"` // URL of the CA's ACME directory
 	// Staging is the directory of a test CA whose certificates are not trusted. Each new host is tried there first, so
@@ -34,7 +33,6 @@ func (s *CertificatesSpec) StagingDirectory() string {
 // Certificate is a certificate that the cluster obtains from a CA. It has the same namespace and name as the Secret
 // that is created from it. It outlives that Secret, so that a revert needs no new certificate. A Certificate never
 // leaves the servers, because it holds a private key.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Certificate struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -45,7 +43,6 @@ type Certificate struct {
 }
 
 // CertificateSpec describes the certificate that the cluster needs.
-// +k8s:deepcopy-gen=true
 type CertificateSpec struct {
 	Hosts       []string     `json:"hosts,omitempty"`     // sorted; empty if the certificate is unused
 	Authority   string       `json:"authority,omitempty"` // as in CertificatesSpec
@@ -53,7 +50,6 @@ type CertificateSpec struct {
 }
 
 // CertificateStatus holds the certificate, and the result of the last attempt to obtain one.
-// +k8s:deepcopy-gen=true
 type CertificateStatus struct {
 	// The newest certificate, in the form of a Secret of type kubernetes.io/tls.
 	Chain     []byte       `json:"chain,omitempty"`
@@ -80,7 +76,6 @@ type CertificateStatus struct {
 }
 
 // CertificateAccount is the cluster's account with a CA. AccountName returns its name.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type CertificateAccount struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -91,7 +86,6 @@ type CertificateAccount struct {
 }
 
 // CertificateAccountSpec holds the details that the account was registered with.
-// +k8s:deepcopy-gen=true
 type CertificateAccountSpec struct {
 	Directory string `json:"directory"`
 	Contact   string `json:"contact,omitempty"`
@@ -99,7 +93,6 @@ type CertificateAccountSpec struct {
 }
 
 // CertificateAccountStatus holds the account's registration and backoff state.
-// +k8s:deepcopy-gen=true
 type CertificateAccountStatus struct {
 	URL      string       `json:"url,omitempty"`      // the account's URL; "" until registered with Spec's contact
 	Failures int32        `json:"failures,omitempty"` // consecutive failures, across all certificates

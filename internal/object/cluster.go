@@ -9,7 +9,6 @@ import (
 )
 
 // Cluster holds the cluster's own settings. A repository may declare it, in mainstay.yaml at the root of --path.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Cluster struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -20,7 +19,6 @@ type Cluster struct {
 }
 
 // ClusterSpec holds the settings that mainstay.yaml declares. Every field has a default.
-// +k8s:deepcopy-gen=true
 type ClusterSpec struct {
 	// ID is the id that the cluster had before it got its name; see Cluster.ID.
 	ID          string `json:"id,omitempty"`
@@ -84,7 +82,6 @@ type ClusterSpec struct {
 
 // SkipRule selects what is not deployed. Each field is a pattern in which * matches any text. An empty field matches
 // everything.
-// +k8s:deepcopy-gen=true
 type SkipRule struct {
 	Group     string `json:"group,omitempty"`
 	Kind      string `json:"kind,omitempty"`
@@ -95,7 +92,6 @@ type SkipRule struct {
 }
 
 // SecretsSpec says how the repository's Secrets are encrypted.
-// +k8s:deepcopy-gen=true
 type SecretsSpec struct {
 	// Recipients are the age public keys for which `mainstay secret` encrypts, unless .sops.yaml names them.
 	Recipients []string `json:"recipients,omitempty"`
@@ -104,14 +100,12 @@ type SecretsSpec struct {
 }
 
 // LoadBalancerSpec configures how Services of type LoadBalancer are reached.
-// +k8s:deepcopy-gen=true
 type LoadBalancerSpec struct {
 	// Addresses is the pool for Services: single addresses, ranges such as 192.0.2.10-192.0.2.20, and CIDRs.
 	Addresses []string `json:"addresses,omitempty"`
 }
 
 // RouterSpec configures the HTTP routers. Every field has a default.
-// +k8s:deepcopy-gen=true
 type RouterSpec struct {
 	// NodeSelector selects the nodes that run a router. The default is every node.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
@@ -122,7 +116,6 @@ type RouterSpec struct {
 }
 
 // ForgeSpec describes the Git host of a repository. Each empty field is derived from the repository's location.
-// +k8s:deepcopy-gen=true
 type ForgeSpec struct {
 	Kind string `json:"kind,omitempty"`
 	URL  string `json:"url,omitempty"` // the repository's web page
@@ -172,7 +165,6 @@ func clusterRequiredLevel(obj Object) int {
 
 // ClusterStatus is what the cluster knows about its repository. It is written only when something has changed, not at
 // each poll.
-// +k8s:deepcopy-gen=true
 type ClusterStatus struct {
 	// ID is the id that the nodes use, if the cluster's name did not determine it from the start; see Cluster.ID.
 	ID string `json:"id,omitempty"`

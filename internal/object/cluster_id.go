@@ -56,7 +56,6 @@ func OtherClusterAdvice(id, remedy string) string {
 const RefusedNodeTTL = 15 * time.Minute
 
 // RefusedNode is a node that could not register, because it has another cluster's id.
-// +k8s:deepcopy-gen=true
 type RefusedNode struct {
 	Name string      `json:"name"`
 	ID   string      `json:"id"`

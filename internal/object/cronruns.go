@@ -26,6 +26,7 @@ const (
 )
 
 // CronRuns summarizes the finished runs of a CronJob. It outlives their Jobs. Use tables.RunsOf to read it.
+// +k8s:deepcopy-gen=false
 type CronRuns struct {
 	Last         CronRun   `json:"last,omitzero"`
 	Failures     int       `json:"failures,omitempty"`    // how many runs in a row have failed
@@ -37,6 +38,7 @@ type CronRuns struct {
 }
 
 // CronRun is one finished run of a CronJob. Its Outcome is "" if there is no such run.
+// +k8s:deepcopy-gen=false
 type CronRun struct {
 	Outcome   RunOutcome `json:"outcome"`
 	Job       string     `json:"job,omitempty"` // "" for RunMissed
@@ -47,6 +49,7 @@ type CronRun struct {
 }
 
 // FailedPod names the Pod that explains why a Job did not succeed. It never holds a container's output.
+// +k8s:deepcopy-gen=false
 type FailedPod struct {
 	Name      string `json:"name"`
 	Container string `json:"container,omitempty"` // the container whose log may say more; "" if none has run

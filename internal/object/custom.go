@@ -12,6 +12,7 @@ import (
 
 // Custom is an object of a kind that a CustomResourceDefinition defines, as users and clients see it. In the store, it
 // is a CustomObject.
+// +k8s:deepcopy-gen=false
 type Custom struct {
 	metav1.TypeMeta
 	metav1.ObjectMeta
@@ -83,6 +84,7 @@ func (c *Custom) kind() Kind {
 
 // CustomObject is the stored form of a Custom. The store's kinds are fixed, so the objects of all custom kinds are
 // stored as CustomObjects. The name comes from Kind.StoredName; the rest of the metadata is the Custom's own.
+// +k8s:deepcopy-gen=false
 type CustomObject struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata"`
@@ -91,6 +93,7 @@ type CustomObject struct {
 }
 
 // CustomObjectSpec holds a Custom without its metadata.
+// +k8s:deepcopy-gen=false
 type CustomObjectSpec struct {
 	APIVersion string          `json:"apiVersion"` // as written in the manifest
 	Kind       string          `json:"kind"`

@@ -10,6 +10,7 @@ const RecoveryLevel = 7
 const DataLossAnnotation = "mainstay.dev/data-loss"
 
 // DataLoss describes writes to a claim that its volume may lack, although no commit has asked for that.
+// +k8s:deepcopy-gen=false
 type DataLoss struct {
 	ID    string    `json:"id"`
 	Cause LossCause `json:"cause"`

@@ -1,3 +1,5 @@
+// +k8s:deepcopy-gen=package
+
 package object
 
 //go:generate -command deepcopy-gen go run k8s.io/code-generator/cmd/deepcopy-gen@v0.36.8

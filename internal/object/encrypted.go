@@ -6,6 +6,7 @@ import (
 )
 
 // EncryptedField is a field of a declared object whose value is encrypted in Git.
+// +k8s:deepcopy-gen=false
 type EncryptedField struct {
 	// Path leads to the value in the declared JSON, as map keys and decimal list indexes. A Secret's stringData is in
 	// data.

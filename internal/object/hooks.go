@@ -86,6 +86,7 @@ func UsedHooks(annotation, value string) []string {
 }
 
 // Stage is a workload's position among the hooks and sync waves of its namespace or application.
+// +k8s:deepcopy-gen=false
 type Stage struct {
 	Phase Phase `json:"phase,omitempty"`
 	Wave  int   `json:"wave,omitempty"`
@@ -97,6 +98,7 @@ func (s Stage) Compare(other Stage) int {
 }
 
 // Order says where a declared workload stands in the rollout of a commit.
+// +k8s:deepcopy-gen=false
 type Order struct {
 	Before []string `json:"before,omitempty"` // as Kind/name
 	After  []string `json:"after,omitempty"`  // the entries of AfterAnnotation

@@ -16,7 +16,6 @@ const ApplicationsLevel = 6
 // Inventory records what one application deploys, and in which order. An application is a HelmRelease, a Flux
 // Kustomization, an Argo CD Application, or a chart of a kustomization. The loader derives Inventories from a commit,
 // so they are planned and rolled back like declared objects. InventoryName returns the name.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Inventory struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -26,7 +25,6 @@ type Inventory struct {
 }
 
 // InventorySpec describes an application. Other Inventories are named as namespace/name.
-// +k8s:deepcopy-gen=true
 type InventorySpec struct {
 	Group     string   `json:"group,omitempty"` // of Kind; "" for a chart of a kustomization
 	Kind      string   `json:"kind"`
@@ -43,7 +41,6 @@ type InventorySpec struct {
 }
 
 // ChartRelease is a rendered chart.
-// +k8s:deepcopy-gen=true
 type ChartRelease struct {
 	Namespace  string `json:"namespace"`
 	Name       string `json:"name"`
@@ -53,7 +50,6 @@ type ChartRelease struct {
 }
 
 // Member is a workload or a Pod of an application.
-// +k8s:deepcopy-gen=true
 type Member struct {
 	Kind      string `json:"kind"`
 	Namespace string `json:"namespace"`

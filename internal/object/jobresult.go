@@ -14,7 +14,6 @@ const RunAnnotation = "mainstay.dev/run"
 // JobResult records the result of one run of a declared Job. While the JobResult exists, the run is not repeated. It
 // outlives the Job and its Pods. A few nodes keep a copy, so that it survives the loss of the store. It has the Job's
 // namespace, and JobResultName returns its name.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type JobResult struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -24,7 +23,6 @@ type JobResult struct {
 }
 
 // JobResultSpec never changes, except for Nodes.
-// +k8s:deepcopy-gen=true
 type JobResultSpec struct {
 	Job        string            `json:"job"`
 	Run        string            `json:"run"`               // see JobHash

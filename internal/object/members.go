@@ -15,7 +15,6 @@ const HolderAnnotation = "mainstay.dev/holder"
 
 // JoinToken lets machines join the cluster, or git use its repository. It is cluster-scoped, named by the public part
 // of the token, and never leaves the servers: the API does not serve it, and no repository declares one.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type JoinToken struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -25,7 +24,6 @@ type JoinToken struct {
 }
 
 // JoinTokenSpec says what a token allows. Every write to it is conditional on its resource version.
-// +k8s:deepcopy-gen=true
 type JoinTokenSpec struct {
 	Role    string      `json:"role"`
 	Hash    []byte      `json:"hash"` // hash of the token's secret part, salted with the name
@@ -37,7 +35,6 @@ type JoinTokenSpec struct {
 
 // Authority is the cluster's CA, which all servers share. It is cluster-scoped, there is only one, and it never leaves
 // the servers and their backups, because its key can sign certificates for any server or node.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Authority struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -50,7 +47,6 @@ type Authority struct {
 const AuthorityName = "cluster"
 
 // AuthoritySpec holds the CA's certificates and key as servers keep them on disk.
-// +k8s:deepcopy-gen=true
 type AuthoritySpec struct {
 	Certificates []byte       `json:"certificates"`       // PEM
 	Key          []byte       `json:"key"`                // PEM
@@ -63,7 +59,6 @@ type AuthoritySpec struct {
 // Server is a member of the control plane, or a host that a token has admitted and that is still joining. It is
 // cluster-scoped and has the server's name in the Raft configuration. Repositories cannot declare Servers. A server
 // without such an object is not a member and needs a token to join again.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Server struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -73,7 +68,6 @@ type Server struct {
 }
 
 // ServerSpec is what a server reports about itself.
-// +k8s:deepcopy-gen=true
 type ServerSpec struct {
 	Address string `json:"address"` // host:port, for agents
 	// Endpoint is ip:port, for Pods. It is empty if Pods cannot reach the server.

@@ -28,7 +28,6 @@ const (
 )
 
 // NodePoolSpec declares machines of one type, which the cluster creates and deletes as its Pods need them.
-// +k8s:deepcopy-gen=true
 type NodePoolSpec struct {
 	Name string `json:"name"`
 	Min  int32  `json:"min,omitempty"`
@@ -47,7 +46,6 @@ type NodePoolSpec struct {
 
 // NodePool shows the state of a pool. The leader copies its spec from the Cluster. It outlives its declaration until
 // its last Machine is gone.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type NodePool struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -58,7 +56,6 @@ type NodePool struct {
 }
 
 // NodePoolStatus is what the leader knows about a pool.
-// +k8s:deepcopy-gen=true
 type NodePoolStatus struct {
 	Machines int32 `json:"machines"`
 	Ready    int32 `json:"ready"`              // machines that are Running, and whose nodes are Ready
@@ -74,7 +71,6 @@ type NodePoolStatus struct {
 }
 
 // NodePoolFailure is the last failure to add a machine.
-// +k8s:deepcopy-gen=true
 type NodePoolFailure struct {
 	Reason  string      `json:"reason"`
 	Message string      `json:"message"`
@@ -83,7 +79,6 @@ type NodePoolFailure struct {
 }
 
 // ObservedMachine is what an agent reports about its machine, as far as it decides which Pods fit.
-// +k8s:deepcopy-gen=true
 type ObservedMachine struct {
 	Allocatable corev1.ResourceList `json:"allocatable,omitempty"`
 	Labels      map[string]string   `json:"labels,omitempty"`
@@ -103,7 +98,6 @@ const (
 
 // Machine is a machine of a pool. It has the name of its node. The leader stores it before it asks the provider for the
 // machine, and deletes it after the provider has stopped listing the machine.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Machine struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -114,7 +108,6 @@ type Machine struct {
 }
 
 // MachineSpec says what a machine was created as.
-// +k8s:deepcopy-gen=true
 type MachineSpec struct {
 	Pool string `json:"pool"`
 	// Template is a hash of the pool's capacity and parameters at that time. It is empty after a rebuild.
@@ -122,7 +115,6 @@ type MachineSpec struct {
 }
 
 // MachineStatus says where a machine is in its life.
-// +k8s:deepcopy-gen=true
 type MachineStatus struct {
 	Phase   MachinePhase `json:"phase"`
 	Since   metav1.Time  `json:"since"`             // when the phase began

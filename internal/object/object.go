@@ -24,6 +24,7 @@ type Object interface {
 }
 
 // Kind describes one kind of object. All stored kinds are known at compile time. See also CustomKinds.
+// +k8s:deepcopy-gen=false
 type Kind struct {
 	schema.GroupVersionKind
 	Resource   string   // plural and lower case, as in API paths

@@ -10,7 +10,6 @@ import (
 
 // Problem is one reason to reject a commit, or one object that a Held commit would delete. It never contains a value
 // from a Secret.
-// +k8s:deepcopy-gen=true
 type Problem struct {
 	Path    string `json:"path"`
 	Line    int    `json:"line,omitempty"`   // 1-based; 0 if the problem is the whole file

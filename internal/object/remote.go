@@ -11,7 +11,6 @@ import (
 const RemoteLevel = 6
 
 // RemoteInput is a chart, an OCI artifact, a Git repository or a file, and the version of it that a commit uses.
-// +k8s:deepcopy-gen=true
 type RemoteInput struct {
 	Key  string `json:"key"`            // a hash of the declaration: its type, URL, name, version and revision
 	Type string `json:"type,omitempty"` // chart, artifact, git or file
@@ -42,7 +41,6 @@ const RemotePinsName = "pins"
 
 // RemotePins lists the unlocked inputs of the active and the last good commit. Every node keeps a copy, so that a
 // rebuild chooses the same versions.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type RemotePins struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -52,7 +50,6 @@ type RemotePins struct {
 }
 
 // RemotePinsSpec is replaced as a whole.
-// +k8s:deepcopy-gen=true
 type RemotePinsSpec struct {
 	Record    string        `json:"record"` // the ID of the nodes' copies; it changes with Inputs
 	ChangedAt metav1.Time   `json:"changedAt"`
@@ -60,7 +57,6 @@ type RemotePinsSpec struct {
 }
 
 // RemotePart is a part of the bytes of an input in RemotePins. It is immutable, and named by RemotePartName.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type RemotePart struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -70,7 +66,6 @@ type RemotePart struct {
 }
 
 // RemotePartSpec holds the bytes of the part.
-// +k8s:deepcopy-gen=true
 type RemotePartSpec struct {
 	Digest string `json:"digest"` // of all parts together
 	Data   []byte `json:"data"`
@@ -82,7 +77,6 @@ func RemotePartName(digest string, part int) string {
 }
 
 // WaitingCommit is a commit that cannot be loaded until a host has delivered a remote input.
-// +k8s:deepcopy-gen=true
 type WaitingCommit struct {
 	Commit string      `json:"commit"` // full hash
 	Host   string      `json:"host"`

@@ -13,6 +13,7 @@ const requestedDeletionsAnnotation = "mainstay.dev/orders"
 
 // RequestedDeletions are the deletions that a commit message requests. They are not included in the Revision's object
 // counts.
+// +k8s:deepcopy-gen=false
 type RequestedDeletions struct {
 	ClaimCount int      `json:"dataDeleted,omitempty"` // how many claims lose their data
 	Claims     []string `json:"claims,omitempty"`      // the first claims, as namespace/name; hidden from most readers

@@ -14,7 +14,6 @@ const (
 )
 
 // Revision is a Git commit as the cluster knows it. It is cluster-scoped and named by the abbreviated commit.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Revision struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -26,7 +25,6 @@ type Revision struct {
 
 // RevisionSpec is what Git says about the commit. It never changes, except for Sequence when a commit becomes the head
 // or becomes active again, and Signer when the trusted keys change.
-// +k8s:deepcopy-gen=true
 type RevisionSpec struct {
 	Commit     string      `json:"commit"` // full hash
 	Author     string      `json:"author"` // name <email>
@@ -42,7 +40,6 @@ type RevisionSpec struct {
 }
 
 // Signer is the owner of the trusted key that signed a commit.
-// +k8s:deepcopy-gen=true
 type Signer struct {
 	Name string `json:"name"` // the principals of an SSH key, or the user ID of an OpenPGP key
 	Key  string `json:"key"`  // the key's fingerprint
@@ -52,7 +49,6 @@ type Signer struct {
 }
 
 // RevisionStatus reports the progress of the commit's rollout.
-// +k8s:deepcopy-gen=true
 type RevisionStatus struct {
 	Phase         string       `json:"phase,omitempty"`
 	Message       string       `json:"message,omitempty"` // what is pending, has failed, or is still down

@@ -5,7 +5,6 @@ import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 // RevisionPlan records what a commit did or, if it is held, what it would do. It has the name of the commit's Revision.
 // It describes objects of all namespaces, so the API does not serve it: the web UI gets only the parts that the user
 // may read.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type RevisionPlan struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -16,14 +15,12 @@ type RevisionPlan struct {
 }
 
 // RevisionPlanSpec is written together with the Revision, and never changes.
-// +k8s:deepcopy-gen=true
 type RevisionPlanSpec struct {
 	Sequence int64  `json:"sequence"` // the Revision's Spec.Sequence when the plan was recorded
 	Objects  []byte `json:"objects"`  // from plan.RecordObjects
 }
 
 // RevisionPlanStatus is written once the commit has been simulated.
-// +k8s:deepcopy-gen=true
 type RevisionPlanStatus struct {
 	Effect []byte `json:"effect,omitempty"` // from plan.RecordEffect
 }

@@ -5,7 +5,6 @@ import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 // SignOut lists the web UI sessions that one user has ended. Servers do not store sessions, so they need this list to
 // reject them. It is cluster-scoped and named by a hash of the user's name. The API does not serve it, and no
 // repository declares one.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type SignOut struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -15,7 +14,6 @@ type SignOut struct {
 }
 
 // SignOutSpec says which of a user's sessions have ended.
-// +k8s:deepcopy-gen=true
 type SignOutSpec struct {
 	Sessions []EndedSession `json:"sessions,omitempty"` // sorted by Started
 	// StartedUntil ends every session that started at or before this time. It is set when Sessions overflows.
@@ -25,7 +23,6 @@ type SignOutSpec struct {
 }
 
 // EndedSession is a session that its user has signed out of.
-// +k8s:deepcopy-gen=true
 type EndedSession struct {
 	ID      string      `json:"id"`
 	Started metav1.Time `json:"started"`

@@ -10,7 +10,6 @@ import (
 
 // Source records where an object is declared and how. A Source has the object's namespace and the name
 // <resource>.<name> (see SourceName). It exists as long as the repository declares the object.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type Source struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -20,7 +19,6 @@ type Source struct {
 }
 
 // SourceSpec is one declaration.
-// +k8s:deepcopy-gen=true
 type SourceSpec struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
@@ -43,7 +41,6 @@ const ComposeKeysLevel = 7
 // LastGood holds an object as the last converged revision declared it, if later revisions differ. It has the
 // namespace, name and annotations of the object's Source. Its spec is empty if that revision did not declare the
 // object. It never leaves the servers, because it may hold a Secret.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type LastGood struct {
 	metav1.TypeMeta   `json:",inline"`

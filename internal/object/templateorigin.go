@@ -20,6 +20,7 @@ const templatesAnnotation = "mainstay.dev/templates"
 const maxTemplates = 20
 
 // TemplateOrigin is the commit that gave a workload one of its Pod templates, or a declared Pod its spec.
+// +k8s:deepcopy-gen=false
 type TemplateOrigin struct {
 	Digest string `json:"digest"`
 	Since  int64  `json:"since,omitempty"` // when it became active, in Unix seconds; 0 for the first template

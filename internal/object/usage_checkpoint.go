@@ -6,7 +6,6 @@ import (
 
 // UsageCheckpoint holds what the leader has measured for a VerticalPodAutoscaler, so that the next leader can continue.
 // It has the autoscaler's name. The API does not serve it.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type UsageCheckpoint struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -16,7 +15,6 @@ type UsageCheckpoint struct {
 }
 
 // WorkloadUsage is the usage history of one workload.
-// +k8s:deepcopy-gen=true
 type WorkloadUsage struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`
@@ -26,7 +24,6 @@ type WorkloadUsage struct {
 }
 
 // ContainerUsage is the usage history of one container, in all Pods of a workload.
-// +k8s:deepcopy-gen=true
 type ContainerUsage struct {
 	Seconds int64 `json:"seconds"` // how long it has been measured
 	Hour    int64 `json:"hour"`    // of the newest sample, since the Unix epoch
@@ -38,6 +35,7 @@ type ContainerUsage struct {
 }
 
 // MemoryPeak is the memory of a container during one day, in bytes.
+// +k8s:deepcopy-gen=false
 type MemoryPeak struct {
 	Used   int64 `json:"used,omitempty"`   // the most that was measured
 	Needed int64 `json:"needed,omitempty"` // the estimate after an OOM kill, or after a rebuild

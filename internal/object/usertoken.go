@@ -4,7 +4,6 @@ import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 // UserToken authenticates a user. It is cluster-scoped and named by the public part of the token. The API does not
 // serve it, and no repository declares one. It never changes: revoking it deletes it.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type UserToken struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -14,7 +13,6 @@ type UserToken struct {
 }
 
 // UserTokenSpec identifies the token's user, and holds the token's hash and expiry time.
-// +k8s:deepcopy-gen=true
 type UserTokenSpec struct {
 	User    string      `json:"user"`
 	Groups  []string    `json:"groups,omitempty"`

@@ -53,7 +53,6 @@ func HistoryOf(volume *corev1.PersistentVolume) string {
 
 // VolumeTask is work on the data of one claim. Controllers write its spec, and its node writes its status. Deleting it
 // cancels the work. It has the claim's namespace, and VolumeTaskName returns its name.
-// +k8s:deepcopy-gen=true
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 type VolumeTask struct {
 	metav1.TypeMeta   `json:",inline"`
@@ -106,7 +105,6 @@ const (
 )
 
 // VolumeTaskSpec describes a task.
-// +k8s:deepcopy-gen=true
 type VolumeTaskSpec struct {
 	Type   TaskType `json:"type"`
 	Claim  string   `json:"claim"`
@@ -133,7 +131,6 @@ type VolumeTaskSpec struct {
 }
 
 // RestoreSource selects the backup that a task restores.
-// +k8s:deepcopy-gen=true
 type RestoreSource struct {
 	Namespace string `json:"namespace"`
 	Claim     string `json:"claim"`
@@ -146,7 +143,6 @@ type RestoreSource struct {
 }
 
 // VolumeTaskStatus is the last report of a task's node.
-// +k8s:deepcopy-gen=true
 type VolumeTaskStatus struct {
 	Completed  TaskStep `json:"completed,omitempty"` // the last step that the node has completed
 	DoneBytes  int64    `json:"doneBytes,omitempty"`

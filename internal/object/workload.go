@@ -14,6 +14,7 @@ import (
 
 // Workload describes a kind whose objects run Pods created from a template. Budgets, garbage collection, revisions,
 // plans, the API and the command line rely only on this description to handle such a kind.
+// +k8s:deepcopy-gen=false
 type Workload struct {
 	ChildKind schema.GroupVersionKind // the kind that it creates and owns: Pod, or another workload
 	PodSpec   string                  // the field that holds the spec of its Pods, such as spec.template.spec
@@ -33,6 +34,7 @@ type Workload struct {
 func (w *Workload) CreatesPods() bool { return w.ChildKind == core.WithKind("Pod") }
 
 // Rollout is the progress of a workload, in numbers of Pods.
+// +k8s:deepcopy-gen=false
 type Rollout struct {
 	Desired    int32
 	Pods       int32
