@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -226,5 +227,17 @@ func TestReviewsInDiscoveryAreServed(t *testing.T) {
 	}
 	if answered != 6 {
 		t.Errorf("discovery lists %d reviews, want 6", answered)
+	}
+}
+
+func TestAutoscalerV1IsServedAsTable(t *testing.T) {
+	stored := &autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "web"}}
+	stored.Spec.ScaleTargetRef = autoscalingv2.CrossVersionObjectReference{Kind: "Deployment", Name: "shop"}
+	s := serve(t, apiserver.Config{}, activeCluster(""), stored)
+	var table metav1.Table
+	const accept = "application/json;as=Table;v=v1;g=meta.k8s.io"
+	s.get("/apis/autoscaling/v1/horizontalpodautoscalers", &table, "Accept", accept)
+	if len(table.Rows) != 1 || len(table.ColumnDefinitions) != 3 || table.Rows[0].Cells[1] != "Deployment/shop" {
+		t.Errorf("want the name, the reference and the age, got %+v", table)
 	}
 }

@@ -22,34 +22,34 @@ import (
 
 // printers holds the columns of each kind. Kubernetes' own printers would add over 200 packages to the binary: every
 // version of every API group, with its client. A test compares our titles and cells with Kubernetes' own.
-var printers = map[schema.GroupKind]printer{
-	groupKind[*corev1.Namespace](): newPrinter(func(n *corev1.Namespace) []any {
+var printers = map[schema.GroupVersionKind]printer{
+	kindOf[*corev1.Namespace](): newPrinter(func(n *corev1.Namespace) []any {
 		return []any{n.Name, string(n.Status.Phase), age(n.CreationTimestamp)}
 	}, nameColumn, stringColumn("Status", "Active or Terminating."), ageColumn),
 
-	groupKind[*admissionv1.MutatingWebhookConfiguration]():   mutatingWebhooksPrinter,
-	groupKind[*admissionv1.ValidatingWebhookConfiguration](): validatingWebhooksPrinter,
-	groupKind[*object.Definition]():                          definitionPrinter,
+	kindOf[*admissionv1.MutatingWebhookConfiguration]():   mutatingWebhooksPrinter,
+	kindOf[*admissionv1.ValidatingWebhookConfiguration](): validatingWebhooksPrinter,
+	kindOf[*object.Definition]():                          definitionPrinter,
 
-	groupKind[*admissionv1.ValidatingAdmissionPolicy]():        policyPrinter,
-	groupKind[*admissionv1.ValidatingAdmissionPolicyBinding](): policyBindingPrinter,
+	kindOf[*admissionv1.ValidatingAdmissionPolicy]():        policyPrinter,
+	kindOf[*admissionv1.ValidatingAdmissionPolicyBinding](): policyBindingPrinter,
 
-	groupKind[*corev1.ConfigMap](): newPrinter(func(c *corev1.ConfigMap) []any {
+	kindOf[*corev1.ConfigMap](): newPrinter(func(c *corev1.ConfigMap) []any {
 		return []any{c.Name, int64(len(c.Data) + len(c.BinaryData)), age(c.CreationTimestamp)}
 	}, nameColumn, stringColumn("Data", "The number of keys."), ageColumn),
 
-	groupKind[*corev1.Secret](): newPrinter(func(s *corev1.Secret) []any {
+	kindOf[*corev1.Secret](): newPrinter(func(s *corev1.Secret) []any {
 		return []any{s.Name, string(s.Type), int64(len(s.Data)), age(s.CreationTimestamp)}
 	}, nameColumn,
 		stringColumn("Type", "The type of the Secret."),
 		stringColumn("Data", "The number of keys."),
 		ageColumn),
 
-	groupKind[*corev1.ServiceAccount](): accountPrinter,
-	groupKind[*corev1.PodTemplate]():    podTemplatePrinter,
-	groupKind[*endpoints]():             endpointsPrinter,
+	kindOf[*corev1.ServiceAccount](): accountPrinter,
+	kindOf[*corev1.PodTemplate]():    podTemplatePrinter,
+	kindOf[*endpoints]():             endpointsPrinter,
 
-	groupKind[*corev1.Service](): newPrinter(serviceCells,
+	kindOf[*corev1.Service](): newPrinter(serviceCells,
 		nameColumn,
 		stringColumn("Type", "How the Service is exposed."),
 		stringColumn("Cluster-IP", "Its address in the cluster."),
@@ -58,24 +58,24 @@ var printers = map[schema.GroupKind]printer{
 		ageColumn,
 		wide(stringColumn("Selector", "The labels of the Pods it routes to."))),
 
-	groupKind[*discoveryv1.EndpointSlice](): newPrinter(endpointSliceCells,
+	kindOf[*discoveryv1.EndpointSlice](): newPrinter(endpointSliceCells,
 		nameColumn,
 		stringColumn("AddressType", "The type of its addresses."),
 		stringColumn("Ports", "The ports of each endpoint."),
 		stringColumn("Endpoints", "The first few endpoint addresses."),
 		ageColumn),
 
-	groupKind[*networkingv1.NetworkPolicy](): newPrinter(func(p *networkingv1.NetworkPolicy) []any {
+	kindOf[*networkingv1.NetworkPolicy](): newPrinter(func(p *networkingv1.NetworkPolicy) []any {
 		return []any{p.Name, metav1.FormatLabelSelector(&p.Spec.PodSelector), age(p.CreationTimestamp)}
 	}, nameColumn, stringColumn("Pod-Selector", "The labels of the Pods it applies to."), ageColumn),
 
-	groupKind[*networkingv1.IngressClass](): newPrinter(ingressClassCells,
+	kindOf[*networkingv1.IngressClass](): newPrinter(ingressClassCells,
 		nameColumn,
 		stringColumn("Controller", "The controller that serves its Ingresses."),
 		stringColumn("Parameters", "The object that configures the controller."),
 		ageColumn),
 
-	groupKind[*networkingv1.Ingress](): newPrinter(ingressCells,
+	kindOf[*networkingv1.Ingress](): newPrinter(ingressCells,
 		nameColumn,
 		stringColumn("Class", "Its IngressClass."),
 		stringColumn("Hosts", "The hosts that it serves."),
@@ -83,26 +83,26 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("Ports", "The ports that it is served on."),
 		ageColumn),
 
-	groupKind[*gatewayv1.GatewayClass](): newPrinter(gatewayClassCells,
+	kindOf[*gatewayv1.GatewayClass](): newPrinter(gatewayClassCells,
 		nameColumn,
 		stringColumn("Controller", "The controller that its manifest specifies."),
 		stringColumn("Accepted", "Whether its Gateways are served."),
 		ageColumn,
 		wide(stringColumn("Description", "The description of the class."))),
 
-	groupKind[*gatewayv1.Gateway](): newPrinter(gatewayCells,
+	kindOf[*gatewayv1.Gateway](): newPrinter(gatewayCells,
 		nameColumn,
 		stringColumn("Class", "Its GatewayClass."),
 		stringColumn("Address", "Its external addresses."),
 		stringColumn("Programmed", "Whether the routers are configured to serve it."),
 		ageColumn),
 
-	groupKind[*gatewayv1.HTTPRoute](): newPrinter(routeCells[*gatewayv1.HTTPRoute],
+	kindOf[*gatewayv1.HTTPRoute](): newPrinter(routeCells[*gatewayv1.HTTPRoute],
 		nameColumn, hostnamesColumn, ageColumn),
-	groupKind[*gatewayv1.GRPCRoute](): newPrinter(routeCells[*gatewayv1.GRPCRoute],
+	kindOf[*gatewayv1.GRPCRoute](): newPrinter(routeCells[*gatewayv1.GRPCRoute],
 		nameColumn, hostnamesColumn, ageColumn),
 
-	groupKind[*policyv1.PodDisruptionBudget](): newPrinter(func(b *policyv1.PodDisruptionBudget) []any {
+	kindOf[*policyv1.PodDisruptionBudget](): newPrinter(func(b *policyv1.PodDisruptionBudget) []any {
 		return []any{
 			b.Name,
 			orNA(b.Spec.MinAvailable),
@@ -116,7 +116,7 @@ var printers = map[schema.GroupKind]printer{
 		integerColumn("Allowed Disruptions", "How many of its Pods may be evicted now."),
 		ageColumn),
 
-	groupKind[*corev1.Node](): newPrinter(nodeCells,
+	kindOf[*corev1.Node](): newPrinter(nodeCells,
 		nameColumn,
 		stringColumn("Status", "Whether it is Ready and schedulable."),
 		stringColumn("Roles", "The roles in its labels."),
@@ -128,7 +128,7 @@ var printers = map[schema.GroupKind]printer{
 		wide(stringColumn("Kernel-Version", "Its kernel, and the processor's architecture.")),
 		wide(stringColumn("Container-Runtime", "Its container engine."))),
 
-	groupKind[*corev1.Event](): newPrinter(eventCells,
+	kindOf[*corev1.Event](): newPrinter(eventCells,
 		stringColumn("Last Seen", "Time since it last occurred."),
 		stringColumn("Type", "Normal or Warning."),
 		stringColumn("Reason", "A short, machine-readable reason."),
@@ -140,7 +140,7 @@ var printers = map[schema.GroupKind]printer{
 		wide(stringColumn("Count", "The number of times it has occurred.")),
 		wide(nameColumnWith("The event's own name."))),
 
-	groupKind[*corev1.Pod](): newPrinter(podCells,
+	kindOf[*corev1.Pod](): newPrinter(podCells,
 		nameColumn,
 		stringColumn("Ready", "Ready containers, out of the total."),
 		stringColumn("Status", "The aggregate status of its containers."),
@@ -151,47 +151,47 @@ var printers = map[schema.GroupKind]printer{
 		wide(stringColumn("Nominated Node", "The node on which Pods are being preempted for it.")),
 		wide(stringColumn("Readiness Gates", "Readiness gates that are met, out of the total."))),
 
-	groupKind[*appsv1.ReplicaSet](): newPrinter(replicaSetCells,
+	kindOf[*appsv1.ReplicaSet](): newPrinter(replicaSetCells,
 		nameColumn,
 		integerColumn("Desired", "The desired number of Pods."),
 		integerColumn("Current", "The current number of Pods."),
 		integerColumn("Ready", "The number of ready Pods."),
 		ageColumn, containersColumn, imagesColumn, selectorColumn),
 
-	groupKind[*appsv1.Deployment](): newPrinter(deploymentCells,
+	kindOf[*appsv1.Deployment](): newPrinter(deploymentCells,
 		nameColumn,
 		stringColumn("Ready", "Ready Pods, out of the desired number."),
 		stringColumn("Up-to-date", "Pods of the newest template."),
 		stringColumn("Available", "Pods that have been ready for long enough."),
 		ageColumn, containersColumn, imagesColumn, selectorColumn),
 
-	groupKind[*appsv1.StatefulSet](): newPrinter(statefulSetCells,
+	kindOf[*appsv1.StatefulSet](): newPrinter(statefulSetCells,
 		nameColumn,
 		stringColumn("Ready", "Ready Pods, out of the desired number."),
 		ageColumn, containersColumn, imagesColumn),
 
-	groupKind[*appsv1.ControllerRevision](): newPrinter(controllerRevisionCells,
+	kindOf[*appsv1.ControllerRevision](): newPrinter(controllerRevisionCells,
 		nameColumn,
 		stringColumn("Controller", "The workload whose template it stores."),
 		stringColumn("Revision", "The revision number, which increases with each template change."),
 		ageColumn),
 
-	groupKind[*appsv1.DaemonSet]():                      daemonSetPrinter,
-	groupKind[*corev1.ReplicationController]():          replicationControllerPrinter,
-	groupKind[*batchv1.Job]():                           jobPrinter,
-	groupKind[*batchv1.CronJob]():                       cronJobPrinter,
-	groupKind[*autoscalingv2.HorizontalPodAutoscaler](): autoscalerPrinter,
-	groupKind[*schedulingv1.PriorityClass]():            priorityClassPrinter,
-	groupKind[*nodev1.RuntimeClass]():                   runtimeClassPrinter,
-	groupKind[*corev1.ResourceQuota]():                  quotaPrinter,
-	groupKind[*corev1.LimitRange]():                     limitRangePrinter,
+	kindOf[*appsv1.DaemonSet]():                      daemonSetPrinter,
+	kindOf[*corev1.ReplicationController]():          replicationControllerPrinter,
+	kindOf[*batchv1.Job]():                           jobPrinter,
+	kindOf[*batchv1.CronJob]():                       cronJobPrinter,
+	kindOf[*autoscalingv2.HorizontalPodAutoscaler](): autoscalerPrinter,
+	kindOf[*schedulingv1.PriorityClass]():            priorityClassPrinter,
+	kindOf[*nodev1.RuntimeClass]():                   runtimeClassPrinter,
+	kindOf[*corev1.ResourceQuota]():                  quotaPrinter,
+	kindOf[*corev1.LimitRange]():                     limitRangePrinter,
 
-	groupKind[*rbacv1.Role]():               rolePrinter,
-	groupKind[*rbacv1.ClusterRole]():        rolePrinter,
-	groupKind[*rbacv1.RoleBinding]():        roleBindingPrinter,
-	groupKind[*rbacv1.ClusterRoleBinding](): clusterRoleBindingPrinter,
+	kindOf[*rbacv1.Role]():               rolePrinter,
+	kindOf[*rbacv1.ClusterRole]():        rolePrinter,
+	kindOf[*rbacv1.RoleBinding]():        roleBindingPrinter,
+	kindOf[*rbacv1.ClusterRoleBinding](): clusterRoleBindingPrinter,
 
-	groupKind[*storagev1.StorageClass](): newPrinter(storageClassCells,
+	kindOf[*storagev1.StorageClass](): newPrinter(storageClassCells,
 		nameColumn,
 		stringColumn("Provisioner", "The provisioner of its volumes."),
 		stringColumn("ReclaimPolicy", "What happens to a volume when its claim is deleted."),
@@ -199,7 +199,7 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("AllowVolumeExpansion", "Whether its volumes can grow."),
 		ageColumn),
 
-	groupKind[*corev1.PersistentVolume](): newPrinter(volumeCells,
+	kindOf[*corev1.PersistentVolume](): newPrinter(volumeCells,
 		nameColumn,
 		stringColumn("Capacity", "Its size."),
 		stringColumn("Access Modes", "How it can be mounted."),
@@ -212,7 +212,7 @@ var printers = map[schema.GroupKind]printer{
 		ageColumn,
 		wide(stringColumn("VolumeMode", "Filesystem or Block."))),
 
-	groupKind[*corev1.PersistentVolumeClaim](): newPrinter(claimCells,
+	kindOf[*corev1.PersistentVolumeClaim](): newPrinter(claimCells,
 		nameColumn,
 		stringColumn("Status", "Pending, or Bound to a volume."),
 		stringColumn("Volume", "The volume that it is bound to."),
@@ -223,7 +223,7 @@ var printers = map[schema.GroupKind]printer{
 		ageColumn,
 		wide(stringColumn("VolumeMode", "Filesystem or Block."))),
 
-	groupKind[*object.Revision](): newPrinter(revisionCells,
+	kindOf[*object.Revision](): newPrinter(revisionCells,
 		nameColumnWith("The abbreviated commit hash."),
 		stringColumn("Phase", "Rejected, Held, Active, Converged, Failed or Superseded."),
 		stringColumn("Author", "Who wrote the commit."),
@@ -237,7 +237,7 @@ var printers = map[schema.GroupKind]printer{
 		wide(stringColumn("Branch", "The branch that the commit was read from.")),
 		wide(stringColumn("Message", "Why it has not converged; for a rejected commit, the first problem."))),
 
-	groupKind[*object.Source](): newPrinter(sourceCells,
+	kindOf[*object.Source](): newPrinter(sourceCells,
 		nameColumnWith("The object: resource and name."),
 		stringColumn("Path", "The file that declared the object in the commit that last changed it."),
 		integerColumn("Line", "The line at which the declaration begins."),
@@ -246,13 +246,13 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("Age", "Time since the object was first declared."),
 		wide(stringColumn("Now", "The file and line where the object is currently declared."))),
 
-	groupKind[*object.Inventory]():  inventoryPrinter,
-	groupKind[*object.Backup]():     backupPrinter,
-	groupKind[*object.VolumeTask](): volumeTaskPrinter,
-	groupKind[*object.NodePool]():   nodePoolPrinter,
-	groupKind[*object.Machine]():    machinePrinter,
+	kindOf[*object.Inventory]():  inventoryPrinter,
+	kindOf[*object.Backup]():     backupPrinter,
+	kindOf[*object.VolumeTask](): volumeTaskPrinter,
+	kindOf[*object.NodePool]():   nodePoolPrinter,
+	kindOf[*object.Machine]():    machinePrinter,
 
-	groupKind[*object.Cluster](): newPrinter(func(c *object.Cluster) []any {
+	kindOf[*object.Cluster](): newPrinter(func(c *object.Cluster) []any {
 		return []any{c.Name, c.Spec.PodCIDR, c.Spec.ServiceCIDR, age(c.CreationTimestamp)}
 	},
 		nameColumnWith("The cluster's id."),
@@ -260,7 +260,7 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("Service CIDR", "The address range for Services."),
 		stringColumn("Age", "Time since it was first declared.")),
 
-	groupKind[*object.Server](): newPrinter(func(s *object.Server) []any {
+	kindOf[*object.Server](): newPrinter(func(s *object.Server) []any {
 		return []any{s.Name, s.Spec.Address, s.Role(), s.Spec.Version, age(s.CreationTimestamp)}
 	},
 		nameColumnWith("The server's name in the Raft cluster."),
@@ -270,4 +270,4 @@ var printers = map[schema.GroupKind]printer{
 		stringColumn("Age", "Time since it joined the cluster.")),
 }
 
-func groupKind[T object.Object]() schema.GroupKind { return object.KindFor[T]().GroupKind() }
+func kindOf[T object.Object]() schema.GroupVersionKind { return object.KindFor[T]().GroupVersionKind }

@@ -16,7 +16,7 @@ import (
 // It has one row for each object, in the same order, and the object itself in each row. Columns that only `-o wide`
 // shows have Priority 1. Ages are relative to the current time. objs are not modified.
 func Table(k object.Kind, objs []object.Object) *metav1.Table {
-	p, ok := printers[k.GroupKind()]
+	p, ok := printers[k.GroupVersionKind]
 	switch {
 	case k.Addon != nil:
 		p = addonPrinter(k.Addon)
