@@ -38,23 +38,15 @@ func isWorkload(kind schema.GroupKind) bool {
 	return ok
 }
 
-func addonPrinter(k *addon.Kind) printer {
-	columns := []metav1.TableColumnDefinition{nameColumn}
-	for _, c := range k.Columns {
-		column := stringColumn(c.Name, c.Description)
-		if c.Wide {
-			column = wide(column)
+func addonRow(r *row, k *addon.Kind) {
+	r.name()
+	for i, cell := range k.Cells(r.obj) {
+		if t, ok := cell.(metav1.Time); ok {
+			cell = age(t)
 		}
-		columns = append(columns, column)
-	}
-	cells := func(obj object.Object) []any {
-		row := append([]any{obj.GetName()}, k.Cells(obj)...)
-		for i, cell := range row {
-			if t, ok := cell.(metav1.Time); ok {
-				row[i] = age(t)
-			}
+		r.text(k.Columns[i].Name, k.Columns[i].Description, cell)
+		if k.Columns[i].Wide {
+			r.wide()
 		}
-		return row
 	}
-	return printer{columns, cells}
 }

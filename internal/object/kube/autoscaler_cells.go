@@ -14,29 +14,18 @@ import (
 // maxTargetsShown is how many metrics the Targets column lists.
 const maxTargetsShown = 2
 
-var autoscalerPrinter = newPrinter(autoscalerCells,
-	nameColumn,
-	stringColumn("Reference", "The workload that it scales."),
-	stringColumn("Targets", "The current and the target value of its metrics."),
-	stringColumn("MinPods", "The minimum number of replicas."),
-	stringColumn("MaxPods", "The maximum number of replicas."),
-	stringColumn("Replicas", "The workload's current number of replicas."),
-	ageColumn)
-
-func autoscalerCells(a *autoscalingv2.HorizontalPodAutoscaler) []any {
+func autoscalerRow(r *row, a *autoscalingv2.HorizontalPodAutoscaler) {
 	minPods := "<unset>"
 	if a.Spec.MinReplicas != nil {
 		minPods = strconv.Itoa(int(*a.Spec.MinReplicas))
 	}
-	return []any{
-		a.Name,
-		a.Spec.ScaleTargetRef.Kind + "/" + a.Spec.ScaleTargetRef.Name,
-		autoscalerTargets(a),
-		minPods,
-		int64(a.Spec.MaxReplicas),
-		int64(a.Status.CurrentReplicas),
-		age(a.CreationTimestamp),
-	}
+	r.name()
+	r.text("Reference", "The workload that it scales.", a.Spec.ScaleTargetRef.Kind+"/"+a.Spec.ScaleTargetRef.Name)
+	r.text("Targets", "The current and the target value of its metrics.", autoscalerTargets(a))
+	r.text("MinPods", "The minimum number of replicas.", minPods)
+	r.text("MaxPods", "The maximum number of replicas.", int64(a.Spec.MaxReplicas))
+	r.text("Replicas", "The workload's current number of replicas.", int64(a.Status.CurrentReplicas))
+	r.age()
 }
 
 func autoscalerTargets(a *autoscalingv2.HorizontalPodAutoscaler) string {

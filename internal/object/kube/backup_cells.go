@@ -13,24 +13,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-var backupPrinter = newPrinter(backupCells,
-	nameColumnWith("The name of the claim."),
-	stringColumn("Last Backup", "The age of the backup that the claim would get if its volume were lost now."),
-	stringColumn("Consistency", "How that backup was made: Stopped, Hooks, PointInTime or Live."),
-	stringColumn("Size", "The size of its files, and of its dump."),
-	stringColumn("Last Verified", "The age of the last backup that was read back."),
-	stringColumn("Message", "What has failed, or why the claim is not backed up."),
-	wide(integerColumn("Snapshots", "The number of backups that are listed.")),
-	wide(stringColumn("Repository", "The claim's restic repository.")))
-
-func backupCells(b *object.Backup) []any {
-	var last, verified object.BackupSnapshot
-	if s := b.LastGood(); s != nil {
-		last = *s
-	}
-	if s := b.Status.Verify.Snapshot; s != nil {
-		verified = *s
-	}
+func backupRow(r *row, b *object.Backup) {
+	last := cmp.Or(b.LastGood(), &object.BackupSnapshot{})
+	verified := cmp.Or(b.Status.Verify.Snapshot, &object.BackupSnapshot{})
 	consistency := string(last.Consistency)
 	if last.Dump != "" {
 		consistency += "+Dump"
@@ -42,45 +27,32 @@ func backupCells(b *object.Backup) []any {
 	if last.DumpBytes > 0 {
 		size += "+" + sizeCell(last.DumpBytes)
 	}
-	return []any{
-		b.Name,
-		ageOrNone(last.Time),
-		orNone(consistency),
-		orNone(size),
-		ageOrNone(verified.Time),
-		display.OneLine(cmp.Or(b.Problem(), b.Status.Skipped, last.LiveReason, last.Warning, b.Status.Prune.Skipped)),
-		int64(len(b.Status.Snapshots)),
-		orNone(b.Status.Repository),
-	}
+	message := cmp.Or(b.Problem(), b.Status.Skipped, last.LiveReason, last.Warning, b.Status.Prune.Skipped)
+	r.nameAs("The name of the claim.", b.Name)
+	r.text("Last Backup", "The age of the backup that the claim would get if its volume were lost now.",
+		ageOrNone(last.Time))
+	r.text("Consistency", "How that backup was made: Stopped, Hooks, PointInTime or Live.", orNone(consistency))
+	r.text("Size", "The size of its files, and of its dump.", orNone(size))
+	r.text("Last Verified", "The age of the last backup that was read back.", ageOrNone(verified.Time))
+	r.text("Message", "What has failed, or why the claim is not backed up.", display.OneLine(message))
+	r.integer("Snapshots", "The number of backups that are listed.", int64(len(b.Status.Snapshots))).wide()
+	r.text("Repository", "The claim's restic repository.", orNone(b.Status.Repository)).wide()
 }
 
-var volumeTaskPrinter = newPrinter(volumeTaskCells,
-	nameColumn,
-	stringColumn("Type", "Backup, Prune, Verify, Move, Clone, Restore or Rebind."),
-	stringColumn("Step", "Pending, Copy, Wait, Stop, Finish or Done."),
-	stringColumn("Node", "The node that does the work."),
-	stringColumn("Progress", "How much of the data has been copied."),
-	ageColumn,
-	stringColumn("Message", "Why it fails, or what it waits for."),
-	wide(stringColumn("Source Node", "The node that the data is copied from.")),
-	wide(stringColumn("Reason", "Why it was started.")))
-
-func volumeTaskCells(t *object.VolumeTask) []any {
+func volumeTaskRow(r *row, t *object.VolumeTask) {
 	progress := ""
 	if t.Status.TotalBytes > 0 {
 		progress = fmt.Sprintf("%d%% of %s", t.Percent(), sizeCell(t.Status.TotalBytes))
 	}
-	return []any{
-		t.Name,
-		string(t.Spec.Type),
-		string(t.Spec.Step),
-		orNone(t.Spec.Node),
-		orNone(progress),
-		age(t.CreationTimestamp),
-		display.OneLine(cmp.Or(t.Status.Error, t.Spec.Waiting)),
-		orNone(t.Spec.SourceNode),
-		orNone(t.Spec.Reason),
-	}
+	r.name()
+	r.text("Type", "Backup, Prune, Verify, Move, Clone, Restore or Rebind.", string(t.Spec.Type))
+	r.text("Step", "Pending, Copy, Wait, Stop, Finish or Done.", string(t.Spec.Step))
+	r.text("Node", "The node that does the work.", orNone(t.Spec.Node))
+	r.text("Progress", "How much of the data has been copied.", orNone(progress))
+	r.age()
+	r.text("Message", "Why it fails, or what it waits for.", display.OneLine(cmp.Or(t.Status.Error, t.Spec.Waiting)))
+	r.text("Source Node", "The node that the data is copied from.", orNone(t.Spec.SourceNode)).wide()
+	r.text("Reason", "Why it was started.", orNone(t.Spec.Reason)).wide()
 }
 
 func ageOrNone(t metav1.Time) string {

@@ -23,18 +23,17 @@ func validateRuntimeClassCreate(c *nodeapi.RuntimeClass) field.ErrorList {
 	return nodevalidation.ValidateRuntimeClass(c)
 }
 
-var priorityClassPrinter = newPrinter(priorityClassCells,
-	nameColumn,
-	integerColumn("Value", "The priority of its Pods."),
-	booleanColumn("Global-Default", "Whether it applies to Pods that name no class."),
-	ageColumn,
-	stringColumn("PreemptionPolicy", "Whether its Pods may evict Pods of lower priority."))
-
-func priorityClassCells(c *schedulingv1.PriorityClass) []any {
+func priorityClassRow(r *row, c *schedulingv1.PriorityClass) {
 	policy := string(ptr.Deref(c.PreemptionPolicy, ""))
-	return []any{c.Name, int64(c.Value), c.GlobalDefault, age(c.CreationTimestamp), policy}
+	r.name()
+	r.integer("Value", "The priority of its Pods.", int64(c.Value))
+	r.boolean("Global-Default", "Whether it applies to Pods that name no class.", c.GlobalDefault)
+	r.age()
+	r.text("PreemptionPolicy", "Whether its Pods may evict Pods of lower priority.", policy)
 }
 
-var runtimeClassPrinter = newPrinter(func(c *nodev1.RuntimeClass) []any {
-	return []any{c.Name, c.Handler, age(c.CreationTimestamp)}
-}, nameColumn, stringColumn("Handler", "The Docker runtime that runs its Pods."), ageColumn)
+func runtimeClassRow(r *row, c *nodev1.RuntimeClass) {
+	r.name()
+	r.text("Handler", "The Docker runtime that runs its Pods.", c.Handler)
+	r.age()
+}

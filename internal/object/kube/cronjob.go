@@ -92,16 +92,7 @@ func strictHostnames(c *batchv1.CronJob) field.ErrorList {
 	return nil
 }
 
-var cronJobPrinter = newPrinter(cronJobCells,
-	nameColumn,
-	stringColumn("Schedule", "The schedule, in cron format."),
-	stringColumn("Timezone", "The time zone of the schedule."),
-	booleanColumn("Suspend", "Whether new runs are suspended."),
-	integerColumn("Active", "Jobs that are running."),
-	stringColumn("Last Schedule", "Time since the last run was due."),
-	ageColumn, containersColumn, imagesColumn, selectorColumn)
-
-func cronJobCells(c *batchv1.CronJob) []any {
+func cronJobRow(r *row, c *batchv1.CronJob) {
 	last, suspend := "<none>", "<unset>"
 	if c.Status.LastScheduleTime != nil {
 		last = age(*c.Status.LastScheduleTime)
@@ -109,19 +100,15 @@ func cronJobCells(c *batchv1.CronJob) []any {
 	if c.Spec.Suspend != nil {
 		suspend = map[bool]string{true: "True", false: "False"}[*c.Spec.Suspend]
 	}
-	names, images := containerCells(&c.Spec.JobTemplate.Spec.Template)
-	return []any{
-		c.Name,
-		c.Spec.Schedule,
-		ptr.Deref(c.Spec.TimeZone, "<none>"),
-		suspend,
-		int64(len(c.Status.Active)),
-		last,
-		age(c.CreationTimestamp),
-		names,
-		images,
-		metav1.FormatLabelSelector(c.Spec.JobTemplate.Spec.Selector),
-	}
+	r.name()
+	r.text("Schedule", "The schedule, in cron format.", c.Spec.Schedule)
+	r.text("Timezone", "The time zone of the schedule.", ptr.Deref(c.Spec.TimeZone, "<none>"))
+	r.boolean("Suspend", "Whether new runs are suspended.", suspend)
+	r.integer("Active", "Jobs that are running.", int64(len(c.Status.Active)))
+	r.text("Last Schedule", "Time since the last run was due.", last)
+	r.age()
+	r.containers(&c.Spec.JobTemplate.Spec.Template)
+	r.selector(metav1.FormatLabelSelector(c.Spec.JobTemplate.Spec.Selector))
 }
 
 // NextRun returns the first scheduled time of a CronJob after a given time. It returns the zero time if the CronJob is

@@ -12,34 +12,34 @@ import (
 )
 
 // customPrinter prints the columns that the definition of a custom kind asks for. Other kinds get name and age.
-func customPrinter(k object.Kind) printer {
+func customPrinter(k object.Kind) func(*row) {
 	version := k.DefinedVersion()
 	if version == nil || len(version.AdditionalPrinterColumns) == 0 {
-		return nameAndAge
+		return func(r *row) {
+			r.name()
+			r.age()
+		}
 	}
 	defined := version.AdditionalPrinterColumns
-	columns := []metav1.TableColumnDefinition{nameColumn}
 	paths := make([]*jsonpath.JSONPath, len(defined))
-	for i, column := range defined {
-		columns = append(columns, metav1.TableColumnDefinition{
-			Name:        column.Name,
-			Type:        column.Type,
-			Format:      column.Format,
-			Description: column.Description,
-			Priority:    column.Priority,
-		})
-		if path := jsonpath.New(column.Name).AllowMissingKeys(true); path.Parse("{"+column.JSONPath+"}") == nil {
+	for i, c := range defined {
+		if path := jsonpath.New(c.Name).AllowMissingKeys(true); path.Parse("{"+c.JSONPath+"}") == nil {
 			paths[i] = path
 		}
 	}
-	return newPrinter(func(obj *object.Custom) []any {
-		content := obj.Content()
-		cells := []any{obj.Name}
-		for i := range defined {
-			cells = append(cells, customCell(&defined[i], firstAt(paths[i], content)))
+	return func(r *row) {
+		content := r.obj.(*object.Custom).Content()
+		r.name()
+		for i, c := range defined {
+			r.add(column{
+				Name:        c.Name,
+				Type:        c.Type,
+				Format:      c.Format,
+				Description: c.Description,
+				Priority:    c.Priority,
+			}, customCell(&c, firstAt(paths[i], content)))
 		}
-		return cells
-	}, columns...)
+	}
 }
 
 // firstAt returns the first value that a path selects, or nil.

@@ -152,18 +152,14 @@ func isLinear(n jsonpath.Node) bool {
 	return true
 }
 
-var definitionPrinter = newPrinter(definitionCells,
-	nameColumn,
-	stringColumn("Scope", "Whether its objects have a namespace."),
-	stringColumn("Versions", "The versions in which its objects are served."),
-	ageColumn,
-	wide(stringColumn("Kind", "The kind that it defines.")))
-
-func definitionCells(d *object.Definition) []any {
+func definitionRow(r *row, d *object.Definition) {
 	var served []string
 	for _, k := range object.CustomKinds(d) {
 		served = append(served, k.Version)
 	}
-	versions := orNone(strings.Join(served, ","))
-	return []any{d.Name, string(d.Spec.Scope), versions, age(d.CreationTimestamp), d.Spec.Names.Kind}
+	r.name()
+	r.text("Scope", "Whether its objects have a namespace.", string(d.Spec.Scope))
+	r.text("Versions", "The versions in which its objects are served.", orNone(strings.Join(served, ",")))
+	r.age()
+	r.text("Kind", "The kind that it defines.", d.Spec.Names.Kind).wide()
 }

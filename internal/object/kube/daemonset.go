@@ -46,29 +46,16 @@ func strictDaemonSet(d *appsv1.DaemonSet) field.ErrorList {
 	return append(strictRollingMeta(d), strictTemplate(&d.Spec.Template)...)
 }
 
-var daemonSetPrinter = newPrinter(daemonSetCells,
-	nameColumn,
-	integerColumn("Desired", "Nodes that should run its Pod."),
-	integerColumn("Current", "Eligible nodes that are running its Pod."),
-	integerColumn("Ready", "Nodes on which its Pod is ready."),
-	integerColumn("Up-to-date", "Nodes whose Pod has the newest template."),
-	integerColumn("Available", "Nodes on which its Pod has been ready for long enough."),
-	stringColumn("Node Selector", "The labels that a node must have."),
-	ageColumn, containersColumn, imagesColumn, selectorColumn)
-
-func daemonSetCells(d *appsv1.DaemonSet) []any {
-	names, images := containerCells(&d.Spec.Template)
-	return []any{
-		d.Name,
-		int64(d.Status.DesiredNumberScheduled),
-		int64(d.Status.CurrentNumberScheduled),
-		int64(d.Status.NumberReady),
-		int64(d.Status.UpdatedNumberScheduled),
-		int64(d.Status.NumberAvailable),
-		labels.FormatLabels(d.Spec.Template.Spec.NodeSelector),
-		age(d.CreationTimestamp),
-		names,
-		images,
-		metav1.FormatLabelSelector(d.Spec.Selector),
-	}
+func daemonSetRow(r *row, d *appsv1.DaemonSet) {
+	s := &d.Status
+	r.name()
+	r.integer("Desired", "Nodes that should run its Pod.", int64(s.DesiredNumberScheduled))
+	r.integer("Current", "Eligible nodes that are running its Pod.", int64(s.CurrentNumberScheduled))
+	r.integer("Ready", "Nodes on which its Pod is ready.", int64(s.NumberReady))
+	r.integer("Up-to-date", "Nodes whose Pod has the newest template.", int64(s.UpdatedNumberScheduled))
+	r.integer("Available", "Nodes on which its Pod has been ready for long enough.", int64(s.NumberAvailable))
+	r.text("Node Selector", "The labels that a node must have.", labels.FormatLabels(d.Spec.Template.Spec.NodeSelector))
+	r.age()
+	r.containers(&d.Spec.Template)
+	r.selector(metav1.FormatLabelSelector(d.Spec.Selector))
 }

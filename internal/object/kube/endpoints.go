@@ -43,12 +43,7 @@ func onlyIPv4(at *field.Path, addresses []corev1.EndpointAddress) (errs field.Er
 	return errs
 }
 
-var endpointsPrinter = newPrinter(endpointsCells,
-	nameColumn,
-	stringColumn("Endpoints", "The first few ready addresses, with their ports."),
-	ageColumn)
-
-func endpointsCells(e *endpoints) []any {
+func endpointsRow(r *row, e *endpoints) {
 	var all []string
 	for _, subset := range e.Subsets {
 		all = append(all, readyAddresses(subset)...)
@@ -60,7 +55,9 @@ func endpointsCells(e *endpoints) []any {
 	case len(all) > 0:
 		cell = firstItems(all)
 	}
-	return []any{e.Name, cell, age(e.CreationTimestamp)}
+	r.name()
+	r.text("Endpoints", "The first few ready addresses, with their ports.", cell)
+	r.age()
 }
 
 func readyAddresses(subset corev1.EndpointSubset) (all []string) {

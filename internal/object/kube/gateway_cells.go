@@ -13,31 +13,26 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
-var hostnamesColumn = stringColumn("Hostnames", "The hosts that it serves.")
-
-func gatewayClassCells(c *gatewayv1.GatewayClass) []any {
+func gatewayClassRow(r *row, c *gatewayv1.GatewayClass) {
 	accepted := conditionCell(c.Status.Conditions, string(gatewayv1.GatewayClassConditionStatusAccepted))
-	return []any{
-		c.Name,
-		string(c.Spec.ControllerName),
-		accepted,
-		age(c.CreationTimestamp),
-		ptr.Deref(c.Spec.Description, ""),
-	}
+	r.name()
+	r.text("Controller", "The controller that its manifest specifies.", string(c.Spec.ControllerName))
+	r.text("Accepted", "Whether its Gateways are served.", accepted)
+	r.age()
+	r.text("Description", "The description of the class.", ptr.Deref(c.Spec.Description, "")).wide()
 }
 
-func gatewayCells(gw *gatewayv1.Gateway) []any {
+func gatewayRow(r *row, gw *gatewayv1.Gateway) {
 	var addresses []string
 	for _, address := range gw.Status.Addresses {
 		addresses = append(addresses, address.Value)
 	}
-	return []any{
-		gw.Name,
-		string(gw.Spec.GatewayClassName),
-		strings.Join(addresses, ","),
-		conditionCell(gw.Status.Conditions, string(gatewayv1.GatewayConditionProgrammed)),
-		age(gw.CreationTimestamp),
-	}
+	programmed := conditionCell(gw.Status.Conditions, string(gatewayv1.GatewayConditionProgrammed))
+	r.name()
+	r.text("Class", "Its GatewayClass.", string(gw.Spec.GatewayClassName))
+	r.text("Address", "Its external addresses.", strings.Join(addresses, ","))
+	r.text("Programmed", "Whether the routers are configured to serve it.", programmed)
+	r.age()
 }
 
 // conditionCell returns the status of a condition, "Unknown" if there is none.
@@ -48,11 +43,13 @@ func conditionCell(all []metav1.Condition, kind string) string {
 	return string(metav1.ConditionUnknown)
 }
 
-func routeCells[T object.Object](obj T) []any {
+func routeRow[T object.Object](r *row, obj T) {
 	route, _ := traffic.RouteOf(obj)
 	var names []string
 	for _, name := range route.Hostnames {
 		names = append(names, string(name))
 	}
-	return []any{obj.GetName(), cmp.Or(strings.Join(names, ","), "*"), age(obj.GetCreationTimestamp())}
+	r.name()
+	r.text("Hostnames", "The hosts that it serves.", cmp.Or(strings.Join(names, ","), "*"))
+	r.age()
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
-func ingressClassCells(c *networkingv1.IngressClass) []any {
+func ingressClassRow(r *row, c *networkingv1.IngressClass) {
 	name := c.Name
 	if traffic.IsDefaultIngressClass(c) {
 		name += " (default)"
@@ -25,22 +25,23 @@ func ingressClassCells(c *networkingv1.IngressClass) []any {
 		}
 		parameters += "/" + p.Name
 	}
-	return []any{name, c.Spec.Controller, orNone(parameters), age(c.CreationTimestamp)}
+	r.nameAs(nameDescription, name)
+	r.text("Controller", "The controller that serves its Ingresses.", c.Spec.Controller)
+	r.text("Parameters", "The object that configures the controller.", orNone(parameters))
+	r.age()
 }
 
-func ingressCells(ing *networkingv1.Ingress) []any {
+func ingressRow(r *row, ing *networkingv1.Ingress) {
 	ports := "80"
 	if len(ing.Spec.TLS) > 0 {
 		ports = "80, 443"
 	}
-	return []any{
-		ing.Name,
-		ptr.Deref(ing.Spec.IngressClassName, "<none>"),
-		ingressHosts(ing.Spec.Rules),
-		ingressAddress(ing),
-		ports,
-		age(ing.CreationTimestamp),
-	}
+	r.name()
+	r.text("Class", "Its IngressClass.", ptr.Deref(ing.Spec.IngressClassName, "<none>"))
+	r.text("Hosts", "The hosts that it serves.", ingressHosts(ing.Spec.Rules))
+	r.text("Address", "Its external addresses.", ingressAddress(ing))
+	r.text("Ports", "The ports that it is served on.", ports)
+	r.age()
 }
 
 // ingressHosts lists the first few hosts.

@@ -39,14 +39,7 @@ func strictJob(j *batchv1.Job) field.ErrorList {
 	return append(errs, strictTemplate(&j.Spec.Template)...)
 }
 
-var jobPrinter = newPrinter(jobCells,
-	nameColumn,
-	stringColumn("Status", "Running, Suspended, Complete or Failed."),
-	stringColumn("Completions", "Succeeded Pods, out of the required completions."),
-	stringColumn("Duration", "How long it has run."),
-	ageColumn, containersColumn, imagesColumn, selectorColumn)
-
-func jobCells(j *batchv1.Job) []any {
+func jobRow(r *row, j *batchv1.Job) {
 	completions := fmt.Sprintf("%d/%d", j.Status.Succeeded, ptr.Deref(j.Spec.Completions, 1))
 	if parallelism := ptr.Deref(j.Spec.Parallelism, 0); j.Spec.Completions == nil && parallelism > 1 {
 		completions += fmt.Sprintf(" of %d", parallelism)
@@ -56,17 +49,13 @@ func jobCells(j *batchv1.Job) []any {
 		end := ptr.Deref(j.Status.CompletionTime, metav1.NewTime(time.Now()))
 		took = duration.HumanDuration(end.Sub(j.Status.StartTime.Time))
 	}
-	names, images := containerCells(&j.Spec.Template)
-	return []any{
-		j.Name,
-		jobStatus(j),
-		completions,
-		took,
-		age(j.CreationTimestamp),
-		names,
-		images,
-		metav1.FormatLabelSelector(j.Spec.Selector),
-	}
+	r.name()
+	r.text("Status", "Running, Suspended, Complete or Failed.", jobStatus(j))
+	r.text("Completions", "Succeeded Pods, out of the required completions.", completions)
+	r.text("Duration", "How long it has run.", took)
+	r.age()
+	r.containers(&j.Spec.Template)
+	r.selector(metav1.FormatLabelSelector(j.Spec.Selector))
 }
 
 func jobStatus(j *batchv1.Job) string {

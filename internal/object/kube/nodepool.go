@@ -136,28 +136,20 @@ func validatePoolTaints(at *field.Path, taints []corev1.Taint) (errs field.Error
 	return errs
 }
 
-var nodePoolPrinter = newPrinter(func(p *object.NodePool) []any {
-	return []any{
-		p.Name,
-		int64(p.Spec.Min),
-		int64(ptr.Deref(p.Spec.Max, 0)),
-		int64(p.Status.Machines),
-		int64(p.Status.Ready),
-		age(p.CreationTimestamp),
-		p.Status.Message,
-	}
-}, nameColumn,
-	integerColumn("Min", "The fewest machines that it keeps."),
-	integerColumn("Max", "The most machines that it may have."),
-	integerColumn("Machines", "How many machines it has."),
-	integerColumn("Ready", "How many of them can take Pods."),
-	ageColumn,
-	stringColumn("Message", "Its problem, if it has one."))
+func nodePoolRow(r *row, p *object.NodePool) {
+	r.name()
+	r.integer("Min", "The fewest machines that it keeps.", int64(p.Spec.Min))
+	r.integer("Max", "The most machines that it may have.", int64(ptr.Deref(p.Spec.Max, 0)))
+	r.integer("Machines", "How many machines it has.", int64(p.Status.Machines))
+	r.integer("Ready", "How many of them can take Pods.", int64(p.Status.Ready))
+	r.age()
+	r.text("Message", "Its problem, if it has one.", p.Status.Message)
+}
 
-var machinePrinter = newPrinter(func(m *object.Machine) []any {
-	return []any{m.Name, m.Spec.Pool, string(m.Status.Phase), age(m.CreationTimestamp), m.Status.Message}
-}, nameColumnWith("The name of the machine and of its node."),
-	stringColumn("Pool", "Its node pool."),
-	stringColumn("Phase", "Creating, Joining, Running, Draining, Deleting, Missing or Foreign."),
-	ageColumn,
-	stringColumn("Message", "Why it stays, or why it is deleted."))
+func machineRow(r *row, m *object.Machine) {
+	r.nameAs("The name of the machine and of its node.", m.Name)
+	r.text("Pool", "Its node pool.", m.Spec.Pool)
+	r.text("Phase", "Creating, Joining, Running, Draining, Deleting, Missing or Foreign.", string(m.Status.Phase))
+	r.age()
+	r.text("Message", "Why it stays, or why it is deleted.", m.Status.Message)
+}

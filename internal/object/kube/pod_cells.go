@@ -15,23 +15,22 @@ import (
 // nodeLost is the reason in the status of a Pod whose node is considered dead.
 const nodeLost = "NodeLost"
 
-func podCells(p *corev1.Pod) []any {
+func podRow(r *row, p *corev1.Pod) {
 	s := summarizePod(p)
 	ip := p.Status.PodIP
 	if ip == "" && len(p.Status.PodIPs) > 0 {
 		ip = p.Status.PodIPs[0].IP
 	}
-	return []any{
-		p.Name,
-		fmt.Sprintf("%d/%d", s.ready, s.total),
-		s.status,
-		s.restarts.String(),
-		age(p.CreationTimestamp),
-		orNone(ip),
-		orNone(p.Spec.NodeName),
-		orNone(p.Status.NominatedNodeName),
-		readinessGates(p),
-	}
+	nominated := orNone(p.Status.NominatedNodeName)
+	r.name()
+	r.text("Ready", "Ready containers, out of the total.", fmt.Sprintf("%d/%d", s.ready, s.total))
+	r.text("Status", "The aggregate status of its containers.", s.status)
+	r.text("Restarts", "The number of container restarts, and the time since the last one.", s.restarts.String())
+	r.age()
+	r.text("IP", "Its address.", orNone(ip)).wide()
+	r.text("Node", "The node that it runs on.", orNone(p.Spec.NodeName)).wide()
+	r.text("Nominated Node", "The node on which Pods are being preempted for it.", nominated).wide()
+	r.text("Readiness Gates", "Readiness gates that are met, out of the total.", readinessGates(p)).wide()
 }
 
 // podSummary is what a Pod's row says about all its containers together.

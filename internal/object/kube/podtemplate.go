@@ -25,13 +25,10 @@ func validatePodTemplateUpdate(t, old *core.PodTemplate) field.ErrorList {
 	return corevalidation.ValidatePodTemplateUpdate(t, old, opts)
 }
 
-var podTemplatePrinter = newPrinter(podTemplateCells,
-	nameColumn,
-	stringColumn("Containers", "The containers of the template."),
-	stringColumn("Images", "Their images, in the same order."),
-	stringColumn("Pod Labels", "The labels of the template."))
-
-func podTemplateCells(t *corev1.PodTemplate) []any {
+func podTemplateRow(r *row, t *corev1.PodTemplate) {
 	names, images := containerCells(&t.Template)
-	return []any{t.Name, names, images, labels.FormatLabels(t.Template.Labels)}
+	r.name()
+	r.text("Containers", "The containers of the template.", names)
+	r.text("Images", "Their images, in the same order.", images)
+	r.text("Pod Labels", "The labels of the template.", labels.FormatLabels(t.Template.Labels))
 }

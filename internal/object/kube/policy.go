@@ -115,35 +115,27 @@ func validateResourceRules(at *field.Path, rules []admissionregistration.NamedRu
 	return errs
 }
 
-const unsetCell = "<unset>"
-
-var policyPrinter = newPrinter(policyCells,
-	nameColumn,
-	integerColumn("Validations", "How many validations it has."),
-	stringColumn("ParamKind", "The kind of its parameters."),
-	ageColumn)
-
-func policyCells(p *admissionv1.ValidatingAdmissionPolicy) []any {
-	paramKind := unsetCell
+func policyRow(r *row, p *admissionv1.ValidatingAdmissionPolicy) {
+	paramKind := unset
 	if kind := p.Spec.ParamKind; kind != nil {
 		paramKind = kind.APIVersion + "/" + kind.Kind
 	}
-	return []any{p.Name, int64(len(p.Spec.Validations)), paramKind, age(p.CreationTimestamp)}
+	r.name()
+	r.integer("Validations", "How many validations it has.", int64(len(p.Spec.Validations)))
+	r.text("ParamKind", "The kind of its parameters.", paramKind)
+	r.age()
 }
 
-var policyBindingPrinter = newPrinter(policyBindingCells,
-	nameColumn,
-	stringColumn("PolicyName", "The policy that it binds."),
-	stringColumn("ParamRef", "The objects that hold the policy's parameters."),
-	ageColumn)
-
-func policyBindingCells(b *admissionv1.ValidatingAdmissionPolicyBinding) []any {
-	params := unsetCell
+func policyBindingRow(r *row, b *admissionv1.ValidatingAdmissionPolicyBinding) {
+	params := unset
 	switch ref := b.Spec.ParamRef; {
 	case ref != nil && ref.Name != "":
 		params = cmp.Or(ref.Namespace, "*") + "/" + ref.Name
 	case ref != nil && ref.Selector != nil:
 		params = ref.Selector.String()
 	}
-	return []any{b.Name, b.Spec.PolicyName, params, age(b.CreationTimestamp)}
+	r.name()
+	r.text("PolicyName", "The policy that it binds.", b.Spec.PolicyName)
+	r.text("ParamRef", "The objects that hold the policy's parameters.", params)
+	r.age()
 }

@@ -34,13 +34,7 @@ func strictLimitRange(l *corev1.LimitRange) field.ErrorList {
 	return errs
 }
 
-var quotaPrinter = newPrinter(quotaCells,
-	nameColumn,
-	stringColumn("Request", "Usage and quota for resource requests and object counts."),
-	stringColumn("Limit", "Usage and quota for resource limits."),
-	ageColumn)
-
-func quotaCells(q *corev1.ResourceQuota) []any {
+func quotaRow(r *row, q *corev1.ResourceQuota) {
 	var requests, limits []string
 	for _, resource := range slices.Sorted(maps.Keys(q.Status.Hard)) {
 		used, hard := q.Status.Used[resource], q.Status.Hard[resource]
@@ -51,9 +45,13 @@ func quotaCells(q *corev1.ResourceQuota) []any {
 			requests = append(requests, cell)
 		}
 	}
-	return []any{q.Name, strings.Join(requests, ", "), strings.Join(limits, ", "), age(q.CreationTimestamp)}
+	r.name()
+	r.text("Request", "Usage and quota for resource requests and object counts.", strings.Join(requests, ", "))
+	r.text("Limit", "Usage and quota for resource limits.", strings.Join(limits, ", "))
+	r.age()
 }
 
-var limitRangePrinter = newPrinter(func(l *corev1.LimitRange) []any {
-	return []any{l.Name, l.CreationTimestamp.UTC().Format(time.RFC3339)}
-}, nameColumn, stringColumn("Created At", "When it was created."))
+func limitRangeRow(r *row, l *corev1.LimitRange) {
+	r.name()
+	r.text("Created At", "When it was created.", l.CreationTimestamp.UTC().Format(time.RFC3339))
+}

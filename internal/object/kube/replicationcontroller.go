@@ -27,23 +27,12 @@ func strictReplicationController(rc *corev1.ReplicationController) field.ErrorLi
 	return append(errs, strictTemplate(object.KindOf(rc).Workload.Template(rc))...)
 }
 
-var replicationControllerPrinter = newPrinter(replicationControllerCells,
-	nameColumn,
-	integerColumn("Desired", "The desired number of Pods."),
-	integerColumn("Current", "The current number of Pods."),
-	integerColumn("Ready", "The number of ready Pods."),
-	ageColumn, containersColumn, imagesColumn, selectorColumn)
-
-func replicationControllerCells(rc *corev1.ReplicationController) []any {
-	names, images := containerCells(object.KindOf(rc).Workload.Template(rc))
-	return []any{
-		rc.Name,
-		int64(ptr.Deref(rc.Spec.Replicas, 0)),
-		int64(rc.Status.Replicas),
-		int64(rc.Status.ReadyReplicas),
-		age(rc.CreationTimestamp),
-		names,
-		images,
-		labels.FormatLabels(rc.Spec.Selector),
-	}
+func replicationControllerRow(r *row, rc *corev1.ReplicationController) {
+	r.name()
+	r.integer("Desired", "The desired number of Pods.", int64(ptr.Deref(rc.Spec.Replicas, 0)))
+	r.integer("Current", "The current number of Pods.", int64(rc.Status.Replicas))
+	r.integer("Ready", "The number of ready Pods.", int64(rc.Status.ReadyReplicas))
+	r.age()
+	r.containers(object.KindOf(rc).Workload.Template(rc))
+	r.selector(labels.FormatLabels(rc.Spec.Selector))
 }

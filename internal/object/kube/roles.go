@@ -5,7 +5,6 @@ import (
 	"time"
 
 	rbacv1 "k8s.io/api/rbac/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/kubernetes/pkg/apis/rbac"
 	rbacvalidation "k8s.io/kubernetes/pkg/apis/rbac/validation"
@@ -39,32 +38,13 @@ func validateClusterRoleCreate(r *rbac.ClusterRole) field.ErrorList {
 	return rbacvalidation.ValidateClusterRole(r, rbacvalidation.ClusterRoleValidationOptions{})
 }
 
-var (
-	createdAtColumn = metav1.TableColumnDefinition{Name: "Created At", Type: "date", Description: "Creation time."}
+func roleRow[T object.Object](r *row, role T) {
+	created := role.GetCreationTimestamp().UTC().Format(time.RFC3339)
+	r.name()
+	r.add(column{Name: "Created At", Type: "date", Description: "Creation time."}, created)
+}
 
-	rolePrinter = newPrinter(func(role object.Object) []any {
-		return []any{role.GetName(), role.GetCreationTimestamp().UTC().Format(time.RFC3339)}
-	}, nameColumn, createdAtColumn)
-
-	bindingColumns = []metav1.TableColumnDefinition{
-		nameColumn,
-		stringColumn("Role", "The role that it grants."),
-		ageColumn,
-		wide(stringColumn("Users", "The users who get the role.")),
-		wide(stringColumn("Groups", "The groups that get the role.")),
-		wide(stringColumn("ServiceAccounts", "The service accounts that get the role.")),
-	}
-
-	roleBindingPrinter = newPrinter(func(b *rbacv1.RoleBinding) []any {
-		return bindingCells(b, b.RoleRef, b.Subjects)
-	}, bindingColumns...)
-
-	clusterRoleBindingPrinter = newPrinter(func(b *rbacv1.ClusterRoleBinding) []any {
-		return bindingCells(b, b.RoleRef, b.Subjects)
-	}, bindingColumns...)
-)
-
-func bindingCells(binding object.Object, role rbacv1.RoleRef, subjects []rbacv1.Subject) []any {
+func bindingRow(r *row, role rbacv1.RoleRef, subjects []rbacv1.Subject) {
 	names := map[string][]string{}
 	for _, s := range subjects {
 		name := s.Name
@@ -73,12 +53,11 @@ func bindingCells(binding object.Object, role rbacv1.RoleRef, subjects []rbacv1.
 		}
 		names[s.Kind] = append(names[s.Kind], name)
 	}
-	return []any{
-		binding.GetName(),
-		role.Kind + "/" + role.Name,
-		age(binding.GetCreationTimestamp()),
-		strings.Join(names[rbacv1.UserKind], ", "),
-		strings.Join(names[rbacv1.GroupKind], ", "),
-		strings.Join(names[rbacv1.ServiceAccountKind], ", "),
-	}
+	accounts := strings.Join(names[rbacv1.ServiceAccountKind], ", ")
+	r.name()
+	r.text("Role", "The role that it grants.", role.Kind+"/"+role.Name)
+	r.age()
+	r.text("Users", "The users who get the role.", strings.Join(names[rbacv1.UserKind], ", ")).wide()
+	r.text("Groups", "The groups that get the role.", strings.Join(names[rbacv1.GroupKind], ", ")).wide()
+	r.text("ServiceAccounts", "The service accounts that get the role.", accounts).wide()
 }

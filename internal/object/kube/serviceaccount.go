@@ -3,16 +3,11 @@ package kube
 import (
 	"cmp"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/kubernetes/pkg/apis/core"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
-
-var accountPrinter = newPrinter(func(a *corev1.ServiceAccount) []any {
-	return []any{a.Name, age(a.CreationTimestamp)}
-}, nameColumn, ageColumn)
 
 // dropDefaultServiceAccount drops the fields of a Pod spec that only restate the defaults for the account "default".
 // Keeping them would change the hash of the template, and so replace Pods that were created without these fields.

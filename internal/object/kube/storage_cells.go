@@ -19,37 +19,42 @@ const (
 	unset       = "<unset>"
 )
 
-func statefulSetCells(s *appsv1.StatefulSet) []any {
-	names, images := containerCells(&s.Spec.Template)
+func statefulSetRow(r *row, s *appsv1.StatefulSet) {
 	ready := fmt.Sprintf("%d/%d", s.Status.ReadyReplicas, ptr.Deref(s.Spec.Replicas, 0))
-	return []any{s.Name, ready, age(s.CreationTimestamp), names, images}
+	r.name()
+	r.text("Ready", "Ready Pods, out of the desired number.", ready)
+	r.age()
+	r.containers(&s.Spec.Template)
 }
 
-func controllerRevisionCells(r *appsv1.ControllerRevision) []any {
+func controllerRevisionRow(r *row, revision *appsv1.ControllerRevision) {
 	controller := ""
-	if ref := metav1.GetControllerOfNoCopy(r); ref != nil {
+	if ref := metav1.GetControllerOfNoCopy(revision); ref != nil {
 		group, _, _ := strings.Cut(ref.APIVersion, "/")
 		controller = strings.ToLower(ref.Kind) + "." + group + "/" + ref.Name
 	}
-	return []any{r.Name, orNone(controller), r.Revision, age(r.CreationTimestamp)}
+	r.name()
+	r.text("Controller", "The workload whose template it stores.", orNone(controller))
+	r.text("Revision", "The revision number, which increases with each template change.", revision.Revision)
+	r.age()
 }
 
-func storageClassCells(c *storagev1.StorageClass) []any {
+func storageClassRow(r *row, c *storagev1.StorageClass) {
 	name := c.Name
 	if provision.IsDefaultClass(c) {
 		name += " (default)"
 	}
-	return []any{
-		name,
-		c.Provisioner,
-		string(ptr.Deref(c.ReclaimPolicy, corev1.PersistentVolumeReclaimDelete)),
-		string(ptr.Deref(c.VolumeBindingMode, storagev1.VolumeBindingImmediate)),
-		ptr.Deref(c.AllowVolumeExpansion, false),
-		age(c.CreationTimestamp),
-	}
+	reclaim := ptr.Deref(c.ReclaimPolicy, corev1.PersistentVolumeReclaimDelete)
+	binding := ptr.Deref(c.VolumeBindingMode, storagev1.VolumeBindingImmediate)
+	r.nameAs(nameDescription, name)
+	r.text("Provisioner", "The provisioner of its volumes.", c.Provisioner)
+	r.text("ReclaimPolicy", "What happens to a volume when its claim is deleted.", string(reclaim))
+	r.text("VolumeBindingMode", "Whether a claim waits for the first Pod that uses it.", string(binding))
+	r.text("AllowVolumeExpansion", "Whether its volumes can grow.", ptr.Deref(c.AllowVolumeExpansion, false))
+	r.age()
 }
 
-func volumeCells(v *corev1.PersistentVolume) []any {
+func volumeRow(r *row, v *corev1.PersistentVolume) {
 	claim := ""
 	if ref := v.Spec.ClaimRef; ref != nil {
 		claim = ref.Namespace + "/" + ref.Name
@@ -58,22 +63,21 @@ func volumeCells(v *corev1.PersistentVolume) []any {
 	if v.DeletionTimestamp != nil {
 		phase = terminating
 	}
-	return []any{
-		v.Name,
-		v.Spec.Capacity.Storage().String(),
-		accessModes(v.Spec.AccessModes),
-		string(v.Spec.PersistentVolumeReclaimPolicy),
-		phase,
-		claim,
-		classOf(v, v.Spec.StorageClassName),
-		ptr.Deref(v.Spec.VolumeAttributesClassName, unset),
-		v.Status.Reason,
-		age(v.CreationTimestamp),
-		string(ptr.Deref(v.Spec.VolumeMode, unset)),
-	}
+	reclaim := v.Spec.PersistentVolumeReclaimPolicy
+	r.name()
+	r.text("Capacity", "Its size.", v.Spec.Capacity.Storage().String())
+	r.text("Access Modes", "How it can be mounted.", accessModes(v.Spec.AccessModes))
+	r.text("Reclaim Policy", "What happens to it when its claim is deleted.", string(reclaim))
+	r.text("Status", "Available, Bound or Released.", phase)
+	r.text("Claim", "The claim that it belongs to, or belonged to.", claim)
+	r.text("StorageClass", "Its StorageClass.", provision.VolumeClass(v))
+	r.text("VolumeAttributesClass", "Not used.", ptr.Deref(v.Spec.VolumeAttributesClassName, unset))
+	r.text("Reason", "Why it is in this state.", v.Status.Reason)
+	r.age()
+	r.text("VolumeMode", "Filesystem or Block.", string(ptr.Deref(v.Spec.VolumeMode, unset))).wide()
 }
 
-func claimCells(c *corev1.PersistentVolumeClaim) []any {
+func claimRow(r *row, c *corev1.PersistentVolumeClaim) {
 	phase := string(c.Status.Phase)
 	if c.DeletionTimestamp != nil {
 		phase = terminating
@@ -83,25 +87,16 @@ func claimCells(c *corev1.PersistentVolumeClaim) []any {
 		capacity = c.Status.Capacity.Storage().String()
 		modes = accessModes(c.Status.AccessModes)
 	}
-	return []any{
-		c.Name,
-		phase,
-		c.Spec.VolumeName,
-		capacity,
-		modes,
-		classOf(c, ptr.Deref(c.Spec.StorageClassName, "")),
-		ptr.Deref(c.Spec.VolumeAttributesClassName, unset),
-		age(c.CreationTimestamp),
-		string(ptr.Deref(c.Spec.VolumeMode, unset)),
-	}
-}
-
-// classOf returns the class of a claim or volume: older manifests name it in an annotation.
-func classOf(obj metav1.Object, field string) string {
-	if class, ok := obj.GetAnnotations()[corev1.BetaStorageClassAnnotation]; ok {
-		return class
-	}
-	return field
+	class, _ := provision.ClaimClass(c)
+	r.name()
+	r.text("Status", "Pending, or Bound to a volume.", phase)
+	r.text("Volume", "The volume that it is bound to.", c.Spec.VolumeName)
+	r.text("Capacity", "The volume's size.", capacity)
+	r.text("Access Modes", "How the volume can be mounted.", modes)
+	r.text("StorageClass", "Its StorageClass.", class)
+	r.text("VolumeAttributesClass", "Not used.", ptr.Deref(c.Spec.VolumeAttributesClassName, unset))
+	r.age()
+	r.text("VolumeMode", "Filesystem or Block.", string(ptr.Deref(c.Spec.VolumeMode, unset))).wide()
 }
 
 var modeNames = []struct {

@@ -16,17 +16,17 @@ import (
 // It has one row for each object, in the same order, and the object itself in each row. Columns that only `-o wide`
 // shows have Priority 1. Ages are relative to the current time. objs are not modified.
 func Table(k object.Kind, objs []object.Object) *metav1.Table {
-	p, ok := printers[k.GroupVersionKind]
-	switch {
-	case k.Addon != nil:
-		p = addonPrinter(k.Addon)
-	case !ok:
-		p = customPrinter(k)
-	}
-	t := &metav1.Table{ColumnDefinitions: p.columns, Rows: make([]metav1.TableRow, 0, len(objs))}
+	fill := printerFor(k)
+	t := &metav1.Table{Rows: make([]metav1.TableRow, 0, len(objs))}
+	header := row{obj: k.New(), isHeader: true}
+	fill(&header)
+	t.ColumnDefinitions = header.columns
+	var r row
 	for _, obj := range objs {
+		r = row{obj: obj, cells: make([]any, 0, len(header.columns))}
+		fill(&r)
 		t.Rows = append(t.Rows, metav1.TableRow{
-			Cells:      p.cells(obj),
+			Cells:      r.cells,
 			Conditions: rowConditions(obj),
 			Object:     runtime.RawExtension{Object: obj},
 		})
@@ -47,54 +47,68 @@ func rowConditions(obj object.Object) []metav1.TableRowCondition {
 	}}
 }
 
-// printer defines the columns of one kind and fills the cells of a row.
-type printer struct {
-	columns []metav1.TableColumnDefinition
-	cells   func(obj object.Object) []any
+// row is one object in a table. Each cell is added together with its column. The columns must not depend on the
+// object, because a table takes them from the row of an empty one.
+type row struct {
+	obj      object.Object
+	cells    []any
+	isHeader bool
+	columns  []column // only if isHeader
 }
 
-// newPrinter returns a printer for objects of type T.
-func newPrinter[T object.Object](cells func(T) []any, columns ...metav1.TableColumnDefinition) printer {
-	return printer{columns, func(obj object.Object) []any { return cells(obj.(T)) }}
+type column = metav1.TableColumnDefinition
+
+func (r *row) add(c column, cell any) *row {
+	r.cells = append(r.cells, cell)
+	if r.isHeader {
+		r.columns = append(r.columns, c)
+	}
+	return r
 }
 
-// nameAndAge prints kinds without columns of their own.
-var nameAndAge = newPrinter(func(obj object.Object) []any {
-	return []any{obj.GetName(), age(obj.GetCreationTimestamp())}
-}, nameColumn, ageColumn)
+// text adds a column of the type string. As in Kubernetes, some of these hold numbers.
+func (r *row) text(title, description string, cell any) *row {
+	return r.add(column{Name: title, Type: "string", Description: description}, cell)
+}
 
-var (
-	nameColumn       = nameColumnWith("The object's name, unique among those of its kind and namespace.")
-	ageColumn        = stringColumn("Age", "Time since the object was created.")
-	containersColumn = wide(stringColumn("Containers", "The containers of each Pod."))
-	imagesColumn     = wide(stringColumn("Images", "Their images, in the same order."))
-	selectorColumn   = wide(stringColumn("Selector", "The label selector of its Pods."))
-)
+func (r *row) integer(title, description string, cell int64) *row {
+	return r.add(column{Name: title, Type: "integer", Description: description}, cell)
+}
 
-func nameColumnWith(description string) metav1.TableColumnDefinition {
-	return metav1.TableColumnDefinition{
-		Name:        "Name",
-		Type:        "string",
-		Format:      "name",
-		Description: description,
+func (r *row) boolean(title, description string, cell any) *row {
+	return r.add(column{Name: title, Type: "boolean", Description: description}, cell)
+}
+
+// wide lets only `-o wide` show the last column.
+func (r *row) wide() {
+	if r.isHeader {
+		r.columns[len(r.columns)-1].Priority = 1
 	}
 }
 
-func stringColumn(title, description string) metav1.TableColumnDefinition {
-	return metav1.TableColumnDefinition{Name: title, Type: "string", Description: description}
+const nameDescription = "The object's name, unique among those of its kind and namespace."
+
+func (r *row) name() { r.nameAs(nameDescription, r.obj.GetName()) }
+
+func (r *row) nameAs(description, name string) *row {
+	return r.add(column{Name: "Name", Type: "string", Format: "name", Description: description}, name)
 }
 
-func integerColumn(title, description string) metav1.TableColumnDefinition {
-	return metav1.TableColumnDefinition{Name: title, Type: "integer", Description: description}
+func (r *row) age() { r.ageAs("Time since the object was created.") }
+
+func (r *row) ageAs(description string) {
+	r.text("Age", description, age(r.obj.GetCreationTimestamp()))
 }
 
-func booleanColumn(title, description string) metav1.TableColumnDefinition {
-	return metav1.TableColumnDefinition{Name: title, Type: "boolean", Description: description}
+// containers adds the wide columns of a workload's template.
+func (r *row) containers(template *corev1.PodTemplateSpec) {
+	names, images := containerCells(template)
+	r.text("Containers", "The containers of each Pod.", names).wide()
+	r.text("Images", "Their images, in the same order.", images).wide()
 }
 
-func wide(c metav1.TableColumnDefinition) metav1.TableColumnDefinition {
-	c.Priority = 1
-	return c
+func (r *row) selector(cell string) {
+	r.text("Selector", "The label selector of its Pods.", cell).wide()
 }
 
 func age(t metav1.Time) string {

@@ -1,7 +1,6 @@
 package kube
 
 import (
-	admissionv1 "k8s.io/api/admissionregistration/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -52,12 +51,8 @@ func validateMeta(meta *metav1.ObjectMeta) field.ErrorList {
 	return append(errs, validateReservedKeys(at, meta.Labels, meta.Annotations)...)
 }
 
-var webhooksColumn = integerColumn("Webhooks", "How many webhooks it lists. None of them is called.")
-
-var mutatingWebhooksPrinter = newPrinter(func(c *admissionv1.MutatingWebhookConfiguration) []any {
-	return []any{c.Name, int64(len(c.Webhooks)), age(c.CreationTimestamp)}
-}, nameColumn, webhooksColumn, ageColumn)
-
-var validatingWebhooksPrinter = newPrinter(func(c *admissionv1.ValidatingWebhookConfiguration) []any {
-	return []any{c.Name, int64(len(c.Webhooks)), age(c.CreationTimestamp)}
-}, nameColumn, webhooksColumn, ageColumn)
+func webhooksRow(r *row, count int) {
+	r.name()
+	r.integer("Webhooks", "How many webhooks it lists. None of them is called.", int64(count))
+	r.age()
+}
