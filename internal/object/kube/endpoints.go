@@ -9,18 +9,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	corevalidation "k8s.io/kubernetes/pkg/apis/core/validation"
 )
 
-type endpoints = corev1.Endpoints
-
-var endpointsValidators = validators{
-	create: onCreate(corevalidation.ValidateEndpointsCreate),
-	update: onUpdate(corevalidation.ValidateEndpointsUpdate),
-	strict: strictFor(strictEndpoints),
-}
-
-func strictEndpoints(e *endpoints) field.ErrorList {
+func strictEndpoints(e *corev1.Endpoints) field.ErrorList {
 	errs := strictMeta(e)
 	if why := ReservedServiceReason(e.Namespace, e.Name); why != "" {
 		errs = append(errs, field.Forbidden(field.NewPath("metadata", "name"), why))
@@ -43,7 +34,7 @@ func onlyIPv4(at *field.Path, addresses []corev1.EndpointAddress) (errs field.Er
 	return errs
 }
 
-func endpointsRow(r *row, e *endpoints) {
+func endpointsRow(r *row, e *corev1.Endpoints) {
 	var all []string
 	for _, subset := range e.Subsets {
 		all = append(all, readyAddresses(subset)...)

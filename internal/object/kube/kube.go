@@ -41,16 +41,16 @@ func Validate(obj object.Object) field.ErrorList {
 	if k := object.KindOf(obj).Addon; k != nil {
 		return validateAddon(k, obj)
 	}
-	rules := validatorsFor(obj)
-	if rules.create == nil {
+	v := validatorsFor(obj)
+	if v.create == nil {
 		return nil
 	}
 	if errs := checkTemplateGeneration(obj); len(errs) > 0 {
 		return errs
 	}
-	errs := rules.create(toInternal(obj))
-	if rules.strict != nil {
-		errs = append(errs, rules.strict(obj)...)
+	errs := v.create(toInternal(obj))
+	if v.strict != nil {
+		errs = append(errs, v.strict(obj)...)
 	}
 	return errs
 }
@@ -61,14 +61,14 @@ func Validate(obj object.Object) field.ErrorList {
 func ValidateUpdate(obj, old object.Object) field.ErrorList {
 	obj, old = obj.DeepCopyObject().(object.Object), old.DeepCopyObject().(object.Object)
 	dropReservedKeys(obj, old)
-	rules := validatorsFor(obj)
-	if rules.update == nil {
+	v := validatorsFor(obj)
+	if v.update == nil {
 		return Validate(obj)
 	}
 	copyStoreMetadata(obj, old)
-	errs := rules.update(toInternal(obj), toInternal(old))
-	if rules.strict != nil {
-		errs = append(errs, rules.strict(obj)...)
+	errs := v.update(toInternal(obj), toInternal(old))
+	if v.strict != nil {
+		errs = append(errs, v.strict(obj)...)
 	}
 	return errs
 }

@@ -9,13 +9,6 @@ import (
 	corevalidation "k8s.io/kubernetes/pkg/apis/core/validation"
 )
 
-// podTemplateValidators do not limit the template to what nodes support, because no Pod is created from it.
-var podTemplateValidators = validators{
-	create: onCreate(validatePodTemplateCreate),
-	update: onUpdate(validatePodTemplateUpdate),
-	strict: strictFor(strictMeta[*corev1.PodTemplate]),
-}
-
 func validatePodTemplateCreate(t *core.PodTemplate) field.ErrorList {
 	return corevalidation.ValidatePodTemplate(t, pod.GetValidationOptionsFromPodTemplate(&t.Template, nil))
 }

@@ -17,11 +17,6 @@ import (
 // This file validates admission policies, except for their expressions: see Policies. Kubernetes' own validation would
 // link a client for every API group, and would compile expressions outside the child process.
 
-var (
-	policyValidators  = validators{create: onCreate(validatePolicyCreate)}
-	bindingValidators = validators{create: onCreate(validatePolicyBindingCreate)}
-)
-
 var celIdentifier = regexp.MustCompile(`^[_a-zA-Z][_a-zA-Z0-9]*$`)
 
 func validatePolicyCreate(p *admissionregistration.ValidatingAdmissionPolicy) field.ErrorList {

@@ -9,17 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/kubernetes/pkg/apis/core"
-	corevalidation "k8s.io/kubernetes/pkg/apis/core/validation"
 )
-
-func validateQuotaCreate(q *core.ResourceQuota) field.ErrorList {
-	return corevalidation.ValidateResourceQuota(q)
-}
-
-func validateLimitRangeCreate(l *core.LimitRange) field.ErrorList {
-	return corevalidation.ValidateLimitRange(l)
-}
 
 // strictLimitRange rejects defaults with which Docker would refuse to start a container.
 func strictLimitRange(l *corev1.LimitRange) field.ErrorList {

@@ -12,28 +12,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// Roles and bindings are validated as new objects, even when they are updated. Kubernetes makes roleRef immutable, so
-// that a user who may edit a binding's subjects cannot also choose its role. Here either change requires a commit, so
-// roleRef may change.
-var (
-	roleValidators = validators{
-		create: onCreate(rbacvalidation.ValidateRole),
-		strict: strictFor(strictMeta[*rbacv1.Role]),
-	}
-	clusterRoleValidators = validators{
-		create: onCreate(validateClusterRoleCreate),
-		strict: strictFor(strictMeta[*rbacv1.ClusterRole]),
-	}
-	roleBindingValidators = validators{
-		create: onCreate(rbacvalidation.ValidateRoleBinding),
-		strict: strictFor(strictMeta[*rbacv1.RoleBinding]),
-	}
-	clusterRoleBindingValidators = validators{
-		create: onCreate(rbacvalidation.ValidateClusterRoleBinding),
-		strict: strictFor(strictMeta[*rbacv1.ClusterRoleBinding]),
-	}
-)
-
 func validateClusterRoleCreate(r *rbac.ClusterRole) field.ErrorList {
 	return rbacvalidation.ValidateClusterRole(r, rbacvalidation.ClusterRoleValidationOptions{})
 }

@@ -5,17 +5,12 @@ import (
 	"strings"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
-	appsv1 "k8s.io/api/apps/v1"
-	autoscalingv2 "k8s.io/api/autoscaling/v2"
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	nodev1 "k8s.io/api/node/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
-	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/kubernetes/pkg/api/pod"
@@ -26,8 +21,11 @@ import (
 	discoveryvalidation "k8s.io/kubernetes/pkg/apis/discovery/validation"
 	"k8s.io/kubernetes/pkg/apis/networking"
 	networkingvalidation "k8s.io/kubernetes/pkg/apis/networking/validation"
+	nodevalidation "k8s.io/kubernetes/pkg/apis/node/validation"
 	"k8s.io/kubernetes/pkg/apis/policy"
 	policyvalidation "k8s.io/kubernetes/pkg/apis/policy/validation"
+	rbacvalidation "k8s.io/kubernetes/pkg/apis/rbac/validation"
+	schedulingvalidation "k8s.io/kubernetes/pkg/apis/scheduling/validation"
 	storagevalidation "k8s.io/kubernetes/pkg/apis/storage/validation"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -35,181 +33,100 @@ import (
 )
 
 // validators validate one kind: create and update take Kubernetes' internal type, and strict takes the stored type.
+// Without update, a changed object is validated like a new one.
 type validators struct {
+	stored reflect.Type
 	create func(obj runtime.Object) field.ErrorList
 	update func(obj, old runtime.Object) field.ErrorList
 	strict func(obj object.Object) field.ErrorList
 }
 
-var validatorsByType = map[reflect.Type]validators{
-	reflect.TypeFor[*corev1.Namespace](): {
-		create: onCreate(corevalidation.ValidateNamespace),
-		update: onUpdate(corevalidation.ValidateNamespaceUpdate),
-		strict: strictFor(strictNamespace),
-	},
-	reflect.TypeFor[*corev1.ConfigMap](): {
-		create: onCreate(corevalidation.ValidateConfigMap),
-		update: onUpdate(corevalidation.ValidateConfigMapUpdate),
-		strict: strictFor(strictMeta[*corev1.ConfigMap]),
-	},
-	reflect.TypeFor[*corev1.Secret](): {
-		create: onCreate(corevalidation.ValidateSecret),
-		update: onUpdate(corevalidation.ValidateSecretUpdate),
-		strict: strictFor(strictMeta[*corev1.Secret]),
-	},
-	reflect.TypeFor[*corev1.ServiceAccount](): {
-		create: onCreate(corevalidation.ValidateServiceAccount),
-		update: onUpdate(corevalidation.ValidateServiceAccountUpdate),
-		strict: strictFor(strictMeta[*corev1.ServiceAccount]),
-	},
-	reflect.TypeFor[*corev1.Service](): {
-		create: onCreate(validateServiceCreate),
-		update: onUpdate(validateServiceUpdate),
-		strict: strictFor(strictService),
-	},
-	reflect.TypeFor[*corev1.Pod](): {
-		create: onCreate(validatePodCreate),
-		update: onUpdate(validatePodUpdate),
-		strict: strictFor(strictPod),
-	},
-	reflect.TypeFor[*appsv1.ReplicaSet](): {
-		create: onCreate(validateReplicaSetCreate),
-		update: onUpdate(validateReplicaSetUpdate),
-		strict: strictFor(strictReplicaSet),
-	},
-	reflect.TypeFor[*appsv1.Deployment](): {
-		create: onCreate(validateDeploymentCreate),
-		update: onUpdate(validateDeploymentUpdate),
-		strict: strictFor(strictDeployment),
-	},
-	reflect.TypeFor[*appsv1.StatefulSet](): {
-		create: onCreate(validateStatefulSetCreate),
-		update: onUpdate(validateStatefulSetUpdate),
-		strict: strictFor(strictStatefulSet),
-	},
-	reflect.TypeFor[*discoveryv1.EndpointSlice](): {
-		create: onCreate(discoveryvalidation.ValidateEndpointSliceCreate),
-		update: onUpdate(discoveryvalidation.ValidateEndpointSliceUpdate),
-		strict: strictFor(strictEndpointSlice),
-	},
-	reflect.TypeFor[*networkingv1.NetworkPolicy](): {
-		create: onCreate(validateNetworkPolicyCreate),
-		update: onUpdate(validateNetworkPolicyUpdate),
-		strict: strictFor(strictNetworkPolicy),
-	},
-	reflect.TypeFor[*networkingv1.IngressClass](): {
-		create: onCreate(networkingvalidation.ValidateIngressClass),
-		update: onUpdate(networkingvalidation.ValidateIngressClassUpdate),
-		strict: strictFor(strictIngressClass),
-	},
-	reflect.TypeFor[*networkingv1.Ingress](): {
-		create: onCreate(validateIngressCreate),
-		update: onUpdate(networkingvalidation.ValidateIngressUpdate),
-		strict: strictFor(strictMeta[*networkingv1.Ingress]),
-	},
-	reflect.TypeFor[*gatewayv1.GatewayClass]():   {create: onCreate(validateGatewayClassCreate)},
-	reflect.TypeFor[*gatewayv1.Gateway]():        {create: onCreate(validateGatewayCreate)},
-	reflect.TypeFor[*gatewayv1.HTTPRoute]():      {create: onCreate(validateRouteCreate[*gatewayv1.HTTPRoute])},
-	reflect.TypeFor[*gatewayv1.GRPCRoute]():      {create: onCreate(validateGRPCRouteCreate)},
-	reflect.TypeFor[*gatewayv1.ReferenceGrant](): {create: onCreate(validateGrantCreate)},
-	reflect.TypeFor[*corev1.Node](): {
-		create: onCreate(validateDeclaredNodeCreate),
-		update: onUpdate(corevalidation.ValidateNodeUpdate),
-	},
-	reflect.TypeFor[*policyv1.PodDisruptionBudget](): {
-		create: onCreate(validateBudgetCreate),
-		update: onUpdate(validateBudgetUpdate),
-		strict: strictFor(strictMeta[*policyv1.PodDisruptionBudget]),
-	},
-	reflect.TypeFor[*storagev1.StorageClass](): {
-		create: onCreate(storagevalidation.ValidateStorageClass),
-		update: onUpdate(storagevalidation.ValidateStorageClassUpdate),
-		strict: strictFor(strictStorageClass),
-	},
-	reflect.TypeFor[*corev1.PersistentVolume](): {
-		create: onCreate(validateVolumeCreate),
-		update: onUpdate(validateVolumeUpdate),
-	},
-	reflect.TypeFor[*corev1.PersistentVolumeClaim](): {
-		create: onCreate(validateClaimCreate),
-		update: onUpdate(validateClaimUpdate),
-		strict: strictFor(strictClaim),
-	},
-	reflect.TypeFor[*appsv1.DaemonSet](): {
-		create: onCreate(validateDaemonSetCreate),
-		update: onUpdate(validateDaemonSetUpdate),
-		strict: strictFor(strictDaemonSet),
-	},
-	reflect.TypeFor[*corev1.ReplicationController](): {
-		create: onCreate(validateReplicationControllerCreate),
-		update: onUpdate(validateReplicationControllerUpdate),
-		strict: strictFor(strictReplicationController),
-	},
-	reflect.TypeFor[*batchv1.Job](): {
-		create: onCreate(validateJobCreate),
-		update: onUpdate(validateJobUpdate),
-		strict: strictFor(strictJob),
-	},
-	reflect.TypeFor[*batchv1.CronJob](): {
-		create: onCreate(validateCronJobCreate),
-		update: onUpdate(validateCronJobUpdate),
-		strict: strictFor(strictCronJob),
-	},
-	reflect.TypeFor[*autoscalingv2.HorizontalPodAutoscaler](): {
-		create: onCreate(validateAutoscalerCreate),
-		update: onUpdate(validateAutoscalerUpdate),
-		strict: strictFor(strictAutoscaler),
-	},
-	reflect.TypeFor[*schedulingv1.PriorityClass](): {
-		create: onCreate(validatePriorityClassCreate),
-		strict: strictFor(strictMeta[*schedulingv1.PriorityClass]),
-	},
-	reflect.TypeFor[*nodev1.RuntimeClass](): {
-		create: onCreate(validateRuntimeClassCreate),
-		strict: strictFor(strictMeta[*nodev1.RuntimeClass]),
-	},
-	reflect.TypeFor[*corev1.ResourceQuota](): {
-		create: onCreate(validateQuotaCreate),
-		strict: strictFor(strictMeta[*corev1.ResourceQuota]),
-	},
-	reflect.TypeFor[*corev1.LimitRange](): {
-		create: onCreate(validateLimitRangeCreate),
-		strict: strictFor(strictLimitRange),
-	},
-	reflect.TypeFor[*endpoints]():          endpointsValidators,
-	reflect.TypeFor[*corev1.PodTemplate](): podTemplateValidators,
+var allValidators = []validators{
+	rules(corevalidation.ValidateNamespace, corevalidation.ValidateNamespaceUpdate, strictNamespace),
+	rules(corevalidation.ValidateConfigMap, corevalidation.ValidateConfigMapUpdate, strictMeta[*corev1.ConfigMap]),
+	rules(corevalidation.ValidateSecret, corevalidation.ValidateSecretUpdate, strictMeta[*corev1.Secret]),
+	rules(corevalidation.ValidateServiceAccount, corevalidation.ValidateServiceAccountUpdate,
+		strictMeta[*corev1.ServiceAccount]),
+	rules(validateServiceCreate, validateServiceUpdate, strictService),
+	rules(validatePodCreate, validatePodUpdate, strictPod),
+	rules(validateReplicaSetCreate, validateReplicaSetUpdate, strictReplicaSet),
+	rules(validateDeploymentCreate, validateDeploymentUpdate, strictDeployment),
+	rules(validateStatefulSetCreate, validateStatefulSetUpdate, strictStatefulSet),
+	rules(discoveryvalidation.ValidateEndpointSliceCreate, discoveryvalidation.ValidateEndpointSliceUpdate,
+		strictEndpointSlice),
+	rules(corevalidation.ValidateEndpointsCreate, corevalidation.ValidateEndpointsUpdate, strictEndpoints),
+	rules(validateNetworkPolicyCreate, validateNetworkPolicyUpdate, strictNetworkPolicy),
+	rules(networkingvalidation.ValidateIngressClass, networkingvalidation.ValidateIngressClassUpdate,
+		strictIngressClass),
+	rules(validateIngressCreate, networkingvalidation.ValidateIngressUpdate, strictMeta[*networkingv1.Ingress]),
+	rules[*gatewayv1.GatewayClass](validateGatewayClassCreate, nil, nil),
+	rules[*gatewayv1.Gateway](validateGatewayCreate, nil, nil),
+	rules[*gatewayv1.HTTPRoute](validateRouteCreate[*gatewayv1.HTTPRoute], nil, nil),
+	rules[*gatewayv1.GRPCRoute](validateGRPCRouteCreate, nil, nil),
+	rules[*gatewayv1.ReferenceGrant](validateGrantCreate, nil, nil),
+	rules[*corev1.Node](validateDeclaredNodeCreate, corevalidation.ValidateNodeUpdate, nil),
+	rules(validateBudgetCreate, validateBudgetUpdate, strictMeta[*policyv1.PodDisruptionBudget]),
+	rules(storagevalidation.ValidateStorageClass, storagevalidation.ValidateStorageClassUpdate, strictStorageClass),
+	rules[*corev1.PersistentVolume](validateVolumeCreate, validateVolumeUpdate, nil),
+	rules(validateClaimCreate, validateClaimUpdate, strictClaim),
+	rules(validateDaemonSetCreate, validateDaemonSetUpdate, strictDaemonSet),
+	rules(validateReplicationControllerCreate, validateReplicationControllerUpdate, strictReplicationController),
+	rules(validateJobCreate, validateJobUpdate, strictJob),
+	rules(validateCronJobCreate, validateCronJobUpdate, strictCronJob),
+	rules(validateAutoscalerCreate, validateAutoscalerUpdate, strictAutoscaler),
+	rules(corevalidation.ValidateResourceQuota, nil, strictMeta[*corev1.ResourceQuota]),
+	rules(corevalidation.ValidateLimitRange, nil, strictLimitRange),
 
-	reflect.TypeFor[*rbacv1.Role]():               roleValidators,
-	reflect.TypeFor[*rbacv1.ClusterRole]():        clusterRoleValidators,
-	reflect.TypeFor[*rbacv1.RoleBinding]():        roleBindingValidators,
-	reflect.TypeFor[*rbacv1.ClusterRoleBinding](): clusterRoleBindingValidators,
+	// A PodTemplate is not limited to what nodes support, because no Pod is created from it.
+	rules(validatePodTemplateCreate, validatePodTemplateUpdate, strictMeta[*corev1.PodTemplate]),
 
-	reflect.TypeFor[*admissionv1.MutatingWebhookConfiguration](): {
-		create: onCreate(validateMutatingWebhooksCreate),
-	},
-	reflect.TypeFor[*admissionv1.ValidatingWebhookConfiguration](): {
-		create: onCreate(validateValidatingWebhooksCreate),
-	},
-	reflect.TypeFor[*admissionv1.ValidatingAdmissionPolicy]():        policyValidators,
-	reflect.TypeFor[*admissionv1.ValidatingAdmissionPolicyBinding](): bindingValidators,
+	// A priority may change. In Kubernetes, users delete and recreate the class instead. That is not possible here: the
+	// loader rejects a commit that removes a class while Pods refer to it.
+	rules(schedulingvalidation.ValidatePriorityClass, nil, strictMeta[*schedulingv1.PriorityClass]),
+	// Planning rejects a new handler while Pods run with the old one.
+	rules(nodevalidation.ValidateRuntimeClass, nil, strictMeta[*nodev1.RuntimeClass]),
 
-	reflect.TypeFor[*object.Definition](): {create: onCreate(validateDefinitionCreate)},
-	reflect.TypeFor[*object.Cluster]():    {create: onCreate(validateCluster), update: onUpdate(validateClusterUpdate)},
+	// Kubernetes makes roleRef immutable, so that a user who may edit a binding's subjects cannot also choose its role.
+	// Here either change requires a commit, so roleRef may change.
+	rules(rbacvalidation.ValidateRole, nil, strictMeta[*rbacv1.Role]),
+	rules(validateClusterRoleCreate, nil, strictMeta[*rbacv1.ClusterRole]),
+	rules(rbacvalidation.ValidateRoleBinding, nil, strictMeta[*rbacv1.RoleBinding]),
+	rules(rbacvalidation.ValidateClusterRoleBinding, nil, strictMeta[*rbacv1.ClusterRoleBinding]),
+
+	rules[*admissionv1.MutatingWebhookConfiguration](validateMutatingWebhooksCreate, nil, nil),
+	rules[*admissionv1.ValidatingWebhookConfiguration](validateValidatingWebhooksCreate, nil, nil),
+	rules[*admissionv1.ValidatingAdmissionPolicy](validatePolicyCreate, nil, nil),
+	rules[*admissionv1.ValidatingAdmissionPolicyBinding](validatePolicyBindingCreate, nil, nil),
+	rules[*object.Definition](validateDefinitionCreate, nil, nil),
+	rules[*object.Cluster](validateCluster, validateClusterUpdate, nil),
 }
 
-func validatorsFor(obj object.Object) validators { return validatorsByType[reflect.TypeOf(obj)] }
-
-// onCreate, onUpdate and strictFor adapt a typed validation function to the signatures in validators.
-func onCreate[T runtime.Object](rule func(T) field.ErrorList) func(runtime.Object) field.ErrorList {
-	return func(obj runtime.Object) field.ErrorList { return rule(obj.(T)) }
+// rules returns the validators of a kind. update and strict may be nil.
+func rules[Stored object.Object, Internal runtime.Object](
+	create func(Internal) field.ErrorList,
+	update func(obj, old Internal) field.ErrorList,
+	strict func(Stored) field.ErrorList,
+) validators {
+	v := validators{stored: reflect.TypeFor[Stored]()}
+	v.create = func(obj runtime.Object) field.ErrorList { return create(obj.(Internal)) }
+	if update != nil {
+		v.update = func(obj, old runtime.Object) field.ErrorList { return update(obj.(Internal), old.(Internal)) }
+	}
+	if strict != nil {
+		v.strict = func(obj object.Object) field.ErrorList { return strict(obj.(Stored)) }
+	}
+	return v
 }
 
-func onUpdate[T runtime.Object](rule func(obj, old T) field.ErrorList) func(obj, old runtime.Object) field.ErrorList {
-	return func(obj, old runtime.Object) field.ErrorList { return rule(obj.(T), old.(T)) }
-}
-
-func strictFor[T object.Object](rule func(T) field.ErrorList) func(object.Object) field.ErrorList {
-	return func(obj object.Object) field.ErrorList { return rule(obj.(T)) }
+// validatorsFor returns the zero value for a kind without validators.
+func validatorsFor(obj object.Object) validators {
+	stored := reflect.TypeOf(obj)
+	for _, v := range allValidators {
+		if v.stored == stored {
+			return v
+		}
+	}
+	return validators{}
 }
 
 // The functions below do the same as the strategies in Kubernetes' registry, which cannot be imported without its
