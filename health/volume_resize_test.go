@@ -29,7 +29,7 @@ func TestResizeSuggestsRestartOnlyForWorkloadsThatRollOut(t *testing.T) {
 		f.pod.OwnerReferences[0] = *metav1.NewControllerRef(owner, object.KindOf(owner).GroupVersionKind)
 		store := state.New(statetest.Schema(), time.Now)
 		view := statetest.Run(t, store, f.claim, f.pod, owner).View()
-		if steps := restartForResize(view, f.claim); len(steps) != 1 || steps[0].Command != want {
+		if steps := restartForResize(&inputs{view: view}, f.claim); len(steps) != 1 || steps[0].Command != want {
 			t.Errorf("%T: steps = %+v, want the command %q", owner, steps, want)
 		}
 	}
