@@ -154,13 +154,8 @@ func bindPod(tx *state.Txn, p *corev1.Pod, node string, now time.Time) {
 	bound.Status.NominatedNodeName = ""
 	bound.Status.Conditions = withScheduledCondition(p, corev1.PodCondition{Status: corev1.ConditionTrue}, now)
 	tx.SetStatus(&bound)
-	event.Emit(tx, event.Event{
-		About:   p,
-		From:    eventSource,
-		Type:    corev1.EventTypeNormal,
-		Reason:  "Scheduled",
-		Message: fmt.Sprintf("Successfully assigned %s/%s to %s", p.Namespace, p.Name, node),
-	}, now)
+	message := fmt.Sprintf("Successfully assigned %s/%s to %s", p.Namespace, p.Name, node)
+	event.For(tx, p, eventSource, now).Normal("Scheduled", message)
 }
 
 // markGated writes which scheduling gates p is waiting for.
@@ -202,13 +197,7 @@ func markUnschedulable(tx *state.Txn, u Unschedulable, now time.Time) {
 	if u.awaitsData {
 		return // The claim's Events record the work.
 	}
-	event.Emit(tx, event.Event{
-		About:   p,
-		From:    eventSource,
-		Type:    corev1.EventTypeWarning,
-		Reason:  "FailedScheduling",
-		Message: message,
-	}, now)
+	event.For(tx, p, eventSource, now).Warning("FailedScheduling", message)
 }
 
 // scheduledConditionIndex returns the index of the PodScheduled condition, or -1.

@@ -109,13 +109,8 @@ func (b *binder) evictVictims(p *corev1.Pod, candidate preemption) {
 		b.result.Preempted = append(b.result.Preempted, Preempted{Victim: pi.pod, By: p})
 	}
 	b.clearFailures()
-	event.Emit(b.tx, event.Event{
-		About:   p,
-		From:    eventSource,
-		Type:    corev1.EventTypeNormal,
-		Reason:  "Preempting",
-		Message: fmt.Sprintf("Preempting %s on node %s", strings.Join(names, ", "), node.Name),
-	}, b.now)
+	message := fmt.Sprintf("Preempting %s on node %s", strings.Join(names, ", "), node.Name)
+	event.For(b.tx, p, eventSource, b.now).Normal("Preempting", message)
 }
 
 // evict marks a victim as terminating, with its own grace period, and records why.
@@ -133,13 +128,7 @@ func evict(tx *state.Txn, victim, preemptor *corev1.Pod, now time.Time) {
 		LastTransitionTime: metav1.NewTime(now.Truncate(time.Second)),
 	})
 	tx.SetStatus(&marked)
-	event.Emit(tx, event.Event{
-		About:   victim,
-		From:    eventSource,
-		Type:    corev1.EventTypeNormal,
-		Reason:  "Preempted",
-		Message: message,
-	}, now)
+	event.For(tx, victim, eventSource, now).Normal("Preempted", message)
 }
 
 func isDisruption(c corev1.PodCondition) bool { return c.Type == corev1.DisruptionTarget }

@@ -36,12 +36,12 @@ func reportCapacity(tx *state.Txn, volume *corev1.PersistentVolume, report nodep
 	case report.Capacity.Cmp(wanted) >= 0:
 		changed.Status.Conditions = withoutConditions(claim, resizePending, resizeError)
 		message := "The volume has grown to " + report.Capacity.String()
-		emitAboutClaim(tx, claim, corev1.EventTypeNormal, "FileSystemResizeSuccessful", message)
+		event.For(tx, claim, "kubelet", time.Now()).Normal("FileSystemResizeSuccessful", message)
 	case report.Resize != nil && report.Resize.To.Cmp(wanted) >= 0:
 		condition := resizeCondition(report)
 		if old := volumes.Condition(claim, resizeError); old == nil || old.Message != condition.Message {
 			changed.Status.Conditions = append(withoutConditions(claim, resizeError), condition)
-			emitAboutClaim(tx, claim, corev1.EventTypeWarning, condition.Reason, condition.Message)
+			event.For(tx, claim, "kubelet", time.Now()).Warning(condition.Reason, condition.Message)
 		}
 	}
 	tx.SetStatus(&changed)
@@ -69,10 +69,4 @@ func withoutConditions(
 ) []corev1.PersistentVolumeClaimCondition {
 	matches := func(c corev1.PersistentVolumeClaimCondition) bool { return slices.Contains(types, c.Type) }
 	return slices.DeleteFunc(slices.Clone(claim.Status.Conditions), matches)
-}
-
-func emitAboutClaim(tx *state.Txn, claim *corev1.PersistentVolumeClaim, eventType, reason, message string) {
-	e := event.Event{About: claim, From: "kubelet", Type: eventType}
-	e.Reason, e.Message = reason, message
-	event.Emit(tx, e, time.Now())
 }

@@ -1,10 +1,12 @@
 // Package event writes Kubernetes Events in the transactions of controllers and the scheduler. Repeating an Event
-// increments its count instead of adding another. Nothing here deletes Events; they expire by age. Start at Emit.
+// increments its count instead of adding another. Nothing here deletes Events; they expire by age. Start at For.
 package event
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // maxName leaves room for a hash suffix within Kubernetes' name limit of 253 characters. maxMessage is Kubernetes'
@@ -23,63 +26,75 @@ const (
 	maxMessage = 1024
 )
 
-// Event is a message about an object.
-type Event struct {
-	About   object.Object
-	From    string // the component, such as replicaset-controller
-	Type    string // corev1.EventTypeNormal or EventTypeWarning
-	Reason  string // one word in camel case
-	Message string
+// Recorder writes the Events of one component about one object, in one transaction.
+type Recorder struct {
+	tx        *state.Txn
+	about     object.Object
+	component string
+	now       time.Time
 }
 
-// Emit writes e. If the same Event about the same object exists, Emit increments that Event's count instead. Emit at
-// most one Event per reconcile: an Event costs as much as any other object.
-func Emit(tx *state.Txn, e Event, now time.Time) {
-	e.Message = conceal.Message(tx, e.Message, e.About)
-	if len(e.Message) > maxMessage {
-		e.Message = strings.ToValidUTF8(e.Message[:maxMessage-len("…")], "") + "…"
+// For returns the Recorder for an object. component is the source of the Events, such as replicaset-controller.
+func For(tx *state.Txn, about object.Object, component string, now time.Time) Recorder {
+	return Recorder{tx, about, component, now}
+}
+
+// Normal emits an Event of the type Normal.
+func (r Recorder) Normal(reason, message string) { r.Emit(corev1.EventTypeNormal, reason, message) }
+
+// Warning emits an Event of the type Warning.
+func (r Recorder) Warning(reason, message string) { r.Emit(corev1.EventTypeWarning, reason, message) }
+
+// Has reports whether the object has an Event, of any component, for which match returns true.
+func (r Recorder) Has(match func(*corev1.Event) bool) bool {
+	events := state.ListBy(r.tx, tables.EventsByObject, string(r.about.GetUID()))
+	return slices.ContainsFunc(slices.Collect(events), match)
+}
+
+// Emit writes an Event. reason is one word in camel case. If the same Event exists, Emit increments its count instead.
+// Emit at most one Event per reconcile: an Event costs as much as any other object.
+func (r Recorder) Emit(eventType, reason, message string) {
+	message = conceal.Message(r.tx, message, r.about)
+	if len(message) > maxMessage {
+		message = strings.ToValidUTF8(message[:maxMessage-len("…")], "") + "…"
 	}
-	timestamp := metav1.NewTime(now.Truncate(time.Second))
-	key := e.key()
-	if before, ok := state.Get[*corev1.Event](tx, key); ok {
+	timestamp := metav1.NewTime(r.now.Truncate(time.Second))
+	key := r.key(eventType, reason, message)
+	if before, ok := state.Get[*corev1.Event](r.tx, key); ok {
 		repeated := before.DeepCopy()
 		repeated.Count++
 		repeated.LastTimestamp = timestamp
-		tx.Update(repeated)
+		r.tx.Update(repeated)
 		return
 	}
-	kind := object.KindOf(e.About)
-	apiVersion, kindName := kind.GroupVersionKind.ToAPIVersionAndKind()
-	tx.Create(&corev1.Event{
+	apiVersion, kindName := object.KindOf(r.about).ToAPIVersionAndKind()
+	r.tx.Create(&corev1.Event{
 		ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name},
 		InvolvedObject: corev1.ObjectReference{
 			APIVersion:      apiVersion,
 			Kind:            kindName,
-			Namespace:       e.About.GetNamespace(),
-			Name:            e.About.GetName(),
-			UID:             e.About.GetUID(),
-			ResourceVersion: e.About.GetResourceVersion(),
+			Namespace:       r.about.GetNamespace(),
+			Name:            r.about.GetName(),
+			UID:             r.about.GetUID(),
+			ResourceVersion: r.about.GetResourceVersion(),
 		},
-		Reason:              e.Reason,
-		Message:             e.Message,
-		Type:                e.Type,
+		Reason:              reason,
+		Message:             message,
+		Type:                eventType,
 		Count:               1,
 		FirstTimestamp:      timestamp,
 		LastTimestamp:       timestamp,
-		Source:              corev1.EventSource{Component: e.From},
-		ReportingController: e.From,
+		Source:              corev1.EventSource{Component: r.component},
+		ReportingController: r.component,
 	})
 }
 
-// key returns the key of e, which is the same whenever the same message about the same object is repeated. Events about
-// cluster-scoped objects are in the namespace default.
-func (e Event) key() state.Key {
+// key returns the same key whenever the same message about the same object is repeated. Events about cluster-scoped
+// objects are in the namespace default.
+func (r Recorder) key(eventType, reason, message string) state.Key {
 	h := fnv.New64a()
-	fmt.Fprintf(h, "%s\x00%s\x00%s\x00%s", e.About.GetUID(), e.Type, e.Reason, e.Message)
-	namespace := e.About.GetNamespace()
-	if namespace == "" {
-		namespace = metav1.NamespaceDefault
-	}
-	name := e.About.GetName()
+	fmt.Fprintf(h, "%s\x00%s\x00%s\x00%s", r.about.GetUID(), eventType, reason, message)
+	namespace := cmp.Or(r.about.GetNamespace(), metav1.NamespaceDefault)
+	name := r.about.GetName()
 	return state.Key{Namespace: namespace, Name: fmt.Sprintf("%s.%016x", name[:min(len(name), maxName)], h.Sum64())}
 }

@@ -18,20 +18,27 @@ import (
 
 var now = time.Unix(1_700_000_000, 5)
 
+// report is the arguments of one Event.
+type report struct {
+	About                 object.Object
+	Type, Reason, Message string
+}
+
 // emit writes events one after the other, a second apart, and returns what is stored.
-func emit(t *testing.T, events ...event.Event) []*corev1.Event {
+func emit(t *testing.T, events ...report) []*corev1.Event {
 	t.Helper()
 	s := statetest.New(t)
 	for i, e := range events {
-		statetest.Update(t, s, func(tx *state.Txn) { event.Emit(tx, e, now.Add(time.Duration(i)*time.Second)) })
+		statetest.Update(t, s, func(tx *state.Txn) {
+			event.For(tx, e.About, "scheduler", now.Add(time.Duration(i)*time.Second)).Emit(e.Type, e.Reason, e.Message)
+		})
 	}
 	return slices.Collect(state.List[*corev1.Event](s.View(), ""))
 }
 
-func about(o object.Object, message string) event.Event {
-	return event.Event{
+func about(o object.Object, message string) report {
+	return report{
 		About:   o,
-		From:    "scheduler",
 		Type:    corev1.EventTypeWarning,
 		Reason:  "FailedScheduling",
 		Message: message,

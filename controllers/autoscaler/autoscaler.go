@@ -6,6 +6,7 @@ package autoscaler
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -181,7 +182,9 @@ func (s *scaler) reconcile(tx *state.Txn, g targetGroup, before []autoscalerStat
 			tx.Require(a) // a concurrent commit may remove the autoscaler and declare replicas instead
 			decisions[i].recordRescale(in.replicas, desired, now)
 		}
-		emitEvent(tx, g.autoscalers[winner], corev1.EventTypeNormal, decisions[winner].rescaleEvent(), now)
+		// The Event is worded as in Kubernetes, because tools parse it.
+		message := fmt.Sprintf("New size: %d; reason: %s", desired, decisions[winner].rescaleReason)
+		event.For(tx, g.autoscalers[winner], component, now).Normal("SuccessfulRescale", message)
 	}
 	after := make([]autoscalerState, len(before))
 	for i, a := range g.autoscalers {
@@ -204,7 +207,7 @@ func activePodsOf(r state.Reader, workload object.Object) (pods []*corev1.Pod) {
 func updateStatus(tx *state.Txn, a *hpa, d *decision, last autoscalerState, now time.Time) autoscalerState {
 	last.history = d.history
 	if d.warning.message != last.lastWarning && d.warning.message != "" {
-		emitEvent(tx, a, corev1.EventTypeWarning, d.warning, now)
+		event.For(tx, a, component, now).Warning(d.warning.reason, d.warning.message)
 	}
 	last.lastWarning = d.warning.message
 	withOldMetrics := d.status
@@ -217,14 +220,4 @@ func updateStatus(tx *state.Txn, a *hpa, d *decision, last autoscalerState, now 
 	tx.SetStatus(&changed)
 	last.statusWrittenAt = now
 	return last
-}
-
-func emitEvent(tx *state.Txn, a *hpa, eventType string, why reasonMessage, now time.Time) {
-	event.Emit(tx, event.Event{
-		About:   a,
-		From:    component,
-		Type:    eventType,
-		Reason:  why.reason,
-		Message: why.message,
-	}, now)
 }

@@ -161,11 +161,6 @@ func (d *decision) recordRescale(from, to int32, now time.Time) {
 	d.setCondition(autoscalingv2.AbleToScale, corev1.ConditionTrue, done, now)
 }
 
-// rescaleEvent returns the Event about scaling to d.replicas, worded as in Kubernetes because tools parse it.
-func (d *decision) rescaleEvent() reasonMessage {
-	return reasonMessage{"SuccessfulRescale", fmt.Sprintf("New size: %d; reason: %s", d.replicas, d.rescaleReason)}
-}
-
 // setCondition sets a condition. Its transition time changes only with its status.
 func (d *decision) setCondition(
 	kind autoscalingv2.HorizontalPodAutoscalerConditionType, status corev1.ConditionStatus,

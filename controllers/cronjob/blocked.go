@@ -35,7 +35,7 @@ func (r *cronJobSync) deleteBlockedJobs() (rerun bool) {
 		r.recordUnfinished(job, object.RunAbandoned)
 		r.tx.Delete(job)
 		const format = "Deleted job %s: it cannot start, and the template has changed"
-		r.emitEvent(corev1.EventTypeNormal, "SuccessfulDelete", fmt.Sprintf(format, job.Name))
+		r.events().Normal("SuccessfulDelete", fmt.Sprintf(format, job.Name))
 		last := r.cron.Status.LastScheduleTime
 		if last != nil && job.Name == object.CronRunName(r.cron.Name, last.Time) {
 			rerun = job.Status.Succeeded == 0 && !slices.ContainsFunc(pods, appContainerRan)

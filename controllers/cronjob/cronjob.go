@@ -130,7 +130,7 @@ func (r *cronJobSync) recordFinishedJobs() {
 		if failed := object.JobCondition(job, batchv1.JobFailed); failed != nil {
 			message = "Saw completed job: " + job.Name + ", condition: Failed: " + failed.Message
 		}
-		r.emitEvent(corev1.EventTypeNormal, "SawCompletedJob", message)
+		r.events().Normal("SawCompletedJob", message)
 	}
 }
 
@@ -148,7 +148,7 @@ func (r *cronJobSync) trimHistory(outcome batchv1.JobConditionType, limit *int32
 func (r *cronJobSync) deleteJobs(jobs []*batchv1.Job) {
 	for _, job := range jobs {
 		r.tx.Delete(job)
-		r.emitEvent(corev1.EventTypeNormal, "SuccessfulDelete", "Deleted job "+job.Name)
+		r.events().Normal("SuccessfulDelete", "Deleted job "+job.Name)
 	}
 }
 
@@ -177,7 +177,7 @@ func (r *cronJobSync) tryCreateJob(job *batchv1.Job, due time.Time) bool {
 	}
 	podcontrol.InheritEncrypted(r.tx, job)
 	r.tx.Create(job)
-	r.emitEvent(corev1.EventTypeNormal, "SuccessfulCreate", "Created job "+job.Name)
+	r.events().Normal("SuccessfulCreate", "Created job "+job.Name)
 	return true
 }
 
@@ -204,22 +204,13 @@ func (r *cronJobSync) newJob(scheduled time.Time) *batchv1.Job {
 
 func formatTime(t time.Time) string { return t.Format(time.RFC3339) }
 
-func (r *cronJobSync) emitEvent(eventType, reason, message string) {
-	event.Emit(r.tx, event.Event{
-		About:   r.cron,
-		From:    "cronjob-controller",
-		Type:    eventType,
-		Reason:  reason,
-		Message: message,
-	}, r.now)
+func (r *cronJobSync) events() event.Recorder {
+	return event.For(r.tx, r.cron, "cronjob-controller", r.now)
 }
 
-// emitEventOnce is like emitEvent, for a condition that persists. It writes nothing if the Event already exists.
+// emitEventOnce emits an Event about a condition that persists. It writes nothing if the Event already exists.
 func (r *cronJobSync) emitEventOnce(eventType, reason, message string) {
-	for e := range state.ListBy(r.tx, tables.EventsByObject, string(r.cron.UID)) {
-		if e.Message == message {
-			return
-		}
+	if !r.events().Has(func(e *corev1.Event) bool { return e.Message == message }) {
+		r.events().Emit(eventType, reason, message)
 	}
-	r.emitEvent(eventType, reason, message)
 }

@@ -40,7 +40,7 @@ func (r *cronJobSync) handleRequest(request time.Time) bool {
 	case object.RunRequestExpired(request, r.now, tables.Cluster(r.tx)):
 		const format = "Skipped the run requested at %s: the request is more than a day old, or older than the " +
 			"cluster. Run `mainstay run` again"
-		r.emitEvent(corev1.EventTypeWarning, "RunExpired", fmt.Sprintf(format, formatTime(request)))
+		r.events().Warning("RunExpired", fmt.Sprintf(format, formatTime(request)))
 		return true
 	case request.Sub(r.now) > object.RunRequestSkew:
 		const format = "The run requested at %s is waiting, because that time is in the future: check the clocks"

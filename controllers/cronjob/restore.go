@@ -55,7 +55,7 @@ func (r *cronJobSync) orphanedRuns(selects func(job string) bool) map[time.Time]
 func (r *cronJobSync) restoreJob(job *batchv1.Job) {
 	podcontrol.InheritEncrypted(r.tx, job)
 	r.tx.Create(job)
-	r.emitEvent(corev1.EventTypeNormal, "Restored", "Restored job "+job.Name+" from the Pods that nodes have reported")
+	r.events().Normal("Restored", "Restored job "+job.Name+" from the Pods that nodes have reported")
 }
 
 // awaitsAdoption reports whether one of the CronJob's Jobs has yet to adopt a Pod. If the next run replaced that Job

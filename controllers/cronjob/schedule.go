@@ -65,7 +65,7 @@ func (r *cronJobSync) earliestScheduleTime() time.Time {
 	}
 	if since.Sub(r.now) > maxClockRollback {
 		const format = "The clock has moved backwards after reaching %s; the schedule resumes from the current time"
-		r.emitEvent(corev1.EventTypeWarning, "ClockSetBack", fmt.Sprintf(format, formatTime(since.UTC())))
+		r.events().Warning("ClockSetBack", fmt.Sprintf(format, formatTime(since.UTC())))
 		since = r.now.Truncate(time.Second)
 		r.cron.Status.LastScheduleTime = &metav1.Time{Time: since}
 	}

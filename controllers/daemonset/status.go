@@ -121,23 +121,14 @@ func (r *daemonSetSync) revisionCondition() appsv1.DaemonSetCondition {
 
 // emitEvents emits one Event each for the failed, the deleted and the created Pods of this transaction.
 func (r *daemonSetSync) emitEvents() {
+	events := event.For(r.tx, r.set, "daemonset-controller", r.now)
 	if len(r.failed) > 0 {
-		r.emitEvent(corev1.EventTypeWarning, "FailedDaemonPod", joinTruncated(r.failed, "; "))
+		events.Warning("FailedDaemonPod", joinTruncated(r.failed, "; "))
 	}
 	if len(r.deleted) > 0 {
-		r.emitEvent(corev1.EventTypeNormal, "SuccessfulDelete", podcontrol.PodsMessage("Deleted", r.deleted))
+		events.Normal("SuccessfulDelete", podcontrol.PodsMessage("Deleted", r.deleted))
 	}
 	if len(r.created) > 0 {
-		r.emitEvent(corev1.EventTypeNormal, "SuccessfulCreate", podcontrol.PodsMessage("Created", r.created))
+		events.Normal("SuccessfulCreate", podcontrol.PodsMessage("Created", r.created))
 	}
-}
-
-func (r *daemonSetSync) emitEvent(eventType, reason, message string) {
-	event.Emit(r.tx, event.Event{
-		About:   r.set,
-		From:    "daemonset-controller",
-		Type:    eventType,
-		Reason:  reason,
-		Message: message,
-	}, r.now)
 }

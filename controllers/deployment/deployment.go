@@ -8,7 +8,6 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
@@ -78,7 +77,9 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	if tx.Writes() > 0 {
 		tx.Require(d) // Conflict if the template or the replica count was changed concurrently.
 	}
-	r.emitEvent()
+	if len(r.scaleEvents) > 0 {
+		event.For(tx, d, "deployment-controller", now).Normal("ScalingReplicaSet", strings.Join(r.scaleEvents, "; "))
+	}
 	return r.updateStatus(), nil
 }
 
@@ -115,18 +116,4 @@ func (r *deploymentSync) isRollingUpdate() bool {
 // Kubernetes allows that if both Pods are on one node.
 func (r *deploymentSync) isSingleWriter() bool {
 	return r.desired() <= 1 && volumes.WritesUnsharedVolume(r.tx, r.d.Namespace, &r.d.Spec.Template.Spec)
-}
-
-// emitEvent emits one Event about everything that was scaled.
-func (r *deploymentSync) emitEvent() {
-	if len(r.scaleEvents) == 0 {
-		return
-	}
-	event.Emit(r.tx, event.Event{
-		About:   r.d,
-		From:    "deployment-controller",
-		Type:    corev1.EventTypeNormal,
-		Reason:  "ScalingReplicaSet",
-		Message: strings.Join(r.scaleEvents, "; "),
-	}, r.now)
 }

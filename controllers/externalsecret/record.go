@@ -18,6 +18,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
+// component is the source of Events.
+const component = "external-secrets"
+
 // retryBackoff starts low, because Pods may be waiting for a store that the same commit starts.
 var retryBackoff = backoff.Exponential{First: 2 * time.Second, Max: 2 * time.Minute}
 
@@ -45,7 +48,7 @@ func (t *task) record(tx *state.Txn, r result, now time.Time) {
 		ready.Status, ready.Message = metav1.ConditionFalse, r.err.Error()
 		t.scheduleRetry(&e.Status, now)
 		if ready.Message != t.Ready().Message {
-			t.emit(tx, corev1.EventTypeWarning, "UpdateFailed", ready.Message, now)
+			event.For(tx, e, component, now).Warning("UpdateFailed", ready.Message)
 		}
 	} else {
 		e.Status.Failures, e.Status.RetryTime = 0, nil
@@ -94,18 +97,9 @@ func (t *task) writeSecret(tx *state.Txn, want *corev1.Secret, now time.Time) {
 	// The first value restarts nothing. New Pods have waited for it, and those of a rebuilt cluster already have it.
 	isFirst := t.secret == nil && (t.Status.RefreshTime == nil || t.Ready().ObservedGeneration != t.Generation)
 	if !isFirst && plan.RollOnSecretChange(tx, t.secret, want) {
-		t.emit(tx, corev1.EventTypeNormal, "Updated", "the values of Secret "+t.TargetName()+" have changed", now)
+		message := "the values of Secret " + t.TargetName() + " have changed"
+		event.For(tx, t.ExternalSecret, component, now).Normal("Updated", message)
 	}
-}
-
-func (t *task) emit(tx *state.Txn, eventType, reason, message string, now time.Time) {
-	event.Emit(tx, event.Event{
-		About:   t.ExternalSecret,
-		From:    "external-secrets",
-		Type:    eventType,
-		Reason:  reason,
-		Message: message,
-	}, now)
 }
 
 // recordStore sets the store's condition, if the refresh has shown whether the store works.

@@ -128,7 +128,7 @@ func (r *jobSync) finishAndRecordResult() {
 // emitLogTail emits an Event with the last log lines of the most recently failed Pod. The Event outlives the Pod.
 func (r *jobSync) emitLogTail() {
 	if lines := podcontrol.LogTail(r.tx, r.job); lines != "" {
-		r.emitEvent(corev1.EventTypeWarning, object.ReasonLastLines, lines)
+		r.events().Warning(object.ReasonLastLines, lines)
 	}
 }
 

@@ -150,12 +150,4 @@ func (r *jobSync) suspended() bool { return ptr.Deref(r.job.Spec.Suspend, false)
 // timestamp returns the current time at the precision of the store.
 func (r *jobSync) timestamp() *metav1.Time { return new(metav1.NewTime(r.now.Truncate(time.Second))) }
 
-func (r *jobSync) emitEvent(eventType, reason, message string) {
-	event.Emit(r.tx, event.Event{
-		About:   r.job,
-		From:    "job-controller",
-		Type:    eventType,
-		Reason:  reason,
-		Message: message,
-	}, r.now)
-}
+func (r *jobSync) events() event.Recorder { return event.For(r.tx, r.job, "job-controller", r.now) }

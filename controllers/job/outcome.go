@@ -137,12 +137,12 @@ func (r *jobSync) finish() {
 	}
 	if failing {
 		r.setCondition(batchv1.JobFailed, corev1.ConditionTrue, interim.Reason, interim.Message)
-		r.emitEvent(corev1.EventTypeWarning, interim.Reason, interim.Message)
+		r.events().Warning(interim.Reason, interim.Message)
 		return
 	}
 	r.setCondition(batchv1.JobComplete, corev1.ConditionTrue, interim.Reason, interim.Message)
 	r.job.Status.CompletionTime = r.timestamp()
-	r.emitEvent(corev1.EventTypeNormal, "Completed", "Job completed")
+	r.events().Normal("Completed", "Job completed")
 }
 
 // syncSuspended records that the Job has started, or was suspended or resumed. Resuming restarts the deadline.
@@ -152,11 +152,11 @@ func (r *jobSync) syncSuspended() {
 	case r.interimCondition() != nil:
 	case r.suspended() && !wasSuspended:
 		r.setCondition(batchv1.JobSuspended, corev1.ConditionTrue, "JobSuspended", "Job suspended")
-		r.emitEvent(corev1.EventTypeNormal, "Suspended", "Job suspended")
+		r.events().Normal("Suspended", "Job suspended")
 		r.job.Status.StartTime = nil
 	case !r.suspended() && wasSuspended:
 		r.setCondition(batchv1.JobSuspended, corev1.ConditionFalse, "JobResumed", "Job resumed")
-		r.emitEvent(corev1.EventTypeNormal, "Resumed", "Job resumed")
+		r.events().Normal("Resumed", "Job resumed")
 		r.job.Status.StartTime = r.timestamp()
 	case !r.suspended() && r.job.Status.StartTime == nil:
 		r.job.Status.StartTime = r.timestamp()

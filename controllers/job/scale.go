@@ -118,7 +118,7 @@ func (r *jobSync) deletePods(pods []*corev1.Pod) int {
 	}
 	stopped := sets.New(pods...)
 	r.active = slices.DeleteFunc(r.active, stopped.Has)
-	r.emitEvent(corev1.EventTypeNormal, "SuccessfulDelete", podcontrol.PodsMessage("Deleted", names))
+	r.events().Normal("SuccessfulDelete", podcontrol.PodsMessage("Deleted", names))
 	return len(pods)
 }
 
@@ -130,7 +130,7 @@ func (r *jobSync) createPods(pods []*corev1.Pod) {
 		r.active = append(r.active, pod)
 	}
 	if len(names) > 0 {
-		r.emitEvent(corev1.EventTypeNormal, "SuccessfulCreate", podcontrol.PodsMessage("Created", names))
+		r.events().Normal("SuccessfulCreate", podcontrol.PodsMessage("Created", names))
 	}
 }
 

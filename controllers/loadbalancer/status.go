@@ -222,13 +222,7 @@ func reportProblems(tx *state.Txn, svc *corev1.Service, reason string, problems 
 	}
 	message := strings.Join(problems, "; ")
 	if before == nil || before.Reason != reason {
-		event.Emit(tx, event.Event{
-			About:   svc,
-			From:    "balancer-controller",
-			Type:    corev1.EventTypeWarning,
-			Reason:  reason,
-			Message: message,
-		}, now)
+		event.For(tx, svc, "balancer-controller", now).Warning(reason, message)
 	}
 	apimeta.SetStatusCondition(&svc.Status.Conditions, metav1.Condition{
 		Type:               corev1.LoadBalancerPortsError,

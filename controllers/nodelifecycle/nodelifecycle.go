@@ -79,13 +79,8 @@ func (l *lifecycle) reconcileNode(tx *state.Txn, key state.Key, now time.Time) (
 	tx.Update(changed)
 	tx.SetStatus(changed)
 	if object.NodeUnreachable(changed) && !object.NodeUnreachable(node) {
-		event.Emit(tx, event.Event{
-			About:   node,
-			From:    component,
-			Type:    corev1.EventTypeWarning,
-			Reason:  reasonNodeNotReady,
-			Message: object.NodeCondition(changed, corev1.NodeReady).Message,
-		}, now)
+		message := object.NodeCondition(changed, corev1.NodeReady).Message
+		event.For(tx, node, component, now).Warning(reasonNodeNotReady, message)
 	}
 	return again, nil
 }

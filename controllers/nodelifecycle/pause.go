@@ -144,11 +144,5 @@ func recordEvictionPause(tx *state.Txn, cluster *object.Cluster, c nodeCounts, n
 		eventType = corev1.EventTypeNormal
 	}
 	tables.SetClusterCondition(tx, condition)
-	event.Emit(tx, event.Event{
-		About:   cluster,
-		From:    component,
-		Type:    eventType,
-		Reason:  condition.Reason,
-		Message: condition.Message,
-	}, now)
+	event.For(tx, cluster, component, now).Emit(eventType, condition.Reason, condition.Message)
 }

@@ -191,19 +191,16 @@ func (p *evictionPass) evictFromNode(node *corev1.Node) {
 // reportBlockedDrain emits an Event that names the Pods that block a drain, at most once a minute. Evictions resume
 // when a budget changes.
 func (p *evictionPass) reportBlockedDrain(node *corev1.Node, blocked []string) {
-	for e := range state.ListBy(p.tx, tables.EventsByObject, string(node.UID)) {
-		if e.Reason == reasonDrainBlocked && p.now.Sub(e.LastTimestamp.Time) < time.Minute {
-			return
-		}
+	events := event.For(p.tx, node, component, p.now)
+	isRecent := func(e *corev1.Event) bool {
+		return e.Reason == reasonDrainBlocked && p.now.Sub(e.LastTimestamp.Time) < time.Minute
 	}
-	event.Emit(p.tx, event.Event{
-		About:  node,
-		From:   component,
-		Type:   corev1.EventTypeNormal,
-		Reason: reasonDrainBlocked,
-		Message: fmt.Sprintf("Cannot evict %d Pods without violating a PodDisruptionBudget: %s", len(blocked),
-			strings.Join(blocked[:min(len(blocked), maxNamesInMessage)], ", ")),
-	}, p.now)
+	if events.Has(isRecent) {
+		return
+	}
+	message := fmt.Sprintf("Cannot evict %d Pods without violating a PodDisruptionBudget: %s", len(blocked),
+		strings.Join(blocked[:min(len(blocked), maxNamesInMessage)], ", "))
+	events.Normal(reasonDrainBlocked, message)
 }
 
 // evictFromNotReady evicts a Pod from a NotReady node.
@@ -264,11 +261,6 @@ func (p *evictionPass) terminate(pod *corev1.Pod, why string) {
 // recordEviction counts the Pod as evicted and emits an Event with the reason.
 func (p *evictionPass) recordEviction(pod *corev1.Pod, why string) {
 	p.evicted++
-	event.Emit(p.tx, event.Event{
-		About:   pod,
-		From:    component,
-		Type:    corev1.EventTypeWarning,
-		Reason:  reasonEvicted,
-		Message: fmt.Sprintf("Marking for deletion %s: %s", wording.Name(pod), why),
-	}, p.now)
+	message := fmt.Sprintf("Marking for deletion %s: %s", wording.Name(pod), why)
+	event.For(p.tx, pod, component, p.now).Warning(reasonEvicted, message)
 }

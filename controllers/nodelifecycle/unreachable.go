@@ -48,13 +48,7 @@ func (p *evictionPass) markMayStillRun(node *corev1.Node, pod *corev1.Pod) {
 		return
 	}
 	p.evicted++
-	event.Emit(p.tx, event.Event{
-		About:   pod,
-		From:    component,
-		Type:    corev1.EventTypeWarning,
-		Reason:  reasonMayStillRun,
-		Message: "Not replaced yet: " + message,
-	}, p.now)
+	event.For(p.tx, pod, component, p.now).Warning(reasonMayStillRun, "Not replaced yet: "+message)
 }
 
 // evictFromOutOfService deletes a Pod of a node that is out of service. The taint in Git asserts that the Pod is no

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -90,7 +91,7 @@ func createPods(tx *state.Txn, rs *replicaSet, n int, now time.Time) {
 		podcontrol.Create(tx, pod)
 		names[i] = pod.Name
 	}
-	emitEvent(tx, rs, "SuccessfulCreate", podcontrol.PodsMessage("Created", names), now)
+	event.For(tx, rs.owner, rs.component, now).Normal("SuccessfulCreate", podcontrol.PodsMessage("Created", names))
 }
 
 func deletePods(tx *state.Txn, rs *replicaSet, surplus []*corev1.Pod, now time.Time) {
@@ -99,7 +100,7 @@ func deletePods(tx *state.Txn, rs *replicaSet, surplus []*corev1.Pod, now time.T
 		podcontrol.Delete(tx, pod, now)
 		names[i] = pod.Name
 	}
-	emitEvent(tx, rs, "SuccessfulDelete", podcontrol.PodsMessage("Deleted", names), now)
+	event.For(tx, rs.owner, rs.component, now).Normal("SuccessfulDelete", podcontrol.PodsMessage("Deleted", names))
 }
 
 // ownedPods returns the Pods of rs that match a predicate.

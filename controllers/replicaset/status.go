@@ -4,10 +4,8 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -52,15 +50,4 @@ func minNonZero(a, b time.Duration) time.Duration {
 		return b
 	}
 	return a
-}
-
-// emitEvent emits one Event for all Pods of this transaction.
-func emitEvent(tx *state.Txn, rs *replicaSet, reason, message string, now time.Time) {
-	event.Emit(tx, event.Event{
-		About:   rs.owner,
-		From:    rs.component,
-		Type:    corev1.EventTypeNormal,
-		Reason:  reason,
-		Message: message,
-	}, now)
 }

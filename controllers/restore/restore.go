@@ -127,16 +127,10 @@ func reportFailure(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.
 		volumes.AwaitsSource(tx, task) {
 		return
 	}
-	for e := range state.ListBy(tx, tables.EventsByObject, string(claim.UID)) {
-		if e.Reason == reasonFailed && !e.LastTimestamp.Before(&task.Spec.StepSince) {
-			return // The text of an error may change with each attempt.
-		}
+	isOfThisStep := func(e *corev1.Event) bool { // The text of an error may change with each attempt.
+		return e.Reason == reasonFailed && !e.LastTimestamp.Before(&task.Spec.StepSince)
 	}
-	event.Emit(tx, event.Event{
-		About:   claim,
-		From:    component,
-		Type:    corev1.EventTypeWarning,
-		Reason:  reasonFailed,
-		Message: "Cannot restore: " + task.Status.Error + ". " + volumes.RestoreAdvice(tx, task),
-	}, now)
+	if events := event.For(tx, claim, component, now); !events.Has(isOfThisStep) {
+		events.Warning(reasonFailed, "Cannot restore: "+task.Status.Error+". "+volumes.RestoreAdvice(tx, task))
+	}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // Kubernetes' range of node ports.
@@ -171,15 +170,4 @@ func hash(s string) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(s))
 	return h.Sum64()
-}
-
-// failureReported reports whether the Service already has an Event about a failed allocation. Without this check, the
-// Event's count would rise whenever any Service changes.
-func failureReported(r state.Reader, svc *corev1.Service) bool {
-	for e := range state.ListBy(r, tables.EventsByObject, string(svc.UID)) {
-		if e.Reason == reasonFailed {
-			return true
-		}
-	}
-	return false
 }

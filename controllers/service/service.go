@@ -75,14 +75,10 @@ func allocate(tx *state.Txn, svc *corev1.Service, cidr netip.Prefix, taken *allo
 	if err := allocateNodePorts(svc, taken); err != nil {
 		problem = err
 	}
-	if problem != nil && !failureReported(tx, svc) {
-		event.Emit(tx, event.Event{
-			About:   svc,
-			From:    "service-controller",
-			Type:    corev1.EventTypeWarning,
-			Reason:  reasonFailed,
-			Message: problem.Error(),
-		}, now)
+	// Without the check, the Event's count would rise whenever any Service changes.
+	events := event.For(tx, svc, "service-controller", now)
+	if problem != nil && !events.Has(func(e *corev1.Event) bool { return e.Reason == reasonFailed }) {
+		events.Warning(reasonFailed, problem.Error())
 	}
 	tx.Update(svc)
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
@@ -126,12 +125,7 @@ func (r *statefulSetSync) emitEvents() {
 		if len(e.names) == 0 {
 			continue
 		}
-		event.Emit(r.tx, event.Event{
-			About:   r.set,
-			From:    "statefulset-controller",
-			Type:    corev1.EventTypeNormal,
-			Reason:  e.reason,
-			Message: podcontrol.PodsMessage(e.verb, e.names),
-		}, r.now)
+		message := podcontrol.PodsMessage(e.verb, e.names)
+		event.For(r.tx, r.set, "statefulset-controller", r.now).Normal(e.reason, message)
 	}
 }

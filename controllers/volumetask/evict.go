@@ -141,13 +141,8 @@ func (p *pass) evictFor(pod *corev1.Pod, why string) {
 	if !podcontrol.Active(pod) {
 		return
 	}
-	event.Emit(p.tx, event.Event{
-		About:   pod,
-		From:    component,
-		Type:    corev1.EventTypeNormal,
-		Reason:  reasonEvicted,
-		Message: fmt.Sprintf("Marking for deletion %s: %s", wording.Name(pod), why),
-	}, p.now)
+	message := fmt.Sprintf("Marking for deletion %s: %s", wording.Name(pod), why)
+	event.For(p.tx, pod, component, p.now).Normal(reasonEvicted, message)
 	cause := corev1.PodCondition{Type: corev1.DisruptionTarget, Reason: reasonEvicted, Message: why}
 	podcontrol.DeleteBecause(p.tx, pod, cause, p.now)
 }

@@ -180,18 +180,10 @@ func (p *pass) wait(reason string, tasks ...*object.VolumeTask) {
 
 // emit writes an Event about a claim, unless it has one with this message.
 func (p *pass) emit(claim *corev1.PersistentVolumeClaim, eventType, reason, message string) {
-	for e := range state.ListBy(p.tx, tables.EventsByObject, string(claim.UID)) {
-		if e.Reason == reason && e.Message == message {
-			return
-		}
+	events := event.For(p.tx, claim, component, p.now)
+	if !events.Has(func(e *corev1.Event) bool { return e.Reason == reason && e.Message == message }) {
+		events.Emit(eventType, reason, message)
 	}
-	event.Emit(p.tx, event.Event{
-		About:   claim,
-		From:    component,
-		Type:    eventType,
-		Reason:  reason,
-		Message: message,
-	}, p.now)
 }
 
 // sprintf words a message for the reader of a task's claim.

@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/mainstay-cluster/mainstay/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/forge"
@@ -123,13 +121,7 @@ func (n *notifier) reportError(ctx context.Context, err error) {
 	n.log.Warn("cannot send commit notification; retrying", "err", text)
 	err = n.store.Mutate(ctx, func(tx *state.Txn) {
 		if cluster := tables.Cluster(tx); cluster != nil {
-			event.Emit(tx, event.Event{
-				About:   cluster,
-				From:    "announce",
-				Type:    corev1.EventTypeWarning,
-				Reason:  "NotAnnounced",
-				Message: text,
-			}, time.Now())
+			event.For(tx, cluster, "announce", time.Now()).Warning("NotAnnounced", text)
 		}
 	})
 	if err != nil {

@@ -210,13 +210,8 @@ func (p *pass) setPhase(m *object.Machine, phase object.MachinePhase, message st
 	}
 	pool, isStored := state.Get[*object.NodePool](p, state.Key{Name: m.Spec.Pool})
 	if isStored && (phase == object.MachineCreating || m.IsLeaving()) {
-		event.Emit(p.tx, event.Event{
-			About:   pool,
-			From:    "node-autoscaler",
-			Type:    corev1.EventTypeNormal,
-			Reason:  string(phase) + "Machine",
-			Message: fmt.Sprintf("%s machine %s: %s", phase, m.Name, message),
-		}, p.now)
+		message := fmt.Sprintf("%s machine %s: %s", phase, m.Name, message)
+		event.For(p.tx, pool, "node-autoscaler", p.now).Normal(string(phase)+"Machine", message)
 	}
 }
 

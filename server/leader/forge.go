@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	corev1 "k8s.io/api/core/v1"
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -108,11 +107,5 @@ func reportMissingToken(tx *state.Txn) {
 		Reason:  "NoToken",
 		Message: missingTokenMessage,
 	})
-	event.Emit(tx, event.Event{
-		About:   tables.Cluster(tx),
-		From:    "announce",
-		Type:    corev1.EventTypeWarning,
-		Reason:  "NoForgeToken",
-		Message: missingTokenMessage,
-	}, time.Now())
+	event.For(tx, tables.Cluster(tx), "announce", time.Now()).Warning("NoForgeToken", missingTokenMessage)
 }

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -139,12 +138,6 @@ func removeOtherServers(tx *state.Txn, s Survey, now time.Time) error {
 	})
 	tx.Require(cluster)
 	tx.SetStatus(changed)
-	event.Emit(tx, event.Event{
-		About:   cluster,
-		From:    "server",
-		Type:    corev1.EventTypeWarning,
-		Reason:  object.MajorityLost,
-		Message: message,
-	}, now)
+	event.For(tx, cluster, "server", now).Warning(object.MajorityLost, message)
 	return nil
 }

@@ -78,9 +78,7 @@ func emit(ctx context.Context, store *state.Store, checks []health.Check) error 
 	return store.Mutate(ctx, func(tx *state.Txn) {
 		for _, check := range checks {
 			if claim := boundClaim(tx, check.Subject); claim != nil {
-				e := event.Event{About: claim, From: "volume-monitor", Type: corev1.EventTypeWarning}
-				e.Reason, e.Message = check.Reason, check.Steps[0].Text
-				event.Emit(tx, e, time.Now())
+				event.For(tx, claim, "volume-monitor", time.Now()).Warning(check.Reason, check.Steps[0].Text)
 			}
 		}
 	})

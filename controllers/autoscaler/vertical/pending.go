@@ -8,6 +8,7 @@ import (
 	"k8s.io/kubectl/pkg/util/qos"
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
+	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -126,7 +127,7 @@ func times(pod *corev1.Pod, n int64) *corev1.Pod {
 
 func shrink(tx *state.Txn, pod, smaller *corev1.Pod, now time.Time) {
 	message := "No node has room for the recommendation, so " + describeChange(pod, smaller)
-	emit(tx, pod, corev1.EventTypeWarning, obstacle{"RecommendationReduced", message}, now)
+	event.For(tx, pod, component, now).Warning("RecommendationReduced", message)
 	setSize(tx, smaller)
 }
 

@@ -274,17 +274,7 @@ func (u *updater) evict(pod, sized *corev1.Pod) {
 
 func (u *updater) emit(pod *corev1.Pod, reason, action string, sized *corev1.Pod) {
 	message := fmt.Sprintf("VerticalPodAutoscaler %s %s: %s", u.a.Name, action, describeChange(pod, sized))
-	emit(u.tx, pod, corev1.EventTypeNormal, obstacle{reason, message}, u.now)
-}
-
-func emit(tx *state.Txn, pod *corev1.Pod, eventType string, what obstacle, now time.Time) {
-	event.Emit(tx, event.Event{
-		About:   pod,
-		From:    component,
-		Type:    eventType,
-		Reason:  what.reason,
-		Message: what.message,
-	}, now)
+	event.For(u.tx, pod, component, u.now).Normal(reason, message)
 }
 
 // describeChange returns a text such as "container app requests memory 250Mi instead of 64Mi".

@@ -36,14 +36,8 @@ func (t *task) writeStatus(tx *state.Txn, s certapi.ManagedCertificateStatus) {
 	tx.SetStatus(t.ManagedCertificate)
 }
 
-func (t *task) emit(tx *state.Txn, eventType, reason, message string) {
-	event.Emit(tx, event.Event{
-		About:   t.ManagedCertificate,
-		From:    "cert-manager-certificates-issuing",
-		Type:    eventType,
-		Reason:  reason,
-		Message: message,
-	}, t.now)
+func (t *task) events(tx *state.Txn) event.Recorder {
+	return event.For(tx, t.ManagedCertificate, "cert-manager-certificates-issuing", t.now)
 }
 
 // refresh updates the status, and the Secret's form.
@@ -67,7 +61,7 @@ func (t *task) recordAttempt(tx *state.Txn) {
 	s.RetryTime = timestamp(t.now.Add(retryBackoff.Delay(int(s.FailedIssuanceAttempts))))
 	if t.Issuing().Reason != "Failed" { // a failure stays visible until an attempt succeeds
 		t.setIssuing(&s, metav1.ConditionTrue, "Issuing", "the certificate is being issued")
-		t.emit(tx, corev1.EventTypeNormal, "Issuing", "Issuing certificate")
+		t.events(tx).Normal("Issuing", "Issuing certificate")
 	}
 	t.writeStatus(tx, s)
 }
@@ -80,7 +74,7 @@ func (t *task) recordFailure(tx *state.Txn, message string, wait time.Duration) 
 		s.RetryTime = timestamp(t.now.Add(wait))
 	}
 	if message != t.Issuing().Message {
-		t.emit(tx, corev1.EventTypeWarning, "Failed", message)
+		t.events(tx).Warning("Failed", message)
 	}
 	t.setIssuing(&s, metav1.ConditionFalse, "Failed", message)
 	t.writeStatus(tx, s)
@@ -111,7 +105,7 @@ func (t *task) record(tx *state.Txn, key crypto.Signer, result outcome) {
 	s.Revision++
 	s.RetryTime, s.LastAttemptTime = nil, timestamp(t.now)
 	t.writeStatus(tx, s)
-	t.emit(tx, corev1.EventTypeNormal, "Issuing", "The certificate has been successfully issued")
+	t.events(tx).Normal("Issuing", "The certificate has been successfully issued")
 }
 
 // setChallenges makes the routers serve these responses, and no others, for the Certificate.
