@@ -4,19 +4,22 @@
 // one delays no other. A worker first records a change, then sends it, and then records that it was sent. A leader that
 // dies between the last two steps causes a repeat, with the same message ID.
 //
-// Start at decide, which is pure and holds all policy, and at Service.Run.
+// Start at decide, which is pure and holds all policy, and at Service.Operators.
 package alerts
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mainstay-cluster/mainstay/alerts/receiver"
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -62,7 +65,7 @@ type Webhook struct {
 // Service sends one server's alerts. Safe for concurrent use.
 type Service struct {
 	Config
-	metrics    metrics
+	attempts   *prometheus.CounterVec
 	deliveries *semaphore.Weighted // each delivery holds 1 until it is recorded
 
 	// delivered has the ID of the leader's last message to each receiver, by name. If a term ends before a delivery is
@@ -72,53 +75,76 @@ type Service struct {
 
 // New returns a Service. Register it to export its metrics.
 func New(cfg Config) *Service {
-	return &Service{Config: cfg, metrics: newMetrics(), deliveries: semaphore.NewWeighted(allDeliveries)}
+	return &Service{Config: cfg, attempts: newAttemptCounter(), deliveries: semaphore.NewWeighted(allDeliveries)}
 }
 
-// Run sends alerts and heartbeats until ctx is done. Only the leader may call it, once the store has all running Pods.
-func (s *Service) Run(ctx context.Context) error {
-	if err := s.Store.Await(ctx, hasRecords); err != nil {
-		return err
+// Operators returns the Operators that send alerts and heartbeats. Only the leader may run them, once the store has all
+// running Pods.
+func (s *Service) Operators() []engine.Operator {
+	routes := func(r state.Reader) []route {
+		if !hasRecords(r) {
+			return nil
+		}
+		return s.routes(r)
 	}
-	workers := newWorkers()
-	defer workers.stop()
-	var observed []health.Check
-	for first := true; ; first = false {
-		view := s.Store.View()
-		routes := s.routes(view)
-		workers.keep(ctx, routes, func(ctx context.Context, name string) { s.newLeaderWorker(name).run(ctx) })
-		if checks := failureChecks(view, routes); first || !slices.EqualFunc(checks, observed, sameCheck) {
-			s.Observe("alerts", checks)
-			observed = checks
-		}
-		if err := s.deleteOrphans(ctx, view, routes); err != nil {
-			return err
-		}
-		if err := s.Store.Await(ctx, func(state.Reader) bool { return s.hasChanged(view) }); err != nil {
-			return err
+	key := state.Key{Name: "records"}
+	addKey := func(_ state.Reader, add func(state.Key)) { add(key) }
+	records := engine.Operator{
+		Name: "alert records",
+		Triggers: []engine.Trigger{
+			engine.Once(key), engine.Any[*object.Cluster](addKey), engine.Any[*object.AlertRecord](addKey),
+		},
+		Next: func(state.Reader, state.Key, time.Time) engine.Task { return engine.Task{Do: s.reviewRecords} },
+	}
+	return []engine.Operator{workerOperator("alerts", routes, s.newLeaderWorker), records}
+}
+
+// workerOperator returns an Operator that keeps a worker for each route, and lets it step. Its keys are their names.
+func workerOperator(name string, routes func(state.Reader) []route, newWorker func(string) *worker) engine.Operator {
+	addRoutes := func(r state.Reader, add func(state.Key)) {
+		for _, route := range routes(r) {
+			add(state.Key{Name: route.Name})
 		}
 	}
+	var workers sync.Map
+	next := func(r state.Reader, key state.Key, _ time.Time) engine.Task {
+		if !hasRoute(routes(r), key.Name) {
+			workers.Delete(key)
+			return engine.Task{}
+		}
+		stored, ok := workers.Load(key)
+		if !ok {
+			stored = newWorker(key.Name)
+			workers.Store(key, stored)
+		}
+		w := stored.(*worker)
+		return engine.Task{At: w.nextStep, Group: key, Do: w.run}
+	}
+	triggers := []engine.Trigger{engine.AtStart(addRoutes), engine.Any[*object.Cluster](addRoutes)}
+	return engine.Operator{Name: name, Triggers: triggers, Next: next}
+}
+
+func hasRoute(routes []route, name string) bool {
+	return slices.ContainsFunc(routes, func(r route) bool { return r.Name == name })
 }
 
 // hasRecords reports whether all servers can store AlertRecords.
 func hasRecords(r state.Reader) bool { return tables.Level(r) >= object.HealthLevel }
 
-func (s *Service) hasChanged(seen *state.Snapshot) bool {
-	now := s.Store.View()
-	return !state.Unchanged[*object.Cluster](seen, now) || !state.Unchanged[*object.AlertRecord](seen, now)
-}
-
-// deleteOrphans deletes the records of receivers that no longer exist.
-func (s *Service) deleteOrphans(ctx context.Context, view state.Reader, routes []route) error {
+// reviewRecords shows failing deliveries in health, and deletes the records of receivers that no longer exist.
+func (s *Service) reviewRecords(ctx context.Context) (again time.Duration, err error) {
+	view := s.Store.View()
+	if !hasRecords(view) {
+		return 0, nil
+	}
+	routes := s.routes(view)
+	s.Observe("alerts", failureChecks(view, routes))
 	for record := range state.List[*object.AlertRecord](view, "") {
-		if slices.ContainsFunc(routes, func(r route) bool { return r.Name == record.Name }) {
-			continue
-		}
-		if err := (storedRecord{s.Store, record.Name}).save(ctx, object.AlertRecordSpec{}); err != nil {
-			s.Log.Debug("cannot delete the alerts of a removed receiver", "receiver", record.Name, "err", err)
+		if !hasRoute(routes, record.Name) {
+			err = errors.Join(err, storedRecord{s.Store, record.Name}.save(ctx, object.AlertRecordSpec{}))
 		}
 	}
-	return context.Cause(ctx)
+	return 0, err
 }
 
 // Pause waits briefly until all deliveries in flight are recorded, and starts no new ones until resume is called. Call
@@ -130,39 +156,4 @@ func (s *Service) Pause(ctx context.Context) (resume func()) {
 		return func() {}
 	}
 	return func() { s.deliveries.Release(allDeliveries) }
-}
-
-// workers runs one goroutine for each receiver.
-type workers struct {
-	stops map[string]func() // by name; each waits for its goroutine
-}
-
-func newWorkers() workers { return workers{stops: map[string]func(){}} }
-
-// keep starts a worker for each route that has none, and stops all other workers.
-func (w workers) keep(ctx context.Context, routes []route, run func(ctx context.Context, name string)) {
-	for name, stop := range w.stops {
-		if !slices.ContainsFunc(routes, func(r route) bool { return r.Name == name }) {
-			stop()
-			delete(w.stops, name)
-		}
-	}
-	for _, r := range routes {
-		if w.stops[r.Name] == nil {
-			ctx, cancel := context.WithCancel(ctx)
-			var running sync.WaitGroup
-			running.Go(func() { run(ctx, r.Name) })
-			w.stops[r.Name] = func() {
-				cancel()
-				running.Wait()
-			}
-		}
-	}
-}
-
-// stop stops all workers, and waits for them.
-func (w workers) stop() {
-	for _, stop := range w.stops {
-		stop()
-	}
 }

@@ -98,7 +98,9 @@ func (f *fixture) start() {
 	})
 	ctx, cancel := context.WithCancel(f.t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { service.Run(ctx) })
+	for _, o := range service.Operators() {
+		running.Go(func() { o.Run(ctx, f.store, service.Log) })
+	}
 	running.Go(func() { service.WatchQuorum(ctx) })
 	f.service, f.stop = service, func() { cancel(); running.Wait() }
 	f.wait(stepInterval / 2) // so that the test never acts at the same instant as a worker

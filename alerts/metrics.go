@@ -2,13 +2,11 @@ package alerts
 
 import "github.com/prometheus/client_golang/prometheus"
 
-type metrics struct{ deliveries *prometheus.CounterVec }
-
-func newMetrics() metrics {
-	return metrics{deliveries: prometheus.NewCounterVec(prometheus.CounterOpts{
+func newAttemptCounter() *prometheus.CounterVec {
+	return prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "mainstay_alert_deliveries_total",
 		Help: "Total number of this server's attempts to send alerts or a heartbeat, by result: success or failure.",
-	}, []string{"receiver", "result"})}
+	}, []string{"receiver", "result"})
 }
 
 var (
@@ -22,7 +20,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (s *Service) Describe(out chan<- *prometheus.Desc) {
-	s.metrics.deliveries.Describe(out)
+	s.attempts.Describe(out)
 	out <- firingAlerts
 	out <- queuedAlerts
 	out <- failingReceiver
@@ -30,7 +28,7 @@ func (s *Service) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (s *Service) Collect(out chan<- prometheus.Metric) {
-	s.metrics.deliveries.Collect(out)
+	s.attempts.Collect(out)
 	for _, r := range s.receivers(s.Store.View()) {
 		failing := 0.0
 		if r.Error != "" {

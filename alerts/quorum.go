@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/health"
@@ -20,28 +21,25 @@ import (
 // WatchQuorum sends the one alert that no leader can send: that there is no leader. Every server runs it until ctx is
 // done. Of the servers that can reach each other, only the first by name fires the alert, and that server resolves it.
 func (s *Service) WatchQuorum(ctx context.Context) error {
-	workers := newWorkers()
-	defer workers.stop()
-	for {
-		view := s.Store.View()
-		routes := slices.DeleteFunc(s.routes(view), func(r route) bool {
+	routes := func(view state.Reader) []route {
+		return slices.DeleteFunc(s.routes(view), func(r route) bool {
 			return len(r.Namespaces) > 0 || r.Type == receiver.TypeHeartbeat
 		})
-		workers.keep(ctx, routes, s.watchQuorumFor)
-		changed := func(state.Reader) bool { return !state.Unchanged[*object.Cluster](view, s.Store.View()) }
-		if err := s.Store.Await(ctx, changed); err != nil {
-			return err
-		}
 	}
+	return workerOperator("quorum alert", routes, s.newQuorumWorker).Run(ctx, s.Store, s.Log)
 }
 
-func (s *Service) watchQuorumFor(ctx context.Context, name string) {
+func (s *Service) newQuorumWorker(name string) *worker {
 	local := s.openLocalRecord(name)
-	w := &worker{Service: s, name: name, records: local}
-	w.confirm = func(context.Context) error { return nil }
-	w.problems = func(ctx context.Context, _ route) ([]*problem, bool) { return s.quorumProblems(ctx, local.load()) }
-	w.isLocal = true
-	w.run(ctx)
+	return &worker{
+		Service:  s,
+		name:     name,
+		records:  local,
+		problems: func(ctx context.Context, _ route) ([]*problem, bool) { return s.quorumProblems(ctx, local.load()) },
+		confirm:  func(context.Context) error { return nil },
+		isLocal:  true,
+		began:    time.Now(),
+	}
 }
 
 func (s *Service) quorumProblems(ctx context.Context, record object.AlertRecordSpec) ([]*problem, bool) {

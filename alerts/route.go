@@ -129,5 +129,3 @@ func failureChecks(view state.Reader, routes []route) (checks []health.Check) {
 	}
 	return checks
 }
-
-func sameCheck(a, b health.Check) bool { return a.Since.Equal(b.Since) && a.Steps[0] == b.Steps[0] }

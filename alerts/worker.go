@@ -43,6 +43,7 @@ type worker struct {
 	isLocal  bool                            // it only watches the quorum; the leader checks the address
 
 	began     time.Time
+	nextStep  time.Time
 	goneSince map[string]time.Time // see progress
 	sentAt    time.Time            // of the last delivery
 	retryAt   time.Time
@@ -68,19 +69,17 @@ func (s *Service) newLeaderWorker(name string) *worker {
 		records:  storedRecord{s.Store, name},
 		problems: current,
 		confirm:  s.Servers.ConfirmLeadership,
+		began:    time.Now(),
 	}
 }
 
-func (w *worker) run(ctx context.Context) {
-	w.began = time.Now()
-	for {
-		if err := w.step(ctx); err != nil && ctx.Err() == nil {
-			w.Log.Debug("cannot advance alerts; retrying", "receiver", w.name, "err", err)
-		}
-		if !backoff.Sleep(ctx, stepInterval) {
-			return
-		}
+// run takes one step. After an error, the next step is the retry.
+func (w *worker) run(ctx context.Context) (again time.Duration, err error) {
+	if err := w.step(ctx); err != nil && ctx.Err() == nil {
+		w.Log.Debug("cannot advance alerts; retrying", "receiver", w.name, "err", err)
 	}
+	w.nextStep = time.Now().Add(stepInterval)
+	return stepInterval, nil
 }
 
 func (w *worker) step(ctx context.Context) error {
@@ -204,7 +203,7 @@ func (w *worker) sendOnce(ctx context.Context, target receiver.Target, m receive
 	if err := target.Send(ctx, m); err != nil {
 		return err
 	}
-	w.metrics.deliveries.WithLabelValues(w.name, "success").Inc()
+	w.attempts.WithLabelValues(w.name, "success").Inc()
 	if len(m.Changes) > 0 {
 		if !w.isLocal { // the quorum alert must not displace the message that the lost quorum left unrecorded
 			w.delivered.Store(w.name, m.ID())
@@ -226,7 +225,7 @@ func (w *worker) fail(ctx context.Context, cause error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	w.metrics.deliveries.WithLabelValues(w.name, "failure").Inc()
+	w.attempts.WithLabelValues(w.name, "failure").Inc()
 	w.failures++
 	delay := retryBackoff.Delay(w.failures)
 	if e, ok := errors.AsType[*receiver.Error](cause); ok {

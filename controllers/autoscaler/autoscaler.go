@@ -1,22 +1,22 @@
 // Package autoscaler implements HorizontalPodAutoscalers: it sets the replicas of workloads based on metrics from the
-// nodes and from Prometheus. Measurements are not in the store, so it runs on a timer instead of following changes.
-// Plans do not run it; package plan applies minReplicas and maxReplicas. Start at Run; decideReplicas is pure and holds
+// nodes and from Prometheus. Measurements are not in the store, so each workload is evaluated periodically. Plans do
+// not run it; package plan applies minReplicas and maxReplicas. Start at Operators; decideReplicas is pure and holds
 // all policy.
 package autoscaler
 
 import (
 	"context"
 	"fmt"
-	"log/slog"
+	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
@@ -38,31 +38,19 @@ const (
 
 type hpa = autoscalingv2.HorizontalPodAutoscaler
 
-// Run scales workloads until ctx is done. reports holds the nodes' usage reports.
-func Run(ctx context.Context, store *state.Store, reports *usage.Table, log *slog.Logger) error {
-	s := &scaler{
-		store:      store,
-		reports:    reports,
-		prometheus: newPrometheus(store),
-		log:        log.With("controller", "autoscaler"),
-	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return runPeriodically(ctx, queryPeriod, s.prometheus.refresh) })
-	g.Go(func() error { return runPeriodically(ctx, syncPeriod, s.syncAll) })
-	return g.Wait()
-}
-
-// runPeriodically calls task immediately and then at each interval, until ctx is done.
-func runPeriodically(ctx context.Context, interval time.Duration, task func(context.Context)) error {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		task(ctx)
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+// Operators returns the Operators that query Prometheus and scale workloads. reports holds the nodes' usage reports.
+func Operators(store *state.Store, reports *usage.Table) []engine.Operator {
+	s := &scaler{store: store, reports: reports, prometheus: newPrometheus(store)}
+	return []engine.Operator{
+		engine.Periodic("prometheus", queryPeriod, s.prometheus.refresh),
+		{
+			Name:     "autoscaler",
+			Triggers: []engine.Trigger{engine.EachIgnoreStatus(targetKey)},
+			Next: func(_ state.Reader, key state.Key, _ time.Time) engine.Task {
+				return engine.Task{Do: func(ctx context.Context) (time.Duration, error) { return s.sync(ctx, key) }}
+			},
+			PerGroup: workers,
+		},
 	}
 }
 
@@ -71,9 +59,11 @@ type scaler struct {
 	store      *state.Store
 	reports    *usage.Table
 	prometheus *prometheus
-	log        *slog.Logger
-	states     map[types.UID]autoscalerState // keyed by autoscaler UID; replaced after each round
+	states     sync.Map // the groupState for each targetKey
 }
+
+// groupState holds the states of one workload's autoscalers, by UID.
+type groupState map[types.UID]autoscalerState
 
 // autoscalerState is the leader's in-memory state of one autoscaler.
 type autoscalerState struct {
@@ -82,113 +72,82 @@ type autoscalerState struct {
 	lastWarning     string    // the message of its last warning Event, while the cause persists
 }
 
-// targetGroup holds the autoscalers that target one workload. Normally there is only one.
-type targetGroup struct {
-	kind        object.Kind
-	key         state.Key
-	autoscalers []*hpa
+// targetKey identifies an autoscaler's workload. Its name is KIND/NAME.
+func targetKey(a *hpa) (state.Key, bool) {
+	ref := a.Spec.ScaleTargetRef
+	return state.Key{Namespace: a.Namespace, Name: ref.Kind + "/" + ref.Name}, true
 }
 
-// groupByTarget returns all autoscalers, grouped by workload.
-func groupByTarget(r state.Reader) (all []targetGroup) {
-	type target struct {
-		kind string
-		key  state.Key
-	}
-	index := map[target]int{}
-	for a := range state.List[*hpa](r, "") {
+// targetGroup returns the autoscalers with a targetKey, and their workload, which is nil if it does not exist. Normally
+// there is only one autoscaler.
+func targetGroup(r state.Reader, key state.Key) (autoscalers []*hpa, target object.Object) {
+	for a := range state.ListBy(r, tables.AutoscalersByTarget, key.String()) {
 		kind, ok := object.ScaleTarget(a)
 		if !ok {
 			continue // validation rejects it
 		}
-		t := target{kind.Kind, state.Key{Namespace: a.Namespace, Name: a.Spec.ScaleTargetRef.Name}}
-		if _, seen := index[t]; !seen {
-			index[t] = len(all)
-			all = append(all, targetGroup{kind: kind, key: t.key})
-		}
-		g := &all[index[t]]
-		g.autoscalers = append(g.autoscalers, a)
-	}
-	return all
-}
-
-// syncAll evaluates every autoscaler once.
-func (s *scaler) syncAll(ctx context.Context) {
-	targets := groupByTarget(s.store.View())
-	newStates := make([][]autoscalerState, len(targets))
-	var group errgroup.Group
-	group.SetLimit(workers)
-	for i, g := range targets {
-		group.Go(func() error {
-			newStates[i] = s.syncGroup(ctx, g)
-			return nil
-		})
-	}
-	_ = group.Wait() // the workers return no errors
-	s.states = map[types.UID]autoscalerState{}
-	for i, g := range targets {
-		for j, a := range g.autoscalers {
-			s.states[a.UID] = newStates[i][j]
+		autoscalers = append(autoscalers, a)
+		if o, ok := state.GetKind(r, kind, state.Key{Namespace: a.Namespace, Name: a.Spec.ScaleTargetRef.Name}); ok {
+			target = o
 		}
 	}
+	return autoscalers, target
 }
 
-// syncGroup evaluates a group in one transaction, and returns the new state of each autoscaler.
-func (s *scaler) syncGroup(ctx context.Context, g targetGroup) []autoscalerState {
-	before := make([]autoscalerState, len(g.autoscalers))
-	for i, a := range g.autoscalers {
-		before[i] = s.states[a.UID]
+// sync evaluates the autoscalers with a targetKey in one transaction.
+func (s *scaler) sync(ctx context.Context, key state.Key) (again time.Duration, err error) {
+	stored, _ := s.states.Load(key)
+	before, _ := stored.(groupState)
+	var after groupState
+	err = s.store.Mutate(ctx, func(tx *state.Txn) { after = s.reconcile(tx, key, before, time.Now()) })
+	if err != nil {
+		return 0, err
 	}
-	var after []autoscalerState
-	err := s.store.Mutate(ctx, func(tx *state.Txn) { after = s.reconcile(tx, g, before, time.Now()) })
-	if err == nil {
-		return after
+	if len(after) == 0 {
+		s.states.Delete(key)
+		return 0, nil
 	}
-	if ctx.Err() == nil {
-		s.log.Warn("scaling failed", "kind", g.kind.Kind, "key", g.key.String(), "err", err, "retry", syncPeriod)
-	}
-	return before
+	s.states.Store(key, after)
+	return syncPeriod, nil
 }
 
 // reconcile scales a workload to the highest replica count that any of its autoscalers recommends, and updates their
 // statuses.
-func (s *scaler) reconcile(tx *state.Txn, g targetGroup, before []autoscalerState, now time.Time) []autoscalerState {
-	for _, a := range g.autoscalers {
-		if live, ok := state.Get[*hpa](tx, state.KeyOf(a)); !ok || live.ResourceVersion != a.ResourceVersion {
-			return before // a commit has changed the autoscaler since the round began
-		}
+func (s *scaler) reconcile(tx *state.Txn, key state.Key, before groupState, now time.Time) groupState {
+	autoscalers, target := targetGroup(tx, key)
+	if len(autoscalers) == 0 {
+		return nil
 	}
-	target, exists := state.GetKind(tx, g.kind, g.key)
 	in := workloadState{now: now, report: s.reports.Get, series: s.prometheus.get}
-	if exists {
+	if target != nil {
 		in.replicas, _ = object.Replicas(target)
 		in.pods = activePodsOf(tx, target)
 	}
-	decisions := make([]decision, len(g.autoscalers))
+	decisions := make([]decision, len(autoscalers))
 	winner := 0
-	for i, a := range g.autoscalers {
-		if !exists {
+	for i, a := range autoscalers {
+		if target == nil {
 			decisions[i] = missingTargetDecision(a, now)
 			continue
 		}
-		decisions[i] = decideReplicas(a, in, before[i].history)
+		decisions[i] = decideReplicas(a, in, before[a.UID].history)
 		if decisions[i].replicas > decisions[winner].replicas {
 			winner = i
 		}
 	}
 	if desired := decisions[winner].replicas; desired != in.replicas {
 		tx.Update(object.WithReplicas(target, desired))
-		for i, a := range g.autoscalers {
+		for i, a := range autoscalers {
 			tx.Require(a) // a concurrent commit may remove the autoscaler and declare replicas instead
 			decisions[i].recordRescale(in.replicas, desired, now)
 		}
 		// The Event is worded as in Kubernetes, because tools parse it.
 		message := fmt.Sprintf("New size: %d; reason: %s", desired, decisions[winner].rescaleReason)
-		event.For(tx, g.autoscalers[winner], component, now).Normal("SuccessfulRescale", message)
+		event.For(tx, autoscalers[winner], component, now).Normal("SuccessfulRescale", message)
 	}
-	after := make([]autoscalerState, len(before))
-	for i, a := range g.autoscalers {
-		after[i] = updateStatus(tx, a, &decisions[i], before[i], now)
+	after := groupState{}
+	for i, a := range autoscalers {
+		after[a.UID] = updateStatus(tx, a, &decisions[i], before[a.UID], now)
 	}
 	return after
 }

@@ -76,7 +76,9 @@ func (s *fixture) addPods() *fixture {
 func (s *fixture) becomeLeader() (stop func()) {
 	s.reports = &usage.Table{}
 	ctx, cancel := context.WithCancel(s.t.Context())
-	go func() { _ = Run(ctx, s.store, s.reports, slog.New(slog.DiscardHandler)) }()
+	for _, o := range Operators(s.store, s.reports) {
+		go func() { _ = o.Run(ctx, s.store, slog.New(slog.DiscardHandler)) }()
+	}
 	return func() {
 		cancel()
 		synctest.Wait()

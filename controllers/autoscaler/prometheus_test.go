@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -87,10 +86,14 @@ func TestAutoscalerQueriesPrometheusService(t *testing.T) {
 		store:      s.store,
 		reports:    &usage.Table{},
 		prometheus: patientPrometheus(s.store),
-		log:        slog.New(slog.DiscardHandler),
 	}
 	leader.prometheus.refresh(t.Context())
-	leader.syncAll(t.Context())
+	for a := range state.List[*hpa](view, "") {
+		key, _ := targetKey(a)
+		if _, err := leader.sync(t.Context(), key); err != nil {
+			t.Fatal(err)
+		}
+	}
 	s.wantReplicas(3, "at 15 requests a Pod")
 	if _, err := tables.ResolveService(s.store.View(), "gone.default.svc.cluster.local:1"); err == nil {
 		t.Error("a Service that does not exist has an address")

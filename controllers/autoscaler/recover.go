@@ -14,13 +14,14 @@ import (
 // rebuilt cluster after the nodes have reported, and before controllers start. The replica count was lost with the
 // store, so the controllers would otherwise stop all Pods beyond minReplicas.
 func Recover(tx *state.Txn) {
-	for _, g := range groupByTarget(tx) {
-		target, ok := state.GetKind(tx, g.kind, g.key)
-		if !ok {
+	for a := range state.List[*hpa](tx, "") {
+		key, _ := targetKey(a)
+		autoscalers, target := targetGroup(tx, key)
+		if target == nil {
 			continue
 		}
 		replicas, _ := object.Replicas(target)
-		_, maxReplicas := object.ScaleBounds(g.autoscalers...)
+		_, maxReplicas := object.ScaleBounds(autoscalers...)
 		if needed := min(replicasInUse(tx, target), maxReplicas); needed > replicas {
 			tx.Update(object.WithReplicas(target, needed))
 		}

@@ -30,6 +30,21 @@ type Operator struct {
 	Recheck time.Duration
 }
 
+// Periodic returns an Operator that calls do at the start, and then at each interval. Use it for work that no change of
+// an object causes.
+func Periodic(name string, interval time.Duration, do func(context.Context)) Operator {
+	task := Task{Do: func(ctx context.Context) (time.Duration, error) {
+		start := time.Now()
+		do(ctx)
+		return max(interval-time.Since(start), Soon), nil
+	}}
+	return Operator{
+		Name:     name,
+		Triggers: []Trigger{Once(state.Key{Name: name})},
+		Next:     func(state.Reader, state.Key, time.Time) Task { return task },
+	}
+}
+
 // Task is work for one key. The zero value means that there is none until the key is triggered.
 type Task struct {
 	At    time.Time // when it is due; zero means now

@@ -127,8 +127,13 @@ func OnDeleteKind(kind object.Kind, keys KeysOf[object.Object]) Trigger {
 
 // Once adds one key at the start. Use it in a controller that then relies on `again`.
 func Once(key state.Key) Trigger {
+	return AtStart(func(_ state.Reader, add func(state.Key)) { add(key) })
+}
+
+// AtStart calls keys at the start, and follows no changes.
+func AtStart(keys func(r state.Reader, add func(state.Key))) Trigger {
 	return Trigger{
-		list: func(_ state.Reader, add func(state.Key)) { add(key) },
+		list: keys,
 		watch: func(*state.Store, state.Version) nextChanges {
 			return func(ctx context.Context, _ func(state.Key)) (bool, error) {
 				<-ctx.Done()

@@ -11,14 +11,18 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
+	"github.com/mainstay-cluster/mainstay/alerts"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -27,6 +31,7 @@ import (
 // watchOperators runs the triggers of all operators. Its result lists those that have woken since the last call.
 func watchOperators(t *testing.T, store *state.Store) (woken func() []string) {
 	r := &Runner{Peers: &peers.Peers{Store: store, Log: slog.New(slog.DiscardHandler)}}
+	r.Usage, r.Alerts = &usage.Table{}, alerts.New(alerts.Config{})
 	r.Metrics = NewMetrics(prometheus.NewRegistry())
 	r.Issuers.CANetwork = func(*object.CertificatesSpec) netguard.Rule { return netguard.Rule{} }
 	ctx, cancel := context.WithCancel(t.Context())
@@ -57,6 +62,7 @@ func TestOperatorsWakeOnlyForWhatTheyRead(t *testing.T) {
 		meta := func(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: "shop", Name: name} }
 		cluster := &object.Cluster{Status: object.ClusterStatus{Level: object.Level}}
 		cluster.Name = "c"
+		cluster.Spec.Alerts = &object.AlertsSpec{Receivers: []object.AlertReceiver{{Name: "ops"}}}
 		issuer := &certapi.Issuer{ObjectMeta: meta("ca")}
 		issuer.Spec.CA = &certapi.CAIssuer{SecretName: "ca-key"}
 		declared := &certapi.ManagedCertificate{ObjectMeta: meta("web")}
@@ -68,9 +74,10 @@ func TestOperatorsWakeOnlyForWhatTheyRead(t *testing.T) {
 		external.Spec.SecretStoreRef.Name, external.Spec.Target.Name = "vault", "db"
 		store := statetest.New(t, cluster)
 		statetest.Put(t, store, issuer, declared, vault, external, &object.Certificate{ObjectMeta: meta("blog-tls")})
+		statetest.Put(t, store, &autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: meta("blog")})
 
 		woken := watchOperators(t, store)
-		if got := woken(); len(got) != 6 {
+		if got := woken(); len(got) != 11 {
 			t.Fatalf("a new term wakes %q, want all", got)
 		}
 		for _, tc := range []struct {
@@ -89,6 +96,11 @@ func TestOperatorsWakeOnlyForWhatTheyRead(t *testing.T) {
 			{&corev1.Secret{ObjectMeta: meta("ca-key")}, []string{"declared certificate", "issuer"}},
 			{&object.CertificateAccount{ObjectMeta: metav1.ObjectMeta{Name: "a"}}, []string{"implied certificate"}},
 			{&object.Machine{ObjectMeta: metav1.ObjectMeta{Name: "m1"}}, []string{"nodepools"}},
+			{&autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: meta("web")}, []string{"autoscaler"}},
+			{&vpaapi.VerticalPodAutoscaler{ObjectMeta: meta("web")}, []string{"vertical-autoscaler"}},
+			{&object.UsageCheckpoint{ObjectMeta: meta("web")}, nil},
+			{&object.UsageCheckpoint{ObjectMeta: meta("gone")}, []string{"vertical-autoscaler"}},
+			{&object.AlertRecord{ObjectMeta: metav1.ObjectMeta{Name: "ops"}}, []string{"alert records"}},
 		} {
 			statetest.Put(t, store, tc.write)
 			if got := woken(); !slices.Equal(got, tc.want) {

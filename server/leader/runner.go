@@ -170,6 +170,7 @@ type Runner struct {
 func (r *Runner) Run(ctx context.Context) error {
 	r.CaughtUp.Store(true) // otherwise this server would not be the leader
 	defer r.Metrics.pools.Reset()
+	defer r.Usage.PutNeeds(nil)
 	r.commits = sched.NewCommits()
 	r.clusterLock = gitsync.NewClusterLock()
 	nodeHeartbeats := r.Heartbeats.BeginTerm()
@@ -191,7 +192,6 @@ func (r *Runner) Run(ctx context.Context) error {
 			return err
 		}
 		r.startControllers(ctx, g, nodeHeartbeats)
-		g.Go(func() error { return r.Alerts.Run(ctx) }) // not earlier: a rebuilt store lacks Pods that do run
 		return nil
 	})
 	return g.Wait()
@@ -236,8 +236,6 @@ func (r *Runner) startGitSync(ctx context.Context, g *errgroup.Group) {
 func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHeartbeats *nodelifecycle.Heartbeats) {
 	g.Go(func() error { return sched.Run(ctx, r.Store, r.commits, r.Log, r.Metrics.sched) })
 	g.Go(func() error { return nodelifecycle.LogEvents(ctx, r.Store, r.Log, r.Metrics.nodes) })
-	g.Go(func() error { return autoscaler.Run(ctx, r.Store, r.Usage, r.Log) })
-	g.Go(func() error { return vertical.Run(ctx, r.Store, r.Usage, sched.ReplacementFits, r.Log) })
 	g.Go(func() error { return usagecheck.Run(ctx, r.Store, r.Usage, r.Health, r.Log) })
 	for _, c := range Controllers(nodeHeartbeats) {
 		g.Go(func() error { return c.Run(ctx, r.Store, r.Log, r.Metrics.engine) })
@@ -247,10 +245,16 @@ func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHe
 
 // operators returns the controllers that have side effects.
 func (r *Runner) operators() []engine.Operator {
-	return append(issuer.Operators(r.Store, r.Issuers, r.Log),
-		externalsecret.Operator(r.Store, r.ExternalSecrets, r.Log),
-		clusterbackup.Operator(r.Store, r.ClusterBackup, r.Log),
-		nodepools.Operator(r.Store, r.NodePools, r.Metrics.pools, r.Log),
+	return slices.Concat(
+		issuer.Operators(r.Store, r.Issuers, r.Log),
+		autoscaler.Operators(r.Store, r.Usage),
+		r.Alerts.Operators(),
+		[]engine.Operator{
+			vertical.Operator(r.Store, r.Usage, sched.ReplacementFits),
+			externalsecret.Operator(r.Store, r.ExternalSecrets, r.Log),
+			clusterbackup.Operator(r.Store, r.ClusterBackup, r.Log),
+			nodepools.Operator(r.Store, r.NodePools, r.Metrics.pools, r.Log),
+		},
 	)
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -37,6 +38,10 @@ var (
 	ReplicaSetsByOwner = state.NewIndex("owner", controllerUID[*appsv1.ReplicaSet])
 	// RevisionsByOwner finds ControllerRevisions by the uid of their controller.
 	RevisionsByOwner = state.NewIndex("owner", controllerUID[*appsv1.ControllerRevision])
+	// AutoscalersByTarget finds HorizontalPodAutoscalers by the namespace/kind/name of their workload.
+	AutoscalersByTarget = state.NewIndex("target", func(a *autoscalingv2.HorizontalPodAutoscaler) []string {
+		return []string{a.Namespace + "/" + a.Spec.ScaleTargetRef.Kind + "/" + a.Spec.ScaleTargetRef.Name}
+	})
 	// SlicesByService finds EndpointSlices by the namespace/name of their Service.
 	SlicesByService = state.NewIndex("service", func(s *discoveryv1.EndpointSlice) []string {
 		return []string{s.Namespace + "/" + s.Labels[discoveryv1.LabelServiceName]}
@@ -202,6 +207,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, RevisionsByOwner)
 	state.AddIndex(s, JobsByOwner)
 	state.AddIndex(s, OrphanJobPods)
+	state.AddIndex(s, AutoscalersByTarget)
 	state.AddIndex(s, SlicesByService)
 	state.AddIndex(s, PodsByClaim)
 	state.AddIndex(s, VolumesByClaim)

@@ -2,7 +2,6 @@ package vertical
 
 import (
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -86,7 +85,7 @@ func (c *cluster) changeLeader() {
 		learner: newLearner(c.store.View(), &usage.Table{}, time.Now()),
 		store:   c.store,
 		fits:    sched.ReplacementFits,
-		log:     slog.New(slog.NewTextHandler(c.t.Output(), nil)),
+		states:  map[state.Key]autoscalerState{},
 	}
 }
 
@@ -96,10 +95,27 @@ func (c *cluster) run(total, step time.Duration) {
 		c.settle()
 		statetest.Update(c.t, c.store, c.runNodes)
 		c.settle()
-		c.scaler.syncAll(c.t.Context(), time.Now())
+		c.syncAll()
 		time.Sleep(step)
 	}
 	c.settle()
+}
+
+// syncAll does the Tasks of one period: the sample, then each autoscaler, then each checkpoint without one.
+func (c *cluster) syncAll() {
+	sync := func(key state.Key) {
+		if _, err := c.scaler.sync(c.t.Context(), key); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	sync(sampleKey)
+	view := c.store.View()
+	for a := range state.List[*vpa](view, "") {
+		sync(state.KeyOf(a))
+	}
+	for checkpoint := range state.List[*object.UsageCheckpoint](view, "") {
+		addIfUnused(view, checkpoint, sync)
+	}
 }
 
 func (c *cluster) runFor(d time.Duration) { c.run(d, syncPeriod) }

@@ -1,12 +1,11 @@
 // Package vertical implements VerticalPodAutoscalers. It learns what the containers of all workloads use, writes the
 // recommendations, and resizes or evicts the Pods that are too far from them. New Pods get their size from package
-// admission, so plans show it too. Measurements are not in the store, so Run works on a timer. Start at Run;
-// history.recommend and updater.update hold the policy.
+// admission, so plans show it too. Measurements are not in the store, so each autoscaler is evaluated periodically.
+// Start at Operator; history.recommend and updater.update hold the policy.
 package vertical
 
 import (
 	"context"
-	"log/slog"
 	"math"
 	"slices"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -44,26 +44,36 @@ type vpa = vpaapi.VerticalPodAutoscaler
 // FitsFunc is sched.ReplacementFits.
 type FitsFunc func(r state.Reader) func(changed *corev1.Pod) bool
 
-// Run learns and scales until ctx is done. It reads the nodes' reports from reports, and publishes there what
-// containers need.
-func Run(ctx context.Context, store *state.Store, reports *usage.Table, fits FitsFunc, log *slog.Logger) error {
+// sampleKey is the key of the Task that learns. Every other key is that of an autoscaler.
+var sampleKey = state.Key{Name: "sample"}
+
+// Operator returns the Operator that learns and scales. It reads the nodes' reports from reports, and publishes there
+// what containers need.
+func Operator(store *state.Store, reports *usage.Table, fits FitsFunc) engine.Operator {
 	s := &scaler{
 		learner: newLearner(store.View(), reports, time.Now()),
 		store:   store,
 		fits:    fits,
-		log:     log.With("controller", "vertical-autoscaler"),
+		states:  map[state.Key]autoscalerState{},
 	}
 	reports.PutNeeds(s.needs())
-	defer reports.PutNeeds(nil)
-	ticker := time.NewTicker(syncPeriod)
-	defer ticker.Stop()
-	for {
-		s.syncAll(ctx, time.Now())
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+	return engine.Operator{
+		Name: "vertical-autoscaler",
+		Triggers: []engine.Trigger{
+			engine.Once(sampleKey),
+			engine.EachIgnoreStatus(engine.Self[*vpa]),
+			engine.EachMany(addIfUnused),
+		},
+		Next: func(_ state.Reader, key state.Key, _ time.Time) engine.Task {
+			return engine.Task{Do: func(ctx context.Context) (time.Duration, error) { return s.sync(ctx, key) }}
+		},
+		PerGroup: 1, // Tasks share the scaler, and each autoscaler must see the room that the others have taken
+	}
+}
+
+func addIfUnused(r state.Reader, c *object.UsageCheckpoint, add func(state.Key)) {
+	if _, isUsed := state.Get[*vpa](r, state.KeyOf(c)); !isUsed {
+		add(state.KeyOf(c))
 	}
 }
 
@@ -72,12 +82,12 @@ type scaler struct {
 	*learner
 	store  *state.Store
 	fits   FitsFunc
-	log    *slog.Logger
-	states map[types.UID]autoscalerState // by autoscaler; replaced after each round
+	states map[state.Key]autoscalerState
 }
 
 // autoscalerState is the leader's in-memory state of one autoscaler.
 type autoscalerState struct {
+	uid                 types.UID
 	statusWrittenAt     time.Time
 	checkpointWrittenAt time.Time
 	resizedAt           time.Time // when a Pod was last resized in place
@@ -85,40 +95,38 @@ type autoscalerState struct {
 	blocked             obstacle
 }
 
-// syncAll evaluates every autoscaler once. They take turns, so that each sees the room that the others have taken.
-func (s *scaler) syncAll(ctx context.Context, now time.Time) {
-	view := s.store.View()
-	s.sampleIfDue(view, now)
-	states := map[types.UID]autoscalerState{}
-	for a := range state.List[*vpa](view, "") {
-		next := s.states[a.UID]
-		states[a.UID] = next
-		if s.write(ctx, a, func(tx *state.Txn) { next = s.reconcile(tx, state.KeyOf(a), s.states[a.UID], now) }) {
-			states[a.UID] = next
-		}
+// sync takes a sample, evaluates an autoscaler, or deletes the checkpoint of one that is gone.
+func (s *scaler) sync(ctx context.Context, key state.Key) (again time.Duration, err error) {
+	now := time.Now()
+	if key == sampleKey {
+		s.sampleIfDue(s.store.View(), now)
+		return syncPeriod, nil
 	}
-	s.states = states
-	for c := range state.List[*object.UsageCheckpoint](view, "") {
-		if _, isUsed := state.Get[*vpa](view, state.KeyOf(c)); !isUsed {
-			s.write(ctx, c, func(tx *state.Txn) { tx.Delete(c) })
-		}
+	var next autoscalerState
+	err = s.store.Mutate(ctx, func(tx *state.Txn) { next = s.reconcile(tx, key, s.states[key], now) })
+	if err != nil {
+		return 0, err
 	}
+	if next.uid == "" {
+		delete(s.states, key)
+		return 0, nil
+	}
+	s.states[key] = next
+	return syncPeriod, nil
 }
 
-// write reports whether a transaction has succeeded. The next round is the retry.
-func (s *scaler) write(ctx context.Context, about object.Object, fn func(*state.Txn)) bool {
-	err := s.store.Mutate(ctx, func(tx *state.Txn) { fn(tx) })
-	if err != nil && ctx.Err() == nil {
-		s.log.Warn("scaling failed", "key", state.KeyOf(about).String(), "err", err, "retry", syncPeriod)
-	}
-	return err == nil
-}
-
-// reconcile updates one autoscaler's status, Pods and checkpoint. It is safe to repeat after a conflict.
+// reconcile updates one autoscaler's status, Pods and checkpoint. It is safe to repeat after a conflict. It returns the
+// zero state if the autoscaler is gone.
 func (s *scaler) reconcile(tx *state.Txn, key state.Key, last autoscalerState, now time.Time) autoscalerState {
 	stored, ok := state.Get[*vpa](tx, key)
 	if !ok {
-		return last
+		if checkpoint, ok := state.Get[*object.UsageCheckpoint](tx, key); ok {
+			tx.Delete(checkpoint)
+		}
+		return autoscalerState{}
+	}
+	if last.uid != stored.UID {
+		last = autoscalerState{uid: stored.UID}
 	}
 	a, workload := stored.DeepCopy(), targetOf(tx, stored)
 	if workload == nil { // lint rejects this, but a rollback may delete only the workload
