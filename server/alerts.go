@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/alerts"
-	"github.com/mainstay-cluster/mainstay/alerts/receiver"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/server/peers"

@@ -13,12 +13,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/mainstay-cluster/mainstay/alerts"
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/audit"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret"
 	"github.com/mainstay-cluster/mainstay/controllers/nodepools"
 	"github.com/mainstay-cluster/mainstay/forge"

@@ -23,7 +23,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/alerts"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/mainstay-cluster/mainstay/alerts"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 )
 

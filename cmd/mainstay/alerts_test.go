@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mainstay-cluster/mainstay/alerts"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 )
 
 func TestAlertsListsReceiversAndProblems(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/cluster/event"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/rest"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"

@@ -9,7 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/alerts/receiver"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/rest"
 	"github.com/mainstay-cluster/mainstay/internal/object"

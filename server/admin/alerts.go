@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/mainstay-cluster/mainstay/alerts"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
-	"github.com/mainstay-cluster/mainstay/alerts"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"

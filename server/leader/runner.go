@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/uuid"
 
-	"github.com/mainstay-cluster/mainstay/alerts"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/controllers/autoscaler"
 	"github.com/mainstay-cluster/mainstay/controllers/autoscaler/vertical"
 	"github.com/mainstay-cluster/mainstay/controllers/backup"

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/alerts/receiver"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/object"

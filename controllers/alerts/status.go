@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/alerts/receiver"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"

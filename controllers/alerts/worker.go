@@ -7,8 +7,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 
-	"github.com/mainstay-cluster/mainstay/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
