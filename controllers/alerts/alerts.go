@@ -9,7 +9,6 @@ package alerts
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -87,16 +86,10 @@ func (s *Service) Operators() []engine.Operator {
 		}
 		return s.routes(r)
 	}
-	key := state.Key{Name: "records"}
-	addKey := func(_ state.Reader, add func(state.Key)) { add(key) }
-	records := engine.Operator{
-		Name: "alert records",
-		Triggers: []engine.Trigger{
-			engine.Once(key), engine.Any[*object.Cluster](addKey), engine.Any[*object.AlertRecord](addKey),
-		},
-		Next: func(state.Reader, state.Key, time.Time) engine.Task { return engine.Task{Do: s.reviewRecords} },
+	return []engine.Operator{
+		workerOperator("alerts", routes, s.newLeaderWorker),
+		engine.Periodic("alert records", stepInterval, s.reviewRecords), // AlertRecords have no feed
 	}
-	return []engine.Operator{workerOperator("alerts", routes, s.newLeaderWorker), records}
 }
 
 // workerOperator returns an Operator that keeps a worker for each route, and lets it step. Its keys are their names.
@@ -132,19 +125,21 @@ func hasRoute(routes []route, name string) bool {
 func hasRecords(r state.Reader) bool { return tables.Level(r) >= object.HealthLevel }
 
 // reviewRecords shows failing deliveries in health, and deletes the records of receivers that no longer exist.
-func (s *Service) reviewRecords(ctx context.Context) (again time.Duration, err error) {
+func (s *Service) reviewRecords(ctx context.Context) {
 	view := s.Store.View()
 	if !hasRecords(view) {
-		return 0, nil
+		return
 	}
 	routes := s.routes(view)
 	s.Observe("alerts", failureChecks(view, routes))
 	for record := range state.List[*object.AlertRecord](view, "") {
-		if !hasRoute(routes, record.Name) {
-			err = errors.Join(err, storedRecord{s.Store, record.Name}.save(ctx, object.AlertRecordSpec{}))
+		if hasRoute(routes, record.Name) {
+			continue
+		}
+		if err := (storedRecord{s.Store, record.Name}).save(ctx, object.AlertRecordSpec{}); err != nil {
+			s.Log.Debug("cannot delete the alerts of a removed receiver", "receiver", record.Name, "err", err)
 		}
 	}
-	return 0, err
 }
 
 // Pause waits briefly until all deliveries in flight are recorded, and starts no new ones until resume is called. Call

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"iter"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -142,6 +143,16 @@ func AtStart(keys func(r state.Reader, add func(state.Key))) Trigger {
 		},
 	}
 }
+
+// AddKeys adds the key of each object.
+func AddKeys[T object.Object](objects iter.Seq[T], add func(state.Key)) {
+	for o := range objects {
+		add(state.KeyOf(o))
+	}
+}
+
+// All adds the keys of all objects of a kind.
+func All[T object.Object](r state.Reader, add func(state.Key)) { AddKeys(state.List[T](r, ""), add) }
 
 // Self returns the object's own key.
 func Self[T object.Object](o T) (state.Key, bool) { return state.KeyOf(o), true }

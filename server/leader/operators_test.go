@@ -98,9 +98,6 @@ func TestOperatorsWakeOnlyForWhatTheyRead(t *testing.T) {
 			{&object.Machine{ObjectMeta: metav1.ObjectMeta{Name: "m1"}}, []string{"nodepools"}},
 			{&autoscalingv2.HorizontalPodAutoscaler{ObjectMeta: meta("web")}, []string{"autoscaler"}},
 			{&vpaapi.VerticalPodAutoscaler{ObjectMeta: meta("web")}, []string{"vertical-autoscaler"}},
-			{&object.UsageCheckpoint{ObjectMeta: meta("web")}, nil},
-			{&object.UsageCheckpoint{ObjectMeta: meta("gone")}, []string{"vertical-autoscaler"}},
-			{&object.AlertRecord{ObjectMeta: metav1.ObjectMeta{Name: "ops"}}, []string{"alert records"}},
 		} {
 			statetest.Put(t, store, tc.write)
 			if got := woken(); !slices.Equal(got, tc.want) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -77,6 +78,7 @@ func runScaledCluster(t *testing.T, host *runtimetest.Fake, dir string) (store *
 		Health:  health.NewMonitor(store),
 		Metrics: NewMetrics(prometheus.NewRegistry()),
 	}
+	d.Alerts = alerts.New(alerts.Config{Store: store, Observe: d.Health.Observe, Log: log})
 	leader := apiserver.New(apiserver.Config{Store: store, Log: log, Usage: d.Usage})
 	follower := apiserver.New(apiserver.Config{
 		Store:           store,

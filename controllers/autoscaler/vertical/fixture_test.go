@@ -2,6 +2,7 @@ package vertical
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -101,7 +102,7 @@ func (c *cluster) run(total, step time.Duration) {
 	c.settle()
 }
 
-// syncAll does the Tasks of one period: the sample, then each autoscaler, then each checkpoint without one.
+// syncAll does the Tasks of one period: the sample, then each autoscaler or checkpoint.
 func (c *cluster) syncAll() {
 	sync := func(key state.Key) {
 		if _, err := c.scaler.sync(c.t.Context(), key); err != nil {
@@ -109,12 +110,12 @@ func (c *cluster) syncAll() {
 		}
 	}
 	sync(sampleKey)
-	view := c.store.View()
-	for a := range state.List[*vpa](view, "") {
-		sync(state.KeyOf(a))
-	}
-	for checkpoint := range state.List[*object.UsageCheckpoint](view, "") {
-		addIfUnused(view, checkpoint, sync)
+	keys := map[state.Key]bool{}
+	add := func(key state.Key) { keys[key] = true }
+	engine.All[*vpa](c.store.View(), add)
+	engine.All[*object.UsageCheckpoint](c.store.View(), add)
+	for _, key := range slices.SortedFunc(maps.Keys(keys), state.Key.Compare) {
+		sync(key)
 	}
 }
 

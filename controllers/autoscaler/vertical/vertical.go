@@ -62,18 +62,12 @@ func Operator(store *state.Store, reports *usage.Table, fits FitsFunc) engine.Op
 		Triggers: []engine.Trigger{
 			engine.Once(sampleKey),
 			engine.EachIgnoreStatus(engine.Self[*vpa]),
-			engine.EachMany(addIfUnused),
+			engine.AtStart(engine.All[*object.UsageCheckpoint]), // the autoscaler may be gone
 		},
 		Next: func(_ state.Reader, key state.Key, _ time.Time) engine.Task {
 			return engine.Task{Do: func(ctx context.Context) (time.Duration, error) { return s.sync(ctx, key) }}
 		},
 		PerGroup: 1, // Tasks share the scaler, and each autoscaler must see the room that the others have taken
-	}
-}
-
-func addIfUnused(r state.Reader, c *object.UsageCheckpoint, add func(state.Key)) {
-	if _, isUsed := state.Get[*vpa](r, state.KeyOf(c)); !isUsed {
-		add(state.KeyOf(c))
 	}
 }
 
