@@ -63,15 +63,11 @@ func findCluster(ctx context.Context, host, label string) (string, error) {
 		return "", err
 	}
 	defer cli.Close()
-	ctx, cancel := withTimeout(ctx, shortTimeout, "list containers")
-	defer cancel()
+	ctx, endCall := beginCall(ctx, shortTimeout, "list containers")
 	options := container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", label))}
 	containers, err := cli.ContainerList(ctx, options)
-	if err != nil {
-		return "", fmt.Errorf("list containers: %w", causeOr(ctx, err))
-	}
-	if len(containers) == 0 {
-		return "", nil
+	if err := endCall(err); err != nil || len(containers) == 0 {
+		return "", err
 	}
 	return containers[0].Labels[labelCluster], nil
 }
@@ -147,6 +143,21 @@ func withTimeout(ctx context.Context, limit time.Duration, operation string) (co
 	return context.WithTimeoutCause(ctx, limit, errTimeout)
 }
 
+// beginCall limits the time of a single call to the engine. endCall must follow: it takes the call's error, releases
+// the context, and returns the error with the operation as its prefix, or nil.
+func beginCall(
+	ctx context.Context, limit time.Duration, operation string,
+) (_ context.Context, endCall func(error) error) {
+	ctx, cancel := withTimeout(ctx, limit, operation)
+	return ctx, func(err error) error {
+		defer cancel()
+		if err == nil {
+			return nil
+		}
+		return fmt.Errorf("%s: %w", operation, causeOr(ctx, err))
+	}
+}
+
 // causeOr returns ctx's cause in place of err if ctx has ended. It returns nil if err is nil.
 func causeOr(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
@@ -155,7 +166,7 @@ func causeOr(ctx context.Context, err error) error {
 	return err
 }
 
-// ignoreNotFound returns nil if the error means that the container does not exist.
+// ignoreNotFound returns nil if the error means that the container or volume does not exist.
 func ignoreNotFound(err error) error {
 	if cerrdefs.IsNotFound(err) {
 		return nil
@@ -164,13 +175,9 @@ func ignoreNotFound(err error) error {
 }
 
 func (e *engine) info(ctx context.Context) (system.Info, error) {
-	ctx, cancel := withTimeout(ctx, readTimeout, "docker info")
-	defer cancel()
+	ctx, endCall := beginCall(ctx, readTimeout, "docker info")
 	engine, err := e.cli().Info(ctx)
-	if err != nil {
-		return system.Info{}, fmt.Errorf("docker info: %w", causeOr(ctx, err))
-	}
-	return engine, nil
+	return engine, endCall(err)
 }
 
 // engineSettings holds settings of the engine, as of the last call to Info.

@@ -13,13 +13,9 @@ import (
 
 // list returns this cluster's containers that have all the given labels.
 func (e *engine) list(ctx context.Context, labels ...string) ([]container.Summary, error) {
-	ctx, cancel := withTimeout(ctx, readTimeout, "list containers")
-	defer cancel()
+	ctx, endCall := beginCall(ctx, readTimeout, "list containers")
 	list, err := e.cli().ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter(labels...)})
-	if err != nil {
-		return nil, fmt.Errorf("list containers: %w", causeOr(ctx, err))
-	}
-	return slices.DeleteFunc(list, e.hasInheritedLabels), nil
+	return slices.DeleteFunc(list, e.hasInheritedLabels), endCall(err)
 }
 
 // hasInheritedLabels reports whether a container merely inherited its labels: `docker commit` stores them in an image,
@@ -51,13 +47,9 @@ func (e *engine) hasInheritedLabels(c container.Summary) bool {
 const maxCreationDelay = 10 * time.Second
 
 func (e *engine) inspect(ctx context.Context, id string) (container.InspectResponse, error) {
-	ctx, cancel := withTimeout(ctx, readTimeout, "inspect container "+id)
-	defer cancel()
+	ctx, endCall := beginCall(ctx, readTimeout, "inspect container "+id)
 	inspected, err := e.cli().ContainerInspect(ctx, id)
-	if err != nil {
-		return inspected, fmt.Errorf("inspect container %s: %w", id, causeOr(ctx, err))
-	}
-	return inspected, nil
+	return inspected, endCall(err)
 }
 
 // create creates a container, or adopts an existing container with the same name and labels. Such a container is left
@@ -71,8 +63,11 @@ func (e *engine) create(
 	created, err := e.cli().ContainerCreate(createCtx, config, hostConfig, nil, nil, name)
 	if cerrdefs.IsConflict(err) {
 		adopted, err = e.adopt(ctx, name, config, hostConfig)
-		if adopted != nil || err != nil {
-			return idOf(adopted), adopted, err
+		if err != nil {
+			return "", nil, err
+		}
+		if adopted != nil {
+			return adopted.ID, adopted, nil
 		}
 		created, err = e.cli().ContainerCreate(createCtx, config, hostConfig, nil, nil, name)
 	}
@@ -80,13 +75,6 @@ func (e *engine) create(
 		return "", nil, fmt.Errorf("create container %s: %w", name, causeOr(createCtx, err))
 	}
 	return created.ID, nil, nil
-}
-
-func idOf(c *container.InspectResponse) string {
-	if c == nil {
-		return ""
-	}
-	return c.ID
 }
 
 // adopt returns the existing container of that name if it matches the configuration. If that container was
@@ -141,12 +129,8 @@ func (e *engine) unpause(ctx context.Context, id string) error {
 	if err != nil || !c.State.Paused {
 		return ignoreNotFound(err)
 	}
-	ctx, cancel := withTimeout(ctx, changeTimeout, "unpause container "+id)
-	defer cancel()
-	if err := e.cli().ContainerUnpause(ctx, id); err != nil && !cerrdefs.IsNotFound(err) {
-		return fmt.Errorf("unpause container %s: %w", id, causeOr(ctx, err))
-	}
-	return nil
+	ctx, endCall := beginCall(ctx, changeTimeout, "unpause container "+id)
+	return endCall(ignoreNotFound(e.cli().ContainerUnpause(ctx, id)))
 }
 
 // forceRemove kills and removes a container.
@@ -155,13 +139,9 @@ func (e *engine) forceRemove(ctx context.Context, id string) error {
 }
 
 func (e *engine) remove(ctx context.Context, id string, options container.RemoveOptions) error {
-	ctx, cancel := withTimeout(ctx, changeTimeout, "remove container "+id)
-	defer cancel()
 	if !options.RemoveVolumes {
 		e.log.Warn("anonymous volumes are kept: their data could not be saved", "container", id)
 	}
-	if err := e.cli().ContainerRemove(ctx, id, options); err != nil && !cerrdefs.IsNotFound(err) {
-		return fmt.Errorf("remove container %s: %w", id, causeOr(ctx, err))
-	}
-	return nil
+	ctx, endCall := beginCall(ctx, changeTimeout, "remove container "+id)
+	return endCall(ignoreNotFound(e.cli().ContainerRemove(ctx, id, options)))
 }

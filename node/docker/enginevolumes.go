@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 
-	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/versions"
 	enginevolume "github.com/docker/docker/api/types/volume"
@@ -129,16 +128,12 @@ func (ev *engineVolumes) checkOwner(v *enginevolume.Volume) error {
 
 // inspectVolume returns a Docker volume, or nil if it does not exist.
 func (e *engine) inspectVolume(ctx context.Context, name string) (*enginevolume.Volume, error) {
-	ctx, cancel := withTimeout(ctx, readTimeout, "inspect volume "+name)
-	defer cancel()
+	ctx, endCall := beginCall(ctx, readTimeout, "inspect volume "+name)
 	v, err := e.cli().VolumeInspect(ctx, name)
-	if cerrdefs.IsNotFound(err) {
-		return nil, nil
-	}
 	if err != nil {
-		return nil, fmt.Errorf("inspect volume %s: %w", name, causeOr(ctx, err))
+		return nil, endCall(ignoreNotFound(err))
 	}
-	return &v, nil
+	return &v, endCall(nil)
 }
 
 // driverOptions returns the driver of a PersistentVolume and its options.
@@ -175,13 +170,9 @@ func isShareable(driver string, options map[string]string) bool {
 // listVolumes returns the cluster's Docker volumes that have a label.
 func (e *engine) listVolumes(ctx context.Context, label string) ([]*enginevolume.Volume, error) {
 	// The engine asks every volume plugin, which may be slow.
-	ctx, cancel := withTimeout(ctx, changeTimeout, "list volumes")
-	defer cancel()
+	ctx, endCall := beginCall(ctx, changeTimeout, "list volumes")
 	list, err := e.cli().VolumeList(ctx, enginevolume.ListOptions{Filters: e.labelFilter(label)})
-	if err != nil {
-		return nil, fmt.Errorf("list volumes: %w", causeOr(ctx, err))
-	}
-	return list.Volumes, nil
+	return list.Volumes, endCall(err)
 }
 
 // listByName returns the cluster's Docker volumes by name, each with the PersistentVolume that it was created for.
@@ -260,12 +251,8 @@ func (ev *engineVolumes) Delete(ctx context.Context, volume string) error {
 }
 
 func (ev *engineVolumes) removeByName(ctx context.Context, name string) error {
-	ctx, cancel := withTimeout(ctx, changeTimeout, "remove volume "+name)
-	defer cancel()
-	if err := ev.engine.cli().VolumeRemove(ctx, name, false); err != nil && !cerrdefs.IsNotFound(err) {
-		return fmt.Errorf("remove volume %s: %w", name, causeOr(ctx, err))
-	}
-	return nil
+	ctx, endCall := beginCall(ctx, changeTimeout, "remove volume "+name)
+	return endCall(ignoreNotFound(ev.engine.cli().VolumeRemove(ctx, name, false)))
 }
 
 // mountOf returns the mount for a Docker volume, or for its subdirectory sub. A source that begins with

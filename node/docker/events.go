@@ -27,52 +27,43 @@ func (pl *podLister) Events(ctx context.Context) iter.Seq2[runtime.Event, error]
 	return func(yield func(runtime.Event, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		if err := pl.engine.reconnect(ctx); err != nil {
-			if ctx.Err() == nil {
-				yield(runtime.Event{}, fmt.Errorf("events: %w", err))
-			}
-			return
+		if err := pl.forwardEvents(ctx, yield); err != nil && ctx.Err() == nil {
+			yield(runtime.Event{}, fmt.Errorf("events: %w", err))
 		}
-		filter := filters.NewArgs(
-			filters.Arg("type", string(events.ContainerEventType)), filters.Arg("type", string(events.ImageEventType)),
-		)
-		for _, action := range followedActions { // a filter by label would exclude the events of images
-			filter.Add("event", string(action))
-		}
-		// The engine sends its response a moment before the subscription starts. With Since, the engine replays the
-		// events in that gap.
-		messages, errs := pl.engine.cli().Events(ctx, events.ListOptions{Filters: filter, Since: timestamp(time.Now())})
-		select {
-		case err := <-errs: // the subscription failed
-			if ctx.Err() == nil {
-				yield(runtime.Event{}, fmt.Errorf("events: %w", err))
-			}
-			return
-		default:
-		}
-		defer pl.engine.cache.followEvents()()
-		if !yield(runtime.Event{}, nil) {
-			return
-		}
-		pl.forwardEvents(ctx, messages, errs, yield)
 	}
 }
 
-// forwardEvents yields events until the stream ends or the caller stops.
-func (pl *podLister) forwardEvents(
-	ctx context.Context, messages <-chan events.Message, errs <-chan error, yield func(runtime.Event, error) bool,
-) {
+// forwardEvents subscribes to the engine's events, and yields them until the stream fails or the caller stops.
+func (pl *podLister) forwardEvents(ctx context.Context, yield func(runtime.Event, error) bool) error {
+	if err := pl.engine.reconnect(ctx); err != nil {
+		return err
+	}
+	filter := filters.NewArgs(
+		filters.Arg("type", string(events.ContainerEventType)), filters.Arg("type", string(events.ImageEventType)),
+	)
+	for _, action := range followedActions { // a filter by label would exclude the events of images
+		filter.Add("event", string(action))
+	}
+	// The engine sends its response a moment before the subscription starts. With Since, the engine replays the
+	// events in that gap.
+	messages, errs := pl.engine.cli().Events(ctx, events.ListOptions{Filters: filter, Since: timestamp(time.Now())})
+	select {
+	case err := <-errs: // the subscription failed
+		return err
+	default:
+	}
+	defer pl.engine.cache.followEvents()()
+	if !yield(runtime.Event{}, nil) {
+		return nil
+	}
 	for {
 		select {
 		case m := <-messages:
 			if e, ours := pl.translateEvent(m); ours && !yield(e, nil) {
-				return
+				return nil
 			}
 		case err := <-errs:
-			if ctx.Err() == nil {
-				yield(runtime.Event{}, fmt.Errorf("events: %w", err))
-			}
-			return
+			return err
 		}
 	}
 }

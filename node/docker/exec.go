@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"log/slog"
 	"strconv"
 	"strings"
 	"sync"
@@ -37,7 +36,6 @@ const (
 // executor runs probes, hooks and sessions in containers, and kills the processes that they leave behind.
 type executor struct {
 	engine  *engine
-	log     *slog.Logger
 	agentID string       // random, and unique for this executor
 	count   atomic.Int64 // commands run so far
 	running sync.Map     // the marks of commands that are still running
@@ -74,7 +72,7 @@ func (ex *executor) exec(
 	if result.ExecID != "" && (err != nil || kind == probeEnv) {
 		matches := func(p *host.Process) bool { return p.Getenv(kind) == mark || ex.isLeftover(id, p) }
 		if err := ex.killExec(context.WithoutCancel(ctx), id, matches, result); err != nil {
-			ex.log.Warn("cannot kill a command's processes; they may still be running", "container", id, "err", err)
+			ex.engine.log.Warn("cannot kill a command's processes; they may still be running", "container", id, "err", err)
 		}
 	}
 	if cerrdefs.IsNotFound(err) {

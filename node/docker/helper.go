@@ -3,7 +3,6 @@ package docker
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -33,13 +32,9 @@ func (hc *helperContainers) createHelper(
 	hostConfig.NetworkMode = "none"
 	hostConfig.CapDrop = []string{"ALL"}
 	hostConfig.LogConfig.Type = "none"
-	ctx, cancel := withTimeout(ctx, changeTimeout, "create container "+name)
-	defer cancel()
+	ctx, endCall := beginCall(ctx, changeTimeout, "create container "+name)
 	created, err := hc.engine.cli().ContainerCreate(ctx, config, hostConfig, nil, nil, name)
-	if err != nil {
-		return "", fmt.Errorf("create container %s: %w", name, causeOr(ctx, err))
-	}
-	return created.ID, nil
+	return created.ID, endCall(err)
 }
 
 // start starts a helper that mounts a Docker volume and does nothing else.
@@ -70,7 +65,7 @@ func (hc *helperContainers) start(
 
 // discard removes a helper, even after ctx has ended.
 func (hc *helperContainers) discard(ctx context.Context, id string) error {
-	return hc.engine.remove(context.WithoutCancel(ctx), id, container.RemoveOptions{RemoveVolumes: true, Force: true})
+	return hc.engine.forceRemove(context.WithoutCancel(ctx), id)
 }
 
 // removeNamed removes the helper of that name, if there is one.

@@ -32,7 +32,7 @@ func (sm *sandboxManager) PortUsers(ctx context.Context, pods ...*corev1.Pod) (h
 		blocking = append(blocking, users.Blocking(p)...)
 	}
 	if err := sm.holders.record(blocking, time.Now()); err != nil {
-		sm.log.Warn("cannot save the ports that Pods must leave to others after a reboot", "err", err)
+		sm.engine.log.Warn("cannot save the ports that Pods must leave to others after a reboot", "err", err)
 	}
 	return users, nil
 }

@@ -107,13 +107,9 @@ func (im *imageManager) forgetMissing(list []image.Summary, listedAt time.Time) 
 }
 
 func (e *engine) inspectImage(ctx context.Context, ref string) (image.InspectResponse, error) {
-	ctx, cancel := withTimeout(ctx, readTimeout, "inspect image "+ref)
-	defer cancel()
+	ctx, endCall := beginCall(ctx, readTimeout, "inspect image "+ref)
 	found, err := e.cli().ImageInspect(ctx, ref)
-	if err != nil {
-		return found, fmt.Errorf("inspect image %s: %w", ref, causeOr(ctx, err))
-	}
-	return found, nil
+	return found, endCall(err)
 }
 
 // pull returns when the engine has the image, or with an error when the pull makes no progress.

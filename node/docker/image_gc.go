@@ -59,11 +59,10 @@ func (im *imageManager) UnusedImages(ctx context.Context, needed []string) ([]ru
 // usedByContainers returns the IDs of the images that any container on the engine uses, including stopped containers
 // and containers that Mainstay did not create.
 func (im *imageManager) usedByContainers(ctx context.Context) (map[string]bool, error) {
-	ctx, cancel := withTimeout(ctx, changeTimeout, "list all containers")
-	defer cancel()
+	ctx, endCall := beginCall(ctx, changeTimeout, "list all containers")
 	list, err := im.engine.cli().ContainerList(ctx, container.ListOptions{All: true})
-	if err != nil {
-		return nil, fmt.Errorf("list all containers: %w", causeOr(ctx, err))
+	if err := endCall(err); err != nil {
+		return nil, err
 	}
 	used := map[string]bool{}
 	for i := range list {

@@ -3,7 +3,6 @@ package docker
 import (
 	"cmp"
 	"context"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"time"
@@ -28,7 +27,6 @@ type podLister struct {
 	logs    *logReader
 	nodeIP  netip.Addr
 	root    string // see Config.Root
-	log     *slog.Logger
 }
 
 // Pods implements runtime.Runtime. It lists the containers and inspects only those that are new or have changed. The
@@ -236,7 +234,7 @@ func (pl *podLister) applyCgroupLimits(c *container.InspectResponse, spec *corev
 		return
 	}
 	if err := host.ApplyCgroupLimits(pl.root, host.FindCgroup(pl.root, c.ID, c.State.Pid), spec); err != nil {
-		pl.log.Warn("cannot set some limits of a container", "container", c.Name, "err", err)
+		pl.engine.log.Warn("cannot set some limits of a container", "container", c.Name, "err", err)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,7 +27,6 @@ type mounter struct {
 	engineVolumes *engineVolumes
 	rescuer       *rescuer
 	etc           *etcFiles
-	log           *slog.Logger
 	imageDirs     sync.Map // the paths of each image's VOLUMEs, by image ID
 }
 
@@ -74,7 +72,7 @@ func (mt *mounter) prepareMounts(
 	}
 	message, err := terminationMount(v, cfg)
 	if err != nil { // running without a termination message is better than not running
-		mt.log.Warn("cannot create the termination message file; starting the container without it",
+		mt.engine.log.Warn("cannot create the termination message file; starting the container without it",
 			"pod", podName(cfg.Pod), "container", cfg.Container.Name, "err", err)
 	} else {
 		mounts = append(mounts, message)

@@ -3,9 +3,7 @@ package docker
 import (
 	"context"
 	"errors"
-	"fmt"
 
-	cerrdefs "github.com/containerd/errdefs"
 	enginevolume "github.com/docker/docker/api/types/volume"
 	"k8s.io/apimachinery/pkg/types"
 )
@@ -29,11 +27,10 @@ func (rs *recordStore) recordVolume(uid types.UID) string {
 // Records implements runtime.Runtime.
 func (rs *recordStore) Records(ctx context.Context) (map[types.UID]string, error) {
 	// The engine asks every volume plugin, which may be slow.
-	ctx, cancel := withTimeout(ctx, changeTimeout, "list records")
-	defer cancel()
+	ctx, endCall := beginCall(ctx, changeTimeout, "list records")
 	list, err := rs.engine.cli().VolumeList(ctx, enginevolume.ListOptions{Filters: rs.engine.labelFilter(labelRecord)})
-	if err != nil {
-		return nil, fmt.Errorf("list records: %w", causeOr(ctx, err))
+	if err := endCall(err); err != nil {
+		return nil, err
 	}
 	records := make(map[types.UID]string, len(list.Volumes))
 	for _, v := range list.Volumes {
@@ -46,24 +43,16 @@ func (rs *recordStore) Records(ctx context.Context) (map[types.UID]string, error
 
 // SaveRecord implements runtime.Runtime.
 func (rs *recordStore) SaveRecord(ctx context.Context, uid types.UID, text string) error {
-	ctx, cancel := withTimeout(ctx, changeTimeout, "save record "+string(uid))
-	defer cancel()
 	labels := map[string]string{labelCluster: rs.engine.cluster, labelRecord: string(uid), labelRecordText: text}
-	options := enginevolume.CreateOptions{Name: rs.recordVolume(uid), Labels: labels}
-	if _, err := rs.engine.cli().VolumeCreate(ctx, options); err != nil {
-		return fmt.Errorf("save record %s: %w", uid, causeOr(ctx, err))
-	}
-	return nil
+	ctx, endCall := beginCall(ctx, changeTimeout, "save record "+string(uid))
+	_, err := rs.engine.cli().VolumeCreate(ctx, enginevolume.CreateOptions{Name: rs.recordVolume(uid), Labels: labels})
+	return endCall(err)
 }
 
 // DeleteRecord implements runtime.Runtime.
 func (rs *recordStore) DeleteRecord(ctx context.Context, uid types.UID) error {
-	ctx, cancel := withTimeout(ctx, changeTimeout, "delete record "+string(uid))
-	defer cancel()
-	if err := rs.engine.cli().VolumeRemove(ctx, rs.recordVolume(uid), false); err != nil && !cerrdefs.IsNotFound(err) {
-		return fmt.Errorf("delete record %s: %w", uid, causeOr(ctx, err))
-	}
-	return nil
+	ctx, endCall := beginCall(ctx, changeTimeout, "delete record "+string(uid))
+	return endCall(ignoreNotFound(rs.engine.cli().VolumeRemove(ctx, rs.recordVolume(uid), false)))
 }
 
 // deleteRecords deletes all records of this cluster.

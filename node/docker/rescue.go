@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,7 +35,6 @@ type rescuer struct {
 	engine        *engine
 	volumes       *volume.Manager
 	engineVolumes *engineVolumes
-	log           *slog.Logger
 	locks         keyedmutex.Map // by storageKey
 	noStrays      atomic.Bool    // no container has a stray volume
 }
@@ -350,9 +348,9 @@ func (r *rescuer) runImport(s strayVolume, job storage.Import, path string) (err
 	}
 	attrs := []any{"pod", podName(s.pod), "container", s.owner.container, "volume", s.volume.Name}
 	if savedPath == job.Dir {
-		r.log.Info("saved the data of an anonymous volume", append(attrs, "path", s.Destination)...)
+		r.engine.log.Info("saved the data of an anonymous volume", append(attrs, "path", s.Destination)...)
 	} else {
-		r.log.Warn("saved the data of an anonymous volume next to its destination, which already holds other data",
+		r.engine.log.Warn("saved the data of an anonymous volume next to its destination, which already holds other data",
 			append(attrs, "path", s.Destination+strings.TrimPrefix(savedPath, job.Dir))...)
 	}
 	return nil

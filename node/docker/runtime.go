@@ -103,7 +103,7 @@ func New(config Config) (*Runtime, error) {
 		engine:      engine,
 		pause:       &sandboxImage{pauseImage: pause, engine: engine},
 		podNetwork:  &podNetwork{cluster: config.Cluster, isolation: config.Isolation, podnet: network},
-		executor:    &executor{engine: engine, log: config.Log, agentID: rand.Text()},
+		executor:    &executor{engine: engine, agentID: rand.Text()},
 		logReader:   &logReader{engine: engine},
 		recordStore: &recordStore{engine: engine},
 		imageManager: &imageManager{
@@ -144,7 +144,7 @@ func (r *Runtime) addVolumes(config Config) {
 func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 	gpus := &gpuAllocator{engine: r.engine, root: config.Root}
 	etc := &etcFiles{volumes: r.volumes, network: r.podNetwork, log: config.Log}
-	rescuer := &rescuer{engine: r.engine, volumes: r.volumes, engineVolumes: r.engineVolumes, log: config.Log}
+	rescuer := &rescuer{engine: r.engine, volumes: r.volumes, engineVolumes: r.engineVolumes}
 	mounter := &mounter{
 		engine:        r.engine,
 		images:        r.imageManager,
@@ -152,7 +152,6 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 		engineVolumes: r.engineVolumes,
 		rescuer:       rescuer,
 		etc:           etc,
-		log:           config.Log,
 	}
 	r.podLister = &podLister{
 		engine:  r.engine,
@@ -162,7 +161,6 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 		logs:    r.logReader,
 		nodeIP:  config.NodeIP,
 		root:    config.Root,
-		log:     config.Log,
 	}
 	r.sandboxManager = &sandboxManager{
 		engine:   r.engine,
@@ -176,7 +174,6 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 		volumes:  r.volumes,
 		rescuer:  rescuer,
 		nodeIP:   config.NodeIP,
-		log:      config.Log,
 		holders:  portHolders{path: filepath.Join(config.DataDir, "port-holders.json")},
 	}
 	r.containerManager = &containerManager{
@@ -208,7 +205,6 @@ func (r *Runtime) addNodeServices(config Config, defaults *containerDefaults) {
 		meter:    usage.New("/"),
 		dataDir:  config.DataDir,
 		root:     config.Root,
-		log:      config.Log,
 	}
 	r.routerManager = &routerManager{
 		engine:   r.engine,

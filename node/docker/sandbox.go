@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/netip"
 	"strconv"
@@ -41,7 +40,6 @@ type sandboxManager struct {
 	volumes  *volume.Manager
 	rescuer  *rescuer
 	nodeIP   netip.Addr
-	log      *slog.Logger
 	owners   sockets.Owners
 	holders  portHolders
 	locks    keyedmutex.Map // by uid: only one call at a time changes a Pod's sandbox

@@ -61,7 +61,7 @@ func (ex *executor) ExecSession(ctx context.Context, id string, command []string
 	result.ExecID = created.ID
 	matches := func(p *host.Process) bool { return p.Getenv(sessionEnv) == mark }
 	if err := ex.killExec(ctx, id, matches, result); err != nil {
-		ex.log.Warn("cannot kill a session's processes; they may still be running", "container", id, "err", err)
+		ex.engine.log.Warn("cannot kill a session's processes; they may still be running", "container", id, "err", err)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("exec in container %s: %w", id, err)

@@ -3,7 +3,6 @@ package docker
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 
@@ -26,7 +25,6 @@ type statsProvider struct {
 	meter    *usage.Meter
 	dataDir  string
 	root     string // see Config.Root
-	log      *slog.Logger
 }
 
 // Conntrack implements runtime.Runtime.
@@ -52,7 +50,7 @@ func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 	}
 	info.ReservedOverhead = host.ReservedMemory(engine.MemTotal)
 	if err := sp.defaults.useSlice(ctx, sp.root, &engine); err != nil {
-		sp.log.Warn("cannot create the systemd slice for Pods; Pods compete with host services for CPU", "err", err)
+		sp.engine.log.Warn("cannot create the systemd slice for Pods; Pods compete with host services for CPU", "err", err)
 	}
 	host.AddDevices(info.Capacity, sp.root)
 	engineDisk, err := host.DiskAt(engine.DockerRootDir)

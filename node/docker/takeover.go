@@ -40,15 +40,11 @@ func waitForTakeover(format string, args ...any) *runtime.WaitError {
 
 // listForeign returns the containers of others that match the filters, the newest first.
 func (e *engine) listForeign(ctx context.Context, options container.ListOptions) ([]container.Summary, error) {
-	ctx, cancel := withTimeout(ctx, readTimeout, "list containers")
-	defer cancel()
+	ctx, endCall := beginCall(ctx, readTimeout, "list containers")
 	list, err := e.cli().ContainerList(ctx, options)
-	if err != nil {
-		return nil, fmt.Errorf("list containers: %w", causeOr(ctx, err))
-	}
 	return slices.DeleteFunc(list, func(c container.Summary) bool {
 		return c.Labels[labelCluster] == e.cluster || c.Labels[labelHelper] != ""
-	}), nil
+	}), endCall(err)
 }
 
 func ofComposeProject(project string) filters.Args {
