@@ -31,6 +31,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/session"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -116,8 +117,8 @@ type agent struct {
 	lastEngineResponse time.Time                // when the engine last responded; guarded by mu
 	network            runtime.Network          // last assigned address ranges, or zero; guarded by mu
 	lastNodeStatus     corev1.NodeStatus        // the node's status as last sent; guarded by mu
-	reregister         chan struct{}            // capacity 1: a server has responded that it does not know the node
-	statusDirty        chan struct{}            // capacity 1: the node's status must be sent immediately
+	reregister         wakeup.Signal            // a server has responded that it does not know the node
+	statusDirty        wakeup.Signal            // the node's status must be sent immediately
 }
 
 // Run runs the agent. It returns nil when ctx is done, after everything it started has returned. Containers keep
@@ -186,8 +187,8 @@ func newAgent(cfg Config) (*agent, error) {
 		cfg:            cfg,
 		deps:           deps,
 		releaseWorkers: sync.OnceFunc(func() { close(deps.released) }),
-		reregister:     make(chan struct{}, 1),
-		statusDirty:    make(chan struct{}, 1),
+		reregister:     wakeup.New(),
+		statusDirty:    wakeup.New(),
 		imagesListed:   make(chan struct{}),
 		prePuller:      newPrePuller(deps),
 		volumes:        newVolumeManager(deps),
@@ -249,7 +250,7 @@ func newWorkerDeps(cfg *Config) *workerDeps {
 		deletedLogs:   cfg.DeletedLogs,
 		metrics:       m,
 		log:           cfg.Log,
-		claimMounted:  make(chan struct{}, 1),
+		claimMounted:  wakeup.New(),
 		released:      make(chan struct{}),
 	}
 }

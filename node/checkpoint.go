@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -33,7 +34,7 @@ const (
 type checkpoint struct {
 	path string // if "", the checkpoint is kept only in memory
 	log  *slog.Logger
-	wake chan struct{} // capacity 1: the file is out of date
+	wake wakeup.Signal // the file is out of date
 
 	mu        sync.Mutex
 	evicted   map[types.UID]evictionRequest // guarded by mu
@@ -52,7 +53,7 @@ type checkpointData struct {
 func loadCheckpoint(dir string, log *slog.Logger) *checkpoint {
 	c := &checkpoint{
 		log:       log,
-		wake:      make(chan struct{}, 1),
+		wake:      wakeup.New(),
 		evicted:   map[types.UID]evictionRequest{},
 		stopped:   map[types.UID][]string{},
 		prePulled: map[string]time.Time{},
@@ -81,7 +82,7 @@ func (c *checkpoint) recordEviction(uid types.UID, request evictionRequest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.evicted[uid] = request
-	notify(c.wake)
+	c.wake.Send()
 }
 
 // eviction returns the request that evicted a Pod, or the zero value if the Pod was not evicted.
@@ -96,7 +97,7 @@ func (c *checkpoint) recordCopyStop(uid types.UID, ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stopped[uid] = ids
-	notify(c.wake)
+	c.wake.Send()
 }
 
 // stoppedForCopy returns what recordCopyStop has set.
@@ -114,7 +115,7 @@ func (c *checkpoint) forgetPods(gone func(types.UID) bool) {
 	for uid := range c.evicted {
 		if gone(uid) {
 			delete(c.evicted, uid)
-			notify(c.wake)
+			c.wake.Send()
 		}
 	}
 }
@@ -126,7 +127,7 @@ func (c *checkpoint) protectImages(images []string) {
 	c.expireImages()
 	for _, image := range images {
 		c.prePulled[image] = time.Now()
-		notify(c.wake)
+		c.wake.Send()
 	}
 }
 
@@ -138,7 +139,7 @@ func (c *checkpoint) releaseImages(images []string) {
 	for _, image := range images {
 		if _, ok := c.prePulled[image]; ok {
 			delete(c.prePulled, image)
-			notify(c.wake)
+			c.wake.Send()
 		}
 	}
 }

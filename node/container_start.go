@@ -96,7 +96,7 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		return w.handleStartError(ctx, req, err)
 	}
 	if usesClaim(req.pod, req.container) {
-		notify(w.claimMounted)
+		w.claimMounted.Send()
 	}
 	w.recorder.normal(req.pod, req.container.Name, "Created", "Container created")
 	w.recorder.normal(req.pod, req.container.Name, "Started", "Container started")

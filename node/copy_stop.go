@@ -41,7 +41,7 @@ func (a *agent) stopPodsForCopy(ctx context.Context, claim types.NamespacedName)
 	}
 	wakeUsers := func() {
 		for _, w := range users() {
-			notify(w.wake)
+			w.wake.Send()
 		}
 	}
 	restart = sync.OnceFunc(func() {

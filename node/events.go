@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -65,7 +66,7 @@ type eventRecorder struct {
 	queued  map[eventKey]bool          // guarded by mu
 	budgets map[types.UID]*eventBudget // guarded by mu
 	last    int64                      // the number in the newest Event's name; guarded by mu
-	wake    chan struct{}              // capacity 1: a token, not a queue
+	wake    wakeup.Signal
 }
 
 func newEventRecorder(node string, client *nodeproto.Client, log *slog.Logger) *eventRecorder {
@@ -76,7 +77,7 @@ func newEventRecorder(node string, client *nodeproto.Client, log *slog.Logger) *
 		seen:    map[eventKey]*corev1.Event{},
 		queued:  map[eventKey]bool{},
 		budgets: map[types.UID]*eventBudget{},
-		wake:    make(chan struct{}, 1),
+		wake:    wakeup.New(),
 	}
 }
 
@@ -176,7 +177,7 @@ func (r *eventRecorder) record(ref corev1.ObjectReference, key eventKey) {
 		delete(r.queued, r.unsent[0])
 		r.unsent = r.unsent[1:]
 	}
-	notify(r.wake)
+	r.wake.Send()
 }
 
 // newEvent returns an Event with a unique name and a count of 0. The caller holds mu.
@@ -236,12 +237,7 @@ func (r *eventRecorder) allow(uid types.UID, now time.Time) bool {
 // run sends Events until ctx is done.
 func (r *eventRecorder) run(ctx context.Context) error {
 	var delay time.Duration
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-r.wake:
-		}
+	for r.wake.Wait(ctx) {
 		for batch := r.takeBatch(); len(batch) > 0; batch = r.takeBatch() {
 			err := r.client.Events(ctx, nodeproto.Events{Node: r.node, Events: r.copyEvents(batch)})
 			delay = r.requeueIfFailed(batch, err, delay)
@@ -250,6 +246,7 @@ func (r *eventRecorder) run(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
 // takeBatch removes and returns the Events to send next, the oldest first.

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -31,15 +32,15 @@ const (
 // evictionManager coordinates the two eviction loops. Disk pressure has a loop of its own, because measuring and
 // cleaning a disk can take minutes, and a shortage of memory cannot wait that long.
 type evictionManager struct {
-	memory   chan struct{} // capacity 1: memory or process IDs are low
-	disk     chan struct{} // capacity 1: a disk is filling up
+	memory   wakeup.Signal // memory or process IDs are low
+	disk     wakeup.Signal // a disk is filling up
 	evicting chan struct{} // capacity 1: full while a Pod is being evicted
 }
 
 func newEvictionManager() evictionManager {
 	return evictionManager{
-		memory:   make(chan struct{}, 1),
-		disk:     make(chan struct{}, 1),
+		memory:   wakeup.New(),
+		disk:     wakeup.New(),
 		evicting: make(chan struct{}, 1),
 	}
 }
@@ -50,14 +51,14 @@ func (a *agent) observePressure(available runtime.Availability, now time.Time) {
 	s := &a.state.Pressure
 	s.observe(available, now)
 	if slices.ContainsFunc(s.Actionable(), isMemoryOrPIDShortage) {
-		notify(a.evictions.memory)
+		a.evictions.memory.Send()
 	}
 	if a.cfg.Eviction.NeedsCleanup(available) {
-		notify(a.evictions.disk)
+		a.evictions.disk.Send()
 	}
 	if a.deps.admission.open(func(c corev1.NodeConditionType) bool { return s.pressureMessage(c, now) == "" }) {
 		for _, w := range a.workers {
-			notify(w.wake)
+			w.wake.Send()
 		}
 	}
 }
@@ -83,25 +84,21 @@ func (a *agent) runDiskEviction(ctx context.Context) error {
 }
 
 // runEvictionLoop runs pass whenever wake has a token, and again after each pass that reports an eviction.
-func (a *agent) runEvictionLoop(ctx context.Context, wake chan struct{}, pass func() (evicted bool)) error {
+func (a *agent) runEvictionLoop(ctx context.Context, wake wakeup.Signal, pass func() (evicted bool)) error {
 	select {
 	case <-ctx.Done():
 	case <-a.deps.released:
 	}
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-wake:
-		}
+	for wake.Wait(ctx) {
 		start := time.Now()
 		if pass() {
 			backoff.Sleep(ctx, postEvictionDelay)
-			notify(wake)
+			wake.Send()
 			continue
 		}
 		backoff.Sleep(ctx, min(evictionSleepFactor*time.Since(start), maxEvictionSleep))
 	}
+	return nil
 }
 
 // measureShortages measures the node and returns the shortages that call for an eviction now and that include selects.

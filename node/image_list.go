@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -26,11 +27,8 @@ func (a *agent) watchImages(ctx context.Context) error {
 	ticker := time.NewTicker(imageListInterval)
 	defer ticker.Stop()
 	for {
-		select {
-		case <-ctx.Done():
+		if !a.deps.relister.imagesChanged.WaitOr(ctx, ticker.C) {
 			return nil
-		case <-a.deps.relister.imagesChanged:
-		case <-ticker.C:
 		}
 		start := time.Now()
 		a.prePuller.verify(ctx)
@@ -48,15 +46,13 @@ func (a *agent) listImages(ctx context.Context) {
 	images, err := a.cfg.Runtime.Images(ctx)
 	if err != nil {
 		a.cfg.Log.Debug("cannot list images", "err", err)
-		notify(a.deps.relister.imagesChanged)
+		a.deps.relister.imagesChanged.Send()
 		return
 	}
 	a.mu.Lock()
 	a.state.Images = images
 	a.mu.Unlock()
-	select {
-	case <-a.imagesListed:
-	default:
+	if !wakeup.IsClosed(a.imagesListed) {
 		close(a.imagesListed)
 	}
 }

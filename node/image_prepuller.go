@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -38,7 +39,7 @@ type prePuller struct {
 	pulls       map[string]*prePull // by wanted image; guarded by mu
 	pulled      []string            // images on the node that are or were wanted, oldest first; guarded by mu
 	activePulls int                 // how many pulls are running; guarded by mu
-	wake        chan struct{}       // capacity 1: a token, not a queue
+	wake        wakeup.Signal
 }
 
 // prePull is the state of one wanted image.
@@ -56,7 +57,7 @@ func newPrePuller(deps *workerDeps) *prePuller {
 		secrets:    deps.prePullSecrets,
 		changed:    func() {},
 		pulls:      map[string]*prePull{},
-		wake:       make(chan struct{}, 1),
+		wake:       wakeup.New(),
 	}
 }
 
@@ -81,7 +82,7 @@ func (p *prePuller) setWanted(images []string) {
 			p.pulls[image] = &prePull{}
 		}
 	}
-	notify(p.wake)
+	p.wake.Send()
 	p.changed()
 }
 
@@ -101,11 +102,8 @@ func (p *prePuller) run(ctx context.Context) error {
 		if retryAt := p.startPulls(ctx, &pulls); !retryAt.IsZero() {
 			due = time.After(time.Until(retryAt))
 		}
-		select {
-		case <-ctx.Done():
+		if !p.wake.WaitOr(ctx, due) {
 			return nil
-		case <-due:
-		case <-p.wake:
 		}
 	}
 }
@@ -143,7 +141,7 @@ func (p *prePuller) pull(ctx context.Context, image string, pull *prePull) {
 	pull.Cancel(nil)
 	pull.Cancel = nil
 	p.activePulls--
-	notify(p.wake)
+	p.wake.Send()
 	if p.pulls[image] != pull || cancelled {
 		return // the image is no longer wanted
 	}
@@ -210,7 +208,7 @@ func (p *prePuller) verify(ctx context.Context) {
 			pull.Done = false
 		}
 		p.mu.Unlock()
-		notify(p.wake)
+		p.wake.Send()
 	}
 }
 

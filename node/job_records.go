@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // jobRecordStore stores the Job results that servers send to the node, so that the servers can recover them after
@@ -22,7 +23,7 @@ import (
 type jobRecordStore struct {
 	rt   runtime.Records
 	log  *slog.Logger
-	wake chan struct{} // capacity 1: unsaved is not empty
+	wake wakeup.Signal // unsaved is not empty
 
 	mu      sync.Mutex
 	records map[types.UID]string // nil until they have been read from the engine; guarded by mu
@@ -33,7 +34,7 @@ func newJobRecordStore(deps *workerDeps) *jobRecordStore {
 	return &jobRecordStore{
 		rt:      deps.rt,
 		log:     deps.log,
-		wake:    make(chan struct{}, 1),
+		wake:    wakeup.New(),
 		unsaved: map[types.UID]bool{},
 	}
 }
@@ -80,18 +81,13 @@ func (s *jobRecordStore) applyChanges(changes *nodeproto.RecordChanges) {
 		delete(s.records, uid)
 		s.unsaved[uid] = true
 	}
-	notify(s.wake)
+	s.wake.Send()
 }
 
 // run writes changes to the engine until ctx is done.
 func (s *jobRecordStore) run(ctx context.Context) error {
 	var delay time.Duration
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-s.wake:
-		}
+	for s.wake.Wait(ctx) {
 		err := s.save(ctx)
 		if err == nil || ctx.Err() != nil {
 			delay = 0
@@ -102,8 +98,9 @@ func (s *jobRecordStore) run(ctx context.Context) error {
 		}
 		delay = retryBackoff.Next(delay)
 		backoff.Sleep(ctx, delay)
-		notify(s.wake)
+		s.wake.Send()
 	}
+	return nil
 }
 
 // save writes all unsaved changes. Changes that cannot be written stay unsaved.

@@ -15,7 +15,7 @@ import (
 const nodeStatusInterval = 10 * time.Second
 
 // requestNodeStatusSync triggers an immediate refresh and report of the node's status.
-func (a *agent) requestNodeStatusSync() { notify(a.statusDirty) }
+func (a *agent) requestNodeStatusSync() { a.statusDirty.Send() }
 
 // runNodeStatusSync keeps the node's own status up to date until ctx is done.
 func (a *agent) runNodeStatusSync(ctx context.Context) error {

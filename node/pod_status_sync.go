@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // syncStatus derives the Pod's status from the observed state, and reports it if it has changed.
@@ -84,10 +85,8 @@ func (w *podWorker) recordBackoff(before, after *corev1.PodStatus) {
 // initialProbesFinished reports whether every running container's readiness probe has a result, and then closes
 // initialProbesDone.
 func (w *podWorker) initialProbesFinished() bool {
-	select {
-	case <-w.initialProbesDone:
+	if wakeup.IsClosed(w.initialProbesDone) {
 		return true
-	default:
 	}
 	for c := range containers(w.desired.Pod) {
 		if last := w.observed.latest(c.Name); last.alive() && !w.observed.healthOf(last).Probed {

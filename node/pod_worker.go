@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/session"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // errSuperseded is why a step ends early when the Pod's removal or eviction has made it pointless.
@@ -42,7 +43,7 @@ type workerDeps struct {
 	metrics       *metrics
 	log           *slog.Logger
 	workers       func() []*podWorker // returns the workers of all Pods on the node
-	claimMounted  chan struct{}       // capacity 1: a container has started with a volume that outlives it
+	claimMounted  wakeup.Signal       // a container has started with a volume that outlives it
 	released      chan struct{}       // closed once workers may act: a server has responded, or the wait timed out
 	allocating    sync.Mutex          // held while a worker allocates resources for a resize, or host ports
 
@@ -70,8 +71,8 @@ type podWorker struct {
 	terminating       bool                    // a server wants the Pod removed, or does not know it; guarded by mu
 	finished          bool                    // the Pod is finished, and will not restart; guarded by mu
 	cancelStep        context.CancelCauseFunc // cancels a step that the Pod's removal makes pointless; guarded by mu
-	wake              chan struct{}           // capacity 1: a token, not a queue
-	initialProbesDone chan struct{}           // closed once the initial readiness probes have results
+	wake              wakeup.Signal
+	initialProbesDone chan struct{} // closed once the initial readiness probes have results
 
 	// The rest belongs to run.
 	desired       desiredState
@@ -96,7 +97,7 @@ func newPodWorker(deps *workerDeps, pod *corev1.Pod) *podWorker {
 		ref:               nodeproto.PodRef{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID},
 		inbox:             inbox{pod: pod},
 		pod:               pod,
-		wake:              make(chan struct{}, 1),
+		wake:              wakeup.New(),
 		initialProbesDone: make(chan struct{}),
 		shutdownDone:      make(chan struct{}),
 		desired:           desiredState{Pod: pod},
@@ -185,12 +186,7 @@ func (w *podWorker) run(ctx context.Context) {
 
 // mayAct reports whether the worker has been released, and is not waiting for a relist.
 func (w *podWorker) mayAct() bool {
-	select {
-	case <-w.released:
-		return w.cache.unblocked()
-	default:
-		return false
-	}
+	return wakeup.IsClosed(w.released) && w.cache.unblocked()
 }
 
 // chooseAction returns the next action, or idle while the retry delay after a failed step lasts.
@@ -213,10 +209,8 @@ func (w *podWorker) waitForChange(
 		due = timer.C
 	}
 	released := w.released
-	select {
-	case <-released:
+	if wakeup.IsClosed(released) {
 		released = nil // a closed channel must wake the worker only once
-	default:
 	}
 	select {
 	case <-ctx.Done():

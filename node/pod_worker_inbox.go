@@ -40,7 +40,7 @@ func (w *podWorker) post(change func(*inbox)) {
 		w.cancelStep(errSuperseded)
 	}
 	w.mu.Unlock()
-	notify(w.wake)
+	w.wake.Send()
 }
 
 // wantsRemoval reports whether the inbox asks for the Pod's removal.
@@ -65,7 +65,7 @@ func (w *podWorker) postProbeResult(r probeResult) {
 // if the relist is new information.
 func (w *podWorker) observeRelist(number uint64, p runtime.Pod) {
 	if w.cache.store(number, p) {
-		notify(w.wake)
+		w.wake.Send()
 	}
 }
 

@@ -71,7 +71,7 @@ func (a *agent) reregisterIfUnknown(err error) {
 	if !isNodeUnknown(err) {
 		return
 	}
-	notify(a.reregister)
+	a.reregister.Send()
 }
 
 // mustReregister reports whether the node must register again.

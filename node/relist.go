@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -38,8 +39,8 @@ type relister struct {
 	rt            runtime.Runtime
 	log           *slog.Logger
 	metrics       *metrics
-	wake          chan struct{} // capacity 1: a token, not a queue
-	imagesChanged chan struct{} // capacity 1: the engine's images have changed
+	wake          wakeup.Signal
+	imagesChanged wakeup.Signal // the engine's images have changed
 
 	mu   sync.Mutex
 	next uint64 // number of the relist that begins next; guarded by mu
@@ -50,8 +51,8 @@ func newRelister(rt runtime.Runtime, log *slog.Logger, m *metrics) *relister {
 		rt:            rt,
 		log:           log,
 		metrics:       m,
-		wake:          make(chan struct{}, 1),
-		imagesChanged: make(chan struct{}, 1),
+		wake:          wakeup.New(),
+		imagesChanged: wakeup.New(),
 		next:          1,
 	}
 }
@@ -66,16 +67,8 @@ func (r *relister) fence() uint64 {
 // request asks for a new relist and returns its number.
 func (r *relister) request() uint64 {
 	n := r.fence()
-	notify(r.wake)
+	r.wake.Send()
 	return n
-}
-
-// notify puts a token into wake, a channel with capacity 1, unless the channel is already full.
-func notify(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
 }
 
 // relist lists all Pods on the engine once. onSlow is passed to watchForSlowEngine.
@@ -98,11 +91,8 @@ func (r *relister) run(ctx context.Context, deliver func(relistResult)) error {
 	ticker := time.NewTicker(relistPeriod)
 	defer ticker.Stop()
 	for {
-		select {
-		case <-ctx.Done():
+		if !r.wake.WaitOr(ctx, ticker.C) {
 			return nil
-		case <-r.wake:
-		case <-ticker.C:
 		}
 		start := time.Now()
 		result := r.relist(ctx, func(slowErr error) { deliver(relistResult{Err: slowErr}) })
@@ -130,7 +120,7 @@ func (r *relister) watchEvents(ctx context.Context, onExit func(e runtime.Event,
 				break
 			}
 			if event.UID == "" {
-				notify(r.imagesChanged)
+				r.imagesChanged.Send()
 			}
 			if event.Images {
 				continue

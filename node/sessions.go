@@ -20,7 +20,7 @@ func (a *agent) serveSessions(ctx context.Context) error {
 		},
 		Changed: func(uid types.UID) {
 			if w := a.workerByUID(uid); w != nil {
-				notify(w.wake)
+				w.wake.Send()
 			}
 		},
 		Record: func(pod *corev1.Pod, reason, message string) { a.deps.recorder.normal(pod, "", reason, message) },

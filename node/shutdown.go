@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/node/eviction"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // The kubelet's reason and messages for a node shutdown.
@@ -66,7 +67,7 @@ func stopPodsForShutdown(ctx context.Context, workers []*podWorker) {
 		select {
 		case <-w.shutdownDone:
 		case <-ctx.Done():
-			if !isClosed(w.shutdownDone) {
+			if !wakeup.IsClosed(w.shutdownDone) {
 				w.log.Warn("pod did not stop before node shutdown")
 			}
 		}
@@ -93,7 +94,7 @@ func (w *podWorker) handleShutdown() {
 
 // markShutdownDone tells stopPodsForShutdown that all of the Pod's containers have stopped.
 func (w *podWorker) markShutdownDone() {
-	if !isClosed(w.shutdownDone) {
+	if !wakeup.IsClosed(w.shutdownDone) {
 		close(w.shutdownDone)
 	}
 }
@@ -119,13 +120,4 @@ func nextShutdownAction(d desiredState, o *observedState) action {
 		return action{Verb: killPod, Grace: d.gracePeriod()}
 	}
 	return action{Verb: idle}
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

@@ -3,10 +3,9 @@ package node
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // slowEngineAfter is how long a call may take before the engine is reported as slow. The call is not cancelled:
@@ -16,15 +15,7 @@ const slowEngineAfter = 5 * time.Second
 // watchForSlowEngine calls onSlow every slowEngineAfter until stop is called. stop waits for any running call to
 // onSlow.
 func watchForSlowEngine(onSlow func(error)) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		for backoff.Sleep(ctx, slowEngineAfter) {
-			onSlow(fmt.Errorf("the container engine is slow: no response within %s", slowEngineAfter))
-		}
+	return wakeup.Every(context.Background(), slowEngineAfter, func() {
+		onSlow(fmt.Errorf("the container engine is slow: no response within %s", slowEngineAfter))
 	})
-	return func() {
-		cancel()
-		watching.Wait()
-	}
 }

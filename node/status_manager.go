@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -50,7 +51,7 @@ type statusManager struct {
 	nodeStatus    *corev1.NodeStatus                // newest unsent; guarded by mu
 	flushes       []chan struct{}                   // closed when the next report has been delivered; guarded by mu
 	urgency       urgency                           // highest among the unsent updates; guarded by mu
-	wake          chan struct{}                     // capacity 1: a token, not a queue
+	wake          wakeup.Signal
 }
 
 func newStatusManager(node string, client *nodeproto.Client, log *slog.Logger) *statusManager {
@@ -64,7 +65,7 @@ func newStatusManager(node string, client *nodeproto.Client, log *slog.Logger) *
 		removed:        map[types.UID]nodeproto.PodRef{},
 		finalStatuses:  map[types.UID]nodeproto.PodStatus{},
 		volumes:        map[string]nodeproto.VolumeReport{},
-		wake:           make(chan struct{}, 1),
+		wake:           wakeup.New(),
 	}
 }
 
@@ -145,7 +146,7 @@ func (m *statusManager) enqueue(u urgency, fn func()) {
 	fn()
 	m.urgency = max(m.urgency, u)
 	m.mu.Unlock()
-	notify(m.wake)
+	m.wake.Send()
 }
 
 // run sends reports until ctx is done.
@@ -195,11 +196,8 @@ func (m *statusManager) waitUntilDue(ctx context.Context, last time.Time, delay 
 			}
 			due = time.After(wait)
 		}
-		select {
-		case <-ctx.Done():
+		if !m.wake.WaitOr(ctx, due) {
 			return false
-		case <-due:
-		case <-m.wake:
 		}
 	}
 }

@@ -18,7 +18,7 @@ func (m *volumeManager) setLineage(volumes []corev1.PersistentVolume) {
 	m.lineage = volumes
 	m.mu.Unlock()
 	if len(volumes) > 0 {
-		notify(m.wake)
+		m.wake.Send()
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -39,7 +40,7 @@ type volumeManager struct {
 	lineage []corev1.PersistentVolume    // from the last poll; guarded by mu
 	present []string                     // the volumes last passed to reportAll, sorted; initially nil; guarded by mu
 	relists int                          // how often relist has begun; guarded by mu
-	wake    chan struct{}                // capacity 1: a request arrived, or a container mounted a volume
+	wake    wakeup.Signal                // a request arrived, or a container mounted a volume
 
 	failing  bool                    // the last check has failed; belongs to run
 	reported map[string]reportedSize // by volume; belongs to run
@@ -74,7 +75,7 @@ func (m *volumeManager) setRequests(erase []string, grow map[string]resource.Qua
 	m.toGrow = grow
 	m.mu.Unlock()
 	if len(erase)+len(grow) > 0 {
-		notify(m.wake)
+		m.wake.Send()
 	}
 }
 
@@ -100,11 +101,8 @@ func (m *volumeManager) run(ctx context.Context) error {
 			delay = retryBackoff.Next(delay)
 			retry = time.After(delay)
 		}
-		select {
-		case <-ctx.Done():
+		if !m.wake.WaitOr(ctx, retry) {
 			return nil
-		case <-retry:
-		case <-m.wake:
 		}
 	}
 }
@@ -192,7 +190,7 @@ func (m *volumeManager) relist(ctx context.Context) {
 	if volumes, err := m.rt.Volumes(ctx); err == nil { // checkVolumes logs errors
 		m.reportNames(relists, volumes)
 	}
-	notify(m.wake)
+	m.wake.Send()
 }
 
 // countRelists adds n to the number of relists, and returns the result.

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/nft"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -27,10 +28,10 @@ const (
 // table is one of the cluster's nftables tables, other than the NetworkPolicy table.
 type table struct {
 	name    string        // a table that replaces this one has the suffix "-2"
-	damaged chan struct{} // capacity 1: tells the table's owner to check it
+	damaged wakeup.Signal // tells the table's owner to check it
 }
 
-func newTable(name string) table { return table{name: name, damaged: make(chan struct{}, 1)} }
+func newTable(name string) table { return table{name: name, damaged: wakeup.New()} }
 
 // tableGuard triggers a check of the cluster's nftables tables as soon as the kernel reports a deletion in them, as
 // after `systemctl reload nftables`. It repairs the policies first, so that traffic is never restored before its
@@ -60,12 +61,12 @@ func (g *tableGuard) run(ctx context.Context) error {
 }
 
 func (g *tableGuard) watch(ctx context.Context, watcher *nft.Watcher) error {
-	wake := make(chan struct{}, 1)
+	wake := wakeup.New()
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
 		return watcher.Run(ctx, func(d nft.Deletion) {
 			if g.record(d) {
-				signal(wake)
+				wake.Send()
 			}
 		})
 	})
@@ -106,21 +107,16 @@ func (g *tableGuard) repairPolicies(ctx context.Context) error {
 	g.mu.Unlock()
 	err := g.policies.Repair(ctx)
 	for t := range suspect {
-		signal(t.damaged)
+		t.damaged.Send()
 	}
 	return err
 }
 
 // repairOnSignal calls repair after each signal, until ctx is done.
 func (g *tableGuard) repairOnSignal(
-	ctx context.Context, signals <-chan struct{}, repair func(context.Context) error,
+	ctx context.Context, signals wakeup.Signal, repair func(context.Context) error,
 ) error {
-	for {
-		select {
-		case <-signals:
-		case <-ctx.Done():
-			return nil
-		}
+	for signals.Wait(ctx) {
 		repairCtx, cancel := context.WithTimeout(ctx, repairTimeout)
 		err := repair(repairCtx)
 		cancel()
@@ -130,12 +126,5 @@ func (g *tableGuard) repairOnSignal(
 		g.log.Debug("cannot repair an nftables table", "err", err) // the periodic checks report it
 		backoff.Sleep(ctx, repairRetryDelay)
 	}
-}
-
-// signal does a non-blocking send on a channel of capacity 1.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
+	return nil
 }

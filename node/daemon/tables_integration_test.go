@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/network/nft"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // TestMain has put these tests into a network namespace of their own. No periodic check runs in them.
@@ -43,11 +44,11 @@ func TestTableGuardRepairsPoliciesFirst(t *testing.T) {
 	must(policies.Apply(t.Context(), n, nodeproto.NetworkChange{Full: true}))
 
 	pods, services := newTable("pods"), newTable("services")
-	podsRepaired := make(chan struct{}, 1)
+	podsRepaired := wakeup.New()
 	g := &tableGuard{
 		policies:   policies,
 		pods:       pods,
-		repairPods: func(context.Context) error { signal(podsRepaired); return nil },
+		repairPods: func(context.Context) error { podsRepaired.Send(); return nil },
 		others:     []table{services},
 		log:        log,
 	}

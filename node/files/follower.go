@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -57,7 +58,7 @@ type Follower struct {
 	pods          map[types.UID]*podRefs    // Pods that mount a ConfigMap or Secret; guarded by mu
 	routerSecrets map[string]ingress.Secret // the router's Secrets, by kind/namespace/name; guarded by mu
 	cache         objectCache               // guarded by mu
-	wake          chan struct{}             // capacity 1: wakes Run to start polling
+	wake          wakeup.Signal             // wakes Run to start polling
 }
 
 // podRefs lists the ConfigMaps and Secrets that one Pod mounts.
@@ -85,7 +86,7 @@ func New(cfg Config) *Follower {
 		Tokens: newTokens(cfg),
 		pods:   map[types.UID]*podRefs{},
 		cache:  objectCache{objects: map[string]object.Object{}},
-		wake:   make(chan struct{}, 1),
+		wake:   wakeup.New(),
 	}
 }
 
@@ -107,15 +108,7 @@ func (f *Follower) Add(p *corev1.Pod) {
 		close(added.synced) // a server sent its files before this node learned of the Pod
 	}
 	f.pods[p.UID] = added
-	f.wakeUp()
-}
-
-// wakeUp wakes Run if it is not polling yet.
-func (f *Follower) wakeUp() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	f.wake.Send()
 }
 
 // Remove stops following a Pod. Removing the last Pod clears the cache, unless the router needs Secrets.
@@ -155,15 +148,7 @@ func (f *Follower) HasSynced(uid types.UID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p := f.pods[uid]
-	if p == nil {
-		return true
-	}
-	select {
-	case <-p.synced:
-		return true
-	default:
-		return false
-	}
+	return p == nil || wakeup.IsClosed(p.synced)
 }
 
 // Run polls servers until ctx is done.
@@ -209,10 +194,7 @@ func (f *Follower) waitUntilNeeded(ctx context.Context) bool {
 		if count > 0 {
 			return true
 		}
-		select {
-		case <-f.wake:
-		case <-ctx.Done():
-		}
+		f.wake.Wait(ctx)
 	}
 	return false
 }
@@ -290,9 +272,7 @@ func (f *Follower) markSynced(pods []types.UID, changed map[string]bool) (affect
 		}
 		fresh := p.fromOldStore != nil
 		p.fromOldStore = nil
-		select {
-		case <-p.synced:
-		default:
+		if !wakeup.IsClosed(p.synced) {
 			fresh = true
 			close(p.synced)
 		}

@@ -25,7 +25,7 @@ func (f *Follower) SetRouterSecrets(secrets []ingress.Secret) {
 	f.clearIfUnused()
 	f.notifyRouter(added)
 	if len(f.routerSecrets) > 0 {
-		f.wakeUp()
+		f.wake.Send()
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -40,7 +41,7 @@ type Tokens struct {
 	fetch   func(context.Context, nodeproto.TokensRequest) (nodeproto.TokensResponse, error)
 	changed func(pods []types.UID)
 	log     *slog.Logger
-	wake    chan struct{} // capacity 1: a Pod has become due
+	wake    wakeup.Signal // a Pod has become due
 
 	mu   sync.Mutex
 	pods map[types.UID]*podTokens // Pods that need tokens; guarded by mu
@@ -67,7 +68,7 @@ func newTokens(cfg Config) *Tokens {
 		fetch:   cfg.Client.Tokens,
 		changed: cfg.Changed,
 		log:     cfg.Log,
-		wake:    make(chan struct{}, 1),
+		wake:    wakeup.New(),
 		pods:    map[types.UID]*podTokens{},
 	}
 }
@@ -88,20 +89,13 @@ func (t *Tokens) add(p *corev1.Pod) {
 		firstRequestDone: make(chan struct{}),
 		err:              errNoTokenYet,
 	}
-	t.wakeUp()
+	t.wake.Send()
 }
 
 func (t *Tokens) remove(uid types.UID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.pods, uid)
-}
-
-func (t *Tokens) wakeUp() {
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
 }
 
 // SetServerCA records which CA the servers have now. Tokens signed by another CA are renewed immediately.
@@ -115,7 +109,7 @@ func (t *Tokens) SetServerCA(caID string) {
 	for _, entry := range t.pods {
 		if t.signedByOtherCA(entry) {
 			entry.renewAt = time.Time{}
-			t.wakeUp()
+			t.wake.Send()
 		}
 	}
 }
@@ -171,11 +165,7 @@ func (t *Tokens) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		due, next := t.duePods(time.Now())
 		if len(due) == 0 {
-			select {
-			case <-time.After(time.Until(next)):
-			case <-t.wake:
-			case <-ctx.Done():
-			}
+			t.wake.WaitOr(ctx, time.After(time.Until(next)))
 			continue
 		}
 		resp, err := t.fetch(ctx, nodeproto.TokensRequest{Node: t.node, Pods: due})
@@ -228,9 +218,7 @@ func (t *Tokens) applyResponse(
 			t.renew(entry, resp, resp.Pods[i], now)
 			renewed = append(renewed, ref.UID)
 		}
-		select {
-		case <-entry.firstRequestDone:
-		default:
+		if !wakeup.IsClosed(entry.firstRequestDone) {
 			close(entry.firstRequestDone)
 		}
 	}

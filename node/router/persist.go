@@ -28,12 +28,7 @@ type savedState struct {
 
 // saveLoop saves the router's state soon after each change, until ctx ends.
 func (r *Router) saveLoop(ctx context.Context) error {
-	for {
-		select {
-		case <-r.dirty:
-		case <-ctx.Done():
-			return nil
-		}
+	for r.dirty.Wait(ctx) {
 		if err := r.save(); err != nil {
 			r.Log.Warn("cannot save the routing configuration; a restarted router will need the agent", "err", err)
 		}
@@ -41,6 +36,7 @@ func (r *Router) saveLoop(ctx context.Context) error {
 			return nil
 		}
 	}
+	return nil
 }
 
 func (r *Router) save() error {

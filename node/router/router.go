@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // gcPercent lets garbage grow to four times the live heap, which is small. Compared with Go's default, this setting
@@ -52,7 +53,7 @@ type Router struct {
 	rateLimiter        *rateLimiter
 	authTransports     *authTransports
 	defaultCertificate func() (*tls.Certificate, error)
-	dirty              chan struct{} // capacity 1: there are changes to save
+	dirty              wakeup.Signal // there are changes to save
 
 	// Tests override these; see the constants.
 	drainTimeout    time.Duration
@@ -86,7 +87,7 @@ func New(cfg Config) *Router {
 		rateLimiter:        newRateLimiter(),
 		authTransports:     newAuthTransports(),
 		defaultCertificate: newDefaultCertificate(),
-		dirty:              make(chan struct{}, 1),
+		dirty:              wakeup.New(),
 		drainTimeout:       drainTimeout,
 		handoverTimeout:    handoverTimeout,
 		config:             newRoutingConfig(),
@@ -133,10 +134,7 @@ func (r *Router) Apply(u *Update) Status {
 	r.mu.Unlock()
 	r.listeners.setPorts(wanted)
 	drainEndpoints(toDrain, r.drainTimeout)
-	select {
-	case r.dirty <- struct{}{}:
-	default:
-	}
+	r.dirty.Send()
 	return r.Status()
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -47,7 +48,7 @@ var errUnused = errors.New("the debug session has ended")
 type debugger struct {
 	pod  *corev1.Pod
 	spec corev1.EphemeralContainer
-	wake chan struct{} // capacity 1: sessions has changed
+	wake wakeup.Signal // sessions has changed
 
 	status   corev1.ContainerStatus // guarded by Manager.mu
 	sessions int                    // guarded by Manager.mu
@@ -68,7 +69,7 @@ func (m *Manager) startDebug(runCtx context.Context, req request) error {
 			return err
 		}
 	}
-	d := &debugger{pod: req.pod, spec: spec, wake: make(chan struct{}, 1)}
+	d := &debugger{pod: req.pod, spec: spec, wake: wakeup.New()}
 	d.status = corev1.ContainerStatus{Name: spec.Name, Image: spec.Image}
 	d.status.State.Waiting = &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}
 	if err := m.admit(d); err != nil {
@@ -224,10 +225,7 @@ func (m *Manager) useDebugger(d *debugger, kind string) (done func()) {
 		defer m.mu.Unlock()
 		d.sessions += n
 		d.attached = d.attached || kind == "attach"
-		select {
-		case d.wake <- struct{}{}:
-		default:
-		}
+		d.wake.Send()
 	}
 	count(1)
 	return func() { count(-1) }

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -97,20 +99,7 @@ func (c *watchedConn) Close() error {
 
 // startHeartbeat sends an empty message on a stream every heartbeatInterval, until stop is called.
 func startHeartbeat(stream io.Writer) (stop func()) {
-	stopping, stopped := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(stopped)
-		for {
-			select {
-			case <-stopping:
-				return
-			case <-time.After(heartbeatInterval):
-				_, _ = stream.Write([]byte{}) // watchedConn notices a failure
-			}
-		}
-	}()
-	return func() {
-		close(stopping)
-		<-stopped
-	}
+	return wakeup.Every(context.Background(), heartbeatInterval, func() {
+		_, _ = stream.Write([]byte{}) // watchedConn notices a failure
+	})
 }

@@ -6,7 +6,8 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
+
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // Send serves one pass of a Receiver from a directory, which may change meanwhile. It closes conn.
@@ -90,22 +91,12 @@ func (s *sender) sendTree(ctx context.Context, dir string, old *inode) (string, 
 
 // startHeartbeat reports progress until stop is called.
 func (s *sender) startHeartbeat(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var heartbeat sync.WaitGroup
-	heartbeat.Go(func() {
-		for ticks := time.Tick(heartbeatInterval); ; {
-			select {
-			case <-ctx.Done():
-				return
-			case <-ticks:
-				s.emit(opProgress, func(e encoder) {
-					e.int(s.done.Load(), s.total.Load())
-					_ = e.Flush() // emit checks for errors
-				})
-			}
-		}
+	return wakeup.Every(ctx, heartbeatInterval, func() {
+		s.emit(opProgress, func(e encoder) {
+			e.int(s.done.Load(), s.total.Load())
+			_ = e.Flush() // emit checks for errors
+		})
 	})
-	return func() { cancel(); heartbeat.Wait() }
 }
 
 // emit sends an operation, whose arguments write adds. If the connection fails, the pass's context ends.

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -65,7 +66,7 @@ type Runner struct {
 	backupSlots chan struct{}
 	claims      claimLocks
 	copySlot    chan struct{} // see Job
-	wake        chan struct{} // capacity 1: the tasks have changed, or one has been fetched or has returned
+	wake        wakeup.Signal // the tasks have changed, or one has been fetched or has returned
 
 	mu      sync.Mutex
 	wanted  []nodeproto.TaskRef // from the last poll; guarded by mu
@@ -83,7 +84,7 @@ func New(cfg Config) *Runner {
 		perform:        (*Job).perform,
 		backupSlots:    make(chan struct{}, maxConcurrentBackups),
 		copySlot:       make(chan struct{}, 1),
-		wake:           make(chan struct{}, 1),
+		wake:           wakeup.New(),
 		changed:        make(chan struct{}),
 		tasks:          map[types.UID]*task{},
 		mayHaveOrphans: true,
@@ -120,14 +121,7 @@ func (r *Runner) SetTasks(refs []nodeproto.TaskRef) {
 			t.cancel(errTaskGone)
 		}
 	}
-	r.notify()
-}
-
-func (r *Runner) notify() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	r.wake.Send()
 }
 
 // Run runs tasks until ctx is done.
@@ -142,11 +136,8 @@ func (r *Runner) Run(ctx context.Context, agent Agent) error {
 			retry = time.After(discardRetryInterval)
 		}
 		r.startTasks(ctx, &workers, agent)
-		select {
-		case <-ctx.Done():
+		if !r.wake.WaitOr(ctx, retry) {
 			return nil
-		case <-r.wake:
-		case <-retry:
 		}
 	}
 }
@@ -200,7 +191,7 @@ func (r *Runner) forget(t *task) {
 	if volume, known := t.stagedVolume(); volume != "" || !known {
 		r.mayHaveOrphans = true
 	}
-	r.notify()
+	r.wake.Send()
 }
 
 // discardOrphans deletes the staged volumes that belong to no task. No task starts meanwhile.

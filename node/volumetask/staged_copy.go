@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
@@ -14,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/treesync"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -193,15 +193,12 @@ func (c *stagedCopy) pass(ctx context.Context, progress func(done, total int64),
 // watchRoom returns a context that ends with errNoRoom if the disk gets too full to keep the copy.
 func (c *stagedCopy) watchRoom(ctx context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		for backoff.Sleep(ctx, roomCheckInterval) {
-			if err := c.checkRoom(runtime.Footprint{}); err != nil {
-				cancel(err)
-			}
+	stopWatching := wakeup.Every(ctx, roomCheckInterval, func() {
+		if err := c.checkRoom(runtime.Footprint{}); err != nil {
+			cancel(err)
 		}
 	})
-	return ctx, func() { cancel(nil); watching.Wait() }
+	return ctx, func() { cancel(nil); stopWatching() }
 }
 
 // checkRoom returns errNoRoom if adding files would bring the copy's disk close to an eviction threshold.

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -134,7 +135,7 @@ func (w *worker) refresh(ctx context.Context, phase object.TaskStep) bool {
 			volume = spec.NewVolume.Name
 		}
 		w.task.setStagedVolume(volume)
-		w.runner.notify()
+		w.runner.wake.Send()
 		w.job.VolumeTaskResponse = details
 		return nil
 	})
@@ -257,26 +258,22 @@ func (w *worker) startProgress(ctx context.Context) (stop func()) {
 	if !w.job.Task.NeedsNode() {
 		return func() {}
 	}
-	ticking, cancel := context.WithCancel(ctx)
-	var reporter sync.WaitGroup
-	reporter.Go(func() {
-		for sent := [2]int64{}; backoff.Sleep(ticking, progressInterval); {
-			mu.Lock()
-			now := latest
-			mu.Unlock()
-			if now == sent {
-				continue
-			}
-			status := w.status
-			status.DoneBytes, status.TotalBytes = now[0], now[1]
-			if status.DoneBytes > 0 { // the last error no longer holds the task up
-				status.Error, status.ErrorSince, status.NotFound = "", nil, false
-			}
-			w.progressSent = true
-			if w.report(ctx, status) == nil {
-				sent = now
-			}
+	var sent [2]int64
+	return wakeup.Every(ctx, progressInterval, func() {
+		mu.Lock()
+		now := latest
+		mu.Unlock()
+		if now == sent {
+			return
+		}
+		status := w.status
+		status.DoneBytes, status.TotalBytes = now[0], now[1]
+		if status.DoneBytes > 0 { // the last error no longer holds the task up
+			status.Error, status.ErrorSince, status.NotFound = "", nil, false
+		}
+		w.progressSent = true
+		if w.report(ctx, status) == nil {
+			sent = now
 		}
 	})
-	return func() { cancel(); reporter.Wait() }
 }

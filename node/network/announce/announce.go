@@ -17,6 +17,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -51,7 +52,7 @@ type Config struct {
 type Announcer struct {
 	config Config
 	device string
-	wake   chan struct{} // capacity 1: the claims have changed
+	wake   wakeup.Signal // the claims have changed
 
 	mu          sync.Mutex
 	claims      map[netip.Addr]claim // guarded by mu
@@ -76,7 +77,7 @@ func New(config Config) *Announcer {
 	return &Announcer{
 		config:     config,
 		device:     deviceName(config.Cluster),
-		wake:       make(chan struct{}, 1),
+		wake:       wakeup.New(),
 		acquiredAt: map[netip.Addr]time.Time{},
 		conflicts:  map[netip.Addr]conflict{},
 	}
@@ -90,10 +91,7 @@ func (a *Announcer) Apply(_ context.Context, n *nodeproto.Network, changed nodep
 	if a.affectsClaims(n, changed) {
 		claims := claimsOf(n, a.config.Node)
 		if !maps.Equal(claims, a.claims) {
-			select {
-			case a.wake <- struct{}{}:
-			default:
-			}
+			a.wake.Send()
 		}
 		a.claims = claims
 		a.peers = map[netip.Addr]bool{}
@@ -132,15 +130,10 @@ func (a *Announcer) affectsClaims(n *nodeproto.Network, changed nodeproto.Networ
 func (a *Announcer) Run(ctx context.Context) error {
 	next := time.NewTimer(resyncPeriod)
 	defer next.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-a.wake:
-		case <-next.C:
-		}
+	for a.wake.WaitOr(ctx, next.C) {
 		next.Reset(a.sync(time.Now()))
 	}
+	return nil
 }
 
 // sync reconciles all addresses once, and returns the delay until the next sync.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -50,7 +51,7 @@ type Ping func(ctx context.Context, hosts []netip.Addr, wait time.Duration) (rep
 // Monitor checks regularly what the host's firewall lets through. Its methods are safe for concurrent use.
 type Monitor struct {
 	config       Config
-	cidrsChanged chan struct{} // capacity 1: cidrs has changed
+	cidrsChanged wakeup.Signal // cidrs has changed
 
 	mu       sync.Mutex
 	cidrs    podCIDRs // guarded by mu
@@ -69,7 +70,7 @@ func gatewayOf(pods netip.Prefix) netip.Addr { return pods.Masked().Addr().Next(
 
 // New returns a Monitor that does nothing before Run and Apply.
 func New(config Config) *Monitor {
-	return &Monitor{config: config, cidrsChanged: make(chan struct{}, 1)}
+	return &Monitor{config: config, cidrsChanged: wakeup.New()}
 }
 
 // Apply updates the addresses to probe; see routing.Router. It does not block, and returns the problem that Run last
@@ -134,10 +135,7 @@ func (m *Monitor) updateTargets(n *nodeproto.Network) error {
 	}
 	if cidrs != m.cidrs {
 		m.cidrs = cidrs
-		select {
-		case m.cidrsChanged <- struct{}{}:
-		default:
-		}
+		m.cidrsChanged.Send()
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -29,7 +30,7 @@ const (
 
 // Relay forwards connections from loopback to Services. Apply and Run may be called concurrently.
 type Relay struct {
-	wake chan struct{} // capacity 1: triggers an update of the listeners
+	wake wakeup.Signal // triggers an update of the listeners
 
 	mu       sync.Mutex
 	services map[types.NamespacedName]map[uint16]netip.AddrPort // the target of each node port; guarded by mu
@@ -38,7 +39,7 @@ type Relay struct {
 // New returns a Relay that does nothing until Run.
 func New() *Relay {
 	return &Relay{
-		wake:     make(chan struct{}, 1),
+		wake:     wakeup.New(),
 		services: map[types.NamespacedName]map[uint16]netip.AddrPort{},
 	}
 }
@@ -60,10 +61,7 @@ func (r *Relay) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto
 			r.services[name] = ports
 		}
 	}
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	r.wake.Send()
 	return nil
 }
 
@@ -109,12 +107,7 @@ func (r *Relay) Run(ctx context.Context) error {
 			l.Close()
 		}
 	}()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-r.wake:
-		}
+	for r.wake.Wait(ctx) {
 		targets := r.targets()
 		for port, l := range listeners {
 			if _, wanted := targets[port]; !wanted {
@@ -132,6 +125,7 @@ func (r *Relay) Run(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
 // serve relays connections until the listener is closed, and returns when all of them are closed.

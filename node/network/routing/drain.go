@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // propagationDelay is the minimum time that other nodes get to stop sending connections to a Pod after this node has
@@ -41,7 +42,7 @@ func (f *Follower) Withdraw(ctx context.Context, uid types.UID) {
 }
 
 func (f *Follower) waitForDrain(ctx context.Context, d *drainRequest) {
-	if !f.isKnown() {
+	if !wakeup.IsClosed(f.known) {
 		return
 	}
 	start := time.Now()
@@ -49,7 +50,7 @@ func (f *Follower) waitForDrain(ctx context.Context, d *drainRequest) {
 	f.mu.Lock()
 	f.drains = append(f.drains, d)
 	f.mu.Unlock()
-	f.local.notify()
+	f.local.wake.Send()
 	select {
 	case <-d.done:
 	case <-ctx.Done():

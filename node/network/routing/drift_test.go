@@ -9,18 +9,19 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 func TestDriftIsCorrectedWithoutSpinning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		damaged := make(chan struct{}, 1)
+		damaged := wakeup.New()
 		var calls atomic.Int32
 		var broken atomic.Bool
 		apply := func(context.Context, *nodeproto.Network, nodeproto.NetworkChange) error {
 			if calls.Add(1); !broken.Load() {
 				return nil
 			}
-			signal(damaged) // it has deleted something before it fails
+			damaged.Send() // it has deleted something before it fails
 			return errors.New("no memory")
 		}
 		s := &fakeServer{}

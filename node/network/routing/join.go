@@ -30,7 +30,7 @@ func (f *Follower) WaitForNames(ctx context.Context, uid types.UID, address stri
 	f.mu.Lock()
 	f.joins = append(f.joins, request)
 	f.mu.Unlock()
-	f.local.notify()
+	f.local.wake.Send()
 	select {
 	case <-request.done:
 		return

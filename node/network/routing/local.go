@@ -7,6 +7,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // removedPodTTL is how long a removed Pod is remembered. Normally servers have dropped the Pod from all EndpointSlices
@@ -22,7 +24,7 @@ type LocalPod struct {
 
 // localPods holds this node's Pods. Safe for concurrent use.
 type localPods struct {
-	wake chan struct{} // see Follower.wake
+	wake wakeup.Signal // see Follower.wake
 
 	mu        sync.Mutex
 	pods      map[types.UID]LocalPod  // guarded by mu
@@ -30,7 +32,7 @@ type localPods struct {
 	changed   map[types.UID]bool      // Pods changed since the last takeChanged; guarded by mu
 }
 
-func newLocalPods(wake chan struct{}) *localPods {
+func newLocalPods(wake wakeup.Signal) *localPods {
 	return &localPods{
 		wake:      wake,
 		pods:      map[types.UID]LocalPod{},
@@ -58,17 +60,7 @@ func (l *localPods) set(uid types.UID, pod LocalPod, removedAt time.Time) {
 	}
 	l.pods[uid] = pod
 	l.changed[uid] = true
-	l.notify()
-}
-
-func (l *localPods) notify() { signal(l.wake) }
-
-// signal sends on a channel of capacity 1 without blocking.
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
+	l.wake.Send()
 }
 
 func (l *localPods) takeChanged() map[types.UID]bool {

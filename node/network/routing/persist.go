@@ -76,14 +76,10 @@ func (f *Follower) catchUp(ctx context.Context) {
 // runSaveLoop saves the network soon after each change, so that the change survives a power failure. It runs until ctx
 // is done. Pauses between saves keep the cost low.
 func (f *Follower) runSaveLoop(ctx context.Context) error {
-	for {
-		select {
-		case <-f.unsaved:
-			backoff.Sleep(ctx, f.save())
-		case <-ctx.Done():
-			return nil
-		}
+	for f.unsaved.Wait(ctx) {
+		backoff.Sleep(ctx, f.save())
 	}
+	return nil
 }
 
 // savePending saves any change that runSaveLoop has not saved yet.
@@ -119,7 +115,7 @@ func (f *Follower) save() time.Duration {
 	}
 	if err != nil {
 		f.cfg.Log.Warn("cannot save the network state, which is needed to restart without a server", "err", err)
-		signal(f.unsaved)
+		f.unsaved.Send()
 		return saveRetryDelay
 	}
 	f.marker.clear(f.unsaved)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -67,14 +68,14 @@ func (s *pingState) countTowardFlip(threshold int) (changed bool) {
 
 // reachability records which nodes cannot be reached from this one. Safe for concurrent use.
 type reachability struct {
-	wake chan struct{} // see Follower.wake
+	wake wakeup.Signal // see Follower.wake
 
 	mu          sync.Mutex
 	unreachable map[string]bool // guarded by mu
 	changed     map[string]bool // nodes changed since the last takeChanged; guarded by mu
 }
 
-func newReachability(wake chan struct{}) *reachability {
+func newReachability(wake wakeup.Signal) *reachability {
 	return &reachability{wake: wake, unreachable: map[string]bool{}, changed: map[string]bool{}}
 }
 
@@ -119,7 +120,7 @@ func (r *reachability) record(flipped map[string]*pingState) {
 		}
 		r.changed[node] = true
 	}
-	signal(r.wake)
+	r.wake.Send()
 }
 
 // runPingLoop pings the other nodes repeatedly until ctx is done.

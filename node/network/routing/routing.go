@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -76,9 +77,9 @@ type Follower struct {
 
 	local        *localPods
 	reachability *reachability
-	wake         chan struct{} // capacity 1: local or reachability has changed, or a drain has begun
+	wake         wakeup.Signal // local or reachability has changed, or a drain has begun
 
-	unsaved chan struct{} // capacity 1: received differs from the saved file
+	unsaved wakeup.Signal // received differs from the saved file
 	marker  unsavedMarker
 
 	// The remaining fields are used only by runSyncLoop.
@@ -92,7 +93,7 @@ func New(cfg Config) *Follower {
 	if cfg.OnProblemChange == nil {
 		cfg.OnProblemChange = func() {}
 	}
-	wake := make(chan struct{}, 1)
+	wake := wakeup.New()
 	return &Follower{
 		cfg:          cfg,
 		metrics:      newMetrics(cfg.Metrics),
@@ -104,7 +105,7 @@ func New(cfg Config) *Follower {
 		reachability: newReachability(wake),
 		failing:      map[string]string{},
 		wake:         wake,
-		unsaved:      make(chan struct{}, 1),
+		unsaved:      wakeup.New(),
 		marker:       unsavedMarker{dir: cfg.DataDir},
 		view:         nodeproto.NewNetwork(),
 		members:      map[types.NamespacedName]bool{},
@@ -183,7 +184,7 @@ func (f *Follower) runSyncLoop(ctx context.Context, change nodeproto.NetworkChan
 	check := time.NewTicker(resyncPeriod)
 	defer check.Stop()
 	for ok := true; ok; change, ok = f.nextChange(ctx, check.C) {
-		if f.isKnown() {
+		if wakeup.IsClosed(f.known) {
 			f.apply(ctx, change)
 			f.completeDrains()
 			f.completeJoins()
@@ -202,12 +203,12 @@ func (f *Follower) nextChange(ctx context.Context, check <-chan time.Time) (chan
 			change = f.receive(&resp)
 		case <-f.wake:
 			change = f.applyLocalChanges()
-			if f.isKnown() && len(change.Services) == 0 {
+			if wakeup.IsClosed(f.known) && len(change.Services) == 0 {
 				f.completeDrains() // a drain that has just begun may have nothing to wait for
 				f.completeJoins()
 			}
 		case r := <-f.drifted:
-			if f.isKnown() {
+			if wakeup.IsClosed(f.known) {
 				f.applyOne(ctx, r, nodeproto.NetworkChange{})
 			}
 		case <-check:
@@ -237,19 +238,10 @@ func (f *Follower) merge(resp *nodeproto.NetworkResponse) nodeproto.NetworkChang
 	f.version = resp.Version
 	f.mu.Unlock()
 	f.updateView(change)
-	if change.Full && !f.isKnown() {
+	if change.Full && !wakeup.IsClosed(f.known) {
 		close(f.known)
 	}
 	return change
-}
-
-func (f *Follower) isKnown() bool {
-	select {
-	case <-f.known:
-		return true
-	default:
-		return false
-	}
 }
 
 // updateView updates view after a change of received.
@@ -376,7 +368,7 @@ func (f *Follower) Problem() string {
 
 // Services returns a namespace's Services, sorted by name, and false while the network is unknown.
 func (f *Follower) Services(namespace string) ([]*corev1.Service, bool) {
-	if !f.isKnown() {
+	if !wakeup.IsClosed(f.known) {
 		return nil, false
 	}
 	f.mu.Lock()

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -24,17 +26,17 @@ type unsavedMarker struct {
 }
 
 // set writes the file and requests a save.
-func (m *unsavedMarker) set(saveRequests chan struct{}) {
+func (m *unsavedMarker) set(saveRequests wakeup.Signal) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.dir != "" && !m.written {
 		m.written = os.WriteFile(m.path(), bootID(), 0o600) == nil
 	}
-	signal(saveRequests)
+	saveRequests.Send()
 }
 
 // clear removes the file after a save, unless another save has been requested.
-func (m *unsavedMarker) clear(saveRequests chan struct{}) {
+func (m *unsavedMarker) clear(saveRequests wakeup.Signal) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(saveRequests) == 0 {

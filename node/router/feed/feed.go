@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/router"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 const (
@@ -67,8 +68,8 @@ type Feed struct {
 	Config
 	timing    timing
 	jobs      chan updateJob // updates for the routers
-	checkNow  chan struct{}  // capacity 1: triggers a check of the processes
-	updateNow chan struct{}  // capacity 1: triggers an update, such as for new Secrets
+	checkNow  wakeup.Signal  // triggers a check of the processes
+	updateNow wakeup.Signal  // triggers an update, such as for new Secrets
 
 	mu              sync.Mutex
 	desired         desiredState    // guarded by mu
@@ -103,8 +104,8 @@ func New(cfg Config) *Feed {
 		timing:    timing{update: updateTimeout, start: startTimeout, listen: checkInterval, check: checkInterval},
 		Config:    cfg,
 		jobs:      make(chan updateJob),
-		checkNow:  make(chan struct{}, 1),
-		updateNow: make(chan struct{}, 1),
+		checkNow:  wakeup.New(),
+		updateNow: wakeup.New(),
 		desired:   newDesiredState(),
 		routers:   map[int]*routerClient{},
 	}
@@ -130,7 +131,7 @@ func (f *Feed) Apply(ctx context.Context, n *nodeproto.Network, changed nodeprot
 	f.needsFullUpdate = f.needsFullUpdate || !needed && !wasNeeded
 	f.mu.Unlock()
 	if needed != wasNeeded {
-		notify(f.checkNow)
+		f.checkNow.Send()
 	}
 	if !needed && !wasNeeded {
 		return nil
@@ -144,7 +145,7 @@ func (f *Feed) Apply(ctx context.Context, n *nodeproto.Network, changed nodeprot
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.needsFullUpdate = true // the desired state has moved on, so no later update repeats this change
-		notify(f.updateNow)
+		f.updateNow.Send()
 		return context.Cause(ctx)
 	}
 	select {
@@ -164,15 +165,7 @@ func (f *Feed) Secrets(changed map[ingress.Secret]map[string][]byte) {
 		f.unsentSecrets = append(f.unsentSecrets, router.Secret{Secret: secret, Data: data})
 	}
 	if f.applied { // until then, a router would get an empty configuration, and close its ports
-		notify(f.updateNow)
-	}
-}
-
-// notify signals a channel of capacity 1 without blocking.
-func notify(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
+		f.updateNow.Send()
 	}
 }
 
@@ -257,7 +250,7 @@ func (f *Feed) recordStatuses(statuses []router.Status, errs []error, needed boo
 		}
 		alive = append(alive, status)
 		if status.Draining && status.Connections == 0 {
-			notify(f.checkNow)
+			f.checkNow.Send()
 		}
 	}
 	f.mu.Lock()
@@ -271,7 +264,7 @@ func (f *Feed) recordStatuses(statuses []router.Status, errs []error, needed boo
 		return nil
 	}
 	if len(alive) == 0 {
-		notify(f.checkNow)
+		f.checkNow.Send()
 		return f.unreachableError(errs)
 	}
 	newest := alive[len(alive)-1]

@@ -114,7 +114,7 @@ func (f *Feed) waitUntilListening(ctx context.Context, number int) {
 	defer client.Close()
 	for {
 		if _, err := client.Status(ctx); err == nil {
-			notify(f.updateNow)
+			f.updateNow.Send()
 			return
 		}
 		if !backoff.Sleep(ctx, pollInterval) {

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // listener holds the events that one Events sequence has not yielded yet. Duplicates are dropped, which bounds the
@@ -14,11 +15,11 @@ type listener struct {
 	mu      sync.Mutex
 	pending []runtime.Event
 	err     error
-	wake    chan struct{} // capacity 1: a token, not a queue
+	wake    wakeup.Signal
 }
 
 func (f *Fake) listen() *listener {
-	l := &listener{wake: make(chan struct{}, 1)}
+	l := &listener{wake: wakeup.New()}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.listeners[l] = true
@@ -37,28 +38,19 @@ func (l *listener) add(e runtime.Event) {
 	if !slices.Contains(l.pending, e) {
 		l.pending = append(l.pending, e)
 	}
-	l.signal()
+	l.wake.Send()
 }
 
 func (l *listener) fail(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.err = err
-	l.signal()
-}
-
-func (l *listener) signal() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	l.wake.Send()
 }
 
 // next waits for events, or for an error that ends the sequence.
 func (l *listener) next(ctx context.Context) ([]runtime.Event, error) {
-	select {
-	case <-l.wake:
-	case <-ctx.Done():
+	if !l.wake.Wait(ctx) {
 		return nil, context.Cause(ctx)
 	}
 	l.mu.Lock()
