@@ -2,12 +2,10 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -63,10 +61,7 @@ func loadCheckpoint(dir string, log *slog.Logger) *checkpoint {
 	}
 	c.path = filepath.Join(dir, checkpointFile)
 	var stored checkpointData
-	raw, err := os.ReadFile(c.path)
-	if err == nil {
-		err = json.Unmarshal(raw, &stored)
-	}
+	err := atomicfile.ReadJSON(c.path, &stored)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the eviction checkpoint; evicted Pods may start again", "file", c.path, "err", err)
 		return c
@@ -189,13 +184,7 @@ func (c *checkpoint) save() error {
 		return nil
 	}
 	c.mu.Lock()
-	raw, err := json.Marshal(checkpointData{Evicted: c.evicted, Stopped: c.stopped, PrePulled: c.prePulled})
+	data := checkpointData{maps.Clone(c.evicted), maps.Clone(c.stopped), maps.Clone(c.prePulled)}
 	c.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(c.path), 0o700); err != nil {
-		return err
-	}
-	return atomicfile.ReplaceFile(c.path, raw)
+	return atomicfile.WriteJSON(c.path, data)
 }

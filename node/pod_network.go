@@ -2,12 +2,10 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/netip"
-	"os"
 	"path/filepath"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
@@ -57,14 +55,7 @@ func (a *agent) saveNetwork(network runtime.Network) error {
 	if a.cfg.DataDir == "" {
 		return nil
 	}
-	raw, err := json.Marshal(network)
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(a.cfg.DataDir, 0o700); err != nil {
-		return err
-	}
-	return atomicfile.ReplaceFile(filepath.Join(a.cfg.DataDir, networkFile), raw)
+	return atomicfile.WriteJSON(filepath.Join(a.cfg.DataDir, networkFile), network)
 }
 
 // logPodCIDRChange logs that the node has a different Pod range now. This happens if the servers lost their store and
@@ -142,10 +133,7 @@ func (a *agent) restoreNetwork(ctx context.Context) {
 		return
 	}
 	var network runtime.Network
-	raw, err := os.ReadFile(filepath.Join(a.cfg.DataDir, networkFile))
-	if err == nil {
-		err = json.Unmarshal(raw, &network)
-	}
+	err := atomicfile.ReadJSON(filepath.Join(a.cfg.DataDir, networkFile), &network)
 	if err == nil {
 		a.applyNetwork(ctx, network)
 		return

@@ -1,12 +1,10 @@
 package docker
 
 import (
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -41,10 +39,7 @@ type pullHistory struct {
 func loadPullHistory(dir string, log *slog.Logger) *pullHistory {
 	p := &pullHistory{path: filepath.Join(dir, pullHistoryFile), log: log, images: map[string]pullRecord{}}
 	var images map[string]pullRecord
-	raw, err := os.ReadFile(p.path)
-	if err == nil {
-		err = json.Unmarshal(raw, &images)
-	}
+	err := atomicfile.ReadJSON(p.path, &images)
 	switch {
 	case err == nil:
 		maps.Copy(p.images, images)
@@ -113,14 +108,7 @@ func (p *pullHistory) save() {
 	if !changed {
 		return
 	}
-	raw, err := json.Marshal(images)
-	if err == nil {
-		err = os.MkdirAll(filepath.Dir(p.path), 0o700)
-	}
-	if err == nil {
-		err = atomicfile.ReplaceFile(p.path, raw)
-	}
-	if err != nil {
+	if err := atomicfile.WriteJSON(p.path, images); err != nil {
 		p.log.Warn("cannot write the list of pulled images", "file", p.path, "err", err)
 		p.mu.Lock()
 		defer p.mu.Unlock()

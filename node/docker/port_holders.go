@@ -3,7 +3,6 @@ package docker
 import (
 	"encoding/json"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -47,8 +46,7 @@ func (h *portHolders) record(current hostport.Users, now time.Time) error {
 
 func (h *portHolders) load(now time.Time) {
 	var saved hostport.Users
-	text, _ := os.ReadFile(h.path) // most nodes have no such file
-	_ = json.Unmarshal(text, &saved)
+	_ = atomicfile.ReadJSON(h.path, &saved) // most nodes have no such file
 	h.lastSeen = map[hostport.User]time.Time{}
 	for _, u := range saved {
 		h.lastSeen[u] = now

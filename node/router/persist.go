@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -56,13 +55,10 @@ func (r *Router) save() error {
 
 // restore serves the state that an earlier run has saved. Hosts with TLS have no certificate until the agent sends one.
 func (r *Router) restore() {
-	content, err := os.ReadFile(filepath.Join(r.Dir, stateFile))
+	var state savedState
+	err := atomicfile.ReadJSON(filepath.Join(r.Dir, stateFile), &state)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
-	}
-	var state savedState
-	if err == nil {
-		err = json.Unmarshal(content, &state)
 	}
 	if err != nil {
 		r.Log.Warn("cannot read the saved routing configuration; waiting for the agent", "err", err)

@@ -1,12 +1,10 @@
 package session
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -55,10 +53,7 @@ func loadAccessLog(dir string, log *slog.Logger) *accessLog {
 		return &accessLog{}
 	}
 	v := &accessLog{path: filepath.Join(dir, "sessions.json")}
-	data, err := os.ReadFile(v.path)
-	if err == nil {
-		err = json.Unmarshal(data, &v.list)
-	}
+	err := atomicfile.ReadJSON(v.path, &v.list)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("cannot read the record of earlier sessions", "file", v.path, "err", err)
 	}
@@ -96,11 +91,7 @@ func (v *accessLog) add(next access, expired func(access) bool) (added bool, err
 	if v.path == "" {
 		return true, nil
 	}
-	data, err := json.Marshal(list)
-	if err != nil {
-		return true, err
-	}
-	return true, errors.Join(os.MkdirAll(filepath.Dir(v.path), 0o700), atomicfile.ReplaceFile(v.path, data))
+	return true, atomicfile.WriteJSON(v.path, list)
 }
 
 // recordAccess records that the user of a request has accessed a container.

@@ -31,10 +31,7 @@ func (s *Store) Adopted(name string) (adopted Adopted, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	raw, err := os.ReadFile(filepath.Join(dir, adoptedFile))
-	if err == nil {
-		err = json.Unmarshal(raw, &adopted)
-	}
+	err = atomicfile.ReadJSON(filepath.Join(dir, adoptedFile), &adopted)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read volume %s: %w", name, err)
 	}

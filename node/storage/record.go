@@ -3,7 +3,6 @@ package storage
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	corev1 "k8s.io/api/core/v1"
@@ -40,12 +39,8 @@ func writeRecord(dir string, pv *corev1.PersistentVolume) error {
 }
 
 func readRecord(dir string) (*corev1.PersistentVolume, error) {
-	raw, err := os.ReadFile(filepath.Join(dir, recordFile))
 	pv := &corev1.PersistentVolume{}
-	if err == nil {
-		err = json.Unmarshal(raw, pv)
-	}
-	if err != nil {
+	if err := atomicfile.ReadJSON(filepath.Join(dir, recordFile), pv); err != nil {
 		return nil, fmt.Errorf("read volume %s: %w", filepath.Base(dir), err)
 	}
 	return pv, nil

@@ -131,12 +131,9 @@ func isClaimReadOnly(pod *corev1.Pod, claim string) bool {
 }
 
 func readClaimRecord(file string) (record claimRecord, err error) {
-	raw, err := os.ReadFile(file)
+	err = atomicfile.ReadJSON(file, &record)
 	if errors.Is(err, fs.ErrNotExist) {
 		return record, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(raw, &record)
 	}
 	return record, err
 }

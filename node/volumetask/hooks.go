@@ -3,7 +3,6 @@ package volumetask
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -74,21 +73,17 @@ func (h afterHooks) set(commands []nodeproto.BackupCommand) error {
 	if len(commands) == 0 {
 		return os.RemoveAll(h.file)
 	}
-	content, err := json.Marshal(commands)
-	if err := cmp.Or(err, os.MkdirAll(filepath.Dir(h.file), 0o700)); err != nil {
-		return err
-	}
-	return atomicfile.ReplaceFile(h.file, content)
+	return atomicfile.WriteJSON(h.file, commands)
 }
 
 // run runs all commands. Those that could not be started stay pending for as long as their Pod exists.
 func (h afterHooks) run(ctx context.Context) (failure error) {
-	content, err := os.ReadFile(h.file)
+	var commands, left []nodeproto.BackupCommand
+	err := atomicfile.ReadJSON(h.file, &commands)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	var commands, left []nodeproto.BackupCommand
-	if err := cmp.Or(err, json.Unmarshal(content, &commands)); err != nil {
+	if err != nil {
 		return joinErrors(fmt.Errorf("read the commands to run after a backup: %w", err), h.set(nil))
 	}
 	for _, command := range commands {
