@@ -45,7 +45,7 @@ func (s *Store) SetAdopted(name string, adopted Adopted) error {
 		return err
 	}
 	raw, _ := json.Marshal(adopted) // only strings
-	defer s.lock(name)()
+	defer s.locks.Lock(name)()
 	return atomicfile.ReplaceFile(filepath.Join(dir, adoptedFile), raw)
 }
 

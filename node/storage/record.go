@@ -25,7 +25,7 @@ func (s *Store) SetRecord(pv *corev1.PersistentVolume) error {
 	if err != nil {
 		return err
 	}
-	defer s.lock(pv.Name)()
+	defer s.locks.Lock(pv.Name)()
 	return writeRecord(dir, pv)
 }
 

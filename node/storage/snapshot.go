@@ -28,7 +28,7 @@ func (s *Store) Snapshot(ctx context.Context, name string) (data string, remove 
 	if err != nil {
 		return "", nil, err
 	}
-	defer s.lock(name)()
+	defer s.locks.Lock(name)()
 	if !exists(filepath.Join(dir, imageFile)) {
 		return "", nil, ErrNoSnapshots
 	}

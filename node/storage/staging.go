@@ -28,7 +28,7 @@ func (s *Store) Stage(ctx context.Context, pv *corev1.PersistentVolume) (string,
 	if err != nil {
 		return "", err
 	}
-	defer s.lock(pv.Name)()
+	defer s.locks.Lock(pv.Name)()
 	if exists(dir) {
 		return "", errors.Join(ErrPublished, atomicfile.SyncDir(s.dir)) // see Publish
 	}
@@ -52,7 +52,7 @@ func (s *Store) Publish(ctx context.Context, pv *corev1.PersistentVolume) error 
 	if err != nil {
 		return err
 	}
-	defer s.lock(pv.Name)()
+	defer s.locks.Lock(pv.Name)()
 	if exists(dir) {
 		return atomicfile.SyncDir(s.dir) // the agent may have been killed right after the rename
 	}
@@ -114,12 +114,12 @@ func (s *Store) DiscardStaged(ctx context.Context, keep []string) error {
 func (s *Store) discardEntry(ctx context.Context, entry string, keep []string) error {
 	dir := filepath.Join(s.dir, entry)
 	if name, isStaged := strings.CutPrefix(entry, stagedPrefix); isStaged && !slices.Contains(keep, name) {
-		defer s.lock(name)()
+		defer s.locks.Lock(name)()
 		return s.eraseDir(ctx, name, dir)
 	}
 	for _, prefix := range []string{newPrefix, erasedPrefix} {
 		if name, isLeftover := strings.CutPrefix(entry, prefix); isLeftover {
-			defer s.lock(name)() // both exist only while this lock is held, or after a crash
+			defer s.locks.Lock(name)() // both exist only while this lock is held, or after a crash
 			if err := unmountAll(ctx, dir); err != nil {
 				return err
 			}

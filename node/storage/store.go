@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/host"
+	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
 )
 
 // Entries in a volume's directory. The way its size is enforced is chosen at creation and never changes.
@@ -51,25 +52,13 @@ var ErrInUse = errors.New("the volume is still in use by a container")
 // per directory. All its state is in that directory.
 type Store struct {
 	dir         string
-	locks       sync.Map           // a *sync.Mutex for each volume's name
+	locks       keyedmutex.Map     // by the volume's name
 	snapshots   sync.Map           // has the directory of each snapshot that is in use as a key
 	checkQuotas func(string) error // checkProjectQuotas, except in tests that simulate a disk without quotas
 }
 
 // New returns the store in a directory, which need not exist.
 func New(dir string) *Store { return &Store{dir: dir, checkQuotas: checkProjectQuotas} }
-
-// lock locks a volume and returns the function that unlocks it.
-func (s *Store) lock(name string) func() {
-	mutex := s.mutexOf(name)
-	mutex.Lock()
-	return mutex.Unlock
-}
-
-func (s *Store) mutexOf(name string) *sync.Mutex {
-	mutex, _ := s.locks.LoadOrStore(name, &sync.Mutex{})
-	return mutex.(*sync.Mutex)
-}
 
 // volumeDir returns the directory of a volume.
 func (s *Store) volumeDir(name string) (string, error) {
@@ -86,7 +75,7 @@ func (s *Store) Mount(ctx context.Context, pv *corev1.PersistentVolume) (string,
 	if err != nil {
 		return "", err
 	}
-	defer s.lock(pv.Name)()
+	defer s.locks.Lock(pv.Name)()
 	switch _, err = os.Stat(dir); {
 	case errors.Is(err, fs.ErrNotExist) && exists(s.stagedDir(pv.Name)):
 		err = fmt.Errorf("volume %s is still being filled", pv.Name)
@@ -108,7 +97,7 @@ func (s *Store) Open(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer s.lock(name)()
+	defer s.locks.Lock(name)()
 	return s.open(ctx, dir)
 }
 
@@ -141,7 +130,7 @@ func (s *Store) Reopen(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	unlock := s.lock(name)
+	unlock := s.locks.Lock(name)
 	pv, err := readRecord(dir)
 	if err == nil && isGrowing(dir, pv) && unmountImage(dir) == nil {
 		// After a failure, the volume is still usable at its old size, unless it is half resized.
@@ -238,7 +227,7 @@ func (s *Store) Grow(ctx context.Context, name string, size resource.Quantity) (
 	if err != nil {
 		return size, err
 	}
-	defer s.lock(name)()
+	defer s.locks.Lock(name)()
 	pv, err := readRecord(dir)
 	if err != nil {
 		return size, err
@@ -263,7 +252,7 @@ func (s *Store) Erase(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	defer s.lock(name)()
+	defer s.locks.Lock(name)()
 	return s.eraseDir(ctx, name, dir)
 }
 
@@ -304,7 +293,7 @@ func (s *Store) Unmount(name string) error {
 	if err != nil {
 		return err
 	}
-	defer s.lock(name)()
+	defer s.locks.Lock(name)()
 	return unmountImage(dir)
 }
 

@@ -35,11 +35,11 @@ func (s *Store) Usage(name string) (usage.Volume, error) {
 	if err != nil {
 		return usage.Volume{}, err
 	}
-	mutex := s.mutexOf(name) // an image cannot be unmounted while it is being measured
-	if !mutex.TryLock() {
+	unlock, free := s.locks.TryLock(name) // an image cannot be unmounted while it is being measured
+	if !free {
 		return usage.Volume{}, errBusy
 	}
-	defer mutex.Unlock()
+	defer unlock()
 	switch image, point := filepath.Join(dir, imageFile), filepath.Join(dir, mountDir); {
 	case !exists(image):
 		used, err := UsageAt(filepath.Join(dir, dataDir))

@@ -108,7 +108,7 @@ func (r *Runner) resumeHooks(ctx context.Context) {
 		files, _ := fs.Glob(os.DirFS(dir), "*/*.json")
 		for _, file := range files {
 			claim := strings.TrimSuffix(file, ".json")
-			unlock, free := r.claims.lockIfFree(claim)
+			unlock, free := r.claims.TryLock(claim)
 			if !free {
 				continue
 			}
@@ -122,14 +122,6 @@ func (r *Runner) resumeHooks(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// lockIfFree is like lock, but does not wait.
-func (l *claimLocks) lockIfFree(claim string) (unlock func(), free bool) {
-	done, cancel := context.WithCancel(context.Background())
-	cancel()
-	unlock, err := l.lock(done, claim)
-	return unlock, err == nil
 }
 
 // runHook lets processes that the command has started run on, since one may hold a database's lock.

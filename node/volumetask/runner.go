@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
@@ -64,9 +65,9 @@ type Runner struct {
 	cfg         Config
 	perform     func(*Job, context.Context) (object.VolumeTaskStatus, error) // Job.perform, except in tests
 	backupSlots chan struct{}
-	claims      claimLocks
-	copySlot    chan struct{} // see Job
-	wake        wakeup.Signal // the tasks have changed, or one has been fetched or has returned
+	claims      keyedmutex.Map // by namespace/name: one job at a time works on a claim
+	copySlot    chan struct{}  // see Job
+	wake        wakeup.Signal  // the tasks have changed, or one has been fetched or has returned
 
 	mu      sync.Mutex
 	wanted  []nodeproto.TaskRef // from the last poll; guarded by mu

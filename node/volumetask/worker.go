@@ -191,7 +191,7 @@ func (w *worker) acquire(ctx context.Context, phase object.TaskStep) (release fu
 			freeSlot = func() { <-w.runner.backupSlots }
 		}
 	}
-	unlock, err := w.runner.claims.lock(ctx, t.Namespace+"/"+t.Spec.Claim)
+	unlock, err := w.runner.claims.LockContext(ctx, t.Namespace+"/"+t.Spec.Claim)
 	if err != nil {
 		freeSlot()
 		return nil, err
