@@ -60,32 +60,35 @@ func inContainer(pid int, id string) bool {
 
 // DialIn connects to a port on the loopback interface of a network namespace.
 func DialIn(ctx context.Context, ns *os.File, port uint16) (conn net.Conn, err error) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		conn, err = dialOnThread(ctx, ns, port)
-	}()
-	<-done
+	err = OnLockedThread(func() error {
+		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
+			return fmt.Errorf("enter the Pod's network namespace: %w", err)
+		}
+		conn, err = DialLoopback(ctx, port)
+		return err
+	})
 	return conn, err
 }
 
-// dialOnThread dials in a network namespace. It needs a goroutine of its own: if the thread cannot return to the
-// agent's namespace, the thread stays locked and exits with the goroutine.
-func dialOnThread(ctx context.Context, ns *os.File, port uint16) (net.Conn, error) {
-	runtime.LockOSThread()
-	own, err := os.Open("/proc/thread-self/ns/net")
-	if err != nil {
-		return nil, err
-	}
-	defer own.Close()
-	if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET); err != nil {
-		return nil, fmt.Errorf("enter the Pod's network namespace: %w", err)
-	}
-	conn, err := DialLoopback(ctx, port)
-	if unix.Setns(int(own.Fd()), unix.CLONE_NEWNET) == nil {
-		runtime.UnlockOSThread()
-	}
-	return conn, err
+// OnLockedThread runs fn on a locked OS thread, which fn may move to another network namespace. The sockets that fn
+// then opens and the processes that it starts stay in that namespace.
+func OnLockedThread(fn func() error) error {
+	done := make(chan error, 1)
+	go func() {
+		runtime.LockOSThread()
+		own, err := os.Open("/proc/thread-self/ns/net")
+		if err != nil {
+			done <- err
+			return
+		}
+		defer own.Close()
+		err = fn()
+		if unix.Setns(int(own.Fd()), unix.CLONE_NEWNET) == nil {
+			runtime.UnlockOSThread() // a thread that cannot move back stays locked and exits with the goroutine
+		}
+		done <- err
+	}()
+	return <-done
 }
 
 // DialLoopback tries IPv4 and then IPv6. It dials literal addresses, because a host name would be dialed on other

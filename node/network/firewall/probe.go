@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"runtime"
 	"strconv"
 	"time"
 
 	"github.com/vishvananda/netns"
+
+	"github.com/mainstay-cluster/mainstay/node/host"
 )
 
 // packetTimeout is how long to wait for a packet. The packet never leaves the host, so a second is ample.
@@ -34,7 +35,7 @@ type probePair struct {
 func newProbePair(ctx context.Context, attach AttachFunc) (*probePair, error) {
 	p := &probePair{ns: [2]netns.NsHandle{netns.None(), netns.None()}}
 	for i := range p.ns {
-		err := onLockedThread(func() (err error) {
+		err := host.OnLockedThread(func() (err error) {
 			p.ns[i], err = netns.New()
 			return err
 		})
@@ -86,32 +87,12 @@ func (p *probePair) probe(gateway netip.Addr) (blocked blockedTraffic, err error
 
 // inNetNS runs fn in one of the namespaces. Sockets that fn opens stay in that namespace.
 func (p *probePair) inNetNS(i int, fn func() error) error {
-	return onLockedThread(func() error {
+	return host.OnLockedThread(func() error {
 		if err := netns.Set(p.ns[i]); err != nil {
 			return fmt.Errorf("enter a network namespace: %w", err)
 		}
 		return fn()
 	})
-}
-
-// onLockedThread runs fn on a locked OS thread, which fn may move to another network namespace.
-func onLockedThread(fn func() error) error {
-	done := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread()
-		original, err := netns.Get()
-		if err != nil {
-			done <- err
-			return
-		}
-		defer original.Close()
-		err = fn()
-		if restoreErr := netns.Set(original); restoreErr == nil {
-			runtime.UnlockOSThread() // a thread that cannot move back stays locked and exits with the goroutine
-		}
-		done <- err
-	}()
-	return <-done
 }
 
 // probeDNS returns nil if a nameserver responds. It sends an empty query, which every nameserver refuses without

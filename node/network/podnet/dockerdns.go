@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"runtime"
 	"strings"
 
 	"github.com/vishvananda/netns"
+
+	"github.com/mainstay-cluster/mainstay/node/host"
 )
 
 // dockerDNSRules send queries for 127.0.0.11, where Docker's containers have their nameserver, to the gateway. They are
@@ -30,7 +31,10 @@ func (n *Network) forwardDockerDNS(ctx context.Context, s Sandbox, ns netns.NsHa
 	if !s.DockerDNS {
 		return nil
 	}
-	return inNamespace(ns, func() error {
+	return host.OnLockedThread(func() error {
+		if err := netns.Set(ns); err != nil {
+			return err
+		}
 		// The kernel would not route a packet from a loopback address to the gateway.
 		if err := os.WriteFile("/proc/sys/net/ipv4/conf/"+podLink+"/route_localnet", []byte("1"), 0); err != nil {
 			return err
@@ -42,26 +46,4 @@ func (n *Network) forwardDockerDNS(ctx context.Context, s Sandbox, ns netns.NsHa
 		}
 		return nil
 	})
-}
-
-// inNamespace calls do on a thread in a network namespace. Processes that it starts are in that namespace too.
-func inNamespace(ns netns.NsHandle, do func() error) error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // if the thread cannot return, it stays locked and exits with the goroutine
-		own, err := netns.Get()
-		if err != nil {
-			done <- err
-			return
-		}
-		defer own.Close()
-		if err = netns.Set(ns); err == nil {
-			err = do()
-		}
-		if netns.Set(own) == nil {
-			runtime.UnlockOSThread()
-		}
-		done <- err
-	}()
-	return <-done
 }
