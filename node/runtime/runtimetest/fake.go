@@ -20,7 +20,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -73,7 +72,6 @@ type Fake struct {
 
 	freezes       runtime.FreezeGate
 	data          fakeData
-	volumeUsage   map[string]usage.Volume
 	offlineResize bool // see RefuseOnlineResize
 }
 

@@ -119,31 +119,17 @@ func (s *suite) pod(name string, command ...string) *corev1.Pod {
 // run starts instance 0 of the Pod's container and returns it as listed.
 func (s *suite) run(p *corev1.Pod) runtime.Container {
 	s.Helper()
-	s.start(p, 0)
+	s.must(s.start(p, 0, nil))
 	return s.newest(p.UID)
 }
 
-func (s *suite) start(p *corev1.Pod, attempt int) {
-	s.Helper()
-	if err := s.tryStart(p, attempt); err != nil {
-		s.Fatal(err)
-	}
-}
-
-func (s *suite) tryStart(p *corev1.Pod, attempt int) error {
-	s.Helper()
-	return s.tryStartWith(p, attempt, nil)
-}
-
-// tryStartWith is tryStart with volumes, by claim.
-func (s *suite) tryStartWith(p *corev1.Pod, attempt int, volumes map[string]corev1.PersistentVolume) error {
+// start starts an instance of the Pod's container. volumes are keyed by claim.
+func (s *suite) start(p *corev1.Pod, attempt int, volumes map[string]corev1.PersistentVolume) error {
 	s.Helper()
 	sandbox := s.sandbox(p)
 	c := &p.Spec.Containers[0]
 	id, err := s.Runtime.EnsureImage(s.ctx, c.Image, corev1.PullIfNotPresent, nil)
-	if err != nil {
-		s.Fatal(err)
-	}
+	s.must(err)
 	return s.Runtime.StartContainer(s.ctx, sandbox, runtime.ContainerConfig{
 		Pod:       p,
 		Container: c,
@@ -158,9 +144,7 @@ func (s *suite) tryStartWith(p *corev1.Pod, attempt int, volumes map[string]core
 func (s *suite) sandbox(p *corev1.Pod) runtime.Sandbox {
 	s.Helper()
 	sandbox, err := s.Runtime.EnsureSandbox(s.ctx, p)
-	if err != nil {
-		s.Fatal(err)
-	}
+	s.must(err)
 	return sandbox
 }
 
@@ -168,9 +152,7 @@ func (s *suite) sandbox(p *corev1.Pod) runtime.Sandbox {
 func (s *suite) listedPod(rt runtime.Runtime, uid types.UID) (runtime.Pod, bool) {
 	s.Helper()
 	pods, err := rt.Pods(s.ctx)
-	if err != nil {
-		s.Fatal(err)
-	}
+	s.must(err)
 	for _, p := range pods {
 		if p.Pod.UID == uid {
 			return p, true

@@ -18,7 +18,7 @@ import (
 func testStartIsIdempotent(s *suite) {
 	p := s.pod("start-once", "sleep", "600")
 	first := s.run(p)
-	s.start(p, 0)
+	s.must(s.start(p, 0, nil))
 	got, _ := s.listedPod(s.Runtime, p.UID)
 	if len(got.Containers) != 1 || got.Containers[0].ID != first.ID || !got.Containers[0].Started.Equal(first.Started) {
 		s.Errorf("a second start of the same attempt gave %+v", got.Containers)
@@ -27,7 +27,7 @@ func testStartIsIdempotent(s *suite) {
 
 func testExitCode(s *suite) {
 	p := s.pod("exit-code", "sh", "-c", "exit 3")
-	s.start(p, 0)
+	s.must(s.start(p, 0, nil))
 	c := s.eventually(p.UID, noop, newestIs(runtime.Exited)).Containers[0]
 	if c.ExitCode != 3 || c.Finished.Before(c.Started) || c.Started.IsZero() {
 		s.Errorf("exit code %d, started %s, finished %s", c.ExitCode, c.Started, c.Finished)
@@ -37,7 +37,7 @@ func testExitCode(s *suite) {
 func testAttemptOrder(s *suite) {
 	p := s.pod("attempts", "sh", "-c", "exit 0")
 	for attempt := range 3 {
-		s.start(p, attempt)
+		s.must(s.start(p, attempt, nil))
 		s.eventually(p.UID, noop, newestIs(runtime.Exited))
 	}
 	got, _ := s.listedPod(s.Runtime, p.UID)
@@ -53,7 +53,7 @@ func testAttemptOrder(s *suite) {
 
 func testStartFailure(s *suite) {
 	p := s.pod("start-failure", "/nonexistent/program")
-	if err := s.tryStart(p, 0); err == nil || !strings.Contains(err.Error(), "no such file") {
+	if err := s.start(p, 0, nil); err == nil || !strings.Contains(err.Error(), "no such file") {
 		s.Errorf("error = %v, want one that says why", err)
 	}
 	c := s.newest(p.UID)
@@ -66,9 +66,7 @@ func testStop(s *suite) {
 	p := s.pod("stop", "sleep", "600")
 	c := s.run(p)
 	for range 2 {
-		if err := s.Runtime.StopContainer(s.ctx, c.ID, 0); err != nil {
-			s.Fatal(err)
-		}
+		s.must(s.Runtime.StopContainer(s.ctx, c.ID, 0))
 	}
 	if c := s.newest(p.UID); c.State != runtime.Exited {
 		s.Errorf("after StopContainer returned it is %s", c.State)
@@ -82,9 +80,7 @@ func testStopKillsAfterGrace(s *suite) {
 	p := s.pod("stop-stubborn", "sh", "-c", `trap "" TERM; sleep 600`)
 	c := s.run(p)
 	before := time.Now()
-	if err := s.Runtime.StopContainer(s.ctx, c.ID, time.Second); err != nil {
-		s.Fatal(err)
-	}
+	s.must(s.Runtime.StopContainer(s.ctx, c.ID, time.Second))
 	if took := time.Since(before); took < time.Second {
 		s.Errorf("it was killed after %s, before its grace period was over", took)
 	}
@@ -99,13 +95,9 @@ func testRemoveContainer(s *suite) {
 	if err := s.Runtime.RemoveContainer(s.ctx, c.ID); err == nil {
 		s.Error("a running container was removed")
 	}
-	if err := s.Runtime.StopContainer(s.ctx, c.ID, 0); err != nil {
-		s.Fatal(err)
-	}
+	s.must(s.Runtime.StopContainer(s.ctx, c.ID, 0))
 	for range 2 {
-		if err := s.Runtime.RemoveContainer(s.ctx, c.ID); err != nil {
-			s.Fatal(err)
-		}
+		s.must(s.Runtime.RemoveContainer(s.ctx, c.ID))
 	}
 	if got, found := s.listedPod(s.Runtime, p.UID); !found || len(got.Containers) != 0 {
 		s.Errorf("after removal: %+v", got)
@@ -149,9 +141,7 @@ func testPause(s *suite) {
 	c := s.run(p)
 	s.eventually(p.UID, func() { s.Pause(c.ID) }, newestIs(runtime.Paused))
 	for range 2 {
-		if err := s.Runtime.UnpauseContainer(s.ctx, c.ID); err != nil {
-			s.Fatal(err)
-		}
+		s.must(s.Runtime.UnpauseContainer(s.ctx, c.ID))
 	}
 	if c := s.newest(p.UID); c.State != runtime.Running {
 		s.Errorf("after UnpauseContainer it is %s", c.State)
@@ -163,9 +153,7 @@ func testLimitDrift(s *suite) {
 	c := s.run(p)
 	newest := func(p runtime.Pod) runtime.Container { return p.Containers[len(p.Containers)-1] }
 	s.eventually(p.UID, func() { s.ChangeLimits(c.ID) }, func(p runtime.Pod) bool { return newest(p).Drifted })
-	if err := s.Runtime.RestoreLimits(s.ctx, c.ID, &p.Spec.Containers[0]); err != nil {
-		s.Fatal(err)
-	}
+	s.must(s.Runtime.RestoreLimits(s.ctx, c.ID, &p.Spec.Containers[0]))
 	if now := s.newest(p.UID); now.Drifted || !now.Started.Equal(c.Started) {
 		s.Errorf("after RestoreLimits it is %+v", now)
 	}
@@ -174,9 +162,7 @@ func testLimitDrift(s *suite) {
 	}
 	larger := p.Spec.Containers[0]
 	larger.Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("2")}
-	if err := s.Runtime.Resize(s.ctx, c.ID, &larger); err != nil {
-		s.Fatal(err)
-	}
+	s.must(s.Runtime.Resize(s.ctx, c.ID, &larger))
 	now := s.newest(p.UID)
 	if now.Drifted || now.SpecHash != runtime.ContainerHash(&larger) || now.Resources.Requests.Cpu().Value() != 2 {
 		s.Errorf("after Resize it is %+v", now)
@@ -197,7 +183,7 @@ func testExec(s *suite) {
 func testLogs(s *suite) {
 	long := strings.Repeat("x", 40_000) // engines keep such a line in chunks
 	p := s.pod("logs", "sh", "-c", "echo one; echo "+long+"; echo three")
-	s.start(p, 0)
+	s.must(s.start(p, 0, nil))
 	c := s.eventually(p.UID, noop, newestIs(runtime.Exited)).Containers[0]
 	for name, tc := range map[string]struct {
 		opts runtime.LogOptions
@@ -235,14 +221,10 @@ func testLogs(s *suite) {
 func (s *suite) output(ctx context.Context, id string, opts runtime.LogOptions) string {
 	s.Helper()
 	stream, err := s.Runtime.Logs(ctx, id, opts)
-	if err != nil {
-		s.Fatal(err)
-	}
+	s.must(err)
 	defer stream.Close()
 	out, err := io.ReadAll(stream)
-	if err != nil {
-		s.Fatal(err)
-	}
+	s.must(err)
 	return string(out)
 }
 

@@ -75,9 +75,7 @@ func testReopen(s *suite) {
 	if diff := cmp.Diff(want, got, cmp.Comparer(func(a, b runtime.Sandbox) bool { return a == b })); diff != "" {
 		s.Errorf("a new runtime lists the Pod differently (-old +new):\n%s", diff)
 	}
-	if err := fresh.Configure(s.ctx, runtime.Network{PodCIDR: s.PodCIDR}); err != nil {
-		s.Fatal(err)
-	}
+	s.must(fresh.Configure(s.ctx, runtime.Network{PodCIDR: s.PodCIDR}))
 	sandbox, err := fresh.EnsureSandbox(s.ctx, p)
 	if err != nil || sandbox != want.Sandbox {
 		s.Errorf("the new runtime returned sandbox %+v (%v), want %+v", sandbox, err, want.Sandbox)
@@ -88,9 +86,7 @@ func testRemovePod(s *suite) {
 	p := s.pod("remove-pod", "sleep", "600")
 	s.run(p)
 	for range 2 {
-		if err := s.Runtime.RemovePod(s.ctx, p.UID); err != nil {
-			s.Fatal(err)
-		}
+		s.must(s.Runtime.RemovePod(s.ctx, p.UID))
 	}
 	if got, found := s.listedPod(s.Runtime, p.UID); found {
 		s.Errorf("still listed: %+v", got)
@@ -109,7 +105,7 @@ func testSandboxIsReplaced(s *suite) {
 	if c := s.newest(p.UID); c.ID != old.ID || c.State != runtime.Exited {
 		s.Errorf("the old sandbox's container is listed as %+v", c)
 	}
-	s.start(p, 1)
+	s.must(s.start(p, 1, nil))
 	if c := s.newest(p.UID); c.State != runtime.Running || c.Attempt != 1 {
 		s.Errorf("the next attempt is listed as %+v", c)
 	}
@@ -117,12 +113,10 @@ func testSandboxIsReplaced(s *suite) {
 
 func testEndSandbox(s *suite) {
 	p := s.pod("sandbox-ended", "sh", "-c", "echo bye; exit 3")
-	s.start(p, 0)
+	s.must(s.start(p, 0, nil))
 	ended := s.eventually(p.UID, noop, newestIs(runtime.Exited))
 	for range 2 {
-		if err := s.Runtime.EndSandbox(s.ctx, p.UID); err != nil {
-			s.Fatal(err)
-		}
+		s.must(s.Runtime.EndSandbox(s.ctx, p.UID))
 	}
 	for _, rt := range []runtime.Runtime{s.Runtime, s.Reopen()} {
 		got, _ := s.listedPod(rt, p.UID)
@@ -149,9 +143,7 @@ func testExecDeadline(s *suite) {
 
 func testInfo(s *suite) {
 	got, err := s.Runtime.Info(s.ctx)
-	if err != nil {
-		s.Fatal(err)
-	}
+	s.must(err)
 	for _, name := range []corev1.ResourceName{
 		corev1.ResourceCPU,
 		corev1.ResourceMemory,
@@ -165,9 +157,7 @@ func testInfo(s *suite) {
 		s.Errorf("info %+v", got)
 	}
 	images, err := s.Runtime.Images(s.ctx)
-	if err != nil {
-		s.Fatal(err)
-	}
+	s.must(err)
 	var names []string
 	for _, image := range images {
 		names = append(names, image.Names...)

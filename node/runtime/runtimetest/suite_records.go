@@ -10,15 +10,11 @@ func testRecords(s *suite) {
 		}
 	}
 	for range 2 {
-		if err := s.Runtime.SaveRecord(s.ctx, uid, text); err != nil {
-			s.Fatal(err)
-		}
+		s.must(s.Runtime.SaveRecord(s.ctx, uid, text))
 		check(text)
 	}
 	for range 2 {
-		if err := s.Runtime.DeleteRecord(s.ctx, uid); err != nil {
-			s.Fatal(err)
-		}
+		s.must(s.Runtime.DeleteRecord(s.ctx, uid))
 		check("")
 	}
 }

@@ -41,7 +41,7 @@ func (s *suite) wantError(what string, err, want error) {
 // mountIn starts a new Pod with a volume.
 func (s *suite) mountIn(pod string, pv *corev1.PersistentVolume) (*corev1.Pod, error) {
 	p := s.podWithClaim(pod)
-	return p, s.tryStartWith(p, 0, map[string]corev1.PersistentVolume{"data": *pv})
+	return p, s.start(p, 0, map[string]corev1.PersistentVolume{"data": *pv})
 }
 
 // useOnce starts and removes a Pod with a volume.
@@ -191,15 +191,13 @@ func testFreeze(s *suite) {
 	for _, p := range pods {
 		p.Namespace = claim.Namespace
 	}
-	s.startWith(pods[0], 0, volumes)
-	s.startWith(pods[1], 0, volumes)
+	s.must(s.start(pods[0], 0, volumes))
+	s.must(s.start(pods[1], 0, volumes))
 	s.sandbox(pods[2])
 	thaw, err := s.Runtime.Freeze(s.ctx, claim, s.Timeout)
-	if err != nil {
-		s.Fatal(err)
-	}
+	s.must(err)
 	done := make(chan error, len(pods))
-	go func() { done <- s.tryStartWith(pods[2], 0, volumes) }()
+	go func() { done <- s.start(pods[2], 0, volumes) }()
 	for _, p := range pods[:2] {
 		c := s.newest(p.UID)
 		if c.State != runtime.Running || !s.Runtime.FrozenSince(c.ID, time.Now()) {

@@ -22,14 +22,6 @@ func (s *suite) podWithClaim(name string) *corev1.Pod {
 	return p
 }
 
-// startWith starts a Pod's container with volumes, by claim.
-func (s *suite) startWith(p *corev1.Pod, attempt int, volumes map[string]corev1.PersistentVolume) {
-	s.Helper()
-	if err := s.tryStartWith(p, attempt, volumes); err != nil {
-		s.Fatal(err)
-	}
-}
-
 // volume returns a volume on this node for the claim "data".
 func volume(name string) map[string]corev1.PersistentVolume {
 	v := corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: name}}
@@ -42,9 +34,7 @@ func volume(name string) map[string]corev1.PersistentVolume {
 func (s *suite) capacity(r runtime.Runtime, name string) string {
 	s.Helper()
 	all, err := r.Volumes(s.ctx)
-	if err != nil {
-		s.Fatal(err)
-	}
+	s.must(err)
 	i := slices.IndexFunc(all, func(v corev1.PersistentVolume) bool { return v.Name == name })
 	if i < 0 {
 		return ""
@@ -54,10 +44,8 @@ func (s *suite) capacity(r runtime.Runtime, name string) string {
 
 func testVolumeOutlivesPods(s *suite) {
 	p := s.podWithClaim("volume-outlives")
-	s.startWith(p, 0, volume("pv-outlives"))
-	if err := s.Runtime.RemovePod(s.ctx, p.UID); err != nil {
-		s.Fatal(err)
-	}
+	s.must(s.start(p, 0, volume("pv-outlives")))
+	s.must(s.Runtime.RemovePod(s.ctx, p.UID))
 	for _, r := range []runtime.Runtime{s.Runtime, s.Reopen()} {
 		if got := s.capacity(r, "pv-outlives"); got != "16Mi" {
 			s.Errorf("after its Pod was removed, the volume has capacity %q", got)
@@ -68,16 +56,14 @@ func testVolumeOutlivesPods(s *suite) {
 
 func testEraseVolume(s *suite) {
 	p := s.podWithClaim("volume-erased")
-	s.startWith(p, 0, volume("pv-erased"))
+	s.must(s.start(p, 0, volume("pv-erased")))
 	if err := s.Reopen().EraseVolume(s.ctx, "pv-erased"); !errors.Is(err, runtime.ErrVolumeInUse) {
 		s.Errorf("erase while it is used: %v, want %v", err, runtime.ErrVolumeInUse)
 	}
 	if got := s.capacity(s.Runtime, "pv-erased"); got != "16Mi" {
 		s.Errorf("after the rejected erase, the volume has capacity %q", got)
 	}
-	if err := s.Runtime.RemovePod(s.ctx, p.UID); err != nil {
-		s.Fatal(err)
-	}
+	s.must(s.Runtime.RemovePod(s.ctx, p.UID))
 	s.erase("pv-erased")
 	s.erase("pv-erased")
 }
@@ -96,34 +82,26 @@ func (s *suite) erase(name string) {
 func testVolumeIsRemembered(s *suite) {
 	p := s.podWithClaim("volume-remembered")
 	failed := new(runtime.MountError)
-	if err := s.tryStart(p, 0); !errors.As(err, &failed) || failed.Volume != "v" {
+	if err := s.start(p, 0, nil); !errors.As(err, &failed) || failed.Volume != "v" {
 		s.Errorf("start without a volume: %v, want a MountError", err)
 	}
-	s.startWith(p, 0, volume("pv-remembered"))
-	if err := s.Runtime.StopContainer(s.ctx, s.newest(p.UID).ID, 0); err != nil {
-		s.Fatal(err)
-	}
+	s.must(s.start(p, 0, volume("pv-remembered")))
+	s.must(s.Runtime.StopContainer(s.ctx, s.newest(p.UID).ID, 0))
 	s.Runtime = s.Reopen()
-	if err := s.Runtime.Configure(s.ctx, runtime.Network{PodCIDR: s.PodCIDR}); err != nil {
-		s.Fatal(err)
-	}
-	s.start(p, 1)
-	if err := s.Runtime.RemovePod(s.ctx, p.UID); err != nil {
-		s.Fatal(err)
-	}
+	s.must(s.Runtime.Configure(s.ctx, runtime.Network{PodCIDR: s.PodCIDR}))
+	s.must(s.start(p, 1, nil))
+	s.must(s.Runtime.RemovePod(s.ctx, p.UID))
 	s.erase("pv-remembered")
 }
 
 func testGrowVolume(s *suite) {
 	p := s.podWithClaim("volume-grows")
-	s.startWith(p, 0, volume("pv-grows"))
+	s.must(s.start(p, 0, volume("pv-grows")))
 	size := resource.MustParse("32Mi")
 	if _, err := s.Runtime.GrowVolume(s.ctx, "pv-grows", size); err != nil {
 		s.Errorf("grow while it is used: %v", err)
 	}
-	if err := s.Runtime.RemovePod(s.ctx, p.UID); err != nil {
-		s.Fatal(err)
-	}
+	s.must(s.Runtime.RemovePod(s.ctx, p.UID))
 	got, err := s.Runtime.GrowVolume(s.ctx, "pv-grows", size)
 	if err != nil || got.Cmp(size) != 0 || s.capacity(s.Runtime, "pv-grows") != "32Mi" {
 		s.Errorf("capacity %s, %v, want 32Mi", got.String(), err)

@@ -2,8 +2,6 @@ package runtimetest
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -75,19 +73,5 @@ func (f *Fake) NodeUsage() (usage.Sample, error) {
 	return sum, nil
 }
 
-// SetVolumeUsage sets what VolumeUsage reports about a volume from now on.
-func (f *Fake) SetVolumeUsage(used usage.Volume) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.volumeUsage == nil {
-		f.volumeUsage = map[string]usage.Volume{}
-	}
-	f.volumeUsage[used.Name] = used
-}
-
-// VolumeUsage implements runtime.Meter.
-func (f *Fake) VolumeUsage(context.Context) []usage.Volume {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Collect(maps.Values(f.volumeUsage))
-}
+// VolumeUsage implements runtime.Meter. It measures no volumes.
+func (f *Fake) VolumeUsage(context.Context) []usage.Volume { return nil }
