@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,29 +17,58 @@ import (
 )
 
 // envData holds the values that a container's environment can refer to. ConfigMaps and Secrets come from the Pod's
-// namespace and are keyed by name.
+// namespace.
 type envData struct {
 	Pod         *corev1.Pod
 	PodIP       string
 	HostIPs     []string
 	Allocatable corev1.ResourceList // the node's resources; the default for unset limits
-	ConfigMaps  map[string]*corev1.ConfigMap
-	Secrets     map[string]*corev1.Secret
+	ConfigMaps  envSources
+	Secrets     envSources
 	Services    []*corev1.Service // Services for which the container gets variables
+}
+
+// envSources holds the data of ConfigMaps, or of Secrets.
+type envSources struct {
+	kind   string
+	byName map[string]map[string]string
+}
+
+// data returns the data of an object. It returns nil and no error for an optional object that does not exist.
+func (s envSources) data(name string, optional *bool) (map[string]string, error) {
+	data, exists := s.byName[name]
+	if !exists && !ptr.Deref(optional, false) {
+		return nil, fmt.Errorf("%s %q not found", strings.ToLower(s.kind), name)
+	}
+	return data, nil
+}
+
+// value returns the value of a key. found is false if the object or the key does not exist.
+func (s envSources) value(namespace, name, key string, optional *bool) (value string, found bool, err error) {
+	data, err := s.data(name, optional)
+	value, found = data[key]
+	if err == nil && !found && !ptr.Deref(optional, false) {
+		err = fmt.Errorf("couldn't find key %s in %s %s/%s", key, s.kind, namespace, name)
+	}
+	return value, found, err
 }
 
 // setConfig replaces the ConfigMaps and Secrets with those in config. A nil config clears them.
 func (s *envData) setConfig(config *nodeproto.ConfigResponse) {
-	s.ConfigMaps = map[string]*corev1.ConfigMap{}
-	s.Secrets = map[string]*corev1.Secret{}
+	s.ConfigMaps = envSources{kind: "ConfigMap", byName: map[string]map[string]string{}}
+	s.Secrets = envSources{kind: "Secret", byName: map[string]map[string]string{}}
 	if config == nil {
 		return
 	}
-	for i := range config.ConfigMaps {
-		s.ConfigMaps[config.ConfigMaps[i].Name] = &config.ConfigMaps[i]
+	for _, cm := range config.ConfigMaps {
+		s.ConfigMaps.byName[cm.Name] = cm.Data
 	}
-	for i := range config.Secrets {
-		s.Secrets[config.Secrets[i].Name] = &config.Secrets[i]
+	for _, secret := range config.Secrets {
+		data := map[string]string{}
+		for key, value := range secret.Data {
+			data[key] = string(value)
+		}
+		s.Secrets.byName[secret.Name] = data
 	}
 }
 
@@ -60,9 +90,9 @@ func resolveEnv(c *corev1.Container, s envData) ([]string, error) {
 	}
 	order = append(order, declared...)
 	for _, l := range links {
-		if _, declared := values[l.name]; !declared {
-			order = append(order, l.name)
-			values[l.name] = l.value
+		if _, declared := values[l.Name]; !declared {
+			order = append(order, l.Name)
+			values[l.Name] = l.Value
 		}
 	}
 	env := make([]string, 0, len(order))
@@ -74,16 +104,18 @@ func resolveEnv(c *corev1.Container, s envData) ([]string, error) {
 
 // addEnv adds a container's env to values, and returns the names that it added. A value may refer to earlier variables
 // and to Service links.
-func (s *envData) addEnv(c *corev1.Container, values map[string]string, links []envVar) (added []string, err error) {
+func (s *envData) addEnv(
+	c *corev1.Container, values map[string]string, links []corev1.EnvVar,
+) (added []string, err error) {
 	lookup := func(name string) (string, bool) {
 		if v, ok := values[name]; ok {
 			return v, true
 		}
-		i := slices.IndexFunc(links, func(l envVar) bool { return l.name == name })
+		i := slices.IndexFunc(links, func(l corev1.EnvVar) bool { return l.Name == name })
 		if i < 0 {
 			return "", false
 		}
-		return links[i].value, true
+		return links[i].Value, true
 	}
 	for i := range c.Env {
 		e := &c.Env[i]
@@ -105,27 +137,18 @@ func (s *envData) addEnv(c *corev1.Container, values map[string]string, links []
 	return added, nil
 }
 
-// addEnvFrom copies every key of a ConfigMap or Secret into the map.
-func (s *envData) addEnvFrom(from *corev1.EnvFromSource, into map[string]string) error {
+// addEnvFrom copies every key of a ConfigMap or Secret into the map. Validation allows only one of the two.
+func (s *envData) addEnvFrom(from *corev1.EnvFromSource, into map[string]string) (err error) {
+	var data map[string]string
 	if ref := from.ConfigMapRef; ref != nil {
-		cm, err := s.configMap(ref.Name, ref.Optional)
-		if cm == nil {
-			return err
-		}
-		for key, value := range cm.Data {
-			into[from.Prefix+key] = value
-		}
+		data, err = s.ConfigMaps.data(ref.Name, ref.Optional)
+	} else if ref := from.SecretRef; ref != nil {
+		data, err = s.Secrets.data(ref.Name, ref.Optional)
 	}
-	if ref := from.SecretRef; ref != nil {
-		secret, err := s.secret(ref.Name, ref.Optional)
-		if secret == nil {
-			return err
-		}
-		for key, value := range secret.Data {
-			into[from.Prefix+key] = string(value)
-		}
+	for key, value := range data {
+		into[from.Prefix+key] = value
 	}
-	return nil
+	return err
 }
 
 // resolveValueFrom resolves a valueFrom. found is false if the source does not exist but is optional.
@@ -139,49 +162,13 @@ func (s *envData) resolveValueFrom(c *corev1.Container, e *corev1.EnvVar) (value
 		return value, err == nil, err
 	case from.ConfigMapKeyRef != nil:
 		ref := from.ConfigMapKeyRef
-		cm, err := s.configMap(ref.Name, ref.Optional)
-		if cm == nil {
-			return "", false, err
-		}
-		value, found = cm.Data[ref.Key]
-		if !found && !ptr.Deref(ref.Optional, false) {
-			err = s.missingKeyError("ConfigMap", ref.Name, ref.Key)
-		}
-		return value, found, err
+		return s.ConfigMaps.value(s.Pod.Namespace, ref.Name, ref.Key, ref.Optional)
 	case from.SecretKeyRef != nil:
 		ref := from.SecretKeyRef
-		secret, err := s.secret(ref.Name, ref.Optional)
-		if secret == nil {
-			return "", false, err
-		}
-		raw, found := secret.Data[ref.Key]
-		if !found && !ptr.Deref(ref.Optional, false) {
-			err = s.missingKeyError("Secret", ref.Name, ref.Key)
-		}
-		return string(raw), found, err
+		return s.Secrets.value(s.Pod.Namespace, ref.Name, ref.Key, ref.Optional)
 	default:
 		return "", false, fmt.Errorf("environment variable %s has an unsupported source", e.Name)
 	}
-}
-
-func (s *envData) missingKeyError(kind, name, key string) error {
-	return fmt.Errorf("couldn't find key %s in %s %s/%s", key, kind, s.Pod.Namespace, name)
-}
-
-// configMap returns nil and no error for an optional ConfigMap that does not exist.
-func (s *envData) configMap(name string, optional *bool) (*corev1.ConfigMap, error) {
-	if cm := s.ConfigMaps[name]; cm != nil || ptr.Deref(optional, false) {
-		return cm, nil
-	}
-	return nil, fmt.Errorf("configmap %q not found", name)
-}
-
-// secret is like configMap.
-func (s *envData) secret(name string, optional *bool) (*corev1.Secret, error) {
-	if secret := s.Secrets[name]; secret != nil || ptr.Deref(optional, false) {
-		return secret, nil
-	}
-	return nil, fmt.Errorf("secret %q not found", name)
 }
 
 // resolveFieldRef resolves a fieldRef.
@@ -210,14 +197,7 @@ var limitedResources = []corev1.ResourceName{
 
 // resolveResourceFieldRef resolves a resourceFieldRef. An unset limit defaults to the node's allocatable amount.
 func (s *envData) resolveResourceFieldRef(c *corev1.Container, ref *corev1.ResourceFieldSelector) (string, error) {
-	if ref.ContainerName != "" {
-		for other := range containers(s.Pod) {
-			if other.Name == ref.ContainerName {
-				c = other
-			}
-		}
-	}
-	c = c.DeepCopy()
+	c = cmp.Or(findContainer(s.Pod, ref.ContainerName), c).DeepCopy()
 	if c.Resources.Limits == nil {
 		c.Resources.Limits = corev1.ResourceList{}
 	}

@@ -3,14 +3,12 @@ package node
 import (
 	"context"
 	"maps"
-	"net"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/kubernetes/pkg/kubelet/envvars"
 )
 
 // serviceListWait is how long a container's start waits for the list of Services. After that, the container starts with
@@ -56,45 +54,8 @@ func selectLinkedServices(pod *corev1.Pod, own, defaults []*corev1.Service) []*c
 	return services
 }
 
-// envVar is an environment variable.
-type envVar struct{ name, value string }
-
 // linkVariables returns the variables that Kubernetes sets for Services, including the Docker-style link variables.
-func linkVariables(services []*corev1.Service) (all []envVar) {
-	for _, svc := range services {
-		ip := svc.Spec.ClusterIP
-		if ip == "" || ip == corev1.ClusterIPNone || len(svc.Spec.Ports) == 0 {
-			continue
-		}
-		prefix := variableName(svc.Name)
-		first := svc.Spec.Ports[0]
-		all = append(all, envVar{prefix + "_SERVICE_HOST", ip}, envVar{prefix + "_SERVICE_PORT", portNumber(first)})
-		for _, p := range svc.Spec.Ports {
-			if p.Name != "" {
-				all = append(all, envVar{prefix + "_SERVICE_PORT_" + variableName(p.Name), portNumber(p)})
-			}
-		}
-		all = append(all, envVar{prefix + "_PORT", linkURL(ip, first)})
-		for _, p := range svc.Spec.Ports {
-			portPrefix := prefix + "_PORT_" + portNumber(p) + "_" + strings.ToUpper(protocolName(p))
-			all = append(all, envVar{portPrefix, linkURL(ip, p)}, envVar{portPrefix + "_PROTO", protocolName(p)},
-				envVar{portPrefix + "_PORT", portNumber(p)}, envVar{portPrefix + "_ADDR", ip})
-		}
-	}
-	return all
-}
-
-func variableName(name string) string { return strings.ToUpper(strings.ReplaceAll(name, "-", "_")) }
-
-func portNumber(p corev1.ServicePort) string { return strconv.Itoa(int(p.Port)) }
-
-func protocolName(p corev1.ServicePort) string {
-	if p.Protocol == "" {
-		return "tcp"
-	}
-	return strings.ToLower(string(p.Protocol))
-}
-
-func linkURL(ip string, p corev1.ServicePort) string {
-	return protocolName(p) + "://" + net.JoinHostPort(ip, portNumber(p))
+func linkVariables(services []*corev1.Service) []corev1.EnvVar {
+	hasNoPort := func(svc *corev1.Service) bool { return len(svc.Spec.Ports) == 0 } // FromServices needs a port
+	return envvars.FromServices(slices.DeleteFunc(slices.Clone(services), hasNoPort))
 }

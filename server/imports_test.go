@@ -42,6 +42,7 @@ var foreign = map[string]string{
 	"k8s.io/kubernetes/":                       "internal/object/kube",
 	"k8s.io/kubernetes/pkg/registry/rbac":      "apiserver/rbac",
 	"k8s.io/kubernetes/plugin/pkg/auth":        "apiserver/rbac",
+	"k8s.io/kubernetes/pkg/kubelet/envvars":    "node",
 	"k8s.io/kubernetes/pkg/probe":              "node",
 	"k8s.io/kubernetes/pkg/credentialprovider": "node/registryauth",
 	"github.com/docker/docker/client":          "node/docker",
