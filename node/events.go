@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -45,12 +46,6 @@ type eventKey struct {
 	Message string
 }
 
-// eventBudget is a token bucket that limits the Events of one object.
-type eventBudget struct {
-	tokens     int
-	refilledAt time.Time // time of the last refill
-}
-
 // eventRecorder sends Events about Pods and the node. It counts repetitions, and rate-limits each object, so that one
 // object cannot crowd out the Events of other objects.
 type eventRecorder struct {
@@ -61,11 +56,11 @@ type eventRecorder struct {
 	secrets redactor
 
 	mu      sync.Mutex
-	seen    map[eventKey]*corev1.Event // guarded by mu
-	unsent  []eventKey                 // in arrival order; guarded by mu
-	queued  map[eventKey]bool          // guarded by mu
-	budgets map[types.UID]*eventBudget // guarded by mu
-	last    int64                      // the number in the newest Event's name; guarded by mu
+	seen    map[eventKey]*corev1.Event  // guarded by mu
+	unsent  []eventKey                  // in arrival order; guarded by mu
+	queued  map[eventKey]bool           // guarded by mu
+	budgets map[types.UID]*rate.Limiter // guarded by mu
+	last    int64                       // the number in the newest Event's name; guarded by mu
 	wake    wakeup.Signal
 }
 
@@ -76,7 +71,7 @@ func newEventRecorder(node string, client *nodeproto.Client, log *slog.Logger) *
 		log:     log,
 		seen:    map[eventKey]*corev1.Event{},
 		queued:  map[eventKey]bool{},
-		budgets: map[types.UID]*eventBudget{},
+		budgets: map[types.UID]*rate.Limiter{},
 		wake:    wakeup.New(),
 	}
 }
@@ -210,7 +205,7 @@ func (r *eventRecorder) expire(now time.Time) {
 		}
 	}
 	for uid, b := range r.budgets {
-		if b.tokens >= eventBurst || now.Sub(b.refilledAt) > eventBurst*eventRefill {
+		if b.TokensAt(now) >= eventBurst {
 			delete(r.budgets, uid)
 		}
 	}
@@ -218,20 +213,10 @@ func (r *eventRecorder) expire(now time.Time) {
 
 // allow takes one token from the object's budget, and reports whether a token was available. The caller holds mu.
 func (r *eventRecorder) allow(uid types.UID, now time.Time) bool {
-	b := r.budgets[uid]
-	if b == nil {
-		b = &eventBudget{tokens: eventBurst, refilledAt: now}
-		r.budgets[uid] = b
+	if r.budgets[uid] == nil {
+		r.budgets[uid] = rate.NewLimiter(rate.Every(eventRefill), eventBurst)
 	}
-	if refills := int(now.Sub(b.refilledAt) / eventRefill); refills > 0 {
-		b.tokens = min(eventBurst, b.tokens+refills)
-		b.refilledAt = b.refilledAt.Add(time.Duration(refills) * eventRefill)
-	}
-	if b.tokens == 0 {
-		return false
-	}
-	b.tokens--
-	return true
+	return r.budgets[uid].AllowN(now, 1)
 }
 
 // run sends Events until ctx is done.

@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -38,7 +37,7 @@ func LogHandler(rt runtime.Runtime, sessions *session.Manager, deleted *logarchi
 	const pattern = "GET " + nodeproto.PathLogs + "{namespace}/{pod}/{container}"
 	mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		if err := s.serveLog(w, r); err != nil && r.Context().Err() == nil {
-			writeStatus(w, err)
+			session.WriteStatus(w, err)
 		}
 	})
 	mux.HandleFunc("GET "+podlog.AgentPath, s.serveDeletedPods)
@@ -154,16 +153,18 @@ func parseLogRequest(r *http.Request) (logRequest, error) {
 		Container: r.PathValue("container"),
 		UID:       q.Get("uid"),
 	}
-	p := queryParams{q: q}
-	req.Deleted = p.parseBool("deleted")
-	req.Previous = p.parseBool("previous")
-	req.Options.Follow = p.parseBool("follow")
-	req.Options.Timestamps = p.parseBool("timestamps")
-	req.Limit = p.parseInt("limit", 0)
-	if tail := int(p.parseInt("tail", -1)); tail >= 0 {
+	p := &queryParams{q: q}
+	parseInt := func(text string) (int64, error) { return strconv.ParseInt(text, 10, 64) }
+	parseTime := func(text string) (time.Time, error) { return time.Parse(time.RFC3339Nano, text) }
+	req.Deleted = parseParam(p, "deleted", strconv.ParseBool, false)
+	req.Previous = parseParam(p, "previous", strconv.ParseBool, false)
+	req.Options.Follow = parseParam(p, "follow", strconv.ParseBool, false)
+	req.Options.Timestamps = parseParam(p, "timestamps", strconv.ParseBool, false)
+	req.Limit = parseParam(p, "limit", parseInt, 0)
+	if tail := int(parseParam(p, "tail", parseInt, -1)); tail >= 0 {
 		req.Options.Tail = &tail
 	}
-	req.Options.Since = p.parseTime("since")
+	req.Options.Since = parseParam(p, "since", parseTime, time.Time{})
 	req.Options.Stream = runtime.Stream(q.Get("stream"))
 	return req, p.err
 }
@@ -174,40 +175,17 @@ type queryParams struct {
 	err error
 }
 
-func (p *queryParams) parseBool(name string) bool {
-	v, err := strconv.ParseBool(p.getOrDefault(name, "false"))
-	p.recordError(name, err)
-	return v
-}
-
-func (p *queryParams) parseInt(name string, fallback int64) int64 {
-	v, err := strconv.ParseInt(p.getOrDefault(name, strconv.FormatInt(fallback, 10)), 10, 64)
-	p.recordError(name, err)
-	return v
-}
-
-func (p *queryParams) parseTime(name string) time.Time {
+// parseParam returns a parameter, or fallback if it is not set.
+func parseParam[T any](p *queryParams, name string, parse func(string) (T, error), fallback T) T {
 	text := p.q.Get(name)
 	if text == "" {
-		return time.Time{}
+		return fallback
 	}
-	v, err := time.Parse(time.RFC3339Nano, text)
-	p.recordError(name, err)
-	return v
-}
-
-// getOrDefault returns a parameter, or fallback if it is not set.
-func (p *queryParams) getOrDefault(name, fallback string) string {
-	if v := p.q.Get(name); v != "" {
-		return v
-	}
-	return fallback
-}
-
-func (p *queryParams) recordError(name string, err error) {
+	value, err := parse(text)
 	if err != nil && p.err == nil {
 		p.err = fmt.Errorf("query parameter %s: %w", name, err)
 	}
+	return value
 }
 
 // findLogContainer returns the engine's ID of the requested container instance.
@@ -264,17 +242,4 @@ func selectLogContainer(p runtime.Pod, req logRequest) (string, error) {
 	default:
 		return instances[n-2].ID, nil
 	}
-}
-
-// writeStatus responds with err as a Status object.
-func writeStatus(w http.ResponseWriter, err error) {
-	var status apierrors.APIStatus
-	if !errors.As(err, &status) {
-		status = apierrors.NewInternalError(err)
-	}
-	s := status.Status()
-	s.Kind, s.APIVersion = "Status", "v1"
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(int(s.Code))
-	_ = json.NewEncoder(w).Encode(s) // it fails only if the client has gone
 }

@@ -2,11 +2,13 @@ package node
 
 import (
 	"fmt"
+	"iter"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -225,17 +227,4 @@ func specChanged(inst *containerInstance, c *corev1.Container) bool {
 }
 
 // containers yields a Pod's containers, init containers first.
-func containers(pod *corev1.Pod) func(yield func(*corev1.Container) bool) {
-	return func(yield func(*corev1.Container) bool) {
-		for i := range pod.Spec.InitContainers {
-			if !yield(&pod.Spec.InitContainers[i]) {
-				return
-			}
-		}
-		for i := range pod.Spec.Containers {
-			if !yield(&pod.Spec.Containers[i]) {
-				return
-			}
-		}
-	}
-}
+func containers(pod *corev1.Pod) iter.Seq[*corev1.Container] { return podspec.Containers(&pod.Spec) }

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -132,11 +133,9 @@ func (e *engine) labelFilter(more ...string) filters.Args {
 
 // containerOf returns the spec of the Pod's container with that name, or nil if there is none.
 func containerOf(p *corev1.Pod, name string) *corev1.Container {
-	for _, list := range [][]corev1.Container{p.Spec.InitContainers, p.Spec.Containers} {
-		for i := range list {
-			if list[i].Name == name {
-				return &list[i]
-			}
+	for c := range podspec.Containers(&p.Spec) {
+		if c.Name == name {
+			return c
 		}
 	}
 	return nil
@@ -148,17 +147,15 @@ func hostPorts(p *corev1.Pod) []podnet.HostPort {
 		return nil
 	}
 	var ports []podnet.HostPort
-	for _, list := range [][]corev1.Container{p.Spec.InitContainers, p.Spec.Containers} {
-		for _, c := range list {
-			for _, port := range c.Ports {
-				if port.HostPort > 0 && port.Protocol != corev1.ProtocolSCTP {
-					ports = append(ports, podnet.HostPort{
-						HostIP:   parseAddr(port.HostIP),
-						HostPort: uint16(port.HostPort),
-						Port:     uint16(port.ContainerPort),
-						Protocol: port.Protocol,
-					})
-				}
+	for c := range podspec.Containers(&p.Spec) {
+		for _, port := range c.Ports {
+			if port.HostPort > 0 && port.Protocol != corev1.ProtocolSCTP {
+				ports = append(ports, podnet.HostPort{
+					HostIP:   parseAddr(port.HostIP),
+					HostPort: uint16(port.HostPort),
+					Port:     uint16(port.ContainerPort),
+					Protocol: port.Protocol,
+				})
 			}
 		}
 	}

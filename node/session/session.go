@@ -88,7 +88,7 @@ type request struct {
 // ServeHTTP serves nodeproto.PathSessions. Errors before an upgrade are Status objects.
 func (m *Manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := m.serve(w, r); err != nil {
-		writeStatus(w, err)
+		WriteStatus(w, err)
 	}
 }
 
@@ -153,8 +153,8 @@ func runningID(pod *corev1.Pod, name string) (string, error) {
 	return "", apierrors.NewBadRequest(fmt.Sprintf("container %q in pod %q is not running", name, pod.Name))
 }
 
-// writeStatus responds with err as a Status object.
-func writeStatus(w http.ResponseWriter, err error) {
+// WriteStatus responds with err as a Status object.
+func WriteStatus(w http.ResponseWriter, err error) {
 	var status apierrors.APIStatus
 	if !errors.As(err, &status) {
 		status = apierrors.NewInternalError(err)
