@@ -72,7 +72,8 @@ func (ex *executor) exec(
 	if result.ExecID != "" && (err != nil || kind == probeEnv) {
 		matches := func(p *host.Process) bool { return p.Getenv(kind) == mark || ex.isLeftover(id, p) }
 		if err := ex.killExec(context.WithoutCancel(ctx), id, matches, result); err != nil {
-			ex.engine.log.Warn("cannot kill a command's processes; they may still be running", "container", id, "err", err)
+			ex.engine.log.Warn("cannot kill a command's processes; they may still be running",
+				"container", id, "err", err)
 		}
 	}
 	if cerrdefs.IsNotFound(err) {

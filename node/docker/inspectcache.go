@@ -231,12 +231,9 @@ func (c *inspectCache) hasPod(uid types.UID) bool {
 func (c *inspectCache) setSandbox(uid types.UID, id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.sandboxes == nil || id == "" && c.sandboxes[uid] == "" {
-		return
-	}
 	if id == "" {
 		delete(c.sandboxes, uid)
-		return
+	} else if c.sandboxes != nil {
+		c.sandboxes[uid] = id
 	}
-	c.sandboxes[uid] = id
 }

@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/docker/docker/api/types/container"
@@ -96,10 +97,5 @@ func (e engineLog) readTail(ctx context.Context, chunks int) (found logTail, err
 // hasWhole reports whether these lines are complete, from their first chunk on. All chunks of a line have the same
 // time, so a line whose start was cut off is not newer than the oldest chunk.
 func (l logTail) hasWhole(lines []lineID) bool {
-	for _, line := range lines {
-		if line.at <= l.oldest {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(lines, func(line lineID) bool { return line.at <= l.oldest })
 }

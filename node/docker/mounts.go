@@ -124,12 +124,7 @@ func (mt *mounter) addShares(ctx context.Context, v volume.Pod, cfg runtime.Cont
 }
 
 func hasMountAt(mounts []mount.Mount, target string) bool {
-	for _, m := range mounts {
-		if m.Target == target {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(mounts, func(m mount.Mount) bool { return m.Target == target })
 }
 
 // volumeMount prepares one of the container's volumeMounts.

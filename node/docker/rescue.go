@@ -350,7 +350,8 @@ func (r *rescuer) runImport(s strayVolume, job storage.Import, path string) (err
 	if savedPath == job.Dir {
 		r.engine.log.Info("saved the data of an anonymous volume", append(attrs, "path", s.Destination)...)
 	} else {
-		r.engine.log.Warn("saved the data of an anonymous volume next to its destination, which already holds other data",
+		r.engine.log.Warn(
+			"saved the data of an anonymous volume next to its destination, which already holds other data",
 			append(attrs, "path", s.Destination+strings.TrimPrefix(savedPath, job.Dir))...)
 	}
 	return nil

@@ -50,7 +50,8 @@ func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 	}
 	info.ReservedOverhead = host.ReservedMemory(engine.MemTotal)
 	if err := sp.defaults.useSlice(ctx, sp.root, &engine); err != nil {
-		sp.engine.log.Warn("cannot create the systemd slice for Pods; Pods compete with host services for CPU", "err", err)
+		sp.engine.log.Warn("cannot create the systemd slice for Pods; Pods compete with host services for CPU",
+			"err", err)
 	}
 	host.AddDevices(info.Capacity, sp.root)
 	engineDisk, err := host.DiskAt(engine.DockerRootDir)
