@@ -35,15 +35,8 @@ func (u *filesUpdate) addPending(view state.Reader, id string, secret state.Key)
 
 // nodesAwaitingSecret returns the nodes whose Pods mount the missing Secret of a changed ExternalSecret.
 func (h *Handler) nodesAwaitingSecret(c state.Change[*esapi.ExternalSecret]) (nodes []string) {
-	nodesOf := nodesMounting[*corev1.Secret](h.Store, "Secret")
-	for _, e := range []*esapi.ExternalSecret{c.Old, c.New} {
-		if e == nil {
-			continue
-		}
-		secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: e.Namespace, Name: e.TargetName()}}
-		if _, exists := state.Get[*corev1.Secret](h.Store.View(), state.KeyOf(secret)); !exists {
-			nodes = append(nodes, nodesOf(state.Change[*corev1.Secret]{New: secret})...)
-		}
+	for _, e := range versionsOf(c) {
+		nodes = append(nodes, h.nodesAwaiting(state.Key{Namespace: e.Namespace, Name: e.TargetName()})...)
 	}
 	return nodes
 }
@@ -51,10 +44,12 @@ func (h *Handler) nodesAwaitingSecret(c state.Change[*esapi.ExternalSecret]) (no
 // nodesAwaitingCertificate returns the nodes whose Pods mount the missing Secret of a changed Certificate.
 func (h *Handler) nodesAwaitingCertificate(c state.Change[*certapi.ManagedCertificate]) []string {
 	certificate := cmp.Or(c.New, c.Old)
-	secret := &corev1.Secret{}
-	secret.Namespace, secret.Name = certificate.Namespace, certificate.Spec.SecretName
-	if _, exists := state.Get[*corev1.Secret](h.Store.View(), state.KeyOf(secret)); exists {
+	return h.nodesAwaiting(state.Key{Namespace: certificate.Namespace, Name: certificate.Spec.SecretName})
+}
+
+func (h *Handler) nodesAwaiting(secret state.Key) []string {
+	if _, exists := state.Get[*corev1.Secret](h.Store.View(), secret); exists {
 		return nil
 	}
-	return nodesMounting[*corev1.Secret](h.Store, "Secret")(state.Change[*corev1.Secret]{New: secret})
+	return h.nodesMounting("Secret", secret)
 }

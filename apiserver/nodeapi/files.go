@@ -160,18 +160,20 @@ func (u *filesUpdate) addIfChanged(view *state.Snapshot, ref podspec.Reference, 
 	}
 }
 
-// nodesMounting returns a function that maps a changed ConfigMap or Secret to the nodes whose Pods mount it.
-func nodesMounting[T object.Object](store *state.Store, kind string) func(state.Change[T]) []string {
-	return func(c state.Change[T]) (nodes []string) {
-		obj := c.New
-		if any(obj) == any(*new(T)) {
-			obj = c.Old
-		}
-		ref := podspec.Reference{Kind: kind, Name: obj.GetName()}
-		for pod := range state.ListBy(store.View(), tables.PodsByFile, ref.ObjectKey(obj.GetNamespace())) {
-			nodes = append(nodes, pod.Spec.NodeName)
-		}
-		slices.Sort(nodes)
-		return slices.Compact(nodes)
+func (h *Handler) nodesMountingConfigMap(c state.Change[*corev1.ConfigMap]) []string {
+	return h.nodesMounting("ConfigMap", keyOf(c))
+}
+
+func (h *Handler) nodesMountingSecret(c state.Change[*corev1.Secret]) []string {
+	return h.nodesMounting("Secret", keyOf(c))
+}
+
+// nodesMounting returns the nodes whose Pods mount a ConfigMap or a Secret.
+func (h *Handler) nodesMounting(kind string, key state.Key) (nodes []string) {
+	ref := podspec.Reference{Kind: kind, Name: key.Name}
+	for pod := range state.ListBy(h.Store.View(), tables.PodsByFile, ref.ObjectKey(key.Namespace)) {
+		nodes = append(nodes, pod.Spec.NodeName)
 	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
 }

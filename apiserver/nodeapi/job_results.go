@@ -60,10 +60,8 @@ func encodeResult(result *object.JobResult) string {
 
 // nodesStoringResult returns the nodes that hold a copy of a JobResult, either before or after a change.
 func nodesStoringResult(c state.Change[*object.JobResult]) (nodes []string) {
-	for _, result := range []*object.JobResult{c.Old, c.New} {
-		if result != nil {
-			nodes = append(nodes, result.Spec.Nodes...)
-		}
+	for _, result := range versionsOf(c) {
+		nodes = append(nodes, result.Spec.Nodes...)
 	}
 	return nodes
 }

@@ -89,10 +89,11 @@ func (n *networkPublisher) follow(ctx context.Context, store *state.Store) error
 	for _, kind := range networkKinds {
 		feeds = append(feeds, kind.follow(store, view.snap))
 	}
+	feed := mergeFeeds(feeds...)
 	n.publish(view)
 	var peers peerThrottle
 	for {
-		snap, changes, err := peers.changesAfter(ctx, store, view.snap.Version, feeds)
+		snap, changes, err := peers.changesAfter(ctx, store, view.snap.Version, feed)
 		if err != nil {
 			return err
 		}
@@ -124,7 +125,7 @@ var errPeerUpdatesDue = errors.New("delayed peer updates are due")
 // changesAfter is like networkChangesAfter, but while changes are delayed, it waits only until the interval ends. In
 // that case the snapshot is nil.
 func (t *peerThrottle) changesAfter(
-	ctx context.Context, store *state.Store, after state.Version, feeds []networkFeed,
+	ctx context.Context, store *state.Store, after state.Version, feed networkFeed,
 ) (*state.Snapshot, []networkChange, error) {
 	if t.delayed {
 		waiting, cancel := context.WithDeadlineCause(ctx, t.end, errPeerUpdatesDue)
@@ -133,7 +134,7 @@ func (t *peerThrottle) changesAfter(
 			return nil, nil, nil
 		}
 	}
-	return networkChangesAfter(ctx, store, after, feeds)
+	return networkChangesAfter(ctx, store, after, feed)
 }
 
 // shouldDelay reports whether pending peer changes must wait until the current interval ends. changes are the newly
@@ -154,7 +155,7 @@ func (t *peerThrottle) begin(nodes int) {
 // networkChangesAfter waits for a newer version of the store. It returns a snapshot and all network changes up to that
 // snapshot's version, but none newer.
 func networkChangesAfter(
-	ctx context.Context, store *state.Store, after state.Version, feeds []networkFeed,
+	ctx context.Context, store *state.Store, after state.Version, feed networkFeed,
 ) (*state.Snapshot, []networkChange, error) {
 	var changes []networkChange
 	for upTo := after + 1; ; {
@@ -162,13 +163,11 @@ func networkChangesAfter(
 		if err != nil {
 			return nil, nil, err
 		}
-		for _, feed := range feeds {
-			found, err := feed()
-			if err != nil {
-				return nil, nil, err
-			}
-			changes = append(changes, found...)
+		found, err := feed()
+		if err != nil {
+			return nil, nil, err
 		}
+		changes = append(changes, found...)
 		for _, c := range changes {
 			upTo = max(upTo, c.version)
 		}

@@ -17,7 +17,7 @@ func challengeKind() networkKind {
 			return feedOf(state.Changes[*object.Certificate](store, from.Version), changedChallenges)
 		},
 		refs: func(r state.Reader) []nodeproto.NetworkRef {
-			return challengesOf(slices.Collect(state.List[*object.Certificate](r, ""))...)
+			return challengesOf(slices.Collect(state.List[*object.Certificate](r, "")))
 		},
 		add: func(r state.Reader, ref nodeproto.NetworkRef, resp *nodeproto.NetworkResponse) bool {
 			for certificate := range state.List[*object.Certificate](r, "") {
@@ -33,14 +33,11 @@ func challengeKind() networkKind {
 }
 
 func changedChallenges(c state.Change[*object.Certificate]) []nodeproto.NetworkRef {
-	return challengesOf(c.Old, c.New)
+	return challengesOf(versionsOf(c))
 }
 
-func challengesOf(certificates ...*object.Certificate) (refs []nodeproto.NetworkRef) {
+func challengesOf(certificates []*object.Certificate) (refs []nodeproto.NetworkRef) {
 	for _, certificate := range certificates {
-		if certificate == nil {
-			continue
-		}
 		for token := range certificate.Status.ChallengeResponses {
 			refs = append(refs, nodeproto.NetworkRef{Kind: nodeproto.KindChallenge, Name: token})
 		}

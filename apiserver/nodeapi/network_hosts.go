@@ -1,8 +1,6 @@
 package nodeapi
 
 import (
-	"cmp"
-	"iter"
 	"maps"
 	"slices"
 
@@ -25,27 +23,9 @@ import (
 // routes. When one Ingress or route changes, only its own hosts are sent.
 func hostKind() networkKind {
 	return networkKind{
-		name: nodeproto.KindHost,
-		follow: func(store *state.Store, from *state.Snapshot) networkFeed {
-			known := routeHostsOf(from)
-			return mergeFeeds(
-				feedOf(state.Changes[*networkingv1.Ingress](store, from.Version), hostsOfIngress),
-				feedOf(state.Changes[*networkingv1.IngressClass](store, from.Version), hostsOfClass(store)),
-				routeFeed[*gatewayv1.HTTPRoute](store, from, known),
-				routeFeed[*gatewayv1.GRPCRoute](store, from, known),
-				feedOf(state.Changes[*gatewayv1.Gateway](store, from.Version), hostsOfGateway(store, known)),
-				feedOf(state.Changes[*gatewayv1.ReferenceGrant](store, from.Version), hostsOfGrant(store)),
-				feedOf(state.Changes[*corev1.Namespace](store, from.Version), hostsOfNamespace(store)),
-				feedOf(state.Changes[*object.Server](store, from.Version), hostsOfServer(store)),
-				feedOf(state.Changes[*traefikapi.IngressRoute](store, from.Version), hostsOfIngressRoute(store)),
-				feedOf(state.Changes[*traefikapi.Middleware](store, from.Version),
-					allHosts[*traefikapi.Middleware](store)),
-				feedOf(state.Changes[*traefikapi.TLSOption](store, from.Version),
-					allHosts[*traefikapi.TLSOption](store)),
-				feedOf(state.Changes[*traefikapi.TLSStore](store, from.Version), allHosts[*traefikapi.TLSStore](store)),
-			)
-		},
-		refs: func(r state.Reader) []nodeproto.NetworkRef { return hostRefs(hosts.Keys(r)) },
+		name:   nodeproto.KindHost,
+		follow: followHosts,
+		refs:   func(r state.Reader) []nodeproto.NetworkRef { return hostRefs(slices.Collect(hosts.Keys(r))) },
 		add: func(r state.Reader, ref nodeproto.NetworkRef, resp *nodeproto.NetworkResponse) bool {
 			host, ok := hosts.Get(r, ref.Name)
 			if ok {
@@ -56,140 +36,161 @@ func hostKind() networkKind {
 	}
 }
 
-func hostRef(key string) nodeproto.NetworkRef {
-	return nodeproto.NetworkRef{Kind: nodeproto.KindHost, Name: key}
+func followHosts(store *state.Store, from *state.Snapshot) networkFeed {
+	t := &hostTracker{store: store, after: from.Version, ofRoutes: map[ingress.RouteRef][]string{}}
+	for route := range hosts.Routes(from) {
+		t.replace(route, gateway.Keys(route, hosts.Lookup(from).Gateway))
+	}
+	return mergeFeeds(
+		hostFeed(t, hostsOfIngress),
+		hostFeed(t, hostsOfClass),
+		hostFeed(t, hostsOfRoute[*gatewayv1.HTTPRoute]),
+		hostFeed(t, hostsOfRoute[*gatewayv1.GRPCRoute]),
+		hostFeed(t, hostsOfGateway),
+		hostFeed(t, hostsOfGrant),
+		hostFeed(t, hostsOfNamespace),
+		hostFeed(t, hostsOfServer),
+		hostFeed(t, hostsOfIngressRoute),
+		hostFeed(t, allHosts[*traefikapi.Middleware]),
+		hostFeed(t, allHosts[*traefikapi.TLSOption]),
+		hostFeed(t, allHosts[*traefikapi.TLSStore]),
+	)
 }
 
-func hostsOfIngress(c state.Change[*networkingv1.Ingress]) (refs []nodeproto.NetworkRef) {
+// hostTracker is what the feeds of hosts have in common.
+type hostTracker struct {
+	store *state.Store
+	after state.Version // where the feeds start
+	// ofRoutes has each route's host keys as of the last change to the route or its Gateway. If both change together,
+	// this is the only way to tell which hosts the route has lost.
+	ofRoutes map[ingress.RouteRef][]string
+	allAt    state.Version // of the last change that allHosts has mapped
+}
+
+// hostFeed follows one kind. affected maps a change to the keys of hosts.
+func hostFeed[T object.Object](t *hostTracker, affected func(*hostTracker, state.Change[T]) []string) networkFeed {
+	return feedOf(state.Changes[T](t.store, t.after), func(c state.Change[T]) []nodeproto.NetworkRef {
+		return hostRefs(affected(t, c))
+	})
+}
+
+func hostsOfIngress(_ *hostTracker, c state.Change[*networkingv1.Ingress]) (keys []string) {
 	if c.StatusOnly() {
 		return nil
 	}
-	for _, ing := range []*networkingv1.Ingress{c.Old, c.New} {
-		if ing == nil {
-			continue
-		}
-		for _, key := range rules.Keys(ing) {
-			if ref := hostRef(key); !slices.Contains(refs, ref) {
-				refs = append(refs, ref)
-			}
-		}
+	for _, ing := range versionsOf(c) {
+		keys = append(keys, rules.Keys(ing)...)
 	}
-	return refs
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
 
 // hostsOfClass maps a change of an IngressClass to all hosts, since any Ingress or IngressRoute may now have a
 // different controller. Such changes are rare.
-func hostsOfClass(store *state.Store) func(state.Change[*networkingv1.IngressClass]) []nodeproto.NetworkRef {
-	return func(state.Change[*networkingv1.IngressClass]) (refs []nodeproto.NetworkRef) {
-		for ing := range state.List[*networkingv1.Ingress](store.View(), "") {
-			for _, key := range rules.Keys(ing) {
-				refs = append(refs, hostRef(key))
-			}
-		}
-		for route := range state.List[*traefikapi.IngressRoute](store.View(), "") {
-			refs = append(refs, hostRefs(slices.Values(rules.RouteKeys(route)))...)
-		}
-		return append(refs, hostRefs(hosts.GatewayKeys(store.View()))...) // they may have rules of IngressRoutes
+func hostsOfClass(t *hostTracker, _ state.Change[*networkingv1.IngressClass]) (keys []string) {
+	for ing := range state.List[*networkingv1.Ingress](t.store.View(), "") {
+		keys = append(keys, rules.Keys(ing)...)
 	}
-}
-
-// routeHosts records each route's host keys as of the last change to the route or its Gateway. If both change together,
-// this is the only way to tell which hosts the route has lost.
-type routeHosts map[ingress.RouteRef][]string
-
-func routeHostsOf(r state.Reader) routeHosts {
-	known := routeHosts{}
-	for route := range hosts.Routes(r) {
-		known.replace(route, gateway.Keys(route, hosts.Lookup(r).Gateway))
+	for route := range state.List[*traefikapi.IngressRoute](t.store.View(), "") {
+		keys = append(keys, rules.RouteKeys(route)...)
 	}
-	return known
+	return slices.AppendSeq(keys, hosts.GatewayKeys(t.store.View())) // they may have rules of IngressRoutes
 }
 
 // replace records keys as the route's hosts. It returns both the previous and the new hosts.
-func (h routeHosts) replace(route *traffic.Route, keys []string) []nodeproto.NetworkRef {
+func (t *hostTracker) replace(route *traffic.Route, keys []string) []string {
 	id := ingress.RouteRef{
 		Kind:      object.KindOf(route.Object).Kind,
 		Namespace: route.GetNamespace(),
 		Name:      route.GetName(),
 	}
-	refs := hostRefs(slices.Values(slices.Concat(h[id], keys)))
-	h[id] = keys
+	both := slices.Concat(t.ofRoutes[id], keys)
+	t.ofRoutes[id] = keys
 	if len(keys) == 0 {
-		delete(h, id)
+		delete(t.ofRoutes, id)
 	}
-	return refs
+	return both
 }
 
-// routeFeed returns a feed of the hosts affected by changes of HTTPRoutes or GRPCRoutes.
-func routeFeed[T object.Object](store *state.Store, from *state.Snapshot, known routeHosts) networkFeed {
-	return feedOf(state.Changes[T](store, from.Version), func(c state.Change[T]) []nodeproto.NetworkRef {
-		if c.StatusOnly() {
-			return nil
-		}
-		if any(c.New) == any(*new(T)) {
-			route, _ := traffic.RouteOf(c.Old)
-			return known.replace(route, nil)
-		}
-		route, _ := traffic.RouteOf(c.New)
-		return known.replace(route, gateway.Keys(route, hosts.Lookup(store.View()).Gateway))
-	})
+// hostsOfRoute maps a change of an HTTPRoute or a GRPCRoute to its old and new hosts.
+func hostsOfRoute[T object.Object](t *hostTracker, c state.Change[T]) []string {
+	if c.StatusOnly() {
+		return nil
+	}
+	if isNil(c.New) {
+		route, _ := traffic.RouteOf(c.Old)
+		return t.replace(route, nil)
+	}
+	route, _ := traffic.RouteOf(c.New)
+	return t.replace(route, gateway.Keys(route, hosts.Lookup(t.store.View()).Gateway))
 }
 
 // hostsOfGateway maps a change of a Gateway to the old and new hosts of the Gateway and of all its routes.
-func hostsOfGateway(
-	store *state.Store, known routeHosts,
-) func(state.Change[*gatewayv1.Gateway]) []nodeproto.NetworkRef {
-	return func(c state.Change[*gatewayv1.Gateway]) (refs []nodeproto.NetworkRef) {
-		if c.StatusOnly() {
-			return nil
-		}
-		for _, gw := range []*gatewayv1.Gateway{c.Old, c.New} {
-			if gw != nil {
-				refs = append(refs, hostRefs(slices.Values(gateway.ListenerKeys(gw)))...)
-			}
-		}
-		view := store.View()
-		for route := range hosts.RoutesOf(view, state.KeyOf(cmp.Or(c.New, c.Old))) {
-			refs = append(refs, known.replace(route, gateway.Keys(route, hosts.Lookup(view).Gateway))...)
-		}
-		return refs
+func hostsOfGateway(t *hostTracker, c state.Change[*gatewayv1.Gateway]) (keys []string) {
+	if c.StatusOnly() {
+		return nil
 	}
+	for _, gw := range versionsOf(c) {
+		keys = append(keys, gateway.ListenerKeys(gw)...)
+	}
+	view := t.store.View()
+	for route := range hosts.RoutesOf(view, keyOf(c)) {
+		keys = append(keys, t.replace(route, gateway.Keys(route, hosts.Lookup(view).Gateway))...)
+	}
+	return keys
 }
 
 // hostsOfGrant maps a change of a ReferenceGrant to the hosts of all Gateways, since any of them may now have a
 // different certificate or backend. Such changes are rare.
-func hostsOfGrant(store *state.Store) func(state.Change[*gatewayv1.ReferenceGrant]) []nodeproto.NetworkRef {
-	return func(state.Change[*gatewayv1.ReferenceGrant]) []nodeproto.NetworkRef {
-		return hostRefs(hosts.GatewayKeys(store.View()))
-	}
+func hostsOfGrant(t *hostTracker, _ state.Change[*gatewayv1.ReferenceGrant]) []string {
+	return slices.Collect(hosts.GatewayKeys(t.store.View()))
 }
 
 // hostsOfNamespace maps a change of a Namespace's labels to the hosts of all Gateways, since listeners may select
 // routes by those labels.
-func hostsOfNamespace(store *state.Store) func(state.Change[*corev1.Namespace]) []nodeproto.NetworkRef {
-	return func(c state.Change[*corev1.Namespace]) []nodeproto.NetworkRef {
-		if c.Old == nil || c.New == nil || maps.Equal(c.Old.Labels, c.New.Labels) {
-			return nil
-		}
-		return hostRefs(hosts.GatewayKeys(store.View()))
+func hostsOfNamespace(t *hostTracker, c state.Change[*corev1.Namespace]) []string {
+	if c.Old == nil || c.New == nil || maps.Equal(c.Old.Labels, c.New.Labels) {
+		return nil
 	}
+	return slices.Collect(hosts.GatewayKeys(t.store.View()))
 }
 
 // hostsOfServer maps a change of the web UI's URL on one server to the hosts of all such URLs, since another server may
 // now decide.
-func hostsOfServer(store *state.Store) func(state.Change[*object.Server]) []nodeproto.NetworkRef {
-	return func(c state.Change[*object.Server]) []nodeproto.NetworkRef {
-		if uiURLOf(c.Old) == uiURLOf(c.New) {
-			return nil
-		}
-		keys := slices.Concat(hosts.UIKeys(uiURLOf(c.Old)), hosts.UIKeys(uiURLOf(c.New)))
-		for server := range state.List[*object.Server](store.View(), "") {
-			keys = append(keys, hosts.UIKeys(server.Spec.UIURL)...)
-		}
-		slices.Sort(keys)
-		return hostRefs(slices.Values(slices.Compact(keys)))
+func hostsOfServer(t *hostTracker, c state.Change[*object.Server]) []string {
+	if !changesUIURL(c) {
+		return nil
 	}
+	keys := slices.Concat(hosts.UIKeys(uiURLOf(c.Old)), hosts.UIKeys(uiURLOf(c.New)))
+	for server := range state.List[*object.Server](t.store.View(), "") {
+		keys = append(keys, hosts.UIKeys(server.Spec.UIURL)...)
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
+
+// hostsOfIngressRoute maps a change of an IngressRoute to its old and new hosts. A rule that names no host is part of
+// all hosts.
+func hostsOfIngressRoute(t *hostTracker, c state.Change[*traefikapi.IngressRoute]) (keys []string) {
+	for _, route := range versionsOf(c) {
+		keys = append(keys, rules.RouteKeys(route)...)
+	}
+	if slices.Contains(keys, ingress.Key(ingress.AnyHost, rules.HTTPPort)) {
+		keys = append(keys, allHosts(t, c)...)
+	}
+	return keys
+}
+
+// allHosts maps the first change of each transaction to all hosts. It is for kinds that any host may depend on.
+func allHosts[T object.Object](t *hostTracker, c state.Change[T]) []string {
+	if c.Version == t.allAt {
+		return nil
+	}
+	t.allAt = c.Version
+	return slices.Collect(hosts.Keys(t.store.View()))
+}
+
+func changesUIURL(c state.Change[*object.Server]) bool { return uiURLOf(c.Old) != uiURLOf(c.New) }
 
 // uiURLOf returns the web UI's URL on a server, which may be nil.
 func uiURLOf(server *object.Server) string {
@@ -199,9 +200,9 @@ func uiURLOf(server *object.Server) string {
 	return server.Spec.UIURL
 }
 
-func hostRefs(keys iter.Seq[string]) (refs []nodeproto.NetworkRef) {
-	for key := range keys {
-		refs = append(refs, hostRef(key))
+func hostRefs(keys []string) (refs []nodeproto.NetworkRef) {
+	for _, key := range keys {
+		refs = append(refs, nodeproto.NetworkRef{Kind: nodeproto.KindHost, Name: key})
 	}
 	return refs
 }

@@ -48,25 +48,22 @@ var networkKinds = []networkKind{
 func networkKindOf[T object.Object](
 	name string, differs func(old, cur T) bool, add func(state.Reader, T, *nodeproto.NetworkResponse) bool,
 ) networkKind {
-	refTo := func(o T) nodeproto.NetworkRef {
-		return nodeproto.NetworkRef{Kind: name, Namespace: o.GetNamespace(), Name: o.GetName()}
+	refTo := func(key state.Key) nodeproto.NetworkRef {
+		return nodeproto.NetworkRef{Kind: name, Namespace: key.Namespace, Name: key.Name}
 	}
 	return networkKind{
 		name: name,
 		follow: func(store *state.Store, from *state.Snapshot) networkFeed {
 			return feedOf(state.Changes[T](store, from.Version), func(c state.Change[T]) []nodeproto.NetworkRef {
-				switch {
-				case !differs(c.Old, c.New):
+				if !differs(c.Old, c.New) {
 					return nil
-				case object.Object(c.New) == object.Object(*new(T)):
-					return []nodeproto.NetworkRef{refTo(c.Old)}
 				}
-				return []nodeproto.NetworkRef{refTo(c.New)}
+				return []nodeproto.NetworkRef{refTo(keyOf(c))}
 			})
 		},
 		refs: func(r state.Reader) (refs []nodeproto.NetworkRef) {
 			for o := range state.List[T](r, "") {
-				refs = append(refs, refTo(o))
+				refs = append(refs, refTo(state.KeyOf(o)))
 			}
 			return refs
 		},
@@ -130,8 +127,7 @@ func mergeFeeds(feeds ...networkFeed) networkFeed {
 func affectedPolicies[T object.Object](
 	index func(old, cur T) []state.Key,
 ) func(state.Change[T]) []nodeproto.NetworkRef {
-	return func(c state.Change[T]) []nodeproto.NetworkRef {
-		var refs []nodeproto.NetworkRef
+	return func(c state.Change[T]) (refs []nodeproto.NetworkRef) {
 		for _, key := range index(c.Old, c.New) {
 			ref := nodeproto.NetworkRef{Kind: nodeproto.KindPolicy, Namespace: key.Namespace, Name: key.Name}
 			refs = append(refs, ref)

@@ -95,12 +95,7 @@ func everyServiceHasSlices(r state.Reader) bool {
 		if len(svc.Spec.Selector) == 0 || svc.Spec.Type == corev1.ServiceTypeExternalName {
 			continue
 		}
-		hasSlice := false
-		for range state.ListBy(r, tables.SlicesByService, svc.Namespace+"/"+svc.Name) {
-			hasSlice = true
-			break
-		}
-		if !hasSlice {
+		if !hasAny(state.ListBy(r, tables.SlicesByService, svc.Namespace+"/"+svc.Name)) {
 			return false
 		}
 	}

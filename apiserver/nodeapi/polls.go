@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -103,7 +104,7 @@ func (p *pollNotifier) reset(snap *state.Snapshot) {
 }
 
 // podChanged returns the nodes that must be notified of a change, and records its version in lastChange.
-func (p *pollNotifier) podChanged(c state.Change[*corev1.Pod]) []string {
+func (p *pollNotifier) podChanged(c state.Change[*corev1.Pod]) (nodes []string) {
 	if c.StatusOnly() {
 		return nil
 	}
@@ -115,7 +116,10 @@ func (p *pollNotifier) podChanged(c state.Change[*corev1.Pod]) []string {
 	if c.New != nil {
 		p.lastChange[c.New.UID] = c.Version
 	}
-	return nodesOfPod(c)
+	for _, pod := range versionsOf(c) {
+		nodes = append(nodes, pod.Spec.NodeName)
+	}
+	return nodes
 }
 
 // nodesOfChangedPod returns the nodes that must be notified of a change, and counts the change towards a burst.
@@ -145,24 +149,27 @@ func notifyOnChanges[T object.Object](
 	}, resync)
 }
 
-// nodesOfPod returns the nodes that a Pod was bound to before a change and is bound to after it.
-func nodesOfPod(c state.Change[*corev1.Pod]) []string {
-	var nodes []string
-	for _, pod := range []*corev1.Pod{c.Old, c.New} {
-		if pod != nil {
-			nodes = append(nodes, pod.Spec.NodeName)
-		}
-	}
-	return nodes
+func isNil[T object.Object](obj T) bool { return any(obj) == any(*new(T)) }
+
+// versionsOf returns the object before and after a change, as far as it exists.
+func versionsOf[T object.Object](c state.Change[T]) []T {
+	return slices.DeleteFunc([]T{c.Old, c.New}, isNil)
 }
 
-// nodeIfWorkChanged returns the node's name if its Pod range or the list of images that it should pull has changed.
-func nodeIfWorkChanged(c state.Change[*corev1.Node]) []string {
-	const images = object.PullAnnotation
+// keyOf returns the key of the object that has changed.
+func keyOf[T object.Object](c state.Change[T]) state.Key { return state.KeyOf(versionsOf(c)[0]) }
+
+// nodeIfAffected returns the node's name after a change that its polls depend on: its Pod range, the images that it
+// should pull, its features, or its labels, which decide whether it runs a router and needs the router's Secrets.
+func nodeIfAffected(c state.Change[*corev1.Node]) []string {
 	if c.Old == nil || c.New == nil {
 		return nil
 	}
-	if c.Old.Annotations[images] == c.New.Annotations[images] && c.Old.Spec.PodCIDR == c.New.Spec.PodCIDR {
+	isSame := c.Old.Spec.PodCIDR == c.New.Spec.PodCIDR &&
+		c.Old.Annotations[object.PullAnnotation] == c.New.Annotations[object.PullAnnotation] &&
+		slices.Equal(c.Old.Status.DeclaredFeatures, c.New.Status.DeclaredFeatures) &&
+		maps.Equal(c.Old.Labels, c.New.Labels)
+	if isSame {
 		return nil
 	}
 	return []string{c.New.Name}

@@ -1,8 +1,7 @@
 package nodeapi
 
 import (
-	"cmp"
-	"maps"
+	"iter"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -18,75 +17,52 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// nodeIfLabelsChanged returns the node's name if its labels have changed. The node may now run a router, and therefore
-// need the router's Secrets.
-func nodeIfLabelsChanged(c state.Change[*corev1.Node]) []string {
-	if c.Old == nil || c.New == nil || maps.Equal(c.Old.Labels, c.New.Labels) {
-		return nil
+// routersIf returns a function that maps a change to all nodes with a router, if they may need other Secrets now.
+func routersIf[T object.Object](h *Handler, matters func(state.Change[T]) bool) func(state.Change[T]) []string {
+	return func(c state.Change[T]) (nodes []string) {
+		if !matters(c) {
+			return nil
+		}
+		for node := range hosts.Routers(h.Store.View()) {
+			nodes = append(nodes, node.Name)
+		}
+		return nodes
 	}
-	return []string{c.New.Name}
 }
 
-// routersForCluster returns all nodes with a router after a change of the cluster's settings, because the change may
-// have enabled the router on some nodes.
-func (h *Handler) routersForCluster(c state.Change[*object.Cluster]) []string {
-	if c.StatusOnly() {
-		return nil
+func anyChange[T object.Object](state.Change[T]) bool { return true }
+
+// changesSettings reports whether the cluster's settings have changed, which may enable the router on some nodes.
+func changesSettings(c state.Change[*object.Cluster]) bool { return !c.StatusOnly() }
+
+// isRouterSecret reports whether routers may need the changed Secret.
+func (h *Handler) isRouterSecret(c state.Change[*corev1.Secret]) bool {
+	view, key := h.Store.View(), keyOf(c)
+	if ui, ok := hosts.UISecret(view); ok && ui == key {
+		return true
 	}
-	return h.routerNodes()
+	return slices.Contains(hosts.TraefikSecrets(view), key) ||
+		hasAny(state.ListBy(view, tables.IngressesBySecret, key.String())) ||
+		hasAny(state.ListBy(view, tables.GatewaysBySecret, key.String()))
 }
 
-// routersForSecret returns all nodes with a router if routers may need the changed Secret.
-func (h *Handler) routersForSecret(c state.Change[*corev1.Secret]) []string {
-	secret := cmp.Or(c.New, c.Old)
-	if ui, ok := hosts.UISecret(h.Store.View()); ok && ui == state.KeyOf(secret) {
-		return h.routerNodes()
+func hasAny[T any](all iter.Seq[T]) bool {
+	for range all {
+		return true
 	}
-	if slices.Contains(hosts.TraefikSecrets(h.Store.View()), state.KeyOf(secret)) {
-		return h.routerNodes()
-	}
-	key := state.KeyOf(secret).String()
-	for range state.ListBy(h.Store.View(), tables.IngressesBySecret, key) {
-		return h.routerNodes()
-	}
-	for range state.ListBy(h.Store.View(), tables.GatewaysBySecret, key) {
-		return h.routerNodes()
-	}
-	return nil
+	return false
 }
 
-// routersForIngress returns all nodes with a router if an Ingress has other Secrets, or another class.
-func (h *Handler) routersForIngress(c state.Change[*networkingv1.Ingress]) []string {
-	if c.Old == nil || c.New == nil || !slices.Equal(rules.Secrets(c.Old), rules.Secrets(c.New)) {
-		return h.routerNodes()
+// changesIngressSecrets reports whether an Ingress has other Secrets, or another class.
+func changesIngressSecrets(c state.Change[*networkingv1.Ingress]) bool {
+	if c.Old == nil || c.New == nil {
+		return true
 	}
 	before, _ := traffic.IngressClass(c.Old)
-	if after, _ := traffic.IngressClass(c.New); after == before {
-		return nil
-	}
-	return h.routerNodes()
+	after, _ := traffic.IngressClass(c.New)
+	return after != before || !slices.Equal(rules.Secrets(c.Old), rules.Secrets(c.New))
 }
 
-// routersForGateway returns all nodes with a router if a change of a Gateway affects which Secrets it uses.
-func (h *Handler) routersForGateway(c state.Change[*gatewayv1.Gateway]) []string {
-	if c.Old != nil && c.New != nil && slices.Equal(gateway.Secrets(c.Old), gateway.Secrets(c.New)) {
-		return nil
-	}
-	return h.routerNodes()
-}
-
-// routersForServer returns all nodes with a router if the web UI's URL has changed, since they may need its
-// certificate.
-func (h *Handler) routersForServer(c state.Change[*object.Server]) []string {
-	if uiURLOf(c.Old) == uiURLOf(c.New) {
-		return nil
-	}
-	return h.routerNodes()
-}
-
-func (h *Handler) routerNodes() (nodes []string) {
-	for node := range hosts.Routers(h.Store.View()) {
-		nodes = append(nodes, node.Name)
-	}
-	return nodes
+func changesGatewaySecrets(c state.Change[*gatewayv1.Gateway]) bool {
+	return c.Old == nil || c.New == nil || !slices.Equal(gateway.Secrets(c.Old), gateway.Secrets(c.New))
 }

@@ -40,20 +40,13 @@ func tasksOf(view state.Reader, node *corev1.Node) (refs []nodeproto.TaskRef) {
 
 // nodesOfTask returns the nodes that take part in a task before a change and after it.
 func nodesOfTask(c state.Change[*object.VolumeTask]) (nodes []string) {
-	for _, task := range []*object.VolumeTask{c.Old, c.New} {
-		if task != nil && !c.StatusOnly() {
-			nodes = append(nodes, task.Spec.Node, task.Spec.SourceNode)
-		}
-	}
-	return nodes
-}
-
-// nodeIfFeaturesChanged returns the node's name if its declared features have changed.
-func nodeIfFeaturesChanged(c state.Change[*corev1.Node]) []string {
-	if c.Old == nil || c.New == nil || slices.Equal(c.Old.Status.DeclaredFeatures, c.New.Status.DeclaredFeatures) {
+	if c.StatusOnly() {
 		return nil
 	}
-	return []string{c.New.Name}
+	for _, task := range versionsOf(c) {
+		nodes = append(nodes, task.Spec.Node, task.Spec.SourceNode)
+	}
+	return nodes
 }
 
 // findTask returns the task that ref names, or nil.
