@@ -30,14 +30,11 @@ func (h *Handler) podConfig(
 	if err != nil {
 		return nodeproto.ConfigResponse{}, err
 	}
-	spec, err := declaredSpecOnNode(view, req.Node, req.Pod)
+	pod, spec, err := declaredSpecOnNode(view, req.Node, req.Pod)
 	if err != nil {
 		return nodeproto.ConfigResponse{}, err
 	}
-	var resp nodeproto.ConfigResponse
-	if pod, ok := boundPod(view, req.Node, req.Pod); ok {
-		resp.Volumes = volumesOf(view, pod, spec)
-	}
+	resp := nodeproto.ConfigResponse{Volumes: volumesOf(view, pod, spec)}
 	configMaps, secrets := envReferences(spec)
 	for _, name := range configMaps {
 		if cm, ok := state.Get[*corev1.ConfigMap](view, state.Key{Namespace: req.Pod.Namespace, Name: name}); ok {
@@ -56,18 +53,18 @@ func (h *Handler) podConfig(
 	return resp, nil
 }
 
-// declaredSpecOnNode returns the spec that Git declares for a Pod that is bound to the node.
-func declaredSpecOnNode(view state.Reader, node string, ref nodeproto.PodRef) (*corev1.PodSpec, error) {
+// declaredSpecOnNode returns a Pod that is bound to the node, and the spec that Git declares for it.
+func declaredSpecOnNode(view state.Reader, node string, ref nodeproto.PodRef) (*corev1.Pod, *corev1.PodSpec, error) {
 	pod, ok := boundPod(view, node, ref)
 	if !ok {
-		return nil, respond.Forbidden("Pod " + ref.Namespace + "/" + ref.Name + " is not bound to node " + node)
+		return nil, nil, respond.Forbidden("Pod " + ref.Namespace + "/" + ref.Name + " is not bound to node " + node)
 	}
 	spec, ok := trustedSpec(view, pod)
 	if !ok {
 		why := "the server does not yet know which manifest declares Pod " + ref.Namespace + "/" + ref.Name
-		return nil, apierrors.NewServiceUnavailable(why)
+		return nil, nil, apierrors.NewServiceUnavailable(why)
 	}
-	return spec, nil
+	return pod, spec, nil
 }
 
 // trustedSpec returns the spec that Git declares for a Pod: the template of the workload that created it, or the Pod's

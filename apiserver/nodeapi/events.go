@@ -3,8 +3,8 @@ package nodeapi
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -27,24 +27,6 @@ const (
 	maxEventMessageBytes = 1024
 )
 
-// eventLimiters limits the rate of Events per node. The zero value is ready to use.
-type eventLimiters struct {
-	mu    sync.Mutex
-	nodes map[string]*rate.Limiter // guarded by mu
-}
-
-func (l *eventLimiters) forNode(node string) *rate.Limiter {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.nodes == nil {
-		l.nodes = map[string]*rate.Limiter{}
-	}
-	if l.nodes[node] == nil {
-		l.nodes[node] = rate.NewLimiter(eventsPerSecond, eventBurst)
-	}
-	return l.nodes[node]
-}
-
 // recordEvents writes a node's Events. An Event that already exists is updated with its new count.
 func (h *Handler) recordEvents(ctx context.Context, id auth.Identity, req nodeproto.Events) error {
 	if err := checkOwnNode(id, req.Node); err != nil {
@@ -54,16 +36,15 @@ func (h *Handler) recordEvents(ctx context.Context, id auth.Identity, req nodepr
 	if _, err := replica.RegisteredNode(h.Store.View(), req.Node); err != nil {
 		return err
 	}
-	for len(req.Events) > 0 {
-		batch := req.Events[:min(len(req.Events), eventBurst)]
-		if !h.eventLimiters.forNode(req.Node).AllowN(time.Now(), len(batch)) {
+	limiter, _ := h.eventLimiters.LoadOrStore(req.Node, rate.NewLimiter(eventsPerSecond, eventBurst))
+	for batch := range slices.Chunk(req.Events, eventBurst) {
+		if !limiter.(*rate.Limiter).AllowN(time.Now(), len(batch)) {
 			message := fmt.Sprintf("node %s exceeded the limit of %d Events per second", req.Node, eventsPerSecond)
 			return apierrors.NewTooManyRequests(message, 1)
 		}
 		if err := h.writeEvents(ctx, req.Node, batch); err != nil {
 			return err
 		}
-		req.Events = req.Events[len(batch):]
 	}
 	return nil
 }

@@ -5,11 +5,10 @@ import (
 	"net/http"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
+	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -22,8 +21,7 @@ func checkFetched(view state.Reader, secret state.Key) error {
 	if why == "" {
 		return nil
 	}
-	status := metav1.Status{Status: metav1.StatusFailure, Code: http.StatusFailedDependency, Message: why}
-	return &apierrors.StatusError{ErrStatus: status}
+	return respond.Error(http.StatusFailedDependency, "", why)
 }
 
 // addPending says why a missing Secret does not exist yet, if an ExternalSecret will create it.

@@ -9,6 +9,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -23,20 +24,17 @@ func jobResultChanges(r state.Reader, node string, stored *nodeproto.StoredRecor
 	if stored == nil {
 		return nil
 	}
-	onNode := make(map[types.UID]bool, len(stored.UIDs))
-	for _, uid := range stored.UIDs {
-		onNode[uid] = true
-	}
+	onNode := sets.New(stored.UIDs...)
 	changes := &nodeproto.RecordChanges{Keep: map[types.UID]string{}}
 	for result := range state.ListBy(r, tables.ResultsByNode, node) {
-		if !onNode[result.UID] {
+		if !onNode.Has(result.UID) {
 			changes.Keep[result.UID] = encodeResult(result)
 		}
 		delete(onNode, result.UID)
 	}
 	if pins, ok := remotePins(r); ok {
 		uid := types.UID(pins.Spec.Record)
-		if !onNode[uid] {
+		if !onNode.Has(uid) {
 			changes.Keep[uid] = encodePins(pins.Spec)
 		}
 		delete(onNode, uid)

@@ -42,9 +42,6 @@ func (h *Handler) serveRenew(w http.ResponseWriter, r *http.Request, id auth.Ide
 
 // remoteAddr returns the IP address that a request came from, or the zero address if there is none.
 func remoteAddr(r *http.Request) netip.Addr {
-	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil {
-		return netip.Addr{}
-	}
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // zero if it is malformed
 	return from.Addr().Unmap()
 }

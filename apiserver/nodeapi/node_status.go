@@ -15,7 +15,8 @@ import (
 // setDerivedNodeFields sets the fields of a node that are derived from its agent's status and from Git: a label for
 // each of the engine's runtimes, and the extended resources. It replaces the node's maps instead of modifying them.
 func setDerivedNodeFields(node *corev1.Node) {
-	labels := mergeMaps(node.Labels, nil)
+	labels := map[string]string{}
+	maps.Copy(labels, node.Labels)
 	maps.DeleteFunc(labels, func(key, _ string) bool { return strings.HasPrefix(key, object.RuntimeLabelPrefix) })
 	for _, handler := range node.Status.RuntimeHandlers {
 		if len(validation.IsDNS1123Label(handler.Name)) == 0 { // no RuntimeClass can name any other handler

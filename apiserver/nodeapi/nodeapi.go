@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
@@ -65,7 +66,7 @@ type Handler struct {
 	filesCache    filesCache
 	reports       batcher
 	admissions    chan pendingRegistration // read by runAdmissions
-	eventLimiters eventLimiters
+	eventLimiters sync.Map                 // a *rate.Limiter for each node
 }
 
 // New returns a Handler. New nodes are admitted, and long polls are woken, only while Run is running.

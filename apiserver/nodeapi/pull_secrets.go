@@ -31,7 +31,7 @@ func (h *Handler) pullSecrets(
 	}
 	var keys []state.Key
 	if req.Pod != nil {
-		spec, err := declaredSpecOnNode(view, req.Node, *req.Pod)
+		_, spec, err := declaredSpecOnNode(view, req.Node, *req.Pod)
 		if err != nil {
 			return resp, err
 		}

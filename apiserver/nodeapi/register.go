@@ -2,13 +2,13 @@ package nodeapi
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
@@ -219,10 +219,7 @@ func updatePods(tx *state.Txn, req nodeproto.Registration, before, node *corev1.
 		if !object.NodeUnreachable(before) || pod.Status.Phase == "" {
 			continue
 		}
-		reportPod(tx, node, nodeproto.PodStatus{
-			PodRef: nodeproto.PodRef{Namespace: pod.Namespace, Name: pod.Name, UID: pod.UID},
-			Status: pod.Status,
-		})
+		reportPod(tx, node, nodeproto.PodStatus{PodRef: refOf(pod), Status: pod.Status})
 	}
 	for pod := range state.ListBy(tx, tables.PodsByNode, req.Node.Name) {
 		if !onNode[pod.UID] && podstatus.PodReady(pod) {
@@ -249,15 +246,15 @@ func nodeFrom(before *corev1.Node, req nodeproto.Registration) *corev1.Node {
 		node = before.DeepCopy()
 	}
 	node.Name = req.Node.Name
-	labels := map[string]string{corev1.LabelHostname: node.Name}
+	own := map[string]string{corev1.LabelHostname: node.Name}
 	for key, legacyKey := range agentLabels {
 		if value, ok := req.Node.Labels[key]; ok {
-			labels[key] = value
-			labels[legacyKey] = value
+			own[key] = value
+			own[legacyKey] = value
 		}
 	}
-	node.Labels = mergeMaps(node.Labels, labels)
-	node.Annotations = mergeMaps(node.Annotations, map[string]string{agentproxy.AddressAnnotation: req.Address})
+	node.Labels = labels.Merge(node.Labels, own)
+	metav1.SetMetaDataAnnotation(&node.ObjectMeta, agentproxy.AddressAnnotation, req.Address)
 	machine := req.Node.Annotations[object.MachineAnnotation]
 	if machine != "" && node.Annotations[object.MachineAnnotation] == "" {
 		node.Annotations[object.MachineAnnotation] = machine
@@ -265,13 +262,6 @@ func nodeFrom(before *corev1.Node, req nodeproto.Registration) *corev1.Node {
 	node.Status = req.Node.Status
 	setDerivedNodeFields(node)
 	return node
-}
-
-func mergeMaps(old, newer map[string]string) map[string]string {
-	out := make(map[string]string, len(old)+len(newer)+1)
-	maps.Copy(out, old)
-	maps.Copy(out, newer)
-	return out
 }
 
 // adoptPods stores the Pods that run on an unknown node. This is how a server that has lost its data learns what is

@@ -1,7 +1,6 @@
 package nodeapi
 
 import (
-	"bytes"
 	"context"
 	"net/http"
 	"slices"
@@ -27,18 +26,7 @@ func (h *Handler) scrape(r *http.Request, id auth.Identity, req nodeproto.Scrape
 	}
 	scrape.RemoteAddr = r.RemoteAddr
 	scrape.Header.Set("Authorization", req.Authorization)
-	out := &responseRecorder{header: http.Header{}, code: http.StatusOK}
+	out := respond.NewBuffer(http.Header{})
 	h.API.ServeHTTP(out, scrape)
-	return nodeproto.ScrapeResponse{Code: out.code, Body: out.String()}, nil
+	return nodeproto.ScrapeResponse{Code: out.Code, Body: out.Body.String()}, nil
 }
-
-// responseRecorder is an http.ResponseWriter that keeps the response in memory.
-type responseRecorder struct {
-	bytes.Buffer
-	header http.Header
-	code   int
-}
-
-func (r *responseRecorder) Header() http.Header { return r.header }
-
-func (r *responseRecorder) WriteHeader(code int) { r.code = code }

@@ -58,11 +58,10 @@ func (h *Handler) issuePodTokens(
 // podForToken returns a Pod of the node, and the spec that Git declares for it. Git alone decides which ServiceAccount
 // a Pod has. The stored Pod is not trusted, because during a rebuild it may have been adopted from a node's report.
 func podForToken(view state.Reader, node string, ref nodeproto.PodRef) (*corev1.Pod, *corev1.PodSpec, error) {
-	spec, err := declaredSpecOnNode(view, node, ref)
+	pod, spec, err := declaredSpecOnNode(view, node, ref)
 	if err != nil {
 		return nil, nil, err
 	}
-	pod, _ := boundPod(view, node, ref)
 	if metav1.GetControllerOfNoCopy(pod) == nil {
 		spec = declaredSpec(view, pod)
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
-	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -58,7 +57,7 @@ func resizeCondition(report nodeproto.VolumeReport) corev1.PersistentVolumeClaim
 	why := "its node cannot resize it while it is in use. Restart its Pods with `mainstay restart`"
 	if report.Resize.Error != "" {
 		condition.Reason = volumes.ReasonResizeFailed
-		why = fmt.Sprintf("%.*s", maxResizeError, display.OneLine(report.Resize.Error))
+		why = cleanText(report.Resize.Error, maxResizeError)
 	}
 	condition.Message = fmt.Sprintf("The volume has %s instead of %s: %s", &report.Capacity, &report.Resize.To, why)
 	return condition

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
+	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -82,8 +83,7 @@ func (h *Handler) volumeTask(
 	}
 	if err := h.addWork(view, resp); err != nil {
 		h.recordTaskError(ctx, req.Task, err)
-		status := metav1.Status{Status: metav1.StatusFailure, Code: http.StatusFailedDependency, Message: err.Error()}
-		return nil, &apierrors.StatusError{ErrStatus: status}
+		return nil, respond.Error(http.StatusFailedDependency, "", err.Error())
 	}
 	return resp, nil
 }

@@ -1,7 +1,6 @@
 package nodeapi
 
 import (
-	"encoding/json"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -40,11 +39,10 @@ func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[str
 	for _, claim := range provision.Claims(declared) {
 		add(claim)
 	}
-	if owner, _ := tables.Owners(view, pod); owner != nil {
-		if set, ok := owner.(*appsv1.StatefulSet); ok {
-			for i := range set.Spec.VolumeClaimTemplates {
-				add(set.Spec.VolumeClaimTemplates[i].Name + "-" + pod.Name)
-			}
+	owner, _ := tables.Owners(view, pod)
+	if set, ok := owner.(*appsv1.StatefulSet); ok {
+		for i := range set.Spec.VolumeClaimTemplates {
+			add(set.Spec.VolumeClaimTemplates[i].Name + "-" + pod.Name)
 		}
 	}
 	return found
@@ -56,14 +54,13 @@ func withTakeover(volume *corev1.PersistentVolume, project *corev1.Namespace, cl
 		return *volume
 	}
 	byClaim, _ := dockeropts.DockerVolumesOf(project) // validated
-	text, _ := json.Marshal(dockeropts.Takeover{
+	annotated := *volume
+	object.EncodeAnnotation(&annotated, dockeropts.TakeoverAnnotation, dockeropts.Takeover{
 		DockerVolume: byClaim[claim],
 		Project:      project.Labels[object.ComposeProjectLabel],
 		Adopt:        project.Annotations[dockeropts.AdoptAnnotation] == "true",
 	})
-	annotated := volume.DeepCopy()
-	metav1.SetMetaDataAnnotation(&annotated.ObjectMeta, dockeropts.TakeoverAnnotation, string(text))
-	return *annotated
+	return annotated
 }
 
 // volumesToErase returns the names of the volumes whose data a node must delete, sorted.
@@ -158,7 +155,5 @@ func markVolumeCreated(tx *state.Txn, volume *corev1.PersistentVolume) {
 	if provision.VolumeNode(volume) == "" || volume.Annotations[provision.ProvisionedAnnotation] == "true" {
 		return
 	}
-	updated := volume.DeepCopy()
-	metav1.SetMetaDataAnnotation(&updated.ObjectMeta, provision.ProvisionedAnnotation, "true")
-	tx.Update(updated)
+	tx.Update(object.WithAnnotation(volume, provision.ProvisionedAnnotation, "true"))
 }

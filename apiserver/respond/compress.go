@@ -22,14 +22,14 @@ func Compressed(w http.ResponseWriter, r *http.Request, write func(http.Response
 	if !acceptsGzip(r.Header.Get("Accept-Encoding")) {
 		return write(w)
 	}
-	c := &gzipResponse{bufferedResponse: bufferedResponse{header: w.Header()}, out: w}
+	c := &gzipResponse{Buffer: NewBuffer(w.Header()), out: w}
 	if err := write(c); err != nil {
 		return err
 	}
 	if c.zip != nil {
 		return c.zip.Close()
 	}
-	_, err := c.body.WriteTo(w)
+	_, err := c.Body.WriteTo(w)
 	return err
 }
 
@@ -43,38 +43,41 @@ func acceptsGzip(acceptEncoding string) bool {
 	return false
 }
 
-// bufferedResponse is a ResponseWriter that keeps the response in memory.
-type bufferedResponse struct {
+// Buffer is a ResponseWriter that keeps the response in memory.
+type Buffer struct {
 	header http.Header
-	code   int // 0 if WriteHeader was not called
-	body   bytes.Buffer
+	Code   int
+	Body   bytes.Buffer
 }
 
+// NewBuffer returns a Buffer that writes its headers to header.
+func NewBuffer(header http.Header) *Buffer { return &Buffer{header: header, Code: http.StatusOK} }
+
 // Header implements http.ResponseWriter.
-func (r *bufferedResponse) Header() http.Header { return r.header }
+func (r *Buffer) Header() http.Header { return r.header }
 
 // WriteHeader implements http.ResponseWriter.
-func (r *bufferedResponse) WriteHeader(code int) { r.code = code }
+func (r *Buffer) WriteHeader(code int) { r.Code = code }
 
 // Write implements http.ResponseWriter.
-func (r *bufferedResponse) Write(b []byte) (int, error) { return r.body.Write(b) }
+func (r *Buffer) Write(b []byte) (int, error) { return r.Body.Write(b) }
 
 // gzipResponse holds a response back until it has compressMinBytes bytes, and from then on streams it through gzip.
 type gzipResponse struct {
-	bufferedResponse
+	*Buffer
 	out http.ResponseWriter
 	zip *gzip.Writer // nil while the response is held back
 }
 
 // Write implements http.ResponseWriter.
 func (c *gzipResponse) Write(b []byte) (int, error) {
-	if c.zip == nil && c.body.Len()+len(b) < compressMinBytes {
-		return c.body.Write(b)
+	if c.zip == nil && c.Body.Len()+len(b) < compressMinBytes {
+		return c.Body.Write(b)
 	}
 	if c.zip == nil {
 		c.header.Set("Content-Encoding", "gzip")
 		c.zip, _ = gzip.NewWriterLevel(c.out, gzip.BestSpeed) // it fails only for an invalid level
-		if _, err := c.body.WriteTo(c.zip); err != nil {
+		if _, err := c.Body.WriteTo(c.zip); err != nil {
 			return 0, err
 		}
 	}
@@ -84,16 +87,16 @@ func (c *gzipResponse) Write(b []byte) (int, error) {
 // WithETag sends the output of write with an ETag, or 304 if the request's If-None-Match has that ETag. If write
 // returns false, WithETag sends nothing and returns false.
 func WithETag(w http.ResponseWriter, r *http.Request, write func(http.ResponseWriter, *http.Request) bool) bool {
-	buffered := &bufferedResponse{header: w.Header()}
+	buffered := NewBuffer(w.Header())
 	if !write(buffered, r) {
 		return false
 	}
-	if buffered.code != 0 && buffered.code != http.StatusOK {
-		w.WriteHeader(buffered.code)
-		_, _ = buffered.body.WriteTo(w) // an error means that the client has disconnected
+	if buffered.Code != http.StatusOK {
+		w.WriteHeader(buffered.Code)
+		_, _ = buffered.Body.WriteTo(w) // an error means that the client has disconnected
 		return true
 	}
-	sum := sha256.Sum256(buffered.body.Bytes())
+	sum := sha256.Sum256(buffered.Body.Bytes())
 	tag := fmt.Sprintf(`"%x"`, sum[:16])
 	w.Header().Set("ETag", "W/"+tag) // weak, because it is the same with and without gzip
 	w.Header().Set("Vary", "Accept")
@@ -104,7 +107,7 @@ func WithETag(w http.ResponseWriter, r *http.Request, write func(http.ResponseWr
 		return true
 	}
 	_ = Compressed(w, r, func(w http.ResponseWriter) error { // an error means that the client has disconnected
-		_, err := buffered.body.WriteTo(w)
+		_, err := buffered.Body.WriteTo(w)
 		return err
 	})
 	return true
