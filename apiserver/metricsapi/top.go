@@ -2,8 +2,6 @@ package metricsapi
 
 import (
 	"encoding/json"
-	"fmt"
-	"io"
 	"net/http"
 	"slices"
 
@@ -75,32 +73,18 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request, kind, measured ob
 	if err != nil {
 		return err
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-cache, private")
-	const head = `{"kind":"%sList","apiVersion":"%s","metadata":{},"items":[`
-	if _, err := fmt.Fprintf(w, head, kind.Kind, kind.GroupVersion()); err != nil {
-		return err
+	items := func(yield func(any) bool) {
+		for obj := range state.ListKind(h.Store.View(), measured, namespace) {
+			if !selector.Matches(obj) {
+				continue
+			}
+			if item := h.usageOf(kind, obj); item != nil && !yield(item) {
+				return
+			}
+		}
 	}
-	separator := ""
-	for obj := range state.ListKind(h.Store.View(), measured, namespace) {
-		if !selector.Matches(obj) {
-			continue
-		}
-		item := h.usageOf(kind, obj)
-		if item == nil {
-			continue
-		}
-		body, err := json.Marshal(item)
-		if err != nil {
-			return err
-		}
-		if _, err := fmt.Fprintf(w, "%s%s", separator, body); err != nil {
-			return err
-		}
-		separator = ",\n"
-	}
-	_, err = io.WriteString(w, "]}\n")
-	return err
+	list := metav1.TypeMeta{Kind: kind.ListName(), APIVersion: kind.GroupVersion().String()}
+	return respond.List(w, list, metav1.ListMeta{}, items, json.Marshal)
 }
 
 // usageOf returns the NodeMetrics of a Node or the PodMetrics of a Pod, or nil if there is no fresh measurement.

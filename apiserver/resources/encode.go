@@ -88,19 +88,16 @@ func (e encoder) bookmark(version string, annotations map[string]string) ([]byte
 	obj.GetObjectKind().SetGroupVersionKind(e.kind.GroupVersionKind)
 	obj.SetResourceVersion(version)
 	obj.SetAnnotations(annotations)
-	switch e.format {
-	case asTable:
-		table := e.table(nil, metav1.ListMeta{ResourceVersion: version})
-		// client-go's reflectors for Tables look for the annotations in the metadata of a row.
-		table.Rows = []metav1.TableRow{{
-			Cells:  make([]any, len(table.ColumnDefinitions)),
-			Object: runtime.RawExtension{Object: metadataOf(obj)},
-		}}
-		return json.Marshal(table)
-	case asMetadata:
-		return json.Marshal(metadataOf(obj))
+	if e.format != asTable {
+		return e.encodeObject(obj)
 	}
-	return json.Marshal(obj)
+	table := e.table(nil, metav1.ListMeta{ResourceVersion: version})
+	// client-go's reflectors for Tables look for the annotations in the metadata of a row.
+	table.Rows = []metav1.TableRow{{
+		Cells:  make([]any, len(table.ColumnDefinitions)),
+		Object: runtime.RawExtension{Object: metadataOf(obj)},
+	}}
+	return json.Marshal(table)
 }
 
 // table returns a Table of visible objects.

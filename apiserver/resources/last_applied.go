@@ -1,7 +1,6 @@
 package resources
 
 import (
-	"maps"
 	"net/http"
 
 	corev1 "k8s.io/api/core/v1"
@@ -26,12 +25,7 @@ func WithLastApplied(r *http.Request, view *state.Snapshot, kind object.Kind, ob
 	if !ok {
 		return obj
 	}
-	annotations := map[string]string{}
-	maps.Copy(annotations, obj.GetAnnotations())
-	annotations[corev1.LastAppliedConfigAnnotation] = string(declared)
-	obj = object.ShallowCopy(obj)
-	obj.SetAnnotations(annotations)
-	return obj
+	return object.WithAnnotation(obj, corev1.LastAppliedConfigAnnotation, string(declared))
 }
 
 // lookup returns the object that a request names, or nil. `kubectl diff` gets the object in the same format as the

@@ -2,9 +2,9 @@ package resources
 
 import (
 	"encoding/json"
-	"fmt"
 	"iter"
 	"net/http"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metainternal "k8s.io/apimachinery/pkg/apis/meta/internalversion"
@@ -21,11 +21,9 @@ import (
 
 // readRequest is a request to read objects.
 type readRequest struct {
-	kind   object.Kind
-	key    state.Key // Name is "" for a collection
-	format format
-	r      *http.Request
-	table  tableFunc
+	encoder
+	key state.Key // Name is "" for a collection
+	r   *http.Request
 }
 
 // listOrWatch serves a list or a watch.
@@ -46,7 +44,7 @@ func (h *Handler) listOrWatch(w http.ResponseWriter, q readRequest) error {
 		return h.watch(q.r.Context(), w, watcher{
 			handler:  h,
 			source:   h.sourceOf(q.kind),
-			encoder:  q.encoder(),
+			encoder:  q.encoder,
 			Selector: selector,
 			opts:     opts,
 		})
@@ -54,7 +52,7 @@ func (h *Handler) listOrWatch(w http.ResponseWriter, q readRequest) error {
 	if isKubectlDefaultPaging(q.r, opts) {
 		opts.Limit = 0
 	}
-	l := listResponse{q.encoder(), selector, opts}
+	l := listResponse{q.encoder, selector, opts}
 	return respond.Compressed(w, q.r, func(w http.ResponseWriter) error { return h.list(w, q, l) })
 }
 
@@ -64,12 +62,6 @@ func (h *Handler) listOrWatch(w http.ResponseWriter, q readRequest) error {
 func isKubectlDefaultPaging(r *http.Request, opts *metainternal.ListOptions) bool {
 	const defaultChunkSize = 500
 	return r.Header.Get("Kubectl-Command") == "kubectl get" && opts.Limit == defaultChunkSize && opts.Continue == ""
-}
-
-// encoder returns the encoder for the format that the client asked for.
-func (q readRequest) encoder() encoder {
-	include := metav1.IncludeObjectPolicy(q.r.URL.Query().Get("includeObject"))
-	return encoder{kind: q.kind, format: q.format, include: include, tableOf: q.table}
 }
 
 // get finds one object, and passes its visible part to write.
@@ -93,7 +85,7 @@ func (h *Handler) get(w http.ResponseWriter, q readRequest, write objectWriter) 
 type objectWriter func(w http.ResponseWriter, q readRequest, obj object.Object) error
 
 func writeObject(w http.ResponseWriter, q readRequest, obj object.Object) error {
-	body, err := q.encoder().encodeObject(obj)
+	body, err := q.encodeObject(obj)
 	if err != nil {
 		return err
 	}
@@ -148,7 +140,7 @@ func (l listResponse) selectPage(
 	all iter.Seq[object.Object], after *state.Key,
 ) (objs []object.Object, remaining int64) {
 	for obj := range all {
-		if after != nil && !isAfter(state.KeyOf(obj), *after) {
+		if after != nil && state.KeyOf(obj).Compare(*after) <= 0 {
 			continue
 		}
 		obj = l.selectVisible(obj)
@@ -167,40 +159,11 @@ func (l listResponse) selectPage(
 	return objs, remaining
 }
 
-func isAfter(k, other state.Key) bool {
-	if k.Namespace != other.Namespace {
-		return k.Namespace > other.Namespace
-	}
-	return k.Name > other.Name
-}
-
-// write streams the list. It holds only one encoded object at a time.
+// write streams the list.
 func (l listResponse) write(w http.ResponseWriter, objs []object.Object, meta metav1.ListMeta) error {
 	gv, kind := l.kind.GroupVersion().String(), l.kind.ListName()
 	if l.format == asMetadata {
 		gv, kind = metaGroup+"/v1", "PartialObjectMetadataList"
 	}
-	header, err := json.Marshal(meta)
-	if err != nil {
-		return fmt.Errorf("encode list: %w", err)
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-cache, private")
-	if _, err := fmt.Fprintf(w, `{"kind":%q,"apiVersion":%q,"metadata":%s,"items":[`, kind, gv, header); err != nil {
-		return err
-	}
-	for i, obj := range objs {
-		body, err := l.encodeObject(obj)
-		if err != nil {
-			return err
-		}
-		if i > 0 {
-			body = append([]byte{',', '\n'}, body...)
-		}
-		if _, err := w.Write(body); err != nil {
-			return err
-		}
-	}
-	_, err = w.Write([]byte("]}\n"))
-	return err
+	return respond.List(w, metav1.TypeMeta{Kind: kind, APIVersion: gv}, meta, slices.Values(objs), l.encodeObject)
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -103,51 +104,36 @@ func parseContinueToken(s string) (t continueToken, err error) {
 
 // snapshotCache keeps the snapshots that continue tokens refer to. The zero value is ready to use.
 type snapshotCache struct {
-	mu      sync.Mutex
-	entries []cachedSnapshot // oldest first; guarded by mu
-}
-
-type cachedSnapshot struct {
-	view    *state.Snapshot
-	expires time.Time
+	mu    sync.Mutex
+	views []*state.Snapshot // oldest first; guarded by mu
 }
 
 // add holds view for continueTTL, or until there are too many newer snapshots.
 func (c *snapshotCache) add(view *state.Snapshot) {
+	version := view.Version // the timer must not hold the snapshot
+	hasVersion := func(v *state.Snapshot) bool { return v.Version == version }
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for i := range c.entries {
-		if c.entries[i].view.Version == view.Version {
-			return
-		}
+	if slices.ContainsFunc(c.views, hasVersion) {
+		return
 	}
-	c.dropExpired(time.Now())
-	if len(c.entries) == maxContinueSnapshots {
-		c.entries = append(c.entries[:0:0], c.entries[1:]...)
+	if len(c.views) == maxContinueSnapshots {
+		c.views = slices.Delete(c.views, 0, 1)
 	}
-	c.entries = append(c.entries, cachedSnapshot{view, time.Now().Add(continueTTL)})
+	c.views = append(c.views, view)
 	time.AfterFunc(continueTTL, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.dropExpired(time.Now())
+		c.views = slices.DeleteFunc(c.views, hasVersion)
 	})
-}
-
-// dropExpired removes expired snapshots. The caller holds c.mu.
-func (c *snapshotCache) dropExpired(now time.Time) {
-	n := 0
-	for n < len(c.entries) && !now.Before(c.entries[n].expires) {
-		n++
-	}
-	c.entries = append(c.entries[:0:0], c.entries[n:]...)
 }
 
 func (c *snapshotCache) get(v state.Version) (*state.Snapshot, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, entry := range c.entries {
-		if entry.view.Version == v {
-			return entry.view, true
+	for _, view := range c.views {
+		if view.Version == v {
+			return view, true
 		}
 	}
 	return nil, false

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // Handler serves reads of objects. Safe for concurrent use.
@@ -34,12 +35,12 @@ type Handler struct {
 
 // Serve serves a read of one of catalog.Readable.
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, kind object.Kind, info request.Info) error {
-	q := readRequest{
-		kind:   kind,
-		key:    info.Key,
-		format: negotiate(r.Header.Get("Accept")),
-		r:      r,
-		table:  h.tableOf,
+	q := readRequest{key: info.Key, r: r}
+	q.encoder = encoder{
+		kind:    kind,
+		format:  negotiate(r.Header.Get("Accept")),
+		include: metav1.IncludeObjectPolicy(r.URL.Query().Get("includeObject")),
+		tableOf: h.tableOf,
 	}
 	switch sub := info.Subresource; {
 	case info.Key.Name == "":

@@ -1,8 +1,10 @@
 package resources
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -23,14 +25,15 @@ type Selector struct {
 	visibility   auth.VisibilityFilter // set for lists and watches
 }
 
-// fieldRequirement is one requirement of a field selector. index leads to the field, one element per level of the path.
-// A nil pointer along the path counts as "".
+// fieldRequirement is one requirement of a field selector.
 type fieldRequirement struct {
-	index   [][]int
-	path    string // replaces index for custom kinds
+	valueIn fieldGetter
 	want    string
 	negated bool
 }
+
+// fieldGetter returns the value of a field, or "" if obj does not have it.
+type fieldGetter func(obj object.Object) string
 
 // fieldAliases maps the field labels of Kubernetes that are not paths to their paths.
 var fieldAliases = map[string]string{"source": "source.component"}
@@ -44,19 +47,17 @@ func NewSelector(k object.Kind, namespace string, byLabel labels.Selector, byFie
 	if byField == nil {
 		return s, nil
 	}
+	getterFor := builtInField
 	if k.Custom {
-		var err error
-		s.requirements, err = customFieldRequirements(k, byField)
-		return s, err
+		getterFor = customField
 	}
-	t := reflect.TypeOf(k.New()).Elem()
 	for _, r := range byField.Requirements() {
-		index, ok := fieldIndex(t, r.Field)
-		if !ok {
+		getter := getterFor(k, r.Field)
+		if getter == nil {
 			const why = "field label not supported: %s is not a selectable field of %s"
 			return s, apierrors.NewBadRequest(fmt.Sprintf(why, r.Field, k.Kind))
 		}
-		requirement := fieldRequirement{index: index, want: r.Value, negated: r.Operator == "!="}
+		requirement := fieldRequirement{valueIn: getter, want: r.Value, negated: r.Operator == "!="}
 		s.requirements = append(s.requirements, requirement)
 	}
 	return s, nil
@@ -92,53 +93,38 @@ func (s *Selector) selectVisible(obj object.Object) object.Object {
 // selectsAll reports whether the selector selects every object of the namespace.
 func (s Selector) selectsAll() bool { return len(s.requirements) == 0 && s.labels.Empty() }
 
-// fieldIndex resolves a path like spec.nodeName to a scalar field.
-func fieldIndex(t reflect.Type, path string) (index [][]int, ok bool) {
-	if alias, ok := fieldAliases[path]; ok {
-		path = alias
-	}
-	for name := range strings.SplitSeq(path, ".") {
+// builtInField returns the getter for a path like spec.nodeName, or nil unless it leads to a scalar field.
+func builtInField(k object.Kind, path string) fieldGetter {
+	var index [][]int // one element for each level of the path
+	t := reflect.TypeOf(k.New()).Elem()
+	for name := range strings.SplitSeq(cmp.Or(fieldAliases[path], path), ".") {
+		if t.Kind() != reflect.Struct {
+			return nil
+		}
+		fields := catalog.JSONFields(t)
+		i := slices.IndexFunc(fields, func(f catalog.JSONField) bool { return f.Name == name })
+		if i < 0 {
+			return nil
+		}
+		index, t = append(index, fields[i].Index), fields[i].Type
 		for t.Kind() == reflect.Pointer {
 			t = t.Elem()
 		}
-		if t.Kind() != reflect.Struct {
-			return nil, false
-		}
-		found := false
-		for _, f := range catalog.JSONFields(t) {
-			if f.Name == name {
-				index = append(index, f.Index)
-				t = f.Type
-				found = true
-				break
-			}
-		}
-		if !found {
-			return nil, false
-		}
-	}
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
 	}
 	switch t.Kind() {
 	case reflect.String, reflect.Bool, reflect.Int, reflect.Int32, reflect.Int64:
-		return index, true
+		return func(obj object.Object) string { return fieldValue(obj, index) }
 	}
-	return nil, false
+	return nil
 }
 
 func fieldValue(obj object.Object, index [][]int) string {
-	v := reflect.ValueOf(obj)
+	v := reflect.ValueOf(obj).Elem()
 	for _, step := range index {
-		v = reflect.Indirect(v)
+		v = reflect.Indirect(v.FieldByIndex(step))
 		if !v.IsValid() {
 			return ""
 		}
-		v = v.FieldByIndex(step)
-	}
-	v = reflect.Indirect(v)
-	if !v.IsValid() {
-		return ""
 	}
 	return fmt.Sprint(v.Interface())
 }

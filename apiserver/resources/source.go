@@ -1,8 +1,8 @@
 package resources
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"iter"
 	"slices"
 
@@ -164,19 +164,12 @@ func (v versionedView) previousObjects(kind object.Kind) (map[state.Key]object.O
 			return previous, err
 		}
 		for _, c := range buf[:n] {
-			key := keyOfChange(c)
+			key := state.KeyOf(cmp.Or(c.New, c.Old))
 			if _, seen := previous[key]; !seen {
 				previous[key] = c.Old
 			}
 		}
 	}
-}
-
-func keyOfChange(c change) state.Key {
-	if c.New != nil {
-		return state.KeyOf(c.New)
-	}
-	return state.KeyOf(c.Old)
 }
 
 // backlog holds changes that a feed has derived but not returned yet.
@@ -195,12 +188,4 @@ func (b *backlog) next(buf []change, fill func() error) (int, error) {
 		*b = nil // frees the objects
 	}
 	return n, nil
-}
-
-// tooOldIfCompacted replaces state.ErrCompacted with the error that tells a client to list again.
-func tooOldIfCompacted(err error, v state.Version) error {
-	if errors.Is(err, state.ErrCompacted) {
-		return versionTooOldError(v)
-	}
-	return err
 }

@@ -9,6 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -23,8 +24,7 @@ func (e encoder) writeTable(w http.ResponseWriter, objs []object.Object, meta me
 		return fmt.Errorf("encode table: %w", err)
 	}
 	const end = "]}" // the rows are the last field
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-cache, private")
+	respond.SetJSONHeaders(w)
 	if _, err := w.Write(bytes.TrimSuffix(empty, []byte(end))); err != nil {
 		return err
 	}

@@ -97,8 +97,7 @@ func (s *watcher) start(ctx context.Context) (feed, error) {
 	}
 	s.nextBookmark = view
 	s.visibility.Sources.View = view
-	s.out.Header().Set("Content-Type", "application/json")
-	s.out.Header().Set("Cache-Control", "no-cache, private")
+	respond.SetJSONHeaders(s.out)
 	s.out.WriteHeader(http.StatusOK)
 	if !sendInitial {
 		return changes, s.flush()
@@ -139,7 +138,10 @@ func (s *watcher) openFeed(ctx context.Context, view *state.Snapshot, resumeAt s
 		}
 	}
 	changes, err := s.source.changes(after, s.namespace)
-	return changes, tooOldIfCompacted(err, after.version)
+	if errors.Is(err, state.ErrCompacted) {
+		return nil, versionTooOldError(after.version)
+	}
+	return changes, err
 }
 
 func versionTooOldError(after state.Version) error {

@@ -6,10 +6,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io"
+	"iter"
 	"net/http"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/state"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // encodingFailedStatus is the response if the real response cannot be encoded.
@@ -23,10 +27,43 @@ func JSON(w http.ResponseWriter, code int, v any) {
 		code = http.StatusInternalServerError
 		body = []byte(encodingFailedStatus)
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-cache, private")
+	SetJSONHeaders(w)
 	w.WriteHeader(code)
 	_, _ = w.Write(append(body, '\n')) // an error means that the client has disconnected
+}
+
+// List streams a list. It holds only one encoded item at a time.
+func List[T any](
+	w http.ResponseWriter, t metav1.TypeMeta, meta metav1.ListMeta, items iter.Seq[T], encode func(T) ([]byte, error),
+) error {
+	header, err := json.Marshal(meta)
+	if err != nil {
+		return fmt.Errorf("encode list: %w", err)
+	}
+	SetJSONHeaders(w)
+	const head = `{"kind":%q,"apiVersion":%q,"metadata":%s,"items":[`
+	if _, err := fmt.Fprintf(w, head, t.Kind, t.APIVersion, header); err != nil {
+		return err
+	}
+	var separator []byte
+	for item := range items {
+		body, err := encode(item)
+		if err != nil {
+			return err
+		}
+		if _, err := w.Write(append(separator, body...)); err != nil {
+			return err
+		}
+		separator = []byte(",\n")
+	}
+	_, err = io.WriteString(w, "]}\n")
+	return err
+}
+
+// SetJSONHeaders sets the headers of a response in JSON.
+func SetJSONHeaders(w http.ResponseWriter) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-cache, private")
 }
 
 // HandleJSON decodes a request, calls handle and encodes its result. A nil result is sent as 204 No Content.
