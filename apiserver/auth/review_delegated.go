@@ -11,34 +11,28 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
-	"github.com/mainstay-cluster/mainstay/apiserver/respond"
-	"github.com/mainstay-cluster/mainstay/cluster/roles"
 	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 )
 
 // delegatedReview returns the handler for a review of another user, or nil for any other request. Applications use
 // these reviews to authenticate and authorize their own clients. The router has authorized the request.
-func (h *ReviewHandler) delegatedReview(r *http.Request) func(http.ResponseWriter, *http.Request) error {
+func (h *ReviewHandler) delegatedReview(r *http.Request) handlerFunc {
 	info, ok := request.ParsePath(r.URL.Path)
-	if !ok || r.Method != http.MethodPost || info.Version != "v1" || info.Key.Name != "" {
+	if !ok || info.Version != "v1" || info.Key.Name != "" {
 		return nil
 	}
 	switch resource := info.Resource + "." + info.Group; {
 	case resource == "tokenreviews.authentication.k8s.io" && !info.Namespaced:
-		return h.tokenReview
+		return reviewHandler(h.tokenReview)
 	case resource == "subjectaccessreviews.authorization.k8s.io" && !info.Namespaced:
-		return h.subjectAccessReview
+		return reviewHandler(h.subjectAccessReview)
 	case resource == "localsubjectaccessreviews.authorization.k8s.io" && info.Namespaced:
-		return h.localAccessReview
+		return reviewHandler(h.localAccessReview)
 	}
 	return nil
 }
 
-func (h *ReviewHandler) tokenReview(w http.ResponseWriter, r *http.Request) error {
-	review := &authenticationv1.TokenReview{}
-	if err := decodeReview(r, review); err != nil {
-		return err
-	}
+func (h *ReviewHandler) tokenReview(r *http.Request, review *authenticationv1.TokenReview) error {
 	if review.Spec.Token == "" {
 		return apierrors.NewBadRequest("the review has no token: set spec.token")
 	}
@@ -51,13 +45,9 @@ func (h *ReviewHandler) tokenReview(w http.ResponseWriter, r *http.Request) erro
 	default:
 		review.Status = status
 		review.Status.Authenticated = true
-		if !slices.Contains(status.User.Groups, roles.Authenticated) {
-			review.Status.User.Groups = append(slices.Clone(status.User.Groups), roles.Authenticated)
-		}
+		review.Status.User.Groups = withAuthenticated(status.User.Groups)
 	}
 	review.Spec.Token = "" // clients log responses
-	review.TypeMeta = typeMeta("TokenReview", authenticationv1.SchemeGroupVersion)
-	respond.JSON(w, http.StatusCreated, review)
 	return nil
 }
 
@@ -99,37 +89,23 @@ func serviceAccountUserInfo(c *serviceaccount.Claims) authenticationv1.UserInfo 
 	}
 }
 
-func (h *ReviewHandler) subjectAccessReview(w http.ResponseWriter, r *http.Request) (err error) {
-	review := &authorizationv1.SubjectAccessReview{}
-	if err := decodeReview(r, review); err != nil {
-		return err
-	}
-	if review.Status, err = h.reviewSubject(review.Spec); err != nil {
-		return err
-	}
-	review.TypeMeta = typeMeta("SubjectAccessReview", authorizationv1.SchemeGroupVersion)
-	respond.JSON(w, http.StatusCreated, review)
-	return nil
+func (h *ReviewHandler) subjectAccessReview(_ *http.Request, review *authorizationv1.SubjectAccessReview) (err error) {
+	review.Status, err = h.reviewSubject(review.Spec)
+	return err
 }
 
 // localAccessReview reports only on the namespace in its path, because the caller's permission may be limited to that
 // namespace.
-func (h *ReviewHandler) localAccessReview(w http.ResponseWriter, r *http.Request) (err error) {
-	review := &authorizationv1.LocalSubjectAccessReview{}
-	if err := decodeReview(r, review); err != nil {
-		return err
-	}
+func (h *ReviewHandler) localAccessReview(
+	r *http.Request, review *authorizationv1.LocalSubjectAccessReview,
+) (err error) {
 	info, _ := request.ParsePath(r.URL.Path)
 	attributes := review.Spec.ResourceAttributes
 	if attributes == nil || attributes.Namespace != info.Key.Namespace {
 		return apierrors.NewBadRequest("spec.resourceAttributes.namespace must be the namespace of the review")
 	}
-	if review.Status, err = h.reviewSubject(review.Spec); err != nil {
-		return err
-	}
-	review.TypeMeta = typeMeta("LocalSubjectAccessReview", authorizationv1.SchemeGroupVersion)
-	respond.JSON(w, http.StatusCreated, review)
-	return nil
+	review.Status, err = h.reviewSubject(review.Spec)
+	return err
 }
 
 // reviewSubject reports whether the subject of a review has the access that the review describes.
