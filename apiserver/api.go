@@ -227,17 +227,17 @@ func (a *API) addClientHandlers(cfg Config, forwarder *forward.Forwarder) {
 	a.traces = &provenance.Handler{Store: cfg.Store, Replica: a.replica, Authz: a.authz}
 	a.reports = &healthapi.Handler{Replica: a.replica, Monitor: a.health}
 	a.ui = &uiapi.Handler{
-		Store:     cfg.Store,
-		Replica:   a.replica,
-		Authz:     a.authz,
-		Agents:    a.agents,
-		Logs:      a.logs,
-		Health:    a.health,
-		Usage:     a.usage.Query,
-		Members:   cfg.Members,
-		SignIn:    cfg.SignIn,
-		Sealer:    sessionSealer(cfg),
-		Forwarder: forwarder,
+		Store:        cfg.Store,
+		Replica:      a.replica,
+		Authz:        a.authz,
+		Agents:       a.agents,
+		Logs:         a.logs,
+		Health:       a.health,
+		Usage:        a.usage.Query,
+		ServeMembers: a.serveMembers,
+		SignIn:       cfg.SignIn,
+		Sealer:       sessionSealer(cfg),
+		Forwarder:    forwarder,
 	}
 }
 

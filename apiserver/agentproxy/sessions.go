@@ -197,9 +197,9 @@ func agentTooOldError(node, feature string) error {
 
 // splice confirms the upgrade with the agent's headers, and copies in both directions until one side or ctx ends.
 func splice(ctx context.Context, w http.ResponseWriter, header http.Header, agent io.ReadWriteCloser) error {
-	client, buffers, err := hijacker{w}.Hijack()
+	client, buffers, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		return err
+		return fmt.Errorf("upgrade the connection: %w", err)
 	}
 	closeBoth := func() {
 		_ = client.Close() // close first: the client would take the agent's close message for success

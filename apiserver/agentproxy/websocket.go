@@ -1,30 +1,15 @@
 package agentproxy
 
 import (
-	"bufio"
 	"context"
 	"encoding/base64"
-	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"slices"
 	"time"
 
 	"golang.org/x/net/websocket"
 )
-
-// hijacker makes the connection of a wrapped ResponseWriter available to code that expects an http.Hijacker.
-type hijacker struct{ http.ResponseWriter }
-
-// Hijack implements http.Hijacker.
-func (h hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	conn, buffers, err := http.NewResponseController(h.ResponseWriter).Hijack()
-	if err != nil {
-		return nil, nil, fmt.Errorf("upgrade the connection: %w", err)
-	}
-	return conn, buffers, nil
-}
 
 // The protocols of a log over WebSocket. A client that requests no protocol gets binary messages.
 const (
@@ -33,7 +18,8 @@ const (
 )
 
 // logOverWebSocket upgrades the connection and sends a log in messages, until the log or the request ends. It calls
-// onDisconnect when the client disconnects; onDisconnect must unblock any pending read of the log.
+// onDisconnect when the client disconnects; onDisconnect must unblock any pending read of the log. w must be an
+// http.Hijacker.
 func logOverWebSocket(w http.ResponseWriter, r *http.Request, log io.Reader, onDisconnect func()) {
 	send := func(conn *websocket.Conn) {
 		defer conn.Close()
@@ -49,7 +35,7 @@ func logOverWebSocket(w http.ResponseWriter, r *http.Request, log io.Reader, onD
 		}
 		_, _ = io.Copy(out, log) // the protocol has no way to report an error
 	}
-	websocket.Server{Handshake: chooseLogProtocol, Handler: send}.ServeHTTP(hijacker{w}, r)
+	websocket.Server{Handshake: chooseLogProtocol, Handler: send}.ServeHTTP(w, r)
 }
 
 // chooseLogProtocol picks the first supported protocol that the client offers.

@@ -150,6 +150,11 @@ func AccessToGet(kind object.Kind, namespace, name string) Access {
 	return access
 }
 
+// AccessToList returns the access that is needed to list a kind in a namespace, or in the whole cluster if that is "".
+func AccessToList(kind object.Kind, namespace string) Access {
+	return Access{Verb: "list", Group: kind.Group, Resource: kind.Resource, Namespace: namespace}
+}
+
 // IsProxy reports whether an access sends HTTP requests to a Pod.
 func IsProxy(access Access) bool {
 	return access.Group == "" && access.Subresource == request.ProxySubresource &&

@@ -20,7 +20,6 @@ func HealthFilter(r *http.Request) health.Filter {
 	}
 	return func(ref health.Ref) bool {
 		kind, served := kinds[ref.Kind]
-		return served &&
-			authz.Allows(Access{Verb: "list", Group: kind.Group, Resource: kind.Resource, Namespace: ref.Namespace})
+		return served && authz.Allows(AccessToList(kind, ref.Namespace))
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/rbac"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -184,10 +185,7 @@ func (a *Authorizer) Run(ctx context.Context) error {
 		for ra := range a.inFlight.Range {
 			_ = ra.(*RequestAuthz).Check() // Check cancels the request
 		}
-		select {
-		case <-time.After(recheckInterval):
-		case <-ctx.Done():
-		}
+		backoff.Sleep(ctx, recheckInterval)
 		_, _ = a.Store.Wait(ctx, version+1) // it fails only when ctx is done
 	}
 	return nil

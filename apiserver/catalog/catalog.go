@@ -53,13 +53,9 @@ func isShadowed(k object.Kind, custom []object.Kind) bool {
 
 // WithSchema returns the built-in kinds that have an OpenAPI schema: the stored kinds and the derived kinds.
 func WithSchema(s *state.Store) []object.Kind {
-	return append(storedKinds(s), EventsV1Kind, LeaseKind, AutoscalerV1Kind)
-}
-
-// storedKinds returns the built-in kinds that the store has.
-func storedKinds(s *state.Store) []object.Kind {
 	view := s.View()
-	return slices.DeleteFunc(object.Kinds(), func(k object.Kind) bool { return !state.HasKind(view, k) })
+	stored := slices.DeleteFunc(object.Kinds(), func(k object.Kind) bool { return !state.HasKind(view, k) })
+	return append(stored, EventsV1Kind, LeaseKind, AutoscalerV1Kind)
 }
 
 // yieldsToCustom reports whether a name of a built-in kind means a custom kind if there is one, as "backups" does.

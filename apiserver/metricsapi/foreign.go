@@ -3,7 +3,6 @@ package metricsapi
 import (
 	"cmp"
 	"slices"
-	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -31,27 +30,21 @@ func (h *Handler) dropForeign(report *usage.Report) {
 		report.Traffic = nil
 	}
 	report.Traffic = slices.DeleteFunc(report.Traffic, func(t usage.Traffic) bool {
-		return t.Errors > t.Requests || t.Unrouted > t.Errors || !h.served.contains(view, t)
+		return t.Errors > t.Requests || t.Unrouted > t.Errors || !h.isServed(view, t)
 	})
 }
 
-// servedHosts remembers which objects have rules for which hosts, because every router reports the same ones. The zero
-// value is ready to use. Safe for concurrent use.
-type servedHosts struct {
-	known sync.Map // has a usage.Traffic without counts as its key
-}
-
-func (s *servedHosts) contains(view state.Reader, t usage.Traffic) bool {
+// isServed reports whether an object has rules for a host. It remembers those that do, because every router reports
+// the same ones.
+func (h *Handler) isServed(view state.Reader, t usage.Traffic) bool {
 	key := usage.Traffic{Subject: t.Subject, Port: t.Port}
-	if _, ok := s.known.Load(key); ok {
+	if _, ok := h.served.Load(key); ok {
 		return true
 	}
 	origin := ingress.RouteRef{Kind: t.Kind, Namespace: t.Namespace, Name: t.Name}
 	if len(hosts.RulesOf(view, ingress.Key(t.Host, t.Port), origin)) == 0 {
 		return false
 	}
-	s.known.Store(key, nil)
+	h.served.Store(key, nil)
 	return true
 }
-
-func (s *servedHosts) clear() { s.known.Clear() }

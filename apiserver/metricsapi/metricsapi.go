@@ -5,6 +5,7 @@ package metricsapi
 
 import (
 	"log/slog"
+	"sync"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
@@ -25,6 +26,6 @@ type Handler struct {
 
 	relay   relayBuffer
 	cpu     cpuCounters
-	served  servedHosts
+	served  sync.Map // the set of usage.Traffic, without counts, that isServed has accepted
 	history recorder
 }

@@ -84,7 +84,7 @@ func (h *Handler) Run(ctx context.Context) error {
 		case <-prune.C:
 			h.Usage.Prune()
 			h.cpu.prune(h.Usage)
-			h.served.clear()
+			h.served.Clear()
 		case <-send.C:
 			h.history.sampleIfDue(h.Store.View(), h.Usage, time.Now())
 			if err := h.relayUsage(ctx, h.relay.take()); err != nil {

@@ -1,6 +1,7 @@
 package openapi
 
 import (
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -80,11 +81,7 @@ func (s schemaSet) schemaFor(t reflect.Type) jsonMap {
 		t = t.Elem()
 	}
 	if scalar, ok := scalarSchemas[t]; ok {
-		copied := jsonMap{}
-		for k, v := range scalar {
-			copied[k] = v
-		}
-		return copied
+		return maps.Clone(scalar)
 	}
 	switch t.Kind() {
 	case reflect.Struct:

@@ -128,7 +128,7 @@ func (d *document) attribute(change *plan.ObjectChange, commit string) {
 		fields = []plan.FieldChange{{Path: "", New: "{}"}}
 	}
 	for _, f := range fields {
-		if f.New == "" || !isValue(f.New) {
+		if f.New == "" || strings.HasPrefix(f.New, plan.OrderPrefix) { // only the order of a list has changed
 			continue
 		}
 		lines := d.linesOf(f.Path)
@@ -137,6 +137,3 @@ func (d *document) attribute(change *plan.ObjectChange, commit string) {
 		}
 	}
 }
-
-// isValue is false for the text with which a plan says that only the order of a list has changed.
-func isValue(text string) bool { return !strings.HasPrefix(text, plan.OrderPrefix) }

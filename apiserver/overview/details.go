@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -157,10 +158,7 @@ func declaredBy(o *Objects, prefix string) *Section {
 
 // Secrets returns the Secrets that the details name, without their content.
 func (d *Details) Secrets() (secrets []object.Object) {
-	s := d.Plan
-	if s == nil {
-		s = d.Declared
-	}
+	s := cmp.Or(d.Plan, d.Declared)
 	for _, e := range slices.Concat(s.Entries, s.folded) {
 		if c := e.Object; c != nil && c.APIVersion == "v1" && c.Kind == "Secret" {
 			meta := metav1.ObjectMeta{Namespace: c.Namespace, Name: c.Name}

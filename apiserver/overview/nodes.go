@@ -92,16 +92,8 @@ func nodeStatus(node *corev1.Node) string {
 func (v *Viewer) servers() (all []Server) {
 	for server := range list[*object.Server](v.Objects, "") {
 		item := v.Health.itemOf(health.RefOf(server))
-		s := Server{Item: item, Address: server.Spec.Address, Version: server.Spec.Version}
-		switch {
-		case server.Spec.Pending:
-			s.Status = "Pending"
-		case server.Spec.NonVoter:
-			s.Status = "NonVoter"
-		default:
-			s.Status = "Voter"
-		}
-		all = append(all, s)
+		item.Status = server.Role()
+		all = append(all, Server{Item: item, Address: server.Spec.Address, Version: server.Spec.Version})
 	}
 	return all
 }

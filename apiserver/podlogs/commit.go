@@ -26,8 +26,7 @@ func (x *Index) periodOf(r *http.Request, view state.Reader, commit string) (per
 	if commit == "" {
 		return period{}, nil
 	}
-	kind := object.KindFor[*object.Revision]()
-	if err := x.Authz.Authorize(r, auth.Access{Verb: "list", Group: kind.Group, Resource: kind.Resource}); err != nil {
+	if err := x.Authz.Authorize(r, auth.AccessToList(object.KindFor[*object.Revision](), "")); err != nil {
 		return period{}, err
 	}
 	var found []*object.Revision

@@ -88,8 +88,7 @@ func TraceOf(view state.Reader, obj object.Object) (t Trace) {
 		k := object.KindOf(obj)
 		t.Chain = append(t.Chain, TraceLink{k.Kind, obj.GetNamespace(), obj.GetName()})
 		t.objects = append(t.objects, obj)
-		key := state.Key{Namespace: obj.GetNamespace(), Name: object.SourceName(k, obj.GetName())}
-		if src, ok := state.Get[*object.Source](view, key); ok {
+		if src := tables.Source(view, k, state.KeyOf(obj)); src != nil {
 			t.source = src
 			t.Commit, t.Author = src.Spec.Commit, src.Spec.Author
 			t.Path, t.Line = src.ChangedAt()

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -84,12 +85,8 @@ func (r *Replica) Consistent(ctx context.Context) (*state.Snapshot, error) {
 // quorum is lost before the first request.
 func (r *Replica) CatchUp(ctx context.Context) error {
 	for !r.caughtUp.Load() && ctx.Err() == nil {
-		if _, err := r.Consistent(ctx); err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(futureVersionTimeout):
-		case <-ctx.Done():
+		if _, err := r.Consistent(ctx); err != nil {
+			backoff.Sleep(ctx, futureVersionTimeout)
 		}
 	}
 	return nil

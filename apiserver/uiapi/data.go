@@ -113,20 +113,9 @@ func (h *Handler) serveCommit(w http.ResponseWriter, r *http.Request) error {
 	}
 	if !webui.IsNotModified(r, body) {
 		sources := object.KindFor[*object.Source]()
-		visibility := auth.VisibilityFor(r, sources, accessToList(sources, ""))
+		visibility := auth.VisibilityFor(r, sources, auth.AccessToList(sources, ""))
 		visibility.AuditSecrets(page.Secrets()...)
 	}
 	webui.Send(w, r, "application/json", body)
 	return nil
-}
-
-// accessToList returns the access that is needed to list a kind in a namespace, or in the whole cluster if namespace is
-// "".
-func accessToList(kind object.Kind, namespace string) auth.Access {
-	return auth.Access{
-		Verb:      "list",
-		Group:     kind.Group,
-		Resource:  kind.Resource,
-		Namespace: namespace,
-	}
 }

@@ -121,7 +121,7 @@ func objectsFor(r *http.Request, view *state.Snapshot) *overview.Objects {
 		},
 		Redact: func(kind object.Kind, obj object.Object) object.Object {
 			if filters[kind.Kind] == nil {
-				filters[kind.Kind] = new(auth.VisibilityFor(r, kind, accessToList(kind, "")))
+				filters[kind.Kind] = new(auth.VisibilityFor(r, kind, auth.AccessToList(kind, "")))
 				filters[kind.Kind].Sources.View = view
 			}
 			return filters[kind.Kind].Apply(obj)

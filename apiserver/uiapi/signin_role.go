@@ -61,7 +61,7 @@ func (h *Handler) seesAnything(id auth.Identity) bool {
 	}
 	mayList := func(namespace string, kinds ...object.Kind) bool {
 		return slices.ContainsFunc(kinds, func(k object.Kind) bool {
-			return h.Authz.Allowed(id, accessToList(k, namespace))
+			return h.Authz.Allowed(id, auth.AccessToList(k, namespace))
 		})
 	}
 	if mayList("", kinds...) || mayList("", object.KindFor[*object.Revision](), object.KindFor[*corev1.Node]()) {

@@ -29,9 +29,9 @@ type Handler struct {
 	Health  *health.Monitor
 	// Usage returns the last hour and the use of claims. It checks no permission.
 	Usage func(context.Context, usage.Query) (usage.Result, error)
-	// Members is as in apiserver.Config. It may be nil.
-	Members func(context.Context) (any, error)
-	SignIn  SignInConfig
+	// ServeMembers serves /mainstay/v1/servers. It checks no permission.
+	ServeMembers func(http.ResponseWriter, *http.Request) error
+	SignIn       SignInConfig
 	// Sealer protects sessions and sign-in attempts. All servers must have the same secret.
 	Sealer webui.Sealer
 	// Forwarder reaches the other servers.

@@ -31,7 +31,7 @@ func (h *Handler) serveUsage(w http.ResponseWriter, r *http.Request) error {
 	if !ok || kind.Kind != ref.Kind || kind.Namespaced == (ref.Namespace == "") {
 		return respond.NotFound(r.URL.Path)
 	}
-	if err := h.requireAccess(r, accessToList(kind, ref.Namespace), accessToMetrics(ref.Namespace)); err != nil {
+	if err := h.requireAccess(r, auth.AccessToList(kind, ref.Namespace), accessToMetrics(ref.Namespace)); err != nil {
 		return err
 	}
 	subject := usage.Subject{Kind: ref.Kind, Namespace: ref.Namespace, Name: ref.Name, Host: ref.Host}
@@ -76,15 +76,7 @@ func (h *Handler) serveServers(w http.ResponseWriter, r *http.Request) error {
 	if err := h.requireAccess(r, accessToPath("servers")); err != nil {
 		return err
 	}
-	if h.Members == nil {
-		return respond.NotFound(r.URL.Path)
-	}
-	members, err := h.Members(r.Context())
-	if err != nil {
-		return respond.Unavailable(err.Error())
-	}
-	respond.JSON(w, http.StatusOK, members)
-	return nil
+	return h.ServeMembers(w, r)
 }
 
 func accessToPath(endpoint string) auth.Access {

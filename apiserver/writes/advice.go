@@ -45,10 +45,7 @@ func targetObject(view *state.Snapshot, info request.Info) object.Object {
 	if !ok || info.Key.Name == "" || !state.HasKind(view, kind) {
 		return nil
 	}
-	obj, ok := state.GetKind(view, kind, info.Key)
-	if !ok {
-		return nil
-	}
+	obj, _ := state.GetKind(view, kind, info.Key) // nil if there is none
 	return obj
 }
 

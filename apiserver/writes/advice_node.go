@@ -3,6 +3,7 @@ package writes
 import (
 	"encoding/json"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -103,17 +104,10 @@ func childMap(parent map[string]any, field string) map[string]any {
 // pruneEmpty removes empty fields.
 func pruneEmpty(from map[string]any, fields ...string) {
 	for _, field := range fields {
-		switch value := from[field].(type) {
-		case nil:
+		value := reflect.ValueOf(from[field])
+		isCollection := value.Kind() == reflect.Map || value.Kind() == reflect.Slice
+		if !value.IsValid() || isCollection && value.Len() == 0 {
 			delete(from, field)
-		case map[string]any:
-			if len(value) == 0 {
-				delete(from, field)
-			}
-		case []any:
-			if len(value) == 0 {
-				delete(from, field)
-			}
 		}
 	}
 }

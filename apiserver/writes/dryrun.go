@@ -193,9 +193,7 @@ func (d *dryRun) toRequest(authz *auth.RequestAuthz, view *state.Snapshot, manif
 		Manifest:   manifest,
 		MayReadAll: authz.Allows(auth.ListEverything),
 		MayList: func(kind object.Kind, namespace string) bool {
-			return authz.Allows(auth.Access{
-				Verb: "list", Group: kind.Group, Resource: kind.Resource, Namespace: namespace,
-			})
+			return authz.Allows(auth.AccessToList(kind, namespace))
 		},
 	}
 }
@@ -243,11 +241,8 @@ func (d *dryRun) invalidError(problems []object.Problem) error {
 		details.Causes = append(details.Causes, cause)
 		lines = append(lines, strings.TrimPrefix(cause.Field+": "+cause.Message, ": "))
 	}
-	return &apierrors.StatusError{ErrStatus: metav1.Status{
-		Status:  metav1.StatusFailure,
-		Code:    http.StatusUnprocessableEntity,
-		Reason:  metav1.StatusReasonInvalid,
-		Message: fmt.Sprintf("%s %q is invalid: %s", d.kind.Kind, d.key.Name, strings.Join(lines, "; ")),
-		Details: details,
-	}}
+	message := fmt.Sprintf("%s %q is invalid: %s", d.kind.Kind, d.key.Name, strings.Join(lines, "; "))
+	err := respond.Error(http.StatusUnprocessableEntity, metav1.StatusReasonInvalid, message)
+	err.ErrStatus.Details = details
+	return err
 }
