@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 )
@@ -100,3 +101,16 @@ var listIndex = regexp.MustCompile(`^[0-9]+$`)
 
 // IsKnown reports whether Kubernetes defines a name, in which case a message may quote it.
 func IsKnown(name string) bool { return knownNames()[name] }
+
+// UnknownMessage returns the message about an unknown field. It quotes the name only if shown is true. best is
+// the field that was probably meant, "" if that is not known.
+func UnknownMessage(name, best string, shown bool) string {
+	text := "unknown field"
+	if shown {
+		text = fmt.Sprintf("unknown field %q", display.Shorten(name))
+	}
+	if best != "" {
+		return fmt.Sprintf("%s (did you mean %q?)", text, best)
+	}
+	return text + ": check its spelling and indentation"
+}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -25,11 +24,6 @@ type Addon struct {
 
 // AsCustom returns the declaration of a foreign tool's object as a custom resource, or nil if it cannot be one.
 func (d *Declaration) AsCustom() *Declaration { return d.asCustom }
-
-// kindOf returns the kind that a document names.
-func kindOf(v *yamltree.Value) schema.GroupVersionKind {
-	return schema.FromAPIVersionAndKind(yamltree.StringOf(v.Get("apiVersion")), yamltree.StringOf(v.Get("kind")))
-}
 
 // declareAddon declares an object of a foreign tool as a built-in one that can still become a custom resource. If it
 // has problems, it is declared as a candidate instead.

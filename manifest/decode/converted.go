@@ -5,6 +5,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -29,7 +30,7 @@ func (d *Decoder) declareConverted(a Addon, v *yamltree.Value) bool {
 	}
 	if d.placeholders.SizeIn(v) > 0 {
 		d.Problems.FailFile(object.CodeInvalidManifest, v.Position,
-			"a %s cannot also have values that are encrypted with SOPS: move it to a plain file", kindOf(v).Kind)
+			"a %s cannot also have values that are encrypted with SOPS: move it to a plain file", source.KindOf(v).Kind)
 		return true
 	}
 	converted := Decoder{Addons: d.Addons, file: d.file, madeOf: d.madeOf}

@@ -3,8 +3,6 @@ package decode
 import (
 	"encoding/json"
 	"fmt"
-	"reflect"
-	"strings"
 	"sync/atomic"
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -28,17 +26,10 @@ type candidate struct {
 	last atomic.Pointer[schemaResult]
 }
 
-// mayBeCustom reports whether a definition could define the kind of an object.
-func mayBeCustom(version, kind string) bool {
-	group, _, ok := strings.Cut(version, "/")
-	return ok && strings.Contains(group, ".") && !object.IsBuiltInGroup(group) &&
-		apiVersionPattern().MatchString(version) && kind != ""
-}
-
 // decodeCustom reads v as a candidate and returns true. It returns false if v cannot be a custom resource.
 func (d *Decoder) decodeCustom(v *yamltree.Value) bool {
 	version, kind := yamltree.StringOf(v.Get("apiVersion")), yamltree.StringOf(v.Get("kind"))
-	if !mayBeCustom(version, kind) {
+	if !source.MayBeCustom(version, kind) {
 		return false
 	}
 	undefined, defined := Decoder{file: d.file}, Decoder{}
@@ -105,14 +96,11 @@ func (d *Decoder) decodeMetadata(obj *object.Custom, v *yamltree.Value) {
 		return
 	}
 	kind := object.KindFor[*object.CustomObject]()
-	rejected, ignored := kube.Review(kind, map[string]any{"metadata": meta.Raw()})
-	var invalidFields []string
-	fields := fieldDecoder{kind: kind.Kind, ignored: ignored, path: []pathStep{{name: "metadata"}}, notes: &d.notes}
-	fields.report = func(field string, p object.Problem) {
-		invalidFields = append(invalidFields, field)
-		d.Problems.Add(p)
-	}
-	fields.decode(meta, reflect.ValueOf(&obj.ObjectMeta).Elem())
+	only := &yamltree.Value{Type: yamltree.Object}
+	only.Set("metadata", meta)
+	rejected, ignored := kube.Review(kind, only.Raw().(map[string]any))
+	decoded, invalidFields := d.decodeFields(kind, only, ignored)
+	obj.ObjectMeta = decoded.(*object.CustomObject).ObjectMeta
 	for _, err := range dropConsequentErrors(rejected, invalidFields) {
 		d.reportFieldError(kind, v, err)
 	}

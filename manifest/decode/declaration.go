@@ -92,7 +92,7 @@ func (d *Declaration) positionOf(field string) yamltree.Position {
 // itemAt returns the list item that begins at pos, or nil if there is none.
 func itemAt(v *yamltree.Value, pos yamltree.Position) *yamltree.Value {
 	items := v.Get("items")
-	if _, ok := ListKind(v); !ok || items == nil {
+	if _, ok := source.ListKind(v); !ok || items == nil {
 		return nil
 	}
 	i := slices.IndexFunc(items.Items, func(item *yamltree.Value) bool { return item.Position == pos })

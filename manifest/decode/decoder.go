@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/unmarshal"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -120,7 +121,7 @@ func (d *Decoder) decodeDocument(v *yamltree.Value) {
 			"document is not an object with apiVersion and kind, but %s", v.Type)
 		return
 	}
-	if _, isList := ListKind(v); isList {
+	if _, isList := source.ListKind(v); isList {
 		d.decodeList(v)
 		return
 	}
@@ -142,7 +143,7 @@ func (d *Decoder) decodeObject(v *yamltree.Value) {
 // declareObject decodes, completes, defaults and validates an object, and rejects what Mainstay does not support.
 func (d *Decoder) declareObject(v *yamltree.Value) {
 	d.notes = nil
-	if kind, ok := object.AddonKind(kindOf(v)); ok {
+	if kind, ok := object.AddonKind(source.KindOf(v)); ok {
 		d.declareAddon(kind, v)
 	} else if !d.decodeCustom(v) {
 		d.declareBuiltIn(v)
@@ -236,12 +237,15 @@ func (d *Decoder) decodeFields(
 	kind object.Kind, v *yamltree.Value, ignored map[string]bool,
 ) (obj object.Object, invalidFields []string) {
 	obj = kind.New()
-	report := func(field string, p object.Problem) {
+	fields := unmarshal.Decoder{Kind: kind.Kind, Ignored: ignored}
+	fields.Report = func(field string, p object.Problem) {
 		invalidFields = append(invalidFields, field)
-		p.Object = objectTitle(kind, v)
+		p.Object = source.ObjectTitle(kind, v)
 		d.Problems.Add(p)
 	}
-	fields := fieldDecoder{kind: kind.Kind, ignored: ignored, report: report, notes: &d.notes}
-	fields.decode(v, reflect.ValueOf(obj).Elem())
+	fields.Note = func(p object.Problem) {
+		d.notes = append(d.notes, Note{Pos: yamltree.PositionOf(p), Field: p.Field, Message: p.Message})
+	}
+	fields.Decode(v, obj)
 	return obj, invalidFields
 }

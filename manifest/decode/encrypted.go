@@ -2,14 +2,11 @@ package decode
 
 import (
 	"iter"
-	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -77,7 +74,7 @@ func (d *Decoder) rejectEncryptedKey(v *yamltree.Value) {
 	}
 	p := source.NewProblem(object.CodeInvalidValue, "", at, "a key is made from an encrypted value, "+
 		"but keys are shown to everyone who may read the object: use the value only as a value, or do not encrypt it")
-	p.Object = TitleOf(v)
+	p.Object = source.TitleOf(v)
 	d.Problems.Add(p)
 }
 
@@ -88,7 +85,7 @@ func (d *Decoder) acceptEncrypted(v *yamltree.Value, size int) bool {
 	}
 	d.encryptedBytes += size
 	kind := yamltree.StringOf(v.Get("kind"))
-	isCustom := mayBeCustom(yamltree.StringOf(v.Get("apiVersion")), kind)
+	isCustom := source.MayBeCustom(yamltree.StringOf(v.Get("apiVersion")), kind)
 	switch {
 	case !isCustom && (kind == "Cluster" || kind == "CustomResourceDefinition"):
 		d.Problems.FailFile(object.CodeInvalidManifest, v.Position,
@@ -139,7 +136,7 @@ func (d *Decoder) encryptedFields(v *yamltree.Value) (fields []object.EncryptedF
 // firstEncryptedSetting returns the first encrypted value that Mainstay interprets, or nil if there is none.
 func firstEncryptedSetting(v *yamltree.Value) *yamltree.Value {
 	kind := yamltree.StringOf(v.Get("kind"))
-	isCustom := mayBeCustom(yamltree.StringOf(v.Get("apiVersion")), kind)
+	isCustom := source.MayBeCustom(yamltree.StringOf(v.Get("apiVersion")), kind)
 	for path, value := range encryptedValues(v) {
 		if !isFreeAnnotation(path) && (isCustom || !isPayload(kind, path)) {
 			return value
@@ -187,25 +184,6 @@ func (d *Decoder) mayBeDueToPlaceholder(v *yamltree.Value, err *field.Error) boo
 
 func hasEncrypted(v *yamltree.Value) bool {
 	return v.Encrypted != nil || slices.ContainsFunc(v.Items, hasEncrypted)
-}
-
-// samples holds a valid value for each type that cannot parse a placeholder.
-var samples = map[reflect.Type]string{
-	reflect.TypeFor[resource.Quantity](): "1",
-	reflect.TypeFor[metav1.Time]():       "2000-01-01T00:00:00Z",
-	reflect.TypeFor[metav1.MicroTime]():  "2000-01-01T00:00:00.000000Z",
-	reflect.TypeFor[metav1.Duration]():   "1m",
-}
-
-// fitPlaceholder rewrites a placeholder so that it is valid for the field's type.
-func fitPlaceholder(v *yamltree.Value, t reflect.Type) {
-	switch {
-	case v.Encrypted == nil || v.Type != yamltree.String:
-	case t == reflect.TypeFor[[]byte]():
-		v.Text = *v.Encrypted // 40 hex digits are valid base64
-	case samples[t] != "":
-		v.Text = samples[t]
-	}
 }
 
 // Decrypted returns a copy of m with the real values in place of all placeholders. m must have no problems. The

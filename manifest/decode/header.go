@@ -61,8 +61,8 @@ func (d Located) Place() source.Place {
 // recordRejected records an object that has problems.
 func (d *Decoder) recordRejected(v *yamltree.Value, firstProblem int) {
 	meta := v.Get("metadata")
-	gvk := kindOf(v)
-	r := Rejected{Title: TitleOf(v)}
+	gvk := source.KindOf(v)
+	r := Rejected{Title: source.TitleOf(v)}
 	if firstProblem < len(d.Problems.List) {
 		r.Title = cmp.Or(d.Problems.List[firstProblem].Object, r.Title)
 	}

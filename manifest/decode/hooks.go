@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -41,7 +42,7 @@ func (d *Decoder) skipHook(v *yamltree.Value) bool {
 	if !ok {
 		return false
 	}
-	hook := &UnusedHook{Note: note, Title: TitleOf(v)}
+	hook := &UnusedHook{Note: note, Title: source.TitleOf(v)}
 	trial := Decoder{Addons: d.Addons, file: d.file, madeOf: d.madeOf}
 	trial.placeholders = d.placeholders
 	trial.declare(v)

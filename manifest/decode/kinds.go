@@ -2,7 +2,6 @@ package decode
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -28,13 +27,13 @@ func (d *Decoder) resolveKind(v *yamltree.Value) (object.Kind, bool) {
 		return object.Kind{}, false
 	}
 	pos := v.Get("kind").Position
-	if suggestion.Kind == name || !apiVersionPattern().MatchString(version) {
+	if suggestion.Kind == name || !source.IsAPIVersion(version) {
 		pos = v.Get("apiVersion").Position
 	}
 	d.markPossiblyDeclared(v, suggestion)
-	title := TitleOf(v)
+	title := source.TitleOf(v)
 	if suggestion.Kind != "" {
-		title = foreignTitle(suggestion.Kind, v)
+		title = source.ForeignTitle(suggestion.Kind, v)
 	}
 	code, message := d.kindProblem(version, name, suggestion)
 	subject := ""
@@ -73,14 +72,14 @@ func (d *Decoder) kindProblem(version, name string, suggestion object.Kind) (cod
 	case known:
 		return object.CodeUnsupportedKind,
 			kind.Kind + " objects are created by Mainstay and cannot be declared: remove this one"
-	case !apiVersionPattern().MatchString(version):
+	case !source.IsAPIVersion(version):
 		return object.CodeUnknownKind, "apiVersion is not of the form group/version, such as apps/v1"
 	case strings.EqualFold(suggestion.Kind, name):
 		const text = "apiVersion and kind do not match: want apiVersion: %s and kind: %s"
 		return object.CodeUnknownKind, fmt.Sprintf(text, suggestion.GroupVersion(), suggestion.Kind)
-	case !kindPattern().MatchString(name) && suggestion.Kind != "":
+	case !source.IsUsualKind(name) && suggestion.Kind != "":
 		return object.CodeUnknownKind, fmt.Sprintf("is not a kind (did you mean %s?)", suggestion.Kind)
-	case !isKindName(version, name):
+	case !source.IsKindName(version, name):
 		return object.CodeUnknownKind, "is not a kind: want a name such as Deployment"
 	case suggestion.Kind != "":
 		return object.CodeUnknownKind, fmt.Sprintf("there is no kind %s (did you mean %s?)", name, suggestion.Kind)
@@ -89,7 +88,7 @@ func (d *Decoder) kindProblem(version, name string, suggestion object.Kind) (cod
 	case OperatorEffect(groupOf(version), name) != "":
 		const text = "kind %s (%s) is not supported, even with its CustomResourceDefinition: %s"
 		return object.CodeUnsupportedKind, fmt.Sprintf(text, name, version, OperatorEffect(groupOf(version), name))
-	case mayBeCustom(version, name) && !strings.Contains(version, ".k8s.io/"):
+	case source.MayBeCustom(version, name) && !strings.Contains(version, ".k8s.io/"):
 		const text = "kind %s (%s) is not supported: add its CustomResourceDefinition, remove the object, or %s"
 		return object.CodeUnsupportedKind, fmt.Sprintf(text, name, version, d.skipAdvice())
 	}
@@ -121,12 +120,6 @@ func missingTypeMessage(v *yamltree.Value, version, kind string) string {
 	return "kind is missing" + advice
 }
 
-// isKindName reports whether a text has the form of a kind. Some CustomResourceDefinitions use lowercase kinds.
-func isKindName(version, name string) bool {
-	return kindPattern().MatchString(name) ||
-		mayBeCustom(version, name) && kindPattern().MatchString(strings.ToUpper(name[:1])+name[1:])
-}
-
 func groupOf(version string) string { return schema.FromAPIVersionAndKind(version, "").Group }
 
 // isForeignKind reports whether the group in version is a third-party API group, rather than a mistake for similar's
@@ -135,7 +128,7 @@ func isForeignKind(version, name string, similar object.Kind) bool {
 	group := groupOf(version)
 	isMistake := strings.HasSuffix(group, ".k8s.io") || strings.HasPrefix(group, "mainstay.") ||
 		similar.Group != "" && display.Closest(group, []string{similar.Group}) != ""
-	return mayBeCustom(version, name) && !isMistake
+	return source.MayBeCustom(version, name) && !isMistake
 }
 
 // suggestKind returns the declarable kind that an object probably means. That kind has the same name apart from case,
@@ -170,14 +163,3 @@ func supportedKinds() (names []string) {
 	}
 	return names
 }
-
-var (
-	kindPattern = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`^[A-Z][A-Za-z0-9]{1,62}$`)
-	})
-	// A group with a dot may name its versions freely, as in v1api20230131. The long repetitions are slow to compile.
-	apiVersionPattern = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`^([a-z0-9.-]{1,253}/)?v[0-9]{1,3}((alpha|beta)[0-9]{1,3})?$|` +
-			`^[a-z0-9-]{1,63}\.[a-z0-9.-]{1,189}/v[0-9][a-z0-9-]{0,61}$`)
-	})
-)

@@ -101,7 +101,7 @@ func withNamespace(v *yamltree.Value, namespace string) *yamltree.Value {
 	if declared := meta.Get("namespace"); declared != nil && declared.Type != yamltree.Null && declared.Text != "" {
 		return v
 	}
-	gvk := kindOf(v)
+	gvk := source.KindOf(v)
 	if kind, known := object.ByGVK(gvk); known && !kind.Namespaced {
 		return v
 	}

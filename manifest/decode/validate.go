@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -25,7 +26,7 @@ func (d *Decoder) checkSize(kind object.Kind, v *yamltree.Value, size int) {
 		Code:    object.CodeLimitExceeded,
 		Line:    v.Line,
 		Column:  v.Column,
-		Object:  objectTitle(kind, v),
+		Object:  source.ObjectTitle(kind, v),
 		Message: fmt.Sprintf(text, size, limits.ObjectBytes),
 	})
 }
@@ -67,7 +68,7 @@ func (d *Decoder) reportFieldError(kind object.Kind, v *yamltree.Value, err *fie
 		Subject: subject,
 		Line:    pos.Line,
 		Column:  pos.Column,
-		Object:  objectTitle(kind, v),
+		Object:  source.ObjectTitle(kind, v),
 		Field:   apifield.Redact(kind.Kind, err.Field),
 		Message: kube.Message(kind.Kind, err),
 	})

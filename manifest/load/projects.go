@@ -36,7 +36,7 @@ func (p *pass) expandProjects(ctx context.Context) error {
 		if m == nil || claimed[name] {
 			continue
 		}
-		isTaken, err := files.Takes(ctx, p.listing.Files[i], m)
+		isTaken, err := files.Takes(ctx, p.listing.Files[i], m.Count(), len(m.Problems))
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,6 @@
 // Package source defines what every source has in common. Walk lists the files of a tree; a source turns some of them
-// into Documents whose values carry their positions. Nothing here depends on kinds or fields. The sources are the
-// packages below this one. Start at Document and Unit.
+// into Documents whose values carry their positions. Of a document, it reads only the kind and the name. The sources
+// are the packages below this one. Start at Document and Unit.
 package source
 
 import (

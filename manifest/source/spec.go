@@ -1,7 +1,6 @@
 package source
 
 import (
-	"fmt"
 	"reflect"
 	"strconv"
 	"strings"
@@ -148,20 +147,12 @@ func (r *Report) decodeStruct(field string, v *yamltree.Value, dst reflect.Value
 		if index, known := fields.Index[key.Name]; known {
 			r.decode(strings.TrimPrefix(field+"."+key.Name, "."), v.Items[i], dst.FieldByIndex(index))
 		} else if len(r.Problems) < limits.FileProblems {
-			p := r.Object.Locate(key.Position).Problem(object.CodeUnknownField, "%s", unknownField(key.Name, fields))
+			// The name is quoted only if it resembles a field: a badly indented password also parses as a key.
+			best := display.Closest(key.Name, fields.Names)
+			message := apifield.UnknownMessage(key.Name, best, best != "" || apifield.IsKnown(key.Name))
+			p := r.Object.Locate(key.Position).Problem(object.CodeUnknownField, "%s", message)
 			p.Object, p.Field = r.Object.ID.String(), field
 			r.Problems = append(r.Problems, p)
 		}
 	}
-}
-
-// unknownField quotes the name only if it resembles a field: a badly indented password also parses as a key.
-func unknownField(name string, fields apifield.Fields) string {
-	if best := display.Closest(name, fields.Names); best != "" {
-		return fmt.Sprintf("unknown field %q (did you mean %q?)", display.Shorten(name), best)
-	}
-	if apifield.IsKnown(name) {
-		return fmt.Sprintf("unknown field %q: check its spelling and indentation", name)
-	}
-	return "unknown field: check its spelling and indentation"
 }

@@ -21,6 +21,14 @@ type Problems struct {
 	AliasBytes int64
 }
 
+// Problem returns a problem at this position. It has no path.
+func (p Position) Problem(code object.ProblemCode, format string, args ...any) object.Problem {
+	return object.Problem{Code: code, Line: p.Line, Column: p.Column, Message: fmt.Sprintf(format, args...)}
+}
+
+// PositionOf returns the position of a problem.
+func PositionOf(p object.Problem) Position { return Position{Line: p.Line, Column: p.Column} }
+
 // Add adds a problem, or only counts it if the list is full.
 func (p *Problems) Add(problem object.Problem) {
 	if len(p.List) >= limits.FileProblems {
@@ -35,7 +43,7 @@ func (p *Problems) Full() bool { return len(p.List) >= limits.FileProblems }
 
 // Addf adds a problem that belongs to no field.
 func (p *Problems) Addf(code object.ProblemCode, pos Position, format string, args ...any) {
-	p.Add(object.Problem{Code: code, Line: pos.Line, Column: pos.Column, Message: fmt.Sprintf(format, args...)})
+	p.Add(pos.Problem(code, format, args...))
 }
 
 // FailDocument is like Addf, for problems that make the rest of the document unreadable.

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -140,20 +139,21 @@ func (f *Files) owner(of map[string]*Project, name string) *Project {
 	return of[name]
 }
 
-// Takes reports whether a file of a Listing is not a manifest, and adds a note if that may be a surprise.
-func (f *Files) Takes(ctx context.Context, file filetree.Entry, decoded *decode.Manifest) (bool, error) {
+// Takes reports whether a file of a Listing is not a manifest, and adds a note if that may be a surprise. objects and
+// problems count what the file has if it is read as a manifest.
+func (f *Files) Takes(ctx context.Context, file filetree.Entry, objects, problems int) (bool, error) {
 	note := func(text string) {
 		at := source.Place{Path: f.repository.DisplayPath(path.Join(f.repository.Subdir(), file.Path))}
 		f.Notes = append(f.Notes, source.Note{Problem: at.Problem(object.CodeSkipped, "%s", text), Cause: text})
 	}
 	if p := f.owner(f.inputs, file.Path); p != nil {
-		if len(decoded.Problems) == 0 && decoded.Count() > 0 {
+		if problems == 0 && objects > 0 {
 			note("is not deployed as a manifest, because " + p.root + " mounts it: to deploy it, move it elsewhere")
 		}
 		return true, nil
 	}
 	p := f.owner(f.dirs, file.Path)
-	if p == nil || len(decoded.Problems) == 0 {
+	if p == nil || problems == 0 {
 		return false, nil
 	}
 	switch c, err := contentOf(ctx, f.repository, file); {

@@ -7,7 +7,6 @@ import (
 	"weak"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -118,7 +117,7 @@ func (b *build) parseInputs() (kept []*parsedInput) {
 func (b *build) checkObjects(file int, documents []*yamltree.Value) {
 	for _, v := range documents {
 		kind, name := yamltree.StringOf(v.Get("kind")), yamltree.StringOf(v.Get("metadata").Get("name"))
-		_, isList := decode.ListKind(v)
+		_, isList := source.ListKind(v)
 		switch {
 		case v.Type != yamltree.Object || kind == "":
 			const text = "has no kind: files listed in resources must contain Kubernetes objects; " +

@@ -6,8 +6,8 @@ import (
 	"weak"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -67,7 +67,7 @@ func (s *inputFile) parse() *parsedInput {
 	} else if text, ok := yamltree.CheckText(s.text, &p); ok {
 		parsed.text, parsed.encrypted = encrypted.Read(s.name, text, s.role, &p)
 		parsed.documents = yamltree.ParseYAML(parsed.text, &p)
-		decode.AttributeProblems(&p, parsed.documents)
+		source.AttributeProblems(&p, parsed.documents)
 		yamltree.AddPasteHints(text, p.List)
 	}
 	for _, v := range parsed.documents {

@@ -2,15 +2,14 @@ package kustomize
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
+	"github.com/mainstay-cluster/mainstay/manifest/unmarshal"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -72,10 +71,13 @@ func (k *kustomization) decode(p *yamltree.Problems) {
 			"a kustomization cannot be encrypted: move its secret values to encrypted files that it lists")
 		return
 	}
-	decode.FieldsIgnoringCase("Kustomization", k.value, &library.Kustomization{}, p)
-	p.List = slices.DeleteFunc(p.List, func(problem object.Problem) bool { // a chart's values may be null
-		return strings.Contains(problem.Field, "].valuesInline[") || strings.Contains(problem.Field, "].valuesLocal[")
-	})
+	report := func(_ string, problem object.Problem) { // a chart's values may be null
+		if !strings.Contains(problem.Field, "].valuesInline[") && !strings.Contains(problem.Field, "].valuesLocal[") {
+			p.Add(problem)
+		}
+	}
+	fields := unmarshal.Decoder{Kind: "Kustomization", IgnoreCase: true, Report: report}
+	fields.Decode(k.value, &library.Kustomization{})
 	if len(p.List) > 0 {
 		return
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -95,7 +95,7 @@ func (o *origins) add(l *layer, changedBy []*layer) {
 
 func (o *origins) addManifests(file string, changedBy []*layer) {
 	for _, v := range o.build.documents(file) {
-		for _, object := range append([]*yamltree.Value{v}, decode.ListItems(v)...) {
+		for _, object := range append([]*yamltree.Value{v}, source.ListItems(v)...) {
 			o.addOrigin(&origin{v: object, file: o.build.index(file), changedBy: changedBy}, object)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -27,7 +26,7 @@ func Parse(name string, data []byte, p *yamltree.Problems, emit func(source.Docu
 		file.Parse = yamltree.ParseJSON
 	}
 	documents := file.Parse(text, p)
-	decode.AttributeProblems(p, documents)
+	source.AttributeProblems(p, documents)
 	var placeholders encrypted.Placeholders
 	if sops != nil {
 		placeholders = sops.Placeholders

@@ -1,4 +1,6 @@
-package decode
+// Package unmarshal fills Go values from a document. It knows the types in Kubernetes' fields, but no kinds. Start at
+// Decoder.
+package unmarshal
 
 import (
 	"fmt"
@@ -16,29 +18,25 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
-	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
-// fieldDecoder fills Go values from a document. It follows the rules of strict JSON decoding: names are case-sensitive,
+// Decoder fills Go values from a document. It follows the rules of strict JSON decoding: names are case-sensitive,
 // unknown fields are errors, and types are not converted. Unlike a JSON decoder, it reports all errors in one pass,
 // with their positions. sigs.k8s.io/json decodes any input accepted here to the same result; a test compares the two.
-type fieldDecoder struct {
-	kind          string                               // the kind of the object being decoded
-	report        func(field string, p object.Problem) // receives each problem; p.Field is the redacted field
-	ignored       map[string]bool                      // fields to skip, because they have no effect
-	path          []pathStep                           // the path to the value being decoded
-	unknownFields int                                  // how many unknown fields were found so far
-	ignoreCase    bool                                 // ignore case, and correct the names in the document
-	notes         *[]Note                              // where notes go; nil if they are not wanted
+type Decoder struct {
+	Kind       string                               // of the object; it decides which values are redacted
+	Report     func(field string, p object.Problem) // receives each problem; p.Field is the redacted field
+	Note       func(object.Problem)                 // receives each note; may be nil
+	Ignored    map[string]bool                      // fields to skip, because they have no effect
+	IgnoreCase bool                                 // ignore case, and correct the names in the document
+
+	path          []pathStep // the path to the value being decoded
+	unknownFields int        // how many unknown fields were found so far
 }
 
-// FieldsIgnoringCase fills the struct that dst points to from v, and reports mistakes to p. It is for the files of
-// tools that ignore the case of field names, and corrects the names in v. kind decides which values are redacted.
-func FieldsIgnoringCase(kind string, v *yamltree.Value, dst any, p *yamltree.Problems) {
-	d := fieldDecoder{kind: kind, ignoreCase: true, report: func(_ string, problem object.Problem) { p.Add(problem) }}
-	d.decode(v, reflect.ValueOf(dst).Elem())
-}
+// Decode fills the struct that dst points to from v.
+func (d *Decoder) Decode(v *yamltree.Value, dst any) { d.decode(v, reflect.ValueOf(dst).Elem()) }
 
 // pathStep is a field, a map key or, if name is "", a list index.
 type pathStep struct {
@@ -47,7 +45,7 @@ type pathStep struct {
 	isKey bool
 }
 
-func (d *fieldDecoder) field() string {
+func (d *Decoder) field() string {
 	var b strings.Builder
 	for _, s := range d.path {
 		switch {
@@ -65,18 +63,18 @@ func (d *fieldDecoder) field() string {
 	return b.String()
 }
 
-func (d *fieldDecoder) push(s pathStep) { d.path = append(d.path, s) }
-func (d *fieldDecoder) pop()            { d.path = d.path[:len(d.path)-1] }
+func (d *Decoder) push(s pathStep) { d.path = append(d.path, s) }
+func (d *Decoder) pop()            { d.path = d.path[:len(d.path)-1] }
 
-func (d *fieldDecoder) reportf(v *yamltree.Value, format string, args ...any) {
+func (d *Decoder) reportf(v *yamltree.Value, format string, args ...any) {
 	field := d.field()
-	p := source.NewProblem(object.CodeInvalidValue, "", v.Position, fmt.Sprintf(format, args...))
-	p.Field = apifield.Redact(d.kind, field)
-	d.report(field, p)
+	p := v.Problem(object.CodeInvalidValue, format, args...)
+	p.Field = apifield.Redact(d.Kind, field)
+	d.Report(field, p)
 }
 
 // decode fills dst from v. It reports mistakes and leaves their values zero. Null leaves dst as it is.
-func (d *fieldDecoder) decode(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decode(v *yamltree.Value, dst reflect.Value) {
 	if v.Type == yamltree.Null {
 		return
 	}
@@ -110,7 +108,7 @@ func (d *fieldDecoder) decode(v *yamltree.Value, dst reflect.Value) {
 	}
 }
 
-func (d *fieldDecoder) decodeStruct(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeStruct(v *yamltree.Value, dst reflect.Value) {
 	if v.Type != yamltree.Object {
 		d.reportf(v, "must be an object, not %s", v.Type)
 		return
@@ -119,7 +117,7 @@ func (d *fieldDecoder) decodeStruct(v *yamltree.Value, dst reflect.Value) {
 	for i, k := range v.Keys {
 		d.push(pathStep{name: k.Name})
 		index, known := fields.Index[k.Name]
-		if !known && d.ignoreCase {
+		if !known && d.IgnoreCase {
 			index, known = correctCase(fields, v, i)
 		}
 		switch {
@@ -133,36 +131,36 @@ func (d *fieldDecoder) decodeStruct(v *yamltree.Value, dst reflect.Value) {
 }
 
 // skipsField reports whether to skip the field that is being decoded.
-func (d *fieldDecoder) skipsField() bool { return len(d.ignored) > 0 && d.ignored[d.field()] }
+func (d *Decoder) skipsField() bool { return len(d.Ignored) > 0 && d.Ignored[d.field()] }
 
 // reportUnknownField reports a field that does not exist. An unindented line of a private key or a password also parses
 // as a field. So the message includes the name only if Kubernetes defines that name or a similar one.
-func (d *fieldDecoder) reportUnknownField(k yamltree.Key, known []string) {
+func (d *Decoder) reportUnknownField(k yamltree.Key, known []string) {
 	d.unknownFields++
 	if d.unknownFields > limits.FileProblems {
 		known = nil // the problem will not be shown, so skip the search for a suggestion
 	}
 	field := d.field()
 	best := display.Closest(k.Name, known)
-	shown := !kube.IsSensitive(d.kind, field) && (best != "" || apifield.IsKnown(k.Name))
-	redacted := apifield.Redact(d.kind, field)
+	shown := !kube.IsSensitive(d.Kind, field) && (best != "" || apifield.IsKnown(k.Name))
+	redacted := apifield.Redact(d.Kind, field)
 	if !shown {
 		redacted = strings.TrimSuffix(strings.TrimSuffix(redacted, k.Name), ".")
 	}
-	p := source.NewProblem(object.CodeUnknownField, "", k.Position, unknownFieldMessage(k.Name, best, shown))
+	p := k.Problem(object.CodeUnknownField, "%s", apifield.UnknownMessage(k.Name, best, shown))
 	p.Field = redacted
-	d.report(field, p)
+	d.Report(field, p)
 }
 
 // quoteValue formats the offending value for a message. It returns "" if the value may be a secret.
-func (d *fieldDecoder) quoteValue(format, text string) string {
-	if kube.IsSensitive(d.kind, d.field()) {
+func (d *Decoder) quoteValue(format, text string) string {
+	if kube.IsSensitive(d.Kind, d.field()) {
 		return ""
 	}
 	return fmt.Sprintf(format, display.Shorten(text))
 }
 
-func (d *fieldDecoder) decodeMap(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeMap(v *yamltree.Value, dst reflect.Value) {
 	if v.Type != yamltree.Object {
 		d.reportf(v, "must be an object, not %s", v.Type)
 		return
@@ -185,22 +183,22 @@ func (d *fieldDecoder) decodeMap(v *yamltree.Value, dst reflect.Value) {
 
 // emptyEntry returns the value to use for a null map entry. As in Kubernetes, a null string or []byte becomes empty.
 // For other types it reports a problem, since a quantity, for example, would become zero.
-func (d *fieldDecoder) emptyEntry(k yamltree.Key, elemType reflect.Type) *yamltree.Value {
+func (d *Decoder) emptyEntry(k yamltree.Key, elemType reflect.Type) *yamltree.Value {
 	if elemType.Kind() != reflect.String && elemType != reflect.TypeFor[[]byte]() {
 		d.reportf(&yamltree.Value{Position: k.Position}, "has no value: give it one, or remove it")
 		return &yamltree.Value{Type: yamltree.Null, Position: k.Position}
 	}
-	if d.notes != nil {
-		const text = `has no value, so it is empty: write "" if that is intended`
-		*d.notes = append(*d.notes,
-			Note{Pos: k.Position, Field: apifield.Redact(d.kind, d.field()), Message: text})
+	if d.Note != nil {
+		note := k.Problem(object.CodeSuspiciousValue, `has no value, so it is empty: write "" if that is intended`)
+		note.Field = apifield.Redact(d.Kind, d.field())
+		d.Note(note)
 	}
 	return &yamltree.Value{Type: yamltree.String, Position: k.Position}
 }
 
 // acceptKey reports whether k is a valid key for a map. It rejects hugepages- keys without a valid page size, because
 // Kubernetes' validation would parse any size there.
-func (d *fieldDecoder) acceptKey(k yamltree.Key, keyType reflect.Type) bool {
+func (d *Decoder) acceptKey(k yamltree.Key, keyType reflect.Type) bool {
 	isHugePages := keyType == reflect.TypeFor[corev1.ResourceName]() &&
 		strings.HasPrefix(k.Name, corev1.ResourceHugePagesPrefix)
 	if isHugePages && podspec.HugePageSize(corev1.ResourceName(k.Name)) == 0 {
@@ -210,7 +208,7 @@ func (d *fieldDecoder) acceptKey(k yamltree.Key, keyType reflect.Type) bool {
 	return true
 }
 
-func (d *fieldDecoder) decodeSlice(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeSlice(v *yamltree.Value, dst reflect.Value) {
 	if v.Type != yamltree.List {
 		d.reportf(v, "must be a list, not %s: begin each item with \"- \"", v.Type)
 		return
@@ -229,25 +227,20 @@ func (d *fieldDecoder) decodeSlice(v *yamltree.Value, dst reflect.Value) {
 
 // acceptString reports whether v is text. Other values are reported, not converted, because there is no way to tell
 // whether `no` or 1.10 was meant as a string.
-func (d *fieldDecoder) acceptString(v *yamltree.Value) bool {
-	switch v.Type {
-	case yamltree.String:
-		return true
-	case yamltree.Bool:
-		if v.IsBoolWord {
-			d.reportf(v, "must be text, but YAML reads this word as true or false: quote it")
-			return false
-		}
-		fallthrough
-	case yamltree.Number:
+func (d *Decoder) acceptString(v *yamltree.Value) bool {
+	switch {
+	case v.Type == yamltree.String:
+	case v.Type == yamltree.Bool && v.IsBoolWord:
+		d.reportf(v, "must be text, but YAML reads this word as true or false: quote it")
+	case v.Type == yamltree.Bool || v.Type == yamltree.Number:
 		d.reportf(v, "must be text, not %s: quote it", v.Type)
 	default:
 		d.reportf(v, "must be text, not %s", v.Type)
 	}
-	return false
+	return v.Type == yamltree.String
 }
 
-func (d *fieldDecoder) decodeBool(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeBool(v *yamltree.Value, dst reflect.Value) {
 	if v.Type != yamltree.Bool {
 		hint := ""
 		if v.Type == yamltree.String && (v.Text == "true" || v.Text == "false") {
@@ -259,7 +252,7 @@ func (d *fieldDecoder) decodeBool(v *yamltree.Value, dst reflect.Value) {
 	dst.SetBool(v.Text == "true")
 }
 
-func (d *fieldDecoder) decodeInt(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeInt(v *yamltree.Value, dst reflect.Value) {
 	if v.Type != yamltree.Number {
 		hint := ""
 		if v.Type == yamltree.String && wholeNumber.MatchString(v.Text) {
@@ -279,7 +272,8 @@ func (d *fieldDecoder) decodeInt(v *yamltree.Value, dst reflect.Value) {
 	}
 	n, err := strconv.ParseInt(v.Text, 10, dst.Type().Bits())
 	if err != nil {
-		d.reportf(v, "is out of range: the field accepts %s", intRange(dst.Type().Bits()))
+		largest := int64(math.MaxInt64) >> (64 - dst.Type().Bits())
+		d.reportf(v, "is out of range: the field accepts %d to %d", -largest-1, largest)
 		return
 	}
 	dst.SetInt(n)
@@ -292,7 +286,7 @@ var (
 )
 
 // explainNumber returns a message suffix that says how YAML reads an unusually written number, or "" if it cannot tell.
-func (d *fieldDecoder) explainNumber(text string) string {
+func (d *Decoder) explainNumber(text string) string {
 	if n, err := strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 0, 64); err == nil {
 		return d.quoteValue(": YAML reads %s as "+strconv.FormatInt(n, 10), text)
 	}
@@ -300,26 +294,6 @@ func (d *fieldDecoder) explainNumber(text string) string {
 		return d.quoteValue(": YAML reads %s as "+strconv.FormatInt(int64(f), 10), text)
 	}
 	return ""
-}
-
-func intRange(bits int) string {
-	if bits == 32 {
-		return fmt.Sprintf("%d to %d", math.MinInt32, math.MaxInt32)
-	}
-	return fmt.Sprintf("%d to %d", math.MinInt64, math.MaxInt64)
-}
-
-// unknownFieldMessage returns the message about an unknown field. It quotes the name only if shown is true. best is
-// the field that was probably meant, "" if that is not known.
-func unknownFieldMessage(name, best string, shown bool) string {
-	text := "unknown field"
-	if shown {
-		text = fmt.Sprintf("unknown field %q", display.Shorten(name))
-	}
-	if best != "" {
-		return fmt.Sprintf("%s (did you mean %q?)", text, best)
-	}
-	return text + ": check its spelling and indentation"
 }
 
 // correctCase corrects the case of key i to match a field's name, unless another key already has that name.

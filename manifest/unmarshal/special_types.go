@@ -1,4 +1,4 @@
-package decode
+package unmarshal
 
 import (
 	"encoding/base64"
@@ -25,7 +25,7 @@ var leadingDays = regexp.MustCompile(`^(\d{1,5}(?:\.\d+)?)d(.*)$`)
 
 // decodeDuration reads a duration in Go's syntax, which may begin with days. It rewrites days in v as hours, because
 // the declaration is stored, and read again as plain JSON.
-func (d *fieldDecoder) decodeDuration(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeDuration(v *yamltree.Value, dst reflect.Value) {
 	text := v.Text
 	if match := leadingDays.FindStringSubmatch(text); match != nil {
 		days, _ := strconv.ParseFloat(match[1], 64) // the pattern admits only numbers
@@ -40,17 +40,17 @@ func (d *fieldDecoder) decodeDuration(v *yamltree.Value, dst reflect.Value) {
 	dst.Set(reflect.ValueOf(metav1.Duration{Duration: parsed}))
 }
 
-var specialTypes = map[reflect.Type]func(d *fieldDecoder, v *yamltree.Value, dst reflect.Value){
-	reflect.TypeFor[resource.Quantity]():  (*fieldDecoder).decodeQuantity,
-	reflect.TypeFor[intstr.IntOrString](): (*fieldDecoder).decodeIntOrString,
-	reflect.TypeFor[metav1.Time]():        (*fieldDecoder).decodeTime,
-	reflect.TypeFor[metav1.MicroTime]():   (*fieldDecoder).decodeWithUnmarshaler,
-	reflect.TypeFor[metav1.Duration]():    (*fieldDecoder).decodeDuration,
-	reflect.TypeFor[metav1.FieldsV1]():    (*fieldDecoder).decodeWithUnmarshaler,
-	reflect.TypeFor[[]byte]():             (*fieldDecoder).decodeBytes,
+var specialTypes = map[reflect.Type]func(d *Decoder, v *yamltree.Value, dst reflect.Value){
+	reflect.TypeFor[resource.Quantity]():  (*Decoder).decodeQuantity,
+	reflect.TypeFor[intstr.IntOrString](): (*Decoder).decodeIntOrString,
+	reflect.TypeFor[metav1.Time]():        (*Decoder).decodeTime,
+	reflect.TypeFor[metav1.MicroTime]():   (*Decoder).decodeWithUnmarshaler,
+	reflect.TypeFor[metav1.Duration]():    (*Decoder).decodeDuration,
+	reflect.TypeFor[metav1.FieldsV1]():    (*Decoder).decodeWithUnmarshaler,
+	reflect.TypeFor[[]byte]():             (*Decoder).decodeBytes,
 }
 
-func (d *fieldDecoder) decodeQuantity(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeQuantity(v *yamltree.Value, dst reflect.Value) {
 	switch {
 	case v.Type != yamltree.String && v.Type != yamltree.Number:
 		d.reportf(v, "must be a quantity such as 500m or 128Mi, not %s", v.Type)
@@ -70,7 +70,7 @@ func (d *fieldDecoder) decodeQuantity(v *yamltree.Value, dst reflect.Value) {
 	}
 }
 
-func (d *fieldDecoder) decodeIntOrString(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeIntOrString(v *yamltree.Value, dst reflect.Value) {
 	switch v.Type {
 	case yamltree.String:
 		dst.Set(reflect.ValueOf(intstr.FromString(v.Text)))
@@ -83,7 +83,7 @@ func (d *fieldDecoder) decodeIntOrString(v *yamltree.Value, dst reflect.Value) {
 	}
 }
 
-func (d *fieldDecoder) decodeTime(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeTime(v *yamltree.Value, dst reflect.Value) {
 	t, err := time.Parse(time.RFC3339, v.Text)
 	if v.Type != yamltree.String || err != nil {
 		d.reportf(v, "must be a time such as 2026-11-21T12:00:00Z")
@@ -92,7 +92,7 @@ func (d *fieldDecoder) decodeTime(v *yamltree.Value, dst reflect.Value) {
 	dst.Set(reflect.ValueOf(metav1.NewTime(t.Local())))
 }
 
-func (d *fieldDecoder) decodeBytes(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeBytes(v *yamltree.Value, dst reflect.Value) {
 	if v.Type != yamltree.String {
 		d.reportf(v, "must be base64 text, not %s", v.Type)
 		return
@@ -106,7 +106,7 @@ func (d *fieldDecoder) decodeBytes(v *yamltree.Value, dst reflect.Value) {
 }
 
 // decodeWithUnmarshaler decodes a type that has its own UnmarshalJSON.
-func (d *fieldDecoder) decodeWithUnmarshaler(v *yamltree.Value, dst reflect.Value) {
+func (d *Decoder) decodeWithUnmarshaler(v *yamltree.Value, dst reflect.Value) {
 	if v.Type == yamltree.Number && !jsonNumber.MatchString(v.Text) {
 		d.reportf(v, "is not a plain number")
 		return
@@ -118,7 +118,7 @@ func (d *fieldDecoder) decodeWithUnmarshaler(v *yamltree.Value, dst reflect.Valu
 
 // decodeSchemaPart decodes the parts of a definition's schema that have their own UnmarshalJSON. It returns false for
 // all other types. Unlike UnmarshalJSON, it reports unknown keywords.
-func (d *fieldDecoder) decodeSchemaPart(v *yamltree.Value, dst reflect.Value) bool {
+func (d *Decoder) decodeSchemaPart(v *yamltree.Value, dst reflect.Value) bool {
 	if dst.Type().PkgPath() != reflect.TypeFor[object.Definition]().PkgPath() {
 		return false
 	}
@@ -140,4 +140,23 @@ func (d *fieldDecoder) decodeSchemaPart(v *yamltree.Value, dst reflect.Value) bo
 		return false
 	}
 	return true
+}
+
+// samples holds a valid value for each type that cannot parse a placeholder.
+var samples = map[reflect.Type]string{
+	reflect.TypeFor[resource.Quantity](): "1",
+	reflect.TypeFor[metav1.Time]():       "2000-01-01T00:00:00Z",
+	reflect.TypeFor[metav1.MicroTime]():  "2000-01-01T00:00:00.000000Z",
+	reflect.TypeFor[metav1.Duration]():   "1m",
+}
+
+// fitPlaceholder rewrites a placeholder so that it is valid for the field's type.
+func fitPlaceholder(v *yamltree.Value, t reflect.Type) {
+	switch {
+	case v.Encrypted == nil || v.Type != yamltree.String:
+	case t == reflect.TypeFor[[]byte]():
+		v.Text = *v.Encrypted // 40 hex digits are valid base64
+	case samples[t] != "":
+		v.Text = samples[t]
+	}
 }

@@ -1,4 +1,4 @@
-package decode
+package unmarshal
 
 import (
 	"encoding/json"
@@ -21,7 +21,7 @@ func TestDurationMayHaveDays(t *testing.T) {
 	} {
 		v := &yamltree.Value{Type: yamltree.String, Text: text}
 		var decoded, stored metav1.Duration
-		specialTypes[reflect.TypeOf(decoded)](&fieldDecoder{}, v, reflect.ValueOf(&decoded).Elem())
+		specialTypes[reflect.TypeOf(decoded)](&Decoder{}, v, reflect.ValueOf(&decoded).Elem())
 		err := json.Unmarshal(v.AppendJSON(nil), &stored)
 		if err != nil || decoded.Duration != want || stored.Duration != want {
 			t.Errorf("%s: decoded %s, stored %s, %v; want %s", text, decoded, stored, err, want)
