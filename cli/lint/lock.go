@@ -116,7 +116,7 @@ func runLock(cmd *cobra.Command, dir string, relock *remote.Relock, fetcher *fet
 	}
 	printLockChanges(cmd.OutOrStdout(), old, lock)
 	fmt.Fprintf(stderr, "%s locked\n", output.Plural(len(lock.Inputs), "input"))
-	failed := slices.DeleteFunc(slices.Clone(problems), func(p object.Problem) bool { return !relock.Caused(p) })
+	failed := slices.DeleteFunc(slices.Clone(problems), func(p object.Problem) bool { return !p.NotLocked })
 	failed = remote.OnePerHost(failed)
 	if len(failed) > 0 {
 		output.PrintProblems(stderr, failed, len(failed))

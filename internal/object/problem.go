@@ -29,6 +29,8 @@ type Problem struct {
 	Unverified bool `json:"-"`
 	// Prefixed is set if Message begins with a key or an address, and names the cause only after that.
 	Prefixed bool `json:"-"`
+	// NotLocked is set by `mainstay lock` if the problem is that an input could not be fetched.
+	NotLocked bool `json:"-"`
 }
 
 // String formats a problem as compilers do: path:line:column: object: field: message. Unknown parts are omitted, and

@@ -70,18 +70,6 @@ func (l *Relock) Result(ctx context.Context, old *Lock, problems []object.Proble
 	return lock, files, nil
 }
 
-// Caused reports whether a problem of the load is about an input that could not be fetched.
-func (l *Relock) Caused(p object.Problem) bool {
-	for _, s := range l.resolver.slots {
-		for _, err := range s.failures {
-			if err != nil && strings.Contains(p.Message, err.Error()) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // LockEntry returns the entry for an input with these bytes.
 func (in Input) LockEntry(data []byte) LockEntry {
 	r, digest := in.request, DigestOf(data)

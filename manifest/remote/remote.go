@@ -121,6 +121,14 @@ func constant(data []byte) func(context.Context) ([]byte, error) {
 type Error struct {
 	Code             object.ProblemCode
 	Subject, Message string
+	notLocked        bool // see object.Problem
+}
+
+// Problem returns the error as a problem at a position in a file.
+func (f *Error) Problem(path string, line, column int) object.Problem {
+	p := object.Problem{Code: f.Code, Subject: f.Subject, Message: f.Message, Prefixed: true, NotLocked: f.notLocked}
+	p.Path, p.Line, p.Column = path, line, column
+	return p
 }
 
 func (f *Error) Error() string { return f.Message }

@@ -75,10 +75,13 @@ func (r *Resolver) Get(ctx context.Context, request Request) (*Content, error) {
 	if s.input == nil && s.failures[secrets] == nil {
 		s.input, s.failures[secrets] = r.resolve(ctx, request)
 	}
-	if s.input == nil {
-		return nil, s.failures[secrets]
+	if s.input != nil {
+		return s.input.Content, nil
 	}
-	return s.input.Content, nil
+	if failure, ok := AsError(s.failures[secrets]); ok && r.relock != nil {
+		return nil, &Error{Code: failure.Code, Subject: failure.Subject, Message: failure.Message, notLocked: true}
+	}
+	return nil, s.failures[secrets]
 }
 
 // slot returns the slot of a key, or nil if there are too many.

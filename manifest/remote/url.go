@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -90,15 +91,20 @@ const maxRefBytes = 2048
 
 // check returns an Error unless an input may be fetched from the Ref's address.
 func (r Ref) check() error {
-	schemes := map[Type]string{
-		Chart:    "https://, http:// or oci://",
-		Artifact: "oci://",
-		Git:      "https://, http:// or ssh://",
-		File:     "https:// or http://",
+	schemes := map[Type][]string{
+		Chart:    {"https", "http", "oci"},
+		Artifact: {"oci"},
+		Git:      {"https", "http", "ssh"},
+		File:     {"https", "http"},
 	}[r.Type]
 	u := ParseURL(r.URL)
-	if u == nil || !strings.Contains(" "+schemes, " "+u.Scheme+"://") {
-		return Errorf(object.CodeUnsupportedValue, "the address must begin with %s", schemes)
+	if u == nil || !slices.Contains(schemes, u.Scheme) {
+		last := len(schemes) - 1
+		choices := schemes[last] + "://"
+		if last > 0 {
+			choices = strings.Join(schemes[:last], "://, ") + ":// or " + choices
+		}
+		return Errorf(object.CodeUnsupportedValue, "the address must begin with %s", choices)
 	}
 	if _, hasPassword := u.User.Password(); hasPassword || u.User != nil && u.Scheme != "ssh" && r.Type != Git {
 		return Errorf(object.CodeInvalidValue, "the address contains credentials: move them to a Secret")

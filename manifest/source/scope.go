@@ -67,10 +67,7 @@ func (s *Scope) Fetch(ctx context.Context, request remote.Request, at Place) (*r
 	}
 	content, err := s.Remotes.Get(ctx, request)
 	if failure, ok := remote.AsError(err); ok {
-		problem := at.Problem(failure.Code, "%s", failure.Message)
-		problem.Prefixed = true
-		problem.Subject = failure.Subject
-		return nil, Problems{problem}
+		return nil, Problems{failure.Problem(at.Path, at.Line, at.Column)}
 	}
 	return content, err
 }

@@ -78,10 +78,7 @@ func asProblem(err error, at source.Place, name string) error {
 		return source.Problems{at.Problem(object.CodeInvalidFile, "%s: %s", name, bad.Message)}
 	}
 	if failure, ok := remote.AsError(err); ok {
-		problem := at.Problem(failure.Code, "%s", failure.Message)
-		problem.Prefixed = true
-		problem.Subject = failure.Subject
-		return source.Problems{problem}
+		return source.Problems{failure.Problem(at.Path, at.Line, at.Column)}
 	}
 	return err
 }
