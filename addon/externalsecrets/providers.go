@@ -31,7 +31,5 @@ func Adapt(v *yamltree.Value) *yamltree.Value {
 	provider.Set("unsupported", yamltree.NewString(key.Name, key.Position))
 	spec := &yamltree.Value{Type: yamltree.Object, Position: key.Position}
 	spec.Set("provider", provider)
-	v = yamltree.CloneOf(v)
-	v.Set("spec", spec)
-	return v
+	return v.With("spec", spec)
 }

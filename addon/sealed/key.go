@@ -38,9 +38,7 @@ func TrimKey(v *yamltree.Value) *yamltree.Value {
 	if yamltree.StringOf(v.Get("kind")) != "Secret" || meta.Get("labels").Get(KeyLabel) == nil {
 		return v
 	}
-	v = yamltree.CloneOf(v)
-	v.Set("metadata", without(meta, serverFields))
-	return v
+	return v.With("metadata", meta.WithoutKeys(serverFields...))
 }
 
 // parseKey returns nil unless text is an RSA key of a supported size.

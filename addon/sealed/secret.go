@@ -3,10 +3,10 @@
 package sealed
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -77,10 +77,7 @@ func Convert(v *yamltree.Value, problems *yamltree.Problems) *decode.Conversion 
 
 func scopeOf(v *yamltree.Value) string {
 	meta := v.Get("metadata")
-	namespace := yamltree.StringOf(meta.Get("namespace"))
-	if namespace == "" {
-		namespace = corev1.NamespaceDefault
-	}
+	namespace := cmp.Or(yamltree.StringOf(meta.Get("namespace")), corev1.NamespaceDefault)
 	switch annotations := meta.Get("annotations"); "true" {
 	case yamltree.StringOf(annotations.Get(clusterWide)):
 		return ""
@@ -126,7 +123,8 @@ func (c *converter) object(v *yamltree.Value, path string, fields ...string) *ya
 
 // metadata takes the name from the SealedSecret, and the rest from its template.
 func (c *converter) metadata(v, template *yamltree.Value) *yamltree.Value {
-	meta := without(c.object(template.Get("metadata"), "spec.template.metadata"), "name namespace "+serverFields)
+	meta := c.object(template.Get("metadata"), "spec.template.metadata")
+	meta = meta.WithoutKeys("name", "namespace").WithoutKeys(serverFields...)
 	meta.Position = v.Position
 	copyFields(meta, v.Get("metadata"), "name", "namespace")
 	for _, field := range []string{"annotations", "labels"} {
@@ -144,17 +142,8 @@ var protections = []string{
 }
 
 // serverFields are what `kubectl get` adds to metadata.
-const serverFields = "creationTimestamp generateName generation managedFields ownerReferences resourceVersion uid"
-
-// without returns a copy of an object without the fields in names, a space-separated list.
-func without(v *yamltree.Value, names string) *yamltree.Value {
-	v = yamltree.CloneOf(v)
-	for name := range strings.FieldsSeq(names) {
-		if v.Get(name) != nil {
-			v.Remove(name)
-		}
-	}
-	return v
+var serverFields = []string{
+	"creationTimestamp", "generateName", "generation", "managedFields", "ownerReferences", "resourceVersion", "uid",
 }
 
 // data returns the Secret's data. Like the controller, it prefers an encrypted value to a template with the same key,

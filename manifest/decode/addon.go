@@ -28,8 +28,7 @@ func (d *Declaration) AsCustom() *Declaration { return d.asCustom }
 // declareAddon declares an object of a foreign tool as a built-in one that can still become a custom resource. If it
 // has problems, it is declared as a candidate instead.
 func (d *Decoder) declareAddon(kind object.Kind, v *yamltree.Value) {
-	current := yamltree.CloneOf(v)
-	current.Set("apiVersion", yamltree.NewString(kind.GroupVersion().String(), v.Get("apiVersion").Position))
+	current := v.With("apiVersion", yamltree.NewString(kind.GroupVersion().String(), v.Get("apiVersion").Position))
 	for _, a := range d.Addons {
 		if a.Adapt != nil {
 			current = a.Adapt(current)

@@ -37,19 +37,14 @@ func (d *Decoder) decodeCustom(v *yamltree.Value) bool {
 	obj := &object.Custom{}
 	obj.APIVersion, obj.Kind = version, kind
 	if v.Get("status") != nil {
-		v = yamltree.CloneOf(v)
-		v.Remove("status")
+		v = v.WithoutKeys("status")
 	}
 	if source.IsToolKind(groupOf(version), kind) {
 		v = defined.dropGeneration(v)
 	}
 	defined.decodeMetadata(obj, v)
 	defined.checkNumbers(v)
-	fields := yamltree.CloneOf(v) // Without would copy what each alias stands for
-	for _, name := range []string{"apiVersion", "kind", "metadata"} {
-		fields.Set(name, &yamltree.Value{Type: yamltree.Null})
-	}
-	obj.Fields = fields.AppendJSON(nil)
+	obj.Fields = v.WithoutKeys("apiVersion", "kind", "metadata").AppendJSON(nil)
 	declared := v.AppendJSON(nil)
 	defined.checkSize(object.KindOf(obj), v, len(declared))
 	_, namespace, _ := v.Lookup("metadata.namespace")
@@ -82,11 +77,7 @@ func (d *Decoder) dropGeneration(v *yamltree.Value) *yamltree.Value {
 	}
 	const text = "has no effect: the cluster sets it"
 	d.notes = append(d.notes, Note{Pos: key.Position, Field: "metadata.generation", Message: text})
-	meta := yamltree.CloneOf(v.Get("metadata"))
-	meta.Remove("generation")
-	v = yamltree.CloneOf(v)
-	v.Set("metadata", meta)
-	return v
+	return v.With("metadata", v.Get("metadata").WithoutKeys("generation"))
 }
 
 // decodeMetadata decodes the metadata of a custom object. The rules are the same as for built-in kinds.

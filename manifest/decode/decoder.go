@@ -161,8 +161,7 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 	v = d.markPrivate(kind, nameHookJob(kind, v))
 	status := v.Get("status")
 	if status != nil { // the cluster owns the status, so the manifest's is ignored
-		v = yamltree.CloneOf(v)
-		v.Remove("status")
+		v = v.WithoutKeys("status")
 	}
 	// ignored fields have no effect, so they are dropped
 	rejected, ignored := kube.Review(kind, v.Raw().(map[string]any))

@@ -1,10 +1,8 @@
 package decode
 
 import (
-	"iter"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -72,7 +70,7 @@ func (d *Decoder) rejectEncryptedKey(v *yamltree.Value) {
 	if !found {
 		return
 	}
-	p := source.NewProblem(object.CodeInvalidValue, "", at, "a key is made from an encrypted value, "+
+	p := at.Problem(object.CodeInvalidValue, "a key is made from an encrypted value, "+
 		"but keys are shown to everyone who may read the object: use the value only as a value, or do not encrypt it")
 	p.Object = source.TitleOf(v)
 	d.Problems.Add(p)
@@ -99,35 +97,15 @@ func (d *Decoder) acceptEncrypted(v *yamltree.Value, size int) bool {
 	return false
 }
 
-// encryptedValues yields the values in v that have placeholders, with their paths. A path is valid only until the next
-// one is yielded.
-func encryptedValues(v *yamltree.Value) iter.Seq2[[]string, *yamltree.Value] {
-	return func(yield func([]string, *yamltree.Value) bool) { walkEncrypted(v, nil, yield) }
-}
-
-func walkEncrypted(v *yamltree.Value, path []string, yield func([]string, *yamltree.Value) bool) bool {
-	if v.Encrypted != nil {
-		return yield(path, v)
-	}
-	for i, item := range v.Items {
-		step := strconv.Itoa(i)
-		if v.Type == yamltree.Object {
-			step = v.Keys[i].Name
-		}
-		if !walkEncrypted(item, append(path, step), yield) {
-			return false
-		}
-	}
-	return true
-}
-
 // encryptedFields returns the value of Declaration.Encrypted.
 func (d *Decoder) encryptedFields(v *yamltree.Value) (fields []object.EncryptedField) {
 	if len(d.placeholders) == 0 {
 		return nil
 	}
-	for path, value := range encryptedValues(v) {
-		fields = append(fields, object.EncryptedField{Path: slices.Clone(path), Digest: *value.Encrypted})
+	for path, value := range v.All {
+		if value.Encrypted != nil {
+			fields = append(fields, object.EncryptedField{Path: slices.Clone(path), Digest: *value.Encrypted})
+		}
 	}
 	slices.SortFunc(fields, func(a, b object.EncryptedField) int { return slices.Compare(a.Path, b.Path) })
 	return fields
@@ -137,8 +115,8 @@ func (d *Decoder) encryptedFields(v *yamltree.Value) (fields []object.EncryptedF
 func firstEncryptedSetting(v *yamltree.Value) *yamltree.Value {
 	kind := yamltree.StringOf(v.Get("kind"))
 	isCustom := source.MayBeCustom(yamltree.StringOf(v.Get("apiVersion")), kind)
-	for path, value := range encryptedValues(v) {
-		if !isFreeAnnotation(path) && (isCustom || !isPayload(kind, path)) {
+	for path, value := range v.All {
+		if value.Encrypted != nil && !isFreeAnnotation(path) && (isCustom || !isPayload(kind, path)) {
 			return value
 		}
 	}

@@ -17,7 +17,7 @@ func (d Located) Imply(kind object.Kind, metadata, spec map[string]any) (Located
 	})
 	decoder := Decoder{file: d.File, madeOf: d.MadeOf}
 	for _, v := range yamltree.ParseJSON(text, &decoder.Problems) {
-		moveTo(v, d.Pos)
+		v.MoveTo(d.Pos)
 		decoder.declareBuiltIn(v)
 	}
 	if problems := decoder.Problems.Finish(); len(problems) > 0 {
@@ -26,14 +26,4 @@ func (d Located) Imply(kind object.Kind, metadata, spec map[string]any) (Located
 	decoder.declarations[0].Release = d.Release
 	d.Declaration = &decoder.declarations[0]
 	return d, nil
-}
-
-func moveTo(v *yamltree.Value, pos yamltree.Position) {
-	v.Position = pos
-	for i := range v.Keys {
-		v.Keys[i].Position = pos
-	}
-	for _, item := range v.Items {
-		moveTo(item, pos)
-	}
 }

@@ -36,18 +36,12 @@ func (d *Decoder) resolveKind(v *yamltree.Value) (object.Kind, bool) {
 		title = source.ForeignTitle(suggestion.Kind, v)
 	}
 	code, message := d.kindProblem(version, name, suggestion)
-	subject := ""
+	p := pos.Problem(code, "%s", message)
+	p.Object = title
 	if code == object.CodeUnsupportedKind {
-		subject = name
+		p.Subject = name
 	}
-	d.Problems.Add(object.Problem{
-		Code:    code,
-		Subject: subject,
-		Line:    pos.Line,
-		Column:  pos.Column,
-		Object:  title,
-		Message: message,
-	})
+	d.Problems.Add(p)
 	return object.Kind{}, false
 }
 

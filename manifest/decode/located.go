@@ -35,16 +35,10 @@ func (d Located) Locate(pos yamltree.Position) (path string, filePos yamltree.Po
 func (d Located) ProblemAt(
 	code object.ProblemCode, pos yamltree.Position, field, format string, args ...any,
 ) object.Problem {
-	return d.Relocate(object.Problem{
-		Code:    code,
-		Line:    pos.Line,
-		Column:  pos.Column,
-		Object:  d.Title(),
-		Field:   field,
-		Message: fmt.Sprintf(format, args...),
-
-		Unverified: slices.ContainsFunc(args, isUnverified),
-	})
+	p := pos.Problem(code, format, args...)
+	p.Object, p.Field = d.Title(), field
+	p.Unverified = slices.ContainsFunc(args, isUnverified)
+	return d.Relocate(p)
 }
 
 // Relocate moves a problem from a position in the declaration to the line that a user edits. If a chart has rendered

@@ -19,9 +19,7 @@ func normalize(kind object.Kind, obj object.Object, v *yamltree.Value) {
 	if kind.Namespaced && obj.GetNamespace() == "" {
 		obj.SetNamespace(corev1.NamespaceDefault)
 		if meta := v.Get("metadata"); meta != nil && meta.Type == yamltree.Object {
-			meta = yamltree.CloneOf(meta)
-			meta.Set("namespace", yamltree.NewString(corev1.NamespaceDefault, meta.Position))
-			v.Set("metadata", meta)
+			v.Set("metadata", meta.With("namespace", yamltree.NewString(corev1.NamespaceDefault, meta.Position)))
 		}
 	}
 	if secret, ok := obj.(*corev1.Secret); ok {
@@ -80,9 +78,7 @@ func upgradeGatewayAPI(v *yamltree.Value) *yamltree.Value {
 	if yamltree.StringOf(version) != gatewayv1.GroupName+"/v1beta1" {
 		return v
 	}
-	v = yamltree.CloneOf(v)
-	v.Set("apiVersion", yamltree.NewString(gatewayv1.GroupVersion.String(), version.Position))
-	return v
+	return v.With("apiVersion", yamltree.NewString(gatewayv1.GroupVersion.String(), version.Position))
 }
 
 // upgradeAutoscaler converts an autoscaler from autoscaling/v1 or v2beta2 to v2. It returns other objects unchanged.
@@ -93,15 +89,13 @@ func upgradeAutoscaler(v *yamltree.Value) *yamltree.Value {
 	if !isOld || yamltree.StringOf(v.Get("kind")) != "HorizontalPodAutoscaler" {
 		return v
 	}
-	v = yamltree.CloneOf(v)
-	v.Set("apiVersion", yamltree.NewString("autoscaling/v2", version.Position))
+	v = v.With("apiVersion", yamltree.NewString("autoscaling/v2", version.Position))
 	const cpuField = "targetCPUUtilizationPercentage"
 	key, percent := v.Get("spec").Find(cpuField)
 	if from != "autoscaling/v1" || percent == nil || v.Get("spec").Get("metrics") != nil {
 		return v
 	}
-	spec := yamltree.CloneOf(v.Get("spec"))
-	spec.Remove(cpuField)
+	spec := v.Get("spec").WithoutKeys(cpuField)
 	if percent.Type != yamltree.Null {
 		spec.Set("metrics", cpuMetrics(percent, key.Position))
 	}
@@ -132,10 +126,6 @@ func nameHookJob(kind object.Kind, v *yamltree.Value) *yamltree.Value {
 	if !isHook || yamltree.StringOf(prefix) == "" || meta.Get("name") != nil {
 		return v
 	}
-	meta = yamltree.CloneOf(meta)
-	meta.Remove("generateName")
-	meta.Set("name", yamltree.NewString(strings.TrimRight(prefix.Text, "-."), prefix.Position))
-	v = yamltree.CloneOf(v)
-	v.Set("metadata", meta)
-	return v
+	name := yamltree.NewString(strings.TrimRight(prefix.Text, "-."), prefix.Position)
+	return v.With("metadata", meta.WithoutKeys("generateName").With("name", name))
 }

@@ -61,26 +61,10 @@ func (d *Decoder) markPrivate(kind object.Kind, v *yamltree.Value) *yamltree.Val
 		return v
 	}
 	d.noteAt(v, field, Note{Message: why + ": " + effect, IsNotPublic: true})
-	return withAnnotation(v, key, "false")
-}
-
-// withAnnotation returns v with an annotation added, unless it has that one already.
-func withAnnotation(v *yamltree.Value, key, value string) *yamltree.Value {
-	meta := v.Get("metadata")
-	annotations := meta.Get("annotations")
-	switch {
-	case annotations == nil || annotations.Type == yamltree.Null:
-		annotations = &yamltree.Value{Type: yamltree.Object, Position: meta.Position}
-	case annotations.Type != yamltree.Object || annotations.Get(key) != nil:
+	if public != nil {
 		return v
 	}
-	annotations = yamltree.CloneOf(annotations)
-	annotations.Set(key, yamltree.NewString(value, meta.Position))
-	meta = yamltree.CloneOf(meta)
-	meta.Set("annotations", annotations)
-	v = yamltree.CloneOf(v)
-	v.Set("metadata", meta)
-	return v
+	return v.WithMetadata("annotations", key, "false")
 }
 
 // whyPrivateService is like whyPrivateGateway for a LoadBalancer. Its name says nothing: a VPN server must be public.

@@ -101,13 +101,8 @@ func withNamespace(v *yamltree.Value, namespace string) *yamltree.Value {
 	if declared := meta.Get("namespace"); declared != nil && declared.Type != yamltree.Null && declared.Text != "" {
 		return v
 	}
-	gvk := source.KindOf(v)
-	if kind, known := object.ByGVK(gvk); known && !kind.Namespaced {
+	if kind, known := object.ByGVK(source.KindOf(v)); known && !kind.Namespaced {
 		return v
 	}
-	meta = yamltree.CloneOf(meta)
-	meta.Set("namespace", yamltree.NewString(namespace, meta.Position))
-	v = yamltree.CloneOf(v)
-	v.Set("metadata", meta)
-	return v
+	return v.With("metadata", meta.With("namespace", yamltree.NewString(namespace, meta.Position)))
 }

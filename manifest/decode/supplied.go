@@ -143,18 +143,11 @@ func (d *Declaration) WithMetadataOf(other object.Object) *Declaration {
 	merged.Object.SetLabels(labels.Merge(other.GetLabels(), d.Object.GetLabels()))
 	merged.Object.SetAnnotations(labels.Merge(other.GetAnnotations(), d.Object.GetAnnotations()))
 	declared := yamltree.ParseJSON(d.Declared, new(yamltree.Problems))[0]
-	metadata := declared.Get("metadata")
-	for field, entries := range map[string]map[string]string{
-		"labels": other.GetLabels(), "annotations": other.GetAnnotations(),
-	} {
-		for name, value := range entries {
-			if metadata.Get(field) == nil {
-				metadata.Set(field, &yamltree.Value{Type: yamltree.Object})
-			}
-			if metadata.Get(field).Get(name) == nil {
-				metadata.Get(field).Set(name, yamltree.NewString(value, d.Pos))
-			}
-		}
+	for key := range other.GetLabels() {
+		declared = declared.WithMetadata("labels", key, merged.Object.GetLabels()[key])
+	}
+	for key := range other.GetAnnotations() {
+		declared = declared.WithMetadata("annotations", key, merged.Object.GetAnnotations()[key])
 	}
 	merged.Declared = declared.AppendJSON(nil)
 	return &merged

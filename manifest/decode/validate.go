@@ -1,7 +1,6 @@
 package decode
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -22,13 +21,9 @@ func (d *Decoder) checkSize(kind object.Kind, v *yamltree.Value, size int) {
 		return
 	}
 	const text = "is %d bytes as JSON; the limit for an object is %d, as in Kubernetes"
-	d.Problems.Add(object.Problem{
-		Code:    object.CodeLimitExceeded,
-		Line:    v.Line,
-		Column:  v.Column,
-		Object:  source.ObjectTitle(kind, v),
-		Message: fmt.Sprintf(text, size, limits.ObjectBytes),
-	})
+	p := v.Problem(object.CodeLimitExceeded, text, size, limits.ObjectBytes)
+	p.Object = source.ObjectTitle(kind, v)
+	d.Problems.Add(p)
 }
 
 // validate sets defaults and reports what Kubernetes would reject, except for errors that follow from invalidFields.
@@ -63,15 +58,10 @@ func (d *Decoder) reportFieldError(kind object.Kind, v *yamltree.Value, err *fie
 		pos = value.Position
 	}
 	code, subject := kube.Classify(kind.Kind, err)
-	d.Problems.Add(object.Problem{
-		Code:    code,
-		Subject: subject,
-		Line:    pos.Line,
-		Column:  pos.Column,
-		Object:  source.ObjectTitle(kind, v),
-		Field:   apifield.Redact(kind.Kind, err.Field),
-		Message: kube.Message(kind.Kind, err),
-	})
+	p := pos.Problem(code, "%s", kube.Message(kind.Kind, err))
+	p.Object, p.Field = source.ObjectTitle(kind, v), apifield.Redact(kind.Kind, err.Field)
+	p.Subject = subject
+	d.Problems.Add(p)
 }
 
 // findKeyOrValue locates a bad key or value for errors that name only the enclosing map or list, such as labels. If it

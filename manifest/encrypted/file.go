@@ -140,12 +140,7 @@ func (f *File) Decrypt(key *agekey.Key) (Plaintexts, *object.Problem) {
 	values, err := f.decrypt(key)
 	if err != nil {
 		pos, message := describe(err)
-		return nil, &object.Problem{
-			Code:    object.CodeDecryptionFailed,
-			Line:    pos.Line,
-			Column:  pos.Column,
-			Message: message,
-		}
+		return nil, new(pos.Problem(object.CodeDecryptionFailed, "%s", message))
 	}
 	return values, nil
 }

@@ -104,8 +104,8 @@ func (p Placeholders) FirstKeyIn(v *yamltree.Value) (at yamltree.Position, found
 // Mark returns a deep copy of v in which each value with a placeholder has Encrypted set. The placeholder of a number
 // or a boolean becomes an arbitrary value of that type.
 func (p Placeholders) Mark(v *yamltree.Value) *yamltree.Value {
-	return mapText(v, func(text *yamltree.Value) {
-		if p.SizeIn(text) == 0 {
+	return v.Map(func(text *yamltree.Value) {
+		if text.Type != yamltree.String || p.SizeIn(text) == 0 {
 			return
 		}
 		text.Encrypted = new(Digest(text.Text))
@@ -126,26 +126,18 @@ func IsBinaryProblem(p object.Problem) bool {
 	return p.Code == object.CodeInvalidCharacter && p.Subject == binarySubject
 }
 
-func binaryProblem(at yamltree.Position) object.Problem {
-	return object.Problem{
-		Code:    object.CodeInvalidCharacter,
-		Subject: binarySubject,
-		Line:    at.Line,
-		Column:  at.Column,
-		Message: "decrypts to binary data, but the field holds text: " +
-			"use a secretGenerator, or base64 in a Secret's data",
-	}
-}
-
 // Fill returns a deep copy of v with the real values in place of the placeholders.
 func (p Placeholders) Fill(v *yamltree.Value, values Plaintexts, problems *yamltree.Problems) *yamltree.Value {
-	return mapText(v, func(text *yamltree.Value) {
+	return v.Map(func(text *yamltree.Value) {
 		if shape, ok := p[text.Text]; ok {
 			text.Type = shape.Type
 		}
 		text.Text = p.replace(text.Text, func(placeholder string) string { return values[placeholder] })
 		if !utf8.ValidString(text.Text) || strings.ContainsRune(text.Text, 0) {
-			problems.Add(binaryProblem(text.Position))
+			problem := text.Problem(object.CodeInvalidCharacter, "decrypts to binary data, but the field holds text: "+
+				"use a secretGenerator, or base64 in a Secret's data")
+			problem.Subject = binarySubject
+			problems.Add(problem)
 			text.Text = ""
 		}
 	})
@@ -161,20 +153,6 @@ func (p Placeholders) CanFill(v *yamltree.Value, values Plaintexts) bool {
 	})
 	isIncomplete := func(item *yamltree.Value) bool { return !p.CanFill(item, values) }
 	return complete && !slices.ContainsFunc(v.Items, isIncomplete)
-}
-
-// mapText returns a deep copy of v, and calls change on each string of the copy.
-func mapText(v *yamltree.Value, change func(text *yamltree.Value)) *yamltree.Value {
-	c := *v
-	if c.Type == yamltree.String {
-		change(&c)
-	}
-	c.Keys = slices.Clone(v.Keys)
-	c.Items = slices.Clone(v.Items)
-	for i, item := range c.Items {
-		c.Items[i] = mapText(item, change)
-	}
-	return &c
 }
 
 // A probe is a placeholder with delimiters in the middle. It stands for a real value that contains them.

@@ -41,8 +41,7 @@ func ListItems(v *yamltree.Value) []*yamltree.Value {
 		if item.Type != yamltree.Object || item.Get("kind") != nil {
 			continue
 		}
-		items[i] = yamltree.CloneOf(item)
-		items[i].Set("apiVersion", yamltree.NewString(yamltree.StringOf(v.Get("apiVersion")), item.Position))
+		items[i] = item.With("apiVersion", yamltree.NewString(yamltree.StringOf(v.Get("apiVersion")), item.Position))
 		items[i].Set("kind", yamltree.NewString(kind, item.Position))
 	}
 	return items

@@ -2,7 +2,6 @@ package source
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -18,7 +17,9 @@ type Place struct {
 
 // Problem returns a problem at this place.
 func (p Place) Problem(code object.ProblemCode, format string, args ...any) object.Problem {
-	return NewProblem(code, p.Path, p.Position, fmt.Sprintf(format, args...))
+	problem := p.Position.Problem(code, format, args...)
+	problem.Path = p.Path
+	return problem
 }
 
 // Problems is an error that rejects the tree. Any other error means that the tree could not be read.

@@ -17,13 +17,7 @@ const TreeTooLarge = "with this file, the manifests total more than %d bytes"
 
 // NewProblem returns a problem at a position in a file.
 func NewProblem(code object.ProblemCode, path string, pos yamltree.Position, message string) object.Problem {
-	return object.Problem{
-		Code:    code,
-		Path:    path,
-		Line:    pos.Line,
-		Column:  pos.Column,
-		Message: message,
-	}
+	return Place{Path: path, Position: pos}.Problem(code, "%s", message)
 }
 
 // DisplayPath returns the path that problems show for a file of the repository. subdir is the path of the loaded tree

@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 )
 
@@ -144,20 +143,17 @@ func (r *jsonReader) readContainer(v *Value, open json.Delim, depth int) (*Value
 		return nil, errNesting
 	case open == '[':
 		v.Type = List
-		return v, r.readList(v, depth)
+		return v, unexpectedEOF(r.readList(v, depth))
 	}
 	v.Type = Object
-	return v, r.readObject(v, depth)
+	return v, unexpectedEOF(r.readObject(v, depth))
 }
 
 func (r *jsonReader) readList(v *Value, depth int) error {
 	for {
 		item, err := r.readValue(depth + 1)
-		if err != nil {
-			return unexpectedEOF(err)
-		}
-		if item == nil {
-			return nil
+		if err != nil || item == nil {
+			return err
 		}
 		v.appendItem(item)
 	}
@@ -167,27 +163,19 @@ func (r *jsonReader) readObject(v *Value, depth int) error {
 	seen := make(map[string]Position)
 	for {
 		t, err := r.readToken()
-		if err != nil {
-			return unexpectedEOF(err)
-		}
 		name, ok := t.(string)
-		if !ok {
-			return nil // the closing brace
+		if !ok { // the closing brace, or an error
+			return err
 		}
 		pos := r.at
 		name = r.problems.cleanKey(name, pos)
 		item, err := r.readValue(depth + 1)
 		if err != nil {
-			return unexpectedEOF(err)
+			return err
 		}
-		if first, duplicate := seen[name]; duplicate {
-			r.problems.Addf(object.CodeSyntaxError, pos,
-				"%s is already set at line %d: remove one of them", apifield.DescribeKey(name), first.Line)
-			continue
+		if v.addKey(Key{Name: name, Position: pos}, seen, r.problems) {
+			v.appendItem(item)
 		}
-		seen[name] = pos
-		v.Keys = append(v.Keys, Key{Name: name, Position: pos})
-		v.appendItem(item)
 	}
 }
 

@@ -27,7 +27,8 @@ func (d Section) syntaxProblem(err error) (code object.ProblemCode, pos Position
 	pos = Start()
 	if m := lineInError.FindStringSubmatch(message); m != nil {
 		message = message[len(m[0]):]
-		pos = startOfLine(text, d.line(atoi(m[1])))
+		line, _ := strconv.Atoi(m[1]) // the pattern admits only digits
+		pos = startOfLine(text, d.line(line))
 	}
 	switch {
 	case strings.HasPrefix(message, "unknown anchor '"):
@@ -168,10 +169,4 @@ func findLine(text []byte, match func([]byte) bool) (int, bool) {
 func startOfLine(text []byte, line int) Position {
 	content := LineOf(text, line)
 	return Position{Line: line, Column: 1 + len(content) - len(bytes.TrimLeft(content, " \t"))}
-}
-
-// atoi converts digits that a regular expression has matched.
-func atoi(digits string) int {
-	n, _ := strconv.Atoi(digits)
-	return n
 }

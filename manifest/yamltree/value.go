@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 )
@@ -159,29 +158,50 @@ func (v *Value) appendObject(b []byte) []byte {
 	return append(b, '}')
 }
 
+// AppendYAML appends v on one line. Unlike AppendJSON, it keeps the keys' order, and nulls, which delete fields in
+// patches and in a chart's values. isPlain says which strings get no quotes, and may be nil.
+func (v *Value) AppendYAML(b []byte, isPlain func(string) bool) []byte {
+	brackets := "[]"
+	switch v.Type {
+	case Null, Bool, Number:
+		return v.AppendJSON(b)
+	case String:
+		if isPlain != nil && isPlain(v.Text) {
+			return append(b, v.Text...)
+		}
+		return strconv.AppendQuote(b, v.Text) // YAML has all of Go's escapes
+	case Object:
+		brackets = "{}"
+	}
+	b = append(b, brackets[0])
+	for i, item := range v.Items {
+		if i > 0 {
+			b = append(b, ", "...)
+		}
+		if v.Type == Object {
+			b = append(strconv.AppendQuote(append(b, "? "...), v.Keys[i].Name), ": "...)
+		}
+		b = item.AppendYAML(b, isPlain)
+	}
+	return append(b, brackets[1])
+}
+
 const hexDigits = "0123456789abcdef"
 
 // appendQuoted appends s as a JSON string. s must be valid UTF-8.
 func appendQuoted(b []byte, s string) []byte {
 	b = append(b, '"')
-	for i := 0; i < len(s); {
-		c := s[i]
-		switch {
+	for i := range len(s) {
+		switch c := s[i]; {
 		case c == '"' || c == '\\':
 			b = append(b, '\\', c)
 		case c == '\n':
 			b = append(b, '\\', 'n')
 		case c < ' ' || c == 0x7f:
 			b = append(b, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&15])
-		case c < utf8.RuneSelf:
-			b = append(b, c)
 		default:
-			_, n := utf8.DecodeRuneInString(s[i:])
-			b = append(b, s[i:i+n]...)
-			i += n
-			continue
+			b = append(b, c)
 		}
-		i++
 	}
 	return append(b, '"')
 }
@@ -201,6 +221,38 @@ func (v *Value) Lookup(path string) (value *Value, keyPos Position, complete boo
 		value, keyPos = next, nextPos
 	}
 	return value, keyPos, true
+}
+
+// Follow is like Lookup for a path of keys and indexes. depth is the length of its longest prefix that exists.
+func (v *Value) Follow(path []string) (value *Value, keyPos Position, depth int) {
+	value, keyPos = v, v.Position
+	for depth, step := range path {
+		next, nextPos := value.child(step)
+		if next == nil {
+			return value, keyPos, depth
+		}
+		value, keyPos = next, nextPos
+	}
+	return value, keyPos, len(path)
+}
+
+// Step returns the key or the index of item i.
+func (v *Value) Step(i int) string {
+	if v.Type == Object {
+		return v.Keys[i].Name
+	}
+	return strconv.Itoa(i)
+}
+
+// All yields v and all values in it, with their paths. A path is valid only until the next one is yielded.
+func (v *Value) All(yield func([]string, *Value) bool) { v.walk(nil, yield) }
+
+func (v *Value) walk(path []string, yield func([]string, *Value) bool) bool {
+	goesOn := yield(path, v)
+	for i := 0; goesOn && i < len(v.Items); i++ {
+		goesOn = v.Items[i].walk(append(path, v.Step(i)), yield)
+	}
+	return goesOn
 }
 
 // child returns the field, map entry or list item with this name, and its position. The value is nil if there is none.
@@ -238,21 +290,6 @@ func (v *Value) Without(fields map[string]bool, path string) *Value {
 
 // IsEmptyObject reports whether v is {}.
 func (v *Value) IsEmptyObject() bool { return v != nil && v.Type == Object && len(v.Keys) == 0 }
-
-// CloneOf returns a shallow copy of an object, so that its keys can be changed. Aliases may share the original.
-func CloneOf(v *Value) *Value {
-	c := *v
-	c.Keys = slices.Clone(v.Keys)
-	c.Items = slices.Clone(v.Items)
-	return &c
-}
-
-// Remove deletes a key, which must exist.
-func (v *Value) Remove(name string) {
-	i := slices.IndexFunc(v.Keys, func(k Key) bool { return k.Name == name })
-	v.Keys = slices.Delete(v.Keys, i, i+1)
-	v.Items = slices.Delete(v.Items, i, i+1)
-}
 
 // StringOf returns the text of v, or "" if v is nil or not text.
 func StringOf(v *Value) string {

@@ -194,6 +194,18 @@ func (b *treeBuilder) failIfTooDeep(n *yaml.Node, depth int) bool {
 	return b.broken
 }
 
+// addKey appends a key, or reports it if it is among those seen in v.
+func (v *Value) addKey(key Key, seen map[string]Position, p *Problems) bool {
+	if first, duplicate := seen[key.Name]; duplicate {
+		p.Addf(object.CodeSyntaxError, key.Position,
+			"%s is already set at line %d: remove one of them", apifield.DescribeKey(key.Name), first.Line)
+		return false
+	}
+	seen[key.Name] = key.Position
+	v.Keys = append(v.Keys, key)
+	return true
+}
+
 // appendItem appends an item, and updates the size and height of v.
 func (v *Value) appendItem(item *Value) {
 	v.Items = append(v.Items, item)
@@ -219,14 +231,9 @@ func (b *treeBuilder) fillMapping(v *Value, n *yaml.Node, depth int) {
 		if !ok {
 			continue
 		}
-		pos := b.positionOf(k)
-		if first, duplicate := seen[name]; duplicate {
-			b.problems.Addf(object.CodeSyntaxError, pos,
-				"%s is already set at line %d: remove one of them", apifield.DescribeKey(name), first.Line)
+		if !v.addKey(Key{Name: name, Position: b.positionOf(k)}, seen, b.problems) {
 			continue
 		}
-		seen[name] = pos
-		v.Keys = append(v.Keys, Key{Name: name, Position: pos})
 		v.Size += len(name)
 		v.appendItem(b.build(item, depth+1))
 		if b.checkLimits(v, v.Position, depth); b.broken {

@@ -135,9 +135,10 @@ func (g *generation) patched(
 			if err := g.charge(parsed[0].Weight(valueBytes)); err != nil {
 				return nil, err
 			}
-			patch := movedTo(parsed[0], text.Position)
+			patch := parsed[0]
+			patch.MoveTo(text.Position)
 			if spec := patch.Get("spec"); spec.Get("project") != nil { // as in Argo CD, a patch cannot change it
-				spec.Remove("project")
+				patch = patch.With("spec", spec.WithoutKeys("project"))
 			}
 			documents[i] = merged(documents[i], patch)
 		}
@@ -169,17 +170,4 @@ func withoutEmpty(v *yamltree.Value) *yamltree.Value {
 		}
 	}
 	return kept
-}
-
-// movedTo returns a deep copy of v in which everything has one position.
-func movedTo(v *yamltree.Value, pos yamltree.Position) *yamltree.Value {
-	v = yamltree.CloneOf(v)
-	v.Position = pos
-	for i := range v.Keys {
-		v.Keys[i].Position = pos
-	}
-	for i, item := range v.Items {
-		v.Items[i] = movedTo(item, pos)
-	}
-	return v
 }

@@ -193,12 +193,11 @@ func (b *builder) declaresNamespace() bool {
 
 // namespaceUnit returns the unit of the Namespace that managedNamespaceMetadata describes.
 func (b *builder) namespaceUnit() source.Unit {
-	meta := yamltree.CloneOf(b.spec.SyncPolicy.ManagedNamespaceMetadata)
-	meta.Set("name", yamltree.NewString(b.spec.Destination.Namespace, meta.Position))
+	meta := b.spec.SyncPolicy.ManagedNamespaceMetadata
 	namespace := &yamltree.Value{Type: yamltree.Object, Position: meta.Position}
 	namespace.Set("apiVersion", yamltree.NewString("v1", meta.Position))
 	namespace.Set("kind", yamltree.NewString("Namespace", meta.Position))
-	namespace.Set("metadata", meta)
+	namespace.Set("metadata", meta.With("name", yamltree.NewString(b.spec.Destination.Namespace, meta.Position)))
 	return valueUnit{b.object.With(namespace)}
 }
 

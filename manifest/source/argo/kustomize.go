@@ -142,15 +142,12 @@ func mapStrings(v *yamltree.Value, change func(string) string) *yamltree.Value {
 	if v == nil {
 		return nil
 	}
-	v = yamltree.CloneOf(v)
-	if v.Type == yamltree.String {
-		v.Text = change(v.Text)
-	}
-	for i := range v.Keys {
-		v.Keys[i].Name = change(v.Keys[i].Name)
-	}
-	for i, item := range v.Items {
-		v.Items[i] = mapStrings(item, change)
-	}
-	return v
+	return v.Map(func(v *yamltree.Value) {
+		if v.Type == yamltree.String {
+			v.Text = change(v.Text)
+		}
+		for i := range v.Keys {
+			v.Keys[i].Name = change(v.Keys[i].Name)
+		}
+	})
 }

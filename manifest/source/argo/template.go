@@ -127,7 +127,7 @@ func (g *generation) runTemplates(ctx context.Context, v *yamltree.Value, sets [
 	}
 	outputs, err := cache.render(ctx, g.scope.Program, requests)
 	if failure, ok := errors.AsType[*gotemplate.Error](err); ok {
-		at := g.object.Locate(cmp.Or(findText(v, failure.Name), v).Position)
+		at := g.object.Locate(findText(v, failure.Name).Position)
 		return nil, source.Problems{at.Problem(object.CodeInvalidValue, "the template fails: %s", failure.Message)}
 	}
 	if errors.Is(err, child.ErrLimitExceeded) {
@@ -147,15 +147,12 @@ func (g *generation) missingKey() string {
 	return mode
 }
 
-// findText returns the first string in v with this text, or nil.
+// findText returns the first string in v with this text, or else v.
 func findText(v *yamltree.Value, text string) *yamltree.Value {
-	if v.Text == text {
-		return v
-	}
-	for _, item := range v.Items {
-		if found := findText(item, text); found != nil {
+	for _, found := range v.All {
+		if found.Text == text {
 			return found
 		}
 	}
-	return nil
+	return v
 }

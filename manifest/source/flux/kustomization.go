@@ -190,8 +190,7 @@ func kustomizationFields(spec *yamltree.Value) *yamltree.Value {
 		case "patchesJson6902":
 			fields.Set(key.Name, mapItems(v, func(item *yamltree.Value) *yamltree.Value {
 				if patch := item.Get("patch"); patch != nil {
-					item = yamltree.CloneOf(item)
-					item.Set("patch", asText(patch))
+					return item.With("patch", asText(patch))
 				}
 				return item
 			}))

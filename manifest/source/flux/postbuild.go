@@ -252,18 +252,8 @@ func parseValue(text string, pos yamltree.Position) *yamltree.Value {
 	if len(p.List) > 0 || len(documents) != 1 {
 		return nil
 	}
-	move(documents[0], pos)
+	documents[0].MoveTo(pos)
 	return documents[0].Get("v")
-}
-
-func move(v *yamltree.Value, pos yamltree.Position) {
-	v.Position = pos
-	for i := range v.Keys {
-		v.Keys[i].Position = pos
-	}
-	for _, item := range v.Items {
-		move(item, pos)
-	}
 }
 
 func (s *substitution) fail(code object.ProblemCode, pos yamltree.Position, message string) {

@@ -140,7 +140,7 @@ func (l locator) value(value job.ValuePath) source.Place {
 	case layer.fragment.Value == nil:
 		return layer.fragment.Locate(yamltree.Start())
 	}
-	pos, _ := lookup(layer.fragment.Value, value.Path)
+	_, pos, _ := layer.fragment.Value.Follow(value.Path)
 	return layer.fragment.Locate(pos)
 }
 
@@ -152,27 +152,11 @@ func (l locator) inFile(file input, value job.ValuePath) source.Place {
 	}
 	place, deepest := source.Place{Path: file.displayPath(), Position: yamltree.Start()}, 0
 	for _, document := range documents {
-		if pos, depth := lookup(document, value.Path); depth >= deepest {
+		if _, pos, depth := document.Follow(value.Path); depth >= deepest {
 			place.Position, deepest = pos, depth
 		}
 	}
 	return place
-}
-
-// lookup returns the position of the longest prefix of a path that exists in v, and the length of that prefix.
-func lookup(v *yamltree.Value, path []string) (pos yamltree.Position, depth int) {
-	pos = v.Position
-	for depth, step := range path {
-		key, next := v.Find(step)
-		if i, err := strconv.Atoi(step); err == nil && v.Type == yamltree.List && i >= 0 && i < len(v.Items) {
-			key.Position, next = v.Items[i].Position, v.Items[i]
-		}
-		if next == nil {
-			return pos, depth
-		}
-		v, pos = next, key.Position
-	}
-	return pos, len(path)
 }
 
 // problem returns a problem at the line that a user should edit. Its message names the template.

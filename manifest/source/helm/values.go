@@ -3,7 +3,6 @@ package helm
 import (
 	"context"
 	"maps"
-	"strconv"
 
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -43,7 +42,7 @@ func (u *unit) findLayers(ctx context.Context) error {
 			u.layers = append(u.layers, layer{Layer: set, fragment: values.Fragment})
 		case values.Value != nil:
 			u.usePlaceholders(values.Placeholders, values.Value)
-			text := appendYAML(nil, values.Placeholders.Mark(values.Value))
+			text := values.Placeholders.Mark(values.Value).AppendYAML(nil, nil)
 			u.layers = append(u.layers, layer{Layer: job.Layer{YAML: text}, fragment: values.Fragment})
 		}
 	}
@@ -98,7 +97,7 @@ func (u *unit) readLayer(ctx context.Context, l *layer) ([]byte, error) {
 		u.encrypted = append(u.encrypted, source.EncryptedFile{File: file, Path: l.file.displayPath()})
 		l.YAML = nil
 		for _, v := range yamltree.ParseYAML(text, &p) {
-			l.YAML = append(appendYAML(append(l.YAML, "---\n"...), u.decrypted(file, v, &p)), '\n')
+			l.YAML = append(u.decrypted(file, v, &p).AppendYAML(append(l.YAML, "---\n"...), nil), '\n')
 		}
 	}
 	if len(p.List) == 0 {
@@ -117,28 +116,4 @@ func (u *unit) decrypted(file *encrypted.File, v *yamltree.Value, p *yamltree.Pr
 	}
 	u.usePlaceholders(file.Placeholders, v)
 	return file.Placeholders.Mark(v)
-}
-
-// appendYAML appends v in flow style. Unlike AppendJSON, it keeps nulls, which remove a chart's defaults.
-func appendYAML(b []byte, v *yamltree.Value) []byte {
-	switch v.Type {
-	case yamltree.Null:
-		return append(b, "null"...)
-	case yamltree.String:
-		return strconv.AppendQuoteToASCII(b, v.Text) // YAML has all of Go's escapes
-	case yamltree.List:
-		b = append(b, '[')
-		for _, item := range v.Items {
-			b = append(appendYAML(b, item), ", "...)
-		}
-		return append(b, ']')
-	case yamltree.Object:
-		b = append(b, '{')
-		for i, key := range v.Keys {
-			b = append(strconv.AppendQuoteToASCII(b, key.Name), ": "...)
-			b = append(appendYAML(b, v.Items[i]), ", "...)
-		}
-		return append(b, '}')
-	}
-	return append(b, v.Text...)
 }

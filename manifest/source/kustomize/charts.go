@@ -198,17 +198,8 @@ func withoutNulls(v *yamltree.Value) *yamltree.Value {
 
 // markedAsChart returns a copy of an object with the annotation that kustomize gives the objects of a chart.
 func markedAsChart(v *yamltree.Value) *yamltree.Value {
-	if meta := v.Get("metadata"); meta == nil || meta.Type != yamltree.Object {
-		return v
+	if old := v.Get("metadata").Get("annotations"); old != nil && old.Type != yamltree.Object {
+		v = v.With("metadata", v.Get("metadata").WithoutKeys("annotations"))
 	}
-	v = yamltree.CloneOf(v)
-	meta := yamltree.CloneOf(v.Get("metadata"))
-	annotations := &yamltree.Value{Type: yamltree.Object, Position: meta.Position}
-	if old := meta.Get("annotations"); old != nil && old.Type == yamltree.Object {
-		annotations = yamltree.CloneOf(old)
-	}
-	annotations.Set(library.ChartAnnotation, yamltree.NewString("true", meta.Position))
-	meta.Set("annotations", annotations)
-	v.Set("metadata", meta)
-	return v
+	return v.WithMetadata("annotations", library.ChartAnnotation, "true")
 }

@@ -3,7 +3,6 @@ package kustomize
 import (
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
@@ -115,19 +114,14 @@ func (p patch) appendEncrypted(fields []encryptedField) []encryptedField {
 
 // appendEncrypted appends the encrypted images, labels and annotations in a value, which is at path in its object.
 func appendEncrypted(fields []encryptedField, in variant, path []string) []encryptedField {
-	v := in.v
-	if encrypted.HasPlaceholder(v.Text) {
-		if name := matchedName(path); name != "" {
+	for below, v := range in.v.All {
+		if !encrypted.HasPlaceholder(v.Text) {
+			continue
+		}
+		if name := matchedName(slices.Concat(path, below)); name != "" {
+			in.v = v
 			fields = append(fields, encryptedField{in, name})
 		}
-	}
-	for i, item := range v.Items {
-		step := strconv.Itoa(i)
-		if v.Type == yamltree.Object {
-			step = v.Keys[i].Name
-		}
-		in.v = item
-		fields = appendEncrypted(fields, in, append(path, step))
 	}
 	return fields
 }

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -148,17 +147,11 @@ func (c *copyEstimate) size(l *layer, target *library.Target, field string) (siz
 
 // deepestValue returns the value at a kustomize field path, or the deepest value along the path that exists.
 func deepestValue(v *yamltree.Value, field string) *yamltree.Value {
-	for _, step := range strings.Split(strings.ReplaceAll(field, `\.`, "\x00"), ".") {
-		step = strings.ReplaceAll(step, "\x00", ".")
-		next := v.Get(step)
-		if i, err := strconv.Atoi(step); err == nil && v.Type == yamltree.List && i >= 0 && i < len(v.Items) {
-			next = v.Items[i]
-		}
-		if next == nil {
-			return v
-		}
-		v = next
+	steps := strings.Split(strings.ReplaceAll(field, `\.`, "\x00"), ".")
+	for i, step := range steps {
+		steps[i] = strings.ReplaceAll(step, "\x00", ".")
 	}
+	v, _, _ = v.Follow(steps)
 	return v
 }
 

@@ -100,14 +100,9 @@ func (k *kustomization) decode(p *yamltree.Problems) {
 
 // addProblem adds a problem with a field.
 func (k *kustomization) addProblem(p *yamltree.Problems, field, format string, args ...any) {
-	pos := k.positionOf(field)
-	p.Add(object.Problem{
-		Code:    object.CodeInvalidKustomization,
-		Line:    pos.Line,
-		Column:  pos.Column,
-		Field:   field,
-		Message: fmt.Sprintf(format, args...),
-	})
+	problem := k.positionOf(field).Problem(object.CodeInvalidKustomization, format, args...)
+	problem.Field = field
+	p.Add(problem)
 }
 
 // positionOf returns the position of a field's value.
@@ -122,16 +117,8 @@ func (k *kustomization) positionOf(field string) yamltree.Position {
 // checkLiterals reports the literals of a generator that kustomize would reject. Kustomize's own message would show
 // their values, which may be secret.
 func (k *kustomization) checkLiterals(p *yamltree.Problems, field string) {
-	generators := k.value.Get(field)
-	if generators == nil {
-		return
-	}
-	for i, g := range generators.Items {
-		literals := g.Get("literals")
-		if literals == nil {
-			continue
-		}
-		for j, literal := range literals.Items {
+	for i, g := range yamltree.ListField(k.value, field) {
+		for j, literal := range yamltree.ListField(g, "literals") {
 			if strings.Index(literal.Text, "=") < 1 {
 				k.addProblem(p, fmt.Sprintf("%s[%d].literals[%d]", field, i, j), "must have the form KEY=VALUE")
 			}

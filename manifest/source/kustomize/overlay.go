@@ -119,7 +119,7 @@ func (r *repository) editLayer(l *layer, overlay Overlay) {
 	if len(edited.Keys) == 0 {
 		edited.Set("resources", &yamltree.Value{Type: yamltree.List, Position: edited.Position})
 	}
-	text := appendYAML(nil, edited)
+	text := edited.AppendYAML(nil, isPlainText)
 	id := filetree.ContentID(text)
 	parsed := r.parsed.parse(id, text)
 	if parsed == nil { // it has metadata, and no apiVersion
@@ -190,7 +190,7 @@ func (o *overlayInfo) place(pos yamltree.Position) source.Place {
 // adopt returns a deep copy of a value with foreign positions. A value without a position gets that of the overlay.
 func (o *overlayInfo) adopt(v *yamltree.Value, locate func(yamltree.Position) source.Place) *yamltree.Value {
 	c := withPositions(v, v)
-	visitPositions(c, func(pos *yamltree.Position) {
+	c.VisitPositions(func(pos *yamltree.Position) {
 		var place source.Place
 		if locate != nil && pos.Line > 0 {
 			place = locate(*pos)

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"sort"
-	"strconv"
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -42,8 +41,8 @@ func render(ctx context.Context, unit source.Unit) (*rendered, error) {
 		}
 		doc.Value, doc.File = nil, nil
 		r.documents = append(r.documents, renderedDocument{doc, renderer, len(r.positions) + 1})
-		r.text = append(appendYAML(append(r.text, "---\n"...), v), '\n')
-		visitPositions(v, func(pos *yamltree.Position) { r.positions = append(r.positions, *pos) })
+		r.text = append(v.AppendYAML(append(r.text, "---\n"...), isPlainText), '\n')
+		v.VisitPositions(func(pos *yamltree.Position) { r.positions = append(r.positions, *pos) })
 	})
 	for _, problem := range p.Finish() {
 		path, pos := unit.Locate(yamltree.Position{Line: problem.Line, Column: problem.Column})
@@ -59,7 +58,7 @@ func (r *rendered) parse(p *yamltree.Problems) []*yamltree.Value {
 	documents := yamltree.ParseYAML(r.text, p)
 	number := 0
 	for _, v := range documents {
-		visitPositions(v, func(pos *yamltree.Position) {
+		v.VisitPositions(func(pos *yamltree.Position) {
 			number++
 			*pos = yamltree.Position{Line: number, Column: 1}
 		})
@@ -91,17 +90,6 @@ func (b *build) Template(pos yamltree.Position) string {
 	return ""
 }
 
-// visitPositions calls visit for each value and key, in the order of the text.
-func visitPositions(v *yamltree.Value, visit func(*yamltree.Position)) {
-	visit(&v.Position)
-	for i, item := range v.Items {
-		if v.Type == yamltree.Object {
-			visit(&v.Keys[i].Position)
-		}
-		visitPositions(item, visit)
-	}
-}
-
 // Names and quantities get no quotes. Kustomize would keep them when a patch replaces the value with a number.
 var (
 	plainText = sync.OnceValue(func() *regexp.Regexp {
@@ -110,33 +98,8 @@ var (
 	keyword = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|true|false|null)$`)
 )
 
-// appendYAML appends v on one line. Unlike AppendJSON, it keeps nulls, which patches can refer to, and the keys' order.
-func appendYAML(b []byte, v *yamltree.Value) []byte {
-	brackets := "[]"
-	switch v.Type {
-	case yamltree.Null:
-		return append(b, "null"...)
-	case yamltree.Bool, yamltree.Number:
-		return append(b, v.Text...)
-	case yamltree.String:
-		if plainText().MatchString(v.Text) && !keyword.MatchString(v.Text) {
-			return append(b, v.Text...)
-		}
-		return strconv.AppendQuote(b, v.Text) // YAML has all of Go's escapes
-	case yamltree.Object:
-		brackets = "{}"
-	}
-	b = append(b, brackets[0])
-	for i, item := range v.Items {
-		if i > 0 {
-			b = append(b, ", "...)
-		}
-		if v.Type == yamltree.Object {
-			b = append(strconv.AppendQuote(append(b, "? "...), v.Keys[i].Name), ": "...)
-		}
-		b = appendYAML(b, item)
-	}
-	return append(b, brackets[1])
+func isPlainText(text string) bool {
+	return plainText().MatchString(text) && !keyword.MatchString(text)
 }
 
 // renderInputs renders the units that a build uses. It returns their combined output.

@@ -42,7 +42,7 @@ type operation struct {
 func (o *origins) trace(v *yamltree.Value, from *origin) {
 	b := o.build
 	if from == nil {
-		setPositions(v, yamltree.Position{Line: b.index(b.root.file)<<fileShift | 1, Column: 1})
+		v.MoveTo(yamltree.Position{Line: b.index(b.root.file)<<fileShift | 1, Column: 1})
 		return
 	}
 	t := tracer{from: from, build: b}
@@ -91,17 +91,6 @@ func operationsOf(patch variant) (all []operation) {
 	return all
 }
 
-// setPositions gives a value and everything in it the same position.
-func setPositions(v *yamltree.Value, pos yamltree.Position) {
-	v.Position = pos
-	for i, item := range v.Items {
-		if v.Type == yamltree.Object {
-			v.Keys[i].Position = pos
-		}
-		setPositions(item, pos)
-	}
-}
-
 // assignPositions sets the positions of v and of everything in it, and returns the position of v's key. name is that
 // key; a list item inherits the name of its list. variants holds v as declared in each patch, last patch first, and
 // then in the manifest. parentPos is the position of v's parent.
@@ -110,9 +99,8 @@ func (t *tracer) assignPositions(
 ) (keyPos yamltree.Position) {
 	v.Position, keyPos = t.positionsOf(v, name, variants, parentPos)
 	for i, item := range v.Items {
-		key, itemName := strconv.Itoa(i), name
+		key, itemName := v.Step(i), name
 		if v.Type == yamltree.Object {
-			key = v.Keys[i].Name
 			itemName = key
 		}
 		inner, remaining := descend(v, i, key, variants, operations)
