@@ -22,11 +22,11 @@ func checkAdmission(c *manifest.Compilation) {
 	}
 	declared := make([]admission.Declared, len(c.All))
 	for i, d := range c.All {
-		path, pos := d.Locate(d.Pos)
+		at := d.Place()
 		declared[i] = admission.Declared{
 			Object: d.Object,
-			Path:   path,
-			Line:   pos.Line,
+			Path:   at.Path,
+			Line:   at.Line,
 			Stated: d.Admission.Stated,
 		}
 	}

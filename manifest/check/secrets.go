@@ -31,7 +31,7 @@ func checkEncryption(c *manifest.Compilation) {
 
 // plainSecret returns the problem or note for a Secret with a plain-text value.
 func plainSecret(d decode.Located, finding string) object.Problem {
-	file, _ := d.Locate(d.Facts.PlainValue)
+	file := d.Locate(d.Facts.PlainValue).Path
 	remedy := "run `mainstay secret encrypt " + manifest.Argument(file, "FILE") + "`"
 	switch {
 	case source.IsKustomization(file):
@@ -62,7 +62,7 @@ func referencedKeys(all []decode.Located) map[decode.Identity][]string {
 
 // addKeyAdvice returns a message suffix that says how to add a key to an encrypted Secret, and "" for other objects.
 func addKeyAdvice(d decode.Located) string {
-	if file, _ := d.Locate(d.Pos); d.File.IsEncrypted(file) {
+	if file := d.Place().Path; d.File.IsEncrypted(file) {
 		return ": add it with `mainstay secret edit " + manifest.Argument(file, "FILE") + "`"
 	}
 	return ""

@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"cmp"
 	"encoding/json"
 	"reflect"
 	"regexp"
@@ -56,14 +57,9 @@ var checksumKey = regexp.MustCompile(`(?i)checksum|hash|sha\d`)
 // password. A public one changes with the ciphertext.
 func (c Comparison) HideChecksums(doc source.Document) *yamltree.Value {
 	v := withNamespace(doc.Value, doc.Namespace)
-	id := source.ID{Kind: yamltree.StringOf(v.Get("kind")), Namespace: "default"}
-	if group, _, ok := strings.Cut(yamltree.StringOf(v.Get("apiVersion")), "/"); ok {
-		id.Group = group
-	}
-	id.Name = yamltree.StringOf(v.Get("metadata").Get("name"))
-	if namespace := yamltree.StringOf(v.Get("metadata").Get("namespace")); namespace != "" {
-		id.Namespace = namespace
-	}
+	kind, meta := source.KindOf(v), v.Get("metadata")
+	id := source.ID{Group: kind.Group, Kind: kind.Kind, Name: yamltree.StringOf(meta.Get("name"))}
+	id.Namespace = cmp.Or(yamltree.StringOf(meta.Get("namespace")), "default")
 	var public any
 	if d := c.public[id]; d != nil {
 		public = parseDeclared(d.Declared)
@@ -101,8 +97,7 @@ func (c Comparison) Mark(real *Manifest) (source.Place, bool) {
 	for _, d := range real.deployable() {
 		public := c.public[d.SourceID()]
 		if public == nil && c.hidden == "" {
-			path, pos := Located{Declaration: d}.Locate(d.Pos)
-			return source.Place{Path: path, Position: pos}, false
+			return Located{Declaration: d}.Place(), false
 		}
 		if public == nil {
 			public = identityOnly(d)

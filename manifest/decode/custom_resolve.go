@@ -141,8 +141,7 @@ func (r *CustomResolver) resolveObject(ctx context.Context, d Located) {
 // report adds the problems that the decoder has found in a custom object, and its schema violations.
 func (r *CustomResolver) report(d Located, decodeProblems []object.Problem, result *schemaResult) {
 	for _, p := range decodeProblems {
-		r.Problems = append(r.Problems,
-			d.ProblemAt(p.Code, yamltree.Position{Line: p.Line, Column: p.Column}, p.Field, "%s", p.Message))
+		r.Problems = append(r.Problems, d.ProblemAt(p.Code, yamltree.PositionOf(p), p.Field, "%s", p.Message))
 	}
 	for _, err := range result.errs {
 		r.Problems = append(r.Problems, d.schemaProblem(err))

@@ -66,13 +66,13 @@ type Object struct {
 // field, it returns the location of the innermost enclosing object. Line and column count from 1. path may differ from
 // o.Path, because a patch may set the field.
 func (o *Object) Position(field string) (path string, line, column int) {
-	pos := o.positionOf(field)
-	if o.File.Renderer != nil {
-		path, pos = o.File.Renderer.Locate(pos)
-		return path, pos.Line, pos.Column
-	}
-	// in a large file, o.Pos counts from the beginning of a part
-	return o.Path, pos.Line + o.Line - o.Pos.Line, pos.Column
+	at := o.AsLocated().FieldPlace(field)
+	return at.Path, at.Line, at.Column
+}
+
+// AsLocated is the reverse of Located.AsObject. In a large file, o.Pos counts from the beginning of a part.
+func (o *Object) AsLocated() Located {
+	return Located{Declaration: o.Declaration, Path: o.Path, LinesBefore: o.Line - o.Pos.Line}
 }
 
 // positionOf returns the position of a field in the declaration's own text, which it may parse again.

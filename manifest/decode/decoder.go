@@ -65,8 +65,7 @@ func (d *Decoder) Decode(doc source.Document) {
 // SOPS file.
 func (d *Decoder) FileManifest(data []byte, file *encrypted.File) *Manifest {
 	yamltree.AddPasteHints(bytes.TrimPrefix(data, yamltree.ByteOrderMark), d.Problems.List)
-	m := d.manifest()
-	m.Size = len(data)
+	m := d.manifest(source.Output{Size: len(data)})
 	if file != nil {
 		m.Encrypted = []source.EncryptedFile{{File: file}}
 	}
@@ -80,14 +79,12 @@ func (d *Decoder) FileManifest(data []byte, file *encrypted.File) *Manifest {
 
 // RenderedManifest returns what was decoded from a unit.
 func (d *Decoder) RenderedManifest(renderer source.Renderer, out source.Output) *Manifest {
-	m := &Manifest{Problems: out.Problems, Unparsed: Unparsed{All: true}}
-	if len(out.Problems) == 0 {
-		m = d.manifest()
-		m.Size, m.Inputs, m.Notes = out.Size, out.Inputs, out.Notes
-		locateProblems(renderer, m.Problems)
+	if len(out.Problems) > 0 {
+		out.Size, out.Inputs, out.Notes = 0, nil, nil
+		return &Manifest{Output: out, Unparsed: Unparsed{All: true}}
 	}
-	m.Encrypted, m.Releases = out.Encrypted, out.Releases
-	m.NeedsKey, m.NeedsPlaintext, m.Hidden = out.NeedsKey, out.NeedsPlaintext, out.Hidden
+	m := d.manifest(out)
+	locateProblems(renderer, m.Problems)
 	return m
 }
 
@@ -95,20 +92,21 @@ func (d *Decoder) RenderedManifest(renderer source.Renderer, out source.Output) 
 func locateProblems(renderer source.Renderer, problems []object.Problem) {
 	for i := range problems {
 		p := &problems[i]
-		rendered := yamltree.Position{Line: p.Line, Column: p.Column}
-		path, pos := renderer.Locate(rendered)
+		rendered := yamltree.PositionOf(*p)
+		at := renderer.Locate(rendered)
 		p.Message += source.RenderedBy(renderer, rendered)
-		p.Path, p.Line = path, pos.Line
+		p.Path, p.Line = at.Path, at.Line
 	}
 }
 
-func (d *Decoder) manifest() *Manifest {
+func (d *Decoder) manifest(out source.Output) *Manifest {
+	out.Problems = d.Problems.Finish()
 	d.unparsed.All = d.unparsed.All || d.Problems.Opaque
 	return &Manifest{
 		Declarations: d.declarations,
 		Hooks:        d.hooks,
 		Rejected:     d.rejected,
-		Problems:     d.Problems.Finish(),
+		Output:       out,
 		Unparsed:     d.unparsed,
 		AliasBytes:   d.Problems.AliasBytes,
 	}

@@ -236,10 +236,10 @@ func plainValueOf(secret *yamltree.Value) yamltree.Position {
 // count, and not what the chart generates or brings along.
 func plainValueOfChart(secret *yamltree.Value, doc source.Document) yamltree.Position {
 	locate := doc.File.Renderer.Locate
-	ownPath, ownPos := locate(doc.Value.Position)
+	own := locate(doc.Value.Position)
 	for _, value := range yamltree.ListField(secret, "data") {
-		path, pos := locate(value.Position)
-		isChart := strings.Contains("/"+path, "/templates/") || path == ownPath && pos.Line == ownPos.Line
+		at := locate(value.Position)
+		isChart := strings.Contains("/"+at.Path, "/templates/") || at.Path == own.Path && at.Line == own.Line
 		if value.Encrypted == nil && value.Text != "" && !isChart {
 			return value.Position
 		}

@@ -52,12 +52,6 @@ func (d Located) Titles() []string {
 	return append(titles, h.Kind+" "+Identity{Name: h.Name}.String())
 }
 
-// Place returns where the object begins.
-func (d Located) Place() source.Place {
-	path, pos := d.Locate(d.Pos)
-	return source.Place{Path: path, Position: pos}
-}
-
 // recordRejected records an object that has problems.
 func (d *Decoder) recordRejected(v *yamltree.Value, firstProblem int) {
 	meta := v.Get("metadata")

@@ -24,12 +24,19 @@ type Located struct {
 
 // Locate returns the file and position of a value in the declaration. If the object was rendered, the value may come
 // from any file of its unit.
-func (d Located) Locate(pos yamltree.Position) (path string, filePos yamltree.Position) {
+func (d Located) Locate(pos yamltree.Position) source.Place {
 	if from := d.File; from != nil && from.Renderer != nil {
 		return from.Renderer.Locate(pos)
 	}
-	return d.Path, yamltree.Position{Line: pos.Line + d.LinesBefore, Column: pos.Column}
+	pos.Line += d.LinesBefore
+	return source.Place{Path: d.Path, Position: pos}
 }
+
+// Place returns where the object begins.
+func (d Located) Place() source.Place { return d.Locate(d.Pos) }
+
+// FieldPlace returns the place of a field, or else that of the innermost enclosing one. It may parse the file again.
+func (d Located) FieldPlace(field string) source.Place { return d.Locate(d.positionOf(field)) }
 
 // ProblemAt returns a problem at a position that was recorded while decoding.
 func (d Located) ProblemAt(
@@ -44,13 +51,11 @@ func (d Located) ProblemAt(
 // Relocate moves a problem from a position in the declaration to the line that a user edits. If a chart has rendered
 // the declaration, the message names the template.
 func (d Located) Relocate(p object.Problem) object.Problem {
-	at := yamltree.Position{Line: p.Line, Column: p.Column}
+	at := yamltree.PositionOf(p)
 	if d.File != nil {
 		p.Message += source.RenderedBy(d.File.Renderer, at)
 	}
-	p.Path, at = d.Locate(at)
-	p.Line, p.Column = at.Line, at.Column
-	return p
+	return d.Locate(at).Move(p)
 }
 
 // Title returns the kind and name, as in "Pod default/web".
@@ -75,8 +80,8 @@ func (l Location) String() string { return fmt.Sprintf("%s:%d", l.Path, l.Line) 
 
 // Location returns where the object begins.
 func (d Located) Location() Location {
-	path, pos := d.Locate(d.Pos)
-	return Location{Path: path, Line: pos.Line, Unverified: d.Unverified}
+	at := d.Place()
+	return Location{Path: at.Path, Line: at.Line, Unverified: d.Unverified}
 }
 
 func isUnverified(arg any) bool {
@@ -99,6 +104,6 @@ func (d Located) RawFieldProblem(code object.ProblemCode, field, format string, 
 
 // AsObject returns the declaration with its file and starting line.
 func (d Located) AsObject() Object {
-	path, pos := d.Locate(d.Pos)
-	return Object{Declaration: d.Declaration, Path: path, Line: pos.Line, Application: d.Application}
+	at := d.Place()
+	return Object{Declaration: d.Declaration, Path: at.Path, Line: at.Line, Application: d.Application}
 }

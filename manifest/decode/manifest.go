@@ -8,26 +8,23 @@ import (
 // Manifest is one decoded file or rendered unit. All loads of the same content share it, so it must not be
 // modified.
 type Manifest struct {
+	source.Output // for a plain file, only Size, Encrypted and Problems without a Path
+
 	Declarations []Declaration
-	Hooks        []Declaration    // the objects that are skipped
-	Chunks       []Chunk          // set instead of Declarations for a large file
-	Problems     []object.Problem // the problems found; for a plain file, their Path is not set
-	Rejected     []Rejected       // the objects that Problems are about
+	Hooks        []Declaration // the objects that are skipped
+	Chunks       []Chunk       // set instead of Declarations for a large file
+	Rejected     []Rejected    // the objects that Problems are about
 	Unparsed     Unparsed
-	Size         int   // bytes of text
 	AliasBytes   int64 // see yamltree.Problems
-
-	Encrypted []source.EncryptedFile // the files that hold the real values of the placeholders
-
-	// Only for a rendered unit:
-	Notes  []source.Note
-	Inputs map[string]int // the sizes of its files, by path
-	// See source.Output for the remaining fields.
-	Releases       []source.Release
-	NeedsKey       *source.Place
-	NeedsPlaintext bool
-	Hidden         string
 }
+
+// Failed returns the manifest of a file or a unit whose objects are unknown.
+func Failed(problems ...object.Problem) *Manifest {
+	return &Manifest{Output: source.Output{Problems: problems}, Unparsed: Unparsed{All: true}}
+}
+
+// Noted returns a manifest that has only notes.
+func Noted(notes ...source.Note) *Manifest { return &Manifest{Output: source.Output{Notes: notes}} }
 
 // Chunk is a document of a large file, which is parsed like a file of its own.
 type Chunk struct {

@@ -49,10 +49,7 @@ func (d Located) SourceObject() *source.Object {
 	if o.MadeOf == nil {
 		o.MadeOf = []string{d.Path}
 	}
-	o.Locate = func(pos yamltree.Position) source.Place {
-		path, pos := d.Locate(pos)
-		return source.Place{Path: path, Position: pos}
-	}
+	o.Locate = d.Locate
 	if d.undecrypted != nil {
 		o.Placeholders = d.undecrypted.placeholders
 	}

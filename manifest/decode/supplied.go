@@ -119,7 +119,7 @@ func decodeSupplied(manifest string) *Declaration {
 
 func locateSupplied(d *Declaration, cause source.Place) Located {
 	located := *d
-	located.File = &source.File{Text: d.File.Text, Parse: d.File.Parse, Renderer: suppliedAt(cause)}
+	located.File = &source.File{Text: d.File.Text, Parse: d.File.Parse, Renderer: suppliedAt{source.Fixed(cause)}}
 	return Located{Declaration: &located}
 }
 
@@ -130,11 +130,7 @@ func (d *Declaration) IsSupplied() bool {
 }
 
 // suppliedAt is the source.Renderer of a supplied object.
-type suppliedAt source.Place
-
-func (s suppliedAt) Locate(yamltree.Position) (string, yamltree.Position) { return s.Path, s.Position }
-func (s suppliedAt) Root() string                                         { return s.Path }
-func (s suppliedAt) IsEncrypted(string) bool                              { return false }
+type suppliedAt struct{ source.Fixed }
 
 // WithMetadataOf returns d with the labels and annotations of another object that it does not have itself.
 func (d *Declaration) WithMetadataOf(other object.Object) *Declaration {

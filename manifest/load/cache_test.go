@@ -7,14 +7,15 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 func TestCacheIsBoundedAndKeepsWhatIsUsed(t *testing.T) {
 	var c manifestCache
 	const size = limits.TreeBytes / 10
-	c.put("hot", &decode.Manifest{Size: size})
+	c.put("hot", &decode.Manifest{Output: source.Output{Size: size}})
 	for i := range 100 {
-		c.put(fmt.Sprint(i), &decode.Manifest{Size: size})
+		c.put(fmt.Sprint(i), &decode.Manifest{Output: source.Output{Size: size}})
 		if c.get("hot") == nil {
 			t.Fatalf("a manifest that is used all the time was forgotten after %d others", i)
 		}

@@ -45,24 +45,13 @@ func (p *pass) implicitCharts(ctx context.Context) (manifests []*decode.Manifest
 			continue
 		}
 		text := fmt.Appendf(nil, chartApplication, name, namespace, path.Join(repository.Subdir(), dir))
-		at := chartRenderer(path.Join(p.prefix, dir, source.ChartFile))
+		at := source.Fixed(source.StartOf(path.Join(p.prefix, dir, source.ChartFile)))
 		d := newDecoder()
 		for _, v := range yamltree.ParseYAML(text, &d.Problems) {
 			file := &source.File{Text: text, Parse: yamltree.ParseYAML, Renderer: at}
-			d.Decode(source.Document{Value: v, File: file, MadeOf: []string{string(at)}})
+			d.Decode(source.Document{Value: v, File: file, MadeOf: []string{at.Path}})
 		}
 		manifests = append(manifests, d.RenderedManifest(at, source.Output{}))
 	}
 	return manifests, nil
 }
-
-// chartRenderer locates everything at the start of a chart's file.
-type chartRenderer string
-
-func (r chartRenderer) Locate(yamltree.Position) (string, yamltree.Position) {
-	return string(r), yamltree.Start()
-}
-
-func (r chartRenderer) Root() string { return string(r) }
-
-func (r chartRenderer) IsEncrypted(string) bool { return false }

@@ -46,7 +46,7 @@ func (l *Loader) decodeFiles(ctx context.Context, tree Tree, files []Entry, used
 }
 
 func chargedAtFile(ctx context.Context, tree Tree, file Entry) context.Context {
-	return chargedAt(ctx, source.Place{Path: path.Join(tree.Prefix(), file.Path), Position: yamltree.Start()})
+	return chargedAt(ctx, source.StartOf(path.Join(tree.Prefix(), file.Path)))
 }
 
 // fileReader reads the manifests of one tree, up to limits.TreeBytes.
@@ -68,8 +68,8 @@ func (r *fileReader) readAll(ctx context.Context, files []Entry, manifests []*de
 		case err != nil:
 			return fmt.Errorf("read %s: %w", path.Join(r.tree.Prefix(), file.Path), err)
 		case r.total > limits.TreeBytes:
-			manifests[i] = unreadableManifest(source.TreeTooLarge+": the remaining files were not read",
-				limits.TreeBytes)
+			manifests[i] = decode.Failed(yamltree.Start().Problem(object.CodeLimitExceeded,
+				source.TreeTooLarge+": the remaining files were not read", limits.TreeBytes))
 			return nil
 		case m != nil:
 			manifests[i] = m
@@ -96,7 +96,8 @@ func (r *fileReader) read(ctx context.Context, file Entry) (m *decode.Manifest, 
 	var tooLarge *filetree.TooLargeError
 	if errors.As(err, &tooLarge) {
 		const text = "is %d bytes; the limit for a file is %d: split it"
-		return unreadableManifest(text, tooLarge.Size, tooLarge.Limit), id, nil, nil
+		problem := yamltree.Start().Problem(object.CodeLimitExceeded, text, tooLarge.Size, tooLarge.Limit)
+		return decode.Failed(problem), id, nil, nil
 	}
 	r.total += len(data)
 	if err == nil && id == "" {
@@ -113,12 +114,6 @@ func (l *Loader) cached(id string) *decode.Manifest {
 		l.reused.Add(1)
 	}
 	return m
-}
-
-// unreadableManifest returns the manifest of a file that was not read because it exceeds a limit.
-func unreadableManifest(format string, args ...any) *decode.Manifest {
-	problem := source.NewProblem(object.CodeLimitExceeded, "", yamltree.Start(), fmt.Sprintf(format, args...))
-	return &decode.Manifest{Problems: []object.Problem{problem}, Unparsed: decode.Unparsed{All: true}}
 }
 
 // decodeFile decodes the content of one file. It never panics: unreadable content is reported as a problem.

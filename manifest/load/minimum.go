@@ -53,7 +53,7 @@ func (f MinimumFlags) Read(ctx context.Context) (m *policy.Minimum, notes []obje
 	if len(problems) == 0 {
 		objects := make([]decode.Located, len(set.Objects))
 		for i, o := range set.Objects {
-			objects[i] = decode.Located{Declaration: o.Declaration, Path: o.Path, LinesBefore: o.Line - o.Pos.Line}
+			objects[i] = o.AsLocated()
 		}
 		problems, _ = policyProblems(m.SetObjects(objects))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/plain"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -23,7 +24,7 @@ func (l *Loader) decodeContent(ctx context.Context, name string, data []byte) *d
 	if err != nil {
 		return nil
 	}
-	m := &decode.Manifest{Chunks: parts, Size: len(data)}
+	m := &decode.Manifest{Chunks: parts, Output: source.Output{Size: len(data)}}
 	if slices.ContainsFunc(parts, needsWholeFile) {
 		m = decodeFile(ctx, name, data)
 	}

@@ -110,7 +110,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	if p.roots, err = p.renderUnits(ctx, source.ID{}, p.rootUnits); err != nil {
 		return nil, err
 	}
-	inputBytes := countInputs(tree, p.listing, p.roots)
+	inputBytes := countInputs(repository, p.listing, p.roots)
 	if p.files, err = l.decodeFiles(ctx, tree, p.listing.Files, inputBytes); err != nil {
 		return nil, err
 	}
@@ -188,40 +188,33 @@ func (e *expansion) addTo(t *manifest.Decoded) {
 		t.Rendered = append(t.Rendered, manifest.Rendered{Manifest: m, Application: app})
 	}
 	if len(e.notes) > 0 {
-		add(nil, &decode.Manifest{Notes: e.notes})
+		add(nil, decode.Noted(e.notes...))
 	}
 	if len(e.problems) > 0 { // it counts as an application that cannot run
 		app := &source.Application{ID: e.object.ID, Object: e.object}
 		t.Applications = append(t.Applications, app)
-		add(app, failedManifest(e.problems))
+		add(app, decode.Failed(e.problems...))
 	}
 	for _, app := range e.applications {
 		t.Applications = append(t.Applications, app.Application)
 		switch {
 		case app.Skipped != nil:
-			note := source.Note{Problem: *app.Skipped, Cause: app.Skipped.Message}
-			add(app.Application, &decode.Manifest{Notes: []source.Note{note}})
+			add(app.Application, decode.Noted(source.NoteOf(*app.Skipped)))
 		case len(app.problems) > 0:
-			add(app.Application, failedManifest(app.problems))
+			add(app.Application, decode.Failed(app.problems...))
 		}
 		if app.Skipped == nil && len(app.Notes) > 0 {
-			add(app.Application, &decode.Manifest{Notes: app.Notes})
+			add(app.Application, decode.Noted(app.Notes...))
 		}
 		if app.Digest != "" {
 			const text = "has values that are encrypted as a whole, so `lint` and `plan` render the chart without " +
 				"them: for exact plans, give each encrypted value its own key and a targetPath"
-			note := source.Note{Problem: app.Object.Problem(object.CodeSkipped, "", text), Cause: text}
-			add(app.Application, &decode.Manifest{Notes: []source.Note{note}})
+			add(app.Application, decode.Noted(source.NoteOf(app.Object.Problem(object.CodeSkipped, "", text))))
 		}
 		for _, unit := range app.units {
 			add(app.Application, unit.Manifest)
 		}
 	}
-}
-
-// failedManifest returns the manifest of a unit whose objects are unknown.
-func failedManifest(problems []object.Problem) *decode.Manifest {
-	return &decode.Manifest{Problems: problems, Unparsed: decode.Unparsed{All: true}}
 }
 
 // listInputs sets the Inputs and UnusedCharts of a listing.

@@ -237,7 +237,7 @@ func (p *pass) decryptUnit(ctx context.Context, id unitID, unit source.Unit) (*d
 	d := p.decryption
 	first, isKnown := d.first[id]
 	if !isKnown {
-		return failedManifest([]object.Problem{secretName(startOf(unit))}), nil
+		return decode.Failed(secretName(source.StartOf(unit.Root()))), nil
 	}
 	// Without a cache key, only a unit below --path is known to have the same inputs: no object can change them.
 	hasSameInputs := first.key == unit.CacheKey() && (first.key != "" || id.app == source.ID{})
@@ -273,11 +273,11 @@ func (p *pass) renderDecrypted(
 	case err != nil || m.HasFailed():
 		return m, err
 	case m.NeedsKey != nil && d.clusterKey == nil:
-		return failedManifest([]object.Problem{noClusterKey(*m.NeedsKey, 0)}), nil
+		return decode.Failed(noClusterKey(*m.NeedsKey, 0)), nil
 	}
 	m = d.fill(m) // even if it has problems, which may be skipped or waived
 	if at, ok := comparison.Mark(m); !ok {
-		return failedManifest(append(m.Problems, secretName(at))), nil
+		return decode.Failed(append(m.Problems, secretName(at))...), nil
 	}
 	return m, nil
 }

@@ -3,7 +3,6 @@ package load
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -26,7 +25,7 @@ func (p *pass) renderUnits(ctx context.Context, app source.ID, units []source.Un
 	errs := make([]error, len(units))
 	inParallel(len(units), cap(p.slots), func(i int) {
 		unit := units[i]
-		ctx := chargedAt(ctx, startOf(unit))
+		ctx := chargedAt(ctx, source.StartOf(unit.Root()))
 		rendered[i] = renderedUnit{root: unit.Root(), key: unit.CacheKey()}
 		if p.decryption != nil {
 			rendered[i].Manifest, errs[i] = p.decryptUnit(ctx, unitID{app, i}, unit)
@@ -74,8 +73,8 @@ func (p *pass) render(
 	defer func() { <-p.slots }()
 	defer func() {
 		if reason := recover(); reason != nil {
-			problem := startOf(unit).Problem(object.CodeInternalError, source.BugMessage, reason)
-			m, err = failedManifest([]object.Problem{problem}), nil
+			problem := source.StartOf(unit.Root()).Problem(object.CodeInternalError, source.BugMessage, reason)
+			m, err = decode.Failed(problem), nil
 		}
 	}()
 	if ctx.Err() != nil {
@@ -96,10 +95,6 @@ func (p *pass) render(
 	return d.RenderedManifest(unit, out), err
 }
 
-func startOf(unit source.Unit) source.Place {
-	return source.Place{Path: unit.Root(), Position: yamltree.Start()}
-}
-
 // withoutDoubtfulProblems turns the problems of a chart with hidden values into notes. These values may solve them.
 func withoutDoubtfulProblems(m *decode.Manifest) *decode.Manifest {
 	if m.Hidden == "" || len(m.Problems) == 0 {
@@ -108,18 +103,16 @@ func withoutDoubtfulProblems(m *decode.Manifest) *decode.Manifest {
 	note := m.Problems[0]
 	note.Code = object.CodeSkipped
 	note.Message += "; the chart also has encrypted values, so it is checked only when the commit is activated"
-	return &decode.Manifest{
-		Unparsed:  decode.Unparsed{All: true},
-		Encrypted: m.Encrypted,
-		Notes:     []source.Note{{Problem: note, Cause: note.Message}},
-		Releases:  m.Releases,
-		Hidden:    m.Hidden,
-	}
+	doubtful := decode.Noted(source.NoteOf(note))
+	doubtful.Unparsed.All = true
+	doubtful.Encrypted, doubtful.Releases = m.Encrypted, m.Releases
+	doubtful.Hidden = m.Hidden
+	return doubtful
 }
 
 // countInputs returns the total size of the files that units use, each counted once. If the total exceeds
 // limits.TreeBytes, it adds a problem to listing and clears listing.Files.
-func countInputs(tree Tree, listing *source.Listing, rendered []renderedUnit) (total int) {
+func countInputs(repository *source.Repository, listing *source.Listing, rendered []renderedUnit) (total int) {
 	sizes := map[string]int{}
 	for _, m := range rendered {
 		maps.Copy(sizes, m.Inputs)
@@ -127,11 +120,9 @@ func countInputs(tree Tree, listing *source.Listing, rendered []renderedUnit) (t
 	for _, input := range listing.Inputs {
 		total += sizes[input.Path]
 		if total > limits.TreeBytes {
-			_, subdir := tree.Whole()
-			name := source.DisplayPath(tree.Prefix(), subdir, input.Path)
-			message := fmt.Sprintf(source.TreeTooLarge, limits.TreeBytes)
-			listing.Problems = append(listing.Problems,
-				source.NewProblem(object.CodeLimitExceeded, name, yamltree.Start(), message))
+			at := source.StartOf(repository.DisplayPath(input.Path))
+			problem := at.Problem(object.CodeLimitExceeded, source.TreeTooLarge, limits.TreeBytes)
+			listing.Problems = append(listing.Problems, problem)
 			listing.Files, listing.Incomplete = nil, true
 			break
 		}

@@ -9,7 +9,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
-	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // Declarations returns the objects in all manifests, including those that are skipped.
@@ -83,7 +82,7 @@ func (in *content) add(m manifest.Rendered, path, treePath string) {
 		in.problems = append(in.problems, p)
 	}
 	for _, r := range m.Rejected {
-		at := source.Place{Path: cmp.Or(path, m.Problems[0].Path), Position: yamltree.Start()}
+		at := source.StartOf(cmp.Or(path, m.Problems[0].Path))
 		in.rejected = append(in.rejected, Rejected{r, m.Application, at})
 	}
 	at := decode.Located{Path: path, TreePath: treePath, Application: m.Application}

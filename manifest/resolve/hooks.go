@@ -6,7 +6,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
-	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // resolveHooks keeps the unused hooks that other objects depend on, such as Secrets, by appending them to c.All. It
@@ -29,7 +28,7 @@ func resolveHooks(c *manifest.Compilation, t manifest.Decoded, hooks []decode.Lo
 			c.Unparsed.Add(usable.ID.Kind, usable.ID.Name) // the note explains why it is missing
 		}
 		skipped.Add(d.Hook.Message, func() object.Problem {
-			note := d.Relocate(source.NewProblem(object.CodeSkipped, "", d.Hook.Pos, d.Hook.Message))
+			note := d.Relocate(d.Hook.Pos.Problem(object.CodeSkipped, "%s", d.Hook.Message))
 			note.Object, note.Field = d.Hook.Title, d.Hook.Field
 			return note
 		})

@@ -1,8 +1,6 @@
 package resolve
 
 import (
-	"fmt"
-
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
@@ -84,12 +82,6 @@ func (c indexer) reportOverlap(first, second decode.Located) bool {
 	c.compared[[2]source.Renderer{a, b}] = true
 	const text = "builds %s, as does %s: " +
 		"select one of the two directories with --path, or give them different namespaces"
-	c.Reject(object.Problem{
-		Code:    object.CodeDuplicateObject,
-		Path:    b.Root(),
-		Line:    1,
-		Column:  1,
-		Message: fmt.Sprintf(text, second.Name(), a.Root()),
-	})
+	c.Reject(source.StartOf(b.Root()).Problem(object.CodeDuplicateObject, text, second.Name(), a.Root()))
 	return true
 }

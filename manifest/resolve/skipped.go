@@ -98,9 +98,8 @@ func (s *skipper) countSkipped(t manifest.Decoded) {
 		if app.Skipped == nil {
 			continue
 		}
-		if c := skip.ByName(app.Skipped.Subject); c != nil && app.Object != nil && app.Object.Value != nil {
-			at := app.Object.Locate(app.Object.Value.Position)
-			s.checkGuard(c, app.ID, app.Object.Value.AppendJSON(nil), at)
+		if c := skip.ByName(app.Skipped.Subject); c != nil {
+			s.checkGuard(c, app.ID, app.Object.Value.AppendJSON(nil), app.Object.Place(""))
 		}
 	}
 	for _, r := range t.Rendered {
@@ -114,7 +113,7 @@ func (s *skipper) countSkipped(t manifest.Decoded) {
 
 // isDeclaredItself reports whether a rule selects the object of a skipped application, which is then counted.
 func isDeclaredItself(app *source.Application, spec object.ClusterSpec) bool {
-	return app != nil && app.Skipped != nil && app.Object != nil && !app.IsProject() &&
+	return app != nil && app.Skipped != nil && !app.IsProject() &&
 		slices.ContainsFunc(spec.Skip, func(rule object.SkipRule) bool { return skip.Matches(rule, app.Object.ID) })
 }
 
@@ -153,7 +152,7 @@ func (s *skipper) findInstalled(all []decode.Located) {
 // mayOmit reports whether a component is skipped at this place. Plain manifests are deployed as they are, except for
 // those of the tool whose applications the tree has. So is a chart that --path itself names.
 func (s *skipper) mayOmit(c *skip.Component, app *source.Application) *skip.Component {
-	isPlain := app == nil || app.Object == nil
+	isPlain := app == nil
 	isOwnChart := !isPlain && app.Object.Owner == nil && slices.Contains(app.Object.MadeOf, s.ownChart)
 	if c == nil || !s.hasApps || isPlain && !c.Tool || isOwnChart || app.IsProject() {
 		return nil

@@ -2,7 +2,6 @@ package resolve
 
 import (
 	"fmt"
-	"path"
 	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -13,7 +12,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
-	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // supplyDefinitions adds a definition for each known kind that the tree uses but does not define, and sets c.Defined.
@@ -59,7 +57,7 @@ func supplyNamespaces(t manifest.Decoded, all []decode.Located, cluster *decode.
 	}
 	for _, app := range t.Applications {
 		if app.CreateNamespace && app.Skipped == nil {
-			supply(app.TargetNamespace, func() source.Place { return placeOf(t, app) })
+			supply(app.TargetNamespace, func() source.Place { return app.Object.Place("") })
 		}
 	}
 	for _, d := range all {
@@ -68,13 +66,6 @@ func supplyNamespaces(t manifest.Decoded, all []decode.Located, cluster *decode.
 		}
 	}
 	return all
-}
-
-func placeOf(t manifest.Decoded, app *source.Application) source.Place {
-	if app.Object == nil || app.Object.Value == nil {
-		return source.Place{Path: path.Join(t.Prefix, source.ClusterFile), Position: yamltree.Start()}
-	}
-	return app.Object.Locate(app.Object.Value.Position)
 }
 
 // supplyIngressClasses adds the classes that spec.ingressClasses lists. They replace those of other controllers.
@@ -108,10 +99,8 @@ func supplyIngressClasses(all []decode.Located, cluster *decode.Located) []decod
 }
 
 // entryPlace returns the place of an entry of a list.
-func entryPlace(d *decode.Located, list string, i int) (at source.Place) {
-	o := d.AsObject()
-	at.Path, at.Line, at.Column = o.Position(fmt.Sprintf("%s[%d]", list, i))
-	return at
+func entryPlace(d *decode.Located, list string, i int) source.Place {
+	return d.FieldPlace(fmt.Sprintf("%s[%d]", list, i))
 }
 
 // withDeclaredNamespaces removes the Namespace of a Compose project if a manifest declares it too. The manifest's gets

@@ -24,10 +24,6 @@ const (
 func Application(app *source.Application, cluster object.ClusterSpec) *object.Problem {
 	note := applicationNote(app, cluster)
 	if note != nil {
-		if app.Object != nil && app.Object.Value != nil {
-			at := app.Object.Locate(app.Object.Value.Position)
-			note.Path, note.Line, note.Column = at.Path, at.Line, at.Column
-		}
 		note.Object = app.ID.String()
 	}
 	return note
@@ -44,9 +40,8 @@ func Project(app *source.Application, cluster object.ClusterSpec) *object.Proble
 func applicationNote(app *source.Application, cluster object.ClusterSpec) *object.Problem {
 	for i, rule := range cluster.Skip {
 		byURL := func(o source.Artifact) bool { return matchesURL(rule, o.URL) }
-		if Matches(rule, app.ID) || app.Object != nil && Matches(rule, app.Object.ID) ||
-			slices.ContainsFunc(app.Artifacts, byURL) {
-			return ruleNote(i, source.Place{})
+		if Matches(rule, app.ID) || Matches(rule, app.Object.ID) || slices.ContainsFunc(app.Artifacts, byURL) {
+			return ruleNote(i, app.Object.Place(""))
 		}
 	}
 	// Directories of this repository beside a known chart may hold the user's own objects.
@@ -61,16 +56,10 @@ func applicationNote(app *source.Application, cluster object.ClusterSpec) *objec
 	if known == nil {
 		return nil
 	}
-	return known.Note(source.Place{})
+	return known.Note(app.Object.Place(""))
 }
 
-// Base returns the note that says why a remote base of a kustomization is skipped, or nil if it is fetched.
-func Base(url string, at source.Place, cluster object.ClusterSpec) *object.Problem {
-	return Origin(source.Artifact{URL: url}, at, cluster)
-}
-
-// Origin is like Base for any part of an application: one of its sources, a dependency of its chart, or an entry of
-// helmCharts.
+// Origin is like Application for a part of one: one of its sources, a dependency of its chart, or a remote base.
 func Origin(o source.Artifact, at source.Place, cluster object.ClusterSpec) *object.Problem {
 	for i, rule := range cluster.Skip {
 		if matchesURL(rule, o.URL) {

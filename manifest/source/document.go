@@ -49,12 +49,19 @@ type EncryptedFile struct {
 // reference to their Renderer, so a Renderer must not keep much in memory.
 type Renderer interface {
 	// Locate maps a position in a rendered document to a source file and a position in that file.
-	Locate(pos yamltree.Position) (path string, filePos yamltree.Position)
+	Locate(pos yamltree.Position) Place
 	// Root returns the path of the file that defines what is rendered, such as a kustomization.
 	Root() string
 	// IsEncrypted reports whether a path that Locate returns is that of a SOPS file.
 	IsEncrypted(path string) bool
 }
+
+// Fixed is a Renderer that locates everything at one place.
+type Fixed Place
+
+func (f Fixed) Locate(yamltree.Position) Place { return Place(f) }
+func (f Fixed) Root() string                   { return f.Path }
+func (f Fixed) IsEncrypted(string) bool        { return false }
 
 // Templater is a Renderer whose documents come from templates.
 type Templater interface {

@@ -2,6 +2,7 @@ package source
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -17,10 +18,17 @@ type Place struct {
 
 // Problem returns a problem at this place.
 func (p Place) Problem(code object.ProblemCode, format string, args ...any) object.Problem {
-	problem := p.Position.Problem(code, format, args...)
-	problem.Path = p.Path
+	return p.Move(p.Position.Problem(code, format, args...))
+}
+
+// Move returns a problem with this place instead of its own.
+func (p Place) Move(problem object.Problem) object.Problem {
+	problem.Path, problem.Line, problem.Column = p.Path, p.Line, p.Column
 	return problem
 }
+
+// StartOf returns the first character of a file.
+func StartOf(path string) Place { return Place{Path: path, Position: yamltree.Start()} }
 
 // Problems is an error that rejects the tree. Any other error means that the tree could not be read.
 type Problems []object.Problem
@@ -83,6 +91,14 @@ type Object struct {
 func (o *Object) Place(field string) Place {
 	_, pos, _ := o.Value.Lookup(field)
 	return o.Locate(pos)
+}
+
+// AtField turns a *PathError into Problems at a field. It returns other errors unchanged.
+func (o *Object) AtField(field string, err error) error {
+	if bad, ok := errors.AsType[*PathError](err); ok {
+		return Problems{o.Problem(object.CodeInvalidReference, field, "%s", bad.Message)}
+	}
+	return err
 }
 
 // Problem returns a problem, or a note, at a field.

@@ -1,9 +1,6 @@
 package source
 
 import (
-	"path"
-	"strings"
-
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -18,17 +15,4 @@ const TreeTooLarge = "with this file, the manifests total more than %d bytes"
 // NewProblem returns a problem at a position in a file.
 func NewProblem(code object.ProblemCode, path string, pos yamltree.Position, message string) object.Problem {
 	return Place{Path: path, Position: pos}.Problem(code, "%s", message)
-}
-
-// DisplayPath returns the path that problems show for a file of the repository. subdir is the path of the loaded tree
-// in the repository, and prefix is the tree's Prefix.
-func DisplayPath(prefix, subdir, name string) string {
-	if subdir == "" {
-		return path.Join(prefix, name)
-	}
-	if rest, ok := strings.CutPrefix(name, subdir+"/"); ok {
-		return path.Join(prefix, rest)
-	}
-	up := strings.Repeat("../", 1+strings.Count(subdir, "/"))
-	return path.Join(prefix, up, name)
 }

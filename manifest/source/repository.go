@@ -46,7 +46,12 @@ func (r *Repository) Fork() *Repository { return &Repository{contents: r.content
 func (r *Repository) Subdir() string { return r.subdir }
 
 // DisplayPath returns the path that problems show for a file.
-func (r *Repository) DisplayPath(name string) string { return DisplayPath(r.prefix, r.subdir, name) }
+func (r *Repository) DisplayPath(name string) string {
+	if rest, ok := strings.CutPrefix(name, r.subdir+"/"); ok || r.subdir == "" {
+		return path.Join(r.prefix, rest)
+	}
+	return path.Join(r.prefix, strings.Repeat("../", 1+strings.Count(r.subdir, "/")), name)
+}
 
 // PathError means that a path does not exist or may not be used. It is a mistake in the repository, so the caller
 // reports it as a problem where the path is written.

@@ -61,7 +61,7 @@ func (r *Report) Unsupported(remedy string, fields ...string) {
 
 // Note adds a note at a field. Notes with the same message share one line, also across objects.
 func (r *Report) Note(code object.ProblemCode, field, message string) {
-	r.Notes = append(r.Notes, Note{Problem: r.Object.Problem(code, field, "%s", message), Cause: message})
+	r.Notes = append(r.Notes, NoteOf(r.Object.Problem(code, field, "%s", message)))
 }
 
 // NoEffect adds a note at the first of the fields that is set, if any; see IsSet.

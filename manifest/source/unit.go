@@ -48,3 +48,6 @@ type Note struct {
 	Problem object.Problem // the note; its Message is "" if this unit found the location to be correct
 	Cause   string         // notes with the same cause are merged
 }
+
+// NoteOf returns a Note whose cause is its message.
+func NoteOf(p object.Problem) Note { return Note{Problem: p, Cause: p.Message} }

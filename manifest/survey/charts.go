@@ -40,7 +40,7 @@ func withCharts(t manifest.Decoded, survey *Survey, rejected []resolve.Rejected)
 // was built, that is the chart's own problems, or else all of them. Otherwise its objects' problems decide.
 func shareOf(chart *source.Application, built *decode.Manifest) *decode.Manifest {
 	if chart.Skipped != nil {
-		return &decode.Manifest{Notes: []source.Note{{Problem: *chart.Skipped}}}
+		return decode.Noted(source.NoteOf(*chart.Skipped))
 	}
 	if built.Count() > 0 {
 		return &decode.Manifest{}
@@ -52,5 +52,5 @@ func shareOf(chart *source.Application, built *decode.Manifest) *decode.Manifest
 	if len(own) == 0 {
 		own = built.Problems
 	}
-	return &decode.Manifest{Problems: own}
+	return decode.Failed(own...)
 }

@@ -146,8 +146,7 @@ func Of(t manifest.Decoded, resolved *resolve.Result, problems []object.Problem,
 	}
 	for _, v := range s.Applications {
 		s.byTitle[v.ID.String()] = v
-		if v.Object != nil && s.Of(v.Object.Owner) != nil {
-			parent := s.Of(v.Object.Owner)
+		if parent := s.Of(v.Object.Owner); parent != nil {
 			parent.children = append(parent.children, v)
 		}
 	}

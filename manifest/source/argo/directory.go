@@ -80,7 +80,9 @@ type fileUnit struct {
 // fileRenderer is the part of a fileUnit that decoded objects keep.
 type fileRenderer struct{ name string }
 
-func (r *fileRenderer) Locate(pos yamltree.Position) (string, yamltree.Position) { return r.name, pos }
+func (r *fileRenderer) Locate(pos yamltree.Position) source.Place {
+	return source.Place{Path: r.name, Position: pos}
+}
 
 func (r *fileRenderer) Root() string { return r.name }
 
@@ -116,10 +118,7 @@ func (u *fileUnit) Render(_ context.Context, p *yamltree.Problems, emit func(sou
 // valueUnit is one object that is made from the fields of an Application.
 type valueUnit struct{ source.Fragment }
 
-func (u valueUnit) Locate(pos yamltree.Position) (string, yamltree.Position) {
-	at := u.Fragment.Locate(pos)
-	return at.Path, at.Position
-}
+func (u valueUnit) Locate(pos yamltree.Position) source.Place { return u.Fragment.Locate(pos) }
 
 func (u valueUnit) Root() string { return u.Fragment.Locate(u.Value.Position).Path }
 

@@ -54,7 +54,7 @@ func (g *generation) git(ctx context.Context, r *source.Report, spec *gitSpec) (
 		sets, err = g.files(ctx, repository, spec)
 	}
 	if err != nil {
-		return nil, atField(r.Object, "generator.git", err)
+		return nil, r.Object.AtField("generator.git", err)
 	}
 	return g.withValues(ctx, sets, spec.Values)
 }
@@ -154,7 +154,7 @@ func (g *generation) files(
 		}
 		elements, ok := g.parseElements(text)
 		if !ok {
-			at := source.Place{Path: repository.DisplayPath(file.Path), Position: yamltree.Start()}
+			at := source.StartOf(repository.DisplayPath(file.Path))
 			const text = "must hold an object or a list of objects, since %s reads its parameters from it"
 			return nil, source.Problems{at.Problem(object.CodeInvalidValue, text, g.object.ID)}
 		}

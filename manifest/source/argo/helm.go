@@ -78,7 +78,7 @@ func (b *builder) release(ctx context.Context, src sourceSpec, chart helm.Chart)
 		values := helm.Values{Fragment: b.fragmentAt(at), Optional: spec.IgnoreMissingValueFiles}
 		var err error
 		if values.Repository, values.File, err = b.locateFile(ctx, chart, b.substitute(src, name)); err != nil {
-			return nil, atField(b.object, at, err)
+			return nil, b.object.AtField(at, err)
 		}
 		release.Values = append(release.Values, values)
 	}
@@ -93,7 +93,7 @@ func (b *builder) release(ctx context.Context, src sourceSpec, chart helm.Chart)
 		at := fmt.Sprintf("%s.fileParameters[%d].path", field, i)
 		text, err := b.readFile(ctx, chart, p.Path)
 		if err != nil {
-			return nil, atField(b.object, at, err)
+			return nil, b.object.AtField(at, err)
 		}
 		release.Values = append(release.Values,
 			helm.Values{Fragment: b.fragmentAt(at), Set: p.Name, Text: text, Literal: true})
@@ -134,7 +134,7 @@ func (b *builder) addInlineValues(release *helm.Release, spec *helmSpec, field s
 // fragmentAt returns a Fragment without a value, in which every position is that of a field.
 func (b *builder) fragmentAt(field string) source.Fragment {
 	fragment, at := b.object.With(nil), b.object.Place(field)
-	fragment.Locate = func(yamltree.Position) source.Place { return at }
+	fragment.Locate = source.Fixed(at).Locate
 	return fragment
 }
 

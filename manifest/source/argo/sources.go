@@ -2,7 +2,6 @@ package argo
 
 import (
 	"context"
-	"errors"
 	"path"
 	"reflect"
 	"regexp"
@@ -136,7 +135,7 @@ func (b *builder) unitsOf(ctx context.Context, src sourceSpec) ([]source.Unit, e
 		return nil, nil
 	}
 	if note := skip.Origin(b.originOf(src), b.object.Place(src.field), b.scope.Cluster); note != nil {
-		b.report.Notes = append(b.report.Notes, source.Note{Problem: *note, Cause: note.Message})
+		b.report.Notes = append(b.report.Notes, source.NoteOf(*note))
 		return nil, nil
 	}
 	if src.Chart != "" {
@@ -147,7 +146,7 @@ func (b *builder) unitsOf(ctx context.Context, src sourceSpec) ([]source.Unit, e
 		return nil, err
 	}
 	units, err := b.directoryUnits(ctx, src, repository)
-	return units, atField(b.object, src.field+".path", err)
+	return units, b.object.AtField(src.field+".path", err)
 }
 
 // directoryUnits returns the units of a source's directory. It detects the tool as Argo CD does.
@@ -201,12 +200,4 @@ var helmPlugin = regexp.MustCompile(`^kustomized?(-(build|with|enabled?|helm|plu
 
 func onlyEnablesHelm(plugin *yamltree.Value) bool {
 	return len(plugin.Keys) == 1 && helmPlugin.MatchString(yamltree.StringOf(plugin.Get("name")))
-}
-
-// atField turns a *source.PathError into a problem at a field. It returns other errors unchanged.
-func atField(o *source.Object, field string, err error) error {
-	if bad, ok := errors.AsType[*source.PathError](err); ok {
-		return source.Problems{o.Problem(object.CodeInvalidReference, field, "%s", bad.Message)}
-	}
-	return err
 }

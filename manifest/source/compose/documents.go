@@ -55,10 +55,7 @@ func (o *Origins) addSettings(p *project.Project) {
 }
 
 // Locate implements source.Renderer.
-func (o *Origins) Locate(pos yamltree.Position) (string, yamltree.Position) {
-	place := o.at(pos).place
-	return place.Path, place.Position
-}
+func (o *Origins) Locate(pos yamltree.Position) source.Place { return o.at(pos).place }
 
 // Root implements source.Renderer.
 func (o *Origins) Root() string { return o.root }

@@ -12,7 +12,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm"
-	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // chartSpec is the spec of a HelmChart, or of the chart in a HelmRelease.
@@ -169,13 +168,13 @@ func directoryChart(in input, r *source.Report, field string, spec chartSpec) ch
 			dir, err = a.onlyChart(ctx, dir)
 		}
 		if err != nil {
-			return pathProblem(err, r.Object, field)
+			return r.Object.AtField(field, err)
 		}
 		release.Chart = helm.Chart{Repository: a.Repository, Path: dir.Path}
 		var layers []helm.Values
 		for _, name := range spec.ValuesFiles {
 			if name, err = source.Join(a.root, name); err != nil {
-				return pathProblem(err, r.Object, field)
+				return r.Object.AtField(field, err)
 			}
 			if inChart, ok := strings.CutPrefix(name, dir.Path+"/"); layers == nil && (ok || dir.Path == "") {
 				release.ValuesFiles = append(release.ValuesFiles, inChart)
@@ -183,7 +182,7 @@ func directoryChart(in input, r *source.Report, field string, spec chartSpec) ch
 			}
 			layer := helm.Values{File: name, Repository: a.Repository, Optional: spec.IgnoreMissingValuesFiles}
 			place := r.Object.Place(strings.TrimSuffix(field, "chart") + "valuesFiles")
-			layer.Locate = func(yamltree.Position) source.Place { return place }
+			layer.Locate = source.Fixed(place).Locate
 			layers = append(layers, layer)
 		}
 		release.IgnoreMissingFiles = spec.IgnoreMissingValuesFiles

@@ -5,7 +5,6 @@ package flux
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -146,14 +145,6 @@ func undeclared(r *source.Report, field string, id source.ID, advice string) {
 	p := r.Object.Problem(object.CodeUndeclaredReference, field, "%s %s", id, advice)
 	p.Subject = id.String()
 	r.Problems = append(r.Problems, p)
-}
-
-// pathProblem converts a *source.PathError into a problem at a field. It returns other errors unchanged.
-func pathProblem(err error, o *source.Object, field string) error {
-	if bad, ok := errors.AsType[*source.PathError](err); ok {
-		return source.Problems{o.Problem(object.CodeInvalidReference, field, "%s", bad.Message)}
-	}
-	return err
 }
 
 // textAt returns the text of a field, or "".

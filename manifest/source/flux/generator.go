@@ -110,7 +110,7 @@ func assemble(ctx context.Context, scope *source.Scope, o *source.Object, steps 
 	files := map[string]copied{}
 	for _, step := range steps {
 		if err := step.run(ctx, files); err != nil {
-			return artifact{}, pathProblem(err, o, step.field)
+			return artifact{}, o.AtField(step.field, err)
 		}
 	}
 	if a, ok := inPlace(files); ok {

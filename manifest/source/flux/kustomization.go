@@ -106,7 +106,7 @@ func (e *expansion) kustomization(ctx context.Context) buildFunc {
 		}
 		unit, err := e.overlay(ctx, a, spec)
 		if unit == nil || err != nil {
-			return nil, pathProblem(err, r.Object, "spec.path")
+			return nil, r.Object.AtField("spec.path", err)
 		}
 		return spec.CommonMetadata.apply(variables.apply(unit, e.scope)), nil
 	}
@@ -164,7 +164,7 @@ func (e *expansion) filterComponents(ctx context.Context, overlay kustomize.Over
 			continue
 		}
 		if err != nil {
-			return pathProblem(err, e.app.Object, fmt.Sprintf("spec.components[%d]", i))
+			return e.app.Object.AtField(fmt.Sprintf("spec.components[%d]", i), err)
 		}
 		existing.Items = append(existing.Items, component)
 	}

@@ -257,6 +257,5 @@ func parseValue(text string, pos yamltree.Position) *yamltree.Value {
 }
 
 func (s *substitution) fail(code object.ProblemCode, pos yamltree.Position, message string) {
-	name, pos := s.file.Renderer.Locate(pos)
-	s.problems = append(s.problems, source.NewProblem(code, name, pos, message))
+	s.problems = append(s.problems, s.file.Renderer.Locate(pos).Problem(code, "%s", message))
 }

@@ -117,8 +117,7 @@ func entry(o *source.Object, key string) source.Fragment {
 
 func setLayer(o *source.Object, key string, ref valuesReference) helm.Values {
 	layer := helm.Values{Fragment: entry(o, key), Set: ref.TargetPath, Text: o.Data[key], Literal: ref.Literal}
-	locate := layer.Locate
-	layer.Locate = func(yamltree.Position) source.Place { return locate(yamltree.Start()) }
+	layer.Locate = source.Fixed(layer.Locate(yamltree.Start())).Locate
 	for _, quote := range []string{`'`, `"`} {
 		if !ref.Literal && strings.HasPrefix(layer.Text, quote) && strings.HasSuffix(layer.Text, quote) {
 			layer.Text, layer.AsString = strings.Trim(layer.Text, `'"`), true
@@ -139,9 +138,8 @@ func parseLayer(r *source.Report, o *source.Object, key string) []helm.Values {
 		p.Addf(object.CodeInvalidValue, documents[0].Position,
 			"must hold an object of values: to set a single value, add targetPath to valuesFrom")
 	}
-	for _, found := range p.List {
-		place := f.Locate(yamltree.Position{Line: found.Line, Column: found.Column})
-		problem := place.Problem(found.Code, "%s", found.Message)
+	for _, problem := range p.List {
+		problem = f.Locate(yamltree.PositionOf(problem)).Move(problem)
 		problem.Object = o.ID.String()
 		r.Problems = append(r.Problems, problem)
 	}

@@ -75,7 +75,7 @@ func (u *unit) omit(d dependency) bool {
 	note := skip.Origin(source.Artifact{URL: d.repository, Chart: d.name}, d.at, u.scope.Cluster)
 	if note != nil {
 		u.omitted = append(u.omitted, d.name)
-		u.notes = append(u.notes, source.Note{Problem: *note, Cause: note.Message})
+		u.notes = append(u.notes, source.NoteOf(*note))
 	}
 	return note != nil
 }

@@ -172,7 +172,8 @@ spec:
 	locate := func(f *fixture, field string) string {
 		file := f.render(t).documents[1].File
 		_, rendered, _ := file.Documents()[0].Lookup(field)
-		path, pos := file.Renderer.Locate(rendered)
+		at := file.Renderer.Locate(rendered)
+		path, pos := at.Path, at.Position
 		return fmt.Sprint(path, ":", pos.Line, source.RenderedBy(file.Renderer, rendered))
 	}
 	for field, want := range map[string]string{
@@ -201,7 +202,7 @@ func TestMovedReleaseIsNotRenderedAgain(t *testing.T) {
 	first := withTemplate("moved: {{ .Values.a }}", "a: 1").render(t)
 	before := charts.Renders()
 	d := withTemplate("moved: {{ .Values.a }}", "\n\na: 1").render(t).documents[0]
-	if _, pos := d.File.Renderer.Locate(d.Value.Get("moved").Position); pos.Line != 3 || charts.Renders() != before {
+	if pos := d.File.Renderer.Locate(d.Value.Get("moved").Position); pos.Line != 3 || charts.Renders() != before {
 		t.Errorf("line %d after %d renderings", pos.Line, charts.Renders()-before)
 	}
 	runtime.KeepAlive(first)

@@ -32,19 +32,14 @@ func (r *rendering) Root() string { return r.at.Path }
 // IsEncrypted implements source.Renderer.
 func (r *rendering) IsEncrypted(path string) bool { return slices.Contains(r.sopsFiles, path) }
 
-// Locate returns the value in Git, or else the line of a template in Git, or else the release.
-func (r *rendering) Locate(pos yamltree.Position) (string, yamltree.Position) {
-	place := r.place(pos.Line)
-	return place.Path, place.Position
-}
-
 func (r *rendering) unpack(line int) (document int, origin job.Position, ok bool) {
 	document = line>>documentShift - 1
 	return document, job.Position(line), document >= 0 && document < len(r.templates)
 }
 
-func (r *rendering) place(line int) source.Place {
-	switch document, origin, ok := r.unpack(line); {
+// Locate returns the value in Git, or else the line of a template in Git, or else the release.
+func (r *rendering) Locate(pos yamltree.Position) source.Place {
+	switch document, origin, ok := r.unpack(pos.Line); {
 	case ok && origin < 0:
 		return cmp.Or(r.values[-origin-1], r.at)
 	case ok && r.templates[document] != "":
@@ -72,7 +67,7 @@ func (r *rendering) parser(document int) func([]byte, *yamltree.Problems) []*yam
 		origins := r.response.Documents[document].Origins
 		position := func(origin job.Position) yamltree.Position {
 			line := (document+1)<<documentShift | int(uint32(origin))
-			return yamltree.Position{Line: line, Column: r.place(line).Column}
+			return yamltree.Position{Line: line, Column: r.Locate(yamltree.Position{Line: line}).Column}
 		}
 		var found yamltree.Problems
 		values := yamltree.ParseJSON(text, &found)
@@ -150,7 +145,7 @@ func (l locator) inFile(file input, value job.ValuePath) source.Place {
 		documents = yamltree.ParseYAML(l.texts[value.Layer], new(yamltree.Problems))
 		l.parsed[value.Layer] = documents
 	}
-	place, deepest := source.Place{Path: file.displayPath(), Position: yamltree.Start()}, 0
+	place, deepest := source.StartOf(file.displayPath()), 0
 	for _, document := range documents {
 		if _, pos, depth := document.Follow(value.Path); depth >= deepest {
 			place.Position, deepest = pos, depth

@@ -20,7 +20,7 @@ type layer struct {
 // findLayers sets u.layers. It reads no values file.
 func (u *unit) findLayers(ctx context.Context) error {
 	r := u.release
-	atRelease := source.Fragment{Locate: func(yamltree.Position) source.Place { return r.At }}
+	atRelease := source.Fragment{Locate: source.Fixed(r.At).Locate}
 	for _, name := range r.ValuesFiles {
 		values := Values{Fragment: atRelease, File: name, Optional: r.IgnoreMissingFiles}
 		if err := u.addFile(ctx, values, job.Layer{Defaults: true}); err != nil {

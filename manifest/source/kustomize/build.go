@@ -1,7 +1,6 @@
 package kustomize
 
 import (
-	"fmt"
 	"sync"
 	"time"
 	"weak"
@@ -42,16 +41,16 @@ type build struct {
 const fileShift = 40
 
 // Locate unpacks the position of a value in a built object into a file and a position in that file.
-func (b *build) Locate(pos yamltree.Position) (path string, filePos yamltree.Position) {
+func (b *build) Locate(pos yamltree.Position) source.Place {
 	file := pos.Line >> fileShift
 	pos.Line &= 1<<fileShift - 1
-	place := source.Place{Path: b.displayPaths[file], Position: pos}
 	if file == 0 {
-		place = b.root.place(pos)
-	} else if r := b.rendered[file]; r != nil {
-		place = r.place(pos)
+		return b.root.place(pos)
 	}
-	return place.Path, place.Position
+	if r := b.rendered[file]; r != nil {
+		return r.documentAt(pos).renderer.Locate(r.positions[pos.Line-1])
+	}
+	return source.Place{Path: b.displayPaths[file], Position: pos}
 }
 
 func (b *build) index(file string) int { return b.indexes[file] }
@@ -66,7 +65,7 @@ func (b *build) documents(file string) []*yamltree.Value {
 
 // addProblem adds a problem with a file.
 func (b *build) addProblem(code object.ProblemCode, file string, pos yamltree.Position, format string, args ...any) {
-	b.problems = append(b.problems, b.problemAt(code, b.index(file), pos, fmt.Sprintf(format, args...)))
+	b.problems = append(b.problems, b.Locate(variant{file: b.index(file)}.at(pos)).Problem(code, format, args...))
 }
 
 // Root returns the path of the outermost kustomization file.
@@ -106,7 +105,7 @@ func (b *build) parseInputs() (kept []*parsedInput) {
 		}
 		b.usePlaceholders(i, parsed)
 		if use.As == library.Resource && use.Field != "" {
-			b.checkObjects(i, parsed.documents)
+			b.checkObjects(use.file.Path, parsed.documents)
 		}
 	}
 	b.checkRoles()
@@ -114,7 +113,7 @@ func (b *build) parseInputs() (kept []*parsedInput) {
 }
 
 // checkObjects reports documents that kustomize would reject because they are not objects or have no name.
-func (b *build) checkObjects(file int, documents []*yamltree.Value) {
+func (b *build) checkObjects(file string, documents []*yamltree.Value) {
 	for _, v := range documents {
 		kind, name := yamltree.StringOf(v.Get("kind")), yamltree.StringOf(v.Get("metadata").Get("name"))
 		_, isList := source.ListKind(v)
@@ -122,10 +121,9 @@ func (b *build) checkObjects(file int, documents []*yamltree.Value) {
 		case v.Type != yamltree.Object || kind == "":
 			const text = "has no kind: files listed in resources must contain Kubernetes objects; " +
 				"use a generator or a patch for other content"
-			b.problems = append(b.problems, b.problemAt(object.CodeInvalidManifest, file, v.Position, text))
+			b.addProblem(object.CodeInvalidManifest, file, v.Position, text)
 		case name == "" && !isList:
-			b.problems = append(b.problems,
-				b.problemAt(object.CodeInvalidManifest, file, v.Position, "has no metadata.name"))
+			b.addProblem(object.CodeInvalidManifest, file, v.Position, "has no metadata.name")
 		}
 	}
 }

@@ -151,8 +151,7 @@ func (r *repository) chartValues(ctx context.Context, l *layer, chart library.Ch
 
 // fileFragment returns the Fragment of a values file that a field names.
 func (l *layer) fileFragment(field string) source.Fragment {
-	at := l.placeOf(field)
-	return source.Fragment{Locate: func(yamltree.Position) source.Place { return at }}
+	return source.Fragment{Locate: source.Fixed(l.placeOf(field)).Locate}
 }
 
 // valuesFile returns a values file: one at an address, one in the chart, or one beside the kustomization.

@@ -100,9 +100,8 @@ func (b *build) explainFailure(origins *origins, err error) {
 }
 
 func (b *build) addProblemAt(v variant, format string, args ...any) {
-	path, at := b.Locate(v.at(v.v.Position))
-	b.problems = append(b.problems,
-		source.NewProblem(object.CodeInvalidKustomization, path, at, fmt.Sprintf(format, args...)))
+	at := b.Locate(v.at(v.v.Position))
+	b.problems = append(b.problems, at.Problem(object.CodeInvalidKustomization, format, args...))
 }
 
 // errorPathPattern captures the directory that kustomize was building from an error message.

@@ -28,7 +28,7 @@ func (b *build) findings(origins *origins) (all []source.Note) {
 			}
 		}
 		for _, note := range l.notes {
-			all = append(all, source.Note{Problem: note, Cause: note.Message})
+			all = append(all, source.NoteOf(note))
 		}
 		if l.HelmGlobals != nil && l.HelmGlobals.ConfigHome != "" {
 			const message = "has no effect, because Helm's configuration and credentials are not read: remove it"

@@ -97,7 +97,8 @@ func (r result) check(t *testing.T, want map[string]string) {
 		for key := range want {
 			field, ok := strings.CutPrefix(key, v.Get("metadata").Get("name").Text+" ")
 			if value, _, found := v.Lookup(field); ok && found {
-				path, pos := doc.File.Renderer.Locate(value.Position)
+				at := doc.File.Renderer.Locate(value.Position)
+				path, pos := at.Path, at.Position
 				got[key] = fmt.Sprintf("%s %s:%d:%d", value.AppendJSON(nil), path, pos.Line, pos.Column)
 			}
 		}
@@ -205,7 +206,9 @@ func (u *textUnit) IsEncrypted(string) bool    { return false }
 func (u *textUnit) CacheKey() string           { return u.text }
 func (u *textUnit) Read(context.Context) error { return nil }
 
-func (u *textUnit) Locate(pos yamltree.Position) (string, yamltree.Position) { return u.Root(), pos }
+func (u *textUnit) Locate(pos yamltree.Position) source.Place {
+	return source.Place{Path: u.Root(), Position: pos}
+}
 
 func (u *textUnit) Render(_ context.Context, p *yamltree.Problems, emit func(source.Document)) (source.Output, error) {
 	for _, v := range yamltree.ParseYAML([]byte(u.text), p) {

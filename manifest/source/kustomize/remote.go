@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
 )
 
@@ -35,7 +36,8 @@ func (r *repository) resolveRemote(ctx context.Context, l *layer, use library.Us
 		return nil
 	}
 	at := l.placeOf(use.Field)
-	if note := skip.Base(use.Path, at, r.scope.Cluster); note != nil && use.As != library.Data {
+	note := skip.Origin(source.Artifact{URL: use.Path}, at, r.scope.Cluster)
+	if note != nil && use.As != library.Data {
 		l.notes = append(l.notes, *note)
 		l.redirect(use, nil)
 		return nil

@@ -8,7 +8,6 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -45,9 +44,7 @@ func render(ctx context.Context, unit source.Unit) (*rendered, error) {
 		v.VisitPositions(func(pos *yamltree.Position) { r.positions = append(r.positions, *pos) })
 	})
 	for _, problem := range p.Finish() {
-		path, pos := unit.Locate(yamltree.Position{Line: problem.Line, Column: problem.Column})
-		problem.Path, problem.Line, problem.Column = path, pos.Line, pos.Column
-		out.Problems = append(out.Problems, problem)
+		out.Problems = append(out.Problems, unit.Locate(yamltree.PositionOf(problem)).Move(problem))
 	}
 	r.output = out
 	return r, err
@@ -70,11 +67,6 @@ func (r *rendered) parse(p *yamltree.Problems) []*yamltree.Value {
 func (r *rendered) documentAt(pos yamltree.Position) *renderedDocument {
 	next := sort.Search(len(r.documents), func(i int) bool { return r.documents[i].first > pos.Line })
 	return &r.documents[next-1]
-}
-
-func (r *rendered) place(pos yamltree.Position) source.Place {
-	path, filePos := r.documentAt(pos).renderer.Locate(r.positions[pos.Line-1])
-	return source.Place{Path: path, Position: filePos}
 }
 
 // Template implements source.Templater.
@@ -147,10 +139,4 @@ func (o *origins) document(from *origin) source.Document {
 	own := slices.DeleteFunc(o.files(from), func(name string) bool { return slices.Contains(doc.MadeOf, name) })
 	doc.MadeOf, doc.Placeholders = slices.Concat(own, doc.MadeOf), o.build.placeholders
 	return doc
-}
-
-// problemAt returns a problem at a position in one of the build's files.
-func (b *build) problemAt(code object.ProblemCode, file int, pos yamltree.Position, message string) object.Problem {
-	path, filePos := b.Locate(variant{file: file}.at(pos))
-	return source.NewProblem(code, path, filePos, message)
 }
