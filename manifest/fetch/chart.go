@@ -46,15 +46,8 @@ type sharedIndex struct {
 
 func (c *Client) index(ctx context.Context, s *session) (*index, error) {
 	key := fmt.Sprint(strings.TrimSuffix(s.URL, "/"), s.Input().Secrets)
-	c.mu.Lock()
-	if c.indexes == nil {
-		c.indexes = map[string]*sharedIndex{}
-	}
-	if c.indexes[key] == nil {
-		c.indexes[key] = &sharedIndex{}
-	}
-	shared := c.indexes[key]
-	c.mu.Unlock()
+	stored, _ := c.indexes.LoadOrStore(key, &sharedIndex{})
+	shared := stored.(*sharedIndex)
 
 	shared.mu.Lock()
 	defer shared.mu.Unlock()

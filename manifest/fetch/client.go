@@ -33,8 +33,7 @@ type Client struct {
 	// Rule limits the addresses.
 	Rule netguard.Rule
 
-	mu      sync.Mutex
-	indexes map[string]*sharedIndex // by URL and Secrets; guarded by mu
+	indexes sync.Map // a *sharedIndex by URL and Secrets
 }
 
 // HostError means that a host is down or has not delivered yet. A later attempt may succeed.

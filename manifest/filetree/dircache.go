@@ -1,39 +1,21 @@
 package filetree
 
 import (
-	"sync"
-
+	"github.com/mainstay-cluster/mainstay/manifest/cache"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 )
 
 // DirCache caches the entries of directories by content and path, so that unchanged ones are not read again.
-type DirCache struct {
-	mu      sync.Mutex
-	lists   map[dirKey][]Entry // guarded by mu
-	entries int                // the total number of entries in lists
-}
+type DirCache struct{ lists cache.Map[dirKey, []Entry] }
 
 type dirKey struct{ id, path string }
 
 // Get returns the cached entries of a directory.
-func (c *DirCache) Get(dir Entry) ([]Entry, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	entries, ok := c.lists[dirKey{dir.ID, dir.Path}]
-	return entries, ok
-}
+func (c *DirCache) Get(dir Entry) ([]Entry, bool) { return c.lists.Get(dirKey{dir.ID, dir.Path}) }
 
-// Put stores a directory's entries. It first clears the cache if the cache has grown to five times the largest allowed
-// tree. A walk refills the cache in milliseconds.
+// Put stores a directory's entries. The cache holds up to five times the largest allowed tree.
 func (c *DirCache) Put(dir Entry, entries []Entry) {
-	if dir.ID == "" {
-		return
+	if dir.ID != "" {
+		c.lists.Put(dirKey{dir.ID, dir.Path}, entries, len(entries)+1, 5*limits.Entries/2)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.entries += len(entries) + 1
-	if c.lists == nil || c.entries > 5*limits.Entries {
-		c.lists, c.entries = make(map[dirKey][]Entry), len(entries)+1
-	}
-	c.lists[dirKey{dir.ID, dir.Path}] = entries
 }

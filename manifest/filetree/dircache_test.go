@@ -12,8 +12,8 @@ func TestDirCacheIsBounded(t *testing.T) {
 	for i := range 100 {
 		c.Put(Entry{ID: "x", Path: fmt.Sprint(i)}, make([]Entry, limits.Entries/4))
 	}
-	if n := len(c.lists); n == 0 || n > 20 {
-		t.Errorf("%d lists of a quarter of a tree are kept", n)
+	if _, ok := c.Get(Entry{ID: "x", Path: "79"}); ok {
+		t.Error("more than 20 lists of a quarter of a tree are kept")
 	}
 	if _, ok := c.Get(Entry{ID: "x", Path: "99"}); !ok {
 		t.Error("the newest list is gone")

@@ -20,7 +20,7 @@ func TestCacheIsBoundedAndKeepsWhatIsUsed(t *testing.T) {
 			t.Fatalf("a manifest that is used all the time was forgotten after %d others", i)
 		}
 	}
-	if n := len(c.young) + len(c.old); n > 20 {
+	if n := countKept(&c); n > 20 {
 		t.Errorf("%d manifests are kept, each a tenth of the limit", n)
 	}
 	if c.get("0") != nil {
@@ -38,8 +38,15 @@ func TestCacheEvictsVersionsOfLargeFile(t *testing.T) {
 	for i := range 1000 {
 		c.put(fmt.Sprint(i), &decode.Manifest{Chunks: parts})
 	}
-	listed := uintptr(len(c.young)+len(c.old)) * uintptr(len(parts)) * reflect.TypeFor[decode.Chunk]().Size()
+	kept := countKept(&c)
+	listed := uintptr(kept) * uintptr(len(parts)) * reflect.TypeFor[decode.Chunk]().Size()
 	if listed > 2*maxCacheBytes {
-		t.Errorf("%d versions are kept, whose lists take %d MiB", len(c.young)+len(c.old), listed>>20)
+		t.Errorf("%d versions are kept, whose lists take %d MiB", kept, listed>>20)
 	}
+}
+
+// countKept returns the number of entries. Lookups cannot tell, because they may evict others.
+func countKept(c *manifestCache) int {
+	byID := reflect.ValueOf(&c.byID).Elem()
+	return byID.FieldByName("young").Len() + byID.FieldByName("old").Len()
 }

@@ -3,51 +3,17 @@ package policy
 import (
 	"crypto/sha256"
 	"encoding/binary"
-	"sync"
 
+	"github.com/mainstay-cluster/mainstay/manifest/cache"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 )
 
-// Cache stores the results of admission policies by a digest of their inputs, in two generations. The zero value is
-// ready to use. It is safe for concurrent use.
-type Cache struct {
-	mu         sync.Mutex
-	young, old map[digest][]Violation // guarded by mu
-	size       int                    // the entries and notes in young; guarded by mu
-}
+// Cache stores the results of admission policies by a digest of their inputs.
+type Cache = cache.Map[digest, []Violation]
 
 // maxCacheSize leaves room for the largest tree, with a few notes for each object.
 const maxCacheSize = 4 * limits.Objects
-
-func (c *Cache) get(key digest) ([]Violation, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if remarks, ok := c.young[key]; ok {
-		return remarks, true
-	}
-	remarks, ok := c.old[key]
-	if ok {
-		c.add(key, remarks)
-	}
-	return remarks, ok
-}
-
-func (c *Cache) put(key digest, remarks []Violation) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.add(key, remarks)
-}
-
-// add stores a result. The caller must hold mu.
-func (c *Cache) add(key digest, remarks []Violation) {
-	if c.young == nil || c.size > maxCacheSize {
-		c.old, c.young = c.young, map[digest][]Violation{}
-		c.size = 0
-	}
-	c.young[key] = remarks
-	c.size += 1 + len(remarks)
-}
 
 // cached returns the result of compute, or nothing once the run has stopped. A result that stops the run is not cached,
 // because the limits are cumulative over the life of the process.
@@ -55,11 +21,11 @@ func (r *run) cached(key digest, compute func() []Violation) []Violation {
 	if r.stopped {
 		return nil
 	}
-	remarks, ok := r.Cache.get(key)
+	remarks, ok := r.Cache.Get(key)
 	if !ok {
 		remarks = compute()
 		if !r.stopped {
-			r.Cache.put(key, remarks)
+			r.Cache.Put(key, remarks, 1+len(remarks), maxCacheSize)
 		}
 	}
 	return remarks

@@ -146,11 +146,12 @@ func (l *Lock) open(ctx context.Context, tree filetree.Tree, pin *object.RemoteI
 		return data, err
 	}
 	file := l.files[name]
-	if file.Mode != filetree.ModeFile || pin.Digest == "" || cache.digest(file.ID) != pin.Digest {
+	checked, isKnown := cache.digests.Get(file.ID)
+	if file.Mode != filetree.ModeFile || file.ID == "" || !isKnown || checked != pin.Digest {
 		if _, err := read(ctx); err != nil {
 			return Download{}, err
 		}
-		cache.putDigest(file.ID, pin.Digest)
+		cache.digests.Put(file.ID, pin.Digest, 1, maxInputs)
 	}
 	return Pinned(pin, read), nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/cache"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 )
 
@@ -40,7 +41,7 @@ func (t *archiveTree) List(ctx context.Context, dir filetree.Entry) ([]filetree.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.dirs == nil && t.used == nil {
-		t.dirs = t.cache.listing(t.download.Digest)
+		t.dirs, _ = t.cache.listings.Get(t.download.Digest)
 	}
 	if entries, ok := t.dirs[dir.Path]; ok && t.used == nil {
 		return entries, nil
@@ -107,7 +108,7 @@ func (t *archiveTree) open(ctx context.Context, download Download) error {
 		t.dirs = list(members, func([]byte) string { return "" })
 	} else if t.dirs == nil {
 		t.dirs = list(members, filetree.ContentID)
-		t.cache.putListing(download.Digest, t.dirs, len(members))
+		t.cache.listings.Put(download.Digest, t.dirs, len(members), MaxMembers)
 	}
 	return nil
 }
@@ -154,45 +155,6 @@ func (t *archiveTree) packUsed(ctx context.Context) ([]byte, error) {
 // Cache keeps what later loads would otherwise read and unpack again. It holds no content. The zero value is ready to
 // use.
 type Cache struct {
-	mu       sync.Mutex
-	digests  map[string]string  // of the lock's files, by their IDs; guarded by mu
-	listings map[string]listing // by digest; guarded by mu
-	entries  int                // in both maps; guarded by mu
-}
-
-// reserve makes room for entries. It clears a full cache.
-func (c *Cache) reserve(entries int) {
-	c.entries += entries
-	if c.digests == nil || c.entries > MaxMembers {
-		c.digests, c.listings = map[string]string{}, map[string]listing{}
-		c.entries = entries
-	}
-}
-
-func (c *Cache) listing(digest string) listing {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.listings[digest]
-}
-
-func (c *Cache) putListing(digest string, dirs listing, entries int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.reserve(entries)
-	c.listings[digest] = dirs
-}
-
-func (c *Cache) digest(id string) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.digests[id]
-}
-
-func (c *Cache) putDigest(id, digest string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if id != "" {
-		c.reserve(1)
-		c.digests[id] = digest
-	}
+	digests  cache.Map[string, string]  // of the lock's files, by their IDs
+	listings cache.Map[string, listing] // by digest
 }

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/cache"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
@@ -18,24 +18,19 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
-// maxCachedBytes limits the cache of Templates. A thousand applications take about a tenth of it.
-const maxCachedBytes = 4 << 20
+// maxCachedBytes limits each generation of Templates. A thousand applications take about a fifth of it.
+const maxCachedBytes = 2 << 20
 
 // Templates caches the results of Go templates, so that an unchanged ApplicationSet needs no child process. The zero
 // value is ready to use, and it is safe for concurrent use.
 type Templates struct {
-	mu      sync.Mutex
-	outputs map[string][][]byte // by a digest of the requests; guarded by mu, like bytes
-	bytes   int
+	outputs cache.Map[string, [][]byte] // by a digest of the requests
 }
 
 func (t *Templates) render(ctx context.Context, program string, requests []gotemplate.Request) ([][]byte, error) {
 	encoded, _ := json.Marshal(requests) // they hold only JSON values
 	key := filetree.ContentID(encoded)
-	t.mu.Lock()
-	outputs, ok := t.outputs[key]
-	t.mu.Unlock()
-	if ok {
+	if outputs, ok := t.outputs.Get(key); ok {
 		return outputs, nil
 	}
 	outputs, err := gotemplate.InChild(cmp.Or(program, child.Self))(ctx, requests)
@@ -46,13 +41,7 @@ func (t *Templates) render(ctx context.Context, program string, requests []gotem
 	for _, output := range outputs {
 		size += len(output) + 24 // with its slice header
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.bytes += size
-	if t.outputs == nil || t.bytes > maxCachedBytes {
-		t.outputs, t.bytes = map[string][][]byte{}, size
-	}
-	t.outputs[key] = outputs
+	t.outputs.Put(key, outputs, size, maxCachedBytes)
 	return outputs, nil
 }
 
@@ -114,18 +103,18 @@ func (g *generation) runTemplates(ctx context.Context, v *yamltree.Value, sets [
 		}
 		return text
 	})
-	if len(templates)*len(sets) == 0 {
+	if len(templates) == 0 || len(sets) == 0 {
 		return nil, nil
 	}
 	requests := make([]gotemplate.Request, len(sets))
 	for i, set := range sets {
 		requests[i] = gotemplate.Request{Templates: templates, Data: set, MissingKey: g.missingKey()}
 	}
-	cache := g.Templates
+	cached := g.Templates
 	if g.scope.Decrypt != nil { // loads without the key share that cache, so it must hold no plaintext
-		cache = new(Templates)
+		cached = new(Templates)
 	}
-	outputs, err := cache.render(ctx, g.scope.Program, requests)
+	outputs, err := cached.render(ctx, g.scope.Program, requests)
 	if failure, ok := errors.AsType[*gotemplate.Error](err); ok {
 		at := g.object.Locate(findText(v, failure.Name).Position)
 		return nil, source.Problems{at.Problem(object.CodeInvalidValue, "the template fails: %s", failure.Message)}

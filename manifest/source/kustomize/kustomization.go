@@ -3,9 +3,9 @@ package kustomize
 import (
 	"fmt"
 	"strings"
-	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/cache"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
@@ -126,36 +126,18 @@ func (k *kustomization) checkLiterals(p *yamltree.Problems, field string) {
 	}
 }
 
-// kustomizationCache caches parsed kustomization files by content.
+// kustomizationCache caches parsed kustomization files by content. It has nil for files that are not kustomizations.
 type kustomizationCache struct {
-	mu    sync.Mutex
-	known map[string]*kustomization // guarded by mu; nil for files that are not kustomizations
-	bytes int                       // the total cost of the entries in known
+	cache.Map[string, *kustomization]
 }
 
 // parse returns the kustomization in data, from the cache if possible. id identifies the content.
 func (c *kustomizationCache) parse(id string, data []byte) *kustomization {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if k, ok := c.known[id]; ok {
-		return k
-	}
-	k := parseKustomization(data)
 	const entryBytes = 256 // the overhead of an entry, in addition to its text
-	size := len(data) + entryBytes
-	if c.known == nil || c.bytes+size > limits.TreeBytes { // clear the cache when it is full
-		c.known = make(map[string]*kustomization)
-		c.bytes = 0
+	k, ok := c.Get(id)
+	if !ok {
+		k = parseKustomization(data)
+		c.Put(id, k, len(data)+entryBytes, limits.TreeBytes/2)
 	}
-	c.bytes += size
-	c.known[id] = k
 	return k
-}
-
-// get returns the cached result of parse for the content with this id, and whether there is one.
-func (c *kustomizationCache) get(id string) (*kustomization, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	k, ok := c.known[id]
-	return k, ok
 }

@@ -62,7 +62,7 @@ func splitError(err error) (problem string, other error) {
 
 // kustomization returns the kustomization in a file, or nil if the file holds something else.
 func (r *repository) kustomization(ctx context.Context, file filetree.Entry) (*kustomization, error) {
-	if k, cached := r.parsed.get(file.ID); cached {
+	if k, cached := r.parsed.Get(file.ID); cached {
 		return k, nil
 	}
 	text, err := r.read(ctx, file)

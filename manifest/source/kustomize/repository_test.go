@@ -21,9 +21,7 @@ func TestKustomizationIsFoundWhileCacheIsCleared(t *testing.T) {
 	var emptier sync.WaitGroup
 	emptier.Go(func() {
 		for !done.Load() {
-			s.cache.mu.Lock()
-			s.cache.known = nil
-			s.cache.mu.Unlock()
+			s.cache.Put("other", nil, 1, 0)
 		}
 	})
 	defer emptier.Wait()

@@ -1,0 +1,49 @@
+// Package cache keeps results from one load to the next, within a limit. Start at Map.
+package cache
+
+import "sync"
+
+// Map stores values in two generations. When the young one is full, it becomes the old one. A hit in the old one copies
+// the value back. The zero value is ready to use. It is safe for concurrent use.
+type Map[K comparable, V any] struct {
+	mu         sync.Mutex
+	young, old map[K]entry[V] // guarded by mu, like cost and limit
+	cost       int            // of the entries in young
+	limit      int
+}
+
+type entry[V any] struct {
+	value V
+	cost  int
+}
+
+// Get returns a value, and whether there is one.
+func (m *Map[K, V]) Get(key K) (V, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if e, ok := m.young[key]; ok {
+		return e.value, true
+	}
+	e, ok := m.old[key]
+	if ok {
+		m.add(key, e)
+	}
+	return e.value, ok
+}
+
+// Put stores a value. limit is the total cost that each generation may have.
+func (m *Map[K, V]) Put(key K, value V, cost, limit int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.limit = limit
+	m.add(key, entry[V]{value, cost})
+}
+
+func (m *Map[K, V]) add(key K, e entry[V]) {
+	m.cost += e.cost
+	if m.young == nil || m.cost > m.limit {
+		m.old, m.young = m.young, map[K]entry[V]{}
+		m.cost = e.cost
+	}
+	m.young[key] = e
+}
