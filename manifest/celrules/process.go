@@ -58,30 +58,29 @@ func (p *Progress) LimitError() Error {
 	return Error{p.Field, "takes too much time or memory to check with this rule: " + p.Rule}
 }
 
-// Process is the child process of one load. It starts with the first request.
+// Process is the child process of one load.
 type Process struct {
-	program string
-	limits  child.Limits
-	process *child.Process
-	ids     map[*object.Definition]int
+	child.Lazy
+	ids map[*object.Definition]int
 }
 
 // NewProcess returns a Process that will run program, with a limit on its CPU time. The caller must call Close.
 func NewProcess(program string, cpuTime time.Duration) *Process {
-	return &Process{
-		program: program,
-		limits:  child.Limits{Time: cpuTime, Memory: MaxMemory},
-		ids:     map[*object.Definition]int{},
-	}
+	limits := child.Limits{Time: cpuTime, Memory: MaxMemory}
+	return &Process{child.Lazy{Program: program, Job: Job, Limits: limits}, map[*object.Definition]int{}}
 }
 
 // Check returns the child's result. On error, it returns the last message received, which may be empty.
 func (p *Process) Check(ctx context.Context, crd *object.Definition, req Request) (*Response, error) {
+	if _, sent := p.ids[crd]; !sent {
+		p.ids[crd], req.Definition = len(p.ids), crd
+	}
+	req.ID = p.ids[crd]
 	last := &Response{}
-	err := p.send(ctx, crd, req)
+	err := p.Send(ctx, req)
 	for err == nil {
 		var next Response
-		if err = p.process.Receive(&next); err != nil {
+		if err = p.Receive(&next); err != nil {
 			break
 		}
 		last = &next
@@ -92,26 +91,6 @@ func (p *Process) Check(ctx context.Context, crd *object.Definition, req Request
 	return last, err
 }
 
-func (p *Process) send(ctx context.Context, crd *object.Definition, req Request) (err error) {
-	if p.process == nil {
-		if p.process, err = child.Start(ctx, p.program, Job, p.limits); err != nil {
-			return err
-		}
-	}
-	if _, sent := p.ids[crd]; !sent {
-		p.ids[crd], req.Definition = len(p.ids), crd
-	}
-	req.ID = p.ids[crd]
-	return p.process.Send(req)
-}
-
-// Close stops the child process, if it has started.
-func (p *Process) Close() {
-	if p.process != nil {
-		p.process.Close()
-	}
-}
-
 // Serve is the child's side of Process.
 func Serve(from *json.Decoder, to *json.Encoder) error {
 	definitions := map[int]*object.Definition{}
@@ -119,18 +98,12 @@ func Serve(from *json.Decoder, to *json.Encoder) error {
 		// If this write fails, so will the write of the result.
 		_ = to.Encode(Response{Working: &Progress{FieldPath(fieldPath.String()), rule}})
 	}}
-	for {
-		var req Request
-		if err := from.Decode(&req); err != nil {
-			return fmt.Errorf("read the request: %w", err)
-		}
+	return child.Respond(from, to, func(req Request) Response {
 		if req.Definition != nil {
 			definitions[req.ID] = req.Definition
 		}
-		if err := to.Encode(respond(&rules, definitions[req.ID], req.Object)); err != nil {
-			return fmt.Errorf("send the result: %w", err)
-		}
-	}
+		return respond(&rules, definitions[req.ID], req.Object)
+	})
 }
 
 func respond(rules *kube.Rules, crd *object.Definition, obj *object.Custom) (response Response) {

@@ -2,6 +2,7 @@ package child
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"strings"
 )
@@ -37,4 +38,18 @@ func run(job Job, from *json.Decoder, to *json.Encoder) error {
 		return err
 	}
 	return job(from, to)
+}
+
+// Respond is the loop of a Job with one response to each request. It ends with its input.
+func Respond[Request, Response any](from *json.Decoder, to *json.Encoder, respond func(Request) Response) error {
+	for from.More() {
+		var request Request
+		if err := from.Decode(&request); err != nil {
+			return fmt.Errorf("read the request: %w", err)
+		}
+		if err := to.Encode(respond(request)); err != nil {
+			return fmt.Errorf("send the response: %w", err)
+		}
+	}
+	return nil
 }

@@ -57,7 +57,9 @@ type Response struct {
 // child.ErrLimitExceeded or child.ErrUnavailable.
 func InChild(program string) Func {
 	return func(ctx context.Context, requests []Request) ([][]byte, error) {
-		response, err := exchange(ctx, program, requests)
+		process := child.Lazy{Program: program, Job: Job, Limits: child.Limits{Time: maxTime, Memory: maxMemory}}
+		var response Response
+		err := process.Call(ctx, requests, &response)
 		switch {
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
@@ -68,17 +70,4 @@ func InChild(program string) Func {
 		}
 		return response.Outputs, nil
 	}
-}
-
-func exchange(ctx context.Context, program string, requests []Request) (response Response, err error) {
-	process, err := child.Start(ctx, program, Job, child.Limits{Time: maxTime, Memory: maxMemory})
-	if err != nil {
-		return response, err
-	}
-	defer process.Close()
-	if err := process.Send(requests); err != nil {
-		return response, err
-	}
-	err = process.Receive(&response)
-	return response, err
 }

@@ -24,7 +24,7 @@ const debugSubresource = "ephemeralcontainers"
 func (c Checker) CheckObject(ctx context.Context, view state.Reader, declared *decode.Declaration) ([]Problem, error) {
 	d := decode.Located{Declaration: declared}
 	r := c.newRun(c.Recorded.mark(liveInputs(view, d.ID.Namespace)))
-	defer r.process.close()
+	defer r.process.Close()
 	r.add(d, r.security(d)...)
 	r.add(d, r.Minimum.unlistedHosts(d)...)
 	r.applyPolicies(ctx, []decode.Located{d})
@@ -42,7 +42,7 @@ func (c Checker) CheckDebug(
 	changed.Spec.EphemeralContainers = []corev1.EphemeralContainer{added}
 	d := stored(&changed)
 	r := c.newRun(c.Recorded.mark(liveInputs(view, pod.Namespace)))
-	defer r.process.close()
+	defer r.process.Close()
 	r.add(d, r.podSecurity(d)...)
 	s := subject{Object: &changed, kind: d.Kind}
 	s.subresource, s.old = debugSubresource, &old

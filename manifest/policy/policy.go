@@ -52,7 +52,7 @@ type Tree struct {
 func (c Checker) CheckTree(ctx context.Context, t Tree) ([]Problem, error) {
 	t.Objects = c.Recorded.mark(t.Objects)
 	r := c.newRun(t.Objects)
-	defer r.process.close()
+	defer r.process.Close()
 	for _, d := range t.Objects {
 		r.add(d, namespaceLabelProblems(d)...)
 	}

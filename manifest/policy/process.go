@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	requestv1 "k8s.io/api/admission/v1"
@@ -44,17 +45,15 @@ type response struct {
 
 // process is the child process of one run. It starts with the first request.
 type process struct {
-	program  string
-	limits   child.Limits
-	child    *child.Process
+	child.Lazy
 	policies map[*admissionv1.ValidatingAdmissionPolicySpec]int
 	params   map[*decode.Declaration]int
 }
 
 func newProcess(program string, cpuTime time.Duration) *process {
+	limits := child.Limits{Time: cpuTime, Memory: celrules.MaxMemory}
 	return &process{
-		program:  program,
-		limits:   child.Limits{Time: cpuTime, Memory: celrules.MaxMemory},
+		Lazy:     child.Lazy{Program: program, Job: Job, Limits: limits},
 		policies: map[*admissionv1.ValidatingAdmissionPolicySpec]int{},
 		params:   map[*decode.Declaration]int{},
 	}
@@ -62,11 +61,6 @@ func newProcess(program string, cpuTime time.Duration) *process {
 
 // run returns a response for each evaluation. After an error, it returns those that it has received.
 func (p *process) run(ctx context.Context, req request, evaluations []evaluation) (responses []response, err error) {
-	if p.child == nil {
-		if p.child, err = child.Start(ctx, p.program, Job, p.limits); err != nil {
-			return nil, err
-		}
-	}
 	for _, e := range evaluations {
 		if p.policies[e.policy] == 0 {
 			p.policies[e.policy] = len(p.policies) + 1
@@ -78,35 +72,20 @@ func (p *process) run(ctx context.Context, req request, evaluations []evaluation
 		}
 		req.Steps = append(req.Steps, step{p.policies[e.policy], p.params[e.params]})
 	}
-	if err := p.child.Send(req); err != nil {
+	if err := p.Send(ctx, req); err != nil {
 		return nil, err
 	}
 	for range evaluations {
 		var next response
-		if err := p.child.Receive(&next); err != nil {
+		if err := p.Receive(&next); err != nil {
 			return responses, err
 		}
 		responses = append(responses, next)
-		if next.isTooExpensive() {
+		if slices.ContainsFunc(next.Failures, func(f kube.PolicyFailure) bool { return f.TooExpensive }) {
 			break
 		}
 	}
 	return responses, nil
-}
-
-func (r *response) isTooExpensive() bool {
-	for _, failure := range r.Failures {
-		if failure.TooExpensive {
-			return true
-		}
-	}
-	return false
-}
-
-func (p *process) close() {
-	if p.child != nil {
-		p.child.Close()
-	}
 }
 
 // Serve is the child's side of a Checker.

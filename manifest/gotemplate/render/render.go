@@ -15,19 +15,14 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 )
 
 var errTooLarge = fmt.Errorf("the output is larger than %d bytes", gotemplate.MaxOutput)
 
 // Serve is the job gotemplate.Job.
-func Serve(from *json.Decoder, to *json.Encoder) error {
-	var requests []gotemplate.Request
-	if err := from.Decode(&requests); err != nil {
-		return fmt.Errorf("read the request: %w", err)
-	}
-	return to.Encode(respond(requests))
-}
+func Serve(from *json.Decoder, to *json.Encoder) error { return child.Respond(from, to, respond) }
 
 func respond(requests []gotemplate.Request) (response gotemplate.Response) {
 	funcs := functions()

@@ -4,9 +4,7 @@ package engine
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"runtime/debug"
 	"time"
@@ -14,6 +12,7 @@ import (
 	"helm.sh/helm/v4/pkg/chart/loader/archive"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 )
@@ -28,17 +27,7 @@ func Serve(from *json.Decoder, to *json.Encoder) error {
 	archive.MaxDecompressedChartSize = maxChartBytes
 	archive.MaxDecompressedFileSize = maxChartBytes
 	debug.SetGCPercent(gcPercent)
-	for {
-		var request job.Request
-		if err := from.Decode(&request); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return fmt.Errorf("read the request: %w", err)
-		}
-		if err := to.Encode(respond(&request)); err != nil {
-			return fmt.Errorf("write the response: %w", err)
-		}
-	}
+	return child.Respond(from, to, respond)
 }
 
 func respond(request *job.Request) (response job.Response) {

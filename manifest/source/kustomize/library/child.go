@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/manifest/child"
@@ -28,16 +27,9 @@ type response struct {
 // BuildInChild is like Build but runs program as a child process, because the kustomize library cannot be interrupted.
 // It may also return the errors of package child.
 func BuildInChild(ctx context.Context, program string, task Task) ([][]byte, error) {
-	p, err := child.Start(ctx, program, Job, child.Limits{Time: MaxTime, Memory: maxMemory})
-	if err != nil {
-		return nil, err
-	}
-	defer p.Close()
-	if err := p.Send(task); err != nil {
-		return nil, err
-	}
+	process := child.Lazy{Program: program, Job: Job, Limits: child.Limits{Time: MaxTime, Memory: maxMemory}}
 	var got response
-	if err := p.Receive(&got); err != nil {
+	if err := process.Call(ctx, task, &got); err != nil {
 		return nil, err
 	}
 	if got.Slow != nil {
@@ -49,16 +41,14 @@ func BuildInChild(ctx context.Context, program string, task Task) ([][]byte, err
 	return got.Objects, nil
 }
 
-// Serve is the child's side of BuildInChild: it runs one task.
-func Serve(from *json.Decoder, to *json.Encoder) (err error) {
-	var task Task
-	if err := from.Decode(&task); err != nil {
-		return fmt.Errorf("read the build task: %w", err)
-	}
-	var result response
-	if result.Objects, err = Build(task); err != nil {
-		result.Error = err.Error()
-		result.Slow, _ = errors.AsType[*SlowError](err)
-	}
-	return to.Encode(result)
+// Serve is the child's side of BuildInChild.
+func Serve(from *json.Decoder, to *json.Encoder) error {
+	return child.Respond(from, to, func(task Task) response {
+		objects, err := Build(task)
+		if err == nil {
+			return response{Objects: objects}
+		}
+		slow, _ := errors.AsType[*SlowError](err)
+		return response{Error: err.Error(), Slow: slow}
+	})
 }
