@@ -42,13 +42,17 @@ func CreateCommand(id decode.Identity, flags string) string {
 const MaxListedKeys = 20
 
 // LiteralFlags returns the flags of `mainstay secret create` for a Secret with these keys.
-func LiteralFlags(keys []string) string {
-	keys = slices.Sorted(slices.Values(keys))
+func LiteralFlags(keys ...string) string {
+	shown := make([]string, min(len(keys), MaxListedKeys))
+	for i := range shown {
+		shown[i] = Argument(keys[i], "KEY")
+	}
+	slices.Sort(shown)
 	switch {
-	case len(keys) == 0:
-		keys = []string{"KEY"}
-	case slices.Equal(keys, []string{corev1.TLSCertKey, corev1.TLSPrivateKeyKey}):
+	case len(shown) == 0:
+		shown = []string{"KEY"}
+	case slices.Equal(shown, []string{corev1.TLSCertKey, corev1.TLSPrivateKeyKey}):
 		return TLSFlags
 	}
-	return "--from-literal " + strings.Join(keys, "=... --from-literal ") + "=..."
+	return "--from-literal " + strings.Join(shown, "=... --from-literal ") + "=..."
 }

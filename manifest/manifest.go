@@ -86,6 +86,14 @@ func OfType[T object.Object](all []decode.Located) iter.Seq2[decode.Located, T] 
 	}
 }
 
+// Find returns a declared object, or nil. T must be the type of its kind.
+func Find[T object.Object](o *Objects, id decode.Identity) (found T) {
+	if d, ok := o.ByID[id]; ok {
+		found, _ = d.Object.(T)
+	}
+	return found
+}
+
 // SecretID returns the identity of a Secret.
 func SecretID(namespace, name string) decode.Identity {
 	return decode.Identity{Kind: "Secret", Namespace: namespace, Name: name}

@@ -30,6 +30,12 @@ func Undeclared(id decode.Identity, p object.Problem) object.Problem {
 	return p
 }
 
+// MissingSecret returns the problem of a field that names an undeclared Secret. flags are for CreateCommand.
+func MissingSecret(d decode.Located, field string, id decode.Identity, flags string) object.Problem {
+	const text = "Secret %s is not declared in the repository: create it with %s"
+	return Undeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field, text, id, CreateCommand(id, flags)))
+}
+
 // AddonReport collects the problems with the objects of a foreign tool. Equal problems count once.
 type AddonReport struct {
 	// Lenient is set if the tree declares the tool's CustomResourceDefinitions. Problems are then only notes.

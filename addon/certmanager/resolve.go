@@ -80,11 +80,10 @@ func (x *checker) issuedBy(id decode.Identity) decode.Located {
 // claimSecret records the Secret of a Certificate. It returns false if nothing is issued for the Certificate.
 func (x *checker) claimSecret(d decode.Located, c *certapi.ManagedCertificate) bool {
 	id := secretOf(c)
-	_, isDeclared := x.ByID[id]
 	first, isTaken := x.issuedBy(id), x.IsCreated(id)
 	switch {
 	case id.Name == "":
-	case isDeclared || x.IsFetched(id):
+	case x.IsDeclared(id) || x.IsFetched(id):
 		const text = "is not issued, because the repository provides its Secret"
 		x.report.Notes.Add(text, func() object.Problem { return d.ProblemAt(object.CodeNoEffect, d.Pos, "", text) })
 	case !isTaken:
@@ -126,16 +125,11 @@ func (x *checker) isUsable(d decode.Located) bool {
 		return usable
 	}
 	x.usable[d.ID] = false
-	issuer, usable := certapi.AsIssuer(d.Object), true
-	for _, ref := range issuer.Secrets() {
-		id := manifest.SecretID(issuer.SecretNamespace(), ref.Name)
-		usable = x.hasIssuerSecret(d, ref, id)
-		if !usable {
-			break
-		}
-	}
-	x.usable[d.ID] = usable
-	return usable
+	issuer := certapi.AsIssuer(d.Object)
+	x.usable[d.ID] = !slices.ContainsFunc(issuer.Secrets(), func(ref certapi.IssuerSecret) bool {
+		return !x.hasIssuerSecret(d, ref, manifest.SecretID(issuer.SecretNamespace(), ref.Name))
+	})
+	return x.usable[d.ID]
 }
 
 func (x *checker) hasIssuerSecret(d decode.Located, ref certapi.IssuerSecret, id decode.Identity) bool {
@@ -154,12 +148,11 @@ func (x *checker) hasIssuerSecret(d decode.Located, ref certapi.IssuerSecret, id
 		return x.canIssue(creator, creator.Object.(*certapi.ManagedCertificate))
 	case !declared && x.Unparsed.MayDeclare(id.Kind, id.Name):
 	case !declared:
-		flags := manifest.LiteralFlags([]string{manifest.Argument(ref.Key, "KEY")})
+		flags := manifest.LiteralFlags(ref.Key)
 		if certapi.AsIssuer(d.Object).Spec.CA != nil {
 			flags = manifest.TLSFlags
 		}
-		x.report.Add(manifest.Undeclared(id, d.FieldProblem(object.CodeUndeclaredReference, ref.Field,
-			"Secret %s is not declared in the repository: create it with %s", id, manifest.CreateCommand(id, flags))))
+		x.report.Add(manifest.MissingSecret(d, ref.Field, id, flags))
 	case !manifest.HasKey(target.Object, decode.Reference{Kind: id.Kind, Name: id.Name, Key: ref.Key}):
 		invalid("Secret %s (%s) has no key %s in its data", id, target.Location(),
 			manifest.Argument(ref.Key, "of this name"))

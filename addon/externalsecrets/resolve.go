@@ -70,11 +70,10 @@ func storeOf(e *esapi.ExternalSecret) decode.Identity {
 // claimTarget records the Secret of an ExternalSecret. It returns false if the ExternalSecret fetches nothing.
 func (x *checker) claimTarget(d decode.Located, e *esapi.ExternalSecret) bool {
 	id := targetOf(e)
-	_, isDeclared := x.ByID[id]
 	first, isTaken := x.Created[id].By, x.IsCreated(id)
 	switch {
 	case id.Name == "":
-	case isDeclared:
+	case x.IsDeclared(id):
 		const text = "fetches nothing, because the repository declares its Secret"
 		x.report.Notes.Add(text, func() object.Problem { return d.ProblemAt(object.CodeNoEffect, d.Pos, "", text) })
 	case !isTaken:
@@ -221,14 +220,11 @@ func (x *checker) checkStoreReference(store decode.Located, ref esapi.StoreRefer
 		invalid("Secret %s comes from this store (%s), so it can never be fetched: declare it", id, creator.Location())
 	case isFetched, key.IsRootCA(), ref.Kind == decode.AccountKind && ref.Name == object.DefaultAccount:
 	case !declared && x.Unparsed.MayDeclare(ref.Kind, ref.Name):
+	case !declared && ref.Kind == "Secret":
+		x.report.Add(manifest.MissingSecret(store, ref.Field+".name", id, manifest.LiteralFlags(ref.Key)))
 	case !declared:
-		remedy := "add it"
-		if ref.Kind == "Secret" {
-			remedy = "create it with " +
-				manifest.CreateCommand(id, manifest.LiteralFlags([]string{manifest.Argument(ref.Key, "KEY")}))
-		}
 		x.report.Add(manifest.Undeclared(id, store.FieldProblem(object.CodeUndeclaredReference, ref.Field+".name",
-			"%s %s is not declared in the repository: %s", ref.Kind, id, remedy)))
+			"%s %s is not declared in the repository: add it", ref.Kind, id)))
 	case ref.Labeled && target.Object.GetLabels()[esapi.WebhookSecretLabel] != "webhook":
 		invalid("Secret %s (%s) needs the label %s: webhook", id, target.Location(), esapi.WebhookSecretLabel)
 	case ref.Key != "" && !manifest.HasKey(target.Object, key):

@@ -39,11 +39,7 @@ func replacementCommand(e *esapi.ExternalSecret) string {
 	}
 	keys, _ := keysOf(e)
 	slices.Sort(keys)
-	keys = slices.Compact(keys)
-	for i, key := range keys {
-		keys[i] = manifest.Argument(key, "KEY")
-	}
-	return manifest.CreateCommand(targetOf(e), manifest.LiteralFlags(keys[:min(len(keys), manifest.MaxListedKeys)]))
+	return manifest.CreateCommand(targetOf(e), manifest.LiteralFlags(slices.Compact(keys)...))
 }
 
 // createdSecret describes the Secret of an ExternalSecret.

@@ -89,9 +89,13 @@ func specIfStored[T any](d decode.Located, kind string) (*T, bool) {
 	if d.Kind.Kind != kind || d.Kind.Group != traefikapi.Tool.Version.Group && d.Kind.Group != traefikapi.OldGroup {
 		return nil, false
 	}
+	return specOf[T](d.Object.(*object.Custom)), true
+}
+
+func specOf[T any](custom *object.Custom) *T {
 	var fields struct{ Spec T }
-	_ = json.Unmarshal(d.Object.(*object.Custom).Fields, &fields) // skips the fields of another type
-	return &fields.Spec, true
+	_ = json.Unmarshal(custom.Fields, &fields) // skips the fields of another type
+	return &fields.Spec
 }
 
 // block adds the blocker of an IngressRoute and its note, if it needs them.

@@ -230,9 +230,7 @@ func (m middlewareChecker) checkUsers(d decode.Located, id decode.Identity) {
 	declared, ok := m.ByID[id]
 	if !ok {
 		if !m.IsFetched(id) && !m.Unparsed.MayDeclare(id.Kind, id.Name) {
-			m.RejectUndeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field,
-				"Secret %s is not declared in the repository: create it with %s",
-				id.String(), manifest.CreateCommand(id, manifest.AuthFlags)))
+			m.Reject(manifest.MissingSecret(d, field, id, manifest.AuthFlags))
 		}
 		return
 	}

@@ -4,7 +4,6 @@ package traefik
 
 import (
 	"cmp"
-	"encoding/json"
 	"path"
 	"slices"
 	"strings"
@@ -68,11 +67,11 @@ func Decline(c *manifest.Compilation) {
 
 // runsTraefik reports whether an object is a workload with Traefik's image.
 func runsTraefik(d decode.Located) bool {
-	if d.Kind.Workload == nil {
+	template, _ := d.PodTemplate()
+	if d.Kind.Workload == nil || template == nil {
 		return false
 	}
-	template := d.Kind.Workload.Template(d.Object)
-	return template != nil && slices.ContainsFunc(template.Spec.Containers, func(c corev1.Container) bool {
+	return slices.ContainsFunc(template.Spec.Containers, func(c corev1.Container) bool {
 		name, _, _ := strings.Cut(path.Base(c.Image), ":")
 		return strings.HasSuffix(strings.TrimSuffix(name, "@sha256"), "traefik")
 	})
@@ -90,16 +89,7 @@ func isBypassedRoute(d decode.Located, all []decode.Located) bool {
 	if !ok || storedKind(d.Declaration) != "IngressRoute" {
 		return false
 	}
-	var fields struct {
-		Spec struct {
-			Routes []struct {
-				Middlewares []any
-				Services    []struct{ Name, Namespace string }
-			}
-		}
-	}
-	_ = json.Unmarshal(custom.Fields, &fields) // skips the fields of another type
-	for _, route := range fields.Spec.Routes {
+	for _, route := range specOf[storedSpec](custom).Routes {
 		for _, s := range route.Services {
 			namespace := cmp.Or(s.Namespace, custom.Namespace, corev1.NamespaceDefault)
 			reaches := func(other decode.Located) bool { return routesTo(other, namespace, s.Name) }

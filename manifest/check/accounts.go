@@ -17,21 +17,14 @@ func checkAccount(c *manifest.Compilation, d decode.Located) {
 		return
 	}
 	id := decode.Identity{Kind: decode.AccountKind, Namespace: d.ID.Namespace, Name: f.Name}
-	target, declared := c.ByID[id]
-	if f.Name != object.DefaultAccount {
-		if !declared && !c.Unparsed.MayDeclare(decode.AccountKind, f.Name) {
-			const text = "ServiceAccount %s is not declared in the repository: add it, or remove this field"
-			c.RejectUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, f.Pos, f.Field, text, id.String()))
-		}
-		return
+	if f.Name != object.DefaultAccount && c.IsMissing(id) {
+		const text = "ServiceAccount %s is not declared in the repository: add it, or remove this field"
+		c.RejectUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, f.Pos, f.Field, text, id))
 	}
-	if !declared {
-		return
-	}
-	account, ok := target.Object.(*corev1.ServiceAccount)
-	if ok && !ptr.Deref(account.AutomountServiceAccountToken, true) {
+	account := manifest.Find[*corev1.ServiceAccount](&c.Objects, id)
+	if f.Name == object.DefaultAccount && account != nil && !ptr.Deref(account.AutomountServiceAccountToken, true) {
 		const text = "ServiceAccount %s (%s) disables tokens, and Pods cannot override that " +
 			"for the default account: give this Pod a ServiceAccount of its own"
-		c.Reject(d.ProblemAt(object.CodeInvalidReference, f.Pos, f.Field, text, id.String(), target.Location()))
+		c.Reject(d.ProblemAt(object.CodeInvalidReference, f.Pos, f.Field, text, id, c.ByID[id].Location()))
 	}
 }

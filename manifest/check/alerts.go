@@ -41,9 +41,7 @@ func checkAddressSecret(c *manifest.Compilation, field string, ref object.Secret
 		}
 	case !declared && c.Unparsed.MayDeclare(id.Kind, id.Name):
 	case !declared:
-		const text = "Secret %s is not declared in the repository: create it with %s"
-		c.RejectUndeclared(id, c.Cluster.FieldProblem(object.CodeUndeclaredReference, field+".name", text,
-			id, manifest.CreateCommand(id, manifest.LiteralFlags([]string{manifest.Argument(ref.Key, "KEY")}))))
+		c.Reject(manifest.MissingSecret(*c.Cluster, field+".name", id, manifest.LiteralFlags(ref.Key)))
 	case !manifest.HasKey(target.Object, key):
 		const text = "Secret %s (%s) has no key %s in its data%s"
 		c.Reject(c.Cluster.FieldProblem(object.CodeInvalidReference, field+".key", text,

@@ -54,21 +54,20 @@ func podsByNamespace(c *manifest.Compilation) map[string][]declaredPods {
 	}
 	byNamespace := map[string][]declaredPods{}
 	for _, d := range c.All {
-		template, _ := podTemplateOf(d)
+		template, _ := d.PodTemplate()
 		if template == nil {
 			continue
 		}
-		id := decode.Identity{Kind: d.Kind.Kind, Namespace: d.Object.GetNamespace(), Name: d.Object.GetName()}
-		pods := declaredPods{title: d.Name(), labels: template.Labels, varies: isScaled[id]}
+		pods := declaredPods{title: d.Name(), labels: template.Labels, varies: isScaled[d.ID]}
 		pods.count(d.Object)
 		for _, name := range provision.Claims(&corev1.Pod{Spec: template.Spec}) {
-			claimID := decode.Identity{Kind: "PersistentVolumeClaim", Namespace: id.Namespace, Name: name}
+			claimID := decode.Identity{Kind: "PersistentVolumeClaim", Namespace: d.ID.Namespace, Name: name}
 			claim, ok := c.ByID[claimID]
 			if ok && stopsForBackups(claim.Object.GetAnnotations()) {
 				pods.stopped = pods.replicas
 			}
 		}
-		byNamespace[id.Namespace] = append(byNamespace[id.Namespace], pods)
+		byNamespace[d.ID.Namespace] = append(byNamespace[d.ID.Namespace], pods)
 	}
 	return byNamespace
 }

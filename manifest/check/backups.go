@@ -3,7 +3,6 @@ package check
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -56,26 +55,13 @@ func backupKeys(c *manifest.Compilation, ref *corev1.SecretReference) (keys []st
 	case declared:
 		return slices.Collect(maps.Keys(target.Object.(*corev1.Secret).Data)), true
 	case c.IsMissing(id):
-		const text = "Secret %s is not declared in the repository: create it with %s"
-		c.RejectUndeclared(id, c.Cluster.FieldProblem(object.CodeUndeclaredReference, backupSecretField+".name", text,
-			id, manifest.CreateCommand(id, manifest.LiteralFlags(nil))))
+		c.Reject(manifest.MissingSecret(*c.Cluster, backupSecretField+".name", id, manifest.LiteralFlags()))
 	}
 	return nil, false
 }
 
-// podTemplateOf returns the template of a Pod or a workload, or nil. path is the prefix of its fields.
-func podTemplateOf(d decode.Located) (template *corev1.PodTemplateSpec, path string) {
-	if pod, ok := d.Object.(*corev1.Pod); ok {
-		return &corev1.PodTemplateSpec{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec}, ""
-	}
-	if workload := d.Kind.Workload; workload != nil {
-		return workload.Template(d.Object), strings.TrimSuffix(workload.PodSpec, "spec")
-	}
-	return nil, ""
-}
-
 func checkVeleroHooks(c *manifest.Compilation, d decode.Located) {
-	template, path := podTemplateOf(d)
+	template, path := d.PodTemplate()
 	if template == nil {
 		return
 	}

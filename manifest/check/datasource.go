@@ -123,24 +123,12 @@ func checkOriginal(c *manifest.Compilation, s sourcedClaim) {
 
 // claimSpec returns the spec of a declared claim, or of the template from which a StatefulSet creates it, or nil.
 func claimSpec(c *manifest.Compilation, claim datasource.Ref) *corev1.PersistentVolumeClaimSpec {
-	if d, ok := c.ByID[decode.Identity{Kind: claimKind, Namespace: claim.Namespace, Name: claim.Name}]; ok {
-		return &d.Object.(*corev1.PersistentVolumeClaim).Spec
+	id := decode.Identity{Kind: claimKind, Namespace: claim.Namespace, Name: claim.Name}
+	if declared := manifest.Find[*corev1.PersistentVolumeClaim](&c.Objects, id); declared != nil {
+		return &declared.Spec
 	}
-	prefix, _, ok := object.SplitOrdinal(claim.Name)
-	for i := 0; ok && i < len(prefix); i++ {
-		set := decode.Identity{Kind: "StatefulSet", Namespace: claim.Namespace, Name: prefix[i+1:]}
-		d, declared := c.ByID[set]
-		if prefix[i] != '-' || !declared {
-			continue
-		}
-		templates := d.Object.(*appsv1.StatefulSet).Spec.VolumeClaimTemplates
-		for j := range templates {
-			if templates[j].Name == prefix[:i] {
-				return &templates[j].Spec
-			}
-		}
-	}
-	return nil
+	spec, _ := claimTemplate(c, id)
+	return spec
 }
 
 // leadsTo reports whether a chain of clones that begins at a source contains a claim.

@@ -11,22 +11,17 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
 // endpointsNotes returns a note for each Endpoints object whose addresses get no traffic.
 func endpointsNotes(c *manifest.Compilation) (notes []object.Problem) {
-	for _, d := range c.All {
-		e, ok := d.Object.(*corev1.Endpoints)
-		if !ok || len(e.Subsets) == 0 || e.Labels[discoveryv1.LabelSkipMirror] == "true" {
+	for d, e := range manifest.OfType[*corev1.Endpoints](c.All) {
+		if len(e.Subsets) == 0 || e.Labels[discoveryv1.LabelSkipMirror] == "true" {
 			continue
 		}
-		id := d.ID
-		id.Kind = "Service"
-		var svc *corev1.Service
-		if found, ok := c.ByID[id]; ok {
-			svc, _ = found.Object.(*corev1.Service)
-		}
-		if why := unroutedEndpoints(e, svc); why != "" {
+		id := decode.Identity{Kind: "Service", Namespace: e.Namespace, Name: e.Name}
+		if why := unroutedEndpoints(e, manifest.Find[*corev1.Service](&c.Objects, id)); why != "" {
 			notes = append(notes, d.ProblemAt(object.CodeNoEffect, d.Pos, "", "gets no traffic: %s", why))
 		}
 	}

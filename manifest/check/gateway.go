@@ -34,30 +34,25 @@ func newGatewayResolver(c *manifest.Compilation) gatewayResolver {
 }
 
 func (t gatewayResolver) Gateway(namespace, name string) *gatewayv1.Gateway {
-	return lookup[*gatewayv1.Gateway](t, decode.Identity{Kind: "Gateway", Namespace: namespace, Name: name})
+	id := decode.Identity{Kind: "Gateway", Namespace: namespace, Name: name}
+	return manifest.Find[*gatewayv1.Gateway](&t.Objects, id)
 }
 
 func (t gatewayResolver) Namespace(name string) *corev1.Namespace {
-	return lookup[*corev1.Namespace](t, decode.Identity{Kind: "Namespace", Name: name})
+	return manifest.Find[*corev1.Namespace](&t.Objects, decode.Identity{Kind: "Namespace", Name: name})
 }
 
 func (t gatewayResolver) Service(namespace, name string) *corev1.Service {
-	return lookup[*corev1.Service](t, decode.Identity{Kind: "Service", Namespace: namespace, Name: name})
+	id := decode.Identity{Kind: "Service", Namespace: namespace, Name: name}
+	return manifest.Find[*corev1.Service](&t.Objects, id)
 }
 
 func (t gatewayResolver) Secret(namespace, name string) *corev1.Secret {
-	return lookup[*corev1.Secret](t, manifest.SecretID(namespace, name))
+	return manifest.Find[*corev1.Secret](&t.Objects, manifest.SecretID(namespace, name))
 }
 
 func (t gatewayResolver) Grants(namespace string) iter.Seq[*gatewayv1.ReferenceGrant] {
 	return slices.Values(t.grants[namespace])
-}
-
-func lookup[T object.Object](t gatewayResolver, id decode.Identity) (found T) {
-	if d, ok := t.ByID[id]; ok {
-		found, _ = d.Object.(T) // cannot fail: each kind has one Go type
-	}
-	return found
 }
 
 // checkGateways reports Gateway API objects that routers cannot serve: dangling or forbidden references, and ports that
@@ -95,9 +90,7 @@ func (t gatewayResolver) checkRoute(d decode.Located, route *traffic.Route) {
 }
 
 // reportMissingGrant reports a reference to another namespace that no ReferenceGrant permits.
-func (t gatewayResolver) reportMissingGrant(
-	d decode.Located, field, kind string, to ingress.Secret,
-) {
+func (t gatewayResolver) reportMissingGrant(d decode.Located, field, kind string, to ingress.Secret) {
 	if t.Unparsed.MayDeclareAny("ReferenceGrant") {
 		return
 	}

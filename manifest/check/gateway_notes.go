@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -24,8 +25,7 @@ import (
 func gatewayNotes(c *manifest.Compilation) (notes []object.Problem) {
 	t := newGatewayResolver(c)
 	hasCA := c.Settings.Certificates != nil
-	undeclared := map[gatewayv1.ObjectName]int{}
-	var first []decode.Located
+	var undeclared manifest.NoteGroups
 	for _, d := range c.All {
 		switch o := d.Object.(type) {
 		case *gatewayv1.GatewayClass:
@@ -38,27 +38,16 @@ func gatewayNotes(c *manifest.Compilation) (notes []object.Problem) {
 			if !gateway.IsServed(o) {
 				continue // the decoder has a note on it
 			}
-			class := o.Spec.GatewayClassName
-			_, known := c.ByID[decode.Identity{Kind: "GatewayClass", Name: string(class)}]
-			if !known && class != traffic.DefaultIngressClass {
-				undeclared[class]++
-				if undeclared[class] == 1 {
-					first = append(first, d)
-				}
+			class := string(o.Spec.GatewayClassName)
+			isDeclared := c.IsDeclared(decode.Identity{Kind: "GatewayClass", Name: class})
+			if !isDeclared && class != traffic.DefaultIngressClass {
+				undeclared.AddField(object.CodeSubstituted, d, "spec.gatewayClassName", "no GatewayClass "+
+					display.Shorten(class)+" is declared, so Mainstay's own routers serve this Gateway")
 			}
 			notes = append(notes, t.certificateNotes(d, o, hasCA)...)
 		}
 	}
-	for _, d := range first {
-		class := d.Object.(*gatewayv1.Gateway).Spec.GatewayClassName
-		text := "no GatewayClass " + display.Shorten(string(class)) +
-			" is declared, so Mainstay's own routers serve this Gateway"
-		if more := undeclared[class] - 1; more > 0 {
-			text += fmt.Sprintf(" (and %d more)", more)
-		}
-		notes = append(notes, d.FieldProblem(object.CodeSubstituted, "spec.gatewayClassName", "%s", text))
-	}
-	return append(notes, t.routeNotes()...)
+	return slices.Concat(notes, undeclared.Notes(), t.routeNotes())
 }
 
 // certificateNotes returns notes on a Gateway's certificates that are missing or do not match its listeners. hasCA

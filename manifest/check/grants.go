@@ -1,13 +1,13 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -37,14 +37,13 @@ func apiClients(c *manifest.Compilation) (clients []*apiClient) {
 		if spec == nil || !getsToken(c, d.ID.Namespace, spec) {
 			continue
 		}
-		user := "User " + accountUser(d.ID.Namespace, object.AccountOf(spec))
-		if bySubject[user] != nil {
+		subjects := accountSubjects(d.ID.Namespace, object.AccountOf(spec))
+		if bySubject[subjects[0]] != nil {
 			continue
 		}
 		client := &apiClient{workload: d}
 		clients = append(clients, client)
-		const group = "Group system:serviceaccounts"
-		for _, subject := range []string{user, group, group + ":" + d.ID.Namespace} {
+		for _, subject := range subjects {
 			bySubject[subject] = append(bySubject[subject], client)
 		}
 	}
@@ -65,8 +64,10 @@ func apiClients(c *manifest.Compilation) (clients []*apiClient) {
 // maxGrants limits the roles that are examined for one account. An operator has a handful.
 const maxGrants = 100
 
-func accountUser(namespace, name string) string {
-	return "system:serviceaccount:" + namespace + ":" + name
+// accountSubjects returns the subjects that match a service account, in the form of subjectName. The first is its own.
+func accountSubjects(namespace, name string) []string {
+	const group = "Group system:serviceaccounts"
+	return []string{"User system:serviceaccount:" + namespace + ":" + name, group, group + ":" + namespace}
 }
 
 // subjectName returns a subject of a binding in a namespace as "kind name". Service accounts become users.
@@ -74,19 +75,13 @@ func subjectName(s rbacv1.Subject, namespace string) string {
 	if s.Kind != rbacv1.ServiceAccountKind {
 		return s.Kind + " " + s.Name
 	}
-	if s.Namespace != "" {
-		namespace = s.Namespace
-	}
-	return "User " + accountUser(namespace, s.Name)
+	return accountSubjects(cmp.Or(s.Namespace, namespace), s.Name)[0]
 }
 
 // getsToken reports whether Pods with this spec get a token of their account.
 func getsToken(c *manifest.Compilation, namespace string, spec *corev1.PodSpec) bool {
-	isToken := func(s corev1.VolumeProjection) bool { return s.ServiceAccountToken != nil }
-	for i := range spec.Volumes {
-		if p := spec.Volumes[i].Projected; p != nil && slices.ContainsFunc(p.Sources, isToken) {
-			return true
-		}
+	if slices.ContainsFunc(spec.Volumes, func(v corev1.Volume) bool { return len(object.VolumeTokens(&v)) > 0 }) {
+		return true
 	}
 	automount := spec.AutomountServiceAccountToken
 	id := decode.Identity{Kind: decode.AccountKind, Namespace: namespace, Name: object.AccountOf(spec)}
@@ -121,17 +116,12 @@ func (r roleIndex) grantsOf(binding decode.Located, ref rbacv1.RoleRef) []grant 
 // aggregatedGrants returns the declared roles that a ClusterRole's aggregationRule selects.
 func (r roleIndex) aggregatedGrants(d decode.Located) (parts []grant) {
 	role, ok := d.Object.(*rbacv1.ClusterRole)
-	if !ok || role.AggregationRule == nil {
+	if !ok {
 		return nil
 	}
-	for i := range role.AggregationRule.ClusterRoleSelectors {
-		selector, err := metav1.LabelSelectorAsSelector(&role.AggregationRule.ClusterRoleSelectors[i])
-		if err != nil {
-			continue // validation reports this
-		}
-		for _, other := range r.All {
-			part, ok := other.Object.(*rbacv1.ClusterRole)
-			if ok && len(parts) < maxGrants && selector.Matches(labels.Set(part.Labels)) {
+	for _, selector := range selectorsOf(role) {
+		for other, part := range manifest.OfType[*rbacv1.ClusterRole](r.All) {
+			if len(parts) < maxGrants && selector.Matches(labels.Set(part.Labels)) {
 				parts = append(parts, grant{other, part.Rules})
 			}
 		}

@@ -114,9 +114,7 @@ func checkAuthSecret(c *manifest.Compilation, d decode.Located, ing *networkingv
 	name, field := rules.BasicAuthSecret(ing)
 	id := manifest.SecretID(d.ID.Namespace, name)
 	if name != "" && c.IsMissing(id) && !c.IsFetched(id) {
-		c.RejectUndeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field,
-			"Secret %s is not declared in the repository: create it with %s",
-			id.String(), manifest.CreateCommand(id, manifest.AuthFlags)))
+		c.Reject(manifest.MissingSecret(d, field, id, manifest.AuthFlags))
 	}
 }
 

@@ -23,13 +23,13 @@ import (
 func ingressNotes(c *manifest.Compilation) (notes []object.Problem) {
 	classes := c.IngressClasses()
 	hasCA := c.Settings.Certificates != nil
-	count := make(map[string]int)
-	var first []decode.Located
+	var ofClasses manifest.NoteGroups
 	for d, ing := range manifest.OfType[*networkingv1.Ingress](c.All) {
-		class, _ := traffic.IngressClass(ing)
-		count[class]++
-		if count[class] == 1 {
-			first = append(first, d)
+		class, field := traffic.IngressClass(ing)
+		if text := ClassNote("Ingress", class, classes); text != "" {
+			ofClasses.Add(class, func() object.Problem {
+				return d.FieldProblem(object.CodeSubstituted, field, "%s", text)
+			})
 		}
 		if traffic.IngressController(class, classes) == traffic.IngressRouter {
 			notes = append(notes, certificateNotes(c, d, ing, hasCA)...)
@@ -38,16 +38,7 @@ func ingressNotes(c *manifest.Compilation) (notes []object.Problem) {
 			}
 		}
 	}
-	for _, d := range first {
-		class, field := traffic.IngressClass(d.Object.(*networkingv1.Ingress))
-		if text := ClassNote("Ingress", class, classes); text != "" {
-			if more := count[class] - 1; more > 0 {
-				text += fmt.Sprintf(" (and %d more)", more)
-			}
-			notes = append(notes, d.FieldProblem(object.CodeSubstituted, field, "%s", text))
-		}
-	}
-	return notes
+	return append(notes, ofClasses.Notes()...)
 }
 
 // ClassNote returns a note on the class of an object of a kind, or "" if none is needed.

@@ -45,7 +45,7 @@ func loadBalancerNotes(c *manifest.Compilation) (notes []object.Problem) {
 		}
 		if class := svc.Spec.LoadBalancerClass; class != nil && *class != traffic.BalancerOnNodes {
 			const text = "there is no load balancer of class %s here: the built-in one is used instead"
-			notes = append(notes, d.ProblemAt(object.CodeSubstituted, d.Facts.Class, "spec.loadBalancerClass", text,
+			notes = append(notes, d.FieldProblem(object.CodeSubstituted, "spec.loadBalancerClass", text,
 				display.Shorten(*class)))
 		}
 		if traffic.BalancedByNodes(svc, len(ranges) > 0) {

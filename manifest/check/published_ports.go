@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest"
@@ -28,13 +26,13 @@ func publishedPortNotes(c *manifest.Compilation) []object.Problem {
 	}
 	var found manifest.NoteGroups
 	users := map[string][]portUser{}
-	routes, nodes := routedPorts(c), nodesOfProjects(c.All)
+	routes := routedPorts(c)
 	for _, d := range c.All {
 		if d.ID.Kind == "Service" {
 			continue // see loadBalancerNotes
 		}
 		for _, port := range d.Facts.Ports {
-			user := portUser{d, port, nodes[d.ID.Namespace]}
+			user := portUser{d, port, projectNode(c, d.ID.Namespace)}
 			if route, ok := routes[port.Port]; ok && publishes(d) {
 				const text = "port %s is published, so the built-in router cannot serve %s on this service's node: " +
 					"publish another port, or give this service a host name with x-mainstay.host"
@@ -81,22 +79,16 @@ func (u portUser) conflictsWith(other portUser) bool {
 		!differ(u.node, other.node)
 }
 
-// nodesOfProjects returns the node that each namespace names.
-func nodesOfProjects(all []decode.Located) map[string]string {
-	nodes := map[string]string{}
-	for _, d := range all {
-		if namespace, ok := d.Object.(*corev1.Namespace); ok {
-			nodes[namespace.Name] = namespace.Annotations[dockeropts.ProjectNodeAnnotation]
-		}
+// projectNode returns the node that a namespace names, or "".
+func projectNode(c *manifest.Compilation, namespace string) string {
+	if d, ok := c.ByID[decode.Identity{Kind: "Namespace", Name: namespace}]; ok {
+		return d.Object.GetAnnotations()[dockeropts.ProjectNodeAnnotation]
 	}
-	return nodes
+	return ""
 }
 
 // ComposeServiceOf returns the name of the Compose service that an object was generated for, or "".
 func ComposeServiceOf(d decode.Located) string {
-	if d.Object == nil {
-		return ""
-	}
 	return d.Object.GetLabels()[object.ComposeServiceLabel]
 }
 

@@ -54,7 +54,7 @@ func adviceOnMissing(d decode.Located, ref decode.Reference, id decode.Identity,
 		return "create it with " + manifest.CreateCommand(id, manifest.RegistryFlags) +
 			", or remove this entry and run docker login on the nodes"
 	case ref.Kind == "Secret":
-		return "create it with " + manifest.CreateCommand(id, manifest.LiteralFlags(keys)) + ", or " + alternative
+		return "create it with " + manifest.CreateCommand(id, manifest.LiteralFlags(keys...)) + ", or " + alternative
 	}
 	return "add it, or " + alternative
 }

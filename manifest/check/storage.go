@@ -100,36 +100,40 @@ func checkClassMappings(c *manifest.Compilation) {
 
 var ordinalSuffix = regexp.MustCompile(`^(.+)-\d+$`)
 
-// isStatefulSetClaim reports whether a StatefulSet creates a claim with this name: <template>-<StatefulSet>-<ordinal>.
-// Both names may contain hyphens, so each hyphen is tried as the separator.
-func isStatefulSetClaim(c *manifest.Compilation, id decode.Identity) bool {
+// claimTemplate returns the template from which a StatefulSet creates a claim, or nil. mayExist is also true if that
+// StatefulSet could not be read. The claim's name is <template>-<StatefulSet>-<ordinal>. Both names may contain
+// hyphens, so each hyphen is tried as the separator.
+func claimTemplate(c *manifest.Compilation, id decode.Identity) (_ *corev1.PersistentVolumeClaimSpec, mayExist bool) {
 	match := ordinalSuffix.FindStringSubmatch(id.Name)
 	if match == nil {
-		return false
+		return nil, false
 	}
 	names := match[1]
 	for i := range names {
 		if names[i] != '-' {
 			continue
 		}
-		template, name := names[:i], names[i+1:]
-		if c.Unparsed.MayDeclare("StatefulSet", name) {
-			return true
-		}
-		d, ok := c.ByID[decode.Identity{Kind: "StatefulSet", Namespace: id.Namespace, Name: name}]
-		if ok && slices.ContainsFunc(d.Object.(*appsv1.StatefulSet).Spec.VolumeClaimTemplates,
-			func(claim corev1.PersistentVolumeClaim) bool { return claim.Name == template }) {
-			return true
+		owner := decode.Identity{Kind: "StatefulSet", Namespace: id.Namespace, Name: names[i+1:]}
+		mayExist = mayExist || c.Unparsed.MayDeclare(owner.Kind, owner.Name)
+		set := manifest.Find[*appsv1.StatefulSet](&c.Objects, owner)
+		for j := 0; set != nil && j < len(set.Spec.VolumeClaimTemplates); j++ {
+			if template := &set.Spec.VolumeClaimTemplates[j]; template.Name == names[:i] {
+				return &template.Spec, true
+			}
 		}
 	}
-	return false
+	return nil, mayExist
+}
+
+func isStatefulSetClaim(c *manifest.Compilation, id decode.Identity) bool {
+	_, mayExist := claimTemplate(c, id)
+	return mayExist
 }
 
 // storageNotes returns notes on classes whose parameters are ignored because this cluster replaces their provisioner.
 func storageNotes(c *manifest.Compilation) (notes []object.Problem) {
-	for _, d := range c.All {
-		class, ok := d.Object.(*storagev1.StorageClass)
-		if !ok || len(class.Parameters)+len(class.MountOptions) == 0 {
+	for d, class := range manifest.OfType[*storagev1.StorageClass](c.All) {
+		if len(class.Parameters)+len(class.MountOptions) == 0 {
 			continue
 		}
 		provisioner := class.Provisioner

@@ -22,7 +22,6 @@ const maxDelegations = 8
 func checkTenants(c *manifest.Compilation) {
 	all := c.Everything()
 	var pending []decode.Located
-	var granted tenantRights
 	for _, d := range all {
 		if d.Application.IsRestricted() {
 			pending = append(pending, d)
@@ -32,6 +31,11 @@ func checkTenants(c *manifest.Compilation) {
 		return
 	}
 	pending = append(pending, generatedSecrets(pending)...)
+	granted := tenantRights{
+		roles:    map[decode.Identity]object.Object{},
+		bindings: map[[2]string][]decode.Located{},
+		resolved: map[decode.Identity][]rbacv1.PolicyRule{},
+	}
 	for _, d := range all {
 		if !d.Application.IsRestricted() {
 			granted.add(d)
@@ -94,10 +98,8 @@ func (t *tenantRights) add(d decode.Located) {
 	if d.Kind.Group != rbacv1.GroupName {
 		return
 	}
-	if t.roles == nil {
-		t.roles, t.bindings = map[decode.Identity]object.Object{}, map[[2]string][]decode.Located{}
-	}
-	t.roles[d.ID], t.resolved = d.Object, nil
+	t.roles[d.ID] = d.Object
+	clear(t.resolved)
 	if role, ok := d.Object.(*rbacv1.ClusterRole); ok {
 		t.clusterRoles = append(t.clusterRoles, role)
 	}
@@ -186,9 +188,7 @@ func covers(held, wanted []rbacv1.PolicyRule) bool {
 
 // rulesOf returns what a service account may do in a namespace, or cluster-wide if that is "".
 func (t *tenantRights) rulesOf(account source.ID, namespace string) (held []rbacv1.PolicyRule) {
-	const group = "Group system:serviceaccounts"
-	user := "User " + accountUser(account.Namespace, account.Name)
-	for _, subject := range []string{user, group, group + ":" + account.Namespace, "Group system:authenticated"} {
+	for _, subject := range append(accountSubjects(account.Namespace, account.Name), "Group system:authenticated") {
 		for _, in := range slices.Compact([]string{"", namespace}) {
 			for _, binding := range t.bindings[[2]string{in, subject}] {
 				ref, _ := manifest.BindingOf(binding.Object)
@@ -211,9 +211,6 @@ func (t *tenantRights) rulesOfRole(id decode.Identity) (rules []rbacv1.PolicyRul
 	}
 	if role == nil {
 		return nil, false
-	}
-	if t.resolved == nil {
-		t.resolved = map[decode.Identity][]rbacv1.PolicyRule{}
 	}
 	rules = slices.Clone(rulesOf(role))
 	for _, part := range t.partsOf(role) {

@@ -10,9 +10,8 @@ import (
 // tokenNotes returns a note for each empty Secret of type service-account-token. Kubernetes would fill in the token,
 // but Mainstay does not.
 func tokenNotes(c *manifest.Compilation) (notes []object.Problem) {
-	for _, d := range c.All {
-		secret, ok := d.Object.(*corev1.Secret)
-		if ok && secret.Type == corev1.SecretTypeServiceAccountToken && len(secret.Data) == 0 {
+	for d, secret := range manifest.OfType[*corev1.Secret](c.All) {
+		if secret.Type == corev1.SecretTypeServiceAccountToken && len(secret.Data) == 0 {
 			const text = "stays empty: Pods get their service account's token automatically; " +
 				"for a program outside the cluster, run `mainstay user create`"
 			notes = append(notes, d.ProblemAt(object.CodeNoEffect, d.Pos, "", text))

@@ -2,6 +2,9 @@ package decode
 
 import (
 	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -52,6 +55,17 @@ type Declaration struct {
 
 // IsCandidate reports whether the object's kind is unknown, but a CustomResourceDefinition may define it.
 func (d *Declaration) IsCandidate() bool { return d.candidate != nil }
+
+// PodTemplate returns the template of a Pod or a workload, or nil. prefix is that of its fields in the object.
+func (d *Declaration) PodTemplate() (template *corev1.PodTemplateSpec, prefix string) {
+	if pod, ok := d.Object.(*corev1.Pod); ok {
+		return &corev1.PodTemplateSpec{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec}, ""
+	}
+	if workload := d.Kind.Workload; workload != nil {
+		return workload.Template(d.Object), strings.TrimSuffix(workload.PodSpec, "spec")
+	}
+	return nil, ""
+}
 
 // Object is one declared object and its location.
 type Object struct {

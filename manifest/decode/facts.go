@@ -13,12 +13,9 @@ type Facts struct {
 	Namespace yamltree.Position // the position of metadata.namespace
 	Refs      []Reference
 	Claims    []Claim
-	Volumes   []StorageRef
+	Volumes   []Reference // from a Pod to a claim, or from a claim to its class or volume
 	Ports     []HostPort
-	Class     yamltree.Position // the position of spec.loadBalancerClass
 	Scale     *ScaleFacts
-	Before    yamltree.Position // the position of object.BeforeAnnotation
-	After     yamltree.Position // the position of object.AfterAnnotation
 	// SingleNode is the position of dockeropts.SingleNodeAnnotation.
 	SingleNode yamltree.Position
 	// PlainValue is the position of a Secret's first value that is not encrypted, or zero if there is none.
@@ -59,13 +56,7 @@ func factsOf(obj object.Object, v *yamltree.Value) Facts {
 		f.PlainValue = plainValueOf(v)
 	}
 	if account, ok := obj.(*corev1.ServiceAccount); ok {
-		f.addPullSecrets(account, v)
-	}
-	if obj.GetAnnotations()[object.BeforeAnnotation] != "" {
-		_, f.Before, _ = v.Lookup(BeforeField)
-	}
-	if obj.GetAnnotations()[object.AfterAnnotation] != "" {
-		_, f.After, _ = v.Lookup(AfterField)
+		f.addPullSecrets("", account.ImagePullSecrets, v)
 	}
 	f.addStorage(obj, v)
 	f.Scale = scaleFactsOf(obj, v)
@@ -87,9 +78,3 @@ func (ref Reference) IsRootCA() bool {
 	return ref.Kind == "ConfigMap" && ref.Name == object.RootCA &&
 		(ref.Key == "" || ref.Key == corev1.ServiceAccountRootCAKey)
 }
-
-// BeforeField is the path of the annotation that makes other workloads wait for a Job.
-const BeforeField = "metadata.annotations[" + object.BeforeAnnotation + "]"
-
-// AfterField is the path of the annotation that makes a workload wait for others.
-const AfterField = "metadata.annotations[" + object.AfterAnnotation + "]"

@@ -44,10 +44,10 @@ func accountOf(obj object.Object, manifest *yamltree.Value) *AccountFacts {
 	return f
 }
 
-// addPullSecrets records the pull Secrets of a ServiceAccount.
-func (f *Facts) addPullSecrets(account *corev1.ServiceAccount, v *yamltree.Value) {
-	for i, ref := range account.ImagePullSecrets {
-		field := fmt.Sprintf("imagePullSecrets[%d]", i)
+// addPullSecrets records the pull Secrets of a ServiceAccount or a Pod spec.
+func (f *Facts) addPullSecrets(prefix string, secrets []corev1.LocalObjectReference, v *yamltree.Value) {
+	for i, ref := range secrets {
+		field := fmt.Sprintf("%simagePullSecrets[%d]", prefix, i)
 		f.addReference(Reference{Kind: "Secret", Name: ref.Name, Field: field, Pull: true}, "name", v)
 	}
 }
@@ -98,10 +98,5 @@ func (f *Facts) addPodSpec(specPath string, spec *corev1.PodSpec, v *yamltree.Va
 			Item:    ref.IsItem(),
 		}, name, v)
 	}
-	for i, ref := range spec.ImagePullSecrets {
-		if ref.Name != "" { // Kubernetes also ignores entries without a name
-			field := fmt.Sprintf("%s.imagePullSecrets[%d]", specPath, i)
-			f.addReference(Reference{Kind: "Secret", Name: ref.Name, Field: field, Pull: true}, "name", v)
-		}
-	}
+	f.addPullSecrets(specPath+".", spec.ImagePullSecrets, v)
 }

@@ -21,30 +21,26 @@ type Claim struct {
 
 func (f *Facts) addService(svc *corev1.Service, v *yamltree.Value) {
 	if ip := svc.Spec.ClusterIP; ip != "" && ip != corev1.ClusterIPNone {
-		_, pos, _ := v.Lookup("spec.clusterIP")
-		f.Claims = append(f.Claims, Claim{Description: "clusterIP " + ip, Field: "spec.clusterIP", Pos: pos})
+		f.addClaim(Claim{Description: "clusterIP " + ip, Field: "spec.clusterIP"}, v)
 	}
 	for i, port := range svc.Spec.Ports {
-		if port.NodePort == 0 {
-			continue
+		if port.NodePort != 0 {
+			description := fmt.Sprintf("nodePort %d/%s", port.NodePort, port.Protocol)
+			f.addClaim(Claim{Description: description, Field: fmt.Sprintf("spec.ports[%d].nodePort", i)}, v)
 		}
-		field := fmt.Sprintf("spec.ports[%d].nodePort", i)
-		_, pos, _ := v.Lookup(field)
-		description := fmt.Sprintf("nodePort %d/%s", port.NodePort, port.Protocol)
-		f.Claims = append(f.Claims, Claim{Description: description, Field: field, Pos: pos})
 	}
 	for i, ip := range svc.Spec.ExternalIPs {
 		field := fmt.Sprintf("spec.externalIPs[%d]", i)
-		_, pos, _ := v.Lookup(field)
 		for _, port := range svc.Spec.Ports {
-			f.Claims = append(f.Claims, Claim{
-				Description: fmt.Sprintf("externalIP %s:%d/%s", ip, port.Port, port.Protocol),
-				Field:       field,
-				Pos:         pos,
-				ExternalIP:  ip,
-			})
+			description := fmt.Sprintf("externalIP %s:%d/%s", ip, port.Port, port.Protocol)
+			f.addClaim(Claim{Description: description, Field: field, ExternalIP: ip}, v)
 		}
 	}
+}
+
+func (f *Facts) addClaim(claim Claim, v *yamltree.Value) {
+	_, claim.Pos, _ = v.Lookup(claim.Field)
+	f.Claims = append(f.Claims, claim)
 }
 
 // HostPort is a port that nodes open for a Service of type LoadBalancer, or for Pods with a hostPort.
@@ -63,16 +59,9 @@ func (f *Facts) addLoadBalancer(svc *corev1.Service, v *yamltree.Value) {
 	for i := range svc.Spec.Ports {
 		f.addPort(traffic.FormatPort(&svc.Spec.Ports[i]), fmt.Sprintf("spec.ports[%d].port", i), v)
 	}
-	_, f.Class, _ = v.Lookup("spec.loadBalancerClass")
 	if ip := svc.Spec.LoadBalancerIP; ip != "" {
-		const name = "spec.loadBalancerIP"
-		_, pos, _ := v.Lookup(name)
-		f.Claims = append(f.Claims, Claim{
-			Description:    "loadBalancerIP " + display.Shorten(ip),
-			Field:          name,
-			Pos:            pos,
-			LoadBalancerIP: ip,
-		})
+		description := "loadBalancerIP " + display.Shorten(ip)
+		f.addClaim(Claim{Description: description, Field: "spec.loadBalancerIP", LoadBalancerIP: ip}, v)
 	}
 }
 

@@ -14,14 +14,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
-// StorageRef is a reference from a Pod to a claim, or from a claim to its class or volume.
-type StorageRef struct {
-	Kind  string
-	Name  string
-	Field string
-	Pos   yamltree.Position
-}
-
 // addStorage records the claims, classes and volumes that an object refers to.
 func (f *Facts) addStorage(obj object.Object, v *yamltree.Value) {
 	switch o := obj.(type) {
@@ -85,10 +77,5 @@ func (f *Facts) addStorageRef(kind, name, field string, v *yamltree.Value) {
 		return // validation reports this
 	}
 	_, pos, _ := v.Lookup(field)
-	f.Volumes = append(f.Volumes, StorageRef{
-		Kind:  kind,
-		Name:  name,
-		Field: field,
-		Pos:   pos,
-	})
+	f.Volumes = append(f.Volumes, Reference{Kind: kind, Name: name, Field: field, Pos: pos})
 }

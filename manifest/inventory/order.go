@@ -9,7 +9,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
-	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
+)
+
+// The paths of the annotations that order workloads.
+const (
+	beforeField = "metadata.annotations[" + object.BeforeAnnotation + "]"
+	afterField  = "metadata.annotations[" + object.AfterAnnotation + "]"
 )
 
 // orderedWorkload is a declared workload with its order.
@@ -77,24 +82,24 @@ func orderHooks(workloads []*orderedWorkload, precedes func(a, b *orderedWorkloa
 
 // addOrderTargets adds the edges of a workload's BeforeAnnotation and AfterAnnotation.
 func addOrderTargets(c *manifest.Compilation, w *orderedWorkload, byName map[string]*orderedWorkload) {
-	find := func(target string, at yamltree.Position, field string) *orderedWorkload {
+	find := func(target, field string) *orderedWorkload {
 		kind, name, _ := strings.Cut(target, "/")
 		valid := name != "" && !strings.Contains(name, "/") && slices.Contains(object.OrderedKinds(), kind)
 		other := byName[w.ID.Namespace+"/"+target]
 		if other == nil && valid && !c.Unparsed.MayDeclare(kind, name) { // validation reports bad targets
 			const text = "%s %s is not declared in the repository: correct the name, or remove it from the list"
 			id := decode.Identity{Kind: kind, Namespace: w.ID.Namespace, Name: name}
-			c.RejectUndeclared(id, w.ProblemAt(object.CodeUndeclaredReference, at, field, text, kind, id.String()))
+			c.RejectUndeclared(id, w.RawFieldProblem(object.CodeUndeclaredReference, field, text, kind, id.String()))
 		}
 		return other
 	}
 	for _, target := range w.order.Before {
-		if next := find(target, w.Facts.Before, decode.BeforeField); next != nil {
+		if next := find(target, beforeField); next != nil {
 			w.precede(&next.step)
 		}
 	}
 	for _, d := range w.order.Dependencies() {
-		if previous := find(d.Target(), w.Facts.After, decode.AfterField); previous != nil {
+		if previous := find(d.Target(), afterField); previous != nil {
 			previous.precede(&w.step)
 		}
 	}
@@ -102,15 +107,15 @@ func addOrderTargets(c *manifest.Compilation, w *orderedWorkload, byName map[str
 
 // annotationOrdering returns the annotation of w that puts it before next, or after previous. field is "" if there is
 // none.
-func (w *orderedWorkload) annotationOrdering(previous, next *orderedWorkload) (at yamltree.Position, field string) {
+func (w *orderedWorkload) annotationOrdering(previous, next *orderedWorkload) (field string) {
 	namesPrevious := func(d object.Dependency) bool { return d.Target() == previous.name() }
 	switch {
 	case next.ID.Namespace == w.ID.Namespace && slices.Contains(w.order.Before, next.name()):
-		return w.Facts.Before, decode.BeforeField
+		return beforeField
 	case previous.ID.Namespace == w.ID.Namespace && slices.ContainsFunc(w.order.Dependencies(), namesPrevious):
-		return w.Facts.After, decode.AfterField
+		return afterField
 	}
-	return at, ""
+	return ""
 }
 
 // reportCycle describes a cycle, positioned at a workload whose annotation is part of the cycle. Such a workload always
@@ -123,7 +128,7 @@ func reportCycle(c *manifest.Compilation, edges []*edge) {
 		}
 	}
 	for i, first := range cycle {
-		at, field := first.annotationOrdering(cycle[(i+len(cycle)-1)%len(cycle)], cycle[(i+1)%len(cycle)])
+		field := first.annotationOrdering(cycle[(i+len(cycle)-1)%len(cycle)], cycle[(i+1)%len(cycle)])
 		if field == "" {
 			continue
 		}
@@ -133,7 +138,7 @@ func reportCycle(c *manifest.Compilation, edges []*edge) {
 		}
 		const text = "the order forms a cycle, so none of these would start: %s before %s; " +
 			"remove an entry from this list, or change a hook or sync wave"
-		p := first.ProblemAt(object.CodeConflict, at, field, text, strings.Join(names, " before "), names[0])
+		p := first.RawFieldProblem(object.CodeConflict, field, text, strings.Join(names, " before "), names[0])
 		p.Unverified = slices.ContainsFunc(cycle, func(w *orderedWorkload) bool { return w.Unverified })
 		c.Reject(p)
 		return

@@ -126,16 +126,10 @@ func (r *run) standardsOf(namespace string) (all []standard) {
 // templateOf returns an object's Pod or Pod template, and the prefix of its fields in the object. It returns nil for
 // other kinds.
 func templateOf(obj object.Object, kind object.Kind) (*corev1.PodTemplateSpec, string) {
-	switch o := obj.(type) {
-	case *corev1.Pod:
-		return &corev1.PodTemplateSpec{ObjectMeta: o.ObjectMeta, Spec: o.Spec}, ""
-	case *corev1.PodTemplate:
+	if o, ok := obj.(*corev1.PodTemplate); ok {
 		return &o.Template, "template."
 	}
-	if w := kind.Workload; w != nil {
-		return w.Template(obj), strings.TrimSuffix(w.PodSpec, "spec")
-	}
-	return nil, ""
+	return (&decode.Declaration{Object: obj, Kind: kind}).PodTemplate()
 }
 
 // podSecurity returns one note for each field of an object that violates a standard of its namespace.
