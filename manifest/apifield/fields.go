@@ -4,6 +4,7 @@ package apifield
 
 import (
 	"reflect"
+	"strconv"
 	"strings"
 	"sync"
 )
@@ -56,4 +57,16 @@ func CutStep(path string) (step, rest string) {
 		return path, ""
 	}
 	return path[:end], strings.TrimPrefix(path[end:], ".")
+}
+
+// Join formats the path of a built-in field, as in spec.containers[0].image.
+func Join(path []string) (field string) {
+	for _, step := range path {
+		if _, err := strconv.Atoi(step); err == nil {
+			field += "[" + step + "]"
+		} else {
+			field += "." + step
+		}
+	}
+	return strings.TrimPrefix(field, ".")
 }

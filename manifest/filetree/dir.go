@@ -1,7 +1,6 @@
 package filetree
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,7 +59,7 @@ func (t *dirTree) List(_ context.Context, dir Entry) ([]Entry, error) {
 			entries[i].Executable = info.Mode()&0o100 != 0
 		}
 	}
-	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Path, b.Path) })
+	slices.SortFunc(entries, Entry.Compare)
 	return entries, nil
 }
 

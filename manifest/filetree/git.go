@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/go-git/go-git/v5/plumbing"
@@ -43,27 +44,17 @@ func Git(store storer.EncodedObjectStorer, commit plumbing.Hash, dir string) (Tr
 		if err != nil {
 			return nil, fmt.Errorf("read tree %s of commit %s: %w", t.root, commit, err)
 		}
-		next, ok := subtree(entries, name)
-		if !ok {
+		i := slices.IndexFunc(entries, func(e Entry) bool { return e.Path == name && e.Mode == ModeDir })
+		if i < 0 {
 			return nil, fmt.Errorf("path %q of commit %.12s: %w", t.prefix, commit.String(), ErrNoPath)
 		}
-		t.root = next
+		t.root = plumbing.NewHash(entries[i].ID)
 	}
 	return t, nil
 }
 
 // GitObjects returns a Tree without a root, which lists and reads any Entry whose ID is in store.
 func GitObjects(store storer.EncodedObjectStorer) Tree { return &gitTree{store: store} }
-
-// subtree returns the hash of a directory among entries.
-func subtree(entries []Entry, name string) (plumbing.Hash, bool) {
-	for _, e := range entries {
-		if e.Path == name && e.Mode == ModeDir {
-			return plumbing.NewHash(e.ID), true
-		}
-	}
-	return plumbing.ZeroHash, false
-}
 
 func (t *gitTree) Prefix() string { return t.prefix }
 

@@ -1,7 +1,6 @@
 package filetree
 
 import (
-	"cmp"
 	"context"
 	"io/fs"
 	"maps"
@@ -80,7 +79,7 @@ func (t *memoryTree) List(_ context.Context, dir Entry) ([]Entry, error) {
 		}
 		found[e.Path] = e
 	}
-	return slices.SortedFunc(maps.Values(found), func(a, b Entry) int { return cmp.Compare(a.Path, b.Path) }), nil
+	return slices.SortedFunc(maps.Values(found), Entry.Compare), nil
 }
 
 func (t *memoryTree) Read(_ context.Context, file Entry, limit int64) ([]byte, error) {

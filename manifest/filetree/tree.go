@@ -3,10 +3,12 @@
 package filetree
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"strings"
 )
 
 // Tree is the part of a repository below --path. It comes from a commit (see Git), a directory (see Dir) or an upload
@@ -35,6 +37,9 @@ type Entry struct {
 	Executable bool
 }
 
+// Compare orders entries by path.
+func (e Entry) Compare(other Entry) int { return strings.Compare(e.Path, other.Path) }
+
 // Mode is the type of an Entry.
 type Mode uint8
 
@@ -56,12 +61,10 @@ func (e *TooLargeError) Error() string {
 }
 
 // OrDot returns "." for the root, whose path is "".
-func OrDot(name string) string {
-	if name == "" {
-		return "."
-	}
-	return name
-}
+func OrDot(name string) string { return cmp.Or(name, ".") }
+
+// Parent is like path.Dir, but the root is "".
+func Parent(name string) string { return name[:max(0, strings.LastIndexByte(name, '/'))] }
 
 // ContentID computes a content id for files whose Entry has none.
 func ContentID(data []byte) string {

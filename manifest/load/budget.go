@@ -27,13 +27,11 @@ func chargeAliases(ctx context.Context, bytes int64) error {
 }
 
 // withinBudget runs a load. If it exceeds the budget, that is the tree's only problem.
-func (l *Loader) withinBudget(
-	ctx context.Context, tree Tree, load func(context.Context, Tree) (Set, []object.Problem, error),
-) (Set, []object.Problem, error) {
+func (l *Loader) withinBudget(ctx context.Context, tree Tree, d *decryption) (Set, []object.Problem, error) {
 	budget := cmp.Or(l.budget, limits.Budget{Bytes: limits.BudgetBytes, Time: limits.BudgetTime})
 	limited, cancel := limits.WithBudget(ctx, budget)
 	defer cancel()
-	set, problems, err := load(chargedAt(limited, source.Place{Path: path.Join(".", tree.Prefix())}), tree)
+	set, problems, err := l.load(chargedAt(limited, source.Place{Path: path.Join(".", tree.Prefix())}), tree, d)
 	exceeded, ok := errors.AsType[*limits.ExceededError](context.Cause(limited))
 	if !ok {
 		set.Notes = append(l.refusedInputs(ctx, set.Inputs), withoutDeferredNotes(set.Notes, set.Deferrals)...)

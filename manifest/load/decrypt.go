@@ -20,37 +20,20 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
-	"github.com/mainstay-cluster/mainstay/manifest/resolve"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // LoadDecrypted is like Load, but its objects have the real values of encrypted fields. Only activation may use it: the
 // author of a pull request or a plan could otherwise have any ciphertext decrypted.
 func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (Set, []object.Problem, error) {
-	return l.withinBudget(ctx, tree, l.loadDecrypted)
+	return l.withinBudget(ctx, tree, l.newDecryption())
 }
 
-func (l *Loader) loadDecrypted(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
-	defer func() { problems, err = withRemoteFailure(tree, problems, err) }()
-	defer l.kustomize.Helm.Close()
-	d := l.newDecryption()
-	first, err := l.read(ctx, tree, d)
-	if err != nil {
-		return Set{}, nil, err
-	}
-	defer func() { set.Inputs, set.Deferrals = first.scope.Remotes.Inputs(), first.deferrer.deferrals() }()
-	t := first.tree()
-	first.deferrer.match(t)
-	if err := first.checkKeyExists(ctx, tree, t); err != nil {
-		return Set{}, nil, err
-	}
-	if err := l.checkBackupKey(ctx, first, tree, t); err != nil {
-		return Set{}, nil, err
-	}
-	t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), d.key)...)
-	if resolve.HasProblems(t) {
-		return l.finish(ctx, t)
-	}
+// finish is like Loader.finish, but first decrypts t, which is the result of the first pass.
+func (d *decryption) finish(
+	ctx context.Context, tree Tree, first *pass, t manifest.Decoded,
+) (_ Set, _ []object.Problem, err error) {
+	l := d.loader
 	if !hasSecrets(t) {
 		t.IsDecrypted = true
 		return l.finish(ctx, t)
@@ -90,29 +73,33 @@ func hasSealed(m *decode.Manifest) bool {
 	return slices.ContainsFunc(m.Locate(nil, decode.Located{}), sealed.IsSealed)
 }
 
-// checkKeyExists adds a problem to t if a chart generates values, but the tree has no cluster key. Otherwise
-// the key becomes an input of t.
-func (p *pass) checkKeyExists(ctx context.Context, tree Tree, t manifest.Decoded) error {
-	var needy []manifest.Rendered
-	for _, m := range t.Rendered {
-		if m.NeedsKey != nil {
-			needy = append(needy, m)
-		}
+// keyUsers returns the problems that t has if it lacks the cluster key, which charts and backups may need.
+func (p *pass) keyUsers(t manifest.Decoded) (problems []object.Problem) {
+	needy := slices.DeleteFunc(slices.Clone(t.Rendered), func(m manifest.Rendered) bool { return m.NeedsKey == nil })
+	if len(needy) > 0 {
+		problems = append(problems, noClusterKey(*needy[0].NeedsKey, len(needy)-1))
 	}
-	if len(needy) == 0 {
-		return nil
+	if p.scope.Cluster.Backups != nil && !p.Part && p.Recorded == nil {
+		problems = append(problems, p.cluster.FieldProblem(object.CodeMissingKey, "spec.backups",
+			"backups are encrypted with passwords that derive from the cluster key, but the repository has none: "+
+				"run `mainstay key create`, and commit %s", clusterkey.Path))
 	}
-	return p.requireKey(ctx, tree, t, noClusterKey(*needy[0].NeedsKey, len(needy)-1))
+	return problems
 }
 
-// requireKey makes the cluster key an input of t, so that a plan sends it along. Without a key, it adds a problem.
-func (p *pass) requireKey(ctx context.Context, tree Tree, t manifest.Decoded, ifMissing object.Problem) error {
+// requireKey makes the cluster key an input of t if t needs it, so that a plan sends it along. Without a key, it adds
+// problems.
+func (p *pass) requireKey(ctx context.Context, tree Tree, t manifest.Decoded) error {
+	ifMissing := p.keyUsers(t)
+	if len(ifMissing) == 0 {
+		return nil
+	}
 	file, err := clusterkey.Read(ctx, tree)
 	if err != nil {
 		return err
 	}
 	if file.Fingerprint == "" {
-		t.Listing.Problems = append(t.Listing.Problems, ifMissing)
+		t.Listing.Problems = append(t.Listing.Problems, ifMissing...)
 		return nil
 	}
 	entry, err := p.scope.Repository.Find(ctx, path.Join(p.scope.Repository.Subdir(), clusterkey.Path))
@@ -162,7 +149,6 @@ func foreignFiles(files []source.EncryptedFile) (problems []object.Problem) {
 
 // missingKeys returns a problem for each set of recipients that key does not match. It decrypts nothing.
 func missingKeys(files []source.EncryptedFile, key *agekey.Key) (problems []object.Problem) {
-	problems = foreignFiles(files)
 	var first []source.EncryptedFile
 	paths := map[string]map[string]bool{} // by recipients
 	cause := func(f source.EncryptedFile) string { return fmt.Sprint(slices.Sorted(slices.Values(f.Recipients()))) }

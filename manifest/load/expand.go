@@ -168,7 +168,9 @@ func (p *pass) newIndex() *index {
 			x.add(m, decode.Located{Application: app})
 		}
 	}
-	x.sort()
+	for _, ids := range x.kinds {
+		slices.SortFunc(ids, source.ID.Compare)
+	}
 	if p.decryption == nil { // the second pass keeps those of the first
 		p.definitions = p.definitions.next(x.crds, p.scope.Cluster)
 	}

@@ -2,7 +2,6 @@ package load
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 
@@ -66,12 +65,6 @@ func (x *index) list(id source.ID, labels map[string]string) {
 		if label != "" {
 			x.kinds[key] = append(x.kinds[key], id)
 		}
-	}
-}
-
-func (x *index) sort() {
-	for _, ids := range x.kinds {
-		slices.SortFunc(ids, source.ID.Compare)
 	}
 }
 
@@ -157,7 +150,10 @@ func (l *lookups) holdIn(x *index) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(slices.Collect(maps.Keys(l.lists)), func(kind kindKey) bool {
-		return !slices.Equal(l.lists[kind], x.kinds[kind])
-	})
+	for kind, ids := range l.lists {
+		if !slices.Equal(ids, x.kinds[kind]) {
+			return false
+		}
+	}
+	return true
 }

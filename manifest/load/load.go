@@ -25,6 +25,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
+	"github.com/mainstay-cluster/mainstay/manifest/resolve"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/argo"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
@@ -152,31 +153,32 @@ func Inputs(ctx context.Context, tree Tree) ([]Entry, error) {
 //
 // Load never decrypts. Objects have placeholders instead of encrypted values.
 func (l *Loader) Load(ctx context.Context, tree Tree) (Set, []object.Problem, error) {
-	return l.withinBudget(ctx, tree, l.load)
+	return l.withinBudget(ctx, tree, nil)
 }
 
-func (l *Loader) load(ctx context.Context, tree Tree) (set Set, problems []object.Problem, err error) {
+// load is Load without the budget. If d is not nil, it is LoadDecrypted.
+func (l *Loader) load(ctx context.Context, tree Tree, d *decryption) (set Set, problems []object.Problem, err error) {
 	defer func() { problems, err = withRemoteFailure(tree, problems, err) }()
 	defer l.kustomize.Helm.Close()
-	p, err := l.read(ctx, tree, nil)
+	p, err := l.read(ctx, tree, d)
 	if err != nil {
 		return Set{}, nil, err
 	}
 	defer func() { set.Inputs, set.Deferrals = p.scope.Remotes.Inputs(), p.deferrer.deferrals() }()
 	t := p.tree()
 	p.deferrer.match(t)
-	if err := p.checkKeyExists(ctx, tree, t); err != nil {
+	if err := p.requireKey(ctx, tree, t); err != nil {
 		return Set{}, nil, err
 	}
-	if err := l.checkBackupKey(ctx, p, tree, t); err != nil {
-		return Set{}, nil, err
+	files := encryptedFiles(t)
+	t.Listing.Problems = append(t.Listing.Problems, foreignFiles(files)...)
+	if l.Server != nil || d != nil {
+		t.Listing.Problems = append(t.Listing.Problems, missingKeys(files, cmp.Or(l.Server, &Server{}).Key)...)
 	}
-	if l.Server != nil {
-		t.Listing.Problems = append(t.Listing.Problems, missingKeys(encryptedFiles(t), l.Server.Key)...)
-	} else {
-		t.Listing.Problems = append(t.Listing.Problems, foreignFiles(encryptedFiles(t))...)
+	if d == nil || resolve.HasProblems(t) {
+		return l.finish(ctx, t)
 	}
-	return l.finish(ctx, t)
+	return d.finish(ctx, tree, p, t)
 }
 
 // finish checks a tree, and returns the results of Load.
@@ -204,13 +206,11 @@ func setOf(t manifest.Decoded, result *result) Set {
 		if a.Rank != b.Rank {
 			return cmp.Compare(a.Rank, b.Rank)
 		}
-		if a.ID.Kind != b.ID.Kind { // all custom kinds have the same rank
-			return strings.Compare(a.ID.Kind, b.ID.Kind)
-		}
-		if a.ID.Namespace != b.ID.Namespace {
-			return strings.Compare(a.ID.Namespace, b.ID.Namespace)
-		}
-		return strings.Compare(a.ID.Name, b.ID.Name)
+		return cmp.Or( // all custom kinds have the same rank
+			strings.Compare(a.ID.Kind, b.ID.Kind),
+			strings.Compare(a.ID.Namespace, b.ID.Namespace),
+			strings.Compare(a.ID.Name, b.ID.Name),
+		)
 	})
 	for i, d := range all {
 		set.Objects[i] = d.AsObject()

@@ -10,7 +10,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/plain"
-	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // decodeContent decodes a file. In a large file, it decodes only the documents that are not cached. The result must not
@@ -20,8 +19,13 @@ func (l *Loader) decodeContent(ctx context.Context, name string, data []byte) *d
 	if !isLarge {
 		return decodeFile(ctx, name, data)
 	}
-	parts, err := l.decodeParts(ctx, name, documents)
-	if err != nil {
+	parts := make([]decode.Chunk, len(documents))
+	inParallel(len(documents), runtime.GOMAXPROCS(0), func(i int) {
+		if d := documents[i]; ctx.Err() == nil {
+			parts[i] = decode.Chunk{Manifest: l.decodePart(ctx, name, d.Text), LinesBefore: d.LinesBefore}
+		}
+	})
+	if ctx.Err() != nil {
 		return nil
 	}
 	m := &decode.Manifest{Chunks: parts, Output: source.Output{Size: len(data)}}
@@ -37,18 +41,6 @@ func (l *Loader) decodeContent(ctx context.Context, name string, data []byte) *d
 // needsWholeFile reports whether a part has a problem, whose message may depend on other documents, or is encrypted.
 func needsWholeFile(p decode.Chunk) bool {
 	return len(p.Problems) > 0 || !p.Unparsed.IsEmpty() || len(p.Encrypted) > 0
-}
-
-// decodeParts decodes a large file document by document. It fails only if ctx is done.
-func (l *Loader) decodeParts(ctx context.Context, name string, documents []yamltree.Section) ([]decode.Chunk, error) {
-	parts := make([]decode.Chunk, len(documents))
-	inParallel(len(documents), runtime.GOMAXPROCS(0), func(i int) {
-		if ctx.Err() == nil {
-			d := documents[i]
-			parts[i] = decode.Chunk{Manifest: l.decodePart(ctx, name, d.Text), LinesBefore: d.LinesBefore}
-		}
-	})
-	return parts, context.Cause(ctx)
 }
 
 // decodePart returns the manifest of a part of a large file. It decodes the part only on a cache miss.

@@ -6,7 +6,6 @@ import (
 	"path"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
@@ -36,6 +35,7 @@ type pass struct {
 	rendered    sync.Map      // this pass's manifests by cache key, including those with problems
 
 	listing      *source.Listing
+	cluster      decode.Located     // the declaration of scope.Cluster; only in the first pass
 	files        []*decode.Manifest // for each of listing.Files
 	rootUnits    []source.Unit      // the kustomizations below --path
 	roots        []renderedUnit
@@ -92,7 +92,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	if err := p.listing.TakeCharts(ctx, repository); err != nil {
 		return nil, err
 	}
-	if p.scope.Cluster, err = l.readSettings(ctx, tree, p.listing); err != nil {
+	if err := p.readSettings(ctx, tree); err != nil {
 		return nil, err
 	}
 	p.scope.OwnURLs = slices.Concat(p.scope.Cluster.RepositoryURLs, l.OwnURLs)
@@ -137,22 +137,22 @@ func (p *pass) renderRootsAgain(ctx context.Context) (err error) {
 	return err
 }
 
-// readSettings returns the settings in mainstay.yaml. Its problems are reported later, with those of other files.
-func (l *Loader) readSettings(ctx context.Context, tree Tree, listing *source.Listing) (object.ClusterSpec, error) {
-	i := slices.IndexFunc(listing.Files, func(e Entry) bool { return e.Path == source.ClusterFile })
+// readSettings reads the Cluster in mainstay.yaml. Its problems are reported later, with those of other files.
+func (p *pass) readSettings(ctx context.Context, tree Tree) error {
+	i := slices.IndexFunc(p.listing.Files, func(e Entry) bool { return e.Path == source.ClusterFile })
 	if i < 0 {
-		return object.ClusterSpec{}, nil
+		return nil
 	}
-	manifests, err := new(Loader).decodeFiles(ctx, tree, listing.Files[i:i+1], 0)
+	manifests, err := new(Loader).decodeFiles(ctx, tree, p.listing.Files[i:i+1], 0)
 	if err != nil {
-		return object.ClusterSpec{}, err
+		return err
 	}
-	for _, d := range manifests[0].Locate(nil, decode.Located{}) {
-		if cluster, ok := d.Object.(*object.Cluster); ok {
-			return cluster.Spec, nil
-		}
+	declared := manifests[0].Locate(nil, decode.Located{Path: path.Join(p.prefix, source.ClusterFile)})
+	for d, cluster := range manifest.OfType[*object.Cluster](declared) {
+		p.cluster, p.scope.Cluster = d, cluster.Spec
+		break
 	}
-	return object.ClusterSpec{}, nil
+	return nil
 }
 
 // tree returns the result of the pass.
@@ -220,19 +220,14 @@ func (e *expansion) addTo(t *manifest.Decoded) {
 // listInputs sets the Inputs and UnusedCharts of a listing.
 func (p *pass) listInputs(listing *source.Listing) {
 	inputs := map[string]Entry{}
-	add := func(files []Entry) {
-		for _, file := range files {
-			inputs[file.Path] = file
-		}
-	}
-	add(listing.Inputs)
-	add(p.scope.Repository.Used())
+	used := slices.Concat(listing.Inputs, p.scope.Repository.Used())
 	for _, e := range p.allExpansions() {
-		add(e.used)
+		used = append(used, e.used...)
 	}
-	listing.Inputs = slices.SortedFunc(maps.Values(inputs), func(a, b Entry) int {
-		return strings.Compare(a.Path, b.Path)
-	})
+	for _, file := range used {
+		inputs[file.Path] = file
+	}
+	listing.Inputs = slices.SortedFunc(maps.Values(inputs), Entry.Compare)
 	listing.UnusedCharts = slices.DeleteFunc(slices.Clone(listing.Charts), func(chart Entry) bool {
 		_, isUsed := inputs[path.Join(p.scope.Repository.Subdir(), chart.Path)]
 		return isUsed

@@ -3,12 +3,14 @@ package load
 import (
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/mainstay-cluster/mainstay/addon/sealed"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
+	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 )
@@ -61,12 +63,9 @@ func (s doubts) covers(p object.Problem) bool {
 // in certain always stay.
 func (r *result) setAside(certain []object.Problem) {
 	doubts := doubtsOf(r.Objects)
-	isCertain := make(map[object.Problem]bool, len(certain))
-	for _, p := range certain {
-		isCertain[p] = true
-	}
+	isCertain := sets.New(certain...)
 	isDoubtful := func(p object.Problem) bool {
-		covered := !isCertain[p] && doubts.covers(p)
+		covered := !isCertain.Has(p) && doubts.covers(p)
 		if covered {
 			r.Doubtful = append(r.Doubtful, p)
 		}
@@ -100,7 +99,7 @@ func publicValueNotes(all []decode.Located) []object.Problem {
 	var found manifest.NoteGroups
 	for _, d := range all {
 		for _, f := range d.Encrypted {
-			field := fieldOf(f.Path)
+			field := apifield.Join(f.Path)
 			for _, public := range publicValues {
 				if public.pattern.MatchString(d.Kind.Kind + " " + field) {
 					found.AddField(object.CodeSuspiciousValue, d, field, "is encrypted, but "+public.shownTo)
@@ -109,18 +108,6 @@ func publicValueNotes(all []decode.Located) []object.Problem {
 		}
 	}
 	return found.Notes()
-}
-
-// fieldOf returns a path in the form spec.rules[0].host.
-func fieldOf(path []string) (field string) {
-	for _, step := range path {
-		if _, err := strconv.Atoi(step); err == nil {
-			field += "[" + step + "]"
-		} else {
-			field += "." + step
-		}
-	}
-	return strings.TrimPrefix(field, ".")
 }
 
 // hideValues redacts the messages that may contain a decrypted value from the result for a decrypted tree. public is

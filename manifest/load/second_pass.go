@@ -165,7 +165,8 @@ func (d *decryption) fill(m *decode.Manifest) *decode.Manifest {
 
 // credentials returns the data of a Secret during the first pass.
 func (d *decryption) credentials(ctx context.Context, secret indexed) map[string][]byte {
-	canDecrypt := len(missingKeys(secret.manifest.Encrypted, d.key)) == 0
+	files := secret.manifest.Encrypted
+	canDecrypt := len(foreignFiles(files)) == 0 && len(missingKeys(files, d.key)) == 0
 	if !secret.HasPlaceholders() || !canDecrypt {
 		return plainCredentials(ctx, secret)
 	}

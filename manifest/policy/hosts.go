@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -80,7 +81,7 @@ func (m *Minimum) unlistedHosts(d decode.Located) []Violation {
 
 func hasEncrypted(d decode.Located, field string) bool {
 	for _, encrypted := range d.Encrypted {
-		if fieldPath(encrypted.Path) == field {
+		if apifield.Join(encrypted.Path) == field {
 			return true
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -157,7 +158,7 @@ type violation struct{ field, advice string }
 func violationsOf(d decode.Located, level api.LevelVersion) (all []violation) {
 	for _, field := range d.Encrypted {
 		if slices.ContainsFunc(field.Path, isSecuritySetting) {
-			all = append(all, violation{fieldPath(field.Path), "must not be encrypted"})
+			all = append(all, violation{apifield.Join(field.Path), "must not be encrypted"})
 		}
 	}
 	pod, prefix := templateOf(withoutEncrypted(d), d.Kind)

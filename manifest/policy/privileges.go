@@ -11,6 +11,7 @@ import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/mainstay-cluster/mainstay/internal/privilege"
+	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -80,13 +81,13 @@ func hiddenPrivilege(d decode.Located) *violation {
 	return nil
 }
 
-// fieldOf is like fieldPath, but puts the key of an annotation in brackets.
+// fieldOf is like apifield.Join, but puts the key of an annotation in brackets.
 func fieldOf(path []string) string {
 	last := len(path) - 1
 	if last > 0 && path[last-1] == "annotations" {
-		return fieldPath(path[:last]) + "[" + path[last] + "]"
+		return apifield.Join(path[:last]) + "[" + path[last] + "]"
 	}
-	return fieldPath(path)
+	return apifield.Join(path)
 }
 
 func refuse(advice string) judge {

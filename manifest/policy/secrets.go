@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
@@ -150,19 +149,6 @@ func (d *document) content() (content map[string]any, err error) {
 		})
 	}
 	return content, nil
-}
-
-// fieldPath formats the path of a built-in field, as in spec.containers[0].image.
-func fieldPath(path []string) string {
-	var b strings.Builder
-	for _, step := range path {
-		if _, err := strconv.Atoi(step); err == nil {
-			b.WriteString("[" + step + "]")
-		} else {
-			b.WriteString("." + step)
-		}
-	}
-	return strings.TrimPrefix(b.String(), ".")
 }
 
 func mustJSON(value any) []byte {

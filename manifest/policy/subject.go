@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 )
 
 // subject is an object that admission policies are applied to: a declared one, or one that a controller would create.
@@ -75,7 +76,7 @@ func documentOf(obj object.Object, kind object.Kind, hidden [][]string) *documen
 }
 
 // field returns the path in the declared object of one of the subject's fields, which may be "".
-func (s subject) field(path string) string { return strings.Trim(fieldPath(s.at)+"."+path, ".") }
+func (s subject) field(path string) string { return strings.Trim(apifield.Join(s.at)+"."+path, ".") }
 
 // createdKinds returns the kinds that withCreated may add.
 func createdKinds() []object.Kind {

@@ -165,11 +165,8 @@ func addMember(members map[string]Member, name string, m Member) error {
 		return errUnsafeMember
 	}
 	members[name] = m
-	for dir := parent(name); members[dir].Mode != filetree.ModeDir; dir = parent(dir) {
+	for dir := filetree.Parent(name); members[dir].Mode != filetree.ModeDir; dir = filetree.Parent(dir) {
 		members[dir] = Member{Mode: filetree.ModeDir}
 	}
 	return nil
 }
-
-// parent returns the directory of a path, "" for the root.
-func parent(name string) string { return name[:max(0, strings.LastIndexByte(name, '/'))] }

@@ -125,7 +125,7 @@ func list(members map[string]Member, contentID func([]byte) string) listing {
 			entry.ID = contentID(m.Data)
 		}
 		if name != "" {
-			dirs[parent(name)] = append(dirs[parent(name)], entry)
+			dirs[filetree.Parent(name)] = append(dirs[filetree.Parent(name)], entry)
 		}
 	}
 	return dirs
@@ -143,9 +143,9 @@ func (t *archiveTree) packUsed(ctx context.Context) ([]byte, error) {
 	for name, m := range t.members {
 		switch {
 		case name == "":
-		case t.used[name], t.used[parent(name)] && m.Mode != filetree.ModeFile && m.Mode != filetree.ModeDir:
+		case t.used[name], t.used[filetree.Parent(name)] && m.Mode != filetree.ModeFile && m.Mode != filetree.ModeDir:
 			kept[name] = m
-		case t.used[parent(name)]:
+		case t.used[filetree.Parent(name)]:
 			kept[name] = Member{Mode: m.Mode, omitted: true}
 		}
 	}

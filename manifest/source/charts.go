@@ -26,7 +26,7 @@ func (l *Listing) TakeCharts(ctx context.Context, r *Repository) error {
 	}
 	var found []filetree.Entry
 	for _, e := range l.Files {
-		if path.Base(e.Path) != ChartFile || isBelow(e.Path, kustomized) {
+		if path.Base(e.Path) != ChartFile || IsBelow(e.Path, kustomized) {
 			continue
 		}
 		text, err := r.Fork().Read(ctx, filetree.Entry{Path: path.Join(r.subdir, e.Path), Mode: e.Mode, ID: e.ID})
@@ -41,17 +41,17 @@ func (l *Listing) TakeCharts(ctx context.Context, r *Repository) error {
 	if len(found) == 0 {
 		return nil
 	}
-	isSubchart := func(e filetree.Entry) bool { return e.Path != ChartFile && isBelow(path.Dir(e.Path), charts) }
+	isSubchart := func(e filetree.Entry) bool { return e.Path != ChartFile && IsBelow(path.Dir(e.Path), charts) }
 	l.Charts = slices.DeleteFunc(found, isSubchart)
-	inChart := func(name string) bool { return name != ClusterFile && isBelow(name, charts) }
+	inChart := func(name string) bool { return name != ClusterFile && IsBelow(name, charts) }
 	l.Files = slices.DeleteFunc(l.Files, func(e filetree.Entry) bool { return inChart(e.Path) })
 	l.Kustomizations = slices.DeleteFunc(l.Kustomizations, func(e filetree.Entry) bool { return inChart(e.Path) })
 	l.Skipped = slices.DeleteFunc(l.Skipped, inChart)
 	return nil
 }
 
-// isBelow reports whether a path is in one of dirs, at any depth. The root is ".".
-func isBelow(name string, dirs map[string]bool) bool {
+// IsBelow reports whether a path is in one of dirs, at any depth. The root is ".".
+func IsBelow(name string, dirs map[string]bool) bool {
 	for name != "." {
 		name = path.Dir(name)
 		if dirs[name] {

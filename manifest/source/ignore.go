@@ -1,11 +1,11 @@
 package source
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/go-git/go-git/v5/plumbing/format/gitignore"
@@ -18,18 +18,18 @@ import (
 // IgnoreFile is the name of ignore files. They use gitignore syntax and apply to their directory and below.
 const IgnoreFile = ".mainstayignore"
 
-// ignoreRules holds the rules that apply in a directory. Later ones win.
-type ignoreRules struct{ patterns []gitignore.Pattern }
+// IgnoreRules holds the rules in gitignore syntax that apply in a directory. Later ones win.
+type IgnoreRules []gitignore.Pattern
 
-func (i ignoreRules) matches(e filetree.Entry) bool {
-	return len(i.patterns) > 0 &&
-		gitignore.NewMatcher(i.patterns).Match(strings.Split(e.Path, "/"), e.Mode == filetree.ModeDir)
+// Matches reports whether a file or a directory is ignored.
+func (i IgnoreRules) Matches(e filetree.Entry) bool {
+	return len(i) > 0 && gitignore.NewMatcher(i).Match(strings.Split(e.Path, "/"), e.Mode == filetree.ModeDir)
 }
 
 // readIgnoreFile adds a directory's own rules, which override those of the directories above.
 func (w *walker) readIgnoreFile(
-	ctx context.Context, dir filetree.Entry, entries []filetree.Entry, rules ignoreRules,
-) (ignoreRules, error) {
+	ctx context.Context, dir filetree.Entry, entries []filetree.Entry, rules IgnoreRules,
+) (IgnoreRules, error) {
 	for _, e := range entries {
 		if path.Base(e.Path) != IgnoreFile {
 			continue
@@ -39,34 +39,28 @@ func (w *walker) readIgnoreFile(
 			return rules, nil
 		}
 		text, err := w.tree.Read(ctx, e, limits.IgnoreBytes)
-		var tooLarge *filetree.TooLargeError
-		if errors.As(err, &tooLarge) {
-			w.listing.addProblem(object.CodeLimitExceeded, e.Path,
-				"is %d bytes; at most %d are read", tooLarge.Size, tooLarge.Limit)
+		if tooLarge, ok := errors.AsType[*filetree.TooLargeError](err); ok {
+			w.listing.addProblem(object.CodeLimitExceeded, e.Path, "%s", tooLarge)
 			return rules, nil
 		}
 		if err != nil {
 			return rules, fmt.Errorf("read %s: %w", path.Join(w.tree.Prefix(), e.Path), err)
 		}
 		w.listing.IgnoreFiles = append(w.listing.IgnoreFiles, e)
-		return rules.with(text, dir.Path), nil
+		return rules.With(string(text), dir.Path), nil
 	}
 	return rules, nil
 }
 
-func (i ignoreRules) with(text []byte, dir string) ignoreRules {
-	var domain []string
-	if dir != "" {
-		domain = strings.Split(dir, "/")
-	}
-	all := append([]gitignore.Pattern(nil), i.patterns...)
-	for line := range bytes.Lines(text) {
-		rule := strings.TrimRight(string(line), "\r\n")
-		rule = strings.TrimRight(rule, " ")
-		if rule == "" || strings.HasPrefix(rule, "#") {
-			continue
+// With returns the rules, followed by those of a file in a directory.
+func (i IgnoreRules) With(text, dir string) IgnoreRules {
+	domain := strings.FieldsFunc(dir, func(r rune) bool { return r == '/' })
+	i = slices.Clip(i)
+	for line := range strings.Lines(text) {
+		line = strings.TrimRight(line, " \r\n")
+		if line != "" && line[0] != '#' {
+			i = append(i, gitignore.ParsePattern(line, domain))
 		}
-		all = append(all, gitignore.ParsePattern(rule, domain))
 	}
-	return ignoreRules{patterns: all}
+	return i
 }

@@ -98,12 +98,11 @@ func (r *Repository) list(ctx context.Context, dir filetree.Entry) ([]filetree.E
 		}
 		r.dirs.Put(dir, entries)
 	}
-	entries = slices.SortedStableFunc(slices.Values(entries), compareEntries) // Git sorts directories differently
+	// Git sorts directories differently.
+	entries = slices.SortedStableFunc(slices.Values(entries), filetree.Entry.Compare)
 	r.lists.Store(dir.Path, entries)
 	return entries, nil
 }
-
-func compareEntries(a, b filetree.Entry) int { return strings.Compare(a.Path, b.Path) }
 
 // Find returns the file or directory at a path. The error may be a *PathError.
 func (r *Repository) Find(ctx context.Context, name string) (filetree.Entry, error) {
@@ -121,7 +120,7 @@ func (r *Repository) Find(ctx context.Context, name string) (filetree.Entry, err
 			return found, err
 		}
 		found = filetree.Entry{Path: path.Join(found.Path, step)}
-		if i, ok := slices.BinarySearchFunc(entries, found, compareEntries); ok {
+		if i, ok := slices.BinarySearchFunc(entries, found, filetree.Entry.Compare); ok {
 			found = entries[i]
 		}
 		if err := checkMode(found.Mode); err != nil {
@@ -221,5 +220,5 @@ func (r *Repository) use(file filetree.Entry) {
 func (r *Repository) Used() []filetree.Entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.SortedFunc(maps.Values(r.used), compareEntries)
+	return slices.SortedFunc(maps.Values(r.used), filetree.Entry.Compare)
 }

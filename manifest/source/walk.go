@@ -40,7 +40,7 @@ func (l *Listing) addProblem(code object.ProblemCode, name, format string, args 
 // Walk finds the manifests of a tree. It does not use go-git's walker, which has no limits.
 func Walk(ctx context.Context, tree filetree.Tree, dirs *filetree.DirCache) (*Listing, error) {
 	w := walker{tree: tree, dirs: dirs, listing: &Listing{}}
-	if err := w.walkDir(ctx, filetree.Entry{Mode: filetree.ModeDir}, ignoreRules{}, 0); err != nil {
+	if err := w.walkDir(ctx, filetree.Entry{Mode: filetree.ModeDir}, nil, 0); err != nil {
 		return nil, err
 	}
 	if err := w.checkLinks(ctx); err != nil {
@@ -60,7 +60,7 @@ type walker struct {
 }
 
 // walkDir walks a directory. rules holds the ignore rules of its ancestors, and depth is the number of ancestors.
-func (w *walker) walkDir(ctx context.Context, dir filetree.Entry, rules ignoreRules, depth int) error {
+func (w *walker) walkDir(ctx context.Context, dir filetree.Entry, rules IgnoreRules, depth int) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
@@ -71,8 +71,7 @@ func (w *walker) walkDir(ctx context.Context, dir filetree.Entry, rules ignoreRu
 		return nil
 	}
 	entries, err := w.list(ctx, dir)
-	var tooLarge *filetree.TooLargeError
-	if errors.As(err, &tooLarge) {
+	if _, tooLarge := errors.AsType[*filetree.TooLargeError](err); tooLarge {
 		w.listing.Incomplete = true
 		w.listing.addProblem(object.CodeLimitExceeded, dir.Path,
 			"the directory has too many entries: at most %d are read", limits.Entries)
@@ -127,13 +126,13 @@ func (w *walker) list(ctx context.Context, dir filetree.Entry) ([]filetree.Entry
 	return entries, err
 }
 
-func (w *walker) visit(ctx context.Context, e filetree.Entry, rules ignoreRules, depth int) error {
+func (w *walker) visit(ctx context.Context, e filetree.Entry, rules IgnoreRules, depth int) error {
 	name := path.Base(e.Path)
 	if reason := unsafeName(name, e.Path); reason != "" {
 		w.listing.addProblem(object.CodeInvalidFile, e.Path, "%s", reason)
 		return nil
 	}
-	if strings.HasPrefix(name, ".") || rules.matches(e) {
+	if strings.HasPrefix(name, ".") || rules.Matches(e) {
 		return nil
 	}
 	switch e.Mode {
@@ -143,7 +142,12 @@ func (w *walker) visit(ctx context.Context, e filetree.Entry, rules ignoreRules,
 		w.listing.addProblem(object.CodeInvalidFile, e.Path, "is a submodule, and submodules are not followed: "+
 			"copy its manifests into this repository, or list it in .mainstayignore")
 	case filetree.ModeSymlink:
-		w.visitLink(e, name)
+		if IsManifest(name) {
+			w.listing.addProblem(object.CodeInvalidFile, e.Path, "is a symbolic link, and links are not followed: "+
+				"put the manifest itself here, or list the link in .mainstayignore")
+		} else if !strings.Contains(name, ".") {
+			w.listing.links = append(w.listing.links, e) // it may point to a directory
+		}
 	case filetree.ModeFile:
 		if IsKustomization(name) {
 			w.listing.Kustomizations = append(w.listing.Kustomizations, e)
@@ -161,42 +165,23 @@ func (w *walker) visit(ctx context.Context, e filetree.Entry, rules ignoreRules,
 	return nil
 }
 
-func (w *walker) visitLink(e filetree.Entry, name string) {
-	switch {
-	case IsManifest(name):
-		w.listing.addProblem(object.CodeInvalidFile, e.Path, "is a symbolic link, and links are not followed: "+
-			"put the manifest itself here, or list the link in .mainstayignore")
-	case !strings.Contains(name, "."):
-		w.listing.links = append(w.listing.links, e) // it may point to a directory
-	}
-}
-
 // checkLinks reports links to directories with manifests, and links that point outside the tree. The author of such a
 // link probably expects Mainstay to follow it.
 func (w *walker) checkLinks(ctx context.Context) error {
 	for _, link := range w.listing.links {
 		target, err := w.tree.Read(ctx, link, limits.LinkBytes)
-		var tooLarge *filetree.TooLargeError
-		if err != nil && !errors.As(err, &tooLarge) {
+		if _, tooLarge := errors.AsType[*filetree.TooLargeError](err); err != nil && !tooLarge {
 			return fmt.Errorf("read link %s: %w", path.Join(w.tree.Prefix(), link.Path), err)
 		}
 		resolved := path.Join(path.Dir(link.Path), string(target))
 		escapes := path.IsAbs(string(target)) || resolved == ".." || strings.HasPrefix(resolved, "../")
-		if escapes || w.containsManifests(resolved) {
+		isInTarget := func(f filetree.Entry) bool { return resolved == "." || strings.HasPrefix(f.Path, resolved+"/") }
+		if escapes || slices.ContainsFunc(w.listing.Files, isInTarget) {
 			w.listing.addProblem(object.CodeInvalidFile, link.Path, "is a symbolic link, and links are not followed: "+
 				"put the manifests themselves here, or list the link in .mainstayignore")
 		}
 	}
 	return nil
-}
-
-func (w *walker) containsManifests(dir string) bool {
-	for _, f := range w.listing.Files {
-		if dir == "." || strings.HasPrefix(f.Path, dir+"/") {
-			return true
-		}
-	}
-	return false
 }
 
 // UnsafeName returns why a file must not have a name, "" if it may.

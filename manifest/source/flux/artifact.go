@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/go-git/go-git/v5/plumbing/format/gitignore"
-
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -52,57 +50,41 @@ func (a artifact) files(ctx context.Context, dir filetree.Entry) ([]filetree.Ent
 		return slices.DeleteFunc(files, func(e filetree.Entry) bool { return !a.has(e) }), nil
 	}
 	rules, err := a.ignoreRules(ctx, dir, files)
-	return slices.DeleteFunc(files, func(e filetree.Entry) bool {
-		return rules.Match(strings.Split(e.Path, "/"), false)
-	}), err
+	return slices.DeleteFunc(files, rules.Matches), err
 }
 
 // ignoreRules reads the .sourceignore files above and below a directory. The source's own rules take precedence.
 func (a artifact) ignoreRules(
 	ctx context.Context, dir filetree.Entry, below []filetree.Entry,
-) (gitignore.Matcher, error) {
+) (source.IgnoreRules, error) {
 	const ignoreFile = ".sourceignore"
 	found := slices.DeleteFunc(slices.Clone(below), func(e filetree.Entry) bool {
 		return path.Base(e.Path) != ignoreFile
 	})
 	for above := dir.Path; above != ""; {
-		above = parent(above)
+		above = filetree.Parent(above)
 		file, err := a.Find(ctx, path.Join(above, ignoreFile))
 		if _, missing := errors.AsType[*source.PathError](err); err != nil && !missing {
-			return gitignore.NewMatcher(nil), err
+			return nil, err
 		} else if err == nil {
 			found = append(found, file)
 		}
 	}
 	slices.SortStableFunc(found, func(a, b filetree.Entry) int { return len(a.Path) - len(b.Path) })
-	var rules []gitignore.Pattern
+	var rules source.IgnoreRules
 	for _, file := range found {
 		text, err := a.Read(ctx, file)
 		if err != nil {
-			return gitignore.NewMatcher(nil), err
+			return nil, err
 		}
-		rules = appendRules(rules, string(text), parent(file.Path))
+		rules = rules.With(string(text), filetree.Parent(file.Path))
 	}
-	rules = appendRules(rules, a.ignore, "")
+	rules = rules.With(a.ignore, "")
 	if rules == nil {
-		rules = appendRules(nil, strings.ReplaceAll(defaultIgnore, " ", "\n"), "")
+		rules = rules.With(strings.ReplaceAll(defaultIgnore, " ", "\n"), "")
 	}
-	return gitignore.NewMatcher(rules), nil
+	return rules, nil
 }
-
-func appendRules(rules []gitignore.Pattern, text, dir string) []gitignore.Pattern {
-	domain := strings.FieldsFunc(dir, func(r rune) bool { return r == '/' })
-	for line := range strings.Lines(text) {
-		line = strings.TrimRight(line, " \r\n")
-		if line != "" && line[0] != '#' {
-			rules = append(rules, gitignore.ParsePattern(line, domain))
-		}
-	}
-	return rules
-}
-
-// parent is like path.Dir, but the root is "".
-func parent(name string) string { return name[:max(0, strings.LastIndexByte(name, '/'))] }
 
 // hasKustomization reports whether a directory has a kustomization file.
 func (a artifact) hasKustomization(ctx context.Context, dir filetree.Entry) (bool, error) {
@@ -119,9 +101,9 @@ func (a artifact) resources(ctx context.Context, dir filetree.Entry) ([]string, 
 	kustomized, charts := map[string]bool{}, map[string]bool{}
 	for _, file := range files {
 		if source.IsKustomization(file.Path) {
-			kustomized[parent(file.Path)] = true
+			kustomized[filetree.Parent(file.Path)] = true
 		} else if path.Base(file.Path) == "Chart.yaml" {
-			charts[parent(file.Path)] = true
+			charts[filetree.Parent(file.Path)] = true
 		}
 	}
 	var resources []string
@@ -130,7 +112,7 @@ func (a artifact) resources(ctx context.Context, dir filetree.Entry) ([]string, 
 		if ext := path.Ext(resource); ext != ".yaml" && ext != ".yml" || path.Base(resource) == source.ClusterFile {
 			resource = ""
 		}
-		for above := parent(file.Path); above != dir.Path; above = parent(above) {
+		for above := filetree.Parent(file.Path); above != dir.Path; above = filetree.Parent(above) {
 			if kustomized[above] {
 				resource = above
 			} else if charts[above] || path.Base(above) == ".mainstay" {

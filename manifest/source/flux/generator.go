@@ -118,11 +118,11 @@ func assemble(ctx context.Context, scope *source.Scope, o *source.Object, steps 
 	}
 	tree := copiedTree{files: files, dirs: map[string]map[string]filetree.Mode{}, prefix: o.Kind + "/" + o.Name}
 	for name := range files {
-		for mode := filetree.ModeFile; name != ""; name, mode = parent(name), filetree.ModeDir {
-			if tree.dirs[parent(name)] == nil {
-				tree.dirs[parent(name)] = map[string]filetree.Mode{}
+		for mode := filetree.ModeFile; name != ""; name, mode = filetree.Parent(name), filetree.ModeDir {
+			if tree.dirs[filetree.Parent(name)] == nil {
+				tree.dirs[filetree.Parent(name)] = map[string]filetree.Mode{}
 			}
-			tree.dirs[parent(name)][name] = mode
+			tree.dirs[filetree.Parent(name)][name] = mode
 		}
 	}
 	return artifact{Repository: source.NewRepository(tree, scope.Dirs)}, nil
@@ -137,7 +137,7 @@ func (c copyStep) run(ctx context.Context, into map[string]copied) error {
 	if c.isPath {
 		pattern = "**"
 	} else if i := strings.IndexAny(c.from, "*?[{"); i >= 0 {
-		base = parent(c.from[:i])
+		base = filetree.Parent(c.from[:i])
 		pattern = strings.TrimPrefix(c.from[len(base):], "/")
 	}
 	top, err := a.find(ctx, base)
@@ -202,7 +202,7 @@ func inPlace(files map[string]copied) (artifact, bool) {
 			return artifact{}, false
 		}
 		a.Repository, a.root = file.repository, root
-		for name := file.entry.Path; !a.only[name]; name = parent(name) {
+		for name := file.entry.Path; !a.only[name]; name = filetree.Parent(name) {
 			a.only[name] = true
 		}
 	}

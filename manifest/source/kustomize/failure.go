@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -113,15 +114,13 @@ func (b *build) failedLayer(err error) variant {
 	matches := errorPathPattern.FindAllStringSubmatch(err.Error(), -1)
 	for _, dir := range slices.Backward(matches) {
 		for _, use := range b.files {
-			if source.IsKustomization(use.file.Path) && strings.TrimPrefix(parentDir(use.file.Path), "/") == dir[1] {
+			if source.IsKustomization(use.file.Path) && strings.TrimPrefix(filetree.Parent(use.file.Path), "/") == dir[1] {
 				return variant{v: v, file: b.index(use.file.Path)}
 			}
 		}
 	}
 	return variant{v: v, file: b.index(b.root.file)}
 }
-
-func parentDir(name string) string { return name[:max(strings.LastIndexByte(name, '/'), 0)] }
 
 // locateDuplicate locates the second declaration of a duplicate object.
 func (b *build) locateDuplicate(origins *origins, id []string) (variant, bool) {

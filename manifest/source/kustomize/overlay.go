@@ -93,7 +93,7 @@ func (r *repository) generateLayer(dir string, overlay Overlay, info *overlayInf
 	at := info.position(overlay.At)
 	resources := &yamltree.Value{Type: yamltree.List, Position: at}
 	for _, name := range overlay.Resources {
-		if source.IsKustomization(name) && parentDir(name) == dir {
+		if source.IsKustomization(name) && filetree.Parent(name) == dir {
 			return nil, &source.PathError{Message: "has a " + path.Base(name) + " that is no kustomization: rename it"}
 		}
 		relative := relativePath(dir, name)

@@ -134,7 +134,7 @@ func (r *repository) openLayer(ctx context.Context, dir filetree.Entry) (l *laye
 func (r *repository) newLayer(file filetree.Entry, k *kustomization) *layer {
 	l := &layer{
 		kustomization: k,
-		dir:           parentDir(file.Path),
+		dir:           filetree.Parent(file.Path),
 		file:          file.Path,
 		displayPath:   r.displayPath(file.Path),
 		uses:          []resolvedUse{{file: file, Use: library.Use{As: library.Config}}},
