@@ -2,7 +2,6 @@ package skip
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -42,10 +41,7 @@ func ByName(name string) *Component {
 
 // ByImage returns the component that a workload runs, or nil.
 func ByImage(image string, id source.ID, labels map[string]string, cluster object.ClusterSpec) *Component {
-	image, _, _ = strings.Cut(image, "@")
-	if i := strings.LastIndexByte(image, ':'); i > strings.LastIndexByte(image, '/') {
-		image = image[:i]
-	}
+	image = source.ImageName(image)
 	return find(cluster, func(c *Component) bool {
 		isOwnDNS := c.Name == "coredns" && id.Namespace != "kube-system"
 		return matchesAny(c.images, "/"+image) && c.isNamed(id.Name, labels) && !isOwnDNS

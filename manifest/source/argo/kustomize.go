@@ -121,10 +121,8 @@ func imageEntry(text string, pos yamltree.Position) *yamltree.Value {
 		image = name
 	}
 	image, digest, _ := strings.Cut(image, "@")
-	tag := ""
-	if colon := strings.LastIndexByte(image, ':'); colon > strings.LastIndexByte(image, '/') {
-		image, tag = image[:colon], image[colon+1:]
-	}
+	tag := strings.TrimPrefix(image[len(source.ImageName(image)):], ":")
+	image = source.ImageName(image)
 	if !isRenamed {
 		name, image = image, ""
 	}

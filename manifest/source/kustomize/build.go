@@ -18,6 +18,7 @@ import (
 type build struct {
 	cacheKey     string // the cache key; "" if the result must not be cached
 	root         *layer
+	layers       []*layer       // see layersOf
 	files        []resolvedUse  // the input files, without duplicates; the first is the kustomization itself
 	displayPaths []string       // the path of each file, as shown in problems
 	indexes      map[string]int // maps a path to its index in files

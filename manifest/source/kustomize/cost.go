@@ -66,7 +66,7 @@ func (c *copyEstimate) addPatches() {
 		}
 	}
 	plugins := make(map[*layer]pluginWork)
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		plugins[l] = b.pluginWork(l)
 	}
 	for _, o := range c.origins.list {
@@ -75,7 +75,7 @@ func (c *copyEstimate) addPatches() {
 			doublings += plugins[l].copies
 			written += plugins[l].written
 			for _, p := range c.origins.patches(l) {
-				if p.copies > 0 && p.selected(o.kind, o.names...) {
+				if p.copies > 0 && p.selects(o) {
 					doublings += p.copies
 				}
 			}

@@ -34,7 +34,7 @@ func (b *build) IsEncrypted(path string) bool {
 
 // checkRoles reports an encrypted file that the build uses in two ways, because each use needs different placeholders.
 func (b *build) checkRoles() {
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		for _, use := range l.uses {
 			input := b.inputs[use.file.Path]
 			if input != nil && input.role != roleOf(use.Use) && input.parse().encrypted != nil {
@@ -56,7 +56,7 @@ func (b *build) checkMergeKeys(origins *origins) {
 			if p.v.Type != yamltree.Object {
 				continue
 			}
-			for _, v := range []variant{{v: p.v, file: p.file, offset: p.offset}, {v: from.v, file: from.file}} {
+			for _, v := range []variant{p.variant, from.variant} {
 				if !checked[v.v] {
 					checked[v.v] = true
 					b.checkMergeKey(v)
@@ -122,7 +122,7 @@ func (b *build) checkDelimiters(ctx context.Context) error {
 
 // delimiters returns the concatenated delimiters of all replacements, and the first layer that has one.
 func (b *build) delimiters() (first *layer, all string) {
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		for _, r := range b.replacements(l) {
 			for _, delimiter := range library.Delimiters(r) {
 				if !strings.Contains(all, delimiter) {

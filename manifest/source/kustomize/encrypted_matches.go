@@ -27,15 +27,15 @@ func (b *build) checkMatches(origins *origins) {
 		return
 	}
 	matched := map[*layer]map[string]bool{}
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		matched[l] = b.matchedFields(l)
 	}
 	reported := map[*yamltree.Value]bool{}
 	for _, from := range origins.list {
-		fields := appendEncrypted(nil, variant{v: from.v, file: from.file}, nil)
+		fields := appendEncrypted(nil, from.variant, nil)
 		for _, l := range from.changedBy {
 			for _, p := range origins.patches(l) {
-				if p.selected(from.kind, from.names...) {
+				if p.selects(from) {
 					fields = p.appendEncrypted(fields)
 				}
 			}
@@ -63,7 +63,7 @@ func (b *build) matchedFields(l *layer) map[string]bool {
 	names := map[string]bool{imagesField: len(l.imageEntries()) > 0}
 	documents := []*yamltree.Value{l.value}
 	for _, text := range l.Transformers { // an entry may be inline
-		documents = append(documents, yamltree.ParseYAML([]byte(text), new(yamltree.Problems))...)
+		documents = append(documents, parseText(text)...)
 	}
 	for _, use := range l.uses {
 		if use.As == library.Plugin || strings.HasPrefix(use.Field, "replacements[") {
@@ -98,7 +98,7 @@ func addMatchedFields(names map[string]bool, v *yamltree.Value) {
 // appendEncrypted appends the encrypted fields that a patch sets.
 func (p patch) appendEncrypted(fields []encryptedField) []encryptedField {
 	if p.v.Type != yamltree.List {
-		return appendEncrypted(fields, variant{v: p.v, file: p.file, offset: p.offset}, nil)
+		return appendEncrypted(fields, p.variant, nil)
 	}
 	for _, operation := range p.v.Items {
 		path := strings.Split(yamltree.StringOf(operation.Get("path")), "/")[1:]
@@ -106,7 +106,7 @@ func (p patch) appendEncrypted(fields []encryptedField) []encryptedField {
 			path[i] = strings.ReplaceAll(step, "~1", "/")
 		}
 		if value := operation.Get("value"); value != nil {
-			fields = appendEncrypted(fields, variant{v: value, file: p.file, offset: p.offset}, path)
+			fields = appendEncrypted(fields, p.with(value), path)
 		}
 	}
 	return fields
@@ -119,8 +119,7 @@ func appendEncrypted(fields []encryptedField, in variant, path []string) []encry
 			continue
 		}
 		if name := matchedName(slices.Concat(path, below)); name != "" {
-			in.v = v
-			fields = append(fields, encryptedField{in, name})
+			fields = append(fields, encryptedField{in.with(v), name})
 		}
 	}
 	return fields

@@ -114,8 +114,9 @@ func (b *build) failedLayer(err error) variant {
 	matches := errorPathPattern.FindAllStringSubmatch(err.Error(), -1)
 	for _, dir := range slices.Backward(matches) {
 		for _, use := range b.files {
-			if source.IsKustomization(use.file.Path) && strings.TrimPrefix(filetree.Parent(use.file.Path), "/") == dir[1] {
-				return variant{v: v, file: b.index(use.file.Path)}
+			name := use.file.Path
+			if source.IsKustomization(name) && strings.TrimPrefix(filetree.Parent(name), "/") == dir[1] {
+				return variant{v: v, file: b.index(name)}
 			}
 		}
 	}
@@ -130,7 +131,7 @@ func (b *build) locateDuplicate(origins *origins, id []string) (variant, bool) {
 			continue
 		}
 		if seen {
-			return variant{v: o.v, file: o.file}, true
+			return o.variant, true
 		}
 		seen = true
 	}
@@ -139,11 +140,11 @@ func (b *build) locateDuplicate(origins *origins, id []string) (variant, bool) {
 
 // locatePatch locates the patch that targets the object with the given kind and name.
 func (b *build) locatePatch(origins *origins, id []string) (variant, bool) {
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		for _, p := range origins.patches(l) {
 			if yamltree.StringOf(p.v.Get("kind")) == id[0] &&
 				yamltree.StringOf(p.v.Get("metadata").Get("name")) == id[1] {
-				return variant{v: p.v, file: p.file, offset: p.offset}, true
+				return p.variant, true
 			}
 		}
 	}
@@ -152,11 +153,11 @@ func (b *build) locatePatch(origins *origins, id []string) (variant, bool) {
 
 // locateOperation locates the operation of a JSON patch that has the given path.
 func (b *build) locateOperation(origins *origins, found []string) (variant, bool) {
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		for _, p := range origins.patches(l) {
 			for _, operation := range p.v.Items {
 				if path := operation.Get("path"); yamltree.StringOf(path) == found[0] {
-					return variant{v: path, file: p.file, offset: p.offset}, true
+					return p.with(path), true
 				}
 			}
 		}
@@ -165,7 +166,7 @@ func (b *build) locateOperation(origins *origins, found []string) (variant, bool
 }
 
 func (b *build) locateReplacementSource(_ *origins, id []string) (variant, bool) {
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		for i, r := range l.Replacements {
 			if r.Source != nil && r.Source.Name == id[1] {
 				return b.locateField(l, fmt.Sprintf("replacements[%d].source", i)), true
@@ -176,7 +177,7 @@ func (b *build) locateReplacementSource(_ *origins, id []string) (variant, bool)
 }
 
 func (b *build) locateReplacementTarget(_ *origins, field []string) (variant, bool) {
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		for i, r := range l.Replacements {
 			for j, target := range r.Targets {
 				if k := slices.Index(target.FieldPaths, field[0]); k >= 0 {
@@ -195,7 +196,7 @@ var unmatchedReplicasPattern = regexp.MustCompile(`resource with name ([A-Za-z0-
 func (b *build) locateReplicas(name string, err error) variant {
 	failed := b.failedLayer(err)
 	location := failed
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		for i, r := range l.Replicas {
 			if r.Name == name && (location == failed || b.index(l.file) == failed.file) {
 				location = b.locateField(l, fmt.Sprintf("replicas[%d].name", i))
@@ -222,7 +223,7 @@ func replicasAdvice(origins *origins, name string) string {
 func (b *build) locateGenerator(origins *origins, id []string) (variant, bool) {
 	for _, o := range slices.Backward(origins.list) {
 		if o.generated && strings.EqualFold(o.kind, id[0]) && (o.name == id[1] || o.builtName == id[1]) {
-			return variant{v: o.v, file: o.file}, true
+			return o.variant, true
 		}
 	}
 	return variant{}, false

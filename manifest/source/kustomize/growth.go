@@ -31,14 +31,11 @@ func (l *layer) addedBytes() (size int) {
 			size += copiesPerObject * v.Size
 		}
 	}
-	if images := l.value.Get("images"); images != nil {
-		largest := 0
-		for _, image := range images.Items { // only one entry applies to a container
-			largest = max(largest, image.Size)
-		}
-		size += copiesPerObject * largest
+	largest := 0
+	for _, image := range yamltree.ListField(l.value, "images") { // only one entry applies to a container
+		largest = max(largest, image.Size)
 	}
-	return size
+	return size + copiesPerObject*largest
 }
 
 // copyEstimate adds up the bytes that replacements and variables copy. grown holds the number of bytes copied into each
@@ -57,7 +54,7 @@ func (b *build) copiedBytes(origins *origins) int {
 	if c.addPatches(); c.total > limits.TreeBytes {
 		return c.total
 	}
-	for _, l := range slices.Backward(slices.Collect(b.layers())) {
+	for _, l := range slices.Backward(b.layers) {
 		for _, r := range b.replacements(l) {
 			if c.addReplacement(l, r); c.total > limits.TreeBytes || b.missesDeadline(0) {
 				return c.total
@@ -134,11 +131,9 @@ func (c *copyEstimate) selected(l *layer, target *library.Target) (all []*origin
 // size returns the size of a field, including the bytes copied into its object so far.
 func (c *copyEstimate) size(l *layer, target *library.Target, field string) (size int) {
 	for _, o := range c.selected(l, target) {
-		fieldSize := 0
+		fieldSize := deepestValue(o.v, field).Size
 		if o.generated {
 			fieldSize = c.origins.build.generatedSize(o, field)
-		} else if v := deepestValue(o.v, field); v != nil {
-			fieldSize = v.Size
 		}
 		size = max(size, fieldSize+c.grown[o])
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -12,10 +13,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
-// problems returns the problems of the build about its kustomizations.
+// findings returns the notes of the build about its kustomizations.
 func (b *build) findings(origins *origins) (all []source.Note) {
 	skipsParts := b.skipsParts()
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		for _, d := range library.Deprecations(l.Kustomization) {
 			message := "works, but kustomize has deprecated it: use " + d.Successor
 			_, pos, _ := l.value.Lookup(d.Field)
@@ -51,12 +52,7 @@ func (b *build) findings(origins *origins) (all []source.Note) {
 
 // printsWarnings reports whether kustomize would print warnings during the build.
 func (b *build) printsWarnings() bool {
-	for l := range b.layers() {
-		if len(library.Deprecations(l.Kustomization)) > 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(b.layers, func(l *layer) bool { return len(library.Deprecations(l.Kustomization)) > 0 })
 }
 
 // finding returns a finding about a field of a kustomization. message is "" if the field is correct.
@@ -75,8 +71,8 @@ func envFindings(path string, text []byte) (all []source.Note) {
 	for line := range bytes.Lines(bytes.TrimPrefix(text, yamltree.ByteOrderMark)) {
 		number++
 		if message := envLineNote(strings.TrimRight(string(line), "\r\n")); message != "" {
-			note := source.NewProblem(object.CodeSuspiciousValue, path, yamltree.Position{Line: number, Column: 1},
-				message)
+			at := yamltree.Position{Line: number, Column: 1}
+			note := source.NewProblem(object.CodeSuspiciousValue, path, at, message)
 			all = append(all, source.Note{Problem: note, Cause: fmt.Sprint(path, message)})
 		}
 	}

@@ -14,9 +14,8 @@ import (
 // origin is the manifest or generator entry from which kustomize built an object. A manifest has one origin for each
 // time kustomize reads it, since two overlays may use the same base.
 type origin struct {
-	index     int             // the index in origins.list
-	v         *yamltree.Value // the object in its file, or the entry of a generator
-	file      int             // the index of that file in build.files
+	variant       // the object in its file, or the entry of a generator
+	index     int // the index in origins.list
 	kind      string
 	name      string       // the name in the manifest
 	builtName string       // the name after all prefixes and suffixes
@@ -50,14 +49,8 @@ func originsOf(b *build) *origins {
 		matched: make(map[*origin]bool),
 		patched: make(map[*layer][]patch),
 	}
-	o.walk(b.root, nil)
+	o.add(b.root, o.appliedLayers(b.root))
 	return o
-}
-
-// walk adds the origins in a layer. outer lists the layers that change its objects afterwards.
-func (o *origins) walk(l *layer, outer []*layer) {
-	own := append(o.appliedLayers(l), outer...)
-	o.add(l, own)
 }
 
 // appliedLayers returns the layers that change the objects of l: first its components, then l itself.
@@ -75,6 +68,7 @@ func (o *origins) appliedLayers(l *layer) (all []*layer) {
 	return append(all, l)
 }
 
+// add adds the origins in a layer. changedBy lists the layers that change its objects.
 func (o *origins) add(l *layer, changedBy []*layer) {
 	for _, use := range l.uses {
 		if o.tooLarge {
@@ -85,7 +79,7 @@ func (o *origins) add(l *layer, changedBy []*layer) {
 		case use.As == library.Component:
 			o.add(use.layer, changedBy)
 		case use.layer != nil:
-			o.walk(use.layer, changedBy)
+			o.add(use.layer, append(o.appliedLayers(use.layer), changedBy...))
 		case use.As == library.Resource:
 			o.addManifests(use.file.Path, changedBy)
 		}
@@ -93,39 +87,36 @@ func (o *origins) add(l *layer, changedBy []*layer) {
 	o.addGenerators(l, changedBy)
 }
 
-func (o *origins) addManifests(file string, changedBy []*layer) {
-	for _, v := range o.build.documents(file) {
-		for _, object := range append([]*yamltree.Value{v}, source.ListItems(v)...) {
-			o.addOrigin(&origin{v: object, file: o.build.index(file), changedBy: changedBy}, object)
-		}
-	}
-}
-
 // addGenerators adds an origin for each generator entry of a layer.
 func (o *origins) addGenerators(l *layer, changedBy []*layer) {
-	for _, generator := range [][2]string{{"configMapGenerator", "ConfigMap"}, {"secretGenerator", "Secret"}} {
-		entries := l.value.Get(generator[0])
-		if entries == nil {
-			continue
-		}
-		for _, entry := range entries.Items {
+	for _, kind := range []string{"ConfigMap", "Secret"} {
+		for _, entry := range yamltree.ListField(l.value, generators[kind]) {
 			o.addOrigin(&origin{
-				v:         entry,
-				file:      o.build.index(l.file),
-				kind:      generator[1],
+				variant:   variant{v: entry, file: o.build.index(l.file)},
+				kind:      kind,
 				name:      yamltree.StringOf(entry.Get("name")),
 				changedBy: changedBy,
 				generated: true,
 				size:      o.build.dataBytes(l, entry),
-			}, entry)
+			})
 		}
 	}
 }
 
-func (o *origins) addOrigin(from *origin, v *yamltree.Value) {
-	if !from.generated {
-		from.kind, from.name = yamltree.StringOf(v.Get("kind")), yamltree.StringOf(v.Get("metadata").Get("name"))
+func (o *origins) addManifests(file string, changedBy []*layer) {
+	for _, document := range o.build.documents(file) {
+		for _, v := range append([]*yamltree.Value{document}, source.ListItems(document)...) {
+			o.addOrigin(&origin{
+				variant:   variant{v: v, file: o.build.index(file)},
+				kind:      yamltree.StringOf(v.Get("kind")),
+				name:      yamltree.StringOf(v.Get("metadata").Get("name")),
+				changedBy: changedBy,
+			})
+		}
 	}
+}
+
+func (o *origins) addOrigin(from *origin) {
 	from.builtName = from.name
 	from.names = []string{from.name}
 	for _, l := range from.changedBy {
@@ -143,9 +134,9 @@ func (o *origins) addOrigin(from *origin, v *yamltree.Value) {
 		o.byName[[2]string{from.kind, from.name}] = append(o.byName[[2]string{from.kind, from.name}], from)
 	}
 	o.visits++
-	from.size += v.Size
+	from.size += from.v.Size
 	for _, p := range o.patchesOf(from) {
-		from.size += p.size
+		from.size += p.v.Size
 	}
 	for _, l := range from.changedBy {
 		from.size += l.addedBytes()

@@ -4,6 +4,7 @@ package kustomize
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -16,15 +17,14 @@ import (
 
 // patch is a change that a layer makes to objects.
 type patch struct {
-	v        *yamltree.Value
+	variant
 	field    string // its entry in the kustomization
 	optional bool   // it has a target, which need not match anything
-	file     int
-	size     int               // the size of the patch's text
-	copies   int               // the number of copy operations
-	offset   yamltree.Position // where the text begins in the file, for an inline patch
+	copies   int    // the number of copy operations
 	selected func(kind string, names ...string) bool
 }
+
+func (p patch) selects(from *origin) bool { return p.selected(from.kind, from.names...) }
 
 // mayRename reports whether a patch may change the name of an object.
 func (p patch) mayRename() bool {
@@ -37,7 +37,7 @@ func (p patch) mayRename() bool {
 func (o *origins) patchesOf(from *origin) (all []patch) {
 	for _, l := range slices.Backward(from.changedBy) {
 		for _, p := range slices.Backward(o.patches(l)) {
-			if p.selected(from.kind, from.names...) {
+			if p.selects(from) {
 				all = append(all, p)
 			}
 		}
@@ -52,42 +52,32 @@ func (o *origins) patches(l *layer) []patch {
 	}
 	var all []patch
 	for i, text := range l.PatchesStrategicMerge {
-		all = append(all, o.parsePatch(l, "patchesStrategicMerge", i, "", string(text), nil)...)
+		all = append(all, o.parsePatch(l, "patchesStrategicMerge", i, string(text), nil)...)
 	}
-	for i := range l.Patches {
-		p := &l.Patches[i]
-		all = append(all, o.parsePatch(l, "patches", i, "patch", p.Patch+p.Path, p.Target)...)
+	for i, p := range l.Patches {
+		all = append(all, o.parsePatch(l, "patches", i, p.Patch+p.Path, p.Target)...)
 	}
-	for i := range l.PatchesJson6902 {
-		p := &l.PatchesJson6902[i]
-		all = append(all, o.parsePatch(l, "patchesJson6902", i, "patch", p.Patch+p.Path, p.Target)...)
+	for i, p := range l.PatchesJson6902 {
+		all = append(all, o.parsePatch(l, "patchesJson6902", i, p.Patch+p.Path, p.Target)...)
 	}
 	o.patched[l] = all
 	return all
 }
 
 // parsePatch returns the documents of one patch. text is the patch itself, or the path of its file.
-func (o *origins) parsePatch(l *layer, field string, i int, inner, text string, target *library.Target) (all []patch) {
+func (o *origins) parsePatch(l *layer, field string, i int, text string, target *library.Target) (all []patch) {
 	b := o.build
-	entry := l.value.Get(field).Items[i]
-	file := b.index(l.file)
-	var offset yamltree.Position
+	entry := variant{v: l.value.Get(field).Items[i], file: b.index(l.file)}
+	in := variant{file: entry.file}
 	var documents []*yamltree.Value
 	if name := path.Join(l.dir, text); b.inputs[name] != nil {
-		file = b.index(name)
-		documents = b.documents(name)
+		in.file, documents = b.index(name), b.documents(name)
 	} else {
-		var p yamltree.Problems
-		documents = yamltree.ParseYAML([]byte(text), &p)
-		inline := entry
-		if inner != "" {
-			inline = entry.Get(inner)
-		}
-		offset = offsetOf(l, entry, inline)
+		in.offset, documents = offsetOf(l, entry.v, cmp.Or(entry.v.Get("patch"), entry.v)), parseText(text)
 	}
 	isPatch := func(v *yamltree.Value) bool { return v.Type == yamltree.Object || v.Type == yamltree.List }
 	if !slices.ContainsFunc(documents, isPatch) {
-		b.addProblemAt(variant{v: entry, file: b.index(l.file)}, "is neither a strategic merge patch nor a JSON patch")
+		b.addProblemAt(entry, "is neither a strategic merge patch nor a JSON patch")
 	}
 	for _, v := range documents {
 		selected := func(kind string, names ...string) bool {
@@ -98,13 +88,10 @@ func (o *origins) parsePatch(l *layer, field string, i int, inner, text string, 
 			selected = library.Selector(target)
 		}
 		all = append(all, patch{
-			v:        v,
+			variant:  in.with(v),
 			field:    fmt.Sprintf("%s[%d]", field, i),
 			optional: target != nil,
-			file:     file,
-			size:     v.Size,
 			copies:   copiesIn(v),
-			offset:   offset,
 			selected: selected,
 		})
 	}

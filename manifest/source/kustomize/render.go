@@ -84,7 +84,7 @@ func (b *build) render(ctx context.Context, p *yamltree.Problems, emit func(sour
 // editLayers replaces the texts of the kustomizations that differ from their files.
 func (b *build) editLayers(origins *origins) {
 	skipsParts := b.skipsParts()
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		edits := l.edits
 		if skipsParts {
 			edits.Removed = origins.orphans(l)

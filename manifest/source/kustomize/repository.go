@@ -76,11 +76,7 @@ func (r *repository) kustomization(ctx context.Context, file filetree.Entry) (*k
 			problems: []object.Problem{source.NewProblem(object.CodeLimitExceeded, "", yamltree.Start(), problem)},
 		}, nil
 	}
-	id := file.ID
-	if id == "" {
-		id = filetree.ContentID(text)
-	}
-	return r.parsed.parse(id, text), nil
+	return r.parsed.parse(cmp.Or(file.ID, filetree.ContentID(text)), text), nil
 }
 
 // layer returns the kustomization in a directory with its references resolved, or nil if the directory has none.
@@ -197,12 +193,11 @@ func (r *repository) resolveEntry(ctx context.Context, l *layer, use library.Use
 // resolveDirectory resolves a layer's reference to a directory.
 func (r *repository) resolveDirectory(ctx context.Context, l *layer, use library.Use, dir filetree.Entry) error {
 	target, err := r.layer(ctx, dir, cmp.Or(l.Namespace, l.outerNamespace))
-	problem, err := splitError(err)
 	if err != nil {
-		return err
+		return l.rejectIfInvalid(use, err)
 	}
+	problem := ""
 	switch {
-	case problem != "":
 	case use.As == library.Data || use.As == library.Config:
 		problem = "is a directory: list the files in it"
 	case target == nil:
@@ -259,13 +254,8 @@ func (r *repository) resolvePlugins(ctx context.Context, l *layer, use library.U
 // resolvePlugin resolves the references in one plugin configuration file.
 func (r *repository) resolvePlugin(ctx context.Context, l *layer, use library.Use, file filetree.Entry) error {
 	text, err := r.read(ctx, file)
-	problem, err := splitError(err)
 	if err != nil {
-		return err
-	}
-	if problem != "" {
-		l.reject(use, problem)
-		return nil
+		return l.rejectIfInvalid(use, err)
 	}
 	pluginUses, rejections := library.ReadPlugin(text, use.Field)
 	for _, rejection := range rejections {

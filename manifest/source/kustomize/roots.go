@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"iter"
 	"path"
 	"slices"
 
@@ -32,11 +31,12 @@ func hasKustomizations(listing *source.Listing) bool {
 // roots returns the kustomizations to build: the one at the root of the tree if there is one, otherwise every
 // kustomization that is not referenced by another one. It removes the files in kustomization directories from listing.
 func (r *repository) roots(ctx context.Context, listing *source.Listing) ([]*layer, error) {
-	layers := make(map[string]*layer) // by directory, relative to the tree's root, which is "."
-	var order []string
+	var layers []*layer
+	var top *layer
+	dirs := map[string]bool{} // relative to the tree's root, which is "."
 	for _, file := range listing.Kustomizations {
 		dir := path.Dir(file.Path)
-		if layers[dir] != nil {
+		if dirs[dir] {
 			continue
 		}
 		entry, err := r.find(ctx, r.scope.Repository.Subdir(), dir)
@@ -48,13 +48,15 @@ func (r *repository) roots(ctx context.Context, listing *source.Listing) ([]*lay
 			return nil, err
 		}
 		if l != nil {
-			layers[dir] = l
-			order = append(order, dir)
+			layers, dirs[dir] = append(layers, l), true
+		}
+		if dir == "." {
+			top = l
 		}
 	}
-	removeKustomized(listing, layers)
-	if l := layers["."]; l != nil {
-		return []*layer{l}, nil
+	removeKustomized(listing, dirs)
+	if top != nil {
+		return []*layer{top}, nil
 	}
 	used := make(map[*layer]bool)
 	for _, l := range layers {
@@ -62,28 +64,13 @@ func (r *repository) roots(ctx context.Context, listing *source.Listing) ([]*lay
 			used[use.layer] = true
 		}
 	}
-	var roots []*layer
-	for _, dir := range order {
-		if l := layers[dir]; !used[l] && !l.isComponent() {
-			roots = append(roots, l)
-		}
-	}
-	return roots, nil
+	return slices.DeleteFunc(layers, func(l *layer) bool { return used[l] || l.isComponent() }), nil
 }
 
 // removeKustomized removes the files in and below kustomization directories, because there the kustomization decides
 // which files count. The exception is ClusterFile, which is always read.
-func removeKustomized(listing *source.Listing, layers map[string]*layer) {
-	kustomized := func(name string) bool {
-		for dir := path.Dir(name); ; dir = path.Dir(dir) {
-			if layers[dir] != nil {
-				return name != source.ClusterFile
-			}
-			if dir == "." {
-				return false
-			}
-		}
-	}
+func removeKustomized(listing *source.Listing, dirs map[string]bool) {
+	kustomized := func(name string) bool { return name != source.ClusterFile && source.IsBelow(name, dirs) }
 	listing.Files = slices.DeleteFunc(listing.Files, func(e filetree.Entry) bool { return kustomized(e.Path) })
 	listing.Skipped = slices.DeleteFunc(listing.Skipped, kustomized)
 }
@@ -113,6 +100,7 @@ func (r *repository) newUnit(ctx context.Context, root *layer) (source.Unit, err
 func (r *repository) newBuild(root *layer) *build {
 	b := &build{
 		root:     root,
+		layers:   layersOf(root),
 		texts:    make(map[string][]byte),
 		inputs:   make(map[string]*inputFile),
 		indexes:  make(map[string]int),
@@ -122,7 +110,7 @@ func (r *repository) newBuild(root *layer) *build {
 	if root.overlay != nil {
 		b.addPlaceholders(root.overlay.placeholders)
 	}
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		b.problems = append(b.problems, l.problems...)
 		b.hasOwnSchema = b.hasOwnSchema || l.Kustomization != nil && len(l.OpenAPI) > 0
 		for _, use := range l.uses {
@@ -136,24 +124,18 @@ func (r *repository) newBuild(root *layer) *build {
 	return b
 }
 
-// layers returns the kustomizations of a build, each once, beginning with the outermost one.
-func (b *build) layers() iter.Seq[*layer] {
-	return func(yield func(*layer) bool) {
-		all, seen := []*layer{b.root}, map[*layer]bool{b.root: true}
-		for len(all) > 0 {
-			l := all[0]
-			if !yield(l) {
-				return
-			}
-			all = all[1:]
-			for _, use := range l.uses {
-				if use.layer != nil && !seen[use.layer] {
-					seen[use.layer] = true
-					all = append(all, use.layer)
-				}
+// layersOf returns the kustomizations of a build, each once, beginning with the outermost one.
+func layersOf(root *layer) []*layer {
+	all, seen := []*layer{root}, map[*layer]bool{root: true}
+	for i := 0; i < len(all); i++ {
+		for _, use := range all[i].uses {
+			if use.layer != nil && !seen[use.layer] {
+				seen[use.layer] = true
+				all = append(all, use.layer)
 			}
 		}
 	}
+	return all
 }
 
 // setCacheKey sets the cache key of a build to a digest of the paths and contents of all its files.
@@ -168,7 +150,7 @@ func (r *repository) setCacheKey(ctx context.Context, b *build) error {
 		cacheable = cacheable && id != ""
 		fmt.Fprintf(sum, "%s\x00%s\x00%s\x00", b.displayPaths[i], use.file.Path, id)
 	}
-	for l := range b.layers() {
+	for _, l := range b.layers {
 		if l.isEdited() {
 			fmt.Fprintln(sum, l.edits, l.notes)
 		}

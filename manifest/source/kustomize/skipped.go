@@ -9,12 +9,7 @@ import (
 
 // skipsParts reports whether a remote base or a chart of the build is skipped.
 func (b *build) skipsParts() bool {
-	for l := range b.layers() {
-		if len(l.notes) > 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(b.layers, func(l *layer) bool { return len(l.notes) > 0 })
 }
 
 // orphans returns the entries of a layer that change an object which the build lacks, and for which kustomize would
@@ -27,8 +22,7 @@ func (o *origins) orphans(l *layer) (fields []string) {
 	}
 	applies := map[string]bool{}
 	for _, p := range o.patches(l) {
-		selects := func(from *origin) bool { return p.selected(from.kind, from.names...) }
-		applies[p.field] = applies[p.field] || p.optional || exists(selects)
+		applies[p.field] = applies[p.field] || p.optional || exists(p.selects)
 		if !slices.Contains(fields, p.field) {
 			fields = append(fields, p.field)
 		}

@@ -3,10 +3,12 @@ package kustomize
 //lint:file-ignore SA1019 Kustomize still reads its old fields, and many repositories have them.
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -25,6 +27,11 @@ type variant struct {
 	key    yamltree.Position // the position of the value's key
 	file   int
 	offset yamltree.Position // where the text begins in the file, for an inline patch
+}
+
+// with returns another value of the same text.
+func (v variant) with(other *yamltree.Value) variant {
+	return variant{v: other, file: v.file, offset: v.offset}
 }
 
 // at converts a position in this variant to the packed form that built objects use; see build.Locate.
@@ -46,16 +53,15 @@ func (o *origins) trace(v *yamltree.Value, from *origin) {
 		return
 	}
 	t := tracer{from: from, build: b}
-	manifest := variant{v: from.v, file: from.file}
+	manifest := from.variant
 	var variants []variant
 	var operations []operation
 	for _, p := range o.patchesOf(from) {
-		patched := variant{v: p.v, file: p.file, offset: p.offset}
 		if p.v.Type == yamltree.Object {
-			variants = append(variants, patched)
+			variants = append(variants, p.variant)
 		}
 		if p.v.Type == yamltree.List {
-			operations = append(operations, operationsOf(patched)...)
+			operations = append(operations, operationsOf(p.variant)...)
 		}
 	}
 	if from.generated {
@@ -80,12 +86,8 @@ func operationsOf(patch variant) (all []operation) {
 		for i, step := range steps {
 			steps[i] = strings.NewReplacer("~1", "/", "~0", "~").Replace(step)
 		}
-		declared := variant{
-			v:      set,
-			key:    set.Position,
-			file:   patch.file,
-			offset: patch.offset,
-		}
+		declared := patch.with(set)
+		declared.key = set.Position
 		all = append(all, operation{path: steps, variant: declared})
 	}
 	return all
@@ -128,12 +130,8 @@ func descend(
 	}
 	for _, parent := range variants {
 		if found, keyPos := matchingChild(parent.v, v, i); found != nil {
-			inner = append(inner, variant{
-				v:      found,
-				key:    keyPos,
-				file:   parent.file,
-				offset: parent.offset,
-			})
+			parent.v, parent.key = found, keyPos
+			inner = append(inner, parent)
 		}
 	}
 	return inner, remaining
@@ -232,7 +230,7 @@ func (l *layer) locateSetter(from *origin, v *yamltree.Value, name string) (yaml
 		return l.positionOf("namespace"), true
 	case "image":
 		for i, image := range l.Images {
-			if repository := repositoryOf(v.Text); repository == image.NewName || repository == image.Name {
+			if repository := source.ImageName(v.Text); repository == image.NewName || repository == image.Name {
 				return l.positionOf("images[" + strconv.Itoa(i) + "]." + changedImageField(image)), true
 			}
 		}
@@ -257,15 +255,6 @@ func (l *layer) locateSetter(from *origin, v *yamltree.Value, name string) (yaml
 	return l.locateReplacement(name)
 }
 
-// repositoryOf returns an image without its tag and digest. A colon before a slash begins the port of a registry.
-func repositoryOf(image string) string {
-	image, _, _ = strings.Cut(image, "@")
-	if colon := strings.LastIndexByte(image, ':'); colon > strings.LastIndexByte(image, '/') {
-		return image[:colon]
-	}
-	return image
-}
-
 // changedImageField returns the field of an images entry that problems point at: newTag, digest or newName.
 func changedImageField(image library.Image) string {
 	switch {
@@ -283,8 +272,7 @@ func (l *layer) locateReplacement(name string) (yamltree.Position, bool) {
 		for j, target := range r.Targets {
 			for k, field := range target.FieldPaths {
 				if field == name || strings.HasSuffix(field, "."+name) {
-					targetPath := "replacements[" + strconv.Itoa(i) + "].targets[" + strconv.Itoa(j) + "]"
-					return l.positionOf(targetPath + ".fieldPaths[" + strconv.Itoa(k) + "]"), true
+					return l.positionOf(fmt.Sprintf("replacements[%d].targets[%d].fieldPaths[%d]", i, j, k)), true
 				}
 			}
 		}

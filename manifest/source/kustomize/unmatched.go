@@ -5,11 +5,11 @@ package kustomize
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -152,7 +152,7 @@ func (from *origin) candidate(applied []*layer) library.Candidate {
 	}
 	c.APIVersions = append(c.APIVersions, built.apiVersion)
 	if !from.generated {
-		c.Labels = []map[string]string{written.labels, built.labels, merged(built.labels, written.labels)}
+		c.Labels = []map[string]string{written.labels, built.labels, labels.Merge(built.labels, written.labels)}
 		c.Annotations = []map[string]string{written.annotations, built.annotations}
 	}
 	if !slices.Contains([]string{from.name, from.builtName}, from.withoutHash(built.name)) {
@@ -162,13 +162,6 @@ func (from *origin) candidate(applied []*layer) library.Candidate {
 		c.Namespaces = nil
 	}
 	return c
-}
-
-func merged(base, overrides map[string]string) map[string]string {
-	all := map[string]string{}
-	maps.Copy(all, base)
-	maps.Copy(all, overrides)
-	return all
 }
 
 // withoutHash returns the name of a built object without the hash that a generator appends.

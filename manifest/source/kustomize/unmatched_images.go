@@ -44,7 +44,7 @@ func (l *layer) imageEntries() (all []*imageEntry) {
 // apply returns an image with the name that the entry gives it.
 func (e *imageEntry) apply(image string) string {
 	const limit = 1000 // the maximum number of names to keep for a suggestion
-	name := repositoryOf(image)
+	name := source.ImageName(image)
 	if !e.matches(image) {
 		if len(e.seen) < limit {
 			e.seen[name] = true
@@ -57,7 +57,7 @@ func (e *imageEntry) apply(image string) string {
 
 // isResult reports whether a built image is what the entry asks for.
 func (e *imageEntry) isResult(image string) bool {
-	name := repositoryOf(image)
+	name := source.ImageName(image)
 	return name == cmp.Or(e.NewName, e.Name) &&
 		strings.Contains(image[len(name):], e.NewTag) && strings.HasSuffix(image, e.Digest)
 }
@@ -65,7 +65,7 @@ func (e *imageEntry) isResult(image string) bool {
 // imageFindings returns a finding for each entry in the images of all layers.
 func (o *origins) imageFindings() (all []source.Note) {
 	entries := map[*layer][]*imageEntry{}
-	for l := range o.build.layers() {
+	for _, l := range o.build.layers {
 		if len(l.Configurations)+len(l.Crds) > 0 {
 			return nil // configurations and crds can declare any field to be an image
 		}
@@ -86,7 +86,7 @@ func (o *origins) imageFindings() (all []source.Note) {
 	for _, out := range o.unmatched {
 		built = append(built, out.images...)
 	}
-	for l := range o.build.layers() {
+	for _, l := range o.build.layers {
 		for _, e := range entries[l] {
 			message := ""
 			if !e.used && !slices.ContainsFunc(built, e.isResult) { // a replacement may have written the image
@@ -103,7 +103,7 @@ func (o *origins) applyImages(from *origin, entries map[*layer][]*imageEntry) {
 	images := imagesIn(nil, from.v, "image", "reference")
 	for _, l := range from.changedBy {
 		for _, p := range o.patches(l) {
-			if p.selected(from.kind, from.names...) {
+			if p.selects(from) {
 				images = imagesIn(images, p.v, "image", "reference", "value")
 			}
 		}
@@ -118,7 +118,7 @@ func (o *origins) applyImages(from *origin, entries map[*layer][]*imageEntry) {
 // advice suggests the image that an unused entry was probably meant to match.
 func (e *imageEntry) advice() string {
 	names := slices.Sorted(maps.Keys(e.seen))
-	sameBase := func(name string) bool { return path.Base(name) == path.Base(repositoryOf(e.Name)) }
+	sameBase := func(name string) bool { return path.Base(name) == path.Base(source.ImageName(e.Name)) }
 	suggestion := display.Closest(e.Name, names)
 	if i := slices.IndexFunc(names, sameBase); i >= 0 {
 		suggestion = names[i]
