@@ -123,6 +123,29 @@ func (s *Store) Mutate(ctx context.Context, fn func(*Txn)) error {
 	return err
 }
 
+// Edit updates the object at key with a copy that change has modified. It reports false if there is no such object.
+func Edit[T object.Object](tx *Txn, key Key, change func(T)) (found bool) {
+	stored, found := Get[T](tx, key)
+	if found {
+		changed := stored.DeepCopyObject().(T)
+		change(changed)
+		tx.Update(changed)
+	}
+	return found
+}
+
+// Put is like Edit, but if there is no such object, it passes an empty one to change, and creates that.
+func Put[T object.Object](tx *Txn, key Key, change func(T)) {
+	if Edit(tx, key, change) {
+		return
+	}
+	created := tx.base.schema.specs[tableOf[T](tx.base.schema)].kind.New().(T)
+	created.SetNamespace(key.Namespace)
+	created.SetName(key.Name)
+	change(created)
+	tx.Create(created)
+}
+
 // Writes returns the number of operations so far, not counting calls to Require.
 func (tx *Txn) Writes() int {
 	n := 0

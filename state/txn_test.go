@@ -196,3 +196,20 @@ func TestLoopsOverListsAllocateNothing(t *testing.T) {
 		t.Errorf("%v allocations: are List and ListBy still inlined?", allocations)
 	}
 }
+
+func TestEditAndPutChangeCopies(t *testing.T) {
+	s := statetest.New(t)
+	key := state.Key{Namespace: "default", Name: "settings"}
+	count := func(m *corev1.ConfigMap) { m.Data = map[string]string{"calls": m.Data["calls"] + "x"} }
+	statetest.Update(t, s, func(tx *state.Txn) {
+		if state.Edit(tx, key, count) {
+			t.Error("Edit finds a missing object")
+		}
+	})
+	for range 2 {
+		statetest.Update(t, s, func(tx *state.Txn) { state.Put(tx, key, count) })
+	}
+	if m, ok := state.Get[*corev1.ConfigMap](s.View(), key); !ok || m.Data["calls"] != "xx" {
+		t.Errorf("after two calls of Put: %v", m)
+	}
+}
