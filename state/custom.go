@@ -61,21 +61,3 @@ func changesOfCustom(s *Store, kind object.Kind, after Version) *Feed[object.Obj
 	feed.fromStored = kind.FromStored
 	return feed
 }
-
-// readCustom is like read, for a feed of a custom kind. It skips the changes of other custom kinds.
-func (f *Feed[T]) readCustom(buf []Change[T]) (n int) {
-	r := f.ring
-	for i := r.firstAfter(f.after); i < r.n && n < len(buf); i++ {
-		c := r.at(i)
-		f.after = c.version
-		before, after := f.fromStored(c.old), f.fromStored(c.new)
-		if before == nil && after == nil {
-			continue
-		}
-		buf[n] = Change[T]{Version: c.version}
-		buf[n].Old, _ = before.(T)
-		buf[n].New, _ = after.(T)
-		n++
-	}
-	return n
-}

@@ -220,21 +220,20 @@ func (f *Feed[T]) read(buf []Change[T]) (int, <-chan struct{}, error) {
 	if f.after < r.floor || f.epoch != r.epoch {
 		return 0, nil, ErrCompacted
 	}
-	if f.fromStored != nil {
-		return f.readCustom(buf), r.changed, nil
-	}
-	first := r.firstAfter(f.after)
-	n := min(len(buf), r.n-first)
-	for i := range n {
-		c := r.at(first + i)
-		buf[i] = Change[T]{Version: c.version, setStatus: c.setStatus}
-		if c.old != nil {
-			buf[i].Old = c.old.(T)
-		}
-		if c.new != nil {
-			buf[i].New = c.new.(T)
-		}
+	n := 0
+	for i := r.firstAfter(f.after); i < r.n && n < len(buf); i++ {
+		c := r.at(i).change
 		f.after = c.version
+		if f.fromStored != nil {
+			c = change{version: c.version, old: f.fromStored(c.old), new: f.fromStored(c.new)}
+		}
+		if c.old == nil && c.new == nil {
+			continue // a change of another custom kind
+		}
+		buf[n] = Change[T]{Version: c.version, setStatus: c.setStatus}
+		buf[n].Old, _ = c.old.(T)
+		buf[n].New, _ = c.new.(T)
+		n++
 	}
 	return n, r.changed, nil
 }

@@ -89,7 +89,7 @@ type Index[T object.Object] struct {
 }
 
 // NewIndex defines an index. The name must be unique among the indexes of T. keys must be pure; it returns the values
-// by which the index finds o.
+// by which the index finds o. A value that is repeated counts once.
 func NewIndex[T object.Object](name string, keys func(o T) []string) Index[T] {
 	return Index[T]{name: name, keys: keys}
 }
@@ -100,18 +100,14 @@ func AddIndex[T object.Object](s *Schema, ix Index[T]) {
 	spec.indexes = append(spec.indexes, indexSpec{ix.name, func(o object.Object) []string { return ix.keys(o.(T)) }})
 }
 
-func tableOf[T object.Object](s *Schema) int {
-	i, ok := s.byType[reflect.TypeFor[T]()]
-	if !ok {
-		panic(fmt.Sprintf("state: %s is not in the schema", reflect.TypeFor[T]()))
-	}
-	return i
-}
+func tableOf[T object.Object](s *Schema) int { return s.tableOfType(reflect.TypeFor[T]()) }
 
-func (s *Schema) tableOfObject(o object.Object) int {
-	i, ok := s.byType[reflect.TypeOf(o)]
+func (s *Schema) tableOfObject(o object.Object) int { return s.tableOfType(reflect.TypeOf(o)) }
+
+func (s *Schema) tableOfType(typ reflect.Type) int {
+	i, ok := s.byType[typ]
 	if !ok {
-		panic(fmt.Sprintf("state: %T is not in the schema", o))
+		panic(fmt.Sprintf("state: %s is not in the schema", typ))
 	}
 	return i
 }

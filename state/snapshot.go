@@ -31,11 +31,8 @@ func (s *Snapshot) getSchema() *Schema           { return s.schema }
 // Get returns the object with key k. It is shared: copy it before you change it.
 func Get[T object.Object](r Reader, k Key) (T, bool) {
 	found, ok := r.get(tableOf[T](r.getSchema()), k)
-	if !ok {
-		var zero T
-		return zero, false
-	}
-	return found.obj.(T), true
+	obj, _ := found.obj.(T)
+	return obj, ok
 }
 
 // List yields the objects of a namespace, or of all namespaces if it is "", ordered by namespace and name.

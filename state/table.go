@@ -71,20 +71,13 @@ func (t *table) get(k Key) (row, bool) { return t.rows.Get(row{key: k}) }
 
 // put stores r, updates the indexes, and returns the object that it replaced, or nil.
 func (t *table) put(r row) object.Object {
-	old, replaced := t.rows.ReplaceOrInsert(r)
-	if !replaced {
-		t.reindex(r.key, nil, r.obj)
-		return nil
-	}
+	old, _ := t.rows.ReplaceOrInsert(r)
 	t.reindex(r.key, old.obj, r.obj)
 	return old.obj
 }
 
 func (t *table) remove(k Key) object.Object {
-	old, ok := t.rows.Delete(row{key: k})
-	if !ok {
-		return nil
-	}
+	old, _ := t.rows.Delete(row{key: k})
 	t.reindex(k, old.obj, nil)
 	return old.obj
 }

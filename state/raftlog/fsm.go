@@ -26,9 +26,6 @@ type fsm struct {
 	restoreErr         error         // why restoring a snapshot failed; read only after NewRaft
 }
 
-// applyResult is the response of fsm.Apply, which Append receives from the entry's future.
-type applyResult struct{ results []error }
-
 func newFSM(store *state.Store, f *failure, snapshotBytes int64) *fsm {
 	return &fsm{
 		store:          store,
@@ -53,7 +50,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	if f.bytesSinceSnapshot.Add(int64(state.EntrySize(entry.Data))); entry.Index >= f.replayEnd && f.snapshotDue() {
 		notify(f.snapshotWanted)
 	}
-	return applyResult{results}
+	return results // Append receives them from the entry's future
 }
 
 // snapshotDue reports whether a snapshot is due: without one, a restart would spend most of its time replaying changes.

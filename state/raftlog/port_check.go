@@ -45,10 +45,7 @@ func (w *portWatch) record(reachable, unreachable int) bool {
 // watchPort checks this server's port while it is the leader, until ctx is done.
 func (l *Log) watchPort(ctx context.Context, interval time.Duration) {
 	watch := &portWatch{}
-	for {
-		if !backoff.Sleep(ctx, interval) {
-			return
-		}
+	for backoff.Sleep(ctx, interval) {
 		if l.raft.State() != raft.Leader {
 			watch.failures = 0
 			continue

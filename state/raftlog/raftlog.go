@@ -170,7 +170,7 @@ func (l *Log) startBackground(cfg Config) {
 	others.local.Store(&self)
 	l.goroutines.Go(func() {
 		others.forward(ctx, func() bool {
-			_, member := l.suffrage()
+			_, member := l.suffrage(l.member)
 			return member
 		})
 	})
@@ -283,11 +283,11 @@ func (l *Log) Append(ctx context.Context, entry []byte) ([]error, error) {
 		if err := future.Error(); err != nil {
 			return err
 		}
-		applied, ok := future.Response().(applyResult)
+		applied, ok := future.Response().([]error)
 		if !ok {
 			return errors.New("the entry was not applied on this server")
 		}
-		results = applied.results
+		results = applied
 		return nil
 	})
 	if err != nil {

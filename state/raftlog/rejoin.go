@@ -42,14 +42,14 @@ func (l *Log) rejoin(ctx context.Context) {
 
 // hasRejoined reports whether this server's own log says that it is a member again, with a vote if it had one.
 func (l *Log) hasRejoined() bool {
-	suffrage, member := l.suffrage()
+	suffrage, member := l.suffrage(l.member)
 	return member && (suffrage == raft.Voter || !l.disk.identity.get().Voter)
 }
 
-// suffrage returns whether this server is a member and has a vote, according to the latest configuration in its log.
-func (l *Log) suffrage() (s raft.ServerSuffrage, member bool) {
+// suffrage returns whether a server is a member and has a vote, according to the latest configuration in this log.
+func (l *Log) suffrage(id raft.ServerID) (s raft.ServerSuffrage, member bool) {
 	servers := l.raft.GetConfiguration().Configuration().Servers
-	i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.ID == l.member })
+	i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.ID == id })
 	if i < 0 {
 		return raft.Nonvoter, false
 	}
@@ -158,7 +158,7 @@ func placeholderAddress(member raft.ServerID) raft.ServerAddress {
 // saveMembers saves the names and addresses of the other members in the identity file, where corruption of the log does
 // not affect them.
 func (l *Log) saveMembers() {
-	suffrage, member := l.suffrage()
+	suffrage, member := l.suffrage(l.member)
 	if !member || l.disk.identity.get().Lost {
 		return
 	}

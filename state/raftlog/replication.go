@@ -135,10 +135,6 @@ func (l *Log) replicatesTo(id raft.ServerID, term uint64) bool {
 	if l.raft.State() != raft.Leader || l.raft.CurrentTerm() != term {
 		return false
 	}
-	for _, server := range l.raft.GetConfiguration().Configuration().Servers {
-		if server.ID == id {
-			return true
-		}
-	}
-	return false
+	_, member := l.suffrage(id)
+	return member
 }

@@ -77,14 +77,11 @@ func Run(t testing.TB, s *state.Store, objects ...object.Object) *state.Store {
 // Put creates objects, including their status, in one transaction.
 func Put(t testing.TB, s *state.Store, objects ...object.Object) {
 	t.Helper()
-	if _, err := s.Update(t.Context(), func(tx *state.Txn) error {
+	Update(t, s, func(tx *state.Txn) {
 		for _, o := range objects {
 			tx.Create(o.DeepCopyObject().(object.Object))
 		}
-		return nil
-	}); err != nil {
-		t.Fatalf("put: %v", err)
-	}
+	})
 }
 
 // Update is like Store.Update, for transactions that must succeed.

@@ -21,10 +21,8 @@ func GetIssuer(r state.Reader, key state.Key) object.Object {
 	if key.Namespace == "" {
 		kind = object.KindFor[*certapi.ClusterIssuer]()
 	}
-	if issuer, ok := state.GetKind(r, kind, key); ok {
-		return issuer
-	}
-	return nil
+	issuer, _ := state.GetKind(r, kind, key)
+	return issuer
 }
 
 // IssuerOf returns the issuer of a Certificate, or nil.

@@ -35,12 +35,6 @@ var (
 	})
 )
 
-func addDeclaredJobIndexes(s *state.Schema) {
-	state.AddIndex(s, UnfinishedJobPods)
-	state.AddIndex(s, ResultsByJob)
-	state.AddIndex(s, ResultsByNode)
-}
-
 // JobSource returns the Source of a Job, or nil if the repository does not declare the Job.
 func JobSource(r state.Reader, job state.Key) *object.Source {
 	return Source(r, object.KindFor[*batchv1.Job](), job)

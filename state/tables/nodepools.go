@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -81,9 +82,6 @@ func (want poolSettings) applyTo(node *corev1.Node) *corev1.Node {
 		node.Spec.Unschedulable = want.Cordoned
 	}
 	encoded, _ := json.Marshal(want) // strings always encode
-	if node.Annotations == nil {
-		node.Annotations = map[string]string{}
-	}
-	node.Annotations[poolSettingsAnnotation] = string(encoded)
+	metav1.SetMetaDataAnnotation(&node.ObjectMeta, poolSettingsAnnotation, string(encoded))
 	return node
 }

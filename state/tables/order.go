@@ -4,10 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	appsv1 "k8s.io/api/apps/v1"
-	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -29,26 +25,10 @@ var (
 	})
 )
 
-func addOrderIndexes(s *state.Schema) {
-	state.AddIndex(s, OrderedSources)
-	state.AddIndex(s, InventoriesByParent)
-	state.AddIndex(s, inventoriesByMember)
-	state.AddIndex(s, HeldWorkloads[*appsv1.Deployment]())
-	state.AddIndex(s, HeldWorkloads[*appsv1.StatefulSet]())
-	state.AddIndex(s, HeldWorkloads[*appsv1.DaemonSet]())
-	state.AddIndex(s, HeldWorkloads[*appsv1.ReplicaSet]())
-	state.AddIndex(s, HeldWorkloads[*corev1.ReplicationController]())
-	state.AddIndex(s, HeldWorkloads[*batchv1.Job]())
-}
-
 func orderKeys(source *object.Source) (keys []string) {
 	order := source.Order()
-	seen := map[string]bool{}
 	for _, target := range order.Before {
-		if !seen[target] {
-			keys = append(keys, source.Namespace+"/"+target)
-		}
-		seen[target] = true
+		keys = append(keys, source.Namespace+"/"+target)
 	}
 	if order.Staged {
 		keys = append(keys, source.Namespace)

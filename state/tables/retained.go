@@ -14,12 +14,6 @@ var (
 	retainedAccounts   = state.NewIndex("retained", retainedKeys[*corev1.ServiceAccount])
 )
 
-func addRetainedIndexes(s *state.Schema) {
-	state.AddIndex(s, retainedConfigMaps)
-	state.AddIndex(s, retainedSecrets)
-	state.AddIndex(s, retainedAccounts)
-}
-
 func retainedKeys[T object.Object](o T) []string {
 	if !object.IsRetained(o) {
 		return nil

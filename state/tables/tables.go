@@ -2,11 +2,11 @@
 package tables
 
 import (
-	"slices"
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -65,9 +65,7 @@ var (
 	// rename.
 	VolumesByFormerClaim = state.NewIndex("former-claim", func(v *corev1.PersistentVolume) (claims []string) {
 		for _, key := range FormerClaims(v) {
-			if claim := key.String(); !slices.Contains(claims, claim) {
-				claims = append(claims, claim)
-			}
+			claims = append(claims, key.String())
 		}
 		return claims
 	})
@@ -149,8 +147,7 @@ func mountedFileKeys(p *corev1.Pod) (keys []string) {
 			keys = append(keys, ref.ObjectKey(p.Namespace))
 		}
 	}
-	slices.Sort(keys)
-	return slices.Compact(keys)
+	return keys
 }
 
 func controllerUID[T object.Object](o T) []string {
@@ -225,9 +222,21 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, HTTPRoutesByGateway)
 	state.AddIndex(s, GRPCRoutesByGateway)
 	state.AddIndex(s, EventsByObject)
-	addDeclaredJobIndexes(s)
-	addOrderIndexes(s)
-	addRetainedIndexes(s)
+	state.AddIndex(s, UnfinishedJobPods)
+	state.AddIndex(s, ResultsByJob)
+	state.AddIndex(s, ResultsByNode)
+	state.AddIndex(s, OrderedSources)
+	state.AddIndex(s, InventoriesByParent)
+	state.AddIndex(s, inventoriesByMember)
+	state.AddIndex(s, HeldWorkloads[*appsv1.Deployment]())
+	state.AddIndex(s, HeldWorkloads[*appsv1.StatefulSet]())
+	state.AddIndex(s, HeldWorkloads[*appsv1.DaemonSet]())
+	state.AddIndex(s, HeldWorkloads[*appsv1.ReplicaSet]())
+	state.AddIndex(s, HeldWorkloads[*corev1.ReplicationController]())
+	state.AddIndex(s, HeldWorkloads[*batchv1.Job]())
+	state.AddIndex(s, retainedConfigMaps)
+	state.AddIndex(s, retainedSecrets)
+	state.AddIndex(s, retainedAccounts)
 	state.AddIndex(s, ExternalSecretsByTarget)
 	state.AddIndex(s, CertificatesBySecret)
 	return s
