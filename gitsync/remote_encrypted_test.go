@@ -27,8 +27,9 @@ func mustBeEncryptedCache(t *testing.T, config gitsync.Config) {
 	for _, path := range files {
 		content, err := os.ReadFile(path)
 		must(t, err)
-		if _, err := config.CacheKey.Unwrap(content); err != nil {
-			t.Errorf("%s: %v", path, err)
+		_, recipients, err := config.CacheKey.DecryptBytes(content)
+		if err != nil || !config.CacheKey.Matches(recipients) {
+			t.Errorf("%s is encrypted for %v: %v", path, recipients, err)
 		}
 	}
 }

@@ -110,9 +110,10 @@ func (k *Key) Matches(recipients []string) bool {
 }
 
 // ShortRecipients is like Recipients, but abbreviates them with ShortRecipient.
-func (k *Key) ShortRecipients() []string { return shortRecipients(k.Recipients()) }
+func (k *Key) ShortRecipients() []string { return ShortRecipients(k.Recipients()) }
 
-func shortRecipients(recipients []string) (short []string) {
+// ShortRecipients abbreviates each recipient with ShortRecipient.
+func ShortRecipients(recipients []string) (short []string) {
 	for _, recipient := range recipients {
 		short = append(short, ShortRecipient(recipient))
 	}
@@ -139,13 +140,13 @@ type WrongKeyError struct {
 func (e *WrongKeyError) Error() string {
 	text := "encrypted"
 	if len(e.Needed) > 0 {
-		text += " for " + strings.Join(shortRecipients(e.Needed), " or ")
+		text += " for " + strings.Join(ShortRecipients(e.Needed), " or ")
 	}
 	if len(e.Given) == 0 {
 		return text + ", but no key was given: pass the key with --key-file"
 	}
 	return fmt.Sprintf("%s, but the key file has only %s: add the missing key to it",
-		text, strings.Join(shortRecipients(e.Given), " and "))
+		text, strings.Join(ShortRecipients(e.Given), " and "))
 }
 
 // Unwrap returns ErrWrongKey.

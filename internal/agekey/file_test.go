@@ -3,9 +3,12 @@ package agekey
 import (
 	"bytes"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 	"testing"
+
+	"filippo.io/age"
 )
 
 func encryptedFile(t *testing.T, plain []byte) (*Key, []byte) {
@@ -27,7 +30,11 @@ func TestFileNamesItsRecipients(t *testing.T) {
 	if err != nil || string(plain) != "value" || !key.Matches(recipients) {
 		t.Errorf("got %q for %v, %v", plain, recipients, err)
 	}
-	if plain, err := key.Unwrap(file); err != nil || string(plain) != "value" {
+	ordinary, err := age.Decrypt(bytes.NewReader(file), key.ageIdentities()...)
+	if err != nil {
+		t.Fatalf("as an ordinary age file: %v", err)
+	}
+	if plain, err := io.ReadAll(ordinary); err != nil || string(plain) != "value" {
 		t.Errorf("as an ordinary age file: %q, %v", plain, err)
 	}
 	other, _ := encryptedFile(t, nil)

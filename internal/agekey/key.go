@@ -4,7 +4,6 @@
 package agekey
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 	"strings"
 
 	"filippo.io/age"
+	"filippo.io/age/armor"
 )
 
 const (
@@ -136,18 +136,6 @@ func (k *Key) Format(f fmt.State, _ rune) { fmt.Fprint(f, strings.Join(k.Recipie
 // ErrWrongKey means that none of a key's identities can decrypt the data.
 var ErrWrongKey = errors.New("encrypted with another key")
 
-// Decrypt returns the plaintext of a binary age file. The error is ErrWrongKey if no identity matches.
-func (k *Key) Decrypt(src io.Reader) (io.Reader, error) {
-	if k == nil {
-		return nil, ErrWrongKey
-	}
-	plain, err := age.Decrypt(src, k.ageIdentities()...)
-	if _, noMatch := errors.AsType[*age.NoIdentityMatchError](err); noMatch {
-		return nil, ErrWrongKey
-	}
-	return plain, err
-}
-
 func (k *Key) ageIdentities() []age.Identity {
 	identities := make([]age.Identity, len(k.identities))
 	for i, id := range k.identities {
@@ -156,9 +144,9 @@ func (k *Key) ageIdentities() []age.Identity {
 	return identities
 }
 
-// Unwrap is like Decrypt, for a small value such as a data key.
-func (k *Key) Unwrap(wrapped []byte) ([]byte, error) {
-	plain, err := k.Decrypt(bytes.NewReader(wrapped))
+// Unwrap returns the value that Wrap has encrypted. k must not be nil.
+func (k *Key) Unwrap(armored string) ([]byte, error) {
+	plain, err := age.Decrypt(armor.NewReader(strings.NewReader(armored)), k.ageIdentities()...)
 	if err != nil {
 		return nil, err
 	}

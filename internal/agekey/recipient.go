@@ -1,12 +1,11 @@
 package agekey
 
 import (
-	"bytes"
 	"errors"
-	"io"
 	"strings"
 
 	"filippo.io/age"
+	"filippo.io/age/armor"
 )
 
 // CheckRecipient returns an error unless text is an age public key. The error never repeats the text.
@@ -41,31 +40,19 @@ func ShortRecipient(recipient string) string {
 // rotation from one kind to the other needs.
 type unlabeled struct{ age.Recipient }
 
-// Encrypt returns a writer of a binary age file that each of the recipients can decrypt. The caller must close it.
-func Encrypt(dst io.Writer, recipients ...string) (io.WriteCloser, error) {
-	parsed := make([]age.Recipient, len(recipients))
-	for i, text := range recipients {
-		r, err := parseRecipient(text)
-		if err != nil {
-			return nil, err
-		}
-		parsed[i] = unlabeled{r}
-	}
-	return age.Encrypt(dst, parsed...)
-}
-
-// Wrap is like Encrypt, for a small value such as a data key.
-func Wrap(value []byte, recipients ...string) ([]byte, error) {
-	var wrapped bytes.Buffer
-	w, err := Encrypt(&wrapped, recipients...)
+// Wrap returns a small value, such as a data key, as an armored age file for a recipient.
+func Wrap(value []byte, recipient string) (string, error) {
+	r, err := parseRecipient(recipient)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	if _, err := w.Write(value); err != nil {
-		return nil, err
+	var text strings.Builder
+	armored := armor.NewWriter(&text)
+	w, err := age.Encrypt(armored, r)
+	if err != nil {
+		return "", err
 	}
-	if err := w.Close(); err != nil {
-		return nil, err
-	}
-	return wrapped.Bytes(), nil
+	_, err = w.Write(value)
+	err = errors.Join(err, w.Close(), armored.Close())
+	return text.String(), err
 }

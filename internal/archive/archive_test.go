@@ -49,7 +49,7 @@ func mustHoldOnlyArchive(t *testing.T, parent string, key *agekey.Key) {
 	}
 	file := must(os.Open(path))
 	defer file.Close()
-	files, got := tar.NewReader(must(key.Decrypt(file))), map[string]string{}
+	files, got := tar.NewReader(must(key.NewFileReader(file))), map[string]string{}
 	for header, err := files.Next(); !errors.Is(err, io.EOF); header, err = files.Next() {
 		got[must(header, err).Name] = string(must(io.ReadAll(files)))
 	}
@@ -89,7 +89,7 @@ func TestEncryptAllFollowsRotation(t *testing.T) {
 	must(0, EncryptAll(parent, must(agekey.Parse([]byte(oldSecret+"\n"+nextSecret)))))
 	must(0, EncryptAll(parent, next))
 	mustHoldOnlyArchive(t, parent, next)
-	if _, err := old.Unwrap(must(os.ReadFile(parent + "/old" + Suffix))); !errors.Is(err, agekey.ErrWrongKey) {
+	if _, _, err := old.DecryptBytes(must(os.ReadFile(parent + "/old" + Suffix))); !errors.Is(err, agekey.ErrWrongKey) {
 		t.Errorf("with the old key: %v", err)
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"io"
 	"strings"
 
-	"filippo.io/age/armor"
-
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 )
 
@@ -18,11 +16,7 @@ type MissingKeyError struct {
 }
 
 func (e *MissingKeyError) Error() string {
-	short := make([]string, len(e.Recipients))
-	for i, recipient := range e.Recipients {
-		short[i] = agekey.ShortRecipient(recipient)
-	}
-	return "decrypting the file needs the key for " + strings.Join(short, " or ")
+	return "decrypting the file needs the key for " + strings.Join(agekey.ShortRecipients(e.Recipients), " or ")
 }
 
 // Plaintext is a decrypted file whose MAC is valid. It is safe for concurrent use, and prints no secret.
@@ -45,7 +39,7 @@ func (f *File) Decrypt(key *agekey.Key) (*Plaintext, error) {
 			continue
 		}
 		wrapped := f.metadata.wrappedKeys[i]
-		dataKey, err := unwrap(key, wrapped.text())
+		dataKey, err := key.Unwrap(wrapped.text())
 		if err != nil || len(dataKey) != dataKeyBytes {
 			return nil, wrapped.errorf("the data key for %s is damaged: restore the file from Git",
 				agekey.ShortRecipient(recipient))
@@ -53,14 +47,6 @@ func (f *File) Decrypt(key *agekey.Key) (*Plaintext, error) {
 		return f.decryptWith(dataKey)
 	}
 	return nil, &MissingKeyError{Recipients: f.Recipients}
-}
-
-func unwrap(key *agekey.Key, armored string) ([]byte, error) {
-	wrapped, err := io.ReadAll(armor.NewReader(strings.NewReader(armored)))
-	if err != nil {
-		return nil, err
-	}
-	return key.Unwrap(wrapped)
 }
 
 const changedByHand = "restore the file from Git, and change it only with `mainstay secret edit` or sops"

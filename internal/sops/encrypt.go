@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"filippo.io/age/armor"
-
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 )
 
@@ -147,17 +145,7 @@ func (w *writer) wrap(recipient string) (string, error) {
 			return w.previous.file.metadata.wrappedKeys[i].text(), nil
 		}
 	}
-	wrapped, err := agekey.Wrap(w.dataKey, recipient)
-	if err != nil {
-		return "", err
-	}
-	var text strings.Builder
-	armored := armor.NewWriter(&text)
-	if _, err := armored.Write(wrapped); err != nil {
-		return "", err
-	}
-	err = armored.Close()
-	return text.String(), err
+	return agekey.Wrap(w.dataKey, recipient)
 }
 
 func (w *writer) write(t *tree) ([]byte, error) {
