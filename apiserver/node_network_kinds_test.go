@@ -29,7 +29,7 @@ func listLengths(resp nodeproto.NetworkResponse) map[string]int {
 	return lengths
 }
 
-// Each list in nodeproto.NetworkResponse needs an entry in networkKinds, both here and in package nodeproto.
+// Each list in nodeproto.NetworkResponse needs an entry in nodeapi.networkKinds, and nodeproto.Network must merge it.
 func TestServerAndAgentKnowTheSameKindsOfTheNetwork(t *testing.T) {
 	policy := &networkingv1.NetworkPolicy{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "deny"}}
 	ing := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "web"}}

@@ -19,7 +19,7 @@ import (
 )
 
 // networkKind describes how one kind of object in a nodeproto.Network is derived from the store. The agent's side is in
-// package nodeproto, under the same name.
+// package nodeproto: see NetworkKinds.
 type networkKind struct {
 	name string // as in nodeproto.NetworkRef
 	// follow returns a feed of the changes after a snapshot.

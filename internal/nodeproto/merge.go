@@ -2,6 +2,7 @@ package nodeproto
 
 import (
 	"cmp"
+	"maps"
 	"reflect"
 	"slices"
 
@@ -17,14 +18,10 @@ func (n *Network) Merge(resp *NetworkResponse) NetworkChange {
 	n.Ranges = resp.Ranges
 	changed.Peers = !reflect.DeepEqual(n.Routers, resp.Routers) // only routers care, and changes are rare
 	n.Routers = resp.Routers
-	for _, kind := range networkKinds {
-		for _, gone := range resp.Gone {
-			if gone.Kind == kind.name {
-				kind.remove(n, types.NamespacedName{Namespace: gone.Namespace, Name: gone.Name}, &changed)
-			}
-		}
-		kind.put(n, resp, &changed)
+	for _, gone := range resp.Gone {
+		n.remove(gone, &changed)
 	}
+	n.put(resp, &changed)
 	if resp.Full {
 		return NetworkChange{Full: true}
 	}
@@ -40,14 +37,28 @@ func (n *Network) Merge(resp *NetworkResponse) NetworkChange {
 // Response returns all of n in the form of a server's response.
 func (n *Network) Response(store string, version uint64) NetworkResponse {
 	resp := NetworkResponse{
-		Store:   store,
-		Version: version,
-		Ranges:  n.Ranges,
-		Routers: n.Routers,
-		Full:    true,
+		Store:    store,
+		Version:  version,
+		Ranges:   n.Ranges,
+		Routers:  n.Routers,
+		Full:     true,
+		Peers:    slices.Collect(maps.Values(n.Peers)),
+		Services: copiesOf(n.Services),
+		Policies: copiesOf(n.Policies),
+		Hosts:    copiesOf(n.Hosts),
 	}
-	for _, kind := range networkKinds {
-		kind.list(n, &resp)
+	for _, byName := range n.Slices {
+		resp.EndpointSlices = append(resp.EndpointSlices, copiesOf(byName)...)
+	}
+	for token, response := range n.Challenges {
+		resp.Challenges = append(resp.Challenges, Challenge{Token: token, KeyAuthorization: response})
 	}
 	return resp
+}
+
+func copiesOf[K comparable, V any](objects map[K]*V) (copies []V) {
+	for _, o := range objects {
+		copies = append(copies, *o)
+	}
+	return copies
 }

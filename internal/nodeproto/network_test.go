@@ -53,8 +53,8 @@ func TestMergeCoversAllKinds(t *testing.T) {
 			t.Errorf("%s (-sent +kept):\n%s", name, diff)
 		}
 	}
-	if kinds != len(networkKinds) {
-		t.Errorf("NetworkResponse has %d lists of objects and there are %d kinds", kinds, len(networkKinds))
+	if kinds != len(NetworkKinds()) {
+		t.Errorf("NetworkResponse has %d lists of objects and there are %d kinds", kinds, len(NetworkKinds()))
 	}
 }
 

@@ -5,141 +5,65 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// networkKind describes one kind of object in a Network: how an agent adds, removes and lists such objects. The
-// server's side is networkKinds in package nodeapi. Each function records its effect in changed.
-type networkKind struct {
-	name string // as in NetworkRef
-	// put adds the objects of this kind in resp to n, replacing existing objects with the same name.
-	put func(n *Network, resp *NetworkResponse, changed *NetworkChange)
-	// remove drops an object. A missing object is not an error.
-	remove func(n *Network, key types.NamespacedName, changed *NetworkChange)
-	// list appends all objects of this kind in n to resp.
-	list func(n *Network, resp *NetworkResponse)
+// NetworkKinds names the kinds of objects that this version keeps in a Network. put, remove and Response handle each of
+// them. The server's side is networkKinds in package nodeapi.
+func NetworkKinds() []string {
+	return []string{KindPeer, KindService, KindEndpointSlice, KindPolicy, KindHost, KindChallenge}
 }
 
-var networkKinds = []networkKind{peerKind, serviceKind, endpointSliceKind, policyKind, hostKind, challengeKind}
+// put adds the objects in resp to n, replacing existing objects with the same name. It stores copies: a pointer into
+// resp would keep all of resp in memory.
+func (n *Network) put(resp *NetworkResponse, changed *NetworkChange) {
+	for _, peer := range resp.Peers {
+		n.Peers[peer.Name] = peer
+		changed.Peers = true
+	}
+	for _, svc := range resp.Services {
+		key := types.NamespacedName{Namespace: svc.Namespace, Name: svc.Name}
+		n.Services[key] = &svc
+		changed.Services = append(changed.Services, key)
+	}
+	for _, slice := range resp.EndpointSlices {
+		n.removeSlice(keyOf(&slice), changed) // it may have belonged to another Service
+		n.PutSlice(&slice)
+		changed.Services = append(changed.Services, serviceOf(&slice))
+	}
+	for _, p := range resp.Policies {
+		n.Policies[types.NamespacedName{Namespace: p.Namespace, Name: p.Name}] = &p
+		changed.Policies = true
+	}
+	for _, host := range resp.Hosts {
+		n.Hosts[host.Key()] = &host
+		changed.Hosts = append(changed.Hosts, host.Key())
+	}
+	for _, c := range resp.Challenges {
+		n.Challenges[c.Token] = c.KeyAuthorization
+		changed.Challenges = true
+	}
+}
 
-var peerKind = networkKind{
-	name: KindPeer,
-	put: func(n *Network, resp *NetworkResponse, changed *NetworkChange) {
-		for _, peer := range resp.Peers {
-			n.Peers[peer.Name] = peer
-			changed.Peers = true
-		}
-	},
-	remove: func(n *Network, key types.NamespacedName, changed *NetworkChange) {
+// remove drops an object. A missing object is not an error.
+func (n *Network) remove(gone NetworkRef, changed *NetworkChange) {
+	key := types.NamespacedName{Namespace: gone.Namespace, Name: gone.Name}
+	switch gone.Kind {
+	case KindPeer:
 		delete(n.Peers, key.Name)
 		changed.Peers = true
-	},
-	list: func(n *Network, resp *NetworkResponse) {
-		for _, peer := range n.Peers {
-			resp.Peers = append(resp.Peers, peer)
-		}
-	},
-}
-
-var serviceKind = networkKind{
-	name: KindService,
-	put: func(n *Network, resp *NetworkResponse, changed *NetworkChange) {
-		for _, svc := range resp.Services { // a copy: a pointer into resp would keep all of resp in memory
-			key := types.NamespacedName{Namespace: svc.Namespace, Name: svc.Name}
-			n.Services[key] = &svc
-			changed.Services = append(changed.Services, key)
-		}
-	},
-	remove: func(n *Network, key types.NamespacedName, changed *NetworkChange) {
+	case KindService:
 		delete(n.Services, key)
 		changed.Services = append(changed.Services, key)
-	},
-	list: func(n *Network, resp *NetworkResponse) {
-		for _, svc := range n.Services {
-			resp.Services = append(resp.Services, *svc)
-		}
-	},
-}
-
-var endpointSliceKind = networkKind{
-	name: KindEndpointSlice,
-	put: func(n *Network, resp *NetworkResponse, changed *NetworkChange) {
-		for _, slice := range resp.EndpointSlices {
-			n.removeSlice(keyOf(&slice), changed) // it may have belonged to another Service
-			n.PutSlice(&slice)
-			changed.Services = append(changed.Services, serviceOf(&slice))
-		}
-	},
-	remove: (*Network).removeSlice,
-	list: func(n *Network, resp *NetworkResponse) {
-		for _, byName := range n.Slices {
-			for _, slice := range byName {
-				resp.EndpointSlices = append(resp.EndpointSlices, *slice)
-			}
-		}
-	},
-}
-
-var policyKind = networkKind{
-	name: KindPolicy,
-	put: func(n *Network, resp *NetworkResponse, changed *NetworkChange) {
-		for _, p := range resp.Policies {
-			n.Policies[types.NamespacedName{Namespace: p.Namespace, Name: p.Name}] = &p
-			changed.Policies = true
-		}
-	},
-	remove: func(n *Network, key types.NamespacedName, changed *NetworkChange) {
+	case KindEndpointSlice:
+		n.removeSlice(key, changed)
+	case KindPolicy:
 		delete(n.Policies, key)
 		changed.Policies = true
-	},
-	list: func(n *Network, resp *NetworkResponse) {
-		for _, p := range n.Policies {
-			resp.Policies = append(resp.Policies, *p)
-		}
-	},
-}
-
-var hostKind = networkKind{
-	name: KindHost,
-	put: func(n *Network, resp *NetworkResponse, changed *NetworkChange) {
-		for _, host := range resp.Hosts {
-			n.Hosts[host.Key()] = &host
-			changed.Hosts = append(changed.Hosts, host.Key())
-		}
-	},
-	remove: func(n *Network, key types.NamespacedName, changed *NetworkChange) {
+	case KindHost:
 		delete(n.Hosts, key.Name)
 		changed.Hosts = append(changed.Hosts, key.Name)
-	},
-	list: func(n *Network, resp *NetworkResponse) {
-		for _, host := range n.Hosts {
-			resp.Hosts = append(resp.Hosts, *host)
-		}
-	},
-}
-
-var challengeKind = networkKind{
-	name: KindChallenge,
-	put: func(n *Network, resp *NetworkResponse, changed *NetworkChange) {
-		for _, c := range resp.Challenges {
-			n.Challenges[c.Token] = c.KeyAuthorization
-			changed.Challenges = true
-		}
-	},
-	remove: func(n *Network, key types.NamespacedName, changed *NetworkChange) {
+	case KindChallenge:
 		delete(n.Challenges, key.Name)
 		changed.Challenges = true
-	},
-	list: func(n *Network, resp *NetworkResponse) {
-		for token, response := range n.Challenges {
-			resp.Challenges = append(resp.Challenges, Challenge{Token: token, KeyAuthorization: response})
-		}
-	},
-}
-
-// NetworkKinds names the kinds of objects that this version keeps in a Network.
-func NetworkKinds() (names []string) {
-	for _, kind := range networkKinds {
-		names = append(names, kind.name)
 	}
-	return names
 }
 
 // PutSlice adds an EndpointSlice, or replaces the one with the same name.

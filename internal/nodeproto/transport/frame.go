@@ -78,14 +78,13 @@ const (
 )
 
 // writeFrame sends a frame. If that fails, it closes the connection, because the frame may have been partially sent.
-func writeFrame(conn net.Conn, h frameHeader, body []byte) (err error) {
+func writeFrame(conn net.Conn, h frameHeader, body []byte) error {
 	h.size = uint32(len(body))
 	first := min(len(body), writeChunkSize)
-	if err = writeChunk(conn, append(h.appendTo(make([]byte, 0, frameHeaderSize+first)), body[:first]...)); err == nil {
-		for rest := range slices.Chunk(body[first:], writeChunkSize) {
-			if err = writeChunk(conn, rest); err != nil {
-				break
-			}
+	err := writeChunk(conn, append(h.appendTo(make([]byte, 0, frameHeaderSize+first)), body[:first]...))
+	for rest := range slices.Chunk(body[first:], writeChunkSize) {
+		if err == nil {
+			err = writeChunk(conn, rest)
 		}
 	}
 	if err != nil {
