@@ -6,13 +6,13 @@ package agenttest
 import (
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"net/netip"
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -70,12 +70,12 @@ func (a *Agent) Run(ctx context.Context) {
 		a.wake = make(chan struct{}, 1)
 		a.mounts = make(chan struct{})
 	})
-	var g errgroup.Group
-	g.Go(func() error { a.pollPods(ctx); return nil })
-	g.Go(func() error { a.pollNetwork(ctx); return nil })
-	g.Go(func() error { a.pollFiles(ctx); return nil })
-	g.Go(func() error { a.reportLoop(ctx); return nil })
-	_ = g.Wait() // the loops return no errors
+	var loops sync.WaitGroup
+	loops.Go(func() { a.pollPods(ctx) })
+	loops.Go(func() { a.pollNetwork(ctx) })
+	loops.Go(func() { a.pollFiles(ctx) })
+	loops.Go(func() { a.reportLoop(ctx) })
+	loops.Wait()
 }
 
 // pollPods watches the Pods that are bound to this node. It registers first, and again whenever the server does not
@@ -120,12 +120,12 @@ func (a *Agent) register(ctx context.Context) (version uint64, err error) {
 		Pods:    []corev1.Pod{},
 	}
 	a.mu.Lock()
-	for uid, p := range a.pods {
-		r.Pods = append(r.Pods, p.object(uid))
+	for _, p := range a.pods {
+		r.Pods = append(r.Pods, p.object())
 	}
 	a.mu.Unlock()
 	var got nodeproto.RegisterResponse
-	if err := a.post(ctx, nodeproto.PathRegister, r, &got); err != nil {
+	if err := a.post(ctx, nodeproto.PathRegister, r, into(&got)); err != nil {
 		return 0, err
 	}
 	podCIDR, err := netip.ParsePrefix(got.PodCIDR)
@@ -171,7 +171,7 @@ func (a *Agent) pollOnce(ctx context.Context, after uint64, wait metav1.Duration
 		After: after,
 		Have:  have,
 		Wait:  wait,
-	}, &got)
+	}, into(&got))
 	if err != nil {
 		return after, err
 	}
@@ -180,7 +180,7 @@ func (a *Agent) pollOnce(ctx context.Context, after uint64, wait metav1.Duration
 	for _, p := range got.Pods {
 		for _, v := range p.Spec.Volumes {
 			if v.ConfigMap != nil {
-				a.startFiles()
+				a.mountsOnce.Do(func() { close(a.mounts) }) // lets pollFiles begin
 			}
 		}
 		uid := p.Metadata.UID
@@ -218,6 +218,7 @@ func (a *Agent) pollNetwork(ctx context.Context) {
 		Store   string `json:"store"`
 		Version uint64 `json:"version"`
 	}
+	decode := func(body io.Reader) error { return decodeHead(body, &position) }
 	for wait := nodeproto.JitteredWait(networkWait); ctx.Err() == nil; wait.Duration = networkWait {
 		req := nodeproto.NetworkRequest{
 			Node:  a.Name,
@@ -225,7 +226,7 @@ func (a *Agent) pollNetwork(ctx context.Context) {
 			After: position.Version,
 			Wait:  wait,
 		}
-		if err := a.postForHead(ctx, nodeproto.PathNetwork, req, &position); err != nil {
+		if err := a.post(ctx, nodeproto.PathNetwork, req, decode); err != nil {
 			a.backOff(ctx, err)
 		}
 	}

@@ -3,11 +3,9 @@ package agenttest
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -31,9 +29,9 @@ type filesSummary struct {
 	configMap ConfigMap // the first ConfigMap in the response
 }
 
-// readFilesSummary reads a response up to the metadata of its first ConfigMap. It skips the rest to save CPU time:
+// read reads a response up to the metadata of its first ConfigMap. It skips the rest to save CPU time:
 // unlike a real agent, a simulated one shares its CPU with the server.
-func readFilesSummary(body io.Reader) (summary filesSummary, err error) {
+func (summary *filesSummary) read(body io.Reader) (err error) {
 	decoder := json.NewDecoder(body)
 	var skipped json.RawMessage
 	for err == nil {
@@ -49,15 +47,15 @@ func readFilesSummary(body io.Reader) (summary filesSummary, err error) {
 		case "pods":
 			err = decoder.Decode(&summary.pods)
 		case "metadata":
-			return summary, decoder.Decode(&summary.configMap)
+			return decoder.Decode(&summary.configMap)
 		case "configMaps", json.Delim('{'), json.Delim('['):
 		case json.Delim('}'):
-			return summary, nil
+			return nil
 		default:
 			err = decoder.Decode(&skipped)
 		}
 	}
-	return summary, fmt.Errorf("read response from %s: %w", nodeproto.PathFiles, err)
+	return err
 }
 
 // pollFiles watches the ConfigMaps that the node's Pods mount. Polling starts once a Pod mounts a ConfigMap.
@@ -68,9 +66,9 @@ func (a *Agent) pollFiles(ctx context.Context) {
 	}
 	req := nodeproto.FilesRequest{Node: a.Name, Have: map[string]string{}}
 	for wait := nodeproto.JitteredWait(filesWait); ctx.Err() == nil; wait.Duration = filesWait {
-		req.Wait = metav1.Duration{Duration: wait.Duration}
-		got, err := a.fetchFiles(ctx, req)
-		if err != nil {
+		req.Wait = wait
+		var got filesSummary
+		if err := a.post(ctx, nodeproto.PathFiles, req, got.read); err != nil {
 			a.backOff(ctx, err)
 			continue
 		}
@@ -83,19 +81,3 @@ func (a *Agent) pollFiles(ctx context.Context) {
 		}
 	}
 }
-
-func (a *Agent) fetchFiles(ctx context.Context, req nodeproto.FilesRequest) (filesSummary, error) {
-	body, err := a.call(ctx, nodeproto.PathFiles, req)
-	if err != nil {
-		return filesSummary{}, err
-	}
-	defer body.Close()
-	got, err := readFilesSummary(body)
-	if err == nil {
-		_, err = io.Copy(io.Discard, body)
-	}
-	return got, err
-}
-
-// startFiles lets pollFiles begin.
-func (a *Agent) startFiles() { a.mountsOnce.Do(func() { close(a.mounts) }) }

@@ -50,16 +50,6 @@ func (a *Agent) newPod(ref nodeproto.PodRef, containers []container) *pod {
 	}
 }
 
-// setReady sets the Ready condition.
-func (p *pod) setReady(ready corev1.ConditionStatus, message string, now time.Time) {
-	p.ready = ready == corev1.ConditionTrue
-	p.message = message
-	p.since = metav1.NewTime(now.Truncate(time.Second))
-	if p.started.IsZero() {
-		p.started = p.since
-	}
-}
-
 // condition returns a Pod condition whose last transition was at since.
 func condition(conditionType corev1.PodConditionType, isTrue bool, since metav1.Time) corev1.PodCondition {
 	c := corev1.PodCondition{Type: conditionType, Status: corev1.ConditionFalse, LastTransitionTime: since}
@@ -121,8 +111,8 @@ func (a *Agent) succeed(uid types.UID) {
 }
 
 // object returns the Pod for a registration.
-func (p *pod) object(uid types.UID) corev1.Pod {
-	meta := metav1.ObjectMeta{Namespace: p.ref.Namespace, Name: p.ref.Name, UID: uid}
+func (p *pod) object() corev1.Pod {
+	meta := metav1.ObjectMeta{Namespace: p.ref.Namespace, Name: p.ref.Name, UID: p.ref.UID}
 	return corev1.Pod{ObjectMeta: meta, Status: p.status()}
 }
 

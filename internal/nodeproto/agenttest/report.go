@@ -1,11 +1,13 @@
 package agenttest
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
@@ -16,20 +18,19 @@ import (
 const minReportInterval = 100 * time.Millisecond
 
 // SetReady makes a Pod Ready and reports it with this message. It ignores an unknown uid.
-func (a *Agent) SetReady(uid types.UID, message string) {
-	a.setReady(uid, corev1.ConditionTrue, message)
-}
+func (a *Agent) SetReady(uid types.UID, message string) { a.setReady(uid, true, message) }
 
 // SetNotReady makes a Pod not Ready and reports it with this message. It ignores an unknown uid.
-func (a *Agent) SetNotReady(uid types.UID, message string) {
-	a.setReady(uid, corev1.ConditionFalse, message)
-}
+func (a *Agent) SetNotReady(uid types.UID, message string) { a.setReady(uid, false, message) }
 
-func (a *Agent) setReady(uid types.UID, ready corev1.ConditionStatus, message string) {
+func (a *Agent) setReady(uid types.UID, ready bool, message string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if p := a.pods[uid]; p != nil {
-		p.setReady(ready, message, time.Now())
+		p.ready = ready
+		p.message = message
+		p.since = metav1.Now().Rfc3339Copy()
+		p.started = cmp.Or(p.started, p.since)
 		a.unsent[uid] = true
 		a.signal()
 	}
@@ -86,9 +87,7 @@ func (a *Agent) takeReport() (r nodeproto.Report, empty bool) {
 		r.Statuses[uid] = nodeproto.PodStatus{PodRef: a.pods[uid].ref, Status: a.pods[uid].status()}
 	}
 	clear(a.unsent)
-	for _, ref := range a.removed {
-		r.Removed = append(r.Removed, ref)
-	}
+	r.Removed = slices.Collect(maps.Values(a.removed))
 	return r, len(r.Statuses)+len(r.Removed) == 0
 }
 
@@ -108,7 +107,7 @@ func (a *Agent) requeue(r nodeproto.Report) {
 func (a *Agent) acknowledge(r nodeproto.Report) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, ref := range slices.Clone(r.Removed) {
+	for _, ref := range r.Removed {
 		delete(a.removed, ref.UID)
 	}
 }
