@@ -104,16 +104,10 @@ func Adapt(ctx context.Context) error {
 	for backoff.Sleep(ctx, pollInterval) {
 		if t.observe(readHeap()) {
 			setGCPercent(t.percent)
-			releaseFreeMemory(t.percent)
+			if t.percent == gcPercentIdle { // the runtime would keep more than a tenth of the heap for minutes
+				debug.FreeOSMemory()
+			}
 		}
 	}
 	return nil
-}
-
-// releaseFreeMemory returns free memory to the system after a burst. Otherwise the runtime would keep more than a tenth
-// of the heap for minutes.
-func releaseFreeMemory(percent int) {
-	if percent == gcPercentIdle {
-		debug.FreeOSMemory()
-	}
 }

@@ -56,14 +56,13 @@ func (t Token) Hash() []byte {
 }
 
 // New creates a random token.
-func New(pin string) Token {
-	random := make([]byte, idBytes+secretBytes)
-	_, _ = rand.Read(random) // never fails
-	return Token{
-		Pin:    pin,
-		ID:     encoding.EncodeToString(random[:idBytes]),
-		secret: encoding.EncodeToString(random[idBytes:]),
-	}
+func New(pin string) Token { return Token{Pin: pin, ID: random(idBytes), secret: random(secretBytes)} }
+
+// random returns n random bytes as text.
+func random(n int) string {
+	b := make([]byte, n)
+	_, _ = rand.Read(b) // never fails
+	return encoding.EncodeToString(b)
 }
 
 // HasWellFormedID reports whether the ID has the length that New gives it.
@@ -77,8 +76,4 @@ func MachineID(node, request string) string {
 }
 
 // NewMachineID returns a random id that distinguishes a host from others that had the same node name.
-func NewMachineID() string {
-	random := make([]byte, machineBytes)
-	_, _ = rand.Read(random) // never fails
-	return encoding.EncodeToString(random)
-}
+func NewMachineID() string { return random(machineBytes) }

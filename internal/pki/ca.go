@@ -17,7 +17,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/big"
 	"net"
 	"slices"
 	"sync"
@@ -46,21 +45,20 @@ type CA struct {
 	// Life is the lifetime of the certificates that the CA signs; 0 means 90 days. Set it before first use.
 	Life time.Duration
 
-	adoptMu   sync.Mutex // keeps the file on disk and the current field in sync
-	current   atomic.Pointer[caGeneration]
-	hashCache atomic.Pointer[cachedHash] // cached, because every agent's poll needs it; nil at first
-}
-
-// cachedHash is the bundle hash of a caGeneration, computed once.
-type cachedHash struct {
-	generation *caGeneration
-	hash       string
+	adoptMu sync.Mutex // keeps the file on disk and the current field in sync
+	current atomic.Pointer[caGeneration]
 }
 
 func newCA(dir Dir, gen *caGeneration, clock func() time.Time) *CA {
 	ca := &CA{dir: dir, clock: clock}
-	ca.current.Store(gen)
+	ca.use(gen)
 	return ca
+}
+
+// use makes gen the current generation.
+func (ca *CA) use(gen *caGeneration) {
+	gen.bundleHash = hashBundle(gen.trustPEM())
+	ca.current.Store(gen)
 }
 
 // Identity is the subject of a certificate.
@@ -110,15 +108,7 @@ func (ca *CA) CertPEM() []byte { return ca.current.Load().certPEM() }
 func (ca *CA) TrustPEM() []byte { return ca.current.Load().trustPEM() }
 
 // BundleHash returns a short digest of TrustPEM.
-func (ca *CA) BundleHash() string {
-	gen := ca.current.Load()
-	cached := ca.hashCache.Load()
-	if cached == nil || cached.generation != gen {
-		cached = &cachedHash{gen, hashBundle(gen.trustPEM())}
-		ca.hashCache.Store(cached)
-	}
-	return cached.hash
-}
+func (ca *CA) BundleHash() string { return ca.current.Load().bundleHash }
 
 // Expires returns when the signing certificate expires.
 func (ca *CA) Expires() time.Time { return ca.current.Load().cert.NotAfter }
@@ -159,12 +149,11 @@ func (ca *CA) Sign(requestPEM []byte, id Identity) (certPEM []byte, err error) {
 // template returns the unsigned certificate for id.
 func (ca *CA) template(id Identity) *x509.Certificate {
 	template := &x509.Certificate{
-		SerialNumber: randomSerial(),
-		Subject:      pkix.Name{CommonName: id.Name, Organization: []string{id.Group}, SerialNumber: id.Machine},
-		NotBefore:    ca.clock().Add(-backdate),
-		NotAfter:     ca.clock().Add(cmp.Or(ca.Life, leafLifetime)),
-		KeyUsage:     x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
+		Subject:     pkix.Name{CommonName: id.Name, Organization: []string{id.Group}, SerialNumber: id.Machine},
+		NotBefore:   ca.clock().Add(-backdate),
+		NotAfter:    ca.clock().Add(cmp.Or(ca.Life, leafLifetime)),
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 	}
 	for _, host := range id.Hosts {
 		if ip := net.ParseIP(host); ip != nil {
@@ -177,15 +166,11 @@ func (ca *CA) template(id Identity) *x509.Certificate {
 }
 
 func (gen *caGeneration) sign(template *x509.Certificate, key crypto.PublicKey) ([]byte, error) {
-	der, err := x509.CreateCertificate(rand.Reader, template, gen.cert, key, gen.key)
+	cert, err := createCertificate(template, gen.cert, key, gen.key)
 	if err != nil {
 		return nil, fmt.Errorf("issue a certificate for %s: %w", template.Subject.CommonName, err)
 	}
-	out := encodeCert(der)
-	if gen.crossSigned != nil {
-		out = append(out, encodeCert(gen.crossSigned.Raw)...)
-	}
-	return out, nil
+	return encodeCerts(cert, gen.crossSigned), nil
 }
 
 // IssueRenewing returns a certificate for id that renews itself halfway through its lifetime.
@@ -220,10 +205,7 @@ func (r *RenewingCertificate) Certificate() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, cert := range gen.trusted() {
-		certPEM = append(certPEM, encodeCert(cert.Raw)...)
-	}
-	pair, err := tls.X509KeyPair(certPEM, keyPEM)
+	pair, err := tls.X509KeyPair(append(certPEM, gen.trustPEM()...), keyPEM)
 	if err != nil {
 		return nil, fmt.Errorf("issue a certificate for %s: %w", r.id.Name, err)
 	}
@@ -245,16 +227,14 @@ func RenewalTime(cert *x509.Certificate) time.Time {
 	return issued.Add(cert.NotAfter.Sub(issued) / 2)
 }
 
-func randomSerial() *big.Int {
-	n, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
-	if err != nil {
-		panic("pki: the system has no randomness: " + err.Error())
+// encodeCerts returns certificates as PEM. It skips those that are nil.
+func encodeCerts(certs ...*x509.Certificate) (out []byte) {
+	for _, cert := range certs {
+		if cert != nil {
+			out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw})...)
+		}
 	}
-	return n
-}
-
-func encodeCert(der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	return out
 }
 
 func encodeKey(key *ecdsa.PrivateKey) ([]byte, error) {

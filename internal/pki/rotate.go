@@ -97,7 +97,7 @@ func (ca *CA) Adopt(certPEM, keyPEM []byte) (adopted bool, err error) {
 	if err := next.save(ca.dir); err != nil {
 		return false, fmt.Errorf("adopt the cluster CA: %w", err)
 	}
-	ca.current.Store(next)
+	ca.use(next)
 	return true, nil
 }
 
@@ -131,7 +131,6 @@ func newCAGeneration(now time.Time) (*caGeneration, error) {
 	}
 	sum := sha256.Sum256(public)
 	template := &x509.Certificate{
-		SerialNumber:          randomSerial(),
 		Subject:               pkix.Name{CommonName: "mainstay " + ShortPin(pinEncoding.EncodeToString(sum[:]))},
 		IsCA:                  true,
 		BasicConstraintsValid: true,
@@ -150,7 +149,6 @@ func newCAGeneration(now time.Time) (*caGeneration, error) {
 // CA does.
 func crossSign(cert *x509.Certificate, issuer *caGeneration) (*x509.Certificate, error) {
 	template := &x509.Certificate{
-		SerialNumber:          randomSerial(),
 		Subject:               cert.Subject,
 		IsCA:                  true,
 		BasicConstraintsValid: true,

@@ -25,7 +25,7 @@ const (
 	pastHeader       = "Past"
 )
 
-// caGeneration is one generation of the CA. It is never modified.
+// caGeneration is one generation of the CA. It is never modified once it is in use.
 type caGeneration struct {
 	generation uint64 // 0 until the CA is saved in the store
 	cert       *x509.Certificate
@@ -34,6 +34,7 @@ type caGeneration struct {
 	// previous CA can verify what cert has signed. crossSigned and previous are nil unless a rotation is under way.
 	crossSigned, previous *x509.Certificate
 	pastPins              []string // pins of earlier CAs
+	bundleHash            string   // computed once, because every agent's poll needs it
 }
 
 // parseCA parses the output of Export.
@@ -84,19 +85,10 @@ func (gen *caGeneration) trusted() []*x509.Certificate {
 	return []*x509.Certificate{gen.cert, gen.previous}
 }
 
-func (gen *caGeneration) trustPEM() (out []byte) {
-	for _, cert := range gen.trusted() {
-		out = append(out, encodeCert(cert.Raw)...)
-	}
-	return out
-}
+func (gen *caGeneration) trustPEM() []byte { return encodeCerts(gen.cert, gen.previous) }
 
 func (gen *caGeneration) certPEM() []byte {
-	out := encodeCert(gen.cert.Raw)
-	if gen.previous != nil {
-		out = append(append(out, encodeCert(gen.crossSigned.Raw)...), encodeCert(gen.previous.Raw)...)
-	}
-	return out
+	return encodeCerts(gen.cert, gen.crossSigned, gen.previous)
 }
 
 func (gen *caGeneration) keyPEM() ([]byte, error) {

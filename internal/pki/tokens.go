@@ -15,8 +15,7 @@ type TokenKeys struct {
 // TokenKeys returns the current keys for service account tokens.
 func (ca *CA) TokenKeys() TokenKeys {
 	gen := ca.current.Load()
-	keys := TokenKeys{Signer: gen.key, CA: gen.trustPEM()}
-	keys.CAFingerprint = hashBundle(keys.CA)
+	keys := TokenKeys{Signer: gen.key, CA: gen.trustPEM(), CAFingerprint: gen.bundleHash}
 	for _, cert := range gen.trusted() {
 		if key, ok := cert.PublicKey.(*ecdsa.PublicKey); ok {
 			keys.Trusted = append(keys.Trusted, key)

@@ -2,6 +2,7 @@ package usage
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -182,9 +183,5 @@ func (t *Table) Get(node string) *Report {
 func (t *Table) Prune() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for node, e := range t.entries {
-		if time.Since(e.received) > ReportTTL {
-			delete(t.entries, node)
-		}
-	}
+	maps.DeleteFunc(t.entries, func(_ string, e entry) bool { return time.Since(e.received) > ReportTTL })
 }

@@ -5,6 +5,7 @@ package usage
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -126,9 +127,5 @@ func (m *Meter) cache(id string, g *cgroup) {
 		return
 	}
 	m.pruned = g.lastUsed
-	for id, old := range m.cgroupsByID {
-		if time.Since(old.lastUsed) > cacheTTL {
-			delete(m.cgroupsByID, id)
-		}
-	}
+	maps.DeleteFunc(m.cgroupsByID, func(_ string, old *cgroup) bool { return time.Since(old.lastUsed) > cacheTTL })
 }

@@ -28,12 +28,7 @@ func RouteUsesTLS(r *traefikapi.IngressRoute) bool {
 }
 
 // RouteKeys is like Keys, for an IngressRoute.
-func RouteKeys(r *traefikapi.IngressRoute) (keys []string) {
-	for _, host := range traefikapi.RouteHosts(r) {
-		keys = append(keys, ingress.Key(host, HTTPPort), ingress.Key(host, HTTPSPort))
-	}
-	return keys
-}
+func RouteKeys(r *traefikapi.IngressRoute) []string { return keysOf(traefikapi.RouteHosts(r)) }
 
 // RouteCertificate returns the Secret with the certificate of an IngressRoute. ok is false if it names none.
 func RouteCertificate(r *traefikapi.IngressRoute) (secret ingress.Secret, ok bool) {

@@ -37,8 +37,10 @@ func Hosts(ing *networkingv1.Ingress) []string {
 
 // Keys returns the keys of all Hosts that an Ingress may contribute to. Some of these Hosts may not exist, because a
 // host is served with TLS only if one of its Ingresses has a certificate.
-func Keys(ing *networkingv1.Ingress) (keys []string) {
-	for _, host := range Hosts(ing) {
+func Keys(ing *networkingv1.Ingress) []string { return keysOf(Hosts(ing)) }
+
+func keysOf(hosts []string) (keys []string) {
+	for _, host := range hosts {
 		keys = append(keys, ingress.Key(host, HTTPPort), ingress.Key(host, HTTPSPort))
 	}
 	return keys
@@ -117,14 +119,11 @@ func toHTTPS(rules []ingress.Rule) []ingress.Rule {
 // and the certificates cover only some of the names that it matches.
 func tlsOf(ing *networkingv1.Ingress, host string) (found *ingress.TLS, covered bool) {
 	for _, tls := range TLS(ing) {
-		names := tls.Hosts
-		if len(names) == 0 {
-			names = []string{host} // all hosts of the Ingress
-		}
 		if !tlsCoversHost(tls, host) {
 			continue
 		}
-		covered = covered || slices.ContainsFunc(names, func(name string) bool { return Covers(name, host) })
+		coversAll := func(name string) bool { return Covers(name, host) }
+		covered = covered || len(tls.Hosts) == 0 || slices.ContainsFunc(tls.Hosts, coversAll)
 		found = cmp.Or(found, &ingress.TLS{})
 		if tls.SecretName != "" {
 			secret := ingress.Secret{Namespace: ing.Namespace, Name: tls.SecretName}

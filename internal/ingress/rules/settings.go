@@ -41,10 +41,10 @@ type settings struct {
 	rewriteTarget string
 	appRoot       string
 
-	authType   string
-	authSecret string
-	authRealm  string
-	authMap    bool
+	authType       string
+	authSecret     string
+	authRealm      string
+	authSecretType string
 
 	auth    authSettings
 	traefik traefikSettings
@@ -77,7 +77,7 @@ var annotationReaders = map[string]annotationReader{
 	"auth-type":        oneOf(func(s *settings) *string { return &s.authType }, "basic"),
 	"auth-secret":      func(s *settings, value string) string { s.authSecret = value; return "" },
 	"auth-realm":       func(s *settings, value string) string { s.authRealm = value; return "" },
-	"auth-secret-type": readSecretType,
+	"auth-secret-type": oneOf(func(s *settings) *string { return &s.authSecretType }, "auth-file", "auth-map"),
 
 	"satisfy":            oneOf(nil, "all"),
 	"enable-global-auth": oneOf(nil, "false"),
@@ -250,7 +250,7 @@ func (s *settings) rule(ing *networkingv1.Ingress) ingress.Rule {
 		rule.Limits.BasicAuth = &ingress.BasicAuth{
 			Realm: s.authRealm,
 			Users: ingress.Secret{Namespace: ing.Namespace, Name: s.authSecret},
-			Map:   s.authMap,
+			Map:   s.authSecretType == "auth-map",
 		}
 	}
 	return rule

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -102,20 +103,15 @@ func TLS(ing *networkingv1.Ingress) []networkingv1.IngressTLS {
 			traefikReaders[name](&s, strings.TrimSpace(value))
 		}
 	}
-	all := ing.Spec.TLS[:len(ing.Spec.TLS):len(ing.Spec.TLS)]
+	if _, secure := s.traefik.ports(); !secure {
+		return slices.Clip(ing.Spec.TLS)
+	}
 	var added networkingv1.IngressTLS
-	if s.traefik.resolver {
+	hasSecret := func(tls networkingv1.IngressTLS) bool { return tls.SecretName != "" }
+	if s.traefik.resolver && !slices.ContainsFunc(ing.Spec.TLS, hasSecret) {
 		added.SecretName = resolverSecret(ing.Name)
 	}
-	for _, tls := range all {
-		if tls.SecretName != "" {
-			added.SecretName = ""
-		}
-	}
-	if _, secure := s.traefik.ports(); secure {
-		return append(all, added)
-	}
-	return all
+	return append(slices.Clip(ing.Spec.TLS), added)
 }
 
 // Middlewares returns the middlewares of an Ingress. Those of Traefik's annotation are unresolved.

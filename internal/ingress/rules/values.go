@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"cmp"
 	"math"
 	"net/netip"
 	"regexp"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 )
 
 func readBool(to *bool, value string) string {
@@ -35,18 +35,12 @@ func oneOf(field func(*settings) *string, values ...string) annotationReader {
 	}
 }
 
-func readSecretType(s *settings, value string) string {
-	s.authMap = value == "auth-map"
-	return oneOf(nil, "auth-file", "auth-map")(s, value)
-}
-
 // readAppRoot parses app-root. It ignores the value "/", which would cause a redirect loop.
 func readAppRoot(s *settings, value string) string {
 	if !strings.HasPrefix(value, "/") || strings.ContainsAny(value, "?#$ ") {
 		return "must be a path, such as /app"
 	}
-	s.appRoot = strings.TrimSuffix(value, "/")
-	if s.appRoot != "" {
+	if value != "/" {
 		s.appRoot = value
 	}
 	return ""
@@ -109,18 +103,12 @@ func readSources(s *settings, value string) string { return readRanges(&s.limits
 
 func readRanges(to *[]netip.Prefix, value string) string {
 	for text := range strings.SplitSeq(value, ",") {
-		text = strings.TrimSpace(text)
-		prefix, err := netip.ParsePrefix(text)
-		if addr, addrErr := netip.ParseAddr(text); addrErr == nil {
-			prefix, err = netip.PrefixFrom(addr, addr.BitLen()), nil
-		}
+		prefix, err := traefik.ParsePrefix(text)
 		if err != nil {
 			return "must be a comma-separated list of IP addresses or CIDRs, such as 10.0.0.0/8,192.0.2.7"
 		}
-		*to = append(*to, prefix.Masked())
+		*to = append(*to, prefix)
 	}
-	slices.SortFunc(*to, func(a, b netip.Prefix) int {
-		return cmp.Or(a.Addr().Compare(b.Addr()), cmp.Compare(a.Bits(), b.Bits()))
-	})
+	slices.SortFunc(*to, netip.Prefix.Compare)
 	return ""
 }

@@ -147,11 +147,12 @@ func matchMethod(method string, _ bool) (ingress.Condition, error) {
 }
 
 func matchClient(text string, _ bool) (ingress.Condition, error) {
-	prefix, err := parsePrefix(text)
+	prefix, err := ParsePrefix(text)
 	return ingress.Condition{Type: ingress.ClientIn, Value: prefix.String()}, err
 }
 
-func parsePrefix(text string) (netip.Prefix, error) {
+// ParsePrefix parses an IP address or a CIDR.
+func ParsePrefix(text string) (netip.Prefix, error) {
 	text = strings.TrimSpace(text)
 	if address, err := netip.ParseAddr(text); err == nil {
 		return netip.PrefixFrom(address, address.BitLen()), nil

@@ -169,7 +169,7 @@ func (t *translator) allowList(field string, l *config.IPAllowList) *ingress.All
 
 func (t *translator) prefixes(field string, all []string) (prefixes []netip.Prefix) {
 	for i, text := range all {
-		prefix, err := parsePrefix(text)
+		prefix, err := ParsePrefix(text)
 		t.check(fmt.Sprintf("%s[%d]", field, i), err)
 		prefixes = append(prefixes, prefix)
 	}
