@@ -2,6 +2,7 @@ package forge
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
@@ -24,13 +25,10 @@ type Access struct {
 	calls    callRecord
 }
 
-// errEmptyToken is the error for an empty token file.
-var errEmptyToken = errors.New("the file is empty")
-
 // Open returns the forge at an address, without calling it. The cluster recognises its own comments by a marker derived
 // from markerKey, which must be secret and must never change.
 func (a *Access) Open(addr Address, markerKey string) (Forge, error) {
-	build, ok := drivers[addr.Kind]
+	kind, ok := kinds[addr.Kind]
 	if !ok {
 		return nil, fmt.Errorf("%s: cannot detect the Git host from the repository URL: "+
 			"set spec.forge.kind and spec.forge.url in mainstay.yaml", addr)
@@ -38,11 +36,22 @@ func (a *Access) Open(addr Address, markerKey string) (Forge, error) {
 	if !a.trusts(addr) {
 		return nil, fmt.Errorf("%s: %w", addr, errUntrustedURL)
 	}
-	d, err := build(apiClient{access: a, useBasicAuth: addr.Kind == Azure}, addr)
+	host, parts, err := addr.split()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
-	return &hostClient{driver: d, address: addr, markerKey: markerKey}, nil
+	api := &apiClient{access: a, webURL: addr.URL}
+	d, err := kind.newDriver(api, host, parts)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", addr, err)
+	}
+	return &hostClient{
+		driver:    d,
+		kind:      kind,
+		address:   addr,
+		api:       api,
+		markerKey: markerKey,
+	}, nil
 }
 
 // errUntrustedURL is the error for a forge address that only mainstay.yaml vouches for.
@@ -65,86 +74,84 @@ func (a *Access) trusts(addr Address) bool {
 
 // driver implements the API of one kind of forge.
 type driver interface {
-	capabilities() capabilities
 	// listComments returns one page of a pull request's comments, and whether there are more. Pages count from 1.
-	// Oldest comments come first, unless capabilities say otherwise.
+	// Oldest comments come first, unless apiClient.newestFirst is set.
 	listComments(ctx context.Context, pull, page int) (found []comment, more bool, err error)
-	createComment(ctx context.Context, pull int, text string) (comment, error) // the result has no text
+	createComment(ctx context.Context, pull int, text string) (comment, error)
 	editComment(ctx context.Context, pull int, old comment, text string) error
 	setStatus(ctx context.Context, commit string, s Status) error
 	// listPulls returns one page of the open pull requests, and whether there are more. Pages count from 1.
 	listPulls(ctx context.Context, page int) (found []Pull, more bool, err error)
 }
 
-// capabilities describes the limits and conventions of a forge.
-type capabilities struct {
+// kind describes one kind of forge.
+type kind struct {
+	// newDriver completes c for the repository at a host and path, and returns a driver that uses c.
+	newDriver         func(c *apiClient, host string, parts []string) (driver, error)
+	commentPathFormat string // follows the web URL; takes the pull request's number and the comment's ID
 	maxCommentLen     int    // maximum length of a comment, in characters
 	maxTitleLen       int    // maximum length of a commit status's title, in characters
-	supportsDetails   bool   // comments may have <details>
-	newestFirst       bool   // comments are listed newest first
-	webURL            string // the URL of the repository in a browser
-	commentPathFormat string // follows webURL; takes the pull request's number and the comment's ID
 }
 
-// comment is an existing comment on a pull request.
+// comment is an existing comment on a pull request. GitHub's and GitLab's JSON decodes into it.
 type comment struct {
-	id      int64
+	ID      int64
+	Body    string
 	thread  int64 // Azure DevOps only
 	version int   // Bitbucket Data Center only: an edit must name the current version
-	text    string
 }
 
-var drivers = map[string]func(apiClient, Address) (driver, error){
-	GitHub:          newGitHub,
-	Gitea:           newGitea,
-	GitLab:          newGitLab,
-	Bitbucket:       newBitbucket,
-	BitbucketServer: newBitbucketServer,
-	Azure:           newAzure,
+var kinds = map[string]kind{
+	GitHub:          {newGitHub, "/pull/%d#issuecomment-%d", 65536, 140},
+	Gitea:           {newGitea, "/pulls/%d#issuecomment-%d", 65536, 255}, // Gitea has no limits of its own
+	GitLab:          {newGitLab, "/-/merge_requests/%d#note_%d", 1_000_000, 255},
+	Bitbucket:       {newBitbucket, "/pull-requests/%d/_/diff#comment-%d", 32767, 255},
+	BitbucketServer: {newBitbucketServer, "/pull-requests/%d/overview?commentId=%d", 32767, 255},
+	Azure:           {newAzure, "/pullrequest/%d?discussionId=%d", 150_000, 255},
 }
 
-// apiClient sends a driver's requests with the token.
+// apiClient sends a driver's requests with the token, and describes the forge's conventions.
 type apiClient struct {
 	access       *Access
-	useBasicAuth bool // send a token without a user name as a basic-auth password
+	apiURL       string // the URL of the repository in the API
+	webURL       string // the URL of the repository in a browser
+	useBasicAuth bool   // send a token without a user name as a basic-auth password
+	noDetails    bool   // comments show HTML as text, so nothing can be collapsed
+	newestFirst  bool   // comments are listed newest first
 }
 
 // call sends body as JSON, decodes the response into result, and returns the response header.
-func (c apiClient) call(ctx context.Context, method, url string, body, result any) (http.Header, error) {
+func (c *apiClient) call(ctx context.Context, method, url string, body, result any) (http.Header, error) {
 	authorization, err := c.authorization()
 	if err != nil {
 		c.access.calls.record(url, nil, err)
 		return nil, err
 	}
 	header, err := c.access.Client.Do(ctx, rest.Request{
-		Method: method,
-		URL:    url,
-		Header: http.Header{"Authorization": {authorization}, "Accept": {"application/json"}},
-		Body:   body,
-		Result: result,
+		Method:        method,
+		URL:           url,
+		Authorization: authorization,
+		Body:          body,
+		Result:        result,
 	})
 	c.access.calls.record(url, header, err)
 	return header, err
 }
 
-func (c apiClient) authorization() (string, error) {
+func (c *apiClient) authorization() (string, error) {
 	content, err := os.ReadFile(c.access.TokenFile)
 	if err != nil {
 		return "", fmt.Errorf("read Git host token: %w", err)
 	}
 	token := strings.TrimSpace(string(content))
 	if token == "" {
-		return "", fmt.Errorf("read Git host token from %s: %w", c.access.TokenFile, errEmptyToken)
+		return "", fmt.Errorf("read Git host token from %s: the file is empty", c.access.TokenFile)
 	}
-	user, password, hasUser := strings.Cut(token, ":")
-	if !hasUser && !c.useBasicAuth {
-		return "Bearer " + token, nil
+	if !strings.Contains(token, ":") {
+		if !c.useBasicAuth {
+			return "Bearer " + token, nil
+		}
+		token = ":" + token
 	}
-	if !hasUser {
-		user, password = "", token
-	}
-	var r http.Request
-	r.Header = http.Header{}
-	r.SetBasicAuth(user, password)
-	return r.Header.Get("Authorization"), nil
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(token)), nil
 }

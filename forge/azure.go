@@ -18,19 +18,11 @@ import (
 const azureVersion = "api-version=6.0"
 
 // azure is the driver for Azure DevOps, which groups comments into threads.
-type azure struct {
-	apiClient
-	apiURL string // the URL of the repository in the API
-	webURL string // the repository's web URL
-}
+type azure struct{ *apiClient }
 
 // newAzure finds the repository in an address such as https://dev.azure.com/acme/ops/_git/deploy, where acme is the
 // organisation and ops the project. Azure omits the project if the project has the same name as the repository.
-func newAzure(c apiClient, addr Address) (driver, error) {
-	host, parts, err := addr.split()
-	if err != nil {
-		return nil, err
-	}
+func newAzure(c *apiClient, host string, parts []string) (driver, error) {
 	i := slices.Index(parts, "_git")
 	if i < 0 || len(parts) < i+2 {
 		return nil, errors.New("expected a URL such as https://dev.azure.com/acme/ops/_git/deploy")
@@ -43,21 +35,9 @@ func newAzure(c apiClient, addr Address) (driver, error) {
 	if len(prefix) == orgSegments {
 		prefix = append(prefix, name)
 	}
-	return &azure{
-		apiClient: c,
-		apiURL:    host + joinEscaped(prefix...) + "/_apis/git/repositories" + joinEscaped(name),
-		webURL:    addr.URL,
-	}, nil
-}
-
-func (a *azure) capabilities() capabilities {
-	return capabilities{
-		maxCommentLen:     150_000,
-		maxTitleLen:       255,
-		supportsDetails:   true,
-		webURL:            a.webURL,
-		commentPathFormat: "/pullrequest/%d?discussionId=%d",
-	}
+	c.apiURL = host + joinEscaped(prefix...) + "/_apis/git/repositories" + joinEscaped(name)
+	c.useBasicAuth = true
+	return &azure{c}, nil
 }
 
 // azurePageSize is the page size for listing pull requests.
@@ -135,7 +115,7 @@ func (a *azure) listComments(ctx context.Context, pull, _ int) (found []comment,
 	for _, thread := range result.Value {
 		if len(thread.Comments) > 0 && !thread.Comments[0].IsDeleted {
 			first := thread.Comments[0]
-			found = append(found, comment{id: first.ID, thread: thread.ID, text: first.Content})
+			found = append(found, comment{ID: first.ID, Body: first.Content, thread: thread.ID})
 		}
 	}
 	return found, false, err
@@ -154,7 +134,7 @@ func (a *azure) createComment(ctx context.Context, pull int, text string) (comme
 }
 
 func (a *azure) editComment(ctx context.Context, pull int, old comment, text string) error {
-	url := fmt.Sprintf("%s/%d/comments/%d?%s", a.threadsURL(pull), old.thread, old.id, azureVersion)
+	url := fmt.Sprintf("%s/%d/comments/%d?%s", a.threadsURL(pull), old.thread, old.ID, azureVersion)
 	_, err := a.call(ctx, http.MethodPatch, url, map[string]string{"content": text}, nil)
 	return err
 }

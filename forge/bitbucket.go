@@ -1,16 +1,13 @@
 package forge
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
 )
-
-// bitbucketCapabilities apply to both Bitbucket Cloud and Data Center. Both show HTML as text, so nothing can be
-// collapsed.
-var bitbucketCapabilities = capabilities{maxCommentLen: 32767, maxTitleLen: 255}
 
 var bitbucketStates = map[State]string{
 	Pending: "INPROGRESS",
@@ -21,16 +18,13 @@ var bitbucketStates = map[State]string{
 
 // buildStatus returns a commit status as a Bitbucket build status. Cloud and Data Center both require a link, so the
 // link defaults to the commit's page.
-func buildStatus(s Status, link string) map[string]string {
-	if s.Link != "" {
-		link = s.Link
-	}
+func buildStatus(s Status, commitURL string) map[string]string {
 	return map[string]string{
 		"key":         buildKey(s.Context),
 		"name":        s.Context,
 		"state":       bitbucketStates[s.State],
 		"description": s.Title,
-		"url":         link,
+		"url":         cmp.Or(s.Link, commitURL),
 	}
 }
 
@@ -44,28 +38,16 @@ func buildKey(context string) string {
 }
 
 // bitbucket is the driver for Bitbucket Cloud.
-type bitbucket struct {
-	apiClient
-	apiURL string // the URL of the repository in the API
-	webURL string // the repository's web URL
-}
+type bitbucket struct{ *apiClient }
 
-func newBitbucket(c apiClient, addr Address) (driver, error) {
-	host, parts, err := addr.split()
-	if err == nil && host != "https://bitbucket.org" { // otherwise another host's token would be sent to bitbucket.org
-		err = errors.New("not on bitbucket.org: for a self-hosted Bitbucket, set spec.forge.kind to bitbucket-server")
+func newBitbucket(c *apiClient, host string, parts []string) (driver, error) {
+	if host != "https://bitbucket.org" { // otherwise another host's token would be sent to bitbucket.org
+		return nil, errors.New("not on bitbucket.org: " +
+			"for a self-hosted Bitbucket, set spec.forge.kind to bitbucket-server")
 	}
-	return &bitbucket{
-		apiClient: c,
-		apiURL:    "https://api.bitbucket.org/2.0/repositories" + joinEscaped(parts...),
-		webURL:    addr.URL,
-	}, err
-}
-
-func (b *bitbucket) capabilities() capabilities {
-	caps := bitbucketCapabilities
-	caps.webURL, caps.commentPathFormat = b.webURL, "/pull-requests/%d/_/diff#comment-%d"
-	return caps
+	c.apiURL = "https://api.bitbucket.org/2.0/repositories" + joinEscaped(parts...)
+	c.noDetails = true
+	return &bitbucket{c}, nil
 }
 
 // listPulls uses the largest page size that Bitbucket allows.
@@ -115,7 +97,7 @@ func (b *bitbucket) listComments(ctx context.Context, pull, page int) (found []c
 	_, err = b.call(ctx, http.MethodGet, url, nil, &result)
 	for _, c := range result.Values {
 		if !c.Deleted {
-			found = append(found, comment{id: c.ID, text: c.Content.Raw})
+			found = append(found, comment{ID: c.ID, Body: c.Content.Raw})
 		}
 	}
 	return found, result.Next != "", err
@@ -125,15 +107,14 @@ func bitbucketCommentBody(text string) any {
 	return map[string]any{"content": map[string]string{"raw": text}}
 }
 
-func (b *bitbucket) createComment(ctx context.Context, pull int, text string) (comment, error) {
-	var created struct{ ID int64 }
+func (b *bitbucket) createComment(ctx context.Context, pull int, text string) (created comment, err error) {
 	url := fmt.Sprintf("%s/pullrequests/%d/comments", b.apiURL, pull)
-	_, err := b.call(ctx, http.MethodPost, url, bitbucketCommentBody(text), &created)
-	return comment{id: created.ID}, err
+	_, err = b.call(ctx, http.MethodPost, url, bitbucketCommentBody(text), &created)
+	return created, err
 }
 
 func (b *bitbucket) editComment(ctx context.Context, pull int, old comment, text string) error {
-	url := fmt.Sprintf("%s/pullrequests/%d/comments/%d", b.apiURL, pull, old.id)
+	url := fmt.Sprintf("%s/pullrequests/%d/comments/%d", b.apiURL, pull, old.ID)
 	_, err := b.call(ctx, http.MethodPut, url, bitbucketCommentBody(text), nil)
 	return err
 }

@@ -8,19 +8,11 @@ import (
 )
 
 // bitbucketServer is the driver for Bitbucket Data Center, which shares little but its name with Bitbucket Cloud.
-type bitbucketServer struct {
-	apiClient
-	apiURL string // the URL of the repository in the API
-	webURL string // the repository's web URL
-}
+type bitbucketServer struct{ *apiClient }
 
 // newBitbucketServer accepts a repository's web URL, …/projects/OPS/repos/deploy, or its clone URL, …/scm/ops/deploy. A
 // clone URL for SSH has no "scm".
-func newBitbucketServer(c apiClient, addr Address) (driver, error) {
-	host, parts, err := addr.split()
-	if err != nil {
-		return nil, err
-	}
+func newBitbucketServer(c *apiClient, host string, parts []string) (driver, error) {
 	prefix := parts[:len(parts)-2]
 	project, name := parts[len(parts)-2], parts[len(parts)-1]
 	if i := slices.Index(parts, "repos"); i >= 2 && len(parts) > i+1 {
@@ -32,14 +24,9 @@ func newBitbucketServer(c apiClient, addr Address) (driver, error) {
 	}
 	root := host + joinEscaped(prefix...)
 	path := joinEscaped("projects", project, "repos", name)
-	return &bitbucketServer{apiClient: c, apiURL: root + "/rest/api/latest" + path, webURL: root + path}, nil
-}
-
-func (b *bitbucketServer) capabilities() capabilities {
-	caps := bitbucketCapabilities
-	caps.newestFirst = true
-	caps.webURL, caps.commentPathFormat = b.webURL, "/pull-requests/%d/overview?commentId=%d"
-	return caps
+	c.apiURL, c.webURL = root+"/rest/api/latest"+path, root+path
+	c.noDetails, c.newestFirst = true, true
+	return &bitbucketServer{c}, nil
 }
 
 func (b *bitbucketServer) pullURL(pull int) string {
@@ -101,20 +88,19 @@ func (b *bitbucketServer) listComments(ctx context.Context, pull, page int) (fou
 	_, err = b.call(ctx, http.MethodGet, b.pullURL(pull)+"/activities?"+b.pageQuery(page), nil, &result)
 	for _, a := range result.Values {
 		if a.Action == "COMMENTED" && a.CommentAction == "ADDED" {
-			found = append(found, comment{id: a.Comment.ID, version: a.Comment.Version, text: a.Comment.Text})
+			found = append(found, comment{ID: a.Comment.ID, Body: a.Comment.Text, version: a.Comment.Version})
 		}
 	}
 	return found, err == nil && !result.IsLastPage, err
 }
 
-func (b *bitbucketServer) createComment(ctx context.Context, pull int, text string) (comment, error) {
-	var created struct{ ID int64 }
-	_, err := b.call(ctx, http.MethodPost, b.pullURL(pull)+"/comments", map[string]string{"text": text}, &created)
-	return comment{id: created.ID}, err
+func (b *bitbucketServer) createComment(ctx context.Context, pull int, text string) (created comment, err error) {
+	_, err = b.call(ctx, http.MethodPost, b.pullURL(pull)+"/comments", map[string]string{"text": text}, &created)
+	return created, err
 }
 
 func (b *bitbucketServer) editComment(ctx context.Context, pull int, old comment, text string) error {
-	url := fmt.Sprintf("%s/comments/%d", b.pullURL(pull), old.id)
+	url := fmt.Sprintf("%s/comments/%d", b.pullURL(pull), old.ID)
 	_, err := b.call(ctx, http.MethodPut, url, map[string]any{"text": text, "version": old.version}, nil)
 	return err
 }

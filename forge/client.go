@@ -20,22 +20,24 @@ const maxPages = 50
 // hostClient implements Forge on top of a driver.
 type hostClient struct {
 	driver
+	kind
+	api       *apiClient
 	address   Address
 	markerKey string
 }
 
 // MaxCommentLen implements Forge.
 func (s *hostClient) MaxCommentLen() int {
-	return s.capabilities().maxCommentLen - len(s.withMarker(0, ""))
+	return s.maxCommentLen - len(s.withMarker(0, ""))
 }
 
 // SupportsDetails implements Forge.
-func (s *hostClient) SupportsDetails() bool { return s.capabilities().supportsDetails }
+func (s *hostClient) SupportsDetails() bool { return !s.api.noDetails }
 
 // SetStatus implements Forge.
 func (s *hostClient) SetStatus(ctx context.Context, commit string, status Status) error {
 	title := strings.Join(strings.Fields(status.Title), " ")
-	status.Title = rest.Truncate(strings.Map(replaceNonBMP, title), s.capabilities().maxTitleLen)
+	status.Title = rest.Truncate(strings.Map(replaceNonBMP, title), s.maxTitleLen)
 	return s.wrapError("set the status of commit "+commit, s.setStatus(ctx, commit, status))
 }
 
@@ -69,8 +71,7 @@ func (s *hostClient) Comment(ctx context.Context, pull int, text string) (link s
 	if err != nil {
 		return "", s.wrapError(fmt.Sprintf("comment on pull request %d", pull), err)
 	}
-	caps := s.capabilities()
-	return caps.webURL + fmt.Sprintf(caps.commentPathFormat, pull, cmp.Or(posted.thread, posted.id)), nil
+	return s.api.webURL + fmt.Sprintf(s.commentPathFormat, pull, cmp.Or(posted.thread, posted.ID)), nil
 }
 
 func (s *hostClient) upsertComment(ctx context.Context, pull int, text string) (comment, error) {
@@ -80,7 +81,7 @@ func (s *hostClient) upsertComment(ctx context.Context, pull int, text string) (
 		return comment{}, err
 	case old == nil:
 		return s.createComment(ctx, pull, text)
-	case strings.TrimSpace(old.text) == strings.TrimSpace(text):
+	case strings.TrimSpace(old.Body) == strings.TrimSpace(text):
 		return *old, nil
 	}
 	return *old, s.editComment(ctx, pull, *old, text)
@@ -95,12 +96,12 @@ func (s *hostClient) findOwnComment(ctx context.Context, pull int) (oldest *comm
 			return nil, err
 		}
 		for _, c := range found {
-			isOlder := oldest == nil || s.capabilities().newestFirst
-			if isOlder && strings.HasPrefix(c.text, marker) {
+			isOlder := oldest == nil || s.api.newestFirst
+			if isOlder && strings.HasPrefix(c.Body, marker) {
 				oldest = &c
 			}
 		}
-		if !more || oldest != nil && !s.capabilities().newestFirst {
+		if !more || oldest != nil && !s.api.newestFirst {
 			return oldest, nil
 		}
 	}
@@ -121,8 +122,7 @@ func (s *hostClient) wrapError(operation string, err error) error {
 	if err == nil {
 		return nil
 	}
-	var rejected *rest.RejectedError
-	if errors.As(err, &rejected) {
+	if rejected, ok := errors.AsType[*rest.RejectedError](err); ok {
 		switch rejected.Status {
 		case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
 			return fmt.Errorf("%s: %s: %w: docs/guides/pull-requests.md lists the permissions that the token needs",

@@ -8,51 +8,25 @@ import (
 
 // github is the driver for GitHub, and for Gitea and Forgejo, whose APIs are modelled on GitHub's.
 type github struct {
-	apiClient
-	apiURL string // the URL of the repository in the API
-	caps   capabilities
-	// stoppedState is this forge's name for the state Stopped.
-	stoppedState string
+	*apiClient
+	stoppedState string // this forge's name for the state Stopped
 }
 
-// githubCapabilities holds GitHub's length limits.
-var githubCapabilities = capabilities{maxCommentLen: 65536, maxTitleLen: 140, supportsDetails: true}
-
-func newGitHub(c apiClient, addr Address) (driver, error) {
-	host, parts, err := addr.split()
+func newGitHub(c *apiClient, host string, parts []string) (driver, error) {
 	api := host + "/api/v3"
 	if host == "https://github.com" {
 		api = "https://api.github.com"
 	}
-	caps := githubCapabilities
-	caps.webURL, caps.commentPathFormat = addr.URL, "/pull/%d#issuecomment-%d"
-	return &github{
-		apiClient:    c,
-		apiURL:       api + "/repos" + joinEscaped(parts...),
-		caps:         caps,
-		stoppedState: "error",
-	}, err
+	c.apiURL = api + "/repos" + joinEscaped(parts...)
+	return &github{apiClient: c, stoppedState: "error"}, nil
 }
 
 // newGitea treats all but the last two parts of the address as the path below which Gitea is installed.
-func newGitea(c apiClient, addr Address) (driver, error) {
-	host, parts, err := addr.split()
-	if err != nil {
-		return nil, err
-	}
+func newGitea(c *apiClient, host string, parts []string) (driver, error) {
 	root, name := parts[:len(parts)-2], parts[len(parts)-2:]
-	caps := githubCapabilities // Gitea has no limits, but nobody reads longer comments
-	caps.maxTitleLen = 255
-	caps.webURL, caps.commentPathFormat = addr.URL, "/pulls/%d#issuecomment-%d"
-	return &github{
-		apiClient:    c,
-		apiURL:       host + joinEscaped(root...) + "/api/v1/repos" + joinEscaped(name...),
-		caps:         caps,
-		stoppedState: "warning",
-	}, nil
+	c.apiURL = host + joinEscaped(root...) + "/api/v1/repos" + joinEscaped(name...)
+	return &github{apiClient: c, stoppedState: "warning"}, nil
 }
-
-func (g *github) capabilities() capabilities { return g.caps }
 
 // listPulls asks for the largest page size. The parameter is called per_page on GitHub and limit on Gitea.
 func (g *github) listPulls(ctx context.Context, page int) (found []Pull, more bool, err error) {
@@ -84,27 +58,19 @@ func (g *github) listPulls(ctx context.Context, page int) (found []Pull, more bo
 }
 
 func (g *github) listComments(ctx context.Context, pull, page int) (found []comment, more bool, err error) {
-	var result []struct {
-		ID   int64
-		Body string
-	}
 	url := fmt.Sprintf("%s/issues/%d/comments?per_page=100&page=%d", g.apiURL, pull, page)
-	header, err := g.call(ctx, http.MethodGet, url, nil, &result)
-	for _, c := range result {
-		found = append(found, comment{id: c.ID, text: c.Body})
-	}
+	header, err := g.call(ctx, http.MethodGet, url, nil, &found)
 	return found, hasNextPage(header), err
 }
 
-func (g *github) createComment(ctx context.Context, pull int, text string) (comment, error) {
-	var created struct{ ID int64 }
+func (g *github) createComment(ctx context.Context, pull int, text string) (created comment, err error) {
 	url := fmt.Sprintf("%s/issues/%d/comments", g.apiURL, pull)
-	_, err := g.call(ctx, http.MethodPost, url, map[string]string{"body": text}, &created)
-	return comment{id: created.ID}, err
+	_, err = g.call(ctx, http.MethodPost, url, map[string]string{"body": text}, &created)
+	return created, err
 }
 
 func (g *github) editComment(ctx context.Context, _ int, old comment, text string) error {
-	url := fmt.Sprintf("%s/issues/comments/%d", g.apiURL, old.id)
+	url := fmt.Sprintf("%s/issues/comments/%d", g.apiURL, old.ID)
 	_, err := g.call(ctx, http.MethodPatch, url, map[string]string{"body": text}, nil)
 	return err
 }

@@ -12,24 +12,12 @@ import (
 
 // gitlab is the driver for GitLab.
 type gitlab struct {
-	apiClient
+	*apiClient
 	projectURLs []string // the URLs that the project may have in the API
-	webURL      string   // the project's web URL
 }
 
-func newGitLab(c apiClient, addr Address) (driver, error) {
-	host, parts, err := addr.split()
-	return &gitlab{apiClient: c, projectURLs: gitlabProjectURLs(host, parts), webURL: addr.URL}, err
-}
-
-func (g *gitlab) capabilities() capabilities {
-	return capabilities{
-		maxCommentLen:     1_000_000,
-		maxTitleLen:       255,
-		supportsDetails:   true,
-		webURL:            g.webURL,
-		commentPathFormat: "/-/merge_requests/%d#note_%d",
-	}
+func newGitLab(c *apiClient, host string, parts []string) (driver, error) {
+	return &gitlab{apiClient: c, projectURLs: gitlabProjectURLs(host, parts)}, nil
 }
 
 func (g *gitlab) listPulls(ctx context.Context, page int) (found []Pull, more bool, err error) {
@@ -62,26 +50,18 @@ func (g *gitlab) listPulls(ctx context.Context, page int) (found []Pull, more bo
 func (g *gitlab) notesPath(pull int) string { return fmt.Sprintf("/merge_requests/%d/notes", pull) }
 
 func (g *gitlab) listComments(ctx context.Context, pull, page int) (found []comment, more bool, err error) {
-	var result []struct {
-		ID   int64
-		Body string
-	}
 	path := fmt.Sprintf("%s?sort=asc&order_by=created_at&per_page=100&page=%d", g.notesPath(pull), page)
-	header, err := g.callProject(ctx, http.MethodGet, path, nil, &result)
-	for _, c := range result {
-		found = append(found, comment{id: c.ID, text: c.Body})
-	}
+	header, err := g.callProject(ctx, http.MethodGet, path, nil, &found)
 	return found, hasNextPage(header), err
 }
 
-func (g *gitlab) createComment(ctx context.Context, pull int, text string) (comment, error) {
-	var created struct{ ID int64 }
-	_, err := g.callProject(ctx, http.MethodPost, g.notesPath(pull), map[string]string{"body": text}, &created)
-	return comment{id: created.ID}, err
+func (g *gitlab) createComment(ctx context.Context, pull int, text string) (created comment, err error) {
+	_, err = g.callProject(ctx, http.MethodPost, g.notesPath(pull), map[string]string{"body": text}, &created)
+	return created, err
 }
 
 func (g *gitlab) editComment(ctx context.Context, pull int, old comment, text string) error {
-	path := fmt.Sprintf("%s/%d", g.notesPath(pull), old.id)
+	path := fmt.Sprintf("%s/%d", g.notesPath(pull), old.ID)
 	_, err := g.callProject(ctx, http.MethodPut, path, map[string]string{"body": text}, nil)
 	return err
 }

@@ -41,15 +41,6 @@ func TestSignInPageMeansUnauthorized(t *testing.T) {
 	})
 }
 
-// Only the forges promise JSON.
-func TestWebhookReceiversMayRespondWithHTML(t *testing.T) {
-	site := forgetest.NewSite(t, forge.GitHub)
-	site.QueueFaults(forgetest.SignInPage(http.StatusOK))
-	if _, err := new(rest.Client).Do(t.Context(), rest.Request{Method: http.MethodPost, URL: site.URL()}); err != nil {
-		t.Error(err)
-	}
-}
-
 func TestCommitStatusAcceptsEmoji(t *testing.T) {
 	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
 		status := forge.Status{State: forge.Failure, Title: "🚀.yaml: naïve…", Context: "mainstay/a"}

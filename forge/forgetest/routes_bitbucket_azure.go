@@ -58,7 +58,7 @@ func (s *Site) bitbucket(mux *http.ServeMux) {
 		r.Form = r.URL.Query()
 		r.Form.Set("per_page", r.Form.Get("pagelen"))
 		values := []object{}
-		for _, n := range s.commentPage(w, r, r.PathValue("pull")) {
+		for _, n := range pageOf(w, r, s.Comments(pullOf(r))) {
 			values = append(values, object{"id": n.ID, "content": object{"raw": n.Text}, "deleted": false})
 		}
 		resp := object{"values": values}
@@ -69,8 +69,7 @@ func (s *Site) bitbucket(mux *http.ServeMux) {
 		writeJSON(w, http.StatusOK, resp)
 	})
 	mux.HandleFunc("POST "+notes, func(w http.ResponseWriter, r *http.Request) {
-		pull, _ := strconv.Atoi(r.PathValue("pull"))
-		writeJSON(w, http.StatusCreated, object{"id": s.AddComment(pull, readJSON[note](r).Content.Raw).ID})
+		writeJSON(w, http.StatusCreated, object{"id": s.AddComment(pullOf(r), readJSON[note](r).Content.Raw).ID})
 	})
 	mux.HandleFunc("PUT "+notes+"/{id}", func(w http.ResponseWriter, r *http.Request) {
 		s.serveEdit(w, r, readJSON[note](r).Content.Raw)
@@ -102,22 +101,19 @@ func (s *Site) bitbucketServer(mux *http.ServeMux) {
 		writeRange(w, r, values)
 	})
 	mux.HandleFunc("GET "+pull+"/activities", func(w http.ResponseWriter, r *http.Request) {
-		number, _ := strconv.Atoi(r.PathValue("pull"))
 		values := []object{{"action": "APPROVED"}}
-		for _, n := range slices.Backward(s.Comments(number)) {
+		for _, n := range slices.Backward(s.Comments(pullOf(r))) {
 			item := object{"id": n.ID, "version": n.Version, "text": n.Text}
 			values = append(values, object{"action": "COMMENTED", "commentAction": "ADDED", "comment": item})
 		}
 		writeRange(w, r, values)
 	})
 	mux.HandleFunc("POST "+pull+"/comments", func(w http.ResponseWriter, r *http.Request) {
-		number, _ := strconv.Atoi(r.PathValue("pull"))
-		writeJSON(w, http.StatusCreated, object{"id": s.AddComment(number, readJSON[note](r).Text).ID})
+		writeJSON(w, http.StatusCreated, object{"id": s.AddComment(pullOf(r), readJSON[note](r).Text).ID})
 	})
 	mux.HandleFunc("PUT "+pull+"/comments/{id}", func(w http.ResponseWriter, r *http.Request) {
 		change := readJSON[note](r)
-		number, _ := strconv.Atoi(r.PathValue("pull"))
-		for _, n := range s.Comments(number) {
+		for _, n := range s.Comments(pullOf(r)) {
 			if strconv.Itoa(n.ID) == r.PathValue("id") && n.Version != change.Version {
 				writeError(w, http.StatusConflict, "the comment has been changed since")
 				return
@@ -173,16 +169,14 @@ func (s *Site) azure(mux *http.ServeMux) {
 	})
 	s.azurePullStatuses(mux, repo+"/pullRequests/{pull}")
 	mux.HandleFunc("GET "+threads, func(w http.ResponseWriter, r *http.Request) {
-		pull, _ := strconv.Atoi(r.PathValue("pull"))
 		value := []object{}
-		for _, n := range s.Comments(pull) {
+		for _, n := range s.Comments(pullOf(r)) {
 			value = append(value, object{"id": n.ID, "comments": []object{{"id": 1, "content": n.Text}}})
 		}
 		writeJSON(w, http.StatusOK, object{"value": value, "count": len(value)})
 	})
 	mux.HandleFunc("POST "+threads, func(w http.ResponseWriter, r *http.Request) {
-		pull, _ := strconv.Atoi(r.PathValue("pull"))
-		writeJSON(w, http.StatusOK, object{"id": s.AddComment(pull, readJSON[thread](r).Comments[0].Content).ID})
+		writeJSON(w, http.StatusOK, object{"id": s.AddComment(pullOf(r), readJSON[thread](r).Comments[0].Content).ID})
 	})
 	mux.HandleFunc("PATCH "+threads+"/{id}/comments/1", func(w http.ResponseWriter, r *http.Request) {
 		s.serveEdit(w, r, readJSON[struct{ Content string }](r).Content)
@@ -219,10 +213,10 @@ func (s *Site) azurePullStatuses(mux *http.ServeMux, pull string) {
 			IterationID int
 			Context     struct{ Genre, Name string }
 		}](r)
-		number, _ := strconv.Atoi(r.PathValue("pull"))
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.pullChecks = append(s.pullChecks, PullCheck{number, c.IterationID, c.Context.Genre, c.Context.Name, c.State})
+		check := PullCheck{pullOf(r), c.IterationID, c.Context.Genre, c.Context.Name, c.State}
+		s.pullChecks = append(s.pullChecks, check)
 		writeJSON(w, http.StatusOK, struct{}{})
 	})
 }

@@ -9,12 +9,6 @@ import (
 	"unicode/utf8"
 )
 
-// commentPage returns the page of comments that the request asks for.
-func (s *Site) commentPage(w http.ResponseWriter, r *http.Request, pull string) []Comment {
-	number, _ := strconv.Atoi(pull)
-	return pageOf(w, r, s.Comments(number))
-}
-
 // pageOf returns the page of a list that the request asks for, and adds a Link header if there are more.
 func pageOf[T any](w http.ResponseWriter, r *http.Request, all []T) []T {
 	size, _ := strconv.Atoi(r.FormValue("per_page"))
@@ -70,7 +64,7 @@ func (s *Site) githubStyleRoutes(mux *http.ServeMux, repo string, maxTitleLen in
 		writeJSON(w, http.StatusOK, values)
 	})
 	mux.HandleFunc("GET "+repo+"/issues/{pull}/comments", func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, http.StatusOK, githubComments(s.commentPage(w, r, r.PathValue("pull"))))
+		writeJSON(w, http.StatusOK, githubComments(pageOf(w, r, s.Comments(pullOf(r)))))
 	})
 	mux.HandleFunc("POST "+repo+"/issues/{pull}/comments", func(w http.ResponseWriter, r *http.Request) {
 		body := readJSON[githubComment](r).Body
@@ -78,8 +72,7 @@ func (s *Site) githubStyleRoutes(mux *http.ServeMux, repo string, maxTitleLen in
 			writeError(w, http.StatusUnprocessableEntity, "Body is too long (maximum is 65536 characters)")
 			return
 		}
-		pull, _ := strconv.Atoi(r.PathValue("pull"))
-		writeJSON(w, http.StatusCreated, githubComment{ID: s.AddComment(pull, body).ID})
+		writeJSON(w, http.StatusCreated, githubComment{ID: s.AddComment(pullOf(r), body).ID})
 	})
 	mux.HandleFunc("PATCH "+repo+"/issues/comments/{id}", func(w http.ResponseWriter, r *http.Request) {
 		s.serveEdit(w, r, readJSON[githubComment](r).Body)
@@ -126,11 +119,10 @@ func (s *Site) gitlab(mux *http.ServeMux) {
 		writeJSON(w, http.StatusOK, values)
 	})
 	mux.HandleFunc("GET "+notes, func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, http.StatusOK, githubComments(s.commentPage(w, r, r.PathValue("pull"))))
+		writeJSON(w, http.StatusOK, githubComments(pageOf(w, r, s.Comments(pullOf(r)))))
 	})
 	mux.HandleFunc("POST "+notes, func(w http.ResponseWriter, r *http.Request) {
-		pull, _ := strconv.Atoi(r.PathValue("pull"))
-		writeJSON(w, http.StatusCreated, githubComment{ID: s.AddComment(pull, readJSON[githubComment](r).Body).ID})
+		writeJSON(w, http.StatusCreated, githubComment{ID: s.AddComment(pullOf(r), readJSON[githubComment](r).Body).ID})
 	})
 	mux.HandleFunc("PUT "+notes+"/{id}", func(w http.ResponseWriter, r *http.Request) {
 		s.serveEdit(w, r, readJSON[githubComment](r).Body)

@@ -3,13 +3,13 @@ package forgetest
 import (
 	"encoding/json"
 	"fmt"
-	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -82,13 +82,7 @@ var dialects = map[string]struct {
 }
 
 // Kinds lists the forges that a Site can imitate.
-func Kinds() (kinds []string) {
-	for kind := range dialects {
-		kinds = append(kinds, kind)
-	}
-	slices.Sort(kinds)
-	return kinds
-}
+func Kinds() []string { return slices.Sorted(maps.Keys(dialects)) }
 
 // NewSite starts a Site that is closed when the test ends.
 func NewSite(t testing.TB, kind string) *Site {
@@ -134,14 +128,10 @@ func (s *Site) SetToken(token string) {
 
 // RoundTrip implements http.RoundTripper. It sends every request to the Site.
 func (s *Site) RoundTrip(r *http.Request) (*http.Response, error) {
-	siteURL, err := url.Parse(s.server.URL)
-	if err != nil {
-		return nil, err
-	}
 	redirected := r.Clone(r.Context())
 	redirected.Host = r.URL.Host
-	redirected.URL.Scheme = siteURL.Scheme
-	redirected.URL.Host = siteURL.Host
+	redirected.URL.Scheme = "http"
+	redirected.URL.Host = s.server.Listener.Addr().String()
 	return http.DefaultTransport.RoundTrip(redirected)
 }
 
@@ -264,8 +254,7 @@ func (s *Site) handler(routes func(*Site, *http.ServeMux)) http.Handler {
 
 // readJSON decodes the JSON of a request.
 func readJSON[T any](r *http.Request) (body T) {
-	content, _ := io.ReadAll(r.Body)
-	_ = json.Unmarshal(content, &body) // invalid JSON leaves fields empty, which the routes reject
+	_ = json.NewDecoder(r.Body).Decode(&body) // invalid JSON leaves fields empty, which the routes reject
 	return body
 }
 
@@ -277,4 +266,10 @@ func writeJSON(w http.ResponseWriter, status int, body any) {
 
 func writeError(w http.ResponseWriter, status int, why string) {
 	writeJSON(w, status, map[string]string{"message": why})
+}
+
+// pullOf returns the number of the pull request in a request's path.
+func pullOf(r *http.Request) int {
+	number, _ := strconv.Atoi(r.PathValue("pull"))
+	return number
 }

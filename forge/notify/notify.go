@@ -100,7 +100,7 @@ func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error
 		}
 		if err == nil {
 			n.attempts[rev.Name] = attempts{notifiedAt: time.Now()}
-			err = n.recordNotified(ctx, rev.Name, notification.key())
+			err = n.store.Mutate(ctx, func(tx *state.Txn) { n.setLastNotification(tx, rev.Name, notification.key()) })
 		}
 		if err != nil {
 			return 0, err
@@ -116,26 +116,15 @@ func minNonZero(a, b time.Duration) time.Duration {
 	return min(a, b)
 }
 
-// recordNotified records in a Revision the listener's last notification.
-func (n *notifier) recordNotified(ctx context.Context, revision, notification string) error {
-	return n.store.Mutate(ctx, func(tx *state.Txn) {
-		if rev, ok := state.Get[*object.Revision](tx, state.Key{Name: revision}); ok {
-			n.setLastNotification(tx, rev, notification)
-		}
+// setLastNotification records the listener's last notification in a Revision, if that still exists.
+func (n *notifier) setLastNotification(tx *state.Txn, revision, notification string) {
+	state.Edit(tx, state.Key{Name: revision}, func(rev *object.Revision) {
+		rev.SetLastNotification(n.Name, notification)
 	})
-}
-
-func (n *notifier) setLastNotification(tx *state.Txn, rev *object.Revision, notification string) {
-	marked := rev.DeepCopy()
-	marked.SetLastNotification(n.Name, notification)
-	tx.Update(marked)
 }
 
 // initListener initialises a new listener. It marks past commits as already reported, so the listener gets no backlog.
 func (n *notifier) initListener(ctx context.Context) error {
-	if n.isKnown(n.store.View()) {
-		return nil
-	}
 	return n.store.Mutate(ctx, func(tx *state.Txn) {
 		if n.isKnown(tx) {
 			return
@@ -150,7 +139,7 @@ func (n *notifier) initListener(ctx context.Context) error {
 			if rev.Name != current && i < len(all)-1 {
 				notification = notificationFor(tx, rev, all).key()
 			}
-			n.setLastNotification(tx, rev, notification)
+			n.setLastNotification(tx, rev.Name, notification)
 		}
 	})
 }

@@ -23,8 +23,12 @@ type Webhook struct {
 }
 
 // ReadWebhooks reads a file with one webhook per line: "json URL SECRET" or "slack URL", optionally followed by
-// alerts=true or alerts=false. Lines that begin with # are ignored. Errors never contain a URL.
+// alerts=true or alerts=false. Lines that begin with # are ignored. Errors never contain a URL. There are no
+// webhooks if file is "".
 func ReadWebhooks(file string) (hooks []*Webhook, err error) {
+	if file == "" {
+		return nil, nil
+	}
 	content, err := os.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("read webhooks file: %w", err)

@@ -38,11 +38,11 @@ type Client struct {
 
 // Request is one call.
 type Request struct {
-	Method string
-	URL    string
-	Header http.Header
-	Body   any // sent as JSON, or unchanged if it is a []byte; nil for no body
-	Result any // receives the decoded JSON response; nil to discard it
+	Method        string
+	URL           string
+	Authorization string // the value of that header
+	Body          any    // sent as JSON; nil for no body
+	Result        any    // receives the decoded JSON response; nil to discard it
 }
 
 // RejectedError means that the service understood a call and rejected it. Retrying the same call will usually fail too.
@@ -93,8 +93,8 @@ func (c *Client) Do(ctx context.Context, r Request) (http.Header, error) {
 }
 
 func (r Request) encode(ctx context.Context) (*http.Request, error) {
-	body, isRaw := r.Body.([]byte)
-	if r.Body != nil && !isRaw {
+	var body []byte
+	if r.Body != nil {
 		var err error
 		if body, err = json.Marshal(r.Body); err != nil {
 			return nil, fmt.Errorf("encode the request: %w", err)
@@ -104,9 +104,8 @@ func (r Request) encode(ctx context.Context) (*http.Request, error) {
 	if err != nil {
 		return nil, withoutURL(err)
 	}
-	if r.Header != nil {
-		req.Header = r.Header.Clone()
-	}
+	req.Header.Set("Authorization", r.Authorization)
+	req.Header.Set("Accept", "application/json")
 	req.Header.Set("User-Agent", "mainstay") // GitHub rejects requests without one
 	if r.Body != nil {
 		req.Header.Set("Content-Type", "application/json")
@@ -123,7 +122,7 @@ func (c *Client) handleResponse(resp *http.Response, content []byte, r Request) 
 		c.mu.Unlock()
 	}
 	switch {
-	case r.Header.Get("Accept") == "application/json" && isSignInResponse(resp, content):
+	case isSignInResponse(resp, content):
 		return &RejectedError{Status: http.StatusUnauthorized, SignIn: true}
 	case resp.StatusCode < 300 && r.Result == nil:
 		return nil
@@ -157,10 +156,9 @@ func sameServiceOnly(next *http.Request, via []*http.Request) error {
 	return nil
 }
 
-// withoutURL drops the URL from an error, since the address of a webhook is a secret.
+// withoutURL drops the URL from an error. Callers name the repository instead.
 func withoutURL(err error) error {
-	var urlErr *url.Error
-	if errors.As(err, &urlErr) {
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
 		return urlErr.Err
 	}
 	return err

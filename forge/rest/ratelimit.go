@@ -44,15 +44,10 @@ func isRateLimited(status int, content []byte) bool {
 
 // parseRetryAfter parses a Retry-After header, which holds seconds or a date.
 func parseRetryAfter(text string, now time.Time) time.Time {
-	if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds > 0 && seconds < maxRetryAfter.Seconds() {
-		return now.Add(time.Duration(seconds * float64(time.Second)))
-	} else if err == nil && seconds > 0 {
-		return now.Add(maxRetryAfter)
+	if seconds, err := strconv.ParseFloat(text, 64); err == nil && seconds > 0 {
+		return now.Add(time.Duration(min(seconds, maxRetryAfter.Seconds()) * float64(time.Second)))
 	}
-	date, err := http.ParseTime(text)
-	if err != nil {
-		return time.Time{}
-	}
+	date, _ := http.ParseTime(text) // zero if it is invalid
 	return date
 }
 

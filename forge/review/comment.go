@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -24,27 +25,30 @@ func (r *Review) Comment(limits CommentLimits) string {
 		icon = "❌"
 	}
 	b.line("### " + icon + " " + reason)
-	r.writeDataDeletions(b)
+	claims := r.Report.Words().Claim + "s"
+	b.list("⚠️ DELETES THE DATA of these "+claims+"; a revert does not restore it", codeItems(r.Report.DeletedData()))
 	r.writeMentions(b)
-	r.writeProblems(b)
+	b.list("Conflicts to resolve", bullets(r.Conflicts, conflictText))
+	b.list("Problems to fix", bullets(r.Report.Problems, problemText))
 	r.writeHold(b)
-	r.writePrivileges(b)
+	b.list("⚠️ New privileges", bullets(r.Report.Privileges(), privilegeText))
 	r.writeOutages(b)
-	r.writeHostPaths(b)
+	b.list("⚠️ Host paths", bullets(r.Report.HostPaths, hostPathsText))
 	r.writeJobReruns(b)
-	r.writePreemptions(b)
+	b.list("Preempted Pods", bullets(r.Report.Pods.Preempted, preemptionText))
 	r.writePods(b)
-	r.writeTransfers(b)
-	r.writeReleasedVolumes(b)
-	b.list("If these "+r.Report.Words().Claim+"s are renamed, add these lines to the commit message; "+
+	b.list("Volumes", bullets(r.Report.Transfers, transferText))
+	b.list("To get the present data back, add these lines to a later commit", codeItems(r.Report.UndoLines()))
+	b.list("Released volumes", bullets(r.Report.Volumes, releasedVolumeText))
+	b.list("If these "+claims+" are renamed, add these lines to the commit message; "+
 		"otherwise the new ones start empty", codeItems(r.Report.Renames))
 	b.list("Add these lines to the merge commit message; they take effect only there", codeItems(r.Trailers))
 	r.writeSignature(b)
-	b.list("Volumes larger than their disk", codeItems(oversizedClaims(&r.Report)))
+	b.list("Volumes larger than their disk", bullets(r.Report.Oversized, oversizedText))
 	b.list("PodDisruptionBudgets that allow no evictions", codeItems(r.Report.BlockedBudgets))
 	b.list("Images not yet pulled on any node", codeItems(r.Report.UnpulledImages))
 	r.writeObjectChanges(b)
-	notes := problemItems(r.Report.Notes)
+	notes := bullets(r.Report.Notes, problemText)
 	b.details(pluralize(len(notes), "note"), notes)
 	notice := fmt.Sprintf("**Comment truncated.** Run `mainstay plan %s` to see the full plan.", shortHash(r.Head))
 	return b.render(limits.MaxBytes, notice, r.footer())
@@ -57,43 +61,17 @@ func (r *Review) footer() string {
 		codeSpan(r.Cluster), codeSpan(shortHash(r.Head)), codeSpan(r.Branch), codeSpan(shortHash(r.Base)))
 }
 
-// writeDataDeletions lists the deletions that a revert cannot undo.
-func (r *Review) writeDataDeletions(b *commentBuilder) {
-	heading := "⚠️ DELETES THE DATA of these " + r.Report.Words().Claim + "s; a revert does not restore it"
-	b.list(heading, codeItems(r.Report.DeletedData()))
-}
-
-// writeProblems says why there is no plan.
-func (r *Review) writeProblems(b *commentBuilder) {
-	var conflicts []string
-	for _, c := range r.Conflicts {
-		conflicts = append(conflicts, "- "+codeSpan(c.Path)+": "+c.Reason)
-	}
-	b.list("Conflicts to resolve", conflicts)
-	b.list("Problems to fix", problemItems(r.Report.Problems))
-}
-
 // writeHold explains why the cluster would hold the change, and how to confirm it.
 func (r *Review) writeHold(b *commentBuilder) {
 	h := r.Report.Held
 	if h == nil {
 		return
 	}
-	items := []string{"- " + truncatedCodeSpan(maxMessageLen, h.Reason())}
+	items := []string{"- " + messageSpan(h.Reason())}
 	for _, line := range h.Trailers() {
 		items = append(items, "- to confirm, add this line to the merge commit message: "+codeSpan(line))
 	}
 	b.list("Held until confirmed", items)
-}
-
-// writePrivileges lists the changes that gain access to nodes or Secrets.
-func (r *Review) writePrivileges(b *commentBuilder) {
-	var items []string
-	for _, p := range r.Report.Privileges() {
-		location := codeSpan(fmt.Sprintf("%s:%d", p.Path, p.Line))
-		items = append(items, "- "+codeSpan(p.Object)+" in "+location+": "+truncatedCodeSpan(maxMessageLen, p.Message))
-	}
-	b.list("⚠️ New privileges", items)
 }
 
 // writeOutages lists what stops working.
@@ -107,7 +85,7 @@ func (r *Review) writeOutages(b *commentBuilder) {
 		for _, u := range w.Unschedulable {
 			const format = "- %s: %s %s on no node: %s"
 			text := fmt.Sprintf(format, workloadName(w), pluralize(u.Pods, "new "+w.Noun()), conjugate(u.Pods, "fit"),
-				truncatedCodeSpan(maxMessageLen, u.Reason))
+				messageSpan(u.Reason))
 			items = append(items, text)
 		}
 		if w.Deleted > 0 && w.Kept+w.Replaced+w.Created == 0 {
@@ -115,28 +93,9 @@ func (r *Review) writeOutages(b *commentBuilder) {
 		}
 	}
 	if reason := r.Report.Pods.Unfinished; reason != "" {
-		items = append(items, "- "+truncatedCodeSpan(maxMessageLen, reason))
+		items = append(items, "- "+messageSpan(reason))
 	}
 	b.list("Stops working", items)
-}
-
-// writeHostPaths lists the data that stays behind when Compose projects move.
-func (r *Review) writeHostPaths(b *commentBuilder) {
-	var items []string
-	for _, left := range r.Report.HostPaths {
-		items = append(items, "- "+truncatedCodeSpan(maxMessageLen, left.String()))
-	}
-	b.list("⚠️ Host paths", items)
-}
-
-// writePreemptions lists the Pods that are preempted by Pods of higher priority.
-func (r *Review) writePreemptions(b *commentBuilder) {
-	var items []string
-	for _, v := range r.Report.Pods.Preempted {
-		by := v.By.Kind + " " + codeSpan(v.By.Namespace+"/"+v.By.Name)
-		items = append(items, fmt.Sprintf("- %s on %s, for %s", codeSpan(v.Namespace+"/"+v.Pod), codeSpan(v.Node), by))
-	}
-	b.list("Preempted Pods", items)
 }
 
 func workloadName(w *plan.Workload) string { return titleSpan(w.Title()) }
@@ -206,7 +165,7 @@ func placement(w *plan.Workload) string {
 		nodes = append(nodes, fmt.Sprintf("held by scheduling gates (%d)", w.Gated))
 	}
 	if w.Waits != "" {
-		nodes = append(nodes, truncatedCodeSpan(maxMessageLen, w.Waits))
+		nodes = append(nodes, messageSpan(w.Waits))
 	}
 	if len(nodes) == 0 {
 		return ""
@@ -214,30 +173,31 @@ func placement(w *plan.Workload) string {
 	return " → " + strings.Join(nodes, ", ")
 }
 
-// writeTransfers lists the claims that get another volume, or need one in vain.
-func (r *Review) writeTransfers(b *commentBuilder) {
-	var items []string
-	for i := range r.Report.Transfers {
-		t := &r.Report.Transfers[i]
-		items = append(items, "- "+codeSpan(t.Name())+": "+truncatedCodeSpan(maxMessageLen, t.Describe()))
-	}
-	b.list("Volumes", items)
-	b.list("To get the present data back, add these lines to a later commit", codeItems(r.Report.UndoLines()))
+func conflictText(c merge.Conflict) string { return codeSpan(c.Path) + ": " + c.Reason }
+
+func privilegeText(p plan.ObjectPrivilege) string {
+	return codeSpan(p.Object) + " in " + codeSpan(fmt.Sprintf("%s:%d", p.Path, p.Line)) + ": " + messageSpan(p.Message)
 }
 
-// writeReleasedVolumes lists the volumes that lose their claim.
-func (r *Review) writeReleasedVolumes(b *commentBuilder) {
-	var items []string
-	for i := range r.Report.Volumes {
-		v := &r.Report.Volumes[i]
-		place := ""
-		if v.Node != "" {
-			place = " on " + codeSpan(v.Node)
-		}
-		claim, size := codeSpan(v.Name()), codeSpan(v.SizeText())
-		items = append(items, fmt.Sprintf("- %s (%s%s): %s", claim, size, place, volumeRetention(v)))
+func hostPathsText(left plan.LeftHostPaths) string { return messageSpan(left.String()) }
+
+func preemptionText(v plan.Preemption) string {
+	by := v.By.Kind + " " + codeSpan(v.By.Namespace+"/"+v.By.Name)
+	return fmt.Sprintf("%s on %s, for %s", codeSpan(v.Namespace+"/"+v.Pod), codeSpan(v.Node), by)
+}
+
+func transferText(t plan.Transfer) string {
+	return codeSpan(t.Name()) + ": " + messageSpan(t.Describe())
+}
+
+func oversizedText(claim plan.OversizedClaim) string { return codeSpan(claim.String()) }
+
+func releasedVolumeText(v plan.VolumeChange) string {
+	place := ""
+	if v.Node != "" {
+		place = " on " + codeSpan(v.Node)
 	}
-	b.list("Released volumes", items)
+	return fmt.Sprintf("%s (%s%s): %s", codeSpan(v.Name()), codeSpan(v.SizeText()), place, volumeRetention(&v))
 }
 
 func volumeRetention(v *plan.VolumeChange) string {
@@ -253,16 +213,4 @@ func volumeRetention(v *plan.VolumeChange) string {
 	return "kept until " + until.UTC().Format(time.DateOnly)
 }
 
-func oversizedClaims(report *plan.Report) (claims []string) {
-	for _, claim := range report.Oversized {
-		claims = append(claims, claim.String())
-	}
-	return claims
-}
-
-func codeItems(names []string) (items []string) {
-	for _, name := range names {
-		items = append(items, "- "+codeSpan(name))
-	}
-	return items
-}
+func codeItems(names []string) []string { return bullets(names, codeSpan) }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/forge/rest"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
@@ -21,11 +22,11 @@ const (
 // markup, HTML, links or mentions.
 func codeSpan(text string) string { return truncatedCodeSpan(maxValueLen, text) }
 
+// messageSpan is like codeSpan, for a longer text.
+func messageSpan(text string) string { return truncatedCodeSpan(maxMessageLen, text) }
+
 func truncatedCodeSpan(limit int, text string) string {
-	text = display.Printable(text)
-	if runes := []rune(text); len(runes) > limit {
-		text = string(runes[:limit-1]) + "…"
-	}
+	text = rest.Truncate(display.Printable(text), limit)
 	if strings.TrimSpace(text) == "" {
 		return "(empty)"
 	}
@@ -65,6 +66,14 @@ func conjugate(n int, verb string) string {
 	return verb
 }
 
+// bullets returns a list item for each element.
+func bullets[T any](list []T, text func(T) string) (items []string) {
+	for _, element := range list {
+		items = append(items, "- "+text(element))
+	}
+	return items
+}
+
 // commentBuilder is a comment under construction. Its lines are in the order in which a reviewer needs them.
 type commentBuilder struct {
 	supportsDetails bool // the forge can collapse text
@@ -83,9 +92,7 @@ func (b *commentBuilder) list(title string, items []string) {
 	b.line("")
 	shown := min(len(items), maxVisibleItems)
 	b.lines = append(b.lines, items[:shown]...)
-	if rest := items[shown:]; len(rest) > 0 {
-		b.details(fmt.Sprintf("%d more", len(rest)), rest)
-	}
+	b.details(fmt.Sprintf("%d more", len(items)-shown), items[shown:])
 }
 
 const (

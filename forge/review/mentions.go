@@ -70,7 +70,7 @@ func (r *Review) findMentions(ctx context.Context, objects storer.EncodedObjectS
 func (r *Review) writeMentions(b *commentBuilder) {
 	var trailers, quoted []string
 	for _, m := range r.Mentions {
-		item := "- " + truncatedCodeSpan(maxMessageLen, m.Line.String()) + " in " + m.Place
+		item := "- " + messageSpan(m.Line.String()) + " in " + m.Place
 		if m.Line.IsTrailer {
 			trailers = append(trailers, item+" is a trailer: remove it, or repeat it in the last commit to plan it")
 		} else {

@@ -16,7 +16,7 @@ func (r *Review) writeObjectChanges(b *commentBuilder) {
 	var charts, items []string
 	for _, c := range r.Report.Charts {
 		release := codeSpan(c.Namespace + "/" + c.Release)
-		charts = append(charts, "- "+release+": "+truncatedCodeSpan(maxMessageLen, c.String()))
+		charts = append(charts, "- "+release+": "+messageSpan(c.String()))
 	}
 	b.list("Charts", charts)
 	diffBudget := maxDiffBytes
@@ -109,15 +109,12 @@ func fieldText(f plan.FieldChange) string {
 	return codeSpan(before) + " → " + codeSpan(after)
 }
 
-// problemItems lists problems or notes with their source locations.
-func problemItems(problems []object.Problem) (items []string) {
-	for _, p := range problems {
-		location := object.Problem{Path: p.Path, Line: p.Line, Column: p.Column}.String()
-		text := strings.TrimPrefix(object.Problem{Object: p.Object, Field: p.Field, Message: p.Message}.String(), ": ")
-		if location != "" {
-			location = codeSpan(location) + ": "
-		}
-		items = append(items, "- "+location+truncatedCodeSpan(maxMessageLen, text))
+// problemText returns a problem or a note with its source location.
+func problemText(p object.Problem) string {
+	location := object.Problem{Path: p.Path, Line: p.Line, Column: p.Column}.String()
+	text := strings.TrimPrefix(object.Problem{Object: p.Object, Field: p.Field, Message: p.Message}.String(), ": ")
+	if location != "" {
+		location = codeSpan(location) + ": "
 	}
-	return items
+	return location + messageSpan(text)
 }

@@ -87,11 +87,10 @@ func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target
 // skipReason returns why a pull request cannot be planned, or "" if the pull request did not cause err.
 func skipReason(err error) string {
 	var limit *merge.LimitError
-	var large *gitsync.TooLargeError
 	switch {
 	case errors.As(err, &limit):
 		return limit.Exceeds
-	case errors.As(err, &large):
+	case errors.Is(err, gitsync.ErrTooLarge):
 		return "it is too large to fetch"
 	case errors.Is(err, errPlanTimeout), errors.Is(err, load.ErrSlow):
 		return errPlanTimeout.Error()
@@ -99,7 +98,7 @@ func skipReason(err error) string {
 		return errUnavailableInput.Error()
 	case errors.Is(err, errPlanPanic):
 		return errPlanPanic.Error()
-	case merge.IsUnrelated(err):
+	case errors.Is(err, merge.ErrUnrelated):
 		return "it has no commit in common with the branch"
 	}
 	return ""

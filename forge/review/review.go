@@ -87,14 +87,12 @@ func (r *reviewer) awaitPoll(ctx context.Context) error {
 		r.hasPendingTasks = false
 		return nil
 	}
-	timer := time.NewTimer(poll - pause)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-r.Git.PollNow:
 		r.pollRequested = true
-	case <-timer.C:
+	case <-time.After(poll - pause):
 	}
 	return nil
 }
@@ -253,7 +251,11 @@ func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inpu
 			return err
 		}
 		limits := CommentLimits{MaxBytes: host.MaxCommentLen(), SupportsDetails: host.SupportsDetails()}
-		text, status = review.Comment(limits), statusOf(review)
+		safe, reason := review.Verdict()
+		text, status = review.Comment(limits), forge.Status{State: forge.Failure, Title: reason}
+		if safe {
+			status.State = forge.Success
+		}
 	}
 	status.Context, status.Pull = "mainstay/"+cluster.Name+"/plan", t.pull
 	if t.Number > 0 {
@@ -262,14 +264,6 @@ func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inpu
 		}
 	}
 	return r.setStatus(ctx, host, t, status)
-}
-
-func statusOf(review *Review) forge.Status {
-	safe, reason := review.Verdict()
-	if !safe {
-		return forge.Status{State: forge.Failure, Title: reason}
-	}
-	return forge.Status{State: forge.Success, Title: reason}
 }
 
 // setStatus sets a commit status unless it is unchanged, because GitHub accepts only a thousand updates for a commit.

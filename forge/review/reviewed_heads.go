@@ -72,16 +72,9 @@ func (r *reviewer) saveReviewedHeads(ctx context.Context, reviewed reviewedHeads
 		fmt.Fprintf(&text, "%s %s\n", ref, reviewed[ref])
 	}
 	err := r.store.Mutate(ctx, func(tx *state.Txn) {
-		old, ok := state.Get[*corev1.ConfigMap](tx, recordObjectKey)
-		if !ok {
-			record := &corev1.ConfigMap{Data: map[string]string{recordKey: text.String()}}
-			record.Namespace, record.Name = recordObjectKey.Namespace, recordObjectKey.Name
-			tx.Create(record)
-			return
-		}
-		changed := old.DeepCopy()
-		changed.Data = map[string]string{recordKey: text.String()}
-		tx.Update(changed)
+		state.Put(tx, recordObjectKey, func(record *corev1.ConfigMap) {
+			record.Data = map[string]string{recordKey: text.String()}
+		})
 	})
 	if err != nil {
 		return fmt.Errorf("record reviewed pull requests: %w", err)

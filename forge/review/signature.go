@@ -27,7 +27,7 @@ func (r *Review) writeSignature(b *commentBuilder) {
 	var items []string
 	if r.Untrusted != "" {
 		items = append(items, "- the cluster rejects the merge unless a trusted key signs it: "+
-			truncatedCodeSpan(maxMessageLen, r.Untrusted))
+			messageSpan(r.Untrusted))
 	}
 	if r.Verifies && (len(r.Trailers) > 0 || r.Report.Held != nil) {
 		items = append(items, "- trailers in the merge commit message count only if a trusted key signs that commit")
