@@ -101,7 +101,7 @@ func haveCommonAncestor(objects storer.EncodedObjectStorer, newer, old plumbing.
 	if err != nil {
 		return false, err
 	}
-	queue := []*object.Commit{first}
+	queue := commitQueue{first}
 	switch before, err := object.GetCommit(objects, old); {
 	case err == nil:
 		queue = append(queue, before)
@@ -109,9 +109,7 @@ func haveCommonAncestor(objects storer.EncodedObjectStorer, newer, old plumbing.
 		return false, err
 	}
 	for steps := 0; len(queue) > 0 && steps < maxHistory; steps++ {
-		i := indexOfNewest(queue)
-		c := queue[i]
-		queue = slices.Delete(queue, i, i+1)
+		c := queue.popNewest()
 		for _, parent := range c.ParentHashes {
 			before := reached[parent]
 			reached[parent] |= reached[c.Hash]
@@ -131,12 +129,13 @@ func haveCommonAncestor(objects storer.EncodedObjectStorer, newer, old plumbing.
 	return false, nil
 }
 
-func indexOfNewest(commits []*object.Commit) (newest int) {
-	for i, c := range commits {
-		if c.Committer.When.After(commits[newest].Committer.When) {
-			newest = i
-		}
-	}
+// commitQueue holds the commits that a walk has yet to visit.
+type commitQueue []*object.Commit
+
+// popNewest removes the commit with the latest commit time.
+func (q *commitQueue) popNewest() *object.Commit {
+	newest := slices.MaxFunc(*q, func(a, b *object.Commit) int { return a.Committer.When.Compare(b.Committer.When) })
+	*q = slices.DeleteFunc(*q, func(c *object.Commit) bool { return c == newest })
 	return newest
 }
 
@@ -144,7 +143,7 @@ func indexOfNewest(commits []*object.Commit) (newest int) {
 const recentHistory = 1000
 
 // compareHistory implements repository.
-func (s *localRepository) compareHistory(_ context.Context, c commit, old plumbing.Hash) (ancestry, error) {
+func (*localRepository) compareHistory(_ context.Context, c commit, old plumbing.Hash) (ancestry, error) {
 	return localAncestry(c, old)
 }
 
@@ -160,16 +159,14 @@ func localAncestry(c commit, old plumbing.Hash) (ancestry, error) {
 // recentAncestors returns a commit and about recentHistory of its newest ancestors.
 func recentAncestors(objects storer.EncodedObjectStorer, start plumbing.Hash) map[plumbing.Hash]bool {
 	known := map[plumbing.Hash]bool{start: true}
-	var queue []*object.Commit
+	var queue commitQueue
 	add := func(hash plumbing.Hash) {
 		if c, err := object.GetCommit(objects, hash); err == nil {
 			queue = append(queue, c)
 		}
 	}
 	for add(start); len(queue) > 0 && len(known) < recentHistory; {
-		i := indexOfNewest(queue)
-		c := queue[i]
-		queue = slices.Delete(queue, i, i+1)
+		c := queue.popNewest()
 		for _, parent := range c.ParentHashes {
 			if !known[parent] {
 				known[parent] = true

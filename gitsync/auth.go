@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -62,17 +63,13 @@ func (s *remoteRepository) connectSSH(ctx context.Context) (connection, error) {
 		auth:      auth,
 		close:     stop,
 		relayAddr: relayed,
-		path:      s.location.path,
 	}, nil
 }
 
 // sshAuth returns an auth method that verifies the host key. It uses the key file, or the SSH agent if there is no key
 // file.
 func (s *remoteRepository) sshAuth(target string) (gitssh.AuthMethod, error) {
-	user := s.location.user
-	if user == "" {
-		user = "git"
-	}
+	user := cmp.Or(s.location.user, "git")
 	hosts, err := s.hostKeys()
 	if err != nil {
 		return nil, err
@@ -83,7 +80,7 @@ func (s *remoteRepository) sshAuth(target string) (gitssh.AuthMethod, error) {
 		HostKeyAlgorithms: hosts.HostKeyAlgorithms(target),
 		// The connection goes through the relay, but the key belongs to the host behind it.
 		HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
-			return check(target, placeholderAddr{}, key)
+			return check(target, &net.TCPAddr{IP: net.IPv4zero}, key)
 		},
 	}
 	file := s.keyFile()
@@ -103,23 +100,13 @@ func (s *remoteRepository) sshAuth(target string) (gitssh.AuthMethod, error) {
 	return keys, nil
 }
 
-// placeholderAddr replaces the connection's remote address. The real address is the relay's, so it must not be checked
-// against known_hosts.
-type placeholderAddr struct{}
-
-func (placeholderAddr) Network() string { return "tcp" }
-func (placeholderAddr) String() string  { return "0.0.0.0:0" }
-
 // hostKeys reads the configured known_hosts file or, if there is none, the files that ssh reads by default.
 func (s *remoteRepository) hostKeys() (*knownhosts.HostKeyDB, error) {
-	var files []string
+	files := []string{"/etc/ssh/ssh_known_hosts"}
 	if s.KnownHosts != "" {
 		files = []string{s.KnownHosts}
-	} else {
-		if home, err := os.UserHomeDir(); err == nil {
-			files = append(files, filepath.Join(home, ".ssh", "known_hosts"))
-		}
-		files = append(files, "/etc/ssh/ssh_known_hosts")
+	} else if home, err := os.UserHomeDir(); err == nil {
+		files = slices.Insert(files, 0, filepath.Join(home, ".ssh", "known_hosts"))
 	}
 	var existing []string
 	for _, file := range files {
@@ -157,8 +144,8 @@ func (s *remoteRepository) keyFile() string {
 	return ""
 }
 
-// startRelay listens on a loopback port and forwards one connection to target, until ctx is done or stop is called.
-// stop waits for the relay's goroutines to exit.
+// startRelay listens on a loopback port and forwards one connection to target, until ctx is done, one side closes
+// or stop is called. stop waits for the relay's goroutines to exit.
 func startRelay(ctx context.Context, target string) (addr string, stop func(), err error) {
 	upstream, err := (&net.Dialer{}).DialContext(ctx, "tcp", target)
 	if err != nil {
@@ -182,28 +169,17 @@ func startRelay(ctx context.Context, target string) (addr string, stop func(), e
 			return
 		}
 		listener.Close()
-		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		pipeConns(conn, upstream)
+		context.AfterFunc(ctx, func() { conn.Close() })
+		running.Go(func() {
+			defer cancel()
+			_, _ = io.Copy(upstream, conn)
+		})
+		_, _ = io.Copy(conn, upstream)
 	})
 	return listener.Addr().String(), func() {
 		cancel()
 		running.Wait()
 	}, nil
-}
-
-// pipeConns copies data in both directions until one side closes, then closes both.
-func pipeConns(a, b net.Conn) {
-	done := make(chan struct{}, 2)
-	copyTo := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from)
-		done <- struct{}{}
-	}
-	go copyTo(a, b)
-	go copyTo(b, a)
-	<-done
-	a.Close()
-	b.Close()
-	<-done
 }
 
 // sshRemedy returns what to do about an SSH error, "" for any other error.

@@ -79,7 +79,7 @@ func ClusterKeyOf(r state.Reader) string {
 // recordClusterKey records the fingerprint of an activated commit's cluster key. A rollback doesn't undo this, because
 // the failed commit may already have used the key.
 func recordClusterKey(tx *state.Txn, fingerprint string) {
-	if tables.Level(tx) >= object.SecretsLevel && ClusterKeyOf(tx) != fingerprint {
+	if tables.Level(tx) >= object.SecretsLevel {
 		cluster := tables.Cluster(tx).DeepCopy()
 		cluster.Status.ClusterKey = fingerprint
 		tx.SetStatus(cluster)

@@ -3,6 +3,8 @@ package gitsync_test
 import (
 	"testing"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -12,20 +14,20 @@ import (
 func TestClusterLockIsHeldOnlyWhileACommitIsStored(t *testing.T) {
 	r := newRepo(t)
 	commit := r.put("a", "1")
-	lock := gitsync.NewClusterLock()
+	lock := semaphore.NewWeighted(1)
 	c := follow(t, statetest.New(t), gitsync.Config{
 		Repo:        r.dir,
 		ClusterLock: lock,
 		OnActivate: func(*state.Snapshot, []plan.Desired, *plan.Plan) {
-			if lock.TryLock() {
-				lock.Unlock()
+			if lock.TryAcquire(1) {
+				lock.Release(1)
 				t.Error("the lock is free during the activation")
 			}
 		},
 	})
 	c.awaitActive(commit)
 	c.stop()
-	if !lock.TryLock() {
+	if !lock.TryAcquire(1) {
 		t.Error("the lock is still held")
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -50,8 +52,10 @@ type Config struct {
 	// PollNow triggers an immediate poll of the repository, at most once per minRequestedPollInterval. It may be nil.
 	PollNow <-chan struct{}
 
-	// ClusterLock keeps other writers from interrupting an activation. It may be nil.
-	ClusterLock ClusterLock
+	// ClusterLock has the weight 1, and is held while a commit is stored. Any write to the Cluster makes that
+	// transaction start again, and it gives up after a few attempts. So a writer that can wait takes the lock first.
+	// It may be nil.
+	ClusterLock *semaphore.Weighted
 
 	// Version identifies this binary. What it would change about a commit of another version is deferred.
 	Version string

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/go-git/go-git/v5/plumbing"
 
@@ -67,8 +69,8 @@ func Follow(ctx context.Context, c Config, store *state.Store, metrics *Metrics,
 	return g.Wait()
 }
 
-// follower is the state of one call of Follow. Its channels may be used from any goroutine. Only run's goroutine may
-// use the other mutable fields.
+// follower is the state of one call of Follow. Its channels and watching may be used from any goroutine. Only run's
+// goroutine may use the other mutable fields.
 type follower struct {
 	Config
 	repository   repository
@@ -78,10 +80,9 @@ type follower struct {
 	log          *slog.Logger
 	loader       *load.Loader
 	wake         chan struct{}  // capacity 1: a token, not a queue
-	watchState   chan bool      // capacity 1: the newest value
 	effects      chan effectJob // capacity maxEffectJobs
 	startedAt    time.Time
-	watching     bool
+	watching     atomic.Bool
 	limiter      activationLimiter
 	downloader   downloader
 	syncedHead   plumbing.Hash   // the last head that was activated or rejected
@@ -105,6 +106,7 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 	if err != nil {
 		return nil, err
 	}
+	c.ClusterLock = cmp.Or(c.ClusterLock, semaphore.NewWeighted(1))
 	return &follower{
 		Config:     c,
 		repository: src,
@@ -115,7 +117,6 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 		loader:     cmp.Or(c.Loader, &load.Loader{}),
 		downloader: downloader{rule: c.Loader.Network()},
 		wake:       make(chan struct{}, 1),
-		watchState: make(chan bool, 1),
 		effects:    make(chan effectJob, maxEffectJobs),
 		startedAt:  time.Now(),
 	}, nil
@@ -136,12 +137,12 @@ func (f *follower) watch(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		replaceValue(f.watchState, true)
+		f.watching.Store(true)
 		err = src.watch(ctx, f.wake)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		replaceValue(f.watchState, false)
+		f.watching.Store(false)
 		wakeUp(f.wake)
 		if wait == watchBackoff.First {
 			f.log.Warn("cannot watch repository; polling instead", "err", err, "every", unwatchedPollInterval)
@@ -167,15 +168,6 @@ func (f *follower) forwardPollRequests(ctx context.Context) error {
 	}
 }
 
-// replaceValue replaces the value in a channel of capacity 1. There must be only one sender.
-func replaceValue[T any](to chan T, newest T) {
-	select {
-	case <-to:
-	default:
-	}
-	to <- newest
-}
-
 // run checks the branch's head whenever it is woken or a poll is due.
 func (f *follower) run(ctx context.Context) error {
 	if err := f.redactOldRevisions(ctx); err != nil && ctx.Err() == nil {
@@ -186,14 +178,11 @@ func (f *follower) run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		timer := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
 		case <-f.wake:
-		case f.watching = <-f.watchState:
-		case <-timer.C:
+		case <-time.After(wait):
 		}
-		timer.Stop()
 	}
 }
 
@@ -253,7 +242,7 @@ func (f *follower) handleSuccess(ctx context.Context, tip head) time.Duration {
 	switch {
 	case !f.isLocal():
 		return f.pollInterval()
-	case f.watching:
+	case f.watching.Load():
 		return min(localPollInterval, f.pollInterval())
 	}
 	return min(unwatchedPollInterval, f.pollInterval())

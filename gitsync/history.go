@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"path"
-	"slices"
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
@@ -36,7 +35,6 @@ func lastChanges(
 		objects: head.objects,
 		found:   map[string]lastChange{},
 		dirs:    map[string]bool{},
-		commits: map[plumbing.Hash]*object.Commit{},
 		pending: map[plumbing.Hash]map[string]bool{},
 	}
 	for p := range paths {
@@ -48,7 +46,7 @@ func lastChanges(
 		return nil
 	}
 	deadline := time.Now().Add(timeout)
-	for steps := 0; len(w.pending) > 0 && steps < maxHistory; steps++ {
+	for len(w.queue) > 0 && w.steps < maxHistory {
 		if ctx.Err() != nil || time.Now().After(deadline) {
 			break
 		}
@@ -63,21 +61,19 @@ type historyWalk struct {
 	objects storer.EncodedObjectStorer
 	steps   int
 	found   map[string]lastChange
-	dirs    map[string]bool                   // the ancestor directories of the wanted files
-	commits map[plumbing.Hash]*object.Commit  // the commits that are keys of pending
+	dirs    map[string]bool // the ancestor directories of the wanted files
+	queue   commitQueue
 	pending map[plumbing.Hash]map[string]bool // for each queued commit, the files to search for from there
 }
 
 // push queues a commit, from which the walk searches backwards for the last change of paths.
 func (w *historyWalk) push(hash plumbing.Hash, paths map[string]bool) error {
-	if _, ok := w.commits[hash]; !ok {
+	if w.pending[hash] == nil {
 		c, err := object.GetCommit(w.objects, hash)
 		if err != nil {
 			return err
 		}
-		w.commits[hash] = c
-	}
-	if w.pending[hash] == nil {
+		w.queue = append(w.queue, c)
 		w.pending[hash] = map[string]bool{}
 	}
 	maps.Copy(w.pending[hash], paths)
@@ -87,11 +83,10 @@ func (w *historyWalk) push(hash plumbing.Hash, paths map[string]bool) error {
 // step processes the newest pending commit. Files that are identical in one of its parents are queued for that parent.
 // For the remaining files, this commit is the last change.
 func (w *historyWalk) step() error {
-	hash := w.newest()
+	c := w.queue.popNewest()
 	w.steps++
-	c, paths := w.commits[hash], w.pending[hash]
-	delete(w.pending, hash)
-	delete(w.commits, hash)
+	paths := w.pending[c.Hash]
+	delete(w.pending, c.Hash)
 	for _, parent := range c.ParentHashes {
 		changed, err := w.changedPaths(c.TreeHash, parent, paths)
 		if err != nil {
@@ -112,17 +107,9 @@ func (w *historyWalk) step() error {
 		paths = changed
 	}
 	for p := range paths {
-		w.found[p] = lastChange{hash.String(), authorOf(c), w.steps}
+		w.found[p] = lastChange{c.Hash.String(), authorOf(c), w.steps}
 	}
 	return nil
-}
-
-// newest returns the pending commit with the latest commit time.
-func (w *historyWalk) newest() plumbing.Hash {
-	hashes := slices.Collect(maps.Keys(w.pending))
-	return slices.MaxFunc(hashes, func(a, b plumbing.Hash) int {
-		return w.commits[a].Committer.When.Compare(w.commits[b].Committer.When)
-	})
 }
 
 // changedPaths returns the paths that differ between a tree and the tree of a parent commit.

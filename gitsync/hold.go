@@ -59,15 +59,15 @@ func (f *follower) recordHeld(tx *state.Txn, c loadedCommit, p *plan.Plan, hold 
 }
 
 // recommendHolding recommends spec.holdDeletions to a cluster that predates the setting. It adds a note to one
-// revision, and records that in the Cluster's status so that the note is not repeated.
-func recommendHolding(cluster *object.Cluster, status *object.ClusterStatus, c *loadedCommit) {
+// revision, and records that in the status of cluster so that the note is not repeated.
+func recommendHolding(cluster *object.Cluster, c *loadedCommit) {
 	if cluster.Status.Level < holdLevel {
 		return // the cluster is new, or has servers that do not know the setting yet
 	}
 	if cluster.Spec.HoldDeletions != nil || cluster.Status.HoldDeletions != nil {
 		return
 	}
-	status.HoldDeletions = new(false)
+	cluster.Status.HoldDeletions = new(false)
 	c.notes = append(slices.Clip(c.notes), object.Problem{
 		Path: clusterFile,
 		Code: object.CodeRecommendation,

@@ -98,25 +98,24 @@ func (d *downloader) hasDelivered() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, one := range d.downloads {
-		select {
-		case <-one.done:
-			if isHostError(one.err) {
-				return false
-			}
-		default:
+		if !one.isDone() || isHostError(one.err) {
 			return false
 		}
 	}
 	return len(d.downloads) > 0
 }
 
-func (d *download) isDue() bool {
+func (d *download) isDone() bool {
 	select {
 	case <-d.done:
-		return !d.retryAt.IsZero() && !time.Now().Before(d.retryAt)
+		return true
 	default:
 		return false
 	}
+}
+
+func (d *download) isDue() bool {
+	return d.isDone() && !d.retryAt.IsZero() && !time.Now().Before(d.retryAt)
 }
 
 func isHostError(err error) bool { return errors.As(err, new(*fetch.HostError)) }
@@ -140,13 +139,11 @@ func (f *follower) headInputs(term context.Context, tip head) remote.Fetcher {
 		case <-ctx.Done():
 			return remote.Download{}, context.Cause(ctx)
 		}
-		select {
-		case <-d.done:
+		if d.isDone() {
 			return d.result, d.err
-		default:
-			slow := &fetch.HostError{Host: remote.HostOf(request.URL), Reason: "the download has not finished yet"}
-			return remote.Download{}, cmp.Or(d.previous, error(slow))
 		}
+		slow := &fetch.HostError{Host: remote.HostOf(request.URL), Reason: "the download has not finished yet"}
+		return remote.Download{}, cmp.Or(d.previous, error(slow))
 	})}
 }
 

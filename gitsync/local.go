@@ -168,7 +168,7 @@ func (s *localRepository) Close() error {
 	return repo.Close()
 }
 
-func (s *localRepository) head(_ context.Context, branch string) (head, error) {
+func (s *localRepository) head(ctx context.Context, branch string) (head, error) {
 	// Resolve the directories again: the repository may have been replaced by another one.
 	if gitDir, _, err := gitDirs(s.dir); err != nil || s.opened != nil && gitDir != s.opened.gitDir {
 		if err := errors.Join(err, s.Close()); err != nil {
@@ -181,37 +181,26 @@ func (s *localRepository) head(_ context.Context, branch string) (head, error) {
 	}
 	name := branchRef(branch)
 	if branch == "" {
-		if name, err = repo.headTarget(); err != nil {
-			return head{}, err
+		ref, err := repo.Reference(plumbing.HEAD)
+		if err != nil {
+			return head{}, fmt.Errorf("read HEAD: %w", err)
+		}
+		name = ref.Target() // "" if HEAD is detached
+	}
+	if name != "" {
+		ref, err := storer.ResolveReference(repo, name)
+		if err == nil {
+			return head{name.Short(), ref.Hash()}, nil
+		}
+		if !errors.Is(err, plumbing.ErrReferenceNotFound) {
+			return head{}, fmt.Errorf("read %s: %w", name, err)
 		}
 	}
-	if name == "" {
-		return s.searchRefs(branch, name)
-	}
-	if ref, err := storer.ResolveReference(repo, name); err == nil {
-		return head{name.Short(), ref.Hash()}, nil
-	} else if !errors.Is(err, plumbing.ErrReferenceNotFound) {
-		return head{}, fmt.Errorf("read %s: %w", name, err)
-	}
-	return s.searchRefs(branch, name)
-}
-
-// headTarget returns the branch that HEAD points to, or "" if HEAD is detached.
-func (r *localStorage) headTarget() (plumbing.ReferenceName, error) {
-	ref, err := r.Reference(plumbing.HEAD)
-	if err != nil {
-		return "", fmt.Errorf("read HEAD: %w", err)
-	}
-	return ref.Target(), nil
-}
-
-// searchRefs lists all refs, so that an error can name the branches that exist.
-func (s *localRepository) searchRefs(branch string, target plumbing.ReferenceName) (head, error) {
-	refs, err := s.listRefs()
+	refs, err := s.listRefs(ctx) // so that the error can name the branches that exist
 	if err != nil {
 		return head{}, err
 	}
-	return resolveBranch(branch, target, refs)
+	return resolveBranch(branch, name, refs)
 }
 
 func (s *localRepository) objects(_ context.Context, tip head, mode cacheMode) (storer.EncodedObjectStorer, error) {

@@ -1,7 +1,8 @@
 package gitsync
 
 import (
-	"sync"
+	"cmp"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,8 +17,7 @@ type Metrics struct {
 	errors     *prometheus.CounterVec
 	decoded    prometheus.Counter
 
-	mu          sync.Mutex
-	behindSince time.Time // when the branch got ahead of the cluster; zero if in sync; guarded by mu
+	behindSince atomic.Pointer[time.Time] // when the branch got ahead of the cluster; nil if in sync
 }
 
 // NewMetrics registers gitsync's metrics. It panics if they are already registered with reg.
@@ -70,27 +70,18 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 }
 
 func (m *Metrics) lag() float64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.behindSince.IsZero() {
-		return 0
+	if since := m.behindSince.Load(); since != nil {
+		return time.Since(*since).Seconds()
 	}
-	return time.Since(m.behindSince).Seconds()
+	return 0
 }
 
 // startLag records that the branch is at a commit that is neither active nor rejected. It returns when the lag began.
 func (m *Metrics) startLag(now time.Time) time.Time {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.behindSince.IsZero() {
-		m.behindSince = now
-	}
-	return m.behindSince
+	since := cmp.Or(m.behindSince.Load(), &now)
+	m.behindSince.Store(since)
+	return *since
 }
 
 // endLag records that the branch's head is active or rejected.
-func (m *Metrics) endLag() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.behindSince = time.Time{}
-}
+func (m *Metrics) endLag() { m.behindSince.Store(nil) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // ownRepository is the repository that the cluster keeps in its store.
@@ -57,10 +58,13 @@ func (s *ownRepository) compareHistory(_ context.Context, c commit, old plumbing
 
 // watch implements repository.
 func (s *ownRepository) watch(ctx context.Context, wake chan<- struct{}) error {
-	return wakeOnChanges[*object.GitReference](ctx, s.origin.Store, wake)
+	return state.Watch[*object.GitReference](ctx, s.origin.Store, func() error {
+		wakeUp(wake)
+		return nil
+	})
 }
 
-func (s *ownRepository) listRefs() (map[plumbing.ReferenceName]plumbing.Hash, error) {
+func (s *ownRepository) listRefs(context.Context) (map[plumbing.ReferenceName]plumbing.Hash, error) {
 	repo, err := s.origin.Open()
 	if err != nil {
 		return nil, err

@@ -49,7 +49,7 @@ func (p *Pulls) Close() error { return p.source.Close() }
 // Poll returns the commit of a branch and all refs that match a pattern, ordered by number and name. A pattern looks
 // like refs/pull/*/head, or feature/* for branches.
 func (p *Pulls) Poll(ctx context.Context, branch string, patterns []string) (plumbing.Hash, []Pull, error) {
-	refs, err := p.listRefs(ctx)
+	refs, err := p.source.listRefs(ctx)
 	if err != nil {
 		return plumbing.ZeroHash, nil, err
 	}
@@ -91,28 +91,17 @@ func pullNumber(ref plumbing.ReferenceName) int {
 	return 0
 }
 
-// refLister is a repository whose refs can be listed without the network.
-type refLister interface {
-	listRefs() (map[plumbing.ReferenceName]plumbing.Hash, error)
-}
-
-var _, _ refLister = (*localRepository)(nil), (*ownRepository)(nil)
-
-func (p *Pulls) listRefs(ctx context.Context) (map[plumbing.ReferenceName]plumbing.Hash, error) {
-	if p.remote == nil {
-		return p.source.(refLister).listRefs()
-	}
+func (s *remoteRepository) listRefs(ctx context.Context) (map[plumbing.ReferenceName]plumbing.Hash, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, listRefsTimeout, fmt.Errorf("no response within %s", listRefsTimeout))
 	defer cancel()
-	refs, err := p.remote.listAllRefs(ctx)
+	refs, err := s.listAllRefs(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return refs.hashes, nil
 }
 
-// listRefs lists all refs that name a commit.
-func (s *localRepository) listRefs() (map[plumbing.ReferenceName]plumbing.Hash, error) {
+func (s *localRepository) listRefs(context.Context) (map[plumbing.ReferenceName]plumbing.Hash, error) {
 	repo, err := s.storage()
 	if err != nil {
 		return nil, err
@@ -146,9 +135,7 @@ func (p *Pulls) Objects(
 	if err == nil {
 		return p.remote.cache, nil
 	}
-	var unreachable *unreachableError
-	var tooLarge *TooLargeError
-	if errors.As(err, &tooLarge) || ctx.Err() == nil && !errors.As(err, &unreachable) {
+	if errors.Is(err, ErrTooLarge) || ctx.Err() == nil && !errors.As(err, new(*unreachableError)) {
 		err = errors.Join(err, p.remote.deleteCache()) // the cache is corrupt or full; start afresh next time
 	}
 	return nil, err

@@ -40,15 +40,6 @@ func (f *follower) reload(ctx context.Context, known head, mode cacheMode) (load
 	return loadedCommit{commit: c, fetcher: storedInputs{view: f.store.View()}}, err
 }
 
-// annotate changes the metadata of a Revision, if it still exists.
-func annotate(tx *state.Txn, name string, change func(*object.Revision)) {
-	if rev, ok := state.Get[*object.Revision](tx, state.Key{Name: name}); ok {
-		changed := rev.DeepCopy()
-		change(changed)
-		tx.Update(changed)
-	}
-}
-
 // checkPolicies records the violations of the active head. It also fills the loader's cache, so that only changed files
 // are decoded for the next commit. It never fetches, and its only error is errSuperseded.
 func (f *follower) checkPolicies(ctx context.Context, tip head) error {
@@ -62,11 +53,12 @@ func (f *follower) checkPolicies(ctx context.Context, tip head) error {
 	if err != nil || !f.isActiveCommit(f.store.View(), tip) {
 		return nil
 	}
-	if violations := violationsIn(c.problems); len(violations) > 0 {
+	if violations := Violations(c.problems); len(violations) > 0 {
 		f.log.Warn("the active commit violates policies; it stays active, but the next commit must fix them",
 			"commit", shortHash(c.hash), "problems", len(violations), "first", violations[0].Text())
 	}
-	err = f.store.Mutate(ctx, func(tx *state.Txn) { annotate(tx, shortHash(c.hash), c.storeViolations) })
+	revision := state.Key{Name: shortHash(c.hash)}
+	err = f.store.Mutate(ctx, func(tx *state.Txn) { state.Edit(tx, revision, c.storeViolations) })
 	if err != nil {
 		f.log.Debug("record the violations", "err", err) // the next leader tries again
 	}
@@ -74,7 +66,7 @@ func (f *follower) checkPolicies(ctx context.Context, tip head) error {
 }
 
 func (c *loadedCommit) storeViolations(rev *object.Revision) {
-	rev.SetViolations(violationsIn(c.problems))
+	rev.SetViolations(Violations(c.problems))
 }
 
 // checkUpgrade records what this version would do differently to the active commit, if another one has activated it.
@@ -100,7 +92,7 @@ func (f *follower) checkUpgrade(ctx context.Context) (notes []object.Problem, er
 		f.log.Warn("the upgrade would change objects; they stay as they are, and `mainstay status` lists them",
 			"objects", len(record.Deferrals))
 	}
-	return notes, f.store.Mutate(ctx, func(tx *state.Txn) { annotate(tx, active.Name, record.StoreIn) })
+	return notes, f.store.Mutate(ctx, func(tx *state.Txn) { state.Edit(tx, state.KeyOf(active), record.StoreIn) })
 }
 
 // findDeferrals loads the commit of a revision, waives the problems of its objects, and compares them with the store.
@@ -157,18 +149,11 @@ func (f *follower) reportIncomplete(active *object.Revision, err error) []object
 
 // staysActive reports whether the branch has returned to the active commit, and its only problems are violations.
 func (f *follower) staysActive(r state.Reader, c loadedCommit) bool {
-	return f.isActiveCommit(r, c.head) && len(c.problems) > 0 && len(violationsIn(c.problems)) == len(c.problems)
+	return f.isActiveCommit(r, c.head) && len(c.problems) > 0 && len(Violations(c.problems)) == len(c.problems)
 }
 
-// keepActive records that the branch is at the active commit.
-func (f *follower) keepActive(tx *state.Txn, c loadedCommit) {
-	status := f.repositoryStatus(c.head)
-	status.Revision = shortHash(c.hash)
-	setStatus(tx, tables.Cluster(tx), status)
-	annotate(tx, status.Revision, c.storeViolations)
-}
-
-func violationsIn(problems []object.Problem) []object.Problem {
+// Violations returns the problems or notes that come from policies.
+func Violations(problems []object.Problem) []object.Problem {
 	return slices.DeleteFunc(slices.Clone(problems), func(p object.Problem) bool { return !policy.IsViolation(p) })
 }
 

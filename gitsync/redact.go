@@ -18,11 +18,11 @@ const redactedMessage = "begins with * or !, which YAML takes for an alias or a 
 // redactOldRevisions replaces the messages that match leakedValuePattern in stored Revisions. It writes nothing if no
 // message matches.
 func (f *follower) redactOldRevisions(ctx context.Context) error {
-	if len(revisionsWithLeakedValues(f.store.View())) == 0 {
-		return nil
-	}
 	return f.store.Mutate(ctx, func(tx *state.Txn) {
-		for _, rev := range revisionsWithLeakedValues(tx) {
+		for _, rev := range slices.Collect(state.List[*object.Revision](tx, "")) {
+			if !slices.ContainsFunc(rev.Status.Problems, leaksValue) {
+				continue
+			}
 			clean := rev.DeepCopy()
 			for i := range clean.Status.Problems {
 				if leaksValue(clean.Status.Problems[i]) {
@@ -33,16 +33,6 @@ func (f *follower) redactOldRevisions(ctx context.Context) error {
 			tx.SetStatus(clean)
 		}
 	})
-}
-
-// revisionsWithLeakedValues returns the Revisions with a message that matches leakedValuePattern.
-func revisionsWithLeakedValues(r state.Reader) (found []*object.Revision) {
-	for rev := range state.List[*object.Revision](r, "") {
-		if slices.ContainsFunc(rev.Status.Problems, leaksValue) {
-			found = append(found, rev)
-		}
-	}
-	return found
 }
 
 func leaksValue(p object.Problem) bool { return leakedValuePattern.MatchString(p.Message) }

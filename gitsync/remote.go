@@ -73,7 +73,6 @@ type connection struct {
 	auth      transport.AuthMethod
 	close     func()
 	relayAddr string // SSH only: the address of the relay
-	path      string // SSH only: the repository's path on the host
 }
 
 func (s *remoteRepository) connect(ctx context.Context) (connection, error) {
@@ -122,7 +121,7 @@ func (s *remoteRepository) lookUpRef(ctx context.Context, branch string) (*refLi
 		wanted = branchRef(branch)
 	}
 	if s.location.kind == transportSSH {
-		return lookUpOverSSH(conn, wanted)
+		return s.lookUpOverSSH(conn, wanted)
 	}
 	return s.lookUpOverHTTP(ctx, conn, wanted)
 }
@@ -158,8 +157,7 @@ func (s *remoteRepository) objects(ctx context.Context, tip head, mode cacheMode
 		}
 	}
 	err := s.fetch(ctx, tip, mode)
-	var unreachable *unreachableError
-	if err != nil && ctx.Err() == nil && !errors.As(err, &unreachable) {
+	if err != nil && ctx.Err() == nil && !errors.As(err, new(*unreachableError)) {
 		// The cache may be corrupt: try again with a new one.
 		if err := s.deleteCache(); err != nil {
 			return nil, err
@@ -230,17 +228,13 @@ func (s *remoteRepository) fetchFrom(ctx context.Context, conn connection, tip h
 func (s *remoteRepository) enforceCacheLimit(ctx context.Context, stop context.CancelCauseFunc) {
 	for backoff.Sleep(ctx, time.Second) {
 		if dirSize(s.CacheDir) > maxCacheBytes {
-			stop(&TooLargeError{})
+			stop(ErrTooLarge)
 		}
 	}
 }
 
-// TooLargeError means that a fetch was stopped because it would fill the disk.
-type TooLargeError struct{}
-
-func (*TooLargeError) Error() string {
-	return fmt.Sprintf("the copy of the repository is larger than %d MiB", maxCacheBytes>>20)
-}
+// ErrTooLarge means that a fetch was stopped because it would fill the disk.
+var ErrTooLarge = fmt.Errorf("the copy of the repository is larger than %d MiB", maxCacheBytes>>20)
 
 func dirSize(dir string) (size int64) {
 	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
@@ -329,20 +323,14 @@ func (s *remoteRepository) wrapError(ctx context.Context, operation string, err 
 		return &unreachableError{fmt.Errorf("%s: %s: %w", s.location, operation, cause)}
 	}
 	message := strings.TrimSpace(withoutUserinfo(err.Error())) // hosts end their responses with a newline
-	remedy := ""
+	remedy := sshRemedy(err)
 	switch {
 	case errors.Is(err, transport.ErrAuthenticationRequired), errors.Is(err, transport.ErrAuthorizationFailed):
 		remedy = "; the server rejected the credentials: check the token or the token file"
 	case errors.Is(err, transport.ErrRepositoryNotFound):
 		remedy = "; check the URL, and that the credentials have read access"
-	default:
-		if remedyHint := sshRemedy(err); remedyHint != "" {
-			remedy = remedyHint
-			break
-		}
-		if !isNetworkError(err) {
-			return fmt.Errorf("%s: %s: %s", s.location, operation, message)
-		}
+	case remedy == "" && !isNetworkError(err):
+		return fmt.Errorf("%s: %s: %s", s.location, operation, message)
 	}
 	return &unreachableError{fmt.Errorf("%s: %s: %s%s", s.location, operation, message, remedy)}
 }

@@ -17,6 +17,8 @@ type repository interface {
 	// head returns the commit that a branch points to. If branch is "", it uses the branch that the repository's HEAD
 	// names. head is cheap enough to poll.
 	head(ctx context.Context, branch string) (head, error)
+	// listRefs lists all refs that name an object.
+	listRefs(ctx context.Context) (map[plumbing.ReferenceName]plumbing.Hash, error)
 	// objects returns a database that holds the commit and its tree.
 	objects(ctx context.Context, tip head, mode cacheMode) (storer.EncodedObjectStorer, error)
 	// compareHistory compares the history of c with that of old. objects must have been called for c.

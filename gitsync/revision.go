@@ -1,7 +1,6 @@
 package gitsync
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -46,20 +45,19 @@ func (f *follower) isActiveCommit(r state.Reader, tip head) bool {
 
 // recordActive records that a commit is active. The commit's plan must already be applied in tx.
 func (f *follower) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now time.Time) {
-	cluster := f.getOrCreateCluster(tx)
-	status := f.repositoryStatus(c.head)
-	status.Revision = shortHash(c.hash)
-	old, known := state.Get[*object.Revision](tx, state.Key{Name: status.Revision})
+	cluster := f.getOrCreateCluster(tx).DeepCopy()
+	name := shortHash(c.hash)
+	old, known := state.Get[*object.Revision](tx, state.Key{Name: name})
 	if p.Empty() && known && cluster.Status.Revision == old.Name && !old.IsRejectedOrHeld() {
-		setStatus(tx, cluster, status) // the branch came back to the active commit
+		f.recordHead(tx, cluster, c.head, name) // the branch came back to the active commit
 		return
 	}
-	fallback := prepareRollback(tx, status.Revision, p)
+	fallback := prepareRollback(tx, name, p)
 	previous, _ := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision})
 	c.baseline = p.Baseline(tx, previous)
-	supersedeOthers(tx, status.Revision, now)
-	upgrade.DropDeferrals(tx, status.Revision, fallback)
-	recommendHolding(cluster, &status, &c)
+	supersedeOthers(tx, name, now)
+	upgrade.DropDeferrals(tx, name, fallback)
+	recommendHolding(cluster, &c)
 	n := p.Counts
 	putRevision(tx, c, object.RevisionStatus{
 		Phase:       object.RevisionActive,
@@ -71,7 +69,7 @@ func (f *follower) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now
 		Untouched:   int32(n.Untouched),
 		Fallback:    fallback,
 	})
-	setStatus(tx, cluster, status)
+	f.recordHead(tx, cluster, c.head, name)
 }
 
 // recordRejected records why a commit is rejected, and changes nothing else.
@@ -89,10 +87,7 @@ func (f *follower) recordRejected(tx *state.Txn, c loadedCommit, problems []obje
 // recordNotApplied records a rejected or held commit; the revision named active stays active. It does not rewrite an
 // identical Revision.
 func (f *follower) recordNotApplied(tx *state.Txn, c loadedCommit, active string, outcome object.RevisionStatus) {
-	cluster := f.getOrCreateCluster(tx)
-	status := f.repositoryStatus(c.head)
-	status.Revision = active
-	setStatus(tx, cluster, status)
+	f.recordHead(tx, f.getOrCreateCluster(tx), c.head, active)
 	old, known := state.Get[*object.Revision](tx, state.Key{Name: shortHash(c.hash)})
 	if known && old.Status.Phase == outcome.Phase && old.Status.Confirm == outcome.Confirm &&
 		slices.EqualFunc(old.Status.Problems, outcome.Problems, sameLocation) {
@@ -170,11 +165,11 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 	if status.Phase == object.RevisionActive {
 		c.upgrade.StoreIn(rev)
 	}
+	rev.SetNotes(c.notes)
+	rev.SetRequestedDeletions(c.requestedDeletions)
+	rev.SetBaseline(c.baseline)
 	if !known {
-		rev.SetNotes(c.notes)
-		rev.SetRequestedDeletions(c.requestedDeletions)
 		rev.SetSkippedCommits(c.skipped)
-		rev.SetBaseline(c.baseline)
 		tx.Create(rev)
 		return
 	}
@@ -182,9 +177,6 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 		rev.Spec.Inputs = old.Spec.Inputs
 	}
 	rev.SetViolations(nil)
-	rev.SetBaseline(c.baseline)
-	rev.SetNotes(c.notes)
-	rev.SetRequestedDeletions(c.requestedDeletions)
 	tx.Update(rev)
 	tx.SetStatus(rev)
 }
@@ -216,16 +208,6 @@ func supersedeOthers(tx *state.Txn, current string, now time.Time) {
 	}
 }
 
-// repositoryStatus returns the part of the Cluster's status that describes a repository with this head.
-func (f *follower) repositoryStatus(tip head) object.ClusterStatus {
-	return object.ClusterStatus{
-		Repo:   f.repo,
-		Branch: tip.branch,
-		Path:   f.Path,
-		Head:   tip.hash.String(),
-	}
-}
-
 // getOrCreateCluster returns the stored Cluster. It creates one if there is none.
 func (f *follower) getOrCreateCluster(tx *state.Txn) *object.Cluster {
 	if cluster := tables.Cluster(tx); cluster != nil {
@@ -246,20 +228,15 @@ func requireCluster(tx *state.Txn) {
 	}
 }
 
-// setStatus copies the fields that describe the repository into the Cluster's status, if they differ. Other writers own
-// the rest of the status.
-func setStatus(tx *state.Txn, cluster *object.Cluster, repository object.ClusterStatus) {
+// recordHead writes the status of cluster, with the repository's head and the name of the active revision.
+func (f *follower) recordHead(tx *state.Txn, cluster *object.Cluster, tip head, active string) {
 	changed := cluster.DeepCopy()
 	s := &changed.Status
-	s.Repo = repository.Repo
-	s.Branch = repository.Branch
-	s.Path = repository.Path
-	s.Head = repository.Head
-	s.Revision = repository.Revision
-	s.Error = repository.Error
-	s.ErrorAt = repository.ErrorAt
-	s.Waiting = repository.Waiting
-	s.HoldDeletions = cmp.Or(repository.HoldDeletions, s.HoldDeletions)
+	s.Repo, s.Path = f.repo, f.Path
+	s.Branch, s.Head = tip.branch, tip.hash.String()
+	s.Revision = active
+	s.Error, s.ErrorAt = "", nil
+	s.Waiting = nil
 	if s.Repo != OwnRepository {
 		apimeta.RemoveStatusCondition(&s.Conditions, object.RepositoryNearlyFull)
 	}

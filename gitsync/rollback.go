@@ -105,10 +105,3 @@ func (f *follower) wasRolledBack(r state.Reader, c loadedCommit) bool {
 	cluster := tables.Cluster(r)
 	return cluster.Status.Repo == f.repo && cluster.Status.Path == f.Path
 }
-
-// skipRolledBack records that the branch is at a commit that was rolled back. The active revision is unchanged.
-func (f *follower) skipRolledBack(tx *state.Txn, c loadedCommit) {
-	status := f.repositoryStatus(c.head)
-	status.Revision = tables.LastGoodRevision(tx)
-	setStatus(tx, f.getOrCreateCluster(tx), status)
-}

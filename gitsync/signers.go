@@ -153,11 +153,9 @@ func recordVerification(tx *state.Txn, c loadedCommit) {
 	if cluster.Status.Revision != shortHash(c.hash) {
 		verified = cmp.Or(verified, cluster.Status.Verified)
 	}
-	if verified != cluster.Status.Verified {
-		changed := cluster.DeepCopy()
-		changed.Status.Verified = verified
-		tx.SetStatus(changed)
-	}
+	changed := cluster.DeepCopy()
+	changed.Status.Verified = verified
+	tx.SetStatus(changed)
 }
 
 // signersChanged reports whether the head was rejected as untrusted, and the keys have changed since.

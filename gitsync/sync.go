@@ -97,8 +97,7 @@ func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (s
 		loaded = loadedCommit{commit: c, fetchedAt: time.Now(), fetcher: f.headInputs(ctx, tip)}
 		return f.loadHead(ctx, &loaded)
 	}); err != nil {
-		var unreachable *unreachableError
-		if errors.As(err, &unreachable) {
+		if errors.As(err, new(*unreachableError)) {
 			return "fetch", err
 		}
 		return "load", err
@@ -173,7 +172,7 @@ func (f *follower) findLastChanges(ctx context.Context, c *loadedCommit) map[str
 	paths := map[string]bool{}
 	for i, stored := range plan.SourcesOf(c.desired, f.store.View()) {
 		if d := &c.desired[i]; stored == nil || !bytes.Equal(stored.Spec.Declared, d.Declared) {
-			for _, path := range c.filesOf(sourceKey(d.Kind, d.Object), d.Path) {
+			for _, path := range c.filesOf(tables.SourceKey(d.Kind, state.KeyOf(d.Object)), d.Path) {
 				paths[path] = true
 			}
 		}
@@ -198,10 +197,10 @@ type syncResult struct {
 
 // storeCommit activates, holds or rejects a commit in one transaction.
 func (f *follower) storeCommit(ctx context.Context, c loadedCommit) (syncResult, error) {
-	if err := f.ClusterLock.lock(ctx); err != nil {
+	if err := f.ClusterLock.Acquire(ctx, 1); err != nil {
 		return syncResult{}, err
 	}
-	defer f.ClusterLock.Unlock()
+	defer f.ClusterLock.Release(1)
 	var result syncResult
 	version, err := f.store.Update(ctx, func(tx *state.Txn) error {
 		result = f.applyCommit(tx, c, time.Now())
@@ -216,11 +215,12 @@ func (f *follower) storeCommit(ctx context.Context, c loadedCommit) (syncResult,
 func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syncResult {
 	requireCluster(tx)
 	if f.wasRolledBack(tx, c) {
-		f.skipRolledBack(tx, c)
+		f.recordHead(tx, tables.Cluster(tx), c.head, tables.LastGoodRevision(tx))
 		return syncResult{skipped: true}
 	}
 	if f.staysActive(tx, c) {
-		f.keepActive(tx, c)
+		f.recordHead(tx, tables.Cluster(tx), c.head, shortHash(c.hash))
+		state.Edit(tx, state.Key{Name: shortHash(c.hash)}, c.storeViolations)
 		return syncResult{}
 	}
 	c.notes = append(plan.MessageNotes(c.message), c.notes...) // A Revision keeps only the first notes.
@@ -297,14 +297,10 @@ func kustomizeSourceFiles(set load.Set) map[state.Key][]string {
 	all := map[state.Key][]string{}
 	for i := range set.Objects {
 		if o := &set.Objects[i]; len(o.MadeOf) > 0 {
-			all[sourceKey(o.Kind, o.Object)] = o.MadeOf
+			all[tables.SourceKey(o.Kind, state.KeyOf(o.Object))] = o.MadeOf
 		}
 	}
 	return all
-}
-
-func sourceKey(kind object.Kind, obj object.Object) state.Key {
-	return tables.SourceKey(kind, state.KeyOf(obj))
 }
 
 // reportResult logs the outcome of a commit and updates the metrics. since is when its head was first seen.

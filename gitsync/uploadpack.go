@@ -16,7 +16,7 @@ import (
 )
 
 // lookUpOverSSH finds a ref with git-upload-pack on the host. Closing conn aborts the lookup.
-func lookUpOverSSH(conn connection, wanted plumbing.ReferenceName) (*refList, error) {
+func (s *remoteRepository) lookUpOverSSH(conn connection, wanted plumbing.ReferenceName) (*refList, error) {
 	config, err := conn.auth.(gitssh.AuthMethod).ClientConfig()
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func lookUpOverSSH(conn connection, wanted plumbing.ReferenceName) (*refList, er
 	in, errIn := session.StdinPipe()
 	out, errOut := session.StdoutPipe()
 	_ = session.Setenv("GIT_PROTOCOL", "version=2") // a host that ignores it responds in an older version
-	command := "git-upload-pack '" + strings.ReplaceAll(conn.path, "'", `'\''`) + "'"
+	command := "git-upload-pack '" + strings.ReplaceAll(s.location.path, "'", `'\''`) + "'"
 	if err := errors.Join(errIn, errOut, session.Start(command)); err != nil {
 		return nil, err
 	}

@@ -3,13 +3,9 @@ package gitsync
 import (
 	"context"
 	"log/slog"
-	"math"
-	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
-	"golang.org/x/sync/errgroup"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -26,48 +22,27 @@ func WarmCache(ctx context.Context, c Config, store *state.Store) error {
 		return err
 	}
 	defer f.repository.Close()
-	moved := make(chan struct{}, 1)
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return wakeOnChanges[*object.Cluster](ctx, store, moved) })
-	g.Go(func() error { return f.keepWarm(ctx, moved) })
-	return g.Wait()
-}
-
-// wakeOnChanges signals wake at the start, and whenever an object of type T changes.
-func wakeOnChanges[T object.Object](ctx context.Context, store *state.Store, wake chan<- struct{}) error {
-	return state.Watch[T](ctx, store, func() error {
-		wakeUp(wake)
-		return nil
-	})
-}
-
-// keepWarm reads each head that the leader has seen, and retries a failed read after a delay.
-func (f *follower) keepWarm(ctx context.Context, moved <-chan struct{}) error {
 	for {
-		retry := time.Duration(math.MaxInt64)
-		if !f.warmHead(ctx) {
-			retry = min(f.pollInterval(), DefaultPoll)
-		}
-		select {
-		case <-moved:
-		case <-time.After(retry):
-		case <-ctx.Done():
+		seen := tables.Cluster(store.View())
+		f.warmHead(ctx)
+		changed := func(r state.Reader) bool { return tables.Cluster(r) != seen }
+		if store.AwaitFor(ctx, min(f.pollInterval(), DefaultPoll), changed) != nil || ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// warmHead loads the head into the cache, unless it is already there. It returns false if the read failed. It does not
-// log errors, because the leader reports them.
-func (f *follower) warmHead(ctx context.Context) bool {
+// warmHead loads the head into the cache, unless it is already there. It does not log errors, because the leader
+// reports them.
+func (f *follower) warmHead(ctx context.Context) {
 	snap := f.store.View()
 	cluster := tables.Cluster(snap)
 	if cluster == nil || cluster.Status.Head == "" || cluster.Status.Repo != f.repo {
-		return true // the leader has not seen a head of this repository yet
+		return // the leader has not seen a head of this repository yet
 	}
 	tip := head{branch: cluster.Status.Branch, hash: plumbing.NewHash(cluster.Status.Head)}
 	if tip.hash == f.syncedHead || f.mayBeUntrusted(snap, tip) {
-		return true
+		return
 	}
 	err := f.withCommit(ctx, tip, func(c commit) error {
 		tree, err := load.Git(c.objects, c.hash, f.Path)
@@ -80,5 +55,4 @@ func (f *follower) warmHead(ctx context.Context) bool {
 	if err == nil {
 		f.syncedHead = tip.hash
 	}
-	return err == nil
 }

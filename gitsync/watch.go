@@ -63,7 +63,11 @@ func wakeOnEvents(
 			if event.Op.Has(fsnotify.Remove) && slices.Contains(roots, event.Name) {
 				return fmt.Errorf("%s was deleted", event.Name)
 			}
-			if err := watchNewDirs(watcher, event, heads); err != nil {
+			if !event.Op.Has(fsnotify.Create) || !strings.HasPrefix(event.Name, filepath.Dir(heads)) {
+				continue
+			}
+			// This may be a new directory: heads itself, or one below it, such as "a" for a new branch a/b.
+			if err := addWatches(watcher, nil, heads); err != nil {
 				return fmt.Errorf("%w: %w", errNoWatch, err)
 			}
 		case <-watcher.Errors:
@@ -74,15 +78,6 @@ func wakeOnEvents(
 			}
 		}
 	}
-}
-
-// watchNewDirs starts watching newly created directories: heads itself, or one below it, such as "a" for a new branch
-// a/b.
-func watchNewDirs(watcher *fsnotify.Watcher, event fsnotify.Event, heads string) error {
-	if !event.Op.Has(fsnotify.Create) || !strings.HasPrefix(event.Name, filepath.Dir(heads)) {
-		return nil
-	}
-	return addWatches(watcher, nil, heads)
 }
 
 // wakeUp signals wake without blocking.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"path"
@@ -24,10 +25,7 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	if err := s.ready(); err != nil {
 		return nil, apierrors.NewServiceUnavailable(err.Error())
 	}
-	dir := req.Path
-	if dir == "" {
-		dir = s.cfg.Git.Path
-	}
+	dir := cmp.Or(req.Path, s.cfg.Git.Path)
 	// Each request gets its own Loader. A shared Loader would cache the repository's files, so its timing would reveal
 	// a correct guess of a Secret's value.
 	inputs := gitsync.ProposalInputs(s.store.View(), gitsync.Anyone, s.cfg.minimum.Network())
@@ -46,7 +44,8 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	plan.MaskEncrypted(desired, gitsync.PlanRules, view)
 	commit := simulate.Commit{Deletes: req.Deletes, Transfers: req.Transfers, Unrelated: req.Unrelated}
 	report, err := simulate.Run(ctx, view, leader.MeasuredSimulation(&s.usage), desired, commit)
-	report.Notes = slices.Concat(report.Notes, notes, violationNotes(set.Notes))
+	// A client cannot compute the notes of the server's policies.
+	report.Notes = slices.Concat(report.Notes, notes, gitsync.Violations(set.Notes))
 	return report, err
 }
 

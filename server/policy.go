@@ -2,15 +2,12 @@ package server
 
 import (
 	"context"
-	"slices"
 	"strings"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
-	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/server/dryrun"
 )
 
@@ -41,9 +38,4 @@ func (s *server) admitDebug(
 		}
 	}
 	return denials, warnings, err
-}
-
-// violationNotes returns the notes of policies. A client cannot compute those of the server's policies.
-func violationNotes(notes []object.Problem) []object.Problem {
-	return slices.DeleteFunc(slices.Clone(notes), func(p object.Problem) bool { return !policy.IsViolation(p) })
 }

@@ -54,26 +54,21 @@ func Commits(
 		return Result{}, err
 	}
 	m := merger{objects: newOverlay(objects)}
-	var roots versions[plumbing.Hash]
-	for _, side := range []struct {
-		commit plumbing.Hash
-		root   *plumbing.Hash
-	}{
-		{base, &roots.base},
-		{ours, &roots.ours},
-		{theirs, &roots.theirs},
-	} {
-		c, err := object.GetCommit(objects, side.commit)
+	var trees []plumbing.Hash
+	for _, hash := range []plumbing.Hash{base, ours, theirs} {
+		c, err := object.GetCommit(objects, hash)
 		if err != nil {
-			return Result{}, fmt.Errorf("read commit %s: %w", side.commit, err)
+			return Result{}, fmt.Errorf("read commit %s: %w", hash, err)
 		}
-		*side.root = c.TreeHash
+		trees = append(trees, c.TreeHash)
 	}
+	roots := versions[plumbing.Hash]{trees[0], trees[1], trees[2]}
 	root, err := m.mergeTrees(ctx, "", roots)
 	if err != nil || len(m.conflicts) > 0 {
 		return Result{Conflicts: m.conflicts}, err
 	}
-	if err := m.checkSize(ctx, roots.ours, root); err != nil {
+	size := sizeCounter{merger: &m}
+	if err := size.countDir(ctx, "", roots.ours, root); err != nil {
 		return Result{}, err
 	}
 	commit, err := m.createCommit(root, ours, theirs)
@@ -118,8 +113,5 @@ func (m *merger) createCommit(root plumbing.Hash, parents ...plumbing.Hash) (plu
 	return m.objects.add(&merged)
 }
 
-// errUnrelated means that two commits have no history in common.
-var errUnrelated = errors.New("the pull request and the branch have no commit in common")
-
-// IsUnrelated reports whether a merge failed because the two commits have no history in common.
-func IsUnrelated(err error) bool { return errors.Is(err, errUnrelated) }
+// ErrUnrelated means that two commits have no history in common.
+var ErrUnrelated = errors.New("the pull request and the branch have no commit in common")

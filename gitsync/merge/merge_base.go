@@ -92,7 +92,7 @@ func mergeBase(
 			return plumbing.ZeroHash, err
 		}
 	}
-	return plumbing.ZeroHash, errUnrelated
+	return plumbing.ZeroHash, ErrUnrelated
 }
 
 // AddedCommits returns the commits that a merge adds to the history of ours, like git log ours..theirs.

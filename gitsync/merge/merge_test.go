@@ -200,7 +200,7 @@ func TestMergeEnforcesLimits(t *testing.T) {
 func TestMergeNeedsCommonAncestor(t *testing.T) {
 	r, ours, _ := newDivergedRepo(t, files{"a": ten}, files{"a": ten}, files{"a": ten})
 	r.must("switch", "-q", "--orphan", "other")
-	if _, err := r.merge(ours, r.commit(files{"other": ten})); !merge.IsUnrelated(err) {
+	if _, err := r.merge(ours, r.commit(files{"other": ten})); !errors.Is(err, merge.ErrUnrelated) {
 		t.Errorf("error: %v", err)
 	}
 }

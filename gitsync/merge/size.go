@@ -10,12 +10,6 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/object"
 )
 
-// checkSize returns a LimitError if too much differs between the branch's tree and the merged one.
-func (m *merger) checkSize(ctx context.Context, ours, merged plumbing.Hash) error {
-	s := sizeCounter{merger: m}
-	return s.countDir(ctx, "", ours, merged)
-}
-
 // sizeCounter counts what a merge changes.
 type sizeCounter struct {
 	*merger
@@ -23,6 +17,7 @@ type sizeCounter struct {
 	bytes   int64
 }
 
+// countDir returns a LimitError if too much differs between two versions of a directory.
 func (s *sizeCounter) countDir(ctx context.Context, dir string, before, after plumbing.Hash) error {
 	if before == after {
 		return nil

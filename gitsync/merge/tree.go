@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -28,10 +29,8 @@ func (m *merger) mergeTrees(ctx context.Context, dir string, s versions[plumbing
 	base, errBase := m.readTree(ctx, dir, s.base)
 	ours, errOurs := m.readTree(ctx, dir, s.ours)
 	theirs, errTheirs := m.readTree(ctx, dir, s.theirs)
-	for _, err := range []error{errBase, errOurs, errTheirs} {
-		if err != nil {
-			return plumbing.ZeroHash, err
-		}
+	if err := cmp.Or(errBase, errOurs, errTheirs); err != nil {
+		return plumbing.ZeroHash, err
 	}
 	names := maps.Clone(ours)
 	maps.Copy(names, theirs)

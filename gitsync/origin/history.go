@@ -6,6 +6,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // predecessors maps a blob or tree to a similar object, usually its previous version. It has no cycles.
@@ -14,7 +15,7 @@ type predecessors map[plumbing.Hash]plumbing.Hash
 // history orders objects from old to new, and finds their predecessors.
 type history struct {
 	from     database
-	pending  map[plumbing.Hash]bool // the objects that are not visited yet
+	pending  sets.Set[plumbing.Hash] // the objects that are not visited yet
 	ordered  []plumbing.Hash
 	previous predecessors
 }
@@ -22,7 +23,7 @@ type history struct {
 // historyOf returns the history of objects, which must be reachable from tips. It reads only the commits and trees in
 // objects, and their predecessors.
 func historyOf(from database, tips, objects []plumbing.Hash) (*history, error) {
-	h := &history{from: from, pending: setOf(objects), previous: predecessors{}}
+	h := &history{from: from, pending: sets.New(objects...), previous: predecessors{}}
 	for _, tip := range tips {
 		if err := h.visitCommit(tip); err != nil {
 			return nil, err
@@ -36,10 +37,10 @@ func historyOf(from database, tips, objects []plumbing.Hash) (*history, error) {
 
 // visit appends an object to the order, and reports whether it was pending.
 func (h *history) visit(hash, previous plumbing.Hash) bool {
-	if !h.pending[hash] {
+	if !h.pending.Has(hash) {
 		return false
 	}
-	if !previous.IsZero() && !h.pending[previous] {
+	if !previous.IsZero() && !h.pending.Has(previous) {
 		h.previous[hash] = previous
 	}
 	delete(h.pending, hash)
@@ -49,7 +50,7 @@ func (h *history) visit(hash, previous plumbing.Hash) bool {
 
 // visitCommit visits a commit, or the commit of a tag, after its ancestors.
 func (h *history) visitCommit(hash plumbing.Hash) error {
-	if !h.pending[hash] {
+	if !h.pending.Has(hash) {
 		return nil
 	}
 	found, err := gitobject.GetObject(h.from, hash)

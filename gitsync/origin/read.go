@@ -122,16 +122,8 @@ func resultSize(delta []byte) (int64, error) {
 }
 
 // IterEncodedObjects implements storer.EncodedObjectStorer.
-func (d database) IterEncodedObjects(t plumbing.ObjectType) (storer.EncodedObjectIter, error) {
-	var found []plumbing.EncodedObject
-	for _, p := range d.packs {
-		for _, hash := range p.hashes() {
-			if o, err := d.EncodedObject(t, hash); err == nil {
-				found = append(found, o)
-			}
-		}
-	}
-	return storer.NewEncodedObjectSliceIter(found), nil
+func (database) IterEncodedObjects(plumbing.ObjectType) (storer.EncodedObjectIter, error) {
+	return nil, errors.ErrUnsupported // objects are only reached from refs
 }
 
 var errReadOnly = errors.New("objects can be added to the cluster's own repository only by a push")

@@ -9,6 +9,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // Selection describes the objects to transfer. ClientShallow holds the commits whose parents the receiver lacks because
@@ -76,11 +77,7 @@ func (r *Repository) NewObjects(tips []plumbing.Hash) ([]plumbing.Hash, error) {
 // many hashes there are.
 func (r *Repository) Unreachable(hashes []plumbing.Hash) ([]plumbing.Hash, error) {
 	tips := slices.Collect(maps.Values(r.References))
-	reached := map[plumbing.Hash]bool{}
-	for _, tip := range tips {
-		reached[tip] = true
-	}
-	rest := slices.DeleteFunc(slices.Clone(hashes), func(h plumbing.Hash) bool { return reached[h] })
+	rest := slices.DeleteFunc(slices.Clone(hashes), sets.New(tips...).Has)
 	if len(rest) == 0 {
 		return nil, nil
 	}

@@ -85,14 +85,10 @@ func pushesOf(head *object.GitReference) int64 {
 }
 
 func (u *Update) writeHead(tx *state.Txn) {
-	head, write := &object.GitReference{}, tx.Create
-	head.Name = plumbing.HEAD.String()
-	if before, ok := state.Get[*object.GitReference](tx, state.KeyOf(head)); ok {
-		head, write = before.DeepCopy(), tx.Update
-	}
-	head.Spec.Target = u.push.Head.String()
-	metav1.SetMetaDataAnnotation(&head.ObjectMeta, pushesAnnotation, strconv.FormatInt(u.base.pushes+1, 10))
-	write(head)
+	state.Put(tx, state.Key{Name: plumbing.HEAD.String()}, func(head *object.GitReference) {
+		head.Spec.Target = u.push.Head.String()
+		metav1.SetMetaDataAnnotation(&head.ObjectMeta, pushesAnnotation, strconv.FormatInt(u.base.pushes+1, 10))
+	})
 }
 
 func (u *Update) writePacks(tx *state.Txn) {
@@ -133,14 +129,5 @@ func (u RefUpdate) write(tx *state.Txn) error {
 
 // putRef creates or updates a ref.
 func putRef(tx *state.Txn, name plumbing.ReferenceName, spec object.GitReferenceSpec) {
-	stored, known := state.Get[*object.GitReference](tx, state.Key{Name: name.String()})
-	if !known {
-		ref := &object.GitReference{Spec: spec}
-		ref.Name = name.String()
-		tx.Create(ref)
-		return
-	}
-	changed := stored.DeepCopy()
-	changed.Spec = spec
-	tx.Update(changed)
+	state.Put(tx, state.Key{Name: name.String()}, func(ref *object.GitReference) { ref.Spec = spec })
 }

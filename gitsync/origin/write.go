@@ -11,6 +11,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	gitbinary "github.com/go-git/go-git/v5/utils/binary"
 	gitpool "github.com/go-git/go-git/v5/utils/sync"
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // WritePack writes a self-contained pack with the given objects. The objects are copied as they are stored, deltas
@@ -27,7 +28,7 @@ type packWriter struct {
 
 	to      io.Writer
 	size    int64 // bytes written so far
-	wanted  map[plumbing.Hash]bool
+	wanted  sets.Set[plumbing.Hash]
 	written map[plumbing.Hash]writtenEntry
 }
 
@@ -42,7 +43,7 @@ type writtenEntry struct {
 func (w *packWriter) writeAll(to io.Writer, objects []plumbing.Hash) error {
 	sum := sha1.New()
 	w.to = io.MultiWriter(to, sum)
-	w.wanted = setOf(objects)
+	w.wanted = sets.New(objects...)
 	w.written = make(map[plumbing.Hash]writtenEntry, len(w.wanted))
 	head := binary.BigEndian.AppendUint32([]byte("PACK"), 2) // the version
 	if _, err := w.Write(binary.BigEndian.AppendUint32(head, uint32(len(w.wanted)))); err != nil {
@@ -55,14 +56,6 @@ func (w *packWriter) writeAll(to io.Writer, objects []plumbing.Hash) error {
 	}
 	_, err := to.Write(sum.Sum(nil))
 	return err
-}
-
-func setOf(hashes []plumbing.Hash) map[plumbing.Hash]bool {
-	set := make(map[plumbing.Hash]bool, len(hashes))
-	for _, hash := range hashes {
-		set[hash] = true
-	}
-	return set
 }
 
 // Write implements io.Writer.
@@ -82,7 +75,7 @@ func (w *packWriter) writeObject(hash plumbing.Hash) error {
 	if err != nil {
 		return err
 	}
-	if e.isDelta() && w.wanted[e.base] {
+	if e.isDelta() && w.wanted.Has(e.base) {
 		if err := w.writeObject(e.base); err != nil {
 			return err
 		}

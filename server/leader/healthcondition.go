@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -28,7 +28,7 @@ const (
 type healthCondition struct {
 	store   *state.Store
 	monitor *health.Monitor
-	lock    gitsync.ClusterLock
+	lock    *semaphore.Weighted
 	log     *slog.Logger
 
 	writtenAt time.Time
@@ -80,10 +80,10 @@ func (h *healthCondition) update(ctx context.Context, want metav1.Condition) tim
 			return delay
 		}
 	}
-	if !h.lock.TryLock() {
+	if !h.lock.TryAcquire(1) {
 		return conditionInterval
 	}
-	defer h.lock.Unlock()
+	defer h.lock.Release(1)
 	err := h.store.Mutate(ctx, func(tx *state.Txn) { tables.SetClusterCondition(tx, want) })
 	if err != nil {
 		h.log.Debug("cannot update the Healthy condition", "err", err)

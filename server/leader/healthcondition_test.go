@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -29,7 +29,7 @@ func startHealthCondition(t *testing.T, level int) *healthCondition {
 	h := &healthCondition{
 		store:   store,
 		monitor: health.NewMonitor(store),
-		lock:    gitsync.NewClusterLock(),
+		lock:    semaphore.NewWeighted(1),
 		log:     slog.New(slog.DiscardHandler),
 	}
 	for _, run := range []func(context.Context) error{h.run, h.monitor.Run} {
@@ -101,9 +101,9 @@ func TestHealthyConditionIsNotWrittenForRollouts(t *testing.T) {
 func TestHealthyConditionWaitsForAnActivation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := startHealthCondition(t, object.HealthLevel)
-		h.lock.TryLock()
+		h.lock.TryAcquire(1)
 		wantCondition(t, h.conditionAfter(health.Down), conditionTrue)
-		h.lock.Unlock()
+		h.lock.Release(1)
 		wantCondition(t, h.conditionAfter(health.Down), conditionDown)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/uuid"
@@ -163,7 +164,7 @@ type Runner struct {
 	repoCache repoCacheLock // guards the local copy of the repository
 	commits   sched.Commits // commit forecasts for the scheduler; replaced in each term
 
-	clusterLock gitsync.ClusterLock // replaced in each term
+	clusterLock *semaphore.Weighted // replaced in each term
 }
 
 // Run runs the leader's loops until ctx is done or one of them fails.
@@ -172,7 +173,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	defer r.Metrics.pools.Reset()
 	defer r.Usage.PutNeeds(nil)
 	r.commits = sched.NewCommits()
-	r.clusterLock = gitsync.NewClusterLock()
+	r.clusterLock = semaphore.NewWeighted(1)
 	nodeHeartbeats := r.Heartbeats.BeginTerm()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.Store.Commit(ctx, r.Raft) })
