@@ -17,12 +17,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 )
 
-func (s *server) newAlerts() *alerts.Service {
-	service := alerts.New(s.alertsConfig())
-	s.registry.MustRegister(service)
-	return service
-}
-
 func (s *server) alertsConfig() alerts.Config {
 	return alerts.Config{
 		Name:     s.peers.ID,

@@ -80,6 +80,8 @@ type server struct {
 	audit      *audit.Log
 	repository *githost.Host // the repository that the cluster hosts itself
 
+	requestPoll func(context.Context) error // makes the leader poll the repository now
+
 	pollTrigger        chan struct{}     // capacity 1: triggers a poll of the repository
 	pullRequestTrigger chan struct{}     // capacity 1: triggers a poll of the pull requests
 	webhooks           []*notify.Webhook // webhooks read from the file cfg.Webhooks
@@ -129,7 +131,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	if err != nil {
 		return nil, err
 	}
-	webhooks, err := readWebhooks(cfg.Webhooks)
+	webhooks, err := notify.ReadWebhooks(cfg.Webhooks)
 	if err != nil {
 		return nil, err
 	}
@@ -249,7 +251,8 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 	toPeers := s.peers.Transport(s.ca.BundleHash)
 	s.heartbeats = heartbeats.New(s.peers, toPeers)
 	s.health = health.NewMonitor(s.store)
-	s.alerts = s.newAlerts()
+	s.alerts = alerts.New(s.alertsConfig())
+	s.registry.MustRegister(s.alerts)
 	s.runner = &leader.Runner{
 		Peers:       s.peers,
 		Members:     s.members,
@@ -291,7 +294,7 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 	s.audit = audit.New(filepath.Join(s.cfg.DataDir, "audit"), s.log)
 	s.api = apiserver.New(s.apiConfig(toPeers))
 	s.repository = s.gitHost(toPeers)
-	peers.Handle(s.peers, pollRequest, s.pollNow)
+	s.requestPoll = s.handlePolls()
 }
 
 // addMembership creates the parts that manage membership: the server list, join tokens and the CA.

@@ -33,12 +33,7 @@ var (
 )
 
 // Describe implements prometheus.Collector.
-func (storeCollector) Describe(out chan<- *prometheus.Desc) {
-	out <- storeVersion
-	out <- storeObjects
-	out <- storeQueue
-	out <- storePaused
-}
+func (c storeCollector) Describe(out chan<- *prometheus.Desc) { prometheus.DescribeByCollect(c, out) }
 
 // Collect implements prometheus.Collector.
 func (c storeCollector) Collect(out chan<- prometheus.Metric) {

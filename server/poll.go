@@ -3,17 +3,16 @@ package server
 import (
 	"context"
 
-	"github.com/mainstay-cluster/mainstay/forge/notify"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 )
 
-// pollRequest names the request that a follower uses to forward the forge's webhook to the leader.
-const pollRequest = "look"
-
-// requestPoll makes the leader poll the repository now.
-func (s *server) requestPoll(ctx context.Context) error {
-	_, err := peers.RunOnLeader(ctx, s.peers, pollRequest, struct{}{}, s.pollNow)
-	return err
+// handlePolls returns a function that makes the leader poll the repository now.
+func (s *server) handlePolls() func(context.Context) error {
+	onLeader := peers.Handle(s.peers, "look", s.pollNow)
+	return func(ctx context.Context) error {
+		_, err := onLeader(ctx, struct{}{})
+		return err
+	}
 }
 
 // pollNow triggers a poll of the repository and its pull requests. It never blocks, and repeated calls coalesce.
@@ -25,12 +24,4 @@ func (s *server) pollNow(context.Context, struct{}) (bool, error) {
 		}
 	}
 	return true, nil
-}
-
-// readWebhooks reads the webhooks in file. It returns none if file is "".
-func readWebhooks(file string) ([]*notify.Webhook, error) {
-	if file == "" {
-		return nil, nil
-	}
-	return notify.ReadWebhooks(file)
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto/transport"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
-	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/internal/serve"
 	"github.com/mainstay-cluster/mainstay/server/githost"
 	"github.com/mainstay-cluster/mainstay/server/mux"
@@ -61,7 +60,7 @@ func (s *server) serve(ctx context.Context, listener net.Listener) error {
 // agentTransport returns an HTTP transport that reaches agents at https://<node name>. It connects to the address that
 // the node reported, and checks that the agent's certificate has the node's name.
 func (s *server) agentTransport() http.RoundTripper {
-	return &http.Transport{DialTLSContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+	return &http.Transport{DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 		node, _, err := net.SplitHostPort(address)
 		if err != nil {
 			return nil, fmt.Errorf("connect to an agent: %w", err)
@@ -70,10 +69,7 @@ func (s *server) agentTransport() http.RoundTripper {
 		if err != nil {
 			return nil, err
 		}
-		config := s.self.ClientTLS()
-		config.ServerName = pki.NodeHost(node)
-		dialer := tls.Dialer{Config: config}
-		return dialer.DialContext(ctx, network, agentAddress)
+		return s.self.DialNode(ctx, node, agentAddress)
 	}}
 }
 

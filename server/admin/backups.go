@@ -9,11 +9,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
-	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
 )
-
-const requestBackup = "backup"
 
 // RequestBackup asks for a backup of a claim.
 func (c Client) RequestBackup(ctx context.Context, namespace, claim string) (p volumes.BackupProgress, err error) {
@@ -34,7 +31,7 @@ func claimInPath(r *http.Request) state.Key {
 func (s *Server) requestBackup(r *http.Request) (any, error) {
 	claim := claimInPath(r)
 	s.Log.Info("backup requested through the admin socket", "claim", claim.String())
-	return peers.RunOnLeader(r.Context(), s.Peers, requestBackup, claim, s.storeBackupRequest)
+	return s.backupOnLeader(r.Context(), claim)
 }
 
 // storeBackupRequest must run on the leader.

@@ -38,20 +38,15 @@ func (c Client) Profile(ctx context.Context, name string, duration time.Duration
 }
 
 // sendProfile responds with a profile. It does not use net/http/pprof, whose import adds handlers to the default mux.
-func sendProfile(w http.ResponseWriter, r *http.Request) {
-	if err := writeProfile(r.Context(), w, r.URL.Query()); err != nil {
-		fail(w, err)
-	}
-}
-
-func writeProfile(ctx context.Context, w io.Writer, query url.Values) error {
+func sendProfile(w http.ResponseWriter, r *http.Request) error {
+	query := r.URL.Query()
 	name := query.Get("name")
 	if name == ProfileCPU {
 		duration, err := time.ParseDuration(query.Get("duration"))
 		if err != nil {
 			return fmt.Errorf("read the duration: %w", err)
 		}
-		return writeCPUProfile(ctx, w, duration)
+		return writeCPUProfile(r.Context(), w, duration)
 	}
 	profile := pprof.Lookup(name)
 	if profile == nil {

@@ -5,18 +5,21 @@ import (
 	"compress/gzip"
 	"context"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"runtime/pprof"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/server/peers"
 )
 
 // serveSocket runs a Server without a cluster until the test ends.
 func serveSocket(t *testing.T) Client {
 	t.Helper()
-	s := &Server{Parts: Parts{DataDir: t.TempDir()}}
+	s := New(&peers.Peers{Log: slog.New(slog.DiscardHandler)}, Parts{DataDir: t.TempDir()})
 	listener, err := s.Listen()
 	if err != nil {
 		t.Fatal(err)

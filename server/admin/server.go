@@ -3,6 +3,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,11 +14,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/serve"
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/kubeconfig"
@@ -25,20 +26,20 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/server/trust"
 	"github.com/mainstay-cluster/mainstay/server/users"
+	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/backup"
-)
-
-// Requests to the leader.
-const (
-	requestTransfer = "transfer"
-	requestTokens   = "tokens"
-	requestRevoke   = "revoke"
 )
 
 // Server serves a Client's requests on the admin socket.
 type Server struct {
 	*peers.Peers
 	Parts
+
+	handler http.Handler
+
+	transferOnLeader   func(ctx context.Context, name string) error
+	createUserOnLeader peers.Func[users.TokenRequest, users.CreatedToken]
+	backupOnLeader     peers.Func[state.Key, volumes.BackupProgress]
 }
 
 // Parts holds the components that a Server acts on.
@@ -59,13 +60,10 @@ type Parts struct {
 // New returns this process's Server. On the leader, it also handles admin requests that other servers forward.
 func New(p *peers.Peers, parts Parts) *Server {
 	s := &Server{Peers: p, Parts: parts}
-	p.HandleName(requestTransfer, s.transferLeadership)
-	peers.Handle(p, requestTokens, s.newToken)
-	peers.Handle(p, requestRevoke, s.Gate.RevokeToken)
-	peers.Handle(p, requestCreateUser, s.Users.Create)
-	peers.Handle(p, requestRevokeUser, s.Users.Revoke)
-	peers.Handle(p, requestTestAlerts, s.Alerts.Test)
-	peers.Handle(p, requestBackup, s.storeBackupRequest)
+	s.transferOnLeader = p.HandleName("transfer", s.transferLeadership)
+	s.createUserOnLeader = peers.Handle(p, "create-user", s.Users.Create)
+	s.backupOnLeader = peers.Handle(p, "backup", s.storeBackupRequest)
+	s.handler = s.newHandler()
 	return s
 }
 
@@ -85,33 +83,22 @@ func (s *Server) Listen() (net.Listener, error) {
 
 // Run serves the admin socket until ctx is done, and closes it.
 func (s *Server) Run(ctx context.Context, listener net.Listener) error {
-	httpServer := &http.Server{Handler: s.handler(), ReadHeaderTimeout: 10 * time.Second, ConnContext: withPeer}
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error {
-		if err := httpServer.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			return fmt.Errorf("serve the admin socket: %w", err)
-		}
-		return nil
-	})
-	g.Go(func() error {
-		<-ctx.Done()
-		return httpServer.Close()
-	})
-	return g.Wait()
+	return serve.HTTP(ctx, &http.Server{Handler: s.handler, ConnContext: withPeer}, listener, s.Log)
 }
 
-func (s *Server) handler() http.Handler {
+// newHandler returns the endpoints, and registers the requests that they forward to the leader.
+func (s *Server) newHandler() http.Handler {
 	mux := http.NewServeMux()
 	for pattern, handle := range map[string]endpoint{
 		"GET /tokens":                       s.listTokens,
-		"POST /tokens":                      withBody(s.createToken),
-		"DELETE /tokens/{id}":               s.revokeToken,
+		"POST /tokens":                      withBody(peers.Handle(s.Peers, "tokens", s.Gate.CreateToken)),
+		"DELETE /tokens/{id}":               withParam("id", peers.Handle(s.Peers, "revoke", s.Gate.RevokeToken)),
 		"GET /users":                        s.listUsers,
 		"POST /users":                       withBody(s.createUser),
-		"DELETE /users":                     s.revokeUser,
+		"DELETE /users":                     withParam("name", peers.Handle(s.Peers, "revoke-user", s.Users.Revoke)),
 		"POST /session-token":               s.createSessionToken,
 		"GET /alerts":                       s.listAlerts,
-		"POST /alerts/test":                 s.testAlerts,
+		"POST /alerts/test":                 withParam("name", peers.Handle(s.Peers, "test-alerts", s.Alerts.Test)),
 		"POST /backups/{namespace}/{claim}": s.requestBackup,
 		"GET /backups/{namespace}/{claim}/{request}": s.backupProgress,
 		"GET /servers":           s.listServers,
@@ -123,8 +110,8 @@ func (s *Server) handler() http.Handler {
 	} {
 		mux.Handle(pattern, handle)
 	}
-	mux.HandleFunc("GET /snapshot", s.sendBackup)
-	mux.HandleFunc("GET /profile", sendProfile)
+	mux.Handle("GET /snapshot", download(s.sendBackup))
+	mux.Handle("GET /profile", download(sendProfile))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !mayAdminister(r.Context()) {
 			const text = "only root and the user that the server runs as may use the admin socket"
@@ -149,10 +136,20 @@ func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(response) // the client may have disconnected
 }
 
+// download writes the response to a request itself. It returns an error only before it has begun.
+type download func(http.ResponseWriter, *http.Request) error
+
+// ServeHTTP implements http.Handler.
+func (d download) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := d(w, r); err != nil {
+		fail(w, err)
+	}
+}
+
 func fail(w http.ResponseWriter, err error) { http.Error(w, err.Error(), http.StatusBadRequest) }
 
 // withBody returns the endpoint for requests that have a body in JSON.
-func withBody[T any](handle func(context.Context, T) (any, error)) endpoint {
+func withBody[T, A any](handle func(context.Context, T) (A, error)) endpoint {
 	return func(r *http.Request) (any, error) {
 		var body T
 		if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
@@ -162,21 +159,14 @@ func withBody[T any](handle func(context.Context, T) (any, error)) endpoint {
 	}
 }
 
+// withParam returns the endpoint for requests that have one parameter, in the path or the query.
+func withParam[A any](name string, handle func(context.Context, string) (A, error)) endpoint {
+	return func(r *http.Request) (any, error) {
+		return handle(r.Context(), cmp.Or(r.PathValue(name), r.URL.Query().Get(name)))
+	}
+}
+
 func (s *Server) listTokens(*http.Request) (any, error) { return s.Gate.Tokens(), nil }
-
-func (s *Server) createToken(ctx context.Context, request join.TokenRequest) (any, error) {
-	return peers.RunOnLeader(ctx, s.Peers, requestTokens, request, s.newToken)
-}
-
-// newToken creates a join token. It must run on the leader.
-func (s *Server) newToken(ctx context.Context, request join.TokenRequest) (string, error) {
-	token, err := s.Gate.CreateToken(ctx, request)
-	return token.String(), err
-}
-
-func (s *Server) revokeToken(r *http.Request) (any, error) {
-	return peers.RunOnLeader(r.Context(), s.Peers, requestRevoke, r.PathValue("id"), s.Gate.RevokeToken)
-}
 
 func (s *Server) listServers(r *http.Request) (any, error) {
 	return s.Members.ListUnlessRemoved(r.Context())
@@ -194,7 +184,7 @@ func (s *Server) requestTransfer(r *http.Request) (any, error) {
 	if leader, _ := s.Raft.Leader(); name != "" && name == leader {
 		return false, nil
 	}
-	return true, s.RunNamedOnLeader(r.Context(), requestTransfer, name, s.transferLeadership)
+	return true, s.transferOnLeader(r.Context(), name)
 }
 
 // transferLeadership makes the named server the leader. It must run on the current leader.
@@ -227,30 +217,26 @@ func (s *Server) finishRotation(ctx context.Context, request finishRotationReque
 
 // sendBackup sends a backup of everything that was acknowledged before the request. After an error in mid-stream, it
 // can only abort the response. The client notices, because the trailing digest is missing.
-func (s *Server) sendBackup(w http.ResponseWriter, r *http.Request) {
+func (s *Server) sendBackup(w http.ResponseWriter, r *http.Request) error {
 	errTimeout := errors.New("the store has not caught up, or there is no quorum")
 	readCtx, cancel := context.WithTimeoutCause(r.Context(), timeout, errTimeout)
 	defer cancel()
 	if err := s.ReadIndex(readCtx); err != nil {
-		fail(w, fmt.Errorf("cannot confirm that this server's state is up to date: %w", err))
-		return
+		return fmt.Errorf("cannot confirm that this server's state is up to date: %w", err)
 	}
 	view := s.Store.View()
 	header, err := backup.Describe(view, s.Version, time.Now())
 	if err != nil {
-		fail(w, err)
-		return
+		return err
 	}
 	cert, key, err := s.Trust.CA.Export()
 	if err != nil {
-		fail(w, err)
-		return
+		return err
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	file, err := s.Key.NewWriter(w, r.URL.Query()[verifierParam]...)
 	if err != nil {
-		fail(w, err)
-		return
+		return err
 	}
 	err = backup.Write(file, header, backup.CA{Cert: cert, Key: key}, view)
 	if err = errors.Join(err, file.Close()); err != nil {
@@ -258,4 +244,5 @@ func (s *Server) sendBackup(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	s.Log.Info("backup read through the admin socket", "cluster", header.Cluster, "version", header.Version)
+	return nil
 }

@@ -6,14 +6,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/server/users"
-)
-
-// Requests to the leader.
-const (
-	requestCreateUser = "create-user"
-	requestRevokeUser = "revoke-user"
 )
 
 // NewUser is a user's new token, and a kubeconfig that contains it.
@@ -50,7 +43,7 @@ func (s *Server) createUser(ctx context.Context, request userRequest) (_ any, er
 		return nil, fmt.Errorf("cannot confirm that this server's member list is up to date: %w", err)
 	}
 	var user NewUser
-	user.CreatedToken, err = peers.RunOnLeader(ctx, s.Peers, requestCreateUser, request.TokenRequest, s.Users.Create)
+	user.CreatedToken, err = s.createUserOnLeader(ctx, request.TokenRequest)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +52,3 @@ func (s *Server) createUser(ctx context.Context, request userRequest) (_ any, er
 }
 
 func (s *Server) listUsers(r *http.Request) (any, error) { return s.Users.List(r.Context()) }
-
-func (s *Server) revokeUser(r *http.Request) (any, error) {
-	return peers.RunOnLeader(r.Context(), s.Peers, requestRevokeUser, r.URL.Query().Get("name"), s.Users.Revoke)
-}

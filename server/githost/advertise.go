@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/format/pktline"
@@ -31,69 +30,42 @@ func (h *Host) advertiseRefs(w http.ResponseWriter, r *http.Request, service str
 		return err
 	}
 	w.Header().Set("Content-Type", "application/x-"+service+"-advertisement")
-	out := pktline.NewEncoder(w)
-	if err := out.Encodef("# service=%s\n", service); err != nil {
-		return err
-	}
-	if err := out.Flush(); err != nil {
-		return err
-	}
-	refs, capabilities := sortedRefs(repo), receiveCapabilities
+	var refs []string
+	capabilities := receiveCapabilities
 	if service == uploadPack {
-		refs, capabilities = append(headRef(repo), withPeeledTags(repo, refs)...), uploadCapabilities
+		capabilities = uploadCapabilities
 		if repo.Head != "" {
 			capabilities += " symref=HEAD:" + repo.Head.String()
 		}
+		if hash, ok := repo.References[repo.Head]; ok {
+			refs = append(refs, fmt.Sprintf("%s HEAD", hash))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(repo.References)) {
+		hash := repo.References[name]
+		refs = append(refs, fmt.Sprintf("%s %s", hash, name))
+		if service == uploadPack && name.IsTag() {
+			if target := peel(repo, hash); target != hash { // Git fetches a tag automatically once it has the target
+				refs = append(refs, fmt.Sprintf("%s %s^{}", target, name))
+			}
+		}
 	}
 	if len(refs) == 0 {
-		refs = []reference{{name: "capabilities^{}"}}
+		refs = []string{plumbing.ZeroHash.String() + " capabilities^{}"}
 	}
-	for i, ref := range refs {
-		line := fmt.Sprintf("%s %s", ref.hash, ref.name)
-		if i == 0 {
-			line += "\x00" + capabilities
-		}
-		if err := out.EncodeString(line + "\n"); err != nil {
-			return err
-		}
-	}
-	return out.Flush()
-}
+	refs[0] += "\x00" + capabilities
 
-type reference struct {
-	name string
-	hash plumbing.Hash
-}
-
-func sortedRefs(repo *origin.Repository) (refs []reference) {
-	for _, name := range slices.Sorted(maps.Keys(repo.References)) {
-		refs = append(refs, reference{name.String(), repo.References[name]})
-	}
-	return refs
-}
-
-// headRef returns HEAD, if its branch exists.
-func headRef(repo *origin.Repository) []reference {
-	if hash, ok := repo.References[repo.Head]; ok {
-		return []reference{{plumbing.HEAD.String(), hash}}
-	}
-	return nil
-}
-
-// withPeeledTags adds the peeled target of each annotated tag. Git fetches a tag automatically once it has the target.
-func withPeeledTags(repo *origin.Repository, refs []reference) (all []reference) {
+	lines := []string{"# service=" + service + "\n", pktline.FlushString}
 	for _, ref := range refs {
-		all = append(all, ref)
-		if !strings.HasPrefix(ref.name, "refs/tags/") {
-			continue
-		}
-		target := ref.hash
-		for tag, err := gitobject.GetTag(repo, target); err == nil; tag, err = gitobject.GetTag(repo, target) {
-			target = tag.Target
-		}
-		if target != ref.hash {
-			all = append(all, reference{ref.name + "^{}", target})
-		}
+		lines = append(lines, ref+"\n")
 	}
-	return all
+	return pktline.NewEncoder(w).EncodeString(append(lines, pktline.FlushString)...)
+}
+
+// peel returns the object that an annotated tag finally points to. It returns any other object unchanged.
+func peel(repo *origin.Repository, hash plumbing.Hash) plumbing.Hash {
+	if tag, err := gitobject.GetTag(repo, hash); err == nil {
+		return peel(repo, tag.Target)
+	}
+	return hash
 }

@@ -199,8 +199,9 @@ func (t *pendingPush) write(ctx context.Context) error {
 	if len(updates) == 0 {
 		return nil
 	}
+	movesBranch := func(u origin.RefUpdate) bool { return u.Name == t.branch }
 	restored := origin.RestoredName(t.branch) // obsolete once the branch exists again
-	if hash, ok := t.repo.References[restored]; ok && slices.ContainsFunc(updates, updatesRef(t.branch)) {
+	if hash, ok := t.repo.References[restored]; ok && slices.ContainsFunc(updates, movesBranch) {
 		updates = append(updates, origin.RefUpdate{Name: restored, Old: hash})
 	}
 	store := t.Origin.Store
@@ -224,10 +225,6 @@ func (t *pendingPush) write(ctx context.Context) error {
 		t.out.printf("Warning: %s.", update.Usage.Warning())
 	}
 	return err
-}
-
-func updatesRef(name plumbing.ReferenceName) func(origin.RefUpdate) bool {
-	return func(u origin.RefUpdate) bool { return u.Name == name }
 }
 
 // pushErrorMessage returns a one-line message that tells the user why the push failed.

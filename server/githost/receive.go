@@ -1,7 +1,7 @@
 package githost
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,9 +95,7 @@ func (h *Host) readAndApply(ctx context.Context, p *push, in io.Reader, out *ter
 // rejectAll rejects every update that has not been rejected yet.
 func (p *push) rejectAll(reason string) {
 	for i := range p.updates {
-		if p.updates[i].rejection == "" {
-			p.updates[i].rejection = reason
-		}
+		p.updates[i].rejection = cmp.Or(p.updates[i].rejection, reason)
 	}
 }
 
@@ -155,12 +153,12 @@ func readPush(in io.Reader) (*push, error) {
 
 // readPack reads the rest of the request: a pack, or nothing if references are only deleted.
 func readPack(in io.Reader) ([]byte, error) {
-	var pack bytes.Buffer
-	if _, err := io.Copy(&pack, io.LimitReader(in, origin.MaxBytes+1)); err != nil {
+	pack, err := io.ReadAll(io.LimitReader(in, origin.MaxBytes+1))
+	if err != nil {
 		return nil, fmt.Errorf("the push is incomplete: %w", err)
 	}
-	if pack.Len() <= origin.MaxBytes {
-		return pack.Bytes(), nil
+	if len(pack) > origin.MaxBytes {
+		return nil, origin.ErrFull
 	}
-	return nil, origin.ErrFull
+	return pack, nil
 }

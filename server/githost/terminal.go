@@ -3,6 +3,7 @@ package githost
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -37,33 +38,25 @@ func newTerminal(w io.Writer, flush func() error, capabilities []string) *termin
 
 // report sends the result for each reference.
 func (t *terminal) report(updates []refUpdate) error {
-	var w io.Writer = t.out
-	if t.mux != nil {
-		w = t.mux
-	}
 	if !t.wantsReport {
 		return nil
 	}
-	return errors.Join(reportTo(w, updates), t.flushAll())
-}
-
-func reportTo(w io.Writer, updates []refUpdate) error {
 	status := packp.NewReportStatus()
 	status.UnpackStatus = "ok"
 	for _, u := range updates {
-		result := "ok"
-		if u.rejection != "" {
-			result = u.rejection
-		}
 		status.CommandStatuses = append(status.CommandStatuses,
-			&packp.CommandStatus{ReferenceName: u.Name, Status: result})
+			&packp.CommandStatus{ReferenceName: u.Name, Status: cmp.Or(u.rejection, "ok")})
 	}
 	var text bytes.Buffer // buffered, because each write gets its own side-band header
 	if err := status.Encode(&text); err != nil {
 		return err
 	}
+	var w io.Writer = t.out
+	if t.mux != nil {
+		w = t.mux
+	}
 	_, err := w.Write(text.Bytes())
-	return err
+	return errors.Join(err, t.flushAll())
 }
 
 // printf shows a line immediately. Write errors surface later, when the report is sent.

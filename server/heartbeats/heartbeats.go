@@ -111,15 +111,6 @@ func (h *Heartbeats) drain() map[string]time.Time {
 	return batch
 }
 
-// requeue puts heartbeats that could not be sent back in the queue, unless they are too old to matter.
-func (h *Heartbeats) requeue(unsent map[string]time.Time) {
-	for node, at := range unsent {
-		if time.Since(at) < maxHeartbeatAge {
-			h.enqueue(node, at)
-		}
-	}
-}
-
 // Run sends heartbeats to the leader until ctx is done.
 func (h *Heartbeats) Run(ctx context.Context) error {
 	for {
@@ -135,13 +126,18 @@ func (h *Heartbeats) Run(ctx context.Context) error {
 	}
 }
 
-// forwardToLeader sends heartbeats to the leader. It requeues the heartbeats that it could not send.
+// forwardToLeader sends heartbeats to the leader. It requeues those that it could not send, unless they are too
+// old to matter.
 func (h *Heartbeats) forwardToLeader(ctx context.Context, unsent map[string]time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
 	if err := h.sendAll(ctx, unsent); err != nil {
 		h.Log.Debug("cannot forward heartbeats to the leader; retrying", "nodes", len(unsent), "err", err)
-		h.requeue(unsent)
+		for node, at := range unsent {
+			if time.Since(at) < maxHeartbeatAge {
+				h.enqueue(node, at)
+			}
+		}
 	}
 }
 

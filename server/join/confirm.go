@@ -21,16 +21,10 @@ func (g *Gate) confirmCA(ctx context.Context, name, hash string) error {
 			"the node's CA differs from the cluster's: renew the certificate"))
 	}
 	_, err := g.Store.Update(ctx, func(tx *state.Txn) error {
-		node, ok := state.Get[*corev1.Node](tx, state.Key{Name: name})
-		if !ok {
+		confirm := func(node *corev1.Node) { metav1.SetMetaDataAnnotation(&node.ObjectMeta, object.CAAnnotation, hash) }
+		if !state.Edit(tx, state.Key{Name: name}, confirm) {
 			return apierrors.NewNotFound(nodeproto.NodesResource, name)
 		}
-		if node.Annotations[object.CAAnnotation] == hash {
-			return nil
-		}
-		updated := node.DeepCopy()
-		metav1.SetMetaDataAnnotation(&updated.ObjectMeta, object.CAAnnotation, hash)
-		tx.Update(updated)
 		return nil
 	})
 	return err

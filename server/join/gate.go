@@ -155,11 +155,9 @@ func (g *Gate) admitNode(tx *state.Txn, token jointoken.Token, node, machine str
 		metav1.SetMetaDataAnnotation(&used.ObjectMeta, object.MachineAnnotation, machine)
 		tx.Update(used)
 	}
-	if existing, ok := state.Get[*corev1.Node](tx, state.Key{Name: node}); ok {
-		updated := existing.DeepCopy()
-		metav1.SetMetaDataAnnotation(&updated.ObjectMeta, object.MachineAnnotation, machine)
-		tx.Update(updated)
-	}
+	state.Edit(tx, state.Key{Name: node}, func(existing *corev1.Node) {
+		metav1.SetMetaDataAnnotation(&existing.ObjectMeta, object.MachineAnnotation, machine)
+	})
 	return nil
 }
 

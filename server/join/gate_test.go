@@ -58,7 +58,11 @@ func (g *gate) token(t *testing.T, wanted join.TokenRequest) jointoken.Token {
 	if wanted.TTL == 0 {
 		wanted.TTL = time.Hour
 	}
-	token, err := g.CreateToken(t.Context(), wanted)
+	text, err := g.CreateToken(t.Context(), wanted)
+	if err != nil {
+		t.Fatal(err)
+	}
+	token, err := jointoken.Parse(text)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -344,7 +348,7 @@ func TestCreateTokenRejectsInvalidRequests(t *testing.T) {
 		TTL:  10_000 * time.Hour,
 	}} {
 		if token, err := g.CreateToken(t.Context(), wanted); err == nil {
-			t.Errorf("%+v gave token %s", wanted, token.ID)
+			t.Errorf("%+v gave token %s", wanted, token)
 		}
 	}
 }

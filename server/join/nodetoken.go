@@ -17,17 +17,13 @@ const nodeAnnotation = "mainstay.dev/node"
 
 // CreateNodeToken creates a token that admits one agent, under the name of a Machine, until that Machine is deleted.
 func (g *Gate) CreateNodeToken(ctx context.Context, node string, ttl time.Duration) (string, error) {
-	token, err := g.CreateToken(ctx, TokenRequest{
+	return g.CreateToken(ctx, TokenRequest{
 		Role: object.RoleAgent,
 		TTL:  ttl,
 		Once: true,
 		For:  "node " + node,
 		node: node,
 	})
-	if err != nil {
-		return "", err
-	}
-	return token.String(), nil
 }
 
 // isOrphaned reports whether a token is for a Machine that is gone, or about to be deleted.

@@ -1,6 +1,7 @@
 package join
 
 import (
+	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -57,11 +58,8 @@ func (l *rateLimiter) allow(from netip.Addr, now time.Time) bool {
 
 // evictIdle makes room by removing idle addresses. If none is idle, it removes all addresses.
 func (l *rateLimiter) evictIdle(now time.Time) {
-	for prefix, limiter := range l.byAddress {
-		if limiter.TokensAt(now) >= attemptsBurst {
-			delete(l.byAddress, prefix)
-		}
-	}
+	isIdle := func(_ netip.Prefix, limiter *rate.Limiter) bool { return limiter.TokensAt(now) >= attemptsBurst }
+	maps.DeleteFunc(l.byAddress, isIdle)
 	if len(l.byAddress) >= maxTrackedAddresses {
 		clear(l.byAddress)
 	}

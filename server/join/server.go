@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/jointoken"
@@ -82,36 +81,26 @@ func (g *Gate) admitServer(tx *state.Txn, token jointoken.Token, joining *nodepr
 	used.Spec.Uses++
 	tx.Update(used)
 	unrevoke(tx, joining.Name)
-	spec := object.ServerSpec{
-		Address: joining.Address,
-		Version: joining.Version,
-		Level:   joining.Level,
-		Pending: true,
-	}
-	existing, ok := state.Get[*object.Server](tx, state.Key{Name: joining.Name})
-	switch {
-	case !ok:
-		tx.Create(&object.Server{ObjectMeta: metav1.ObjectMeta{Name: joining.Name}, Spec: spec})
-	case !existing.Spec.Pending:
+	key := state.Key{Name: joining.Name}
+	if existing, ok := state.Get[*object.Server](tx, key); ok && !existing.Spec.Pending {
 		return withStatus(http.StatusConflict, fmt.Errorf(
 			"server %s already exists: choose another --name; to replace that server, remove it first: "+
 				"mainstay server remove %s", joining.Name, joining.Name))
-	default:
-		readmitted := existing.DeepCopy()
-		readmitted.Spec = spec
-		tx.Update(readmitted)
 	}
+	state.Put(tx, key, func(s *object.Server) {
+		s.Spec = object.ServerSpec{
+			Address: joining.Address,
+			Version: joining.Version,
+			Level:   joining.Level,
+			Pending: true,
+		}
+	})
 	return nil
 }
 
 // unrevoke makes a removed server's name valid again, because its new owner has a valid token.
 func unrevoke(tx *state.Txn, name string) {
-	ca, ok := state.Get[*object.Authority](tx, state.Key{Name: object.AuthorityName})
-	if !ok || !slices.Contains(ca.Spec.Revoked, name) {
-		return
-	}
-	updated := ca.DeepCopy()
-	isName := func(revoked string) bool { return revoked == name }
-	updated.Spec.Revoked = slices.DeleteFunc(updated.Spec.Revoked, isName)
-	tx.Update(updated)
+	state.Edit(tx, state.Key{Name: object.AuthorityName}, func(ca *object.Authority) {
+		ca.Spec.Revoked = slices.DeleteFunc(ca.Spec.Revoked, func(revoked string) bool { return revoked == name })
+	})
 }

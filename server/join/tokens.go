@@ -68,10 +68,10 @@ func (t TokenInfo) ForGit() bool { return isGitRole(t.Role) }
 // StateValid is the state of a token that admits hosts.
 const StateValid = "good"
 
-// CreateToken creates a token. Its secret cannot be retrieved later.
-func (g *Gate) CreateToken(ctx context.Context, req TokenRequest) (jointoken.Token, error) {
+// CreateToken creates a token, and returns its text. Its secret cannot be retrieved later.
+func (g *Gate) CreateToken(ctx context.Context, req TokenRequest) (string, error) {
 	if err := req.Check(); err != nil {
-		return jointoken.Token{}, err
+		return "", err
 	}
 	token := jointoken.New(g.CA.Pin())
 	stored := &object.JoinToken{ObjectMeta: metav1.ObjectMeta{Name: token.ID}}
@@ -89,11 +89,11 @@ func (g *Gate) CreateToken(ctx context.Context, req TokenRequest) (jointoken.Tok
 	}
 	err := g.Store.Mutate(ctx, func(tx *state.Txn) { tx.Create(stored) })
 	if err != nil {
-		return jointoken.Token{}, fmt.Errorf("store the token: %w", err)
+		return "", fmt.Errorf("store the token: %w", err)
 	}
 	g.Log.Info("join token created",
 		"token", token.ID, "role", req.Role, "for", req.For, "once", req.Once, "ttl", req.TTL)
-	return token, nil
+	return token.String(), nil
 }
 
 // Tokens lists all tokens that have not been removed yet, the newest first.
@@ -136,14 +136,7 @@ func tokenState(r state.Reader, t *object.JoinToken, now time.Time) string {
 // is no token with that id.
 func (g *Gate) RevokeToken(ctx context.Context, id string) (found bool, err error) {
 	err = g.Store.Mutate(ctx, func(tx *state.Txn) {
-		var stored *object.JoinToken
-		stored, found = state.Get[*object.JoinToken](tx, state.Key{Name: id})
-		if !found {
-			return
-		}
-		revoked := stored.DeepCopy()
-		revoked.Spec.Revoked = true
-		tx.Update(revoked)
+		found = state.Edit(tx, state.Key{Name: id}, func(t *object.JoinToken) { t.Spec.Revoked = true })
 	})
 	if err != nil {
 		return found, fmt.Errorf("revoke token %s: %w", id, err)

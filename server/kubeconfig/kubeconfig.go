@@ -104,8 +104,9 @@ func (f *File) ForUser(address, name, namespace, token string) ([]byte, error) {
 func (f *File) encode(address string, user clientcmdapi.Context, credentials *clientcmdapi.AuthInfo) ([]byte, error) {
 	config := clientcmdapi.NewConfig()
 	config.AuthInfos[user.AuthInfo] = credentials
+	trusted := f.CA.TrustPEM()
 	add := func(name, address string) {
-		config.Clusters[name] = f.cluster(address)
+		config.Clusters[name] = &clientcmdapi.Cluster{Server: "https://" + address, CertificateAuthorityData: trusted}
 		config.Contexts[name] = &clientcmdapi.Context{Cluster: name, AuthInfo: user.AuthInfo, Namespace: user.Namespace}
 	}
 	config.CurrentContext = "mainstay"
@@ -120,9 +121,4 @@ func (f *File) encode(address string, user clientcmdapi.Context, credentials *cl
 		return nil, fmt.Errorf("encode kubeconfig: %w", err)
 	}
 	return content, nil
-}
-
-// cluster returns the entry for the server at address.
-func (f *File) cluster(address string) *clientcmdapi.Cluster {
-	return &clientcmdapi.Cluster{Server: "https://" + address, CertificateAuthorityData: f.CA.TrustPEM()}
 }

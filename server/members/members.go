@@ -10,7 +10,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -25,17 +24,16 @@ import (
 // server to catch up that far.
 const maxPromotionLag = 4096
 
-// Requests to the leader.
-const (
-	requestAddMember = "enlist"
-	requestRemove    = "remove"
-)
+// requestAddMember names the request with which a server announces itself to the leader.
+const requestAddMember = "enlist"
 
 // Members keeps the list of the cluster's servers.
 type Members struct {
 	*peers.Peers
 	Config
 
+	// Remove removes a server from the cluster permanently, whichever server is the leader.
+	Remove func(ctx context.Context, name string) error
 	// RepositoryProblem says why a new cluster cannot start from its repository. It is nil if there is no such problem.
 	RepositoryProblem atomic.Pointer[object.ClusterStatus]
 
@@ -56,7 +54,7 @@ func New(p *peers.Peers, cfg Config) *Members {
 	m := &Members{Peers: p, Config: cfg}
 	m.endpoint.Store(&cfg.Endpoint)
 	peers.HandleFrom(p, requestAddMember, m.handleAnnouncement)
-	p.HandleName(requestRemove, m.remove)
+	m.Remove = p.HandleName("remove", m.remove)
 	return m
 }
 
@@ -92,20 +90,11 @@ func (m *Members) addMember(ctx context.Context, a announcement) (membershipResp
 		return membershipResponse{Index: needIndex}, err
 	}
 	version, err := m.Store.Update(ctx, func(tx *state.Txn) error {
-		stored, ok := state.Get[*object.Server](tx, state.Key{Name: a.Name})
-		if !ok {
+		spec := a.spec(tx)
+		spec.NonVoter = !voter
+		if !state.Edit(tx, state.Key{Name: a.Name}, func(s *object.Server) { s.Spec = spec }) {
 			return peers.ErrNotAdmitted
 		}
-		updated := stored.DeepCopy()
-		updated.Spec = object.ServerSpec{
-			Address:  a.Address,
-			Endpoint: a.Endpoint,
-			Version:  a.Version,
-			Level:    a.Level,
-			NonVoter: !voter,
-			UIURL:    recordableUIURL(tx, a.UIURL),
-		}
-		tx.Update(updated)
 		return nil
 	})
 	return membershipResponse{Member: true, Voter: voter, Version: version}, err
@@ -145,36 +134,13 @@ func (m *Members) advanceRole(ctx context.Context, a announcement) (voter bool, 
 
 // Announce records this server's address and version. Only the leader can call it.
 func (m *Members) Announce(ctx context.Context) error {
-	self := &object.Server{
-		ObjectMeta: metav1.ObjectMeta{Name: m.ID},
-		Spec: object.ServerSpec{
-			Address:  m.Advertise,
-			Endpoint: *m.endpoint.Load(),
-			Version:  m.Version,
-			Level:    m.Level,
-			UIURL:    recordableUIURL(m.Store.View(), m.UIURL),
-		},
-	}
 	err := m.Store.Mutate(ctx, func(tx *state.Txn) {
-		before, ok := state.Get[*object.Server](tx, state.KeyOf(self))
-		switch {
-		case !ok:
-			tx.Create(self)
-		case !equality.Semantic.DeepEqual(before.Spec, self.Spec):
-			after := before.DeepCopy()
-			after.Spec = self.Spec
-			tx.Update(after)
-		}
+		state.Put(tx, state.Key{Name: m.ID}, func(s *object.Server) { s.Spec = m.announcement().spec(tx) })
 	})
 	if err != nil {
 		return fmt.Errorf("record this server's address: %w", err)
 	}
 	return nil
-}
-
-// Remove removes a server from the cluster permanently, whichever server is the leader.
-func (m *Members) Remove(ctx context.Context, name string) error {
-	return m.RunNamedOnLeader(ctx, requestRemove, name, m.remove)
 }
 
 // remove is Remove on the leader.

@@ -48,6 +48,17 @@ func (m *Members) announcement() announcement {
 	}
 }
 
+// spec returns the record of a voter that has made the announcement.
+func (a announcement) spec(r state.Reader) object.ServerSpec {
+	return object.ServerSpec{
+		Address:  a.Address,
+		Endpoint: a.Endpoint,
+		Version:  a.Version,
+		Level:    a.Level,
+		UIURL:    recordableUIURL(r, a.UIURL),
+	}
+}
+
 // isRecorded reports whether this server's record in the store is up to date. A voter remains a voter until it is
 // removed, even if it is restarted as a non-voter.
 func (m *Members) isRecorded(r state.Reader) bool {
@@ -55,14 +66,9 @@ func (m *Members) isRecorded(r state.Reader) bool {
 	if !ok {
 		return false
 	}
-	a, spec := m.announcement(), stored.Spec
-	return !spec.Pending &&
-		spec.Address == a.Address &&
-		spec.Endpoint == a.Endpoint &&
-		spec.Version == a.Version &&
-		spec.Level == a.Level &&
-		spec.UIURL == recordableUIURL(r, a.UIURL) &&
-		(a.NonVoter || !spec.NonVoter)
+	want := m.announcement().spec(r)
+	want.NonVoter = m.NonVoter && stored.Spec.NonVoter
+	return stored.Spec == want
 }
 
 // MaintainMembership keeps this server a Raft member, and its record in the store up to date, until ctx is done. It

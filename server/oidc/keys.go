@@ -13,6 +13,8 @@ import (
 
 	gooidc "github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 )
 
 const (
@@ -128,10 +130,7 @@ func (c *keyCache) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		select {
-		case <-time.After(minFetchInterval):
-		case <-ctx.Done():
-		}
+		backoff.Sleep(ctx, minFetchInterval)
 	}
 }
 

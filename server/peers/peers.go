@@ -1,5 +1,5 @@
 // Package peers lets the servers of a cluster talk to each other: it finds the other servers and the leader, sends them
-// requests, and serves theirs. Start at RunOnLeader and Handle, the two ends of a request.
+// requests, and serves theirs. Start at Handle.
 package peers
 
 import (

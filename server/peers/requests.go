@@ -42,11 +42,11 @@ type notLeaderError struct{ cause error }
 func (e *notLeaderError) Error() string { return e.cause.Error() }
 func (e *notLeaderError) Unwrap() error { return e.cause }
 
-// RunOnLeader runs do if this server is the leader. Otherwise it sends the named request to the leader, which runs the
-// function registered with Handle. During an election it waits briefly for the new leader.
-func RunOnLeader[Q, A any](
-	ctx context.Context, p *Peers, request string, q Q, do func(context.Context, Q) (A, error),
-) (response A, err error) {
+// Func handles a request of the type Q.
+type Func[Q, A any] = func(context.Context, Q) (A, error)
+
+// runOnLeader runs do if this server is the leader. Otherwise it sends the named request to the leader.
+func runOnLeader[Q, A any](ctx context.Context, p *Peers, request string, q Q, do Func[Q, A]) (response A, err error) {
 	_, _ = p.Leader(ctx) // if there is no leader, CallLeader returns a better error
 	if p.checkIsLeader() == nil {
 		return do(ctx, q)
@@ -58,28 +58,22 @@ func RunOnLeader[Q, A any](
 	return response, err
 }
 
-// RunNamedOnLeader is like RunOnLeader for a function that takes a name and has no response.
-func (p *Peers) RunNamedOnLeader(
-	ctx context.Context, request, name string, do func(ctx context.Context, name string) error,
-) error {
-	_, err := RunOnLeader(ctx, p, request, name, returningTrue(do))
-	return err
-}
-
-// HandleName is like Handle for a function that takes a name and has no response.
-func (p *Peers) HandleName(request string, do func(ctx context.Context, name string) error) {
-	Handle(p, request, returningTrue(do))
-}
-
-// returningTrue wraps do so that the response is true. Older servers expect that response.
-func returningTrue(do func(context.Context, string) error) func(context.Context, string) (bool, error) {
-	return func(ctx context.Context, name string) (bool, error) { return true, do(ctx, name) }
+// HandleName is like Handle for a function that takes a name and has no response. Older servers expect true.
+func (p *Peers) HandleName(request string, do func(context.Context, string) error) func(context.Context, string) error {
+	onLeader := Handle(p, request, func(ctx context.Context, name string) (bool, error) { return true, do(ctx, name) })
+	return func(ctx context.Context, name string) error {
+		_, err := onLeader(ctx, name)
+		return err
+	}
 }
 
 // Handle registers do for the named request from other servers. do runs only while this server is the leader. Call
 // Handle before the API is served.
-func Handle[Q, A any](p *Peers, request string, do func(context.Context, Q) (A, error)) {
+//
+// The result runs do on the leader, whichever server that is. During an election it waits briefly for the new leader.
+func Handle[Q, A any](p *Peers, request string, do Func[Q, A]) Func[Q, A] {
 	HandleFrom(p, request, func(ctx context.Context, _ string, q Q) (A, error) { return do(ctx, q) })
+	return func(ctx context.Context, q Q) (A, error) { return runOnLeader(ctx, p, request, q, do) }
 }
 
 // HandleFrom is like Handle for a function that needs to know which server sent the request.

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
@@ -126,18 +125,15 @@ func removeOtherServers(tx *state.Txn, s Survey, now time.Time) error {
 	message := fmt.Sprintf("user %d forced a new cluster from server %s at log index %d, and removed %s: "+
 		"writes that only those servers had acknowledged are lost",
 		os.Getuid(), s.Server, s.Index, strings.Join(s.OtherServers(), ", "))
-	changed := cluster.DeepCopy()
 	// Without removing it first, the condition would keep the time of an earlier recovery.
-	apimeta.RemoveStatusCondition(&changed.Status.Conditions, object.MajorityLost)
-	apimeta.SetStatusCondition(&changed.Status.Conditions, metav1.Condition{
+	tables.RemoveClusterCondition(tx, object.MajorityLost)
+	tables.SetClusterCondition(tx, metav1.Condition{
 		Type:               object.MajorityLost,
 		Status:             metav1.ConditionTrue,
 		Reason:             "RecoveredByHand",
 		Message:            message,
 		LastTransitionTime: metav1.NewTime(now.Truncate(time.Second)),
 	})
-	tx.Require(cluster)
-	tx.SetStatus(changed)
 	event.For(tx, cluster, "server", now).Warning(object.MajorityLost, message)
 	return nil
 }

@@ -61,10 +61,7 @@ func Restore(ctx context.Context, file, dataDir string, key *agekey.Key) (*backu
 // checkEmpty rejects a data directory that is neither empty nor reset: a restore deletes nothing.
 func checkEmpty(dir string) error {
 	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("inspect the data directory: %w", err)
 	}
 	var found []string

@@ -3,8 +3,7 @@ package recovery
 import (
 	"context"
 	"errors"
-
-	"golang.org/x/sync/errgroup"
+	"sync"
 
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
@@ -29,21 +28,14 @@ func leadOnce(ctx context.Context, raft *raftlog.Log, do func(term context.Conte
 
 // writeOnce writes one transaction.
 func writeOnce(ctx context.Context, raft *raftlog.Log, store *state.Store, write func(*state.Txn) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	ctx, done := context.WithCancel(ctx)
-	g.Go(func() error {
-		if err := store.Commit(ctx, raft); ctx.Err() == nil {
-			return err
-		}
-		return nil
-	})
-	g.Go(func() error {
-		defer done()
-		if err := store.WaitForLeadership(ctx); err != nil {
-			return err
-		}
-		_, err := store.Update(ctx, write)
+	var committer sync.WaitGroup
+	defer committer.Wait()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	committer.Go(func() { stop(store.Commit(ctx, raft)) })
+	if err := store.WaitForLeadership(ctx); err != nil {
 		return err
-	})
-	return g.Wait()
+	}
+	_, err := store.Update(ctx, write)
+	return err
 }

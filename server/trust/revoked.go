@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -20,13 +21,11 @@ import (
 
 // Revoke makes a server's certificates invalid.
 func Revoke(tx *state.Txn, name string) {
-	stored, ok := storedCA(tx)
-	if !ok || slices.Contains(stored.Spec.Revoked, name) {
-		return
-	}
-	updated := stored.DeepCopy()
-	updated.Spec.Revoked = append(updated.Spec.Revoked, name)
-	tx.Update(updated)
+	state.Edit(tx, state.Key{Name: object.AuthorityName}, func(ca *object.Authority) {
+		if !slices.Contains(ca.Spec.Revoked, name) {
+			ca.Spec.Revoked = append(ca.Spec.Revoked, name)
+		}
+	})
 }
 
 // CheckNotRevoked returns peers.ErrNotAdmitted for the name of a server whose certificates were revoked.

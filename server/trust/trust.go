@@ -25,12 +25,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
 )
 
-// Requests to the leader.
-const (
-	requestRotate = "rotate"
-	requestFinish = "finish"
-)
-
 // Trust manages this server's copy of the cluster's CA.
 type Trust struct {
 	*peers.Peers
@@ -39,6 +33,8 @@ type Trust struct {
 	// OwnNode is the name of the node that runs in this process, or nil if there is none. That node's certificate
 	// renews itself.
 	OwnNode atomic.Pointer[string]
+
+	rotateOnLeader, finishOnLeader func(context.Context, string) error
 }
 
 // Parts holds the components that Trust acts on.
@@ -52,8 +48,8 @@ type Parts struct {
 // New returns this server's Trust, and registers the handlers for other servers' rotation requests.
 func New(p *peers.Peers, parts Parts) *Trust {
 	t := &Trust{Peers: p, Parts: parts}
-	p.HandleName(requestRotate, t.rotate)
-	p.HandleName(requestFinish, t.finish)
+	t.rotateOnLeader = p.HandleName("rotate", t.rotate)
+	t.finishOnLeader = p.HandleName("finish", t.finish)
 	return t
 }
 
@@ -121,9 +117,7 @@ func (t *Trust) adopt(stored *object.Authority) error {
 }
 
 // Rotate creates a new CA that signs from now on. The previous one stays trusted until Finish.
-func (t *Trust) Rotate(ctx context.Context) error {
-	return t.RunNamedOnLeader(ctx, requestRotate, "", t.rotate)
-}
+func (t *Trust) Rotate(ctx context.Context) error { return t.rotateOnLeader(ctx, "") }
 
 // rotate is Rotate on the leader.
 func (t *Trust) rotate(ctx context.Context, _ string) error {
@@ -140,7 +134,7 @@ func (t *Trust) rotate(ctx context.Context, _ string) error {
 
 // Finish stops trusting the previous CA. It fails if a host not listed in exclude still depends on that CA.
 func (t *Trust) Finish(ctx context.Context, exclude []string) error {
-	return t.RunNamedOnLeader(ctx, requestFinish, strings.Join(exclude, ","), t.finish)
+	return t.finishOnLeader(ctx, strings.Join(exclude, ","))
 }
 
 // finish is Finish on the leader. exclude is a comma-separated list.
