@@ -21,8 +21,9 @@ const requestTimeout = 15 * time.Second
 
 // client sends requests to any server, over connections that it shares with no other client.
 type client struct {
-	name string
-	http *http.Client
+	name    string
+	cluster *cluster
+	http    *http.Client
 }
 
 // newClient creates a client with the credentials from the first server's kubeconfig.
@@ -32,7 +33,7 @@ func (c *cluster) newClient(name string) *client {
 		ForceAttemptHTTP2: true,
 		IdleConnTimeout:   time.Minute,
 	}
-	return &client{name: name, http: &http.Client{Transport: transport}}
+	return &client{name: name, cluster: c, http: &http.Client{Transport: transport}}
 }
 
 // readCredentials returns the credentials from the kubeconfig that a server wrote.

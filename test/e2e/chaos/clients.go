@@ -18,19 +18,15 @@ import (
 type clients struct {
 	readers  []*reader
 	watchers []*watcher
-	prober   *prober
-	writer   *writer
-	tokens   func(context.Context)
-	slowdown float64 // slowdown caused by other work on the machine; set when the clients stop
 	wg       sync.WaitGroup
 }
 
 // clientStream is the base of the clients' random number streams, which are separate from those of faults and pushes.
 const clientStream = 1 << 33
 
-// newClients creates two readers for each server, two watchers for each kind, a prober, a writer and a client that
-// creates tokens.
-func (c *cluster) newClients(seed uint64) *clients {
+// startClients starts two readers for each server, two watchers for each kind, and the clients that probe, write and
+// create tokens. They stop when ctx is done.
+func (c *cluster) startClients(ctx context.Context, seed uint64) *clients {
 	stream := uint64(clientStream)
 	rng := func() *rand.Rand {
 		stream++
@@ -39,67 +35,39 @@ func (c *cluster) newClients(seed uint64) *clients {
 	var all clients
 	for _, s := range c.servers {
 		for i := range 2 {
-			name := fmt.Sprintf("reader %d of %s", i+1, s.name)
-			all.readers = append(all.readers, &reader{
-				client: c.newClient(name),
-				server: s,
-				rng:    rng(),
-				record: c.record,
-				now:    c.now,
-			})
+			r := &reader{client: c.newClient(fmt.Sprintf("reader %d of %s", i+1, s.name)), server: s, rng: rng()}
+			all.readers = append(all.readers, r)
+			all.wg.Go(func() { r.run(ctx) })
 		}
 	}
 	for _, kind := range slices.Sorted(maps.Keys(watchedPaths)) {
 		for i := range 2 {
-			name := fmt.Sprintf("watcher %d of %s", i+1, kind)
-			all.watchers = append(all.watchers, &watcher{
-				client:  c.newClient(name),
-				kind:    kind,
-				servers: c.servers,
-				rng:     rng(),
-				now:     c.now,
-			})
+			w := &watcher{client: c.newClient(fmt.Sprintf("watcher %d of %s", i+1, kind)), kind: kind, rng: rng()}
+			all.watchers = append(all.watchers, w)
+			all.wg.Go(func() { w.run(ctx) })
 		}
 	}
-	all.prober = &prober{client: c.newClient("prober"), servers: c.servers, now: c.now}
-	all.writer = &writer{
-		client:  c.newClient("writer"),
-		servers: c.servers,
-		rng:     rng(),
-		now:     c.now,
-	}
-	tokenRNG := rng()
-	all.tokens = func(ctx context.Context) { c.createTokens(ctx, tokenRNG) }
+	writeRNG, tokenRNG := rng(), rng()
+	all.wg.Go(func() { c.probe(ctx) })
+	all.wg.Go(func() { c.tryWrites(ctx, writeRNG) })
+	all.wg.Go(func() { c.createTokens(ctx, tokenRNG) })
+	all.wg.Go(func() { c.history.Slowness = measureSlowdown(ctx) })
 	return &all
 }
 
-func (c *cluster) record(r history.Read) {
+// record adds an entry to one of the history's lists.
+func record[T any](c *cluster, list *[]T, entry T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.history.Reads = append(c.history.Reads, r)
+	*list = append(*list, entry)
 }
 
-// start starts all clients. They stop when ctx is done.
-func (cs *clients) start(ctx context.Context) {
-	cs.wg.Go(func() { cs.writer.run(ctx) })
-	for _, r := range cs.readers {
-		cs.wg.Go(func() { r.run(ctx) })
-	}
-	for _, w := range cs.watchers {
-		cs.wg.Go(func() { w.run(ctx) })
-	}
-	cs.wg.Go(func() { cs.prober.run(ctx) })
-	cs.wg.Go(func() { cs.tokens(ctx) })
-	cs.wg.Go(func() { cs.slowdown = measureSlowdown(ctx) })
-}
+func (c *cluster) randomServer(rng *rand.Rand) *server { return c.servers[rng.IntN(len(c.servers))] }
 
-// wait waits until all clients have stopped, and adds what they saw to the history.
+// wait waits until all clients have stopped, and adds what the watchers saw to the history.
 func (cs *clients) wait(c *cluster) {
 	cs.wg.Wait()
 	c.history.Until = c.now()
-	c.history.Slowness = cs.slowdown
-	c.history.Answers = cs.prober.responses
-	c.history.Writes = cs.writer.responses
 	for _, w := range cs.watchers {
 		seen := history.Watch{Client: w.name, Kind: w.kind, Segments: w.segments}
 		c.history.Watches = append(c.history.Watches, seen)
@@ -112,16 +80,13 @@ const maxTokenGap = 3 * time.Second
 // createTokens creates tokens on random servers until ctx is done. Acknowledged tokens must never be lost.
 func (c *cluster) createTokens(ctx context.Context, rng *rand.Rand) {
 	for sleep(ctx, randomDuration(rng, maxTokenGap)) {
-		s := c.servers[rng.IntN(len(c.servers))]
 		requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
-		token, err := s.command(requestCtx, "token", "create", "--role", "agent", "--data-dir", s.dataDir)
+		token, err := c.randomServer(rng).command(requestCtx, "token", "create", "--role", "agent")
 		cancel()
 		if err != nil {
 			continue // not acknowledged, so the token may or may not exist
 		}
-		c.mu.Lock()
-		c.history.Tokens = append(c.history.Tokens, history.Token{ID: strings.Split(token, ".")[2], At: c.now()})
-		c.mu.Unlock()
+		record(c, &c.history.Tokens, history.Token{ID: strings.Split(token, ".")[2], At: c.now()})
 	}
 }
 
@@ -129,8 +94,8 @@ func (c *cluster) createTokens(ctx context.Context, rng *rand.Rand) {
 func (c *cluster) recordFinalState() error {
 	for _, s := range c.servers {
 		// A busy machine can cause an election even without faults, and reads fail meanwhile.
-		record := func() error { return c.recordFinalStateOf(s) }
-		if err := wait(deadline(), "server "+s.name+" reports its final state", record); err != nil {
+		read := func() error { return c.recordFinalStateOf(s) }
+		if err := wait(deadline(), "server "+s.name+" reports its final state", read); err != nil {
 			return err
 		}
 	}
@@ -148,7 +113,7 @@ func (c *cluster) recordFinalStateOf(s *server) error {
 	if err := r.listLocal(context.Background(), &read); err != nil {
 		return err
 	}
-	listed, err := s.command(context.Background(), "token", "list", "--data-dir", s.dataDir)
+	listed, err := s.command(context.Background(), "token", "list")
 	if err != nil {
 		return err
 	}
@@ -191,7 +156,7 @@ func (c *cluster) report(all *clients) {
 	c.t.Logf("recorded in %s: %v", (h.Until - h.From).Round(time.Second), h.RecordCounts())
 	c.t.Logf("longest time without a response: %s", h.LongestOutage().Round(time.Millisecond))
 	c.t.Logf("longest time from a push until the commit was active: %s", h.LongestActivation().Round(time.Millisecond))
-	c.t.Logf("slowdown caused by other work on the machine: %.1fx", all.slowdown)
+	c.t.Logf("slowdown caused by other work on the machine: %.1fx", h.Slowness)
 	c.t.Logf("%d commits pushed, %d watches opened, %d lists", len(h.Pushes), watches, lists)
 	c.t.Logf("%d reads and %d node requests failed", failed, c.nodes.failed.Load())
 }

@@ -53,11 +53,11 @@ type cluster struct {
 }
 
 // newCluster starts a cluster. It returns when all servers are voters and have the first commit.
-func newCluster(t testing.TB, opts Options, dir string) *cluster {
+func newCluster(t testing.TB, opts Options) *cluster {
 	t.Helper()
 	c := &cluster{
 		t:        t,
-		dir:      dir,
+		dir:      newLogDir(t, opts),
 		started:  time.Now(),
 		reserved: map[*server]bool{},
 		counts:   map[Kind]int{},
@@ -83,17 +83,16 @@ func newCluster(t testing.TB, opts Options, dir string) *cluster {
 	c.nodes, err = c.newNodes()
 	c.must(err)
 	for _, s := range c.servers[1:] {
-		create := []string{"token", "create", "--role", "server", "--once", "--data-dir", first.dataDir}
 		var token string
 		c.eventually("a token for "+s.name+" is created", func() (err error) { // fails during an election
-			token, err = first.command(t.Context(), create...)
+			token, err = first.command(t.Context(), "token", "create", "--role", "server", "--once")
 			return err
 		})
 		s.args = append(s.args, "--join", first.address, "--token", token)
 		c.must(s.start())
 	}
+	c.must(c.awaitCommit(deadline(), 0, c.servers...))
 	for _, s := range c.servers {
-		c.eventually("server "+s.name+" shows the first commit", func() error { return c.checkGeneration(s, 0) })
 		c.eventually("server "+s.name+" is a voter", s.checkVoter) // until then, one failure could lose the quorum
 	}
 	return c
@@ -283,6 +282,6 @@ func (s *server) checkUp() error {
 	if _, err := os.Stat(filepath.Join(s.dataDir, "kubeconfig")); err != nil {
 		return fmt.Errorf("server %s is not up: %w", s.name, err)
 	}
-	_, err := s.command(context.Background(), "token", "list", "--data-dir", s.dataDir)
+	_, err := s.command(context.Background(), "token", "list")
 	return err
 }

@@ -50,7 +50,7 @@ func (c *cluster) startFault(f Fault, victim *server) (repair func() error, err 
 		return victim.block(fmt.Sprintf("add rule ip %s in %s drop", nftTable, newConnections))
 	case Transfer:
 		// The command fails if no other server can take over. That is fine: the leader does not change.
-		_, _ = victim.command(context.Background(), "server", "transfer", "--data-dir", victim.dataDir)
+		_, _ = victim.command(context.Background(), "server", "transfer")
 		return func() error { return nil }, nil
 	case ClusterPowerLoss:
 		return c.cutPowerToAll()
@@ -86,8 +86,12 @@ func (s *server) block(rules ...string) (repair func() error, err error) {
 		commands = append(commands, chain)
 	}
 	commands = append(commands, rules...)
-	repair = func() error { return s.run("nft", "delete table ip "+nftTable) }
-	return repair, s.run("nft", strings.Join(commands, "; "))
+	return func() error { return s.nft("delete table ip " + nftTable) }, s.nft(commands...)
+}
+
+func (s *server) nft(commands ...string) error {
+	_, err := output(s.host.Command(context.Background(), "nft", strings.Join(commands, "; ")))
+	return err
 }
 
 // errNotTriggered is returned by a repair function if the server never reached the fault's failpoint.
@@ -180,7 +184,7 @@ func (s *server) corruptAndRestart(rng *rand.Rand) error {
 
 // checkVoter returns an error unless the server lists itself as a voter.
 func (s *server) checkVoter() error {
-	out, err := s.command(context.Background(), "server", "list", "-o", "json", "--data-dir", s.dataDir)
+	out, err := s.command(context.Background(), "server", "list", "-o", "json")
 	if err != nil {
 		return err
 	}

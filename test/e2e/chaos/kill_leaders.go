@@ -60,7 +60,7 @@ func (c *cluster) killLeader(leader *server, rng *rand.Rand, k *leaderKills) err
 	if c.checkGeneration(other, generation) != nil {
 		k.early++
 	}
-	if err := c.awaitCommit(deadline(), other, generation); err != nil {
+	if err := c.awaitCommit(deadline(), generation, other); err != nil {
 		return err
 	}
 	k.took = append(k.took, time.Since(killed))
@@ -68,10 +68,5 @@ func (c *cluster) killLeader(leader *server, rng *rand.Rand, k *leaderKills) err
 	if err := leader.start(); err != nil {
 		return err
 	}
-	for _, s := range c.servers {
-		if err := c.awaitCommit(deadline(), s, generation); err != nil {
-			return err
-		}
-	}
-	return nil
+	return c.awaitCommit(deadline(), generation, c.servers...)
 }

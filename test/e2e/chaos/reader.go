@@ -51,8 +51,6 @@ type reader struct {
 	rng    *rand.Rand
 	newest uint64 // newest version seen
 	failed int    // failed requests, which are normal during faults
-	record func(history.Read)
-	now    func() time.Duration
 }
 
 // run reads until ctx is done.
@@ -66,16 +64,16 @@ func (r *reader) run(ctx context.Context) {
 			Server: r.server.name,
 			Level:  history.Linear,
 			Parts:  map[string]int{},
-			Began:  r.now(),
+			Began:  r.cluster.now(),
 		}
 		err := methods[r.rng.IntN(len(methods))](ctx, &read)
-		read.Ended = r.now()
+		read.Ended = r.cluster.now()
 		if err != nil {
 			r.failed++
 			continue
 		}
 		r.newest = max(r.newest, read.Version)
-		r.record(read)
+		record(r.cluster, &r.cluster.history.Reads, read)
 	}
 }
 
@@ -156,32 +154,25 @@ func (c *cluster) checkGeneration(s *server, generation int) error {
 	return nil
 }
 
-// prober measures availability. It keeps sending linearizable reads, and fails over to the next server if one does not
-// respond, as real clients do.
-type prober struct {
-	*client
-	servers   []*server
-	now       func() time.Duration
-	responses []time.Duration // when each response arrived
-}
-
 const (
 	probeInterval = 100 * time.Millisecond
 	probeTimeout  = 2 * time.Second // after this, the prober tries the next server
 )
 
-// run probes until ctx is done.
-func (p *prober) run(ctx context.Context) {
+// probe measures availability until ctx is done. It keeps sending linearizable reads, and fails over to the next server
+// if one does not respond, as real clients do.
+func (c *cluster) probe(ctx context.Context) {
+	prober := c.newClient("prober")
 	current := 0
 	for sleep(ctx, probeInterval) {
 		requestCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 		var m configMap
-		err := p.get(requestCtx, p.servers[current], partsPath+"/part-0", &m)
+		err := prober.get(requestCtx, c.servers[current], partsPath+"/part-0", &m)
 		cancel()
 		if err != nil {
-			current = (current + 1) % len(p.servers)
+			current = (current + 1) % len(c.servers)
 			continue
 		}
-		p.responses = append(p.responses, p.now())
+		record(c, &c.history.Answers, c.now())
 	}
 }

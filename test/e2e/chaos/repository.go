@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -61,17 +62,7 @@ type repository struct {
 func newRepository(t testing.TB, path string, seed uint64) *repository {
 	t.Helper()
 	r := &repository{path: path, rng: rand.New(rand.NewPCG(seed, 1<<32))}
-	err := os.MkdirAll(path, 0o755)
-	for _, args := range [][]string{
-		{"init", "-q", "-b", "main"},
-		{"config", "user.name", "Ada"},
-		{"config", "user.email", "ada@example.com"},
-		{"config", "gc.auto", "0"},
-	} {
-		if err == nil {
-			err = r.git(args...)
-		}
-	}
+	_, err := output(exec.Command("git", "init", "-q", "-b", "main", path))
 	if err == nil {
 		err = r.commit(0, small, minParts)
 	}
@@ -81,11 +72,9 @@ func newRepository(t testing.TB, path string, seed uint64) *repository {
 	return r
 }
 
-func (r *repository) git(args ...string) error {
-	if out, err := exec.Command("git", append([]string{"-C", r.path}, args...)...).CombinedOutput(); err != nil {
-		return fmt.Errorf("git %s: %w: %s", strings.Join(args, " "), err, out)
-	}
-	return nil
+func (r *repository) git(args ...string) (string, error) {
+	options := []string{"-C", r.path, "-c", "user.name=Ada", "-c", "user.email=ada@example.com", "-c", "gc.auto=0"}
+	return output(exec.Command("git", append(options, args...)...))
 }
 
 // next chooses the kind of the next commit and its number of objects.
@@ -103,9 +92,7 @@ func (r *repository) next() (commitKind, int) {
 // commit creates the commit for a generation.
 func (r *repository) commit(generation int, kind commitKind, parts int) error {
 	files := map[string]string{"parts.yaml": manifest(generation, kind, parts)}
-	for name, content := range commonFiles {
-		files[name] = content
-	}
+	maps.Copy(files, commonFiles)
 	if kind == broken {
 		files["broken.yaml"] = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: broken}\nbinary: {no: such field}\n"
 	}
@@ -115,36 +102,19 @@ func (r *repository) commit(generation int, kind commitKind, parts int) error {
 	if err := r.replace(files); err != nil {
 		return fmt.Errorf("write generation %d: %w", generation, err)
 	}
-	if err := r.git("add", "-A"); err != nil {
+	if _, err := r.git("add", "-A"); err != nil {
 		return err
 	}
 	// Small commits delete most of what large ones declare, and would be held without this trailer.
 	const confirm = "Delete-Objects: 10000"
-	return r.git("commit", "-q", "-m", fmt.Sprintf("generation %d, %s", generation, kind), "-m", confirm)
-}
-
-// head returns the hash of the newest commit.
-func (r *repository) head() (string, error) {
-	out, err := exec.Command("git", "-C", r.path, "rev-parse", "HEAD").Output()
-	if err != nil {
-		return "", fmt.Errorf("git rev-parse: %w", err)
-	}
-	return strings.TrimSpace(string(out)), nil
+	_, err := r.git("commit", "-q", "-m", fmt.Sprintf("generation %d, %s", generation, kind), "-m", confirm)
+	return err
 }
 
 // replace replaces all files of the worktree.
 func (r *repository) replace(files map[string]string) error {
-	entries, err := os.ReadDir(r.path)
-	if err != nil {
+	if _, err := r.git("rm", "-q", "--ignore-unmatch", "*"); err != nil {
 		return err
-	}
-	for _, entry := range entries {
-		if _, wanted := files[entry.Name()]; wanted || entry.IsDir() {
-			continue
-		}
-		if err := os.Remove(filepath.Join(r.path, entry.Name())); err != nil {
-			return err
-		}
 	}
 	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(r.path, name), []byte(content), 0o644); err != nil {

@@ -30,7 +30,7 @@ type Options struct {
 // fault.
 func Run(t testing.TB, opts Options) {
 	t.Helper()
-	c := newClusterWithLogDir(t, opts)
+	c := newCluster(t, opts)
 	var tasks []func(context.Context) error
 	for stream := range uint64(opts.Servers-1) / 2 {
 		schedule := Schedule(opts.Seed, stream, opts.Duration)
@@ -45,7 +45,7 @@ func Run(t testing.TB, opts Options) {
 // It returns how many leaders it killed.
 func KillLeaders(t testing.TB, opts Options, limit int) int {
 	t.Helper()
-	c := newClusterWithLogDir(t, opts)
+	c := newCluster(t, opts)
 	var k leaderKills
 	c.runAndRecord(opts, func(ctx context.Context) (err error) {
 		k, err = c.killLeaders(ctx, limit)
@@ -67,7 +67,7 @@ func KillLeaders(t testing.TB, opts Options, limit int) int {
 // KillLeaders does.
 func RunSteps(t testing.TB, opts Options, rounds int) int {
 	t.Helper()
-	c := newClusterWithLogDir(t, opts)
+	c := newCluster(t, opts)
 	steps := Steps(opts.Seed)
 	tested := 0
 	c.runAndRecord(opts, func(ctx context.Context) (err error) {
@@ -82,8 +82,8 @@ func RunSteps(t testing.TB, opts Options, rounds int) int {
 	return tested
 }
 
-// newClusterWithLogDir creates a cluster, and a directory for its logs and history that is kept if the test fails.
-func newClusterWithLogDir(t testing.TB, opts Options) *cluster {
+// newLogDir creates a directory for a cluster's logs and history that is kept if the test fails.
+func newLogDir(t testing.TB, opts Options) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "mainstay-chaos-")
 	if err != nil {
@@ -96,7 +96,7 @@ func newClusterWithLogDir(t testing.TB, opts Options) *cluster {
 			os.RemoveAll(dir)
 		}
 	})
-	return newCluster(t, opts, dir)
+	return dir
 }
 
 // runAndRecord runs the tasks concurrently for opts.Duration, and then waits until the cluster has recovered. Clients
@@ -105,9 +105,8 @@ func (c *cluster) runAndRecord(opts Options, tasks ...func(context.Context) erro
 	c.eventually("all Pods are ready", c.nodes.checkAllReady)
 	before := c.nodes.readyPods()
 	recording, stop := context.WithCancel(context.Background())
-	clients := c.newClients(opts.Seed)
 	c.history.From = c.now()
-	clients.start(recording)
+	clients := c.startClients(recording, opts.Seed)
 
 	// An interrupt only stops the tasks early, so that the history of a long run is still checked.
 	interrupted, stopNotify := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -151,10 +150,7 @@ func (c *cluster) awaitRecovery(clients *clients) error {
 		errs = append(errs, s.start())
 	}
 	generation, err := c.push(small, minParts)
-	errs = append(errs, err)
-	for _, s := range c.servers {
-		errs = append(errs, c.awaitCommit(end, s, generation))
-	}
+	errs = append(errs, err, c.awaitCommit(end, generation, c.servers...))
 	errs = append(errs, wait(end, "the last commit has converged", c.checkConverged))
 	for _, w := range clients.watchers {
 		settled := func() error { return w.recordFinalState(c.servers[0]) }
@@ -163,15 +159,18 @@ func (c *cluster) awaitRecovery(clients *clients) error {
 	return errors.Join(errs...)
 }
 
-// awaitCommit waits until a server shows the commit of a generation.
-func (c *cluster) awaitCommit(deadline time.Time, s *server, generation int) error {
-	what := fmt.Sprintf("server %s shows generation %d", s.name, generation)
-	return wait(deadline, what, func() error { return c.checkGeneration(s, generation) })
+// awaitCommit waits until each of the servers shows the commit of a generation.
+func (c *cluster) awaitCommit(deadline time.Time, generation int, servers ...*server) (err error) {
+	for _, s := range servers {
+		what := fmt.Sprintf("server %s shows generation %d", s.name, generation)
+		err = errors.Join(err, wait(deadline, what, func() error { return c.checkGeneration(s, generation) }))
+	}
+	return err
 }
 
 // checkConverged returns an error unless the newest commit's revision is Converged.
 func (c *cluster) checkConverged() error {
-	head, err := c.repo.head()
+	head, err := c.repo.git("rev-parse", "HEAD")
 	if err != nil {
 		return err
 	}

@@ -95,14 +95,10 @@ func (s *server) logTail() string {
 // terminate sends the process a terminating signal, and waits until it has exited.
 func (s *server) terminate(signal syscall.Signal) error {
 	s.mu.Lock()
-	proc := s.proc
 	s.stopped = true
 	s.mu.Unlock()
-	if proc == nil {
-		return nil
-	}
-	if err := proc.Process.Signal(signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		return fmt.Errorf("terminate server %s: %w", s.name, err)
+	if err := s.signal(signal); err != nil {
+		return err
 	}
 	return s.awaitExit(signal.String())
 }
@@ -165,21 +161,18 @@ func (s *server) restartUntilVoter() error {
 	return errors.Join(err, s.restart())
 }
 
-// command runs a mainstay command on the server's host and returns its output.
+// command runs a mainstay command on the server's data directory and returns its output.
 func (s *server) command(ctx context.Context, args ...string) (string, error) {
-	out, err := s.host.Command(ctx, s.bin, args...).CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("mainstay %s on %s: %w: %s", strings.Join(args, " "), s.name, err, out)
-	}
-	return strings.TrimSpace(string(out)), nil
+	return output(s.host.Command(ctx, s.bin, append(args, "--data-dir", s.dataDir)...))
 }
 
-// run runs an arbitrary program on the server's host.
-func (s *server) run(name string, args ...string) error {
-	if out, err := s.host.Command(context.Background(), name, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s %s on %s: %w: %s", name, strings.Join(args, " "), s.name, err, out)
+// output runs a program and returns its output.
+func output(cmd *exec.Cmd) (string, error) {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w: %s", cmd, err, out)
 	}
-	return nil
+	return strings.TrimSpace(string(out)), nil
 }
 
 // cutPower cuts the power to the server's machine. Everything that was not synced is lost.

@@ -126,15 +126,13 @@ func (c *cluster) checkDiskStallFailover() error {
 		return err
 	}
 	generation, err := c.push(small, minParts)
-	for _, s := range c.others(leader) {
-		if err == nil {
-			err = c.awaitCommit(end, s, generation)
-		}
+	if err == nil {
+		err = c.awaitCommit(end, generation, c.others(leader)...)
 	}
 	if err != nil {
 		err = fmt.Errorf("while the disk of %s hangs: %w", leader.name, err)
 	}
-	return errors.Join(err, repair(), c.awaitCommit(deadline(), leader, generation))
+	return errors.Join(err, repair(), c.awaitCommit(deadline(), generation, leader))
 }
 
 // runSteps runs the steps in order, cyclically, until limit steps have been tested or ctx is done. It tests at least
@@ -181,26 +179,16 @@ func (c *cluster) runStep(step Step, leader, follower *server) (reached bool, er
 	if reached, err = victim.awaitFailpoint(done); err != nil {
 		return false, err
 	}
-	if err := c.awaitCommitOnOthers(victim, generation); err != nil {
+	if err := c.awaitCommit(deadline(), generation, c.others(victim)...); err != nil {
 		return false, err
 	}
 	if err := victim.repairStep(step, reached, done); err != nil {
 		return false, err
 	}
-	err = c.awaitCommit(deadline(), victim, generation)
+	err = c.awaitCommit(deadline(), generation, victim)
 	c.logFault("%8s to %8s  %s: %s; reached: %t",
 		began.Round(time.Millisecond), c.now().Round(time.Millisecond), victim.name, step, reached)
 	return reached, err
-}
-
-// awaitCommitOnOthers waits until all servers but the victim show a commit.
-func (c *cluster) awaitCommitOnOthers(victim *server, generation int) error {
-	for _, s := range c.others(victim) {
-		if err := c.awaitCommit(deadline(), s, generation); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // repushDelay is how long a server gets to reach its failpoint before another commit is pushed.
@@ -252,22 +240,19 @@ func (s *server) awaitFailpoint(triggerDone <-chan struct{}) (reached bool, err 
 // trigger starts the step's extra action: SIGTERM or a leadership transfer. The returned channel is closed when the
 // action is done; it is nil if a commit is enough.
 func (c *cluster) trigger(step Step, victim *server) (done <-chan struct{}) {
-	run := map[Trigger]func(){
-		TriggerStop: func() { c.check(victim.terminate(syscall.SIGTERM)) },
-		TriggerTransfer: func() {
-			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
-			defer cancel()
-			// The command fails if the server is killed or paused meanwhile.
-			_, _ = victim.command(ctx, "server", "transfer", "--data-dir", victim.dataDir)
-		},
-	}[step.Trigger]
-	if run == nil {
+	if step.Trigger == TriggerPush {
 		return nil
 	}
 	finished := make(chan struct{})
 	go func() {
 		defer close(finished)
-		run()
+		if step.Trigger == TriggerStop {
+			c.check(victim.terminate(syscall.SIGTERM))
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+		defer cancel()
+		_, _ = victim.command(ctx, "server", "transfer") // fails if the server is killed or paused meanwhile
 	}()
 	return finished
 }

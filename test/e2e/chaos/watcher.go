@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"net/http"
 	"strconv"
@@ -33,10 +32,8 @@ const (
 // watcher watches one kind, and keeps moving from server to server.
 type watcher struct {
 	*client
-	kind    string
-	servers []*server
-	rng     *rand.Rand
-	now     func() time.Duration
+	kind string
+	rng  *rand.Rand
 
 	mu       sync.Mutex
 	segments []history.Segment // guarded by mu
@@ -48,7 +45,7 @@ func (w *watcher) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := w.relist(ctx)
 		for ctx.Err() == nil && err == nil {
-			err = w.follow(ctx, w.servers[w.rng.IntN(len(w.servers))])
+			err = w.follow(ctx, w.cluster.randomServer(w.rng))
 		}
 		if err != nil && !errors.Is(err, errExpired) {
 			sleep(ctx, retryDelay)
@@ -61,7 +58,7 @@ var errExpired = errors.New("resourceVersion too old")
 
 // relist lists the objects and begins a new segment with them.
 func (w *watcher) relist(ctx context.Context) error {
-	objects, version, err := w.list(ctx, w.servers[w.rng.IntN(len(w.servers))])
+	objects, version, err := w.list(ctx, w.cluster.randomServer(w.rng))
 	if err != nil {
 		return err
 	}
@@ -139,7 +136,7 @@ func (w *watcher) record(s *server, e event) error {
 	defer w.mu.Unlock()
 	last := &w.segments[len(w.segments)-1]
 	last.Events = append(last.Events, history.Event{
-		At:         w.now(),
+		At:         w.cluster.now(),
 		Server:     s.name,
 		Type:       e.Type,
 		Name:       e.Object.Metadata.Name,
@@ -175,17 +172,7 @@ func (w *watcher) recordFinalState(s *server) error {
 	}
 	last := &w.segments[len(w.segments)-1]
 	last.Settled = final
-	objects := maps.Clone(last.Objects)
-	for _, e := range last.Events {
-		switch e.Type {
-		case string(watch.Bookmark):
-		case string(watch.Deleted):
-			delete(objects, e.Name)
-		default:
-			objects[e.Name] = e.Version
-		}
-	}
-	if !maps.Equal(objects, final) {
+	if !last.IsSettled() {
 		return fmt.Errorf("%s has not received the final state", w.name)
 	}
 	return nil

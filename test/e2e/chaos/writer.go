@@ -25,27 +25,19 @@ var writeRequests = []struct{ method, path, body string }{
 // maxWriteGap is the longest pause between two attempts to write.
 const maxWriteGap = 200 * time.Millisecond
 
-// writer keeps trying to change the cluster through the API of every server, bypassing Git.
-type writer struct {
-	*client
-	servers   []*server
-	rng       *rand.Rand
-	now       func() time.Duration
-	responses []history.Write
-}
-
-// run sends write requests until ctx is done.
-func (w *writer) run(ctx context.Context) {
-	for sleep(ctx, randomDuration(w.rng, maxWriteGap)) {
-		s := w.servers[w.rng.IntN(len(w.servers))]
-		req := writeRequests[w.rng.IntN(len(writeRequests))]
+// tryWrites keeps trying to change the cluster through the API of every server, bypassing Git, until ctx is done.
+func (c *cluster) tryWrites(ctx context.Context, rng *rand.Rand) {
+	w := c.newClient("writer")
+	for sleep(ctx, randomDuration(rng, maxWriteGap)) {
+		s := c.randomServer(rng)
+		req := writeRequests[rng.IntN(len(writeRequests))]
 		requestCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 		resp, err := w.do(requestCtx, s, req.method, req.path, req.body)
 		if err == nil { // otherwise a fault kept the server from responding
 			_, _ = io.Copy(io.Discard, resp.Body) // lets the connection be reused
 			resp.Body.Close()
-			w.responses = append(w.responses, history.Write{
-				At:     w.now(),
+			record(c, &c.history.Writes, history.Write{
+				At:     c.now(),
 				Server: s.name,
 				Method: req.method,
 				Path:   req.path,

@@ -135,13 +135,10 @@ func Load(path string) (*History, error) {
 // Save writes the history to a file.
 func (h *History) Save(path string) error {
 	raw, err := json.Marshal(h)
-	if err == nil {
-		err = os.WriteFile(path, raw, 0o644)
-	}
 	if err != nil {
 		return fmt.Errorf("save history: %w", err)
 	}
-	return nil
+	return os.WriteFile(path, raw, 0o644)
 }
 
 // maxViolations is how many violations of one promise are reported: one bug can cause thousands.

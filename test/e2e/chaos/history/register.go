@@ -3,7 +3,6 @@ package history
 import (
 	"fmt"
 	"math"
-	"os"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -55,12 +54,7 @@ func (h *History) CheckLinearizability() error {
 // Visualize writes an HTML page that shows the search for a valid order.
 func (h *History) Visualize(path string) error {
 	_, info := porcupine.CheckOperationsVerbose(register, h.operations(), searchTimeout)
-	f, err := os.Create(path)
-	if err != nil {
-		return fmt.Errorf("draw history: %w", err)
-	}
-	defer f.Close()
-	return porcupine.Visualize(register, info, f)
+	return porcupine.VisualizePath(register, info, path)
 }
 
 // operations returns the Linear reads and the activations. The exact time of an activation is unknown. It lies between

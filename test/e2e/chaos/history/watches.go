@@ -12,18 +12,15 @@ import (
 // servers. It also reports watches whose events do not lead to the final state.
 func (h *History) CheckWatches() error {
 	v := violations{promise: "watches have no gap, duplicate or reordering"}
-	byKind := map[string]*changes{}
+	byKind := map[string]changes{}
 	for _, w := range h.Watches {
 		if byKind[w.Kind] == nil {
-			byKind[w.Kind] = &changes{byVersion: map[uint64]Event{}}
+			byKind[w.Kind] = changes{}
 		}
 		for i := range w.Segments {
 			w.Segments[i].replay(w.Client, &v)
 			byKind[w.Kind].add(w.Client, &w.Segments[i], &v)
 		}
-	}
-	for _, c := range byKind {
-		c.sort()
 	}
 	for _, w := range h.Watches {
 		for i := range w.Segments {
@@ -33,13 +30,14 @@ func (h *History) CheckWatches() error {
 	return v.err()
 }
 
-// replay applies a segment's events to its list and checks each of them.
-func (s *Segment) replay(client string, v *violations) {
-	objects := maps.Clone(s.Objects)
+// IsSettled reports whether the segment's events lead to its Settled state.
+func (s *Segment) IsSettled() bool { return maps.Equal(s.replay("", &violations{}), s.Settled) }
+
+// replay applies a segment's events to its list and checks each of them. It returns the resulting objects.
+func (s *Segment) replay(client string, v *violations) map[string]uint64 {
+	objects := map[string]uint64{}
+	maps.Copy(objects, s.Objects)
 	last := s.Version
-	if objects == nil {
-		objects = map[string]uint64{}
-	}
 	for _, e := range s.Events {
 		if e.Type == string(watch.Bookmark) {
 			if e.Version < last {
@@ -66,38 +64,34 @@ func (s *Segment) replay(client string, v *violations) {
 	if s.Settled != nil && !maps.Equal(objects, s.Settled) {
 		v.add("%s: its events lead to %v, but the final state is %v", client, objects, s.Settled)
 	}
+	return objects
 }
 
 func (e Event) String() string {
 	return fmt.Sprintf("%s %s at version %d", e.Type, e.Name, e.Version)
 }
 
-// changes is the union of all events that the watches of one kind received.
-type changes struct {
-	byVersion map[uint64]Event // by version
-	versions  []uint64         // sorted
-}
+// changes is the union of all events that the watches of one kind received, by version.
+type changes map[uint64]Event
 
 // add records a segment's events. It reports those that differ from another watch's event at the same version.
-func (c *changes) add(client string, s *Segment, v *violations) {
+func (c changes) add(client string, s *Segment, v *violations) {
 	for _, e := range s.Events {
 		if e.Type == string(watch.Bookmark) {
 			continue
 		}
-		other, known := c.byVersion[e.Version]
+		other, known := c[e.Version]
 		if known && (other.Type != e.Type || other.Name != e.Name || other.Generation != e.Generation) {
 			v.add("%s: server %s sent %s of generation %d, but server %s sent %s of generation %d",
 				client, e.Server, e, e.Generation, other.Server, other, other.Generation)
 		}
-		c.byVersion[e.Version] = e
+		c[e.Version] = e
 	}
 }
 
-func (c *changes) sort() { c.versions = slices.Sorted(maps.Keys(c.byVersion)) }
-
 // reportMissing reports events that other watches received between the first and the last version of a segment, but
 // this one did not.
-func (c *changes) reportMissing(client string, s *Segment, v *violations) {
+func (c changes) reportMissing(client string, s *Segment, v *violations) {
 	if len(s.Events) == 0 {
 		return
 	}
@@ -106,12 +100,8 @@ func (c *changes) reportMissing(client string, s *Segment, v *violations) {
 	for _, e := range s.Events {
 		received[e.Version] = received[e.Version] || e.Type != string(watch.Bookmark)
 	}
-	first, _ := slices.BinarySearch(c.versions, s.Version+1)
-	for _, version := range c.versions[first:] {
-		if version > last {
-			return
-		}
-		if e := c.byVersion[version]; !received[version] {
+	for _, version := range slices.Sorted(maps.Keys(c)) {
+		if e := c[version]; version > s.Version && version <= last && !received[version] {
 			v.add("%s: between versions %d and %d it never received %s, which server %s sent to others",
 				client, s.Version, last, e, e.Server)
 		}
