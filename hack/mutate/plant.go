@@ -68,14 +68,10 @@ func mutateAll(dir string, packages []goPackage, files *regexp.Regexp) ([]mutati
 				continue
 			}
 			real := filepath.Join(p.Dir, name)
-			src, err := os.ReadFile(real)
+			mutated, err := mutateFile(real, len(mutations))
 			if err != nil {
 				return nil, err
 			}
-			if ast.IsGenerated(mustParse(real, src)) {
-				continue
-			}
-			mutated := mutateFile(real, src, len(mutations))
 			mutations = append(mutations, mutated.mutations...)
 			replace[real] = filepath.Join(dir, fmt.Sprintf("%d-%s", i, name))
 			if err := os.WriteFile(replace[real], mutated.source(), 0o600); err != nil {
@@ -96,14 +92,6 @@ func mutateAll(dir string, packages []goPackage, files *regexp.Regexp) ([]mutati
 	return mutations, os.WriteFile(filepath.Join(dir, overlayFile), overlay, 0o600)
 }
 
-func mustParse(name string, src []byte) *ast.File {
-	f, err := parser.ParseFile(token.NewFileSet(), name, src, parser.ParseComments)
-	if err != nil {
-		panic(err) // cannot happen: go list has parsed the file
-	}
-	return f
-}
-
 // fileMutator collects the mutations of one file. Each mutation consists only of inserted text, so that mutations can
 // be nested.
 type fileMutator struct {
@@ -112,27 +100,32 @@ type fileMutator struct {
 	files     *token.FileSet
 	first     int
 	mutations []mutation
-	inserts   []insert
+	opening   []insert // the text before each mutated node
+	closing   []insert // and after it
 }
 
 type insert struct {
 	offset int
-	close  bool // closes a mutation; sorts before an opening insert at the same offset
 	text   string
 }
 
-func mutateFile(name string, src []byte, first int) *fileMutator {
-	p := &fileMutator{name: name, src: src, files: token.NewFileSet(), first: first}
-	f, err := parser.ParseFile(p.files, name, src, parser.SkipObjectResolution)
+// mutateFile collects the mutations of a file, numbered after first. A generated file has none.
+func mutateFile(name string, first int) (*fileMutator, error) {
+	src, err := os.ReadFile(name)
 	if err != nil {
-		panic(err) // cannot happen: go list has parsed the file
+		return nil, err
+	}
+	p := &fileMutator{name: name, src: src, files: token.NewFileSet(), first: first}
+	f, err := parser.ParseFile(p.files, name, src, parser.ParseComments|parser.SkipObjectResolution)
+	if err != nil || ast.IsGenerated(f) {
+		return p, err
 	}
 	for _, d := range f.Decls {
 		if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil {
 			ast.Inspect(fn.Body, p.visit)
 		}
 	}
-	return p
+	return p, nil
 }
 
 func (p *fileMutator) visit(n ast.Node) bool {
@@ -220,9 +213,8 @@ func (p *fileMutator) add(n ast.Node, what string) int {
 }
 
 func (p *fileMutator) wrap(n ast.Node, before, after string) {
-	p.inserts = append(p.inserts,
-		insert{offset: p.files.Position(n.Pos()).Offset, text: before},
-		insert{offset: p.files.Position(n.End()).Offset, text: after, close: true})
+	p.opening = append(p.opening, insert{p.files.Position(n.Pos()).Offset, before})
+	p.closing = append(p.closing, insert{p.files.Position(n.End()).Offset, after})
 }
 
 func (p *fileMutator) text(n ast.Node) string {
@@ -230,30 +222,20 @@ func (p *fileMutator) text(n ast.Node) string {
 }
 
 // source returns the file with all its mutations. Outer mutations were added first, so mutations that start at the same
-// offset open in that order, and mutations that end at the same offset close in reverse order.
+// offset open in that order, and mutations that end at the same offset close in reverse order. Where one ends and
+// another starts, the first is closed first.
 func (p *fileMutator) source() []byte {
+	inserts := slices.Clone(p.closing)
+	slices.Reverse(inserts)
+	inserts = append(inserts, p.opening...)
+	slices.SortStableFunc(inserts, func(a, b insert) int { return a.offset - b.offset })
 	var out bytes.Buffer
 	at := 0
-	for _, i := range p.ordered() {
+	for _, i := range inserts {
 		out.Write(p.src[at:i.offset])
 		out.WriteString(i.text)
 		at = i.offset
 	}
 	out.Write(p.src[at:])
 	return out.Bytes()
-}
-
-func (p *fileMutator) ordered() []insert {
-	var closing, opening []insert
-	for _, i := range p.inserts {
-		if i.close {
-			closing = append(closing, i)
-		} else {
-			opening = append(opening, i)
-		}
-	}
-	slices.Reverse(closing)
-	all := append(closing, opening...)
-	slices.SortStableFunc(all, func(a, b insert) int { return a.offset - b.offset })
-	return all
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/johannesboyne/gofakes3"
@@ -27,10 +28,9 @@ type Server struct {
 	address string
 	s3      http.Handler
 
-	mu         sync.Mutex
-	down       bool // guarded by mu
-	full       bool // guarded by mu
-	appendOnly bool // guarded by mu
+	down       atomic.Bool
+	full       atomic.Bool
+	appendOnly atomic.Bool
 }
 
 // Start starts a server on an address such as "127.0.0.1:0". It stops when the test ends.
@@ -70,37 +70,28 @@ func Credentials() map[string][]byte {
 }
 
 // Down makes the server drop each connection without a response. It keeps its port and its objects.
-func (s *Server) Down() { s.set(&s.down, true) }
+func (s *Server) Down() { s.down.Store(true) }
 
 // Fill makes the server refuse new objects.
-func (s *Server) Fill() { s.set(&s.full, true) }
+func (s *Server) Fill() { s.full.Store(true) }
 
 // DenyDeletes makes the server refuse to delete anything but restic's locks.
-func (s *Server) DenyDeletes() { s.set(&s.appendOnly, true) }
+func (s *Server) DenyDeletes() { s.appendOnly.Store(true) }
 
 // Up undoes Down and Fill.
 func (s *Server) Up() {
-	s.set(&s.down, false)
-	s.set(&s.full, false)
-}
-
-func (s *Server) set(field *bool, value bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	*field = value
+	s.down.Store(false)
+	s.full.Store(false)
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	s.mu.Lock()
-	down, full := s.down, s.full
-	isProtected := s.appendOnly && !strings.Contains(r.URL.Path, "/locks/")
-	s.mu.Unlock()
+	isProtected := s.appendOnly.Load() && !strings.Contains(r.URL.Path, "/locks/")
 	switch {
-	case down:
+	case s.down.Load():
 		panic(http.ErrAbortHandler)
 	case !strings.Contains(r.Header.Get("Authorization"), "Credential="+AccessKeyID+"/"):
 		refuse(w, http.StatusForbidden, "InvalidAccessKeyId", "The access key does not exist.")
-	case full && r.Method == http.MethodPut:
+	case s.full.Load() && r.Method == http.MethodPut:
 		refuse(w, http.StatusInsufficientStorage, "XMinioStorageFull", "The storage is full.")
 	case isProtected && r.Method == http.MethodDelete:
 		refuse(w, http.StatusForbidden, "AccessDenied", "Access Denied")

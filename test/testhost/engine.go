@@ -29,9 +29,9 @@ const closedProxy = "http://127.0.0.1:9"
 
 // engine is one Docker Engine; cmd is nil while it is not running.
 type engine struct {
-	name, dir, bip string
-	cmd            *exec.Cmd
-	exited         chan struct{} // closed once cmd has exited
+	bip    string
+	cmd    *exec.Cmd
+	exited chan struct{} // closed once cmd has exited
 }
 
 // StartEngine starts the host's Docker Engine with live-restore and waits until it responds. It does nothing if the
@@ -44,7 +44,7 @@ func (h *Host) StartEngine(t testing.TB, flags ...string) {
 	}
 	config := filepath.Join(h.Dir, "daemon.json") // so that the machine's /etc/docker/daemon.json is ignored
 	must(t, os.WriteFile(config, []byte("{}"), 0o644))
-	must(t, createCgroup(e.name))
+	must(t, createCgroup(h.Name))
 	log, err := os.OpenFile(filepath.Join(h.Dir, "engine.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	must(t, err)
 	defer log.Close()
@@ -57,10 +57,10 @@ func (h *Host) StartEngine(t testing.TB, flags ...string) {
 		"-H", h.DockerHost(),
 		"--bip", e.bip,
 		"--live-restore",
-		"--containerd-namespace", e.name,
-		"--containerd-plugins-namespace", e.name + "-plugins",
+		"--containerd-namespace", h.Name,
+		"--containerd-plugins-namespace", h.Name + "-plugins",
 		"--exec-opt", "native.cgroupdriver=cgroupfs",
-		"--cgroup-parent", "/" + e.name,
+		"--cgroup-parent", "/" + h.Name,
 	}
 	cmd := h.Command(context.Background(), "dockerd", append(args, flags...)...)
 	cmd.Env = append(os.Environ(),

@@ -85,7 +85,7 @@ func (s *site) host(t testing.TB, number int) *Host {
 	h := &Host{Name: s.netns(number), Dir: filepath.Join(s.dir, strconv.Itoa(number))}
 	must(t, os.Mkdir(h.Dir, 0o755))
 	h.NetNS = filepath.Join("/run/netns", h.Name)
-	h.engine = &engine{name: h.Name, dir: h.Dir, bip: fmt.Sprintf("172.30.%d.1/24", number)}
+	h.engine = &engine{bip: fmt.Sprintf("172.30.%d.1/24", number)}
 	if len(h.Socket()) > maxSocketPath {
 		t.Fatalf("the path %s is too long for a unix socket: set TMPDIR to a shorter one", h.Socket())
 	}

@@ -110,8 +110,9 @@ func (s *site) killProcesses() error {
 func (s *site) processes() []int {
 	var found []int
 	children, namespaces := map[int][]int{}, s.namespaces()
-	for _, entry := range readNames("/proc") {
-		pid, err := strconv.Atoi(entry)
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
 		if err != nil || pid == os.Getpid() {
 			continue
 		}
@@ -138,9 +139,9 @@ func (s *site) processes() []int {
 
 // namespaces returns the site's network namespaces in the form that /proc/PID/ns/net links to.
 func (s *site) namespaces() (links []string) {
-	for _, name := range readNames("/run/netns") {
+	for _, path := range s.namespaceFiles() {
 		var stat syscall.Stat_t
-		if strings.HasPrefix(name, s.name+"-") && syscall.Stat(filepath.Join("/run/netns", name), &stat) == nil {
+		if syscall.Stat(path, &stat) == nil {
 			links = append(links, fmt.Sprintf("net:[%d]", stat.Ino))
 		}
 	}
@@ -200,19 +201,13 @@ func (s *site) removeNamespaces() error {
 	if _, err := net.InterfaceByName(s.name); err == nil {
 		errs = append(errs, tryRun("ip", "link", "del", s.name))
 	}
-	for _, name := range readNames("/run/netns") {
-		if strings.HasPrefix(name, s.name+"-") {
-			errs = append(errs, tryRun("ip", "netns", "del", name))
-		}
+	for _, path := range s.namespaceFiles() {
+		errs = append(errs, tryRun("ip", "netns", "del", filepath.Base(path)))
 	}
 	return errors.Join(errs...)
 }
 
-func readNames(dir string) []string {
-	entries, _ := os.ReadDir(dir)
-	names := make([]string, len(entries))
-	for i, entry := range entries {
-		names[i] = entry.Name()
-	}
-	return names
+func (s *site) namespaceFiles() []string {
+	paths, _ := filepath.Glob("/run/netns/" + s.name + "-*") // the pattern is valid
+	return paths
 }
