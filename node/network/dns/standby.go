@@ -2,8 +2,6 @@ package dns
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -50,10 +48,9 @@ type Standby struct {
 
 // NewStandby returns the Standby of a node. It changes nothing before the first Apply.
 func NewStandby(cluster, node string, log *slog.Logger) *Standby {
-	sum := sha256.Sum256([]byte(cluster))
 	return &Standby{
 		node:       node,
-		table:      "ms-" + hex.EncodeToString(sum[:4]) + "-names",
+		table:      nft.TableName(cluster, "names"),
 		log:        log,
 		countRules: nft.CountRules,
 	}
@@ -131,11 +128,11 @@ func (s *Standby) syncRules(ctx context.Context, rules []knftables.Rule) error {
 		return nil
 	}
 	if s.nft == nil {
-		nft, err := knftables.New(knftables.IPv4Family, s.table)
+		client, err := nft.Open(s.table)
 		if err != nil {
-			return fmt.Errorf("nftables (Debian package nftables): %w", err)
+			return err
 		}
-		s.nft = nft
+		s.nft = client
 	}
 	tx := s.nft.NewTransaction()
 	tx.Add(&knftables.Table{Comment: knftables.PtrTo("Mainstay's DNS failover")})

@@ -1,6 +1,6 @@
 // Package nft checks nftables tables and changes their elements without the nft command. That command reads every
 // element of a table before it lists a single chain, and is slow to parse many changes. The package does not interpret
-// rules. Start at RulesFingerprint, ElementsDigest, UpdateElements and Watch.
+// rules. Start at RulesFingerprint, ElementsDigest, UpdateElements and Watch. Open and Remove do use the command.
 //
 // Writing uses github.com/google/nftables, but reading is implemented here: that library decodes everything, needs a
 // request for each chain, and does not notice that a change has interrupted a dump. CPU time and allocated memory on

@@ -10,6 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/knftables"
+
+	"github.com/mainstay-cluster/mainstay/node/network/nft"
 )
 
 // portMapping is a forwarded port in one of the two maps.
@@ -119,8 +121,8 @@ func (t *natTable) sync(ctx context.Context, sandboxes []Sandbox) error {
 	for _, s := range sandboxes {
 		byKey[s.Key] = s
 	}
-	err := t.update(ctx, func(nft knftables.Interface, tx *knftables.Transaction, state hostPortState) error {
-		intact, err := t.chainsIntact(ctx, nft)
+	err := t.update(ctx, func(client knftables.Interface, tx *knftables.Transaction, state hostPortState) error {
+		intact, err := t.chainsIntact(ctx, client)
 		if err != nil {
 			return err
 		}
@@ -164,11 +166,11 @@ func deleteStaleMappings(tx *knftables.Transaction, state hostPortState) map[net
 
 // hostPortTargets returns the addresses to which ports are forwarded.
 func (t *natTable) hostPortTargets(ctx context.Context) (addresses []netip.Addr, err error) {
-	nft, err := t.open()
+	client, err := nft.Open(t.names.gateway)
 	if err != nil {
 		return nil, err
 	}
-	present, err := t.listMappings(ctx, nft)
+	present, err := t.listMappings(ctx, client)
 	for _, e := range present {
 		addresses = append(addresses, e.target())
 	}
@@ -176,10 +178,10 @@ func (t *natTable) hostPortTargets(ctx context.Context) (addresses []netip.Addr,
 }
 
 // listMappings returns the elements of the table's maps, indexed by withoutValue. A missing table has none.
-func (t *natTable) listMappings(ctx context.Context, nft knftables.Interface) (map[portMapping]portMapping, error) {
+func (t *natTable) listMappings(ctx context.Context, client knftables.Interface) (map[portMapping]portMapping, error) {
 	present := map[portMapping]portMapping{}
 	for _, name := range []string{mapHostPorts, mapHostIPPorts} {
-		listed, err := nft.ListElements(ctx, "map", name)
+		listed, err := client.ListElements(ctx, "map", name)
 		if knftables.IsNotFound(err) {
 			continue
 		}

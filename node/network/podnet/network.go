@@ -85,7 +85,12 @@ func Open(config Config) (*Network, error) {
 	}
 	names := namesForCluster(config.Cluster)
 	n := &Network{names: names, config: config, handle: handle, upTimeout: linkUpTimeout}
-	n.nat = newNATTable(names, config, handle, n.addressOwners)
+	n.nat = &natTable{
+		names:  names,
+		config: config,
+		handle: handle,
+		owners: n.addressOwners,
+	}
 	return n, nil
 }
 

@@ -11,6 +11,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"sigs.k8s.io/knftables"
+
+	"github.com/mainstay-cluster/mainstay/node/network/nft"
 )
 
 // natTable manages the cluster's own nftables table. Its maps forward host ports to Pods, and its set names the nodes
@@ -27,17 +29,6 @@ type natTable struct {
 	changing sync.Mutex
 }
 
-func newNATTable(
-	names hostNames, config Config, handle *netlink.Handle, owners func() (map[netip.Addr]string, error),
-) *natTable {
-	return &natTable{
-		names:  names,
-		config: config,
-		handle: handle,
-		owners: owners,
-	}
-}
-
 const (
 	// hairpinMark is the bit of a connection's mark that identifies hairpin traffic: a Pod connecting to itself.
 	hairpinMark    = "0x00010000"
@@ -48,14 +39,6 @@ const (
 	// forwarding.
 	frontendsSuffix = "-frontends"
 )
-
-func (t *natTable) open() (knftables.Interface, error) {
-	nft, err := knftables.New(knftables.IPv4Family, t.names.gateway)
-	if err != nil {
-		return nil, fmt.Errorf("nftables (Debian package nftables): %w", err)
-	}
-	return nft, nil
-}
 
 // ensureChains adds everything except the elements. It flushes the chains first, so that it also repairs them.
 func (t *natTable) ensureChains(tx *knftables.Transaction) {
@@ -159,8 +142,8 @@ func (t *natTable) chains() map[string][]string {
 
 // setMasqueradeExemptions sets the nodes to which packets of Pods go without masquerading.
 func (t *natTable) setMasqueradeExemptions(ctx context.Context, wanted map[netip.Addr]bool) error {
-	return t.update(ctx, func(nft knftables.Interface, tx *knftables.Transaction, _ hostPortState) error {
-		listed, err := nft.ListElements(ctx, "set", setNodes)
+	return t.update(ctx, func(client knftables.Interface, tx *knftables.Transaction, _ hostPortState) error {
+		listed, err := client.ListElements(ctx, "set", setNodes)
 		if knftables.IsNotFound(err) {
 			t.ensureChains(tx)
 		} else if err != nil {
@@ -193,7 +176,7 @@ func (t *natTable) update(ctx context.Context, change tableEdit) error {
 }
 
 // tableEdit adds operations to a transaction.
-type tableEdit func(nft knftables.Interface, tx *knftables.Transaction, state hostPortState) error
+type tableEdit func(client knftables.Interface, tx *knftables.Transaction, state hostPortState) error
 
 // hostPortState is the state of the host ports before a change.
 type hostPortState struct {
@@ -203,13 +186,13 @@ type hostPortState struct {
 
 // runTransaction does the part of update that needs the lock. It returns the addresses whose ports it has dropped.
 func (t *natTable) runTransaction(ctx context.Context, change tableEdit) (dropped map[netip.Addr]bool, err error) {
-	nft, err := t.open()
+	client, err := nft.Open(t.names.gateway)
 	if err != nil {
 		return nil, err
 	}
 	t.changing.Lock()
 	defer t.changing.Unlock()
-	present, err := t.listMappings(ctx, nft)
+	present, err := t.listMappings(ctx, client)
 	if err != nil {
 		return nil, err
 	}
@@ -217,13 +200,13 @@ func (t *natTable) runTransaction(ctx context.Context, change tableEdit) (droppe
 	if err != nil {
 		return nil, err
 	}
-	tx := nft.NewTransaction()
+	tx := client.NewTransaction()
 	state := hostPortState{ports: present, owners: owners}
 	dropped = deleteStaleMappings(tx, state)
-	if err := change(nft, tx, state); err != nil || tx.NumOperations() == 0 {
+	if err := change(client, tx, state); err != nil || tx.NumOperations() == 0 {
 		return nil, err
 	}
-	return dropped, nft.Run(ctx, tx)
+	return dropped, client.Run(ctx, tx)
 }
 
 // pruneHostPorts drops the ports of sandboxes that are gone.
@@ -233,8 +216,8 @@ func (t *natTable) pruneHostPorts(ctx context.Context) error {
 }
 
 // chainsIntact reports whether every chain has the right number of rules.
-func (t *natTable) chainsIntact(ctx context.Context, nft knftables.Interface) (bool, error) {
-	listed, err := nft.ListRules(ctx, "")
+func (t *natTable) chainsIntact(ctx context.Context, client knftables.Interface) (bool, error) {
+	listed, err := client.ListRules(ctx, "")
 	if knftables.IsNotFound(err) {
 		return false, nil
 	}
@@ -256,16 +239,6 @@ func (t *natTable) chainsIntact(ctx context.Context, nft knftables.Interface) (b
 
 // deleteTable removes the table. A missing one is not an error.
 func (t *natTable) deleteTable(ctx context.Context) error {
-	nft, err := t.open()
-	if err != nil {
-		return err
-	}
 	t.chainsCurrent.Store(false)
-	tx := nft.NewTransaction()
-	tx.Add(&knftables.Table{}) // deleting a missing table would fail
-	tx.Delete(&knftables.Table{})
-	if err := nft.Run(ctx, tx); err != nil {
-		return fmt.Errorf("remove nftables table %s: %w", t.names.gateway, err)
-	}
-	return nil
+	return nft.Remove(ctx, t.names.gateway)
 }

@@ -6,8 +6,6 @@ package policy
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -50,8 +48,7 @@ type Enforcer struct {
 
 // New returns an Enforcer. It changes nothing before the first Apply.
 func New(config Config) *Enforcer {
-	sum := sha256.Sum256([]byte(config.Cluster))
-	name := "ms-" + hex.EncodeToString(sum[:4]) + "-policy"
+	name := nft.TableName(config.Cluster, "policy")
 	return &Enforcer{
 		config:     config,
 		name:       name,
@@ -70,11 +67,11 @@ func newTableOpener() func(table string) (knftables.Interface, error) {
 	opened := map[string]knftables.Interface{}
 	return func(table string) (knftables.Interface, error) {
 		if opened[table] == nil {
-			nft, err := knftables.New(knftables.IPv4Family, table)
+			client, err := nft.Open(table)
 			if err != nil {
-				return nil, fmt.Errorf("nftables (Debian package nftables): %w", err)
+				return nil, err
 			}
-			opened[table] = nft
+			opened[table] = client
 		}
 		return opened[table], nil
 	}
@@ -164,13 +161,13 @@ func (e *Enforcer) rebuild(ctx context.Context, want *ruleset) error {
 		e.table, e.spareTable = e.spareTable, e.table
 	}
 	fill := func(tx *knftables.Transaction) {
-		deleteTable(tx)
+		nft.DeleteTable(tx)
 		diffRulesets(tx, &ruleset{}, want)
 	}
 	if _, err := e.runTransaction(ctx, e.table, fill); err != nil {
 		return err
 	}
-	if _, err := e.runTransaction(ctx, e.spareTable, deleteTable); err != nil {
+	if _, err := e.runTransaction(ctx, e.spareTable, nft.DeleteTable); err != nil {
 		return err
 	}
 	if e.lastFingerprint, err = e.fingerprint(e.table); err == nil {

@@ -77,12 +77,6 @@ func (r *ruleset) withAdditions(other *ruleset) *ruleset {
 	return both
 }
 
-// deleteTable deletes the table if there is one.
-func deleteTable(tx *knftables.Transaction) {
-	tx.Add(&knftables.Table{}) // deleting a missing table would fail
-	tx.Delete(&knftables.Table{})
-}
-
 // diffRulesets turns have into want. Objects are added before anything refers to them, and removed after the last
 // reference is gone.
 func diffRulesets(tx *knftables.Transaction, have, want *ruleset) {

@@ -6,8 +6,6 @@ package proxy
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -95,9 +93,9 @@ func New(config Config) *Proxy {
 }
 
 func (p *Proxy) connectKernel(table string) (knftables.Interface, netlinkTable, error) {
-	cli, err := knftables.New(knftables.IPv4Family, table, knftables.UseNetlink)
+	cli, err := nft.Open(table, knftables.UseNetlink)
 	if err != nil {
-		return nil, netlinkTable{}, fmt.Errorf("nftables (Debian package nftables): %w", err)
+		return nil, netlinkTable{}, err
 	}
 	return cli, netlinkTable{
 		fingerprint: func() (string, error) { return nft.RulesFingerprint(table) },
@@ -109,8 +107,7 @@ func (p *Proxy) connectKernel(table string) (knftables.Interface, netlinkTable, 
 
 // TableName returns the name of a cluster's nftables table for Services.
 func TableName(cluster string) string {
-	sum := sha256.Sum256([]byte(cluster))
-	return "ms-" + hex.EncodeToString(sum[:])[:8] + "-services"
+	return nft.TableName(cluster, "services")
 }
 
 // Apply syncs the table with n. c is what has changed since the last call. After an error, the next change must have
@@ -206,7 +203,7 @@ func (p *Proxy) fullSync(ctx context.Context, n *nodeproto.Network) error {
 	}
 	state := newAppliedState()
 	state.zone = n.Peers[p.config.Node].Zone
-	_, wanted := state.record(inputsOf(n, serviceNames(n)), p.config.Node)
+	_, wanted := state.record(n, serviceNames(n), p.config.Node)
 	_, all := state.countCommon(tableContent{}, renderRoutes(wanted))
 	if err := p.writeTable(ctx, all); err != nil {
 		if err := p.rebuild(ctx, all, err); err != nil {
@@ -236,7 +233,7 @@ func (p *Proxy) partialSync(ctx context.Context, n *nodeproto.Network, changed [
 		changed = append(changed, name)
 	}
 	slices.SortFunc(changed, compareNames)
-	old, wanted := state.record(inputsOf(n, slices.Compact(changed)), p.config.Node)
+	old, wanted := state.record(n, slices.Compact(changed), p.config.Node)
 	before, after := state.countCommon(renderRoutes(old), renderRoutes(wanted))
 	if err := p.applyDiff(ctx, state, before, after); err != nil {
 		return err
@@ -261,8 +258,8 @@ func (p *Proxy) allServiceNames(n *nodeproto.Network) []types.NamespacedName {
 
 func (p *Proxy) staleConntrackForAll(n *nodeproto.Network) staleConntrack {
 	var all []route
-	for _, s := range inputsOf(n, serviceNames(n)) {
-		all = append(all, routesOf(s.service, s.slices, p.config.Node)...)
+	for _, name := range serviceNames(n) {
+		all = append(all, routesOf(n.Services[name], n.EndpointSlicesOf(name), p.config.Node)...)
 	}
 	return newStaleConntrack(nil, all, p.config.Services)
 }

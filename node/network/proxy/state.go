@@ -45,21 +45,6 @@ func newAppliedState() *appliedState {
 	}
 }
 
-// namedInput is an input with its Service's name.
-type namedInput struct {
-	name types.NamespacedName
-	serviceInput
-}
-
-// inputsOf returns the inputs of the named Services. A Service that n does not have gets an empty input.
-func inputsOf(n *nodeproto.Network, names []types.NamespacedName) []namedInput {
-	list := make([]namedInput, 0, len(names))
-	for _, name := range names {
-		list = append(list, namedInput{name, serviceInput{n.Services[name], n.EndpointSlicesOf(name)}})
-	}
-	return list
-}
-
 func serviceNames(n *nodeproto.Network) []types.NamespacedName {
 	return slices.SortedFunc(maps.Keys(n.Services), compareNames)
 }
@@ -70,37 +55,40 @@ func compareNames(a, b types.NamespacedName) int {
 
 // record records that these Services are programmed now, and returns their old and new routes. A frontend that another
 // Service already owns stays with that Service, and the new claimant waits.
-func (a *appliedState) record(changed []namedInput, node string) (old, wanted []route) {
-	for _, s := range changed {
-		before := a.inputs[s.name]
+func (a *appliedState) record(
+	n *nodeproto.Network, changed []types.NamespacedName, node string,
+) (old, wanted []route) {
+	for _, name := range changed {
+		before := a.inputs[name]
 		for _, r := range routesInZone(before.service, before.slices, node, a.zone) {
-			if a.owners[r.frontend] == s.name {
+			if a.owners[r.frontend] == name {
 				old = append(old, r)
 				delete(a.owners, r.frontend)
 				delete(a.yielding, r.frontend)
 			}
 		}
 	}
-	for _, s := range changed {
-		wanted = append(wanted, a.claimFrontends(s, node)...)
+	for _, name := range changed {
+		input := serviceInput{n.Services[name], n.EndpointSlicesOf(name)} // empty if the Service is gone
+		wanted = append(wanted, a.claimFrontends(name, input, node)...)
 	}
 	return old, wanted
 }
 
-func (a *appliedState) claimFrontends(s namedInput, node string) (owned []route) {
-	delete(a.waiting, s.name)
-	delete(a.inputs, s.name)
+func (a *appliedState) claimFrontends(name types.NamespacedName, s serviceInput, node string) (owned []route) {
+	delete(a.waiting, name)
+	delete(a.inputs, name)
 	if s.service != nil {
-		a.inputs[s.name] = s.serviceInput
+		a.inputs[name] = s
 	}
 	for _, r := range routesInZone(s.service, s.slices, node, a.zone) {
 		if owner, taken := a.owners[r.frontend]; taken { // s is the owner if it lists an address twice
-			if owner != s.name {
-				a.waiting[s.name] = true
+			if owner != name {
+				a.waiting[name] = true
 			}
 			continue
 		}
-		a.owners[r.frontend] = s.name
+		a.owners[r.frontend] = name
 		if r.outside {
 			a.yielding[r.frontend] = true
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"sigs.k8s.io/knftables"
+
+	"github.com/mainstay-cluster/mainstay/node/network/nft"
 )
 
 // openTable chooses the table to use: the one that exists, if any.
@@ -119,7 +121,8 @@ func (p *Proxy) rebuild(ctx context.Context, content tableContent, cause error) 
 	inUse := p.name
 	err := p.useTable(spareTableName(inUse))
 	if err == nil {
-		err = p.runTransaction(ctx, transaction.deleteTable) // remains of an earlier attempt
+		// Remove the remains of an earlier attempt.
+		err = p.runTransaction(ctx, func(tx transaction) { nft.DeleteTable(tx.Transaction) })
 	}
 	if err == nil {
 		err = p.writeTable(ctx, content)
@@ -136,7 +139,7 @@ func (p *Proxy) removeSpare(ctx context.Context) error {
 	if exists, err := p.hasRules(spare); err != nil || !exists {
 		return err
 	}
-	return removeTable(ctx, spare)
+	return nft.Remove(ctx, spare)
 }
 
 // applyDiff replaces before with after in the table. Both describe only the Services that changed. Most changes need no
@@ -165,18 +168,5 @@ func (p *Proxy) applyDiff(ctx context.Context, state *appliedState, before, afte
 // Cleanup removes a cluster's tables for Services. Missing tables are not an error. Existing connections continue.
 func Cleanup(ctx context.Context, cluster string) error {
 	name := TableName(cluster)
-	return errors.Join(removeTable(ctx, name), removeTable(ctx, spareTableName(name)))
-}
-
-func removeTable(ctx context.Context, table string) error {
-	nft, err := knftables.New(knftables.IPv4Family, table)
-	if err != nil {
-		return fmt.Errorf("nftables (Debian package nftables): %w", err)
-	}
-	tx := nft.NewTransaction()
-	transaction{tx}.deleteTable()
-	if err := nft.Run(ctx, tx); err != nil {
-		return fmt.Errorf("remove nftables table %s: %w", table, err)
-	}
-	return nil
+	return errors.Join(nft.Remove(ctx, name), nft.Remove(ctx, spareTableName(name)))
 }

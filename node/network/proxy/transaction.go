@@ -86,11 +86,5 @@ func (tx transaction) deleteChains(chains, sets []string) {
 	}
 }
 
-// deleteTable deletes the table if there is one.
-func (tx transaction) deleteTable() {
-	tx.Add(&knftables.Table{}) // deleting a missing table would fail
-	tx.Delete(&knftables.Table{})
-}
-
 // isSharedChain reports whether Services share a chain.
 func isSharedChain(chain string) bool { return strings.HasPrefix(chain, spreadPrefix) }

@@ -1,0 +1,43 @@
+package nft
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"sigs.k8s.io/knftables"
+)
+
+// TableName returns the name of the table that a cluster has for a purpose.
+func TableName(cluster, purpose string) string {
+	return fmt.Sprintf("ms-%.4x-%s", sha256.Sum256([]byte(cluster)), purpose)
+}
+
+// Open returns the client for an IPv4 table, which need not exist.
+func Open(table string, options ...knftables.Option) (knftables.Interface, error) {
+	client, err := knftables.New(knftables.IPv4Family, table, options...)
+	if err != nil {
+		return nil, fmt.Errorf("nftables (Debian package nftables): %w", err)
+	}
+	return client, nil
+}
+
+// DeleteTable makes tx delete its table if there is one.
+func DeleteTable(tx *knftables.Transaction) {
+	tx.Add(&knftables.Table{}) // deleting a missing table would fail
+	tx.Delete(&knftables.Table{})
+}
+
+// Remove removes a table. A missing one is not an error.
+func Remove(ctx context.Context, table string) error {
+	client, err := Open(table)
+	if err != nil {
+		return err
+	}
+	tx := client.NewTransaction()
+	DeleteTable(tx)
+	if err := client.Run(ctx, tx); err != nil {
+		return fmt.Errorf("remove nftables table %s: %w", table, err)
+	}
+	return nil
+}
