@@ -21,44 +21,75 @@ import (
 // node took.
 const propagationDelay = time.Second
 
-// drainRequest is a pending call to Drain.
-type drainRequest struct {
-	uid            types.UID
-	waitForServers bool          // wait until the servers know that the Pod is not ready
-	done           chan struct{} // closed when no Service sends new connections to the Pod
-	hadTraffic     bool          // during Drain, a Service routed to the Pod or listed it as terminating
-}
-
 // Drain waits until no Service sends new connections to a Pod of this node, or until ctx is done. It returns
 // immediately if no Service routes to the Pod.
 func (f *Follower) Drain(ctx context.Context, uid types.UID) {
-	f.waitForDrain(ctx, &drainRequest{uid: uid})
+	f.waitForDrain(ctx, func() (routed, hadTraffic bool) {
+		routed, terminating := f.routesTo(uid)
+		return routed, routed || terminating // terminating: other nodes may not have stopped yet
+	})
 }
 
 // Withdraw is like Drain for a Pod that this node has itself marked not ready. Other nodes learn of the change from the
 // servers, so Withdraw waits until the servers report it.
 func (f *Follower) Withdraw(ctx context.Context, uid types.UID) {
-	f.waitForDrain(ctx, &drainRequest{uid: uid, waitForServers: true, hadTraffic: true})
+	f.waitForDrain(ctx, func() (routed, hadTraffic bool) { return isServing(f.received, uid), true })
 }
 
-func (f *Follower) waitForDrain(ctx context.Context, d *drainRequest) {
+// waitForDrain waits until check reports that a Pod is not routed to. If the Pod had traffic at any check, the other
+// senders then get time to follow.
+func (f *Follower) waitForDrain(ctx context.Context, check func() (routed, hadTraffic bool)) {
 	if !wakeup.IsClosed(f.known) {
 		return
 	}
 	start := time.Now()
-	d.done = make(chan struct{})
-	f.mu.Lock()
-	f.drains = append(f.drains, d)
-	f.mu.Unlock()
-	f.local.wake.Send()
-	select {
-	case <-d.done:
-	case <-ctx.Done():
-		return
-	}
-	if d.hadTraffic && f.hasOtherSenders() {
+	anyTraffic := false
+	drained := f.await(ctx, func() bool {
+		routed, hadTraffic := check()
+		anyTraffic = anyTraffic || hadTraffic
+		return !routed
+	})
+	if drained && anyTraffic && f.hasOtherSenders() {
 		backoff.Sleep(ctx, max(propagationDelay, time.Since(start)))
 	}
+}
+
+// waiter is a pending call to await.
+type waiter struct {
+	isMet func() bool
+	done  chan struct{} // closed once isMet has returned true
+}
+
+// await waits until a condition holds for the network that the routers have applied. It returns false if ctx is done
+// first. The sync loop calls isMet, and holds mu meanwhile.
+func (f *Follower) await(ctx context.Context, isMet func() bool) bool {
+	w := &waiter{isMet: isMet, done: make(chan struct{})}
+	f.mu.Lock()
+	f.waiters = append(f.waiters, w)
+	f.mu.Unlock()
+	f.wake.Send()
+	select {
+	case <-w.done:
+		return true
+	case <-ctx.Done():
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.waiters = slices.DeleteFunc(f.waiters, func(other *waiter) bool { return other == w })
+	return false
+}
+
+// releaseWaiters ends each call to await whose condition holds.
+func (f *Follower) releaseWaiters() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.waiters = slices.DeleteFunc(f.waiters, func(w *waiter) bool {
+		met := w.isMet()
+		if met {
+			close(w.done)
+		}
+		return met
+	})
 }
 
 // hasOtherSenders reports whether requests may still be on their way: from other nodes, or from an HTTP router.
@@ -66,26 +97,6 @@ func (f *Follower) hasOtherSenders() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.received.Peers) > 1 || len(f.received.Hosts) > 0
-}
-
-// completeDrains completes each drain whose Pod gets no new connections under the current rules.
-func (f *Follower) completeDrains() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	var remaining []*drainRequest
-	for _, d := range f.drains {
-		routed, terminating := f.routesTo(d.uid)
-		if d.waitForServers {
-			routed = isServing(f.received, d.uid)
-		}
-		d.hadTraffic = d.hadTraffic || routed || terminating // terminating: other nodes may not have stopped yet
-		if routed {
-			remaining = append(remaining, d)
-			continue
-		}
-		close(d.done)
-	}
-	f.drains = remaining
 }
 
 // isServing reports whether a Service lists a Pod as serving. Unlike Ready, Serving becomes false even with

@@ -15,48 +15,13 @@ import (
 // joinTimeout limits WaitForNames. Servers need a fraction of it, and without them a Pod must still start (P5).
 const joinTimeout = 3 * time.Second
 
-// joinRequest is a pending call to WaitForNames.
-type joinRequest struct {
-	uid     types.UID
-	address string
-	done    chan struct{}
-}
-
 // WaitForNames waits until this node serves the names of one of its Pods on Docker's networks, but at most for
 // joinTimeout. NetworkPolicies then have the Pod's address too: servers resolve them before they write an
 // EndpointSlice.
 func (f *Follower) WaitForNames(ctx context.Context, uid types.UID, address string) {
-	request := &joinRequest{uid: uid, address: address, done: make(chan struct{})}
-	f.mu.Lock()
-	f.joins = append(f.joins, request)
-	f.mu.Unlock()
-	f.local.wake.Send()
-	select {
-	case <-request.done:
-		return
-	case <-time.After(joinTimeout):
-	case <-ctx.Done():
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.joins = slices.DeleteFunc(f.joins, func(r *joinRequest) bool { return r == request })
-}
-
-// completeJoins completes each request whose Pod is in the network that the routers have applied.
-func (f *Follower) completeJoins() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.joins) == 0 {
-		return
-	}
-	addresses := f.memberAddresses(f.view)
-	f.joins = slices.DeleteFunc(f.joins, func(r *joinRequest) bool {
-		isKnown := addresses[r.uid] == r.address
-		if isKnown {
-			close(r.done)
-		}
-		return isKnown
-	})
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	f.await(ctx, func() bool { return f.memberAddresses(f.view)[uid] == address })
 }
 
 // memberAddresses returns the address of each Pod that is on Docker's networks.

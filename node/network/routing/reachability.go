@@ -35,33 +35,18 @@ type pingState struct {
 	streak      int // consecutive rounds that contradict the unreachable field
 }
 
-// recordReply records a round in which the node replied. It reports whether its reachability has changed.
-func (s *pingState) recordReply() (changed bool) {
-	s.everReplied = true
-	if !s.unreachable {
+// record records whether the node has replied in a round. It reports whether its reachability has changed.
+func (s *pingState) record(replied bool) (changed bool) {
+	s.everReplied = s.everReplied || replied
+	if contradicts := s.everReplied && replied == s.unreachable; !contradicts {
 		s.streak = 0
 		return false
 	}
-	return s.countTowardFlip(successThreshold)
-}
-
-// recordMiss records a round in which the node did not reply. It reports whether its reachability has changed.
-func (s *pingState) recordMiss() (changed bool) {
-	if !s.everReplied || s.unreachable {
-		s.streak = 0
-		return false
-	}
-	return s.countTowardFlip(failureThreshold)
-}
-
-// countTowardFlip counts a round that contradicts s.unreachable, and flips that field after threshold consecutive
-// rounds.
-func (s *pingState) countTowardFlip(threshold int) (changed bool) {
 	s.streak++
-	if s.streak < threshold {
+	if replied && s.streak < successThreshold || !replied && s.streak < failureThreshold {
 		return false
 	}
-	s.unreachable = !s.unreachable
+	s.unreachable = !replied
 	s.streak = 0
 	return true
 }
@@ -150,11 +135,7 @@ func (f *Follower) runPingLoop(ctx context.Context) error {
 func recordRound(states map[string]*pingState, replied map[netip.Addr]bool) map[string]*pingState {
 	flipped := map[string]*pingState{}
 	for node, state := range states {
-		record := state.recordMiss
-		if replied[state.address] {
-			record = state.recordReply
-		}
-		if record() {
+		if state.record(replied[state.address]) {
 			flipped[node] = state
 		}
 	}

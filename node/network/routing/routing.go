@@ -71,13 +71,12 @@ type Follower struct {
 	store       string             // store ID in the last response; guarded by mu
 	version     uint64             // version in the last response; guarded by mu
 	lastContact time.Time          // when a server last responded; guarded by mu
-	drains      []*drainRequest    // guarded by mu
-	joins       []*joinRequest     // guarded by mu
+	waiters     []*waiter          // guarded by mu
 	failing     map[string]string  // last error of each router that failed, by its name; guarded by mu
 
 	local        *localPods
 	reachability *reachability
-	wake         wakeup.Signal // local or reachability has changed, or a drain has begun
+	wake         wakeup.Signal // local or reachability has changed, or a wait has begun
 
 	unsaved wakeup.Signal // received differs from the saved file
 	marker  unsavedMarker
@@ -186,8 +185,7 @@ func (f *Follower) runSyncLoop(ctx context.Context, change nodeproto.NetworkChan
 	for ok := true; ok; change, ok = f.nextChange(ctx, check.C) {
 		if wakeup.IsClosed(f.known) {
 			f.apply(ctx, change)
-			f.completeDrains()
-			f.completeJoins()
+			f.releaseWaiters()
 		}
 	}
 	return nil
@@ -204,8 +202,7 @@ func (f *Follower) nextChange(ctx context.Context, check <-chan time.Time) (chan
 		case <-f.wake:
 			change = f.applyLocalChanges()
 			if wakeup.IsClosed(f.known) && len(change.Services) == 0 {
-				f.completeDrains() // a drain that has just begun may have nothing to wait for
-				f.completeJoins()
+				f.releaseWaiters() // a wait that has just begun may have nothing to wait for
 			}
 		case r := <-f.drifted:
 			if wakeup.IsClosed(f.known) {
