@@ -17,8 +17,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
 )
 
@@ -56,18 +54,13 @@ func (r *Router) serveControl(ctx context.Context) error {
 	mux.HandleFunc("POST /traffic", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, r.traffic.take()) })
 	mux.Handle("GET /metrics", r.metrics.handler())
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: clientHeaderTimeout}
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error {
-		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			return fmt.Errorf("serve the agent: %w", err)
-		}
-		return nil
-	})
-	g.Go(func() error {
-		<-ctx.Done()
-		return server.Close()
-	})
-	return g.Wait()
+	defer server.Close()
+	stop := context.AfterFunc(ctx, func() { server.Close() })
+	defer stop()
+	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve the agent: %w", err)
+	}
+	return nil
 }
 
 func (r *Router) handleUpdate(w http.ResponseWriter, in *http.Request) {
@@ -134,24 +127,25 @@ func (c *Client) Update(ctx context.Context, u *Update) (Status, error) {
 	if err != nil {
 		return Status{}, fmt.Errorf("encode an update: %w", err)
 	}
-	return c.requestStatus(ctx, http.MethodPost, "/update", body)
+	return requestJSON[Status](ctx, c, http.MethodPost, "/update", body)
 }
 
 // Status returns the router's status.
 func (c *Client) Status(ctx context.Context) (Status, error) {
-	return c.requestStatus(ctx, http.MethodGet, "/status", nil)
+	return requestJSON[Status](ctx, c, http.MethodGet, "/status", nil)
 }
 
-func (c *Client) requestStatus(ctx context.Context, method, path string, body []byte) (s Status, err error) {
+// requestJSON sends a request and decodes the response.
+func requestJSON[T any](ctx context.Context, c *Client, method, path string, body []byte) (result T, err error) {
 	response, err := c.request(ctx, method, path, body)
 	if err != nil {
-		return s, err
+		return result, err
 	}
 	defer response.Close()
-	if err := json.NewDecoder(response).Decode(&s); err != nil {
-		return s, fmt.Errorf("decode the router's response: %w", err)
+	if err := json.NewDecoder(response).Decode(&result); err != nil {
+		return *new(T), fmt.Errorf("decode the router's response: %w", err)
 	}
-	return s, nil
+	return result, nil
 }
 
 // Metrics returns the router's metrics in the text format. The caller must close the reader.

@@ -197,7 +197,7 @@ func (r *Router) handOver(conn *net.UnixConn) error {
 		return err
 	}
 	r.mu.Lock()
-	state, err := json.Marshal(handoverState{Ports: ports, ForeignPorts: foreign, Config: r.config.fullUpdate()})
+	state, err := json.Marshal(handoverState{Ports: ports, ForeignPorts: foreign, Config: r.config.FullUpdate()})
 	r.mu.Unlock()
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 )
 
@@ -238,20 +239,12 @@ func (s *listenerSet) stopAccepting() {
 
 // run periodically retries ports that could not be opened. When ctx ends, it closes all ports.
 func (s *listenerSet) run(ctx context.Context) error {
-	retry := time.NewTicker(listenRetryInterval)
-	defer retry.Stop()
-	for {
-		select {
-		case <-retry.C:
-			s.mu.Lock()
-			if len(s.listenErrors) > 0 {
-				s.reconcile()
-			}
-			s.mu.Unlock()
-			continue
-		case <-ctx.Done():
+	for backoff.Sleep(ctx, listenRetryInterval) {
+		s.mu.Lock()
+		if len(s.listenErrors) > 0 {
+			s.reconcile()
 		}
-		break
+		s.mu.Unlock()
 	}
 	s.mu.Lock()
 	s.closed = true

@@ -43,7 +43,7 @@ func (r *Router) save() error {
 		return nil // the file now belongs to the successor
 	}
 	r.mu.Lock()
-	state := r.config.fullUpdate()
+	state := r.config.FullUpdate()
 	r.mu.Unlock()
 	state.Secrets = nil
 	content, err := json.Marshal(savedState{state, r.listeners.foreignPorts()})

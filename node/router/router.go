@@ -60,7 +60,7 @@ type Router struct {
 	handoverTimeout time.Duration
 
 	mu       sync.Mutex
-	config   *routingConfig           // guarded by mu
+	config   *State                   // guarded by mu
 	version  uint64                   // guarded by mu
 	vhosts   map[string]*virtualHost  // by ingress.Host.Key; guarded by mu
 	services map[ServiceName]*service // guarded by mu; none is ever removed, since routes point to them
@@ -90,7 +90,7 @@ func New(cfg Config) *Router {
 		dirty:              wakeup.New(),
 		drainTimeout:       drainTimeout,
 		handoverTimeout:    handoverTimeout,
-		config:             newRoutingConfig(),
+		config:             NewState(),
 		vhosts:             map[string]*virtualHost{},
 		services:           map[ServiceName]*service{},
 		certificates:       map[ingress.Secret]*certificate{},
@@ -108,8 +108,12 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 func (r *Router) run(ctx context.Context) error {
-	if err := r.loadInitialState(ctx); err != nil {
-		return err
+	tookOver, err := r.takeOver(ctx)
+	if err != nil {
+		return fmt.Errorf("take over from another router: %w", err)
+	}
+	if !tookOver { // no router is running
+		r.restore()
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, loop := range []func(context.Context) error{
@@ -117,7 +121,7 @@ func (r *Router) run(ctx context.Context) error {
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}
-	err := g.Wait()
+	err = g.Wait()
 	r.mirrors.running.Wait()
 	return err
 }
@@ -142,7 +146,7 @@ func (r *Router) Apply(u *Update) Status {
 func (r *Router) setServices(u *Update) (toDrain []*endpoint) {
 	removed := u.RemovedServices
 	if u.Full {
-		removed = slices.Collect(maps.Keys(r.config.services))
+		removed = slices.Collect(maps.Keys(r.config.Services))
 	}
 	for _, svc := range u.Services {
 		toDrain = append(toDrain, r.service(svc.ServiceName).set(append([]Port{}, svc.Ports...))...)
@@ -177,11 +181,11 @@ func (r *Router) invalidateSecrets(u *Update) {
 func (r *Router) rebuild(stale map[string]bool) {
 	compiler := hostCompiler{service: r.service, certificate: r.certificate, users: r.usersFor}
 	for key := range stale {
-		if old := r.vhosts[key]; old != nil && r.config.hosts[key] == nil {
+		if old := r.vhosts[key]; old != nil && r.config.Hosts[key] == nil {
 			r.metrics.deleteHost(old.Name)
 		}
 		delete(r.vhosts, key)
-		if host := r.config.hosts[key]; host != nil {
+		if host := r.config.Hosts[key]; host != nil {
 			r.vhosts[key] = compiler.compileHost(host)
 			r.vhosts[key].warnAboutCertificates(r.Log, time.Now())
 		}
@@ -189,8 +193,8 @@ func (r *Router) rebuild(stale map[string]bool) {
 	next := &routingTable{
 		vhosts:     map[int32]map[string]*virtualHost{},
 		ingresses:  map[string]*virtualHost{},
-		challenges: r.config.challenges,
-		settings:   r.config.settings,
+		challenges: r.config.Challenges,
+		settings:   r.config.Settings,
 	}
 	for _, s := range r.vhosts {
 		if next.vhosts[s.Port] == nil {
@@ -207,7 +211,7 @@ func (r *Router) rebuild(stale map[string]bool) {
 // certificate returns the certificate in a Secret, and parses it on first use. The caller holds mu.
 func (r *Router) certificate(secret ingress.Secret) *certificate {
 	if r.certificates[secret] == nil {
-		r.certificates[secret] = newCertificate(secret, r.config.secrets[secret])
+		r.certificates[secret] = newCertificate(secret, r.config.Secrets[secret])
 	}
 	return r.certificates[secret]
 }
@@ -215,7 +219,7 @@ func (r *Router) certificate(secret ingress.Secret) *certificate {
 // usersFor returns the users that a rule accepts. The caller holds mu.
 func (r *Router) usersFor(auth *ingress.BasicAuth) *basicAuthUsers {
 	if r.users[*auth] == nil {
-		r.users[*auth] = newBasicAuthUsers(auth, r.config.secrets[auth.Users])
+		r.users[*auth] = newBasicAuthUsers(auth, r.config.Secrets[auth.Users])
 	}
 	return r.users[*auth]
 }
@@ -226,7 +230,7 @@ func (r *Router) wantedPorts() map[int32]bool {
 	for _, s := range r.vhosts {
 		wanted[s.Port] = wanted[s.Port] || s.TLS != nil
 	}
-	if port := r.listeners.challengePort; len(r.config.challenges) > 0 && !wanted[port] {
+	if port := r.listeners.challengePort; len(r.config.Challenges) > 0 && !wanted[port] {
 		wanted[port] = false
 	}
 	return wanted
@@ -250,16 +254,4 @@ func (r *Router) Status() Status {
 	slices.Sort(s.Problems)
 	s.Problems = slices.Compact(s.Problems)
 	return s
-}
-
-// loadInitialState takes over from a running router or, if there is none, restores the state that an earlier run saved.
-func (r *Router) loadInitialState(ctx context.Context) error {
-	tookOver, err := r.takeOver(ctx)
-	if err != nil {
-		return fmt.Errorf("take over from another router: %w", err)
-	}
-	if !tookOver {
-		r.restore()
-	}
-	return nil
 }

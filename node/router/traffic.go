@@ -2,8 +2,6 @@ package router
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"sync"
 
@@ -62,14 +60,6 @@ func (c *trafficCounter) take() (all []usage.Traffic) {
 }
 
 // TakeTraffic returns the requests that the router has finished since the previous call.
-func (c *Client) TakeTraffic(ctx context.Context) (all []usage.Traffic, _ error) {
-	response, err := c.request(ctx, http.MethodPost, "/traffic", nil)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Close()
-	if err := json.NewDecoder(response).Decode(&all); err != nil {
-		return nil, fmt.Errorf("decode the router's response: %w", err)
-	}
-	return all, nil
+func (c *Client) TakeTraffic(ctx context.Context) ([]usage.Traffic, error) {
+	return requestJSON[[]usage.Traffic](ctx, c, http.MethodPost, "/traffic", nil)
 }

@@ -71,93 +71,103 @@ type Status struct {
 	Problems    []string `json:"problems,omitempty"` // sorted; each says what is not served, and why
 }
 
-// routingConfig is the merged content of all updates. It is not safe for concurrent use.
-type routingConfig struct {
-	hosts      map[string]*ingress.Host // by Key
-	services   map[ServiceName]Service
-	secrets    map[ingress.Secret]map[string][]byte // nil data: there is no such Secret
-	challenges map[string]string
-	settings   Settings
+// State is the merged content of all updates. It is not safe for concurrent use.
+type State struct {
+	Hosts      map[string]*ingress.Host // by Key
+	Services   map[ServiceName]Service
+	Secrets    map[ingress.Secret]map[string][]byte // only those received; nil data: there is no such Secret
+	Challenges map[string]string                    // the responses to ACME challenges, by token
+	Settings   Settings
 }
 
-func newRoutingConfig() *routingConfig {
-	return &routingConfig{
-		hosts:    map[string]*ingress.Host{},
-		services: map[ServiceName]Service{},
-		secrets:  map[ingress.Secret]map[string][]byte{},
+// NewState returns an empty State.
+func NewState() *State {
+	return &State{
+		Hosts:    map[string]*ingress.Host{},
+		Services: map[ServiceName]Service{},
+		Secrets:  map[ingress.Secret]map[string][]byte{},
 	}
 }
 
 // merge applies an update, and returns the keys of the Hosts whose virtual hosts must be rebuilt: Hosts that were
 // added, changed or removed, and Hosts whose Secrets have changed.
-func (c *routingConfig) merge(u *Update) (stale map[string]bool) {
+func (c *State) merge(u *Update) (stale map[string]bool) {
 	stale = map[string]bool{}
 	if u.Full {
-		for key := range c.hosts {
+		for key := range c.Hosts {
 			stale[key] = true
 		}
-		clear(c.hosts)
-		clear(c.services)
+		clear(c.Hosts)
+		clear(c.Services)
 	}
 	for _, key := range u.RemovedHosts {
-		delete(c.hosts, key)
+		delete(c.Hosts, key)
 		stale[key] = true
 	}
 	for i := range u.Hosts {
 		host := &u.Hosts[i]
-		c.hosts[host.Key()] = host
+		c.Hosts[host.Key()] = host
 		stale[host.Key()] = true
 	}
 	for _, name := range u.RemovedServices {
-		delete(c.services, name)
+		delete(c.Services, name)
 	}
 	for _, svc := range u.Services {
-		c.services[svc.ServiceName] = svc
+		c.Services[svc.ServiceName] = svc
 	}
 	if u.Challenges != nil {
-		c.challenges = u.Challenges
+		c.Challenges = u.Challenges
 	}
 	if u.Settings != nil {
-		c.settings = *u.Settings
+		c.Settings = *u.Settings
 	}
 	c.mergeSecrets(u, stale)
 	return stale
 }
 
 // mergeSecrets adds the Secrets of an update, and deletes the Secrets that no Host refers to any more.
-func (c *routingConfig) mergeSecrets(u *Update, stale map[string]bool) {
+func (c *State) mergeSecrets(u *Update, stale map[string]bool) {
 	changed := map[ingress.Secret]bool{}
 	for _, secret := range u.Secrets {
-		c.secrets[secret.Secret] = secret.Data
+		c.Secrets[secret.Secret] = secret.Data
 		changed[secret.Secret] = true
 	}
-	if len(stale) == 0 && len(changed) == 0 {
-		return
-	}
-	used := map[ingress.Secret]bool{}
-	for key, host := range c.hosts {
-		for _, secret := range host.Secrets() {
-			used[secret] = true
-			stale[key] = stale[key] || changed[secret]
+	if len(changed) > 0 {
+		for key, host := range c.Hosts {
+			if slices.ContainsFunc(host.Secrets(), func(secret ingress.Secret) bool { return changed[secret] }) {
+				stale[key] = true
+			}
 		}
 	}
-	maps.DeleteFunc(c.secrets, func(secret ingress.Secret, _ map[string][]byte) bool { return !used[secret] })
-	maps.DeleteFunc(stale, func(_ string, isStale bool) bool { return !isStale })
+	if len(stale) > 0 || len(changed) > 0 {
+		c.PruneSecrets()
+	}
 }
 
-// fullUpdate returns the whole configuration as one Update.
-func (c *routingConfig) fullUpdate() Update {
-	settings := c.settings
+// PruneSecrets deletes the Secrets that no Host refers to any more.
+func (c *State) PruneSecrets() {
+	used := map[ingress.Secret]bool{}
+	for _, host := range c.Hosts {
+		for _, secret := range host.Secrets() {
+			used[secret] = true
+		}
+	}
+	maps.DeleteFunc(c.Secrets, func(secret ingress.Secret, _ map[string][]byte) bool { return !used[secret] })
+}
+
+// FullUpdate returns the whole state as one Update, which is valid whatever state a router is in.
+func (c *State) FullUpdate() Update {
+	settings := c.Settings
 	u := Update{
 		Full:       true,
-		Services:   slices.Collect(maps.Values(c.services)),
-		Challenges: c.challenges,
+		Services:   slices.Collect(maps.Values(c.Services)),
+		Challenges: c.Challenges,
 		Settings:   &settings,
 	}
-	for _, host := range c.hosts {
+	for _, host := range c.Hosts {
 		u.Hosts = append(u.Hosts, *host)
 	}
-	for name, data := range c.secrets {
+	for name, data := range c.Secrets {
 		u.Secrets = append(u.Secrets, Secret{Secret: name, Data: data})
 	}
 	return u

@@ -12,23 +12,12 @@ import (
 )
 
 // desiredState is the state that routers should have. It is not safe for concurrent use.
-type desiredState struct {
-	hosts    map[string]*ingress.Host // by Key
-	services map[router.ServiceName]router.Service
-	secrets  map[ingress.Secret]map[string][]byte // only those received; nil data: the Secret does not exist
-	settings router.Settings
-	// challenges holds the responses to ACME challenges, by token.
-	challenges map[string]string
-}
+type desiredState struct{ *router.State }
 
 func newDesiredState() desiredState {
-	return desiredState{
-		hosts:    map[string]*ingress.Host{},
-		services: map[router.ServiceName]router.Service{},
-		secrets:  map[ingress.Secret]map[string][]byte{},
-
-		challenges: map[string]string{},
-	}
+	d := desiredState{router.NewState()}
+	d.Challenges = map[string]string{} // with nil, a full update would leave a router's challenges as they are
+	return d
 }
 
 // sync updates the desired state from the network, and returns the difference.
@@ -36,7 +25,7 @@ func (d *desiredState) sync(n *nodeproto.Network, changed nodeproto.NetworkChang
 	var u router.Update
 	hosts := changed.Hosts
 	if changed.Full {
-		hosts = slices.Concat(slices.Collect(maps.Keys(d.hosts)), slices.Collect(maps.Keys(n.Hosts)))
+		hosts = slices.Concat(slices.Collect(maps.Keys(d.Hosts)), slices.Collect(maps.Keys(n.Hosts)))
 		slices.Sort(hosts)
 		hosts = slices.Compact(hosts)
 	}
@@ -50,15 +39,15 @@ func (d *desiredState) sync(n *nodeproto.Network, changed nodeproto.NetworkChang
 	hostsChanged := len(u.Hosts)+len(u.RemovedHosts) > 0
 	d.syncServices(n, services, hostsChanged || changed.Full, &u)
 	if hostsChanged {
-		d.pruneSecrets()
+		d.PruneSecrets()
 	}
-	if settings := settingsOf(&n.Routers); !reflect.DeepEqual(settings, d.settings) {
-		d.settings = settings
+	if settings := settingsOf(&n.Routers); !reflect.DeepEqual(settings, d.Settings) {
+		d.Settings = settings
 		u.Settings = &settings
 	}
-	if !maps.Equal(n.Challenges, d.challenges) {
-		d.challenges = maps.Clone(n.Challenges)
-		u.Challenges = d.challenges
+	if !maps.Equal(n.Challenges, d.Challenges) {
+		d.Challenges = maps.Clone(n.Challenges)
+		u.Challenges = d.Challenges
 	}
 	return u
 }
@@ -74,17 +63,17 @@ func settingsOf(r *nodeproto.RouterSettings) router.Settings {
 }
 
 func (d *desiredState) syncHost(key string, host *ingress.Host, u *router.Update) {
-	before := d.hosts[key]
+	before := d.Hosts[key]
 	switch {
 	case host == nil && before == nil:
 	case host == nil:
-		delete(d.hosts, key)
+		delete(d.Hosts, key)
 		u.RemovedHosts = append(u.RemovedHosts, key)
 	case before != host && !reflect.DeepEqual(before, host):
-		d.hosts[key] = host
+		d.Hosts[key] = host
 		u.Hosts = append(u.Hosts, *host)
 		for _, secret := range host.Secrets() {
-			if data, known := d.secrets[secret]; known { // the router may have dropped it
+			if data, known := d.Secrets[secret]; known { // the router may have dropped it
 				u.Secrets = append(u.Secrets, router.Secret{Secret: secret, Data: data})
 			}
 		}
@@ -99,55 +88,25 @@ func (d *desiredState) syncServices(
 		return
 	}
 	needed := map[router.ServiceName]bool{}
-	for _, host := range d.hosts {
+	for _, host := range d.Hosts {
 		addBackendServices(host, needed)
 	}
 	for name := range needed {
-		before, known := d.services[name]
+		before, known := d.Services[name]
 		if known && !all && !changed[name] {
 			continue
 		}
 		service, exists := lookUpService(n, name)
 		needed[name] = exists
 		if exists && !(known && reflect.DeepEqual(before, service)) {
-			d.services[name] = service
+			d.Services[name] = service
 			u.Services = append(u.Services, service)
 		}
 	}
-	for name := range d.services {
+	for name := range d.Services {
 		if !needed[name] {
-			delete(d.services, name)
+			delete(d.Services, name)
 			u.RemovedServices = append(u.RemovedServices, name)
 		}
 	}
-}
-
-// pruneSecrets deletes Secrets that no Host needs any more.
-func (d *desiredState) pruneSecrets() {
-	needed := map[ingress.Secret]bool{}
-	for _, host := range d.hosts {
-		for _, secret := range host.Secrets() {
-			needed[secret] = true
-		}
-	}
-	maps.DeleteFunc(d.secrets, func(secret ingress.Secret, _ map[string][]byte) bool { return !needed[secret] })
-}
-
-// fullUpdate returns the desired state as a full update, which is valid whatever state a router is in.
-func (d *desiredState) fullUpdate() *router.Update {
-	settings := d.settings
-	u := &router.Update{
-		Full:     true,
-		Services: slices.Collect(maps.Values(d.services)),
-		Settings: &settings,
-
-		Challenges: d.challenges,
-	}
-	for _, host := range d.hosts {
-		u.Hosts = append(u.Hosts, *host)
-	}
-	for secret, data := range d.secrets {
-		u.Secrets = append(u.Secrets, router.Secret{Secret: secret, Data: data})
-	}
-	return u
 }

@@ -161,7 +161,7 @@ func (f *Feed) Secrets(changed map[ingress.Secret]map[string][]byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for secret, data := range changed {
-		f.desired.secrets[secret] = data
+		f.desired.Secrets[secret] = data
 		f.unsentSecrets = append(f.unsentSecrets, router.Secret{Secret: secret, Data: data})
 	}
 	if f.applied { // until then, a router would get an empty configuration, and close its ports
@@ -221,7 +221,7 @@ func (f *Feed) updateAll(ctx context.Context, u router.Update) error {
 func (f *Feed) fullUpdate() *router.Update {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.desired.fullUpdate()
+	return new(f.desired.FullUpdate())
 }
 
 // send sends an update to a router, or a full update if the router has missed one.

@@ -93,7 +93,7 @@ func (f *Feed) recordPortConflicts(ctx context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.portConflicts = nil
-	for _, host := range f.desired.hosts {
+	for _, host := range f.desired.Hosts {
 		if pod := pods[host.Port]; pod != "" {
 			conflict := fmt.Sprintf("port %d is not served: it is a hostPort of Pod %s", host.Port, pod)
 			f.portConflicts = append(f.portConflicts, conflict)
