@@ -161,19 +161,14 @@ func (p *prePuller) pull(ctx context.Context, image string, pull *prePull) {
 
 // recordFailure records a failed pull, and delays the retry.
 func (pull *prePull) recordFailure(err error, now time.Time) {
-	if errors.Is(err, runtime.ErrUnresponsive) { // the image is not at fault, so no failure is reported
-		delay := retryBackoff.Next(pull.Failure.Delay)
-		pull.Failure = syncFailure{Since: now, Delay: delay, RetryAt: now.Add(delay)}
-		return
+	failure, delays := syncFailure{}, retryBackoff
+	if !errors.Is(err, runtime.ErrUnresponsive) { // otherwise the image is not at fault, so no failure is reported
+		failure, delays = syncFailure{Reason: reasonErrImagePull, Message: pullMessage(err)}, containerBackoff
 	}
-	delay := containerBackoff.Next(pull.Failure.Delay)
-	pull.Failure = syncFailure{
-		Reason:  reasonErrImagePull,
-		Message: pullMessage(err),
-		Since:   now,
-		Delay:   delay,
-		RetryAt: now.Add(delay),
-	}
+	failure.Since = now
+	failure.Delay = delays.Next(pull.Failure.Delay)
+	failure.RetryAt = now.Add(failure.Delay)
+	pull.Failure = failure
 }
 
 // remember makes image the newest of the pre-pulled images. The caller holds mu.

@@ -137,7 +137,7 @@ func (r *Runtime) addVolumes(config Config) {
 		Tokens:  r.tokens,
 		Log:     config.Log,
 	})
-	r.VolumeData = r.volumes.Data()
+	r.VolumeData = r.volumes
 }
 
 // addPodManagers creates the parts that list and run Pods.

@@ -86,7 +86,6 @@ func parseUint(text string) uint64 {
 
 // readInt returns the number in one of the kernel's files, or 0 if there is none.
 func readInt(path string) int64 {
-	text, _ := os.ReadFile(path)
-	n, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+	n, _ := strconv.ParseInt(strings.TrimSpace(readString(path)), 10, 64)
 	return n
 }

@@ -12,10 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/mainstay-cluster/mainstay/node/host"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
-
-// ErrNoSnapshots is returned by Snapshot.
-var ErrNoSnapshots = errors.New("the volume's file system cannot make point-in-time copies")
 
 // Snapshot returns a read-only directory with a volume's data as of one instant, and the function that deletes it. The
 // volume's image stays mounted.
@@ -30,7 +28,7 @@ func (s *Store) Snapshot(ctx context.Context, name string) (data string, remove 
 	}
 	defer s.locks.Lock(name)()
 	if !exists(filepath.Join(dir, imageFile)) {
-		return "", nil, ErrNoSnapshots
+		return "", nil, runtime.ErrNoSnapshots
 	}
 	live, err := s.open(ctx, dir)
 	if err != nil {
@@ -92,7 +90,7 @@ func cloneFile(from, to string) error {
 	defer out.Close()
 	err = unix.IoctlFileClone(int(out.Fd()), int(in.Fd()))
 	if slices.Contains([]error{unix.EOPNOTSUPP, unix.ENOTTY, unix.EXDEV, unix.EINVAL}, err) {
-		return ErrNoSnapshots
+		return runtime.ErrNoSnapshots
 	}
 	if err != nil {
 		return fmt.Errorf("clone %s: %w", from, err)

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/node/host"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // storeOn returns an empty store on a new file system.
@@ -105,8 +106,8 @@ func TestSnapshotNeedsAnImageThatCanBeCloned(t *testing.T) {
 	for fileSystem, size := range map[string]string{"ext4": "", "xfs": UnlimitedSize} {
 		s := storeOn(t, fileSystem)
 		mount(t, s, volumeOf("data", "16Mi", size))
-		if _, _, err := s.Snapshot(t.Context(), "data"); !errors.Is(err, ErrNoSnapshots) {
-			t.Errorf("size %q on %s: %v, want %v", size, fileSystem, err, ErrNoSnapshots)
+		if _, _, err := s.Snapshot(t.Context(), "data"); !errors.Is(err, runtime.ErrNoSnapshots) {
+			t.Errorf("size %q on %s: %v, want %v", size, fileSystem, err, runtime.ErrNoSnapshots)
 		}
 		wantEntries(t, s, 1)
 	}

@@ -13,16 +13,15 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
-
-// ErrPublished is returned by Stage for a volume that exists.
-var ErrPublished = errors.New("the volume is already published")
 
 var errWritesLost = errors.New("writes to the new volume have failed, so it was deleted: is the node's disk full?")
 
 func (s *Store) stagedDir(name string) string { return filepath.Join(s.dir, stagedPrefix+name) }
 
-// Stage is like Mount, but the volume is neither listed nor mountable before Publish.
+// Stage is like Mount, but the volume is neither listed nor mountable before Publish. The error is
+// runtime.ErrPublished if the volume exists.
 func (s *Store) Stage(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
 	dir, err := s.volumeDir(pv.Name)
 	if err != nil {
@@ -30,7 +29,7 @@ func (s *Store) Stage(ctx context.Context, pv *corev1.PersistentVolume) (string,
 	}
 	defer s.locks.Lock(pv.Name)()
 	if exists(dir) {
-		return "", errors.Join(ErrPublished, atomicfile.SyncDir(s.dir)) // see Publish
+		return "", errors.Join(runtime.ErrPublished, atomicfile.SyncDir(s.dir)) // see Publish
 	}
 	staged := s.stagedDir(pv.Name)
 	if hasFailedWrites(staged) {

@@ -116,21 +116,21 @@ func (n takeoverNode) run(pv *corev1.PersistentVolume) string {
 // receive fills a new volume as a move or a restore does. With "", it stays empty.
 func (n takeoverNode) receive(pv *corev1.PersistentVolume, rows string) {
 	n.t.Helper()
-	dir, err := n.Data().StageVolume(n.t.Context(), pv)
+	dir, err := n.StageVolume(n.t.Context(), pv)
 	if check(n.t, err); rows != "" {
 		writeRows(n.t, dir, rows)
 	}
-	check(n.t, n.Data().PublishVolume(n.t.Context(), pv))
+	check(n.t, n.PublishVolume(n.t.Context(), pv))
 }
 
 func TestP12AdoptedVolumeMovesAwayAndBack(t *testing.T) {
 	n, adopted := newTakeoverNode(t), projectVolume("adopted")
 	writeRows(t, n.run(adopted), "before the move")
-	dir, release, err := n.Data().OpenVolume(t.Context(), adopted)
+	dir, release, err := n.OpenVolume(t.Context(), adopted)
 	check(t, err)
 	wantRows(t, dir, "before the move")
 	release()
-	check(t, n.Data().SealVolume(t.Context(), adopted, "n2/moved"))
+	check(t, n.SealVolume(t.Context(), adopted, "n2/moved"))
 	_, err = n.mount("db", adopted, "shop_data", corev1.VolumeMount{MountPath: "/db"})
 	if !errors.Is(err, runtime.ErrSealed) {
 		t.Errorf("mounting the old copy: %v, want it to be sealed", err)

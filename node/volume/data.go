@@ -16,49 +16,44 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/node/storage"
 )
 
-// Data implements runtime.VolumeData for the volumes of a Manager.
-type Data struct{ m *Manager }
-
-// Data returns the access to the files of volumes.
-func (m *Manager) Data() Data { return Data{m} }
+var _ runtime.VolumeData = (*Manager)(nil)
 
 func isLocal(pv *corev1.PersistentVolume) bool {
 	return pv.Spec.CSI != nil && pv.Spec.CSI.Driver == provision.LocalVolumes
 }
 
 // OpenVolume implements runtime.VolumeData.
-func (d Data) OpenVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, func(), error) {
-	defer d.m.locks.Lock(pv.Name)()
-	dir, unmount, err := d.open(ctx, pv)
+func (m *Manager) OpenVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, func(), error) {
+	defer m.locks.Lock(pv.Name)()
+	dir, unmount, err := m.open(ctx, pv)
 	if err != nil {
 		return "", nil, fmt.Errorf("open volume %s: %w", pv.Name, err)
 	}
-	d.m.readers.add(pv.Name, 1)
+	m.readers.add(pv.Name, 1)
 	return dir, sync.OnceFunc(func() {
 		if err := unmount(); err != nil {
-			d.m.log.Warn("cannot unmount a volume after reading it", "volume", pv.Name, "err", err)
+			m.log.Warn("cannot unmount a volume after reading it", "volume", pv.Name, "err", err)
 		}
-		d.m.readers.add(pv.Name, -1)
-		d.m.unmountIfUnused(pv.Name)
+		m.readers.add(pv.Name, -1)
+		m.unmountIfUnused(pv.Name)
 	}), nil
 }
 
 // open returns a volume's directory, and the function that removes the mount that only this caller uses, if any.
-func (d Data) open(ctx context.Context, pv *corev1.PersistentVolume) (dir string, unmount func() error, err error) {
+func (m *Manager) open(ctx context.Context, pv *corev1.PersistentVolume) (dir string, unmount func() error, err error) {
 	switch source := &pv.Spec; {
-	case isLocal(pv) && !d.m.local.Has(pv.Name):
+	case isLocal(pv) && !m.local.Has(pv.Name):
 		err = runtime.ErrNoData
 	case isLocal(pv):
-		return d.m.openLocal(ctx, pv.Name)
+		return m.openLocal(ctx, pv.Name)
 	case source.HostPath != nil:
 		dir, err = existingDir(source.HostPath.Path)
 	case source.Local != nil:
 		dir, err = existingDir(source.Local.Path)
 	case source.CSI != nil && source.CSI.Driver == provision.DockerVolumes, source.NFS != nil:
-		return d.m.drivers.Open(ctx, pv)
+		return m.drivers.Open(ctx, pv)
 	default:
 		err = errors.New("its type is not supported by this version of the agent")
 	}
@@ -83,56 +78,53 @@ func existingDir(path string) (string, error) {
 }
 
 // SnapshotVolume implements runtime.VolumeData.
-func (d Data) SnapshotVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, func(), error) {
-	if adopted, err := d.m.local.Adopted(pv.Name); !isLocal(pv) || len(adopted) > 0 || err != nil {
+func (m *Manager) SnapshotVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, func(), error) {
+	if adopted, err := m.local.Adopted(pv.Name); !isLocal(pv) || len(adopted) > 0 || err != nil {
 		return "", nil, runtime.ErrNoSnapshots
 	}
-	_, release, err := d.OpenVolume(ctx, pv)
+	_, release, err := m.OpenVolume(ctx, pv)
 	if err != nil {
 		return "", nil, err
 	}
 	defer release()
-	dir, remove, err := d.m.local.Snapshot(ctx, pv.Name)
-	if errors.Is(err, storage.ErrNoSnapshots) {
-		err = runtime.ErrNoSnapshots
-	}
+	dir, remove, err := m.local.Snapshot(ctx, pv.Name)
 	if err != nil {
 		return "", nil, fmt.Errorf("snapshot volume %s: %w", pv.Name, err)
 	}
 	return dir, sync.OnceFunc(func() {
 		if err := remove(); err != nil {
-			d.m.log.Warn("cannot delete a point-in-time copy", "volume", pv.Name, "err", err)
+			m.log.Warn("cannot delete a point-in-time copy", "volume", pv.Name, "err", err)
 		}
 	}), nil
 }
 
 // CreateScratch implements runtime.VolumeData.
-func (d Data) CreateScratch(context.Context) (runtime.Scratch, error) {
-	dir, remove, err := d.m.local.Scratch()
+func (m *Manager) CreateScratch(context.Context) (runtime.Scratch, error) {
+	dir, remove, err := m.local.Scratch()
 	measure := func() (runtime.Disk, error) { return host.DiskAt(dir) }
 	return runtime.Scratch{Dir: dir, Disk: measure, Remove: remove}, err
 }
 
 // VolumeInUse implements runtime.VolumeData.
-func (d Data) VolumeInUse(_ context.Context, name string) (bool, error) {
-	defer d.m.locks.Lock(name)()
-	return d.m.isInUse(name)
+func (m *Manager) VolumeInUse(_ context.Context, name string) (bool, error) {
+	defer m.locks.Lock(name)()
+	return m.isInUse(name)
 }
 
 // SealVolume implements runtime.VolumeData.
-func (d Data) SealVolume(_ context.Context, pv *corev1.PersistentVolume, replacedBy string) error {
-	defer d.m.locks.Lock(pv.Name)()
-	if err := d.seal(pv, replacedBy); err != nil {
+func (m *Manager) SealVolume(_ context.Context, pv *corev1.PersistentVolume, replacedBy string) error {
+	defer m.locks.Lock(pv.Name)()
+	if err := m.seal(pv, replacedBy); err != nil {
 		return fmt.Errorf("seal volume %s: %w", pv.Name, err)
 	}
 	return nil
 }
 
-func (d Data) seal(pv *corev1.PersistentVolume, replacedBy string) error {
-	if !d.m.local.Has(pv.Name) {
+func (m *Manager) seal(pv *corev1.PersistentVolume, replacedBy string) error {
+	if !m.local.Has(pv.Name) {
 		return runtime.ErrNoData
 	}
-	recorded, err := d.m.local.Record(pv.Name)
+	recorded, err := m.local.Record(pv.Name)
 	if err != nil {
 		return err
 	}
@@ -140,35 +132,32 @@ func (d Data) seal(pv *corev1.PersistentVolume, replacedBy string) error {
 	if err != nil {
 		return err
 	}
-	switch used, err := d.m.isInUse(pv.Name); {
+	switch used, err := m.isInUse(pv.Name); {
 	case err != nil:
 		return err
 	case used:
 		return runtime.ErrVolumeInUse
 	}
-	return d.m.local.SetRecord(sealed)
+	return m.local.SetRecord(sealed)
 }
 
 // RecordDataLosses implements runtime.VolumeData.
-func (d Data) RecordDataLosses(_ context.Context, name string, losses []object.DataLoss) error {
-	defer d.m.locks.Lock(name)()
-	record, err := d.m.local.Record(name)
+func (m *Manager) RecordDataLosses(_ context.Context, name string, losses []object.DataLoss) error {
+	defer m.locks.Lock(name)()
+	record, err := m.local.Record(name)
 	if err != nil {
 		return err
 	}
 	lineage.AddLosses(record, losses...)
-	return d.m.local.SetRecord(record)
+	return m.local.SetRecord(record)
 }
 
 // StageVolume implements runtime.VolumeData.
-func (d Data) StageVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
+func (m *Manager) StageVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
 	if !isLocal(pv) {
 		return "", fmt.Errorf("stage volume %s: only volumes of %s can be staged", pv.Name, provision.LocalVolumes)
 	}
-	dir, err := d.m.local.Stage(ctx, pv)
-	if errors.Is(err, storage.ErrPublished) {
-		err = runtime.ErrPublished
-	}
+	dir, err := m.local.Stage(ctx, pv)
 	if err != nil {
 		return "", fmt.Errorf("stage volume %s: %w", pv.Name, err)
 	}
@@ -176,16 +165,16 @@ func (d Data) StageVolume(ctx context.Context, pv *corev1.PersistentVolume) (str
 }
 
 // PublishVolume implements runtime.VolumeData.
-func (d Data) PublishVolume(ctx context.Context, pv *corev1.PersistentVolume) error {
-	if err := d.m.local.Publish(ctx, pv); err != nil {
+func (m *Manager) PublishVolume(ctx context.Context, pv *corev1.PersistentVolume) error {
+	if err := m.local.Publish(ctx, pv); err != nil {
 		return fmt.Errorf("publish volume %s: %w", pv.Name, err)
 	}
 	return nil
 }
 
 // DiscardStaged implements runtime.VolumeData.
-func (d Data) DiscardStaged(ctx context.Context, keep []string) error {
-	return errors.Join(d.m.local.DiscardStaged(ctx, keep), d.m.drivers.CloseAbandoned(ctx))
+func (m *Manager) DiscardStaged(ctx context.Context, keep []string) error {
+	return errors.Join(m.local.DiscardStaged(ctx, keep), m.drivers.CloseAbandoned(ctx))
 }
 
 // readerCounts counts the callers of OpenVolume that have not released a volume. The zero value is ready to use.

@@ -16,7 +16,7 @@ func TestOpenDeclaredVolumeNeedsAnExistingDirectory(t *testing.T) {
 	check(t, err)
 	link, file, absent := filepath.Join(dir, "link"), filepath.Join(dir, "file"), filepath.Join(dir, "absent")
 	check(t, errors.Join(os.Symlink(dir, link), os.WriteFile(file, nil, fileMode)))
-	data := NewManager(Config{DataDir: t.TempDir()}).Data()
+	data := NewManager(Config{DataDir: t.TempDir()})
 	for path, want := range map[string]string{dir: dir, link: dir, file: "", absent: "", ".": ""} {
 		for _, source := range []corev1.PersistentVolumeSource{
 			{HostPath: &corev1.HostPathVolumeSource{Path: path}},

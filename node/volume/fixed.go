@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -23,20 +22,12 @@ func writeOnce(root string, files []runtime.File, options dockeropts.FileOptions
 	if err != nil {
 		return err
 	}
-	next, err := os.MkdirTemp(root, time.Now().UTC().Format(dataFormat))
-	if err != nil {
-		return err
-	}
-	if err = writeFiles(next, files, fileOwners{group: -1}); err == nil {
-		err = finishFiles(next, files, options)
-	}
-	if err == nil {
-		err = replaceLink(root, filepath.Base(next))
-	}
-	if err != nil {
-		return errors.Join(err, os.RemoveAll(next))
-	}
-	return linkFiles(root)
+	return swapData(root, func(next string) error {
+		if err := writeFiles(next, files, fileOwners{group: -1}); err != nil {
+			return err
+		}
+		return finishFiles(next, files, options)
+	})
 }
 
 // joinParts returns the files with the parts of each large one joined. A file gets the mode of its last part.

@@ -123,7 +123,7 @@ func (m *Manager) RemovePod(uid types.UID) error {
 // UnmountAll unmounts all local volumes and keeps their data. It deletes staged volumes and snapshots, which are only
 // copies.
 func (m *Manager) UnmountAll(ctx context.Context) error {
-	return errors.Join(m.Data().DiscardStaged(ctx, nil), m.local.Release(ctx))
+	return errors.Join(m.DiscardStaged(ctx, nil), m.local.Release(ctx))
 }
 
 // PodDir returns the directory that holds all of a Pod's state outside the engine.

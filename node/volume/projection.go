@@ -92,16 +92,22 @@ func writeProjection(root string, files []runtime.File, group int) error {
 func writeOwnedProjection(root string, files []runtime.File, o fileOwners) error {
 	before, _ := os.Readlink(filepath.Join(root, dataLink))
 	if before == "" || !hasFiles(filepath.Join(root, before), files, o) {
-		next, err := os.MkdirTemp(root, time.Now().UTC().Format(dataFormat))
-		if err != nil {
-			return err
-		}
-		if err := writeFiles(next, files, o); err != nil {
-			return errors.Join(err, os.RemoveAll(next))
-		}
-		if err := replaceLink(root, filepath.Base(next)); err != nil {
-			return errors.Join(err, os.RemoveAll(next))
-		}
+		return swapData(root, func(next string) error { return writeFiles(next, files, o) })
+	}
+	return linkFiles(root)
+}
+
+// swapData lets fill write a new directory, and then makes that directory the content of a volume.
+func swapData(root string, fill func(dir string) error) error {
+	next, err := os.MkdirTemp(root, time.Now().UTC().Format(dataFormat))
+	if err != nil {
+		return err
+	}
+	if err = fill(next); err == nil {
+		err = replaceLink(root, filepath.Base(next))
+	}
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(next))
 	}
 	return linkFiles(root)
 }

@@ -82,7 +82,8 @@ func hookCommands(lines ...string) (commands []nodeproto.BackupCommand) {
 
 func newHookJob(t testing.TB) (*Job, *hookRuntime) {
 	rt := &hookRuntime{Fake: runtimetest.NewFake(), inUse: true}
-	job := &Job{Runtime: rt, Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Progress: func(int64, int64) {}}
+	cfg := Config{Runtime: rt, Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
+	job := &Job{Config: cfg, Progress: func(int64, int64) {}}
 	job.Task.Namespace, job.Task.Spec.Claim = "shop", "data"
 	job.copySlot = make(chan struct{}, 1)
 	job.stopPods = func(context.Context, types.NamespacedName) (func(), error) {

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"sync/atomic"
 	"syscall"
@@ -15,8 +14,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/restic"
-	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/treesync"
 )
@@ -28,18 +25,12 @@ type DialPeer func(ctx context.Context, node, address string) (net.Conn, error)
 type Job struct {
 	nodeproto.VolumeTaskResponse // fetched again before each attempt
 
-	Runtime   runtime.Runtime
-	Dir       string // for state and caches; shared by all jobs, and may not exist yet
-	Log       *slog.Logger
-	DialPeer  DialPeer
-	Simulator restic.Simulator // nil, except in tests
-	ReadOnly  bool             // as in restic.Config
+	Config // the Runner's, except that Log names the task
 	// Progress never blocks, and is safe for concurrent use. total is 0 if it is unknown.
 	Progress func(done, total int64)
 
 	fetch    func(context.Context) (nodeproto.VolumeTaskResponse, error) // asks the leader for the task
 	stopPods func(context.Context, types.NamespacedName) (func(), error) // Agent.StopPods
-	eviction eviction.Settings
 	// copySlot has a token while a backup fills its staged copy, so that no other counts on the same free space.
 	copySlot chan struct{}
 

@@ -27,7 +27,7 @@ type instantRig struct {
 func withInstant(t *testing.T, test func(r *instantRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		job, rt := newHookJob(t)
-		job.eviction = eviction.Defaults()
+		job.Eviction = eviction.Defaults()
 		r := &instantRig{t: t, rt: rt, on: map[string]func() error{}}
 		r.pointInTime = &pointInTime{job: job, source: rt.PutVolume(job.Volume)}
 		rt.Intercept(func(_ context.Context, call runtimetest.Call) error {

@@ -40,7 +40,7 @@ type Config struct {
 	Node     string
 	Servers  Servers
 	Runtime  runtime.Runtime
-	Dir      string // see Job
+	Dir      string // for state and caches; shared by all jobs, and may not exist yet
 	DialPeer DialPeer
 	// HasRestic reports whether restic is installed. It is called every few seconds. nil means that it is not.
 	HasRestic func() bool
@@ -167,16 +167,11 @@ func (r *Runner) startTasks(ctx context.Context, workers *sync.WaitGroup, agent 
 }
 
 func (r *Runner) newJob(ref nodeproto.TaskRef) *Job {
+	cfg := r.cfg
+	cfg.Log = cfg.Log.With("task", ref.Namespace+"/"+ref.Name)
 	return &Job{
-		Runtime:   r.cfg.Runtime,
-		Dir:       r.cfg.Dir,
-		Log:       r.cfg.Log.With("task", ref.Namespace+"/"+ref.Name),
-		DialPeer:  r.cfg.DialPeer,
-		Simulator: r.cfg.Simulator,
-		ReadOnly:  r.cfg.ReadOnly,
-		Progress:  func(int64, int64) {},
-
-		eviction: r.cfg.Eviction,
+		Config:   cfg,
+		Progress: func(int64, int64) {},
 		copySlot: r.copySlot,
 		fetch: func(ctx context.Context) (nodeproto.VolumeTaskResponse, error) {
 			return r.cfg.Servers.VolumeTask(ctx, nodeproto.VolumeTaskRequest{Node: r.cfg.Node, Task: ref})

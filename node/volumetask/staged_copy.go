@@ -207,7 +207,7 @@ func (c *stagedCopy) checkRoom(files runtime.Footprint) error {
 	if err != nil {
 		return fmt.Errorf("measure the free disk space: %w", err)
 	}
-	space, inodes := c.eviction.DiskReserve(disk)
+	space, inodes := c.Eviction.DiskReserve(disk)
 	if missing := shortfall(disk.Space, space+uint64(files.Bytes)); missing > 0 {
 		return fmt.Errorf("%w: free at least %d MiB", errNoRoom, missing>>20+1)
 	}
