@@ -94,16 +94,12 @@ func (n *Node) setUpNetwork(cluster string, rt *docker.Runtime) Host {
 		Isolated: n.Drill != nil,
 	})
 	policies := policy.New(policy.Config{Cluster: cluster, Node: n.Name, Log: n.Log})
-	services := func(r ranges) applyFunc {
-		return proxy.New(proxy.Config{
-			Cluster:  cluster,
-			Node:     n.Name,
-			Pods:     r.pods,
-			Services: r.services,
-			Bridge:   rt.PodInterface(),
-			Log:      n.Log,
-		}).Apply
-	}
+	services := servicesRouter(proxy.Config{
+		Cluster: cluster,
+		Node:    n.Name,
+		Bridge:  rt.PodInterface(),
+		Log:     n.Log,
+	})
 	standby := dns.NewStandby(cluster, n.Name, n.Log)
 	servicesTable, standbyTable := newTable(proxy.TableName(cluster)), newTable(standby.Table())
 	tables := &tableGuard{
@@ -116,7 +112,7 @@ func (n *Node) setUpNetwork(cluster string, rt *docker.Runtime) Host {
 	host := Host{
 		Routers: []routing.Router{
 			{Name: "pods", Apply: podRouter(rt)},
-			{Name: "services", Apply: rebuiltOnChange(rangesOf, services), Drifted: servicesTable.damaged},
+			{Name: "services", Apply: services, Drifted: servicesTable.damaged},
 			{Name: "policies", Apply: policies.Apply},
 			{Name: "names", Apply: dnsServer.Apply},
 			{Name: "names of others", Apply: standby.Apply, Drifted: standbyTable.damaged},
@@ -204,37 +200,24 @@ func podRouter(rt *docker.Runtime) applyFunc {
 // applyFunc is the type of routing.Router's Apply.
 type applyFunc func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error
 
-// rebuiltOnChange returns a router whose configuration comes from the network state. settingOf extracts the
-// configuration. construct builds the real router, and is called again whenever the configuration changes. Nothing is
-// routed while the configuration is the zero value.
-func rebuiltOnChange[K comparable](
-	settingOf func(n *nodeproto.Network) (K, error), construct func(K) applyFunc,
-) applyFunc {
-	var current K
-	var apply applyFunc
+// servicesRouter returns the router for Services. It takes the cluster's address ranges from the network state, and
+// replaces the proxy whenever they change.
+func servicesRouter(config proxy.Config) applyFunc {
+	var current *proxy.Proxy
 	return func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
-		setting, err := settingOf(n)
-		if err != nil || setting == *new(K) {
-			return err
+		pods, err := netip.ParsePrefix(n.Ranges.Pods)
+		if err != nil {
+			return fmt.Errorf("pod range of the cluster: %w", err)
 		}
-		if apply == nil || setting != current {
-			current = setting
-			apply = construct(setting)
+		services, err := netip.ParsePrefix(n.Ranges.Services)
+		if err != nil {
+			return fmt.Errorf("service range of the cluster: %w", err)
+		}
+		if current == nil || pods != config.Pods || services != config.Services {
+			config.Pods, config.Services = pods, services
+			current = proxy.New(config)
 			changed.Full = true
 		}
-		return apply(ctx, n, changed)
+		return current.Apply(ctx, n, changed)
 	}
-}
-
-// ranges are the address ranges of the cluster's Pods and Services.
-type ranges struct{ pods, services netip.Prefix }
-
-func rangesOf(n *nodeproto.Network) (r ranges, err error) {
-	if r.pods, err = netip.ParsePrefix(n.Ranges.Pods); err != nil {
-		return r, fmt.Errorf("pod range of the cluster: %w", err)
-	}
-	if r.services, err = netip.ParsePrefix(n.Ranges.Services); err != nil {
-		return r, fmt.Errorf("service range of the cluster: %w", err)
-	}
-	return r, nil
 }
