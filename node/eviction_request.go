@@ -19,23 +19,15 @@ type evictionRequest struct {
 	DisruptedAt time.Time `json:"pressure,omitzero"`
 }
 
-// markEvicted records an eviction in the observed state.
-func (o *observedState) markEvicted(request evictionRequest) {
-	o.EvictionMessage = request.Message
-	o.EvictionReason = request.Reason
-	o.EvictionGrace = request.Grace
-	o.DisruptedAt = request.DisruptedAt
-}
-
 // evictedReason returns the reason in the status of a Pod that this node has evicted.
-func (o *observedState) evictedReason() string { return cmp.Or(o.EvictionReason, reasonEvicted) }
+func (o *observedState) evictedReason() string { return cmp.Or(o.Eviction.Reason, reasonEvicted) }
 
 // handleEviction accepts an eviction, unless the Pod has already terminated.
 func (w *podWorker) handleEviction(request evictionRequest) {
 	if podFinished(w.desired, w.observed) {
 		return
 	}
-	w.observed.markEvicted(request)
+	w.observed.Eviction = request
 	w.checkpoint.recordEviction(w.ref.UID, request)
 	w.recorder.warning(w.desired.Pod, "", w.observed.evictedReason(), request.Message)
 }
@@ -47,7 +39,7 @@ func (w *podWorker) isEvicted() bool { return w.checkpoint.eviction(w.ref.UID).M
 // setDisruptionTarget adds the DisruptionTarget condition. It tells controllers that the Pod was disrupted and did not
 // fail on its own.
 func setDisruptionTarget(s *corev1.PodStatus, d desiredState, o *observedState) {
-	if o.DisruptedAt.IsZero() || podstatus.IsTerminalPhase(s.Phase) && s.Reason != o.evictedReason() {
+	if o.Eviction.DisruptedAt.IsZero() || podstatus.IsTerminalPhase(s.Phase) && s.Reason != o.evictedReason() {
 		return
 	}
 	isDisruptionTarget := func(c corev1.PodCondition) bool { return c.Type == corev1.DisruptionTarget }
@@ -55,8 +47,8 @@ func setDisruptionTarget(s *corev1.PodStatus, d desiredState, o *observedState) 
 		Type:               corev1.DisruptionTarget,
 		Status:             corev1.ConditionTrue,
 		Reason:             corev1.PodReasonTerminationByKubelet,
-		Message:            o.EvictionMessage,
+		Message:            o.Eviction.Message,
 		ObservedGeneration: d.Pod.Generation,
-		LastTransitionTime: apiTime(o.DisruptedAt),
+		LastTransitionTime: apiTime(o.Eviction.DisruptedAt),
 	})
 }

@@ -57,7 +57,7 @@ func nextAction(d desiredState, o *observedState) action {
 	if d.terminating() {
 		return nextTerminationAction(d, o)
 	}
-	if o.ShuttingDown && o.EvictionMessage == "" {
+	if o.ShuttingDown && o.Eviction.Message == "" {
 		return nextShutdownAction(d, o)
 	}
 	if len(d.Pod.Spec.Containers) == 0 { // the stored spec is unreadable: wait until a server sends the Pod
@@ -65,8 +65,8 @@ func nextAction(d desiredState, o *observedState) action {
 	}
 	if podFinished(d, o) {
 		switch {
-		case o.anyAlive() && o.EvictionMessage != "":
-			return action{Verb: killPod, Grace: max(minEvictionGrace, o.EvictionGrace)}
+		case o.anyAlive() && o.Eviction.Message != "":
+			return action{Verb: killPod, Grace: max(minEvictionGrace, o.Eviction.Grace)}
 		case o.anyAlive():
 			return action{Verb: killPod, Grace: d.gracePeriod()}
 		case o.Sandbox.Held:
@@ -106,7 +106,7 @@ func nextTerminationAction(d desiredState, o *observedState) action {
 
 // podFinished reports whether the Pod is finished, which means that none of its containers may start again.
 func podFinished(d desiredState, o *observedState) bool {
-	if podstatus.IsTerminalPhase(o.LastStatus.Phase) || o.EvictionMessage != "" {
+	if podstatus.IsTerminalPhase(o.LastStatus.Phase) || o.Eviction.Message != "" {
 		return true
 	}
 	if _, expired := activeDeadline(d, o); expired {

@@ -86,7 +86,7 @@ func inPhase(phase corev1.PodPhase) func(o *observedState) {
 	return func(o *observedState) { o.LastStatus.Phase = phase }
 }
 
-func evicted(o *observedState) { o.EvictionMessage = "The node was low on resource: memory." }
+func evicted(o *observedState) { o.Eviction.Message = "The node was low on resource: memory." }
 
 func deleted(p *corev1.Pod) {
 	p.DeletionTimestamp = &metav1.Time{Time: t0}

@@ -24,9 +24,9 @@ func setPhase(s *corev1.PodStatus, d desiredState, o *observedState) {
 		if podstatus.IsTerminalPhase(s.Phase) { // Only sidecars are left.
 			s.Phase = unfinishedPhase(d, o)
 		}
-	case o.EvictionMessage != "":
+	case o.Eviction.Message != "":
 		s.Phase = corev1.PodFailed
-		s.Reason, s.Message = o.evictedReason(), o.EvictionMessage
+		s.Reason, s.Message = o.evictedReason(), o.Eviction.Message
 		return
 	case deadlineExceeded(d, o):
 		s.Phase = corev1.PodFailed

@@ -126,10 +126,7 @@ type observedState struct {
 	Exited           map[string]bool                // by ID: containers that have exited since the newest relist
 	Config           *nodeproto.ConfigResponse      // last fetched ConfigMaps and Secrets, or nil
 	LastStatus       corev1.PodStatus               // the last status reported; initially the server's
-	EvictionMessage  string                         // why this node evicted the Pod; "" if it did not
-	EvictionReason   string                         // the evicted Pod's status reason; "" means Evicted
-	EvictionGrace    time.Duration                  // the evicted Pod's grace period
-	DisruptedAt      time.Time                      // time of an eviction for node pressure, or zero
+	Eviction         evictionRequest                // why this node evicted the Pod; zero if it did not
 	AdmissionBlocked string                         // why the Pod must not start yet; "" if it may
 	RejectAt         time.Time                      // when a host port conflict rejects the Pod, or zero
 	ShuttingDown     bool                           // the Pod must stop now for a node shutdown

@@ -146,7 +146,7 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 		isExiting := o.exitAnnounced(last) && !dockeropts.IsOneShot(d.Pod, c.Name) // a one-shot may be completing
 		s.Ready = h.Started && h.Ready && last.State == runtime.Running &&
 			o.inCurrentSandbox(last) && !isExiting &&
-			o.EvictionMessage == "" && !o.ShuttingDown && !o.CopyStop && !deadlineExceeded(d, o)
+			o.Eviction.Message == "" && !o.ShuttingDown && !o.CopyStop && !deadlineExceeded(d, o)
 	case last.State == runtime.Created:
 		s.State.Waiting = waitingState(d, o, c)
 	default:

@@ -73,7 +73,7 @@ func (a *agent) cleanUpOrphanedPod(ctx context.Context, uid types.UID) {
 // startWorker starts a worker. The caller holds mu.
 func (a *agent) startWorker(ctx context.Context, w *podWorker) {
 	a.workers[w.ref.UID] = w
-	w.observed.markEvicted(a.deps.checkpoint.eviction(w.ref.UID))
+	w.observed.Eviction = a.deps.checkpoint.eviction(w.ref.UID)
 	w.observed.StoppedForCopy = a.deps.checkpoint.stoppedForCopy(w.ref.UID)
 	a.deps.checkpoint.releaseImages(imagesOf(w.desired.Pod))
 	a.deps.files.Add(w.desired.Pod)
