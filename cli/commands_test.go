@@ -261,15 +261,12 @@ func TestWaitWithoutCommit(t *testing.T) {
 func TestProgressDeduplicatesPullErrors(t *testing.T) {
 	var b strings.Builder
 	p := output.Progress{W: &b}
-	for _, text := range []string{
-		"Pod web-1: ErrImagePull: no such host",
-		`Pod web-1: ImagePullBackOff: Back-off pulling image "example.com/web:1": ErrImagePull: no such host`,
-		"Pod web-1: ErrImagePull: no such host",
-		"Pod web-1: ErrImagePull: manifest unknown",
-	} {
+	const failed, unknown = "Pod web-1: ErrImagePull: no such host", "Pod web-1: ErrImagePull: manifest unknown"
+	const backOff = `Pod web-1: ImagePullBackOff: Back-off pulling image "web:1": ErrImagePull: no such host`
+	for _, text := range []string{failed, backOff, failed, backOff, failed, unknown} {
 		p.Show(text)
 	}
-	want := "Pod web-1: ErrImagePull: no such host\nPod web-1: ErrImagePull: manifest unknown\n"
+	want := failed + "\n" + backOff + "\n" + unknown + "\n"
 	if b.String() != want {
 		t.Errorf("got %q, want %q", b.String(), want)
 	}

@@ -204,7 +204,7 @@ func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
 			Type:    traffic.PortsInUse,
 			Status:  corev1.ConditionTrue,
 			Reason:  "WantedByLoadBalancer",
-			Message: traffic.PortsInUseMessage(state.Ports.conflicts),
+			Message: traffic.PortList(state.Ports.conflicts).Encode(),
 		})
 	}
 	if len(state.Ports.lasting) > 0 {

@@ -1,11 +1,8 @@
 package plan
 
 import (
-	"regexp"
 	"slices"
 	"time"
-
-	apimeta "k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -24,18 +21,9 @@ func MayDeleteData(committed time.Time, revision, active *object.Revision) bool 
 	return revision == nil || revision.IsRejectedOrHeld() && revision.Name != active.Name
 }
 
-// quotedDeleteObjects matches a DeleteObjects trailer anywhere in a text.
-var quotedDeleteObjects = regexp.MustCompile(DeleteObjects + `: \d+`)
-
-// StoppedWorkloads returns how many undeclared workloads a commit message allows a recovering cluster to stop. The
-// cluster asks for confirmation by quoting the required trailer in its Recovering condition. The rest of the
-// condition's message is ignored.
+// StoppedWorkloads returns how many undeclared workloads a commit message allows a recovering cluster to stop.
 func StoppedWorkloads(cluster *object.Cluster, message string) int {
-	if cluster == nil || !object.IsRecovering(cluster) {
-		return 0
-	}
-	condition := apimeta.FindStatusCondition(cluster.Status.Conditions, object.Recovering).Message
-	if asked := AllowedDeletions(quotedDeleteObjects.FindString(condition)); asked <= AllowedDeletions(message) {
+	if asked := object.UndeclaredWorkloads(cluster); asked <= AllowedDeletions(message) {
 		return asked
 	}
 	return 0

@@ -9,7 +9,16 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
-func TestStoppedWorkloadsIgnoresWording(t *testing.T) {
+func TestStoppedWorkloadsComeFromTheStatus(t *testing.T) {
+	cluster := &object.Cluster{}
+	cluster.Status.UndeclaredWorkloads = 7
+	cluster.Status.Conditions = []metav1.Condition{{Type: object.Recovering, Status: metav1.ConditionTrue}}
+	if got := plan.StoppedWorkloads(cluster, "Clean up\n\nDelete-Objects: 12"); got != 7 {
+		t.Errorf("got %d, want 7", got)
+	}
+}
+
+func TestStoppedWorkloadsOfOlderServers(t *testing.T) {
 	for condition, want := range map[string]int{
 		"push an empty commit with this line in its message: Delete-Objects: 12": 12,
 		"add \"Delete-Objects: 12\" to a commit message to stop 12 workloads.":   12,

@@ -16,18 +16,13 @@ type problemGroup []object.Problem
 
 var listIndex = regexp.MustCompile(`\[\d+\]`)
 
-var templateSuffix = regexp.MustCompile(` \(in \S+/templates/\S+\)$`)
-
-// withoutTemplate removes the name of a chart's template from a message, because one cause may occur in many templates.
-func withoutTemplate(message string) string { return templateSuffix.ReplaceAllString(message, "") }
-
 // GroupProblems groups problems with the same message about the same field, in order of first occurrence.
 func GroupProblems(problems []object.Problem) []problemGroup {
 	return groupBy(problems, fieldAndMessage)
 }
 
 func fieldAndMessage(p object.Problem) string {
-	return listIndex.ReplaceAllString(p.Field, "[]") + "\x00" + withoutTemplate(p.Message)
+	return listIndex.ReplaceAllString(p.Field, "[]") + "\x00" + p.CommonMessage()
 }
 
 func groupBy(problems []object.Problem, keyOf func(object.Problem) string) (all []problemGroup) {
@@ -72,8 +67,7 @@ func causeOf(p object.Problem) string {
 	case p.Code == object.CodeUnsupportedValue:
 		return fmt.Sprintf("%s %q", field, p.Subject)
 	}
-	message, _, _ := strings.Cut(p.Message, ": ")
-	return cmp.Or(field, message)
+	return cmp.Or(field, p.Cause())
 }
 
 // PrintProblems prints problems as a compiler does, one per line. A problem that occurs at several locations is
@@ -108,7 +102,7 @@ func explainedOnce(problems []object.Problem) []object.Problem {
 	shortened := slices.Clone(problems)
 	for i := range shortened {
 		if explained[shortened[i].Message] {
-			shortened[i].Message, _, _ = strings.Cut(shortened[i].Message, ": ")
+			shortened[i].Message = problems[i].Cause()
 		}
 		explained[problems[i].Message] = true
 	}
@@ -124,7 +118,7 @@ func terminalProblemLines(width int, problems []object.Problem) (lines []string)
 			lines = append(lines, WrapIndented(group.Line(), width, indent))
 			continue
 		}
-		head := object.Problem{Field: group.field(), Message: withoutTemplate(group[0].Message)}.Text()
+		head := object.Problem{Field: group.field(), Message: group[0].CommonMessage()}.Text()
 		lines = append(lines, Wrap(fmt.Sprintf("%d × %s", len(group), head), width)...)
 		for _, p := range group {
 			location := object.Problem{

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -84,25 +83,23 @@ func WrapIndented(text string, width int, indent string) string {
 // Progress shows what a command is waiting for. On a terminal it updates the text in place; otherwise it prints a line
 // for each change.
 type Progress struct {
-	W    io.Writer
-	last string // the text shown last, with pullBackOffPattern removed
-	rows int    // how many terminal rows that text occupies
+	W     io.Writer
+	last  string // the text shown last
+	older string // the line printed before that
+	rows  int    // how many terminal rows the last text occupies
 }
 
-// pullBackOffPattern matches the prefix that an image pull error has during its backoff. The prefix is ignored.
-// Otherwise the progress line would change with every retry, although the error is the same.
-var pullBackOffPattern = regexp.MustCompile(`ImagePullBackOff: Back-off pulling image "[^"]*": (ErrImagePull: )`)
-
-// Show displays text, unless it is unchanged since the last call.
+// Show displays text, unless it is unchanged. A log does not repeat two alternating texts either, such as those of an
+// image pull and its back-off.
 func (p *Progress) Show(text string) {
-	normalized := pullBackOffPattern.ReplaceAllString(text, "$1")
-	if normalized == p.last {
+	last, width := p.last, WidthOf(p.W)
+	if text == last || text == p.older {
 		return
 	}
 	p.Clear()
-	p.last = normalized
-	width := WidthOf(p.W)
+	p.last = text
 	if width == 0 {
+		p.older = last
 		fmt.Fprintln(p.W, text)
 		return
 	}
@@ -118,6 +115,6 @@ func (p *Progress) Clear() {
 	if p.rows > 0 {
 		fmt.Fprint(p.W, strings.Repeat("\x1b[A", p.rows-1)+"\r\x1b[J")
 	}
-	p.last = ""
+	p.last, p.older = "", ""
 	p.rows = 0
 }

@@ -71,6 +71,7 @@ type daemonSetSync struct {
 	deleted    []string      // names of the Pods deleted, for one Event
 	failed     []string      // descriptions of the failed Pods that were replaced, for one Event
 	waitReason string        // why the rollout is waiting, if the statuses of running Pods do not show it; else ""
+	awaited    string        // the images or volumes that new Pods lack; else ""
 	heldReason string        // which Job the template in Git waits for; "" if none
 	again      time.Duration // delay until the next reconcile; 0 means wait for a change
 }

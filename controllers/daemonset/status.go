@@ -22,7 +22,16 @@ const maxNamesInMessage = 3
 func (r *daemonSetSync) updateStatus() {
 	reported := *r.set
 	reported.Status = r.calculateStatus()
-	reported.Status.Conditions = []appsv1.DaemonSetCondition{r.progressingCondition(&reported), r.revisionCondition()}
+	progressing := r.progressingCondition(&reported)
+	reported.Status.Conditions = []appsv1.DaemonSetCondition{progressing, r.revisionCondition()}
+	if r.awaited != "" && r.heldReason == "" {
+		reported.Status.Conditions = append(reported.Status.Conditions, appsv1.DaemonSetCondition{
+			Type:               object.AwaitingImages,
+			Status:             corev1.ConditionTrue,
+			Message:            r.awaited,
+			LastTransitionTime: progressing.LastTransitionTime,
+		})
+	}
 	r.tx.SetStatus(&reported)
 }
 

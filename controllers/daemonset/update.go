@@ -106,7 +106,8 @@ func (r *daemonSetSync) updateWithoutSurge() {
 		}
 	}
 	if len(pulling) > 0 && budget > 0 {
-		r.waitReason = object.AwaitingImagesMessage(podcontrol.MissingImages(r.tx, pulling, images))
+		r.awaited = podcontrol.MissingImages(r.tx, pulling, images)
+		r.waitReason = object.AwaitingImagesMessage(r.awaited)
 	}
 }
 

@@ -48,9 +48,10 @@ func (cs *conditions) overwrite(c appsv1.DeploymentCondition) {
 	cs.list = append(cs.list, c)
 }
 
+// remove removes a condition. AwaitingImages goes with the Progressing condition that it explains.
 func (cs *conditions) remove(kind appsv1.DeploymentConditionType) {
 	cs.list = slices.DeleteFunc(cs.list, func(c appsv1.DeploymentCondition) bool {
-		return c.Type == kind
+		return c.Type == kind || c.Type == object.AwaitingImages && kind == appsv1.DeploymentProgressing
 	})
 }
 

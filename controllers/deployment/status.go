@@ -143,13 +143,15 @@ func (r *deploymentSync) restartProgressDeadline() {
 	}
 }
 
-// reportAwaitedImages puts the images that the rollout waits for into the message of the Progressing condition.
+// reportAwaitedImages puts the images that the rollout waits for into the Progressing condition, and beside it.
 func (r *deploymentSync) reportAwaitedImages() {
 	c := r.conditions.get(appsv1.DeploymentProgressing)
 	if c == nil || r.awaitedImages == "" {
 		return
 	}
 	c.Message = object.AwaitingImagesMessage(r.awaitedImages)
+	r.conditions.set(appsv1.DeploymentCondition{Type: object.AwaitingImages, Status: corev1.ConditionTrue})
+	r.conditions.get(object.AwaitingImages).Message = r.awaitedImages
 }
 
 // hasProgressed reports whether the rollout has advanced since the status was last written.

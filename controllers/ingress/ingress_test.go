@@ -95,7 +95,7 @@ func TestIngressStatusOmitsNodesWithPortConflicts(t *testing.T) {
 		n.Status.Conditions = append(n.Status.Conditions, corev1.NodeCondition{
 			Type:    traffic.PortsInUse,
 			Status:  corev1.ConditionTrue,
-			Message: traffic.PortsInUseMessage(used),
+			Message: traffic.PortList(used).Encode(),
 		})
 		return n
 	}

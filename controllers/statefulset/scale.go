@@ -135,7 +135,7 @@ func (r *statefulSetSync) canReplace(pod *corev1.Pod) bool {
 	images := object.PodImages(&r.set.Spec.Template.Spec)
 	missing := podcontrol.AwaitedBySuccessors(r.tx, []*corev1.Pod{pod}, images)
 	if missing != "" {
-		r.waitReason = object.AwaitingImagesMessage(missing)
+		r.awaited, r.waitReason = missing, object.AwaitingImagesMessage(missing)
 	}
 	return missing == ""
 }

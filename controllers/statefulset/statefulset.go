@@ -64,6 +64,7 @@ type statefulSetSync struct {
 	created    []string      // names of the Pods created, for one Event
 	deleted    []string      // names of the Pods deleted, for one Event
 	waitReason string        // why the rollout is waiting, if the Pods' statuses do not show it; else ""
+	awaited    string        // the images or volumes that new Pods lack; else ""
 	heldReason string        // which Job the template in Git waits for; "" if none
 	again      time.Duration // delay until the next reconcile; 0 means wait for a change
 }

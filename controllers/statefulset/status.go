@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
@@ -89,7 +90,17 @@ func (r *statefulSetSync) syncProgressingCondition() {
 		Message:            cmp.Or(r.heldReason, r.waitReason),
 		LastTransitionTime: progress.Since,
 	}
-	r.status.Conditions = append(slices.DeleteFunc(r.status.Conditions, isProgressing), c)
+	r.status.Conditions = append(slices.DeleteFunc(r.status.Conditions, func(old appsv1.StatefulSetCondition) bool {
+		return isProgressing(old) || old.Type == object.AwaitingImages
+	}), c)
+	if r.awaited != "" && r.heldReason == "" {
+		r.status.Conditions = append(r.status.Conditions, appsv1.StatefulSetCondition{
+			Type:               object.AwaitingImages,
+			Status:             corev1.ConditionTrue,
+			Message:            r.awaited,
+			LastTransitionTime: progress.Since,
+		})
+	}
 }
 
 // previousProgressing returns the Progressing condition from before this transaction, or the zero value.

@@ -1,6 +1,7 @@
 package hostport
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,7 +13,7 @@ import (
 )
 
 const (
-	// conditionListening carries a node's Users to the servers. Its message is a list in a fixed format, such as
+	// conditionListening carries a node's Users to the servers. Its message is a traffic.PortList, such as
 	// "0.0.0.0:22/TCP (sshd), 127.0.0.1:25/TCP (exim4)".
 	conditionListening = "PortsListening"
 	// maxReported keeps a Node small on a host that listens on a whole range of ports.
@@ -21,7 +22,7 @@ const (
 
 // Condition returns the Node condition that Reported reads. If there are many users, it prefers the lowest ports.
 func (users Users) Condition() corev1.NodeCondition {
-	names := map[string]string{}
+	names := traffic.PortList{}
 	for _, u := range slices.SortedStableFunc(slices.Values(users), comparePorts) {
 		key := u.Address.String() + ":" + u.Port
 		if names[key] == "" && len(names) < maxReported {
@@ -32,7 +33,7 @@ func (users Users) Condition() corev1.NodeCondition {
 		Type:    conditionListening,
 		Status:  corev1.ConditionTrue,
 		Reason:  "PortsListed",
-		Message: traffic.PortsInUseMessage(names),
+		Message: names.Encode(),
 	}
 }
 
@@ -45,12 +46,12 @@ func comparePorts(a, b User) int {
 
 // Reported returns the users that a node's agent has reported. Older agents report none.
 func Reported(node *corev1.Node) (users Users) {
-	for entry := range strings.SplitSeq(object.NodeCondition(node, conditionListening).Message, ", ") {
-		key, name, _ := strings.Cut(strings.TrimSuffix(entry, ")"), " (")
+	names := traffic.DecodePortList(object.NodeCondition(node, conditionListening).Message)
+	for _, key := range slices.Sorted(maps.Keys(names)) {
 		host, port, _ := strings.Cut(key, ":")
 		address, err := netip.ParseAddr(host)
 		if err == nil {
-			users = append(users, User{Address: address, Port: port, Name: name})
+			users = append(users, User{Address: address, Port: port, Name: names[key]})
 		}
 	}
 	return users

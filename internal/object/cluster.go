@@ -195,6 +195,9 @@ type ClusterStatus struct {
 	ClusterKey string `json:"clusterKey,omitempty"`
 	// Waiting is set while the branch's newest commit waits for a remote input. It needs RemoteLevel.
 	Waiting *WaitingCommit `json:"waiting,omitempty"`
+	// UndeclaredWorkloads is how many running workloads a recovering cluster waits for permission to stop. It needs
+	// RecoveryLevel; read it with UndeclaredWorkloads.
+	UndeclaredWorkloads int `json:"undeclaredWorkloads,omitempty"`
 
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
@@ -217,4 +220,16 @@ const DefaultPodCIDR = "10.244.0.0/16"
 // IsRecovering reports whether a server has lost its store and is still waiting for nodes to report their Pods.
 func IsRecovering(c *Cluster) bool {
 	return apimeta.IsStatusConditionTrue(c.Status.Conditions, Recovering)
+}
+
+// UndeclaredWorkloads returns how many running workloads a recovering cluster waits for permission to stop. cluster may
+// be nil.
+func UndeclaredWorkloads(cluster *Cluster) int {
+	if cluster == nil || !IsRecovering(cluster) {
+		return 0
+	}
+	if count := cluster.Status.UndeclaredWorkloads; count > 0 {
+		return count
+	}
+	return legacyUndeclaredWorkloads(apimeta.FindStatusCondition(cluster.Status.Conditions, Recovering).Message)
 }

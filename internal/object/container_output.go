@@ -91,16 +91,23 @@ var (
 	}, "|") + `)$`)
 )
 
-// probeWithoutOutput shortens an agent's message about a probe to the parts that the agent wrote.
-func probeWithoutOutput(message string) string {
+// SplitProbeEvent decodes the message of an Event about a probe. Its format is the kubelet's, and is part of the
+// agents' protocol. The result has no field of its own, because older servers would show that field to everybody.
+func SplitProbeEvent(message string) (title, result string) {
 	parts := probeMessage.FindStringSubmatch(message)
 	if parts == nil {
-		return "a probe failed"
+		return "a probe failed", ""
 	}
-	if verdict := safeProbeFailure.FindStringSubmatch(parts[2]); verdict != nil {
-		return parts[1] + ": " + verdict[1]
+	return parts[1], parts[2]
+}
+
+// probeWithoutOutput shortens an agent's message about a probe to the parts that the agent wrote.
+func probeWithoutOutput(message string) string {
+	title, result := SplitProbeEvent(message)
+	if verdict := safeProbeFailure.FindStringSubmatch(result); verdict != nil {
+		return title + ": " + verdict[1]
 	}
-	return parts[1]
+	return title
 }
 
 // OutputLevel is the minimum storage format level at which no server writes a container's output into Revisions or

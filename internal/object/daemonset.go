@@ -58,7 +58,8 @@ func daemonSetRollout(obj Object) Rollout {
 	r.Completed = r.Observed && progressing.Reason == ReasonComplete
 	r.Done = r.Done && !r.Held
 	r.Message = progressing.Message
-	r.WaitingFor = cmp.Or(awaitedImages(r.Message), r.Message) // it may also wait for a node, or for a back-off to end
+	// It may also wait for a node, or for a back-off to end.
+	r.WaitingFor = cmp.Or(DaemonSetCondition(d, AwaitingImages).Message, legacyAwaitedImages(r.Message), r.Message)
 	if progressing.Reason == ReasonTimedOut {
 		r.Failed = NoProgressFor(ProgressDeadline)
 	}

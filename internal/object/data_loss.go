@@ -2,7 +2,8 @@ package object
 
 import "time"
 
-// RecoveryLevel added details about backups to Backups and VolumeTasks.
+// RecoveryLevel added details about backups to Backups and VolumeTasks, and
+// ClusterStatus.UndeclaredWorkloads.
 const RecoveryLevel = 7
 
 // DataLossAnnotation of a PersistentVolume lists its DataLosses, as JSON. Nodes store it with the data, and backups

@@ -33,22 +33,12 @@ func FailsToPull(node *corev1.Node, images []string) bool {
 	return slices.ContainsFunc(images, func(image string) bool { return slices.Contains(failed, image) })
 }
 
-// awaitingImagesPrefix is the prefix of a workload's Progressing message while its old Pods wait for images. The
-// condition's reason cannot say this, because it describes the progress deadline. Conditions are stored, so this text
-// must not change.
-const awaitingImagesPrefix = "Old Pods keep running: "
+// AwaitingImages is a condition of a Deployment, StatefulSet or DaemonSet whose old Pods wait for images. Its message
+// has only what is missing, and why. The reason of Progressing cannot say this, because it describes the deadline.
+const AwaitingImages = "AwaitingImages"
 
-// AwaitingImagesMessage returns the message of a Progressing condition that records which images are missing, and why.
-func AwaitingImagesMessage(missing string) string { return awaitingImagesPrefix + missing }
-
-// awaitedImages returns what AwaitingImagesMessage has recorded in a message, or "".
-func awaitedImages(message string) string {
-	missing, found := strings.CutPrefix(message, awaitingImagesPrefix)
-	if !found {
-		return ""
-	}
-	return missing
-}
+// AwaitingImagesMessage returns the message of the Progressing condition that goes with AwaitingImages.
+func AwaitingImagesMessage(missing string) string { return "Old Pods keep running: " + missing }
 
 // WantedImages lists the images in a node's PullAnnotation, sorted.
 func WantedImages(node *corev1.Node) []string {

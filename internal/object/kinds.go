@@ -37,7 +37,8 @@ import (
 //	5  the plans of recent commits
 //	6  PodTemplates, declared Endpoints, spec.rollbackOnFailure of the Cluster, the codes of problems, and
 //	   spec.interrupted of JobResults
-//	7  spec.id, status.id, status.derivedID and status.refusedNode of the Cluster, and spec.keys of Sources
+//	7  spec.id, status.id, status.derivedID, status.refusedNode and status.undeclaredWorkloads of the Cluster,
+//	   spec.keys of Sources, and the templates of problems
 const Level = 7
 
 const (

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,12 +17,14 @@ type Problem struct {
 	Column  int    `json:"column,omitempty"` // 1-based, in characters; 0 if unknown
 	Object  string `json:"object,omitempty"` // Kind namespace/name; "" if unknown
 	Field   string `json:"field,omitempty"`  // the path of the field; "" if the problem is not a field
-	Message string `json:"message"`
+	Message string `json:"message"`          // the cause, and optionally a colon and the details: see Cause
 
 	// Code is "" if the problem comes from an older server, or was stored below ProblemCodesLevel.
 	Code ProblemCode `json:"code,omitempty"`
 	// Subject names what is missing or unsupported, such as "Secret shop/db". Only some codes have one.
 	Subject string `json:"subject,omitempty"`
+	// Template is the chart's template that InTemplate has named in Message. It is stored from ProblemTemplateLevel.
+	Template string `json:"template,omitempty"`
 
 	// Only the loader uses the remaining fields.
 
@@ -31,6 +34,31 @@ type Problem struct {
 	Prefixed bool `json:"-"`
 	// NotLocked is set by `mainstay lock` if the problem is that an input could not be fetched.
 	NotLocked bool `json:"-"`
+}
+
+// InTemplate returns the problem with the name of the template that has caused it, which may be "".
+func (p Problem) InTemplate(template string) Problem {
+	if template != "" {
+		p.Template = template
+		p.Message += templateSuffix(template)
+	}
+	return p
+}
+
+func templateSuffix(template string) string { return " (in " + template + ")" }
+
+// CommonMessage returns the message without its template, because one cause may occur in many templates.
+func (p Problem) CommonMessage() string {
+	return strings.TrimSuffix(p.Message, templateSuffix(cmp.Or(p.Template, legacyTemplate(p.Message))))
+}
+
+// Cause returns the message without its details. It depends on no wording, only on the colon before them.
+func (p Problem) Cause() string {
+	cause, details, _ := strings.Cut(p.Message, ": ")
+	if p.Prefixed && details != "" {
+		return cause + ": " + Problem{Message: details}.Cause()
+	}
+	return cause
 }
 
 // String formats a problem as compilers do: path:line:column: object: field: message. Unknown parts are omitted, and

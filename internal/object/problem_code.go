@@ -59,15 +59,21 @@ const (
 // ProblemCodesLevel is the minimum storage format level at which a Revision's problems may have a Code and a Subject.
 const ProblemCodesLevel = 6
 
+// ProblemTemplateLevel added Problem.Template.
+const ProblemTemplateLevel = 7
+
 // StorableProblems returns problems as a Revision may store them at a storage format level. It does not modify its
 // argument. Notes need no such conversion: they are stored in an annotation, which servers of every level preserve.
 func StorableProblems(problems []Problem, level int) []Problem {
-	if level >= ProblemCodesLevel {
+	if level >= ProblemTemplateLevel {
 		return problems
 	}
 	stripped := slices.Clone(problems)
 	for i := range stripped {
-		stripped[i].Code, stripped[i].Subject = "", ""
+		stripped[i].Template = ""
+		if level < ProblemCodesLevel {
+			stripped[i].Code, stripped[i].Subject = "", ""
+		}
 	}
 	return stripped
 }

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -36,6 +37,9 @@ func statefulSetRollout(obj Object) Rollout {
 	}
 	r.Done = r.Observed && r.allAvailable()
 	for _, c := range s.Status.Conditions {
+		if c.Type == AwaitingImages {
+			r.WaitingFor = c.Message
+		}
 		if c.Type != StatefulSetProgressing {
 			continue
 		}
@@ -44,11 +48,11 @@ func statefulSetRollout(obj Object) Rollout {
 		r.Completed = r.Observed && !r.Timed
 		r.Done = r.Done && !r.Held
 		r.Message = c.Message
-		r.WaitingFor = awaitedImages(c.Message)
 		if c.Reason == ReasonTimedOut {
 			r.Failed = NoProgressFor(ProgressDeadline)
 		}
 	}
+	r.WaitingFor = cmp.Or(r.WaitingFor, legacyAwaitedImages(r.Message))
 	return r
 }
 

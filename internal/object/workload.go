@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -101,10 +102,10 @@ func deploymentRollout(obj Object) Rollout {
 		Paused:    d.Spec.Paused,
 	}
 	r.Done = r.Observed && (r.Paused || r.allAvailable()) // a paused Deployment is in its desired state
-	progressing := progressingOf(d)
+	progressing := deploymentCondition(d, appsv1.DeploymentProgressing)
 	r.Timed = !r.Paused && progressing.Reason != "" && progressing.Reason != ReasonRolledOut
 	r.Completed = r.Observed && progressing.Reason == ReasonRolledOut && *r.Updated == r.Pods
-	r.WaitingFor = awaitedImages(progressing.Message)
+	r.WaitingFor = cmp.Or(deploymentCondition(d, AwaitingImages).Message, legacyAwaitedImages(progressing.Message))
 	r.Message = r.WaitingFor
 	if progressing.Reason == ReasonHeld {
 		r.Held, r.Message = !r.Paused, progressing.Message
@@ -126,14 +127,14 @@ func NoProgressFor(deadline time.Duration) string {
 	return "no progress for " + duration.HumanDuration(deadline)
 }
 
-// progressingOf returns the Deployment's Progressing condition. It is empty if there is none.
-func progressingOf(d *appsv1.Deployment) (progressing appsv1.DeploymentCondition) {
+// deploymentCondition returns the Deployment's condition of the given type, or the zero value if there is none.
+func deploymentCondition(d *appsv1.Deployment, condType appsv1.DeploymentConditionType) appsv1.DeploymentCondition {
 	for _, c := range d.Status.Conditions {
-		if c.Type == appsv1.DeploymentProgressing {
-			progressing = c
+		if c.Type == condType {
+			return c
 		}
 	}
-	return progressing
+	return appsv1.DeploymentCondition{}
 }
 
 func replicaSetRollout(obj Object) Rollout {

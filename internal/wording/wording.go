@@ -52,7 +52,7 @@ func (r Reader) Event(reason, message string) string {
 	if !r.isCompose || reason != "Unhealthy" {
 		return message
 	}
-	if _, result, ok := strings.Cut(message, ": "); ok {
+	if _, result := object.SplitProbeEvent(message); result != "" {
 		return "healthcheck failed: " + result
 	}
 	return "healthcheck failed"

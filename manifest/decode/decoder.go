@@ -94,7 +94,7 @@ func locateProblems(renderer source.Renderer, problems []object.Problem) {
 		p := &problems[i]
 		rendered := yamltree.PositionOf(*p)
 		at := renderer.Locate(rendered)
-		p.Message += source.RenderedBy(renderer, rendered)
+		*p = p.InTemplate(source.TemplateOf(renderer, rendered))
 		p.Path, p.Line = at.Path, at.Line
 	}
 }

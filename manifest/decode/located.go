@@ -53,7 +53,7 @@ func (d Located) ProblemAt(
 func (d Located) Relocate(p object.Problem) object.Problem {
 	at := yamltree.PositionOf(p)
 	if d.File != nil {
-		p.Message += source.RenderedBy(d.File.Renderer, at)
+		p = p.InTemplate(source.TemplateOf(d.File.Renderer, at))
 	}
 	return d.Locate(at).Move(p)
 }

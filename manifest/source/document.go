@@ -69,10 +69,10 @@ type Templater interface {
 	Template(pos yamltree.Position) string
 }
 
-// RenderedBy returns a suffix for the message of a problem that names its template, or "". r may be nil.
-func RenderedBy(r Renderer, pos yamltree.Position) string {
-	if templater, ok := r.(Templater); ok && templater.Template(pos) != "" {
-		return " (in " + templater.Template(pos) + ")"
+// TemplateOf returns the template that a problem at a position should name, or "". r may be nil.
+func TemplateOf(r Renderer, pos yamltree.Position) string {
+	if templater, ok := r.(Templater); ok {
+		return templater.Template(pos)
 	}
 	return ""
 }

@@ -211,11 +211,7 @@ func verdictOn(p object.Problem) (Status, string) {
 	case p.Code == object.CodeTruncated:
 		return Runs, ""
 	}
-	clauses := strings.SplitN(p.Message, ": ", 3) // the last one is usually the remedy
-	message := clauses[0]
-	if p.Prefixed && len(clauses) > 1 {
-		message += ": " + clauses[1]
-	}
+	message := p.Cause()
 	field, _, _ := strings.Cut(p.Field, "[")
 	if !strings.Contains(p.Field, "/") { // it has no key such as that of an annotation
 		field, _, _ = strings.Cut(p.Field[strings.LastIndexByte(p.Field, '.')+1:], "[")

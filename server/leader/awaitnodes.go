@@ -138,7 +138,17 @@ func (r *Runner) markRecovered(ctx context.Context) error {
 }
 
 func (r *Runner) recordRecovery(ctx context.Context, condition metav1.Condition) error {
-	return r.updateConditions(ctx, func(tx *state.Txn) { tables.SetClusterCondition(tx, condition) })
+	return r.updateConditions(ctx, func(tx *state.Txn) { setRecovering(tx, condition, 0) })
+}
+
+// setRecovering sets the Recovering condition, and the number of undeclared workloads that it asks about.
+func setRecovering(tx *state.Txn, condition metav1.Condition, undeclared int) {
+	tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) {
+		apimeta.SetStatusCondition(&s.Conditions, condition)
+		if s.Level >= object.RecoveryLevel {
+			s.UndeclaredWorkloads = undeclared
+		}
+	})
 }
 
 func (r *Runner) updateConditions(ctx context.Context, update func(*state.Txn)) error {

@@ -35,7 +35,9 @@ func (r *Runner) guardMassDeletion(ctx context.Context) error {
 		const format = "reconciliation is paused: commit %s would stop %s. Push a commit that declares the missing " +
 			"workloads. Or, to confirm the deletion, push an empty commit with this line in its message: %s: %d"
 		message := fmt.Sprintf(format, rev.Name, orphans, plan.DeleteObjects, len(orphans.orphaned))
-		if err := r.markRecovering(ctx, message); err != nil {
+		r.Log.Info(message)
+		ask := func(tx *state.Txn) { setRecovering(tx, awaitingNodes(message), len(orphans.orphaned)) }
+		if err := r.updateConditions(ctx, ask); err != nil {
 			return err
 		}
 		revisionChanged := func(snap state.Reader) bool { return tables.Cluster(snap).Status.Revision != rev.Name }

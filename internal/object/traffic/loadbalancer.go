@@ -91,12 +91,15 @@ func BalancerAnnotations(svc *corev1.Service) map[string]string {
 }
 
 // PortsInUse is True for a Node on which another program occupies ports that LoadBalancer Services or HTTP routers need
-// on every node. The message lists the ports; see UsedPorts.
+// on every node. Its message is no sentence, but a PortList.
 const PortsInUse corev1.NodeConditionType = "PortsInUse"
 
-// PortsInUseMessage returns the message of the PortsInUse condition, such as "22/TCP (sshd)". used maps each port to
-// the program that occupies it.
-func PortsInUseMessage(used map[string]string) string {
+// PortList maps ports to the programs that occupy them. Agents of all versions send it as the message of a Node
+// condition, so its encoding must not change.
+type PortList map[string]string
+
+// Encode returns a text such as "22/TCP (sshd), 25/TCP (exim4)".
+func (used PortList) Encode() string {
 	var parts []string
 	for _, port := range slices.Sorted(maps.Keys(used)) {
 		program := strings.Map(func(r rune) rune {
@@ -110,19 +113,24 @@ func PortsInUseMessage(used map[string]string) string {
 	return strings.Join(parts, ", ")
 }
 
-// UsedPorts maps each port in a node's PortsInUse condition to the program that occupies it.
-func UsedPorts(node *corev1.Node) map[string]string {
-	used := map[string]string{}
-	condition := object.NodeCondition(node, PortsInUse)
-	if condition.Status != corev1.ConditionTrue {
-		return used
-	}
-	for _, part := range strings.Split(condition.Message, ", ") {
-		if port, program, ok := strings.Cut(part, " ("); ok {
+// DecodePortList is the inverse of PortList.Encode.
+func DecodePortList(text string) PortList {
+	used := PortList{}
+	for entry := range strings.SplitSeq(text, ", ") {
+		if port, program, ok := strings.Cut(entry, " ("); ok {
 			used[port] = strings.TrimSuffix(program, ")")
 		}
 	}
 	return used
+}
+
+// UsedPorts returns the list in a node's PortsInUse condition.
+func UsedPorts(node *corev1.Node) PortList {
+	condition := object.NodeCondition(node, PortsInUse)
+	if condition.Status != corev1.ConditionTrue {
+		return PortList{}
+	}
+	return DecodePortList(condition.Message)
 }
 
 // possibleRouterNames lists the names in UsedPorts that may be the HTTP router: its own name, and the placeholders for

@@ -36,10 +36,10 @@ func TestUsedPortsRoundTrip(t *testing.T) {
 	node := &corev1.Node{Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{{
 		Type:    traffic.PortsInUse,
 		Status:  corev1.ConditionTrue,
-		Message: traffic.PortsInUseMessage(used),
+		Message: traffic.PortList(used).Encode(),
 	}}}}
 	used["443/TCP"] = "we_i_ rd_"
-	if diff := cmp.Diff(used, traffic.UsedPorts(node)); diff != "" {
+	if diff := cmp.Diff(traffic.PortList(used), traffic.UsedPorts(node)); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 }

@@ -173,8 +173,8 @@ spec:
 		file := f.render(t).documents[1].File
 		_, rendered, _ := file.Documents()[0].Lookup(field)
 		at := file.Renderer.Locate(rendered)
-		path, pos := at.Path, at.Position
-		return fmt.Sprint(path, ":", pos.Line, source.RenderedBy(file.Renderer, rendered))
+		problem := object.Problem{Message: fmt.Sprint(at.Path, ":", at.Line)}
+		return problem.InTemplate(source.TemplateOf(file.Renderer, rendered)).Message
 	}
 	for field, want := range map[string]string{
 		"":                         "app/templates/a.yaml:3",

@@ -2,7 +2,6 @@ package helm
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 
@@ -168,8 +167,5 @@ func (l locator) problem(p job.Problem) object.Problem {
 	if p.Line > 0 {
 		where += ":" + strconv.Itoa(p.Line)
 	}
-	if where != "" {
-		p.Message = fmt.Sprintf("%s (in %s)", p.Message, where)
-	}
-	return at.Problem(p.Code, "%s", p.Message)
+	return at.Problem(p.Code, "%s", p.Message).InTemplate(where)
 }

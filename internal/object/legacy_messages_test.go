@@ -1,0 +1,35 @@
+package object
+
+import (
+	"testing"
+
+	appsv1 "k8s.io/api/apps/v1"
+)
+
+func TestCommonMessageOmitsTheTemplate(t *testing.T) {
+	for name, p := range map[string]Problem{
+		"none":         {Message: "is required"},
+		"field":        Problem{Message: "is required"}.InTemplate("my chart/templates/a.yaml:3"),
+		"older server": {Message: "is required (in web/templates/a.yaml:3)"},
+	} {
+		if got := p.CommonMessage(); got != "is required" {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
+
+func TestRolloutNamesAwaitedImages(t *testing.T) {
+	const missing = "image web:2 is not yet on node n1"
+	for name, conditions := range map[string][]appsv1.DeploymentCondition{
+		"condition": {
+			{Type: appsv1.DeploymentProgressing, Message: "any"},
+			{Type: AwaitingImages, Message: missing},
+		},
+		"older server": {{Type: appsv1.DeploymentProgressing, Message: "Old Pods keep running: " + missing}},
+	} {
+		d := &appsv1.Deployment{Status: appsv1.DeploymentStatus{Conditions: conditions}}
+		if got := deploymentRollout(d).WaitingFor; got != missing {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
