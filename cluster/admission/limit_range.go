@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 func sortedResourceNames(list corev1.ResourceList) []corev1.ResourceName {
@@ -113,26 +113,16 @@ func (c *checker) checkClaims(i int) {
 }
 
 func (c *checker) addViolation(i int, field string, v violation, l *corev1.LimitRange) {
-	advice := "change this value or the LimitRange"
-	if part := composeview.PartOf(c.all[i].Object); part != nil {
-		v, advice = v.forCompose(part)
-	} else {
-		v.rule += " per " + string(v.per)
-	}
-	c.add(i, field, "%s, but %s %s: %s", v.fact, c.describe(l), v.rule, advice)
-}
-
-// forCompose returns the violation in the terms of a Compose service or volume, and what to do about it.
-func (v violation) forCompose(part *composeview.Part) (_ violation, advice string) {
+	code, detail := wording.LimitViolation, any(wording.MemoryLimit)
 	switch {
-	case part.Kind == composeview.Volume:
-		v.fact = "the volume counts as " + v.size.String()
-		return v, "use a named volume with x-mainstay.size, or change the LimitRange"
+	case v.per == corev1.LimitTypePersistentVolumeClaim:
+		code, detail = wording.SizeViolation, &v.size
 	case v.list == "request":
-		v.fact = fmt.Sprintf("a Compose service reserves no %s", v.name)
-		return v, "remove that rule"
+		code, detail = wording.RequestViolation, v.name
+	case v.name == corev1.ResourceCPU:
+		detail = wording.CPULimit
 	}
-	return v, "set " + composeLimits([]string{string(v.name)})[0] + " accordingly, or change the LimitRange"
+	c.add(i, field, "%s", wording.For(c.all[i].Object).Text(code, v.fact, c.describe(l), v.rule, v.per, detail))
 }
 
 // claimField is a claim, or a template for claims, with the field path of its spec.

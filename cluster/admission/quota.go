@@ -8,9 +8,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/kubectl/pkg/util/qos"
 
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 func hardField(name corev1.ResourceName) string { return "spec.hard[" + string(name) + "]" }
@@ -64,33 +64,23 @@ func adviceForUnsupported(name corev1.ResourceName) string {
 // checkRequired reports containers without a request or limit of cpu or memory that a quota counts. Such containers
 // could use any amount without being counted.
 func (c *checker) checkRequired(i int, specPath string, pod *corev1.Pod, quotas []*corev1.ResourceQuota) {
+	reader := wording.For(c.all[i].Object)
 	for _, quota := range quotas {
 		if !matchesScopes(quota, pod) {
 			continue
 		}
 		for path, container := range containers(&pod.Spec) {
-			if missing := missingResources(quota, container); len(missing) > 0 {
-				text := "%s requires %s: set these on the container, or add a LimitRange with defaults to the namespace"
-				if composeview.PartOf(c.all[i].Object) != nil {
-					text, missing = "%s requires %s: add these to the service", composeLimits(missing)
-				}
-				field := fmt.Sprintf("%s.%s.resources", specPath, path)
-				c.add(i, field, text, c.describe(quota), strings.Join(missing, ", "))
+			var keys []string
+			for _, name := range missingResources(quota, container) {
+				keys = append(keys, reader.Text(wording.Code(name)))
+			}
+			if len(keys) > 0 {
+				list := strings.Join(slices.Compact(keys), ", ")
+				text := reader.Text(wording.ResourcesRequired, c.describe(quota), list)
+				c.add(i, fmt.Sprintf("%s.%s.resources", specPath, path), "%s", text)
 			}
 		}
 	}
-}
-
-// composeLimits returns the keys of a Compose service that set some requests and limits. Each key sets both.
-func composeLimits(missing []string) (keys []string) {
-	for _, name := range missing {
-		key := "mem_limit"
-		if strings.HasSuffix(name, string(corev1.ResourceCPU)) {
-			key = "cpus"
-		}
-		keys = append(keys, key)
-	}
-	return slices.Compact(keys)
 }
 
 // missingResources returns the requests and limits of cpu and memory that a quota counts and a container lacks.

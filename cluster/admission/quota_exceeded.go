@@ -8,9 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
-	"github.com/mainstay-cluster/mainstay/internal/display"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // maxConsumersShown is how many of a resource's largest consumers a message names.
@@ -87,9 +85,6 @@ func (d demand) describe(name corev1.ResourceName) string {
 	if d.podCount != "" {
 		details += "; " + d.podCount
 	}
-	size, obj := d.usage[name], d.source.Object
-	if part := composeview.PartOf(obj); part != nil {
-		return fmt.Sprintf("%s for %s (%s)", &size, part, details)
-	}
-	return fmt.Sprintf("%s for %s %s (%s)", &size, object.KindOf(obj).Kind, display.Shorten(obj.GetName()), details)
+	size := d.usage[name]
+	return fmt.Sprintf("%s for %s (%s)", &size, wording.Declared(d.source.Object), details)
 }

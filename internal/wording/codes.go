@@ -37,6 +37,22 @@ const (
 	VolumeInUse          Code = "VolumeInUse"
 )
 
+// What LimitRanges and ResourceQuotas demand. A violation has these arguments: the fact, the LimitRange, its rule,
+// what the rule applies to, and a last one that each wording of Compose needs.
+const (
+	CPURequest    Code = "requests.cpu"
+	CPULimit      Code = "limits.cpu"
+	MemoryRequest Code = "requests.memory"
+	MemoryLimit   Code = "limits.memory"
+
+	ResourcesRequired Code = "ResourcesRequired"
+	SizeViolation     Code = "SizeViolation"
+	RequestViolation  Code = "RequestViolation"
+	LimitViolation    Code = "LimitViolation"
+)
+
+const violation = "%[1]s, but %[2]s %[3]s per %[4]s: change this value or the LimitRange"
+
 const maxReplicas = "node(s) have reached deploy.placement.max_replicas_per_node"
 
 // wordings has the formats of each Code.
@@ -57,6 +73,22 @@ var wordings = map[Code]struct{ kubernetes, compose string }{
 	RunAgain: {"change its template to run it again", "run it again with `mainstay restart`"},
 	NoVolume: {"the claim has no volume", "it has not been created"},
 	OptedOut: {"the claim has the annotation mainstay.dev/%s: \"false\"", "it has x-mainstay.%s: \"false\""},
+
+	CPURequest:    {"requests.cpu", "cpus"},
+	CPULimit:      {"limits.cpu", "cpus"},
+	MemoryRequest: {"requests.memory", "mem_limit"},
+	MemoryLimit:   {"limits.memory", "mem_limit"},
+	ResourcesRequired: {
+		"%s requires %s: set these on the container, or add a LimitRange with defaults to the namespace",
+		"%s requires %s: add these to the service",
+	},
+	SizeViolation: {
+		violation,
+		"the volume counts as %[5]s, but %[2]s %[3]s: use a named volume with x-mainstay.size, " +
+			"or change the LimitRange",
+	},
+	RequestViolation: {violation, "a Compose service reserves no %[5]s, but %[2]s %[3]s: remove that rule"},
+	LimitViolation:   {violation, "%[1]s, but %[2]s %[3]s: set %[5]s accordingly, or change the LimitRange"},
 
 	NodeCordoned: {"node(s) were unschedulable", "node(s) are cordoned"},
 	NodeTainted:  {"node(s) had untolerated taint(s)", "node(s) are drained or have another taint"},

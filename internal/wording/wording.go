@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -77,6 +78,14 @@ func Name(obj object.Object) Ref {
 		ref.name, ref.isPart = part.Name, true
 	}
 	return ref
+}
+
+// Declared names an object as it is declared: by its kind and name, or as the part of a project that generates it.
+func Declared(obj object.Object) string {
+	if part := composeview.PartOf(obj); part != nil {
+		return part.String()
+	}
+	return object.KindOf(obj).Kind + " " + display.Shorten(obj.GetName())
 }
 
 // Missing returns the Ref of an object that does not exist, or that the caller cannot read.
