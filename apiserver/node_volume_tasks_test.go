@@ -207,7 +207,7 @@ func TestP11TaskErrorOmitsEncryptedValues(t *testing.T) {
 	statetest.Put(t, s.store, db)
 	ref := s.putTask(object.VolumeTaskSpec{Type: object.TaskBackup, Step: object.StepCopy})
 	err := s.report("n1", ref, object.VolumeTaskStatus{Error: "cannot use " + canary})
-	if err != nil || s.taskStatus().Error != "cannot use redacted" {
+	if err != nil || s.taskStatus().Error != "cannot use (hidden)" {
 		t.Errorf("%v, status has %q", err, s.taskStatus().Error)
 	}
 }

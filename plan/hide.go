@@ -12,9 +12,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
-// modifiedValue is like redact.HiddenField, for an encrypted value that has changed.
-const modifiedValue = "modified"
-
 // HideInManifest returns a manifest's JSON without the values of its encrypted fields.
 func HideInManifest(manifest []byte, fields []object.EncryptedField) []byte {
 	if len(fields) == 0 {
@@ -63,7 +60,7 @@ func Hide(obj object.Object, fields, recorded []object.EncryptedField) object.Ob
 	for _, f := range fields {
 		switch {
 		case !old.has(f):
-			doc.hide(f.Path, modifiedValue)
+			doc.hide(f.Path, redact.ModifiedField)
 		case !isSecret || f.Path[0] != "data": // the API redacts the data of Secrets in its own way
 			doc.hide(f.Path, redact.HiddenField)
 		}

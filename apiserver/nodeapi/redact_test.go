@@ -13,7 +13,7 @@ import (
 )
 
 func TestP11ReportsAreStoredWithoutEncryptedValues(t *testing.T) {
-	const reported, want = `cannot run "canary\n1" with canary-2`, `cannot run "redacted" with redacted`
+	const reported, want = `cannot run "canary\n1" with canary-2`, `cannot run "(hidden)" with (hidden)`
 	meta := metav1.ObjectMeta{Namespace: "shop", Name: "web", UID: "uid"}
 	config := &corev1.ConfigMap{ObjectMeta: meta, Data: map[string]string{"A": "canary-2"}}
 	config.Annotations = map[string]string{object.EncryptedAnnotation: `{"data": {"A": "digest"}}`}

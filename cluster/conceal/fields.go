@@ -113,7 +113,7 @@ func replacerOf(values []string) *strings.Replacer {
 	var pairs []string
 	for _, value := range values {
 		quoted := strconv.Quote(value)
-		pairs = append(pairs, quoted[1:len(quoted)-1], redact.HiddenField, value, redact.HiddenField)
+		pairs = append(pairs, quoted[1:len(quoted)-1], redact.Hidden, value, redact.Hidden)
 	}
 	return strings.NewReplacer(pairs...)
 }

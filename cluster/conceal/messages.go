@@ -34,7 +34,7 @@ func Path(r state.Reader, route object.Object, path string) (shown string, ok bo
 	sources := Sources{View: r}
 	hasPath := func(value string) bool { return strings.Contains(value, path) }
 	if len(path) > len("/") && slices.ContainsFunc(sources.valuesOf(route), hasPath) {
-		return redact.HiddenField, false
+		return redact.Hidden, false
 	}
 	return path, true
 }

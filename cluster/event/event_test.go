@@ -102,7 +102,7 @@ func TestP11EventIsStoredWithoutEncryptedValues(t *testing.T) {
 	web.Spec.Hostname = "canary"
 	web.Annotations = map[string]string{object.EncryptedAnnotation: `{"spec": {"hostname": "digest"}}`}
 	got := emit(t, about(web, "cannot use canary"))[0].Message
-	if got != "cannot use redacted" {
+	if got != "cannot use (hidden)" {
 		t.Errorf("message: %q", got)
 	}
 }

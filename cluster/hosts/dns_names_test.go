@@ -138,7 +138,7 @@ func TestP11DNSNamesHideEncryptedPath(t *testing.T) {
 		object.EncryptedAnnotation: `{"spec": {"rules": {"0": {"http": {"paths": {"0": {"path": "digest"}}}}}}}`,
 	}
 	names := DNSNames(statetest.New(t, cluster(), ing).View(), time.Now())
-	if len(names) != 1 || names[0].Targets[0].Path != "redacted" {
+	if len(names) != 1 || names[0].Targets[0].Path != "(hidden)" {
 		t.Errorf("the names are %+v", names)
 	}
 }

@@ -4,22 +4,21 @@ import (
 	"maps"
 
 	corev1 "k8s.io/api/core/v1"
-)
 
-// RedactedValue replaces every value that readers may not see.
-const RedactedValue = "hidden by Mainstay"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
+)
 
 func redactSecret(obj Object) Object {
 	secret := *obj.(*corev1.Secret)
 	secret.Data = make(map[string][]byte, len(secret.Data))
 	for key := range obj.(*corev1.Secret).Data {
-		secret.Data[key] = []byte(RedactedValue)
+		secret.Data[key] = []byte(redact.Hidden)
 	}
 	secret.StringData = nil
 	// kubectl apply leaves a copy of the whole Secret in this annotation.
 	if _, ok := secret.Annotations[corev1.LastAppliedConfigAnnotation]; ok {
 		secret.Annotations = maps.Clone(secret.Annotations)
-		secret.Annotations[corev1.LastAppliedConfigAnnotation] = RedactedValue
+		secret.Annotations[corev1.LastAppliedConfigAnnotation] = redact.Hidden
 	}
 	return &secret
 }

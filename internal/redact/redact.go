@@ -11,12 +11,16 @@ import (
 	"unique"
 )
 
+// Hidden replaces a value that must not be shown, wherever a person reads it. It is not base64, so no cluster accepts
+// it in a manifest as a Secret's data.
+const Hidden = "(hidden)"
+
+// Encrypted fields of objects need other words. kubectl decodes these objects, patches them and sends them back, so the
+// words must be valid as base64 and as names.
 const (
-	// Hidden replaces a value that must not be shown. It is not base64, so no cluster accepts it as a Secret's data.
-	Hidden = "(hidden)"
-	// HiddenField replaces such a value in an object that clients must still decode. It is valid as base64, and as a
-	// name.
 	HiddenField = "redacted"
+	// ModifiedField is for a value whose ciphertext has changed, so that `kubectl diff` shows a difference.
+	ModifiedField = "modified"
 )
 
 // Secret is a credential. Packages fmt, slog and json show it as Hidden, or as an address if its field is unexported.

@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 type backend string
@@ -143,5 +145,5 @@ func Redact(location string) string {
 	if ValidateTarget(location) == nil {
 		return location
 	}
-	return userAndPassword.ReplaceAllString(location, "${1}***@")
+	return userAndPassword.ReplaceAllString(location, "${1}"+redact.Hidden+"@")
 }
