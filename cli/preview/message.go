@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
@@ -135,7 +134,7 @@ func printRequestedDeletions(w io.Writer, r *plan.Report) {
 		return
 	}
 	requested.Claims = r.DeletedData()
-	text := "! The commit " + output.OneLine(strings.Replace(requested.String(), "claim", r.Words().Claim, 1)) + "."
+	text := "! The commit " + output.OneLine(requested.Describe(r.Words().Claim)) + "."
 	if requested.ClaimCount > 0 {
 		text += " Reverting the commit does not restore the data."
 	}

@@ -46,18 +46,21 @@ func (r *Revision) RequestedDeletions() *RequestedDeletions {
 }
 
 // String describes the deletions as what the commit does, such as "DELETES THE DATA of claim shop/db".
-func (d *RequestedDeletions) String() string {
+func (d *RequestedDeletions) String() string { return d.Describe("claim") }
+
+// Describe is like String, with another noun for a claim.
+func (d *RequestedDeletions) Describe(noun string) string {
 	var parts []string
 	switch {
 	case d.ClaimCount == 1 && len(d.Claims) == 1:
-		parts = append(parts, "DELETES THE DATA of claim "+d.Claims[0])
+		parts = append(parts, "DELETES THE DATA of "+noun+" "+d.Claims[0])
 	case d.ClaimCount == 1:
-		parts = append(parts, "DELETES THE DATA of 1 claim")
+		parts = append(parts, "DELETES THE DATA of 1 "+noun)
 	case len(d.Claims) > 0:
 		parts = append(parts,
-			fmt.Sprintf("DELETES THE DATA of %d claims (%s)", d.ClaimCount, display.FirstFew(d.Claims)))
+			fmt.Sprintf("DELETES THE DATA of %d %ss (%s)", d.ClaimCount, noun, display.FirstFew(d.Claims)))
 	case d.ClaimCount > 0:
-		parts = append(parts, fmt.Sprintf("DELETES THE DATA of %d claims", d.ClaimCount))
+		parts = append(parts, fmt.Sprintf("DELETES THE DATA of %d %ss", d.ClaimCount, noun))
 	}
 	if d.Workloads > 0 {
 		parts = append(parts, fmt.Sprintf("STOPS running workloads that are not in Git (%d)", d.Workloads))
