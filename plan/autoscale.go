@@ -27,10 +27,10 @@ func (c *planner) preserveAutoscaledReplicas() {
 		change := &c.plan.Changes[i]
 		id := objectID{change.Kind.Resource, change.Key}
 		if hpas := autoscalers[id]; hpas != nil {
-			c.clampReplicas(change, hpas)
+			clampReplicas(change, hpas)
 			delete(autoscalers, id)
 		} else {
-			c.applyDeclaredReplicas(change)
+			applyDeclaredReplicas(change)
 		}
 	}
 	for id, hpas := range autoscalers { // the workloads that the commit does not touch; sortChanges orders them later
@@ -40,14 +40,14 @@ func (c *planner) preserveAutoscaledReplicas() {
 }
 
 // clampReplicas makes a change keep a workload's replicas, within the bounds of its autoscalers.
-func (c *planner) clampReplicas(change *Change, autoscalers []*autoscalingv2.HorizontalPodAutoscaler) {
+func clampReplicas(change *Change, autoscalers []*autoscalingv2.HorizontalPodAutoscaler) {
 	minReplicas, maxReplicas := object.ScaleBounds(autoscalers...)
 	switch change.Action {
 	case Create:
 		change.After = object.WithReplicas(change.After, minReplicas)
 	case Update, Record:
 		live, _ := object.Replicas(change.Before)
-		c.setReplicas(change, min(max(live, minReplicas), maxReplicas))
+		setReplicas(change, min(max(live, minReplicas), maxReplicas))
 	}
 }
 
@@ -59,25 +59,19 @@ func (c *planner) clampUnchangedWorkload(
 		return // validation rejects such an autoscaler
 	}
 	live, exists := state.GetKind(c.reader, kind, key)
-	source, declared := state.Get[*object.Source](c.reader, tables.SourceKey(kind, key))
-	if !exists || !declared {
+	if !exists || !tables.IsDeclared(c.reader, live) {
 		return
 	}
-	change := Change{
-		Action:    Record,
-		Kind:      kind,
-		Key:       key,
-		OldSource: source,
-		Before:    live,
-	}
-	if c.clampReplicas(&change, autoscalers); change.Action == Update {
+	change := c.noChange(live)
+	clampReplicas(&change, autoscalers)
+	if change.Action == Update {
 		c.plan.Changes = append(c.plan.Changes, change)
 	}
 }
 
 // applyDeclaredReplicas handles a commit that replaces an autoscaler with an explicit spec.replicas. Merge would not
 // see "replicas: 1" as a change, because the previous declaration defaulted to 1.
-func (c *planner) applyDeclaredReplicas(change *Change) {
+func applyDeclaredReplicas(change *Change) {
 	if change.Action != Update && change.Action != Record || change.Source == nil || change.OldSource == nil {
 		return
 	}
@@ -85,7 +79,7 @@ func (c *planner) applyDeclaredReplicas(change *Change) {
 		return
 	}
 	if n := declaredReplicas(change.Source); n != nil && declaredReplicas(change.OldSource) == nil {
-		c.setReplicas(change, *n)
+		setReplicas(change, *n)
 	}
 }
 
@@ -99,8 +93,8 @@ func declaredReplicas(source *object.Source) *int32 {
 }
 
 // setReplicas sets the replicas that an existing workload has after a change. The new count can turn a Record into an
-// Update, or the reverse. setReplicas then corrects the action and the plan's counts.
-func (c *planner) setReplicas(change *Change, replicas int32) {
+// Update, or the reverse.
+func setReplicas(change *Change, replicas int32) {
 	after := change.After
 	if change.Action == Record {
 		after = change.Before
@@ -109,19 +103,8 @@ func (c *planner) setReplicas(change *Change, replicas int32) {
 		return
 	}
 	after = object.WithReplicas(after, replicas)
-	switch {
-	case change.Action == Record:
-		change.Action, change.After = Update, after
-		c.plan.Counts.Untouched--
-		c.plan.Counts.Changed++
-		if change.isMove() {
-			c.plan.Counts.Moved--
-		}
-	case apiequality.Semantic.DeepEqual(change.Before, after):
+	change.Action, change.After = Update, after
+	if apiequality.Semantic.DeepEqual(change.Before, after) {
 		change.Action, change.After = Record, nil
-		c.plan.Counts.Untouched++
-		c.plan.Counts.Changed--
-	default:
-		change.After = after
 	}
 }

@@ -52,6 +52,7 @@ func (c *planner) compute() (Plan, []object.Problem) {
 		return Plan{}, c.problems
 	}
 	c.sortChanges()
+	c.countChanges()
 	c.plan.desired = c.desired
 	return c.plan, nil
 }
@@ -228,28 +229,32 @@ func podSpecChanged(before, after object.Object) bool {
 	return ok && !apiequality.Semantic.DeepEqual(a.Spec, after.(*corev1.Pod).Spec) && !onlyRemovesGates(before, after)
 }
 
+// addChange adds the change of a declared object, if it writes anything. countChanges counts it.
 func (c *planner) addChange(change Change) {
-	switch {
-	case isInventory(change.Kind):
-		if change.Action == Record && change.Source == nil {
-			return
-		}
-	case change.Action == Create:
-		c.plan.Counts.Created++
-	case change.Action == Update:
-		c.plan.Counts.Changed++
-	case change.Action == Replace:
-		c.plan.Counts.Replaced++
-	default:
+	if !isInventory(change.Kind) {
 		c.plan.Counts.Untouched++
-		if change.Source == nil {
-			return
-		}
-		if change.isMove() {
-			c.plan.Counts.Moved++
+	}
+	if change.Action != Record || change.Source != nil {
+		c.plan.Changes = append(c.plan.Changes, change)
+	}
+}
+
+// countChanges completes the counts, in which addChange has taken every object for untouched.
+func (c *planner) countChanges() {
+	counts, byAction := &c.plan.Counts, map[Action]int{}
+	for i := range c.plan.Changes {
+		switch change := &c.plan.Changes[i]; {
+		case change.isDescribed():
+			byAction[change.Action]++
+			if !change.Undeclared {
+				counts.Untouched--
+			}
+		case change.isMove() && !isInventory(change.Kind):
+			counts.Moved++
 		}
 	}
-	c.plan.Changes = append(c.plan.Changes, change)
+	counts.Created, counts.Changed = byAction[Create], byAction[Update]
+	counts.Replaced, counts.Deleted = byAction[Replace], byAction[Delete]
 }
 
 // isMove reports whether only the location of a declaration changes.

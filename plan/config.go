@@ -61,40 +61,31 @@ func (c *planner) rollOnConfig() {
 		if change := c.changeOf(live, workloadIndex); d.Kind.Kind == "Job" {
 			c.rerunJob(d, change)
 		} else {
-			c.triggerRollout(change)
+			triggerRollout(change)
 		}
-	}
-}
-
-// uncount removes a workload's change from the plan's counts, before it gets another action.
-func (c *planner) uncount(change *Change) {
-	if change.Action == Update {
-		c.plan.Counts.Changed--
-		return
-	}
-	c.plan.Counts.Untouched--
-	if change.isMove() {
-		c.plan.Counts.Moved--
 	}
 }
 
 // changeOf returns the plan's change of a live workload, and adds one if there is none. indexes has the index of each
 // workload in the plan.
 func (c *planner) changeOf(live object.Object, indexes map[objectID]int) *Change {
-	kind, key := object.KindOf(live), state.KeyOf(live)
-	id := objectID{kind.Resource, key}
+	id := objectID{object.KindOf(live).Resource, state.KeyOf(live)}
 	if _, planned := indexes[id]; !planned {
 		indexes[id] = len(c.plan.Changes)
-		previous, _ := state.Get[*object.Source](c.reader, tables.SourceKey(kind, key))
-		c.plan.Changes = append(c.plan.Changes, Change{
-			Action:    Record,
-			Kind:      kind,
-			Key:       key,
-			OldSource: previous,
-			Before:    live,
-		})
+		c.plan.Changes = append(c.plan.Changes, c.noChange(live))
 	}
 	return &c.plan.Changes[indexes[id]]
+}
+
+// noChange returns a change that leaves a live object as it is.
+func (c *planner) noChange(live object.Object) Change {
+	return Change{
+		Action:    Record,
+		Kind:      object.KindOf(live),
+		Key:       state.KeyOf(live),
+		OldSource: tables.SourceOf(c.reader, live),
+		Before:    live,
+	}
 }
 
 // changedConfig returns the ConfigMaps and Secrets that the plan changes, by kind/namespace/name, and the index of each
@@ -129,10 +120,8 @@ func (c *planner) changedConfig() (changed map[string]configData, workloads map[
 }
 
 // triggerRollout triggers a rollout of a workload by incrementing an annotation of its Pod template.
-func (c *planner) triggerRollout(change *Change) {
+func triggerRollout(change *Change) {
 	if change.Action == Record {
-		c.uncount(change)
-		c.plan.Counts.Changed++
 		change.Action, change.After = Update, change.Before
 	}
 	if change.Action != Update {

@@ -26,7 +26,7 @@ func (c *planner) rollDependents() {
 	for i := 0; i < len(replaced); i++ {
 		for _, live := range dependents[replaced[i]] {
 			if change := c.changeOf(live, indexes); !change.hasNewTemplate() {
-				c.triggerRollout(change)
+				triggerRollout(change)
 				replaced = append(replaced, objectID{change.Kind.Resource, change.Key})
 			}
 		}

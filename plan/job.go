@@ -38,8 +38,6 @@ func (c *planner) rerunJob(d *Desired, change *Change) {
 	if change.isNewRun || change.OldSource == nil {
 		return
 	}
-	c.uncount(change)
-	c.plan.Counts.Replaced++
 	change.Action, change.isNewRun = Replace, true
 	change.desired, change.Source = d, sourceOf(d, change.Key)
 	change.After = setRun(change, d, configChangesOf(change.Before)+1)

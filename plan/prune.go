@@ -28,36 +28,26 @@ func (c *planner) prune() {
 			OldSource:  source,
 			Undeclared: true,
 		}
-		if live, exists := state.GetKind(c.reader, kind, key); exists {
-			change.Before = live
-		}
-		if change.Before != nil && (kind.Singleton || kind.Keep != nil && kind.Keep(change.Before)) {
-			c.revertDeclaredFields(change)
-			continue
-		}
-		if c.isAdoptedReplicaSet(change.Before) {
+		change.Before, _ = state.GetKind(c.reader, kind, key)
+		switch {
+		case change.Before != nil && (kind.Singleton || kind.Keep != nil && kind.Keep(change.Before)):
+			c.revertDeclaredFields(&change)
+		case c.isAdoptedReplicaSet(change.Before):
 			change.Action = Record
-			c.plan.Changes = append(c.plan.Changes, change)
-			continue
-		}
-		if !isInventory(kind) {
-			c.plan.Counts.Deleted++
 		}
 		c.plan.Changes = append(c.plan.Changes, change)
 	}
 }
 
 // revertDeclaredFields clears every field that the repository set on an object that is not deleted, such as a Node.
-func (c *planner) revertDeclaredFields(change Change) {
+func (c *planner) revertDeclaredFields(change *Change) {
 	empty := change.Kind.New()
 	empty.SetName(change.Key.Name) // a Namespace's default label contains its name
 	c.rules.Default(empty)
 
-	merged := Merge(c.mergeBase(&change), empty, change.Before)
+	merged := Merge(c.mergeBase(change), empty, change.Before)
 	change.Action = Record
 	if !apiequality.Semantic.DeepEqual(change.Before, merged) {
 		change.Action, change.After = Update, merged
-		c.plan.Counts.Changed++
 	}
-	c.plan.Changes = append(c.plan.Changes, change)
 }
