@@ -25,7 +25,7 @@ func RollBack(tx *state.Txn, failed *object.Revision, now time.Time) {
 		tx.SetStatus(marked)
 		return
 	}
-	preserved := plan.PreservedOnRollback(tx)
+	preserved, _ := plan.PreservedOnRollback(tx)
 	counts, problems := plan.RollBack(tx, PlanRules, now)
 	if len(problems) > 0 {
 		marked.Status.Fallback = ""

@@ -7,6 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	nodev1 "k8s.io/api/node/v1"
 
+	"cmp"
+
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -94,19 +96,12 @@ func (c *planner) checkRuntimes() {
 		}
 		handler := handlers[*spec.RuntimeClassName]
 		node, ok := state.Get[*corev1.Node](c.reader, state.Key{Name: spec.NodeName})
-		if ok && object.NodeJoined(node) && node.Labels[object.RuntimeLabel(handler)] != "true" &&
-			c.declarationChanged(d) {
+		if ok && object.NodeJoined(node) && node.Labels[object.RuntimeLabel(handler)] != "true" && !c.isUnchanged(d) {
 			const text = "node %s does not report the runtime %s: " +
 				"add it to the node's Docker Engine, or choose another node"
 			c.addProblem(d, object.CodeAdmissionDenied, specPath+".nodeName", fmt.Sprintf(text, node.Name, handler))
 		}
 	}
-}
-
-// declarationChanged reports whether a declaration is new or has changed.
-func (c *planner) declarationChanged(d *Desired) bool {
-	previous, known := state.Get[*object.Source](c.reader, tables.SourceKey(d.Kind, state.KeyOf(d.Object)))
-	return !known || !slices.Equal(previous.Spec.Declared, d.Declared)
 }
 
 // checkHandler rejects a change to a RuntimeClass's handler while Pods are running with the old handler, because
@@ -145,12 +140,7 @@ func (c *planner) checkQuotas() {
 	if len(claims) == 0 && !slices.ContainsFunc(c.desired, func(d Desired) bool { return d.Kind.Kind == "DaemonSet" }) {
 		return // the loader has counted everything
 	}
-	all := make([]admission.Declared, len(c.desired))
-	for i := range c.desired {
-		d := &c.desired[i]
-		all[i] = admission.Declared{Object: d.Object, Path: d.Path, Line: d.Line}
-	}
-	overruns := admission.ExceededQuotas(all, admission.LiveState{Nodes: c.joinedNodes(c.plan.Changes), Claims: claims})
+	overruns := exceededQuotas(c.desired, admission.LiveState{Nodes: c.joinedNodes(c.plan.Changes), Claims: claims})
 	if len(overruns) == 0 {
 		return
 	}
@@ -171,19 +161,20 @@ type quotaField struct {
 
 // activeOverruns returns the quotas that the active revision already exceeds.
 func (c *planner) activeOverruns(claims []*corev1.PersistentVolumeClaim) map[quotaField]admission.ExceededQuota {
-	active := &planner{rules: c.rules, reader: c.reader}
-	for source := range state.List[*object.Source](c.reader, "") {
-		active.addRecordedDeclaration(source.Namespace, &source.Spec)
-	}
-	all := make([]admission.Declared, len(active.desired))
-	for i := range active.desired {
-		all[i].Object = active.desired[i].Object
-	}
+	active, _ := RecordedDeclarations(slices.Collect(state.List[*object.Source](c.reader, "")), c.rules)
 	found := map[quotaField]admission.ExceededQuota{}
-	for _, o := range admission.ExceededQuotas(all, admission.LiveState{Nodes: c.joinedNodes(nil), Claims: claims}) {
-		found[quotaField{state.KeyOf(all[o.Index].Object), o.Field}] = o
+	for _, o := range exceededQuotas(active, admission.LiveState{Nodes: c.joinedNodes(nil), Claims: claims}) {
+		found[quotaField{state.KeyOf(active[o.Index].Object), o.Field}] = o
 	}
 	return found
+}
+
+func exceededQuotas(desired []Desired, live admission.LiveState) []admission.ExceededQuota {
+	all := make([]admission.Declared, len(desired))
+	for i := range desired {
+		all[i] = admission.Declared{Object: desired[i].Object, Path: desired[i].Path, Line: desired[i].Line}
+	}
+	return admission.ExceededQuotas(all, live)
 }
 
 // joinedNodes returns the nodes that have joined, with the labels and taints that they have after the changes.
@@ -195,9 +186,7 @@ func (c *planner) joinedNodes(changes []Change) (nodes []*corev1.Node) {
 		}
 	}
 	for node := range state.List[*corev1.Node](c.reader, "") {
-		if after := changed[node.Name]; after != nil {
-			node = after
-		}
+		node = cmp.Or(changed[node.Name], node)
 		if object.NodeJoined(node) {
 			nodes = append(nodes, node)
 		}
@@ -208,13 +197,11 @@ func (c *planner) joinedNodes(changes []Change) (nodes []*corev1.Node) {
 // undeclaredClaims returns the claims in the given namespaces that are not declared and will not be deleted with an
 // owner.
 func (c *planner) undeclaredClaims(namespaces []string) (claims []*corev1.PersistentVolumeClaim) {
-	kind := object.KindFor[*corev1.PersistentVolumeClaim]()
 	for _, namespace := range namespaces {
 		for claim := range state.List[*corev1.PersistentVolumeClaim](c.reader, namespace) {
-			key := state.KeyOf(claim)
-			_, wasDeclared := state.Get[*object.Source](c.reader, tables.SourceKey(kind, key))
 			stays := claim.DeletionTimestamp == nil && len(claim.OwnerReferences) == 0
-			if stays && !wasDeclared && !c.isDeclared(kind.Resource, key) {
+			if stays && !tables.IsDeclared(c.reader, claim) &&
+				!c.isDeclared("persistentvolumeclaims", state.KeyOf(claim)) {
 				claims = append(claims, claim)
 			}
 		}

@@ -136,18 +136,16 @@ func deleteObject(tx *state.Txn, obj object.Object, now time.Time) {
 	switch o := obj.(type) {
 	case *corev1.PersistentVolumeClaim:
 		volumes.RemoveClaim(tx, o, now)
-		return
 	case *corev1.PersistentVolume:
 		volumes.RemoveVolume(tx, o, now)
-		return
-	}
-	pod, ok := obj.(*corev1.Pod)
-	if !ok || !hasNode(tx, pod) {
-		tx.Delete(obj)
-		return
-	}
-	if pod.DeletionTimestamp == nil {
-		tx.Update(podstatus.MarkTerminating(pod, now))
+	case *corev1.Pod:
+		if !hasNode(tx, o) {
+			tx.Delete(o)
+		} else if o.DeletionTimestamp == nil {
+			tx.Update(podstatus.MarkTerminating(o, now))
+		}
+	default:
+		tx.Delete(o)
 	}
 }
 

@@ -25,8 +25,7 @@ func (c *planner) planCluster(d *Desired, change *Change) bool {
 	if declared.Name == live.Name {
 		return false
 	}
-	_, wasDeclared := state.Get[*object.Source](c.reader, tables.SourceKey(d.Kind, state.KeyOf(live)))
-	if wasDeclared || !object.IsDerivedClusterID(live.Name) {
+	if tables.IsDeclared(c.reader, live) || !object.IsDerivedClusterID(live.Name) {
 		const format = "this cluster is named %s and cannot be renamed: " +
 			"a rebuild finds its containers and backups by that name; set name: %s"
 		c.addProblem(d, object.CodeInvalidUpdate, "metadata.name", fmt.Sprintf(format, live.Name, live.Name))

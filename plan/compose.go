@@ -127,10 +127,8 @@ func (c *ComposeChange) addData(before, after object.Object, fields []FieldChang
 		}
 		isBinary := strings.HasPrefix(f.Path, "binaryData")
 		f.Path = cmp.Or(composeview.DataKeyOf(source, f.Path), source.GetName()+": "+f.Path)
-		for _, value := range []*string{&f.Old, &f.New} {
-			if *value != "" && (object.KindOf(source).Redact != nil || isBinary) {
-				*value = Redacted
-			}
+		if object.KindOf(source).Redact != nil || isBinary {
+			f.redact()
 		}
 		c.Fields = append(c.Fields, f)
 	}

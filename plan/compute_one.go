@@ -9,11 +9,8 @@ import (
 // declarations; they are needed for autoscalers and Pod defaults. The action is Record if the object would stay as it
 // is. Checks that look at the rest of the cluster, such as quotas, are skipped.
 func ComputeOne(d Desired, others []*object.Source, rules Rules, r state.Reader) (Change, []object.Problem) {
-	c := &planner{rules: rules, reader: r}
-	for _, source := range others {
-		c.addRecordedDeclaration(source.Namespace, &source.Spec)
-	}
-	c.desired = append(c.desired, d)
+	recorded, problems := RecordedDeclarations(others, rules)
+	c := &planner{rules: rules, reader: r, desired: append(recorded, d), problems: problems}
 	one := []Desired{d}
 	live := liveObjects(one, r)[0]
 	c.planObject(&d, SourcesOf(one, r)[0], live)

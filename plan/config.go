@@ -5,6 +5,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"maps"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
@@ -180,17 +182,12 @@ func refersTo(spec *corev1.PodSpec, ref podspec.Reference) bool {
 
 // differs reports whether the value of key has changed, or any value if key is "".
 func (c configData) differs(key string) bool {
-	if key != "" {
-		before, had := c.before[key]
-		after, has := c.after[key]
-		return had != has || before != after
+	if key == "" {
+		return !maps.Equal(c.before, c.after)
 	}
-	for key := range c.before {
-		if c.differs(key) {
-			return true
-		}
-	}
-	return len(c.before) != len(c.after)
+	before, had := c.before[key]
+	after, has := c.after[key]
+	return had != has || before != after
 }
 
 func dataOf(obj object.Object) map[string]string {
@@ -203,9 +200,7 @@ func dataOf(obj object.Object) map[string]string {
 		for key, value := range o.BinaryData {
 			data[key] = string(value)
 		}
-		for key, value := range o.Data {
-			data[key] = value
-		}
+		maps.Copy(data, o.Data)
 	case *corev1.Secret:
 		for key, value := range o.Data {
 			data[key] = string(value)

@@ -57,14 +57,8 @@ func diffObjects(root path, before, after object.Object) []FieldChange {
 // values.
 func (d *differ) redactLastApplied() {
 	for i := range d.changes {
-		c := &d.changes[i]
-		if c.Path != "metadata.annotations["+corev1.LastAppliedConfigAnnotation+"]" {
-			continue
-		}
-		for _, value := range []*string{&c.Old, &c.New} {
-			if *value != "" {
-				*value = Redacted
-			}
+		if d.changes[i].Path == "metadata.annotations["+corev1.LastAppliedConfigAnnotation+"]" {
+			d.changes[i].redact()
 		}
 	}
 }

@@ -41,8 +41,7 @@ func RollOnSecretChange(tx *state.Txn, before, after *corev1.Secret) bool {
 			if _, ok := rollPolicyOf(live); !ok || isDeferred(live) {
 				continue
 			}
-			_, declared := state.Get[*object.Source](tx, tables.SourceKey(kind, state.KeyOf(live)))
-			if declared && usesChangedConfig(live, live, changed) {
+			if tables.IsDeclared(tx, live) && usesChangedConfig(live, live, changed) {
 				rolled = append(rolled, withConfigChange(live))
 			}
 		}

@@ -56,7 +56,7 @@ func (c *planner) canUpdateImages(pod *corev1.Pod) bool {
 // hasEncryptedImage reports whether a live Pod has an image that was encrypted in Git. Such a Pod is replaced, because
 // only a replacement records which of its old values plans must hide until the new images are pulled.
 func (c *planner) hasEncryptedImage(pod *corev1.Pod) bool {
-	source, _ := state.Get[*object.Source](c.reader, tables.SourceKey(object.KindOf(pod), state.KeyOf(pod)))
+	source := tables.SourceOf(c.reader, pod)
 	fields := slices.Concat(EncryptedFields(source), conceal.Fields(pod.Annotations[encryptedAnnotation]))
 	spec := treeOf(fields).at("spec")
 	return spec.at("containers").hasInItems("image") || spec.at("initContainers").hasInItems("image")

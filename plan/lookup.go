@@ -3,20 +3,17 @@ package plan
 import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // SourcesOf returns the Source of each declaration. The entry is nil for a new declaration.
 func SourcesOf(desired []Desired, r state.Reader) []*object.Source {
 	keys := make([]state.Key, len(desired))
 	for i := range desired {
-		keys[i] = tables.SourceKey(desired[i].Kind, state.KeyOf(desired[i].Object))
+		keys[i] = sourceKeyOf(&desired[i])
 	}
 	sources := make([]*object.Source, len(desired))
 	for i, source := range state.GetAll(r, object.KindFor[*object.Source](), keys) {
-		if source != nil {
-			sources[i] = source.(*object.Source)
-		}
+		sources[i], _ = source.(*object.Source)
 	}
 	return sources
 }

@@ -80,11 +80,8 @@ func merge(base, want, live reflect.Value, key string) reflect.Value {
 }
 
 func mergePointer(base, want, live reflect.Value) reflect.Value {
-	if base.IsValid() {
-		base = base.Elem() // invalid if it is nil
-	}
 	out := reflect.New(want.Type().Elem())
-	out.Elem().Set(merge(base, want.Elem(), live.Elem(), ""))
+	out.Elem().Set(merge(elem(base), want.Elem(), live.Elem(), ""))
 	return out
 }
 

@@ -29,9 +29,8 @@ func (c *planner) checkProjectNodes() {
 		if !exists { // after a rebuild, its Pods may be there already
 			live = namespace
 		}
-		_, wasDeclared := state.Get[*object.Source](c.reader, tables.SourceKey(d.Kind, state.KeyOf(namespace)))
 		node := tables.KnownProjectNode(c.reader, live)
-		if node == "" || wasDeclared && !dockeropts.LacksNode(live) {
+		if node == "" || tables.IsDeclared(c.reader, namespace) && !dockeropts.LacksNode(live) {
 			const text = "%s, and the cluster has %d: %s"
 			cause := composeview.NeedsNode(namespace, d.ComposeKey != nil)
 			c.addProblem(d, object.CodeMissingField, "metadata.annotations["+dockeropts.SingleNodeAnnotation+"]",

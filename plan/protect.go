@@ -79,15 +79,9 @@ func (p *Plan) protectedDeletions(r state.Reader) (names []string) {
 }
 
 // PreservedOnRollback names the protected objects that were added since the last good revision. RollBack leaves them
-// declared, because nobody has confirmed their deletion.
-func PreservedOnRollback(r state.Reader) []string {
-	names, _ := preservedOnRollback(r)
-	return names
-}
-
-// preservedOnRollback is like PreservedOnRollback. It also returns the Source keys of the preserved objects, and of the
-// new Namespaces and CustomResourceDefinitions that those objects need.
-func preservedOnRollback(r state.Reader) (names []string, sources map[state.Key]bool) {
+// declared, because nobody has confirmed their deletion. It also returns their Source keys, and those of the new
+// Namespaces and CustomResourceDefinitions that they need.
+func PreservedOnRollback(r state.Reader) (names []string, sources map[state.Key]bool) {
 	sources = map[state.Key]bool{}
 	preserve := func(source state.Key) {
 		if lastGood, changed := state.Get[*object.LastGood](r, source); changed && lastGood.Spec.Kind == "" {

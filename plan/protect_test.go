@@ -112,7 +112,8 @@ func TestRollbackKeepsProtectedObjects(t *testing.T) {
 		plan.Apply(tx, p, commitB, time.Unix(1000, 0))
 		p.SaveLastGood(tx)
 	})
-	got, want := plan.PreservedOnRollback(s.View()), []string{"ConfigMap shop/c", "Widget shop/w"}
+	got, _ := plan.PreservedOnRollback(s.View())
+	want := []string{"ConfigMap shop/c", "Widget shop/w"}
 	if !slices.Equal(got, want) {
 		t.Errorf("spared: %q, want %q", got, want)
 	}

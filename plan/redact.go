@@ -61,9 +61,8 @@ func PlainSecrets(desired []Desired, r state.Reader) (secrets []*corev1.Secret) 
 			add(secret, desired[i].Encrypted)
 		}
 	}
-	kind := object.KindFor[*corev1.Secret]()
 	for secret := range state.List[*corev1.Secret](r, "") {
-		if source, declared := state.Get[*object.Source](r, tables.SourceKey(kind, state.KeyOf(secret))); declared {
+		if source := tables.SourceOf(r, secret); source != nil {
 			add(secret, EncryptedFields(source))
 		}
 	}

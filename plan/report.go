@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"cmp"
+
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -29,13 +31,8 @@ func describeChange(c *Change, projects Projects) ObjectChange {
 	kind, key := c.displayKindAndKey()
 	out := ObjectChange{Action: c.Action, Namespace: key.Namespace, Name: key.Name}
 	out.APIVersion, out.Kind = kind.ToAPIVersionAndKind()
-	source := c.Source
-	if source == nil {
-		source = c.OldSource
-	}
-	if source != nil {
-		out.Path, out.Line = source.Spec.Path, source.Spec.Line
-	}
+	source := cmp.Or(c.Source, c.OldSource) // see isDescribed
+	out.Path, out.Line = source.Spec.Path, source.Spec.Line
 	var root path
 	if c.Before != nil && c.After != nil {
 		root.before, root.after = c.encryption()
@@ -175,6 +172,15 @@ type FieldChange struct {
 	Encrypted bool `json:"encrypted,omitempty"`
 	// Diff is the result of ObjectChange.DiffOf. It is set only in records, because records truncate Old and New.
 	Diff []string `json:"diff,omitempty"`
+}
+
+// redact hides the values that the field has.
+func (f *FieldChange) redact() {
+	for _, value := range []*string{&f.Old, &f.New} {
+		if *value != "" {
+			*value = Redacted
+		}
+	}
 }
 
 // Redacted replaces a value that must not be shown.

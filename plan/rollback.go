@@ -34,7 +34,7 @@ func (p *Plan) SaveLastGood(tx *state.Txn) {
 // the repository. It deletes nothing that PreservedOnRollback names. If there are problems, it writes nothing.
 func RollBack(tx *state.Txn, rules Rules, now time.Time) (Counts, []object.Problem) {
 	c := &planner{rules: rules, reader: tx, isRollback: true}
-	_, preserved := preservedOnRollback(tx)
+	_, preserved := PreservedOnRollback(tx)
 	c.declareLastGood(preserved)
 	if len(c.problems) > 0 {
 		return Counts{}, c.problems

@@ -180,8 +180,10 @@ func (q *requestChecker) rename(
 	t transferTrailer, claim *corev1.PersistentVolumeClaim,
 ) (spec object.VolumeTaskSpec, err error) {
 	if _, isNeeded := q.declaration(t.from); isNeeded {
-		const text = "%s is still declared: remove it%s"
-		return spec, fmt.Errorf(text, q.title(t.from), q.forManifests(t.from, ", or copy its data with a dataSource"))
+		if q.isProject(t.from.Namespace) {
+			return spec, fmt.Errorf("%s is still declared: remove it", q.title(t.from))
+		}
+		return spec, fmt.Errorf("%s is still declared: remove it, or copy its data with a dataSource", q.title(t.from))
 	}
 	volume := volumes.LastVolume(q.r, t.from)
 	if own := volumes.LastVolume(q.r, t.claim); volume == nil && own != nil &&
@@ -270,14 +272,6 @@ func (q *requestChecker) isProject(namespace string) bool {
 	return slices.ContainsFunc(q.desired, func(d Desired) bool {
 		return d.ComposeKey != nil && d.Object.GetNamespace() == namespace
 	})
-}
-
-// forManifests returns advice unless the claim belongs to a Compose project.
-func (q *requestChecker) forManifests(key state.Key, advice string) string {
-	if q.isProject(key.Namespace) {
-		return ""
-	}
-	return advice
 }
 
 // title names a claim in a message.

@@ -17,16 +17,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-func podCount(r state.Reader) int { return state.Len[*corev1.Pod](r) }
-
 // owner identifies what a Pod is listed under: its topmost workload, or the Pod itself if it has none.
 type owner struct{ namespace, kind, name string }
 
 // podCounts counts what happens to the Pods of one owner.
 type podCounts struct {
-	kept, removed int
-	compose       *composeview.Part
-	gated         int            // new Pods with scheduling gates
+	plan.Workload // has Kept and Gated, but no other counts yet
+	removed       int
 	nodes         map[string]int // new Pods by node
 	unschedulable map[string]int // new Pods by reason
 }
@@ -38,8 +35,9 @@ func comparePods(before, after *state.Snapshot) plan.PodReport {
 		o := ownerOf(r, pod)
 		if byOwner[o] == nil {
 			byOwner[o] = &podCounts{nodes: map[string]int{}, unschedulable: map[string]int{}}
+			byOwner[o].Workload = plan.Workload{Kind: o.kind, Namespace: o.namespace, Name: o.name}
 			if _, top := tables.Owners(r, pod); top != nil {
-				byOwner[o].compose = composeview.PartOf(top)
+				byOwner[o].Compose = composeview.PartOf(top)
 			}
 		}
 		return byOwner[o]
@@ -48,7 +46,7 @@ func comparePods(before, after *state.Snapshot) plan.PodReport {
 	for pod := range state.List[*corev1.Pod](before, "") {
 		existed[pod.UID] = true
 		if current, ok := state.Get[*corev1.Pod](after, state.KeyOf(pod)); ok && current.UID == pod.UID {
-			countsFor(before, pod).kept++
+			countsFor(before, pod).Kept++
 		} else {
 			countsFor(before, pod).removed++
 		}
@@ -57,7 +55,7 @@ func comparePods(before, after *state.Snapshot) plan.PodReport {
 		switch counts := countsFor(after, pod); {
 		case existed[pod.UID]:
 		case len(pod.Spec.SchedulingGates) > 0:
-			counts.gated++
+			counts.Gated++
 		case pod.Spec.NodeName == "":
 			counts.unschedulable[unschedulableReason(pod)]++
 		default:
@@ -96,7 +94,7 @@ func reportOf(byOwner map[owner]*podCounts) plan.PodReport {
 		return cmp.Or(cmp.Compare(a.namespace, b.namespace), cmp.Compare(a.kind, b.kind), cmp.Compare(a.name, b.name))
 	})
 	for _, o := range owners {
-		w := byOwner[o].workload(o)
+		w := byOwner[o].workload()
 		report.Kept += w.Kept
 		report.Replaced += w.Replaced
 		report.Created += w.Created
@@ -112,16 +110,8 @@ func reportOf(byOwner map[owner]*podCounts) plan.PodReport {
 }
 
 // workload pairs removed Pods with new ones, and counts each pair as a replacement.
-func (c *podCounts) workload(o owner) plan.Workload {
-	w := plan.Workload{
-		Kind:      o.kind,
-		Namespace: o.namespace,
-		Name:      o.name,
-		Kept:      c.kept,
-		Gated:     c.gated,
-		Compose:   c.compose,
-	}
-	added := c.gated
+func (c *podCounts) workload() plan.Workload {
+	w, added := c.Workload, c.Gated
 	for _, node := range slices.Sorted(maps.Keys(c.nodes)) {
 		w.Nodes = append(w.Nodes, plan.NodePodCount{Node: node, Pods: c.nodes[node]})
 		added += c.nodes[node]

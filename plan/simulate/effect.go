@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -31,7 +33,7 @@ func Effect(
 		return skipped("")
 	case estimateWork(p) > maxEffectWork:
 		return skipped(fmt.Sprintf("it changes more than %d objects and Pods", maxEffectWork))
-	case podCount(snap) > maxForecastPods:
+	case state.Len[*corev1.Pod](snap) > maxForecastPods:
 		return skipped(fmt.Sprintf("the cluster has more than %d Pods", maxForecastPods))
 	}
 	return func(ctx context.Context) (report plan.Report, err error) {

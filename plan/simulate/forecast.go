@@ -31,7 +31,7 @@ func Forecaster(snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p
 		return nil // Controllers are not running yet, and more nodes may join before they start.
 	}
 	if !slices.ContainsFunc(p.Changes, mayCreatePods) ||
-		estimateWork(p) > maxForecastWork || podCount(snap) > maxForecastPods {
+		estimateWork(p) > maxForecastWork || state.Len[*corev1.Pod](snap) > maxForecastPods {
 		return nil
 	}
 	commit := Commit{Transfers: p.TransferTrailers()}

@@ -14,6 +14,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/duration"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
@@ -71,7 +73,7 @@ func Run(
 	report.Charts = plan.ChartChanges(p)
 	report.Held = plan.HoldOf(&p, snap, commit.Unrelated)
 	if p.Empty() {
-		report.Pods.Kept = podCount(snap)
+		report.Pods.Kept = state.Len[*corev1.Pod](snap)
 		report.Volumes = releasedVolumes(snap, snap, undeclaredClaims(commit.Deletes, desired))
 		return report, nil
 	}
@@ -198,20 +200,13 @@ func (f *fork) activate(ctx context.Context, desired []plan.Desired, commit Comm
 			return fmt.Errorf("%s:%d: %s", problems[0].Path, problems[0].Line, problems[0].Message)
 		}
 		plan.Apply(tx, p, plan.Commit{Hash: commit.Hash, Author: commit.Author}, f.now)
-		markActive(tx)
+		if cluster := tables.Cluster(tx); cluster != nil && cluster.Status.Revision == "" {
+			// Garbage collection does not start until there is an active revision.
+			tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) { s.Revision = "simulated" })
+		}
 		return nil
 	})
 	return err
-}
-
-// markActive records an active revision in a Cluster that has none yet. Garbage collection does not start until there
-// is an active revision.
-func markActive(tx *state.Txn) {
-	if cluster := tables.Cluster(tx); cluster != nil && cluster.Status.Revision == "" {
-		changed := cluster.DeepCopy()
-		changed.Status.Revision = "simulated"
-		tx.SetStatus(changed)
-	}
 }
 
 var errNotConverged = errors.New("controllers and scheduler do not converge")

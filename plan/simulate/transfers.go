@@ -86,11 +86,9 @@ func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeT
 	}
 	source := task.Spec.Restore
 	if source == nil {
-		volume, _ := state.Get[*corev1.PersistentVolume](before, state.Key{Name: task.Spec.Volume})
-		if volume == nil {
-			volume, _ = state.Get[*corev1.PersistentVolume](after, state.Key{Name: task.Spec.Volume})
-		}
-		f.setSource(&t, volume)
+		old, _ := state.Get[*corev1.PersistentVolume](before, state.Key{Name: task.Spec.Volume})
+		current, _ := state.Get[*corev1.PersistentVolume](after, state.Key{Name: task.Spec.Volume})
+		f.setSource(&t, cmp.Or(old, current))
 		return t, true
 	}
 	if from := (state.Key{Namespace: source.Namespace, Name: source.Claim}); from != key {

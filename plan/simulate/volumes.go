@@ -91,11 +91,7 @@ func oversizedClaims(before, after state.Reader) (all []plan.OversizedClaim) {
 // isDeleted reports whether the commit's message deletes a volume's data.
 func isDeleted(volume *corev1.PersistentVolume, deletes []string) bool {
 	ref := volume.Spec.ClaimRef
-	if ref == nil || !provision.IsProvisionedVolume(volume) {
-		return false
-	}
-	claim := state.Key{Namespace: ref.Namespace, Name: ref.Name}
-	return slices.Contains(deletes, claim.String())
+	return ref != nil && provision.IsProvisionedVolume(volume) && slices.Contains(deletes, ref.Namespace+"/"+ref.Name)
 }
 
 // undeclaredClaims returns the claims that desired does not declare. Only their data can be deleted.
