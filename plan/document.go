@@ -1,11 +1,10 @@
 package plan
 
 import (
-	"bytes"
-	"encoding/json"
 	"slices"
 	"strconv"
 
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -17,17 +16,12 @@ type document struct {
 
 // parseDocument returns an empty document if text is not JSON.
 func parseDocument(kind object.Kind, text []byte) document {
-	doc := document{isStored: kind.GroupKind() == object.KindFor[*object.CustomObject]().GroupKind()}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	if decoder.Decode(&doc.root) != nil {
-		doc.root = nil
-	}
-	return doc
+	isStored := kind.GroupKind() == object.KindFor[*object.CustomObject]().GroupKind()
+	return document{jsontree.Decode(text), isStored}
 }
 
 // get returns the value of a field, or nil.
-func (d document) get(path []string) any { return descend(d.root, d.storedPath(path)) }
+func (d document) get(path []string) any { return jsontree.At(d.root, d.storedPath(path)...) }
 
 // set replaces the value of a field, if the field exists.
 func (d document) set(path []string, value any) {
@@ -36,7 +30,7 @@ func (d document) set(path []string, value any) {
 	}
 	path = d.storedPath(path)
 	last := path[len(path)-1]
-	switch parent := descend(d.root, path[:len(path)-1]).(type) {
+	switch parent := jsontree.At(d.root, path[:len(path)-1]...).(type) {
 	case map[string]any:
 		parent[last] = value
 	case []any:
@@ -50,22 +44,4 @@ func (d document) storedPath(path []string) []string {
 		return path
 	}
 	return slices.Concat([]string{"spec", "fields"}, path)
-}
-
-func descend(value any, path []string) any {
-	for _, step := range path {
-		switch parent := value.(type) {
-		case map[string]any:
-			value = parent[step]
-		case []any:
-			i, err := strconv.Atoi(step)
-			if err != nil || i < 0 || i >= len(parent) {
-				return nil
-			}
-			value = parent[i]
-		default:
-			return nil
-		}
-	}
-	return value
 }

@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/privilege"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -27,7 +28,7 @@ func HideInManifest(manifest []byte, fields []object.EncryptedField) []byte {
 // HideBySecretName returns a manifest's JSON without the values that Diff hides because of their names, such as that of
 // the environment variable DB_PASSWORD.
 func HideBySecretName(manifest []byte) []byte {
-	root := parseDocument(object.Kind{}, manifest).root
+	root := jsontree.Decode(manifest)
 	hideBySecretName(root)
 	return marshal(root)
 }

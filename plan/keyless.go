@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -230,7 +231,7 @@ func (m *masker) redeclare(d *Desired, rules Rules) error {
 func withoutPlaceholderErrors(errs field.ErrorList, fields []object.EncryptedField) field.ErrorList {
 	isEncrypted := map[string]bool{}
 	for _, f := range fields {
-		isEncrypted[fieldPath(f.Path).String()] = true
+		isEncrypted[jsontree.PathText(f.Path)] = true
 	}
 	return slices.DeleteFunc(errs, func(err *field.Error) bool { return isEncrypted[err.Field] })
 }

@@ -3,11 +3,11 @@ package plan
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/privilege"
 )
 
@@ -44,22 +44,6 @@ func (r *Report) Privileges() (all []ObjectPrivilege) {
 	return all
 }
 
-// fieldPath leads to a field, like object.EncryptedField.Path.
-type fieldPath []string
-
-// String returns the path as problems show it.
-func (p fieldPath) String() string {
-	var at path
-	for _, step := range p {
-		if _, err := strconv.Atoi(step); err == nil {
-			at = at.element(step, "", "")
-		} else {
-			at = at.entry(step)
-		}
-	}
-	return at.text
-}
-
 // ciphertexts returns the digests of the encrypted fields that a grant depends on, or "" if there are none.
 func ciphertexts(g privilege.Grant, encrypted *fieldTree) (digests string) {
 	for _, field := range []privilege.Path{g.Field, g.Quotes} {
@@ -79,10 +63,10 @@ func (c *Change) privileges(described *ObjectChange) []Privilege {
 	gained := c.gainedGrants(described)
 	var out []Privilege
 	for _, g := range gained[:min(len(gained), maxPrivileges)] {
-		p := Privilege{Message: excerpt(g.Message, 0), Field: excerpt(fieldPath(g.Field).String(), 0)}
+		p := Privilege{Message: excerpt(g.Message, 0), Field: excerpt(jsontree.PathText(g.Field), 0)}
 		p.Path, p.Line = described.Path, described.Line
 		if c.desired != nil && c.desired.Position != nil && p.Field != "" {
-			p.Path, p.Line, _ = c.desired.Position(fieldPath(g.Field).String())
+			p.Path, p.Line, _ = c.desired.Position(jsontree.PathText(g.Field))
 		}
 		out = append(out, p)
 	}

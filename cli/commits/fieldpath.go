@@ -6,37 +6,20 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
+	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 )
 
 // SplitFieldPath splits the path of a field, such as spec.containers[name=web].image. Keys in brackets may contain
 // dots.
 func SplitFieldPath(field string) (steps []string) {
 	for field != "" {
-		if inside, ok := strings.CutPrefix(field, "["); ok {
-			step, rest, _ := strings.Cut(inside, "]")
-			steps = append(steps, step)
-			field = strings.TrimPrefix(rest, ".")
-			continue
-		}
-		end := strings.IndexAny(field, ".[")
-		if end < 0 {
-			return append(steps, field)
-		}
-		steps = append(steps, field[:end])
-		field = strings.TrimPrefix(field[end:], ".")
+		var step string
+		step, field = apifield.CutStep(field)
+		steps = append(steps, step)
 	}
 	return steps
-}
-
-// JoinField appends a field name to the path of its parent.
-func JoinField(parent, name string) string {
-	switch {
-	case strings.ContainsAny(name, "./[]="):
-		return parent + "[" + name + "]"
-	case parent == "":
-		return name
-	}
-	return parent + "." + name
 }
 
 // FindField looks up a field in an object. resolved is the field's path with list items given by index, as
@@ -51,7 +34,7 @@ func FindField(obj any, field string) (resolved string, v any, found bool) {
 			if !ok {
 				return resolved, v, false
 			}
-			resolved, v = JoinField(resolved, step), next
+			resolved, v = jsontree.JoinKey(resolved, step), next
 		case []any:
 			i := findListItem(parent, step)
 			if i < 0 {
@@ -92,7 +75,7 @@ func ChildPaths(parent string, v any) (paths []string) {
 	switch v := v.(type) {
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(v)) {
-			paths = append(paths, JoinField(parent, name))
+			paths = append(paths, jsontree.JoinKey(parent, name))
 		}
 	case []any:
 		for i := range v {

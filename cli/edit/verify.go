@@ -2,13 +2,12 @@ package edit
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
@@ -16,25 +15,11 @@ import (
 type fieldPath []string
 
 // String returns the path as problems show it.
-func (p fieldPath) String() string {
-	var text strings.Builder
-	for _, step := range p {
-		if _, err := strconv.Atoi(step); err == nil || strings.ContainsAny(step, "./") {
-			text.WriteString("[" + step + "]")
-		} else {
-			text.WriteString("." + step)
-		}
-	}
-	return strings.TrimPrefix(text.String(), ".")
-}
+func (p fieldPath) String() string { return jsontree.PathText(p) }
 
 // valueIn returns the field's text as an object declares it, or "".
 func (p fieldPath) valueIn(o *load.Object) string {
-	v := decodeDeclared(o)
-	for _, step := range p {
-		v = child(v, step)
-	}
-	text, _ := v.(string)
+	text, _ := jsontree.At(jsontree.Decode(o.Declared), p...).(string)
 	return text
 }
 
@@ -44,32 +29,11 @@ func (p fieldPath) setIn(v any, value string) {
 		if fields, ok := v.(map[string]any); ok && fields[step] == nil {
 			fields[step] = map[string]any{}
 		}
-		v = child(v, step)
+		v = jsontree.At(v, step)
 	}
 	if fields, ok := v.(map[string]any); ok {
 		fields[p[len(p)-1]] = value
 	}
-}
-
-func child(v any, step string) any {
-	switch v := v.(type) {
-	case map[string]any:
-		return v[step]
-	case []any:
-		if i, err := strconv.Atoi(step); err == nil && i < len(v) {
-			return v[i]
-		}
-	}
-	return nil
-}
-
-func decodeDeclared(o *load.Object) (v any) {
-	decoder := json.NewDecoder(bytes.NewReader(o.Declared))
-	decoder.UseNumber()
-	if err := decoder.Decode(&v); err != nil {
-		panic(fmt.Sprintf("edit: a declaration is not JSON: %v", err))
-	}
-	return v
 }
 
 // verify returns a rejection unless an edit has set a's field, and has changed only fields as wanted.
@@ -110,13 +74,13 @@ func changedAsWanted(before, after *load.Object, wanted []assignment) bool {
 	if bytes.Equal(before.Declared, after.Declared) {
 		return true
 	}
-	expected := decodeDeclared(before)
+	expected := jsontree.Decode(before.Declared)
 	for _, a := range wanted {
 		if a.target == targetOf(after) && a.field.valueIn(after) == a.value {
 			a.field.setIn(expected, a.value)
 		}
 	}
-	return reflect.DeepEqual(expected, decodeDeclared(after))
+	return reflect.DeepEqual(expected, jsontree.Decode(after.Declared))
 }
 
 func abbreviate(names []string) string {

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -153,7 +154,7 @@ func unknownFieldError(o *load.Object, field, ancestorPath string, ancestor any)
 	steps := commits.SplitFieldPath(field)
 	if missing := steps[len(commits.SplitFieldPath(ancestorPath))]; len(command.SimilarNames(missing, siblings)) > 0 {
 		text += fmt.Sprintf("; did you mean %s?",
-			commits.JoinField(ancestorPath, command.SimilarNames(missing, siblings)[0]))
+			jsontree.JoinKey(ancestorPath, command.SimilarNames(missing, siblings)[0]))
 	}
 	return command.Negativef("%s\n%s has %s", text, cmp.Or(ancestorPath, "It"),
 		output.OneLine(strings.Join(siblings, ", ")))

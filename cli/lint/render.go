@@ -1,8 +1,6 @@
 package lint
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -15,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
@@ -132,12 +131,8 @@ func (o *renderOptions) print(w io.Writer, objects []decode.Located) error {
 
 // renderedManifest returns an object as it is declared, without secret values. It returns nil if the object is so
 // malformed that it is not JSON.
-func renderedManifest(d decode.Located) (manifest map[string]any) {
-	decoder := json.NewDecoder(bytes.NewReader(plan.HideInManifest(d.Declared, d.Encrypted)))
-	decoder.UseNumber()
-	if decoder.Decode(&manifest) != nil {
-		return nil
-	}
+func renderedManifest(d decode.Located) map[string]any {
+	manifest, _ := jsontree.Decode(plan.HideInManifest(d.Declared, d.Encrypted)).(map[string]any)
 	if d.Header().Kind != "Secret" {
 		return manifest
 	}

@@ -14,6 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
@@ -248,10 +249,7 @@ func (r *Repository) ChartPatterns(dir string) (patterns []string) {
 
 // textAt returns the string at a path of keys, or "".
 func textAt(m map[string]any, keys ...string) string {
-	for _, key := range keys[:len(keys)-1] {
-		m, _ = m[key].(map[string]any)
-	}
-	text, _ := m[keys[len(keys)-1]].(string)
+	text, _ := jsontree.At(m, keys...).(string)
 	return text
 }
 

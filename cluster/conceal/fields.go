@@ -1,7 +1,6 @@
 package conceal
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
@@ -17,14 +17,12 @@ import (
 // minCopyBytes is the length from which copies of a value are searched for. Shorter ones match other words.
 const minCopyBytes = 6
 
-func treeOf(obj object.Object) (tree any) {
+func treeOf(obj object.Object) any {
 	text, err := json.Marshal(obj)
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	if err != nil || decoder.Decode(&tree) != nil {
+	if err != nil {
 		panic(fmt.Sprintf("conceal: a stored %T is not JSON", obj))
 	}
-	return tree
+	return jsontree.Decode(text)
 }
 
 // mapLeaves replaces each text, number and boolean at or below a path.
