@@ -85,15 +85,20 @@ func ChildPaths(parent string, v any) (paths []string) {
 	return paths
 }
 
-// LeafPaths lists the paths of all leaf values at or below a path.
-func LeafPaths(obj any, parent string) (paths []string) {
-	_, v, _ := FindField(obj, parent)
-	children := ChildPaths(parent, v)
-	if len(children) == 0 {
-		return []string{parent}
+// LeafPaths lists the paths of all leaf values at or below v, whose own path is parent.
+func LeafPaths(parent string, v any) (paths []string) {
+	switch v := v.(type) {
+	case map[string]any:
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			paths = append(paths, LeafPaths(jsontree.JoinKey(parent, name), v[name])...)
+		}
+	case []any:
+		for i, item := range v {
+			paths = append(paths, LeafPaths(fmt.Sprintf("%s[%d]", parent, i), item)...)
+		}
 	}
-	for _, path := range children {
-		paths = append(paths, LeafPaths(obj, path)...)
+	if paths == nil {
+		return []string{parent}
 	}
 	return paths
 }

@@ -113,13 +113,12 @@ func (o *blameOptions) run(cmd *cobra.Command, name, field string) error {
 // declaredFields returns the position of every field that an object declares at or below a path, sorted by file and
 // line.
 func declaredFields(o *load.Object, field string) ([]BlamedField, error) {
-	manifest := commits.ManifestOf(o)
-	resolved, ancestor, found := commits.FindField(manifest, field)
+	resolved, value, found := commits.FindField(commits.ManifestOf(o), field)
 	if !found {
-		return nil, unknownFieldError(o, field, resolved, ancestor)
+		return nil, unknownFieldError(o, field, resolved, value)
 	}
 	var fields []BlamedField
-	for _, leaf := range commits.LeafPaths(manifest, resolved) {
+	for _, leaf := range commits.LeafPaths(resolved, value) {
 		f := BlamedField{Field: leaf}
 		f.Path, f.Line, f.column = commits.FieldPosition(o, leaf)
 		if leaf != field && isDefaultedNamespace(o, f) {
