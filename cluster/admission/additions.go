@@ -11,7 +11,10 @@ import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/kubectl/pkg/util/qos"
 
+	"cmp"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // recordAnnotation holds, as JSON, the fields that admission has added to a Pod. It distinguishes those fields from
@@ -63,22 +66,16 @@ func decodeRecord(pod *corev1.Pod) additions {
 // unsetIn returns only the additions for fields that the Pod does not set itself.
 func (a additions) unsetIn(pod *corev1.Pod) additions {
 	spec := &pod.Spec
-	if spec.PriorityClassName != "" {
-		a.PriorityClassName = ""
-	}
-	if spec.Priority != nil {
-		a.Priority = nil
-	}
-	if spec.PreemptionPolicy != nil {
-		a.PreemptionPolicy = nil
-	}
+	clearIfSet(&a.PriorityClassName, spec.PriorityClassName)
+	clearIfSet(&a.Priority, spec.Priority)
+	clearIfSet(&a.PreemptionPolicy, spec.PreemptionPolicy)
 	a.AccountFields = a.AccountFields.unsetIn(spec)
 	a.Overhead = without(a.Overhead, spec.Overhead)
 	a.NodeSelector = without(a.NodeSelector, spec.NodeSelector)
 	a.Tolerations = withoutTolerations(a.Tolerations, spec.Tolerations)
 	defaults := a.Resources
 	a.Resources = nil
-	for _, c := range containers(spec) {
+	for c := range podspec.Containers(spec) {
 		missing := corev1.ResourceRequirements{
 			Requests: without(defaults[c.Name].Requests, c.Resources.Requests),
 			Limits:   without(defaults[c.Name].Limits, c.Resources.Limits),
@@ -113,15 +110,9 @@ func (a additions) addTo(pod *corev1.Pod) {
 
 // fill applies the additions to spec, except for the ServiceAccount fields. It writes no recordAnnotation.
 func (a additions) fill(spec *corev1.PodSpec) {
-	if a.PriorityClassName != "" {
-		spec.PriorityClassName = a.PriorityClassName
-	}
-	if a.Priority != nil {
-		spec.Priority = a.Priority
-	}
-	if a.PreemptionPolicy != nil {
-		spec.PreemptionPolicy = a.PreemptionPolicy
-	}
+	spec.PriorityClassName = cmp.Or(a.PriorityClassName, spec.PriorityClassName)
+	spec.Priority = cmp.Or(a.Priority, spec.Priority)
+	spec.PreemptionPolicy = cmp.Or(a.PreemptionPolicy, spec.PreemptionPolicy)
 	spec.Overhead = with(spec.Overhead, a.Overhead)
 	spec.NodeSelector = with(spec.NodeSelector, a.NodeSelector)
 	spec.Tolerations = slices.Concat(spec.Tolerations, a.Tolerations)
@@ -132,15 +123,9 @@ func (a additions) fill(spec *corev1.PodSpec) {
 func (a additions) removeFrom(pod *corev1.Pod) *corev1.Pod {
 	bare := *pod
 	spec := &bare.Spec
-	if a.PriorityClassName != "" {
-		spec.PriorityClassName = ""
-	}
-	if a.Priority != nil {
-		spec.Priority = nil
-	}
-	if a.PreemptionPolicy != nil {
-		spec.PreemptionPolicy = nil
-	}
+	clearIfSet(&spec.PriorityClassName, a.PriorityClassName)
+	clearIfSet(&spec.Priority, a.Priority)
+	clearIfSet(&spec.PreemptionPolicy, a.PreemptionPolicy)
 	a.AccountFields.removeFrom(spec)
 	spec.Overhead = without(spec.Overhead, a.Overhead)
 	spec.NodeSelector = without(spec.NodeSelector, a.NodeSelector)
@@ -164,33 +149,32 @@ func (a additions) combineResources(
 		return
 	}
 	spec.InitContainers, spec.Containers = slices.Clone(spec.InitContainers), slices.Clone(spec.Containers)
-	for _, c := range containers(spec) {
+	for c := range podspec.Containers(spec) {
 		c.Resources.Requests = combine(c.Resources.Requests, a.Resources[c.Name].Requests)
 		c.Resources.Limits = combine(c.Resources.Limits, a.Resources[c.Name].Limits)
 	}
 }
 
-// containerPath is the position of a container in a Pod's spec.
-type containerPath struct {
-	list  string
-	index int
-}
-
-func (p containerPath) String() string { return fmt.Sprintf("%s[%d]", p.list, p.index) }
-
-// containers yields the init containers and the containers of a Pod.
-func containers(spec *corev1.PodSpec) iter.Seq2[containerPath, *corev1.Container] {
-	return func(yield func(containerPath, *corev1.Container) bool) {
+// containerFields yields the init containers and the containers of a Pod, with their field paths below specPath.
+func containerFields(specPath string, spec *corev1.PodSpec) iter.Seq2[string, *corev1.Container] {
+	return func(yield func(string, *corev1.Container) bool) {
 		for i := range spec.InitContainers {
-			if !yield(containerPath{"initContainers", i}, &spec.InitContainers[i]) {
+			if !yield(fmt.Sprintf("%s.initContainers[%d]", specPath, i), &spec.InitContainers[i]) {
 				return
 			}
 		}
 		for i := range spec.Containers {
-			if !yield(containerPath{"containers", i}, &spec.Containers[i]) {
+			if !yield(fmt.Sprintf("%s.containers[%d]", specPath, i), &spec.Containers[i]) {
 				return
 			}
 		}
+	}
+}
+
+// clearIfSet clears a field unless other is zero.
+func clearIfSet[F any, O comparable](field *F, other O) {
+	if other != *new(O) {
+		*field = *new(F)
 	}
 }
 

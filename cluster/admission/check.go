@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // maxPerNamespace is how many ResourceQuotas, and how many LimitRanges, a namespace may have. Each is compared with
@@ -111,7 +112,7 @@ func (r *repository) admittedPod(obj object.Object, spec *corev1.PodSpec) *corev
 	pod := &corev1.Pod{Spec: *spec}
 	pod.Spec.InitContainers, pod.Spec.Containers = slices.Clone(spec.InitContainers), slices.Clone(spec.Containers)
 	pod.Namespace = obj.GetNamespace()
-	for _, c := range containers(&pod.Spec) { // a missing request defaults to the container's own limit first
+	for c := range podspec.Containers(&pod.Spec) { // a missing request defaults to the container's own limit first
 		c.Resources.Requests = with(c.Resources.Limits, c.Resources.Requests)
 	}
 	r.policy.additionsFor(pod).unsetIn(pod).fill(&pod.Spec)

@@ -10,6 +10,8 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/utils/ptr"
 
+	"cmp"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -83,9 +85,7 @@ func (c *demandCounter) findAutoscalersAndDefaultClass() {
 			}
 		}
 	}
-	if c.defaultClass == "" {
-		c.defaultClass = provision.DefaultStorageClass
-	}
+	c.defaultClass = cmp.Or(c.defaultClass, provision.DefaultStorageClass)
 }
 
 // findClaimRanges finds the claims that StatefulSets create, so that none of them is counted twice.

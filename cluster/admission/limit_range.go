@@ -48,7 +48,7 @@ func (c *checker) checkLimitRange(i int, l *corev1.LimitRange) {
 func (c *checker) checkDefaults(i int, specPath string, spec *corev1.PodSpec) {
 	namespace := c.all[i].Object.GetNamespace()
 	defaults := defaultsOf(c.policy.limitRanges[namespace])
-	for path, container := range containers(spec) {
+	for path, container := range containerFields(specPath, spec) {
 		for _, name := range sortedResourceNames(without(defaults.Limits, container.Resources.Limits)) {
 			request, set := container.Resources.Requests[name]
 			if !set {
@@ -56,7 +56,7 @@ func (c *checker) checkDefaults(i int, specPath string, spec *corev1.PodSpec) {
 			}
 			if limit := defaults.Limits[name]; request.Cmp(limit) > 0 {
 				const text = "%s is more than the default limit of %s from %s: set a limit here, or request less"
-				field := fmt.Sprintf("%s.%s.resources.requests[%s]", specPath, path, name)
+				field := fmt.Sprintf("%s.resources.requests[%s]", path, name)
 				c.add(i, field, text, &request, &limit, c.describe(c.defaultLimitFrom(namespace, name)))
 			}
 		}
@@ -77,9 +77,9 @@ func (c *checker) checkBounds(i int, specPath string, pod *corev1.Pod, l *corev1
 	for _, item := range l.Spec.Limits {
 		switch item.Type {
 		case corev1.LimitTypeContainer:
-			for path, container := range containers(&pod.Spec) {
+			for path, container := range containerFields(specPath, &pod.Spec) {
 				for _, v := range violations(&item, container.Resources) {
-					c.addViolation(i, fmt.Sprintf("%s.%s.resources.%s", specPath, path, v.field), v, l)
+					c.addViolation(i, path+".resources."+v.field, v, l)
 				}
 			}
 		case corev1.LimitTypePod:

@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -113,7 +114,7 @@ func (p *Policy) additionsFor(pod *corev1.Pod) additions {
 	}
 	if ranges := p.limitRanges[pod.Namespace]; len(ranges) > 0 {
 		defaults := defaultsOf(ranges)
-		for _, c := range containers(&pod.Spec) {
+		for c := range podspec.Containers(&pod.Spec) {
 			put(&a.Resources, c.Name, defaults)
 		}
 	}

@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -69,7 +68,7 @@ func (c *checker) checkRequired(i int, specPath string, pod *corev1.Pod, quotas 
 		if !matchesScopes(quota, pod) {
 			continue
 		}
-		for path, container := range containers(&pod.Spec) {
+		for path, container := range containerFields(specPath, &pod.Spec) {
 			var keys []string
 			for _, name := range missingResources(quota, container) {
 				keys = append(keys, reader.Text(wording.Code(name)))
@@ -77,7 +76,7 @@ func (c *checker) checkRequired(i int, specPath string, pod *corev1.Pod, quotas 
 			if len(keys) > 0 {
 				list := strings.Join(slices.Compact(keys), ", ")
 				text := reader.Text(wording.ResourcesRequired, c.describe(quota), list)
-				c.add(i, fmt.Sprintf("%s.%s.resources", specPath, path), "%s", text)
+				c.add(i, path+".resources", "%s", text)
 			}
 		}
 	}

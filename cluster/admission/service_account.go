@@ -6,6 +6,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"cmp"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -86,12 +88,8 @@ func (a AccountFields) fromRecord(pod *corev1.Pod) AccountFields {
 }
 
 func (a AccountFields) unsetIn(spec *corev1.PodSpec) AccountFields {
-	if spec.ServiceAccountName != "" {
-		a.AccountName = ""
-	}
-	if spec.AutomountServiceAccountToken != nil {
-		a.Automount = false
-	}
+	clearIfSet(&a.AccountName, spec.ServiceAccountName)
+	clearIfSet(&a.Automount, spec.AutomountServiceAccountToken)
 	if len(spec.ImagePullSecrets) > 0 {
 		a.PullSecrets = nil
 	}
@@ -99,9 +97,7 @@ func (a AccountFields) unsetIn(spec *corev1.PodSpec) AccountFields {
 }
 
 func (a AccountFields) fill(spec *corev1.PodSpec) {
-	if a.AccountName != "" {
-		spec.ServiceAccountName = a.AccountName
-	}
+	spec.ServiceAccountName = cmp.Or(a.AccountName, spec.ServiceAccountName)
 	if a.Automount {
 		spec.AutomountServiceAccountToken = new(true)
 	}
@@ -111,12 +107,8 @@ func (a AccountFields) fill(spec *corev1.PodSpec) {
 }
 
 func (a AccountFields) removeFrom(spec *corev1.PodSpec) {
-	if a.AccountName != "" {
-		spec.ServiceAccountName = ""
-	}
-	if a.Automount {
-		spec.AutomountServiceAccountToken = nil
-	}
+	clearIfSet(&spec.ServiceAccountName, a.AccountName)
+	clearIfSet(&spec.AutomountServiceAccountToken, a.Automount)
 	if len(a.PullSecrets) > 0 {
 		spec.ImagePullSecrets = nil
 	}

@@ -156,8 +156,6 @@ func (s *Sources) find(apiVersion, kindName string, key state.Key) object.Object
 	if !ok {
 		return nil
 	}
-	if obj, ok := state.GetKind(s.View, kind, key); ok {
-		return obj
-	}
-	return nil
+	obj, _ := state.GetKind(s.View, kind, key)
+	return obj
 }
