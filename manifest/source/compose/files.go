@@ -65,8 +65,11 @@ var manifestKey = sync.OnceValue(func() *regexp.Regexp {
 func contentOf(ctx context.Context, r *source.Repository, file filetree.Entry) (content, error) {
 	file.Path = path.Join(r.Subdir(), file.Path)
 	text, err := r.Fork().Read(ctx, file)
-	if _, isLarge := errors.AsType[*source.PathError](err); isLarge || err != nil {
-		return noContent, withoutPathError(err)
+	if _, isLarge := errors.AsType[*source.PathError](err); isLarge {
+		return noContent, nil
+	}
+	if err != nil {
+		return noContent, err
 	}
 	has := func(word string) bool { return bytes.Contains(text, []byte(word)) }
 	if has("\nservices:") && !has("apiVersion") && !has("kind") { // the usual case needs no parser
@@ -91,13 +94,6 @@ func contentOf(ctx context.Context, r *source.Repository, file filetree.Entry) (
 		return manifestContent, nil
 	}
 	return otherContent, nil
-}
-
-func withoutPathError(err error) error {
-	if _, ok := errors.AsType[*source.PathError](err); ok {
-		return nil
-	}
-	return err
 }
 
 // Files tells which files of a tree belong to its projects, and so are not manifests.

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -69,7 +70,7 @@ func render(ctx context.Context, scope *source.Scope, file string) (r *rendering
 
 // describe records what is known even about an invalid project.
 func (r *rendering) describe(p *project.Project) {
-	r.namespace = convert.Namespace(cmp.Or(p.Name, project.DefaultName))
+	r.namespace = composeview.ObjectName(cmp.Or(p.Name, project.DefaultName))
 	r.nameAt, r.included, r.madeOf = p.Place(project.Key{"name"}), p.Included, p.Files
 }
 

@@ -52,6 +52,3 @@ func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec
 	c.checkKeys()
 	return Result{Objects: c.objects, Problems: c.problems, Notes: c.notes, Keys: c.keptKeys()}, nil
 }
-
-// Namespace returns the namespace of the project with this name.
-func Namespace(name string) string { return objectName(name) }

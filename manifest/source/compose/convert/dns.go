@@ -33,7 +33,6 @@ func (b *networkBuilder) addNames(s *service, networks []network) {
 		names.Networks = append(names.Networks, b.namesOn(s, n))
 	}
 	svc := &corev1.Service{ObjectMeta: b.ownedBy(s, s.name)}
-	svc.APIVersion, svc.Kind = "v1", "Service"
 	svc.Annotations = map[string]string{dockeropts.NamesAnnotation: names.String()}
 	svc.Spec.ClusterIP, svc.Spec.Selector = corev1.ClusterIPNone, b.selector(s)
 	svc.Spec.PublishNotReadyAddresses = true

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -36,14 +37,13 @@ func (s *service) addVariable(variable corev1.EnvVar, key project.Key) {
 func (b containerBuilder) addSecretVariable(name, value string, key project.Key) {
 	if b.variables == nil {
 		secret := &corev1.Secret{ObjectMeta: b.ownedBy(b.service, b.name+".env"), Data: map[string][]byte{}}
-		secret.APIVersion, secret.Kind = "v1", "Secret"
 		b.variables = b.add(secret, key)
 	}
 	secret := b.variables.Value.(*corev1.Secret)
 	ref := &corev1.SecretKeySelector{Key: name}
 	ref.Name = secret.Name
 	if len(validation.IsConfigMapKey(name)) > 0 {
-		ref.Key = objectName(name) + "." + shortHash(name)
+		ref.Key = objectName(name) + "." + composeview.ShortHash(name)
 	}
 	if encrypted.HasPlaceholder(value) { // in base64, it would not be found inside a longer text
 		secret.StringData = withEntry(secret.StringData, ref.Key, value)

@@ -5,6 +5,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
@@ -17,7 +18,7 @@ func networkLabel(n network) string {
 	if len(validation.IsValidLabelValue(n.name)) == 0 {
 		return networkLabelPrefix + n.name
 	}
-	return networkLabelPrefix + objectName(n.name+"-"+shortHash(n.name))
+	return networkLabelPrefix + objectName(n.name+"-"+composeview.ShortHash(n.name))
 }
 
 // addNetworkPolicy lets the project's Pods on a network accept connections from anybody but Compose services that are
@@ -25,13 +26,12 @@ func networkLabel(n network) string {
 func (b *networkBuilder) addNetworkPolicy(n network) {
 	name := "network-" + n.title
 	if objectName(name) != name {
-		name = objectName(name + "-" + shortHash(name)) // a_b and a-b are two networks
+		name = objectName(name + "-" + composeview.ShortHash(name)) // a_b and a-b are two networks
 	}
 	p := newNetworkPolicy(b.meta(name), map[string]string{networkLabel(n): "true"})
 	p.Labels[dockeropts.ComposeNetworkLabel] = labelValue(n.title)
 	p.Annotations = map[string]string{dockeropts.BlocksExcludePodsAnnotation: "true"}
 	nodesAndClients := networkingv1.NetworkPolicyPeer{IPBlock: &networkingv1.IPBlock{CIDR: "0.0.0.0/0"}}
-	p.Spec.PolicyTypes = []networkingv1.PolicyType{networkingv1.PolicyTypeIngress}
 	p.Spec.Ingress = []networkingv1.NetworkPolicyIngressRule{{From: append(peersOn(n), nodesAndClients)}}
 	b.add(p, n.key)
 }
@@ -40,7 +40,6 @@ func (b *networkBuilder) addNetworkPolicy(n network) {
 // outside. A service without networks accepts nothing and reaches nothing.
 func (b *networkBuilder) addServicePolicy(s *service, networks []network, published []networkingv1.NetworkPolicyPort) {
 	p := newNetworkPolicy(b.ownedBy(s, objectName("service-"+s.name)), b.selector(s))
-	p.Spec.PolicyTypes = []networkingv1.PolicyType{networkingv1.PolicyTypeIngress}
 	switch {
 	case isInternal(s, networks):
 		p.Spec.PolicyTypes = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeEgress)
@@ -56,8 +55,8 @@ func (b *networkBuilder) addServicePolicy(s *service, networks []network, publis
 
 func newNetworkPolicy(meta metav1.ObjectMeta, pods map[string]string) *networkingv1.NetworkPolicy {
 	p := &networkingv1.NetworkPolicy{ObjectMeta: meta}
-	p.APIVersion, p.Kind = networkingv1.SchemeGroupVersion.String(), "NetworkPolicy"
 	p.Spec.PodSelector.MatchLabels = pods
+	p.Spec.PolicyTypes = []networkingv1.PolicyType{networkingv1.PolicyTypeIngress}
 	return p
 }
 

@@ -14,16 +14,12 @@ import (
 // setLabels gives the Pod a service's annotations, and the labels that a Pod can have.
 func (b containerBuilder) setLabels() {
 	template := &b.pod.template
-	isNoted := false
-	for _, name := range sortedKeys(b.Labels) {
-		if isTraefikLabel(name) {
-			continue
-		}
-		if !isNoted {
-			b.note(object.CodeNoEffect, b.key.Child("labels", name), "containers do not get labels, so programs that "+
-				"read them from Docker find none")
-			isNoted = true
-		}
+	names := slices.DeleteFunc(sortedKeys(b.Labels), isTraefikLabel)
+	if len(names) > 0 {
+		b.note(object.CodeNoEffect, b.key.Child("labels", names[0]), "containers do not get labels, so programs that "+
+			"read them from Docker find none")
+	}
+	for _, name := range names {
 		key := b.key.Child("labels", name)
 		if _, isSet := template.Labels[name]; !isSet && isPodLabel(name, b.Labels[name]) && !b.project.IsSecret(key) {
 			template.Labels[name] = b.Labels[name]

@@ -62,7 +62,7 @@ func (c *converter) addMounts(ctx context.Context) error {
 		m.mountsOf(ctx, s)
 	}
 	for _, s := range c.all {
-		mounts := slices.Concat(m.mounts[s], m.secretMounts(ctx, s), m.configMounts(ctx, s))
+		mounts := slices.Concat(m.mounts[s], m.fileObjectMounts(ctx, s))
 		for _, mounted := range m.withNestedData(mounts) {
 			m.attach(s, mounted)
 		}
@@ -220,10 +220,7 @@ func (m *mounter) attach(s *service, mounted mount) {
 }
 
 // volumeName returns a name for a Pod's volume that differs for each id.
-func volumeName(prefix, id string) string { return prefix + uniqueName(id) }
-
-// uniqueName returns a part of a DNS label that resembles id, and differs for each id.
-func uniqueName(id string) string { return composeview.UniqueName(id) }
+func volumeName(prefix, id string) string { return prefix + composeview.UniqueName(id) }
 
 func withEntry[V any](entries map[string]V, key string, value V) map[string]V {
 	if entries == nil {

@@ -87,7 +87,7 @@ func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.Se
 		}
 		return m.dataMount(key, v.Source), ok
 	}
-	name := "files." + uniqueName(m.git.displayPath(v.Source))
+	name := "files." + composeview.UniqueName(m.git.displayPath(v.Source))
 	set := m.store.once(name, func() *fileSet {
 		return m.store.storeFiles(key, name, nil, m.git.readFiles(ctx, key, entry, entries)...)
 	})

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -28,16 +29,13 @@ type fileObject struct {
 	isSecret bool
 }
 
-func (m *mounter) secretMounts(ctx context.Context, s *service) (mounts []mount) {
+// fileObjectMounts converts a service's secrets and configs.
+func (m *mounter) fileObjectMounts(ctx context.Context, s *service) (mounts []mount) {
 	for i, ref := range s.Secrets {
 		o := fileObject{FileObjectConfig: types.FileObjectConfig(m.project.Secrets[ref.Source]), isSecret: true}
 		o.key = project.Key{"secrets", ref.Source}
 		mounts = append(mounts, m.referenceMounts(ctx, s.key.Child("secrets", i), types.FileReferenceConfig(ref), o)...)
 	}
-	return mounts
-}
-
-func (m *mounter) configMounts(ctx context.Context, s *service) (mounts []mount) {
 	for i, ref := range s.Configs {
 		o := fileObject{FileObjectConfig: types.FileObjectConfig(m.project.Configs[ref.Source])}
 		o.key = project.Key{"configs", ref.Source}
@@ -133,7 +131,7 @@ func (m *mounter) storeFileObject(ctx context.Context, o fileObject) *fileSet {
 	if o.key[1] == objectName(o.key[1]) {
 		name += o.key[1]
 	} else {
-		name += uniqueName(o.key[1])
+		name += composeview.UniqueName(o.key[1])
 	}
 	key, files := m.readFileObject(ctx, o)
 	for i := range files {

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
-	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -17,6 +15,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"cmp"
+
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -35,9 +36,7 @@ const (
 )
 
 // plainKey matches the file names that can be keys as they are.
-var plainKey = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^\.?[\w-][\w.-]{0,200}$`)
-})
+var plainKey = lazyPattern(`^\.?[\w-][\w.-]{0,200}$`)
 
 // fileSet is a file or a folder that is stored in ConfigMaps and Secrets.
 type fileSet struct {
@@ -111,7 +110,7 @@ func (set *fileSet) pack(chunks []*chunk, f file) []*chunk {
 	for i, data := range parts {
 		item := corev1.KeyToPath{Key: dataKey(f), Path: whole}
 		if len(parts) > 1 {
-			item.Key = fmt.Sprintf("%s.%d", uniqueName(f.display), i+1)
+			item.Key = fmt.Sprintf("%s.%d", composeview.UniqueName(f.display), i+1)
 			item.Path = "parts/" + item.Key
 			set.options.Joined = withEntry(set.options.Joined, whole, append(set.options.Joined[whole], item.Path))
 		}
@@ -131,14 +130,11 @@ func (set *fileSet) pack(chunks []*chunk, f file) []*chunk {
 
 // dataKey returns the key of a file: its name, if that is valid and unique.
 func dataKey(f file) string {
-	name := f.path
-	if name == "" {
-		name = path.Base(f.display)
-	}
+	name := cmp.Or(f.path, path.Base(f.display))
 	if plainKey().MatchString(name) {
 		return name
 	}
-	return uniqueName(name)
+	return composeview.UniqueName(name)
 }
 
 func (s *fileStore) chunkMeta(name string, index int, labels map[string]string, c *chunk) metav1.ObjectMeta {
@@ -154,7 +150,6 @@ func (s *fileStore) chunkMeta(name string, index int, labels map[string]string, 
 
 func (s *fileStore) addConfigMap(key project.Key, meta metav1.ObjectMeta, c *chunk) corev1.VolumeProjection {
 	configMap := &corev1.ConfigMap{ObjectMeta: meta}
-	configMap.APIVersion, configMap.Kind = "v1", "ConfigMap"
 	configMap.Data, configMap.BinaryData = c.split()
 	s.add(configMap, key)
 	projection := &corev1.ConfigMapProjection{Items: c.items}
@@ -164,7 +159,6 @@ func (s *fileStore) addConfigMap(key project.Key, meta metav1.ObjectMeta, c *chu
 
 func (s *fileStore) addFileSecret(key project.Key, meta metav1.ObjectMeta, c *chunk) corev1.VolumeProjection {
 	secret := &corev1.Secret{ObjectMeta: meta}
-	secret.APIVersion, secret.Kind = "v1", "Secret"
 	secret.StringData, secret.Data = c.split()
 	s.add(secret, key)
 	return secretProjection(meta.Name, c.items)

@@ -57,7 +57,6 @@ func (m *mounter) addNamedClaim(key project.Key, name string, v types.VolumeConf
 // addClaim adds a claim that behaves like a Docker volume. volume is its key in the top-level volumes, or "".
 func (m *mounter) addClaim(key project.Key, name, volume string) (*corev1.PersistentVolumeClaim, *Object) {
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: m.meta(name)}
-	claim.APIVersion, claim.Kind = "v1", "PersistentVolumeClaim"
 	claim.Annotations = map[string]string{
 		dockeropts.SizeAnnotation: dockeropts.OpenSize, dockeropts.RootModeAnnotation: "0755",
 	}
@@ -159,11 +158,7 @@ func (m *mounter) shareMount(key project.Key, name string, options map[string]st
 	content := file{data: []byte(options["o"] + "\n"), display: at.String()}
 	content.isSecret = m.project.IsSecret(at) || secretMountOption().MatchString(options["o"])
 	labels := map[string]string{dockeropts.ComposeVolumeLabel: labelValue(key[1])}
-	set := m.store.storeFiles(at, "volume."+name, labels, content)
-	if set == nil {
-		return nil
-	}
-	mounted := set.mount(name)
+	mounted := m.store.storeFiles(at, "volume."+name, labels, content).mount(name)
 	mounted.options.Share = &dockeropts.Share{Type: options["type"], Device: options["device"]}
 	return &mounted
 }

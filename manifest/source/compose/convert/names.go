@@ -16,5 +16,3 @@ func labelValue(name string) string {
 	}
 	return objectName(name)
 }
-
-func shortHash(name string) string { return composeview.ShortHash(name) }

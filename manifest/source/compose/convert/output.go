@@ -18,14 +18,14 @@ type output struct {
 
 func newOutput(projectName string) *output {
 	o := &output{projectLabel: labelValue(projectName), namespace: &corev1.Namespace{}}
-	o.namespace.APIVersion, o.namespace.Kind = "v1", "Namespace"
-	o.namespace.ObjectMeta = o.meta(Namespace(projectName))
+	o.namespace.ObjectMeta = o.meta(objectName(projectName))
 	o.add(o.namespace, nil)
 	return o
 }
 
-// add adds an object that comes from a key.
-func (o *output) add(value any, key project.Key) *Object {
+// add adds an object that comes from a key, and sets its apiVersion and kind.
+func (o *output) add(value object.Object, key project.Key) *Object {
+	value.GetObjectKind().SetGroupVersionKind(object.KindOf(value).GroupVersionKind)
 	added := &Object{Value: value, Origins: map[string]project.Key{"": key}}
 	o.objects = append(o.objects, added)
 	return added

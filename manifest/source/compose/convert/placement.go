@@ -11,9 +11,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
-// imageClaimSuffix ends the name of the claim for the VOLUMEs of an image. No named volume's claim has a dot.
-const imageClaimSuffix = composeview.ImageClaimSuffix
-
 // addPlacement keeps a project on its node, and with the data that Compose has left there.
 func (c *converter) addPlacement() {
 	c.addTakeover()
@@ -46,8 +43,7 @@ func (p *pod) keepImageVolumes() {
 		return
 	}
 	for i, s := range p.services {
-		volume := corev1.Volume{Name: fmt.Sprint("image-volumes-", i)}
-		volume.PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: s.name + imageClaimSuffix}
+		volume := claimVolume(fmt.Sprint("image-volumes-", i), s.name+composeview.ImageClaimSuffix)
 		p.template.Spec.Volumes = append(p.template.Spec.Volumes, volume)
 		s.options.ImageVolumes = volume.Name
 	}

@@ -10,6 +10,7 @@ import (
 	nodev1 "k8s.io/api/node/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -169,7 +170,6 @@ func (b podBuilder) setRuntime() {
 		default:
 			chosen = s.Runtime
 			class := &nodev1.RuntimeClass{ObjectMeta: b.meta(b.namespace.Name + "." + b.owner.name), Handler: chosen}
-			class.APIVersion, class.Kind = "node.k8s.io/v1", "RuntimeClass"
 			class.Namespace, class.Labels = "", b.selector(s)
 			b.add(class, key)
 			b.template.Spec.RuntimeClassName, b.origins["spec.runtimeClassName"] = &class.Name, key
@@ -199,7 +199,8 @@ func architecture(name string) string {
 
 func (p *pod) hasClaim() bool {
 	return slices.ContainsFunc(p.template.Spec.Volumes, func(v corev1.Volume) bool {
-		return v.PersistentVolumeClaim != nil && !strings.HasSuffix(v.PersistentVolumeClaim.ClaimName, imageClaimSuffix)
+		claim := v.PersistentVolumeClaim
+		return claim != nil && !strings.HasSuffix(claim.ClaimName, composeview.ImageClaimSuffix)
 	})
 }
 

@@ -45,8 +45,8 @@ type portBuilder struct {
 
 // addPorts converts ports and expose. It returns the ports of the container that any Pod may reach.
 func (b portBuilder) addPorts(networks []network) []networkingv1.NetworkPolicyPort {
-	key := b.key.Child("ports")
-	switch {
+	var ports []publishedPort
+	switch key := b.key.Child("ports"); {
 	case len(b.Ports) == 0:
 	case b.NetworkMode == modeHost:
 		b.note(object.CodeNoEffect, key, "has no effect with network_mode: host, where every port is open")
@@ -56,13 +56,11 @@ func (b portBuilder) addPorts(networks []network) []networkingv1.NetworkPolicyPo
 		const text = "publishes %d ports, but the limit is %d: use a smaller range, or network_mode: host"
 		b.refuse(object.CodeLimitExceeded, key, text, len(b.Ports), maxPublishedPorts)
 	default:
-		ports := b.publishedPorts()
+		ports = b.publishedPorts()
 		b.publish(ports)
-		addExposedPorts(b.service)
-		return openPorts(ports)
 	}
 	addExposedPorts(b.service)
-	return nil
+	return openPorts(ports)
 }
 
 // publishedPorts returns the ports of a service without duplicates, in the order of their numbers.
@@ -177,7 +175,6 @@ func (b portBuilder) publish(ports []publishedPort) {
 	if len(svc.Spec.Ports) == 0 {
 		return
 	}
-	svc.APIVersion, svc.Kind = "v1", "Service"
 	svc.Spec.Type, svc.Spec.Selector = corev1.ServiceTypeLoadBalancer, b.selector(b.service)
 	svc.Spec.LoadBalancerClass, svc.Spec.AllocateLoadBalancerNodePorts = new(traffic.BalancerOnNodes), new(false)
 	origins[""] = b.key.Child("ports")

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -199,7 +198,6 @@ func (r *routeBuilder) addBackend(s *service) {
 	}
 	r.refuseOtherGuards(s)
 	backend := &corev1.Service{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},
 		ObjectMeta: r.ownedBy(s, backendName(s)),
 		Spec:       corev1.ServiceSpec{Selector: r.selector(s)},
 	}
@@ -237,7 +235,7 @@ func (s *site) needsTLS() bool { return s.hasTLS || s.onHTTPS && !s.onHTTP }
 
 // addIngressRoute adds the route of a site. secure has the hosts for which the project has a site that needs TLS.
 func (r *routeBuilder) addIngressRoute(s *site, secure map[string]bool) {
-	route := &traefikapi.IngressRoute{TypeMeta: traefikType("IngressRoute"), ObjectMeta: r.ownedBy(s.owner, s.name)}
+	route := &traefikapi.IngressRoute{ObjectMeta: r.ownedBy(s.owner, s.name)}
 	route.Spec.Routes = []traefikapi.TraefikRoute{s.route}
 	// Most users turn TLS on for a whole entry point, so a router without tls labels gets HTTPS too. Beside a router
 	// for HTTPS, either choice may open the site: one that redirects would lead past the other's middlewares, and one
@@ -287,8 +285,4 @@ var privateDomain = regexp.MustCompile(`^[^.]*$|\.(localhost|local|localdomain|l
 func isPrivateHost(host string) bool {
 	_, notAddress := netip.ParseAddr(host)
 	return notAddress == nil || privateDomain.MatchString(host)
-}
-
-func traefikType(kind string) metav1.TypeMeta {
-	return metav1.TypeMeta{APIVersion: traefikapi.Tool.Version.String(), Kind: kind}
 }

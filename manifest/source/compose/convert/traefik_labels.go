@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"cmp"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -60,14 +62,9 @@ func allLabels(s *service) (labels []traefikLabel) {
 		}
 	}
 	add(s.key.Child("labels"), s.Labels)
-	if s.Deploy != nil {
-		add(s.key.Child("deploy", "labels"), s.Deploy.Labels)
-	}
+	add(s.key.Child("deploy", "labels"), s.deploy().Labels)
 	slices.SortFunc(labels, func(a, b traefikLabel) int {
-		if order := strings.Compare(a.name(), b.name()); order != 0 {
-			return order
-		}
-		return slices.Compare(a.key, b.key)
+		return cmp.Or(strings.Compare(a.name(), b.name()), slices.Compare(a.key, b.key))
 	})
 	return labels
 }

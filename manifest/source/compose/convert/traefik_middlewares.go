@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
@@ -66,7 +65,7 @@ func (r *routeBuilder) middlewareRefs(l traefikLabel) (refs []config.Ref) {
 
 // addMiddleware adds the Middleware of a section, and its Secret.
 func (r *routeBuilder) addMiddleware(t *traefikSection) {
-	m := &traefikapi.Middleware{TypeMeta: traefikType("Middleware"), ObjectMeta: r.ownedBy(t.owner, objectName(t.name))}
+	m := &traefikapi.Middleware{ObjectMeta: r.ownedBy(t.owner, objectName(t.name))}
 	origins, problems := map[string]project.Key{"": t.key}, len(r.problems)
 	for _, option := range t.sorted() {
 		l, steps := t.options[option], strings.Split(option, ".")
@@ -163,7 +162,6 @@ const variableInRoute = "has a value from .env, which is secret, but routes are 
 // addUsers adds the Secret for basic authentication, and returns its name.
 func (r *routeBuilder) addUsers(t *traefikSection, l traefikLabel) string {
 	secret := &corev1.Secret{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"},
 		ObjectMeta: r.ownedBy(t.owner, objectName(t.name)+".users"),
 		StringData: map[string]string{"users": strings.Join(l.list(), "\n")},
 	}

@@ -57,7 +57,7 @@ type workloadBuilder struct {
 func (b workloadBuilder) build(origins map[string]project.Key) {
 	meta := b.meta(b.owner.name)
 	meta.Labels, meta.Annotations = b.selector(b.owner), b.annotations
-	var workload any
+	var workload object.Object
 	switch b.kind() {
 	case "Job":
 		workload = b.job(meta)
@@ -75,7 +75,6 @@ func (b workloadBuilder) build(origins map[string]project.Key) {
 
 func (b workloadBuilder) deployment(meta metav1.ObjectMeta) *appsv1.Deployment {
 	d := &appsv1.Deployment{ObjectMeta: meta}
-	d.APIVersion, d.Kind = "apps/v1", "Deployment"
 	d.Annotations[object.RollOnConfigAnnotation] = "true"
 	d.Spec = appsv1.DeploymentSpec{
 		Replicas:        new(clamp32(int64(b.owner.GetScale()))),
@@ -94,7 +93,6 @@ const defaultDeadlineSeconds = int64(object.ProgressDeadline / time.Second)
 
 func (b workloadBuilder) daemonSet(meta metav1.ObjectMeta) *appsv1.DaemonSet {
 	d := &appsv1.DaemonSet{ObjectMeta: meta}
-	d.APIVersion, d.Kind = "apps/v1", "DaemonSet"
 	d.Annotations[object.RollOnConfigAnnotation] = "true"
 	d.Spec = appsv1.DaemonSetSpec{
 		Selector:        &metav1.LabelSelector{MatchLabels: b.selector(b.owner)},
@@ -108,7 +106,6 @@ func (b workloadBuilder) daemonSet(meta metav1.ObjectMeta) *appsv1.DaemonSet {
 
 func (b workloadBuilder) job(meta metav1.ObjectMeta) *batchv1.Job {
 	j := &batchv1.Job{ObjectMeta: meta}
-	j.APIVersion, j.Kind = "batch/v1", "Job"
 	j.Spec.Template = b.template
 	j.Spec.Template.Spec.RestartPolicy, j.Spec.BackoffLimit = corev1.RestartPolicyNever, new(int32(0))
 	if policy := b.owner.restartPolicy(b.report); policy.condition != dockeropts.RestartNo {

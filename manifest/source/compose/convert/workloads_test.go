@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project/projecttest"
@@ -256,8 +257,8 @@ func TestObjectNamesAreDNSLabels(t *testing.T) {
 	for name, want := range map[string]string{
 		"My_App.v2": "my-app-v2",
 		"_x_":       "x",
-		"__":        shortHash("__"),
-		long:        long[:54] + "-" + shortHash(long),
+		"__":        composeview.ShortHash("__"),
+		long:        long[:54] + "-" + composeview.ShortHash(long),
 	} {
 		if got := objectName(name); got != want {
 			t.Errorf("objectName(%q) = %q, want %q", name, got, want)

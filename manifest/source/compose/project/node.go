@@ -30,10 +30,7 @@ func newObject(place source.Place) *node { return &node{fields: map[string]*node
 // get returns the node below a path of fields, or nil. n may be nil.
 func (n *node) get(names ...string) *node {
 	for _, name := range names {
-		if n == nil {
-			return nil
-		}
-		n = n.fields[name]
+		n = n.fieldsOrNil()[name]
 	}
 	return n
 }
@@ -47,12 +44,7 @@ func (n *node) text() string {
 }
 
 // names returns the sorted names of the fields. n may be nil.
-func (n *node) names() []string {
-	if n == nil {
-		return nil
-	}
-	return slices.Sorted(maps.Keys(n.fields))
-}
+func (n *node) names() []string { return slices.Sorted(maps.Keys(n.fieldsOrNil())) }
 
 // list returns the items of a list, or a scalar as the only item. n may be nil.
 func (n *node) list() []*node {
