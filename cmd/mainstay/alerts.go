@@ -36,16 +36,8 @@ socket, <data-dir>/admin.sock.`,
 	}
 	var client admin.Client
 	addAdminFlags(cmd.PersistentFlags(), &client)
-	format := output.AddFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		status, err := client.Alerts(cmd.Context())
-		if err != nil {
-			return err
-		}
-		return format.Write(cmd.OutOrStdout(), status, func(w io.Writer) error { return printAlerts(w, status) })
-	}
 	cmd.AddCommand(alertsTestCommand(&client))
-	return cmd
+	return printsResponse(cmd, &client, admin.Client.Alerts, printAlerts)
 }
 
 func printAlerts(w io.Writer, status alerts.Status) error {

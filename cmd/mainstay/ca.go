@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
-	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/trust"
 )
@@ -59,16 +58,8 @@ func caStatusCommand() *cobra.Command {
 		Args: command.NoArgs,
 	}
 	addAdminFlags(cmd.Flags(), &client)
-	format := output.AddFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		status, err := client.CAStatus(cmd.Context())
-		if err != nil {
-			return err
-		}
-		printText := func(w io.Writer) error { return printCAStatus(w, status, time.Now()) }
-		return format.Write(cmd.OutOrStdout(), status, printText)
-	}
-	return cmd
+	printText := func(w io.Writer, s trust.Status) error { return printCAStatus(w, s, time.Now()) }
+	return printsResponse(cmd, &client, admin.Client.CAStatus, printText)
 }
 
 func caRotateCommand() *cobra.Command {

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"context"
+
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
@@ -23,6 +25,22 @@ import (
 // addAdminFlags adds the flag that selects a server on this host.
 func addAdminFlags(f *pflag.FlagSet, server *admin.Client) {
 	f.StringVar(&server.DataDir, "data-dir", client.DefaultDataDir(), "the server's data `DIRECTORY`")
+}
+
+// printsResponse completes a command that asks a server, and prints the response in the format of --output.
+func printsResponse[T any](
+	cmd *cobra.Command, server *admin.Client,
+	ask func(admin.Client, context.Context) (T, error), printText func(io.Writer, T) error,
+) *cobra.Command {
+	format := output.AddFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		response, err := ask(*server, cmd.Context())
+		if err != nil {
+			return err
+		}
+		return format.Write(cmd.OutOrStdout(), response, func(w io.Writer) error { return printText(w, response) })
+	}
+	return cmd
 }
 
 func serverListCommand() *cobra.Command {
@@ -41,16 +59,8 @@ Run this command on a server, as root or as the user that the server runs as.`,
   mainstay server list -o json`,
 		Args: command.NoArgs,
 	}
-	format := output.AddFlag(cmd)
 	addAdminFlags(cmd.Flags(), &client)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		list, err := client.Servers(cmd.Context())
-		if err != nil {
-			return err
-		}
-		return format.Write(cmd.OutOrStdout(), list, func(out io.Writer) error { return printServers(out, list) })
-	}
-	return cmd
+	return printsResponse(cmd, &client, admin.Client.Servers, printServers)
 }
 
 func printServers(out io.Writer, list []health.Member) error {
@@ -142,10 +152,7 @@ Run this command on a server, as root or as the user that the server runs as.`,
   mainstay server transfer control-2-r5k0e`,
 		Args: command.AtMostOneArg("a server NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			target := ""
-			if len(args) > 0 {
-				target = args[0]
-			}
+			target := append(args, "")[0]
 			transferred, err := client.TransferLeadership(cmd.Context(), target)
 			if err != nil {
 				return err

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
-	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/server/admin"
@@ -164,15 +163,7 @@ func tokenListCommand(client *admin.Client) *cobra.Command {
   mainstay token list -o json`,
 		Args: command.NoArgs,
 	}
-	format := output.AddFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		list, err := client.Tokens(cmd.Context())
-		if err != nil {
-			return err
-		}
-		return format.Write(cmd.OutOrStdout(), list, func(w io.Writer) error { return printTokens(w, list) })
-	}
-	return cmd
+	return printsResponse(cmd, client, admin.Client.Tokens, printTokens)
 }
 
 func printTokens(w io.Writer, list []join.TokenInfo) error {

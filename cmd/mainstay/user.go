@@ -17,7 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
-	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/users"
 )
@@ -158,15 +157,7 @@ func userListCommand(client *admin.Client) *cobra.Command {
   mainstay user list -o json`,
 		Args: command.NoArgs,
 	}
-	format := output.AddFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		list, err := client.Users(cmd.Context())
-		if err != nil {
-			return err
-		}
-		return format.Write(cmd.OutOrStdout(), list, func(w io.Writer) error { return printUsers(w, list) })
-	}
-	return cmd
+	return printsResponse(cmd, client, admin.Client.Users, printUsers)
 }
 
 func printUsers(w io.Writer, list []users.TokenInfo) error {
