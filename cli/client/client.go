@@ -20,6 +20,8 @@ import (
 	k8sversion "k8s.io/apimachinery/pkg/version"
 	"k8s.io/client-go/rest"
 
+	"cmp"
+
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 )
@@ -116,9 +118,7 @@ func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
 		if err == nil || ctx.Err() != nil || !IsUnavailable(err) {
 			return body, err
 		}
-		if firstErr == nil {
-			firstErr = err
-		}
+		firstErr = cmp.Or(firstErr, err)
 		c.current.CompareAndSwap(index, index+1)
 	}
 	if len(c.servers) > 1 {
@@ -177,18 +177,11 @@ func (c *Client) newRequest(ctx context.Context, r Request) (*http.Request, erro
 	}
 	target := c.Server().JoinPath(r.Path)
 	target.RawQuery = r.Query.Encode()
-	method := r.Method
-	if method == "" {
-		method = http.MethodGet
-	}
-	req, err := http.NewRequestWithContext(ctx, method, target.String(), body)
+	req, err := http.NewRequestWithContext(ctx, cmp.Or(r.Method, http.MethodGet), target.String(), body)
 	if err != nil {
 		return nil, fmt.Errorf("create request for %s: %w", target, err)
 	}
-	req.Header.Set("Accept", acceptJSON)
-	if r.Accept != "" {
-		req.Header.Set("Accept", r.Accept)
-	}
+	req.Header.Set("Accept", cmp.Or(r.Accept, acceptJSON))
 	if body != nil {
 		req.Header.Set("Content-Type", acceptJSON)
 	}

@@ -40,15 +40,9 @@ func HasCode(err error, code int) bool {
 
 // IsUnavailable reports whether err is specific to this server, so that another server is worth trying.
 func IsUnavailable(err error) bool {
-	var apiErr apiError
-	if !errors.As(err, &apiErr) {
-		return true
-	}
-	switch apiErr.code {
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return true
-	}
-	return false
+	codes := []int{http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+	apiErr, isResponse := errors.AsType[apiError](err)
+	return !isResponse || slices.Contains(codes, apiErr.code)
 }
 
 // FirstUnexpected returns the first error that is due neither to a missing permission nor to an older server.
@@ -121,8 +115,7 @@ func IgnoreForbidden(err error) error {
 
 // ForbiddenReason returns the server's explanation of a 403, such as `User "ada" cannot list resource "nodes" …`.
 func ForbiddenReason(err error) string {
-	var apiErr apiError
-	errors.As(err, &apiErr)
+	apiErr, _ := errors.AsType[apiError](err)
 	return output.OneLine(forbiddenCause(apiErr.status).Message)
 }
 

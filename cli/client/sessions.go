@@ -20,6 +20,8 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/streaming/pkg/httpstream"
 
+	"maps"
+
 	"github.com/mainstay-cluster/mainstay/apiserver/cause"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
@@ -140,19 +142,12 @@ func localSessionToken(ctx context.Context, dataDir string) (token string) {
 }
 
 // SessionConfig returns the configuration with which exec and port-forward connect.
-func (c *Client) SessionConfig() *rest.Config {
-	if c.localAdmin != nil {
-		return c.localAdmin
-	}
-	return c.config
-}
+func (c *Client) SessionConfig() *rest.Config { return cmp.Or(c.localAdmin, c.config) }
 
 // withoutQuorum returns r as a read of the server's own replica, which also works when the quorum is lost.
 func withoutQuorum(r Request) Request {
 	query := url.Values{"resourceVersion": {"0"}}
-	for name, values := range r.Query {
-		query[name] = values
-	}
+	maps.Copy(query, r.Query)
 	r.Query = query
 	return r
 }

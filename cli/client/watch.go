@@ -14,6 +14,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 
+	"cmp"
+
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -62,10 +64,7 @@ func (c *Client) watchOnce(ctx context.Context, r Request, version string, handl
 	defer body.Close()
 	events := json.NewDecoder(body)
 	for {
-		var event struct {
-			Type   string          `json:"type"`
-			Object json.RawMessage `json:"object"`
-		}
+		var event metav1.WatchEvent
 		err := events.Decode(&event)
 		switch {
 		case ctx.Err() != nil:
@@ -75,7 +74,7 @@ func (c *Client) watchOnce(ctx context.Context, r Request, version string, handl
 		case err != nil:
 			return "", c.TransportError(ctx, err)
 		}
-		if version, err = handleChange(event.Type, event.Object, version, handle); err != nil {
+		if version, err = handleChange(event.Type, event.Object.Raw, version, handle); err != nil {
 			return "", err
 		}
 	}
@@ -98,13 +97,11 @@ func handleChange(changeType string, raw []byte, version string, handle watchHan
 	if err := json.Unmarshal(raw, &meta); err != nil {
 		return "", fmt.Errorf("read a watched object: %w", err)
 	}
-	if meta.ResourceVersion == "" {
-		meta.ResourceVersion = version
-	}
+	version = cmp.Or(meta.ResourceVersion, version)
 	if changeType == string(watch.Bookmark) {
-		return meta.ResourceVersion, nil
+		return version, nil
 	}
-	return meta.ResourceVersion, handle(changeType, raw)
+	return version, handle(changeType, raw)
 }
 
 // WatchEvent says that an object exists, has changed or was deleted.

@@ -54,14 +54,10 @@ func applyConfig(cmd *cobra.Command) error {
 	if err := applyEnvironment(cmd); err != nil {
 		return err
 	}
-	path := ""
-	if f := cmd.Flags().Lookup(configFlag); f != nil {
-		path = f.Value.String()
+	if path, _ := cmd.Flags().GetString(configFlag); path != "" {
+		return applyConfigFile(cmd, path)
 	}
-	if path == "" {
-		return nil
-	}
-	return applyConfigFile(cmd, path)
+	return nil
 }
 
 // EnvironmentName returns the name of the environment variable that sets a flag.
@@ -160,9 +156,7 @@ func flagNames(cmd *cobra.Command) map[string]bool {
 	cmd.Flags().VisitAll(add)
 	cmd.PersistentFlags().VisitAll(add)
 	for _, sub := range cmd.Commands() {
-		for name := range flagNames(sub) {
-			names[name] = true
-		}
+		maps.Copy(names, flagNames(sub))
 	}
 	return names
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"cmp"
+
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -144,10 +146,7 @@ func parseImage(image string) (ref imageRef) {
 func (f file) changeImage(current, image string) (file, bool) {
 	index := -1
 	for i, entry := range f.imageEntries() {
-		name := yamltree.StringOf(entry.Get("newName"))
-		if name == "" {
-			name = parseImage(yamltree.StringOf(entry.Get("name"))).name
-		}
+		name := cmp.Or(yamltree.StringOf(entry.Get("newName")), parseImage(yamltree.StringOf(entry.Get("name"))).name)
 		if name == parseImage(current).name {
 			index = i
 		}

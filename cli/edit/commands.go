@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -158,7 +159,7 @@ func (e *Editor) SetImages(ctx context.Context, targets []Target, images map[str
 
 func noContainerError(target, name string, names []string) error {
 	const format = "%s has no container %q; choose from: %s"
-	return &NotFoundError{fmt.Sprintf(format, target, name, strings.Join(names, ", "))}
+	return command.Negativef(format, target, name, strings.Join(names, ", "))
 }
 
 // containersOf returns an assignment without a value for the image of each container.

@@ -10,12 +10,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
-// Objects returns the declared objects.
-func (e *Editor) Objects() []load.Object { return e.objects }
-
-// Title names a result of Find in a message.
-func (e *Editor) Title(t Target) string { return titleOf(e.declared(t)) }
-
 func titleOf(o *load.Object) string {
 	if o.IsFromCompose() {
 		return composeview.Title(o.Object)

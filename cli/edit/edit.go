@@ -39,11 +39,6 @@ type InvalidTreeError struct{ Problems []object.Problem }
 
 func (e *InvalidTreeError) Error() string { return "the manifests have problems" }
 
-// NotFoundError means that an object or a container is not declared.
-type NotFoundError struct{ text string }
-
-func (e *NotFoundError) Error() string { return e.text }
-
 // Open loads a tree of the repository in the directory root. The tree's prefix must be its path in that repository.
 func Open(ctx context.Context, root string, tree load.Tree, loader *load.Loader) (*Editor, error) {
 	e := &Editor{root: root, tree: tree, loader: loader}
@@ -139,7 +134,7 @@ func (e *Editor) assignOne(ctx context.Context, a assignment, wanted []assignmen
 		reasons = []string{fmt.Sprintf("%s:%d is written in a form that this command cannot edit", name, line)}
 	}
 	return fmt.Errorf("cannot edit %s, so no file was changed:\n  %s\nTo do it by hand, set %s to %q",
-		e.Title(a.target), strings.Join(reasons, "\n  "), keyOf(e.declared(a.target), a), a.value)
+		titleOf(e.declared(a.target)), strings.Join(reasons, "\n  "), keyOf(e.declared(a.target), a), a.value)
 }
 
 // rejection says why an edit of a file is not acceptable. It continues a sentence that begins with the file's name.

@@ -64,7 +64,6 @@ type editSession struct {
 
 	// These are set by open.
 	*Editor
-	root    string // the top directory of the repository
 	targets []Target
 }
 
@@ -86,7 +85,7 @@ func (e *editSession) run(cmd *cobra.Command, action string, targets []Target, c
 	}
 	var names []string
 	for _, target := range e.targets {
-		names = append(names, e.Title(target))
+		names = append(names, titleOf(e.declared(target)))
 	}
 	printCommitAdvice(cmd, slices.Sorted(maps.Keys(files)), action+" "+strings.Join(names, ", "))
 	return nil
@@ -105,7 +104,6 @@ func (e *editSession) open(cmd *cobra.Command, targets []Target) error {
 	if err != nil {
 		return err
 	}
-	e.root = root
 	if e.Editor, err = Open(cmd.Context(), root, tree, worktree.NewLoader(e.fetcher, dir)); err != nil {
 		return err
 	}
@@ -124,7 +122,7 @@ func (e *editSession) find(t Target) (Target, error) {
 		return e.Find(t)
 	}
 	name, _ := lookup.ParseServiceName(t.Name)
-	s, err := name.FindIn(commits.ObjectsOf(e.Objects()), t.Namespace)
+	s, err := name.FindIn(commits.ObjectsOf(e.objects), t.Namespace)
 	if s.Workload == nil {
 		_, notAnObject := lookup.ParseKindName(t.Name)
 		return t, cmp.Or(err, fmt.Errorf("no Compose project has the service %s, and %w", output.OneLine(t.Name),
@@ -134,7 +132,7 @@ func (e *editSession) find(t Target) (Target, error) {
 	return Target{Kind: kind, Namespace: s.Workload.GetNamespace(), Name: s.Workload.GetName()}, nil
 }
 
-// editError turns the errors that are negative results into such results.
+// editError prints the problems of an invalid tree, and turns them into a negative result.
 func editError(cmd *cobra.Command, err error) error {
 	if invalid, ok := errors.AsType[*InvalidTreeError](err); ok {
 		const shown = 10
@@ -142,9 +140,6 @@ func editError(cmd *cobra.Command, err error) error {
 			len(invalid.Problems))
 		const text = "No file was changed. Fix the manifests first, or select the cluster's directory with --path."
 		return command.Negativef(text)
-	}
-	if _, ok := errors.AsType[*NotFoundError](err); ok {
-		return command.Negativef("%s", err)
 	}
 	return err
 }

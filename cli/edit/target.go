@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
@@ -45,10 +46,10 @@ func (e *Editor) Find(t Target) (Target, error) {
 	}
 	switch {
 	case len(namespaces) == 0:
-		return t, &NotFoundError{fmt.Sprintf("%s is not declared in %s%s", t, e.location(), suggestion(t.Name, names))}
+		return t, command.Negativef("%s is not declared in %s%s", t, e.location(), suggestion(t.Name, names))
 	case t.Namespace != "":
 		const format = "%s is not declared in %s; did you mean -n %s?"
-		return t, &NotFoundError{fmt.Sprintf(format, t, e.location(), strings.Join(namespaces, " or -n "))}
+		return t, command.Negativef(format, t, e.location(), strings.Join(namespaces, " or -n "))
 	case len(namespaces) > 1:
 		const format = "%s is in several namespaces: choose one with -n %s"
 		return t, fmt.Errorf(format, t, strings.Join(namespaces, " or -n "))

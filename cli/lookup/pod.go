@@ -109,10 +109,7 @@ func compareForLogs(a, b *corev1.Pod) int {
 		}
 		return 2
 	}
-	if d := rank(a) - rank(b); d != 0 {
-		return d
-	}
-	return b.CreationTimestamp.Compare(a.CreationTimestamp.Time)
+	return cmp.Or(rank(a)-rank(b), b.CreationTimestamp.Compare(a.CreationTimestamp.Time))
 }
 
 // podOfNewestJob returns a Pod of the newest Job of a CronJob.
@@ -179,10 +176,7 @@ func SelectContainer(w io.Writer, pod *corev1.Pod, wanted string) (string, error
 
 func ContainerNames(pod *corev1.Pod) []string {
 	var names []string
-	for _, c := range pod.Spec.Containers {
-		names = append(names, c.Name)
-	}
-	for _, c := range pod.Spec.InitContainers {
+	for _, c := range slices.Concat(pod.Spec.Containers, pod.Spec.InitContainers) {
 		names = append(names, c.Name)
 	}
 	return names

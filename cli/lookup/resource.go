@@ -122,11 +122,14 @@ func similarKinds(word string) []string {
 	if len(word) < minLength {
 		return nil
 	}
-	var names []string
+	return command.SimilarNames(word, resourceNames())
+}
+
+func resourceNames() (names []string) {
 	for _, k := range object.Kinds() {
 		names = append(names, k.Resource)
 	}
-	return command.SimilarNames(word, names)
+	return names
 }
 
 // kindList names every kind with its short names.
@@ -155,11 +158,7 @@ func CompleteKinds(_ *cobra.Command, args []string, _ string) ([]string, cobra.S
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	var names []string
-	for _, k := range object.Kinds() {
-		names = append(names, k.Resource)
-	}
-	return names, cobra.ShellCompDirectiveNoFileComp
+	return resourceNames(), cobra.ShellCompDirectiveNoFileComp
 }
 
 // ErrSelector replaces the selector parser's error, because that error echoes the user's input.

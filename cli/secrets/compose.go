@@ -1,7 +1,6 @@
 package secrets
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,12 +12,9 @@ import (
 // warnAboutVariables points out the encrypted values of a Compose project's env file that activation would refuse.
 // Neither lint nor plan can see them.
 func (w *Workspace) warnAboutVariables(path string, plain, encrypted []byte) {
-	exists := func(name string) bool {
-		_, err := os.Stat(filepath.Join(filepath.Dir(path), name))
-		return err == nil
-	}
+	isBeside := func(name string) bool { return exists(filepath.Join(filepath.Dir(path), name)) }
 	file, err := sops.Parse(path, encrypted)
-	if err != nil || file.Format != sops.Dotenv || !slices.ContainsFunc(project.FileNames, exists) {
+	if err != nil || file.Format != sops.Dotenv || !slices.ContainsFunc(project.FileNames, isBeside) {
 		return
 	}
 	for line := range strings.Lines(string(plain)) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"regexp"
 	"slices"
 	"strconv"
@@ -80,17 +79,6 @@ func mapping(node *yaml.Node) *yaml.Node {
 		return &yaml.Node{Kind: yaml.MappingNode}
 	}
 	return node
-}
-
-// entries iterates over the keys and values of a mapping.
-func entries(node *yaml.Node) iter.Seq2[string, *yaml.Node] {
-	return func(yield func(string, *yaml.Node) bool) {
-		for pair := range slices.Chunk(mapping(node).Content, 2) {
-			if !yield(pair[0].Value, pair[1]) {
-				return
-			}
-		}
-	}
 }
 
 // indexOf returns the index of a key in the content of a mapping, or -1.
@@ -181,12 +169,13 @@ type secretValue struct {
 // secretValues returns the values of the Secrets among objects.
 func secretValues(objects ...*yaml.Node) (all []secretValue) {
 	for _, object := range objects {
-		for section, node := range entries(object) {
+		for pair := range slices.Chunk(mapping(object).Content, 2) {
+			section := pair[0].Value
 			if !isSecret(object) || section != "data" && section != "stringData" {
 				continue
 			}
-			for key, value := range entries(node) {
-				all = append(all, secretValue{section, key, value})
+			for entry := range slices.Chunk(mapping(pair[1]).Content, 2) {
+				all = append(all, secretValue{section, entry[0].Value, entry[1]})
 			}
 		}
 	}
