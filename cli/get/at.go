@@ -111,11 +111,7 @@ func (o *getOptions) printFound(cmd *cobra.Command, targets []lookup.Target, fou
 	}
 	p := &tablePrinter{options: o, w: cmd.OutOrStdout(), kinds: len(targets)}
 	for i, t := range targets {
-		table, err := declaredTable(t.Kind, found[i])
-		if err != nil {
-			return err
-		}
-		if err := p.print(t.Kind, table); err != nil {
+		if err := p.print(t.Kind, declaredTable(t.Kind, found[i])); err != nil {
 			return err
 		}
 	}
@@ -140,7 +136,7 @@ func withoutPlaceholders(o *load.Object) object.Object {
 }
 
 // declaredTable returns objects as the API's table of a kind. Cells that only a cluster could fill are empty.
-func declaredTable(k object.Kind, found []load.Object) (*metav1.Table, error) {
+func declaredTable(k object.Kind, found []load.Object) *metav1.Table {
 	var objs []object.Object
 	for _, o := range found {
 		objs = append(objs, withoutPlaceholders(&o))
@@ -148,14 +144,11 @@ func declaredTable(k object.Kind, found []load.Object) (*metav1.Table, error) {
 	table := kube.Table(k, objs)
 	for i := range table.Rows {
 		row := &table.Rows[i]
-		raw, err := json.Marshal(metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{
+		raw, _ := json.Marshal(metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{
 			Name:      objs[i].GetName(),
 			Namespace: objs[i].GetNamespace(),
 			Labels:    objs[i].GetLabels(),
-		}})
-		if err != nil {
-			return nil, fmt.Errorf("encode the labels of %s: %w", objs[i].GetName(), err)
-		}
+		}}) // it has only texts
 		row.Object = runtime.RawExtension{Raw: raw}
 		for j, column := range table.ColumnDefinitions {
 			if isLiveCell(k, column.Name, row.Cells[j]) {
@@ -163,7 +156,7 @@ func declaredTable(k object.Kind, found []load.Object) (*metav1.Table, error) {
 			}
 		}
 	}
-	return table, nil
+	return table
 }
 
 // isLiveCell reports whether only a cluster could fill a cell of a declared object.

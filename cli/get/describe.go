@@ -20,14 +20,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// describeOptions are the flags of `describe`.
-type describeOptions struct {
-	client.Connection
-	selection getOptions
-}
+// describeOptions are the flags of `describe`, which selects objects as `get` does.
+type describeOptions struct{ getOptions }
 
 func DescribeCommand() *cobra.Command {
-	o := &describeOptions{}
+	o := &describeOptions{getOptions{output: &output.Flag{}}}
 	cmd := &cobra.Command{
 		Use:     "describe KIND [NAME…] | [PROJECT/]SERVICE",
 		GroupID: command.GroupInspect,
@@ -51,9 +48,8 @@ found.`,
 	}
 	o.AddFlags(cmd)
 	o.AddNamespace(cmd)
-	f := cmd.Flags()
-	f.StringVarP(&o.selection.selector, "selector", "l", "", "label `SELECTOR` to filter on, such as app=web")
-	o.selection.AddAllNamespaces(cmd, "objects")
+	cmd.Flags().StringVarP(&o.selector, "selector", "l", "", "label `SELECTOR` to filter on, such as app=web")
+	o.AddAllNamespaces(cmd, "objects")
 	return cmd
 }
 
@@ -62,8 +58,7 @@ func (o *describeOptions) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return o.describeService(cmd, args, err)
 	}
-	o.selection.output = &output.Flag{}
-	if err := o.selection.validate(targets); err != nil {
+	if err := o.validate(targets); err != nil {
 		return err
 	}
 	c, err := o.Open()
@@ -90,7 +85,7 @@ func (o *describeOptions) run(cmd *cobra.Command, args []string) error {
 		}
 	}
 	if printed == 0 {
-		return o.selection.printNotFound(cmd, c, targets)
+		return o.printNotFound(cmd, c, targets)
 	}
 	return nil
 }
@@ -125,7 +120,7 @@ func (o *describeOptions) refs(ctx context.Context, c *client.Client, t lookup.T
 	if len(t.Names) > 0 {
 		return refs, nil
 	}
-	objs, err := o.selection.listData(ctx, c, t)
+	objs, err := o.listData(ctx, c, t)
 	if err != nil {
 		return nil, err
 	}

@@ -128,10 +128,7 @@ func (d *description) conditions() error {
 	if status["conditions"] == nil {
 		return nil
 	}
-	encoded, err := json.Marshal(status["conditions"])
-	if err != nil {
-		return fmt.Errorf("read the conditions of %s: %w", d.ref.Name, err)
-	}
+	encoded, _ := json.Marshal(status["conditions"]) // it was decoded from JSON
 	var conditions []condition
 	if err := json.Unmarshal(encoded, &conditions); err != nil {
 		return fmt.Errorf("read the conditions of %s: %w", d.ref.Name, err)

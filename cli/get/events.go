@@ -93,20 +93,15 @@ func (o *eventsOptions) run(cmd *cobra.Command) error {
 func (o *eventsOptions) print(
 	cmd *cobra.Command, c *client.Client, out *output.TableWriter, events []*corev1.Event,
 ) error {
-	if len(events) == 0 && !o.AllNamespaces {
-		if err := c.CheckNamespace(cmd.Context()); err != nil {
-			return err
-		}
-	}
 	if len(events) == 0 {
 		message, err := o.emptyText(cmd.Context(), c)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintln(cmd.ErrOrStderr(), message)
-	}
-	if len(events) == 0 && !o.watch {
-		return nil
+		if !o.watch {
+			return nil
+		}
 	}
 	return out.WriteCells(output.EventRows(events, time.Now(), o.columns()))
 }
@@ -120,6 +115,9 @@ func (o *eventsOptions) emptyText(ctx context.Context, c *client.Client) (string
 	}
 	if o.AllNamespaces {
 		return text + ".", nil
+	}
+	if err := c.CheckNamespace(ctx); err != nil {
+		return "", err
 	}
 	text += " in " + c.Namespace + " namespace"
 	elsewhere, err := c.Exists(ctx, object.KindFor[*corev1.Event](), query)

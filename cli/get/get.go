@@ -228,36 +228,25 @@ func (o *getOptions) columns(k object.Kind) output.Columns {
 // printNotFound says that nothing was found, and suggests -A if other namespaces have matches.
 func (o *getOptions) printNotFound(cmd *cobra.Command, c *client.Client, targets []lookup.Target) error {
 	w := cmd.ErrOrStderr()
-	if o.AllNamespaces || !slices.ContainsFunc(targets, func(t lookup.Target) bool { return t.Kind.Namespaced }) {
+	namespaced := slices.DeleteFunc(slices.Clone(targets), func(t lookup.Target) bool { return !t.Kind.Namespaced })
+	if o.AllNamespaces || len(namespaced) == 0 {
 		fmt.Fprintln(w, "No resources found.")
 		return nil
 	}
 	if err := c.CheckNamespace(cmd.Context()); err != nil {
 		return err
 	}
-	elsewhere, err := o.existAnywhere(cmd.Context(), c, targets)
-	if err != nil {
-		return err
-	}
-	if elsewhere {
-		fmt.Fprintf(w, "No resources found in %s namespace; use -A to see those in other namespaces\n", c.Namespace)
-		return nil
+	for _, t := range namespaced {
+		elsewhere, err := c.Exists(cmd.Context(), t.Kind, o.query())
+		if elsewhere {
+			fmt.Fprintf(w, "No resources found in %s namespace; use -A to see those in other namespaces\n", c.Namespace)
+		}
+		if elsewhere || err != nil {
+			return err
+		}
 	}
 	fmt.Fprintf(w, "No resources found in %s namespace.\n", c.Namespace)
 	return nil
-}
-
-// existAnywhere reports whether any namespace has objects that targets and the selectors match.
-func (o *getOptions) existAnywhere(ctx context.Context, c *client.Client, targets []lookup.Target) (bool, error) {
-	for _, t := range targets {
-		if !t.Kind.Namespaced {
-			continue
-		}
-		if found, err := c.Exists(ctx, t.Kind, o.query()); found || err != nil {
-			return found, err
-		}
-	}
-	return false, nil
 }
 
 // table returns one table of everything that t selects, and an error for each name that does not exist.
