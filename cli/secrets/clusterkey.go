@@ -32,7 +32,7 @@ func (w *Workspace) writeClusterKey(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := writeFiles(change{path, text}); err != nil {
+	if err := WriteFiles(map[string][]byte{path: text}); err != nil {
 		return err
 	}
 	w.printf("Wrote a new, encrypted cluster key to %s. Commit this file.", display(path))

@@ -91,7 +91,7 @@ func (w *Workspace) Create(ctx context.Context, s Secret) error {
 	if err != nil {
 		return err
 	}
-	if err := writeFiles(change{s.File, text}); err != nil {
+	if err := WriteFiles(map[string][]byte{s.File: text}); err != nil {
 		return err
 	}
 	w.reportCreated(&s, t, v)

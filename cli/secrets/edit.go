@@ -128,13 +128,12 @@ func (e *editing) save(text, encrypted []byte) error {
 	if current, err := readFile(e.path); err != nil || !bytes.Equal(current, e.encrypted) {
 		return e.keepDraft(text, fmt.Errorf("%s was changed while you were editing it", display(e.path)))
 	}
-	c := change{e.path, encrypted}
-	if err := writeFiles(c); err != nil {
+	if err := WriteFiles(map[string][]byte{e.path: encrypted}); err != nil {
 		return e.keepDraft(text, err)
 	}
 	e.printf("Updated %s.", display(e.path))
 	e.warnAboutVariables(e.path, text, encrypted)
-	e.warnIfExposed(e.file.Format, c)
+	e.warnIfExposed(e.file.Format, e.path, encrypted)
 	e.printf(deployAdvice)
 	return nil
 }

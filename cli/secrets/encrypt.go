@@ -12,6 +12,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"maps"
+
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -27,28 +29,28 @@ func (w *Workspace) Encrypt(paths []string, keys string) error {
 	if _, err := regexp.Compile(keys); err != nil {
 		return fmt.Errorf("--keys: %w", err)
 	}
-	var changes []change
+	changes := map[string][]byte{}
 	var errs []error
 	for _, path := range resolveAll(paths) {
 		text, err := w.encryptFile(path, keys)
 		if text != nil {
-			changes = append(changes, change{path, text})
+			changes[path] = text
 		}
 		errs = append(errs, err)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return unchangedError(err)
 	}
-	if err := writeFiles(changes...); err != nil || len(changes) == 0 {
+	if err := WriteFiles(changes); err != nil || len(changes) == 0 {
 		return err
 	}
-	for _, c := range changes {
-		w.printf("Encrypted %s.", display(c.path))
-		w.warnIfExposed(formatOf(c.path), c)
-		w.adviseOnOtherObjects(c)
+	for _, path := range slices.Sorted(maps.Keys(changes)) {
+		w.printf("Encrypted %s.", display(path))
+		w.warnIfExposed(formatOf(path), path, changes[path])
+		w.adviseOnOtherObjects(path, changes[path])
 	}
-	for _, c := range changes {
-		w.ensureClusterKey(filepath.Dir(c.path))
+	for _, path := range slices.Sorted(maps.Keys(changes)) {
+		w.ensureClusterKey(filepath.Dir(path))
 	}
 	w.printf(historyWarning)
 	return nil
@@ -183,8 +185,8 @@ func requireValues(path string, encrypted []byte) error {
 }
 
 // adviseOnOtherObjects points out that the MAC also covers the objects that share a file with a Secret.
-func (w *Workspace) adviseOnOtherObjects(c change) {
-	objects := manifestsIn(formatOf(c.path), c.text)
+func (w *Workspace) adviseOnOtherObjects(path string, encrypted []byte) {
+	objects := manifestsIn(formatOf(path), encrypted)
 	other := slices.IndexFunc(objects, func(object *yaml.Node) bool { return !isSecret(object) })
 	if other >= 0 && slices.ContainsFunc(objects, isSecret) {
 		w.printf("Note: any change to this file now needs `mainstay secret edit` and the key, even one to %s.\n"+

@@ -86,6 +86,6 @@ func TestWriteFilesReplacesNothingIfOneFails(t *testing.T) {
 	f := newFixture(t)
 	f.write("a", "old")
 	f.expectError("write a/b", func() error {
-		return writeFiles(change{resolve("a"), []byte("new")}, change{resolve("a/b"), nil})
+		return WriteFiles(map[string][]byte{resolve("a"): []byte("new"), resolve("a/b"): nil})
 	})
 }

@@ -50,58 +50,44 @@ func inFile(path string, err error) error {
 	return fmt.Errorf("%s: %w", display(path), err)
 }
 
-// change is the new content of a file.
-type change struct {
-	path string
-	text []byte
-}
-
-// WriteFiles is like writeFiles, for contents by path.
-func WriteFiles(files map[string][]byte) error {
-	var changes []change
-	for _, path := range slices.Sorted(maps.Keys(files)) {
-		changes = append(changes, change{path, files[path]})
-	}
-	return writeFiles(changes...)
-}
-
-// writeFiles replaces or creates files, each atomically. It replaces none until all have been written, so a full disk
+// WriteFiles replaces or creates files, each atomically. It replaces none until all have been written, so a full disk
 // or a read-only directory changes nothing.
-func writeFiles(changes ...change) error {
-	staged := make([]string, len(changes))
-	for i, c := range changes {
-		if len(c.text) > limits.FileBytes {
-			return fmt.Errorf("with encryption, %s %w", display(c.path), errTooLarge)
+func WriteFiles(files map[string][]byte) error {
+	paths := slices.Sorted(maps.Keys(files))
+	staged := make([]string, len(paths))
+	for i, path := range paths {
+		if len(files[path]) > limits.FileBytes {
+			return fmt.Errorf("with encryption, %s %w", display(path), errTooLarge)
 		}
-		name, err := c.stage()
+		name, err := stage(path, files[path])
 		defer os.Remove(name) // does nothing after the rename
 		if err != nil {
-			return fileError("write", c.path, err)
+			return fileError("write", path, err)
 		}
 		staged[i] = name
 	}
-	for i, c := range changes {
-		if err := os.Rename(staged[i], c.path); err != nil {
-			return fileError("replace", c.path, err)
+	for i, path := range paths {
+		if err := os.Rename(staged[i], path); err != nil {
+			return fileError("replace", path, err)
 		}
 	}
 	return nil
 }
 
 // stage writes the content to a temporary file beside the target, with the target's permissions, and returns its path.
-func (c change) stage() (string, error) {
+func stage(path string, text []byte) (string, error) {
 	mode := fs.FileMode(0o644)
-	if info, err := os.Stat(c.path); err == nil {
+	if info, err := os.Stat(path); err == nil {
 		mode = info.Mode().Perm()
 	}
-	if err := os.MkdirAll(filepath.Dir(c.path), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return "", err
 	}
-	file, err := os.CreateTemp(filepath.Dir(c.path), ".mainstay-*.tmp")
+	file, err := os.CreateTemp(filepath.Dir(path), ".mainstay-*.tmp")
 	if err != nil {
 		return "", err
 	}
-	return file.Name(), errors.Join(writeAndClose(file, c.text), os.Chmod(file.Name(), mode))
+	return file.Name(), errors.Join(writeAndClose(file, text), os.Chmod(file.Name(), mode))
 }
 
 func writeAndClose(file *os.File, text []byte) error {

@@ -134,7 +134,7 @@ func (w *Workspace) recordPublicKey(cluster, public string) error {
 			"spec.secrets.recipients in your repository's mainstay.yaml.")
 	default:
 		config := filepath.Join(cluster, sopsConfigFile)
-		if err := writeFiles(change{config, fmt.Appendf(nil, newSopsConfig, public)}); err != nil {
+		if err := WriteFiles(map[string][]byte{config: fmt.Appendf(nil, newSopsConfig, public)}); err != nil {
 			return err
 		}
 		w.printf("Wrote the public key to %s. Commit this file.", display(config))

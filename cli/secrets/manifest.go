@@ -239,9 +239,9 @@ func exposedKeys(format sops.Format, encrypted []byte) (keys []string) {
 }
 
 // warnIfExposed warns if a file's rule has left values of Secrets unencrypted.
-func (w *Workspace) warnIfExposed(format sops.Format, c change) {
-	if keys := exposedKeys(format, c.text); len(keys) > 0 {
+func (w *Workspace) warnIfExposed(format sops.Format, path string, encrypted []byte) {
+	if keys := exposedKeys(format, encrypted); len(keys) > 0 {
 		w.printf("Warning: in %s, the encryption rule leaves these values in plain text: %s",
-			display(c.path), strings.Join(keys, ", "))
+			display(path), strings.Join(keys, ", "))
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"maps"
+
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
 )
@@ -23,7 +25,7 @@ func (w *Workspace) Rekey(ctx context.Context, paths []string) error {
 	if err != nil {
 		return err
 	}
-	r := rekeying{Workspace: w, key: key}
+	r := rekeying{Workspace: w, key: key, changes: map[string][]byte{}}
 	for _, path := range files {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -32,7 +34,7 @@ func (w *Workspace) Rekey(ctx context.Context, paths []string) error {
 			return unchangedError(err)
 		}
 	}
-	if err := writeFiles(r.changes...); err != nil {
+	if err := WriteFiles(r.changes); err != nil {
 		return err
 	}
 	r.report()
@@ -65,9 +67,9 @@ func filesIn(paths []string) (all []string, err error) {
 type rekeying struct {
 	*Workspace
 	key      *agekey.Key
-	changes  []change
-	upToDate int      // encrypted files that need no change
-	added    []string // recipients that some file gains
+	changes  map[string][]byte // by path
+	upToDate int               // encrypted files that need no change
+	added    []string          // recipients that some file gains
 	removed  []string
 }
 
@@ -102,7 +104,7 @@ func (r *rekeying) add(path string) error {
 	if text, err = plain.Rekey(set.recipients); err != nil {
 		return inFile(path, err)
 	}
-	r.changes = append(r.changes, change{path, text})
+	r.changes[path] = text
 	r.added = appendMissing(r.added, set.recipients, file.Recipients)
 	r.removed = appendMissing(r.removed, file.Recipients, set.recipients)
 	return nil
@@ -124,8 +126,8 @@ func isDocumentation(path string) bool {
 }
 
 func (r *rekeying) report() {
-	for _, c := range r.changes {
-		r.printf("Rekeyed %s.", display(c.path))
+	for _, path := range slices.Sorted(maps.Keys(r.changes)) {
+		r.printf("Rekeyed %s.", display(path))
 	}
 	for _, recipient := range r.added {
 		r.printf("Added the public key %s.", agekey.ShortRecipient(recipient))
