@@ -184,15 +184,6 @@ func FindObject(objects []load.Object, ref lookup.Ref) *load.Object {
 	return nil
 }
 
-// refTo resolves KIND/NAME to an Ref. A namespaced kind gets r.namespace.
-func (r *Reader) refTo(t lookup.Target) lookup.Ref {
-	ref := lookup.Ref{Kind: t.Kind, Name: t.Names[0]}
-	if t.Kind.Namespaced {
-		ref.Namespace = r.Namespace
-	}
-	return ref
-}
-
 // OpenObject is like OpenCommits, and also resolves KIND/NAME, or a Compose service, volume or project.
 func (o *Options) OpenObject(
 	ctx context.Context, name, at string,
@@ -207,7 +198,7 @@ func (o *Options) OpenObject(
 		return nil, nil, ref, cmp.Or(notAnObject, err)
 	}
 	if notAnObject == nil {
-		return r, commit, r.refTo(t), nil
+		return r, commit, t.Ref(r.Namespace, t.Names[0]), nil
 	}
 	declared, err := r.Objects(ctx, commit)
 	s, ambiguous := service.FindIn(ObjectsOf(declared), r.Namespace)

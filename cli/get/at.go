@@ -75,11 +75,8 @@ func (o *getOptions) printDeclared(cmd *cobra.Command, targets []lookup.Target) 
 func (o *getOptions) selectDeclared(
 	all []load.Object, t lookup.Target, namespace string,
 ) (found []load.Object, missing []string) {
-	if !t.Kind.Namespaced {
-		namespace = ""
-	}
 	for _, name := range t.Names {
-		ref := lookup.Ref{Kind: t.Kind, Namespace: namespace, Name: name}
+		ref := t.Ref(namespace, name)
 		obj := commits.FindObject(all, ref)
 		if obj == nil {
 			missing = append(missing, ref.Text())

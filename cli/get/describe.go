@@ -110,12 +110,8 @@ func (o *describeOptions) describeService(cmd *cobra.Command, args []string, not
 // refs returns the objects that t selects.
 func (o *describeOptions) refs(ctx context.Context, c *client.Client, t lookup.Target) ([]lookup.Ref, error) {
 	var refs []lookup.Ref
-	namespace := c.Namespace
-	if !t.Kind.Namespaced {
-		namespace = "" // related objects may be in any namespace
-	}
 	for _, name := range t.Names {
-		refs = append(refs, lookup.Ref{Kind: t.Kind, Namespace: namespace, Name: name})
+		refs = append(refs, t.Ref(c.Namespace, name))
 	}
 	if len(t.Names) > 0 {
 		return refs, nil
@@ -128,7 +124,7 @@ func (o *describeOptions) refs(ctx context.Context, c *client.Client, t lookup.T
 		meta, _ := obj["metadata"].(rawObject)
 		namespace, _ := meta["namespace"].(string)
 		name, _ := meta["name"].(string)
-		refs = append(refs, lookup.Ref{Kind: t.Kind, Namespace: namespace, Name: name})
+		refs = append(refs, t.Ref(namespace, name))
 	}
 	return refs, nil
 }

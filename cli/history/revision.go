@@ -112,16 +112,10 @@ func RolloutDuration(c Commit) string {
 	if c.Phase != object.RevisionConverged || c.Activated == nil || c.Ended == nil {
 		return "-"
 	}
-	return shortDuration(c.Ended.Sub(c.Activated.Time))
-}
-
-// shortDuration formats a duration between two stored timestamps. Timestamps are whole seconds, so a shorter duration
-// is shown as "<1s".
-func shortDuration(d time.Duration) string {
-	if d < time.Second {
-		return "<1s"
+	if took := c.Ended.Sub(c.Activated.Time); took >= time.Second {
+		return duration.HumanDuration(took)
 	}
-	return duration.HumanDuration(d)
+	return "<1s" // stored timestamps are whole seconds
 }
 
 // PauseMessages returns a message for each cluster activity that is paused, such as evictions.

@@ -35,16 +35,30 @@ func newTarget(kind object.Kind, names ...string) Target {
 	return t
 }
 
+// Ref returns an object of the target's kind. The namespace counts only if the kind has namespaces.
+func (t Target) Ref(namespace, name string) Ref {
+	if !t.Kind.Namespaced {
+		namespace = ""
+	}
+	return Ref{Kind: t.Kind, Namespace: namespace, Name: name}
+}
+
 // ParseTargets parses the arguments of get and describe: "pods", "pods,svc", "all", "pod web db" or
 // "pod/web deploy/web".
-func ParseTargets(args []string, custom ...object.Kind) ([]Target, error) {
+func ParseTargets(args []string, custom ...object.Kind) (targets []Target, _ error) {
 	if len(args) == 0 {
 		return nil, fmt.Errorf("specify a kind: %s", kindList())
 	}
 	if strings.Contains(args[0], "/") {
-		return parseKindNames(args, custom)
+		for _, arg := range args {
+			t, err := ParseKindName(arg, custom...)
+			if err != nil {
+				return nil, err
+			}
+			targets = append(targets, t)
+		}
+		return targets, nil
 	}
-	var targets []Target
 	for word := range strings.SplitSeq(args[0], ",") {
 		kinds, err := kindsNamed(word, custom)
 		if err != nil {
@@ -56,18 +70,6 @@ func ParseTargets(args []string, custom ...object.Kind) ([]Target, error) {
 	}
 	if i := slices.IndexFunc(args[1:], func(s string) bool { return strings.Contains(s, "/") }); i >= 0 {
 		return nil, fmt.Errorf("%q: specify the kind either first (`pod web`) or with each name (`pod/web`)", args[1+i])
-	}
-	return targets, nil
-}
-
-func parseKindNames(args []string, custom []object.Kind) ([]Target, error) {
-	var targets []Target
-	for _, arg := range args {
-		t, err := ParseKindName(arg, custom...)
-		if err != nil {
-			return nil, err
-		}
-		targets = append(targets, t)
 	}
 	return targets, nil
 }

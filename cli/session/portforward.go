@@ -119,10 +119,7 @@ func (o *forwardOptions) forward(cmd *cobra.Command, c *client.Client, pod *core
 
 // serviceOf returns the Service that target names, or nil if it names something else.
 func serviceOf(ctx context.Context, c *client.Client, target string) (*corev1.Service, error) {
-	if !strings.Contains(target, "/") {
-		return nil, nil
-	}
-	t, err := lookup.ParseKindName(target)
+	t, err := lookup.ParsePodSource(target)
 	if err != nil || t.Kind.Kind != "Service" {
 		return nil, err
 	}

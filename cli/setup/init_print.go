@@ -110,7 +110,7 @@ func (in *initializer) steps() (steps []string) {
 			"kubectl get secret -A -l "+sealed.KeyLabel+" -o yaml >"+keys+" && mainstay secret encrypt "+keys)
 	}
 	if in.sort == Compose {
-		steps = append(steps, in.composeSteps()...)
+		steps = slices.Concat(steps, in.envFileSteps(), in.problemSteps(), in.projectSteps())
 	}
 	steps = append(steps, in.decisions...)
 	if _, err := os.Stat(filepath.Join(in.dir, "kustomization.yaml")); err != nil && in.sort == Flux {
@@ -146,11 +146,6 @@ func (in *initializer) missingSecrets() (secrets []string) {
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(secrets)))
-}
-
-// composeSteps returns what is left to do for Compose projects, except for the key. See steps.
-func (in *initializer) composeSteps() []string {
-	return slices.Concat(in.envFileSteps(), in.problemSteps(), in.projectSteps())
 }
 
 // envFileSteps says how the variables get into Git.

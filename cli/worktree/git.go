@@ -13,6 +13,8 @@ import (
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/go-git/go-git/v5/plumbing/transport"
 
+	"slices"
+
 	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
@@ -142,8 +144,8 @@ func HasFullHistory(repo *git.Repository) bool {
 
 // HasAddress reports whether repo or one of its remotes has the given address.
 func HasAddress(repo *git.Repository, address string) bool {
-	wanted := canonicalAddress(address)
-	if tree, err := repo.Worktree(); err == nil && canonicalAddress(tree.Filesystem.Root()) == wanted {
+	isWanted := func(other string) bool { return canonicalAddress(other) == canonicalAddress(address) }
+	if tree, err := repo.Worktree(); err == nil && isWanted(tree.Filesystem.Root()) {
 		return true
 	}
 	config, err := repo.Config()
@@ -151,10 +153,8 @@ func HasAddress(repo *git.Repository, address string) bool {
 		return true
 	}
 	for _, remote := range config.Remotes {
-		for _, remoteAddress := range remote.URLs {
-			if canonicalAddress(remoteAddress) == wanted {
-				return true
-			}
+		if slices.ContainsFunc(remote.URLs, isWanted) {
+			return true
 		}
 	}
 	return false
