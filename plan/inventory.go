@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -35,26 +37,22 @@ func (c ChartChange) String() string {
 
 // ChartChanges lists the releases whose chart or version a plan changes, sorted by namespace and name.
 func ChartChanges(p Plan) (changes []ChartChange) {
-	releases := map[ChartChange]ChartChange{} // keyed by the change without its versions
-	record := func(obj object.Object, set func(*ChartChange, string)) {
-		inventory, ok := obj.(*object.Inventory)
-		if !ok {
-			return
-		}
-		for _, r := range inventory.Spec.Releases {
-			key := ChartChange{Namespace: r.Namespace, Release: r.Name, Chart: r.Chart}
-			change := cmp.Or(releases[key], key)
-			set(&change, r.Version)
-			releases[key] = change
+	from, to := map[ChartChange]string{}, map[ChartChange]string{} // the versions, by the rest of the change
+	add := func(versions map[ChartChange]string, obj object.Object) {
+		if inventory, ok := obj.(*object.Inventory); ok {
+			for _, r := range inventory.Spec.Releases {
+				versions[ChartChange{Namespace: r.Namespace, Release: r.Name, Chart: r.Chart}] = r.Version
+			}
 		}
 	}
 	for i := range p.Changes {
 		if c := &p.Changes[i]; c.Action != Record {
-			record(c.Before, func(c *ChartChange, version string) { c.From = version })
-			record(c.After, func(c *ChartChange, version string) { c.To = version })
+			add(from, c.Before)
+			add(to, c.After)
 		}
 	}
-	for _, change := range releases {
+	for change := range sets.KeySet(from).Union(sets.KeySet(to)) {
+		change.From, change.To = from[change], to[change]
 		if change.From != change.To {
 			changes = append(changes, change)
 		}
