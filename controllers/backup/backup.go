@@ -30,8 +30,7 @@ var ClusterKey = state.Key{Namespace: object.ClusterBackupNamespace, Name: objec
 // Controller returns the controller. Its keys are claims. It has one worker, so that the limit for each node holds.
 func Controller() engine.Controller {
 	return engine.Controller{
-		Name:    "backups",
-		Workers: 1,
+		Name: "backups",
 		Triggers: []engine.Trigger{
 			engine.Each(engine.Self[*corev1.PersistentVolumeClaim]),
 			engine.Each(engine.Self[*object.Backup]),
@@ -79,13 +78,9 @@ func addClaimsOnNode(r state.Reader, node string, add func(state.Key)) {
 }
 
 func addAllClaims(r state.Reader, add func(state.Key)) {
-	for backup := range state.List[*object.Backup](r, "") {
-		add(state.KeyOf(backup))
-	}
+	engine.All[*object.Backup](r, add)
 	if tables.Backups(r) != nil {
-		for claim := range state.List[*corev1.PersistentVolumeClaim](r, "") {
-			add(state.KeyOf(claim))
-		}
+		engine.All[*corev1.PersistentVolumeClaim](r, add)
 	}
 }
 

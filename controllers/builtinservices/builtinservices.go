@@ -27,19 +27,16 @@ func Controllers() []engine.Controller {
 	return []engine.Controller{
 		{
 			Name:      "api-service",
-			Workers:   1,
 			Triggers:  triggersOf(apiKey, engine.Each(engine.FixedKey[*object.Server](apiKey))),
 			Reconcile: reconcileAPI,
 		},
 		{
 			Name:      "name-service",
-			Workers:   1,
 			Triggers:  triggersOf(dnsKey, engine.Each(engine.FixedKey[*corev1.Node](dnsKey))),
 			Reconcile: reconcileDNS,
 		},
 		{
 			Name:      "ui-service",
-			Workers:   1,
 			Triggers:  triggersOf(uiKey, engine.Each(engine.FixedKey[*object.Server](uiKey))),
 			Reconcile: reconcileUI,
 		},

@@ -85,9 +85,7 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 			return engine.Soon, nil
 		}
 		remaining := syncCertificate(tx, c, needed[state.KeyOf(c)], settings, now)
-		if remaining > 0 && (again == 0 || remaining < again) {
-			again = remaining
-		}
+		again = engine.Sooner(again, remaining)
 		delete(needed, state.KeyOf(c))
 	}
 	for key, names := range needed {

@@ -40,11 +40,11 @@ func (s *nodePods) primaryPod() *corev1.Pod { return cmp.Or(s.outdated, s.newest
 // that must not run them.
 func (r *daemonSetSync) classifyNodes() {
 	byNode := r.podsByNode()
-	sample := podcontrol.SamplePod(r.tx, r.set)
+	sample := podcontrol.SamplePod(r.Tx, r.set)
 	r.critical = ptr.Deref(sample.Spec.Priority, 0) >= criticalPriority
 	allowed := podcontrol.PlacementOf(&sample.Spec)
 	r.eligible = make([]nodePods, 0, r.set.Status.DesiredNumberScheduled)
-	for node := range state.List[*corev1.Node](r.tx, "") {
+	for node := range state.List[*corev1.Node](r.Tx, "") {
 		pods := byNode[node.Name]
 		delete(byNode, node.Name)
 		r.classifyNode(node, allowed.EligibilityOf(node), pods)
@@ -57,7 +57,7 @@ func (r *daemonSetSync) classifyNodes() {
 // podsByNode returns the DaemonSet's Pods grouped by the node that they are bound or pinned to.
 func (r *daemonSetSync) podsByNode() map[string][]*corev1.Pod {
 	byNode := make(map[string][]*corev1.Pod, r.set.Status.CurrentNumberScheduled)
-	for pod := range state.ListBy(r.tx, tables.PodsByOwner, string(r.set.UID)) {
+	for pod := range state.ListBy(r.Tx, tables.PodsByOwner, string(r.set.UID)) {
 		node := cmp.Or(pod.Spec.NodeName, object.PinnedNode(pod))
 		byNode[node] = append(byNode[node], pod)
 	}
@@ -103,9 +103,9 @@ func (r *daemonSetSync) recordNotReady(node *corev1.Node) {
 	r.notReady = append(r.notReady, node.Name)
 	since := object.NodeCondition(node, corev1.NodeReady).LastTransitionTime
 	// The node's clock may be ahead.
-	if remaining := since.Add(notReadyGracePeriod).Sub(r.now); remaining > 0 && remaining <= 2*notReadyGracePeriod {
+	if remaining := since.Add(notReadyGracePeriod).Sub(r.Now); remaining > 0 && remaining <= 2*notReadyGracePeriod {
 		r.recentlyNotReady++
-		r.requeueAfter(remaining)
+		r.RequeueAfter(remaining)
 	}
 }
 
@@ -151,8 +151,8 @@ func (r *daemonSetSync) deleteUnscheduled(pods []*corev1.Pod) (bound []*corev1.P
 	for _, pod := range pods {
 		if pod.Spec.NodeName != "" {
 			bound = append(bound, pod)
-		} else if !r.burstReached() {
-			r.deletePod(pod)
+		} else if !r.BurstReached() {
+			r.DeletePod(pod)
 		}
 	}
 	return bound
@@ -160,8 +160,8 @@ func (r *daemonSetSync) deleteUnscheduled(pods []*corev1.Pod) (bound []*corev1.P
 
 func (r *daemonSetSync) deletePods(pods []*corev1.Pod) {
 	for _, pod := range pods {
-		if pod.DeletionTimestamp == nil && !r.burstReached() {
-			r.deletePod(pod)
+		if pod.DeletionTimestamp == nil && !r.BurstReached() {
+			r.DeletePod(pod)
 		}
 	}
 }

@@ -15,12 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-const (
-	// workers is more than one so that transactions of several DaemonSets share a Raft log entry.
-	workers = 4
-	// burst is the approximate maximum number of Pods that one transaction creates or deletes.
-	burst = 500
-)
+// workers is more than one so that transactions of several DaemonSets share a Raft log entry.
+const workers = 4
 
 // Controller returns the DaemonSet controller. A reconcile reads all nodes, so it relies on the engine to merge changes
 // during the cooldown of a large DaemonSet.
@@ -30,29 +26,19 @@ func Controller() engine.Controller {
 		Workers: workers,
 		Triggers: []engine.Trigger{
 			engine.EachIgnoreStatus(engine.Self[*appsv1.DaemonSet]),
-			engine.EachMany(podcontrol.OwnersOfPod[*appsv1.DaemonSet]),
-			engine.EachMany(allDaemonSets),
+			engine.EachMany(podcontrol.OwnersOf[*appsv1.DaemonSet, *corev1.Pod]),
+			// Any DaemonSet may gain or lose a node, or be waiting for that node to pull images.
+			engine.Any[*corev1.Node](engine.All[*appsv1.DaemonSet]),
 			podcontrol.VolumeTaskTrigger[*appsv1.DaemonSet](),
-			engine.EachMany(func(r state.Reader, _ *nodev1.RuntimeClass, add func(state.Key)) {
-				allDaemonSets(r, nil, add)
-			}),
+			engine.Any[*nodev1.RuntimeClass](engine.All[*appsv1.DaemonSet]),
 		},
 		Reconcile: reconcile,
 	})
 }
 
-// allDaemonSets adds every DaemonSet, since any of them may gain or lose a node, or be waiting for that node to pull
-// images.
-func allDaemonSets(r state.Reader, _ *corev1.Node, add func(state.Key)) {
-	for set := range state.List[*appsv1.DaemonSet](r, "") {
-		add(state.KeyOf(set))
-	}
-}
-
 // daemonSetSync reconciles one DaemonSet in one transaction.
 type daemonSetSync struct {
-	tx      *state.Txn
-	now     time.Time
+	podcontrol.Pass
 	set     *appsv1.DaemonSet // as it was read, except that applyHold may substitute the previous template
 	history *podcontrol.History
 
@@ -67,13 +53,7 @@ type daemonSetSync struct {
 	recentlyNotReady int32 // nodes in notReady that still count as desired
 	misscheduled     int32 // Ready nodes that have a Pod but would not get a new one
 
-	created    []string      // names of the Pods created, for one Event
-	deleted    []string      // names of the Pods deleted, for one Event
-	failed     []string      // descriptions of the failed Pods that were replaced, for one Event
-	waitReason string        // why the rollout is waiting, if the statuses of running Pods do not show it; else ""
-	awaited    string        // the images or volumes that new Pods lack; else ""
-	heldReason string        // which Job the template in Git waits for; "" if none
-	again      time.Duration // delay until the next reconcile; 0 means wait for a change
+	failed []string // descriptions of the failed Pods that were replaced, for one Event
 }
 
 func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
@@ -84,7 +64,8 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	if podcontrol.RestoreConfigChanges(tx, set) {
 		return engine.Soon, nil
 	}
-	r := &daemonSetSync{tx: tx, now: now, set: set}
+	r := &daemonSetSync{set: set}
+	r.Pass = podcontrol.Pass{Tx: tx, Now: now, MinReadySeconds: set.Spec.MinReadySeconds}
 	if idle, err := r.applyHold(); idle || err != nil {
 		return 0, err
 	}
@@ -103,21 +84,5 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	}
 	r.emitEvents()
 	r.updateStatus()
-	return r.again, nil
-}
-
-// requeueAfter schedules another reconcile after wait at the latest. It ignores a wait of 0 or less.
-func (r *daemonSetSync) requeueAfter(wait time.Duration) {
-	if wait > 0 && r.again != engine.Soon && (r.again == 0 || wait < r.again) {
-		r.again = max(wait, 2*engine.Soon) // Simulations treat Soon as "now", and their clock never advances.
-	}
-}
-
-// burstReached reports whether this transaction has reached burst. If so, it schedules the next one immediately.
-func (r *daemonSetSync) burstReached() bool {
-	if len(r.created)+len(r.deleted) < burst {
-		return false
-	}
-	r.again = engine.Soon
-	return true
+	return r.Again, nil
 }

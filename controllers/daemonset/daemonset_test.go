@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -195,11 +196,12 @@ func TestDaemonSetAdoptsPodsAfterRebuild(t *testing.T) {
 }
 
 func TestDaemonSetStartsInBursts(t *testing.T) {
-	store := statetest.New(t, append(declared(daemonSet()), nodes(burst+1)...)...)
-	for _, want := range []int{burst, burst + 1} {
+	store := statetest.New(t, append(declared(daemonSet()), nodes(podcontrol.Burst+1)...)...)
+	for _, want := range []int{podcontrol.Burst, podcontrol.Burst + 1} {
 		var again time.Duration
 		statetest.Update(t, store, func(tx *state.Txn) { again, _ = reconcile(tx, key, time.Now()) })
-		if got := state.Len[*corev1.Pod](store.View()); got != want || (again == engine.Soon) != (want == burst) {
+		got := state.Len[*corev1.Pod](store.View())
+		if got != want || (again == engine.Soon) != (want == podcontrol.Burst) {
 			t.Errorf("%d Pods and the next reconcile in %s, want %d Pods", got, again, want)
 		}
 	}

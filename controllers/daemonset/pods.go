@@ -36,7 +36,7 @@ func (r *daemonSetSync) createMissingPods() {
 		switch s := &r.eligible[i]; {
 		case s.newest != nil && podstatus.PodFinished(s.newest):
 			r.replaceFailedPod(s)
-		case s.primaryPod() == nil && (surgeAllowed || !s.terminating) && !r.burstReached():
+		case s.primaryPod() == nil && (surgeAllowed || !s.terminating) && !r.BurstReached():
 			r.createPod(s, 0)
 		}
 	}
@@ -46,16 +46,16 @@ func (r *daemonSetSync) createMissingPods() {
 func (r *daemonSetSync) replaceFailedPod(s *nodePods) {
 	pod := s.newest
 	failures, _ := strconv.Atoi(pod.Annotations[failuresAnnotation]) // 0 if there is no such annotation
-	age := r.now.Sub(pod.CreationTimestamp.Time)
+	age := r.Now.Sub(pod.CreationTimestamp.Time)
 	if age >= backoffReset {
 		failures = 0
 	}
 	if remaining := failedPodBackoff.Delay(max(failures, 0)+1) - age; remaining > 0 {
-		r.waitReason = cmp.Or(r.waitReason, describeFailure(pod)+"; backing off before replacing it")
-		r.requeueAfter(remaining)
+		r.WaitReason = cmp.Or(r.WaitReason, describeFailure(pod)+"; backing off before replacing it")
+		r.RequeueAfter(remaining)
 		return
 	}
-	if r.burstReached() {
+	if r.BurstReached() {
 		return
 	}
 	r.failed = append(r.failed, describeFailure(pod))
@@ -78,28 +78,22 @@ func (r *daemonSetSync) createPod(s *nodePods, failures int) {
 	}
 	pod.Spec.Tolerations = podcontrol.DaemonTolerations(&pod.Spec)
 	pinToNode(&pod.Spec, s.node.Name)
-	podcontrol.Create(r.tx, pod)
+	podcontrol.Create(r.Tx, pod)
 	s.newest = pod
-	r.created = append(r.created, pod.Name)
+	r.Created = append(r.Created, pod.Name)
 }
 
 // revisionLabel returns the value of the controller-revision-hash label for new Pods.
 func (r *daemonSetSync) revisionLabel() string {
-	if tables.Level(r.tx) < object.ShortHashLevel {
+	if tables.Level(r.Tx) < object.ShortHashLevel {
 		return r.history.Newest
 	}
 	return object.RevisionHash(r.history.Newest)
 }
 
-// deletePod deletes a Pod that is not terminating yet.
-func (r *daemonSetSync) deletePod(pod *corev1.Pod) {
-	podcontrol.Delete(r.tx, pod, r.now)
-	r.deleted = append(r.deleted, pod.Name)
-}
-
-// deleteNodePod is like deletePod, and also removes the Pod from s.
+// deleteNodePod is like DeletePod, and also removes the Pod from s.
 func (r *daemonSetSync) deleteNodePod(s *nodePods, pod *corev1.Pod) {
-	r.deletePod(pod)
+	r.DeletePod(pod)
 	s.terminating = s.terminating || pod.Spec.NodeName != "" && !podstatus.PodFinished(pod)
 	switch pod {
 	case s.newest:
@@ -107,14 +101,4 @@ func (r *daemonSetSync) deleteNodePod(s *nodePods, pod *corev1.Pod) {
 	case s.outdated:
 		s.outdated = nil
 	}
-}
-
-// available reports whether a Pod has been Ready for long enough. pod may be nil.
-func (r *daemonSetSync) available(pod *corev1.Pod) bool {
-	if pod == nil || !podcontrol.Active(pod) {
-		return false
-	}
-	wait, ready := podcontrol.AvailableIn(pod, time.Duration(r.set.Spec.MinReadySeconds)*time.Second, r.now)
-	r.requeueAfter(wait)
-	return ready && wait == 0
 }

@@ -24,15 +24,15 @@ func (r *daemonSetSync) updateStatus() {
 	reported.Status = r.calculateStatus()
 	progressing := r.progressingCondition(&reported)
 	reported.Status.Conditions = []appsv1.DaemonSetCondition{progressing, r.revisionCondition()}
-	if r.awaited != "" && r.heldReason == "" {
+	if r.Awaited != "" && r.HeldReason == "" {
 		reported.Status.Conditions = append(reported.Status.Conditions, appsv1.DaemonSetCondition{
 			Type:               object.AwaitingImages,
 			Status:             corev1.ConditionTrue,
-			Message:            r.awaited,
+			Message:            r.Awaited,
 			LastTransitionTime: progressing.LastTransitionTime,
 		})
 	}
-	r.tx.SetStatus(&reported)
+	r.Tx.SetStatus(&reported)
 }
 
 // calculateStatus returns the status without its conditions. All numbers count nodes.
@@ -50,13 +50,13 @@ func (r *daemonSetSync) calculateStatus() appsv1.DaemonSetStatus {
 			continue
 		}
 		status.CurrentNumberScheduled++
-		if pod == s.newest && r.heldReason == "" {
+		if pod == s.newest && r.HeldReason == "" {
 			status.UpdatedNumberScheduled++
 		}
 		if podcontrol.Healthy(pod) {
 			status.NumberReady++
 		}
-		if r.available(pod) {
+		if r.Available(pod) {
 			status.NumberAvailable++
 		}
 	}
@@ -70,19 +70,19 @@ func (r *daemonSetSync) progressingCondition(after *appsv1.DaemonSet) appsv1.Dae
 	before := object.DaemonSetCondition(r.set, object.DaemonSetProgressing)
 	progress := podcontrol.Progress{Reason: before.Reason, Since: before.LastTransitionTime}
 	progress, remaining := progress.After(podcontrol.Step{
-		Held:    r.heldReason != "",
-		Waiting: podcontrol.AwaitsVolumeTask(r.tx, after),
+		Held:    r.HeldReason != "",
+		Waiting: podcontrol.AwaitsVolumeTask(r.Tx, after),
 		Done:    object.KindOf(after).Workload.Rollout(after).Done,
 		Changed: oldStatus.ObservedGeneration != newStatus.ObservedGeneration,
 		Advanced: newStatus.UpdatedNumberScheduled > oldStatus.UpdatedNumberScheduled ||
 			newStatus.NumberReady > oldStatus.NumberReady || newStatus.NumberAvailable > oldStatus.NumberAvailable,
-	}, r.now)
-	r.requeueAfter(remaining)
+	}, r.Now)
+	r.RequeueAfter(remaining)
 	return appsv1.DaemonSetCondition{
 		Type:               object.DaemonSetProgressing,
 		Status:             progress.Status(),
 		Reason:             progress.Reason,
-		Message:            cmp.Or(r.heldReason, r.waitReason, r.notReadyMessage(), r.deferredMessage()),
+		Message:            cmp.Or(r.HeldReason, r.WaitReason, r.notReadyMessage(), r.deferredMessage()),
 		LastTransitionTime: progress.Since,
 	}
 }
@@ -124,20 +124,15 @@ func (r *daemonSetSync) revisionCondition() appsv1.DaemonSetCondition {
 		Status:             corev1.ConditionTrue,
 		Reason:             "Recorded",
 		Message:            r.history.Newest,
-		LastTransitionTime: metav1.NewTime(r.now.Truncate(time.Second)),
+		LastTransitionTime: metav1.NewTime(r.Now.Truncate(time.Second)),
 	}
 }
 
 // emitEvents emits one Event each for the failed, the deleted and the created Pods of this transaction.
 func (r *daemonSetSync) emitEvents() {
-	events := event.For(r.tx, r.set, "daemonset-controller", r.now)
+	events := event.For(r.Tx, r.set, "daemonset-controller", r.Now)
 	if len(r.failed) > 0 {
 		events.Warning("FailedDaemonPod", joinTruncated(r.failed, "; "))
 	}
-	if len(r.deleted) > 0 {
-		events.Normal("SuccessfulDelete", podcontrol.PodsMessage("Deleted", r.deleted))
-	}
-	if len(r.created) > 0 {
-		events.Normal("SuccessfulCreate", podcontrol.PodsMessage("Created", r.created))
-	}
+	podcontrol.ReportPods(events, r.Deleted, r.Created)
 }

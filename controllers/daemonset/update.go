@@ -32,8 +32,8 @@ func (r *daemonSetSync) rollingUpdate() {
 // available or the outdated Pod is unhealthy. Otherwise, if surge is now 0, it deletes the new Pod.
 func (r *daemonSetSync) finishSurge(s *nodePods, surge int) {
 	switch {
-	case r.available(s.newest) || !podcontrol.Healthy(s.outdated):
-		if !r.burstReached() {
+	case r.Available(s.newest) || !podcontrol.Healthy(s.outdated):
+		if !r.BurstReached() {
 			r.deleteNodePod(s, s.outdated)
 		}
 	case surge == 0: // The strategy has changed, perhaps because the two Pods cannot share a node.
@@ -46,12 +46,7 @@ func (r *daemonSetSync) finishSurge(s *nodePods, surge int) {
 func (r *daemonSetSync) deleteStuckPods() {
 	for i := range r.eligible {
 		s := &r.eligible[i]
-		if s.outdated == nil || podcontrol.Healthy(s.outdated) {
-			continue
-		}
-		stuck, remaining := podcontrol.Stuck(s.outdated, r.now)
-		r.requeueAfter(remaining)
-		if stuck && !r.burstReached() {
+		if s.outdated != nil && !podcontrol.Healthy(s.outdated) && r.Stuck(s.outdated) && !r.BurstReached() {
 			r.deleteNodePod(s, s.outdated)
 		}
 	}
@@ -70,7 +65,7 @@ func (r *daemonSetSync) updateWithSurge(surge int) {
 		if s.outdated == nil || s.newest != nil {
 			continue
 		}
-		if serving := podcontrol.Healthy(s.outdated); (surge > 0 || !serving) && !r.burstReached() {
+		if serving := podcontrol.Healthy(s.outdated); (surge > 0 || !serving) && !r.BurstReached() {
 			r.createPod(s, 0)
 			if serving {
 				surge--
@@ -85,7 +80,7 @@ func (r *daemonSetSync) updateWithSurge(surge int) {
 func (r *daemonSetSync) updateWithoutSurge() {
 	budget := r.maxUnavailable()
 	for i := range r.eligible {
-		if !r.available(r.eligible[i].primaryPod()) {
+		if !r.Available(r.eligible[i].primaryPod()) {
 			budget--
 		}
 	}
@@ -93,12 +88,12 @@ func (r *daemonSetSync) updateWithoutSurge() {
 	pulling := map[string]bool{}
 	for i := range r.eligible {
 		s := &r.eligible[i]
-		serving := r.available(s.outdated)
+		serving := r.Available(s.outdated)
 		switch {
 		case s.outdated == nil || serving && budget <= 0 || podcontrol.Healthy(s.outdated) && budget < 0:
-		case podcontrol.Healthy(s.outdated) && len(podcontrol.ImagesToPull(r.tx, s.node, images)) > 0:
+		case podcontrol.Healthy(s.outdated) && len(podcontrol.ImagesToPull(r.Tx, s.node, images)) > 0:
 			pulling[s.node.Name] = true // The prepull controller asks the node to pull the images.
-		case !r.burstReached():
+		case !r.BurstReached():
 			r.deleteNodePod(s, s.outdated)
 			if serving {
 				budget--
@@ -106,8 +101,8 @@ func (r *daemonSetSync) updateWithoutSurge() {
 		}
 	}
 	if len(pulling) > 0 && budget > 0 {
-		r.awaited = podcontrol.MissingImages(r.tx, pulling, images)
-		r.waitReason = object.AwaitingImagesMessage(r.awaited)
+		r.Awaited = podcontrol.MissingImages(r.Tx, pulling, images)
+		r.WaitReason = object.AwaitingImagesMessage(r.Awaited)
 	}
 }
 
@@ -118,12 +113,12 @@ func (r *daemonSetSync) deleteMisscheduled() {
 		return
 	}
 	for i := range r.eligible {
-		if !r.available(r.eligible[i].newest) {
+		if !r.Available(r.eligible[i].newest) {
 			return
 		}
 	}
 	for i := range r.tainted {
-		if s := &r.tainted[i]; s.outdated != nil && !r.burstReached() {
+		if s := &r.tainted[i]; s.outdated != nil && !r.BurstReached() {
 			r.deleteNodePod(s, s.outdated)
 		}
 	}

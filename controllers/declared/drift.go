@@ -28,9 +28,7 @@ func DriftController(setDefaults func(object.Object)) engine.Controller {
 	triggers := []engine.Trigger{
 		engine.Each(engine.Self[*object.Source]),
 		engine.EachMany(func(r state.Reader, ns *corev1.Namespace, add func(state.Key)) {
-			for source := range state.List[*object.Source](r, ns.Name) {
-				add(state.KeyOf(source))
-			}
+			engine.AddKeys(state.List[*object.Source](r, ns.Name), add)
 		}),
 	}
 	for _, kind := range object.Kinds() {

@@ -43,9 +43,7 @@ func JobResultController() engine.Controller {
 }
 
 func addResults(r state.Reader, job string, add func(state.Key)) {
-	for result := range state.ListBy(r, tables.ResultsByJob, job) {
-		add(state.KeyOf(result))
-	}
+	engine.AddKeys(state.ListBy(r, tables.ResultsByJob, job), add)
 }
 
 // addOutdatedResults adds the results that were kept only for as long as the previous revision was active.
@@ -61,9 +59,7 @@ func addOutdatedResults(r state.Reader, _ *object.Cluster, add func(state.Key)) 
 // results that have a copy on it. Otherwise they are the results that need more copies.
 func addResultsForNode(r state.Reader, node *corev1.Node, add func(state.Key)) {
 	if current, exists := state.Get[*corev1.Node](r, state.KeyOf(node)); !exists || !object.NodeReady(current) {
-		for result := range state.ListBy(r, tables.ResultsByNode, node.Name) {
-			add(state.KeyOf(result))
-		}
+		engine.AddKeys(state.ListBy(r, tables.ResultsByNode, node.Name), add)
 		return
 	}
 	for result := range state.ListBy(r, tables.ResultsByNode, "") {

@@ -1,6 +1,8 @@
 package deployment
 
 import (
+	"slices"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -28,7 +30,8 @@ func (r *deploymentSync) adopt(rs *appsv1.ReplicaSet) {
 	if r.hasOrphanedPods() {
 		// The rebuild has reset rs to its declared size. That size would count against maxSurge and cause running Pods
 		// to be stopped.
-		adopted.Spec.Replicas = new(min(replicas(rs), healthyPods(r.tx, rs)))
+		adoptable := countPods(slices.Values(podcontrol.Adoptable(r.tx, rs)), podcontrol.Healthy)
+		adopted.Spec.Replicas = new(min(replicas(rs), r.pods.healthy(rs)+adoptable))
 	}
 	r.tx.Update(adopted)
 }
@@ -41,22 +44,6 @@ func (r *deploymentSync) hasOrphanedPods() bool {
 		}
 	}
 	return false
-}
-
-// healthyPods counts the healthy Pods that rs owns or is about to adopt.
-func healthyPods(r state.Reader, rs *appsv1.ReplicaSet) (n int32) {
-	count := func(pod *corev1.Pod) {
-		if podcontrol.Healthy(pod) {
-			n++
-		}
-	}
-	for pod := range state.ListBy(r, tables.PodsByOwner, string(rs.UID)) {
-		count(pod)
-	}
-	for _, pod := range podcontrol.Adoptable(r, rs) {
-		count(pod)
-	}
-	return n
 }
 
 // createdBy reports whether one of the Deployment's ReplicaSets created the Pod. The selector is not enough,

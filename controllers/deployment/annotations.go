@@ -8,6 +8,8 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -37,10 +39,7 @@ func skipCopyAnnotation(key string) bool {
 // syncNewReplicaSet copies the Deployment's annotations and minReadySeconds to the current ReplicaSet.
 func (r *deploymentSync) syncNewReplicaSet() {
 	rs := *r.newRS
-	rs.Annotations = maps.Clone(rs.Annotations)
-	if rs.Annotations == nil {
-		rs.Annotations = map[string]string{}
-	}
+	rs.Annotations = labels.Merge(rs.Annotations, nil) // a copy that is not nil
 	isRollback := r.setNewReplicaSetAnnotations(&rs)
 	rs.Spec.MinReadySeconds = r.d.Spec.MinReadySeconds
 	if rs.Spec.MinReadySeconds == r.newRS.Spec.MinReadySeconds && maps.Equal(rs.Annotations, r.newRS.Annotations) {
@@ -93,11 +92,8 @@ func truncateHistory(history string) string {
 
 // setReplicasAnnotations records on rs the Deployment's desired and maximum replicas at the time rs was scaled.
 func setReplicasAnnotations(rs *appsv1.ReplicaSet, desired, surge int32) {
-	if rs.Annotations == nil {
-		rs.Annotations = map[string]string{}
-	}
-	rs.Annotations[desiredAnnotation] = strconv.Itoa(int(desired))
-	rs.Annotations[maxAnnotation] = strconv.Itoa(int(desired + surge))
+	metav1.SetMetaDataAnnotation(&rs.ObjectMeta, desiredAnnotation, strconv.Itoa(int(desired)))
+	metav1.SetMetaDataAnnotation(&rs.ObjectMeta, maxAnnotation, strconv.Itoa(int(desired+surge)))
 }
 
 // revisionOf returns the revision of a ReplicaSet, or 0 if it has none.

@@ -20,8 +20,10 @@ type conditions struct {
 	list []appsv1.DeploymentCondition
 }
 
+type conditionType = appsv1.DeploymentConditionType
+
 // get returns a pointer to the condition of the given type, or nil.
-func (cs *conditions) get(kind appsv1.DeploymentConditionType) *appsv1.DeploymentCondition {
+func (cs *conditions) get(kind conditionType) *appsv1.DeploymentCondition {
 	i := slices.IndexFunc(cs.list, func(c appsv1.DeploymentCondition) bool { return c.Type == kind })
 	if i < 0 {
 		return nil
@@ -30,51 +32,40 @@ func (cs *conditions) get(kind appsv1.DeploymentConditionType) *appsv1.Deploymen
 }
 
 // set writes a condition unless it already has the same status and reason.
-func (cs *conditions) set(c appsv1.DeploymentCondition) {
-	if before := cs.get(c.Type); before != nil && before.Status == c.Status && before.Reason == c.Reason {
-		return
+func (cs *conditions) set(kind conditionType, status corev1.ConditionStatus, reason, message string) {
+	if before := cs.get(kind); before == nil || before.Status != status || before.Reason != reason {
+		cs.overwrite(kind, status, reason, message)
 	}
-	cs.overwrite(c)
 }
 
 // overwrite writes a condition and its times.
-func (cs *conditions) overwrite(c appsv1.DeploymentCondition) {
+func (cs *conditions) overwrite(kind conditionType, status corev1.ConditionStatus, reason, message string) {
+	c := appsv1.DeploymentCondition{Type: kind, Status: status, Reason: reason, Message: message}
 	c.LastUpdateTime = metav1.NewTime(cs.now)
 	c.LastTransitionTime = metav1.NewTime(cs.now)
-	if before := cs.get(c.Type); before != nil && before.Status == c.Status {
+	if before := cs.get(kind); before != nil && before.Status == status {
 		c.LastTransitionTime = before.LastTransitionTime
 	}
-	cs.remove(c.Type)
+	cs.remove(kind)
 	cs.list = append(cs.list, c)
 }
 
 // remove removes a condition. AwaitingImages goes with the Progressing condition that it explains.
-func (cs *conditions) remove(kind appsv1.DeploymentConditionType) {
+func (cs *conditions) remove(kind conditionType) {
 	cs.list = slices.DeleteFunc(cs.list, func(c appsv1.DeploymentCondition) bool {
 		return c.Type == kind || c.Type == object.AwaitingImages && kind == appsv1.DeploymentProgressing
 	})
 }
 
 func (cs *conditions) setProgressing(status corev1.ConditionStatus, reason, message string) {
-	cs.set(appsv1.DeploymentCondition{
-		Type:    appsv1.DeploymentProgressing,
-		Status:  status,
-		Reason:  reason,
-		Message: message,
-	})
+	cs.set(appsv1.DeploymentProgressing, status, reason, message)
 }
 
 // recordProgress records that the rollout has just advanced, which resets the progress deadline.
 func (cs *conditions) recordProgress(reason, message string) {
-	if !cs.hasProgressDeadline() {
-		return
+	if cs.hasProgressDeadline() {
+		cs.overwrite(appsv1.DeploymentProgressing, corev1.ConditionTrue, reason, message)
 	}
-	cs.overwrite(appsv1.DeploymentCondition{
-		Type:    appsv1.DeploymentProgressing,
-		Status:  corev1.ConditionTrue,
-		Reason:  reason,
-		Message: message,
-	})
 }
 
 func (cs *conditions) hasProgressDeadline() bool {
@@ -115,11 +106,6 @@ func (cs *conditions) syncHeld(heldReason string) {
 		cs.remove(appsv1.DeploymentProgressing)
 		cs.recordProgress(reasonUpdated, "Deployment is no longer held.")
 	case heldReason != "" && (!wasHeld || c.Message != heldReason):
-		cs.overwrite(appsv1.DeploymentCondition{
-			Type:    appsv1.DeploymentProgressing,
-			Status:  corev1.ConditionUnknown,
-			Reason:  object.ReasonHeld,
-			Message: heldReason,
-		})
+		cs.overwrite(appsv1.DeploymentProgressing, corev1.ConditionUnknown, object.ReasonHeld, heldReason)
 	}
 }

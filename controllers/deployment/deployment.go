@@ -26,7 +26,7 @@ func Controller() engine.Controller {
 		Workers: workers,
 		Triggers: []engine.Trigger{
 			engine.Each(engine.Self[*appsv1.Deployment]),
-			engine.EachMany(deploymentsForReplicaSet),
+			engine.EachMany(podcontrol.OwnersOf[*appsv1.Deployment, *appsv1.ReplicaSet]),
 			engine.EachMany(podcontrol.RestoresConfigChanges),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.Deployment]),
 			podcontrol.VolumeTaskTrigger[*appsv1.Deployment](),

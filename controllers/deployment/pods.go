@@ -1,6 +1,7 @@
 package deployment
 
 import (
+	"iter"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -47,8 +48,11 @@ func (c podCounter) anyRunning(rs *appsv1.ReplicaSet) bool {
 }
 
 func (c podCounter) count(rs *appsv1.ReplicaSet, match func(*corev1.Pod) bool) int32 {
-	n := int32(0)
-	for pod := range state.ListBy(c.reader, tables.PodsByOwner, string(rs.UID)) {
+	return countPods(state.ListBy(c.reader, tables.PodsByOwner, string(rs.UID)), match)
+}
+
+func countPods(pods iter.Seq[*corev1.Pod], match func(*corev1.Pod) bool) (n int32) {
+	for pod := range pods {
 		if match(pod) {
 			n++
 		}

@@ -9,29 +9,15 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
-
-// deploymentsForReplicaSet adds the Deployment that owns the ReplicaSet, or the Deployments that may adopt it.
-func deploymentsForReplicaSet(r state.Reader, rs *appsv1.ReplicaSet, add func(state.Key)) {
-	if metav1.GetControllerOfNoCopy(rs) != nil {
-		if key, ok := engine.Owner[*appsv1.ReplicaSet]("Deployment")(rs); ok {
-			add(key)
-		}
-		return
-	}
-	for d := range state.List[*appsv1.Deployment](r, rs.Namespace) {
-		if podcontrol.Selects(d.Spec.Selector, rs.Labels) {
-			add(state.KeyOf(d))
-		}
-	}
-}
 
 // claimReplicaSets releases owned ReplicaSets that the selector no longer matches, and adopts matching ReplicaSets that
 // have no controller.
@@ -81,13 +67,7 @@ func (r *deploymentSync) createNewReplicaSet() {
 	rs := r.buildReplicaSet(name, hash, n)
 	// After a cluster rebuild, the ReplicaSet adopts running Pods. With too few replicas, it would delete healthy Pods.
 	running := podcontrol.Adoptable(r.tx, rs)
-	healthy := int32(0)
-	for _, pod := range running {
-		if podcontrol.Healthy(pod) {
-			healthy++
-		}
-	}
-	n = max(n, min(healthy, r.desired()))
+	n = max(n, min(countPods(slices.Values(running), podcontrol.Healthy), r.desired()))
 	rs.Spec.Replicas = &n
 	r.setNewReplicaSetAnnotations(rs)
 	setReplicasAnnotations(rs, r.desired(), r.maxSurge())
@@ -103,9 +83,10 @@ func (r *deploymentSync) createNewReplicaSet() {
 // buildReplicaSet returns a ReplicaSet with the Deployment's template.
 func (r *deploymentSync) buildReplicaSet(name, hash string, n int32) *appsv1.ReplicaSet {
 	template := *r.d.Spec.Template.DeepCopy()
-	template.Labels = withHash(template.Labels, hash)
+	hashLabel := labels.Set{appsv1.DefaultDeploymentUniqueLabelKey: hash}
+	template.Labels = labels.Merge(template.Labels, hashLabel)
 	selector := r.d.Spec.Selector.DeepCopy()
-	selector.MatchLabels = withHash(selector.MatchLabels, hash)
+	selector.MatchLabels = labels.Merge(selector.MatchLabels, hashLabel)
 	owner := metav1.NewControllerRef(r.d, object.KindOf(r.d).GroupVersionKind)
 	return &appsv1.ReplicaSet{
 		ObjectMeta: metav1.ObjectMeta{
@@ -135,21 +116,8 @@ func (r *deploymentSync) uniqueName() (name, hash string) {
 		if _, taken := state.Get[*appsv1.ReplicaSet](r.tx, key); !taken {
 			return name, hash
 		}
-		count := int32(1)
-		if r.status.CollisionCount != nil {
-			count += *r.status.CollisionCount
-		}
-		r.status.CollisionCount = &count
+		r.status.CollisionCount = new(ptr.Deref(r.status.CollisionCount, 0) + 1)
 	}
-}
-
-func withHash(set map[string]string, hash string) map[string]string {
-	set = maps.Clone(set)
-	if set == nil {
-		set = map[string]string{}
-	}
-	set[appsv1.DefaultDeploymentUniqueLabelKey] = hash
-	return set
 }
 
 // cleanUpHistory deletes the oldest unused ReplicaSets if there are more than revisionHistoryLimit.

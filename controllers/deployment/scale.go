@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 )
@@ -37,7 +36,7 @@ func (r *deploymentSync) scale() {
 	switch {
 	case len(r.replicaSets) == 0:
 	case len(active) == 0:
-		r.scaleOrAnnotate(r.newOrLatest(), r.desired())
+		r.scaleOrAnnotate(cmp.Or(r.newRS, r.replicaSets[len(r.replicaSets)-1]), r.desired())
 	case len(active) == 1:
 		r.scaleOrAnnotate(active[0], r.desired())
 	case r.isSaturated():
@@ -60,14 +59,6 @@ func (r *deploymentSync) scaleOrAnnotate(rs *appsv1.ReplicaSet, n int32) {
 	r.scaleReplicaSet(rs, n)
 }
 
-// newOrLatest returns the current ReplicaSet, or else the most recent one. There must be at least one.
-func (r *deploymentSync) newOrLatest() *appsv1.ReplicaSet {
-	if r.newRS != nil {
-		return r.newRS
-	}
-	return r.replicaSets[len(r.replicaSets)-1]
-}
-
 // isSaturated reports whether the current ReplicaSet is fully scaled up and all its Pods are available.
 func (r *deploymentSync) isSaturated() bool {
 	return r.newRS != nil && replicas(r.newRS) == r.desired() && r.pods.available(r.newRS) == r.desired() &&
@@ -87,7 +78,7 @@ func (r *deploymentSync) scaleProportionally(active []*appsv1.ReplicaSet) {
 		delta -= replicas(rs)
 	}
 	slices.SortStableFunc(active, func(a, b *appsv1.ReplicaSet) int {
-		age := cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), strings.Compare(a.Name, b.Name))
+		age := byAge(a, b)
 		if delta > 0 {
 			age = -age
 		}

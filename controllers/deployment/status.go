@@ -6,6 +6,8 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -40,10 +42,7 @@ func (r *deploymentSync) writeRevision() {
 		return
 	}
 	d := r.d.DeepCopy()
-	if d.Annotations == nil {
-		d.Annotations = map[string]string{}
-	}
-	d.Annotations[revisionAnnotation] = r.newRS.Annotations[revisionAnnotation]
+	metav1.SetMetaDataAnnotation(&d.ObjectMeta, revisionAnnotation, r.newRS.Annotations[revisionAnnotation])
 	r.tx.Update(d)
 }
 
@@ -61,9 +60,7 @@ func (r *deploymentSync) calculateStatus() {
 		s.ReadyReplicas += rs.Status.ReadyReplicas
 		s.AvailableReplicas += rs.Status.AvailableReplicas
 		specified += replicas(rs)
-		if rs.Status.TerminatingReplicas != nil {
-			terminating += *rs.Status.TerminatingReplicas
-		}
+		terminating += ptr.Deref(rs.Status.TerminatingReplicas, 0)
 	}
 	if r.newRS != nil {
 		s.UpdatedReplicas = r.newRS.Status.Replicas
@@ -75,20 +72,12 @@ func (r *deploymentSync) calculateStatus() {
 // syncAvailableCondition sets the Available condition.
 func (r *deploymentSync) syncAvailableCondition() {
 	if r.status.AvailableReplicas >= r.desired()-r.maxUnavailable() {
-		r.conditions.set(appsv1.DeploymentCondition{
-			Type:    appsv1.DeploymentAvailable,
-			Status:  corev1.ConditionTrue,
-			Reason:  "MinimumReplicasAvailable",
-			Message: "Deployment has minimum availability.",
-		})
+		r.conditions.set(appsv1.DeploymentAvailable, corev1.ConditionTrue, "MinimumReplicasAvailable",
+			"Deployment has minimum availability.")
 		return
 	}
-	r.conditions.set(appsv1.DeploymentCondition{
-		Type:    appsv1.DeploymentAvailable,
-		Status:  corev1.ConditionFalse,
-		Reason:  "MinimumReplicasUnavailable",
-		Message: "Deployment does not have minimum availability.",
-	})
+	r.conditions.set(appsv1.DeploymentAvailable, corev1.ConditionFalse, "MinimumReplicasUnavailable",
+		"Deployment does not have minimum availability.")
 }
 
 // isComplete reports whether all desired Pods have the current template and are available, and no others are left.
@@ -150,7 +139,7 @@ func (r *deploymentSync) reportAwaitedImages() {
 		return
 	}
 	c.Message = object.AwaitingImagesMessage(r.awaitedImages)
-	r.conditions.set(appsv1.DeploymentCondition{Type: object.AwaitingImages, Status: corev1.ConditionTrue})
+	r.conditions.set(object.AwaitingImages, corev1.ConditionTrue, "", "")
 	r.conditions.get(object.AwaitingImages).Message = r.awaitedImages
 }
 

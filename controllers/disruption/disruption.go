@@ -45,9 +45,7 @@ func budgetsInNamespace(r state.Reader, workload object.Object, add func(state.K
 	if metav1.GetControllerOfNoCopy(workload) != nil {
 		return
 	}
-	for budget := range state.List[*policyv1.PodDisruptionBudget](r, workload.GetNamespace()) {
-		add(state.KeyOf(budget))
-	}
+	engine.AddKeys(state.List[*policyv1.PodDisruptionBudget](r, workload.GetNamespace()), add)
 }
 
 func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
 
@@ -18,6 +19,14 @@ import (
 
 // Soon is what a Reconcile function returns as `again` if it has more to write than fits into one transaction.
 const Soon = time.Millisecond
+
+// Sooner returns the shorter of two values of `again`. A value of 0 or less means never.
+func Sooner(a, b time.Duration) time.Duration {
+	if a <= 0 || b <= 0 {
+		return max(a, b, 0)
+	}
+	return min(a, b)
+}
 
 // retryBackoff is the delay before a key that has failed is retried.
 var retryBackoff = backoff.Exponential{First: 5 * time.Millisecond, Max: 30 * time.Second}
@@ -56,15 +65,15 @@ type Controller struct {
 // it reconciles every key that the triggers list.
 func (c Controller) Run(ctx context.Context, store *state.Store, log *slog.Logger, metrics *Metrics) error {
 	g, ctx := errgroup.WithContext(ctx)
-	m := metrics.forController(c.Name)
-	q := newQueue(m.depth.Set)
+	q := newQueue(metrics.depth.WithLabelValues(c.Name).Set)
 	defer context.AfterFunc(ctx, q.close)()
 	watchAll(ctx, g, store, c.Triggers, q.add)
 	w := worker{
 		Controller: c,
 		store:      store,
 		log:        log.With("controller", c.Name),
-		metrics:    m,
+		duration:   metrics.duration.WithLabelValues(c.Name),
+		errors:     metrics.errors.WithLabelValues(c.Name),
 		queue:      q,
 	}
 	for range max(c.Workers, 1) {
@@ -130,10 +139,11 @@ func listAll(r state.Reader, triggers []Trigger, add func(state.Key)) {
 // worker reconciles keys from the queue, one at a time. Several goroutines share one worker.
 type worker struct {
 	Controller
-	store   *state.Store
-	log     *slog.Logger
-	metrics controllerMetrics
-	queue   *queue
+	store    *state.Store
+	log      *slog.Logger
+	duration prometheus.Observer
+	errors   prometheus.Counter
+	queue    *queue
 }
 
 func (w *worker) run(ctx context.Context) error {
@@ -149,7 +159,7 @@ func (w *worker) run(ctx context.Context) error {
 		}
 		retry := w.queue.failed(key)
 		if ctx.Err() == nil {
-			w.metrics.errors.Inc()
+			w.errors.Inc()
 			logFailure(w.log, key, err, retry)
 		}
 	}
@@ -164,7 +174,7 @@ func (w *worker) reconcile(ctx context.Context, key state.Key) (again, took time
 		took += time.Since(began) // Update calls this function again after a conflict
 		return err
 	})
-	w.metrics.duration.Observe(time.Since(start).Seconds())
+	w.duration.Observe(time.Since(start).Seconds())
 	return again, took, err
 }
 

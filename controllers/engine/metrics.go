@@ -30,18 +30,3 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	reg.MustRegister(m.duration, m.depth, m.errors)
 	return m
 }
-
-// controllerMetrics holds the metrics of one controller.
-type controllerMetrics struct {
-	duration prometheus.Observer
-	depth    prometheus.Gauge
-	errors   prometheus.Counter
-}
-
-func (m *Metrics) forController(controller string) controllerMetrics {
-	return controllerMetrics{
-		duration: m.duration.WithLabelValues(controller),
-		depth:    m.depth.WithLabelValues(controller),
-		errors:   m.errors.WithLabelValues(controller),
-	}
-}

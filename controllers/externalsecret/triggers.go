@@ -31,9 +31,7 @@ func triggers() []engine.Trigger {
 		engine.OnChange(addReaders[*corev1.ConfigMap]),
 		engine.OnChange(addReaders[*corev1.ServiceAccount]),
 		engine.OnChange(func(r state.Reader, namespace *corev1.Namespace, add func(state.Key)) {
-			for e := range state.List[*esapi.ExternalSecret](r, namespace.Name) {
-				add(state.KeyOf(e))
-			}
+			engine.AddKeys(state.List[*esapi.ExternalSecret](r, namespace.Name), add)
 		}),
 		engine.EachManyIgnoreStatus(addUsers[*esapi.SecretStore]),
 		engine.EachManyIgnoreStatus(addUsers[*esapi.ClusterSecretStore]),
@@ -42,9 +40,7 @@ func triggers() []engine.Trigger {
 
 // addWriters adds the ExternalSecrets that have a Secret as their target.
 func addWriters(r state.Reader, namespace, secret string, add func(state.Key)) {
-	for e := range state.ListBy(r, tables.ExternalSecretsByTarget, namespace+"/"+secret) {
-		add(state.KeyOf(e))
-	}
+	engine.AddKeys(state.ListBy(r, tables.ExternalSecretsByTarget, namespace+"/"+secret), add)
 }
 
 // addUsers adds the ExternalSecrets of a store.

@@ -32,7 +32,6 @@ func namespaceGC() engine.Controller {
 	}
 	return engine.Controller{
 		Name:      "garbage-namespaces",
-		Workers:   1,
 		Triggers:  triggers,
 		Reconcile: emptyNamespace,
 	}

@@ -25,9 +25,7 @@ func podGC() engine.Controller {
 			}
 		}),
 		engine.OnDelete(func(r state.Reader, node *corev1.Node, add func(state.Key)) {
-			for pod := range state.ListBy(r, tables.PodsByNode, node.Name) {
-				add(state.KeyOf(pod))
-			}
+			engine.AddKeys(state.ListBy(r, tables.PodsByNode, node.Name), add)
 		}),
 	}
 	return engine.Controller{
@@ -86,9 +84,7 @@ func dependentGC[T object.Object](name string, byOwner state.Index[T]) engine.Co
 // onOwnerDeleted returns triggers that add a workload's dependents of type T when the workload is deleted.
 func onOwnerDeleted[T object.Object](byOwner state.Index[T]) (triggers []engine.Trigger) {
 	addDependents := func(r state.Reader, workload object.Object, add func(state.Key)) {
-		for o := range state.ListBy(r, byOwner, string(workload.GetUID())) {
-			add(state.KeyOf(o))
-		}
+		engine.AddKeys(state.ListBy(r, byOwner, string(workload.GetUID())), add)
 	}
 	for _, kind := range object.Workloads() {
 		triggers = append(triggers, engine.OnDeleteKind(kind, addDependents))

@@ -136,9 +136,7 @@ func (r *jobSync) save(stored *batchv1.Job) {
 
 // requeueAt asks for another reconciliation at the given time, which must be in the future.
 func (r *jobSync) requeueAt(due time.Time) {
-	if wait := due.Sub(r.now); r.again == 0 || wait < r.again {
-		r.again = wait
-	}
+	r.again = engine.Sooner(r.again, due.Sub(r.now))
 }
 
 func (r *jobSync) indexed() bool {

@@ -28,8 +28,7 @@ var singletonKey = state.Key{Name: "balancers"}
 // Controller returns the controller of LoadBalancers.
 func Controller() engine.Controller {
 	return engine.Controller{
-		Name:    "balancer",
-		Workers: 1,
+		Name: "balancer",
 		Triggers: []engine.Trigger{
 			engine.EachIgnoreStatus(engine.FixedKey[*corev1.Service](singletonKey)),
 			engine.Each(engine.FixedKey[*object.Cluster](singletonKey)),

@@ -245,9 +245,7 @@ func (p *evictionPass) evictForTaint(
 // deferUntil reports whether a deadline is in the future. If so, it schedules another pass no later than the deadline.
 func (p *evictionPass) deferUntil(deadline time.Time) bool {
 	wait := deadline.Sub(p.now)
-	if wait > 0 && (p.again == 0 || wait < p.again) {
-		p.again = wait
-	}
+	p.again = engine.Sooner(p.again, wait)
 	return wait > 0
 }
 

@@ -93,9 +93,7 @@ func recordAwaited(tx *state.Txn, workload object.Object) {
 // workload in a held one's AwaitedAnnotation wakes it.
 func orderTriggers[T object.Object]() []engine.Trigger {
 	addHeld := func(r state.Reader, awaited string, add func(state.Key)) {
-		for workload := range state.ListBy(r, tables.HeldWorkloads[T](), awaited) {
-			add(state.KeyOf(workload))
-		}
+		engine.AddKeys(state.ListBy(r, tables.HeldWorkloads[T](), awaited), add)
 	}
 	triggers := []engine.Trigger{
 		// A commit may have changed the order.

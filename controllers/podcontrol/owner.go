@@ -3,7 +3,6 @@ package podcontrol
 import (
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -18,18 +17,18 @@ func Release(tx *state.Txn, workload, owned object.Object) {
 	tx.Update(released)
 }
 
-// OwnersOfPod adds the workload of type T that owns the Pod or, if the Pod has no controller, the workloads that may
-// adopt it.
-func OwnersOfPod[T object.Object](r state.Reader, pod *corev1.Pod, add func(state.Key)) {
+// OwnersOf adds the workload of type T that owns a Pod or a ReplicaSet or, if that has no controller, the workloads
+// that may adopt it.
+func OwnersOf[T, O object.Object](r state.Reader, owned O, add func(state.Key)) {
 	kind := object.KindFor[T]()
-	if ref := metav1.GetControllerOfNoCopy(pod); ref != nil {
+	if ref := metav1.GetControllerOfNoCopy(owned); ref != nil {
 		if ref.Kind == kind.Kind {
-			add(state.Key{Namespace: pod.Namespace, Name: ref.Name})
+			add(state.Key{Namespace: owned.GetNamespace(), Name: ref.Name})
 		}
 		return
 	}
-	for workload := range state.List[T](r, pod.Namespace) {
-		if Selects(kind.Workload.Selector(workload), pod.Labels) {
+	for workload := range state.List[T](r, owned.GetNamespace()) {
+		if Selects(kind.Workload.Selector(workload), owned.GetLabels()) {
 			add(state.KeyOf(workload))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -89,4 +90,14 @@ func DeleteBecause(tx *state.Txn, pod *corev1.Pod, cause corev1.PodCondition, no
 	terminating.Status.Conditions = append(terminating.Status.Conditions, cause)
 	tx.SetStatus(terminating)
 	return true
+}
+
+// ReportPods emits one Event each for the deleted and the created Pods, if there are any.
+func ReportPods(events event.Recorder, deleted, created []string) {
+	if len(deleted) > 0 {
+		events.Normal("SuccessfulDelete", PodsMessage("Deleted", deleted))
+	}
+	if len(created) > 0 {
+		events.Normal("SuccessfulCreate", PodsMessage("Created", created))
+	}
 }

@@ -31,7 +31,6 @@ func Controller() engine.Controller {
 	}
 	return engine.Controller{
 		Name:      "prepull",
-		Workers:   1,
 		Triggers:  triggers,
 		Reconcile: syncPullAnnotation,
 	}

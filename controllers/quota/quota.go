@@ -27,9 +27,7 @@ func quotasInNamespace(r state.Reader, obj object.Object, add func(state.Key)) {
 	if state.Len[*corev1.ResourceQuota](r) == 0 {
 		return
 	}
-	for quota := range state.List[*corev1.ResourceQuota](r, obj.GetNamespace()) {
-		add(state.KeyOf(quota))
-	}
+	engine.AddKeys(state.List[*corev1.ResourceQuota](r, obj.GetNamespace()), add)
 }
 
 func reconcile(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {

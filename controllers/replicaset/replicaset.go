@@ -42,7 +42,7 @@ func newController[T object.Object](name string, setOf func(T) *replicaSet) engi
 		Workers: workers,
 		Triggers: []engine.Trigger{
 			engine.EachIgnoreStatus(engine.Self[T]),
-			engine.EachMany(podcontrol.OwnersOfPod[T]),
+			engine.EachMany(podcontrol.OwnersOf[T, *corev1.Pod]),
 		},
 		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 			owner, ok := state.Get[T](tx, key)

@@ -6,6 +6,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -37,17 +38,10 @@ func updateStatus(tx *state.Txn, rs *replicaSet, now time.Time) (next time.Durat
 			status.AvailableReplicas++
 		case ready:
 			status.ReadyReplicas++
-			next = minNonZero(next, wait)
+			next = engine.Sooner(next, wait)
 		}
 	}
 	status.TerminatingReplicas = &terminating
 	tx.SetStatus(rs.withStatus(status))
 	return next
-}
-
-func minNonZero(a, b time.Duration) time.Duration {
-	if a == 0 || b < a {
-		return b
-	}
-	return a
 }

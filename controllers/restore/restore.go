@@ -32,8 +32,7 @@ const (
 func Controller() engine.Controller {
 	all := state.Key{Name: "claims"}
 	return engine.Controller{
-		Name:    "restores",
-		Workers: 1,
+		Name: "restores",
 		Triggers: []engine.Trigger{
 			engine.Each(engine.FixedKey[*corev1.PersistentVolumeClaim](all)),
 			engine.Each(engine.FixedKey[*corev1.PersistentVolume](all)),

@@ -29,8 +29,7 @@ var singletonKey = state.Key{Name: "services"}
 // Controller returns the Service controller.
 func Controller() engine.Controller {
 	return engine.Controller{
-		Name:    "service",
-		Workers: 1,
+		Name: "service",
 		Triggers: []engine.Trigger{
 			engine.Each(engine.FixedKey[*corev1.Service](singletonKey)),
 			engine.Each(engine.FixedKey[*object.Cluster](singletonKey)),

@@ -26,11 +26,7 @@ func Controller() engine.Controller {
 			engine.EachMany(func(r state.Reader, _ *object.Cluster, add func(state.Key)) {
 				addNamespacesWithoutAccount(r, add)
 			}),
-			engine.EachMany(func(r state.Reader, _ *object.Authority, add func(state.Key)) {
-				for ns := range state.List[*corev1.Namespace](r, "") {
-					add(state.KeyOf(ns))
-				}
-			}),
+			engine.Any[*object.Authority](engine.All[*corev1.Namespace]),
 			engine.Each(namespaceOf[*corev1.ServiceAccount](object.DefaultAccount)),
 			engine.Each(namespaceOf[*corev1.ConfigMap](object.RootCA)),
 		},

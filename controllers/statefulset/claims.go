@@ -2,7 +2,6 @@ package statefulset
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
@@ -56,12 +56,12 @@ func (r *statefulSetSync) createClaims(ordinal int) bool {
 	for i := range r.set.Spec.VolumeClaimTemplates {
 		template := &r.set.Spec.VolumeClaimTemplates[i]
 		key := state.Key{Namespace: r.set.Namespace, Name: r.claimName(template, ordinal)}
-		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r.tx, key)
+		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r.Tx, key)
 		switch {
 		case !ok:
-			r.tx.Create(r.newClaim(template, ordinal))
+			r.Tx.Create(r.newClaim(template, ordinal))
 		case claim.DeletionTimestamp != nil:
-			r.waitReason = fmt.Sprintf("PersistentVolumeClaim %s is being deleted", key.Name)
+			r.WaitReason = fmt.Sprintf("PersistentVolumeClaim %s is being deleted", key.Name)
 			return false
 		}
 	}
@@ -72,10 +72,7 @@ func (r *statefulSetSync) newClaim(template *corev1.PersistentVolumeClaim, ordin
 	claim := template.DeepCopy()
 	claim.Namespace = r.set.Namespace
 	claim.Name = r.claimName(template, ordinal)
-	if claim.Labels == nil {
-		claim.Labels = map[string]string{}
-	}
-	maps.Copy(claim.Labels, r.set.Spec.Selector.MatchLabels)
+	claim.Labels = labels.Merge(claim.Labels, r.set.Spec.Selector.MatchLabels)
 	claim.OwnerReferences = r.claimOwners(nil, nil)
 	claim.Status = corev1.PersistentVolumeClaimStatus{Phase: corev1.ClaimPending}
 	return claim
@@ -105,8 +102,8 @@ func (r *statefulSetSync) syncClaimsOf(ordinal int, condemned *corev1.Pod) {
 	for i := range r.set.Spec.VolumeClaimTemplates {
 		template := &r.set.Spec.VolumeClaimTemplates[i]
 		key := state.Key{Namespace: r.set.Namespace, Name: r.claimName(template, ordinal)}
-		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r.tx, key)
-		if !ok || claim.DeletionTimestamp != nil || tables.IsDeclared(r.tx, claim) {
+		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r.Tx, key)
+		if !ok || claim.DeletionTimestamp != nil || tables.IsDeclared(r.Tx, claim) {
 			continue // A claim that Git declares is managed only by Git.
 		}
 		updated := claim.DeepCopy()
@@ -116,7 +113,7 @@ func (r *statefulSetSync) syncClaimsOf(ordinal int, condemned *corev1.Pod) {
 			updated.Spec.DataSource, updated.Spec.DataSourceRef = template.Spec.DataSource, template.Spec.DataSourceRef
 		}
 		kube.CopyClaimSettings(&updated.ObjectMeta, template.Annotations)
-		r.tx.Update(updated)
+		r.Tx.Update(updated)
 	}
 }
 

@@ -7,11 +7,11 @@ import (
 // applyHold substitutes the previous template in r.set if the template in Git has to wait. If there is no
 // previous template, it writes the status and returns true: no Pod may start.
 func (r *statefulSetSync) applyHold() (idle bool, err error) {
-	reason, previous, err := podcontrol.HeldTemplate(r.tx, r.set)
+	reason, previous, err := podcontrol.HeldTemplate(r.Tx, r.set)
 	if reason == "" {
 		return false, err
 	}
-	r.heldReason = reason
+	r.HeldReason = reason
 	set := *r.set
 	if previous != nil {
 		set.Spec.Template = *previous
@@ -21,6 +21,6 @@ func (r *statefulSetSync) applyHold() (idle bool, err error) {
 	r.status.ObservedGeneration = set.Generation
 	r.syncProgressingCondition()
 	set.Status = *r.status
-	r.tx.SetStatus(&set)
+	r.Tx.SetStatus(&set)
 	return true, nil
 }

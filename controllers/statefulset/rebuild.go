@@ -24,7 +24,7 @@ func (r *statefulSetSync) unreportedNodes() []string {
 	if slices.ContainsFunc(r.status.Conditions, isAllPodsKnown) {
 		return nil
 	}
-	return podcontrol.UnreportedNodes(r.tx, r.set)
+	return podcontrol.UnreportedNodes(r.Tx, r.set)
 }
 
 func isAllPodsKnown(c appsv1.StatefulSetCondition) bool { return c.Type == allPodsKnown }
@@ -37,7 +37,7 @@ func (r *statefulSetSync) syncAllPodsKnown() {
 	r.status.Conditions = append(r.status.Conditions, appsv1.StatefulSetCondition{
 		Type:               allPodsKnown,
 		Status:             corev1.ConditionTrue,
-		LastTransitionTime: metav1.NewTime(r.now.Truncate(time.Second)),
+		LastTransitionTime: metav1.NewTime(r.Now.Truncate(time.Second)),
 	})
 }
 
@@ -48,8 +48,8 @@ func (r *statefulSetSync) mayRunElsewhere(name string) bool {
 	if len(nodes) == 0 {
 		return false
 	}
-	r.waitReason = fmt.Sprintf("Pod %s may still be running on a node that has not joined yet: start %s; %s",
+	r.WaitReason = fmt.Sprintf("Pod %s may still be running on a node that has not joined yet: start %s; %s",
 		name, strings.Join(nodes, ", "), volumes.LostNodeAdvice)
-	r.requeueAfter(podcontrol.NodePollInterval)
+	r.RequeueAfter(podcontrol.NodePollInterval)
 	return true
 }

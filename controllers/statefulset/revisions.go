@@ -17,7 +17,7 @@ type revisionTemplate struct {
 // findRevisions sets r.history, r.updateRevision and r.currentRevision. It creates the newest template's revision if
 // that is missing.
 func (r *statefulSetSync) findRevisions() (err error) {
-	r.history, err = podcontrol.RecordTemplate(r.tx, r.set, r.status.CollisionCount)
+	r.history, err = podcontrol.RecordTemplate(r.Tx, r.set, r.status.CollisionCount)
 	if err != nil {
 		return err
 	}
@@ -35,9 +35,4 @@ func (r *statefulSetSync) findRevisions() (err error) {
 		r.currentRevision = revisionTemplate{revision.Name, spec}
 	}
 	return nil
-}
-
-// truncateHistory deletes the oldest unused revisions beyond revisionHistoryLimit.
-func (r *statefulSetSync) truncateHistory() {
-	r.history.Prune(r.set.Spec.RevisionHistoryLimit, r.currentRevision.name)
 }

@@ -1,6 +1,9 @@
 package statefulset
 
 import (
+	"cmp"
+	"slices"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
@@ -14,14 +17,14 @@ import (
 func (r *statefulSetSync) scaleUp() {
 	for i, pod := range r.pods {
 		switch {
-		case r.burstReached():
+		case r.BurstReached():
 			return
 		case pod == nil:
 			r.createPod(i)
 		case podstatus.PodFinished(pod):
 			r.deleteAt(r.pods, i)
 		}
-		if r.ordered() && !r.available(r.pods[i]) {
+		if r.ordered() && !r.Available(r.pods[i]) {
 			return
 		}
 	}
@@ -33,7 +36,7 @@ func (r *statefulSetSync) scaleUp() {
 func (r *statefulSetSync) scaleDown() {
 	blocker := r.firstUnavailable()
 	for i, pod := range r.condemned {
-		if r.burstReached() || r.ordered() && (pod.DeletionTimestamp != nil || r.mustWaitFor(blocker, pod)) {
+		if r.BurstReached() || r.ordered() && (pod.DeletionTimestamp != nil || r.mustWaitFor(blocker, pod)) {
 			return
 		}
 		r.deleteAt(r.condemned, i)
@@ -47,15 +50,12 @@ func (r *statefulSetSync) scaleDown() {
 // stands for a desired Pod that has yet to be created.
 func (r *statefulSetSync) firstUnavailable() *corev1.Pod {
 	for _, pod := range r.pods {
-		if !r.available(pod) && !r.stuck(pod) {
-			if pod == nil {
-				return &corev1.Pod{}
-			}
-			return pod
+		if !r.Available(pod) && !r.Stuck(pod) {
+			return cmp.Or(pod, &corev1.Pod{})
 		}
 	}
-	for i := len(r.condemned) - 1; i >= 0; i-- {
-		if pod := r.condemned[i]; !r.available(pod) && !r.stuck(pod) {
+	for _, pod := range slices.Backward(r.condemned) {
+		if !r.Available(pod) && !r.Stuck(pod) {
 			return pod
 		}
 	}
@@ -70,7 +70,7 @@ func (r *statefulSetSync) mustWaitFor(blocker, pod *corev1.Pod) bool {
 	}
 	blockerIsDesired := blocker.Name == "" ||
 		ordinalOf(blocker)-r.startOrdinal() < len(r.pods) && ordinalOf(blocker) >= r.startOrdinal()
-	return blockerIsDesired || !r.available(pod)
+	return blockerIsDesired || !r.Available(pod)
 }
 
 // rollingUpdate deletes Pods of older templates, from the highest ordinal down to the partition, so that scaleUp
@@ -87,16 +87,16 @@ func (r *statefulSetSync) rollingUpdate() {
 	unavailable := r.countUnavailable()
 	mayStop := !r.ordered() || len(r.condemned) == 0 // finish scaling down before updating
 	downAbove := 0                                   // number of unavailable Pods with higher ordinals
-	for i := len(r.pods) - 1; i >= 0 && !r.burstReached(); i-- {
+	for i := len(r.pods) - 1; i >= 0 && !r.BurstReached(); i-- {
 		pod := r.pods[i]
 		if pod == nil {
 			continue // It will be created from the right template, and may be waiting for lower ordinals.
 		}
-		serving := r.available(pod)
+		serving := r.Available(pod)
 		switch {
-		case pod.DeletionTimestamp != nil || revisionOf(pod) == r.templateAt(i).name:
+		case pod.DeletionTimestamp != nil || podcontrol.RevisionOf(pod) == r.templateAt(i).name:
 		case i < int(object.Partition(r.set)):
-			if !serving && r.stuck(pod) {
+			if !serving && r.Stuck(pod) {
 				r.deleteAt(r.pods, i)
 			}
 		case serving && mayStop && downAbove < maxUnavailable && unavailable < maxUnavailable && r.canReplace(pod):
@@ -110,7 +110,7 @@ func (r *statefulSetSync) rollingUpdate() {
 			r.deleteAt(r.pods, i)
 		case podcontrol.Healthy(pod):
 			downAbove = maxUnavailable
-		case downAbove < maxUnavailable || !r.ordered() || r.stuck(pod):
+		case downAbove < maxUnavailable || !r.ordered() || r.Stuck(pod):
 			r.deleteAt(r.pods, i)
 		}
 		if !serving {
@@ -122,7 +122,7 @@ func (r *statefulSetSync) rollingUpdate() {
 // countUnavailable returns how many of the desired Pods are not available.
 func (r *statefulSetSync) countUnavailable() (unavailable int) {
 	for _, pod := range r.pods {
-		if !r.available(pod) {
+		if !r.Available(pod) {
 			unavailable++
 		}
 	}
@@ -133,9 +133,9 @@ func (r *statefulSetSync) countUnavailable() (unavailable int) {
 // moves there. The prepull controller asks the node to pull any missing images.
 func (r *statefulSetSync) canReplace(pod *corev1.Pod) bool {
 	images := object.PodImages(&r.set.Spec.Template.Spec)
-	missing := podcontrol.AwaitedBySuccessors(r.tx, []*corev1.Pod{pod}, images)
+	missing := podcontrol.AwaitedBySuccessors(r.Tx, []*corev1.Pod{pod}, images)
 	if missing != "" {
-		r.awaited, r.waitReason = missing, object.AwaitingImagesMessage(missing)
+		r.Awaited, r.WaitReason = missing, object.AwaitingImagesMessage(missing)
 	}
 	return missing == ""
 }
@@ -144,12 +144,9 @@ func (r *statefulSetSync) canReplace(pod *corev1.Pod) bool {
 // and the minimum is 1.
 func (r *statefulSetSync) maxUnavailable() int {
 	params := r.set.Spec.UpdateStrategy.RollingUpdate
-	if params == nil || params.MaxUnavailable == nil {
+	if params == nil {
 		return 1
 	}
-	n, err := intstr.GetScaledValueFromIntOrPercent(params.MaxUnavailable, r.desired(), false)
-	if err != nil {
-		return 1 // Validation rejects malformed values.
-	}
+	n, _ := intstr.GetScaledValueFromIntOrPercent(params.MaxUnavailable, r.desired(), false) // 0 if it is not set
 	return max(n, 1)
 }

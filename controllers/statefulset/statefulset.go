@@ -11,18 +11,15 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-const (
-	// workers is more than one so that transactions of several StatefulSets share a Raft log entry.
-	workers = 8
-	// burst is the maximum number of Pods that one transaction starts or stops.
-	burst = 500
-)
+// workers is more than one so that transactions of several StatefulSets share a Raft log entry.
+const workers = 8
 
 // Controller returns the StatefulSet controller.
 func Controller() engine.Controller {
@@ -49,8 +46,7 @@ func statefulSetForPod(pod *corev1.Pod) (state.Key, bool) {
 
 // statefulSetSync reconciles one StatefulSet in one transaction.
 type statefulSetSync struct {
-	tx     *state.Txn
-	now    time.Time
+	podcontrol.Pass
 	set    *appsv1.StatefulSet       // as it was read, except that applyHold may substitute the previous template
 	status *appsv1.StatefulSetStatus // the status to write
 
@@ -60,13 +56,6 @@ type statefulSetSync struct {
 
 	pods      []*corev1.Pod // the desired Pods in ordinal order; nil entries are missing Pods
 	condemned []*corev1.Pod // the Pods that a scale-down removes, highest ordinal first
-
-	created    []string      // names of the Pods created, for one Event
-	deleted    []string      // names of the Pods deleted, for one Event
-	waitReason string        // why the rollout is waiting, if the Pods' statuses do not show it; else ""
-	awaited    string        // the images or volumes that new Pods lack; else ""
-	heldReason string        // which Job the template in Git waits for; "" if none
-	again      time.Duration // delay until the next reconcile; 0 means wait for a change
 }
 
 func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
@@ -78,8 +67,7 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 		return engine.Soon, nil
 	}
 	r := &statefulSetSync{
-		tx:     tx,
-		now:    now,
+		Pass:   podcontrol.Pass{Tx: tx, Now: now, MinReadySeconds: set.Spec.MinReadySeconds},
 		set:    set,
 		status: set.Status.DeepCopy(),
 	}
@@ -96,13 +84,13 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	r.scaleUp()
 	r.scaleDown()
 	r.rollingUpdate()
-	r.truncateHistory()
+	r.history.Prune(set.Spec.RevisionHistoryLimit, r.currentRevision.name)
 	if tx.Writes() > 0 {
 		tx.Require(set) // Conflict if the template or the replica count was changed concurrently.
 	}
-	r.emitEvents()
+	podcontrol.ReportPods(event.For(tx, set, "statefulset-controller", now), r.Deleted, r.Created)
 	r.updateStatus()
-	return r.again, nil
+	return r.Again, nil
 }
 
 func (r *statefulSetSync) desired() int { return int(ptr.Deref(r.set.Spec.Replicas, 1)) }
@@ -113,20 +101,4 @@ func (r *statefulSetSync) startOrdinal() int { return object.FirstOrdinal(r.set)
 // ordered reports whether Pods start and stop one after the other.
 func (r *statefulSetSync) ordered() bool {
 	return r.set.Spec.PodManagementPolicy != appsv1.ParallelPodManagement
-}
-
-// requeueAfter schedules another reconcile after wait at the latest. It ignores a wait of 0 or less.
-func (r *statefulSetSync) requeueAfter(wait time.Duration) {
-	if wait > 0 && (r.again == 0 || wait < r.again) {
-		r.again = wait
-	}
-}
-
-// burstReached reports whether this transaction has reached burst. If so, it schedules the next one immediately.
-func (r *statefulSetSync) burstReached() bool {
-	if len(r.created)+len(r.deleted) < burst {
-		return false
-	}
-	r.requeueAfter(engine.Soon)
-	return true
 }

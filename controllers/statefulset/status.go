@@ -7,7 +7,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -27,13 +26,13 @@ func (r *statefulSetSync) updateStatus() {
 		s.CurrentRevision = s.UpdateRevision
 		s.CurrentReplicas = s.UpdatedReplicas
 	}
-	if r.heldReason != "" {
+	if r.HeldReason != "" {
 		s.UpdatedReplicas = 0 // No Pod has the template in Git.
 	}
 	r.syncProgressingCondition()
 	reported := *r.set
 	reported.Status = *s
-	r.tx.SetStatus(&reported)
+	r.Tx.SetStatus(&reported)
 }
 
 func (r *statefulSetSync) onDelete() bool {
@@ -45,7 +44,7 @@ func (r *statefulSetSync) countReplicas() {
 	s := r.status
 	s.Replicas, s.ReadyReplicas, s.AvailableReplicas = 0, 0, 0
 	s.CurrentReplicas, s.UpdatedReplicas = 0, 0
-	for pod := range state.ListBy(r.tx, tables.PodsByOwner, string(r.set.UID)) {
+	for pod := range state.ListBy(r.Tx, tables.PodsByOwner, string(r.set.UID)) {
 		s.Replicas++
 		if !podcontrol.Active(pod) {
 			continue
@@ -53,16 +52,14 @@ func (r *statefulSetSync) countReplicas() {
 		if podstatus.PodReady(pod) {
 			s.ReadyReplicas++
 		}
-		if r.available(pod) {
+		if r.Available(pod) {
 			s.AvailableReplicas++
 		}
-		switch revision := revisionOf(pod); revision {
-		case s.UpdateRevision:
+		revision := podcontrol.RevisionOf(pod)
+		if revision == s.UpdateRevision {
 			s.UpdatedReplicas++
-			if revision == s.CurrentRevision {
-				s.CurrentReplicas++
-			}
-		case s.CurrentRevision:
+		}
+		if revision == s.CurrentRevision {
 			s.CurrentReplicas++
 		}
 	}
@@ -73,42 +70,37 @@ func (r *statefulSetSync) countReplicas() {
 func (r *statefulSetSync) syncProgressingCondition() {
 	after := *r.set
 	after.Status = *r.status
-	before := r.previousProgressing()
-	progress := podcontrol.Progress{Reason: before.Reason, Since: before.LastTransitionTime}
+	var progress podcontrol.Progress
+	if i := slices.IndexFunc(r.set.Status.Conditions, isProgressing); i >= 0 {
+		before := r.set.Status.Conditions[i]
+		progress = podcontrol.Progress{Reason: before.Reason, Since: before.LastTransitionTime}
+	}
 	progress, remaining := progress.After(podcontrol.Step{
-		Held:     r.heldReason != "",
-		Waiting:  podcontrol.AwaitsVolumeTask(r.tx, r.set),
+		Held:     r.HeldReason != "",
+		Waiting:  podcontrol.AwaitsVolumeTask(r.Tx, r.set),
 		Done:     object.KindOf(r.set).Workload.Rollout(&after).Done,
 		Changed:  r.set.Status.ObservedGeneration != r.set.Generation,
 		Advanced: r.hasProgressed(),
-	}, r.now)
-	r.requeueAfter(remaining)
+	}, r.Now)
+	r.RequeueAfter(remaining)
 	c := appsv1.StatefulSetCondition{
 		Type:               object.StatefulSetProgressing,
 		Status:             progress.Status(),
 		Reason:             progress.Reason,
-		Message:            cmp.Or(r.heldReason, r.waitReason),
+		Message:            cmp.Or(r.HeldReason, r.WaitReason),
 		LastTransitionTime: progress.Since,
 	}
 	r.status.Conditions = append(slices.DeleteFunc(r.status.Conditions, func(old appsv1.StatefulSetCondition) bool {
 		return isProgressing(old) || old.Type == object.AwaitingImages
 	}), c)
-	if r.awaited != "" && r.heldReason == "" {
+	if r.Awaited != "" && r.HeldReason == "" {
 		r.status.Conditions = append(r.status.Conditions, appsv1.StatefulSetCondition{
 			Type:               object.AwaitingImages,
 			Status:             corev1.ConditionTrue,
-			Message:            r.awaited,
+			Message:            r.Awaited,
 			LastTransitionTime: progress.Since,
 		})
 	}
-}
-
-// previousProgressing returns the Progressing condition from before this transaction, or the zero value.
-func (r *statefulSetSync) previousProgressing() appsv1.StatefulSetCondition {
-	if i := slices.IndexFunc(r.set.Status.Conditions, isProgressing); i >= 0 {
-		return r.set.Status.Conditions[i]
-	}
-	return appsv1.StatefulSetCondition{}
 }
 
 func isProgressing(c appsv1.StatefulSetCondition) bool {
@@ -122,21 +114,4 @@ func (r *statefulSetSync) hasProgressed() bool {
 		after.Replicas-after.UpdatedReplicas < before.Replicas-before.UpdatedReplicas ||
 		after.ReadyReplicas > before.ReadyReplicas ||
 		after.AvailableReplicas > before.AvailableReplicas
-}
-
-// emitEvents emits one Event each for the Pods that this transaction has created and deleted.
-func (r *statefulSetSync) emitEvents() {
-	for _, e := range []struct {
-		reason, verb string
-		names        []string
-	}{
-		{"SuccessfulCreate", "Created", r.created},
-		{"SuccessfulDelete", "Deleted", r.deleted},
-	} {
-		if len(e.names) == 0 {
-			continue
-		}
-		message := podcontrol.PodsMessage(e.verb, e.names)
-		event.For(r.tx, r.set, "statefulset-controller", r.now).Normal(e.reason, message)
-	}
 }

@@ -38,12 +38,8 @@ func Controllers() []engine.Controller {
 // volumeController returns the controller that handles volumes without a claim.
 func volumeController() engine.Controller {
 	addVolumesOfClaim := func(r state.Reader, claim state.Key, add func(state.Key)) {
-		for volume := range state.ListBy(r, tables.VolumesByClaim, claim.String()) {
-			add(state.KeyOf(volume))
-		}
-		for volume := range state.ListBy(r, tables.VolumesByFormerClaim, claim.String()) {
-			add(state.KeyOf(volume))
-		}
+		engine.AddKeys(state.ListBy(r, tables.VolumesByClaim, claim.String()), add)
+		engine.AddKeys(state.ListBy(r, tables.VolumesByFormerClaim, claim.String()), add)
 	}
 	return engine.Controller{
 		Name:    "volumes",
@@ -65,9 +61,7 @@ func volumeController() engine.Controller {
 				eachClaim(pod, func(claim state.Key) { addVolumesOfClaim(r, claim, add) })
 			}),
 			engine.OnDelete(func(r state.Reader, node *corev1.Node, add func(state.Key)) {
-				for volume := range state.ListBy(r, tables.VolumesToErase, node.Name) {
-					add(state.KeyOf(volume))
-				}
+				engine.AddKeys(state.ListBy(r, tables.VolumesToErase, node.Name), add)
 			}),
 		},
 		Reconcile: reconcileVolume,

@@ -62,7 +62,6 @@ func Controller(findNodes volumes.FindNodesFunc) engine.Controller {
 	}
 	return engine.Controller{
 		Name:     "volume-tasks",
-		Workers:  1,
 		Triggers: triggers,
 		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 			p := &pass{tx: tx, now: now, namespace: key.Name}

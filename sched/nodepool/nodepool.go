@@ -205,9 +205,7 @@ func Controller() engine.Controller {
 				return state.KeyOf(node), isMachine
 			}),
 			engine.EachMany(func(r state.Reader, _ *object.Cluster, add func(state.Key)) {
-				for m := range state.List[*object.Machine](r, "") {
-					add(state.KeyOf(m))
-				}
+				engine.All[*object.Machine](r, add)
 			}),
 		},
 		Reconcile: func(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {

@@ -53,9 +53,7 @@ func declaredTriggers() []engine.Trigger {
 
 func impliedTriggers() []engine.Trigger {
 	addAll := func(r state.Reader, add func(state.Key)) {
-		for c := range state.List[*object.Certificate](r, "") {
-			add(state.KeyOf(c))
-		}
+		engine.All[*object.Certificate](r, add)
 	}
 	return []engine.Trigger{
 		engine.EachIgnoreStatus(engine.Self[*object.Certificate]),
@@ -90,8 +88,6 @@ func addIssued(r state.Reader, issuer state.Key, add func(state.Key)) {
 
 // addDependents adds the Certificates that write a Secret, and those whose issuer reads it.
 func addDependents(r state.Reader, secret state.Key, add func(state.Key)) {
-	for c := range state.ListBy(r, tables.CertificatesBySecret, secret.String()) {
-		add(state.KeyOf(c))
-	}
+	engine.AddKeys(state.ListBy(r, tables.CertificatesBySecret, secret.String()), add)
 	addIssuers(r, secret, func(issuer state.Key) { addIssued(r, issuer, add) })
 }
