@@ -10,7 +10,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
@@ -48,11 +47,7 @@ func DNSNames(r state.Reader, now time.Time) []ingress.Name {
 			name.Targets = backendsOf(r, host)
 		}
 	}
-	serves := IngressFilter(r)
-	for ing := range state.List[*networkingv1.Ingress](r, "") {
-		if !serves(ing) {
-			continue
-		}
+	for _, ing := range servedIngresses(r) {
 		ingressHosts := rules.Hosts(ing)
 		for _, tls := range ing.Spec.TLS {
 			ingressHosts = append(ingressHosts, tls.Hosts...)

@@ -90,22 +90,14 @@ func gatewayParts(r state.Reader, name string) []ingress.Host {
 // GatewayKeys yields the Host keys of all Gateways and their routes. Keys may repeat, and Get may find no Host for some
 // of them.
 func GatewayKeys(r state.Reader) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for gw := range state.List[*gatewayv1.Gateway](r, "") {
-			for _, key := range gateway.ListenerKeys(gw) {
-				if !yield(key) {
-					return
-				}
-			}
-		}
-		for route := range Routes(r) {
-			for _, key := range gateway.Keys(route, Lookup(r).Gateway) {
-				if !yield(key) {
-					return
-				}
-			}
-		}
+	var keys []string
+	for gw := range state.List[*gatewayv1.Gateway](r, "") {
+		keys = append(keys, gateway.ListenerKeys(gw)...)
 	}
+	for route := range Routes(r) {
+		keys = append(keys, gateway.Keys(route, Lookup(r).Gateway)...)
+	}
+	return slices.Values(keys)
 }
 
 // RoutesOf yields the routes that name a Gateway.

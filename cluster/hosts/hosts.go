@@ -24,13 +24,7 @@ func Get(r state.Reader, key string) (*ingress.Host, bool) {
 		return host, true
 	}
 	name := ingress.NameOf(key)
-	serves := IngressFilter(r)
-	var served []*networkingv1.Ingress
-	for ing := range state.ListBy(r, tables.IngressesByHost, name) {
-		if serves(ing) {
-			served = append(served, ing)
-		}
-	}
+	served := filterServed(r, state.ListBy(r, tables.IngressesByHost, name))
 	var parts []ingress.Host
 	if len(served) > 0 {
 		parts = rules.Parts(name, served...)
@@ -46,37 +40,20 @@ func Get(r state.Reader, key string) (*ingress.Host, bool) {
 
 // Keys yields the key of every Host once. It may also yield keys for which Get finds no Host.
 func Keys(r state.Reader) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		seen := map[string]bool{}
-		for _, key := range UIKeys(UIURL(r)) {
-			if !yield(key) {
-				return
-			}
-			seen[key] = true
-		}
-		serves := IngressFilter(r)
-		for ing := range state.List[*networkingv1.Ingress](r, "") {
-			if !serves(ing) {
-				continue
-			}
-			for _, key := range rules.Keys(ing) {
-				if !seen[key] && !yield(key) {
-					return
-				}
-				seen[key] = true
-			}
-		}
-		keys := slices.Collect(GatewayKeys(r))
-		for route := range IngressRoutes(r) {
-			keys = append(keys, rules.RouteKeys(route)...)
-		}
-		for _, key := range keys {
-			if !seen[key] && !yield(key) {
-				return
-			}
-			seen[key] = true
-		}
+	keys := UIKeys(UIURL(r))
+	for _, ing := range servedIngresses(r) {
+		keys = append(keys, rules.Keys(ing)...)
 	}
+	keys = slices.AppendSeq(keys, GatewayKeys(r))
+	for route := range IngressRoutes(r) {
+		keys = append(keys, rules.RouteKeys(route)...)
+	}
+	seen := map[string]bool{}
+	return slices.Values(slices.DeleteFunc(keys, func(key string) bool {
+		isRepeat := seen[key]
+		seen[key] = true
+		return isRepeat
+	}))
 }
 
 // WithTLSNames returns all Hosts. It adds a Host for each name that has a certificate in an Ingress but is served by a
@@ -93,11 +70,8 @@ func WithTLSNames(r state.Reader) (all []*ingress.Host) {
 			httpsHosts[host.Name] = host
 		}
 	}
-	serves := IngressFilter(r)
-	for ing := range state.List[*networkingv1.Ingress](r, "") {
-		if serves(ing) {
-			all = append(all, tlsOnlyHosts(ing, httpsHosts)...)
-		}
+	for _, ing := range servedIngresses(r) {
+		all = append(all, tlsOnlyHosts(ing, httpsHosts)...)
 	}
 	return all
 }
@@ -131,6 +105,16 @@ func IngressFilter(r state.Reader) func(*networkingv1.Ingress) bool {
 		class, _ := traffic.IngressClass(ing)
 		return traffic.IngressController(class, classes) == traffic.IngressRouter
 	}
+}
+
+// servedIngresses returns all Ingresses that routers serve.
+func servedIngresses(r state.Reader) []*networkingv1.Ingress {
+	return filterServed(r, state.List[*networkingv1.Ingress](r, ""))
+}
+
+func filterServed(r state.Reader, all iter.Seq[*networkingv1.Ingress]) []*networkingv1.Ingress {
+	serves := IngressFilter(r)
+	return slices.DeleteFunc(slices.Collect(all), func(ing *networkingv1.Ingress) bool { return !serves(ing) })
 }
 
 // Routers yields the nodes that run a router once there is a Host.
@@ -185,11 +169,7 @@ func RouterSecrets(r state.Reader, node string) (keys []state.Key) {
 	if !ok || !object.RunsRouter(tables.Cluster(r), n) {
 		return nil
 	}
-	serves := IngressFilter(r)
-	for ing := range state.List[*networkingv1.Ingress](r, "") {
-		if !serves(ing) {
-			continue
-		}
+	for _, ing := range servedIngresses(r) {
 		for _, name := range rules.Secrets(ing) {
 			keys = append(keys, state.Key{Namespace: ing.Namespace, Name: name})
 		}

@@ -96,17 +96,6 @@ func IsDeclared(r state.Reader, claim state.Key) bool {
 	return tables.Source(r, object.KindFor[*corev1.PersistentVolumeClaim](), claim) != nil
 }
 
-// IsOrphaned reports whether a claim had owners and all of them are gone. An owner of an unknown kind counts as
-// existing.
-func IsOrphaned(r state.Reader, claim *corev1.PersistentVolumeClaim) bool {
-	for i := range claim.OwnerReferences {
-		if owner, known := tables.Owner(r, claim.Namespace, &claim.OwnerReferences[i]); owner != nil || !known {
-			return false
-		}
-	}
-	return len(claim.OwnerReferences) > 0
-}
-
 // Expire marks a volume's data to be deleted once its claim is gone. A new claim of the same name, such as one that a
 // StatefulSet creates, gets a different volume. reason is a value of provision.PendingDeletionAnnotation. Expire
 // returns false if there is no data to delete.

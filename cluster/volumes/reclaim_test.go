@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 func inPhase(phase corev1.PodPhase) func(*corev1.Pod) {
@@ -163,7 +164,7 @@ func TestClaimIsOrphanedAfterLastOwner(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			claim := testClaim("data", func(c *corev1.PersistentVolumeClaim) { c.OwnerReferences = tc.owners })
-			if got := volumes.IsOrphaned(s.View(), claim); got != tc.want {
+			if got := tables.AllOwnersDeleted(s.View(), claim); got != tc.want {
 				t.Errorf("ownerless = %v, want %v", got, tc.want)
 			}
 		})

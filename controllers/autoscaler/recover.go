@@ -44,10 +44,7 @@ func replicasInUse(r state.Reader, workload object.Object) int32 {
 	pods := RunningPods(r, workload)
 	count := len(pods)
 	if set, ok := workload.(*appsv1.StatefulSet); ok { // Cover the highest ordinal: there may be gaps.
-		first := 0
-		if set.Spec.Ordinals != nil {
-			first = int(set.Spec.Ordinals.Start)
-		}
+		first := object.FirstOrdinal(set)
 		for _, pod := range pods {
 			_, ordinal, _ := object.SplitOrdinal(pod.Name)
 			count = max(count, int(ordinal)-first+1)

@@ -5,6 +5,7 @@ package certificate
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -75,12 +76,8 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 	if settings != nil {
 		needed = neededCertificates(tx)
 	}
-	var existing []*object.Certificate
-	for c := range state.List[*object.Certificate](tx, "") {
-		existing = append(existing, c)
-	}
 	var again time.Duration
-	for _, c := range existing {
+	for _, c := range slices.Collect(state.List[*object.Certificate](tx, "")) {
 		if tx.Writes() >= burst {
 			return engine.Soon, nil
 		}
@@ -110,7 +107,7 @@ func neededCertificates(r state.Reader) map[state.Key][]string {
 		}
 		for _, secret := range host.TLS.Certificates {
 			key := state.Key{Namespace: secret.Namespace, Name: secret.Name}
-			if namespaceExists(r, key.Namespace) && !secretDeclared(r, key) {
+			if tables.HasNamespace(r, key.Namespace) && !secretDeclared(r, key) {
 				needed[key] = append(needed[key], host.Name)
 			}
 		}
@@ -120,11 +117,6 @@ func neededCertificates(r state.Reader) map[state.Key][]string {
 		needed[key] = slices.Compact(names)
 	}
 	return needed
-}
-
-func namespaceExists(r state.Reader, namespace string) bool {
-	_, ok := state.Get[*corev1.Namespace](r, state.Key{Name: namespace})
-	return ok || object.IsBuiltInNamespace(namespace)
 }
 
 // secretDeclared reports whether Git declares a Secret, or an ExternalSecret or a Certificate that creates it.
@@ -165,7 +157,7 @@ func syncCertificate(
 
 // syncSecret creates or updates the Secret of an issued Certificate, unless Git declares a Secret of that name.
 func syncSecret(tx *state.Txn, c *object.Certificate) {
-	if len(c.Status.Chain) == 0 || !namespaceExists(tx, c.Namespace) || secretDeclared(tx, state.KeyOf(c)) {
+	if len(c.Status.Chain) == 0 || !tables.HasNamespace(tx, c.Namespace) || secretDeclared(tx, state.KeyOf(c)) {
 		return
 	}
 	want := &corev1.Secret{
@@ -183,18 +175,10 @@ func syncSecret(tx *state.Txn, c *object.Certificate) {
 	case object.IsRetained(live), esapi.IsFetched(live), certapi.IsIssued(live): // Git no longer provides it.
 		want.ResourceVersion = live.ResourceVersion
 		tx.Update(want)
-	case live.Type != want.Type || !sameData(live.Data, want.Data):
+	case live.Type != want.Type || !maps.EqualFunc(live.Data, want.Data, bytes.Equal):
 		live = live.DeepCopy()
 		live.Type = want.Type
 		live.Data = want.Data
 		tx.Update(live)
 	}
-}
-
-func sameData(a, b map[string][]byte) bool {
-	same := len(a) == len(b)
-	for key := range a {
-		same = same && bytes.Equal(a[key], b[key])
-	}
-	return same
 }

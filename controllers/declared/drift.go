@@ -68,7 +68,7 @@ func correctDrift(tx *state.Txn, key state.Key, setDefaults func(object.Object),
 		return nil
 	}
 	missing := state.Key{Namespace: source.Namespace, Name: source.Spec.Name}
-	if _, exists := state.GetKind(tx, kind, missing); exists || !hasNamespace(tx, missing.Namespace) {
+	if _, exists := state.GetKind(tx, kind, missing); exists || !tables.HasNamespace(tx, missing.Namespace) {
 		return nil
 	}
 	o := kind.New()
@@ -90,12 +90,4 @@ func correctDrift(tx *state.Txn, key state.Key, setDefaults func(object.Object),
 	tx.Require(source) // Conflict if a concurrent commit removes the declaration.
 	tx.Create(o)
 	return nil
-}
-
-func hasNamespace(r state.Reader, namespace string) bool {
-	if namespace == "" || object.IsBuiltInNamespace(namespace) {
-		return true
-	}
-	_, ok := state.Get[*corev1.Namespace](r, state.Key{Name: namespace})
-	return ok
 }

@@ -28,25 +28,13 @@ func (r *deploymentSync) resolveFenceposts() (surge, unavailable int32) {
 	if !r.isRollingUpdate() || params == nil {
 		return 0, 0
 	}
-	surge = zeroOnError(intstr.GetScaledValueFromIntOrPercent(orZero(params.MaxSurge), int(r.desired()), true))
-	unavailable = zeroOnError(
-		intstr.GetScaledValueFromIntOrPercent(orZero(params.MaxUnavailable), int(r.desired()), false))
-	if surge == 0 && unavailable == 0 {
-		unavailable = 1
+	// A value that is not set gives 0. Validation rejects malformed ones.
+	above, _ := intstr.GetScaledValueFromIntOrPercent(params.MaxSurge, int(r.desired()), true)
+	below, _ := intstr.GetScaledValueFromIntOrPercent(params.MaxUnavailable, int(r.desired()), false)
+	if above == 0 && below == 0 {
+		below = 1
 	}
-	return surge, unavailable
-}
-
-func orZero(v *intstr.IntOrString) *intstr.IntOrString {
-	return intstr.ValueOrDefault(v, intstr.FromInt32(0))
-}
-
-// zeroOnError returns n, or 0 for a malformed value, which validation rejects anyway.
-func zeroOnError(n int, err error) int32 {
-	if err != nil {
-		return 0
-	}
-	return int32(n)
+	return int32(above), int32(below)
 }
 
 // newReplicaSetSize returns the size to which a ReplicaSet with n replicas may grow now without exceeding maxSurge.

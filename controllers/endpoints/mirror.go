@@ -10,8 +10,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -88,16 +88,13 @@ func wantedMirrors(r state.Reader, key state.Key) (wanted []*discoveryv1.Endpoin
 }
 
 func mirrorMeta(e *legacyEndpoints) metav1.ObjectMeta {
-	labels := map[string]string{}
-	maps.Copy(labels, e.Labels)
-	labels[discoveryv1.LabelServiceName] = e.Name
-	labels[discoveryv1.LabelManagedBy] = mirrorManager
+	own := labels.Set{discoveryv1.LabelServiceName: e.Name, discoveryv1.LabelManagedBy: mirrorManager}
 	return metav1.ObjectMeta{
 		Namespace:       e.Namespace,
 		GenerateName:    e.Name[:min(len(e.Name), maxPrefix)] + "-",
-		Labels:          labels,
+		Labels:          labels.Merge(e.Labels, own),
 		Annotations:     e.Annotations,
-		OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(e, object.KindOf(e).GroupVersionKind)},
+		OwnerReferences: ownerReferences(e),
 	}
 }
 

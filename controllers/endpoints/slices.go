@@ -1,13 +1,13 @@
 package endpoints
 
 import (
-	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -139,19 +139,15 @@ func updateSlice(tx *state.Txn, svc *corev1.Service, s *discoveryv1.EndpointSlic
 	tx.Update(&changed)
 }
 
-func ownerReferences(svc *corev1.Service) []metav1.OwnerReference {
-	return []metav1.OwnerReference{*metav1.NewControllerRef(svc, object.KindOf(svc).GroupVersionKind)}
+func ownerReferences(owner object.Object) []metav1.OwnerReference {
+	return []metav1.OwnerReference{*metav1.NewControllerRef(owner, object.KindOf(owner).GroupVersionKind)}
 }
 
 // labelsOf returns the labels of a slice: the Service's labels, plus the standard labels that Kubernetes tools select
 // slices by.
 func labelsOf(r state.Reader, svc *corev1.Service) map[string]string {
-	set := maps.Clone(svc.Labels)
-	if set == nil {
-		set = map[string]string{}
-	}
-	set[discoveryv1.LabelServiceName] = svc.Name
-	set[discoveryv1.LabelManagedBy] = managerOf(r)
+	own := labels.Set{discoveryv1.LabelServiceName: svc.Name, discoveryv1.LabelManagedBy: managerOf(r)}
+	set := labels.Merge(svc.Labels, own)
 	delete(set, corev1.IsHeadlessService)
 	if svc.Spec.ClusterIP == corev1.ClusterIPNone {
 		set[corev1.IsHeadlessService] = ""

@@ -61,14 +61,9 @@ func byAge(events iter.Seq[*corev1.Event]) []datedEvent {
 
 // lastSeen returns when the Event last happened.
 func lastSeen(e *corev1.Event) time.Time {
-	latest := e.CreationTimestamp.Time
-	for _, t := range []time.Time{e.LastTimestamp.Time, e.EventTime.Time} {
-		if t.After(latest) {
-			latest = t
-		}
+	times := []time.Time{e.CreationTimestamp.Time, e.LastTimestamp.Time, e.EventTime.Time}
+	if e.Series != nil {
+		times = append(times, e.Series.LastObservedTime.Time)
 	}
-	if e.Series != nil && e.Series.LastObservedTime.After(latest) {
-		latest = e.Series.LastObservedTime.Time
-	}
-	return latest
+	return slices.MaxFunc(times, time.Time.Compare)
 }

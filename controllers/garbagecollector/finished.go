@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
@@ -18,13 +17,7 @@ import (
 // maxFinishedPods is how many finished Pods of a ReplicaSet are kept for users to inspect.
 const maxFinishedPods = 3
 
-// finishedReplicaSetPodGC returns the controller that deletes a ReplicaSet's oldest finished Pods. The ReplicaSet has
-// already replaced them.
-func finishedReplicaSetPodGC() engine.Controller {
-	return finishedPodGC[*appsv1.ReplicaSet]("garbage-finished")
-}
-
-// finishedPodGC is like finishedReplicaSetPodGC for any kind that replaces its finished Pods.
+// finishedPodGC returns the controller that deletes the oldest finished Pods of a kind that has already replaced them.
 func finishedPodGC[T object.Object](name string) engine.Controller {
 	owner := engine.Owner[*corev1.Pod](object.KindFor[T]().Kind)
 	return engine.Controller{

@@ -31,7 +31,7 @@ func TestGCKeepsThreeFinishedReplicaSetPods(t *testing.T) {
 		objects = append(objects, pod)
 	}
 	store := statetest.New(t, objects...)
-	settle(t, store, finishedReplicaSetPodGC())
+	settle(t, store, finishedPodGC[*appsv1.ReplicaSet]("garbage-finished"))
 	var left []string
 	for pod := range state.List[*corev1.Pod](store.View(), "") {
 		left = append(left, pod.Name)

@@ -5,6 +5,7 @@
 package garbagecollector
 
 import (
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
@@ -26,7 +27,7 @@ func Controllers() []engine.Controller {
 		orphanGC(),
 		retainedConfigGC(),
 		fetchedSecretGC(),
-		finishedReplicaSetPodGC(),
+		finishedPodGC[*appsv1.ReplicaSet]("garbage-finished"),
 		finishedPodGC[*corev1.ReplicationController]("garbage-finished-rc"),
 		eventGC(),
 		joinTokenGC(),

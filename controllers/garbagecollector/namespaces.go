@@ -1,6 +1,7 @@
 package garbagecollector
 
 import (
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -44,34 +45,20 @@ func isDeletedWithNamespace(kind object.Kind) bool {
 
 // addMissingNamespace adds the object's namespace if it does not exist.
 func addMissingNamespace(r state.Reader, o object.Object, add func(state.Key)) {
-	if key := (state.Key{Name: o.GetNamespace()}); namespaceMissing(r, key) {
-		add(key)
+	if !tables.HasNamespace(r, o.GetNamespace()) {
+		add(state.Key{Name: o.GetNamespace()})
 	}
-}
-
-// namespaceMissing reports whether a namespace does not exist. The cluster's own namespaces always exist. Sources of
-// cluster-scoped objects have no namespace, so "" is not missing.
-func namespaceMissing(r state.Reader, key state.Key) bool {
-	if key.Name == "" || object.IsBuiltInNamespace(key.Name) {
-		return false
-	}
-	_, ok := state.Get[*corev1.Namespace](r, key)
-	return !ok
 }
 
 func emptyNamespace(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
-	if !namespaceMissing(tx, key) || !hasActiveRevision(tx) {
+	if tables.HasNamespace(tx, key.Name) || !hasActiveRevision(tx) {
 		return 0, nil
 	}
 	for _, kind := range object.Kinds() {
 		if !isDeletedWithNamespace(kind) {
 			continue
 		}
-		var contents []object.Object
-		for o := range state.ListKind(tx, kind, key.Name) {
-			contents = append(contents, o)
-		}
-		for _, o := range contents {
+		for _, o := range slices.Collect(state.ListKind(tx, kind, key.Name)) {
 			if tx.Writes() >= burst {
 				return engine.Soon, nil
 			}

@@ -20,7 +20,7 @@ const workers = 8
 func podGC() engine.Controller {
 	triggers := []engine.Trigger{
 		engine.EachMany(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
-			if allOwnersDeleted(r, pod) || terminatingOnDeletedNode(r, pod) {
+			if tables.AllOwnersDeleted(r, pod) || terminatingOnDeletedNode(r, pod) {
 				add(state.KeyOf(pod))
 			}
 		}),
@@ -36,9 +36,9 @@ func podGC() engine.Controller {
 			pod, ok := state.Get[*corev1.Pod](tx, key)
 			switch {
 			case !ok:
-			case awaitsJobTracking(pod) && allOwnersDeleted(tx, pod):
+			case awaitsJobTracking(pod) && tables.AllOwnersDeleted(tx, pod):
 				tx.Delete(pod)
-			case allOwnersDeleted(tx, pod) || terminatingOnDeletedNode(tx, pod):
+			case tables.AllOwnersDeleted(tx, pod) || terminatingOnDeletedNode(tx, pod):
 				podcontrol.Delete(tx, pod, now)
 			}
 			return 0, nil
@@ -64,7 +64,7 @@ func terminatingOnDeletedNode(r state.Reader, pod *corev1.Pod) bool {
 // objects other than Pods that a deleted workload created.
 func dependentGC[T object.Object](name string, byOwner state.Index[T]) engine.Controller {
 	withoutOwner := engine.EachMany(func(r state.Reader, o T, add func(state.Key)) {
-		if allOwnersDeleted(r, o) {
+		if tables.AllOwnersDeleted(r, o) {
 			add(state.KeyOf(o))
 		}
 	})
@@ -73,7 +73,7 @@ func dependentGC[T object.Object](name string, byOwner state.Index[T]) engine.Co
 		Workers:  workers,
 		Triggers: append(onOwnerDeleted(byOwner), withoutOwner),
 		Reconcile: func(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
-			if o, ok := state.Get[T](tx, key); ok && allOwnersDeleted(tx, o) {
+			if o, ok := state.Get[T](tx, key); ok && tables.AllOwnersDeleted(tx, o) {
 				tx.Delete(o)
 			}
 			return 0, nil
@@ -90,16 +90,4 @@ func onOwnerDeleted[T object.Object](byOwner state.Index[T]) (triggers []engine.
 		triggers = append(triggers, engine.OnDeleteKind(kind, addDependents))
 	}
 	return triggers
-}
-
-// allOwnersDeleted reports whether an object has owners but none of them still exists. An owner of an unknown kind
-// counts as existing.
-func allOwnersDeleted(r state.Reader, o object.Object) bool {
-	refs := o.GetOwnerReferences()
-	for i := range refs {
-		if owner, known := tables.Owner(r, o.GetNamespace(), &refs[i]); owner != nil || !known {
-			return false
-		}
-	}
-	return len(refs) > 0
 }

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -23,10 +24,8 @@ const reasonIncomplete = "Incomplete"
 // interimCondition returns the condition SuccessCriteriaMet or FailureTarget, or nil if the outcome is not known yet.
 // The Job finishes only when its last Pod has stopped.
 func (r *jobSync) interimCondition() *batchv1.JobCondition {
-	if met := object.JobCondition(r.job, batchv1.JobSuccessCriteriaMet); met != nil {
-		return met
-	}
-	return object.JobCondition(r.job, batchv1.JobFailureTarget)
+	met := object.JobCondition(r.job, batchv1.JobSuccessCriteriaMet)
+	return cmp.Or(met, object.JobCondition(r.job, batchv1.JobFailureTarget))
 }
 
 // evaluateOutcome sets the interim condition once the outcome is known. The outcome is final.

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -17,10 +18,7 @@ func matchPodFailurePolicy(
 		return batchv1.PodFailurePolicyActionCount, ""
 	}
 	for i, rule := range policy.Rules {
-		match := matchingExit(rule.OnExitCodes, pod)
-		if match == "" {
-			match = matchingCondition(rule.OnPodConditions, pod)
-		}
+		match := cmp.Or(matchingExit(rule.OnExitCodes, pod), matchingCondition(rule.OnPodConditions, pod))
 		if match != "" {
 			return rule.Action, fmt.Sprintf("%s, matching podFailurePolicy rule at index %d", match, i)
 		}

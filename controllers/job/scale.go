@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -118,7 +119,7 @@ func (r *jobSync) deletePods(pods []*corev1.Pod) int {
 	}
 	stopped := sets.New(pods...)
 	r.active = slices.DeleteFunc(r.active, stopped.Has)
-	r.events().Normal("SuccessfulDelete", podcontrol.PodsMessage("Deleted", names))
+	podcontrol.ReportPods(r.events(), names, nil)
 	return len(pods)
 }
 
@@ -129,9 +130,7 @@ func (r *jobSync) createPods(pods []*corev1.Pod) {
 		names = append(names, pod.Name)
 		r.active = append(r.active, pod)
 	}
-	if len(names) > 0 {
-		r.events().Normal("SuccessfulCreate", podcontrol.PodsMessage("Created", names))
-	}
+	podcontrol.ReportPods(r.events(), nil, names)
 }
 
 // newPods returns up to n Pods to start. An index that is backing off counts towards n, but gets no Pod.
@@ -196,10 +195,8 @@ func (r *jobSync) assignIndex(pod *corev1.Pod, index int) {
 			pod.Annotations[batchv1.JobIndexIgnoredFailureCountAnnotation] = strconv.Itoa(int(before.Ignored))
 		}
 	}
-	for _, containers := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
-		for i := range containers {
-			addIndexVariable(&containers[i])
-		}
+	for c := range podspec.Containers(&pod.Spec) {
+		addIndexVariable(c)
 	}
 }
 

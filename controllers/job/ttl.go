@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -39,10 +40,7 @@ func deleteIfExpired(tx *state.Txn, key state.Key, now time.Time) (time.Duration
 	if !ok || job.Spec.TTLSecondsAfterFinished == nil || !object.JobFinished(job) || awaitedByCronJob(tx, job) {
 		return 0, nil
 	}
-	finished := object.JobCondition(job, batchv1.JobComplete)
-	if finished == nil {
-		finished = object.JobCondition(job, batchv1.JobFailed)
-	}
+	finished := cmp.Or(object.JobCondition(job, batchv1.JobComplete), object.JobCondition(job, batchv1.JobFailed))
 	ttl := time.Duration(*job.Spec.TTLSecondsAfterFinished) * time.Second
 	if remaining := finished.LastTransitionTime.Add(ttl).Sub(now); remaining > 0 {
 		return remaining, nil

@@ -77,7 +77,7 @@ func (al *allocator) assignRequested(svc *corev1.Service, alloc *allocation) {
 	}
 	why := "is not in loadBalancer.addresses of mainstay.yaml, or belongs to a node"
 	if address, err := netip.ParseAddr(want); err == nil && al.addresses[address] != nil {
-		why = "is already allocated to Service " + nameOf(al.addresses[address])
+		why = "is already allocated to Service " + state.KeyOf(al.addresses[address]).String()
 	}
 	alloc.problems = append(alloc.problems, want+" "+why)
 }
@@ -102,7 +102,7 @@ func (al *allocator) assignFree(svc *corev1.Service, alloc *allocation) {
 		}
 		if owner := al.ports[port]; owner != svc {
 			alloc.problems = append(alloc.problems,
-				fmt.Sprintf("port %s on the nodes is already allocated to Service %s", port, nameOf(owner)))
+				fmt.Sprintf("port %s on the nodes is already allocated to Service %s", port, state.KeyOf(owner)))
 		} else {
 			alloc.Ports = append(alloc.Ports, port)
 		}
@@ -168,5 +168,3 @@ func toUint32(a netip.Addr) uint32 {
 func fromUint32(number uint32) netip.Addr {
 	return netip.AddrFrom4([4]byte(binary.BigEndian.AppendUint32(nil, number)))
 }
-
-func nameOf(svc *corev1.Service) string { return svc.Namespace + "/" + svc.Name }

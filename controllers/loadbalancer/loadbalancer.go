@@ -89,9 +89,5 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 
 // olderFirst orders Services by when they were created.
 func olderFirst(a, b *corev1.Service) int {
-	return cmp.Or(
-		a.CreationTimestamp.Compare(b.CreationTimestamp.Time),
-		cmp.Compare(a.Namespace, b.Namespace),
-		cmp.Compare(a.Name, b.Name),
-	)
+	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), state.KeyOf(a).Compare(state.KeyOf(b)))
 }

@@ -93,7 +93,7 @@ func servingHosts(r state.Reader, svc *corev1.Service, hosts []host) []host {
 		return hosts
 	}
 	ready := map[string]bool{}
-	for s := range state.ListBy(r, tables.SlicesByService, nameOf(svc)) {
+	for s := range state.ListBy(r, tables.SlicesByService, state.KeyOf(svc).String()) {
 		for i := range s.Endpoints {
 			if e := &s.Endpoints[i]; e.NodeName != nil && ptr.Deref(e.Conditions.Ready, true) {
 				ready[*e.NodeName] = true

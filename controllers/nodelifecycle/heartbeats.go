@@ -54,9 +54,7 @@ func (h *Heartbeats) Last(node string) (at time.Time, ok bool) {
 
 // lastOrTermStart returns the time of a node's last heartbeat, or the start of the term if there was none.
 func (h *Heartbeats) lastOrTermStart(node string) time.Time {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if last, ok := h.last[node]; ok {
+	if last, ok := h.Last(node); ok {
 		return last
 	}
 	return h.termStart
@@ -73,9 +71,7 @@ func (h *Heartbeats) graceRemaining(node string, now time.Time) time.Duration {
 
 // isFresh reports whether a node's last heartbeat is as recent as that of a healthy node.
 func (h *Heartbeats) isFresh(node string, now time.Time) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	last, ok := h.last[node]
+	last, ok := h.Last(node)
 	return ok && now.Sub(last) <= maxHeartbeatAge
 }
 

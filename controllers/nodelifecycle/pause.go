@@ -84,7 +84,7 @@ func countNodes(r state.Reader) (c nodeCounts) {
 			continue
 		}
 		c.joined++
-		if isNotReady(node) && hasPods(r, node.Name) {
+		if !object.NodeReady(node) && hasPods(r, node.Name) {
 			c.notReady++
 		}
 		if hasNoExecute(node) {

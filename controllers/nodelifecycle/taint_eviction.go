@@ -10,6 +10,7 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -97,7 +98,7 @@ func (l *lifecycle) evict(tx *state.Txn, _ state.Key, now time.Time) (time.Durat
 	})
 	for _, node := range counts.tainted {
 		p.notBefore, p.delay = notBefore, 0
-		if isNotReady(node) { // otherwise its taint is about to be removed, or Git declares it
+		if !object.NodeReady(node) { // otherwise its taint is about to be removed, or Git declares it
 			p.notBefore, p.delay = limiter.next(notReadySince(node))
 		}
 		p.evictFromNode(node)
@@ -145,8 +146,6 @@ func evictAfter(r state.Reader) time.Duration {
 	return kube.DefaultEvictAfter
 }
 
-func isNotReady(node *corev1.Node) bool { return !object.NodeReady(node) }
-
 // evictionPass evicts the Pods of tainted nodes whose tolerations have expired, in one transaction.
 type evictionPass struct {
 	tx         *state.Txn
@@ -169,7 +168,7 @@ func (p *evictionPass) evictFromNode(node *corev1.Node) {
 		deadline, taint, mustEvict := evictionDeadline(pod, node.Spec.Taints, p.evictAfter)
 		terminating := pod.DeletionTimestamp != nil
 		switch {
-		case outOfService(node) && (mustEvict || terminating):
+		case volumes.IsOutOfService(node) && (mustEvict || terminating):
 			p.evictFromOutOfService(node, pod, deadline)
 		case !mustEvict || terminating && !object.NodeUnreachable(node):
 		case podcontrol.IsReadinessTaint(taint):

@@ -23,10 +23,7 @@ var pressureTaints = map[string]corev1.NodeConditionType{
 func withPressureTaints(node *corev1.Node, all []corev1.Taint) []corev1.Taint {
 	out := slices.DeleteFunc(all, func(t corev1.Taint) bool { return pressureTaints[t.Key] != "" })
 	for _, key := range slices.Sorted(maps.Keys(pressureTaints)) {
-		underPressure := func(c corev1.NodeCondition) bool {
-			return c.Type == pressureTaints[key] && c.Status == corev1.ConditionTrue
-		}
-		if slices.ContainsFunc(node.Status.Conditions, underPressure) {
+		if object.NodeCondition(node, pressureTaints[key]).Status == corev1.ConditionTrue {
 			out = append(out, corev1.Taint{Key: key, Effect: corev1.TaintEffectNoSchedule})
 		}
 	}

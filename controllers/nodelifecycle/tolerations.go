@@ -19,15 +19,8 @@ func evictionDeadline(
 		if taint.Effect != corev1.TaintEffectNoExecute || taint.TimeAdded == nil {
 			continue
 		}
-		tolerated, forever := podcontrol.TolerationTime(pod, taint, evictAfter)
-		if forever {
-			continue
-		}
-		from := taint.TimeAdded.Time
-		if created := pod.CreationTimestamp.Time; created.After(from) { // The Pod's spec.nodeName put it here.
-			from = created
-		}
-		if end := from.Add(tolerated); !mustEvict || end.Before(deadline) {
+		end, forever := podcontrol.TolerationEnd(pod, taint, evictAfter)
+		if !forever && (!mustEvict || end.Before(deadline)) {
 			deadline = end
 			cause = taint
 			mustEvict = true

@@ -1,27 +1,17 @@
 package nodelifecycle
 
 import (
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
-
-// outOfService reports whether a node is unreachable and has the out-of-service taint. With that taint, Git asserts
-// that nothing runs on the node any more. On a responsive node the taint has no special meaning.
-func outOfService(node *corev1.Node) bool {
-	return object.NodeUnreachable(node) && slices.ContainsFunc(node.Spec.Taints, func(t corev1.Taint) bool {
-		return t.Key == corev1.TaintNodeOutOfService
-	})
-}
 
 // evictFromUnreachable deletes a Pod immediately, without waiting for a node that may never respond. If the node comes
 // back, it learns of the deletion and stops the Pod. A Pod that must not run twice stays until the node reports that

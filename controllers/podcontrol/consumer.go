@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
@@ -50,12 +51,7 @@ func podConsumers(r state.Reader, claim state.Key) (consumers []Consumer) {
 }
 
 func usesClaim(pod *corev1.Pod, claim string) bool {
-	for _, name := range provision.Claims(pod) {
-		if name == claim {
-			return true
-		}
-	}
-	return false
+	return provision.UsesClaim(pod, types.NamespacedName{Namespace: pod.Namespace, Name: claim})
 }
 
 func consumerOf(r state.Reader, pod *corev1.Pod) Consumer {
@@ -105,12 +101,7 @@ func nextPod(r state.Reader, workload object.Object, name string) *corev1.Pod {
 	pod := FromTemplate(object.KindOf(workload).Workload.Template(workload), workload)
 	pod.Name = name
 	if set, ok := workload.(*appsv1.StatefulSet); ok {
-		for i := range set.Spec.VolumeClaimTemplates {
-			v := corev1.Volume{Name: set.Spec.VolumeClaimTemplates[i].Name}
-			v.PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: v.Name + "-" + name}
-			overridden := func(other corev1.Volume) bool { return other.Name == v.Name }
-			pod.Spec.Volumes = append(slices.DeleteFunc(pod.Spec.Volumes, overridden), v)
-		}
+		AddClaimVolumes(pod, set)
 	}
 	if set, ok := workload.(*appsv1.DaemonSet); ok {
 		pod.Spec.Tolerations = DaemonTolerations(&set.Spec.Template.Spec)
@@ -120,6 +111,19 @@ func nextPod(r state.Reader, workload object.Object, name string) *corev1.Pod {
 		selectProjectNode(r, pod)
 	}
 	return pod
+}
+
+// AddClaimVolumes gives a named Pod of a StatefulSet one volume per claim template. They come first, and replace the
+// volumes with the same names.
+func AddClaimVolumes(pod *corev1.Pod, set *appsv1.StatefulSet) {
+	var claimed []corev1.Volume
+	for i := range set.Spec.VolumeClaimTemplates {
+		v := corev1.Volume{Name: set.Spec.VolumeClaimTemplates[i].Name}
+		v.PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: v.Name + "-" + pod.Name}
+		claimed = append(claimed, v)
+		pod.Spec.Volumes = slices.DeleteFunc(pod.Spec.Volumes, func(o corev1.Volume) bool { return o.Name == v.Name })
+	}
+	pod.Spec.Volumes = append(claimed, pod.Spec.Volumes...)
 }
 
 // selectProjectNode gives a Pod of a Compose project the nodeSelector that the scheduler will imply.

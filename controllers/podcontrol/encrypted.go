@@ -2,10 +2,10 @@ package podcontrol
 
 import (
 	"cmp"
-	"maps"
 
 	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -16,13 +16,9 @@ import (
 // copies of these fields, also after the controller has changed or is gone.
 func InheritEncrypted(r state.Reader, child object.Object) {
 	record := cmp.Or(encryptedInRevision(r, child), encryptedInController(r, child))
-	if record == "" {
-		return
+	if record != "" {
+		child.SetAnnotations(labels.Merge(child.GetAnnotations(), labels.Set{object.EncryptedAnnotation: record}))
 	}
-	annotations := map[string]string{}
-	maps.Copy(annotations, child.GetAnnotations())
-	annotations[object.EncryptedAnnotation] = record
-	child.SetAnnotations(annotations)
 }
 
 // encryptedInRevision returns the record for a StatefulSet's Pod, which may be created from an older template.

@@ -15,7 +15,10 @@ import (
 )
 
 // CanPrePull reports whether the node's agent can pre-pull images before a Pod needs them.
-func CanPrePull(node *corev1.Node) bool { return pullCondition(node) != nil }
+func CanPrePull(node *corev1.Node) bool {
+	isPull := func(c corev1.NodeCondition) bool { return c.Type == object.PullCondition }
+	return slices.ContainsFunc(node.Status.Conditions, isPull)
+}
 
 // ImagesToPull returns the images that the node still has to pull. It returns nil if the node's agent cannot pre-pull.
 func ImagesToPull(r state.Reader, node *corev1.Node, images []string) []string {
@@ -55,12 +58,7 @@ func AwaitingImages[T object.Object](r state.Reader, node *corev1.Node, add func
 	if node.Annotations[object.PullAnnotation] == "" {
 		return
 	}
-	for pod := range state.ListBy(r, tables.PodsByNode, node.Name) {
-		_, top := tables.Owners(r, pod)
-		if workload, ok := top.(T); ok {
-			add(state.KeyOf(workload))
-		}
-	}
+	addWorkloads[T](r, state.ListBy(r, tables.PodsByNode, node.Name), add)
 	for task := range state.ListBy(r, tables.TasksByNode, node.Name) {
 		addClaimUsers[T](r, task, add)
 	}
@@ -71,20 +69,9 @@ func Healthy(pod *corev1.Pod) bool {
 	return podstatus.PodReady(pod) && Active(pod) && pod.Spec.NodeName != ""
 }
 
-// pullCondition returns the condition by which an agent that pre-pulls reports success or failure, or nil.
-func pullCondition(node *corev1.Node) *corev1.NodeCondition {
-	i := slices.IndexFunc(node.Status.Conditions, func(c corev1.NodeCondition) bool {
-		return c.Type == object.PullCondition
-	})
-	if i < 0 {
-		return nil
-	}
-	return &node.Status.Conditions[i]
-}
-
 // PullError returns why the node could not pre-pull an image, as " (reason)", or "" if there was no error.
 func PullError(node *corev1.Node) string {
-	if c := pullCondition(node); c != nil && c.Status == corev1.ConditionFalse {
+	if c := object.NodeCondition(node, object.PullCondition); c.Status == corev1.ConditionFalse {
 		return " (" + c.Message + ")"
 	}
 	return ""
@@ -123,11 +110,9 @@ func imageUsedByPod(pod *corev1.Pod, image string) bool {
 
 // imageOf returns the image of a container in the Pod's spec.
 func imageOf(pod *corev1.Pod, container string) string {
-	for _, containers := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
-		for i := range containers {
-			if containers[i].Name == container {
-				return containers[i].Image
-			}
+	for c := range podspec.Containers(&pod.Spec) {
+		if c.Name == container {
+			return c.Image
 		}
 	}
 	return ""

@@ -26,15 +26,8 @@ func IsDrainTaint(taint *corev1.Taint) bool {
 func DrainTime(pod *corev1.Pod, node *corev1.Node) (due time.Time, evicted bool) {
 	for i := range node.Spec.Taints {
 		taint := &node.Spec.Taints[i]
-		tolerated, forever := TolerationTime(pod, taint, 0)
-		if forever || !IsDrainTaint(taint) {
-			continue
-		}
-		from := pod.CreationTimestamp.Time
-		if taint.TimeAdded != nil && taint.TimeAdded.After(from) {
-			from = taint.TimeAdded.Time
-		}
-		if end := from.Add(tolerated); !evicted || end.Before(due) {
+		end, forever := TolerationEnd(pod, taint, 0)
+		if !forever && IsDrainTaint(taint) && (!evicted || end.Before(due)) {
 			due, evicted = end, true
 		}
 	}

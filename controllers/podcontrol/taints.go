@@ -35,3 +35,14 @@ func TolerationTime(
 	}
 	return 0, false
 }
+
+// TolerationEnd returns when the TolerationTime ends. It counts from the Pod's creation if the taint is older, because
+// then spec.nodeName has put the Pod on the node.
+func TolerationEnd(pod *corev1.Pod, taint *corev1.Taint, evictAfter time.Duration) (end time.Time, forever bool) {
+	from := pod.CreationTimestamp.Time
+	if taint.TimeAdded != nil && taint.TimeAdded.After(from) {
+		from = taint.TimeAdded.Time
+	}
+	tolerated, forever := TolerationTime(pod, taint, evictAfter)
+	return from.Add(tolerated), forever
+}

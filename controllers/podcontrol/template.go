@@ -1,6 +1,7 @@
 package podcontrol
 
 import (
+	"cmp"
 	"maps"
 
 	corev1 "k8s.io/api/core/v1"
@@ -8,6 +9,7 @@ import (
 	"k8s.io/kubectl/pkg/util/qos"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // maxGeneratedPrefix leaves room for five random characters in a 63-character name.
@@ -35,18 +37,13 @@ func FromTemplate(template *corev1.PodTemplateSpec, owner object.Object) *corev1
 
 // defaultPod does what Kubernetes' SetDefaults_Pod does. Kubernetes does not call that for templates.
 func defaultPod(spec *corev1.PodSpec) {
-	for _, containers := range [][]corev1.Container{spec.InitContainers, spec.Containers} {
-		for i := range containers {
-			defaultRequests(&containers[i].Resources)
-			if spec.HostNetwork {
-				defaultHostPorts(containers[i].Ports)
-			}
+	for c := range podspec.Containers(spec) {
+		defaultRequests(&c.Resources)
+		if spec.HostNetwork {
+			defaultHostPorts(c.Ports)
 		}
 	}
-	if spec.EnableServiceLinks == nil {
-		links := corev1.DefaultEnableServiceLinks
-		spec.EnableServiceLinks = &links
-	}
+	spec.EnableServiceLinks = cmp.Or(spec.EnableServiceLinks, new(corev1.DefaultEnableServiceLinks))
 }
 
 // defaultRequests sets missing requests to the limits.

@@ -1,6 +1,8 @@
 package podcontrol
 
 import (
+	"iter"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
@@ -57,7 +59,12 @@ func VolumeTaskTrigger[T object.Object]() engine.Trigger {
 }
 
 func addClaimUsers[T object.Object](r state.Reader, task *object.VolumeTask, add func(state.Key)) {
-	for pod := range state.ListBy(r, tables.PodsByClaim, volumes.ClaimOfTask(task).String()) {
+	addWorkloads[T](r, state.ListBy(r, tables.PodsByClaim, volumes.ClaimOfTask(task).String()), add)
+}
+
+// addWorkloads adds the top-level workloads of the Pods, if they are of type T.
+func addWorkloads[T object.Object](r state.Reader, pods iter.Seq[*corev1.Pod], add func(state.Key)) {
+	for pod := range pods {
 		_, top := tables.Owners(r, pod)
 		if workload, ok := top.(T); ok {
 			add(state.KeyOf(workload))

@@ -5,12 +5,12 @@
 package prepull
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
@@ -74,32 +74,22 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, _ time.Time) (time.Duratio
 	if !ok || !podcontrol.CanPrePull(node) {
 		return 0, nil
 	}
-	wanted := map[string]bool{}
+	images := heldImages(tx, node)
 	for pod := range state.ListBy(tx, tables.PodsByNode, node.Name) {
-		if images, replaced := object.ReplacementImages(pod); replaced && podcontrol.Healthy(pod) {
-			for _, image := range podcontrol.ImagesToPull(tx, node, images) {
-				wanted[image] = true
-			}
+		if replacements, replaced := object.ReplacementImages(pod); replaced && podcontrol.Healthy(pod) {
+			images = append(images, replacements...)
 		}
-		for _, image := range podcontrol.ImagesToPull(tx, node, successorImages(tx, pod)) {
-			wanted[image] = true
-		}
+		images = append(images, successorImages(tx, pod)...)
 	}
 	for task := range state.ListBy(tx, tables.TasksByNode, node.Name) {
 		if destination, ok := destinationOf(task); ok && destination == key {
-			for _, image := range podcontrol.ImagesToPull(tx, node, object.PodImages(&task.Spec.Pod.Spec)) {
-				wanted[image] = true
-			}
+			images = append(images, object.PodImages(&task.Spec.Pod.Spec)...)
 		}
 	}
-	for _, image := range podcontrol.ImagesToPull(tx, node, heldImages(tx, node)) {
-		wanted[image] = true
-	}
+	slices.Sort(images)
+	wanted := podcontrol.ImagesToPull(tx, node, slices.Compact(images))
 	updated := node.DeepCopy()
-	if updated.Annotations == nil {
-		updated.Annotations = map[string]string{}
-	}
-	updated.Annotations[object.PullAnnotation] = strings.Join(slices.Sorted(maps.Keys(wanted)), ",")
+	metav1.SetMetaDataAnnotation(&updated.ObjectMeta, object.PullAnnotation, strings.Join(wanted, ","))
 	if len(wanted) == 0 {
 		delete(updated.Annotations, object.PullAnnotation)
 	}

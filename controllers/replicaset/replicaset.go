@@ -72,35 +72,22 @@ func reconcile(tx *state.Txn, rs *replicaSet, now time.Time) (time.Duration, err
 func manageReplicas(tx *state.Txn, rs *replicaSet, active []*corev1.Pod, now time.Time) (more bool) {
 	diff := int(ptr.Deref(rs.spec.Replicas, 1)) - len(active)
 	limit := min(max(burst, len(active)/2), burstMax)
-	switch {
-	case diff > 0:
-		createPods(tx, rs, min(diff, limit), now)
-	case diff < 0:
-		deletePods(tx, rs, podsToDelete(tx, rs, active, min(-diff, limit)), now)
-	}
-	return max(diff, -diff) > limit
-}
-
-// createPods creates n Pods. This cannot fail: quotas, limits and the template were checked when the commit was
-// planned, and a name collision only retries the transaction. So ReplicaSets and Deployments never get the
-// ReplicaFailure condition.
-func createPods(tx *state.Txn, rs *replicaSet, n int, now time.Time) {
-	names := make([]string, n)
-	for i := range n {
+	var created, deleted []string
+	// Creating a Pod cannot fail: quotas, limits and the template were checked when the commit was planned, and a name
+	// collision only retries the transaction. So ReplicaSets and Deployments never get the ReplicaFailure condition.
+	for range min(diff, limit) {
 		pod := podcontrol.FromTemplate(&rs.spec.Template, rs.owner)
 		podcontrol.Create(tx, pod)
-		names[i] = pod.Name
+		created = append(created, pod.Name)
 	}
-	event.For(tx, rs.owner, rs.component, now).Normal("SuccessfulCreate", podcontrol.PodsMessage("Created", names))
-}
-
-func deletePods(tx *state.Txn, rs *replicaSet, surplus []*corev1.Pod, now time.Time) {
-	names := make([]string, len(surplus))
-	for i, pod := range surplus {
-		podcontrol.Delete(tx, pod, now)
-		names[i] = pod.Name
+	if diff < 0 {
+		for _, pod := range podsToDelete(tx, rs, active, min(-diff, limit)) {
+			podcontrol.Delete(tx, pod, now)
+			deleted = append(deleted, pod.Name)
+		}
 	}
-	event.For(tx, rs.owner, rs.component, now).Normal("SuccessfulDelete", podcontrol.PodsMessage("Deleted", names))
+	podcontrol.ReportPods(event.For(tx, rs.owner, rs.component, now), deleted, created)
+	return max(diff, -diff) > limit
 }
 
 // ownedPods returns the Pods of rs that match a predicate.

@@ -5,6 +5,7 @@ package service
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -44,13 +45,10 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 		return 0, err
 	}
 	taken := allocationsOf(state.List[*corev1.Service](tx, ""))
-	var pending []*corev1.Service
-	for svc := range state.List[*corev1.Service](tx, "") {
-		if svc.DeletionTimestamp == nil && !fullyAllocated(svc) {
-			pending = append(pending, svc)
+	for _, svc := range slices.Collect(state.List[*corev1.Service](tx, "")) {
+		if svc.DeletionTimestamp != nil || fullyAllocated(svc) {
+			continue
 		}
-	}
-	for _, svc := range pending {
 		if tx.Writes() >= burst {
 			return engine.Soon, nil
 		}

@@ -34,22 +34,6 @@ func (r *statefulSetSync) claimName(template *corev1.PersistentVolumeClaim, ordi
 	return template.Name + "-" + r.set.Name + "-" + strconv.Itoa(ordinal)
 }
 
-// podVolumes returns a Pod's volumes: one per claim template, plus the Pod template's volumes that have other names.
-func (r *statefulSetSync) podVolumes(fromTemplate []corev1.Volume, ordinal int) []corev1.Volume {
-	var claimed []corev1.Volume
-	for i := range r.set.Spec.VolumeClaimTemplates {
-		template := &r.set.Spec.VolumeClaimTemplates[i]
-		source := &corev1.PersistentVolumeClaimVolumeSource{ClaimName: r.claimName(template, ordinal)}
-		claimed = append(claimed, corev1.Volume{
-			Name:         template.Name,
-			VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: source},
-		})
-	}
-	return append(claimed, slices.DeleteFunc(fromTemplate, func(v corev1.Volume) bool {
-		return slices.ContainsFunc(claimed, func(c corev1.Volume) bool { return c.Name == v.Name })
-	})...)
-}
-
 // createClaims creates the missing claims of a Pod that is about to be created. It returns false if one of them is
 // being deleted: then the Pod has to wait, or it would lose its volume.
 func (r *statefulSetSync) createClaims(ordinal int) bool {

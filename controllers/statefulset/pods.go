@@ -68,7 +68,7 @@ func (r *statefulSetSync) newPod(i int) *corev1.Pod {
 	})
 	pod.Spec.Hostname = pod.Name
 	pod.Spec.Subdomain = r.set.Spec.ServiceName
-	pod.Spec.Volumes = r.podVolumes(pod.Spec.Volumes, ordinal)
+	podcontrol.AddClaimVolumes(pod, r.set)
 	return pod
 }
 

@@ -119,7 +119,7 @@ func reconcileClaim(tx *state.Txn, key state.Key, now time.Time) (time.Duration,
 		recreateEphemeral(tx, key)
 		return 0, nil
 	}
-	if claim.DeletionTimestamp != nil || volumes.IsOrphaned(tx, claim) {
+	if claim.DeletionTimestamp != nil || tables.AllOwnersDeleted(tx, claim) {
 		deleteClaim(tx, claim, now)
 		return 0, nil
 	}

@@ -71,3 +71,25 @@ func TemplateOf(r state.Reader, creator object.Object, pod *corev1.Pod) *corev1.
 	}
 	return object.KindOf(creator).Workload.Template(creator)
 }
+
+// AllOwnersDeleted reports whether an object has owners but none of them still exists. An owner of an unknown kind
+// counts as existing.
+func AllOwnersDeleted(r state.Reader, o object.Object) bool {
+	refs := o.GetOwnerReferences()
+	for i := range refs {
+		if owner, known := Owner(r, o.GetNamespace(), &refs[i]); owner != nil || !known {
+			return false
+		}
+	}
+	return len(refs) > 0
+}
+
+// HasNamespace reports whether a namespace exists. The cluster's own namespaces always do, and so does "", which
+// cluster-scoped objects and their Sources have.
+func HasNamespace(r state.Reader, name string) bool {
+	if name == "" || object.IsBuiltInNamespace(name) {
+		return true
+	}
+	_, ok := state.Get[*corev1.Namespace](r, state.Key{Name: name})
+	return ok
+}

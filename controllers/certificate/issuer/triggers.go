@@ -52,9 +52,7 @@ func declaredTriggers() []engine.Trigger {
 }
 
 func impliedTriggers() []engine.Trigger {
-	addAll := func(r state.Reader, add func(state.Key)) {
-		engine.All[*object.Certificate](r, add)
-	}
+	addAll := engine.All[*object.Certificate]
 	return []engine.Trigger{
 		engine.EachIgnoreStatus(engine.Self[*object.Certificate]),
 		engine.Any[*object.CertificateAccount](addAll),
