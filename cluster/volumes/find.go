@@ -141,15 +141,10 @@ func isClaimed(r state.Reader, volume *corev1.PersistentVolume) bool {
 
 // ClaimOf returns the claim in a volume's claimRef, or nil if there is none.
 func ClaimOf(r state.Reader, volume *corev1.PersistentVolume) *corev1.PersistentVolumeClaim {
-	ref := volume.Spec.ClaimRef
-	if ref == nil {
+	if volume.Spec.ClaimRef == nil {
 		return nil
 	}
-	key := state.Key{Namespace: ref.Namespace, Name: ref.Name}
-	claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
-	if !ok {
-		return nil
-	}
+	claim, _ := state.Get[*corev1.PersistentVolumeClaim](r, claimKey(volume))
 	return claim
 }
 

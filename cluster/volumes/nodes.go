@@ -12,13 +12,10 @@ import (
 // BoundClaim returns the claim that is bound to the volume of this name, or nil.
 func BoundClaim(r state.Reader, name string) *corev1.PersistentVolumeClaim {
 	volume, ok := state.Get[*corev1.PersistentVolume](r, state.Key{Name: name})
-	if !ok {
+	if !ok || !isClaimed(r, volume) {
 		return nil
 	}
-	if claim := ClaimOf(r, volume); claim != nil && claim.Spec.VolumeName == name {
-		return claim
-	}
-	return nil
+	return ClaimOf(r, volume)
 }
 
 // NodesOf returns the node that holds a claim's data. If any node can mount the volume, it returns the nodes whose Pods

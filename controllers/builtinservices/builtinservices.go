@@ -25,35 +25,24 @@ const managedBy = "ownservice.mainstay.dev"
 // Controllers returns one controller for each Service.
 func Controllers() []engine.Controller {
 	return []engine.Controller{
-		{
-			Name:      "api-service",
-			Triggers:  triggersOf(apiKey, engine.Each(engine.FixedKey[*object.Server](apiKey))),
-			Reconcile: reconcileAPI,
-		},
-		{
-			Name:      "name-service",
-			Triggers:  triggersOf(dnsKey, engine.Each(engine.FixedKey[*corev1.Node](dnsKey))),
-			Reconcile: reconcileDNS,
-		},
-		{
-			Name:      "ui-service",
-			Triggers:  triggersOf(uiKey, engine.Each(engine.FixedKey[*object.Server](uiKey))),
-			Reconcile: reconcileUI,
-		},
+		controller[*object.Server]("api-service", apiKey, reconcileAPI),
+		controller[*corev1.Node]("name-service", dnsKey, reconcileDNS),
+		controller[*object.Server]("ui-service", uiKey, reconcileUI),
 	}
 }
 
-// triggersOf returns the triggers for the Service at key: the given endpoints trigger, plus changes to the Service
-// CIDR, the Service and its slices.
-func triggersOf(key state.Key, endpoints engine.Trigger) []engine.Trigger {
-	return []engine.Trigger{
-		endpoints,
+// controller returns the controller of the Service at key, whose endpoints are objects of type T. It also follows the
+// Service CIDR, the Service and its slices.
+func controller[T object.Object](name string, key state.Key, reconcile engine.Reconcile) engine.Controller {
+	triggers := []engine.Trigger{
+		engine.Each(engine.FixedKey[T](key)),
 		engine.Each(engine.FixedKey[*object.Cluster](key)),
 		engine.Each(func(s *corev1.Service) (state.Key, bool) { return key, state.KeyOf(s) == key }),
 		engine.Each(func(s *discoveryv1.EndpointSlice) (state.Key, bool) {
 			return key, s.Namespace == key.Namespace && s.Labels[discoveryv1.LabelServiceName] == key.Name
 		}),
 	}
+	return engine.Controller{Name: name, Triggers: triggers, Reconcile: reconcile}
 }
 
 // newService returns a Service without ports.

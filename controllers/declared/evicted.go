@@ -22,17 +22,8 @@ const maxPressureWait = 10 * time.Minute
 // nobody would see why the Pod had stopped.
 func EvictedPodController() engine.Controller {
 	return engine.Controller{
-		Name: "revive",
-		Triggers: []engine.Trigger{
-			engine.Each(func(pod *corev1.Pod) (state.Key, bool) { return state.KeyOf(pod), evictedByNode(pod) }),
-			engine.EachMany(func(r state.Reader, node *corev1.Node, add func(state.Key)) {
-				for pod := range state.ListBy(r, tables.PodsByNode, node.Name) {
-					if evictedByNode(pod) {
-						add(state.KeyOf(pod))
-					}
-				}
-			}),
-		},
+		Name:      "revive",
+		Triggers:  podTriggers(evictedByNode),
 		Reconcile: deleteEvictedPod,
 	}
 }

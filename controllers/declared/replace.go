@@ -19,23 +19,25 @@ import (
 func PodReplacementController() engine.Controller {
 	return engine.Controller{
 		Name: "replace",
-		Triggers: []engine.Trigger{
-			engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
-				_, replaced := object.ReplacementImages(pod)
-				return state.KeyOf(pod), replaced
-			}),
-			engine.EachMany(addOutdatedPods),
-		},
+		Triggers: podTriggers(func(pod *corev1.Pod) bool {
+			_, replaced := object.ReplacementImages(pod)
+			return replaced
+		}),
 		Reconcile: replacePod,
 	}
 }
 
-// addOutdatedPods adds the Pods on a node that must be replaced.
-func addOutdatedPods(r state.Reader, node *corev1.Node, add func(state.Key)) {
-	for pod := range state.ListBy(r, tables.PodsByNode, node.Name) {
-		if _, replaced := object.ReplacementImages(pod); replaced {
-			add(state.KeyOf(pod))
-		}
+// podTriggers adds the Pods that match when they or their nodes change.
+func podTriggers(match func(*corev1.Pod) bool) []engine.Trigger {
+	return []engine.Trigger{
+		engine.Each(func(pod *corev1.Pod) (state.Key, bool) { return state.KeyOf(pod), match(pod) }),
+		engine.EachMany(func(r state.Reader, node *corev1.Node, add func(state.Key)) {
+			for pod := range state.ListBy(r, tables.PodsByNode, node.Name) {
+				if match(pod) {
+					add(state.KeyOf(pod))
+				}
+			}
+		}),
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -92,10 +93,8 @@ func (r *jobSync) requestLogTail(pod *corev1.Pod) {
 		return
 	}
 	_, pod.Annotations[tables.SecretsAnnotation] = tables.SecretsOf(r.tx, pod)
-	for _, containers := range [][]corev1.Container{pod.Spec.InitContainers, pod.Spec.Containers} {
-		for i := range containers {
-			containers[i].TerminationMessagePolicy = corev1.TerminationMessageFallbackToLogsOnError
-		}
+	for c := range podspec.Containers(&pod.Spec) {
+		c.TerminationMessagePolicy = corev1.TerminationMessageFallbackToLogsOnError
 	}
 }
 

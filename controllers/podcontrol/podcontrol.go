@@ -65,8 +65,8 @@ func Selects(s *metav1.LabelSelector, set map[string]string) bool {
 // maxNamesInMessage is the maximum number of Pods listed in an Event.
 const maxNamesInMessage = 5
 
-// PodsMessage returns a message such as "Created 2 pods: a, b". It names only the first maxNamesInMessage Pods.
-func PodsMessage(verb string, names []string) string {
+// podsMessage returns a message such as "Created 2 pods: a, b". It names only the first maxNamesInMessage Pods.
+func podsMessage(verb string, names []string) string {
 	if len(names) == 1 {
 		return verb + " pod: " + names[0]
 	}
@@ -95,9 +95,9 @@ func DeleteBecause(tx *state.Txn, pod *corev1.Pod, cause corev1.PodCondition, no
 // ReportPods emits one Event each for the deleted and the created Pods, if there are any.
 func ReportPods(events event.Recorder, deleted, created []string) {
 	if len(deleted) > 0 {
-		events.Normal("SuccessfulDelete", PodsMessage("Deleted", deleted))
+		events.Normal("SuccessfulDelete", podsMessage("Deleted", deleted))
 	}
 	if len(created) > 0 {
-		events.Normal("SuccessfulCreate", PodsMessage("Created", created))
+		events.Normal("SuccessfulCreate", podsMessage("Created", created))
 	}
 }

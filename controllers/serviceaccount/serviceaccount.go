@@ -23,9 +23,7 @@ func Controller() engine.Controller {
 		Name: "service-accounts",
 		Triggers: []engine.Trigger{
 			engine.Each(engine.Self[*corev1.Namespace]),
-			engine.EachMany(func(r state.Reader, _ *object.Cluster, add func(state.Key)) {
-				addNamespacesWithoutAccount(r, add)
-			}),
+			engine.Any[*object.Cluster](addNamespacesWithoutAccount),
 			engine.Any[*object.Authority](engine.All[*corev1.Namespace]),
 			engine.Each(namespaceOf[*corev1.ServiceAccount](object.DefaultAccount)),
 			engine.Each(namespaceOf[*corev1.ConfigMap](object.RootCA)),

@@ -34,15 +34,11 @@ func claimController() engine.Controller {
 			}
 			addUnboundClaims(r, add)
 		}),
-		engine.EachMany(func(r state.Reader, _ *storagev1.StorageClass, add func(state.Key)) {
-			for claim := range state.List[*corev1.PersistentVolumeClaim](r, "") { // it may now bind, or grow
-				add(state.KeyOf(claim))
-			}
-		}),
+		engine.Any[*storagev1.StorageClass](engine.All[*corev1.PersistentVolumeClaim]), // each may now bind, or grow
 		engine.OnDelete(func(_ state.Reader, task *object.VolumeTask, add func(state.Key)) {
 			add(volumes.ClaimOfTask(task))
 		}),
-		engine.EachMany(func(r state.Reader, _ *object.Cluster, add func(state.Key)) { addUnboundClaims(r, add) }),
+		engine.Any[*object.Cluster](addUnboundClaims),
 		engine.EachMany(func(r state.Reader, node *corev1.Node, add func(state.Key)) {
 			if !object.NodeJoined(node) { // a claim may have been waiting for this node
 				addUnboundClaims(r, add)

@@ -90,18 +90,15 @@ func (r *Runner) awaitKnownNodes(ctx context.Context) error {
 	return r.Store.AwaitFor(ctx, knownNodesTimeout, complete)
 }
 
-// notJoined returns the names of the nodes that are listed in Git or in a snapshot but have not joined yet.
-func notJoined(view state.Reader) (names []string) {
+// countJoined counts the nodes that have joined.
+func countJoined(view state.Reader) (n int) {
 	for node := range state.List[*corev1.Node](view, "") {
-		if !object.NodeJoined(node) {
-			names = append(names, node.Name)
+		if object.NodeJoined(node) {
+			n++
 		}
 	}
-	return names
+	return n
 }
-
-// countJoined counts the nodes that have joined.
-func countJoined(view state.Reader) int { return state.Len[*corev1.Node](view) - len(notJoined(view)) }
 
 // awaitingNodes returns the condition of a Cluster that is still waiting for nodes.
 func awaitingNodes(message string) metav1.Condition {
