@@ -32,11 +32,18 @@ type Recorder struct {
 	about     object.Object
 	component string
 	now       time.Time
+	once      bool
 }
 
 // For returns the Recorder for an object. component is the source of the Events, such as replicaset-controller.
 func For(tx *state.Txn, about object.Object, component string, now time.Time) Recorder {
-	return Recorder{tx, about, component, now}
+	return Recorder{tx: tx, about: about, component: component, now: now}
+}
+
+// Once returns a Recorder that writes nothing if the same Event exists. Use it for a condition that persists.
+func (r Recorder) Once() Recorder {
+	r.once = true
+	return r
 }
 
 // Normal emits an Event of the type Normal.
@@ -61,6 +68,9 @@ func (r Recorder) Emit(eventType, reason, message string) {
 	timestamp := metav1.NewTime(r.now.Truncate(time.Second))
 	key := r.key(eventType, reason, message)
 	if before, ok := state.Get[*corev1.Event](r.tx, key); ok {
+		if r.once {
+			return
+		}
 		repeated := before.DeepCopy()
 		repeated.Count++
 		repeated.LastTimestamp = timestamp

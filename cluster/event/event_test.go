@@ -106,3 +106,15 @@ func TestP11EventIsStoredWithoutEncryptedValues(t *testing.T) {
 		t.Errorf("message: %q", got)
 	}
 }
+
+func TestOnceSkipsRepeatOfShortenedMessage(t *testing.T) {
+	s := statetest.New(t)
+	for range 2 {
+		statetest.Update(t, s, func(tx *state.Txn) {
+			event.For(tx, pod("a"), "scheduler", now).Once().Warning("Stuck", strings.Repeat("x", 100_000))
+		})
+	}
+	if stored := slices.Collect(state.List[*corev1.Event](s.View(), "")); len(stored) != 1 || stored[0].Count != 1 {
+		t.Errorf("got %v, want one Event with a count of 1", stored)
+	}
+}

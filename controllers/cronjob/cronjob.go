@@ -163,13 +163,12 @@ func (r *cronJobSync) createJob(scheduled time.Time) {
 func (r *cronJobSync) tryCreateJob(job *batchv1.Job, due time.Time) bool {
 	active := r.activeJobs()
 	if _, taken := state.Get[*batchv1.Job](r.tx, state.KeyOf(job)); taken {
-		r.emitEventOnce(corev1.EventTypeWarning, "FailedCreate", "Error creating job: "+job.Name+" already exists")
+		r.events().Once().Warning("FailedCreate", "Error creating job: "+job.Name+" already exists")
 		return false
 	}
 	if policy := r.cron.Spec.ConcurrencyPolicy; policy == batchv1.ForbidConcurrent && len(active) > 0 {
 		const format = "Not starting job for %s because prior execution %s is running and concurrency policy is Forbid"
-		r.emitEventOnce(corev1.EventTypeNormal, "JobAlreadyActive",
-			fmt.Sprintf(format, formatTime(due), active[0].Name))
+		r.events().Once().Normal("JobAlreadyActive", fmt.Sprintf(format, formatTime(due), active[0].Name))
 		return false
 	} else if policy == batchv1.ReplaceConcurrent {
 		r.recordReplaced(active, due)
@@ -206,11 +205,4 @@ func formatTime(t time.Time) string { return t.Format(time.RFC3339) }
 
 func (r *cronJobSync) events() event.Recorder {
 	return event.For(r.tx, r.cron, "cronjob-controller", r.now)
-}
-
-// emitEventOnce emits an Event about a condition that persists. It writes nothing if the Event already exists.
-func (r *cronJobSync) emitEventOnce(eventType, reason, message string) {
-	if !r.events().Has(func(e *corev1.Event) bool { return e.Message == message }) {
-		r.events().Emit(eventType, reason, message)
-	}
 }

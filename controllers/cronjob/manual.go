@@ -7,7 +7,6 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -44,7 +43,7 @@ func (r *cronJobSync) handleRequest(request time.Time) bool {
 		return true
 	case request.Sub(r.now) > object.RunRequestSkew:
 		const format = "The run requested at %s is waiting, because that time is in the future: check the clocks"
-		r.emitEventOnce(corev1.EventTypeWarning, "RunInFuture", fmt.Sprintf(format, formatTime(request)))
+		r.events().Once().Warning("RunInFuture", fmt.Sprintf(format, formatTime(request)))
 		return false
 	}
 	if ptr.Deref(r.cron.Spec.Suspend, false) {

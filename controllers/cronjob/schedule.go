@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/robfig/cron/v3"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -80,7 +79,7 @@ func (r *cronJobSync) startUnlessLate(schedule cron.Schedule, since, latest time
 	if deadline := r.cron.Spec.StartingDeadlineSeconds; deadline != nil {
 		if r.now.Unix()-latest.Unix() > *deadline {
 			const format = "Missed scheduled time to start a job: %s (startingDeadlineSeconds is %d)"
-			r.emitEventOnce(corev1.EventTypeWarning, "MissSchedule", fmt.Sprintf(format, formatTime(latest), *deadline))
+			r.events().Once().Warning("MissSchedule", fmt.Sprintf(format, formatTime(latest), *deadline))
 			r.recordMissed(latest)
 			return
 		}
@@ -89,7 +88,7 @@ func (r *cronJobSync) startUnlessLate(schedule cron.Schedule, since, latest time
 	if tooManyMissed(schedule, since, r.now) {
 		const format = "Too many missed start times (more than %d); only the most recent one is run. " +
 			"Set or decrease .spec.startingDeadlineSeconds or check clock skew"
-		r.emitEventOnce(corev1.EventTypeWarning, "TooManyMissedTimes", fmt.Sprintf(format, maxMissedSchedules))
+		r.events().Once().Warning("TooManyMissedTimes", fmt.Sprintf(format, maxMissedSchedules))
 	}
 	r.createJob(latest)
 }

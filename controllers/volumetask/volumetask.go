@@ -179,10 +179,7 @@ func (p *pass) wait(reason string, tasks ...*object.VolumeTask) {
 
 // emit writes an Event about a claim, unless it has one with this message.
 func (p *pass) emit(claim *corev1.PersistentVolumeClaim, eventType, reason, message string) {
-	events := event.For(p.tx, claim, component, p.now)
-	if !events.Has(func(e *corev1.Event) bool { return e.Reason == reason && e.Message == message }) {
-		events.Emit(eventType, reason, message)
-	}
+	event.For(p.tx, claim, component, p.now).Once().Emit(eventType, reason, message)
 }
 
 // sprintf words a message for the reader of a task's claim.
