@@ -4,6 +4,7 @@
 package cronjob
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -79,9 +80,6 @@ func reconcile(
 	if err != nil {
 		return 0, err
 	}
-	if again == 0 {
-		again = wait
-	}
 	r.saveRuns()
 	if !maps.Equal(cron.Annotations, stored.Annotations) {
 		tx.Update(&cron)
@@ -99,7 +97,7 @@ func reconcile(
 		})
 	}
 	tx.SetStatus(&cron)
-	return again, nil
+	return cmp.Or(again, wait), nil
 }
 
 // jobs returns the CronJob's Jobs, oldest first.

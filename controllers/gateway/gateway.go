@@ -62,10 +62,7 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 	if state.Len[*gatewayv1.Gateway](tx) > 0 {
 		w.syncGateways(attached)
 	}
-	if w.more {
-		return engine.Soon, nil
-	}
-	return 0, nil
+	return w.again, nil
 }
 
 // statusWriter writes statuses that have changed, up to burst.
@@ -73,14 +70,14 @@ type statusWriter struct {
 	tx      *state.Txn
 	now     time.Time
 	written int
-	more    bool // burst was reached before all changes were written
+	again   time.Duration // Soon if burst was reached before all changes were written
 }
 
 func (w *statusWriter) write(old, next object.Object, changed bool) {
 	switch {
 	case !changed || old.GetDeletionTimestamp() != nil:
 	case w.written == burst:
-		w.more = true
+		w.again = engine.Soon
 	default:
 		w.written++
 		w.tx.SetStatus(next)

@@ -204,9 +204,7 @@ func Controller() engine.Controller {
 				_, _, isMachine := object.ParseMachineName(node.Name)
 				return state.KeyOf(node), isMachine
 			}),
-			engine.EachMany(func(r state.Reader, _ *object.Cluster, add func(state.Key)) {
-				engine.All[*object.Machine](r, add)
-			}),
+			engine.Any[*object.Cluster](engine.All[*object.Machine]),
 		},
 		Reconcile: func(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
 			configureNode(tx, key)
