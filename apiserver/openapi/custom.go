@@ -1,11 +1,8 @@
 package openapi
 
 import (
-	"crypto/sha256"
 	"encoding/json"
-	"fmt"
 	"maps"
-	"net/http"
 	"reflect"
 	"slices"
 	"strings"
@@ -14,44 +11,24 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
-	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/state"
 )
-
-// index returns the index of the OpenAPI v3 documents, including those of custom kinds.
-func (h *Handler) index() jsonMap {
-	paths := maps.Clone(h.builtIn().index.(jsonMap)["paths"].(jsonMap))
-	versions := map[string]string{} // clients cache a document by its hash, so the hash must change with any definition
-	for _, k := range state.CustomKinds(h.store.View()) {
-		versions["apis/"+k.GroupVersion().String()] += definitionVersion(k)
-	}
-	for name, version := range versions {
-		sum := sha256.Sum256([]byte(version))
-		paths[name] = jsonMap{"serverRelativeURL": fmt.Sprintf("/openapi/v3/%s?hash=%x", name, sum[:16])}
-	}
-	return jsonMap{"paths": paths}
-}
 
 // definitionVersion returns a string that changes whenever the definition of a custom kind does.
 func definitionVersion(k object.Kind) string {
 	return string(k.Definition.UID) + k.Definition.ResourceVersion + " "
 }
 
-// serveCustom responds with the OpenAPI document of a custom group and version. It returns false if there is none.
-func (h *Handler) serveCustom(w http.ResponseWriter, name string) bool {
-	kinds := state.CustomKinds(h.store.View())
-	i := slices.IndexFunc(kinds, func(k object.Kind) bool { return "apis/"+k.GroupVersion().String() == name })
-	if i >= 0 {
-		all := append(catalog.WithSchema(h.store), kinds...) // a group may also have built-in kinds
-		respond.JSON(w, http.StatusOK, documentOf(kinds[i].GroupVersion(), "/"+name, all))
-	}
-	return i >= 0
-}
-
 // addCustomKind adds the schema of a custom kind, and returns its name.
 func (s schemaSet) addCustomKind(k object.Kind) string {
+	name := customSchemaName(k)
+	if s.isV2 {
+		if s.defs[name] == nil { // never replace a built-in type
+			s.defs[name] = customV2(k)
+		}
+		return name
+	}
 	def := keywordsOf(k.DefinedVersion().Schema.OpenAPIV3Schema)
 	properties := jsonMap{}
 	if declared, ok := def["properties"].(jsonMap); ok {
@@ -60,20 +37,17 @@ func (s schemaSet) addCustomKind(k object.Kind) string {
 	addObjectFields(properties, jsonMap{"allOf": []any{s.schemaFor(reflect.TypeFor[metav1.ObjectMeta]())}})
 	def["properties"] = properties
 	def["x-kubernetes-group-version-kind"] = []any{gvkMap(k)}
-	s.defs[customSchemaName(k)] = def
-	return customSchemaName(k)
+	s.defs[name] = def
+	return name
 }
 
 // keywordsOf converts a schema to a generic JSON map. Numbers are kept as json.Number.
-func keywordsOf(s *apiextensionsv1.JSONSchemaProps) (keywords jsonMap) {
+func keywordsOf(s *apiextensionsv1.JSONSchemaProps) jsonMap {
 	text, err := json.Marshal(s)
-	if err == nil {
-		err = decodeWithNumbers(text, &keywords)
-	}
 	if err != nil {
 		panic("apiserver: a stored schema is not JSON: " + err.Error()) // it was decoded from JSON
 	}
-	return keywords
+	return jsontree.Decode(text).(jsonMap)
 }
 
 // addObjectFields adds the fields that every object has to the properties of a schema.

@@ -5,13 +5,12 @@ package openapi
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
-
-	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
@@ -22,128 +21,141 @@ import (
 // Handler serves the paths below /openapi. Safe for concurrent use.
 type Handler struct {
 	store   *state.Store
-	builtIn func() builtInDocuments
+	builtIn func() map[string]builtInDocument // by pathOf
+	v2      swaggerCache
+}
+
+// builtInDocument is the OpenAPI v3 document of one built-in group and version.
+type builtInDocument struct {
+	body []byte
+	link jsonMap // its entry in the index
 }
 
 // New returns a Handler for the kinds of a store.
 func New(store *state.Store) *Handler {
-	build := func() builtInDocuments { return newBuiltInDocuments(store) }
+	build := func() map[string]builtInDocument { return builtInDocuments(catalog.WithSchema(store)) }
 	return &Handler{store: store, builtIn: sync.OnceValue(build)}
 }
 
 // Serve responds with the document at path, which has no trailing slash. It returns false if there is none.
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, path string) bool {
-	switch path {
-	case "/openapi/v2":
-		h.builtIn().v2.serve(w, r)
-		return true
-	case "/openapi/v3":
-		respond.JSON(w, http.StatusOK, h.index())
-		return true
+	custom := state.CustomKinds(h.store.View())
+	name := strings.TrimPrefix(path, "/openapi/v3/")
+	switch {
+	case path == "/openapi/v2":
+		h.v2.current(h.store, custom).serve(w, r)
+	case path == "/openapi/v3":
+		respond.JSON(w, http.StatusOK, h.index(custom))
+	case slices.ContainsFunc(custom, func(k object.Kind) bool { return pathOf(k) == name }):
+		all := append(catalog.WithSchema(h.store), custom...) // a group may also have built-in kinds
+		respond.JSON(w, http.StatusOK, documentOf(name, all))
+	case h.builtIn()[name].body != nil:
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(h.builtIn()[name].body) // an error means that the client has disconnected
+	default:
+		return false
 	}
-	gv, ok := strings.CutPrefix(path, "/openapi/v3/")
-	return ok && (h.serveCustom(w, gv) || h.serveBuiltIn(w, gv))
+	return true
 }
 
-// builtInDocuments is the OpenAPI description of the API: one document per group and version, and an index with their
-// URLs.
-type builtInDocuments struct {
-	index any
-	byGV  map[string][]byte // "api/v1", "apis/apps/v1"
-	v2    *swaggerCache
+// index returns the index of the OpenAPI v3 documents, including those of custom kinds.
+func (h *Handler) index(custom []object.Kind) jsonMap {
+	paths := jsonMap{}
+	for name, doc := range h.builtIn() {
+		paths[name] = doc.link
+	}
+	versions := map[string]string{} // clients cache a document by its hash, so the hash must change with any definition
+	for _, k := range custom {
+		versions[pathOf(k)] += definitionVersion(k)
+	}
+	for name, version := range versions {
+		paths[name] = linkTo(name, []byte(version))
+	}
+	return jsonMap{"paths": paths}
+}
+
+func linkTo(name string, content []byte) jsonMap {
+	sum := sha256.Sum256(content)
+	return jsonMap{"serverRelativeURL": fmt.Sprintf("/openapi/v3/%s?hash=%x", name, sum[:16])}
 }
 
 type jsonMap = map[string]any
 
-// newBuiltInDocuments returns the OpenAPI documents for a store's kinds. They also list write operations, so that
-// kubectl sends the write and prints Mainstay's rejection instead of complaining about the schema.
-func newBuiltInDocuments(store *state.Store) builtInDocuments {
-	kinds := catalog.WithSchema(store)
-	docs := builtInDocuments{byGV: map[string][]byte{}, v2: &swaggerCache{store: store}}
-	paths := jsonMap{}
-	for _, gv := range catalog.GroupVersions(kinds) {
-		name := pathOf(gv)
-		body, err := json.Marshal(documentOf(gv, "/"+name, kinds))
+func builtInDocuments(kinds []object.Kind) map[string]builtInDocument {
+	docs := map[string]builtInDocument{}
+	for _, k := range kinds {
+		name := pathOf(k)
+		if docs[name].body != nil {
+			continue
+		}
+		body, err := json.Marshal(documentOf(name, kinds))
 		if err != nil {
 			panic("apiserver: the OpenAPI description cannot be encoded: " + err.Error()) // only maps and strings
 		}
-		docs.byGV[name] = body
-		sum := sha256.Sum256(body)
-		paths[name] = jsonMap{"serverRelativeURL": "/openapi/v3/" + name + "?hash=" + hex.EncodeToString(sum[:16])}
+		docs[name] = builtInDocument{body, linkTo(name, body)}
 	}
-	docs.index = jsonMap{"paths": paths}
 	return docs
 }
 
-// pathOf returns the path of a group and version, without the leading slash.
-func pathOf(gv schema.GroupVersion) string {
-	if gv.Group == "" {
-		return "api/" + gv.Version
+// pathOf returns the path of a kind's group and version, without the leading slash.
+func pathOf(k object.Kind) string {
+	if k.Group == "" {
+		return "api/" + k.Version
 	}
-	return "apis/" + gv.String()
+	return "apis/" + k.GroupVersion().String()
 }
 
-func (h *Handler) serveBuiltIn(w http.ResponseWriter, gv string) bool {
-	body, ok := h.builtIn().byGV[gv]
-	if !ok {
-		return false
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(body) // an error means that the client has disconnected
-	return true
+// documentOf returns the OpenAPI v3 document of the kinds whose pathOf is name.
+func documentOf(name string, kinds []object.Kind) jsonMap {
+	s := schemaSet{defs: jsonMap{}}
+	paths := s.addKinds(slices.DeleteFunc(slices.Clone(kinds), func(k object.Kind) bool { return pathOf(k) != name }))
+	return jsonMap{"openapi": "3.0.0", "info": info, "paths": paths, "components": jsonMap{"schemas": s.defs}}
 }
 
-func documentOf(gv schema.GroupVersion, prefix string, kinds []object.Kind) jsonMap {
-	types := schemaSet{defs: jsonMap{}}
+var info = jsonMap{"title": "Mainstay", "version": object.KubernetesMajor + "." + object.KubernetesMinor}
+
+// addKinds adds the schemas of some kinds, and returns their paths. These also list write operations, so that kubectl
+// sends the write and prints Mainstay's rejection instead of complaining about the schema.
+func (s schemaSet) addKinds(kinds []object.Kind) jsonMap {
 	paths := jsonMap{}
 	for _, k := range kinds {
-		if k.GroupVersion() != gv {
-			continue
-		}
-		name := types.addKind(k)
-		base := prefix
+		name := s.addKind(k)
+		op := func(action string) jsonMap { return s.operation(k, name, action) }
+		base := "/" + pathOf(k)
 		if k.Namespaced {
+			paths[base+"/"+k.Resource] = jsonMap{"get": op("list")}
 			base += "/namespaces/{namespace}"
-			paths[prefix+"/"+k.Resource] = jsonMap{"get": operation(k, name, "list")}
 		}
-		paths[base+"/"+k.Resource] = jsonMap{"get": operation(k, name, "list"), "post": operation(k, name, "post")}
-		paths[base+"/"+k.Resource+"/{name}"] = jsonMap{
-			"get": operation(k, name, "get"), "put": operation(k, name, "put"), "patch": operation(k, name, "patch"),
-		}
+		paths[base+"/"+k.Resource] = jsonMap{"get": op("list"), "post": op("post")}
+		paths[base+"/"+k.Resource+"/{name}"] = jsonMap{"get": op("get"), "put": op("put"), "patch": op("patch")}
 	}
-	return jsonMap{
-		"openapi":    "3.0.0",
-		"info":       jsonMap{"title": "Mainstay", "version": object.KubernetesMajor + "." + object.KubernetesMinor},
-		"paths":      paths,
-		"components": jsonMap{"schemas": types.defs},
-	}
+	return paths
 }
 
-func operation(k object.Kind, schemaName, action string) jsonMap {
+func (s schemaSet) operation(k object.Kind, schemaName, action string) jsonMap {
+	body := jsonMap{"schema": s.ref(schemaName)}
+	if !s.isV2 {
+		body = jsonMap{"content": jsonMap{"application/json": body}}
+	}
+	body["description"] = "OK"
 	op := jsonMap{
 		"x-kubernetes-action":             action,
 		"x-kubernetes-group-version-kind": gvkMap(k),
-		"responses": jsonMap{"200": jsonMap{
-			"description": "OK",
-			"content":     jsonMap{"application/json": jsonMap{"schema": jsonMap{"$ref": schemaRef(schemaName)}}},
-		}},
+		"responses":                       jsonMap{"200": body},
 	}
 	if action == "post" || action == "put" || action == "patch" {
-		op["parameters"] = []any{
-			queryParameter("dryRun"),
-			queryParameter("fieldManager"),
-			queryParameter("fieldValidation"),
-		}
+		op["parameters"] = []any{s.parameter("dryRun"), s.parameter("fieldManager"), s.parameter("fieldValidation")}
 	}
 	return op
 }
 
-func queryParameter(name string) jsonMap {
+func (s schemaSet) parameter(name string) jsonMap {
+	if s.isV2 {
+		return jsonMap{"name": name, "in": "query", "type": "string"}
+	}
 	return jsonMap{"name": name, "in": "query", "schema": jsonMap{"type": "string", "uniqueItems": true}}
 }
 
 func gvkMap(k object.Kind) jsonMap {
 	return jsonMap{"group": k.Group, "version": k.Version, "kind": k.Kind}
 }
-
-func schemaRef(name string) string { return "#/components/schemas/" + name }

@@ -17,7 +17,18 @@ import (
 )
 
 // schemaSet holds the OpenAPI schemas of Go types by name.
-type schemaSet struct{ defs jsonMap }
+type schemaSet struct {
+	defs jsonMap
+	isV2 bool // OpenAPI v2 instead of v3
+}
+
+// ref returns a reference to one of the schemas.
+func (s schemaSet) ref(name string) jsonMap {
+	if s.isV2 {
+		return jsonMap{"$ref": "#/definitions/" + name}
+	}
+	return jsonMap{"$ref": "#/components/schemas/" + name}
+}
 
 // scalarSchemas are types whose JSON form differs from their Go structure.
 var scalarSchemas = map[reflect.Type]jsonMap{
@@ -56,8 +67,8 @@ func (s schemaSet) add(t reflect.Type) string {
 	properties, required := jsonMap{}, []string{}
 	for _, f := range catalog.JSONFields(t) {
 		property := s.schemaFor(f.Type)
-		if ref, ok := property["$ref"]; ok {
-			property = jsonMap{"allOf": []any{jsonMap{"$ref": ref}}}
+		if property["$ref"] != nil && !s.isV2 {
+			property = jsonMap{"allOf": []any{property}}
 		}
 		if doc := docs[f.Name]; doc != "" {
 			property["description"] = doc
@@ -68,7 +79,8 @@ func (s schemaSet) add(t reflect.Type) string {
 		}
 	}
 	def["properties"] = properties
-	if len(required) > 0 {
+	// Clients validate manifests with version 2, but Go's types make some fields look required that are not.
+	if len(required) > 0 && !s.isV2 {
 		slices.Sort(required)
 		def["required"] = required
 	}
@@ -85,7 +97,7 @@ func (s schemaSet) schemaFor(t reflect.Type) jsonMap {
 	}
 	switch t.Kind() {
 	case reflect.Struct:
-		return jsonMap{"$ref": schemaRef(s.add(t))}
+		return s.ref(s.add(t))
 	case reflect.Slice, reflect.Array:
 		return jsonMap{"type": "array", "items": s.schemaFor(t.Elem())}
 	case reflect.Map:

@@ -1,7 +1,6 @@
 package openapi
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -32,16 +32,13 @@ type swagger struct {
 
 // swaggerCache holds the document for the CustomResourceDefinitions that were active at the last request.
 type swaggerCache struct {
-	store *state.Store
-
 	mu          sync.Mutex
 	definitions string  // the versions of the definitions in last; guarded by mu
 	last        swagger // guarded by mu
 }
 
 // current returns the document for the built-in kinds and the current custom kinds.
-func (c *swaggerCache) current() swagger {
-	custom := state.CustomKinds(c.store.View())
+func (c *swaggerCache) current(store *state.Store, custom []object.Kind) swagger {
 	var definitions strings.Builder
 	for _, k := range custom {
 		definitions.WriteString(definitionVersion(k))
@@ -49,7 +46,7 @@ func (c *swaggerCache) current() swagger {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.last.json == nil || c.definitions != definitions.String() {
-		c.last, c.definitions = newSwagger(append(catalog.WithSchema(c.store), custom...)), definitions.String()
+		c.last, c.definitions = newSwagger(append(catalog.WithSchema(store), custom...)), definitions.String()
 	}
 	return c.last
 }
@@ -72,19 +69,8 @@ func newSwagger(kinds []object.Kind) swagger {
 // parseSwagger is like openapiv2.ParseDocument. ParseDocument reads JSON as YAML, and so fails on control characters
 // and long keys. Any CustomResourceDefinition may contain those.
 func parseSwagger(text []byte) (*openapiv2.Document, error) {
-	var document any
-	if err := decodeWithNumbers(text, &document); err != nil {
-		return nil, err
-	}
-	root := nodeOfJSON(document)
+	root := nodeOfJSON(jsontree.Decode(text))
 	return openapiv2.NewDocument(root, compiler.NewContextWithExtensions("$root", root, nil, nil))
-}
-
-// decodeWithNumbers is like json.Unmarshal, but keeps numbers as they are written.
-func decodeWithNumbers(text []byte, into any) error {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	return decoder.Decode(into)
 }
 
 func nodeOfJSON(value any) *yaml.Node {
@@ -114,8 +100,7 @@ func nodeOfJSON(value any) *yaml.Node {
 	return compiler.NewScalarNodeForString(fmt.Sprint(value))
 }
 
-func (c *swaggerCache) serve(w http.ResponseWriter, r *http.Request) {
-	s := c.current()
+func (s swagger) serve(w http.ResponseWriter, r *http.Request) {
 	media, encode := "application/json", s.json
 	if strings.Contains(strings.ReplaceAll(r.Header.Get("Accept"), "@", "."), swaggerProtobuf) {
 		media, encode = swaggerProtobuf, s.protobuf
@@ -129,76 +114,9 @@ func (c *swaggerCache) serve(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(body) // an error means that the client has disconnected
 }
 
-// swaggerOf converts the OpenAPI v3 documents of kinds into one document of version 2.
+// swaggerOf returns the OpenAPI v2 document of kinds. The built-in ones must come first.
 func swaggerOf(kinds []object.Kind) jsonMap {
-	paths, definitions := jsonMap{}, jsonMap{}
-	for _, gv := range catalog.GroupVersions(kinds) {
-		document := documentOf(gv, "/"+pathOf(gv), kinds)
-		for path, operations := range document["paths"].(jsonMap) {
-			for _, op := range operations.(jsonMap) {
-				downgradeOperation(op.(jsonMap))
-			}
-			paths[path] = operations
-		}
-	}
-	builtIn := slices.DeleteFunc(slices.Clone(kinds), func(k object.Kind) bool { return k.Custom })
-	for _, gv := range catalog.GroupVersions(builtIn) {
-		addDefinitions(definitions, documentOf(gv, "/"+pathOf(gv), builtIn))
-	}
-	for _, k := range kinds {
-		if k.Custom && definitions[customSchemaName(k)] == nil { // never replace a built-in type
-			definitions[customSchemaName(k)] = customV2(k)
-		}
-	}
-	return jsonMap{
-		"swagger":     "2.0",
-		"info":        jsonMap{"title": "Mainstay", "version": object.KubernetesMajor + "." + object.KubernetesMinor},
-		"paths":       paths,
-		"definitions": definitions,
-	}
-}
-
-// addDefinitions adds the schemas of a built-in group's OpenAPI v3 document.
-func addDefinitions(definitions, document jsonMap) {
-	for name, schema := range document["components"].(jsonMap)["schemas"].(jsonMap) {
-		// A kind's type may also occur inside another kind, and lacks its group and version there.
-		if _, isKind := schema.(jsonMap)["x-kubernetes-group-version-kind"]; isKind || definitions[name] == nil {
-			definitions[name] = downgradeSchema(schema.(jsonMap))
-		}
-	}
-}
-
-// downgradeOperation converts an operation to version 2 in place.
-func downgradeOperation(op jsonMap) {
-	resp := op["responses"].(jsonMap)["200"].(jsonMap)
-	resp["schema"] = downgradeSchema(resp["content"].(jsonMap)["application/json"].(jsonMap)["schema"].(jsonMap))
-	delete(resp, "content")
-	parameters, _ := op["parameters"].([]any)
-	for _, p := range parameters {
-		delete(p.(jsonMap), "schema")
-		p.(jsonMap)["type"] = "string"
-	}
-}
-
-// downgradeSchema converts a schema to version 2 in place, and returns it.
-func downgradeSchema(schema jsonMap) jsonMap {
-	if all, ok := schema["allOf"].([]any); ok {
-		schema["$ref"] = all[0].(jsonMap)["$ref"]
-		delete(schema, "allOf")
-	}
-	if ref, ok := schema["$ref"].(string); ok {
-		schema["$ref"] = "#/definitions/" + strings.TrimPrefix(ref, schemaRef(""))
-	}
-	// Clients validate manifests with this document, but Go's types make some fields look required that are not.
-	delete(schema, "required")
-	for _, key := range []string{"items", "additionalProperties"} {
-		if inner, ok := schema[key].(jsonMap); ok {
-			downgradeSchema(inner)
-		}
-	}
-	properties, _ := schema["properties"].(jsonMap)
-	for _, property := range properties {
-		downgradeSchema(property.(jsonMap))
-	}
-	return schema
+	s := schemaSet{defs: jsonMap{}, isV2: true}
+	paths := s.addKinds(kinds)
+	return jsonMap{"swagger": "2.0", "info": info, "paths": paths, "definitions": s.defs}
 }
