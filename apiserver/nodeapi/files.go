@@ -2,7 +2,6 @@ package nodeapi
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -35,39 +34,20 @@ func (h *Handler) serveFiles(w http.ResponseWriter, r *http.Request, id auth.Ide
 	if err := h.Replica.CheckReady(); err != nil {
 		return err
 	}
-	result, err := h.waitForFiles(r.Context(), &req)
+	if req.Store != replica.Cluster(h.Store.View()).Status.Store {
+		req.After, req.Pods, req.Have = 0, nil, nil // the node's versions refer to another store
+	}
+	var result *filesUpdate
+	err := h.longPoll(r.Context(), req.After, req.Wait.Duration, func(context.Context) (bool, <-chan struct{}) {
+		woken := h.polls.wait(req.Node)
+		result = filesUpdateFor(h.Store.View(), &req)
+		return result.changed, woken
+	})
 	if err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", "application/json")
 	return h.filesCache.write(w, result)
-}
-
-// waitForFiles waits until the node needs an update, or until the poll times out.
-func (h *Handler) waitForFiles(ctx context.Context, req *nodeproto.FilesRequest) (*filesUpdate, error) {
-	if store := replica.Cluster(h.Store.View()).Status.Store; req.Store != store {
-		req.After, req.Pods, req.Have = 0, nil, nil // the node's versions refer to another store
-	}
-	if _, err := h.Replica.WaitFor(ctx, state.Version(req.After)); err != nil {
-		return nil, behindError(state.Version(req.After))
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, min(max(req.Wait.Duration, 0), maxPollDuration), errPollTimeout)
-	defer cancel()
-	for {
-		wakeup := h.polls.wait(req.Node)
-		found := filesUpdateFor(h.Store.View(), req)
-		if found.changed {
-			return found, nil
-		}
-		select {
-		case <-wakeup:
-		case <-ctx.Done():
-			if cause := context.Cause(ctx); !errors.Is(cause, errPollTimeout) {
-				return nil, cause
-			}
-			return found, nil
-		}
-	}
 }
 
 // filesUpdate holds the ConfigMaps and Secrets that a node needs and does not have in their current version.

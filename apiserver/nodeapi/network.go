@@ -208,28 +208,18 @@ func (h *Handler) waitForNetwork(ctx context.Context, req nodeproto.NetworkReque
 	if req.Store == "" || req.Store != store {
 		known = 0
 	}
-	if _, err := h.Replica.WaitFor(ctx, known); err != nil {
-		return nil, behindError(known)
+	var view *networkView
+	var hasNews bool
+	err := h.longPoll(ctx, uint64(known), req.Wait.Duration, func(context.Context) (_ bool, woken <-chan struct{}) {
+		view, woken = h.network.current()
+		hasNews = view != nil && view.complete && view.snap.Version >= known && view.hasChangesSince(known)
+		return hasNews, woken
+	})
+	if err != nil {
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, min(max(req.Wait.Duration, 0), maxPollDuration), errPollTimeout)
-	defer cancel()
-	for {
-		view, woken := h.network.current()
-		if view != nil && view.complete && view.snap.Version >= known && view.hasChangesSince(known) {
-			return view.encodeSince(store, known)
-		}
-		select {
-		case <-woken:
-		case <-ctx.Done():
-			return h.unchangedNetwork(ctx, store, view)
-		}
-	}
-}
-
-// unchangedNetwork returns the response at the end of a poll without changes.
-func (h *Handler) unchangedNetwork(ctx context.Context, store string, view *networkView) ([]byte, error) {
-	if cause := context.Cause(ctx); !errors.Is(cause, errPollTimeout) {
-		return nil, cause
+	if hasNews {
+		return view.encodeSince(store, known)
 	}
 	if view == nil || !view.complete {
 		return nil, respond.Unavailable("this server does not know all running Pods and Service endpoints yet")

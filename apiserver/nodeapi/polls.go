@@ -2,7 +2,6 @@ package nodeapi
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,12 +26,27 @@ const maxPollDuration = time.Minute
 // feedBatchSize is how many changes are read from a feed at a time.
 const feedBatchSize = 128
 
-// errPollTimeout is the cause with which a long poll ends if nothing has changed.
-var errPollTimeout = errors.New("the poll timed out")
-
-// behindError returns the error for a poll that names a version which this server does not have yet.
-func behindError(v state.Version) error {
-	return respond.Unavailable(fmt.Sprintf("this server has not reached version %d yet; try another server", v))
+// longPoll waits until this server has the version that a node knows. It then calls check until that has news for the
+// node, or the poll times out, which is no error. Between two calls, it waits for the channel that check has returned.
+func (h *Handler) longPoll(
+	ctx context.Context, known uint64, wait time.Duration, check func(context.Context) (bool, <-chan struct{}),
+) error {
+	if _, err := h.Replica.WaitFor(ctx, state.Version(known)); err != nil {
+		return respond.Unavailable(fmt.Sprintf("this server has not reached version %d yet; try another server", known))
+	}
+	polling, cancel := context.WithTimeout(ctx, min(wait, maxPollDuration))
+	defer cancel()
+	for {
+		hasNews, woken := check(polling)
+		if hasNews {
+			return nil
+		}
+		select {
+		case <-woken:
+		case <-polling.Done():
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // pollNotifier wakes the long polls of nodes. The zero value is ready to use.
@@ -196,30 +210,19 @@ func (h *Handler) waitForPods(
 	}
 	// Now, not when the poll ends: sending a response does not prove that the agent is still there.
 	h.recordHeartbeat(req.Node)
-	if _, err := h.Replica.WaitFor(ctx, state.Version(req.After)); err != nil {
-		return nil, behindError(state.Version(req.After))
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, min(max(req.Wait.Duration, 0), maxPollDuration), errPollTimeout)
-	defer cancel()
-	for {
+	var resp *nodeproto.PodsResponse
+	err := h.longPoll(ctx, req.After, req.Wait.Duration, func(ctx context.Context) (bool, <-chan struct{}) {
+		if resp != nil { // a change has woken the poll
+			h.burst.wait(ctx)
+		}
 		woken := h.polls.wait(req.Node)
 		view := h.Store.View()
-		resp := h.podsUpdate(view, req)
+		resp = h.podsUpdate(view, req)
 		changed := len(resp.Pods) > 0 || len(resp.Gone) > 0 || !slices.Equal(resp.Pull, req.Pull) || resp.Records != nil
 		changed = changed || !slices.Equal(resp.Tasks, req.Tasks)
-		if changed || hasNewVolumeWork(view, req, resp) || registered(view) != nil {
-			return resp, nil
-		}
-		select {
-		case <-woken:
-			h.burst.wait(ctx)
-		case <-ctx.Done():
-			if cause := context.Cause(ctx); !errors.Is(cause, errPollTimeout) {
-				return nil, cause
-			}
-			return resp, nil
-		}
-	}
+		return changed || hasNewVolumeWork(view, req, resp) || registered(view) != nil, woken
+	})
+	return resp, err
 }
 
 // podsUpdate returns what the node must receive: the Pods that it lacks or has in an old version, the Pods that are no
