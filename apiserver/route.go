@@ -103,7 +103,7 @@ func (a *API) serveAuthorized(w http.ResponseWriter, r *http.Request) error {
 		return review(w, r)
 	}
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
-		return a.writes.RejectWithAdvice(r, auth.CallerOf(r))
+		return a.writes.RejectWithAdvice(r)
 	}
 	if r.URL.Path == "/metrics" && a.cfg.Gatherer != nil {
 		a.reports.ServeMetrics(w, r, a.cfg.Gatherer)

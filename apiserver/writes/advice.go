@@ -2,13 +2,10 @@ package writes
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
 	"github.com/mainstay-cluster/mainstay/apiserver/provenance"
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
-	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -18,35 +15,15 @@ import (
 const debugAdvice = "`kubectl debug` with --copy-to or a node as its target would create a Pod. " +
 	"Use `kubectl debug -it POD --image=IMAGE --target=CONTAINER` instead, or ssh to the node"
 
-// rejectionMessage says where in Git to make the change that the client wanted. obj is nil if it does not exist.
-func rejectionMessage(view *state.Snapshot, obj object.Object, write rejectedWrite) string {
+// message says where in Git to make the change that the client wanted.
+func (write rejectedWrite) message() string {
 	if write.command == "debug" {
-		return adviceFor(view, nil) + "\n" + debugAdvice
+		return adviceFor(write.view, nil) + "\n" + debugAdvice
 	}
-	if text := write.nodeAdvice(view, obj); text != "" {
+	if text := write.nodeAdvice(); text != "" {
 		return text
 	}
-	t := provenance.Trace{}
-	if obj != nil {
-		t = provenance.TraceOf(view, obj)
-	}
-	message := adviceFor(view, obj)
-	if extra := write.advice(obj, t); extra != "" {
-		message += "\n" + extra
-	}
-	return message
-}
-
-// targetObject returns the object that a path names, or nil.
-func targetObject(view *state.Snapshot, info request.Info) object.Object {
-	kinds := slices.Concat(object.Kinds(), state.CustomKinds(view), []object.Kind{catalog.AutoscalerV1Kind})
-	kind, ok := info.Kind(kinds)
-	kind = catalog.StoredAs(kind)
-	if !ok || info.Key.Name == "" || !state.HasKind(view, kind) {
-		return nil
-	}
-	obj, _ := state.GetKind(view, kind, info.Key) // nil if there is none
-	return obj
+	return strings.TrimSuffix(adviceFor(write.view, write.obj)+"\n"+write.advice(), "\n")
 }
 
 // adviceFor says where in Git to change obj. obj is nil if it does not exist.

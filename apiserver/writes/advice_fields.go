@@ -11,11 +11,14 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
 	"github.com/mainstay-cluster/mainstay/apiserver/provenance"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // maxRejectedBodyBytes limits how much of a rejected request is read. kubectl's own patches have a few hundred bytes.
@@ -30,6 +33,10 @@ type rejectedWrite struct {
 	command string // kubectl's command, such as "rollout restart"; "" for other clients
 	method  string
 	patch   patchFields // empty unless the request changes single fields
+
+	view  *state.Snapshot
+	obj   object.Object    // the target; nil if it does not exist, or is hidden from the caller
+	trace provenance.Trace // of obj
 }
 
 // patchFields is the part of a patch that the error message quotes. It contains nothing that may be secret.
@@ -52,21 +59,40 @@ type patchFields struct {
 	} `json:"spec"`
 }
 
-func parseRejectedWrite(r *http.Request, info request.Info) rejectedWrite {
+// parseRejectedWrite does not read the patch.
+func parseRejectedWrite(r *http.Request, view *state.Snapshot) rejectedWrite {
 	command := strings.TrimPrefix(r.Header.Get("Kubectl-Command"), "kubectl ")
-	write := rejectedWrite{command: command, method: r.Method}
-	if r.Method != http.MethodPatch && info.Subresource != "scale" || r.Body == nil {
+	write := rejectedWrite{command: command, method: r.Method, view: view}
+	info, _ := request.ParsePath(r.URL.Path) // other paths name no kind
+	kinds := slices.Concat(object.Kinds(), state.CustomKinds(view), []object.Kind{catalog.AutoscalerV1Kind})
+	kind, ok := info.Kind(kinds)
+	kind = catalog.StoredAs(kind)
+	if !ok || info.Key.Name == "" || !state.HasKind(view, kind) {
 		return write
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, maxRejectedBodyBytes))
-	if err != nil || json.Unmarshal(body, &write.patch) != nil {
-		write.patch = patchFields{} // unreadable or truncated, so the error does not mention it
+	if obj, exists := state.GetKind(view, kind, info.Key); exists {
+		visibility := auth.VisibilityFor(r, object.KindOf(obj), readAccessFor(auth.AccessOf(r)))
+		if visibility.Apply(obj) != nil {
+			write.obj, write.trace = obj, provenance.TraceOf(view, obj)
+		}
 	}
 	return write
 }
 
-// advice returns what to write in the object's manifest. obj is nil if it does not exist. t is its trace.
-func (write rejectedWrite) advice(obj object.Object, t provenance.Trace) string {
+func readPatch(r *http.Request, info request.Info) (patch patchFields) {
+	if r.Method != http.MethodPatch && info.Subresource != "scale" || r.Body == nil {
+		return patch
+	}
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxRejectedBodyBytes))
+	if err != nil || json.Unmarshal(body, &patch) != nil {
+		return patchFields{} // unreadable or truncated, so the error does not mention it
+	}
+	return patch
+}
+
+// advice returns what to write in the object's manifest.
+func (write rejectedWrite) advice() string {
+	obj, t := write.obj, write.trace
 	if obj == nil {
 		return write.adviceForNew()
 	}

@@ -10,8 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // drainTaint evicts all Pods from a node.
@@ -20,19 +20,23 @@ var drainTaint = map[string]any{"key": "drain", "effect": string(corev1.TaintEff
 // nodeAdvice returns the complete manifest that cordons, drains, taints or labels a node, and says where to put the
 // manifest. It returns "" for any other write. Nodes exist before anybody declares them, so often there is no manifest
 // to point to.
-func (write rejectedWrite) nodeAdvice(view *state.Snapshot, obj object.Object) string {
-	node := write.targetNode(view, obj)
+func (write rejectedWrite) nodeAdvice() string {
+	view := write.view
+	node, _ := write.obj.(*corev1.Node)
+	pod, isPod := write.obj.(*corev1.Pod)
+	if isPod && write.command == "drain" { // a drain evicts the node's Pods one by one
+		node, _ = state.Get[*corev1.Node](view, state.Key{Name: pod.Spec.NodeName})
+	}
 	if node == nil {
 		return ""
 	}
-	if _, isPod := obj.(*corev1.Pod); isPod && !node.Spec.Unschedulable {
+	if isPod && !node.Spec.Unschedulable {
 		// kubectl already printed the manifest when it tried to cordon the node.
 		return "Mainstay is changed through Git: Pods leave the node once the manifest above is pushed"
 	}
-	key := state.Key{Name: object.SourceName(object.KindOf(node), node.Name)}
-	source, declared := state.Get[*object.Source](view, key)
+	source := tables.SourceOf(view, node)
 	manifest := map[string]any{"apiVersion": "v1", "kind": "Node", "metadata": map[string]any{"name": node.Name}}
-	if declared && json.Unmarshal(source.Spec.Declared, &manifest) != nil {
+	if source != nil && json.Unmarshal(source.Spec.Declared, &manifest) != nil {
 		return ""
 	}
 	if !write.applyToNode(manifest) {
@@ -42,25 +46,11 @@ func (write rejectedWrite) nodeAdvice(view *state.Snapshot, obj object.Object) s
 	if err != nil {
 		return ""
 	}
-	if declared {
+	if source != nil {
 		return adviceFor(view, node) + ". Change the manifest to:\n\n" + string(text)
 	}
 	where := manifestsLocation(view)
 	return "Mainstay is changed through Git: add this to " + where + " and push\n\n---\n" + string(text)
-}
-
-// targetNode returns the node that the write is about, or nil. A drain evicts Pods one by one, so for a Pod the target
-// is the node that the Pod runs on.
-func (write rejectedWrite) targetNode(view *state.Snapshot, obj object.Object) *corev1.Node {
-	switch o := obj.(type) {
-	case *corev1.Node:
-		return o
-	case *corev1.Pod:
-		if node, ok := state.Get[*corev1.Node](view, state.Key{Name: o.Spec.NodeName}); ok && write.command == "drain" {
-			return node
-		}
-	}
-	return nil
 }
 
 // applyToNode applies the write to a Node's manifest. It reports whether the write changes a Node at all.

@@ -59,6 +59,7 @@ type dryRun struct {
 	requestKind object.Kind // the kind of the body and the response; it differs from kind only for autoscaling/v1
 	key         state.Key
 	body        []byte
+	view        *state.Snapshot // what the result is computed from; set by runDryRun
 }
 
 // errNotDeclarable means that no commit can express the write of a dry run.
@@ -81,10 +82,9 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, access auth.Acce
 	if err := h.Authz.Authorize(d.r, auth.AccessToGet(d.kind, d.key.Namespace, d.key.Name)); err != nil {
 		return err
 	}
-	var view *state.Snapshot
 	var result DryRunResult
 	err = h.dryRuns.run(r.Context(), func(ctx context.Context) (err error) {
-		view, result, err = h.runDryRun(ctx, d, payload)
+		result, err = h.runDryRun(ctx, d, payload)
 		return err
 	})
 	if errors.Is(err, errNotDeclarable) {
@@ -94,31 +94,38 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, access auth.Acce
 		return err
 	}
 	result.Object = auth.AuthzOf(d.r).RedactOutput(result.Object)
-	return d.writeResult(w, view, result)
+	return d.writeResult(w, result)
 }
 
-// runDryRun returns the result of the equivalent commit, and the snapshot that it was computed from.
-func (h *Handler) runDryRun(
-	ctx context.Context, d *dryRun, payload jsonMap,
-) (view *state.Snapshot, result DryRunResult, err error) {
+// runDryRun returns the result of the equivalent commit.
+func (h *Handler) runDryRun(ctx context.Context, d *dryRun, payload jsonMap) (result DryRunResult, err error) {
 	if err := h.Replica.CheckReady(); err != nil {
-		return nil, result, err
+		return result, err
 	}
-	if view, err = h.Replica.Consistent(ctx); err != nil {
-		return nil, result, err
+	if d.view, err = h.Replica.Consistent(ctx); err != nil {
+		return result, err
 	}
-	if err := d.checkLive(view, payload); err != nil {
-		return nil, result, err
+	if err := d.checkLive(payload); err != nil {
+		return result, err
 	}
-	if !d.isDeclarable(view) {
-		return nil, result, errNotDeclarable
+	if !d.isDeclarable() {
+		return result, errNotDeclarable
 	}
-	manifest, err := d.manifest(view, payload)
+	manifest, err := d.manifest(payload)
 	if err != nil {
-		return nil, result, err
+		return result, err
 	}
-	result, err = h.DryRun(ctx, d.toRequest(auth.AuthzOf(d.r), view, manifest))
-	return view, result, err
+	authz := auth.AuthzOf(d.r)
+	return h.DryRun(ctx, DryRunRequest{
+		View:       d.view,
+		Kind:       d.kind,
+		Key:        d.key,
+		Manifest:   manifest,
+		MayReadAll: authz.Allows(auth.ListEverything),
+		MayList: func(kind object.Kind, namespace string) bool {
+			return authz.Allows(auth.AccessToList(kind, namespace))
+		},
+	})
 }
 
 // parseDryRun returns nil unless r is a dry run for one object of a kind that Git can declare.
@@ -159,8 +166,8 @@ func (h *Handler) parseDryRun(r *http.Request) (*dryRun, error) {
 }
 
 // checkLive returns the error with which Kubernetes would reject the write because of the live object.
-func (d *dryRun) checkLive(view *state.Snapshot, payload jsonMap) error {
-	live, exists := state.GetKind(view, d.kind, d.key)
+func (d *dryRun) checkLive(payload jsonMap) error {
+	live, exists := state.GetKind(d.view, d.kind, d.key)
 	version, _ := metadataIn(payload)["resourceVersion"].(string)
 	switch {
 	case d.r.Method == http.MethodPost && exists:
@@ -176,30 +183,16 @@ func (d *dryRun) checkLive(view *state.Snapshot, payload jsonMap) error {
 
 // isDeclarable reports whether a commit can express the write. A commit cannot delete or patch objects that controllers
 // have created. Nodes are an exception: a manifest may add fields to an existing Node.
-func (d *dryRun) isDeclarable(view *state.Snapshot) bool {
-	_, declared := provenance.ActiveManifest(view, d.kind, d.key)
+func (d *dryRun) isDeclarable() bool {
+	_, declared := provenance.ActiveManifest(d.view, d.kind, d.key)
 	if d.r.Method == http.MethodDelete {
 		return declared
 	}
 	return declared || d.r.Method != http.MethodPatch || d.isApply() || d.kind.Keep != nil
 }
 
-// toRequest returns the argument of Config.DryRun. authz decides what the caller may read.
-func (d *dryRun) toRequest(authz *auth.RequestAuthz, view *state.Snapshot, manifest []byte) DryRunRequest {
-	return DryRunRequest{
-		View:       view,
-		Kind:       d.kind,
-		Key:        d.key,
-		Manifest:   manifest,
-		MayReadAll: authz.Allows(auth.ListEverything),
-		MayList: func(kind object.Kind, namespace string) bool {
-			return authz.Allows(auth.AccessToList(kind, namespace))
-		},
-	}
-}
-
 // writeResult sends the result of a dry run in the form that Kubernetes would.
-func (d *dryRun) writeResult(w http.ResponseWriter, view *state.Snapshot, result DryRunResult) error {
+func (d *dryRun) writeResult(w http.ResponseWriter, result DryRunResult) error {
 	if len(result.Problems) > 0 {
 		return d.invalidError(result.Problems)
 	}
@@ -217,15 +210,15 @@ func (d *dryRun) writeResult(w http.ResponseWriter, view *state.Snapshot, result
 		return nil
 	}
 	code := http.StatusOK
-	if _, exists := state.GetKind(view, d.kind, d.key); !exists {
+	if _, exists := state.GetKind(d.view, d.kind, d.key); !exists {
 		code = http.StatusCreated
 	}
-	recorded := provenance.EncryptedFields(view, d.kind, d.key)
+	recorded := provenance.EncryptedFields(d.view, d.kind, d.key)
 	shown := plan.Hide(auth.Redact(d.kind, result.Object), result.Encrypted, recorded)
 	if catalog.IsAutoscalerV1(d.requestKind) {
 		shown = catalog.ToAutoscalerV1(shown)
 	}
-	respond.JSON(w, code, resources.WithLastApplied(d.r, view, d.requestKind, shown))
+	respond.JSON(w, code, resources.WithLastApplied(d.r, d.view, d.requestKind, shown))
 	return nil
 }
 

@@ -101,13 +101,13 @@ func metadataIn(document jsonMap) jsonMap {
 }
 
 // manifest returns the manifest that a commit would have in place of the write, or nil for a deletion.
-func (d *dryRun) manifest(view *state.Snapshot, payload jsonMap) ([]byte, error) {
+func (d *dryRun) manifest(payload jsonMap) ([]byte, error) {
 	if d.r.Method == http.MethodDelete {
 		return nil, nil
 	}
 	manifest := payload
 	if d.r.Method == http.MethodPatch && !d.isApply() {
-		text, err := d.patched(view, payload)
+		text, err := d.patched(payload)
 		if err != nil {
 			return nil, err
 		}
@@ -149,12 +149,12 @@ func (d *dryRun) checkKind(manifest jsonMap) error {
 }
 
 // patched returns the object's declaration with the request's patch applied.
-func (d *dryRun) patched(view *state.Snapshot, payload jsonMap) ([]byte, error) {
+func (d *dryRun) patched(payload jsonMap) ([]byte, error) {
 	annotations, _ := metadataIn(payload)["annotations"].(jsonMap)
 	if applied, ok := annotations[corev1.LastAppliedConfigAnnotation].(string); ok && applied != "" {
 		return []byte(applied), nil // `kubectl apply` sends the whole manifest along
 	}
-	text, err := d.patchBase(view, payload)
+	text, err := d.patchBase(payload)
 	if err != nil {
 		return nil, err
 	}
@@ -188,15 +188,15 @@ func unsupportedPatchError(why string) error {
 
 // patchBase returns what a patch is applied to. For a Secret this is the redacted object, because a patch's test
 // operation could reveal values.
-func (d *dryRun) patchBase(view *state.Snapshot, payload jsonMap) ([]byte, error) {
-	if live, ok := state.GetKind(view, d.kind, d.key); ok && d.kind.Redact != nil {
+func (d *dryRun) patchBase(payload jsonMap) ([]byte, error) {
+	if live, ok := state.GetKind(d.view, d.kind, d.key); ok && d.kind.Redact != nil {
 		base := d.kind.Redact(live)
 		if secret, ok := base.(*corev1.Secret); ok && payload["sops"] != nil {
 			secret.Data = nil // the patch of a SOPS file has every value, and the file must have no plain ones
 		}
 		return json.Marshal(base)
 	}
-	if declared, ok := provenance.ActiveManifest(view, d.requestKind, d.key); ok && d.kind.Redact == nil {
+	if declared, ok := provenance.ActiveManifest(d.view, d.requestKind, d.key); ok && d.kind.Redact == nil {
 		return declared, nil
 	}
 	apiVersion, kind := d.kind.ToAPIVersionAndKind()

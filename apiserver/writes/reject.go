@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -29,10 +28,17 @@ func (h *Handler) reject(r *http.Request, access auth.Access) error {
 		}
 		return err
 	}
-	if isTokenRequest(access) || !h.canSeeAdvice(r) {
-		return h.addControllerAdvice(r, access, respond.MethodNotAllowed(generalAdvice(r, access)))
+	view := h.Store.View()
+	rejected := respond.MethodNotAllowed(generalAdvice(r, access))
+	if !isTokenRequest(access) && parseRejectedWrite(r, view).canSeeAdvice(r) {
+		rejected = h.RejectWithAdvice(r)
 	}
-	return h.addControllerAdvice(r, access, h.RejectWithAdvice(r, auth.CallerOf(r)))
+	fromController := auth.CallerOf(r).ServiceAccount || access.Subresource == "status"
+	isTarget := func(k object.Kind) bool { return k.Group == access.Group && k.Resource == access.Resource }
+	if fromController && slices.ContainsFunc(state.CustomKinds(view), isTarget) {
+		rejected.ErrStatus.Message += "\n" + controllerWriteAdvice
+	}
+	return rejected
 }
 
 // generalAdvice says what to do instead of a write. It depends only on the request, so anyone may see it.
@@ -70,34 +76,15 @@ func readAccessFor(write auth.Access) auth.Access {
 	return read
 }
 
-// visibleTarget returns the object that a write is about, or nil if it is absent or hidden from the caller.
-func (h *Handler) visibleTarget(r *http.Request, view *state.Snapshot, info request.Info) object.Object {
-	obj := targetObject(view, info)
-	if obj == nil {
-		return nil
-	}
-	visibility := auth.VisibilityFor(r, object.KindOf(obj), readAccessFor(auth.AccessOf(r)))
-	if visibility.Apply(obj) == nil {
-		return nil
-	}
-	return obj
-}
-
 // canSeeAdvice reports whether the caller may read everything that the rejection of a write would mention: the owners
 // of the object, the node that is drained, or else the repository.
-func (h *Handler) canSeeAdvice(r *http.Request) bool {
-	view, authz := h.Store.View(), auth.AuthzOf(r)
-	info, _ := request.ParsePath(r.URL.Path) // for other paths there is no target object
-	obj := h.visibleTarget(r, view, info)
-	if obj == nil {
-		return authz.Allows(auth.ListClusters)
-	}
-	pod, isPod := obj.(*corev1.Pod)
-	draining := strings.TrimPrefix(r.Header.Get("Kubectl-Command"), "kubectl ") == "drain"
+func (write rejectedWrite) canSeeAdvice(r *http.Request) bool {
+	authz, trace := auth.AuthzOf(r), write.trace
+	pod, isPod := write.obj.(*corev1.Pod)
+	draining := write.command == "drain"
 	if isPod && draining && !authz.Allows(auth.AccessToGet(object.KindFor[*corev1.Node](), "", pod.Spec.NodeName)) {
 		return false
 	}
-	trace := provenance.TraceOf(view, obj)
 	if len(provenance.ReadablePart(r, trace).Chain) < len(trace.Chain) {
 		return false
 	}
@@ -108,34 +95,20 @@ const controllerWriteAdvice = "Controllers can read custom resources here, but c
 	"not even their status or finalizers. Configure the controller to only read, " +
 	"or remove it and commit the objects that it would create."
 
-// addControllerAdvice extends the rejection of a write to a custom resource, if the write comes from a controller. It
-// returns other errors unchanged.
-func (h *Handler) addControllerAdvice(r *http.Request, write auth.Access, err error) error {
-	var rejected *apierrors.StatusError
-	fromController := auth.CallerOf(r).ServiceAccount || write.Subresource == "status"
-	if !fromController || !apierrors.IsMethodNotSupported(err) || !errors.As(err, &rejected) {
-		return err
-	}
-	isTarget := func(k object.Kind) bool { return k.Group == write.Group && k.Resource == write.Resource }
-	if slices.ContainsFunc(state.CustomKinds(h.Store.View()), isTarget) {
-		rejected.ErrStatus.Message += "\n" + controllerWriteAdvice
-	}
-	return err
-}
-
 // RejectWithAdvice returns the error for a request that is not a read. It says where in Git to make the change.
-func (h *Handler) RejectWithAdvice(r *http.Request, id auth.Identity) error {
+func (h *Handler) RejectWithAdvice(r *http.Request) *apierrors.StatusError {
 	view := h.Store.View()
 	info, ok := request.ParsePath(r.URL.Path)
 	if !ok {
 		return respond.MethodNotAllowed(adviceFor(view, nil))
 	}
-	obj, w := h.visibleTarget(r, view, info), parseRejectedWrite(r, info)
-	message := rejectionMessage(view, obj, w)
-	if obj != nil && w.patch.Spec.Replicas != nil {
-		message = cmp.Or(autoscalerAdvice(view, obj, w, h.autoscalersOf(r, view, obj)), message)
+	write := parseRejectedWrite(r, view)
+	write.patch = readPatch(r, info)
+	message := write.message()
+	if write.obj != nil && write.patch.Spec.Replicas != nil {
+		message = cmp.Or(write.autoscalerAdvice(auth.AuthzOf(r)), message)
 	}
-	h.Log.Info("write rejected", "user", id.Name, "method", r.Method, "path", r.URL.Path)
+	h.Log.Info("write rejected", "user", auth.CallerOf(r).Name, "method", r.Method, "path", r.URL.Path)
 	err := respond.MethodNotAllowed(message)
 	err.ErrStatus.Details = &metav1.StatusDetails{Group: info.Group, Kind: info.Resource, Name: info.Key.Name}
 	return err
