@@ -1,6 +1,7 @@
 package metricsapi
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -93,7 +94,8 @@ func (r *recorder) prune(view state.Reader, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for host, count := range r.traffic {
-		if count == (usage.Values{}) && isIdle(r.history.Series(host, now)) {
+		wasUsed := slices.ContainsFunc(r.history.Series(host, now).Requests, func(n float32) bool { return n > 0 })
+		if count == (usage.Values{}) && !wasUsed { // its object may no longer declare it
 			delete(r.traffic, host)
 		}
 	}
@@ -109,16 +111,6 @@ func (r *recorder) prune(view state.Reader, now time.Time) {
 		_, isActive := r.traffic[s]
 		return !exists || s.Host != "" && !isActive
 	})
-}
-
-// isIdle reports whether a host has had no request in the last hour. Its object may no longer declare it.
-func isIdle(s usage.Series) bool {
-	for _, requests := range s.Requests {
-		if requests > 0 {
-			return false
-		}
-	}
-	return true
 }
 
 // sumAmounts returns the CPU and memory of each node and top-level workload. A report counts only for the Pods that are

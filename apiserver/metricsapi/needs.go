@@ -26,12 +26,8 @@ func (h *Handler) ServeNeeds(w http.ResponseWriter, r *http.Request) error {
 	if r.Method != http.MethodGet {
 		return respond.MethodNotAllowed("recommendations are listed with GET")
 	}
-	leader, err := h.Forwarder.LeaderAddress(r.Context())
-	if err != nil {
-		return respond.Unavailable("resource usage is unavailable: no known leader")
-	}
-	if leader != "" {
-		return h.Forwarder.ForwardRead(w, r, leader)
+	if done, err := h.forwardToLeader(w, r); done {
+		return err
 	}
 	respond.JSON(w, http.StatusOK, h.Usage.Needs(namespace))
 	return nil

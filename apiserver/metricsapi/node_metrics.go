@@ -24,16 +24,12 @@ func NodeMetricsPath(info request.Info) (path string, ok bool) {
 	return path, isNode && slices.Contains(nodeproto.MetricsPaths(), path)
 }
 
-// ServeNodeMetrics responds with one of a node's nodeproto.MetricsPaths.
+// ServeNodeMetrics responds with one of a node's nodeproto.MetricsPaths. The metrics of its agent include those of its
+// volumes.
 func (h *Handler) ServeNodeMetrics(w http.ResponseWriter, r *http.Request, node, path string) error {
-	if path == nodeproto.PathMetrics {
-		return h.serveAgentMetrics(w, r, node)
+	if path != nodeproto.PathMetrics {
+		return h.serveResourceMetrics(w, r, node, path)
 	}
-	return h.serveResourceMetrics(w, r, node, path)
-}
-
-// serveAgentMetrics responds with the metrics of a node's agent, and those of its volumes.
-func (h *Handler) serveAgentMetrics(w http.ResponseWriter, r *http.Request, node string) error {
 	view := h.Store.View()
 	if _, err := replica.RegisteredNode(view, node); err != nil {
 		return err

@@ -19,6 +19,18 @@ import (
 // QueryPath is the leader's endpoint at which followers run a Query.
 const QueryPath = request.ServerPrefix + "usage-query"
 
+// forwardToLeader lets the leader respond, because only it has all reports. done is false on the leader.
+func (h *Handler) forwardToLeader(w http.ResponseWriter, r *http.Request) (done bool, err error) {
+	leader, err := h.Forwarder.LeaderAddress(r.Context())
+	if err != nil {
+		return true, respond.Unavailable("resource usage is unavailable: no known leader")
+	}
+	if leader == "" {
+		return false, nil
+	}
+	return true, h.Forwarder.ForwardRead(w, r, leader)
+}
+
 // Query returns what the leader knows about some subjects and claims. The caller must check the user's permissions.
 func (h *Handler) Query(ctx context.Context, q usage.Query) (usage.Result, error) {
 	if h.Usage == nil {

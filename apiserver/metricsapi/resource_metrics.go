@@ -3,6 +3,7 @@ package metricsapi
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -56,11 +57,7 @@ func (h *Handler) putUsage(report *usage.Report) {
 func (c *cpuCounters) prune(fresh *usage.Table) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for node := range c.byNode {
-		if fresh.Get(node) == nil {
-			delete(c.byNode, node)
-		}
-	}
+	maps.DeleteFunc(c.byNode, func(node string, _ *cpuTimes) bool { return fresh.Get(node) == nil })
 }
 
 func (c *cpuCounters) forNode(node string) *cpuTimes {
@@ -102,12 +99,8 @@ func (t *cpuTimes) withReport(report *usage.Report) *cpuTimes {
 // serveResourceMetrics responds with the resource usage of a node and its Pods, as the kubelet does at path. It omits
 // the Pods that the caller may not list.
 func (h *Handler) serveResourceMetrics(w http.ResponseWriter, r *http.Request, node, path string) error {
-	leader, err := h.Forwarder.LeaderAddress(r.Context())
-	if err != nil {
-		return respond.Unavailable("resource usage is unavailable: no known leader")
-	}
-	if leader != "" {
-		return h.Forwarder.ForwardRead(w, r, leader)
+	if done, err := h.forwardToLeader(w, r); done {
+		return err
 	}
 	view := h.Store.View()
 	registered, err := replica.RegisteredNode(view, node)

@@ -13,6 +13,7 @@ import (
 	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/resources"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
@@ -35,14 +36,10 @@ func (h *Handler) Kinds() []object.Kind {
 	}
 }
 
-// Serve serves a request for one of Kinds. Only the leader has all reports, so followers forward the request.
+// Serve serves a request for one of Kinds.
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, kind object.Kind, key state.Key) error {
-	leader, err := h.Forwarder.LeaderAddress(r.Context())
-	if err != nil {
-		return respond.Unavailable("resource usage is unavailable: no known leader")
-	}
-	if leader != "" {
-		return h.Forwarder.ForwardRead(w, r, leader)
+	if done, err := h.forwardToLeader(w, r); done {
+		return err
 	}
 	measured, _ := object.ByName(kind.Resource)
 	if key.Name == "" {
@@ -89,7 +86,6 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request, kind, measured ob
 
 // usageOf returns the NodeMetrics of a Node or the PodMetrics of a Pod, or nil if there is no fresh measurement.
 func (h *Handler) usageOf(kind object.Kind, obj object.Object) any {
-	typeMeta := metav1.TypeMeta{Kind: kind.Kind, APIVersion: kind.GroupVersion().String()}
 	meta := metav1.ObjectMeta{
 		Name:              obj.GetName(),
 		Namespace:         obj.GetNamespace(),
@@ -103,7 +99,7 @@ func (h *Handler) usageOf(kind object.Kind, obj object.Object) any {
 			return nil
 		}
 		return &metricsv1beta1.NodeMetrics{
-			TypeMeta:   typeMeta,
+			TypeMeta:   catalog.TypeMeta(kind),
 			ObjectMeta: meta,
 			Timestamp:  metav1.NewTime(report.At),
 			Window:     metav1.Duration{Duration: report.Window},
@@ -116,7 +112,7 @@ func (h *Handler) usageOf(kind object.Kind, obj object.Object) any {
 		return nil
 	}
 	item := &metricsv1beta1.PodMetrics{
-		TypeMeta:   typeMeta,
+		TypeMeta:   catalog.TypeMeta(kind),
 		ObjectMeta: meta,
 		Timestamp:  metav1.NewTime(report.At),
 		Window:     metav1.Duration{Duration: report.Window},
