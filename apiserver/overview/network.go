@@ -133,17 +133,14 @@ func (v *Viewer) hostsOfUI(app string) []Host {
 	if !ok || name == "" || !v.Objects.belongsTo(app)(health.RefOf(service)) {
 		return nil
 	}
-	h := v.hostOf(service, name, endpoint{tls: true, port: rules.HTTPSPort}, nil)
+	h := v.hostOf(service, name, endpoint{tls: true}, nil)
 	h.Paths = []Path{{Path: "/ui", Service: health.RefOf(service)}}
 	return []Host{h}
 }
 
 func (v *Viewer) hostsOfIngress(ing *networkingv1.Ingress) (all []Host) {
 	for _, name := range rules.Hosts(ing) {
-		at := endpoint{port: rules.HTTPPort}
-		if hasCertificate(ing, name) {
-			at = endpoint{tls: true, port: rules.HTTPSPort}
-		}
+		at := endpoint{tls: rules.HasCertificate(ing, name)}
 		var served []ingress.Rule
 		for _, route := range rules.Routes(ing, name) {
 			served = append(served, route.Rule)
@@ -154,21 +151,11 @@ func (v *Viewer) hostsOfIngress(ing *networkingv1.Ingress) (all []Host) {
 }
 
 func (v *Viewer) hostsOfIngressRoute(route *traefikapi.IngressRoute) (all []Host) {
-	at := endpoint{port: rules.HTTPPort}
-	if rules.RouteUsesTLS(route) {
-		at = endpoint{tls: true, port: rules.HTTPSPort}
-	}
+	at := endpoint{tls: rules.RouteUsesTLS(route)}
 	for _, name := range traefikapi.RouteHosts(route) {
 		all = append(all, v.hostOf(route, name, at, rules.RouteRules(route, name)))
 	}
 	return all
-}
-
-func hasCertificate(ing *networkingv1.Ingress, host string) bool {
-	covers := func(name string) bool { return rules.Covers(name, host) }
-	return slices.ContainsFunc(rules.TLS(ing), func(tls networkingv1.IngressTLS) bool {
-		return len(tls.Hosts) == 0 || slices.ContainsFunc(tls.Hosts, covers)
-	})
 }
 
 func (v *Viewer) hostsOfRoute(obj object.Object) (all []Host) {
@@ -187,7 +174,7 @@ func (v *Viewer) hostsOfRoute(obj object.Object) (all []Host) {
 // endpoint is how a host is reached.
 type endpoint struct {
 	tls  bool
-	port int32
+	port int32 // 0 for the default port
 }
 
 // endpointsOf returns the host names of a route, or none if no Gateway accepts it. It prefers listeners with TLS. Names
@@ -209,7 +196,7 @@ func (v *Viewer) endpointsOf(route *traffic.Route) map[string]endpoint {
 		}
 	}
 	for _, name := range v.knownNames(route, hidden) {
-		all[name] = cmp.Or(all[name], endpoint{tls: true, port: rules.HTTPSPort})
+		all[name] = cmp.Or(all[name], endpoint{tls: true})
 	}
 	return all
 }
@@ -263,7 +250,7 @@ func urlOf(name string, at endpoint, served []ingress.Rule) string {
 	if at.tls {
 		u.Scheme, defaultPort = "https", rules.HTTPSPort
 	}
-	if at.port != defaultPort {
+	if at.port != 0 && at.port != defaultPort {
 		u.Host = net.JoinHostPort(name, strconv.Itoa(int(at.port)))
 	}
 	for _, rule := range served {

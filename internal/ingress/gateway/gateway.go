@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -56,6 +57,7 @@ func Parents(objects Objects, route *traffic.Route) []Parent {
 func attach(objects Objects, route *traffic.Route, ref gatewayv1.ParentReference) Parent {
 	p := Parent{Ref: ref}
 	target := gatewayOf(route, &ref)
+	gatewayName := "Gateway " + target.String()
 	reject := func(reason gatewayv1.RouteConditionReason, message string) Parent {
 		p.Reason = reason
 		p.Message = message
@@ -63,9 +65,8 @@ func attach(objects Objects, route *traffic.Route, ref gatewayv1.ParentReference
 	}
 	p.Gateway = objects.Gateway(target.Namespace, target.Name)
 	if p.Gateway == nil {
-		return reject(gatewayv1.RouteReasonNoMatchingParent, "Gateway "+target.Namespace+"/"+target.Name+" not found")
+		return reject(gatewayv1.RouteReasonNoMatchingParent, gatewayName+" not found")
 	}
-	gatewayName := "Gateway " + target.Namespace + "/" + target.Name
 	listeners := selectedListeners(p.Gateway, &ref)
 	if len(listeners) == 0 {
 		return reject(gatewayv1.RouteReasonNoMatchingParent,
@@ -79,7 +80,7 @@ func attach(objects Objects, route *traffic.Route, ref gatewayv1.ParentReference
 			"allowedRoutes of "+gatewayName+" allows no "+kindOf(route)+" from namespace "+route.GetNamespace())
 	}
 	for _, l := range listeners {
-		if names := commonNames(l, route.Hostnames); len(names) > 0 {
+		if names := commonNames(listenerName(l), route.Hostnames); len(names) > 0 {
 			p.Listeners = append(p.Listeners, AttachedListener{l, names})
 		}
 	}
@@ -94,16 +95,15 @@ func attach(objects Objects, route *traffic.Route, ref gatewayv1.ParentReference
 func kindOf(route *traffic.Route) string { return object.KindOf(route.Object).Kind }
 
 // gatewayOf returns the namespace and name of the Gateway that a route refers to.
-func gatewayOf(route *traffic.Route, ref *gatewayv1.ParentReference) ingress.RouteRef {
+func gatewayOf(route *traffic.Route, ref *gatewayv1.ParentReference) types.NamespacedName {
 	namespace := cmp.Or(string(ptr.Deref(ref.Namespace, "")), route.GetNamespace())
-	return ingress.RouteRef{Kind: "Gateway", Namespace: namespace, Name: string(ref.Name)}
+	return types.NamespacedName{Namespace: namespace, Name: string(ref.Name)}
 }
 
 // GatewaysOf returns the namespace/name of each Gateway that a route refers to.
 func GatewaysOf(route *traffic.Route) (keys []string) {
 	for i := range route.Parents {
-		target := gatewayOf(route, &route.Parents[i])
-		keys = append(keys, target.Namespace+"/"+target.Name)
+		keys = append(keys, gatewayOf(route, &route.Parents[i]).String())
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)
@@ -171,20 +171,10 @@ func hostName(hostname gatewayv1.Hostname) string {
 func listenerName(l *gatewayv1.Listener) string { return hostName(ptr.Deref(l.Hostname, "")) }
 
 // HostsOf returns the names of the Hosts that a route contributes to if its listeners have no hostnames.
-func HostsOf(route *traffic.Route) (names []string) {
-	for _, hostname := range route.Hostnames {
-		names = append(names, hostName(hostname))
-	}
-	if len(names) == 0 {
-		names = append(names, ingress.AnyHost)
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
+func HostsOf(route *traffic.Route) []string { return commonNames(ingress.AnyHost, route.Hostnames) }
 
 // commonNames returns the intersection of a listener's hostname and a route's hostnames.
-func commonNames(l *gatewayv1.Listener, hostnames []gatewayv1.Hostname) (names []string) {
-	listenerHost := listenerName(l)
+func commonNames(listenerHost string, hostnames []gatewayv1.Hostname) (names []string) {
 	if len(hostnames) == 0 {
 		return []string{listenerHost}
 	}

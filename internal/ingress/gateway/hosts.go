@@ -23,7 +23,7 @@ func Keys(route *traffic.Route, find func(namespace, name string) *gatewayv1.Gat
 			continue
 		}
 		for _, l := range selectedListeners(gw, ref) {
-			for _, name := range commonNames(l, route.Hostnames) {
+			for _, name := range commonNames(listenerName(l), route.Hostnames) {
 				keys = append(keys, ingress.Key(name, l.Port))
 			}
 		}

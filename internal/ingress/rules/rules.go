@@ -49,10 +49,9 @@ func keysOf(hosts []string) (keys []string) {
 // Secrets returns the names of the Secrets that routers need for an Ingress, sorted. The Secrets are in the Ingress's
 // namespace.
 func Secrets(ing *networkingv1.Ingress) (names []string) {
-	hosts := Hosts(ing)
-	for _, tls := range TLS(ing) {
-		if slices.ContainsFunc(hosts, func(host string) bool { return tlsCoversHost(tls, host) }) {
-			names = append(names, tls.SecretName)
+	for _, host := range Hosts(ing) {
+		for _, secret := range cmp.Or(tlsOf(host, ing), &ingress.TLS{}).Certificates {
+			names = append(names, secret.Name)
 		}
 	}
 	users, _ := BasicAuthSecret(ing)
@@ -68,19 +67,8 @@ func hostName(host string) string { return cmp.Or(host, ingress.AnyHost) }
 // Ingresses. Join merges the result with the parts from other kinds of objects.
 func Parts(host string, ingresses ...*networkingv1.Ingress) []ingress.Host {
 	plain := ingress.Host{Name: host, Port: HTTPPort}
-	secure := ingress.Host{Name: host, Port: HTTPSPort}
-	covered := false
-	for _, ing := range ingresses {
-		tls, covers := tlsOf(ing, host)
-		covered = covered || covers
-		switch {
-		case tls == nil:
-		case secure.TLS == nil:
-			secure.TLS = tls
-		default:
-			secure.TLS.Certificates = append(secure.TLS.Certificates, tls.Certificates...)
-		}
-	}
+	secure := ingress.Host{Name: host, Port: HTTPSPort, TLS: tlsOf(host, ingresses...)}
+	covered := slices.ContainsFunc(ingresses, func(ing *networkingv1.Ingress) bool { return HasCertificate(ing, host) })
 	var redirects []ingress.Rule // for Ingresses that are only for HTTPS; they lose a tie
 	for _, ing := range ingresses {
 		s, _ := settingsOf(ing)
@@ -115,28 +103,30 @@ func toHTTPS(rules []ingress.Rule) []ingress.Rule {
 	return redirects
 }
 
-// tlsOf returns an Ingress's TLS settings for a host, or nil if it has none. covered is false if the host is a wildcard
-// and the certificates cover only some of the names that it matches.
-func tlsOf(ing *networkingv1.Ingress, host string) (found *ingress.TLS, covered bool) {
-	for _, tls := range TLS(ing) {
-		if !tlsCoversHost(tls, host) {
-			continue
-		}
-		coversAll := func(name string) bool { return Covers(name, host) }
-		covered = covered || len(tls.Hosts) == 0 || slices.ContainsFunc(tls.Hosts, coversAll)
-		found = cmp.Or(found, &ingress.TLS{})
-		if tls.SecretName != "" {
-			secret := ingress.Secret{Namespace: ing.Namespace, Name: tls.SecretName}
-			found.Certificates = append(found.Certificates, secret)
+// tlsOf returns the TLS settings that some Ingresses have for any of the names that a host matches, or nil.
+func tlsOf(host string, ingresses ...*networkingv1.Ingress) (found *ingress.TLS) {
+	for _, ing := range ingresses {
+		for _, tls := range TLS(ing) {
+			overlaps := func(name string) bool { return Covers(name, host) || Covers(host, name) }
+			if len(tls.Hosts) > 0 && !slices.ContainsFunc(tls.Hosts, overlaps) {
+				continue
+			}
+			found = cmp.Or(found, &ingress.TLS{})
+			if tls.SecretName != "" {
+				secret := ingress.Secret{Namespace: ing.Namespace, Name: tls.SecretName}
+				found.Certificates = append(found.Certificates, secret)
+			}
 		}
 	}
-	return found, covered
+	return found
 }
 
-// tlsCoversHost reports whether a TLS entry covers any of the names that host matches.
-func tlsCoversHost(tls networkingv1.IngressTLS, host string) bool {
-	overlaps := func(name string) bool { return Covers(name, host) || Covers(host, name) }
-	return len(tls.Hosts) == 0 || slices.ContainsFunc(tls.Hosts, overlaps)
+// HasCertificate reports whether an Ingress serves all names that a host matches with TLS.
+func HasCertificate(ing *networkingv1.Ingress, host string) bool {
+	covers := func(name string) bool { return Covers(name, host) }
+	return slices.ContainsFunc(TLS(ing), func(tls networkingv1.IngressTLS) bool {
+		return len(tls.Hosts) == 0 || slices.ContainsFunc(tls.Hosts, covers)
+	})
 }
 
 // Covers reports whether name, which may be a wildcard, matches every name that other matches.

@@ -172,10 +172,11 @@ func settingsOf(ing *networkingv1.Ingress) (*settings, []Problem) {
 		add(object.AuthURLAnnotation, problem)
 	}
 	s.authSecret = strings.TrimPrefix(s.authSecret, ing.Namespace+"/")
+	lacksTLS := func(host string) bool { return tlsOf(host, ing) == nil }
 	switch {
 	case strings.Contains(s.authSecret, "/"):
 		add(nginxPrefix+"auth-secret", "must be a Secret in the namespace of the Ingress")
-	case s.forceRedirect && !hasTLSEverywhere(ing):
+	case s.forceRedirect && slices.ContainsFunc(Hosts(ing), lacksTLS):
 		add(nginxPrefix+"force-ssl-redirect", "redirects to HTTPS, but a host has no TLS: add the host to spec.tls")
 	case s.authType != "" && s.authSecret == "":
 		add(nginxPrefix+"auth-type", "requires an htpasswd Secret: set "+nginxPrefix+"auth-secret")
@@ -183,14 +184,6 @@ func settingsOf(ing *networkingv1.Ingress) (*settings, []Problem) {
 		add(nginxPrefix+"auth-secret", "has no effect without "+nginxPrefix+"auth-type: basic")
 	}
 	return s, problems
-}
-
-// hasTLSEverywhere reports whether an Ingress serves all its hosts with TLS.
-func hasTLSEverywhere(ing *networkingv1.Ingress) bool {
-	return !slices.ContainsFunc(Hosts(ing), func(host string) bool {
-		tls, _ := tlsOf(ing, host)
-		return tls == nil
-	})
 }
 
 func annotationField(key string) string { return "metadata.annotations[" + key + "]" }

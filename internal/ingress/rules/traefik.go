@@ -90,8 +90,7 @@ func (t *traefikSettings) isPlainOnly() bool {
 func ServesPlain(ing *networkingv1.Ingress, host string) bool {
 	s, _ := settingsOf(ing)
 	plain, _ := s.traefik.ports()
-	tls, covered := tlsOf(ing, host)
-	redirects := covered && s.redirectsToHTTPS(ing) || s.forceRedirect && tls != nil
+	redirects := HasCertificate(ing, host) && s.redirectsToHTTPS(ing) || s.forceRedirect && tlsOf(host, ing) != nil
 	return s.traefik.isPlainOnly() || plain && !redirects
 }
 
