@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"maps"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/labels"
@@ -29,6 +28,8 @@ type Picture struct {
 	// end is a key: kind/namespace/name, followed by /host for a Host. An end may be an object that was omitted. The
 	// host of a Compose service leads directly to its workload.
 	Edges [][2]string `json:"edges"`
+
+	nodeNames map[string]bool // the nodes that edges lead to
 }
 
 // PictureWorkload is a workload with its Pods. A top-level Pod has itself.
@@ -46,13 +47,17 @@ func (v *Viewer) Picture(app string) Picture {
 	}
 	report := v.Health.reportWith(affects(v.Objects, app, p.otherItems()))
 	p.Findings = limitFindings(report, maxHomeFindings, maxAffected)
-	p.Nodes = v.pictureNodes(p)
+	var nodes []Node
+	for name := range p.nodeNames {
+		nodes = append(nodes, v.nodeNamed(name))
+	}
+	p.Nodes = worstOf(nodes, maxPictureRows)
 	return *p
 }
 
 // diagram returns the objects of an application and their edges, without the nodes.
 func (v *Viewer) diagram(app string) *Picture {
-	p := &Picture{Workloads: v.pictureWorkloads(app), Edges: [][2]string{}}
+	p := &Picture{Workloads: v.pictureWorkloads(app), nodeNames: map[string]bool{}}
 	hosts, services, volumes := v.hosts(app), v.services(app), v.volumes(app)
 	for _, s := range services {
 		p.connectService(s)
@@ -70,7 +75,9 @@ func (v *Viewer) diagram(app string) *Picture {
 	p.connectHosts()
 	p.bypassInternal(services)
 	p.Services, p.Volumes = connectedOf(p, withoutInternal(services)), connectedOf(p, volumes)
-	p.connectVolumes()
+	for _, volume := range p.Volumes.Items {
+		p.connectNode(volume.Ref, volume.Node)
+	}
 	return p
 }
 
@@ -158,18 +165,16 @@ func (p *Picture) connectPods() {
 			for _, claim := range provision.Claims(pod.obj) {
 				p.connect(pod.Ref, health.Ref{Kind: "PersistentVolumeClaim", Namespace: pod.Namespace, Name: claim})
 			}
-			if pod.Node != "" {
-				p.connect(pod.Ref, health.Ref{Kind: "Node", Name: pod.Node})
-			}
+			p.connectNode(pod.Ref, pod.Node)
 		}
 	}
 }
 
-func (p *Picture) connectVolumes() {
-	for _, volume := range p.Volumes.Items {
-		if volume.Node != "" {
-			p.connect(volume.Ref, health.Ref{Kind: "Node", Name: volume.Node})
-		}
+// connectNode adds a node to the picture, unless its name is "".
+func (p *Picture) connectNode(from health.Ref, node string) {
+	if node != "" {
+		p.nodeNames[node] = true
+		p.connect(from, health.Ref{Kind: "Node", Name: node})
 	}
 }
 
@@ -195,22 +200,4 @@ func connectedOf[T row](p *Picture, rows []T) List[T] {
 	kept := worstOf(rows, maxPictureRows)
 	kept.Omitted = total - len(kept.Items)
 	return kept
-}
-
-func (v *Viewer) pictureNodes(p *Picture) List[Node] {
-	names := map[string]bool{}
-	for _, w := range p.Workloads.Items {
-		for _, pod := range w.Pods.Items {
-			names[pod.Node] = true
-		}
-	}
-	for _, volume := range p.Volumes.Items {
-		names[volume.Node] = true
-	}
-	delete(names, "")
-	var nodes []Node
-	for name := range maps.Keys(names) {
-		nodes = append(nodes, v.nodeNamed(name))
-	}
-	return worstOf(nodes, maxPictureRows)
 }
