@@ -256,22 +256,16 @@ func serveAggregated(w http.ResponseWriter, r *http.Request, kinds []object.Kind
 func aggregatedGroup(versions []schema.GroupVersion, kinds []object.Kind) apidiscoveryv2.APIGroupDiscovery {
 	group := apidiscoveryv2.APIGroupDiscovery{ObjectMeta: metav1.ObjectMeta{Name: versions[0].Group}}
 	for _, gv := range versions {
-		group.Versions = append(group.Versions, aggregatedVersion(gv, kinds))
+		v := apidiscoveryv2.APIVersionDiscovery{Version: gv.Version}
+		v.Freshness = apidiscoveryv2.DiscoveryFreshnessCurrent
+		for _, k := range kinds {
+			if k.GroupVersion() == gv {
+				v.Resources = append(v.Resources, aggregatedResource(k))
+			}
+		}
+		group.Versions = append(group.Versions, v)
 	}
 	return group
-}
-
-func aggregatedVersion(gv schema.GroupVersion, kinds []object.Kind) apidiscoveryv2.APIVersionDiscovery {
-	version := apidiscoveryv2.APIVersionDiscovery{
-		Version:   gv.Version,
-		Freshness: apidiscoveryv2.DiscoveryFreshnessCurrent,
-	}
-	for _, k := range kinds {
-		if k.GroupVersion() == gv {
-			version.Resources = append(version.Resources, aggregatedResource(k))
-		}
-	}
-	return version
 }
 
 func aggregatedResource(k object.Kind) apidiscoveryv2.APIResourceDiscovery {

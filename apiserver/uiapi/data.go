@@ -88,13 +88,6 @@ func dnsNames(r *http.Request, v *overview.Viewer) []ingress.Name {
 	return hosts.DNSNames(v.Objects.View, v.Now)
 }
 
-// sendFirstView responds to a sign-in with the front page's data. The session has begun even if there is none.
-func (h *Handler) sendFirstView(w http.ResponseWriter, r *http.Request) {
-	if h.sendWhenChanged(w, r, func(v *overview.Viewer) (any, error) { return v.Home(), nil }) != nil {
-		w.WriteHeader(http.StatusNoContent)
-	}
-}
-
 // serveCommit sends the details of one commit, and records in the audit log which Secrets they name.
 func (h *Handler) serveCommit(w http.ResponseWriter, r *http.Request) error {
 	const minDigits = 7 // as in Git's abbreviated hashes

@@ -31,8 +31,11 @@ func (h *Handler) serveLog(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := h.checkLogAccess(r, req.pods); err != nil {
-		return err
+	// This only refuses a caller who may not look for the Pods. Each log is authorized and audited when it is opened.
+	if q := req.pods; q.Namespace != "" && !auth.AuthzOf(r).Allows(q.Access) {
+		if err := h.Authz.Authorize(r, q.Access); err != nil {
+			return err
+		}
 	}
 	view, err := h.Replica.Consistent(r.Context())
 	if err != nil {
@@ -42,7 +45,16 @@ func (h *Handler) serveLog(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return newLogStream(h, w, r, req).run(view, list)
+	stream := &logStream{
+		Handler: h,
+		w:       w,
+		r:       r,
+		req:     req,
+		events:  make(chan logEvent, logQueueLength),
+		opened:  map[logKey]*openedLog{},
+		reading: map[int]*openedLog{},
+	}
+	return stream.run(view, list)
 }
 
 func parseLogRequest(values url.Values) (logRequest, error) {
@@ -71,15 +83,6 @@ func parseLogRequest(values url.Values) (logRequest, error) {
 		previous:  request.IsTrue(values.Get("previous")) || q.Commit != "",
 		deleted:   request.IsTrue(values.Get("deleted")) || q.Commit != "",
 	}, nil
-}
-
-// checkLogAccess refuses a caller who may not look for these Pods. Each log is authorized and audited when it is
-// opened.
-func (h *Handler) checkLogAccess(r *http.Request, q podlogs.Query) error {
-	if q.Namespace == "" || auth.AuthzOf(r).Allows(q.Access) {
-		return nil
-	}
-	return h.Authz.Authorize(r, q.Access)
 }
 
 // findPods returns the Pods to show first. Deleted Pods are included on request, or if there are no others.

@@ -93,18 +93,6 @@ type logStream struct {
 	lastID  int
 }
 
-func newLogStream(h *Handler, w http.ResponseWriter, r *http.Request, req logRequest) *logStream {
-	return &logStream{
-		Handler: h,
-		w:       w,
-		r:       r,
-		req:     req,
-		events:  make(chan logEvent, logQueueLength),
-		opened:  map[logKey]*openedLog{},
-		reading: map[int]*openedLog{},
-	}
-}
-
 // run streams the logs of the listed Pods, and of later ones, until there can be no more lines or the request ends.
 func (s *logStream) run(view state.Reader, list podlog.List) error {
 	ctx, cancel := context.WithCancel(s.r.Context())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/audit"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/apiserver/overview"
 	"github.com/mainstay-cluster/mainstay/apiserver/webui"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -56,7 +57,10 @@ func (h *Handler) signIn(w http.ResponseWriter, r *http.Request) error {
 		return apierrors.NewUnauthorized(err.Error())
 	}
 	h.auditSession(r, session, method)
-	h.sendFirstView(w, auth.WithCaller(r, id))
+	home := func(v *overview.Viewer) (any, error) { return v.Home(), nil }
+	if h.sendWhenChanged(w, auth.WithCaller(r, id), home) != nil {
+		w.WriteHeader(http.StatusNoContent) // the session has begun anyway
+	}
 	return nil
 }
 

@@ -46,7 +46,10 @@ func (h *Handler) ServeLink(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return respond.Unavailable(err.Error())
 	}
-	origin, warning := h.linkOrigin()
+	origin, warning := "", PublicURLProblem(h.Store.View(), h.SignIn.PublicURL)
+	if warning == "" {
+		origin = strings.TrimSuffix(h.SignIn.PublicURL, webui.Prefix)
+	}
 	w.Header().Set("Cache-Control", "no-store")
 	respond.JSON(w, http.StatusOK, map[string]string{
 		"user": id.Name,
@@ -57,14 +60,6 @@ func (h *Handler) ServeLink(w http.ResponseWriter, r *http.Request) error {
 		"expires": expires.UTC().Format(time.RFC3339),
 	})
 	return nil
-}
-
-// linkOrigin returns the origin of the public URL, if any. If routers cannot serve it yet, it says why instead.
-func (h *Handler) linkOrigin() (origin, warning string) {
-	if problem := PublicURLProblem(h.Store.View(), h.SignIn.PublicURL); problem != "" {
-		return "", problem
-	}
-	return strings.TrimSuffix(h.SignIn.PublicURL, webui.Prefix), ""
 }
 
 // PublicURLProblem returns why routers cannot serve a public URL yet, or "".

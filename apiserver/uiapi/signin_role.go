@@ -49,16 +49,11 @@ func (h *Handler) serveSession(w http.ResponseWriter, r *http.Request) error {
 
 // seesAnything reports whether a user may list commits or nodes, or any workloads, Services or claims anywhere.
 func (h *Handler) seesAnything(id auth.Identity) bool {
-	kinds := []object.Kind{
+	kinds := append(object.Workloads(),
 		object.KindFor[*corev1.Pod](),
 		object.KindFor[*corev1.Service](),
 		object.KindFor[*corev1.PersistentVolumeClaim](),
-	}
-	for _, kind := range object.StoredKinds() {
-		if kind.Workload != nil || kind.Kind == "CronJob" {
-			kinds = append(kinds, kind)
-		}
-	}
+	)
 	mayList := func(namespace string, kinds ...object.Kind) bool {
 		return slices.ContainsFunc(kinds, func(k object.Kind) bool {
 			return h.Authz.Allowed(id, auth.AccessToList(k, namespace))

@@ -80,21 +80,13 @@ func (h *Handler) storeSignOut(ctx context.Context, req signOutRequest) (state.V
 	}
 	key, now := signOutKey(req.User), time.Now()
 	return h.Store.Update(ctx, func(tx *state.Txn) error {
-		stored, ok := state.Get[*object.SignOut](tx, key)
-		switch {
-		case tables.Level(tx) < object.HealthLevel:
+		if tables.Level(tx) < object.HealthLevel {
 			return fmt.Errorf("that needs storage format level %d: upgrade all servers", object.HealthLevel)
-		case ok:
-			updated := stored.DeepCopy()
-			endSession(&updated.Spec, req.Session, now)
-			tx.Update(updated)
-		case state.Len[*object.SignOut](tx) >= maxSignOuts:
-			return errors.New("too many users have signed out recently")
-		default:
-			created := &object.SignOut{ObjectMeta: metav1.ObjectMeta{Name: key.Name}}
-			endSession(&created.Spec, req.Session, now)
-			tx.Create(created)
 		}
+		if _, ok := state.Get[*object.SignOut](tx, key); !ok && state.Len[*object.SignOut](tx) >= maxSignOuts {
+			return errors.New("too many users have signed out recently")
+		}
+		state.Put(tx, key, func(s *object.SignOut) { endSession(&s.Spec, req.Session, now) })
 		return nil
 	})
 }

@@ -26,23 +26,38 @@ var ErrTooManyLinks = errors.New("this server has issued too many sign-in links:
 // quorum. The zero value is ready to use. Safe for concurrent use.
 type Links struct {
 	mu     sync.Mutex
-	grants grants
+	grants []grant // the oldest first
 }
 
 // New returns a secret that Redeem accepts once, and the time when it expires. Like a session, the link also ends when
-// the Sealer's secret changes.
+// the Sealer's secret changes. New never drops a valid link of another user, so nobody can cancel the links of others.
 func (l *Links) New(s Sealer, user User) (secret string, expires time.Time, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.grants = slices.DeleteFunc(l.grants, grant.hasExpired)
+	var sameUser []int
+	for i, g := range l.grants {
+		if g.user.Name == user.Name {
+			sameUser = append(sameUser, i)
+		}
+	}
+	if len(sameUser) >= maxPerUser {
+		l.grants = slices.Delete(l.grants, sameUser[0], sameUser[0]+1)
+	}
+	if len(l.grants) >= maxTotal {
+		return "", time.Time{}, ErrTooManyLinks
+	}
 	secret, expires = rand.Text(), expiryAfter(LinkTTL, user.Expires)
-	return secret, expires, l.grants.add(grant{s.hashLink(secret), user, expires})
+	l.grants = append(l.grants, grant{s.hashLink(secret), user, expires})
+	return secret, expires, nil
 }
 
 // Redeem uses up a link, and returns its user.
 func (l *Links) Redeem(s Sealer, secret string) (user User, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	i := l.grants.find(s.hashLink(secret))
+	hash := s.hashLink(secret)
+	i := slices.IndexFunc(l.grants, func(g grant) bool { return g.hash == hash && !g.hasExpired() })
 	if i < 0 {
 		return user, false
 	}
@@ -62,30 +77,4 @@ type grant struct {
 	expires time.Time
 }
 
-// grants are ordered by age, the oldest first.
-type grants []grant
-
-// find returns the index of the valid grant with this hash, or -1.
-func (all grants) find(hash [sha256.Size]byte) int {
-	return slices.IndexFunc(all, func(g grant) bool { return g.hash == hash && time.Now().Before(g.expires) })
-}
-
-// add adds a grant. It never drops a valid grant of another user, so nobody can cancel the links of others.
-func (all *grants) add(added grant) error {
-	now := time.Now()
-	*all = slices.DeleteFunc(*all, func(g grant) bool { return !now.Before(g.expires) })
-	var sameUser []int
-	for i, g := range *all {
-		if g.user.Name == added.user.Name {
-			sameUser = append(sameUser, i)
-		}
-	}
-	if len(sameUser) >= maxPerUser {
-		*all = slices.Delete(*all, sameUser[0], sameUser[0]+1)
-	}
-	if len(*all) >= maxTotal {
-		return ErrTooManyLinks
-	}
-	*all = append(*all, added)
-	return nil
-}
+func (g grant) hasExpired() bool { return !time.Now().Before(g.expires) }
