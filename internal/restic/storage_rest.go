@@ -43,11 +43,8 @@ func (r *Repo) configureHTTP(rule netguard.Rule) (*http.Client, error) {
 // send returns a response whose body has been read.
 func send(client *http.Client, request *http.Request) (*http.Response, []byte, error) {
 	response, err := client.Do(request)
-	if withURL, ok := errors.AsType[*url.Error](err); ok {
-		return nil, nil, withURL.Err
-	}
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, errors.Unwrap(err) // Do always adds the URL
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
