@@ -101,49 +101,33 @@ func verbsOf(k object.Kind) metav1.Verbs {
 	return auth.ReadVerbs
 }
 
-// subresource describes a subresource of a kind for discovery.
-type subresource struct {
-	name  string
-	kind  schema.GroupVersionKind
-	verbs metav1.Verbs
-}
+type subresource = apidiscoveryv2.APISubresourceDiscovery
 
 func subresourcesOf(k object.Kind) []subresource {
+	sub := func(name string, kind schema.GroupVersionKind, verbs metav1.Verbs) subresource {
+		return subresource{Subresource: name, ResponseKind: new(metav1.GroupVersionKind(kind)), Verbs: verbs}
+	}
 	get, session := metav1.Verbs{"get"}, metav1.Verbs{"create", "get"}
 	options := func(action string) schema.GroupVersionKind {
 		return k.GroupVersion().WithKind(k.Kind + action + "Options")
 	}
 	switch {
 	case catalog.HasScale(k):
-		return []subresource{{"scale", catalog.ScaleKind.GroupVersionKind, get}}
+		return []subresource{sub("scale", catalog.ScaleKind.GroupVersionKind, get)}
 	case k.Group == "" && k.Kind == "Service":
-		return []subresource{{request.ProxySubresource, options("Proxy"), get}}
+		return []subresource{sub(request.ProxySubresource, options("Proxy"), get)}
 	case catalog.IsPod(k):
 		return []subresource{
-			{"attach", options("Attach"), session},
-			{request.DebugSubresource, k.GroupVersionKind, metav1.Verbs{"get", "patch"}},
-			{"exec", options("Exec"), session},
-			{"log", k.GroupVersionKind, get},
-			{"portforward", options("PortForward"), session},
-			{request.ProxySubresource, options("Proxy"), get},
-			{"resize", k.GroupVersionKind, get},
+			sub("attach", options("Attach"), session),
+			sub(request.DebugSubresource, k.GroupVersionKind, metav1.Verbs{"get", "patch"}),
+			sub("exec", options("Exec"), session),
+			sub("log", k.GroupVersionKind, get),
+			sub("portforward", options("PortForward"), session),
+			sub(request.ProxySubresource, options("Proxy"), get),
+			sub("resize", k.GroupVersionKind, get),
 		}
 	}
 	return nil
-}
-
-// resource returns the entry in an APIResourceList. It names a group and version only if they differ from the parent's.
-func (s subresource) resource(parent object.Kind) metav1.APIResource {
-	resource := metav1.APIResource{
-		Name:       parent.Resource + "/" + s.name,
-		Namespaced: parent.Namespaced,
-		Kind:       s.kind.Kind,
-		Verbs:      s.verbs,
-	}
-	if s.kind.GroupVersion() != parent.GroupVersion() {
-		resource.Group, resource.Version = s.kind.Group, s.kind.Version
-	}
-	return resource
 }
 
 // serveGroup serves /api/v1, /apis/<group> and /apis/<group>/<version>.
@@ -218,7 +202,16 @@ func resourceList(kinds []object.Kind) metav1.APIResourceList {
 			Categories:   k.Categories,
 		})
 		for _, sub := range subresourcesOf(k) {
-			list.APIResources = append(list.APIResources, sub.resource(k))
+			resource := metav1.APIResource{
+				Name:       k.Resource + "/" + sub.Subresource,
+				Namespaced: k.Namespaced,
+				Kind:       sub.ResponseKind.Kind,
+				Verbs:      sub.Verbs,
+			}
+			if gv := schema.GroupVersionKind(*sub.ResponseKind).GroupVersion(); gv != k.GroupVersion() {
+				resource.Group, resource.Version = gv.Group, gv.Version
+			}
+			list.APIResources = append(list.APIResources, resource)
 		}
 	}
 	return list
@@ -269,25 +262,18 @@ func aggregatedGroup(versions []schema.GroupVersion, kinds []object.Kind) apidis
 }
 
 func aggregatedResource(k object.Kind) apidiscoveryv2.APIResourceDiscovery {
-	gvk := metav1.GroupVersionKind(k.GroupVersionKind)
 	d := apidiscoveryv2.APIResourceDiscovery{
 		Resource:         k.Resource,
-		ResponseKind:     &gvk,
+		ResponseKind:     new(metav1.GroupVersionKind(k.GroupVersionKind)),
 		Scope:            apidiscoveryv2.ScopeCluster,
 		SingularResource: singularOf(k),
 		Verbs:            verbsOf(k),
 		ShortNames:       k.ShortNames,
 		Categories:       k.Categories,
+		Subresources:     subresourcesOf(k),
 	}
 	if k.Namespaced {
 		d.Scope = apidiscoveryv2.ScopeNamespace
-	}
-	for _, sub := range subresourcesOf(k) {
-		d.Subresources = append(d.Subresources, apidiscoveryv2.APISubresourceDiscovery{
-			Subresource:  sub.name,
-			ResponseKind: new(metav1.GroupVersionKind(sub.kind)),
-			Verbs:        sub.verbs,
-		})
 	}
 	return d
 }
