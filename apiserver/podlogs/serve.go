@@ -15,11 +15,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// ListPods is the access that is needed to find Pods by anything but their name.
-func ListPods(namespace string) auth.Access {
-	return auth.Access{Verb: "list", Resource: "pods", Namespace: namespace}
-}
-
 // ServeList serves podlog.ListPath. It authorizes the request: the caller needs the permission that the same query for
 // Pods would need.
 func (x *Index) ServeList(w http.ResponseWriter, r *http.Request) error {
@@ -56,7 +51,7 @@ func parseQuery(r *http.Request) (q Query, err error) {
 		Live:      !request.IsTrue(values.Get("deleted")),
 		Deleted:   true,
 	}
-	q.Access = ListPods(q.Namespace)
+	q.Access = auth.AccessToList(object.KindFor[*corev1.Pod](), q.Namespace)
 	if q.Name != "" {
 		q.Access = auth.AccessToGet(object.KindFor[*corev1.Pod](), q.Namespace, q.Name)
 	}

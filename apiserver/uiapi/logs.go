@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/podlogs"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -73,7 +74,7 @@ func parseLogRequest(values url.Values) (logRequest, error) {
 	case kind != "" || name != "":
 		q.Owner = kind + "/" + name
 	}
-	q.Access = podlogs.ListPods(q.Namespace)
+	q.Access = auth.AccessToList(object.KindFor[*corev1.Pod](), q.Namespace)
 	if q.Name != "" {
 		q.Access = podlogs.AccessToLog(q.Namespace, q.Name)
 	}
