@@ -25,7 +25,8 @@ type Download struct {
 
 // NewDownload returns a Download of bytes in memory.
 func NewDownload(resolved, source string, data []byte) Download {
-	return Download{Resolved: resolved, Source: source, Digest: DigestOf(data), Read: constant(data)}
+	read := func(context.Context) ([]byte, error) { return data, nil }
+	return Download{Resolved: resolved, Source: source, Digest: DigestOf(data), Read: read}
 }
 
 // Pinned returns the Download of a pin whose bytes are already stored.

@@ -106,17 +106,6 @@ func (c *Content) Bytes(ctx context.Context) ([]byte, error) { return c.read(ctx
 // Its errors may be an Error.
 func (c *Content) Tree() filetree.Tree { return c.tree }
 
-// InMemory returns a Content with the given bytes or files.
-func InMemory(name, version string, data []byte, files map[string][]byte) *Content {
-	digest := filetree.ContentID(fmt.Appendf(nil, "%q %q %q %q", name, version, data, files))
-	tree := filetree.Files(files, name)
-	return &Content{Version: version, Digest: digest, Name: name, read: constant(data), tree: tree}
-}
-
-func constant(data []byte) func(context.Context) ([]byte, error) {
-	return func(context.Context) ([]byte, error) { return data, nil }
-}
-
 // Error cannot be fixed by a retry, so it rejects the tree.
 type Error struct {
 	Code             object.ProblemCode

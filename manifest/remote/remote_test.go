@@ -38,7 +38,9 @@ func TestResolverRefusesAddressesBeforeFetching(t *testing.T) {
 		"https://u:p@example.com/app": object.CodeInvalidValue,
 		"git@example.com:app":         object.CodeUnavailable,
 	} {
-		if _, err := new(Resolver).Get(t.Context(), Request{Ref: Ref{Type: Git, URL: url}}); codeOf(err) != want {
+		tree := filetree.Files(nil, "")
+		r := NewResolver(tree, tree, nil, &Cache{})
+		if _, err := r.Get(t.Context(), Request{Ref: Ref{Type: Git, URL: url}}); codeOf(err) != want {
 			t.Errorf("%s: got %v, want %s", url, err, want)
 		}
 	}

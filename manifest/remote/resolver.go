@@ -12,11 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 )
 
-// Resolver resolves the remote inputs of one tree. It is safe for concurrent use. The zero value has no lock and
-// fetches nothing.
+// Resolver resolves the remote inputs of one tree. It is safe for concurrent use.
 type Resolver struct {
-	Memory map[Ref]*Content // takes precedence; for tests
-
 	tree    filetree.Tree
 	fetcher Fetcher
 	relock  *Relock
@@ -48,6 +45,7 @@ type Input struct {
 // be nil. tree must be safe for concurrent use, so pass the result of filetree.Locked as safe.
 func NewResolver(tree, safe filetree.Tree, fetcher Fetcher, cache *Cache) *Resolver {
 	r := &Resolver{tree: safe, fetcher: fetcher, cache: cache}
+	r.slots = map[string]*slot{}
 	if own, ok := tree.(fetchingTree); ok {
 		r.fetcher, r.relock = own.fetcher, own.relock
 	}
@@ -59,9 +57,6 @@ func NewResolver(tree, safe filetree.Tree, fetcher Fetcher, cache *Cache) *Resol
 
 // Get returns an input. The same Ref always yields the same Content.
 func (r *Resolver) Get(ctx context.Context, request Request) (*Content, error) {
-	if content := r.Memory[request.Ref]; content != nil {
-		return content, nil
-	}
 	if err := request.check(); err != nil {
 		return nil, err
 	}
@@ -88,27 +83,15 @@ func (r *Resolver) Get(ctx context.Context, request Request) (*Content, error) {
 func (r *Resolver) slot(key string) *slot {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.slots == nil {
-		r.slots = map[string]*slot{}
-	}
 	if r.slots[key] == nil && len(r.slots) < maxInputs {
 		r.slots[key] = &slot{failures: map[string]error{}}
 	}
 	return r.slots[key]
 }
 
-func (r *Resolver) readLock(ctx context.Context) (*Lock, error) {
-	r.lockOnce.Do(func() {
-		r.lock, r.cache = &Lock{}, cmp.Or(r.cache, &Cache{})
-		if r.tree != nil {
-			r.lock, r.lockErr = ReadLock(ctx, r.tree)
-		}
-	})
-	return r.lock, r.lockErr
-}
-
 func (r *Resolver) resolve(ctx context.Context, request Request) (*Input, error) {
-	lock, err := r.readLock(ctx)
+	r.lockOnce.Do(func() { r.lock, r.lockErr = ReadLock(ctx, r.tree) })
+	lock, err := r.lock, r.lockErr
 	if err != nil {
 		return nil, err
 	}

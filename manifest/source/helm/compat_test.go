@@ -6,13 +6,11 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/remote"
-	"github.com/mainstay-cluster/mainstay/manifest/source/helm"
 )
 
-func withArchive(files map[string]string) *fixture {
+func withArchive(t *testing.T, files map[string]string) *fixture {
 	f := newFixture(nil, "")
-	f.Chart = helm.Chart{Archive: remote.InMemory("app.tgz", "", archiveOf(files), nil)}
+	f.Chart = fetchedChart(t, archiveOf(files))
 	return f
 }
 
@@ -60,7 +58,7 @@ func TestTemplatesRenderAsWithHelm43(t *testing.T) {
 		if strings.Contains(expression, "large") {
 			files["large"] = strings.Repeat("0", 6<<20)
 		}
-		if got := withArchive(files).render(t).field("result"); got != want {
+		if got := withArchive(t, files).render(t).field("result"); got != want {
 			t.Errorf("%s = %.40q, want %.40q", expression, got, want)
 		}
 	}
@@ -101,7 +99,7 @@ func TestArchiveLimitsIncludeDependencies(t *testing.T) {
 		"30 levels":               {files: nested(30, emptyFiles(0))},
 		"31 levels":               {files: nested(31, emptyFiles(0)), refused: true},
 	} {
-		got := withArchive(tc.files).try(t).Problems
+		got := withArchive(t, tc.files).try(t).Problems
 		refused := len(got) == 1 && got[0].Code == object.CodeLimitExceeded
 		if refused != tc.refused || !refused && len(got) > 0 {
 			t.Errorf("%s: problems %v", name, got)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm"
@@ -75,7 +76,7 @@ func TestDependencies(t *testing.T) {
 	}, "{two: {size: 2}, three: {enabled: false}, far: {size: 3}}")
 	far := archiveOf(map[string]string{"Chart.yaml": "{name: far, version: 2.1.0}", "templates/a.yaml": template})
 	ref := remote.Ref{Type: remote.Chart, URL: "https://charts.example.com", Name: "far", Version: "2.1.0"}
-	f.Remotes = &remote.Resolver{Memory: map[remote.Ref]*remote.Content{ref: remote.InMemory("far", "", far, nil)}}
+	f.Remotes = resolverOf(ref, far)
 	want := []string{`{"name":"far","size":3}`, `{"name":"one","size":1}`, `{"name":"two","size":2}`}
 	if diff := cmp.Diff(want, f.render(t).json()); diff != "" {
 		t.Error(diff)
@@ -84,12 +85,12 @@ func TestDependencies(t *testing.T) {
 
 func TestLaterValuesTakePrecedence(t *testing.T) {
 	f := newFixture(map[string]string{"prod.yaml": "{b: file, c: file, list: [x, z]}"}, "{a: inline, b: inline}")
-	f.Chart = helm.Chart{Archive: remote.InMemory("app.tgz", "", archiveOf(map[string]string{
+	f.Chart = fetchedChart(t, archiveOf(map[string]string{
 		"Chart.yaml":       chartFile,
 		"values.yaml":      "replaced: true",
 		"small.yaml":       "{a: small, d: small}",
 		"templates/a.yaml": "{{ toJson .Values }}",
-	}), nil)}
+	}))
 	f.ValuesFiles, f.IgnoreMissingFiles = []string{"small.yaml", "missing.yaml"}, true
 	f.Values = append(f.Values, helm.Values{File: "prod.yaml", Repository: f.Repository},
 		helm.Values{Set: "list[1]", Text: "1"}, helm.Values{Set: "c", Text: "1", AsString: true})
@@ -192,7 +193,7 @@ spec:
 	}
 	f := newFixture(nil, values)
 	archive := archiveOf(map[string]string{"Chart.yaml": chartFile, "templates/a.yaml": template})
-	f.Chart = helm.Chart{Archive: remote.InMemory("app.tgz", "", archive, nil)}
+	f.Chart = fetchedChart(t, archive)
 	if got, want := locate(f, "spec.paused"), "release.yaml:7 (in app/templates/a.yaml:6)"; got != want {
 		t.Errorf("a field of an archive is at %s, want %s", got, want)
 	}
@@ -212,7 +213,7 @@ func TestEndlessChartsAreRefused(t *testing.T) {
 	loop := withTemplate("{{ range 1000000 }}{{ range 1000000 }}{{ end }}{{ end }}", "")
 	bomb := newFixture(nil, "")
 	archive := archiveOf(map[string]string{"Chart.yaml": chartFile, "zeros": strings.Repeat("0", 65<<20)})
-	bomb.Chart = helm.Chart{Archive: remote.InMemory("app.tgz", "", archive, nil)}
+	bomb.Chart = fetchedChart(t, archive)
 	var limited helm.Source
 	defer limited.Close()
 	limited.SetMaxTime(time.Second)
@@ -222,4 +223,21 @@ func TestEndlessChartsAreRefused(t *testing.T) {
 			t.Errorf("problems %v", got)
 		}
 	}
+}
+
+// resolverOf returns a Resolver that can fetch one archive.
+func resolverOf(ref remote.Ref, archive []byte) *remote.Resolver {
+	tree := filetree.Files(nil, "")
+	inputs := remote.Memory{ref: remote.NewDownload(ref.Version, "", archive)}
+	return remote.NewResolver(tree, tree, inputs, new(remote.Cache))
+}
+
+func fetchedChart(t *testing.T, archive []byte) helm.Chart {
+	t.Helper()
+	ref := remote.Ref{Type: remote.Chart, URL: "https://charts.example.com", Name: "app", Version: "1.0.0"}
+	content, err := resolverOf(ref, archive).Get(t.Context(), remote.Request{Ref: ref})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return helm.Chart{Archive: content}
 }

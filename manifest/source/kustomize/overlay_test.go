@@ -44,8 +44,13 @@ func scopeOf(files map[string]string) *source.Scope {
 	return &source.Scope{
 		Repository: source.NewRepository(filetree.Files(bytesOf(files), ""), dirs),
 		Dirs:       dirs,
-		Remotes:    &remote.Resolver{Memory: map[remote.Ref]*remote.Content{}},
+		Remotes:    resolverOf(nil),
 	}
+}
+
+func resolverOf(inputs remote.Memory) *remote.Resolver {
+	tree := filetree.Files(nil, "")
+	return remote.NewResolver(tree, tree, inputs, new(remote.Cache))
 }
 
 // overlayWith returns an overlay for the directory app. Its fields are the text of the file owner.yaml.
@@ -286,21 +291,22 @@ func TestRemoteReferencesAreBuiltFromFetchedFiles(t *testing.T) {
 		"lib/b.yaml":             loadtest.ConfigMap("b"),
 	})
 	scope.OwnURLs = []string{own}
-	scope.Remotes.Memory[remote.Ref{Type: remote.File, URL: file}] =
-		remote.InMemory("a.yaml", "", []byte(loadtest.ConfigMap("a")), nil)
-	scope.Remotes.Memory[remote.Ref{Type: remote.Git, URL: repo, Revision: "v1.0"}] =
-		remote.InMemory("base", "v1.0", nil, bytesOf(map[string]string{
-			"web/kustomization.yaml":    "resources: [web.yaml, '" + own + ".git/lib?ref=main']\n",
-			"web/web.yaml":              web,
-			"part/kustomization.yaml":   "kind: Component\nreplicas: [{name: web, count: 3}]\n",
-			"escape/kustomization.yaml": "resources: [../../../lib]\n",
-			"loop/kustomization.yaml":   "resources: ['" + repo + "/loop?ref=v1.0']\n",
-		}))
+	base := remote.Pack(bytesOf(map[string]string{
+		"web/kustomization.yaml":    "resources: [web.yaml, '" + own + ".git/lib?ref=main']\n",
+		"web/web.yaml":              web,
+		"part/kustomization.yaml":   "kind: Component\nreplicas: [{name: web, count: 3}]\n",
+		"escape/kustomization.yaml": "resources: [../../../lib]\n",
+		"loop/kustomization.yaml":   "resources: ['" + repo + "/loop?ref=v1.0']\n",
+	}))
+	scope.Remotes = resolverOf(remote.Memory{
+		{Type: remote.File, URL: file}:                  remote.NewDownload("", "", []byte(loadtest.ConfigMap("a"))),
+		{Type: remote.Git, URL: repo, Revision: "v1.0"}: remote.NewDownload("v1.0", "", base),
+	})
 	r := build(t, new(kustomize.Source), scope, overlayWith(scope, ""))
 	r.check(t, map[string]string{
-		"web kind":             `"Deployment" base/web/web.yaml:2:7`,
-		"web spec.replicas":    "3 base/part/kustomization.yaml:2:31",
-		"a kind":               `"ConfigMap" a.yaml:2:7`,
+		"web kind":             `"Deployment" example.com/org/base/web/web.yaml:2:7`,
+		"web spec.replicas":    "3 example.com/org/base/part/kustomization.yaml:2:31",
+		"a kind":               `"ConfigMap" example.com/a.yaml:2:7`,
 		"c data[a.yaml]":       fmt.Sprintf("%q app/kustomization.yaml:4:40", loadtest.ConfigMap("a")),
 		"b kind":               `"ConfigMap" lib/b.yaml:2:7`,
 		"b metadata.namespace": `"shop" app/kustomization.yaml:3:12`,
