@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -59,7 +60,7 @@ func (c *Client) index(ctx context.Context, s *session) (*index, error) {
 		return nil, err
 	}
 	defer body.Close()
-	shared.index, err = readIndex(s.limit(body, maxIndexBytes))
+	shared.index, err = readIndex(http.MaxBytesReader(nil, body, maxIndexBytes))
 	return shared.index, err
 }
 

@@ -95,25 +95,28 @@ func reasonOf(err error) string {
 
 // newest returns the version that equals wanted, or else the highest one in that range. "" means any release.
 func (s *session) newest(versions []string, wanted string) (string, error) {
-	constraint, err := semver.NewConstraint(cmp.Or(wanted, "*"))
-	var best *semver.Version
-	for _, text := range versions {
-		if text == wanted {
-			return text, nil
-		}
-		v, invalid := semver.NewVersion(text)
-		if err == nil && invalid == nil && constraint.Check(v) && (best == nil || v.GreaterThan(best)) {
-			best = v
-		}
+	if slices.Contains(versions, wanted) {
+		return wanted, nil
 	}
+	constraint, err := semver.NewConstraint(cmp.Or(wanted, "*"))
 	if err != nil {
 		return "", remote.Errorf(object.CodeInvalidValue, "%s: that is neither a version nor a range", s.Ref)
 	}
-	if best == nil {
-		const format = "%s: no version matches%s"
-		return "", remote.Errorf(object.CodeUndeclaredReference, format, s.Ref, nameHighest(versions))
+	var valid []*semver.Version
+	for _, text := range versions {
+		if v, err := semver.NewVersion(text); err == nil {
+			valid = append(valid, v)
+		}
 	}
-	return best.Original(), nil
+	slices.SortStableFunc(valid, func(a, b *semver.Version) int { return b.Compare(a) })
+	if i := slices.IndexFunc(valid, constraint.Check); i >= 0 {
+		return valid[i].Original(), nil
+	}
+	hint := ""
+	if len(valid) > 0 {
+		hint = "; the highest is " + valid[0].Original()
+	}
+	return "", remote.Errorf(object.CodeUndeclaredReference, "%s: no version matches%s", s.Ref, hint)
 }
 
 // version returns the pinned version, or else the declared one.
@@ -122,18 +125,4 @@ func (s *session) version() string {
 		return s.Pin.Resolved
 	}
 	return s.Version
-}
-
-// nameHighest returns a clause that names the highest version, or "" if there is none.
-func nameHighest(versions []string) string {
-	var valid semver.Collection
-	for _, text := range versions {
-		if v, err := semver.NewVersion(text); err == nil {
-			valid = append(valid, v)
-		}
-	}
-	if len(valid) == 0 {
-		return ""
-	}
-	return "; the highest is " + slices.MaxFunc(valid, (*semver.Version).Compare).Original()
 }

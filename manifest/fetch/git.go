@@ -67,7 +67,7 @@ func (s *session) git(ctx context.Context) (none remote.Download, err error) {
 		return none, remote.Errorf(failure.Code, "%s %s", s.Ref, failure.Message)
 	}
 	if len(data) > remote.MaxBytes {
-		return none, s.tooLarge(remote.MaxBytes)
+		return none, tooLarge(s.Ref, remote.MaxBytes)
 	}
 	return remote.NewDownload(commit.String(), commit.String(), data), err
 }
@@ -118,7 +118,7 @@ func (s *session) fetchCommit(ctx context.Context, store *filesystem.Storage, di
 		return plumbing.ZeroHash, err
 	}
 	defer response.Close()
-	pack := s.limit(response, maxPackBytes)
+	var pack io.Reader = http.MaxBytesReader(nil, response, maxPackBytes)
 	if request.Capabilities.Supports(capability.Sideband64k) {
 		pack = sideband.NewDemuxer(sideband.Sideband64k, pack)
 	}

@@ -34,9 +34,12 @@ var retryPolicy = &retry.GenericPolicy{
 	MaxRetry: 3,
 }
 
-// explainRefusal turns an error of the Rule into an Error. That is not a policy violation, which would mean that all
-// objects of the commit are known.
+// explainRefusal turns an error of the Rule or of a size limit into an Error. That is not a policy violation, which
+// would mean that all objects of the commit are known.
 func explainRefusal(request remote.Request, err error) error {
+	if exceeded, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return tooLarge(request.Ref, exceeded.Limit)
+	}
 	switch {
 	case errors.Is(err, netguard.ErrForbidden):
 		const text = "inputs may not come from link-local, unspecified, multicast or metadata addresses"
@@ -153,29 +156,9 @@ func (s *session) download(ctx context.Context, address *url.URL) ([]byte, error
 		return nil, err
 	}
 	defer body.Close()
-	return io.ReadAll(s.limit(body, remote.MaxBytes))
+	return io.ReadAll(http.MaxBytesReader(nil, body, remote.MaxBytes))
 }
 
-func (s *session) tooLarge(limit int64) error {
-	return remote.Errorf(object.CodeLimitExceeded, "%s: the download has more than %d MiB", s.Ref, limit>>20)
-}
-
-// limit returns a reader that fails after the given number of bytes.
-func (s *session) limit(r io.Reader, bytes int64) io.Reader {
-	return &limitedReader{r: r, left: bytes, err: s.tooLarge(bytes)}
-}
-
-type limitedReader struct {
-	r    io.Reader
-	left int64
-	err  error
-}
-
-func (l *limitedReader) Read(p []byte) (int, error) {
-	n, err := l.r.Read(p)
-	l.left -= int64(n)
-	if l.left < 0 {
-		return 0, l.err
-	}
-	return n, err
+func tooLarge(ref remote.Ref, limit int64) error {
+	return remote.Errorf(object.CodeLimitExceeded, "%s: the download has more than %d MiB", ref, limit>>20)
 }

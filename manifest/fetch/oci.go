@@ -64,7 +64,7 @@ func (s *session) pull(ctx context.Context) (none remote.Download, err error) {
 	}
 	defer body.Close()
 	if descriptor.Size > maxManifestBytes {
-		return none, s.tooLarge(maxManifestBytes)
+		return none, tooLarge(s.Ref, maxManifestBytes)
 	}
 	text, err := content.ReadAll(body, descriptor)
 	if err != nil {
@@ -125,7 +125,7 @@ func (s *session) chooseLayer(text []byte) (layer ocispec.Descriptor, err error)
 	case layer.Digest.Validate() != nil:
 		return layer, remote.Errorf(object.CodeInvalidReference, "%s has no layer of the right media type", s.Ref)
 	case layer.Size > remote.MaxBytes:
-		return layer, s.tooLarge(remote.MaxBytes)
+		return layer, tooLarge(s.Ref, remote.MaxBytes)
 	}
 	return layer, nil
 }
