@@ -119,31 +119,40 @@ func WriteLines(w io.Writer, lines []string) error {
 	return nil
 }
 
-// GridLines returns rows as aligned lines to be printed to w. If w is a terminal, fit makes the last cell of each row
-// fit the terminal's width; start is the column at which that cell starts.
-func GridLines(w io.Writer, indent string, rows [][]Cell, fit func(text string, start, width int) string) []string {
-	var widths []int
+// fitFunc makes the last cell of a row fit a terminal's width. start is the column at which that cell starts.
+type fitFunc func(text string, start, width int) string
+
+// GridLines returns rows as aligned lines to be printed to w. fit is called only if w is a terminal.
+func GridLines(w io.Writer, indent string, rows [][]Cell, fit fitFunc) []string {
+	return new(grid).lines(w, indent, rows, fit)
+}
+
+// grid holds the widths of columns.
+type grid struct{ widths []int }
+
+// lines is like GridLines, but its columns are at least as wide as in earlier calls.
+func (g *grid) lines(w io.Writer, indent string, rows [][]Cell, fit fitFunc) []string {
 	for _, row := range rows {
 		for i, c := range row {
-			if i == len(widths) {
-				widths = append(widths, 0)
+			if i == len(g.widths) {
+				g.widths = append(g.widths, 0)
 			}
-			widths[i] = max(widths[i], utf8.RuneCountInString(c.Text))
+			g.widths[i] = max(g.widths[i], utf8.RuneCountInString(c.Text))
 		}
 	}
 	var lines []string
+	width := WidthOf(w)
 	for _, row := range rows {
 		line, start := indent, len(indent)
-		for i, c := range row[:len(row)-1] {
-			padding := widths[i] - utf8.RuneCountInString(c.Text) + columnGap
+		for i, c := range row {
+			if i == len(row)-1 && width > 0 {
+				c.Text = fit(c.Text, start, width)
+			}
+			padding := max(g.widths[i]-utf8.RuneCountInString(c.Text), 0) + columnGap
 			line += c.Colour.Paint(w, c.Text) + strings.Repeat(" ", padding)
-			start += widths[i] + columnGap
+			start += g.widths[i] + columnGap
 		}
-		last := row[len(row)-1]
-		if width := WidthOf(w); width > 0 {
-			last.Text = fit(last.Text, start, width)
-		}
-		lines = append(lines, strings.TrimRight(line+last.Colour.Paint(w, last.Text), " "))
+		lines = append(lines, strings.TrimRight(line, " "))
 	}
 	return lines
 }

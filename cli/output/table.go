@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -27,7 +26,7 @@ type TableWriter struct {
 	W       io.Writer
 	Indent  string
 	Columns Columns
-	widths  []int
+	grid    grid
 	Started bool
 }
 
@@ -50,33 +49,14 @@ func (t *TableWriter) Write(table *metav1.Table) error {
 	return t.WriteCells(rows)
 }
 
+// WriteCells prints rows. Like kubectl, it neither wraps nor truncates them.
 func (t *TableWriter) WriteCells(rows [][]string) error {
+	var cells [][]Cell
 	for _, row := range rows {
-		for len(t.widths) < len(row) {
-			t.widths = append(t.widths, 0)
-		}
-		for i, cell := range row {
-			t.widths[i] = max(t.widths[i], utf8.RuneCountInString(cell))
-		}
+		cells = append(cells, PlainCells(row...))
 	}
-	for _, row := range rows {
-		if _, err := fmt.Fprintln(t.W, t.Indent+alignRow(row, t.widths)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// alignRow pads each cell except the last to the width of its column.
-func alignRow(row []string, widths []int) string {
-	var b strings.Builder
-	for i, cell := range row {
-		b.WriteString(cell)
-		if i < len(row)-1 {
-			b.WriteString(strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell)+columnGap))
-		}
-	}
-	return strings.TrimRight(b.String(), " ")
+	unchanged := func(text string, _, _ int) string { return text }
+	return WriteLines(t.W, t.grid.lines(t.W, t.Indent, cells, unchanged))
 }
 
 func (c Columns) header(table *metav1.Table) []string {
