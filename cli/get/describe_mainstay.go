@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -218,20 +217,9 @@ func (d *description) backupRuns(label string, runs *object.BackupRuns) {
 	}
 }
 
-// backupAndTransfer prints the last backup and the transfer of a claim, or of a volume's claim. It omits what does not
-// exist, and what the user may not see.
-func (d *description) backupAndTransfer(ctx context.Context) error {
-	namespace, claim := d.ref.Namespace, d.ref.Name
-	switch o := d.obj.(type) {
-	case *corev1.PersistentVolumeClaim:
-	case *corev1.PersistentVolume:
-		if o.Spec.ClaimRef == nil || o.Status.Phase == corev1.VolumeReleased {
-			return nil
-		}
-		namespace, claim = o.Spec.ClaimRef.Namespace, o.Spec.ClaimRef.Name
-	default:
-		return nil
-	}
+// backupAndTransfer prints the last backup and the transfer of a claim. It omits what does not exist, and what the
+// user may not see.
+func (d *description) backupAndTransfer(ctx context.Context, namespace, claim string) error {
 	named := func(name string) url.Values { return url.Values{"fieldSelector": {"metadata.name=" + name}} }
 	backups, _, backupErr := client.List[*object.Backup](ctx, d.client, namespace, named(claim))
 	for _, b := range backups {

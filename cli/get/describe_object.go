@@ -39,18 +39,8 @@ func (d *description) write(ctx context.Context) (string, error) {
 	if err := d.summary(ctx); err != nil {
 		return "", err
 	}
-	d.externalAccess()
 	ctx = client.WithOptionalReads(ctx) // the rest is about other objects
-	if err := d.noteIfForbidden("Requested", d.allocated(ctx)); err != nil {
-		return "", err
-	}
-	if err := d.noteIfForbidden("Used By", d.usedBy(ctx)); err != nil {
-		return "", err
-	}
-	if err := d.backupAndTransfer(ctx); err != nil {
-		return "", err
-	}
-	if err := d.noteIfForbidden("Workloads", d.application(ctx)); err != nil {
+	if err := d.specifics(ctx); err != nil {
 		return "", err
 	}
 	if err := d.conditions(); err != nil {
@@ -66,6 +56,26 @@ func (d *description) write(ctx context.Context) (string, error) {
 	}
 	err := d.noteIfForbidden("Events", d.events(ctx))
 	return d.String(), err
+}
+
+// specifics prints the rows that only some kinds have.
+func (d *description) specifics(ctx context.Context) error {
+	switch obj := d.obj.(type) {
+	case *corev1.Service:
+		d.externalAccess(obj)
+	case *corev1.Node:
+		return d.noteIfForbidden("Requested", d.allocated(ctx, obj))
+	case *corev1.PersistentVolumeClaim:
+		if err := d.noteIfForbidden("Used By", d.usedBy(ctx, obj)); err != nil {
+			return err
+		}
+		return d.backupAndTransfer(ctx, obj.Namespace, obj.Name)
+	case *corev1.PersistentVolume:
+		if claim := obj.Spec.ClaimRef; claim != nil && obj.Status.Phase != corev1.VolumeReleased {
+			return d.backupAndTransfer(ctx, claim.Namespace, claim.Name)
+		}
+	}
+	return d.noteIfForbidden("Workloads", d.application(ctx))
 }
 
 func (d *description) metadata() {

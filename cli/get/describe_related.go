@@ -82,12 +82,8 @@ func runningOnNodeQuery(node string) url.Values {
 	return url.Values{"fieldSelector": {"spec.nodeName=" + node + ",status.phase!=Succeeded,status.phase!=Failed"}}
 }
 
-// allocated prints how much of a node's resources its Pods request. It prints nothing for other kinds.
-func (d *description) allocated(ctx context.Context) error {
-	node, ok := d.obj.(*corev1.Node)
-	if !ok {
-		return nil
-	}
+// allocated prints how much of a node's resources its Pods request.
+func (d *description) allocated(ctx context.Context, node *corev1.Node) error {
 	pods, _, err := client.List[*corev1.Pod](ctx, d.client, "", runningOnNodeQuery(node.Name))
 	if err != nil {
 		return err
@@ -125,12 +121,8 @@ func requestableResources(allocatable corev1.ResourceList) []corev1.ResourceName
 	return names
 }
 
-// usedBy prints the Pods that use a claim. It prints nothing for other kinds.
-func (d *description) usedBy(ctx context.Context) error {
-	claim, ok := d.obj.(*corev1.PersistentVolumeClaim)
-	if !ok {
-		return nil
-	}
+// usedBy prints the Pods that use a claim.
+func (d *description) usedBy(ctx context.Context, claim *corev1.PersistentVolumeClaim) error {
 	pods, _, err := client.List[*corev1.Pod](ctx, d.client, claim.Namespace, nil)
 	if err != nil {
 		return err
@@ -154,13 +146,9 @@ func formatQuantity(q apiresource.Quantity) string {
 	return q.String()
 }
 
-// externalAccess says where clients outside the cluster reach a Service. It prints nothing for other kinds, and for
-// Services that have only a cluster IP.
-func (d *description) externalAccess() {
-	svc, ok := d.obj.(*corev1.Service)
-	if !ok {
-		return
-	}
+// externalAccess says where clients outside the cluster reach a Service. It prints nothing for one that has only a
+// cluster IP.
+func (d *description) externalAccess(svc *corev1.Service) {
 	var nodePorts []string
 	for i := range svc.Spec.Ports {
 		if port := &svc.Spec.Ports[i]; port.NodePort != 0 {

@@ -26,6 +26,8 @@ type eventsOptions struct {
 	forObject string
 	warnings  bool
 	watch     bool
+
+	involved lookup.Target // the object that forObject names
 }
 
 func EventsCommand() *cobra.Command {
@@ -60,10 +62,11 @@ func EventsCommand() *cobra.Command {
 	return cmd
 }
 
-func (o *eventsOptions) run(cmd *cobra.Command) error {
-	matches, err := o.filter()
-	if err != nil {
-		return err
+func (o *eventsOptions) run(cmd *cobra.Command) (err error) {
+	if o.forObject != "" {
+		if o.involved, err = lookup.ParseKindName(o.forObject); err != nil {
+			return fmt.Errorf("--for: %w", err)
+		}
 	}
 	if o.watch && o.output.IsStructured() {
 		return errors.New("--watch cannot be combined with --output")
@@ -77,7 +80,7 @@ func (o *eventsOptions) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	events = slices.DeleteFunc(events, func(e *corev1.Event) bool { return !matches(e) })
+	events = slices.DeleteFunc(events, func(e *corev1.Event) bool { return !o.matches(e) })
 	slices.SortStableFunc(events, output.CompareEvents)
 	if o.output.IsStructured() {
 		return o.output.Encode(cmd.OutOrStdout(), eventList(events))
@@ -86,7 +89,7 @@ func (o *eventsOptions) run(cmd *cobra.Command) error {
 	if err := o.print(cmd, c, out, events); err != nil || !o.watch {
 		return err
 	}
-	return o.follow(cmd, c, out, version, matches)
+	return o.follow(cmd, c, out, version)
 }
 
 // print prints events, or reports on stderr that there are none.
@@ -109,7 +112,7 @@ func (o *eventsOptions) print(
 // emptyText returns the text for an empty list. The text suggests -A if other namespaces have events.
 func (o *eventsOptions) emptyText(ctx context.Context, c *client.Client) (string, error) {
 	text, query := "No events", url.Values{}
-	if involved, err := lookup.ParseKindName(o.forObject); err == nil {
+	if involved := o.involved; o.forObject != "" {
 		text += " for " + o.forObject
 		query.Set("fieldSelector", "involvedObject.kind="+involved.Kind.Kind+",involvedObject.name="+involved.Names[0])
 	}
@@ -127,31 +130,17 @@ func (o *eventsOptions) emptyText(ctx context.Context, c *client.Client) (string
 	return text + ".", err
 }
 
-// eventFilter reports whether an event is to be printed.
-type eventFilter func(*corev1.Event) bool
-
-// filter returns the filter that the flags describe.
-func (o *eventsOptions) filter() (eventFilter, error) {
-	var involved lookup.Target
-	if o.forObject != "" {
-		var err error
-		if involved, err = lookup.ParseKindName(o.forObject); err != nil {
-			return nil, fmt.Errorf("--for: %w", err)
-		}
+// matches reports whether the flags select an event.
+func (o *eventsOptions) matches(e *corev1.Event) bool {
+	if o.warnings && e.Type != corev1.EventTypeWarning {
+		return false
 	}
-	return func(e *corev1.Event) bool {
-		if o.warnings && e.Type != corev1.EventTypeWarning {
-			return false
-		}
-		return o.forObject == "" ||
-			e.InvolvedObject.Kind == involved.Kind.Kind && e.InvolvedObject.Name == involved.Names[0]
-	}, nil
+	return o.forObject == "" ||
+		e.InvolvedObject.Kind == o.involved.Kind.Kind && e.InvolvedObject.Name == o.involved.Names[0]
 }
 
 // follow prints the events that happen after version, until the command is interrupted.
-func (o *eventsOptions) follow(
-	cmd *cobra.Command, c *client.Client, out *output.TableWriter, version string, matches eventFilter,
-) error {
+func (o *eventsOptions) follow(cmd *cobra.Command, c *client.Client, out *output.TableWriter, version string) error {
 	namespace := o.NamespaceFor(c)
 	r := client.Request{Path: client.Path(object.KindFor[*corev1.Event](), namespace, "")}
 	for {
@@ -160,7 +149,7 @@ func (o *eventsOptions) follow(
 			if err := json.Unmarshal(raw, event); err != nil {
 				return fmt.Errorf("read a watched event: %w", err)
 			}
-			if changeType == "DELETED" || !matches(event) {
+			if changeType == "DELETED" || !o.matches(event) {
 				return nil
 			}
 			return out.WriteCells(output.EventRows([]*corev1.Event{event}, time.Now(), o.columns())[1:])

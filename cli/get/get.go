@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/url"
 	"slices"
 
@@ -253,7 +252,7 @@ func (o *getOptions) printNotFound(cmd *cobra.Command, c *client.Client, targets
 func (o *getOptions) table(ctx context.Context, c *client.Client, t lookup.Target) (*metav1.Table, []error, error) {
 	query := o.query()
 	if isNode(t.Kind) {
-		maps.Copy(query, includeObjectQuery)
+		query.Set("includeObject", string(metav1.IncludeObject)) // for addNodeColumns
 	}
 	if len(t.Names) == 0 {
 		table, err := c.Table(ctx, t.Kind, o.NamespaceFor(c), "", query)

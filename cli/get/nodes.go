@@ -17,9 +17,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// includeObjectQuery is the query that makes each row of a Table include its full object.
-var includeObjectQuery = url.Values{"includeObject": {string(metav1.IncludeObject)}}
-
 // runningPods selects the Pods that count towards their node's Pod limit.
 var runningPods = url.Values{
 	"fieldSelector": {"status.phase!=Succeeded,status.phase!=Failed"},
