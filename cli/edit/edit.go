@@ -34,24 +34,17 @@ type Editor struct {
 	edited  map[string][]byte
 }
 
-// InvalidTreeError means that the manifests had problems before any edit.
-type InvalidTreeError struct{ Problems []object.Problem }
-
-func (e *InvalidTreeError) Error() string { return "the manifests have problems" }
-
-// Open loads a tree of the repository in the directory root. The tree's prefix must be its path in that repository.
-func Open(ctx context.Context, root string, tree load.Tree, loader *load.Loader) (*Editor, error) {
+// Open loads a tree of the repository in the directory root. The tree's prefix must be its path in that repository. If
+// the manifests have problems, it returns those instead of an Editor.
+func Open(ctx context.Context, root string, tree load.Tree, loader *load.Loader) (*Editor, []object.Problem, error) {
 	e := &Editor{root: root, tree: tree, loader: loader}
 	e.onDisk, e.edited = map[string][]byte{}, map[string][]byte{}
 	set, problems, err := e.loader.Load(ctx, load.Lenient(tree))
-	if err != nil {
-		return nil, err
-	}
-	if len(problems) > 0 {
-		return nil, &InvalidTreeError{problems}
+	if err != nil || len(problems) > 0 {
+		return nil, problems, err
 	}
 	e.objects, e.deferrals = set.Objects, set.Deferrals
-	return e, nil
+	return e, nil, nil
 }
 
 // Files returns the new content of the edited files, by their paths on this host. It fails if another program has
@@ -163,7 +156,7 @@ func (e *Editor) try(ctx context.Context, c candidate, a assignment, wanted []as
 	}
 	edited := maps.Clone(e.edited)
 	edited[c.file] = after.text
-	set, problems, err := e.loader.Load(ctx, load.WithDeferrals(newEditedTree(e.tree, edited), e.deferrals))
+	set, problems, err := e.loader.Load(ctx, load.WithDeferrals(editedTree{e.tree, edited}, e.deferrals))
 	if err != nil {
 		return err
 	}
@@ -185,18 +178,13 @@ func (e *Editor) isInTree(name string) bool {
 // editedTree is a Tree in which some files have new content.
 type editedTree struct {
 	load.Tree
-	dir   string // the tree's path in its repository
 	files map[string][]byte
-}
-
-func newEditedTree(tree load.Tree, files map[string][]byte) editedTree {
-	_, dir := tree.Whole()
-	return editedTree{tree, dir, files}
 }
 
 // Read implements load.Tree. Files on disk have no content ID, so no cache hides the new content.
 func (t editedTree) Read(ctx context.Context, file load.Entry, limit int64) ([]byte, error) {
-	if text, ok := t.files[path.Join(t.dir, file.Path)]; ok {
+	_, dir := t.Tree.Whole()
+	if text, ok := t.files[path.Join(dir, file.Path)]; ok {
 		return text, nil
 	}
 	return t.Tree.Read(ctx, file, limit)
@@ -205,5 +193,5 @@ func (t editedTree) Read(ctx context.Context, file load.Entry, limit int64) ([]b
 // Whole implements load.Tree.
 func (t editedTree) Whole() (load.Tree, string) {
 	whole, dir := t.Tree.Whole()
-	return editedTree{whole, "", t.files}, dir
+	return editedTree{whole, t.files}, dir
 }

@@ -58,9 +58,9 @@ func (all files) check(t *testing.T, dir string, change func(*Editor) error, wan
 	}
 	whole, _ := load.Dir(root, "")
 	tree, _ := load.Dir(filepath.Join(root, dir), dir)
-	e, err := Open(t.Context(), root, dirTree{tree, whole}, &load.Loader{})
-	if err != nil {
-		t.Fatalf("%#v", err)
+	e, problems, err := Open(t.Context(), root, dirTree{tree, whole}, &load.Loader{})
+	if e == nil {
+		t.Fatal(problems, err)
 	}
 	if err = change(e); (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
 		t.Fatalf("error = %v, want %q", err, wantErr)

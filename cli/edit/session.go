@@ -74,7 +74,7 @@ func (e *editSession) run(cmd *cobra.Command, action string, targets []Target, c
 		err = change()
 	}
 	if err != nil {
-		return editError(cmd, err)
+		return err
 	}
 	files, err := e.Files()
 	if err != nil || len(files) == 0 {
@@ -104,8 +104,15 @@ func (e *editSession) open(cmd *cobra.Command, targets []Target) error {
 	if err != nil {
 		return err
 	}
-	if e.Editor, err = Open(cmd.Context(), root, tree, worktree.NewLoader(e.fetcher, dir)); err != nil {
+	var problems []object.Problem
+	if e.Editor, problems, err = Open(cmd.Context(), root, tree, worktree.NewLoader(e.fetcher, dir)); err != nil {
 		return err
+	}
+	if len(problems) > 0 {
+		const shown = 10
+		output.PrintProblems(cmd.ErrOrStderr(), problems[:min(shown, len(problems))], len(problems))
+		const text = "No file was changed. Fix the manifests first, or select the cluster's directory with --path."
+		return command.Negativef(text)
 	}
 	for _, target := range targets {
 		if target, err = e.find(target); err != nil {
@@ -130,18 +137,6 @@ func (e *editSession) find(t Target) (Target, error) {
 	}
 	kind := object.KindOf(s.Workload).Kind
 	return Target{Kind: kind, Namespace: s.Workload.GetNamespace(), Name: s.Workload.GetName()}, nil
-}
-
-// editError prints the problems of an invalid tree, and turns them into a negative result.
-func editError(cmd *cobra.Command, err error) error {
-	if invalid, ok := errors.AsType[*InvalidTreeError](err); ok {
-		const shown = 10
-		output.PrintProblems(cmd.ErrOrStderr(), invalid.Problems[:min(shown, len(invalid.Problems))],
-			len(invalid.Problems))
-		const text = "No file was changed. Fix the manifests first, or select the cluster's directory with --path."
-		return command.Negativef(text)
-	}
-	return err
 }
 
 // isCommitted reports whether one of the files has a text in HEAD.

@@ -1,6 +1,7 @@
 package edit
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,25 +45,19 @@ func (e *Editor) Find(t Target) (Target, error) {
 			names = append(names, other.Name)
 		}
 	}
+	location := cmp.Or(e.tree.Prefix(), "the working tree")
 	switch {
 	case len(namespaces) == 0:
-		return t, command.Negativef("%s is not declared in %s%s", t, e.location(), suggestion(t.Name, names))
+		return t, command.Negativef("%s is not declared in %s%s", t, location, suggestion(t.Name, names))
 	case t.Namespace != "":
 		const format = "%s is not declared in %s; did you mean -n %s?"
-		return t, command.Negativef(format, t, e.location(), strings.Join(namespaces, " or -n "))
+		return t, command.Negativef(format, t, location, strings.Join(namespaces, " or -n "))
 	case len(namespaces) > 1:
 		const format = "%s is in several namespaces: choose one with -n %s"
 		return t, fmt.Errorf(format, t, strings.Join(namespaces, " or -n "))
 	}
 	t.Namespace = namespaces[0]
 	return t, nil
-}
-
-func (e *Editor) location() string {
-	if e.tree.Prefix() == "" {
-		return "the working tree"
-	}
-	return e.tree.Prefix()
 }
 
 // suggestion returns the end of a message with a name that has a prefix or suffix, or is spelled similarly.
