@@ -35,11 +35,8 @@ A volume of a Compose project is PROJECT/VOLUME.`,
   export RESTIC_REPOSITORY=$(mainstay backup repository shop/data)
   export RESTIC_PASSWORD=$(mainstay backup password shop/data --key-file ~/mainstay.key)
   restic snapshots`,
-		Args: command.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(backupListCommand(), backupPasswordCommand(), backupRepositoryCommand())
-	return cmd
+	return command.Parent(cmd, backupListCommand(), backupPasswordCommand(), backupRepositoryCommand())
 }
 
 func backupPasswordCommand() *cobra.Command {

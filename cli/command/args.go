@@ -33,26 +33,35 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 // firstFlag matches the first flag in a command's usage. A stray argument was probably meant as that flag's value.
 var firstFlag = regexp.MustCompile(`--[a-z-]+`)
 
-// OneArg requires exactly one argument. what describes the argument in errors, such as "the ID of a token".
-func OneArg(what string) cobra.PositionalArgs {
+// CountArgs requires from least to most arguments. In the error, complaint follows the command's name, with the number
+// of arguments in place of %d.
+func CountArgs(least, most int, complaint string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if len(args) == 1 {
+		if len(args) >= least && len(args) <= most {
 			return nil
 		}
-		err := fmt.Errorf("`%s` requires exactly one argument, %s; got %d", cmd.CommandPath(), what, len(args))
-		return UsageError(cmd, err)
+		return UsageError(cmd, fmt.Errorf("`%s` "+complaint, cmd.CommandPath(), len(args)))
 	}
+}
+
+// OneArg requires exactly one argument. what describes the argument in errors, such as "the ID of a token".
+func OneArg(what string) cobra.PositionalArgs {
+	return CountArgs(1, 1, "requires exactly one argument, "+what+"; got %d")
 }
 
 // AtMostOneArg allows one argument or none. what describes the argument in errors.
 func AtMostOneArg(what string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) <= 1 {
-			return nil
-		}
-		err := fmt.Errorf("`%s` accepts at most one argument, %s; got %d", cmd.CommandPath(), what, len(args))
-		return UsageError(cmd, err)
+	return CountArgs(0, 1, "accepts at most one argument, "+what+"; got %d")
+}
+
+// Parent adds subcommands to cmd, which itself only prints its help. Its Args default to NoArgs.
+func Parent(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+	if cmd.Args == nil {
+		cmd.Args = NoArgs
 	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	cmd.AddCommand(subcommands...)
+	return cmd
 }
 
 // findUnknownCommand returns the argument that is in the command position but is not one of root's commands.

@@ -108,10 +108,8 @@ func SetCommand() *cobra.Command {
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(setImageCommand())
-	return cmd
+	return command.Parent(cmd, setImageCommand())
 }
 
 func setImageCommand() *cobra.Command {

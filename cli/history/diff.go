@@ -44,13 +44,7 @@ Exit codes:
 
   # Compare two tags, as JSON
   mainstay diff v1.4 v1.5 -o json`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 2 {
-				return nil
-			}
-			const text = "`mainstay diff` requires two commits; got %d. To preview local changes, use `mainstay plan`"
-			return command.UsageError(cmd, fmt.Errorf(text, len(args)))
-		},
+		Args: command.CountArgs(2, 2, "requires two commits; got %d. To preview local changes, use `mainstay plan`"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0], args[1]) },
 	}
 	o.AddCloneFlags(cmd)

@@ -27,10 +27,8 @@ The public keys come from the nearest .sops.yaml, or from spec.secrets.recipient
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(secretCreateCommand(), secretEditCommand(), secretEncryptCommand(), secretRekeyCommand())
-	return cmd
+	return command.Parent(cmd, secretCreateCommand(), secretEditCommand(), secretEncryptCommand(), secretRekeyCommand())
 }
 
 func secretCreateCommand() *cobra.Command {
@@ -174,11 +172,8 @@ func KeyCommand() *cobra.Command {
 		Use:     "key",
 		GroupID: command.GroupGit,
 		Short:   "Create the key that decrypts a cluster's Secrets",
-		Args:    command.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(keyCreateCommand(), keyPublicCommand())
-	return cmd
+	return command.Parent(cmd, keyCreateCommand(), keyPublicCommand())
 }
 
 func keyCreateCommand() *cobra.Command {

@@ -41,11 +41,8 @@ Run this command on a server, as root or as the user that the server runs as.`,
 
   # Finish without waiting for a node that is permanently gone
   mainstay ca finish --exclude n7`,
-		Args: command.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(caStatusCommand(), caRotateCommand(), caFinishCommand())
-	return cmd
+	return command.Parent(cmd, caStatusCommand(), caRotateCommand(), caFinishCommand())
 }
 
 func caStatusCommand() *cobra.Command {

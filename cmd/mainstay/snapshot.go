@@ -60,11 +60,8 @@ owner; keep it that way.`,
 
   # Restore it on a new host; then run "mainstay server" or "mainstay up"
   mainstay snapshot restore /backup/prod.mainstay`,
-		Args: command.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(snapshotSaveCommand(), snapshotInspectCommand(), snapshotRestoreCommand())
-	return cmd
+	return command.Parent(cmd, snapshotSaveCommand(), snapshotInspectCommand(), snapshotRestoreCommand())
 }
 
 func snapshotSaveCommand() *cobra.Command {
@@ -157,24 +154,16 @@ func (s snapshotSummary) print(out io.Writer) error {
 	if len(s.EncryptedFor) > 0 {
 		fmt.Fprintf(w, "Protection:\t%s\n", describeEncryption(s.EncryptedFor))
 	}
-	for i, kind := range slices.Sorted(maps.Keys(s.Objects)) {
-		fmt.Fprintf(w, "%s\t%d %s\n", firstLineLabel(i, "Objects:"), s.Objects[kind], kind)
+	var counts []string
+	for _, kind := range slices.Sorted(maps.Keys(s.Objects)) {
+		counts = append(counts, fmt.Sprintf("%d %s", s.Objects[kind], kind))
 	}
-	for i, item := range s.Includes {
-		fmt.Fprintf(w, "%s\t%s\n", firstLineLabel(i, "Includes:"), item)
+	if len(counts) > 0 {
+		fmt.Fprintf(w, "Objects:\t%s\n", strings.Join(counts, "\n\t"))
 	}
-	for i, item := range s.Excludes {
-		fmt.Fprintf(w, "%s\t%s\n", firstLineLabel(i, "Excludes:"), item)
-	}
+	fmt.Fprintf(w, "Includes:\t%s\n", strings.Join(s.Includes, "\n\t"))
+	fmt.Fprintf(w, "Excludes:\t%s\n", strings.Join(s.Excludes, "\n\t"))
 	return w.Flush()
-}
-
-// firstLineLabel returns label for the first of several lines, and "" for the others.
-func firstLineLabel(i int, label string) string {
-	if i == 0 {
-		return label
-	}
-	return ""
 }
 
 func snapshotRestoreCommand() *cobra.Command {

@@ -54,13 +54,10 @@ socket, <data-dir>/admin.sock. Tokens are not available through the API.`,
   # List the tokens, and revoke one
   mainstay token list
   mainstay token revoke k3x7qd2a`,
-		Args: command.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	var client admin.Client
 	addAdminFlags(cmd.PersistentFlags(), &client)
-	cmd.AddCommand(tokenCreateCommand(&client), tokenListCommand(&client), tokenRevokeCommand(&client))
-	return cmd
+	return command.Parent(cmd, tokenCreateCommand(&client), tokenListCommand(&client), tokenRevokeCommand(&client))
 }
 
 func tokenCreateCommand(client *admin.Client) *cobra.Command {

@@ -38,13 +38,10 @@ socket, <data-dir>/admin.sock.`,
 		Example: `  mainstay user create ada --group shop-team --namespace shop --file ada.kubeconfig
   mainstay user list
   mainstay user revoke ada`,
-		Args: command.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	var client admin.Client
 	addAdminFlags(cmd.PersistentFlags(), &client)
-	cmd.AddCommand(userCreateCommand(&client), userListCommand(&client), userRevokeCommand(&client))
-	return cmd
+	return command.Parent(cmd, userCreateCommand(&client), userListCommand(&client), userRevokeCommand(&client))
 }
 
 // userOptions are the flags of `user create`.
