@@ -70,35 +70,31 @@ func findListItem(items []any, step string) int {
 	})
 }
 
-// ChildPaths lists the paths of the direct children of v, whose own path is parent.
-func ChildPaths(parent string, v any) (paths []string) {
+// Children returns the direct children of v, whose own path is parent, and their paths.
+func Children(parent string, v any) (children []any, paths []string) {
 	switch v := v.(type) {
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(v)) {
+			children = append(children, v[name])
 			paths = append(paths, jsontree.JoinKey(parent, name))
 		}
 	case []any:
+		children = v
 		for i := range v {
 			paths = append(paths, fmt.Sprintf("%s[%d]", parent, i))
 		}
 	}
-	return paths
+	return children, paths
 }
 
 // LeafPaths lists the paths of all leaf values at or below v, whose own path is parent.
-func LeafPaths(parent string, v any) (paths []string) {
-	switch v := v.(type) {
-	case map[string]any:
-		for _, name := range slices.Sorted(maps.Keys(v)) {
-			paths = append(paths, LeafPaths(jsontree.JoinKey(parent, name), v[name])...)
-		}
-	case []any:
-		for i, item := range v {
-			paths = append(paths, LeafPaths(fmt.Sprintf("%s[%d]", parent, i), item)...)
-		}
-	}
-	if paths == nil {
+func LeafPaths(parent string, v any) (leaves []string) {
+	children, paths := Children(parent, v)
+	if len(children) == 0 {
 		return []string{parent}
 	}
-	return paths
+	for i, child := range children {
+		leaves = append(leaves, LeafPaths(paths[i], child)...)
+	}
+	return leaves
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
+	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -53,14 +54,8 @@ The command reads the local repository, at the cluster's active commit or at the
 
   # Look at an earlier commit
   mainstay blame deploy/web spec.replicas --at HEAD~3`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 1 || len(args) == 2 {
-				return nil
-			}
-			const text = "`mainstay blame` requires KIND/NAME, such as deployment/web, and an optional field; " +
-				"got %d arguments"
-			return command.UsageError(cmd, fmt.Errorf(text, len(args)))
-		},
+		Args: command.CountArgs(1, 2,
+			"requires KIND/NAME, such as deployment/web, and an optional field; got %d arguments"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0], append(args, "")[1]) },
 	}
 	o.AddCloneFlags(cmd)
@@ -145,7 +140,7 @@ func unknownFieldError(o *load.Object, field, ancestorPath string, ancestor any)
 	if _, _, hasDefault := commits.FindField(commits.FieldsOf(o.Object), field); hasDefault {
 		return command.Negativef("no commit sets %s of %s: it has its default value", field, name)
 	}
-	siblings := commits.ChildPaths("", ancestor)
+	_, siblings := commits.Children("", ancestor)
 	if len(siblings) == 0 {
 		return command.Negativef("%s has no field %s: %s is a single value", name, field, ancestorPath)
 	}
@@ -181,11 +176,11 @@ func composeFields(o *load.Object, name, field string) ([]BlamedField, error) {
 		}
 	}
 	wanted := field
-	if !isKeyWithin(field, root) {
+	if !apifield.IsWithin(field, root) {
 		wanted = strings.Trim(root+"."+field, ".")
 	}
 	settings := slices.DeleteFunc(slices.Clone(o.ComposeSettings()), func(s source.Setting) bool {
-		return !isKeyWithin(s.Key, wanted)
+		return !apifield.IsWithin(s.Key, wanted)
 	})
 	if len(settings) == 0 {
 		return nil, command.Negativef("no file of the project sets %s", output.OneLine(wanted))
@@ -209,7 +204,7 @@ func addBlamed(fields []BlamedField, f BlamedField) []BlamedField {
 	item := f.Field[:strings.LastIndexByte(f.Field, ']')+1]
 	i := slices.IndexFunc(fields, func(other BlamedField) bool {
 		isSamePlace := other.Path == f.Path && other.Line == f.Line
-		return isSamePlace && (other.Field == f.Field || item != "" && isKeyWithin(other.Field, item))
+		return isSamePlace && (other.Field == f.Field || item != "" && apifield.IsWithin(other.Field, item))
 	})
 	if i < 0 {
 		return append(fields, f)
@@ -218,10 +213,4 @@ func addBlamed(fields []BlamedField, f BlamedField) []BlamedField {
 		fields[i].Field = item
 	}
 	return fields
-}
-
-// isKeyWithin reports whether a key is ancestor, or is below it. Every key is below "".
-func isKeyWithin(key, ancestor string) bool {
-	rest, ok := strings.CutPrefix(key, ancestor)
-	return ok && (ancestor == "" || rest == "" || rest[0] == '.' || rest[0] == '[')
 }

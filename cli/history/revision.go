@@ -156,7 +156,8 @@ func PrintHeld(w io.Writer, c Commit) error {
 	}
 	var rows [][]output.Cell
 	for _, p := range c.Problems[:min(shownDeletions, len(c.Problems))] {
-		rows = append(rows, deletionRow(p))
+		location := output.Faint.Cell("was at " + output.Location(p.Path, p.Line))
+		rows = append(rows, []output.Cell{output.Red.Cell("- " + output.OneLine(p.Object)), location})
 	}
 	if err := output.WriteGrid(w, "  ", rows); err != nil {
 		return err
@@ -165,9 +166,4 @@ func PrintHeld(w io.Writer, c Commit) error {
 		fmt.Fprintf(w, "  … and %d more: `mainstay describe revision %s`\n", remaining, c.Name)
 	}
 	return commits.PrintConfirm(w, c.Confirm)
-}
-
-func deletionRow(p object.Problem) []output.Cell {
-	location := "was at " + output.Location(p.Path, p.Line)
-	return []output.Cell{output.Red.Cell("- " + output.OneLine(p.Object)), output.Faint.Cell(location)}
 }

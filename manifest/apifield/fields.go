@@ -70,3 +70,9 @@ func Join(path []string) (field string) {
 	}
 	return strings.TrimPrefix(field, ".")
 }
+
+// IsWithin reports whether field equals ancestor or is nested in it. Every field is nested in "".
+func IsWithin(field, ancestor string) bool {
+	rest, ok := strings.CutPrefix(field, ancestor)
+	return ok && (rest == "" || ancestor == "" || rest[0] == '.' || rest[0] == '[')
+}

@@ -97,19 +97,13 @@ func dropConsequentErrors(errs field.ErrorList, reported []string) field.ErrorLi
 	for _, err := range errs {
 		isConsequent := known[err.Field] || slices.ContainsFunc(reported, func(f string) bool {
 			misspelled := err.Type == field.ErrorTypeRequired && isMisspelling(f, err.Field)
-			return misspelled || isWithin(err.Field, f) || isWithin(f, err.Field)
+			return misspelled || apifield.IsWithin(err.Field, f) || apifield.IsWithin(f, err.Field)
 		})
 		if !isConsequent {
 			kept = append(kept, err)
 		}
 	}
 	return kept
-}
-
-// isWithin reports whether field equals ancestor or is nested in it.
-func isWithin(field, ancestor string) bool {
-	rest, ok := strings.CutPrefix(field, ancestor)
-	return ok && (rest == "" || ancestor == "" || rest[0] == '.' || rest[0] == '[')
 }
 
 // isMisspelling reports whether two fields belong to the same object and have nearly the same name.
