@@ -1,6 +1,7 @@
 package sealed
 
 import (
+	"cmp"
 	"context"
 	"crypto/rsa"
 	"crypto/sha256"
@@ -74,10 +75,7 @@ func (*KeyError) Error() string {
 func (o *Opener) Open(
 	ctx context.Context, secrets []*Secret, keys [][]byte, render gotemplate.Func,
 ) (encrypted.Plaintexts, []Problem, error) {
-	previous := o.last.Load()
-	if previous == nil {
-		previous = &results{}
-	}
+	previous := cmp.Or(o.last.Load(), &results{})
 	r := run{Opener: o, secrets: secrets, render: render}
 	if err := r.parseKeys(keys, previous); err != nil {
 		return nil, nil, err

@@ -151,13 +151,9 @@ func (c *Client) checkMainstay(ctx context.Context) error {
 
 // send sends r to the current server, without failover.
 func (c *Client) send(ctx context.Context, r Request) (io.ReadCloser, error) {
-	req, err := c.newRequest(ctx, r)
+	resp, err := c.do(ctx, r)
 	if err != nil {
 		return nil, err
-	}
-	resp, err := c.httpClient.Do(req)
-	if err != nil {
-		return nil, c.TransportError(ctx, err)
 	}
 	if resp.StatusCode == http.StatusOK || resp.StatusCode == http.StatusCreated { // a review is "created"
 		return resp.Body, nil
@@ -166,7 +162,7 @@ func (c *Client) send(ctx context.Context, r Request) (io.ReadCloser, error) {
 	return nil, c.errorFromResponse(resp)
 }
 
-func (c *Client) newRequest(ctx context.Context, r Request) (*http.Request, error) {
+func (c *Client) do(ctx context.Context, r Request) (*http.Response, error) {
 	var body io.Reader
 	if r.Body != nil {
 		data, err := json.Marshal(r.Body)
@@ -185,20 +181,20 @@ func (c *Client) newRequest(ctx context.Context, r Request) (*http.Request, erro
 	if body != nil {
 		req.Header.Set("Content-Type", acceptJSON)
 	}
-	return req, nil
+	resp, err := c.httpClient.Do(req)
+	if err != nil {
+		return nil, c.TransportError(ctx, err)
+	}
+	return resp, nil
 }
 
 // Handshake returns the state of a TLS connection to the current server. It asks for the headers of path.
 func (c *Client) Handshake(ctx context.Context, path string) (*tls.ConnectionState, error) {
 	ctx, cancel := context.WithTimeout(ctx, ResponseTimeout)
 	defer cancel()
-	req, err := c.newRequest(ctx, Request{Method: http.MethodHead, Path: path})
+	resp, err := c.do(ctx, Request{Method: http.MethodHead, Path: path})
 	if err != nil {
 		return nil, err
-	}
-	resp, err := c.httpClient.Do(req)
-	if err != nil {
-		return nil, c.TransportError(ctx, err)
 	}
 	defer resp.Body.Close()
 	if resp.TLS == nil {

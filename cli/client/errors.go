@@ -92,8 +92,7 @@ func (c *Client) TransportError(ctx context.Context, err error) error {
 		const text = "the server's certificate is not valid for %s: %s"
 		return command.Explain(err, text, c.Server().Host, hostnameErr.Error())
 	}
-	var wrapped *url.Error
-	if errors.As(err, &wrapped) {
+	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		err = wrapped.Err
 	}
 	if pluginErr := c.pluginFailure(err); pluginErr != nil {

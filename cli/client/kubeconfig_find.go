@@ -146,8 +146,7 @@ func kubeconfigError(path string, err error) error {
 		const text = "cannot read kubeconfig %s: permission denied. To make a copy for your user, run:\n\n  %s\n"
 		return command.Explain(err, text, path, copyCommand(path))
 	}
-	var pathErr *fs.PathError
-	if errors.As(err, &pathErr) {
+	if _, ok := errors.AsType[*fs.PathError](err); ok {
 		return fmt.Errorf("kubeconfig %s: %w", path, err)
 	}
 	return command.Explain(err, "kubeconfig %s is invalid: it must be YAML with clusters, users and contexts, "+

@@ -69,8 +69,7 @@ func (c *Client) SessionError(ctx context.Context, pod *corev1.Pod, subresource 
 	if err == nil {
 		return nil
 	}
-	var upgradeErr *httpstream.UpgradeFailureError
-	if errors.As(err, &upgradeErr) {
+	if upgradeErr, ok := errors.AsType[*httpstream.UpgradeFailureError](err); ok {
 		err = upgradeErr.Cause
 	}
 	if apierrors.IsForbidden(err) {

@@ -12,10 +12,11 @@ import (
 // without one, so a failure is only a note.
 func (w *Workspace) ensureClusterKey(dir string) {
 	cluster, err := w.clusterDir(dir)
-	if errors.Is(err, errSeveralClusters) && w.allHaveClusterKeys(worktreeRoot(dir)) {
+	lacksKey := func(cluster string) bool { return !exists(clusterKeyPath(cluster)) }
+	if errors.Is(err, errSeveralClusters) && !slices.ContainsFunc(w.findClusters(worktreeRoot(dir)), lacksKey) {
 		return
 	}
-	if err == nil && cluster != "" && !exists(clusterKeyPath(cluster)) {
+	if err == nil && cluster != "" && lacksKey(cluster) {
 		err = w.writeClusterKey(clusterKeyPath(cluster))
 	}
 	if err != nil && !errors.Is(err, errNoRecipients) {
@@ -37,10 +38,6 @@ func (w *Workspace) writeClusterKey(path string) error {
 	}
 	w.printf("Wrote a new, encrypted cluster key to %s. Commit this file.", display(path))
 	return nil
-}
-
-func (w *Workspace) allHaveClusterKeys(root string) bool {
-	return !slices.ContainsFunc(w.findClusters(root), func(dir string) bool { return !exists(clusterKeyPath(dir)) })
 }
 
 func clusterKeyPath(cluster string) string {

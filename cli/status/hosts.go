@@ -100,10 +100,7 @@ func printHosts(w io.Writer, names []ingress.Name) error {
 		host, addresses := name.Name, strings.Join(name.Addresses, ",")
 		certificate := certificateColour(name.Certificate).Cell(certificateText(name.Certificate))
 		for _, route := range name.Targets {
-			backends := strings.Join(route.Services, ", ")
-			if backends == "" {
-				backends = "a redirect"
-			}
+			backends := cmp.Or(strings.Join(route.Services, ", "), "a redirect")
 			rows = append(rows, append(output.PlainCells(host, addresses, route.Path, backends), certificate))
 			host, addresses, certificate = "", "", output.Cell{}
 		}
@@ -196,12 +193,7 @@ func endpointsOf(names []ingress.Name) dnsEndpoint {
 			continue
 		}
 		for _, kind := range []string{"A", "AAAA", "CNAME"} {
-			var targets []string
-			for _, address := range name.Addresses {
-				if recordType(address) == kind {
-					targets = append(targets, address)
-				}
-			}
+			targets := without(name.Addresses, func(address string) bool { return recordType(address) != kind })
 			if len(targets) > 0 {
 				e.Spec.Endpoints = append(e.Spec.Endpoints, endpoint{name.Name, name.TTL, kind, targets})
 			}

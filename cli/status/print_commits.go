@@ -117,10 +117,8 @@ func (p *printer) problems(s Status) {
 	r := s.Rejected
 	p.commitHeading("Rejected", r)
 	remaining := r.ProblemCount
-	for i, group := range output.GroupProblems(r.Problems) {
-		if i == shownItems {
-			break
-		}
+	groups := output.GroupProblems(r.Problems)
+	for _, group := range groups[:min(len(groups), shownItems)] {
 		p.line("  " + output.WrapIndented(group.Line(), output.WidthOf(p.w), "    "))
 		remaining -= len(group)
 	}

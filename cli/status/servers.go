@@ -8,7 +8,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // readServers asks one server for the list of all servers. The request needs no quorum. The list is empty if the server
@@ -22,17 +21,6 @@ func readServers(ctx context.Context, c *client.Client) (list []health.Member, e
 		list[i].EncryptedFor = nil // only `server list` shows the keys
 	}
 	return list, err
-}
-
-// unusableRepository returns the repository's status if a new cluster cannot be started from that repository, or else
-// nil.
-func unusableRepository(servers []health.Member) *object.ClusterStatus {
-	for _, s := range servers {
-		if s.Repository != nil {
-			return s.Repository
-		}
-	}
-	return nil
 }
 
 // addServers adds the list of servers. Without a quorum, the cluster counts as not converged.

@@ -109,8 +109,10 @@ func readStatus(ctx context.Context, c *client.Client) (Status, error) {
 	if serversHidden {
 		input.hidden = append(input.hidden, "servers")
 	}
-	if unusable := unusableRepository(servers); unusable != nil && input.cluster.Name == "" {
-		input.cluster.Status = *unusable
+	// A server reports the repository's status if a new cluster cannot be started from that repository.
+	i := slices.IndexFunc(servers, func(m health.Member) bool { return m.Repository != nil })
+	if i >= 0 && input.cluster.Name == "" {
+		input.cluster.Status = *servers[i].Repository
 	}
 	s := input.status(time.Now())
 	s.Server = c.Server().Host

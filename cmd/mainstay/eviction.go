@@ -33,25 +33,19 @@ func addEvictionFlags(f *pflag.FlagSet, s *eviction.Settings) {
 		"minimum time since an image was pulled before it can be garbage collected")
 }
 
-// signalMap is a map from eviction signals to values.
-type signalMap[V any] interface {
-	~map[eviction.Signal]V
-	fmt.Stringer
-}
-
 // signalList is a flag that holds a comma-separated list. Its first use replaces the default, and later uses add to the
 // list.
-type signalList[M signalMap[V], V any] struct {
+type signalList[M ~map[eviction.Signal]V, V any] struct {
 	values  *M
 	parse   func(string) (M, error)
 	changed bool
 }
 
-func newSignalList[M signalMap[V], V any](values *M, parse func(string) (M, error)) *signalList[M, V] {
+func newSignalList[M ~map[eviction.Signal]V, V any](values *M, parse func(string) (M, error)) *signalList[M, V] {
 	return &signalList[M, V]{values: values, parse: parse}
 }
 
-func (l *signalList[M, V]) String() string { return (*l.values).String() }
+func (l *signalList[M, V]) String() string { return fmt.Sprint(*l.values) }
 func (l *signalList[M, V]) Type() string   { return "list" }
 
 func (l *signalList[M, V]) Set(list string) error {

@@ -22,9 +22,5 @@ func loadKeyFile(cmd *cobra.Command) (*agekey.Key, error) {
 
 // describeEncryption says which recipients a file is encrypted for.
 func describeEncryption(recipients []string) string {
-	var short []string
-	for _, recipient := range recipients {
-		short = append(short, agekey.ShortRecipient(recipient))
-	}
-	return "encrypted for " + strings.Join(short, ", ")
+	return "encrypted for " + strings.Join(agekey.ShortRecipients(recipients), ", ")
 }

@@ -80,12 +80,8 @@ func (m *Minimum) unlistedHosts(d decode.Located) []Violation {
 }
 
 func hasEncrypted(d decode.Located, field string) bool {
-	for _, encrypted := range d.Encrypted {
-		if apifield.Join(encrypted.Path) == field {
-			return true
-		}
-	}
-	return false
+	isField := func(e object.EncryptedField) bool { return apifield.Join(e.Path) == field }
+	return slices.ContainsFunc(d.Encrypted, isField)
 }
 
 func mustBeListed(field, flag string) Violation {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
@@ -139,10 +140,5 @@ func (g *generator) follow(input, output string) string {
 }
 
 func (r *result) isIn(text string) bool {
-	for _, mark := range r.marks {
-		if strings.Contains(text, mark) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.marks, func(mark string) bool { return strings.Contains(text, mark) })
 }

@@ -14,6 +14,7 @@ import (
 	helmengine "helm.sh/helm/v4/pkg/engine"
 	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
@@ -117,12 +118,7 @@ func (r *release) newDocument(template string, data []byte, value map[string]any
 
 // text returns the string at a path, or "".
 func (d document) text(path ...string) string {
-	var v any = d.value
-	for _, step := range path {
-		fields, _ := v.(map[string]any)
-		v = fields[step]
-	}
-	text, _ := v.(string)
+	text, _ := jsontree.At(d.value, path...).(string)
 	return text
 }
 
