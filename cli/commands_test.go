@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/test/testport"
@@ -247,7 +248,7 @@ func TestWaitWithoutCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := c.run(t, "wait", "--timeout", "1ms")
-	want := output.ShortCommit(head.Hash().String()) + " has not converged within 1ms"
+	want := display.ShortCommit(head.Hash().String()) + " has not converged within 1ms"
 	if got.code != 2 || !strings.Contains(got.err, want) {
 		t.Errorf("in a repository: code %d, stderr %q, want %q", got.code, got.err, want)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
-	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -114,11 +114,11 @@ func TestLintNamesComposeKeys(t *testing.T) {
 
 func TestBlameFollowsOverridesAndVariables(t *testing.T) {
 	repo := repository(t, shopFiles())
-	first := output.ShortCommit(currentCommit().String())
+	first := display.ShortCommit(currentCommit().String())
 	files := shopFiles("hunter2", "hunter4")
 	files["shop/compose.override.yaml"] = "services:\n  web:\n    environment: [MODE=b]\n"
 	commitFiles(t, repo, files)
-	second := output.ShortCommit(currentCommit().String())
+	second := display.ShortCommit(currentCommit().String())
 	for args, want := range map[string][]string{
 		"web environment.MODE": {second + " shop/compose.override.yaml:3 services.web.environment.MODE"},
 		"shop/web ports":       {first + " shop/compose.yaml:4 services.web.ports[0]"},

@@ -8,7 +8,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 
 	"github.com/mainstay-cluster/mainstay/cli/get"
-	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -34,7 +34,7 @@ func TestRollbackInWaitAndHistory(t *testing.T) {
 	t.Chdir(t.TempDir())
 	got := c.run(t, "wait", "--commit", commit2)
 	if got.code != 1 || !strings.Contains(strings.Join(strings.Fields(got.out), " "),
-		"(no progress for 10m). It was rolled back: "+output.ShortCommit(commit1)+" is active again") {
+		"(no progress for 10m). It was rolled back: "+display.ShortCommit(commit1)+" is active again") {
 		t.Errorf("wait: code %d: %s%s", got.code, got.out, got.err)
 	}
 	if got := c.run(t, "history"); !strings.Contains(got.out, "rolled back") {
@@ -47,7 +47,7 @@ func TestRollbackInPlan(t *testing.T) {
 	repository(t, map[string]string{"a.yaml": configMap("a", "b")})
 	const want = " failed and was rolled back. This plan compares with "
 	if got := c.run(t, "plan", "."); !strings.Contains(got.err,
-		output.ShortCommit(commit2)+want+output.ShortCommit(commit1)) {
+		display.ShortCommit(commit2)+want+display.ShortCommit(commit1)) {
 		t.Errorf("code %d: %s%s", got.code, got.out, got.err)
 	}
 }

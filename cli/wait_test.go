@@ -9,8 +9,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
-	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -177,9 +177,9 @@ func TestWaitForSkippedCommit(t *testing.T) {
 	c := startCluster(t, clusterAt(second, second[:12]), revision(second, 1, object.RevisionConverged))
 	for _, hash := range []string{first, first[:8], "HEAD~1"} {
 		got := c.run(t, "wait", "--timeout", "2m", "--commit", hash)
-		want := output.ShortCommit(first) + " was superseded by " + output.ShortCommit(second) +
+		want := display.ShortCommit(first) + " was superseded by " + display.ShortCommit(second) +
 			" before it was applied: " +
-			"`mainstay wait --commit " + output.ShortCommit(second) + "` waits for that commit"
+			"`mainstay wait --commit " + display.ShortCommit(second) + "` waits for that commit"
 		if got.code != 1 || !strings.Contains(got.out, want) {
 			t.Errorf("--commit %s: code %d, stderr %q, stdout %q, want %q", hash, got.code, got.err, got.out, want)
 		}
@@ -241,7 +241,7 @@ func TestWaitExitsIfBranchDiverges(t *testing.T) {
 	args := []string{"wait", "--commit", second, "--timeout", "2m", "--kubeconfig", c.kubeconfig}
 	code := command.Execute(t.Context(), testRoot(out, out), args)
 	got := strings.Join(out.text(), "\n")
-	want := output.ShortCommit(second) + " was not applied, and branch main moved to " + output.ShortCommit(commit2) +
+	want := display.ShortCommit(second) + " was not applied, and branch main moved to " + display.ShortCommit(commit2) +
 		", which is not in the commit's history"
 	if code != 1 || !strings.Contains(got, want) {
 		t.Errorf("code %d, want %q; lines:\n%s", code, want, got)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/storer"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // repository is a Git repository that commits are read from. Only one goroutine at a time may use it.
@@ -104,19 +105,10 @@ func missingBranchError(branch string, name plumbing.ReferenceName, others []str
 		return errors.New("the repository has no commits yet: commit something to it")
 	case name == "":
 		const text = "the repository's HEAD names no branch: choose one with --branch; it has %s"
-		return fmt.Errorf(text, summarizeNames(others))
+		return fmt.Errorf(text, display.FirstNames(others, 5))
 	case branch == "":
 		return fmt.Errorf("the repository's HEAD points to branch %s, which has no commits: "+
-			"choose another with --branch; it has %s", name.Short(), summarizeNames(others))
+			"choose another with --branch; it has %s", name.Short(), display.FirstNames(others, 5))
 	}
-	return fmt.Errorf("the repository has no branch %s; it has %s", name.Short(), summarizeNames(others))
-}
-
-// summarizeNames lists the first names and counts the rest.
-func summarizeNames(names []string) string {
-	const limit = 5
-	if len(names) > limit {
-		return strings.Join(names[:limit], ", ") + fmt.Sprintf(" and %d more", len(names)-limit)
-	}
-	return strings.Join(names, ", ")
+	return fmt.Errorf("the repository has no branch %s; it has %s", name.Short(), display.FirstNames(others, 5))
 }

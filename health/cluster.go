@@ -91,7 +91,7 @@ func judgeRepository(in *inputs, subject Ref) verdict {
 		if deadline := w.Since.Add(fetchGrace); in.now.Before(deadline) {
 			return verdict{recheckAt: deadline}
 		}
-		text := withDetail("commit "+abbreviate(w.Commit)+" is waiting for "+display.OneLine(w.Host), w.Reason)
+		text := withDetail("commit "+display.ShortCommit(w.Commit)+" is waiting for "+display.OneLine(w.Host), w.Reason)
 		v := newAdvisory(subject, reasonCommitWaiting, text, command)
 		v.Since = w.Since.Time
 		return v
@@ -122,10 +122,10 @@ func judgeRevision(in *inputs, r *object.Revision) verdict {
 	default:
 		return verdict{}
 	}
-	text := fmt.Sprintf("commit %s, the head of the branch, %s", abbreviate(r.Spec.Commit), outcome)
-	v := newAdvisory(RefOf(r), reason, text, "mainstay wait --commit "+abbreviate(r.Spec.Commit))
+	text := fmt.Sprintf("commit %s, the head of the branch, %s", display.ShortCommit(r.Spec.Commit), outcome)
+	v := newAdvisory(RefOf(r), reason, text, "mainstay wait --commit "+display.ShortCommit(r.Spec.Commit))
 	if r.Status.RolledBack {
-		v.Steps[0].Command = "mainstay logs --commit " + abbreviate(r.Spec.Commit)
+		v.Steps[0].Command = "mainstay logs --commit " + display.ShortCommit(r.Spec.Commit)
 	}
 	if r.Status.EndedAt != nil {
 		v.Since = r.Status.EndedAt.Time

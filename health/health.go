@@ -10,6 +10,7 @@ package health
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -36,19 +37,7 @@ func (s State) IsFailing() bool { return s == Degraded || s == Down }
 // Compare orders states from best to worst. The empty state counts as Healthy.
 func (s State) Compare(other State) int { return cmp.Compare(s.rank(), other.rank()) }
 
-func (s State) rank() int {
-	switch s {
-	case Suspended:
-		return 1
-	case Progressing:
-		return 2
-	case Degraded:
-		return 3
-	case Down:
-		return 4
-	}
-	return 0
-}
+func (s State) rank() int { return slices.Index([]State{Suspended, Progressing, Degraded, Down}, s) }
 
 // Ref identifies an object, or one part of it. To see a Ref, a user needs permission to list its kind in its namespace.
 type Ref struct {

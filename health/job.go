@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -31,7 +32,7 @@ func judgeJob(in *inputs, subject Ref) verdict {
 	switch {
 	case result != nil && !result.Succeeded():
 		v := failedJob(in, subject, job)
-		v.Since, v.Steps[0].Commit = result.Spec.FinishedAt.Time, abbreviate(source.Spec.Commit)
+		v.Since, v.Steps[0].Commit = result.Spec.FinishedAt.Time, display.ShortCommit(source.Spec.Commit)
 		return v
 	case result != nil || !exists:
 		return verdict{}

@@ -14,8 +14,6 @@ import (
 const (
 	// maxDetailLength limits how many characters of another component's message a Step quotes.
 	maxDetailLength = 300
-	// shortCommitLength is the length of an abbreviated commit, as in Git.
-	shortCommitLength = 7
 )
 
 // verdict is a Check, and when it may change even if no object does. The zero value is Healthy.
@@ -94,7 +92,7 @@ func commitOf(view state.Reader, obj object.Object) string {
 	if !ok {
 		return ""
 	}
-	return abbreviate(source.Spec.Commit)
+	return display.ShortCommit(source.Spec.Commit)
 }
 
 // specOf returns what Git wants of an object.
@@ -105,8 +103,6 @@ func specOf(view state.Reader, obj object.Object) spec {
 	}
 	return s
 }
-
-func abbreviate(commit string) string { return commit[:min(len(commit), shortCommitLength)] }
 
 // failAfter returns a Progressing verdict until its reason has lasted for the grace. Then the verdict is Degraded, and
 // has the given text.

@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
@@ -225,8 +225,6 @@ func (p *prePuller) status() prePullStatus {
 			failures = append(failures, "pull image "+image+": "+message)
 		}
 	}
-	if more := len(failures) - maxFailuresShown; more > 0 {
-		failures = append(failures[:maxFailuresShown], fmt.Sprintf("and %d more", more))
-	}
-	return prePullStatus{Pulled: slices.Clone(p.pulled), Failed: failed, Failures: strings.Join(failures, "; ")}
+	summary := display.ListSome(failures, maxFailuresShown, "; ")
+	return prePullStatus{Pulled: slices.Clone(p.pulled), Failed: failed, Failures: summary}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -58,5 +59,5 @@ func uploadedTree(req apiserver.PlanRequest, prefix string) load.Tree {
 	for name, text := range req.Files {
 		files[path.Join(req.Below, name)] = text
 	}
-	return load.WithModes(files, load.Modes{Executables: req.Executables, Links: req.Links}, req.Below, prefix)
+	return filetree.WithModes(files, filetree.Modes{Executables: req.Executables, Links: req.Links}, req.Below, prefix)
 }

@@ -3,6 +3,7 @@
 package healthapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -66,21 +67,13 @@ func (h *Handler) read(ctx context.Context, previous reading) (reading, error) {
 	} else if err != nil && !h.Replica.HasCaughtUp() {
 		return reading{}, err
 	} else if err != nil {
-		next.staleSince = earliest(previous.staleSince, now)
+		next.staleSince = cmp.Or(previous.staleSince, now)
 	}
 	if tables.Cluster(h.Replica.Store.View()) == nil && h.Replica.CheckReady() != nil {
-		next.unstartedSince = earliest(previous.unstartedSince, now)
+		next.unstartedSince = cmp.Or(previous.unstartedSince, now)
 	}
 	next.checks = h.Monitor.Current()
 	return next, nil
-}
-
-// earliest returns since, or now if since is zero.
-func earliest(since, now time.Time) time.Time {
-	if since.IsZero() {
-		return now
-	}
-	return since
 }
 
 // report returns what a caller sees of the reading.

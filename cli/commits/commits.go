@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -118,7 +119,7 @@ func (r *Reader) fillFromCluster(ctx context.Context, c *client.Client, ref, dir
 	}
 	if !worktree.HasCommit(r.Repo, revision.Spec.Commit) {
 		return "", fmt.Errorf("the cluster's active commit %s is not in the local repository: run `git fetch`",
-			output.ShortCommit(revision.Spec.Commit))
+			display.ShortCommit(revision.Spec.Commit))
 	}
 	return revision.Spec.Commit, nil
 }
@@ -141,9 +142,9 @@ func CommitError(hash plumbing.Hash, err error) error {
 	if errors.Is(err, plumbing.ErrObjectNotFound) {
 		const text = "commit %s is missing or incomplete in the local repository: run `git fetch`, " +
 			"or `git fetch --unshallow` in a shallow clone"
-		return command.Explain(err, text, output.ShortCommit(hash.String()))
+		return command.Explain(err, text, display.ShortCommit(hash.String()))
 	}
-	return fmt.Errorf("read commit %s: %w", output.ShortCommit(hash.String()), err)
+	return fmt.Errorf("read commit %s: %w", display.ShortCommit(hash.String()), err)
 }
 
 // Load returns the objects that a commit declares. A commit with problems declares no objects, because a cluster would
@@ -161,14 +162,14 @@ func (r *Reader) Objects(ctx context.Context, c *gitobject.Commit) ([]load.Objec
 	set, problems, err := r.Load(ctx, c)
 	if errors.Is(err, load.ErrNoPath) {
 		const text = "commit %s has no directory %q; specify the manifest directory with --path"
-		return nil, command.Explain(err, text, output.ShortCommit(c.Hash.String()), r.dir)
+		return nil, command.Explain(err, text, display.ShortCommit(c.Hash.String()), r.dir)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if len(problems) > 0 {
 		return nil, fmt.Errorf("commit %s is invalid: a cluster would reject it with %s, starting with:\n%s",
-			output.ShortCommit(c.Hash.String()), output.Plural(len(problems), "problem"), problems[0].Text())
+			display.ShortCommit(c.Hash.String()), display.Plural(len(problems), "problem"), problems[0].Text())
 	}
 	return set.Objects, nil
 }
@@ -223,7 +224,7 @@ func ObjectsOf(declared []load.Object) (objects []object.Object) {
 // CommitTitle returns the abbreviated hash and the subject of a commit.
 func CommitTitle(commit *gitobject.Commit) string {
 	subject, _, _ := strings.Cut(commit.Message, "\n")
-	return output.ShortCommit(commit.Hash.String()) + " " + output.Quoted(subject)
+	return display.ShortCommit(commit.Hash.String()) + " " + output.Quoted(subject)
 }
 
 // DeclaredKinds returns a function that reads the custom kinds of a commit. An empty ref means the active commit.
@@ -261,7 +262,7 @@ func (o *Options) UndeclaredError(ctx context.Context, ref lookup.Ref, commit st
 		return command.Negativef("%s: it is owned by %s", text, owner)
 	}
 	return command.Negativef("%s: it is owned by %s, as of commit %s: blame that object with --at %[3]s",
-		text, owner, output.ShortCommit(source.Commit))
+		text, owner, display.ShortCommit(source.Commit))
 }
 
 // maxSources is how many Sources are read to collect commits. Each Source names the commit that last changed its

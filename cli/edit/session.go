@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 )
@@ -170,6 +171,6 @@ func printCommitAdvice(cmd *cobra.Command, files []string, subject string) {
 		words = append(words, output.ShellQuote(file))
 	}
 	const advice = "Changed %s. To deploy the change, run:\n\n  git add %s && git commit -m %s && git push\n"
-	fmt.Fprintf(cmd.ErrOrStderr(), advice, output.Plural(len(files), "file"), strings.Join(words, " "),
+	fmt.Fprintf(cmd.ErrOrStderr(), advice, display.Plural(len(files), "file"), strings.Join(words, " "),
 		output.ShellQuote(subject))
 }

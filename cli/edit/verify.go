@@ -2,11 +2,10 @@ package edit
 
 import (
 	"bytes"
-	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
@@ -62,7 +61,7 @@ func verify(before, after []load.Object, a assignment, wanted []assignment) erro
 	if len(others) == 0 {
 		return nil
 	}
-	reason := "is shared: the edit would also change " + abbreviate(others)
+	reason := "is shared: the edit would also change " + display.FirstNames(others, 5)
 	if a.container != "" {
 		reason += ". If they should get the image too, name their objects and containers as well"
 	}
@@ -81,12 +80,4 @@ func changedAsWanted(before, after *load.Object, wanted []assignment) bool {
 		}
 	}
 	return reflect.DeepEqual(expected, jsontree.Decode(after.Declared))
-}
-
-func abbreviate(names []string) string {
-	const shown = 5
-	if len(names) <= shown {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
-	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -43,7 +43,7 @@ func (o *getOptions) printDeclared(cmd *cobra.Command, targets []lookup.Target) 
 		return err
 	}
 	targets = mergeTargets(targets)
-	shortID := output.ShortCommit(commit.Hash.String())
+	shortID := display.ShortCommit(commit.Hash.String())
 	found := make([][]load.Object, len(targets))
 	var missing []string
 	total := 0

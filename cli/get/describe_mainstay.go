@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
@@ -141,9 +142,9 @@ func describeCluster(c *object.Cluster, now time.Time) string {
 func describeFallback(s *describeWriter, r *object.Revision) {
 	switch fallback := r.Status.Fallback; {
 	case r.Status.RolledBack:
-		s.row("Rolled back", "%s is active again", output.ShortCommit(fallback))
+		s.row("Rolled back", "%s is active again", display.ShortCommit(fallback))
 	case fallback != "" && fallback != r.Name && r.Status.Phase == object.RevisionActive:
-		s.row("On failure", "roll back to %s", output.ShortCommit(fallback))
+		s.row("On failure", "roll back to %s", display.ShortCommit(fallback))
 	}
 }
 

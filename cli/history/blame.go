@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -88,7 +89,7 @@ func (o *blameOptions) run(cmd *cobra.Command, name, field string) error {
 	}
 	obj := commits.FindObject(objects, ref)
 	if obj == nil {
-		return o.UndeclaredError(cmd.Context(), ref, output.ShortCommit(commit.Hash.String()))
+		return o.UndeclaredError(cmd.Context(), ref, display.ShortCommit(commit.Hash.String()))
 	}
 	var fields []BlamedField
 	if obj.IsFromCompose() {
@@ -159,7 +160,8 @@ func printBlame(w io.Writer, fields []BlamedField) error {
 	for _, f := range fields {
 		location := output.Location(f.Path, f.Line)
 		date := f.Time.Format("2006-01-02")
-		rows = append(rows, output.PlainCells(output.ShortCommit(f.Commit), output.AuthorName(f.Author), date, location,
+		commit := display.ShortCommit(f.Commit)
+		rows = append(rows, output.PlainCells(commit, output.AuthorName(f.Author), date, location,
 			output.OneLine(f.Field)))
 	}
 	return output.WriteList(w, "", rows)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
-	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // maxBlameTime limits the time spent walking file history. Thousands of commits take seconds.
@@ -44,7 +44,7 @@ func blameFields(ctx context.Context, r *commits.Reader, commit *gitobject.Commi
 		}
 		if f.Line < 1 || f.Line > len(lines) {
 			return fmt.Errorf("%s has no line %d in commit %s", f.Path, f.Line,
-				output.ShortCommit(commit.Hash.String()))
+				display.ShortCommit(commit.Hash.String()))
 		}
 		newest := lines[f.Line-1]
 		for _, l := range lines[f.Line:lastLineOfField(lines, f)] {

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -94,7 +95,7 @@ func (o *diffOptions) run(cmd *cobra.Command, from, to string) error {
 func printDifference(w io.Writer, found Difference) error {
 	if len(found.Objects) == 0 {
 		_, err := fmt.Fprintf(w,
-			"%s No differences in %s.\n", output.Green.Paint(w, "✓"), output.Plural(found.unchanged, "object"))
+			"%s No differences in %s.\n", output.Green.Paint(w, "✓"), display.Plural(found.unchanged, "object"))
 		return err
 	}
 	var changes []plan.ObjectChange

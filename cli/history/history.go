@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -136,7 +137,7 @@ func Print(w io.Writer, commits []Commit, now time.Time) error {
 			marker = "* "
 		}
 		row := output.PlainCells(
-			marker+output.ShortCommit(c.Commit),
+			marker+display.ShortCommit(c.Commit),
 			c.Phase,
 			output.AgeText(c.Fetched, now),
 			RolloutDuration(c),
@@ -206,7 +207,7 @@ func (o *historyOptions) runForObject(cmd *cobra.Command, name string) error {
 		return err
 	}
 	if len(w.changes) == 0 && !w.truncated {
-		return o.UndeclaredError(cmd.Context(), ref, output.ShortCommit(start.Hash.String()))
+		return o.UndeclaredError(cmd.Context(), ref, display.ShortCommit(start.Hash.String()))
 	}
 	if w.truncated {
 		fmt.Fprintln(cmd.ErrOrStderr(),
@@ -221,7 +222,7 @@ func printObjectHistory(w io.Writer, changes []ObjectCommit, now time.Time) erro
 	rows := [][]output.Cell{output.PlainCells("COMMIT", "AGE", "AUTHOR", "CHANGE")}
 	for _, c := range changes {
 		age := output.AgeText(&c.Time, now)
-		row := output.PlainCells(output.ShortCommit(c.Commit), age, output.AuthorName(c.Author),
+		row := output.PlainCells(display.ShortCommit(c.Commit), age, output.AuthorName(c.Author),
 			ChangeText(c.ObjectDifference))
 		row[3].Colour = commits.StyleOf(c.Action).Colour
 		rows = append(rows, row)

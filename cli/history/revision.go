@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 )
@@ -91,7 +92,7 @@ func ProblemCount(r *object.Revision) int {
 func CommitCounts(c Commit) string {
 	switch {
 	case c.Phase == object.RevisionRejected:
-		return output.Plural(c.ProblemCount, "problem")
+		return display.Plural(c.ProblemCount, "problem")
 	case c.Phase == object.RevisionHeld:
 		return fmt.Sprintf("would delete %d", c.Deleted)
 	case c.RolledBack:
@@ -141,7 +142,7 @@ func ExplainCommitPermissions(err error) error {
 
 // HiddenDeletions is like HiddenProblems for a held commit.
 func HiddenDeletions(total int) string {
-	return output.Plural(total, "deletion") +
+	return display.Plural(total, "deletion") +
 		" that you lack permission to see: ask someone who can run `mainstay plan`"
 }
 

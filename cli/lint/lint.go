@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/setup"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
@@ -158,13 +159,13 @@ func (o *lintOptions) print(cmd *cobra.Command, report Report) error {
 	}
 	output.PrintNotes(stderr, report.Notes)
 	if n := len(report.Problems); n > 0 {
-		fmt.Fprintf(stderr, "%s\n", output.Red.Paint(stderr, output.Plural(n, "problem")))
+		fmt.Fprintf(stderr, "%s\n", output.Red.Paint(stderr, display.Plural(n, "problem")))
 		if len(report.Applications) > 0 {
 			return setup.PrintApplications(stderr, report.Applications)
 		}
 		return o.printSummary(stderr, report.Problems)
 	}
-	objects, files := output.Plural(report.Objects, "object"), output.Plural(report.Files, "file")
+	objects, files := display.Plural(report.Objects, "object"), display.Plural(report.Files, "file")
 	fmt.Fprintf(stderr, "%s %s in %s, no problems\n", output.Green.Paint(stderr, "✓"), objects, files)
 	return setup.PrintApplications(stderr, report.Applications)
 }

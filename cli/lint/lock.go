@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -115,7 +116,7 @@ func runLock(cmd *cobra.Command, dir string, relock *remote.Relock, fetcher *fet
 		return fmt.Errorf("write the lock: %w", err)
 	}
 	printLockChanges(cmd.OutOrStdout(), old, lock)
-	fmt.Fprintf(stderr, "%s locked\n", output.Plural(len(lock.Inputs), "input"))
+	fmt.Fprintf(stderr, "%s locked\n", display.Plural(len(lock.Inputs), "input"))
 	failed := slices.DeleteFunc(slices.Clone(problems), func(p object.Problem) bool { return !p.NotLocked })
 	failed = remote.OnePerHost(failed)
 	if len(failed) > 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -76,7 +77,7 @@ func (o *renderOptions) run(cmd *cobra.Command, dir string) error {
 	}
 	output.PrintCauses(cmd.ErrOrStderr(), problems)
 	if len(problems) > 0 {
-		return command.Negativef("%s", output.Plural(len(problems), "problem"))
+		return command.Negativef("%s", display.Plural(len(problems), "problem"))
 	}
 	if isFiltered := o.applications != nil || o.objects != nil; isFiltered && len(selected) == 0 {
 		return command.Negativef("no object matches: `mainstay lint -o json` lists the applications and objects")

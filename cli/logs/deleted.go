@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
 )
 
@@ -139,7 +140,7 @@ func (o *logsOptions) noPodsError(c *client.Client) error {
 	switch {
 	case o.commit != "":
 		return command.Negativef("found no Pod that was created while commit %s was active; %s",
-			output.ShortCommit(o.commit), kept)
+			display.ShortCommit(o.commit), kept)
 	case o.deleted:
 		return command.Negativef("no deleted Pod in namespace %s matches; %s", c.Namespace, kept)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -56,7 +57,7 @@ func OriginOf(ctx context.Context, c *client.Client, ref Ref) (*origin, error) {
 // the Revision. For an object that is not declared itself, it names the declared owner.
 func (o *origin) Lines(ctx context.Context, c *client.Client, now time.Time) []string {
 	location := output.Location(o.Path, o.Line)
-	lines := []string{fmt.Sprintf("%s · commit %s by %s", location, output.ShortCommit(o.Commit),
+	lines := []string{fmt.Sprintf("%s · commit %s by %s", location, display.ShortCommit(o.Commit),
 		output.AuthorName(o.Author))}
 	if o.Commit == "" && o.Latest != "" {
 		lines[0] = location + " · an earlier commit that is no longer in the cluster's history"
@@ -79,7 +80,7 @@ func (o *origin) Lines(ctx context.Context, c *client.Client, now time.Time) []s
 	}
 	if o.Latest != "" {
 		lines = append(lines,
-			"that commit introduced the Pod template; the manifest last changed in "+output.ShortCommit(o.Latest))
+			"that commit introduced the Pod template; the manifest last changed in "+display.ShortCommit(o.Latest))
 	}
 	return lines
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -173,5 +174,5 @@ func PrintCauses(w io.Writer, problems []object.Problem) {
 
 // HiddenProblems returns the text that replaces a commit's problems when the server sends only a count.
 func HiddenProblems(total int) string {
-	return Plural(total, "problem") + " that you lack permission to see: run `mainstay lint` in the repository"
+	return display.Plural(total, "problem") + " that you lack permission to see: run `mainstay lint` in the repository"
 }

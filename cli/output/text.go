@@ -21,12 +21,6 @@ func OneLine(text string) string { return display.OneLine(text) }
 // itself writes Revert "…".
 func Quoted(subject string) string { return `"` + OneLine(subject) + `"` }
 
-// shortHashLength is the length of an abbreviated commit, in characters.
-const shortHashLength = 7
-
-// ShortCommit abbreviates a hash.
-func ShortCommit(commit string) string { return commit[:min(len(commit), shortHashLength)] }
-
 // AuthorName returns the name from "name <address>".
 func AuthorName(author string) string {
 	name, _, _ := strings.Cut(author, " <")
@@ -51,13 +45,6 @@ func AgeText(t *metav1.Time, now time.Time) string {
 	return duration.HumanDuration(now.Sub(t.Time))
 }
 
-func Plural(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
-}
-
 // CountText returns "3 new", or "" if n is 0.
 func CountText(n int, what string) string {
 	if n == 0 {
@@ -69,14 +56,6 @@ func CountText(n int, what string) string {
 // JoinCounts joins parts with commas. It skips empty strings.
 func JoinCounts(parts ...string) string {
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ", ")
-}
-
-// ListSome joins up to limit items, and counts the others.
-func ListSome(items []string, limit int, separator string) string {
-	if len(items) <= limit {
-		return strings.Join(items, separator)
-	}
-	return fmt.Sprintf("%s%sand %d more", strings.Join(items[:limit], separator), separator, len(items)-limit)
 }
 
 func OrDash(text string) string { return cmp.Or(text, "-") }

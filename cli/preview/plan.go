@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -280,7 +281,7 @@ func noteRollback(w io.Writer, cluster object.ClusterStatus, revisions []*object
 	for _, r := range revisions {
 		if r.Spec.Commit == cluster.Head && r.Status.RolledBack {
 			fmt.Fprintf(w, "Note: head commit %s failed and was rolled back. This plan compares with %s, "+
-				"which is active again.\n", output.ShortCommit(cluster.Head), output.ShortCommit(cluster.Revision))
+				"which is active again.\n", display.ShortCommit(cluster.Head), display.ShortCommit(cluster.Revision))
 		}
 	}
 }

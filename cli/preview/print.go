@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -17,11 +18,11 @@ func Print(w io.Writer, r *plan.Report) error {
 		output.PrintProblems(w, r.Problems, len(r.Problems))
 		return nil
 	case r.Empty() && r.Counts.NotCompared > 0:
-		fmt.Fprintf(w, "%s unchanged%s.\n", output.Plural(r.Counts.Untouched, "object"), movedText(r.Counts))
+		fmt.Fprintf(w, "%s unchanged%s.\n", display.Plural(r.Counts.Untouched, "object"), movedText(r.Counts))
 		printUnknownSecrets(w, r.Counts.NotCompared)
 		return nil
 	case r.Empty():
-		untouched := output.Plural(r.Counts.Untouched, "object") + " unchanged" + movedText(r.Counts)
+		untouched := display.Plural(r.Counts.Untouched, "object") + " unchanged" + movedText(r.Counts)
 		_, err := fmt.Fprintf(w, "%s No changes: %s.\n", output.Green.Paint(w, "✓"), untouched)
 		return err
 	}
@@ -89,7 +90,7 @@ func notComparedText(c plan.Counts) string {
 	if c.NotCompared == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; %s not compared", output.Plural(c.NotCompared, "Secret"))
+	return fmt.Sprintf("; %s not compared", display.Plural(c.NotCompared, "Secret"))
 }
 
 func movedText(c plan.Counts) string {
@@ -121,7 +122,7 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 		rows = append(rows, output.PlainCells(name, counts, placementText(&wl)))
 		for _, u := range wl.Unschedulable {
 			warnings = append(warnings, fmt.Sprintf("%s: %s unschedulable: %s",
-				name, output.Plural(u.Pods, wl.Noun()), output.OneLine(u.Reason)))
+				name, display.Plural(u.Pods, wl.Noun()), output.OneLine(u.Reason)))
 		}
 	}
 	if err := output.WriteGrid(w, "  ", rows); err != nil {
@@ -166,7 +167,7 @@ func printMachines(w io.Writer, pods *plan.PodReport) {
 	for _, m := range pods.Machines {
 		fmt.Fprintf(w, "%s gets %s, and then has %d of at most %d\n",
 			output.Cyan.Paint(w, "Pool "+output.OneLine(m.Pool)),
-			output.Plural(m.Added, "machine"), m.Total, m.Max)
+			display.Plural(m.Added, "machine"), m.Total, m.Max)
 	}
 	if pods.NoNodeProvider {
 		const text = "the node pools cannot add machines: start every server with --node-provider"

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -113,5 +114,5 @@ func printUnknownSecrets(w io.Writer, n int) {
 	const format = "%s It is unknown whether %s would change, and which Pods would then restart.\n" +
 		"  Secrets are compared with the cluster's active commit: run `git fetch`, " +
 		"and plan in a clone with that commit.\n"
-	fmt.Fprintf(w, format, output.Yellow.Paint(w, "?"), output.Plural(n, "Secret"))
+	fmt.Fprintf(w, format, output.Yellow.Paint(w, "?"), display.Plural(n, "Secret"))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -59,7 +60,7 @@ type planRequest struct {
 	Secrets   map[string][]string `json:"changedSecrets,omitempty"`
 	Transfers []string            `json:"transfers,omitempty"`
 	Accepted  []string            `json:"acceptUpgrade,omitempty"`
-	load.Modes
+	filetree.Modes
 }
 
 // upload sends a valid tree to the server, and returns its plan.
@@ -89,7 +90,7 @@ func upload(
 		Secrets:   secrets.keys,
 		Transfers: plan.TransferTrailers(message),
 		Accepted:  upgrade.Accepted(message),
-		Modes:     load.ModesOf(set.Sources),
+		Modes:     filetree.ModesOf(set.Sources),
 	}
 	report := &plan.Report{}
 	if err := c.Get(ctx, client.Request{Method: http.MethodPost, Path: planPath, Body: body}, report); err != nil {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -63,7 +64,7 @@ func PrintApplications(w io.Writer, apps []Application) error {
 	rows := [][]output.Cell{output.PlainCells("APPLICATION", "KIND", "STATUS", "DETAILS")}
 	for _, app := range apps {
 		if !app.Group {
-			details := output.OneLine(output.ListSome(app.Reasons, 3, "; "))
+			details := output.OneLine(display.ListSome(app.Reasons, 3, "; "))
 			row := output.PlainCells(output.OneLine(app.Namespace+"/"+app.Name), app.Kind, "", details)
 			if app.Kind == object.ComposeKind { // it has its namespace's name
 				row[0].Text = output.OneLine(app.Name)
@@ -91,7 +92,7 @@ func countApplications(apps []Application) string {
 			counts, n = append(counts, fmt.Sprintf("%s %d", statusTexts[app.Status].Text, n)), 0
 		}
 	}
-	return output.Plural(len(apps), "application") + ": " + strings.Join(counts, ", ")
+	return display.Plural(len(apps), "application") + ": " + strings.Join(counts, ", ")
 }
 
 // InitHint returns advice for a repository of Flux or Argo CD in which dir is not set up, and otherwise "".
@@ -107,9 +108,9 @@ func InitHint(ctx context.Context, tree load.Tree, dir string) string {
 		ready := filepath.Join(dir, start)
 		if _, err := os.Stat(filepath.Join(ready, source.ClusterFile)); err == nil {
 			return fmt.Sprintf("This is %s, which starts at %s. Check it with `mainstay lint %s`.",
-				found.Sort, output.OneLine(output.ListSome(found.Paths, 3, ", ")), output.ShellWord(ready))
+				found.Sort, output.OneLine(display.ListSome(found.Paths, 3, ", ")), output.ShellWord(ready))
 		}
 	}
 	return fmt.Sprintf("This is %s, which starts at %s. Set it up with `mainstay init %s`.",
-		found.Sort, output.OneLine(output.ListSome(found.Paths, 3, ", ")), output.ShellWord(dir))
+		found.Sort, output.OneLine(display.ListSome(found.Paths, 3, ", ")), output.ShellWord(dir))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -71,7 +72,7 @@ func (in *initializer) addedRows() (rows [][]output.Cell) {
 		entries[s.Field] = append(entries[s.Field], text)
 	}
 	for _, field := range fields {
-		rows = append(rows, output.PlainCells(field, output.OneLine(output.ListSome(entries[field], 6, ", "))))
+		rows = append(rows, output.PlainCells(field, output.OneLine(display.ListSome(entries[field], 6, ", "))))
 	}
 	return rows
 }
@@ -102,7 +103,7 @@ func (in *initializer) steps() (steps []string) {
 	if len(secrets) > 0 {
 		namespace, name, _ := strings.Cut(strings.Fields(secrets[0])[0], "/")
 		steps = append(steps, fmt.Sprintf("Create %s (%s). For example:\nmainstay secret create %s -n %s "+
-			"--from-literal KEY=VALUE", output.Plural(len(secrets), "Secret"), output.ListSome(secrets, 3, ", "),
+			"--from-literal KEY=VALUE", display.Plural(len(secrets), "Secret"), display.ListSome(secrets, 3, ", "),
 			output.ShellWord(name), output.ShellWord(namespace)))
 	}
 	if len(in.set.Survey.Unopened) > 0 {
@@ -154,12 +155,12 @@ func (in *initializer) envFileSteps() (steps []string) {
 	if files := slices.Concat(ignored, in.onDisk(in.envFiles.Plain)); len(files) > 0 {
 		steps = append(steps, fmt.Sprintf("Encrypt the secret variables in %s, and check that you have missed none. "+
 			"Images, ports, paths and hosts must stay readable. Compose itself needs a plain copy:\n"+
-			"mainstay secret encrypt --keys 'PASS|SECRET|TOKEN|KEY' %s", output.ListSome(files, 3, ", "),
+			"mainstay secret encrypt --keys 'PASS|SECRET|TOKEN|KEY' %s", display.ListSome(files, 3, ", "),
 			output.ShellWord(files[0])))
 	}
 	if len(ignored) > 0 {
 		steps = append(steps, fmt.Sprintf("Git ignores %s, so the cluster would lack those variables. "+
-			"Once a file is encrypted, add it:\ngit add --force %s", output.ListSome(ignored, 3, ", "),
+			"Once a file is encrypted, add it:\ngit add --force %s", display.ListSome(ignored, 3, ", "),
 			output.ShellWord(ignored[0])))
 	}
 	return steps
@@ -187,10 +188,10 @@ func (in *initializer) subjects(prefix string) (names []string) {
 func (in *initializer) problemSteps() (steps []string) {
 	if names := in.subjects("variable "); len(names) > 0 {
 		steps = append(steps, fmt.Sprintf("Set %s (%s) in the .env beside each Compose file. Mainstay does not read "+
-			"your shell's environment.", output.Plural(len(names), "variable"), output.ListSome(names, 3, ", ")))
+			"your shell's environment.", display.Plural(len(names), "variable"), display.ListSome(names, 3, ", ")))
 	}
 	if names := in.subjects("file "); len(names) > 0 {
-		steps = append(steps, fmt.Sprintf("Add the missing files (%s).", output.ListSome(names, 3, ", ")))
+		steps = append(steps, fmt.Sprintf("Add the missing files (%s).", display.ListSome(names, 3, ", ")))
 	}
 	if len(in.subjects("build ")) > 0 {
 		steps = append(steps, "Mainstay does not build images. Give each service with build an image in a registry, "+
@@ -203,7 +204,7 @@ func (in *initializer) problemSteps() (steps []string) {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	if len(names) > 0 {
 		steps = append(steps, fmt.Sprintf("Mainstay does not read Traefik's own configuration. Write a Middleware "+
-			"manifest in the namespace default for each NAME@file (%s).", output.ListSome(names, 3, ", ")))
+			"manifest in the namespace default for each NAME@file (%s).", display.ListSome(names, 3, ", ")))
 	}
 	return steps
 }
@@ -233,7 +234,7 @@ func (in *initializer) projectSteps() (steps []string) {
 	slices.Sort(lackNode)
 	if len(lackNode) > 0 {
 		steps = append(steps, fmt.Sprintf("A project with host paths stays on one node (%s). If the cluster gets "+
-			"several, name it in the Compose file:\nx-mainstay: {node: NAME}", output.ListSome(lackNode, 3, ", ")))
+			"several, name it in the Compose file:\nx-mainstay: {node: NAME}", display.ListSome(lackNode, 3, ", ")))
 	}
 	if hasRoutes && !hasCA {
 		steps = append(steps, fmt.Sprintf("For HTTPS with trusted certificates, name a CA under spec in %s:\n"+

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
@@ -134,7 +135,7 @@ func (p *printer) backupTotals(s *BackupSummary, skipped int) string {
 	good := without(s.Claims, func(c backup.ClaimBackup) bool {
 		return c.LastBackup == nil || c.Problem != "" || c.Skipped != ""
 	})
-	parts := []string{fmt.Sprintf("%d of %s backed up", len(good), output.Plural(len(s.Claims), "claim"))}
+	parts := []string{fmt.Sprintf("%d of %s backed up", len(good), display.Plural(len(s.Claims), "claim"))}
 	if skipped > 0 {
 		parts = append(parts, fmt.Sprintf("%d skipped", skipped))
 	}

@@ -46,7 +46,7 @@ func (p *printer) services(issues []Issue) []output.Cell {
 	cells := cellsOf(issues, shownItems, "", func(i Issue) output.Cell {
 		return output.Yellow.Cell(knownAs[*corev1.Service](p.find, i.Namespace+"/"+i.Name) + ": " + i.Reason)
 	})
-	return append(output.PlainCells(output.Plural(len(issues), "Service")+" not exposed as declared"), cells...)
+	return append(output.PlainCells(display.Plural(len(issues), "Service")+" not exposed as declared"), cells...)
 }
 
 // readSecretIssues returns nothing if the server is too old for ExternalSecrets, or if the user may not list them.
@@ -100,7 +100,7 @@ func customResourceCells(all []CustomResource) []output.Cell {
 	})
 	all = preferring(all, isUnread)
 	return cellsOf(all, shownItems, "mainstay status -o yaml", func(r CustomResource) output.Cell {
-		text := output.OneLine(r.Name) + ": " + output.Plural(r.Objects, "object")
+		text := output.OneLine(r.Name) + ": " + display.Plural(r.Objects, "object")
 		if isUnread(r) {
 			return output.Yellow.Cell(text + " · not readable by any running Pod")
 		}

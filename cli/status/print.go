@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -94,8 +95,8 @@ func (p *printer) why(s Status) string {
 	case slices.ContainsFunc(p.findings, isAboutCommit):
 		return ""
 	case s.isRollingOut() && len(s.NotReady) > 0:
-		waiting := output.Plural(len(s.NotReady), "workload") + " not ready"
-		return ": " + output.ShortCommit(s.Revision.Commit) + " is rolling out, " + waiting
+		waiting := display.Plural(len(s.NotReady), "workload") + " not ready"
+		return ": " + display.ShortCommit(s.Revision.Commit) + " is rolling out, " + waiting
 	}
 	return ": " + s.Why
 }

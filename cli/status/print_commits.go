@@ -27,7 +27,7 @@ func (p *printer) activeCommit(c *history.Commit) []output.Cell {
 	if c == nil {
 		return output.PlainCells("none yet")
 	}
-	cells := output.PlainCells(output.ShortCommit(c.Commit)+" "+output.OneLine(c.Subject), p.commitDetails(*c))
+	cells := output.PlainCells(display.ShortCommit(c.Commit)+" "+output.OneLine(c.Subject), p.commitDetails(*c))
 	if c.Requested != nil {
 		cells = append(cells, output.Red.Cell("it "+output.OneLine(c.Requested.String())))
 	}
@@ -75,7 +75,7 @@ func branchText(r Repository) string {
 		text += ", path " + r.Path
 	}
 	if r.Head != "" {
-		text += ", at " + output.ShortCommit(r.Head)
+		text += ", at " + display.ShortCommit(r.Head)
 	}
 	return output.OneLine(text)
 }
@@ -105,7 +105,7 @@ func unlockedCells(inputs []string) []output.Cell {
 
 // commitHeading begins the section about a commit that the cluster does not run.
 func (p *printer) commitHeading(outcome string, c *history.Commit) {
-	commit := output.ShortCommit(c.Commit) + " " + output.OneLine(c.Subject)
+	commit := display.ShortCommit(c.Commit) + " " + output.OneLine(c.Subject)
 	p.heading(fmt.Sprintf("%s: %s (%s, %s)", outcome, commit, output.AuthorName(c.Author),
 		output.Ago(c.Time.Time, p.now)))
 }
@@ -149,7 +149,7 @@ func (p *printer) rolledBack(s Status) {
 	}
 	p.commitHeading("Rolled back", c)
 	p.line("  " + output.WrapIndented(output.OneLine(c.Message), output.WidthOf(p.w), "  "))
-	p.line("  `mainstay logs --commit " + output.ShortCommit(c.Commit) + "` shows the logs of its Pods.")
+	p.line("  `mainstay logs --commit " + display.ShortCommit(c.Commit) + "` shows the logs of its Pods.")
 	p.line("  " + output.WrapIndented(retryAdvice, output.WidthOf(p.w), "  "))
 }
 

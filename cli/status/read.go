@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -122,9 +123,9 @@ func (s Status) notReadyText() string {
 	hidden := func(k object.Kind) bool { return s.hides(k.Resource) }
 	switch {
 	case len(s.NotReady) > 0:
-		return output.Plural(len(s.NotReady), "workload") + " not ready"
+		return display.Plural(len(s.NotReady), "workload") + " not ready"
 	case s.Pods.Ready < s.Pods.Total && slices.ContainsFunc(object.Workloads(), hidden):
-		return output.Plural(s.Pods.Total-s.Pods.Ready, "Pod") + " not ready"
+		return display.Plural(s.Pods.Total-s.Pods.Ready, "Pod") + " not ready"
 	}
 	return ""
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -217,13 +218,13 @@ func notConvergedReason(s Status) string {
 	case s.Repository.Error != "":
 		return "the repository cannot be read"
 	case s.Repository.Waiting != nil:
-		return "commit " + output.ShortCommit(s.Repository.Waiting.Commit) + " is " +
+		return "commit " + display.ShortCommit(s.Repository.Waiting.Commit) + " is " +
 			output.OneLine(s.Repository.Waiting.String())
 	case s.Rejected != nil:
-		problems := output.Plural(s.Rejected.ProblemCount, "problem")
-		return "head commit " + output.ShortCommit(s.Rejected.Commit) + " was rejected: " + problems
+		problems := display.Plural(s.Rejected.ProblemCount, "problem")
+		return "head commit " + display.ShortCommit(s.Rejected.Commit) + " was rejected: " + problems
 	case s.Held != nil:
-		return "head commit " + output.ShortCommit(s.Held.Commit) + " is held: " + output.OneLine(s.Held.Message)
+		return "head commit " + display.ShortCommit(s.Held.Commit) + " is held: " + output.OneLine(s.Held.Message)
 	case s.RolledBack != nil:
 		return rollbackReason(s)
 	case s.Revision == nil && s.Repository.Head == "" && s.Nodes.Total == 0:
@@ -235,11 +236,11 @@ func notConvergedReason(s Status) string {
 	case s.Revision == nil:
 		return "no commit is active yet"
 	case s.Repository.Head != "" && s.Revision.Commit != s.Repository.Head:
-		return "head commit " + output.ShortCommit(s.Repository.Head) + " is being applied"
+		return "head commit " + display.ShortCommit(s.Repository.Head) + " is being applied"
 	case s.Revision.Phase == object.RevisionConverged && len(s.NotReady) == 0:
 		return ""
 	case s.Revision.Phase == object.RevisionConverged:
-		return output.Plural(len(s.NotReady), "workload") + " not ready"
+		return display.Plural(len(s.NotReady), "workload") + " not ready"
 	case s.Revision.Message != "":
 		return output.OneLine(s.Revision.Message + noRollbackReason(s.Revision))
 	case s.Revision.Phase == object.RevisionFailed:
@@ -259,9 +260,9 @@ func unlockedNames(inputs []object.RemoteInput) (names []string) {
 
 // rollbackReason returns Status.Why for a cluster that has rolled back the branch's head.
 func rollbackReason(s Status) string {
-	text := "head commit " + output.ShortCommit(s.RolledBack.Commit) + " failed and was rolled back"
+	text := "head commit " + display.ShortCommit(s.RolledBack.Commit) + " failed and was rolled back"
 	if s.Revision != nil && s.Revision.Phase == object.RevisionFailed {
-		text += ", but the previous commit " + output.ShortCommit(s.Revision.Commit) + " also failed"
+		text += ", but the previous commit " + display.ShortCommit(s.Revision.Commit) + " also failed"
 	}
 	return text
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // versionOptions are the flags of `version`.
@@ -88,7 +89,7 @@ var pseudoVersionPattern = regexp.MustCompile(`[-.][0-9]{14}-([0-9a-f]{12})(\+di
 // pseudo-version is too long for the tables of nodes and servers.
 func versionName(module string) string {
 	if m := pseudoVersionPattern.FindStringSubmatch(module); m != nil {
-		return output.ShortCommit(m[1]) + m[2]
+		return display.ShortCommit(m[1]) + m[2]
 	}
 	return module
 }
@@ -115,8 +116,8 @@ func (o *versionOptions) run(cmd *cobra.Command) error {
 
 func versionRow(component string, b BuildInfo) []output.Cell {
 	version := b.Version
-	if b.Commit != "" && !strings.HasPrefix(version, output.ShortCommit(b.Commit)) {
-		version += " (" + output.ShortCommit(b.Commit) + ")"
+	if b.Commit != "" && !strings.HasPrefix(version, display.ShortCommit(b.Commit)) {
+		version += " (" + display.ShortCommit(b.Commit) + ")"
 	}
 	return output.PlainCells(component, version, b.Go, b.Platform)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -21,14 +22,14 @@ func (w *waiter) printResult(out io.Writer, now time.Time) error {
 	}
 	found := w.matches()
 	if len(found) == 0 {
-		printLine(output.Yellow, "✗", output.ShortCommit(w.hash)+" "+w.skippedReason())
+		printLine(output.Yellow, "✗", display.ShortCommit(w.hash)+" "+w.skippedReason())
 		return command.ErrNegative
 	}
 	r := found[0]
 	commit := history.CommitOf(r, w.cluster.Status.Revision)
-	name := output.ShortCommit(r.Spec.Commit) + " " + output.Quoted(r.Spec.Subject)
+	name := display.ShortCommit(r.Spec.Commit) + " " + output.Quoted(r.Spec.Subject)
 	if commit.Requested != nil {
-		printLine(output.Red, "!", output.ShortCommit(r.Spec.Commit)+" "+output.OneLine(commit.Requested.String()))
+		printLine(output.Red, "!", display.ShortCommit(r.Spec.Commit)+" "+output.OneLine(commit.Requested.String()))
 	}
 	switch r.Status.Phase {
 	case object.RevisionConverged:
@@ -54,12 +55,12 @@ func (w *waiter) printResult(out io.Writer, now time.Time) error {
 	default:
 		text := name + " failed: " + output.OneLine(r.Status.Message)
 		if commit.RolledBack {
-			text += ". It was rolled back: " + output.ShortCommit(commit.Fallback) + " is active again"
+			text += ". It was rolled back: " + display.ShortCommit(commit.Fallback) + " is active again"
 		}
 		printLine(output.Red, "✗", text)
 		if r.Status.ContainerFailed {
 			const hint = "  `mainstay logs --commit %s` shows the logs of its failed Pods.\n"
-			fmt.Fprintf(out, hint, output.ShortCommit(r.Spec.Commit))
+			fmt.Fprintf(out, hint, display.ShortCommit(r.Spec.Commit))
 		}
 	}
 	return command.ErrNegative
@@ -67,7 +68,7 @@ func (w *waiter) printResult(out io.Writer, now time.Time) error {
 
 // skippedReason says why the commit has no revision and never will.
 func (w *waiter) skippedReason() string {
-	head := output.ShortCommit(newestCommit(&w.cluster.Status))
+	head := display.ShortCommit(newestCommit(&w.cluster.Status))
 	if w.diverged {
 		return fmt.Sprintf("was not applied, and branch %s moved to %s, which is not in the commit's history: "+
 			"run `git fetch` to check whether %[2]s contains the commit; if not, rebase or merge",
@@ -83,7 +84,7 @@ func (w *waiter) successor(r *object.Revision) string {
 	if next == nil {
 		return ""
 	}
-	return " by " + output.ShortCommit(next.Spec.Commit) + " " + output.Quoted(next.Spec.Subject)
+	return " by " + display.ShortCommit(next.Spec.Commit) + " " + output.Quoted(next.Spec.Subject)
 }
 
 // waitHealthTimeout limits how long `wait` delays its exit to ask for the cluster's health.

@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -115,7 +116,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 		w.printHealth(cmd.Context(), c, cmd.OutOrStdout())
 		return nil
 	case errors.Is(err, errTimeout):
-		return fmt.Errorf("%s has not converged within %s: %s", output.ShortCommit(hash), o.timeout, w.pendingReason())
+		return fmt.Errorf("%s has not converged within %s: %s", display.ShortCommit(hash), o.timeout, w.pendingReason())
 	}
 	return err
 }
@@ -191,7 +192,7 @@ const maxSilence = 3 * time.Second
 func (w *waiter) showProgress(now time.Time) {
 	reason := w.pendingReason()
 	if reason == w.lastReason || now.Sub(w.lastShown) >= maxSilence {
-		w.progress.Show("Waiting for " + output.ShortCommit(w.hash) + ": " + reason)
+		w.progress.Show("Waiting for " + display.ShortCommit(w.hash) + ": " + reason)
 		w.lastShown = now
 	}
 	w.lastReason = reason
@@ -325,7 +326,7 @@ func (w *waiter) pendingReason() string {
 	case s.Head != "" && strings.HasPrefix(s.Head, w.hash):
 		return "the cluster is reading the commit"
 	case s.Head != "":
-		reason := fmt.Sprintf("the cluster has not seen it; branch %s is at %s", s.Branch, output.ShortCommit(s.Head))
+		reason := fmt.Sprintf("the cluster has not seen it; branch %s is at %s", s.Branch, display.ShortCommit(s.Head))
 		if time.Since(w.startedAt) < pushDoubt {
 			return reason
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/filemode"
 
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
@@ -96,7 +97,7 @@ func newNextCommit(c *clone) (*nextCommit, error) {
 	return &nextCommit{
 		clone:           c,
 		disk:            disk,
-		objects:         load.GitObjects(c.Storer),
+		objects:         filetree.GitObjects(c.Storer),
 		index:           tracked,
 		ignore:          newGitIgnore(c, settings),
 		eol:             newLineEndings(c, settings),
@@ -129,7 +130,7 @@ func (n *nextCommit) list(ctx context.Context, dir load.Entry) ([]load.Entry, er
 	}
 	for _, name := range n.index.children[dir.Path] {
 		if e := n.index.entries[name]; e != nil && e.SkipWorktree {
-			entry := load.Entry{Path: name, Mode: load.ModeOf(e.Mode), ID: e.Hash.String()}
+			entry := load.Entry{Path: name, Mode: filetree.ModeOf(e.Mode), ID: e.Hash.String()}
 			entry.Executable = e.Mode == filemode.Executable
 			entries[name] = entry
 		} else if _, exists := entries[name]; !exists && n.index.skipsWorktree(name) {

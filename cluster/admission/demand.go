@@ -1,8 +1,6 @@
 package admission
 
 import (
-	"fmt"
-
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
@@ -12,6 +10,7 @@ import (
 
 	"cmp"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -202,9 +201,5 @@ func parallelPods(job *batchv1.JobSpec) int {
 }
 
 func podsText(workload object.Object, n int) string {
-	noun := wording.For(workload).Text(wording.Pod)
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
+	return display.Plural(n, wording.For(workload).Text(wording.Pod))
 }

@@ -2,8 +2,6 @@ package daemonset
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -95,7 +94,8 @@ func (r *daemonSetSync) notReadyMessage() string {
 	case 1:
 		return "node " + r.notReady[0] + " is not Ready; it will be updated when it recovers"
 	}
-	return "nodes " + joinTruncated(r.notReady, ", ") + " are not Ready; they will be updated when they recover"
+	nodes := display.FirstNames(r.notReady, maxNamesInMessage)
+	return "nodes " + nodes + " are not Ready; they will be updated when they recover"
 }
 
 // deferredMessage names the nodes whose update is deferred, or returns "" if there are none.
@@ -103,15 +103,7 @@ func (r *daemonSetSync) deferredMessage() string {
 	if len(r.deferred) == 0 {
 		return ""
 	}
-	return "update deferred until disk or PID pressure clears on " + joinTruncated(r.deferred, ", ")
-}
-
-// joinTruncated joins the first maxNamesInMessage items, and counts the rest.
-func joinTruncated(items []string, separator string) string {
-	if more := len(items) - maxNamesInMessage; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxNamesInMessage], separator), more)
-	}
-	return strings.Join(items, separator)
+	return "update deferred until disk or PID pressure clears on " + display.FirstNames(r.deferred, maxNamesInMessage)
 }
 
 // revisionCondition returns the condition that names the newest ControllerRevision.
@@ -132,7 +124,7 @@ func (r *daemonSetSync) revisionCondition() appsv1.DaemonSetCondition {
 func (r *daemonSetSync) emitEvents() {
 	events := event.For(r.Tx, r.set, "daemonset-controller", r.Now)
 	if len(r.failed) > 0 {
-		events.Warning("FailedDaemonPod", joinTruncated(r.failed, "; "))
+		events.Warning("FailedDaemonPod", display.ListSome(r.failed, maxNamesInMessage, "; "))
 	}
 	podcontrol.ReportPods(events, r.Deleted, r.Created)
 }

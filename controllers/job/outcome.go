@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -52,10 +53,11 @@ func (r *jobSync) failureReason() (reason, message string) {
 		return batchv1.JobReasonPodFailurePolicy, r.podFailureMessage
 	case r.job.Status.Failed > limit:
 		return batchv1.JobReasonBackoffLimitExceeded,
-			reader.Text(wording.BackoffLimit, limit, pluralize(r.job.Status.Failed, reader.Text(wording.FailedPod)))
+			reader.Text(wording.BackoffLimit, limit,
+				display.Plural(int(r.job.Status.Failed), reader.Text(wording.FailedPod)))
 	case restarts >= max(limit, 1):
 		return batchv1.JobReasonBackoffLimitExceeded,
-			reader.Text(wording.BackoffLimit, limit, pluralize(restarts, "container restart"))
+			reader.Text(wording.BackoffLimit, limit, display.Plural(int(restarts), "container restart"))
 	case spec.MaxFailedIndexes != nil && failed > int(*spec.MaxFailedIndexes):
 		return batchv1.JobReasonMaxFailedIndexesExceeded,
 			fmt.Sprintf("%d of %d indexes have failed, which exceeds maxFailedIndexes of %d",
@@ -175,11 +177,3 @@ func (r *jobSync) setCondition(kind batchv1.JobConditionType, status corev1.Cond
 }
 
 func (r *jobSync) completions() int { return int(ptr.Deref(r.job.Spec.Completions, 0)) }
-
-// pluralize returns a phrase such as "1 Pod" or "2 Pods".
-func pluralize(n int32, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}

@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -47,10 +48,7 @@ func MissingImages(r state.Reader, nodes map[string]bool, images []string) strin
 		}
 	}
 	slices.Sort(missing)
-	if n := len(missing) - maxImagesInMessage; n > 0 {
-		missing = append(missing[:maxImagesInMessage], fmt.Sprintf("and %d more", n))
-	}
-	return strings.Join(missing, "; ")
+	return display.ListSome(missing, maxImagesInMessage, "; ")
 }
 
 // AwaitingImages adds the workloads of type T that may be waiting for images on a node.

@@ -88,13 +88,13 @@ func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error
 		}
 		previous := n.attempts[rev.Name]
 		if wait := time.Until(previous.dueAt(notification)); wait > 0 {
-			next = minNonZero(next, wait)
+			next = engine.Sooner(next, wait)
 			continue
 		}
 		err := n.Notify(ctx, notification)
 		if concernsOneCommit(err) {
 			n.attempts[rev.Name] = previous.afterRejection(time.Now())
-			next = minNonZero(next, time.Until(n.attempts[rev.Name].retryAt))
+			next = engine.Sooner(next, time.Until(n.attempts[rev.Name].retryAt))
 			n.reportError(ctx, err)
 			continue
 		}
@@ -107,13 +107,6 @@ func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error
 		}
 	}
 	return next, nil
-}
-
-func minNonZero(a, b time.Duration) time.Duration {
-	if a == 0 {
-		return b
-	}
-	return min(a, b)
 }
 
 // setLastNotification records the listener's last notification in a Revision, if that still exists.

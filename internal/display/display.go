@@ -32,11 +32,32 @@ func Shorten(text string) string {
 	return text
 }
 
-// FirstFew joins the first names with commas, and counts the rest.
-func FirstFew(names []string) string {
-	const shown = 3
-	if len(names) <= shown {
+// ShortCommit abbreviates a commit's hash, as Git does.
+func ShortCommit(commit string) string { return commit[:min(len(commit), 7)] }
+
+// Plural returns a number with its noun: "1 Pod" or "2 Pods".
+func Plural(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// FirstFew joins the first three names with commas, and counts the rest: "a, b, c and 2 more".
+func FirstFew(names []string) string { return FirstNames(names, 3) }
+
+// FirstNames is FirstFew for another number of names.
+func FirstNames(names []string, limit int) string {
+	if len(names) <= limit {
 		return strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
+}
+
+// ListSome joins up to limit items. The count of the others is one more item: "a; b; and 2 more".
+func ListSome(items []string, limit int, separator string) string {
+	if len(items) <= limit {
+		return strings.Join(items, separator)
+	}
+	return fmt.Sprintf("%s%sand %d more", strings.Join(items[:limit], separator), separator, len(items)-limit)
 }

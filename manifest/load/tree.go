@@ -4,7 +4,6 @@ import (
 	"path"
 
 	"github.com/go-git/go-git/v5/plumbing"
-	"github.com/go-git/go-git/v5/plumbing/filemode"
 	"github.com/go-git/go-git/v5/plumbing/storer"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -20,7 +19,6 @@ type (
 	Tree   = filetree.Tree
 	Entry  = filetree.Entry
 	Mode   = filetree.Mode
-	Modes  = filetree.Modes
 	Object = decode.Object
 )
 
@@ -49,30 +47,11 @@ func Git(store storer.EncodedObjectStorer, commit plumbing.Hash, dir string) (Tr
 	return filetree.Git(store, commit, dir)
 }
 
-// GitObjects returns a Tree without a root; see filetree.GitObjects.
-func GitObjects(store storer.EncodedObjectStorer) Tree { return filetree.GitObjects(store) }
-
-// ModeOf returns the Mode of an entry in a Git tree or index.
-func ModeOf(m filemode.FileMode) Mode { return filetree.ModeOf(m) }
-
 // Dir returns a directory on disk; see filetree.Dir.
 func Dir(root, prefix string) (Tree, error) { return filetree.Dir(root, prefix) }
 
 // Files returns uploaded files; see filetree.Files.
 func Files(files map[string][]byte, prefix string) Tree { return filetree.Files(files, prefix) }
-
-// FilesBelow returns a part of an uploaded repository; see filetree.FilesBelow.
-func FilesBelow(files map[string][]byte, subdir, prefix string) Tree {
-	return filetree.FilesBelow(files, subdir, prefix)
-}
-
-// ModesOf returns the modes of files for an upload.
-func ModesOf(entries []Entry) Modes { return filetree.ModesOf(entries) }
-
-// WithModes returns a part of an uploaded repository; see filetree.WithModes.
-func WithModes(files map[string][]byte, modes Modes, subdir, prefix string) Tree {
-	return filetree.WithModes(files, modes, subdir, prefix)
-}
 
 // withRemoteFailure turns an error into a problem if the files of a remote input have caused it.
 func withRemoteFailure(tree Tree, problems []object.Problem, err error) ([]object.Problem, error) {

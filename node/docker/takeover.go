@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/storage"
@@ -84,16 +85,12 @@ func (sm *sandboxManager) yieldToCompose(ctx context.Context, p *corev1.Pod) err
 
 // describeContainers names a few containers.
 func describeContainers(list []container.Summary) string {
-	const shown = 3
 	names := make([]string, len(list))
 	for i, c := range list {
 		names[i] = foreignName(c)
 	}
 	slices.Sort(names)
-	if len(names) > shown {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
-	}
-	return strings.Join(names, ", ")
+	return display.FirstFew(names)
 }
 
 // foreignName returns a container's own name. Each legacy link adds another one, with a second slash.

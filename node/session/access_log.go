@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // Modified is the type of the Pod condition that says who has had a session in the Pod's running containers. The
@@ -173,11 +174,8 @@ func modifiedMessage(list []access) string {
 		texts[v.Container] = append(texts[v.Container], v.String())
 	}
 	for _, name := range containers {
-		entries := texts[name]
-		if more := len(entries) - maxAccessesListed; more > 0 {
-			entries = append(entries[:maxAccessesListed], fmt.Sprintf("and %d more", more))
-		}
-		parts = append(parts, "container "+name+" differs from its image: "+strings.Join(entries, ", "))
+		entries := display.ListSome(texts[name], maxAccessesListed, ", ")
+		parts = append(parts, "container "+name+" differs from its image: "+entries)
 	}
 	return strings.Join(parts, "; ")
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/server/join"
@@ -153,7 +154,7 @@ func (t *Trust) finish(ctx context.Context, exclude string) error {
 	if len(pending) > 0 {
 		return fmt.Errorf("%s would be cut off:\n%s\nWait until `mainstay ca status` shows none pending, "+
 			"or use --exclude for hosts that will never return",
-			countHosts(len(pending)), formatPending(pending))
+			display.Plural(len(pending), "host"), formatPending(pending))
 	}
 	cert, key, err := t.CA.FinalGeneration()
 	if err != nil {
@@ -164,13 +165,6 @@ func (t *Trust) finish(ctx context.Context, exclude string) error {
 	}
 	t.Log.Info("the old CA is no longer trusted", "left behind", excluded)
 	return nil
-}
-
-func countHosts(n int) string {
-	if n == 1 {
-		return "1 host"
-	}
-	return fmt.Sprintf("%d hosts", n)
 }
 
 func formatPending(pending []PendingHost) string {

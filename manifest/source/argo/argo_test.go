@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mainstay-cluster/mainstay/manifest/child"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate/render"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -75,7 +76,7 @@ func loadPath(t *testing.T, cluster, more map[string]string) (lines []string) {
 	for name, text := range texts {
 		files[name] = []byte(text)
 	}
-	set, problems, err := new(load.Loader).Load(t.Context(), load.FilesBelow(files, "cluster", "cluster"))
+	set, problems, err := new(load.Loader).Load(t.Context(), filetree.FilesBelow(files, "cluster", "cluster"))
 	if err != nil {
 		t.Fatal(err)
 	}

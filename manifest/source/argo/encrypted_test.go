@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
@@ -23,7 +24,7 @@ func TestChartThatIsInvalidWithRealValuesIsRenderedOnce(t *testing.T) {
 			configMap("b", "") + `{{ if eq .Values.password "real" }}unknown: field{{ end }}`),
 	}
 	loader := &load.Loader{Server: &load.Server{Key: key}}
-	_, problems, err := loader.LoadDecrypted(t.Context(), load.FilesBelow(files, "cluster", "cluster"))
+	_, problems, err := loader.LoadDecrypted(t.Context(), filetree.FilesBelow(files, "cluster", "cluster"))
 	if err != nil || len(problems) != 1 || problems[0].Code != object.CodeUnknownField {
 		t.Errorf("got %v and %v, want one unknown field", problems, err)
 	}

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
@@ -42,7 +43,7 @@ func describe(t *testing.T, manifest string, more map[string]string) string {
 	for name, text := range more {
 		files[name] = []byte(text)
 	}
-	return loadtest.Describe(t, &load.Loader{}, load.FilesBelow(files, "cluster", "cluster"))
+	return loadtest.Describe(t, &load.Loader{}, filetree.FilesBelow(files, "cluster", "cluster"))
 }
 
 func TestKustomizeSettings(t *testing.T) {
@@ -105,7 +106,7 @@ func TestTemplateOverrides(t *testing.T) {
 func TestEncryptedValuesFileIsMergedInOrder(t *testing.T) {
 	key := loadtest.NewKey(t)
 	const settings = "path: chart, helm: {valueFiles: ['secrets://secret.yaml'], valuesObject: {b: inline}}"
-	tree := load.FilesBelow(map[string][]byte{
+	tree := filetree.FilesBelow(map[string][]byte{
 		"cluster/app.yaml":       []byte(application("source: {" + settings + "}")),
 		"chart/Chart.yaml":       []byte("apiVersion: v2\nname: web\nversion: 1.0.0\n"),
 		"chart/secret.yaml":      []byte(loadtest.Encrypt(t, key, "secret.yaml", "", "a: hunter2\nb: file\n")),

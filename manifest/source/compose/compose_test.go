@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
@@ -189,7 +190,7 @@ func TestUploadEqualsCommit(t *testing.T) {
 	for _, e := range mustLoad(t, &l, tree).Sources { // from the cache
 		upload[e.Path] = []byte(all[e.Path])
 	}
-	got := loadtest.Describe(t, new(load.Loader), load.FilesBelow(upload, "apps", "apps"))
+	got := loadtest.Describe(t, new(load.Loader), filetree.FilesBelow(upload, "apps", "apps"))
 	if diff := cmp.Diff(loadtest.Describe(t, &l, tree), got); diff != "" {
 		t.Error(diff)
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
@@ -45,7 +46,7 @@ func (tree mountTree) and(pairs ...string) mountTree {
 
 func (tree mountTree) loadWith(t *testing.T, loader *load.Loader) mountedSet {
 	t.Helper()
-	files, modes := map[string][]byte{}, load.Modes{}
+	files, modes := map[string][]byte{}, filetree.Modes{}
 	for name, text := range tree {
 		plain := strings.TrimRight(name, "*@")
 		files[plain] = []byte(text)
@@ -55,7 +56,7 @@ func (tree mountTree) loadWith(t *testing.T, loader *load.Loader) mountedSet {
 			modes.Links = append(modes.Links, plain)
 		}
 	}
-	set, problems, err := loader.Load(t.Context(), load.WithModes(files, modes, "", ""))
+	set, problems, err := loader.Load(t.Context(), filetree.WithModes(files, modes, "", ""))
 	if err != nil {
 		t.Fatal(err)
 	}
