@@ -18,7 +18,6 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -165,7 +164,7 @@ func TestServiceAccountsUseTheAPI(t *testing.T) {
 		const secrets = "/api/v1/namespaces/default/secrets"
 		const byName = secrets + "?fieldSelector=metadata.name%3Dkey"
 		value := base64.StdEncoding.EncodeToString([]byte("hunter2"))
-		hidden := base64.StdEncoding.EncodeToString([]byte(redact.Hidden))
+		hidden := base64.StdEncoding.EncodeToString([]byte(object.RedactedValue))
 		for name, want := range map[string]string{"ingress": value, "single": value, "editor": hidden, "any": hidden} {
 			p := s.clientInPod(t, running, name)
 			for _, path := range []string{secrets + "/key", byName, byName + "&watch=true"} {
