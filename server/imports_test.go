@@ -101,7 +101,8 @@ func allows(rule, imported string) bool {
 		matched, _ := path.Match(pattern, imported)
 		return matched
 	}
-	return rule == "*" || imported == "internal/backoff" || slices.ContainsFunc(strings.Fields(rule), matches)
+	isForAll := imported == "internal/backoff" || imported == "internal/display"
+	return rule == "*" || isForAll || slices.ContainsFunc(strings.Fields(rule), matches)
 }
 
 func TestImportsPointDown(t *testing.T) {
