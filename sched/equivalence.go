@@ -26,9 +26,8 @@ const (
 	reasonUnschedulable = string(wording.NodeCordoned)
 	reasonTaint         = string(wording.NodeTainted)
 	reasonNodeAffinity  = string(wording.NodeAffinity)
+	reasonOldAgent      = string(wording.OldAgent)
 )
-
-const reasonOldAgent = "node(s) run an agent that is too old for Compose projects and Docker options (upgrade it)"
 
 // classOf returns the Pod's class, computing it for the first Pod of that class.
 func (v *clusterView) classOf(p *corev1.Pod) *equivalenceClass {

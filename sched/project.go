@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -24,7 +25,7 @@ import (
 // unknownNode is the name of no node.
 const unknownNode = "?"
 
-// projectNode returns the only node on which a Pod's Compose project lets it run, or "" if any will do.
+// projectNode returns the only node on which a Pod's project lets it run, or "" if any will do.
 func projectNode(r state.Reader, p *corev1.Pod) string {
 	if tables.ProjectOf(r, p) != nil && isSurplus(r, p) {
 		return unknownNode
@@ -49,9 +50,9 @@ func stoppingOn(r state.Reader, p *corev1.Pod, home string) string {
 	d, isDeployment := top.(*appsv1.Deployment)
 	mayOverlap := !isDeployment || d.Spec.Strategy.Type != appsv1.RecreateDeploymentStrategyType
 	for other := range state.List[*corev1.Pod](r, p.Namespace) {
-		if other.DeletionTimestamp == nil || mayOverlap && other.Spec.NodeName == home ||
-			podstatus.PodFinished(other) ||
-			other.Labels[object.ComposeServiceLabel] != p.Labels[object.ComposeServiceLabel] {
+		isStopping := other.DeletionTimestamp != nil && !podstatus.PodFinished(other)
+		isHarmless := mayOverlap && other.Spec.NodeName == home
+		if !isStopping || isHarmless || tables.ProjectService(other) != tables.ProjectService(p) {
 			continue
 		}
 		if node, ok := state.Get[*corev1.Node](r, state.Key{Name: other.Spec.NodeName}); ok && object.NodeReady(node) {
@@ -85,7 +86,7 @@ func isSurplus(r state.Reader, p *corev1.Pod) bool {
 // describeProjectNode explains which node an unschedulable Pod must run on because of its project, or returns "".
 func (v *clusterView) describeProjectNode(p *corev1.Pod) string {
 	node, isPinned := tables.ProjectNode(v.current, p)
-	project := p.Labels[object.ComposeProjectLabel]
+	project := tables.ProjectName(p)
 	switch {
 	case !isPinned:
 		return ""
@@ -98,8 +99,7 @@ func (v *clusterView) describeProjectNode(p *corev1.Pod) string {
 	} else if old != "" {
 		return fmt.Sprintf(" The service starts on node %s once it has stopped on node %s.", node, old)
 	}
-	const text = " Project %s runs only on node %s%s. To change that, set x-mainstay.node; host paths are not copied."
-	return fmt.Sprintf(text, project, node, v.describeNodeProblem(node))
+	return " " + wording.For(p).Text(wording.ProjectNode, project, node, v.describeNodeProblem(node))
 }
 
 // nodeOfSharedVolumes returns the node on which a project's claim must get its volume, or "". If one service mounts the

@@ -148,7 +148,7 @@ func (s *scheduler) nodeChanged(c state.Change[*corev1.Node]) {
 }
 
 // namespaceChanged watches the labels of namespaces, which affinity and anti-affinity can select, and the annotations
-// that place Compose projects.
+// that place projects.
 func (s *scheduler) namespaceChanged(c state.Change[*corev1.Namespace]) {
 	if c.Old != nil && c.New != nil &&
 		(!maps.Equal(c.Old.Labels, c.New.Labels) || !maps.Equal(c.Old.Annotations, c.New.Annotations)) {

@@ -18,7 +18,7 @@ import (
 // projectNodeRecheck is how often Pods on the wrong node check whether the right one has become Ready.
 const projectNodeRecheck = 5 * time.Second
 
-// ProjectNodeController returns the controller that keeps a Compose project on its node. It remembers the node for
+// ProjectNodeController returns the controller that keeps a project on its node. It remembers the node for
 // when the project has no Pods, and deletes the Pods that run on another node.
 func ProjectNodeController() engine.Controller {
 	return engine.Controller{
@@ -26,7 +26,7 @@ func ProjectNodeController() engine.Controller {
 		Triggers: []engine.Trigger{
 			engine.Each(engine.Self[*corev1.Namespace]),
 			engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
-				return state.Key{Name: pod.Namespace}, pod.Labels[object.ComposeProjectLabel] != ""
+				return state.Key{Name: pod.Namespace}, tables.ProjectName(pod) != ""
 			}),
 		},
 		Reconcile: keepProjectOnNode,

@@ -126,7 +126,7 @@ func AddClaimVolumes(pod *corev1.Pod, set *appsv1.StatefulSet) {
 	pod.Spec.Volumes = append(claimed, pod.Spec.Volumes...)
 }
 
-// selectProjectNode gives a Pod of a Compose project the nodeSelector that the scheduler will imply.
+// selectProjectNode gives a Pod of a project the nodeSelector that the scheduler will imply.
 func selectProjectNode(r state.Reader, pod *corev1.Pod) {
 	if node, _ := tables.ProjectNode(r, pod); node != "" {
 		pod.Spec.NodeSelector = labels.Merge(pod.Spec.NodeSelector, labels.Set{corev1.LabelHostname: node})

@@ -49,11 +49,11 @@ func heldImagesOf[T object.Object](r state.Reader, node *corev1.Node) (images []
 	return images
 }
 
-// onlyNode returns the node that a workload or its Compose project selects, or "" if there are none or several.
+// onlyNode returns the node that a workload or its project selects, or "" if there are none or several.
 func onlyNode(r state.Reader, workload object.Object) (name string) {
 	template := object.KindOf(workload).Workload.Template(workload)
 	namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: workload.GetNamespace()})
-	if ok && template.Labels[object.ComposeProjectLabel] != "" {
+	if ok && tables.ProjectName(template) != "" {
 		if node := namespace.Annotations[dockeropts.ProjectNodeAnnotation]; node != "" {
 			return node
 		}

@@ -88,7 +88,7 @@ func (c *progressCheck) coversNodes(set *appsv1.DaemonSet, minReady time.Duratio
 	return true
 }
 
-// isAvailable reports whether a Pod is available, and is not about to leave for the node of its Compose project.
+// isAvailable reports whether a Pod is available, and is not about to leave for the node of its project.
 func (c *progressCheck) isAvailable(pod *corev1.Pod, minReady time.Duration) bool {
 	if node, _ := tables.ProjectNode(c, pod); node != "" && node != pod.Spec.NodeName {
 		return false

@@ -35,6 +35,8 @@ const (
 	NoVolumeToBind       Code = "NoVolumeToBind"
 	VolumeOnOtherNode    Code = "VolumeOnOtherNode"
 	VolumeInUse          Code = "VolumeInUse"
+	OldAgent             Code = "OldAgent"
+	ProjectNode          Code = "ProjectNode"
 )
 
 // What LimitRanges and ResourceQuotas demand. A violation has these arguments: the fact, the LimitRange, its rule,
@@ -51,9 +53,12 @@ const (
 	LimitViolation    Code = "LimitViolation"
 )
 
-const violation = "%[1]s, but %[2]s %[3]s per %[4]s: change this value or the LimitRange"
-
-const maxReplicas = "node(s) have reached deploy.placement.max_replicas_per_node"
+const (
+	violation   = "%[1]s, but %[2]s %[3]s per %[4]s: change this value or the LimitRange"
+	maxReplicas = "node(s) have reached deploy.placement.max_replicas_per_node"
+	oldAgent    = "node(s) run an agent that is too old for Compose projects and Docker options (upgrade it)"
+	projectNode = "Project %s runs only on node %s%s. To change that, set x-mainstay.node; host paths are not copied."
+)
 
 // wordings has the formats of each Code.
 var wordings = map[Code]struct{ kubernetes, compose string }{
@@ -90,6 +95,8 @@ var wordings = map[Code]struct{ kubernetes, compose string }{
 	RequestViolation: {violation, "a Compose service reserves no %[5]s, but %[2]s %[3]s: remove that rule"},
 	LimitViolation:   {violation, "%[1]s, but %[2]s %[3]s: set %[5]s accordingly, or change the LimitRange"},
 
+	OldAgent:     {oldAgent, oldAgent},
+	ProjectNode:  {projectNode, projectNode},
 	NodeCordoned: {"node(s) were unschedulable", "node(s) are cordoned"},
 	NodeTainted:  {"node(s) had untolerated taint(s)", "node(s) are drained or have another taint"},
 	NodeAffinity: {

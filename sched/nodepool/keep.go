@@ -59,7 +59,7 @@ func (p *pass) holdsData(node string) string {
 	return ""
 }
 
-// dataByNode names a volume or a Compose project for each node that has any. A project's host paths outlive its Pods.
+// dataByNode names a volume or a project for each node that has any. A project's host paths outlive its Pods.
 func dataByNode(r state.Reader) map[string]string {
 	data := map[string]string{}
 	for namespace := range state.List[*corev1.Namespace](r, "") {

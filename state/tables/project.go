@@ -5,15 +5,23 @@ import (
 	"net/netip"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
+// ProjectName returns the Compose project of a Pod or a template, or "". To controllers and the scheduler, a project is
+// only a group of Pods that may have to share a node.
+func ProjectName(obj metav1.Object) string { return obj.GetLabels()[object.ComposeProjectLabel] }
+
+// ProjectService returns the service that a Pod runs within its project, or "".
+func ProjectService(pod *corev1.Pod) string { return pod.Labels[object.ComposeServiceLabel] }
+
 // ProjectOf returns the Namespace of a Pod that belongs to a Compose project, or nil.
 func ProjectOf(r state.Reader, pod *corev1.Pod) *corev1.Namespace {
-	if pod.Labels[object.ComposeProjectLabel] == "" {
+	if ProjectName(pod) == "" {
 		return nil
 	}
 	namespace, _ := state.Get[*corev1.Namespace](r, state.Key{Name: pod.Namespace})
@@ -48,7 +56,7 @@ func KnownProjectNode(r state.Reader, namespace *corev1.Namespace) string {
 	found := ""
 	for pod := range state.List[*corev1.Pod](r, namespace.Name) {
 		switch node := pod.Spec.NodeName; {
-		case node == "" || pod.Labels[object.ComposeProjectLabel] == "" || object.PinnedNode(pod) != "":
+		case node == "" || ProjectName(pod) == "" || object.PinnedNode(pod) != "":
 		case found != "" && node != found:
 			return ""
 		default:
