@@ -6,8 +6,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
-	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
@@ -48,7 +48,7 @@ func portsOf(svc *corev1.Service, pod *corev1.Pod) []discoveryv1.EndpointPort {
 	var ports []discoveryv1.EndpointPort
 	for i := range svc.Spec.Ports {
 		p := &svc.Spec.Ports[i]
-		number, ok := resolveTargetPort(p, pod)
+		number, ok := podspec.TargetPort(&pod.Spec, p)
 		if !ok {
 			continue
 		}
@@ -63,22 +63,6 @@ func portsOf(svc *corev1.Service, pod *corev1.Pod) []discoveryv1.EndpointPort {
 		return cmp.Or(cmp.Compare(*a.Name, *b.Name), cmp.Compare(*a.Port, *b.Port))
 	})
 	return ports
-}
-
-// resolveTargetPort resolves p's target port in a Pod. It returns false if the Pod has no port of that name.
-func resolveTargetPort(p *corev1.ServicePort, pod *corev1.Pod) (int32, bool) {
-	if p.TargetPort.Type == intstr.Int {
-		return cmp.Or(p.TargetPort.IntVal, p.Port), true
-	}
-	protocol := cmp.Or(p.Protocol, corev1.ProtocolTCP)
-	for i := range pod.Spec.Containers {
-		for _, cp := range pod.Spec.Containers[i].Ports {
-			if cp.Name == p.TargetPort.StrVal && cmp.Or(cp.Protocol, corev1.ProtocolTCP) == protocol {
-				return cp.ContainerPort, true
-			}
-		}
-	}
-	return 0, false
 }
 
 func endpointOf(svc *corev1.Service, pod *corev1.Pod) discoveryv1.Endpoint {

@@ -16,7 +16,7 @@ import (
 	"github.com/vishvananda/netns"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/netpolicy/suite"
+	"github.com/mainstay-cluster/mainstay/cluster/netpolicy/suite"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 

@@ -16,8 +16,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/netpolicy"
-	"github.com/mainstay-cluster/mainstay/apiserver/netpolicy/suite"
+	"github.com/mainstay-cluster/mainstay/cluster/netpolicy"
+	"github.com/mainstay-cluster/mainstay/cluster/netpolicy/suite"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"

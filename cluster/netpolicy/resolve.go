@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -132,7 +133,7 @@ func resolvePort(port networkingv1.NetworkPolicyPort, destinations []*corev1.Pod
 	}
 	byNumber := map[int32][]*corev1.Pod{}
 	for _, pod := range destinations {
-		if number, ok := podPortNumber(pod, port.Port.StrVal, protocol); ok {
+		if number, ok := podspec.NamedPort(&pod.Spec, port.Port.StrVal, protocol); ok {
 			byNumber[number] = append(byNumber[number], pod)
 		}
 	}

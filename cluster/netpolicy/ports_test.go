@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/netpolicy/suite"
+	"github.com/mainstay-cluster/mainstay/cluster/netpolicy/suite"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )

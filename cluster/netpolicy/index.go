@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -134,7 +135,7 @@ func (p policy) includesPod(pod *corev1.Pod, namespace labels.Set) bool {
 		}
 	}
 	return slices.ContainsFunc(p.clusterWideNamedPorts(), func(port networkingv1.NetworkPolicyPort) bool {
-		_, has := podPortNumber(pod, port.Port.StrVal, ptr.Deref(port.Protocol, corev1.ProtocolTCP))
+		_, has := podspec.NamedPort(&pod.Spec, port.Port.StrVal, ptr.Deref(port.Protocol, corev1.ProtocolTCP))
 		return has
 	})
 }

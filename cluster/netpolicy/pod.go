@@ -29,30 +29,6 @@ func podIPs(pod *corev1.Pod) []string {
 	return out
 }
 
-// podPortNumber returns the number of a Pod's named port. It looks only at containers that run as long as the Pod.
-func podPortNumber(pod *corev1.Pod, name string, protocol corev1.Protocol) (int32, bool) {
-	for _, c := range pod.Spec.Containers {
-		if number, ok := containerPortNumber(c, name, protocol); ok {
-			return number, true
-		}
-	}
-	for _, c := range pod.Spec.InitContainers {
-		if number, ok := containerPortNumber(c, name, protocol); ok && podstatus.IsSidecar(&c) {
-			return number, true
-		}
-	}
-	return 0, false
-}
-
-func containerPortNumber(c corev1.Container, name string, protocol corev1.Protocol) (int32, bool) {
-	for _, port := range c.Ports {
-		if port.Name == name && (port.Protocol == protocol || port.Protocol == "" && protocol == corev1.ProtocolTCP) {
-			return port.ContainerPort, true
-		}
-	}
-	return 0, false
-}
-
 // isIrrelevantChange reports whether a change of a Pod is irrelevant to policies. Most changes are: they only touch
 // conditions or container states.
 func isIrrelevantChange(old, cur *corev1.Pod) bool {

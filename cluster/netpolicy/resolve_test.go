@@ -8,7 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/netpolicy/suite"
+	"github.com/mainstay-cluster/mainstay/cluster/netpolicy/suite"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
