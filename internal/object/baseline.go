@@ -1,17 +1,48 @@
 package object
 
+import "reflect"
+
 // baselineAnnotation of a Revision holds its Baseline. It is an annotation, so that servers of every version preserve
 // it.
 const baselineAnnotation = "mainstay.dev/baseline"
 
-// Baseline lists the workloads and Pods that were already unavailable when a revision became active, by BaselineID.
+// Baseline records what worked, and what did not, when a revision became active.
 // +k8s:deepcopy-gen=false
 type Baseline struct {
-	// Unaffected lists those that no commit since the last converged revision has affected. The revision does not wait
-	// for them.
+	// Unaffected lists the unavailable workloads and Pods that no commit since the last converged revision has
+	// affected, by BaselineID. The revision does not wait for them.
 	Unaffected []string `json:"unaffected,omitempty"`
 	// Retried lists those that had missed their deadline, and that the commit may repair. They get a new deadline.
 	Retried []string `json:"retried,omitempty"`
+	// Expected lists what the commits affect, and what must therefore work before the revision converges.
+	Expected []Expectation `json:"expected,omitempty"`
+	// Confined means that the commits have changed nothing outside of Namespaces, and that Expected is complete.
+	Confined   bool     `json:"confined,omitempty"`
+	Namespaces []string `json:"namespaces,omitempty"`
+}
+
+// MaxBaseline limits each list of a Baseline, because it is stored.
+const MaxBaseline = 200
+
+// Subject is an object, or a part of one, whose health is checked. It is the stored form of a health.Ref.
+// +k8s:deepcopy-gen=false
+type Subject struct {
+	Kind      string `json:"kind"`
+	Namespace string `json:"namespace,omitempty"`
+	Name      string `json:"name,omitempty"`
+	Host      string `json:"host,omitempty"`
+	Part      string `json:"part,omitempty"`
+}
+
+// Expectation is a subject that a commit affects, and how it worked before that commit.
+// +k8s:deepcopy-gen=false
+type Expectation struct {
+	Subject
+	Lines   []string `json:"lines,omitempty"`   // the changes that affect it, as path:line
+	New     bool     `json:"new,omitempty"`     // it did not exist, or did not work
+	Ports   []int32  `json:"ports,omitempty"`   // the ports of a Service that accepted connections
+	Sockets int      `json:"sockets,omitempty"` // on how many sockets a Pod of a workload listened
+	Uses    []string `json:"uses,omitempty"`    // the Services that a workload could reach, as namespace/name
 }
 
 // BaselineID returns the name of an object in a Baseline, such as "Deployment shop/web".
@@ -23,9 +54,9 @@ func (r *Revision) Baseline() Baseline {
 	return b
 }
 
-// SetBaseline records what was already unavailable when the revision became active. r must be a deep copy.
+// SetBaseline records the baseline. r must be a deep copy.
 func (r *Revision) SetBaseline(b Baseline) {
-	if len(b.Unaffected)+len(b.Retried) == 0 {
+	if reflect.ValueOf(b).IsZero() {
 		delete(r.Annotations, baselineAnnotation)
 		return
 	}
