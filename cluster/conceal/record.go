@@ -20,8 +20,11 @@ func isRecord(f object.EncryptedField) bool {
 
 // Entries is like Fields, but includes the records of package plan, whose paths begin with "$".
 func Entries(annotation string) []object.EncryptedField {
+	if annotation == "" {
+		return nil // before nested is allocated
+	}
 	var nested any
-	if annotation == "" || json.Unmarshal([]byte(annotation), &nested) != nil {
+	if json.Unmarshal([]byte(annotation), &nested) != nil {
 		return nil
 	}
 	return appendLeaves(nil, nil, nested)

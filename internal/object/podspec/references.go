@@ -63,7 +63,7 @@ func (r Reference) Field() (path, name string) {
 // References yields the ConfigMaps and Secrets that a Pod's containers refer to in env, envFrom and volumes.
 func References(spec *corev1.PodSpec) iter.Seq[Reference] {
 	return func(yield func(Reference) bool) {
-		w := referenceWalker{yield: yield}
+		w := newReferenceWalker(yield)
 		w.walkEnvironment("initContainers", spec.InitContainers)
 		w.walkEnvironment("containers", spec.Containers)
 		w.walkVolumes(spec)
@@ -74,90 +74,87 @@ func References(spec *corev1.PodSpec) iter.Seq[Reference] {
 // has a Reference for the object and one for each key.
 func MountedReferences(spec *corev1.PodSpec) iter.Seq[Reference] {
 	return func(yield func(Reference) bool) {
-		w := referenceWalker{yield: yield}
+		w := newReferenceWalker(yield)
 		w.walkVolumes(spec)
 	}
 }
 
-// referenceWalker visits the references of a spec.
-type referenceWalker struct {
-	yield   func(Reference) bool
-	stopped bool // yield has returned false
-	at      referenceLocation
+// referenceWalker receives the references of a spec. As a field of a struct, it would escape to the heap.
+type referenceWalker func(Reference)
+
+func newReferenceWalker(yield func(Reference) bool) referenceWalker {
+	wantsMore := true
+	return func(r Reference) { wantsMore = wantsMore && yield(r) }
 }
 
-func (w *referenceWalker) walkEnvironment(list string, containers []corev1.Container) {
+func (w referenceWalker) walkEnvironment(list string, containers []corev1.Container) {
 	for i := range containers {
-		w.at = referenceLocation{list: list, index: i, source: "env"}
+		at := referenceLocation{list: list, index: i, source: "env"}
 		for j, e := range containers[i].Env {
-			w.at.number = j
+			at.number = j
 			if e.ValueFrom != nil {
-				w.walkVariable(e.ValueFrom)
+				w.walkVariable(at, e.ValueFrom)
 			}
 		}
-		w.at.source = "envFrom"
+		at.source = "envFrom"
 		for j, e := range containers[i].EnvFrom {
-			w.at.number = j
+			at.number = j
 			if ref := e.ConfigMapRef; ref != nil {
-				w.visit("configMapRef", Reference{Kind: "ConfigMap", Name: ref.Name}, ref.Optional, nil)
+				w.visit(at, "configMapRef", Reference{Kind: "ConfigMap", Name: ref.Name}, ref.Optional, nil)
 			} else if ref := e.SecretRef; ref != nil {
-				w.visit("secretRef", Reference{Kind: "Secret", Name: ref.Name}, ref.Optional, nil)
+				w.visit(at, "secretRef", Reference{Kind: "Secret", Name: ref.Name}, ref.Optional, nil)
 			}
 		}
 	}
 }
 
-func (w *referenceWalker) walkVariable(from *corev1.EnvVarSource) {
+func (w referenceWalker) walkVariable(at referenceLocation, from *corev1.EnvVarSource) {
 	if ref := from.ConfigMapKeyRef; ref != nil {
 		r := Reference{Kind: "ConfigMap", Name: ref.Name, Key: ref.Key}
-		w.visit("valueFrom.configMapKeyRef", r, ref.Optional, nil)
+		w.visit(at, "valueFrom.configMapKeyRef", r, ref.Optional, nil)
 	} else if ref := from.SecretKeyRef; ref != nil {
 		r := Reference{Kind: "Secret", Name: ref.Name, Key: ref.Key}
-		w.visit("valueFrom.secretKeyRef", r, ref.Optional, nil)
+		w.visit(at, "valueFrom.secretKeyRef", r, ref.Optional, nil)
 	}
 }
 
-func (w *referenceWalker) walkVolumes(spec *corev1.PodSpec) {
+func (w referenceWalker) walkVolumes(spec *corev1.PodSpec) {
 	for i, v := range object.MountedVolumes(spec) {
-		w.at = referenceLocation{list: "volumes", index: i}
+		at := referenceLocation{list: "volumes", index: i}
 		if ref := v.ConfigMap; ref != nil {
-			w.visit("configMap", Reference{Kind: "ConfigMap", Name: ref.Name}, ref.Optional, ref.Items)
+			w.visit(at, "configMap", Reference{Kind: "ConfigMap", Name: ref.Name}, ref.Optional, ref.Items)
 		}
 		if ref := v.Secret; ref != nil {
-			w.visit("secret", Reference{Kind: "Secret", Name: ref.SecretName}, ref.Optional, ref.Items)
+			w.visit(at, "secret", Reference{Kind: "Secret", Name: ref.SecretName}, ref.Optional, ref.Items)
 		}
 		if v.Projected == nil {
 			continue
 		}
 		for j, source := range v.Projected.Sources {
-			w.at.source, w.at.number = "projected.sources", j
+			at.source, at.number = "projected.sources", j
 			if ref := source.ConfigMap; ref != nil {
-				w.visit("configMap", Reference{Kind: "ConfigMap", Name: ref.Name}, ref.Optional, ref.Items)
+				w.visit(at, "configMap", Reference{Kind: "ConfigMap", Name: ref.Name}, ref.Optional, ref.Items)
 			} else if ref := source.Secret; ref != nil {
-				w.visit("secret", Reference{Kind: "Secret", Name: ref.Name}, ref.Optional, ref.Items)
+				w.visit(at, "secret", Reference{Kind: "Secret", Name: ref.Name}, ref.Optional, ref.Items)
 			}
 		}
 	}
 }
 
-// visit yields the reference in a field at the walker's location, and then a Reference for each of its items.
-func (w *referenceWalker) visit(field string, r Reference, optional *bool, items []corev1.KeyToPath) {
-	r.location = w.at
+// visit yields the reference in a field at a location, and then a Reference for each of its keys.
+func (w referenceWalker) visit(
+	at referenceLocation, field string, r Reference, optional *bool, keys []corev1.KeyToPath,
+) {
+	r.location = at
 	r.location.field = field
 	r.Optional = ptr.Deref(optional, false)
-	r.Mounted = w.at.list == "volumes"
-	r.KeysOnly = len(items) > 0
-	w.emit(r)
+	r.Mounted = at.list == "volumes"
+	r.KeysOnly = len(keys) > 0
+	w(r)
 	r.KeysOnly = false
-	for i, item := range items {
+	for i, item := range keys {
 		r.Key = item.Key
 		r.location.item = i + 1
-		w.emit(r)
-	}
-}
-
-func (w *referenceWalker) emit(r Reference) {
-	if !w.stopped {
-		w.stopped = !w.yield(r)
+		w(r)
 	}
 }
