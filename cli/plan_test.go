@@ -29,6 +29,7 @@ func bigReport() *plan.Report {
 			Created:             3,
 			Unschedulable:       1,
 			ServicesWithoutPods: []string{"default/api"},
+			DownHosts:           []string{"shop.example.com"},
 			Workloads: []plan.Workload{
 				{
 					Kind:      "Deployment",

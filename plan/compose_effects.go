@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // IsCompose reports whether a plan has only Compose projects to report on. It then uses Compose's words in totals and
@@ -64,6 +66,18 @@ func (p *PodReport) Outages() (all []Outage) {
 		}
 	}
 	return all
+}
+
+// HostOutage says what the commit does to hosts, as in "takes shop.example.com down". It returns "" if none goes down.
+func (p *PodReport) HostOutage() string {
+	names := slices.Clone(p.DownHosts)
+	for _, host := range p.DegradedHosts {
+		names = append(names, "parts of "+host)
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "takes " + display.FirstFew(names) + " down"
 }
 
 // DeletedData names the claims of RequestedDeletions as people know them.

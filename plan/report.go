@@ -198,6 +198,10 @@ type PodReport struct {
 	Workloads           []Workload `json:"workloads"`            // workloads whose Pods change, in sorted order
 	// ComposeServices has the Compose service of each of the ServicesWithoutPods that has one.
 	ComposeServices map[string]composeview.Part `json:"composeServices,omitempty"`
+	// DownHosts lose the Pods for all their requests, and DegradedHosts for some. If a host has no name, or one that
+	// may be encrypted, its route stands for it, as in "Ingress shop/web".
+	DownHosts     []string `json:"downHosts,omitempty"`
+	DegradedHosts []string `json:"degradedHosts,omitempty"`
 	// Preempted are the Pods that would be stopped to make room for Pods of higher priority.
 	Preempted []Preemption `json:"preempted,omitempty"`
 	// Machines are what the node pools would add. The Pods that they take are not unschedulable.

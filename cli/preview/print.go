@@ -132,6 +132,9 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 		const text = "%s %s/%s would preempt Pod %s/%s on node %s"
 		warnings = append(warnings, fmt.Sprintf(text, p.By.Kind, p.By.Namespace, p.By.Name, p.Namespace, p.Pod, p.Node))
 	}
+	if outage := pods.HostOutage(); outage != "" {
+		warnings = append(warnings, "This "+output.OneLine(outage))
+	}
 	for _, o := range pods.Outages() {
 		warnings = append(warnings, o.Title+" would have no "+o.Noun+"s left to serve traffic")
 	}

@@ -5,20 +5,22 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// servicesWithoutPods lists the Services, as namespace/name, that lose all their Pods. Nothing else in a plan would
-// reveal a misspelt label.
-func servicesWithoutPods(before, after state.Reader) (names []string) {
+// reportOutages lists the Services and hosts that lose all their Pods.
+func reportOutages(report *plan.PodReport, before, after state.Reader) {
 	podsBefore, podsAfter := podsByLabel(before), podsByLabel(after)
 	for service := range state.List[*corev1.Service](after, "") {
 		earlier, ok := state.Get[*corev1.Service](before, state.KeyOf(service))
 		if ok && podsBefore.anySelectedBy(earlier) && !podsAfter.anySelectedBy(service) {
-			names = append(names, state.KeyOf(service).String())
+			report.ServicesWithoutPods = append(report.ServicesWithoutPods, state.KeyOf(service).String())
 		}
 	}
-	return names
+	report.ComposeServices = composeServices(after, report.ServicesWithoutPods)
+	hostsBefore, hostsAfter := backendsByHost(before, podsBefore), backendsByHost(after, podsAfter)
+	report.DownHosts, report.DegradedHosts = hostsWithoutPods(hostsBefore, hostsAfter)
 }
 
 // label is a label that Pods of a namespace have.

@@ -300,38 +300,34 @@ func TestPlanExcludesRolloutInProgress(t *testing.T) {
 }
 
 func TestRunNamesServicesThatLoseTheirLastPod(t *testing.T) {
-	service := func(name, app string) string {
-		return fmt.Sprintf("{apiVersion: v1, kind: Service, metadata: {name: %s, namespace: default}, "+
-			"spec: {selector: {app: %s}, ports: [{port: 80}]}}", name, app)
-	}
 	web := deploy("web", "web:1", 2)
 	labelled := strings.Replace(job, "name: job,", "name: job, labels: {app: job},", 1)
 	s := clusterWith(t, nodes("n1", "n2"),
-		web, service("web", "web"), service("idle", "nobody"), labelled, service("job", "job"))
+		web, serviceFor("web", "web"), serviceFor("idle", "nobody"), labelled, serviceFor("job", "job"))
 	for name, tc := range map[string]struct {
 		manifests []string
 		want      []string
 	}{
 		"a typo in its selector": {
-			[]string{web, service("web", "wbe"), service("idle", "nobody")},
+			[]string{web, serviceFor("web", "wbe"), serviceFor("idle", "nobody")},
 			[]string{"default/web"},
 		},
 		"no replicas": {
-			[]string{deploy("web", "web:1", 0), service("web", "web")},
+			[]string{deploy("web", "web:1", 0), serviceFor("web", "web")},
 			[]string{"default/web"},
 		},
 		"its Pod fits nowhere any more": {
 			[]string{
 				web,
 				strings.Replace(labelled, "spec: {", "spec: {nodeSelector: {disk: none}, ", 1),
-				service("job", "job"),
+				serviceFor("job", "job"),
 			},
 			[]string{"default/job"},
 		},
-		"it is new":               {[]string{web, service("new", "nobody")}, nil},
-		"its Pods are replaced":   {[]string{deploy("web", "web:2", 1), service("web", "web")}, nil},
-		"it is deleted with them": {[]string{service("idle", "nobody")}, nil},
-		"it never had a Pod":      {[]string{web, service("web", "web"), service("idle", "still-nobody")}, nil},
+		"it is new":               {[]string{web, serviceFor("new", "nobody")}, nil},
+		"its Pods are replaced":   {[]string{deploy("web", "web:2", 1), serviceFor("web", "web")}, nil},
+		"it is deleted with them": {[]string{serviceFor("idle", "nobody")}, nil},
+		"it never had a Pod":      {[]string{web, serviceFor("web", "web"), serviceFor("idle", "still-nobody")}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := runPlan(t, s, tc.manifests...).Pods.ServicesWithoutPods; !slices.Equal(got, tc.want) {
