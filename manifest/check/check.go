@@ -44,6 +44,7 @@ func Checks() []Check {
 		Notes(gatewayNotes),
 		Notes(autoscalerNotes),
 		Notes(tokenNotes),
+		Notes(serviceNotes),
 		Notes(endpointsNotes),
 		Notes(ruleNotes),
 		Notes(bindingNotes),
