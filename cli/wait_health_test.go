@@ -35,3 +35,12 @@ func TestWaitPointsToLogsOnlyIfContainerFailed(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitShowsTheSameWarningAsTheCommitStatus(t *testing.T) {
+	rev := converged(testNow)
+	rev.Status.Message = "volumes that cannot leave their nodes: shop/data"
+	got := startCluster(t, clusterAt(commit1, commit1[:12]), rev).run(t, "wait", "--commit", commit1)
+	if got.code != 0 || !strings.Contains(got.out, "\n! "+rev.Status.Message) {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -314,3 +314,27 @@ func TestP15WaitOutsideCloneFollowsWaitingCommit(t *testing.T) {
 		t.Errorf("code %d", code)
 	}
 }
+
+func TestWaitHintsAtUncommittedChanges(t *testing.T) {
+	for script, want := range map[string]bool{
+		"echo >>a/b/y.yaml": true,
+		"put a/new.yaml":    true,
+		"rm a/b/y.yaml":     true,
+		"echo >>a/x.yaml; touch -t 202001010000 a/x.yaml; git add -A": true,
+		"touch a/x.yaml; mkdir a/empty":                               false,
+		"echo >>c/z.yaml":                                             false,
+		"echo new >.gitignore; put a/new":                             false,
+		"git sparse-checkout set --sparse-index c":                    false,
+	} {
+		newClone(t)
+		shell(t, script)
+		_, commit := worktree.LocalCommit("HEAD")
+		head := commit.Hash.String()
+		cluster := clusterAt(head, head[:12])
+		cluster.Status.Path = "a"
+		got := startCluster(t, cluster, revision(head, 1, object.RevisionConverged)).run(t, "wait")
+		if got.code != 0 || strings.Contains(got.err, "uncommitted") != want {
+			t.Errorf("%s: %+v", script, got)
+		}
+	}
+}

@@ -37,10 +37,14 @@ func (w *waiter) printResult(out io.Writer, now time.Time) error {
 		if t := history.RolloutDuration(commit); t != "-" {
 			text += ", " + t + " after it became active"
 		}
-		if !commit.Active {
+		// The Cluster has a watch of its own, so it may still name an earlier revision.
+		if !commit.Active && w.successor(r) != "" {
 			text += "; another commit is active now"
 		}
 		printLine(output.Green, "✓", text)
+		if r.Status.Message != "" {
+			printLine(output.Yellow, "!", output.OneLine(r.Status.Message))
+		}
 		return nil
 	case object.RevisionRejected:
 		printLine(output.Red, "✗", name+" was rejected:")
@@ -90,19 +94,12 @@ func (w *waiter) successor(r *object.Revision) string {
 // waitHealthTimeout limits how long `wait` delays its exit to ask for the cluster's health.
 const waitHealthTimeout = time.Minute
 
-// printHealth warns if something is failing although the commit has converged. If the health is unknown, it prints what
-// the revision knows.
-func (w *waiter) printHealth(ctx context.Context, c *client.Client, out io.Writer) {
+// printHealth warns if something is failing although the commit has converged.
+func printHealth(ctx context.Context, c *client.Client, out io.Writer) {
 	ctx, cancel := context.WithTimeout(client.WithOptionalReads(ctx), waitHealthTimeout)
 	defer cancel()
-	var text string
-	switch report, err := client.ReadHealth(ctx, c, ""); {
-	case err != nil:
-		text = output.OneLine(w.matches()[0].Status.Message)
-	case report.State.IsFailing():
-		text = fmt.Sprintf("The cluster is %s: %s. See `mainstay health`.", report.State, output.OneLine(report.Cause))
-	}
-	if text != "" {
+	if report, err := client.ReadHealth(ctx, c, ""); err == nil && report.State.IsFailing() {
+		text := fmt.Sprintf("The cluster is %s: %s. See `mainstay health`.", report.State, output.OneLine(report.Cause))
 		fmt.Fprintf(out, "%s %s\n", output.Yellow.Paint(out, "!"), output.WrapIndented(text, output.WidthOf(out), "  "))
 	}
 }

@@ -108,12 +108,15 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 	}
 	err = w.run(ctx, c)
 	w.progress.Clear()
+	if o.commit == "" && errors.Is(err, errDecided) && worktree.HasUncommittedChanges(ctx, w.cluster.Status.Path) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "Your uncommitted changes are not deployed: see `git status`.")
+	}
 	switch {
 	case errors.Is(err, errDecided):
 		if err := w.printResult(cmd.OutOrStdout(), time.Now()); err != nil {
 			return err
 		}
-		w.printHealth(cmd.Context(), c, cmd.OutOrStdout())
+		printHealth(cmd.Context(), c, cmd.OutOrStdout())
 		return nil
 	case errors.Is(err, errTimeout):
 		return fmt.Errorf("%s has not converged within %s: %s", display.ShortCommit(hash), o.timeout, w.pendingReason())

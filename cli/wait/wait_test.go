@@ -81,3 +81,17 @@ func TestWaitSkipsShortLivedStates(t *testing.T) {
 		t.Errorf("got:\n%swant:\n%s", got, want)
 	}
 }
+
+func TestWaitSaysThatAnotherCommitIsActiveOnlyIfItIsNewer(t *testing.T) {
+	for sequence, want := range map[int64]bool{1: false, 3: true} {
+		awaited := revision(commit1, 2, object.RevisionConverged)
+		other := revision(strings.Repeat("2", 40), sequence, object.RevisionConverged)
+		w := &waiter{hash: commit1, revisions: map[string]*object.Revision{awaited.Name: awaited, other.Name: other}}
+		w.cluster.Status.Revision = other.Name
+		var out strings.Builder
+		err := w.printResult(&out, testNow)
+		if err != nil || strings.Contains(out.String(), "another commit is active") != want {
+			t.Errorf("the Cluster names revision %d: %v, %s", sequence, err, &out)
+		}
+	}
+}
