@@ -33,9 +33,9 @@ func CommitStatuses(open func() (forge.Forge, error)) Listener {
 		return nil
 	}
 	return Listener{
-		Name:           "forge",
-		WantsPending:   true,
-		OutcomeIsFinal: true,
-		Notify:         notify,
+		Name:         "forge",
+		WantsPending: true,
+		KeepsOutcome: true,
+		Notify:       notify,
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-func TestRolloutOutcomeIsFinal(t *testing.T) {
+func TestCommitStatusChangesOnlyWithTheVerdict(t *testing.T) {
 	const (
 		success = "1 success: rollout complete: no changes"
 		failure = "1 failure: rollout failed"
@@ -19,7 +19,11 @@ func TestRolloutOutcomeIsFinal(t *testing.T) {
 	for name, tc := range map[string]struct{ phases, want []string }{
 		"it runs after its deadline": {
 			phases: []string{object.RevisionFailed, object.RevisionConverged},
-			want:   []string{failure},
+			want:   []string{failure, success},
+		},
+		"it becomes active again and fails": {
+			phases: []string{object.RevisionConverged, object.RevisionActive, object.RevisionFailed},
+			want:   []string{success, failure},
 		},
 		"it becomes active again": {
 			phases: []string{object.RevisionConverged, object.RevisionActive, object.RevisionConverged},

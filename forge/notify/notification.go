@@ -79,11 +79,16 @@ func (n Notification) key() string {
 	return n.Revision.Status.Phase + " " + ended
 }
 
-// reopens reports whether n would undo or repeat a rollout outcome that was already reported. lastKey is the key of the
-// last notification. Rolling back a failed commit does not count: it only adds detail to the failure.
+// reopens reports whether n follows a reported rollout outcome without changing its verdict. lastKey is the key of the
+// last notification. A rollback counts as a change.
 func (n Notification) reopens(lastKey string) bool {
-	phase, _, _ := strings.Cut(lastKey, " ")
-	return phase == object.RevisionConverged || phase == object.RevisionFailed && !n.Revision.Status.RolledBack
+	switch phase, _, _ := strings.Cut(lastKey, " "); phase {
+	case object.RevisionConverged:
+		return n.State != forge.Failure
+	case object.RevisionFailed:
+		return n.State != forge.Success && !n.Revision.Status.RolledBack
+	}
+	return false
 }
 
 func changeSummary(rev *object.Revision) string {

@@ -19,9 +19,9 @@ import (
 
 // Listener receives notifications about the progress of commits.
 type Listener struct {
-	Name           string // identifies the listener in Revisions, so it must be stable
-	WantsPending   bool   // also send notifications while a commit is in progress, not only of the outcome
-	OutcomeIsFinal bool   // once a rollout's outcome is sent, send no other for that commit
+	Name         string // identifies the listener in Revisions, so it must be stable
+	WantsPending bool   // also send notifications while a commit is in progress, not only of the outcome
+	KeepsOutcome bool   // once a rollout's outcome is sent, send only a different verdict for that commit
 	// Notify delivers one notification. It is retried after an error, and may be repeated even after a success.
 	Notify func(context.Context, Notification) error
 }
@@ -80,7 +80,7 @@ func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error
 		notification := notificationFor(view, rev, all)
 		lastKey, _ := rev.LastNotification(n.Name)
 		if lastKey == notification.key() || notification.State == forge.Pending && !n.WantsPending ||
-			n.OutcomeIsFinal && notification.reopens(lastKey) {
+			n.KeepsOutcome && notification.reopens(lastKey) {
 			continue
 		}
 		if lastKey == "" {
