@@ -20,6 +20,8 @@ const (
 	// minRequests and minErrors keep a few stray errors of a quiet host from counting.
 	minRequests = 20
 	minErrors   = 5
+	// minSuccesses is how many requests in a row show the recovery of a host at which only some have failed.
+	minSuccesses = 5
 	// minBadIntervals keeps a single burst from counting, which may fall into two intervals.
 	minBadIntervals = 3
 	// recoveryIntervals is how long a failing host must do well before that counts.
@@ -47,6 +49,7 @@ type Traffic struct {
 	// Incomplete is set if requests may be missing: the leader is new, or a router's node has stopped reporting.
 	Incomplete bool
 	Rules      []ingress.Rule // of this host and object
+	Cause      ErrorCause
 }
 
 // JudgeTraffic judges a host's rate of 5xx responses. previous is its last result, or the zero Check.
@@ -65,7 +68,7 @@ func JudgeTraffic(t Traffic, previous Check, now time.Time) Check {
 		Text:    fmt.Sprintf("%s responds to about %d%% of its requests with a 5xx error", hostText(t.Host), percent),
 		Command: describeCommand(t.Host),
 	}
-	return Check{
+	check := Check{
 		Subject:   t.Host,
 		State:     s,
 		Reason:    ReasonServerErrors,
@@ -73,10 +76,17 @@ func JudgeTraffic(t Traffic, previous Check, now time.Time) Check {
 		Steps:     []Step{step},
 		DependsOn: servicesOfRules(t.Rules),
 	}
+	if t.Cause.State != "" {
+		check.Steps, check.DependsOn = append(check.Steps, t.Cause.steps...), []Ref{t.Cause.subject}
+	}
+	return check
 }
 
 // trafficState returns a host's state, and the share of errors that shows it. rate is -1 if nothing new is known.
 func trafficState(t Traffic, previous State) (s State, rate float64) {
+	if errorsHaveEnded(t.Intervals, previous) {
+		return Healthy, 0
+	}
 	recent := sampleUntil(t.Intervals, func(s trafficSample) bool { return s.busy >= minBadIntervals })
 	evidence := sampleUntil(t.Intervals, func(s trafficSample) bool {
 		return s.busy >= minBadIntervals && s.Errors >= minErrors
@@ -97,6 +107,26 @@ func trafficState(t Traffic, previous State) (s State, rate float64) {
 		s = slices.MinFunc([]State{remaining, previous}, State.Compare)
 	}
 	return s, longer.errorRate()
+}
+
+// errorsHaveEnded reports whether the requests since the last error show that a host works. A quiet host would need
+// minutes to outweigh its earlier errors.
+func errorsHaveEnded(intervals []Requests, previous State) bool {
+	var since trafficSample
+	for _, r := range intervals {
+		if r.Errors > 0 {
+			break
+		}
+		since.intervals++
+		since.Total += r.Total
+	}
+	switch previous {
+	case Down:
+		return since.intervals > recoveryIntervals && since.Total > 0
+	case Degraded:
+		return since.intervals > recoveryIntervals && since.Total >= minSuccesses
+	}
+	return since.Total > 0
 }
 
 func stateOfRate(rate, degraded, down float64) State {

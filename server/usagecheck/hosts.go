@@ -27,6 +27,9 @@ type window struct {
 	newest    int               // see checker.intervalAt
 	node      string            // the node that last reported errors; "" if none has in this term
 	port      int32             // at which these errors occurred
+
+	hasNewErrors bool // since the last search for a cause
+	cause        health.ErrorCause
 }
 
 // intervalAt numbers the intervals of this term.
@@ -57,13 +60,18 @@ func (c *checker) noteOutages(all *health.Checks, now time.Time) {
 		switch ref := check.Subject; {
 		case ref.Host == "" || ref.Part != "" || check.Reason == health.ReasonServerErrors:
 		case check.State.IsFailing():
-			c.outages[ref] = now
-			delete(c.windows, ref)
-			delete(c.failing, ref)
+			c.forgetErrors(ref, now)
 		default:
 			c.pauses[ref] = now
 		}
 	}
+}
+
+// forgetErrors drops the errors of a host, and those that are still to be reported.
+func (c *checker) forgetErrors(ref health.Ref, now time.Time) {
+	c.outages[ref] = now
+	delete(c.windows, ref)
+	delete(c.failing, ref)
 }
 
 func (c *checker) addTraffic(report *usage.Report, now time.Time) {
@@ -86,15 +94,45 @@ func (c *checker) addTraffic(report *usage.Report, now time.Time) {
 		w.intervals[0].Errors += t.Errors
 		if t.Errors > 0 {
 			w.node, w.port = report.Node, t.Port
+			w.hasNewErrors = true
 		}
 	}
+}
+
+// traceErrors finds the dependency that causes each host's errors. The errors end when it recovers. They do not count
+// while it is starting or stopped as planned, just like those of the host's own Pods.
+func (c *checker) traceErrors(view state.Reader, all *health.Checks, now time.Time) {
+	tracer := health.NewTracer(view, all)
+	for ref, w := range c.windows {
+		isFailing, hadCause := c.failing[ref].State.IsFailing(), w.cause.State != ""
+		if !w.hasNewErrors && !hadCause && !isFailing {
+			continue
+		}
+		w.hasNewErrors = false
+		switch cause := tracer.Trace(w.rules(view, ref)); {
+		case cause.State == "" && hadCause:
+			c.forgetErrors(ref, now)
+		case cause.State == health.Progressing && !isFailing:
+			w.cause, w.intervals = cause, nil
+		case cause.State != health.Progressing || hadCause: // a planned stop explains no earlier failure
+			w.cause = cause
+		}
+	}
+}
+
+// rules returns the rules of the host at which the errors occurred.
+func (w *window) rules(view state.Reader, ref health.Ref) []ingress.Rule {
+	origin := ingress.RouteRef{Kind: ref.Kind, Namespace: ref.Namespace, Name: ref.Name}
+	return hosts.RulesOf(view, ingress.Key(ref.Host, w.port), origin)
 }
 
 func (c *checker) judgeHosts(view state.Reader, now time.Time) {
 	for ref, w := range c.windows {
 		w.advance(c.intervalAt(now))
+		wasFailing := c.failing[ref].State.IsFailing()
 		c.record(c.judgeHost(view, ref, w, now))
-		if !w.hasErrors() && !c.failing[ref].State.IsFailing() {
+		isIdle := !w.hasErrors() && w.cause.State != health.Progressing
+		if (wasFailing || isIdle) && !c.failing[ref].State.IsFailing() {
 			delete(c.windows, ref)
 		}
 	}
@@ -106,8 +144,7 @@ func (c *checker) judgeHost(view state.Reader, ref health.Ref, w *window, now ti
 	if check := health.JudgeTraffic(t, c.failing[ref], now); !check.State.IsFailing() {
 		return check // without the cost of building the host's rules
 	}
-	origin := ingress.RouteRef{Kind: ref.Kind, Namespace: ref.Namespace, Name: ref.Name}
-	t.Rules = hosts.RulesOf(view, ingress.Key(ref.Host, w.port), origin)
+	t.Rules, t.Cause = w.rules(view, ref), w.cause
 	if isInherited := w.node == ""; len(t.Rules) == 0 && !(isInherited && exists(view, ref)) {
 		return health.Check{Subject: ref, State: health.Healthy} // the host is no longer declared
 	}

@@ -86,6 +86,7 @@ func (c *checker) update(view state.Reader, reports []*usage.Report, all *health
 		c.addVolumes(view, report)
 		c.addTraffic(report, now)
 	}
+	c.traceErrors(view, all, now)
 	c.judgeHosts(view, now)
 	return c.judgeClaims(view, now)
 }

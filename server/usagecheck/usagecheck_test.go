@@ -32,12 +32,13 @@ func newStore(t *testing.T, objects ...object.Object) *state.Store {
 func siteObjects() []object.Object {
 	ing := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "site"}}
 	ing.Spec.DefaultBackend = &networkingv1.IngressBackend{Service: &networkingv1.IngressServiceBackend{Name: "web"}}
-	return []object.Object{ing, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}}
+	return append(tiers(), ing, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}})
 }
 
 // Each letter is one report. A digit n is 10 requests of which n fail, X is 10 that all fail, and q is one request that
 // fails. "." has no requests, and "_" is a report that never arrives. At O and P all requests fail for lack of a Pod,
 // and the host's own check is Down or Progressing. p is like P, but a Pod sends the errors. L is a change of leader.
+// B and b are like X, while the database is Down or stopped as planned. s is one request that succeeds.
 // The result has the host's state after each letter: "-" for Healthy, d for Degraded and D for Down.
 func TestHostErrors(t *testing.T) {
 	many := strings.Repeat
@@ -57,6 +58,13 @@ func TestHostErrors(t *testing.T) {
 		"first start":          {"PPPPP000", "--------"},
 		"beside a paused path": {"ppp", "--D"},
 		"node stops reporting": {"XXX" + many("_", 40), "--D" + many("D", 40)},
+		"quiet recovery":       {"XXXs......q", "--DDDDDDD--"},
+		"quiet after some":     {"333s......ssss", "--ddddddddddd-"},
+		"errors are over":      {many("q", 15) + "00", many("-", 17)},
+		"its cause recovers":   {"BBBX...", "--D----"},
+		"another cause stays":  {"BBBXXXXXX", "--D-----D"},
+		"planned stop":         {"bbbbbXXX..", "----------"},
+		"stop during errors":   {"XXXbbX", "--DDDD"},
 		"new leader":           {"XXXL__XXX", "--DDDDDDD"},
 		"new leader, all well": {"XXXL" + many("0", 7), "--DD" + "DDDDD--"},
 	} {
@@ -94,7 +102,9 @@ func receive(table *usage.Table, letter rune) []*usage.Report {
 		t.Requests, t.Errors = 1, 1
 	case 'O', 'P':
 		t.Unrouted = 10
-	case 'X', 'p':
+	case 's':
+		t.Requests, t.Errors = 1, 0
+	case 'X', 'p', 'B', 'b':
 	default:
 		t.Errors = uint64(letter - '0')
 	}
@@ -104,6 +114,9 @@ func receive(table *usage.Table, letter rune) []*usage.Report {
 }
 
 func ownCheck(letter rune) *health.Checks {
+	if s, ok := map[rune]health.State{'B': health.Down, 'b': health.Progressing}[letter]; ok {
+		return health.NewChecks("", time.Time{}, health.Check{Subject: database, State: s})
+	}
 	s, ok := map[rune]health.State{'O': health.Down, 'P': health.Progressing, 'p': health.Progressing}[letter]
 	if !ok {
 		return health.NewChecks("", time.Time{})
