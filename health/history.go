@@ -34,6 +34,7 @@ type history struct {
 	improvedAt   time.Time     // when it last improved from a failing state
 	stablePeriod time.Duration // how long an improvement must last; 0 unless it is flapping
 	betterSince  time.Time     // when the improvement began that does not count yet
+	isExcused    bool          // it fails because of a dependency's planned stop, which is no flapping
 }
 
 // spec identifies what Git wants of a subject. Unlike the generation, it stays the same when an autoscaler acts.
@@ -115,6 +116,10 @@ func (h *history) damp(v verdict, now time.Time) verdict {
 		}
 		return v
 	}
+	if h.isExcused {
+		h.isExcused, h.stablePeriod = v.State.IsFailing(), 0
+		return v
+	}
 	if h.betterSince.IsZero() {
 		h.betterSince = now
 	}
@@ -129,6 +134,16 @@ func (h *history) damp(v verdict, now time.Time) verdict {
 	}
 	h.improvedAt, h.stablePeriod, h.betterSince = h.betterSince, 0, time.Time{}
 	return v
+}
+
+// excusePlannedStops marks the subjects whose failure follows a planned stop. It needs the results of all stages.
+func (s *subjects) excusePlannedStops(checked map[Ref]bool) {
+	all := &Checks{checks: s.checks}
+	for subject := range checked {
+		if e := s.entries[subject]; e != nil && e.state().IsFailing() && e.betterSince.IsZero() {
+			e.isExcused = e.isExcused || all.FollowsPlannedStop(subject)
+		}
+	}
 }
 
 // asFlapping returns a failing check for a subject that works again for the moment.

@@ -81,6 +81,7 @@ func (s *subjects) check(view state.Reader, changes *changeSet, now time.Time) (
 			s.addWatchers(pending, subject)
 		}
 	}
+	s.excusePlannedStops(pending)
 	return changed
 }
 

@@ -150,14 +150,29 @@ func (a awaitedTask) podHealth(h podHealth) podHealth {
 
 // plannedStopEnd returns until when a workload may lack Pods because a task has stopped them, or the zero time. It is
 // remembered, because the Pods start only after the task is gone.
-func plannedStopEnd(in *inputs, task awaitedTask) time.Time {
-	switch {
+func plannedStopEnd(in *inputs, pods *podSurvey) time.Time {
+	switch task := pods.task; {
 	case in.past.state().IsFailing() || task.verdict.State.IsFailing():
 		return time.Time{}
 	case task.VolumeTask != nil && task.HoldsClaim():
 		return task.Spec.StepSince.Add(stopGrace)
+	case pods.worst != nil && slices.ContainsFunc(pods.worst.Status.ContainerStatuses, wasStoppedForCopy):
+		return pods.health.since.Add(stopGrace) // a short task may be gone before the Pod's status arrives
 	}
 	return in.past.plannedStopEnd
+}
+
+func wasStoppedForCopy(c corev1.ContainerStatus) bool {
+	last := c.LastTerminationState.Terminated
+	return last != nil && last.Reason == provision.StoppedForCopy
+}
+
+// FollowsPlannedStop reports whether a subject's problem comes from a workload that is stopped for a backup or a
+// transfer, and whose time for that is not up.
+func (c *Checks) FollowsPlannedStop(subject Ref) bool {
+	isStopped := func(cause *Check) bool { return cause.Reason == reasonStoppedForTask }
+	check := c.checks[subject]
+	return check != nil && slices.ContainsFunc(c.pathToRoot(check, nil), isStopped)
 }
 
 // backupStopEnd returns until when a Pod may be unready because its node stops it for a backup, or the zero time.

@@ -186,3 +186,42 @@ func TestStopForABackupRaisesNoAlertUnlessItLasts(t *testing.T) {
 		})
 	}
 }
+
+// podRestartsAfterCopy is a Pod whose node has stopped it for a backup, and started it again.
+func podRestartsAfterCopy(pod *corev1.Pod) {
+	pod.Status.ContainerStatuses = nil
+	podIsNotReady(pod)
+	exit := &corev1.ContainerStateTerminated{ExitCode: 137, Reason: provision.StoppedForCopy}
+	pod.Status.ContainerStatuses[0].LastTerminationState.Terminated = exit
+}
+
+func TestStopIsPlannedEvenIfItsTaskIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		s.setPods(podRestartsAfterCopy, "db-0")
+		s.expectState(Progressing)
+		time.Sleep(stopGrace)
+		s.expectState(Down)
+	})
+}
+
+func TestPlannedStopsOfDependencyAreNoFlapping(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t)
+		interruptWeb := func(database func(*corev1.Pod), afterwards State) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			s.setPods(database, "db-0")
+			s.setPods(podIsNotReady, "web-0", "web-1")
+			s.expectState(Down)
+			s.setPods(podIsReady, "db-0")
+			s.expectState(Down)
+			s.setPods(podIsReady, "web-0", "web-1")
+			s.expectState(afterwards)
+		}
+		interruptWeb(podRestartsAfterCopy, Healthy)
+		interruptWeb(podRestartsAfterCopy, Healthy)
+		interruptWeb(podIsReady, Healthy)
+		interruptWeb(podIsReady, Down)
+	})
+}

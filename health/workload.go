@@ -56,7 +56,7 @@ func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdi
 	} else if in.past.everComplete { // it worked before the commit
 		v.Steps[0].Commit = commitOf(in.view, obj)
 	}
-	v.plannedStopEnd = plannedStopEnd(in, pods.task)
+	v.plannedStopEnd = plannedStopEnd(in, &pods)
 	switch {
 	case pods.health.state == Down:
 		v.Reason, v.Since = pods.health.reason, pods.health.since

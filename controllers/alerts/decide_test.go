@@ -232,3 +232,17 @@ func TestQueueDropsOnlyAlertsThatAreOver(t *testing.T) {
 		t.Errorf("%d queued, %d dropped, beginning with %v", len(r.Queue), r.Dropped, kept)
 	}
 }
+
+func TestAlertDelayBeginsAfterPlannedStopOfDependency(t *testing.T) {
+	inCluster(t, sendTo(jsonReceiver("ops")), func(f *fixture) {
+		stopped := check("shop/db", progressing)
+		stopped.Reason = "StoppedForVolumeTask"
+		f.set(check("shop/web", down, "shop/db"), stopped)
+		f.wait(50 * time.Second)
+		f.set(check("shop/web", down))
+		f.wait(50 * time.Second)
+		f.expect("ops")
+		f.wait(longEnough)
+		f.expect("ops", "firing critical: shop/web")
+	})
+}

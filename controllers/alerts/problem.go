@@ -38,6 +38,12 @@ func problemsOf(checks *health.Checks, visible health.Filter) (problems []*probl
 		if !f.State.IsFailing() && f.State != health.Progressing {
 			continue
 		}
+		isUnplanned := func(subject health.Ref) bool {
+			return checks.StateOf(subject).IsFailing() && !checks.FollowsPlannedStop(subject)
+		}
+		if !slices.ContainsFunc(f.Affected, isUnplanned) {
+			f.State = health.Progressing // so the delay of an alert begins only after the stop
+		}
 		p := &problem{Finding: f, root: hashOf(f.Root)}
 		for _, ref := range f.Affected {
 			p.subjects = append(p.subjects, hashOf(ref))
