@@ -22,6 +22,8 @@ func (w *podWorker) syncStatus() {
 	s := podStatus(w.desired, o)
 	debug := w.sessions.AddToStatus(w.ref.UID, &o.LastStatus, &s)
 	w.redactStatus(&s)
+	// The sockets are not redacted. A Secret may hold "0.0.0.0", and a gap in the list would give that away.
+	w.sockets.addToStatus(&s, w.desired.Pod, o)
 	w.recordStartDuration(&s)
 	snapshot := *w.desired.Pod
 	snapshot.Status = s

@@ -84,6 +84,7 @@ type podWorker struct {
 	filesStale    bool          // the files of running containers may be out of date
 	startRecorded bool          // the Pod's start time has been recorded in the metrics
 	probes        probeManager
+	sockets       socketWatcher
 
 	beforeDeletion *corev1.Pod // the Pod with its last status before its deletion began; nil if that is unknown
 }
@@ -103,6 +104,7 @@ func newPodWorker(deps *workerDeps, pod *corev1.Pod) *podWorker {
 		desired:           desiredState{Pod: pod},
 		observed:          newObservedState(),
 		volumes:           podVolumes{workerDeps: deps},
+		sockets:           socketWatcher{rt: deps.rt},
 	}
 	w.images = imagePuller{workerDeps: deps, ref: w.ref}
 	w.probes = probeManager{workerDeps: deps, publish: w.postProbeResult, running: map[string]runningProbes{}}
@@ -202,23 +204,31 @@ func (w *podWorker) chooseAction() action {
 func (w *podWorker) waitForChange(
 	ctx context.Context, wakeAt time.Time, done <-chan stepResult,
 ) (s stepResult, stepped bool) {
-	var due <-chan time.Time
-	if !wakeAt.IsZero() {
-		timer := time.NewTimer(time.Until(wakeAt))
-		defer timer.Stop()
-		due = timer.C
-	}
 	released := w.released
 	if wakeup.IsClosed(released) {
 		released = nil // a closed channel must wake the worker only once
 	}
-	select {
-	case <-ctx.Done():
-	case s := <-done:
-		return s, true
-	case <-w.wake:
-	case <-due:
-	case <-released:
+	for {
+		select {
+		case <-ctx.Done():
+		case s := <-done:
+			return s, true
+		case <-w.wake:
+		case <-timerAt(wakeAt):
+		case <-released:
+		case <-timerAt(w.sockets.readAt):
+			if !w.sockets.read(time.Now()) {
+				continue
+			}
+		}
+		return stepResult{}, false
 	}
-	return stepResult{}, false
+}
+
+// timerAt returns a channel that receives at t, or never if t is zero.
+func timerAt(t time.Time) <-chan time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return time.After(time.Until(t))
 }

@@ -13,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
@@ -274,6 +276,10 @@ func urgencyOf(before, after *corev1.PodStatus) urgency {
 	if !apiequality.Semantic.DeepEqual(before.EphemeralContainerStatuses, after.EphemeralContainerStatuses) {
 		return urgent // a user is waiting for the debug container's prompt
 	}
+	socketsChanged := findCondition(before, listening.Type).Message != findCondition(after, listening.Type).Message
+	if socketsChanged && readyStatus(after) == corev1.ConditionTrue {
+		return urgent // a commit may be waiting for a port
+	}
 	for i := range after.ContainerStatuses {
 		c := &after.ContainerStatuses[i]
 		old := findContainerStatus(before, c.Name)
@@ -290,12 +296,12 @@ func urgencyOf(before, after *corev1.PodStatus) urgency {
 
 // readyStatus returns the status of the Ready condition.
 func readyStatus(s *corev1.PodStatus) corev1.ConditionStatus {
-	for i := range s.Conditions {
-		if s.Conditions[i].Type == corev1.PodReady {
-			return s.Conditions[i].Status
-		}
-	}
-	return corev1.ConditionUnknown
+	return findCondition(s, corev1.PodReady).Status
+}
+
+// findCondition returns a condition of a status. A missing one is Unknown.
+func findCondition(s *corev1.PodStatus, t corev1.PodConditionType) corev1.PodCondition {
+	return podstatus.PodCondition(&corev1.Pod{Status: *s}, t)
 }
 
 // waitingReason returns why a container is waiting, or "" if it is not.

@@ -118,6 +118,7 @@ func (pl *podLister) addContainer(
 			return err
 		}
 		s.Running = err == nil && details.Finished.IsZero()
+		s.PID = details.PID
 	}
 	if !p.Sandbox.Running || s.Running && s.Created.After(p.Sandbox.Created) {
 		p.Pod, p.Sandbox = manifest, s
@@ -193,6 +194,7 @@ func (pl *podLister) inspectCached(
 func describeContainer(c container.InspectResponse) runtime.Container {
 	d := runtime.Container{
 		State:     stateOf(string(c.State.Status)),
+		PID:       c.State.Pid,
 		ExitCode:  c.State.ExitCode,
 		OOMKilled: c.State.OOMKilled,
 		Started:   parseTime(c.State.StartedAt),

@@ -88,6 +88,7 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 	s := runtime.Sandbox{
 		UID:     p.UID,
 		ID:      c.ID,
+		PID:     c.State.Pid,
 		Running: true,
 		Held:    true,
 		Created: id.created,
@@ -280,6 +281,16 @@ func (sm *sandboxManager) sandboxConfig(p *corev1.Pod) (*container.Config, *cont
 		}
 	}
 	return config, hostConfig, nil
+}
+
+// Listening implements runtime.Runtime.
+func (sm *sandboxManager) Listening(s runtime.Sandbox) ([]netip.AddrPort, error) {
+	ns, err := host.OpenNetNS(s.ID, s.PID)
+	if err != nil {
+		return nil, err
+	}
+	defer ns.Close()
+	return sockets.ListeningIn(ns)
 }
 
 // DialPod implements runtime.Sessions.

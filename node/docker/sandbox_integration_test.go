@@ -3,6 +3,7 @@
 package docker
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -94,5 +95,18 @@ func TestSandboxIsStoppedLast(t *testing.T) {
 	})
 	if check(t, r.EndSandbox(t.Context(), p.UID)); !stopped {
 		t.Error("the sandbox is not stopped")
+	}
+}
+
+func TestSandboxListsSocketsOfItsContainers(t *testing.T) {
+	f := sharedFixture(t)
+	p := pod("listener", "sleep", "600")
+	c := f.run(t, p)
+	_, _, err := f.Exec(t.Context(), c.ID, []string{"httpd", "-p", "8080"}) // it listens before it forks
+	check(t, err)
+	restarted := f.reopen(t)
+	got, err := restarted.Listening(f.listedPod(t, restarted, p).Sandbox)
+	if err != nil || fmt.Sprint(got) != "[0.0.0.0:8080]" {
+		t.Errorf("sockets = %v, %v, want 0.0.0.0:8080", got, err)
 	}
 }

@@ -52,6 +52,10 @@ type Runtime interface {
 	// containers stay listed, with their logs. It does nothing if there is nothing to free.
 	EndSandbox(ctx context.Context, uid types.UID) error
 
+	// Listening returns the listening TCP sockets in a running sandbox's own network namespace, in no order. It never
+	// waits for the engine. After errors.ErrUnsupported, it is pointless to ask again while the same containers run.
+	Listening(s Sandbox) ([]netip.AddrPort, error)
+
 	// EnsureImage pulls the image if the pull policy requires it, and returns its ID. The error is ErrImageNeverPull if
 	// the policy is Never and the image is absent, and an *ImageError if a pull has failed. secrets may be nil.
 	EnsureImage(ctx context.Context, ref string, policy corev1.PullPolicy, secrets PullSecrets) (string, error)
@@ -198,6 +202,7 @@ type Pod struct {
 type Sandbox struct {
 	UID     types.UID // UID of the Pod
 	ID      string
+	PID     int // of its process on the host, while it is Running
 	Running bool
 	Held    bool       // the sandbox still holds a process or an address, even if it is not Running
 	IP      netip.Addr // the Pod's address; with hostNetwork, the host's
@@ -223,6 +228,7 @@ type Container struct {
 	Image     string // image reference from the Pod's spec
 	ImageID   string
 	State     State
+	PID       int // of its main process on the host, while it runs
 	ExitCode  int
 	OOMKilled bool
 	Drifted   bool     // the limits or the restart policy were changed manually

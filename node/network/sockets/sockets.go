@@ -1,5 +1,5 @@
 // Package sockets finds the addresses and listening ports of this host, and the processes that own the ports. It
-// opens no port itself. Start at Listening.
+// also lists the sockets of Pods. It opens no port itself, and connects to none. Start at Listening.
 package sockets
 
 import (

@@ -3,11 +3,16 @@
 package sockets
 
 import (
+	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vishvananda/netlink"
 
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
@@ -55,4 +60,48 @@ func TestOwnersNamesProcesses(t *testing.T) {
 			}
 		}
 	})
+}
+
+// namespaceWithListeners returns a new network namespace with sockets of each sort.
+func namespaceWithListeners(t testing.TB) (ns *os.File) {
+	keep := func(c io.Closer, err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.Close() })
+	}
+	testhost.InNetNS(t, testhost.NewNetNS(t), func() {
+		err := netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		keep(net.Listen("tcp4", "0.0.0.0:80"))
+		keep(net.Listen("tcp", "[::]:81"))
+		keep(net.Listen("tcp6", "[::]:82"))
+		keep(net.Listen("tcp", "127.0.0.1:83"))
+		keep(net.Listen("tcp", "[::1]:84"))
+		keep(net.ListenPacket("udp", ":85"))
+		keep(net.Dial("tcp", "127.0.0.1:80"))
+		ns, err = os.Open("/proc/thread-self/ns/net")
+		keep(ns, err)
+	})
+	return ns
+}
+
+func TestListeningInListsOnlyTCPListeners(t *testing.T) {
+	got, err := ListeningIn(namespaceWithListeners(t))
+	slices.SortFunc(got, netip.AddrPort.Compare)
+	const want = "[0.0.0.0:80 0.0.0.0:81 127.0.0.1:83 [::]:82 [::1]:84]"
+	if err != nil || fmt.Sprint(got) != want {
+		t.Errorf("sockets = %v, %v, want %s", got, err, want)
+	}
+}
+
+func BenchmarkListeningIn(b *testing.B) {
+	ns := namespaceWithListeners(b)
+	for b.Loop() {
+		if _, err := ListeningIn(ns); err != nil {
+			b.Fatal(err)
+		}
+	}
 }

@@ -37,6 +37,9 @@ type Behaviour struct {
 
 	HealthCheck *runtime.HealthCheck // its image's
 	HasVolume   bool                 // its image has a VOLUME that no mount covers
+
+	// Listens returns its listening TCP sockets after it has run for some time. See Ports. With nil, they are unknown.
+	Listens func(uptime time.Duration) []netip.AddrPort
 }
 
 // Call is a call of one of runtime.Runtime's methods, as Intercept and Calls see it.

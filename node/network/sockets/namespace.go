@@ -1,0 +1,74 @@
+package sockets
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// From linux/inet_diag.h.
+const (
+	requestSize   = 56 // of inet_diag_req_v2
+	statesOffset  = 4
+	responseSize  = 72 // of inet_diag_msg, which attributes follow
+	portOffset    = 4
+	addressOffset = 8
+	attrIPv6Only  = 11
+)
+
+// ListeningIn returns the listening TCP sockets of a network namespace, in no order. A wildcard that accepts IPv4 is
+// 0.0.0.0. It uses sock_diag, because reading a table in /proc walks the connection hash table of the whole host. That
+// is too slow to repeat for each Pod. Unlike Listening, it fails on a kernel without the module tcp_diag.
+func ListeningIn(ns *os.File) (all []netip.AddrPort, err error) {
+	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, &netlink.Config{NetNS: int(ns.Fd())})
+	if err != nil {
+		return nil, fmt.Errorf("open sock_diag: %w", err)
+	}
+	defer conn.Close()
+	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
+		request := [requestSize]byte{family, unix.IPPROTO_TCP}
+		binary.NativeEndian.PutUint32(request[statesOffset:], 1<<unix.BPF_TCP_LISTEN)
+		responses, err := conn.Execute(netlink.Message{
+			Header: netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request | netlink.Dump},
+			Data:   request[:],
+		})
+		if err != nil {
+			return nil, fmt.Errorf("list listening sockets: %w", err)
+		}
+		for _, response := range responses {
+			socket, err := parseDiagResponse(response.Data)
+			if err != nil {
+				return nil, fmt.Errorf("decode a listening socket: %w", err)
+			}
+			all = append(all, socket)
+		}
+	}
+	return all, nil
+}
+
+// parseDiagResponse returns the local address in an inet_diag_msg.
+func parseDiagResponse(data []byte) (netip.AddrPort, error) {
+	if len(data) < responseSize {
+		return netip.AddrPort{}, io.ErrUnexpectedEOF
+	}
+	port := binary.BigEndian.Uint16(data[portOffset:])
+	if data[0] == unix.AF_INET {
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte(data[addressOffset:])), port), nil
+	}
+	attributes, err := netlink.NewAttributeDecoder(data[responseSize:])
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	ip := netip.AddrFrom16([16]byte(data[addressOffset:])).Unmap()
+	for attributes.Next() {
+		if ip.IsUnspecified() && attributes.Type() == attrIPv6Only && attributes.Uint8() == 0 {
+			ip = netip.IPv4Unspecified()
+		}
+	}
+	return netip.AddrPortFrom(ip, port), attributes.Err()
+}

@@ -1,0 +1,121 @@
+package node
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+)
+
+const (
+	// Programs open their ports when they start. So the delay between two reads of a Pod's sockets is a fraction of
+	// the time since then, within these bounds.
+	minSocketDelay     = 250 * time.Millisecond
+	maxSocketDelay     = 10 * time.Second
+	socketDelayDivisor = 16
+	// After more than maxClosings reads have missed a socket, the list is withheld until none has closed for
+	// closingsResetAfter. Otherwise short-lived listeners would cause a status write at each read.
+	maxClosings        = 5
+	closingsResetAfter = 10 * time.Minute
+)
+
+// socketWatcher follows the listening TCP sockets of one Pod. It belongs to the Pod's worker.
+type socketWatcher struct {
+	rt runtime.Runtime
+
+	stage      podStage
+	stageSince time.Time
+	readAt     time.Time // when the next read is due; zero for never
+
+	sockets     []netip.AddrPort // sorted
+	known       bool
+	closings    int
+	lastClosing time.Time
+}
+
+// podStage changes whenever a Pod's sockets must be read immediately.
+type podStage struct {
+	sandbox    runtime.Sandbox
+	containers string // the IDs of those that run
+	ready      corev1.ConditionStatus
+}
+
+// addToStatus adds the sockets to a status, if they are known.
+func (sw *socketWatcher) addToStatus(s *corev1.PodStatus, pod *corev1.Pod, o *observedState) {
+	stage := podStage{sandbox: o.Sandbox, ready: readyStatus(s)}
+	for c := range containers(pod) {
+		last := o.latest(c.Name)
+		if last.alive() && o.inCurrentSandbox(last) {
+			stage.containers += last.ID
+		}
+	}
+	if stage.containers != sw.stage.containers {
+		*sw = socketWatcher{rt: sw.rt}
+	}
+	if stage.containers == "" || socketsMislead(pod) {
+		return
+	}
+	if stage != sw.stage {
+		sw.stage, sw.stageSince = stage, o.Now
+		sw.read(o.Now)
+	}
+	if !sw.known {
+		return
+	}
+	c := listening.Condition(sw.sockets, o.Now)
+	before := findCondition(&o.LastStatus, listening.Type)
+	if before.Status == c.Status && before.Message == c.Message {
+		c = before
+	}
+	s.Conditions = append(s.Conditions, c)
+}
+
+// read reads the sockets and schedules the next read. It reports whether the status may have changed.
+func (sw *socketWatcher) read(now time.Time) (changed bool) {
+	sockets, err := sw.rt.Listening(sw.stage.sandbox)
+	slices.SortFunc(sockets, netip.AddrPort.Compare)
+	sw.readAt = now.Add(min(max(now.Sub(sw.stageSince)/socketDelayDivisor, minSocketDelay), maxSocketDelay))
+	if errors.Is(err, errors.ErrUnsupported) {
+		sw.readAt = time.Time{}
+	}
+	isClosed := func(socket netip.AddrPort) bool {
+		_, found := slices.BinarySearchFunc(sockets, socket, netip.AddrPort.Compare)
+		return !found
+	}
+	if slices.ContainsFunc(sw.sockets, isClosed) {
+		sw.closings++
+		sw.lastClosing = now
+	} else if now.Sub(sw.lastClosing) >= closingsResetAfter {
+		sw.closings = 0
+	}
+	known := err == nil && sw.closings <= maxClosings
+	changed = known != sw.known || !slices.Equal(sockets, sw.sockets)
+	sw.sockets, sw.known = sockets, known
+	return changed
+}
+
+// socketsMislead reports whether the sockets in a Pod's network namespace may differ from the ports that it serves.
+// They may be the host's, another runtime may have its own network stack, and a container may redirect ports.
+func socketsMislead(pod *corev1.Pod) bool {
+	for c := range containers(pod) {
+		security := ptr.Deref(c.SecurityContext, corev1.SecurityContext{})
+		added := ptr.Deref(security.Capabilities, corev1.Capabilities{}).Add
+		if ptr.Deref(security.Privileged, false) || slices.ContainsFunc(added, canRedirectPorts) {
+			return true
+		}
+	}
+	return pod.Spec.HostNetwork || pod.Annotations[object.RuntimeHandlerAnnotation] != ""
+}
+
+func canRedirectPorts(capability corev1.Capability) bool {
+	name := strings.TrimPrefix(strings.ToUpper(string(capability)), "CAP_")
+	return name == "NET_ADMIN" || name == "SYS_ADMIN" || name == "ALL"
+}
