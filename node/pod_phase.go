@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/session"
 )
@@ -138,6 +139,9 @@ func setConditions(s *corev1.PodStatus, d desiredState, o *observedState) {
 	ready := containersReadyCondition(s, d)
 	podReady := ready
 	podReady.Type = corev1.PodReady
+	if ready.Status == corev1.ConditionTrue && missingUptime(d.Pod, o) > 0 {
+		ready.Reason = uptime.ReasonJustStarted
+	}
 	own := []corev1.PodCondition{
 		{Type: corev1.PodReadyToStartContainers, Status: conditionStatus(o.Sandbox.Running)},
 		initializedCondition(s, d, o),

@@ -204,6 +204,11 @@ func (w *podWorker) chooseAction() action {
 func (w *podWorker) waitForChange(
 	ctx context.Context, wakeAt time.Time, done <-chan stepResult,
 ) (s stepResult, stepped bool) {
+	var stayedUpAt time.Time
+	missing := missingUptime(w.desired.Pod, w.observed)
+	if missing > 0 {
+		stayedUpAt = w.observed.Now.Add(missing)
+	}
 	released := w.released
 	if wakeup.IsClosed(released) {
 		released = nil // a closed channel must wake the worker only once
@@ -215,6 +220,7 @@ func (w *podWorker) waitForChange(
 			return s, true
 		case <-w.wake:
 		case <-timerAt(wakeAt):
+		case <-timerAt(stayedUpAt):
 		case <-released:
 		case <-timerAt(w.sockets.readAt):
 			if !w.sockets.read(time.Now()) {

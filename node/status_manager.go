@@ -276,6 +276,9 @@ func urgencyOf(before, after *corev1.PodStatus) urgency {
 	if !apiequality.Semantic.DeepEqual(before.EphemeralContainerStatuses, after.EphemeralContainerStatuses) {
 		return urgent // a user is waiting for the debug container's prompt
 	}
+	if findCondition(before, corev1.ContainersReady).Reason != findCondition(after, corev1.ContainersReady).Reason {
+		return urgent // a rollout may be waiting for the Pod to stay up
+	}
 	socketsChanged := findCondition(before, listening.Type).Message != findCondition(after, listening.Type).Message
 	if socketsChanged && readyStatus(after) == corev1.ConditionTrue {
 		return urgent // a commit may be waiting for a port

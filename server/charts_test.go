@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -40,7 +41,7 @@ func newChartCluster(t *testing.T) *chartCluster {
 	c := &chartCluster{key: loadtest.NewKey(t), files: loadtest.PostgresChart("15.0.0")}
 	c.files["db.yaml"] = chartRelease
 	c.fixture = newFixture(t, c.files)
-	c.host = runtimetest.NewFake("postgres:15.0.0", "postgres:15.1.0")
+	c.host = runtimetest.NewFake("postgres:15.0.0", "postgres:15.1.0").WithHeadStart(uptime.Minimum)
 	c.configure = func(config *Config) { config.Git.Repo, config.Key = gitsync.OwnRepository, c.key }
 	c.running, _ = c.startUp(t)
 	c.ada = c.gitUser(t, c.running, c.repo, object.RolePush)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
@@ -57,7 +58,7 @@ func newTestNode(t *testing.T, name string) *testNode {
 	return &testNode{
 		name:    name,
 		data:    filepath.Join(t.TempDir(), name),
-		host:    runtimetest.NewFake("hello:1.0", "hello:2.0"),
+		host:    runtimetest.NewFake("hello:1.0", "hello:2.0").WithHeadStart(uptime.Minimum),
 		updated: make(chan struct{}, 1),
 	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -86,7 +87,7 @@ func newFixture(t testing.TB, files map[string]string) *fixture {
 	s := &fixture{
 		repo:  filepath.Join(t.TempDir(), "repo"),
 		data:  filepath.Join(t.TempDir(), "data"),
-		host:  runtimetest.NewFake("hello:1.0", "hello:2.0"),
+		host:  runtimetest.NewFake("hello:1.0", "hello:2.0").WithHeadStart(uptime.Minimum),
 		quiet: time.Second,
 	}
 	if out, err := exec.Command("git", "init", "-q", "-b", "main", s.repo).CombinedOutput(); err != nil {

@@ -55,7 +55,7 @@ func (r *daemonSetSync) calculateStatus() appsv1.DaemonSetStatus {
 		if podcontrol.Healthy(pod) {
 			status.NumberReady++
 		}
-		if r.Available(pod) {
+		if r.AvailableInStatus(pod) {
 			status.NumberAvailable++
 		}
 	}
@@ -74,7 +74,8 @@ func (r *daemonSetSync) progressingCondition(after *appsv1.DaemonSet) appsv1.Dae
 		Done:    object.KindOf(after).Workload.Rollout(after).Done,
 		Changed: oldStatus.ObservedGeneration != newStatus.ObservedGeneration,
 		Advanced: newStatus.UpdatedNumberScheduled > oldStatus.UpdatedNumberScheduled ||
-			newStatus.NumberReady > oldStatus.NumberReady || newStatus.NumberAvailable > oldStatus.NumberAvailable,
+			podcontrol.ReadinessAdvanced(oldStatus.NumberReady, newStatus.NumberReady, r.MinReadySeconds) ||
+			newStatus.NumberAvailable > oldStatus.NumberAvailable,
 	}, r.Now)
 	r.RequeueAfter(remaining)
 	return appsv1.DaemonSetCondition{

@@ -30,8 +30,9 @@ func (c podCounter) active(rs *appsv1.ReplicaSet) int32 {
 // unavailable.
 func (c podCounter) available(rs *appsv1.ReplicaSet) int32 {
 	minReady := time.Duration(rs.Spec.MinReadySeconds) * time.Second
+	var proven podcontrol.ProvenTemplates
 	n := c.count(rs, func(pod *corev1.Pod) bool {
-		wait, ready := podcontrol.AvailableIn(pod, minReady, c.now)
+		wait, ready := proven.AvailableIn(c.reader, pod, minReady, c.now)
 		return ready && wait == 0 && podcontrol.Active(pod)
 	})
 	return min(n, replicas(rs))

@@ -148,7 +148,7 @@ func (r *deploymentSync) hasProgressed() bool {
 	after, before := r.status, r.d.Status
 	return after.UpdatedReplicas > before.UpdatedReplicas ||
 		after.Replicas-after.UpdatedReplicas < before.Replicas-before.UpdatedReplicas ||
-		after.ReadyReplicas > before.ReadyReplicas ||
+		podcontrol.ReadinessAdvanced(before.ReadyReplicas, after.ReadyReplicas, r.d.Spec.MinReadySeconds) ||
 		after.AvailableReplicas > before.AvailableReplicas
 }
 

@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -24,6 +25,8 @@ type Pass struct {
 	Awaited    string        // the images or volumes that new Pods lack; else ""
 	HeldReason string        // which Job the template in Git waits for; "" if none
 	Again      time.Duration // delay until the next reconcile; 0 means wait for a change
+
+	proven ProvenTemplates
 }
 
 // RequeueAfter schedules another reconcile after wait at the latest. It ignores a wait of 0 or less.
@@ -43,12 +46,18 @@ func (p *Pass) BurstReached() bool {
 	return true
 }
 
-// Available reports whether a Pod has been Ready for long enough and is not being stopped. pod may be nil.
+// AvailableInStatus is like Available, but each Pod must have stayed up itself.
+func (p *Pass) AvailableInStatus(pod *corev1.Pod) bool {
+	return p.Available(pod) && !uptime.JustStarted(pod)
+}
+
+// Available reports whether a Pod has been Ready for long enough for the next step, and is not being stopped. pod may
+// be nil.
 func (p *Pass) Available(pod *corev1.Pod) bool {
 	if pod == nil || !Active(pod) {
 		return false
 	}
-	wait, ready := AvailableIn(pod, time.Duration(p.MinReadySeconds)*time.Second, p.Now)
+	wait, ready := p.proven.AvailableIn(p.Tx, pod, time.Duration(p.MinReadySeconds)*time.Second, p.Now)
 	p.RequeueAfter(wait)
 	return ready && wait == 0
 }

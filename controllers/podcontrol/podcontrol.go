@@ -32,18 +32,6 @@ func Delete(tx *state.Txn, pod *corev1.Pod, now time.Time) {
 // Active reports whether the Pod is neither terminating nor finished.
 func Active(pod *corev1.Pod) bool { return pod.DeletionTimestamp == nil && !podstatus.PodFinished(pod) }
 
-// AvailableIn returns how long until a ready Pod is available: 0 if it is. It returns false if the Pod is not ready.
-func AvailableIn(pod *corev1.Pod, minReady time.Duration, now time.Time) (time.Duration, bool) {
-	ready := podstatus.PodCondition(pod, corev1.PodReady)
-	if ready.Status != corev1.ConditionTrue {
-		return 0, false
-	}
-	if minReady == 0 { // The node's clock may be ahead.
-		return 0, true
-	}
-	return max(ready.LastTransitionTime.Add(minReady).Sub(now), 0), true
-}
-
 // Selects reports whether a selector matches the labels. A selector that is nil, empty or invalid matches nothing.
 // Selects is called for every selector of a namespace, so it compiles a selector only if it has expressions.
 func Selects(s *metav1.LabelSelector, set map[string]string) bool {
@@ -100,4 +88,13 @@ func ReportPods(events event.Recorder, deleted, created []string) {
 	if len(created) > 0 {
 		events.Normal("SuccessfulCreate", podsMessage("Created", created))
 	}
+}
+
+// MaxRestarts returns the highest restart count of the Pod's containers.
+func MaxRestarts(pod *corev1.Pod) int32 {
+	highest := int32(0)
+	for i := range pod.Status.ContainerStatuses {
+		highest = max(highest, pod.Status.ContainerStatuses[i].RestartCount)
+	}
+	return highest
 }

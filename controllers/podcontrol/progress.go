@@ -81,3 +81,9 @@ func Stuck(pod *corev1.Pod, now time.Time) (stuck bool, remaining time.Duration)
 	remaining = since.Add(object.ProgressDeadline).Sub(now)
 	return remaining <= 0 && pod.DeletionTimestamp == nil, remaining
 }
+
+// ReadinessAdvanced reports whether a change in the number of Ready Pods is progress. Without minReadySeconds only
+// availability counts: a crashing container without a probe is Ready after each restart, and would miss no deadline.
+func ReadinessAdvanced(before, after, minReadySeconds int32) bool {
+	return after > before && minReadySeconds > 0
+}

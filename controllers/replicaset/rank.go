@@ -31,7 +31,7 @@ func podsToDelete(r state.Reader, rs *replicaSet, active []*corev1.Pod, n int) [
 			cmp.Compare(deletionCost(a), deletionCost(b)),
 			cmp.Compare(siblings[b.Spec.NodeName], siblings[a.Spec.NodeName]),
 			laterFirst(readySince(a), readySince(b)),
-			cmp.Compare(maxRestarts(b), maxRestarts(a)),
+			cmp.Compare(podcontrol.MaxRestarts(b), podcontrol.MaxRestarts(a)),
 			laterFirst(a.CreationTimestamp.Time, b.CreationTimestamp.Time),
 			strings.Compare(string(a.UID), string(b.UID)),
 		)
@@ -103,13 +103,4 @@ func deletionCost(pod *corev1.Pod) int32 {
 		return 0
 	}
 	return int32(cost)
-}
-
-// maxRestarts returns the highest restart count of the Pod's containers.
-func maxRestarts(pod *corev1.Pod) int32 {
-	highest := int32(0)
-	for i := range pod.Status.ContainerStatuses {
-		highest = max(highest, pod.Status.ContainerStatuses[i].RestartCount)
-	}
-	return highest
 }

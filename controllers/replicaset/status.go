@@ -13,8 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// updateStatus writes the status after this transaction. It returns how long until the next ready Pod becomes available
-// because of minReadySeconds, or 0 if there is none.
+// updateStatus writes the status after this transaction. It returns how long until the next ready Pod becomes
+// available, or 0 if there is none.
 func updateStatus(tx *state.Txn, rs *replicaSet, now time.Time) (next time.Duration) {
 	status := appsv1.ReplicaSetStatus{ObservedGeneration: rs.owner.GetGeneration(), Conditions: rs.status.Conditions}
 	minReady := time.Duration(rs.spec.MinReadySeconds) * time.Second

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -165,6 +166,8 @@ func checkPod(r state.Reader, pod *corev1.Pod) *pendingWorkload {
 		return pendingf("%s: %s", name, podspec.ResizeMessage(pod))
 	case podspec.OutdatedContainer(pod) != "":
 		return pendingf("%s: container %s is restarting with its new image", name, podspec.OutdatedContainer(pod))
+	case podstatus.PodReady(pod) && uptime.JustStarted(pod):
+		return pendingf("%s: waiting for it to stay up for %s", name, uptime.Minimum)
 	case pod.Status.Phase == corev1.PodSucceeded || podstatus.PodReady(pod):
 		return nil
 	case podstatus.PodCondition(pod, corev1.DisruptionTarget).Reason == corev1.PodReasonTerminationByKubelet:

@@ -52,7 +52,7 @@ func (r *statefulSetSync) countReplicas() {
 		if podstatus.PodReady(pod) {
 			s.ReadyReplicas++
 		}
-		if r.Available(pod) {
+		if r.AvailableInStatus(pod) {
 			s.AvailableReplicas++
 		}
 		revision := podcontrol.RevisionOf(pod)
@@ -112,6 +112,6 @@ func (r *statefulSetSync) hasProgressed() bool {
 	after, before := r.status, &r.set.Status
 	return after.UpdatedReplicas > before.UpdatedReplicas ||
 		after.Replicas-after.UpdatedReplicas < before.Replicas-before.UpdatedReplicas ||
-		after.ReadyReplicas > before.ReadyReplicas ||
+		podcontrol.ReadinessAdvanced(before.ReadyReplicas, after.ReadyReplicas, r.set.Spec.MinReadySeconds) ||
 		after.AvailableReplicas > before.AvailableReplicas
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -46,7 +47,7 @@ func advancePod(tx *state.Txn, pod *corev1.Pod, now time.Time) {
 	case podstatus.PodFinished(pod):
 	case jobOf(tx, pod) != nil:
 		completeJobPod(tx, pod)
-	case podstatus.PodReady(pod):
+	case podstatus.PodReady(pod) && !uptime.JustStarted(pod):
 	default:
 		running := pod.DeepCopy()
 		running.Status.Phase = corev1.PodRunning

@@ -27,6 +27,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/volume"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
@@ -432,5 +433,23 @@ func BenchmarkRun(b *testing.B) {
 		if err != nil || report.Counts.Changed != 200 {
 			b.Fatalf("%+v, %v", report.Counts, err)
 		}
+	}
+}
+
+func TestSimulateAssumesThatStartedPodsStayUp(t *testing.T) {
+	s := clusterWith(t, nodes("n1"), stateful("db", "db:1", 2, 0))
+	want := runPlan(t, s, stateful("db", "db:2", 2, 0)).Pods
+	statetest.Update(t, s, func(tx *state.Txn) {
+		for pod := range state.List[*corev1.Pod](s.View(), "") {
+			pod = pod.DeepCopy()
+			for i := range pod.Status.Conditions {
+				pod.Status.Conditions[i].Reason = uptime.ReasonJustStarted
+			}
+			tx.SetStatus(pod)
+		}
+	})
+	got := runPlan(t, s, stateful("db", "db:2", 2, 0)).Pods
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("Pods (-want +got):\n%s", diff)
 	}
 }

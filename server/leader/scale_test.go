@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -114,7 +115,7 @@ func TestAutoscalerDoublesPodsWithinThirtySeconds(t *testing.T) {
 	for offset := time.Duration(0); offset < usage.ReportInterval; offset += 2 * time.Second {
 		dir := t.TempDir()
 		synctest.Test(t, func(t *testing.T) {
-			host := runtimetest.NewFake("web:1")
+			host := runtimetest.NewFake("web:1").WithHeadStart(uptime.Minimum)
 			store, stop := runScaledCluster(t, host, dir)
 			defer stop()
 			load := func(millicores int64) {

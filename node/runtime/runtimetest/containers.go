@@ -184,8 +184,9 @@ func (f *Fake) start(c *fakeContainer) error {
 		return fmt.Errorf("start container %s: %w", c.Name, err)
 	}
 	c.State = runtime.Running
-	c.Started = time.Now()
+	c.Started = time.Now().Add(-f.headStart)
 	if c.behaviour.Exits {
+		c.Started = time.Now()
 		c.exit = time.AfterFunc(c.behaviour.RunFor, func() {
 			f.mu.Lock()
 			defer f.mu.Unlock()

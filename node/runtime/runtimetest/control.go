@@ -3,6 +3,7 @@ package runtimetest
 import (
 	"context"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -18,6 +19,15 @@ func (f *Fake) Behave(behave func(runtime.ContainerConfig) Behaviour) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.behave = behave
+}
+
+// WithHeadStart backdates the start of new containers that do not exit by themselves, and returns f. Tests in real time
+// then need not wait for them to stay up.
+func (f *Fake) WithHeadStart(d time.Duration) *Fake {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.headStart = d
+	return f
 }
 
 // OnExec sets the outcome of commands in running containers. By default, the tiny shell that Behave describes runs

@@ -75,7 +75,8 @@ type Fake struct {
 
 	freezes       runtime.FreezeGate
 	data          fakeData
-	offlineResize bool // see RefuseOnlineResize
+	offlineResize bool          // see RefuseOnlineResize
+	headStart     time.Duration // see WithHeadStart
 }
 
 type fakePod struct {

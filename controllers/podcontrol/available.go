@@ -1,0 +1,64 @@
+package podcontrol
+
+import (
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// AvailableIn returns how long until a ready Pod is available: 0 if it is. It returns false if the Pod is not ready.
+// For a Pod that has just started, the time is an estimate: only its agent's next report ends the wait.
+func AvailableIn(pod *corev1.Pod, minReady time.Duration, now time.Time) (time.Duration, bool) {
+	wait, ready := minReadyIn(pod, minReady, now)
+	if ready && uptime.JustStarted(pod) {
+		wait = max(wait, uptime.Minimum)
+	}
+	return wait, ready
+}
+
+// minReadyIn is the part of AvailableIn that Kubernetes defines.
+func minReadyIn(pod *corev1.Pod, minReady time.Duration, now time.Time) (time.Duration, bool) {
+	ready := podstatus.PodCondition(pod, corev1.PodReady)
+	if ready.Status != corev1.ConditionTrue {
+		return 0, false
+	}
+	if minReady == 0 { // The node's clock may be ahead.
+		return 0, true
+	}
+	return max(ready.LastTransitionTime.Add(minReady).Sub(now), 0), true
+}
+
+// ProvenTemplates caches which templates of one owner have a Pod that has stayed up. The zero value is ready to use.
+type ProvenTemplates struct {
+	revisions map[string]bool // by RevisionOf, which is "" for all Pods of a ReplicaSet; nil until it is needed
+}
+
+// AvailableIn is like the function AvailableIn, for the steps of a rollout. They do not wait for the first start of a
+// Pod whose template is proven, so that the delay does not grow with their number. A status must not use it.
+func (t *ProvenTemplates) AvailableIn(
+	r state.Reader, pod *corev1.Pod, minReady time.Duration, now time.Time,
+) (time.Duration, bool) {
+	if uptime.JustStarted(pod) && MaxRestarts(pod) == 0 && t.hasTemplateOf(r, pod) {
+		return minReadyIn(pod, minReady, now)
+	}
+	return AvailableIn(pod, minReady, now)
+}
+
+func (t *ProvenTemplates) hasTemplateOf(r state.Reader, pod *corev1.Pod) bool {
+	owner := metav1.GetControllerOfNoCopy(pod)
+	if t.revisions == nil && owner != nil {
+		t.revisions = map[string]bool{}
+		for sibling := range state.ListBy(r, tables.PodsByOwner, string(owner.UID)) {
+			if Healthy(sibling) && !uptime.JustStarted(sibling) {
+				t.revisions[RevisionOf(sibling)] = true
+			}
+		}
+	}
+	return t.revisions[RevisionOf(pod)]
+}
