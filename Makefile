@@ -95,6 +95,7 @@ integration-pure: test-prerequisites
 
 integration-commits:
 	$(TEST) ./server -run TestHealthyClusterRollsCommitsWithoutAnAlert -quick-commits 100
+	$(TEST) ./server -run TestGoodCommitsNeverFail -good-commits 200 -timeout 30m
 
 integration-race: test-prerequisites
 	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 45m $(SLOW) $(NOT_PURE) \

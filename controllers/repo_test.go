@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/revision"
 	"github.com/mainstay-cluster/mainstay/controllers/statefulset"
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -43,6 +44,9 @@ type repo struct {
 	frozen    bool     // the node does not stop Pods
 	schedules bool     // the scheduler binds Pods; otherwise all go to n1
 	started   []string // the image of each Pod that has started since the last call of mustHaveStarted
+
+	// onStart completes the status of a Pod. If it is set, revisions get a baseline.
+	onStart func(*corev1.Pod)
 }
 
 func newRepo(t *testing.T, spec object.ClusterSpec, reported ...object.Object) *repo {
@@ -56,8 +60,8 @@ func newRepo(t *testing.T, spec object.ClusterSpec, reported ...object.Object) *
 }
 
 // startControllers starts them anew, as a new leader does.
-func (r *repo) startControllers() {
-	r.settler = engine.NewSerialRunner(r.store, append(garbagecollector.Controllers(),
+func (r *repo) startControllers(more ...engine.Controller) {
+	r.settler = engine.NewSerialRunner(r.store, append(slices.Concat(garbagecollector.Controllers(), more),
 		declared.DriftController(kube.Default), declared.JobResultController(), revision.Controller(gitsync.RollBack),
 		deployment.Controller(), replicaset.Controller(), replicaset.ReplicationController(),
 		statefulset.Controller(), daemonset.Controller(), job.Controller(), job.TTLController(),
@@ -126,6 +130,12 @@ func (r *repo) activate(tx *state.Txn, p *plan.Plan) {
 		rev.Status.Fallback = cluster.Status.Revision
 		p.SaveLastGood(tx)
 	}
+	if r.onStart != nil {
+		previous, _ := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision})
+		baseline := p.Baseline(tx, previous)
+		health.Expect(&baseline, health.Commit{Before: r.store.View(), After: tx, Edits: p.Edits()}, r.now)
+		rev.SetBaseline(baseline)
+	}
 	tx.Create(rev)
 	cluster.Status.Revision = rev.Name
 	tx.SetStatus(cluster)
@@ -163,6 +173,9 @@ func (r *repo) advance(tx *state.Txn, pod *corev1.Pod) {
 		pod.Status.Phase = corev1.PodRunning
 		if pod.Spec.Containers[0].Image != "broken:1" {
 			pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
+		}
+		if r.onStart != nil {
+			r.onStart(pod)
 		}
 		tx.SetStatus(pod)
 	}

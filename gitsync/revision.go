@@ -8,6 +8,7 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
@@ -55,6 +56,9 @@ func (f *follower) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now
 	fallback := prepareRollback(tx, name, p)
 	previous, _ := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision})
 	c.baseline = p.Baseline(tx, previous)
+	if tables.Level(tx) >= object.HealthLevel {
+		health.Expect(&c.baseline, health.Commit{Before: f.store.View(), After: tx, Edits: p.Edits()}, now)
+	}
 	supersedeOthers(tx, name, now)
 	upgrade.DropDeferrals(tx, name, fallback)
 	recommendHolding(cluster, &c)

@@ -1,12 +1,14 @@
 package health
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -26,7 +28,7 @@ var (
 	}
 	// otherKinds are read by the checks of other subjects.
 	otherKinds = []string{
-		kindEvent, kindSecret, kindSource, kindBudget,
+		kindEvent, kindSecret, kindSource, kindBudget, kindPolicy,
 		"EndpointSlice", "PersistentVolume", "JobResult", kindHostCertificate, "Authority",
 	}
 )
@@ -95,9 +97,27 @@ func (s *changeSet) add(kind object.Kind, c state.Change[object.Object]) {
 	if (kind.Workload != nil || kind.Kind == kindPod) && ownerUID(obj) == "" && changesLabels(c) {
 		s.read[Ref{Namespace: obj.GetNamespace(), Part: partWorkloadsAndLabels}] = true
 	}
+	s.addTransition(c)
 	if before, ok := c.Old.(*object.Cluster); kind.Kind == kindCluster {
 		after, _ := c.New.(*object.Cluster)
 		s.routes = s.routes || !ok || after == nil || !reflect.DeepEqual(before.Spec, after.Spec)
+	}
+}
+
+// addTransition adds the checks that depend on a few fields of an object that changes often.
+func (s *changeSet) addTransition(c state.Change[object.Object]) {
+	isUpdate := c.Old != nil && c.New != nil
+	switch current := cmp.Or(c.New, c.Old).(type) {
+	case *corev1.Node:
+		if changesLabels(c) || object.NodeReady(c.Old.(*corev1.Node)) != object.NodeReady(current) {
+			s.read[Ref{Kind: kindNode, Part: partRouters}] = true
+		}
+	case *object.Revision:
+		if !isUpdate || c.Old.(*object.Revision).Status.Phase != current.Status.Phase {
+			for _, e := range current.Baseline().Expected {
+				s.subjects[Ref(e.Subject)] = true
+			}
+		}
 	}
 }
 
@@ -118,6 +138,7 @@ func (s *changeSet) addObject(obj object.Object) {
 	namespace := obj.GetNamespace()
 	switch o := obj.(type) {
 	case *corev1.Pod:
+		s.read[socketsOf(o)] = true
 		for _, claim := range claimsOf(o) {
 			s.addClaim(claim, partPods)
 		}
@@ -133,7 +154,13 @@ func (s *changeSet) addObject(obj object.Object) {
 	case *policyv1.PodDisruptionBudget:
 		s.read[Ref{Kind: kindBudget, Namespace: namespace}] = true
 	case *discoveryv1.EndpointSlice:
-		s.addSubjects(Ref{Kind: kindService, Namespace: namespace, Name: o.Labels[discoveryv1.LabelServiceName]})
+		service := Ref{Kind: kindService, Namespace: namespace, Name: o.Labels[discoveryv1.LabelServiceName]}
+		s.addSubjects(service)
+		s.read[endpointsOf(service)] = true
+	case *corev1.Service:
+		s.read[endpointsOf(RefOf(o))] = true
+	case *networkingv1.NetworkPolicy:
+		s.read[Ref{Kind: kindPolicy, Namespace: namespace}] = true
 	case *corev1.PersistentVolume:
 		if claim := o.Spec.ClaimRef; claim != nil {
 			s.addSubjects(Ref{Kind: kindClaim, Namespace: claim.Namespace, Name: claim.Name})

@@ -5,6 +5,8 @@
 // A Monitor follows the store, and repeats only the checks that a change affects. Checks.Report then groups the checks
 // that a user may read into findings, one for each root cause.
 //
+// The same checks give the verdict on a commit. Expect records what it affects, and a Comparison finds what got worse.
+//
 // The package writes nothing. Its texts never contain a container's output or a Secret's value.
 package health
 
@@ -60,6 +62,8 @@ func (r Ref) String() string {
 		return r.Part + " of " + r.Host
 	case r.Host != "":
 		return r.Host
+	case r.Part == partConnections:
+		return r.Part + " of " + Ref{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name}.String()
 	case r.Part != "":
 		return r.Part
 	case r.Namespace != "":
@@ -113,6 +117,8 @@ type Check struct {
 	ComposeName string `json:"composeName,omitempty"`
 	// Claims lists the claims whose data is on a node that is down.
 	Claims []RecoveryPoint `json:"claims,omitempty"`
+	// Ports lists the ports of a Service that have the problem. It is empty if the problem is not about ports.
+	Ports []int32 `json:"-"`
 }
 
 // Report is the health of everything that one user may read. It is the output of `mainstay health -o json`.
@@ -175,6 +181,7 @@ const (
 	kindNode      = "Node"
 	kindNodePool  = "NodePool"
 	kindPod       = "Pod"
+	kindPolicy    = "NetworkPolicy"
 	kindSecret    = "Secret"
 	kindServer    = "Server"
 	kindService   = "Service"

@@ -96,9 +96,14 @@ func (h history) next(v verdict, now time.Time) history {
 // dampsFlapping reports whether a subject's improvements are delayed while it is flapping. Services and hosts follow
 // their workloads, and the results of tasks and commits change only when something is done.
 func dampsFlapping(subject Ref) bool {
-	w := kindsByName[subject.Kind].Workload
+	return isLongRunning(subject) || subject.Kind == kindNode && subject.Part == ""
+}
+
+// isLongRunning reports whether a subject is a bare Pod, or a workload other than a task.
+func isLongRunning(subject Ref) bool {
+	isWorkload := kindsByName[subject.Kind].Workload != nil || subject.Kind == kindPod
 	isTask := subject.Kind == kindJob || subject.Kind == "CronJob"
-	return w != nil && !isTask || subject.Kind == kindPod || subject.Kind == kindNode && subject.Part == ""
+	return isWorkload && !isTask && subject.Part == ""
 }
 
 // damp returns v, or the last result if the subject is flapping and v is an improvement that is still too young.

@@ -39,9 +39,27 @@ const (
 // route is what one Ingress or route declares for one host name.
 type route struct {
 	services        []Ref
+	backends        []backend
 	certificates    []ingress.Secret
 	middlewares     bool   // see ingress.Rule.NeedsMiddlewares
 	internalGateway string // namespace/name of the Gateway that is not served, if no other one serves the route
+}
+
+// backend is a port of a Service that a route sends to.
+type backend struct {
+	service  Ref
+	port     int32
+	portName string // names the port if port is 0
+}
+
+func backendsByService(routes map[Ref]*route) map[Ref][]backend {
+	byService := map[Ref][]backend{}
+	for _, r := range routes {
+		for _, b := range r.backends {
+			byService[b.service] = appendNew(byService[b.service], b)
+		}
+	}
+	return byService
 }
 
 // routesOf returns the host names of all Ingresses and routes.
@@ -81,8 +99,9 @@ func addUnservedRoutes(view state.Reader, routes map[Ref]*route) {
 func (r *route) add(host *ingress.Host, backends []ingress.Backend) {
 	for _, b := range backends {
 		service := Ref{Kind: kindService, Namespace: b.Namespace, Name: b.Service}
-		if b.Service != "" && b.Weight > 0 && !slices.Contains(r.services, service) {
-			r.services = append(r.services, service)
+		if b.Service != "" && b.Weight > 0 {
+			r.services = appendNew(r.services, service)
+			r.backends = appendNew(r.backends, backend{service, b.Port, b.PortName})
 		}
 	}
 	if host.TLS != nil && r.certificates == nil {
@@ -106,7 +125,7 @@ func judgeHost(in *inputs, subject Ref) verdict {
 	}
 	var unready []Check
 	for _, service := range r.services {
-		if check := in.checkOf(service); check.State != Healthy && check.Reason != ReasonNotExposed {
+		if check := in.checkOf(service); r.isAffectedBy(in, check) {
 			unready = append(unready, check)
 		}
 	}
@@ -120,8 +139,12 @@ func judgeHost(in *inputs, subject Ref) verdict {
 	for _, check := range unready {
 		v.DependsOn = append(v.DependsOn, check.Subject)
 	}
+	isAboutPorts := len(unready[0].Ports) > 0
+	if isAboutPorts {
+		v.Steps[0].Text = name + " has no working backend"
+	}
 	switch {
-	case len(unready) < len(r.services):
+	case isAboutPorts && v.State == Degraded, len(unready) < len(r.services):
 		v.Steps[0].Text += " for some requests"
 		if v.State.IsFailing() {
 			v.State = Degraded
@@ -132,6 +155,15 @@ func judgeHost(in *inputs, subject Ref) verdict {
 		v.State, v.Steps[0].Text = Down, name+" is down"
 	}
 	return v
+}
+
+// isAffectedBy reports whether the check of one of the route's Services has found a problem that its requests meet.
+func (r *route) isAffectedBy(in *inputs, check Check) bool {
+	if len(check.Ports) == 0 {
+		return check.State != Healthy && check.Reason != ReasonNotExposed
+	}
+	svc, exists := objectOf(in.view, check.Subject).(*corev1.Service)
+	return exists && slices.ContainsFunc(check.Ports, func(port int32) bool { return sendsTo(r.backends, svc, port) })
 }
 
 // hostText names a host in a sentence.

@@ -33,6 +33,9 @@ type inputs struct {
 	routes map[Ref]*route       // the host names of Ingresses and routes
 	shared map[reflect.Type]any // see oncePerRound
 
+	backends map[Ref][]backend // those of all routes, by Service
+	onDemand func(Ref)         // computes a missing result; nil in a Monitor, which has them all
+
 	// watched lists what else the check has read. The check is repeated when any of it changes.
 	watched []Ref
 }
@@ -74,10 +77,26 @@ var kindsByName = func() map[string]object.Kind {
 }()
 
 // watch makes the Monitor repeat the check when an object or its health changes.
-func (in *inputs) watch(ref Ref) { in.watched = append(in.watched, ref) }
+func (in *inputs) watch(ref Ref) {
+	isRepeat := len(in.watched) > 0 && in.watched[len(in.watched)-1] == ref
+	if in.onDemand == nil && !isRepeat {
+		in.watched = append(in.watched, ref)
+	}
+}
+
+// loadRoutes reads the routes, unless a Monitor has supplied them.
+func (in *inputs) loadRoutes() {
+	if in.routes == nil {
+		in.routes = routesOf(in.view)
+		in.backends = backendsByService(in.routes)
+	}
+}
 
 // checkOf returns the Check of another subject.
 func (in *inputs) checkOf(subject Ref) Check {
+	if in.onDemand != nil {
+		in.onDemand(subject)
+	}
 	in.watch(subject)
 	if check := in.checks[subject]; check != nil {
 		return *check

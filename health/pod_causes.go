@@ -39,11 +39,12 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	steps, dependsOn = []Step{step}, claimsOf(pod)
 	switch h.reason {
 	case reasonNotReady:
-		return append(steps, lastProbeFailure(in, pod)...), append(dependsOn, servicesUsedBy(in.view, pod)...)
+		steps = slices.Concat(steps, lastProbeFailure(in, pod), blockedConnection(in, pod))
+		return steps, append(dependsOn, servicesUsedBy(in.view, pod)...)
 	case reasonExited:
 		return append(steps, restartAdvice(in, pod)), append(dependsOn, servicesUsedBy(in.view, pod)...)
 	case reasonCrashing, reasonSlowStart:
-		return steps, append(dependsOn, servicesUsedBy(in.view, pod)...)
+		return append(steps, blockedConnection(in, pod)...), append(dependsOn, servicesUsedBy(in.view, pod)...)
 	}
 	return steps, append(dependsOn, externalSecretsOf(in.view, pod)...)
 }

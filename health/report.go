@@ -248,8 +248,9 @@ func newFinding(path []*Check, visible Filter) Finding {
 		f.Command = cmp.Or(step.Command, f.Command)
 		f.Commit = cmp.Or(step.Commit, f.Commit)
 		f.Log = cmp.Or(step.Log, f.Log)
-		// A Service between two other steps says nothing that they do not.
-		if step.Kind != kindService || i == 0 || i == len(f.Steps)-1 {
+		// A Service between two other subjects says nothing that they do not.
+		isInBetween := i > 0 && i < len(f.Steps)-1 && step.Ref != root.Subject
+		if step.Kind != kindService || !isInBetween {
 			texts = append(texts, step.sentence())
 		}
 	}

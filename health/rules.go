@@ -54,7 +54,10 @@ var rulesByKind = func() map[string][]rule {
 		byKind[r.kind] = append(byKind[r.kind], r)
 	}
 	for _, kind := range object.Workloads() { // judge uses the first rule that fits
-		byKind[kind.Kind] = append(byKind[kind.Kind], rule{kind.Kind, wholeObject, judgeWorkload})
+		byKind[kind.Kind] = append(byKind[kind.Kind],
+			rule{kind.Kind, wholeObject, judgeWorkload},
+			rule{kind.Kind, connectionsOf, judgeConnections},
+		)
 	}
 	return byKind
 }()

@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"time"
 
@@ -32,11 +33,20 @@ const (
 func judgeService(in *inputs, svc *corev1.Service) verdict {
 	subject := RefOf(svc)
 	selectsPods := len(svc.Spec.Selector) > 0 && svc.Spec.Type != corev1.ServiceTypeExternalName
-	switch {
-	case selectsPods && !hasReadyEndpoint(in.view, svc):
+	var pods []*corev1.Pod
+	if selectsPods {
+		pods = backendsOf(in, svc)
+	}
+	hasStaleEndpoints := in.onDemand != nil && len(pods) == 0
+	switch ports := judgePorts(in, svc, pods); {
+	case ports.State.IsFailing():
+		return ports
+	case selectsPods && (hasStaleEndpoints || !hasReadyEndpoint(in.view, svc)):
 		return serviceWithoutPods(in, svc)
 	case in.past.state() == Down && areAllDown(in, in.past.check.DependsOn):
 		return verdict{Check: asFlapping(in.past.check)}
+	case ports.State == Progressing:
+		return ports
 	}
 	if symptom := ServiceSymptom(svc); symptom != nil {
 		v := symptom.verdict(subject, subject.String())
@@ -162,24 +172,31 @@ func templatesIn(in *inputs, namespace string) templateIndex {
 		return index
 	}
 	index := templateIndex{}
-	add := func(obj object.Object) {
-		if metav1.GetControllerOfNoCopy(obj) != nil {
-			return
-		}
+	for obj := range workloadsIn(in.view, namespace) {
 		for key, value := range PodLabels(obj) {
 			index[key+"="+value] = append(index[key+"="+value], obj)
 		}
 	}
-	for _, kind := range object.Workloads() {
-		for obj := range state.ListKind(in.view, kind, namespace) {
-			add(obj)
-		}
-	}
-	for pod := range state.ListBy(in.view, tables.OrphanPods, namespace) {
-		add(pod)
-	}
 	known[namespace] = index
 	return index
+}
+
+// workloadsIn yields the workloads and Pods of a namespace that have no owner.
+func workloadsIn(view state.Reader, namespace string) iter.Seq[object.Object] {
+	return func(yield func(object.Object) bool) {
+		for _, kind := range object.Workloads() {
+			for obj := range state.ListKind(view, kind, namespace) {
+				if metav1.GetControllerOfNoCopy(obj) == nil && !yield(obj) {
+					return
+				}
+			}
+		}
+		for pod := range state.ListBy(view, tables.OrphanPods, namespace) {
+			if metav1.GetControllerOfNoCopy(pod) == nil && !yield(pod) {
+				return
+			}
+		}
+	}
 }
 
 // PodLabels returns the labels of a Pod, or of a workload's Pods.

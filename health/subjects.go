@@ -13,6 +13,7 @@ type subjects struct {
 	checks   map[Ref]*Check       // the results that are not Healthy
 	watchers map[Ref]map[Ref]bool // for each object or subject, the subjects whose checks have read it
 	routes   map[Ref]*route
+	backends map[Ref][]backend
 	timers   map[Ref]time.Time // when to repeat a check although nothing has changed
 	nextDue  time.Time         // no timer is earlier; zero if there is none
 }
@@ -68,7 +69,8 @@ func (s *subjects) check(view state.Reader, changes *changeSet, now time.Time) (
 	for ref := range changes.read {
 		s.addWatchers(pending, ref)
 	}
-	in := &inputs{view: view, now: now, checks: s.checks, routes: s.routes}
+	in := &inputs{view: view, now: now, checks: s.checks}
+	in.routes, in.backends = s.routes, s.backends
 	for stage := range stages {
 		var results []Ref // those that have changed
 		for subject := range pending {
@@ -89,9 +91,13 @@ func (s *subjects) check(view state.Reader, changes *changeSet, now time.Time) (
 func (s *subjects) updateRoutes(view state.Reader, pending map[Ref]bool) {
 	previous := s.routes
 	s.routes = routesOf(view)
+	s.backends = backendsByService(s.routes)
 	for _, routes := range []map[Ref]*route{previous, s.routes} {
-		for host := range routes {
+		for host, r := range routes {
 			pending[host] = true
+			for _, service := range r.services {
+				pending[service] = true
+			}
 			certificate := certificateOf(host)
 			if s.checks[certificate] != nil || !reflect.DeepEqual(previous[host], s.routes[host]) {
 				pending[certificate] = true

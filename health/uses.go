@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -48,6 +49,43 @@ func servicesUsedBy(view state.Reader, pod *corev1.Pod) (services []Ref) {
 	}
 	slices.SortFunc(services, Ref.Compare)
 	return services
+}
+
+// portsUsedBy is like servicesUsedBy, with the ports that the Pod names for each Service, or 0 if it names none. It
+// ignores envFrom, because many Pods share such settings without using them all.
+func portsUsedBy(view state.Reader, pod *corev1.Pod) map[Ref][]int32 {
+	ports := map[Ref][]int32{}
+	add := func(value string, names []string) {
+		for _, host := range names {
+			if ref, ok := serviceAt(view, pod.Namespace, host); ok && len(ports) < maxUsedServices {
+				ports[ref] = appendNew(ports[ref], portAfter(host, value))
+			}
+		}
+	}
+	add("", object.SplitList(pod.Annotations[object.UsesAnnotation]))
+	for c := range podspec.Containers(&pod.Spec) {
+		for _, arg := range slices.Concat(c.Command, c.Args) {
+			add(arg, hostsIn("", arg))
+		}
+		for _, e := range c.Env {
+			add(e.Value, hostsIn(e.Name, e.Value))
+		}
+	}
+	return ports
+}
+
+// hostPortPattern finds HOST:PORT, and also USER:PASSWORD@ if the password begins with digits.
+var hostPortPattern = regexp.MustCompile(hostPattern + `:(\d{2,5})\b([^/@\s]*@)?`)
+
+// portAfter returns the port that follows a host in the value of a setting, or 0.
+func portAfter(host, value string) int32 {
+	for _, match := range hostPortPattern.FindAllStringSubmatch(value, -1) {
+		port, err := strconv.ParseUint(match[2], 10, 16)
+		if err == nil && match[1] == host && match[3] == "" {
+			return int32(port)
+		}
+	}
+	return 0
 }
 
 func hostsInEnvironment(view state.Reader, namespace string, c *corev1.Container) (hosts []string) {

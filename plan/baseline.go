@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
@@ -22,9 +23,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// maxBaseline limits each list of a Baseline, because it is stored. A revision waits for whatever does not fit.
-const maxBaseline = 200
-
 // Baseline returns what is unavailable as the plan's revision becomes active. The plan must already be applied in r.
 // previous is the revision that it replaces, or nil. A revision inherits the effects of one that has not converged.
 func (p *Plan) Baseline(r state.Reader, previous *object.Revision) (b object.Baseline) {
@@ -32,6 +30,7 @@ func (p *Plan) Baseline(r state.Reader, previous *object.Revision) (b object.Bas
 	if previous == nil || tables.Level(r) < object.HealthLevel {
 		return b
 	}
+	b.Namespaces, b.Confined = p.scope(r, previous)
 	inherited := previous.Baseline().Unaffected
 	var changes *changeIndex // most commits find nothing unavailable
 	for obj, timedOut := range unavailable(r) {
@@ -41,13 +40,36 @@ func (p *Plan) Baseline(r state.Reader, previous *object.Revision) (b object.Bas
 		id := object.BaselineID(obj)
 		wasUnaffected := previous.Status.Phase == object.RevisionConverged || slices.Contains(inherited, id)
 		switch {
-		case wasUnaffected && len(b.Unaffected) < maxBaseline && !changes.affect(obj):
+		case wasUnaffected && len(b.Unaffected) < object.MaxBaseline && !changes.affect(obj):
 			b.Unaffected = append(b.Unaffected, id)
-		case timedOut && len(b.Retried) < maxBaseline && changes.mayRepair(obj):
+		case timedOut && len(b.Retried) < object.MaxBaseline && changes.mayRepair(obj):
 			b.Retried = append(b.Retried, id)
 		}
 	}
 	return b
+}
+
+// scope returns the namespaces that have changed since the last converged revision. isConfined is false if the changes
+// may reach further: they are cluster-scoped, transfer volumes, or can preempt Pods.
+func (p *Plan) scope(r state.Reader, previous *object.Revision) (namespaces []string, isConfined bool) {
+	inherited := previous.Baseline()
+	if previous.Status.Phase == object.RevisionConverged {
+		inherited = object.Baseline{Confined: true}
+	}
+	names := sets.New(inherited.Namespaces...)
+	for i := range p.Changes {
+		switch c := &p.Changes[i]; {
+		case c.Action == Record:
+		case !c.Kind.Namespaced || requestedPriority(r, c.After) > math.MinInt32:
+			return nil, false
+		default:
+			names.Insert(c.Key.Namespace)
+		}
+	}
+	if !inherited.Confined || len(p.transfers) > 0 || len(names) > object.MaxBaseline {
+		return nil, false
+	}
+	return sets.List(names), true
 }
 
 // RollbackBaseline returns the baseline of the revision that a rollback reactivates. Whatever has failed may now be
@@ -56,9 +78,16 @@ func RollbackBaseline(r state.Reader, failed *object.Revision) (b object.Baselin
 	if tables.Level(r) < object.HealthLevel {
 		return b
 	}
-	b.Unaffected = failed.Baseline().Unaffected
+	undone := failed.Baseline()
+	b.Unaffected = undone.Unaffected
+	for _, e := range undone.Expected {
+		if !e.New {
+			e.Lines = nil
+			b.Expected = append(b.Expected, e)
+		}
+	}
 	for obj, timedOut := range unavailable(r) {
-		if timedOut && len(b.Retried) < maxBaseline {
+		if timedOut && len(b.Retried) < object.MaxBaseline {
 			b.Retried = append(b.Retried, object.BaselineID(obj))
 		}
 	}

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/controllers/alerts"
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"
@@ -118,7 +119,14 @@ func behaviourOf(c runtime.ContainerConfig) runtimetest.Behaviour {
 	if c.Container.Image == "app:"+tagCrash || isJob && isBrokenImage(c.Container.Image) {
 		return runtimetest.Behaviour{Exits: true, RunFor: time.Second, ExitCode: 1, Output: connectError(c.Env)}
 	}
-	return runtimetest.Behaviour{Exits: isJob, RunFor: 3 * time.Second}
+	return runtimetest.Behaviour{Exits: isJob, RunFor: 3 * time.Second, Listens: listenAfterStartup}
+}
+
+func listenAfterStartup(uptime time.Duration) []netip.AddrPort {
+	if uptime < time.Second {
+		return nil
+	}
+	return runtimetest.Ports(80, 5432)(uptime)
 }
 
 // start starts the server and all agents. They stop when the test ends.

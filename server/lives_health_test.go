@@ -133,6 +133,27 @@ func TestHealthyClusterRollsCommitsWithoutAnAlert(t *testing.T) {
 	})
 }
 
+var goodCommits = flag.Int("good-commits", 4, "how many good commits a cluster gets between failures of its nodes")
+
+func TestGoodCommitsNeverFailBetweenNodeFailures(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		l := newLife(t, *firstLife)
+		l.commit(l.current.with("rollback", "true"), "roll back failures") // so that a failure stays on record
+		l.settle()
+		for range *goodCommits {
+			pick(l, l.reboot, l.reboot, l.restartAgent, l.killContainer)()
+			l.healthy = false
+			pick(l, l.edit, l.edit, l.editChart, l.editProject)()
+			l.settle()
+			if rev := l.headIn(l.view()); rev.Status.Phase != object.RevisionConverged {
+				t.Errorf("a good commit is %s: %s", rev.Status.Phase, rev.Status.Message)
+			}
+			l.check()
+		}
+	})
+}
+
 // commitQuickly commits, and waits a random time. So some rollouts finish, and others overlap with the next.
 func (l *life) commitQuickly(next variables) {
 	l.observer.expect(l.current, next)

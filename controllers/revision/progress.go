@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
@@ -26,9 +27,10 @@ type progressCheck struct {
 	baseline    object.Baseline
 	canRollBack bool
 	budgets     *budgetProgress
+	health      *health.Comparison
 
 	unmoved []string      // the claims whose volumes should leave their nodes, and cannot
-	ignored []string      // the unaffected objects of the baseline that are still down
+	ignored []string      // the unaffected objects that are down
 	again   time.Duration // delay until the next check; 0 means wait for a change
 }
 
@@ -38,6 +40,7 @@ func newProgressCheck(r state.Reader, rev *object.Revision, now time.Time) *prog
 	if at := rev.Status.ActivatedAt; at != nil {
 		c.activatedAt = at.Time
 	}
+	c.health = health.Compare(r, c.baseline, c.activatedAt, now)
 	return c
 }
 
@@ -64,11 +67,14 @@ func (c *progressCheck) pending() []pendingWorkload {
 			break // Only a rollback needs to know all failures, and finding them may read all Pods.
 		}
 	}
+	pending = c.withRegressions(pending)
+	c.requeueAfter(c.health.RecheckAt().Sub(c.now))
 	return pending
 }
 
+// isUnaffected reports whether an object was down before the commit, or has gone down for another reason.
 func (c *progressCheck) isUnaffected(obj object.Object) bool {
-	return lists(c.baseline.Unaffected, obj)
+	return lists(c.baseline.Unaffected, obj) || obj != nil && c.health.HasOtherCause(obj)
 }
 
 // lists reports whether a list of a baseline has an object, which may be nil.

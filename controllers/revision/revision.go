@@ -1,9 +1,9 @@
 // Package revision reports the rollout progress of the active revision. The revision is Converged when it has taken
-// effect: nodes are drained, volumes have grown or been transferred, declared Jobs have succeeded, and declared
-// workloads are up to date and available. Only what was already down, and is not affected by the commit, does not
-// count. The revision is Failed when a deadline is missed or a Job has failed. Until then, its message says what it is
-// waiting for. The package also decides whether a failed revision is rolled back. Start at reconcile; a rollback begins
-// in rollBackOnFailure.
+// effect, and package health finds nothing that it affects to be worse than before. It has taken effect when nodes are
+// drained, volumes have grown or been transferred, Jobs have succeeded, and workloads are up to date and available.
+// It is Failed when something stays worse, a deadline is missed, or a Job has failed. Until then, its message says what
+// it is waiting for. The package also decides whether a failed revision is rolled back. Start at reconcile; a rollback
+// begins in rollBackOnFailure.
 package revision
 
 import (
@@ -13,11 +13,13 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -39,10 +41,13 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 		engine.Each(engine.FixedKey[*object.JobResult](activeKey)),
 		engine.Each(engine.FixedKey[*esapi.ExternalSecret](activeKey)),
 		engine.Each(engine.FixedKey[*corev1.PersistentVolumeClaim](activeKey)),
+		engine.Each(engine.FixedKey[*corev1.Secret](activeKey)), // It may be a certificate.
+		engine.Each(engine.FixedKey[*discoveryv1.EndpointSlice](activeKey)),
 		engine.Each(func(task *object.VolumeTask) (state.Key, bool) { return activeKey, task.Spec.Type.IsTransfer() }),
 		engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
 			isBare := metav1.GetControllerOfNoCopy(pod) == nil
-			return activeKey, isBare || pod.DeletionTimestamp != nil || stuckReason(pod) != ""
+			_, _, hasSockets := listening.Of(pod)
+			return activeKey, isBare || hasSockets || pod.DeletionTimestamp != nil || stuckReason(pod) != ""
 		}),
 		engine.Each(func(e *corev1.Event) (state.Key, bool) { return activeKey, e.Reason == reasonUnhealthy }),
 		engine.Each(func(node *corev1.Node) (state.Key, bool) {
@@ -81,7 +86,7 @@ func reconcile(tx *state.Txn, now time.Time, rollBack RollbackFunc) (again time.
 	updated := rev.DeepCopy()
 	check := newProgressCheck(tx, rev, now)
 	pending := check.pending()
-	updatePhase(tx, &updated.Status, pending, metav1.NewTime(now.Truncate(time.Second)))
+	check.updatePhase(&updated.Status, pending, metav1.NewTime(now.Truncate(time.Second)))
 	if updated.Status.Phase != object.RevisionConverged {
 		updated.Status.Message += machinesMessage(tx)
 	}
@@ -108,7 +113,7 @@ func updateStatus(tx *state.Txn, cluster *object.Cluster, updated *object.Revisi
 
 // updatePhase derives phase and message from the pending workloads. A failed revision stays Failed until
 // it converges, even if other workloads advance.
-func updatePhase(r state.Reader, status *object.RevisionStatus, pending []pendingWorkload, now metav1.Time) {
+func (c *progressCheck) updatePhase(status *object.RevisionStatus, pending []pendingWorkload, now metav1.Time) {
 	failed := slices.IndexFunc(pending, func(w pendingWorkload) bool { return w.failed })
 	switch {
 	case len(pending) == 0:
@@ -120,7 +125,7 @@ func updatePhase(r state.Reader, status *object.RevisionStatus, pending []pendin
 			status.EndedAt = &now
 		}
 		status.Phase = object.RevisionFailed
-		status.Message = pending[failed].describe()
+		status.Message = c.describeFailure(pending[failed])
 	default:
 		status.Message = pending[0].describe()
 		more := len(pending) - 1

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -30,6 +31,7 @@ type pendingWorkload struct {
 	failed  bool          // the object has failed, or has missed its progress deadline
 	held    bool          // the object is waiting for another workload
 	object  object.Object // always set if failed is true or progress is set; otherwise it may be nil
+	subject health.Ref    // set if package health has found the problem
 	// progress returns when the object last advanced. It is nil if the revision enforces no deadline for the object.
 	progress func(now time.Time) time.Time
 }

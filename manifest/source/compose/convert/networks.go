@@ -55,6 +55,9 @@ func (b *networkBuilder) connect(s *service) {
 		b.checkGuestNetwork(s)
 		return
 	}
+	if s.written.Get("networks") != nil { // where the label of a network that it has left came from
+		s.pod.origins["metadata.labels"] = s.key.Child("networks")
+	}
 	for _, n := range networks {
 		b.used[n.title] = n
 		s.pod.template.Labels[networkLabel(n)] = "true"

@@ -30,7 +30,7 @@ type routeBuilder struct {
 	namedServices map[string][]*traefikSection
 	ownServices   map[*service][]*traefikSection
 	backends      map[*traefikSection]traefikapi.TraefikService
-	ports         map[*service][]int32 // the ports that routers connect to
+	ports         map[*service]map[int32]project.Key // the ports that routers connect to, and where they are set
 	sites         []*site
 }
 
@@ -58,7 +58,7 @@ func (c *converter) addRoutes(traefik *traefikSetup) {
 		namedServices: map[string][]*traefikSection{},
 		ownServices:   map[*service][]*traefikSection{},
 		backends:      map[*traefikSection]traefikapi.TraefikService{},
-		ports:         map[*service][]int32{},
+		ports:         map[*service]map[int32]project.Key{},
 	}
 	r.addTraefikLabels()
 	for _, s := range c.all {
@@ -141,13 +141,13 @@ func (r *routeBuilder) addHosts(s *service) {
 			return
 		}
 	}
-	port := int32(settings.Port)
+	port, portKey := int32(settings.Port), s.key.Child(project.ExtensionKey, "port")
 	if settings.Port == 0 {
 		port = r.onlyPort(s, key, "add port to x-mainstay")
 	} else if len(validation.IsValidPortNum(settings.Port)) > 0 {
-		r.refuse(object.CodeInvalidValue, s.key.Child(project.ExtensionKey, "port"), "must be from 1 to 65535")
+		r.refuse(object.CodeInvalidValue, portKey, "must be from 1 to 65535")
 	}
-	backend := traefikapi.TraefikService{Name: r.backendFor(s, port), Port: intstr.FromInt32(port)}
+	backend := traefikapi.TraefikService{Name: r.backendFor(s, port, portKey), Port: intstr.FromInt32(port)}
 	site.route = traefikapi.TraefikRoute{
 		Match:    strings.Join(matchers, " || "),
 		Services: []traefikapi.TraefikService{backend},
@@ -182,10 +182,11 @@ func (r *routeBuilder) onlyPort(s *service, key project.Key, remedy string) int3
 }
 
 // backendFor returns the name of the Service through which routers reach a port of a service.
-func (r *routeBuilder) backendFor(s *service, port int32) string {
-	if !slices.Contains(r.ports[s], port) {
-		r.ports[s] = append(r.ports[s], port)
+func (r *routeBuilder) backendFor(s *service, port int32, key project.Key) string {
+	if r.ports[s] == nil {
+		r.ports[s] = map[int32]project.Key{}
 	}
+	r.ports[s][port] = key
 	return backendName(s)
 }
 
@@ -201,11 +202,12 @@ func (r *routeBuilder) addBackend(s *service) {
 		ObjectMeta: r.ownedBy(s, backendName(s)),
 		Spec:       corev1.ServiceSpec{Selector: r.selector(s)},
 	}
-	for _, port := range slices.Sorted(slices.Values(r.ports[s])) {
+	origins := r.add(backend, s.key).Origins
+	for i, port := range slices.Sorted(maps.Keys(r.ports[s])) {
+		origins[fmt.Sprintf("spec.ports[%d]", i)] = r.ports[s][port]
 		backend.Spec.Ports = append(backend.Spec.Ports,
 			corev1.ServicePort{Name: fmt.Sprint("tcp-", port), Port: port, TargetPort: intstr.FromInt32(port)})
 	}
-	r.add(backend, s.key)
 }
 
 // otherGuard matches the labels with which other proxies restrict access: caddy-docker-proxy, SWAG, GoDoxy, Pangolin,

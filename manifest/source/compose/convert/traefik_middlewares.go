@@ -182,7 +182,7 @@ func (r *routeBuilder) authAddress(l traefikLabel) string {
 		if port == 0 {
 			port = map[string]int{ingress.HTTP: 80, ingress.HTTPS: 443}[u.Scheme]
 		}
-		u.Host = net.JoinHostPort(r.backendFor(s, int32(port)), strconv.Itoa(port))
+		u.Host = net.JoinHostPort(r.backendFor(s, int32(port), l.key), strconv.Itoa(port))
 		return u.String()
 	}
 	if backend != nil && !strings.Contains(u.Hostname(), ".") {

@@ -187,7 +187,11 @@ func (r *routeBuilder) backendOf(t *traefikSection) traefikapi.TraefikService {
 		b.Port.IntVal = r.onlyPort(t.owner, t.key,
 			"add the label traefik.http.services."+t.name+".loadbalancer.server.port")
 	}
-	b.Name = r.backendFor(t.owner, b.Port.IntVal)
+	key := t.key
+	if label, isSet := t.options["loadbalancer.server.port"]; isSet {
+		key = label.key
+	}
+	b.Name = r.backendFor(t.owner, b.Port.IntVal, key)
 	r.backends[t] = b
 	return b
 }

@@ -1,0 +1,69 @@
+package revision
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/health"
+)
+
+// withRegressions adds what package health finds to be worse than before the commit. Nothing fails while something else
+// is still starting, because that may repair it.
+func (c *progressCheck) withRegressions(pending []pendingWorkload) []pendingWorkload {
+	if len(c.baseline.Expected) == 0 {
+		return pending
+	}
+	isEarly := len(pending) > 0 && !c.hasPassed(c.activatedAt.Add(health.CrashGrace))
+	if isEarly || slices.ContainsFunc(pending, c.isStarting) {
+		return pending
+	}
+	regressions := c.health.Regressions()
+	isOpeningPorts := slices.ContainsFunc(regressions, func(r health.Regression) bool { return r.OpeningPorts })
+	var failed, awaited []pendingWorkload
+	for _, r := range regressions {
+		w := pendingWorkload{
+			object:   r.Object,
+			subject:  r.Subject,
+			message:  func() string { return c.health.Explain(r.Subject).Cause },
+			failed:   !isOpeningPorts && (r.Lasting || r.Failing && len(pending) == 0),
+			progress: func(time.Time) time.Time { return c.health.LastStart() },
+		}
+		if len(pending) == 0 {
+			c.enforceDeadline(&w)
+		}
+		if w.failed {
+			failed = append(failed, w)
+		} else {
+			awaited = append(awaited, w)
+		}
+	}
+	if len(pending) == 0 {
+		pending = awaited
+	}
+	return append(failed, pending...)
+}
+
+// isStarting reports whether the revision waits for something that has no problem so far.
+func (c *progressCheck) isStarting(w pendingWorkload) bool {
+	if w.held || w.failed {
+		return false
+	}
+	return w.object == nil || !c.health.IsFailing(w.object)
+}
+
+// describeFailure says what has failed, which host that takes down, and which lines the commit has changed there.
+func (c *progressCheck) describeFailure(w pendingWorkload) string {
+	if len(c.baseline.Expected) == 0 {
+		return w.describe()
+	}
+	explanation := c.health.Explain(cmp.Or(w.subject, health.RefOf(w.object)))
+	if explanation.HitsAHost {
+		w.message = func() string { return explanation.Cause }
+	}
+	if len(explanation.Lines) == 0 {
+		return w.describe()
+	}
+	return w.describe() + "; changed at " + strings.Join(explanation.Lines, ", ")
+}

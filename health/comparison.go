@@ -1,0 +1,217 @@
+package health
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/cluster/conceal"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// CrashGrace is how long a new container may crash before that fails its commit. What it needs may still be starting.
+const CrashGrace = 10 * time.Second
+
+// expectations are those of a revision's baseline.
+type expectations map[Ref]object.Expectation
+
+// expectations returns those of the active revision, unless it has converged.
+func (in *inputs) expectations() expectations {
+	return oncePerRound(in, func() expectations { return expectationsOf(activeRevision(in.view)) })
+}
+
+// expected returns the zero value for a subject that the commit does not affect.
+func (in *inputs) expected(subject Ref) object.Expectation {
+	e, ok := in.expectations()[subject]
+	if ok {
+		in.watch(Ref{Kind: kindCluster}) // another revision may become active
+	}
+	return e
+}
+
+func expectationsOf(rev *object.Revision) expectations {
+	if rev == nil || rev.Status.Phase == object.RevisionConverged {
+		return nil
+	}
+	all := expectations{}
+	for _, e := range rev.Baseline().Expected {
+		all[Ref(e.Subject)] = e
+	}
+	return all
+}
+
+func activeRevision(view state.Reader) *object.Revision {
+	cluster := tables.Cluster(view)
+	if cluster == nil {
+		return nil
+	}
+	rev, _ := state.Get[*object.Revision](view, state.Key{Name: cluster.Status.Revision})
+	return rev
+}
+
+// Comparison tells what is worse now than before the active revision.
+type Comparison struct {
+	snapshot    *snapshot
+	baseline    object.Baseline
+	activatedAt time.Time
+	lastStart   time.Time // see LastStart
+}
+
+// Compare returns the Comparison with the baseline of the active revision. It checks nothing until it is asked.
+func Compare(view state.Reader, baseline object.Baseline, activatedAt, now time.Time) *Comparison {
+	return &Comparison{snapshot: newSnapshot(view, now), baseline: baseline, activatedAt: activatedAt}
+}
+
+// Regression is a subject that should work, and does not.
+type Regression struct {
+	Subject Ref
+	Object  object.Object
+	Failing bool // otherwise it is still starting
+	Lasting bool // waiting would not help
+	// OpeningPorts means that its Pods are Ready, but their programs are still starting.
+	OpeningPorts bool
+}
+
+// Regressions returns what the commit has made worse. It omits what is down because of a node.
+func (c *Comparison) Regressions() (found []Regression) {
+	s := c.snapshot
+	for _, e := range c.baseline.Expected {
+		subject := Ref(e.Subject)
+		obj := objectOf(s.view, subject)
+		if obj == nil || e.New && !c.hasRoute(subject) || s.works(subject) {
+			continue
+		}
+		root := s.rootOf(subject)
+		r := Regression{Subject: subject, Object: obj, Failing: s.checkOf(subject).State.IsFailing()}
+		switch {
+		case root.Subject.Kind == kindNode:
+			continue
+		case isLongRunning(subject): // The revision waits for a workload until its deadline, unless it keeps crashing.
+			r.Lasting = root.State.IsFailing() && c.keepsCrashing(obj)
+			if !r.Lasting {
+				continue
+			}
+		case subject.Kind == kindClaim && !r.Failing: // It may wait for its first Pod forever.
+			continue
+		case subject.Kind != kindClaim:
+			r.Lasting = r.Failing && root.Subject == subject
+		}
+		r.OpeningPorts = root.Reason == reasonPortClosed && !root.State.IsFailing()
+		found = append(found, r)
+	}
+	return found
+}
+
+func (c *Comparison) hasRoute(subject Ref) bool {
+	if subject.Kind != kindService {
+		return false
+	}
+	c.snapshot.loadRoutes()
+	return len(c.snapshot.backends[subject]) > 0
+}
+
+// keepsCrashing reports whether an up-to-date Pod has stopped for good, or has crashed again after CrashGrace and after
+// all other Pods had started.
+func (c *Comparison) keepsCrashing(workload object.Object) bool {
+	for pod, creator := range podsOf(c.snapshot.view, workload) {
+		isCurrent := creator == nil || object.IsUpToDate(workload, creator, pod)
+		if !isCurrent || pod.DeletionTimestamp != nil || podstatus.PodFinished(pod) {
+			continue
+		}
+		if dockeropts.StoppedContainer(pod) != nil {
+			return true
+		}
+		for _, container := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+			last := cmp.Or(container.State.Terminated, container.LastTerminationState.Terminated)
+			isDown := container.State.Running == nil && !container.Ready
+			if !isDown || last == nil || container.RestartCount < 2 {
+				continue
+			}
+			networkReady := podstatus.PodCondition(pod, corev1.PodReadyToStartContainers).LastTransitionTime.Time
+			graceEnd := latest(c.activatedAt, networkReady).Add(CrashGrace)
+			attempt := cmp.Or(last.StartedAt.Time, last.FinishedAt.Time)
+			if !attempt.Before(graceEnd) && attempt.After(c.LastStart()) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// LastStart returns when a Pod of an affected workload last became ready or opened a port.
+func (c *Comparison) LastStart() time.Time {
+	if !c.lastStart.IsZero() {
+		return c.lastStart
+	}
+	c.lastStart = c.activatedAt
+	view := c.snapshot.view
+	for _, e := range c.baseline.Expected {
+		for pod := range podsOf(view, objectOf(view, Ref(e.Subject))) {
+			if podstatus.PodReady(pod) {
+				_, opened, _ := listening.Of(pod)
+				ready := podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time
+				c.lastStart = latest(c.lastStart, latest(ready, opened))
+			}
+		}
+	}
+	return c.lastStart
+}
+
+// IsFailing reports whether an object is Degraded or Down.
+func (c *Comparison) IsFailing(obj object.Object) bool {
+	return c.snapshot.checkOf(RefOf(obj)).State.IsFailing()
+}
+
+// HasOtherCause reports whether a workload fails, and the commit cannot be the reason: its node is down, or nothing has
+// changed in the namespaces that it depends on.
+func (c *Comparison) HasOtherCause(workload object.Object) bool {
+	subject := RefOf(workload)
+	isSubject := func(e object.Expectation) bool { return Ref(e.Subject) == subject }
+	isUntouched := c.baseline.Confined && !slices.ContainsFunc(c.baseline.Expected, isSubject)
+	if !isUntouched || !isLongRunning(subject) || !c.IsFailing(workload) {
+		return false
+	}
+	root := c.snapshot.rootOf(subject)
+	if root.Subject.Kind == kindNode {
+		return root.State == Down
+	}
+	hasChanges := func(ref Ref) bool { return slices.Contains(c.baseline.Namespaces, ref.Namespace) }
+	related := append([]Ref{subject, root.Subject}, c.snapshot.checkOf(subject).DependsOn...)
+	return root.Reason != reasonUnschedulable && !slices.ContainsFunc(related, hasChanges)
+}
+
+// Explanation says why a subject does not work.
+type Explanation struct {
+	Cause     string   // from the symptom to its root cause, without encrypted values
+	Lines     []string // the changes that are closest to the root cause
+	HitsAHost bool
+}
+
+// Explain returns the Explanation for a subject.
+func (c *Comparison) Explain(subject Ref) Explanation {
+	s := c.snapshot
+	f := s.findingOf(subject)
+	e := Explanation{Lines: s.expected(subject).Lines}
+	var objects []object.Object
+	for _, step := range f.Steps {
+		if lines := s.expected(step.Ref).Lines; len(lines) > 0 {
+			e.Lines = lines
+		}
+		if obj := objectOf(s.view, step.Ref); obj != nil {
+			objects = append(objects, obj)
+		}
+		e.HitsAHost = e.HitsAHost || step.Host != ""
+	}
+	e.Cause = conceal.Message(s.view, f.Cause, objects...)
+	return e
+}
+
+// RecheckAt returns when an answer given so far may change although no object does. It is zero for never.
+func (c *Comparison) RecheckAt() time.Time { return c.snapshot.recheckAt }

@@ -1,0 +1,310 @@
+package health
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// maxLines limits the changed lines that are named for one subject.
+const maxLines = 3
+
+// Commit is a commit that is being activated.
+type Commit struct {
+	Before, After state.Reader
+	// Edits has each object that the commit creates, changes or deletes, with a function that finds the changed lines.
+	Edits map[object.Subject]func() []string
+}
+
+// Expect adds to a baseline what a commit affects, and how that worked before. A Comparison checks it later.
+// It omits Services and hosts that were already broken, or whose workloads the commit removes.
+func Expect(b *object.Baseline, commit Commit, now time.Time) {
+	x := newExpecter(commit, now)
+	for _, namespace := range x.namespaces() {
+		x.addWorkloads(namespace)
+		x.addServices(namespace)
+	}
+	for _, namespace := range x.namespaces() {
+		x.addConnections(namespace)
+	}
+	x.addClaims()
+	x.addHosts()
+	x.addUnfinished()
+
+	subjects := slices.SortedFunc(maps.Keys(x.expected), Ref.Compare)
+	if len(subjects) > object.MaxBaseline {
+		slices.SortStableFunc(subjects, func(a, b Ref) int { return cmp.Compare(x.rank(a), x.rank(b)) })
+		subjects = subjects[:object.MaxBaseline]
+		b.Confined = false
+	}
+	for _, subject := range subjects {
+		e := x.expected[subject]
+		e.Subject, e.Lines = object.Subject(subject), x.linesOf(subject)
+		b.Expected = append(b.Expected, e)
+	}
+}
+
+// expecter finds the subjects that a commit affects.
+type expecter struct {
+	before, after *snapshot
+	edits         map[object.Subject]func() []string
+	editsByKind   map[string][]Ref
+	inherited     expectations // those of the previous revision, unless it has converged
+
+	expected expectations
+	causes   map[Ref][]Ref // for each subject, the edited objects that affect it
+	retired  map[Ref]bool  // the Services whose workloads the commit removes
+}
+
+func newExpecter(commit Commit, now time.Time) *expecter {
+	x := &expecter{
+		before:      newSnapshot(commit.Before, now),
+		after:       newSnapshot(commit.After, now),
+		edits:       commit.Edits,
+		editsByKind: map[string][]Ref{},
+		expected:    expectations{},
+		causes:      map[Ref][]Ref{},
+		retired:     map[Ref]bool{},
+	}
+	for edit := range commit.Edits {
+		x.editsByKind[edit.Kind] = append(x.editsByKind[edit.Kind], Ref(edit))
+	}
+	for _, refs := range x.editsByKind {
+		slices.SortFunc(refs, Ref.Compare)
+	}
+	x.inherited = x.before.expectations()
+	return x
+}
+
+// namespaces returns the namespaces that have edits.
+func (x *expecter) namespaces() []string {
+	names := sets.New[string]()
+	for edit := range x.edits {
+		names.Insert(edit.Namespace)
+	}
+	return sets.List(names.Delete(""))
+}
+
+// edited returns those of the objects that the commit edits.
+func (x *expecter) edited(objects ...Ref) []Ref {
+	return slices.DeleteFunc(objects, func(ref Ref) bool { return x.edits[object.Subject(ref)] == nil })
+}
+
+func (x *expecter) editedPolicies(namespace string) (policies []Ref) {
+	all := x.editsByKind[kindPolicy]
+	first, _ := slices.BinarySearchFunc(all, Ref{Namespace: namespace}, Ref.Compare)
+	for _, policy := range all[first:min(first+maxLines, len(all))] {
+		if policy.Namespace == namespace {
+			policies = append(policies, policy)
+		}
+	}
+	return policies
+}
+
+// add records a subject. If an earlier commit has affected it too, what counts is how it worked before that one.
+func (x *expecter) add(subject Ref, e object.Expectation, causes []Ref) {
+	if earlier, ok := x.inherited[subject]; ok {
+		e = earlier
+	}
+	if _, ok := x.expected[subject]; !ok {
+		x.expected[subject] = e
+	}
+	x.causes[subject] = append(x.causes[subject], causes...)
+}
+
+// worked reports whether a subject existed and was not failing, before this commit or before an unfinished one.
+func (x *expecter) worked(subject Ref) bool {
+	if _, isInherited := x.inherited[subject]; isInherited {
+		return true
+	}
+	existed := objectOf(x.before.view, subject) != nil
+	return existed && (x.before.works(subject) || !x.before.checkOf(subject).State.IsFailing())
+}
+
+func (x *expecter) addWorkloads(namespace string) {
+	for obj := range workloadsIn(x.after.view, namespace) {
+		subject := RefOf(obj)
+		causes := x.edited(append(configurationOf(obj), subject)...)
+		if len(causes) == 0 || !isLongRunning(subject) {
+			continue
+		}
+		e := object.Expectation{New: !x.worked(subject)}
+		for _, pod := range readyPodsOf(x.before.inputs, subject, nil) {
+			sockets, _, _ := listening.Of(pod)
+			e.Sockets = max(e.Sockets, len(sockets))
+		}
+		x.add(subject, e, causes)
+	}
+}
+
+// configurationOf returns the ConfigMaps and Secrets that a workload refers to.
+func configurationOf(workload object.Object) (refs []Ref) {
+	spec, _ := object.PodSpec(workload)
+	for ref := range podspec.References(spec) {
+		refs = append(refs, Ref{Kind: ref.Kind, Namespace: workload.GetNamespace(), Name: ref.Name})
+	}
+	return refs
+}
+
+func (x *expecter) addServices(namespace string) {
+	exists := func(ref Ref) bool { return objectOf(x.after.view, ref) != nil }
+	for old := range state.List[*corev1.Service](x.before.view, namespace) {
+		subject := RefOf(old)
+		svc, ok := objectOf(x.after.view, subject).(*corev1.Service)
+		if !ok {
+			continue
+		}
+		workloads := append(selectedWorkloads(x.before.inputs, old), selectedWorkloads(x.after.inputs, svc)...)
+		isAbandoned := len(workloads) > 0 && !slices.ContainsFunc(workloads, exists)
+		if isAbandoned && maps.Equal(old.Spec.Selector, svc.Spec.Selector) {
+			x.retired[subject] = true
+			continue
+		}
+		causes := x.edited(subject)
+		for _, workload := range workloads {
+			causes = append(causes, x.causes[workload]...)
+		}
+		causes = append(causes, x.editedPolicies(namespace)...)
+		if len(causes) > 0 && x.worked(subject) {
+			x.add(subject, object.Expectation{Ports: provenPorts(old, backendsOf(x.before.inputs, old))}, causes)
+		}
+	}
+}
+
+// provenPorts is like servedPorts, but does not take the word of a Pod whose sockets are unknown.
+func provenPorts(svc *corev1.Service, pods []*corev1.Pod) []int32 {
+	return servedPorts(svc, slices.DeleteFunc(pods, func(pod *corev1.Pod) bool {
+		_, _, known := listening.Of(pod)
+		return !known
+	}))
+}
+
+// addConnections adds the workloads whose way to a Service the commit may have cut.
+func (x *expecter) addConnections(namespace string) {
+	for obj := range workloadsIn(x.before.view, namespace) {
+		workload := RefOf(obj)
+		if workload.Kind == kindPod {
+			continue
+		}
+		causes := slices.Concat(x.editedPolicies(namespace), x.causes[workload])
+		template := object.KindOf(obj).Workload.Template(obj)
+		pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+		pod.Namespace = namespace
+		used := slices.SortedFunc(maps.Keys(portsUsedBy(x.before.view, pod)), Ref.Compare)
+		for _, service := range used {
+			causes = append(causes, x.causes[service]...)
+		}
+		if len(used) == 0 || len(causes) == 0 {
+			continue
+		}
+		e := x.inherited[connectionsOf(workload)]
+		for svc, v := range connectionsFrom(x.before.inputs, workload) {
+			if v.Reason == "" {
+				e.Uses = append(e.Uses, state.KeyOf(svc).String())
+			}
+		}
+		if len(e.Uses) > 0 {
+			x.add(connectionsOf(workload), e, causes)
+		}
+	}
+}
+
+func (x *expecter) addClaims() {
+	for _, claim := range x.editsByKind[kindClaim] {
+		if x.worked(claim) {
+			x.add(claim, object.Expectation{}, []Ref{claim})
+		}
+	}
+}
+
+// addHosts adds the Services that get new routes, and the hosts that lose their routers or their certificates.
+func (x *expecter) addHosts() {
+	isEdited := func(kind string) bool { return len(x.editsByKind[kind]) > 0 }
+	if !slices.ContainsFunc(append([]string{kindSecret, kindCluster, kindNode}, routeKinds...), isEdited) {
+		return
+	}
+	x.before.loadRoutes()
+	x.after.loadRoutes()
+	settings := slices.Concat(x.editsByKind[kindCluster], x.editsByKind["Gateway"], x.editsByKind[kindNode])
+	settings = settings[:min(len(settings), maxLines)]
+	for _, host := range slices.SortedFunc(maps.Keys(x.after.routes), Ref.Compare) {
+		r, old := x.after.routes[host], cmp.Or(x.before.routes[host], &route{})
+		causes := x.edited(Ref{Kind: host.Kind, Namespace: host.Namespace, Name: host.Name})
+		for _, b := range r.backends {
+			if !slices.Contains(old.backends, b) {
+				x.add(b.service, object.Expectation{New: true}, append(x.edited(b.service), causes...))
+			}
+		}
+		causes = append(causes, settings...)
+		if len(causes) > 0 && len(old.backends) > 0 {
+			x.addIfBroken(host, causes)
+		}
+		for _, secret := range r.certificates {
+			causes = append(x.edited(Ref{Kind: kindSecret, Namespace: secret.Namespace, Name: secret.Name}), causes...)
+		}
+		if len(causes) > 0 && len(old.certificates) > 0 {
+			x.addIfBroken(certificateOf(host), causes)
+		}
+	}
+}
+
+// addIfBroken adds a subject that stops working the moment that the commit is applied, and through no other subject.
+func (x *expecter) addIfBroken(subject Ref, causes []Ref) {
+	_, isInherited := x.inherited[subject]
+	isBroken := !x.after.works(subject) && x.after.rootOf(subject).Subject == subject
+	if isBroken && (isInherited || x.before.works(subject)) {
+		x.add(subject, object.Expectation{}, causes)
+	}
+}
+
+// addUnfinished adds what the previous revision still waits for. Once that has failed, its Services and hosts count as
+// already broken, so that a later commit can converge without them.
+func (x *expecter) addUnfinished() {
+	previous := activeRevision(x.before.view)
+	for subject := range x.inherited {
+		isUndecided := previous.Status.Phase == object.RevisionActive && !x.retired[subject]
+		if isUndecided || isLongRunning(subject) {
+			x.add(subject, object.Expectation{}, nil)
+		}
+	}
+}
+
+// rank orders subjects by how much they need a place in a baseline. A revision waits for all workloads anyway.
+func (x *expecter) rank(subject Ref) int {
+	switch {
+	case isLongRunning(subject):
+		return 2
+	case x.after.checkOf(subject).State.IsFailing():
+		return 0
+	}
+	return 1
+}
+
+func (x *expecter) linesOf(subject Ref) (lines []string) {
+	for _, cause := range x.causes[subject] {
+		if len(lines) < maxLines {
+			lines = appendNew(lines, x.edits[object.Subject(cause)]()...)
+		}
+	}
+	lines = appendNew(lines, x.inherited[subject].Lines...)
+	return lines[:min(len(lines), maxLines)]
+}
+
+// appendNew appends the items that a list does not have yet.
+func appendNew[T comparable](list []T, items ...T) []T {
+	for _, item := range items {
+		if !slices.Contains(list, item) {
+			list = append(list, item)
+		}
+	}
+	return list
+}
