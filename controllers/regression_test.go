@@ -58,6 +58,7 @@ func newSite(t *testing.T, spec object.ClusterSpec) *repo {
 // editSite commits site with pairs of old and new text replaced.
 func (r *repo) editSite(pairs ...string) {
 	r.t.Helper()
+	pairs = append(pairs, "metadata: {name:", "metadata: {namespace: default, name:")
 	r.commit(strings.Split(strings.NewReplacer(pairs...).Replace(site), "---")...)
 }
 
@@ -183,6 +184,17 @@ func TestCrashFailsCommitOnlyAfterTheOthersHaveStarted(t *testing.T) {
 	r.mustHavePhase(object.RevisionActive)
 	r.crashAgain("web:new")
 	r.mustHavePhase(object.RevisionFailed, "shop.example.com is down", "keeps crashing")
+}
+
+func TestCrashWhileAnUnchangedDependencyRestartsFailsNoCommit(t *testing.T) {
+	r := newSite(t, object.ClusterSpec{})
+	r.editSite("web:8080", "web:new")
+	r.advanceClock(time.Minute)
+	r.changePod("postgres:5432", func(s *corev1.PodStatus) {
+		s.Conditions[0].LastTransitionTime = metav1.NewTime(r.now.Add(2 * time.Second))
+	})
+	r.crashAgain("web:new")
+	r.mustHavePhase(object.RevisionActive)
 }
 
 func TestWorkloadThatLosesItsNodeFailsNoOtherCommit(t *testing.T) {

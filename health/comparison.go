@@ -145,23 +145,35 @@ func (c *Comparison) keepsCrashing(workload object.Object) bool {
 	return false
 }
 
-// LastStart returns when a Pod of an affected workload last became ready or opened a port.
+// LastStart returns when a Pod last became ready or opened a port. It looks at the affected workloads, and at the
+// Services that they depend on.
 func (c *Comparison) LastStart() time.Time {
 	if !c.lastStart.IsZero() {
 		return c.lastStart
 	}
 	c.lastStart = c.activatedAt
-	view := c.snapshot.view
+	s := c.snapshot
 	for _, e := range c.baseline.Expected {
-		for pod := range podsOf(view, objectOf(view, Ref(e.Subject))) {
-			if podstatus.PodReady(pod) {
-				_, opened, _ := listening.Of(pod)
-				ready := podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time
-				c.lastStart = latest(c.lastStart, latest(ready, opened))
+		for pod := range podsOf(s.view, objectOf(s.view, Ref(e.Subject))) {
+			c.addStarts(pod)
+		}
+		for _, dependency := range s.checkOf(Ref(e.Subject)).DependsOn {
+			if svc, ok := objectOf(s.view, dependency).(*corev1.Service); ok {
+				c.addStarts(backendsOf(s.inputs, svc)...)
 			}
 		}
 	}
 	return c.lastStart
+}
+
+func (c *Comparison) addStarts(pods ...*corev1.Pod) {
+	for _, pod := range pods {
+		if podstatus.PodReady(pod) {
+			_, opened, _ := listening.Of(pod)
+			ready := podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time
+			c.lastStart = latest(c.lastStart, latest(ready, opened))
+		}
+	}
 }
 
 // IsFailing reports whether an object is Degraded or Down.

@@ -24,7 +24,6 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/controllers/alerts"
-	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"

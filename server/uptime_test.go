@@ -41,7 +41,7 @@ func (c *projectCluster) activateTag(text, tag string) {
 	})
 }
 
-func activePhase(r state.Reader) object.RevisionPhase {
+func activePhase(r state.Reader) string {
 	revision, _ := state.Get[*object.Revision](r, state.Key{Name: tables.Cluster(r).Status.Revision})
 	return revision.Status.Phase
 }

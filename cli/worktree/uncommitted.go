@@ -24,6 +24,11 @@ func HasUncommittedChanges(ctx context.Context, dir string) bool {
 	if err != nil || head.addHead(c) != nil {
 		return false
 	}
+	for name := CleanDir(dir); name != ""; name = parentOf(name) {
+		if e := next.index.entries[name]; e != nil && e.SkipWorktree {
+			return false // It is outside of a sparse checkout.
+		}
+	}
 	return next.differs(ctx, head, load.Entry{Path: CleanDir(dir), Mode: load.ModeDir})
 }
 

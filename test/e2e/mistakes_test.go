@@ -112,7 +112,7 @@ func (f *fleet) pushMistake(t *testing.T, m mistake, content string) {
 		return
 	}
 	line := 1 + strings.Count(before, "\n")
-	location := regexp.MustCompile(fmt.Sprintf(`shop/%s:%d\b|line %[2]d of shop/%[1]s`, m.file, line))
+	location := regexp.MustCompile(fmt.Sprintf(`shop/%s:%d\b|line %[2]d of \./%[1]s`, m.file, line))
 	if !location.MatchString(out) || !strings.Contains(out, m.cause) {
 		t.Errorf("want %s and %q", location, m.cause)
 	}
