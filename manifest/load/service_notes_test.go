@@ -1,4 +1,4 @@
-package check_test
+package load_test
 
 import (
 	"fmt"
