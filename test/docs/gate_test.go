@@ -32,9 +32,11 @@ func TestGateNamesExistingTestsForEveryPromise(t *testing.T) {
 			continue
 		}
 		test, subtest, _ := strings.Cut(words[0], "/")
+		subtest, row, _ := strings.Cut(subtest, "/") // a row of a table, which may be outside of the function
+		hasRow := row == "" || strings.Contains(sources.String(), `{"`+row+`",`)
 		_, body, found := strings.Cut(sources.String(), "\nfunc "+test+"(")
 		body, _, _ = strings.Cut(body, "\n}\n")
-		if !found || !strings.Contains(body, strings.ReplaceAll(subtest, "_", " ")) {
+		if !found || !hasRow || !strings.Contains(body, strings.ReplaceAll(subtest, "_", " ")) {
 			t.Errorf("gate.txt names %s, which does not exist", words[0])
 		}
 		covered = append(covered, words[1:]...)
