@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/endpoints"
+	"github.com/mainstay-cluster/mainstay/controllers/loadbalancer"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
@@ -48,7 +49,7 @@ const siteWeb = `---
 func newSite(t *testing.T, spec object.ClusterSpec) *repo {
 	r := newRepo(t, spec)
 	r.onStart = r.runProgram
-	r.startControllers(endpoints.Controller())
+	r.startControllers(endpoints.Controller(), loadbalancer.Controller())
 	r.editSite()
 	r.mustHavePhase(object.RevisionConverged)
 	r.advanceClock(time.Hour)
@@ -114,6 +115,7 @@ func TestP15CommitThatMakesSomethingWorseIsRolledBack(t *testing.T) {
 		"route":      {"number: 80", "number: 9100", "shop.example.com is down → Service default/web sends to port"},
 		"program":    {"postgres:5432", "postgres:5433", "it listens on 5433"},
 		"client":     {"db:5432", "db:5433", "a port that the Service does not have"},
+		"host name":  {"//db:5432", "//bd:5432", "cannot reach Service default/db: it names a similar host"},
 		"policy":     {"endPort: 6000", "endPort: 5001", "cannot reach Service default/db → NetworkPolicy default/db"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -121,20 +123,28 @@ func TestP15CommitThatMakesSomethingWorseIsRolledBack(t *testing.T) {
 			r.editSite(tc.right, tc.wrong)
 			r.advanceClock(20 * time.Second)
 			r.mustHavePhase(object.RevisionFailed, tc.cause, "changed at 2.yaml:")
-			active := state.Key{Name: tables.Cluster(r.store.View()).Status.Revision}
-			rev, _ := state.Get[*object.Revision](r.store.View(), active)
-			if rev.Name != "r1" || rev.Status.Phase != object.RevisionConverged {
-				t.Errorf("%s is active: %+v", rev.Name, rev.Status)
-			}
+			r.mustHaveReturnedTo("r1")
 		})
 	}
 }
 
+func (r *repo) mustHaveReturnedTo(name string) {
+	r.t.Helper()
+	active := state.Key{Name: tables.Cluster(r.store.View()).Status.Revision}
+	rev, _ := state.Get[*object.Revision](r.store.View(), active)
+	if rev.Name != name || rev.Status.Phase != object.RevisionConverged {
+		r.t.Errorf("%s is active: %+v", rev.Name, rev.Status)
+	}
+}
+
 func TestIntendedChangesConvergeImmediately(t *testing.T) {
+	const aliasOfDB = `spec: {hostAliases: [{ip: 192.0.2.1, hostnames: [db2]}], containers: [{name: app, image: "web`
 	for name, pairs := range map[string][]string{
 		"scaled to zero":            {"replicas: 1", "replicas: 0"},
 		"workload removed":          {siteWeb, "", "name: http", "name: www"},
 		"port changed on both ends": {"8080", "8081", "5432", "5433"},
+		"database moved elsewhere":  {"//db:", "//db.example.com:"},
+		"host with an alias":        {"//db:", "//db2:", "spec: {containers: [{name: app, image: \"web", aliasOfDB},
 		"another unserved port":     {"9100", "9200"},
 	} {
 		t.Run(name, func(t *testing.T) {

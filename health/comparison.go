@@ -85,7 +85,7 @@ func (c *Comparison) Regressions() (found []Regression) {
 	for _, e := range c.baseline.Expected {
 		subject := Ref(e.Subject)
 		obj := objectOf(s.view, subject)
-		if obj == nil || e.New && !c.hasRoute(subject) || s.works(subject) {
+		if obj == nil || e.New && !s.hasRoute(subject) || s.works(subject) {
 			continue
 		}
 		root := s.rootOf(subject)
@@ -107,14 +107,6 @@ func (c *Comparison) Regressions() (found []Regression) {
 		found = append(found, r)
 	}
 	return found
-}
-
-func (c *Comparison) hasRoute(subject Ref) bool {
-	if subject.Kind != kindService {
-		return false
-	}
-	c.snapshot.loadRoutes()
-	return len(c.snapshot.backends[subject]) > 0
 }
 
 // keepsCrashing reports whether an up-to-date Pod has stopped for good, or has crashed again after CrashGrace and after

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -16,7 +17,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-const partConnections = "connections"
+const (
+	partConnections   = "connections"
+	reasonUnknownHost = "UnknownHost"
+)
 
 // connectionsOf returns the subject for the connections from a workload to the Services that it uses.
 func connectionsOf(workload Ref) Ref {
@@ -38,7 +42,31 @@ func judgeConnections(in *inputs, subject Ref) (worst verdict) {
 			worst.Steps = slices.Insert(v.Steps, 0, Step{Ref: subject, Text: text})
 		}
 	}
+	if worst.Reason == "" {
+		return judgeHostNames(in, subject, reached)
+	}
 	return worst
+}
+
+// judgeHostNames looks for a typo in the name of a Service that a workload could reach before.
+func judgeHostNames(in *inputs, subject Ref, reached []string) verdict {
+	pods := readyPodsOf(in, subject, nil)
+	if len(pods) == 0 {
+		return verdict{}
+	}
+	used := portsUsedBy(in.view, pods[0])
+	for _, key := range reached {
+		namespace, name, _ := strings.Cut(key, "/")
+		service := Ref{Kind: kindService, Namespace: namespace, Name: name}
+		svc := objectOf(in.view, service)
+		if svc != nil && used[service] == nil && misspells(in.view, pods[0], service) {
+			// The name may come from an encrypted value.
+			const format = "%s cannot reach %s: it names a similar host that the cluster does not have"
+			text := fmt.Sprintf(format, in.name(subject), wording.Name(svc))
+			return newVerdict(subject, Degraded, reasonUnknownHost, text, in.command("describe", subject))
+		}
+	}
+	return verdict{}
 }
 
 // connectionsFrom yields each Service that a ready Pod of a workload names, with the verdict on the connection.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sort"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -30,12 +31,10 @@ type Commit struct {
 func Expect(b *object.Baseline, commit Commit, now time.Time) {
 	x := newExpecter(commit, now)
 	for _, namespace := range x.namespaces() {
-		x.addWorkloads(namespace)
-		x.addServices(namespace)
+		affected := x.addWorkloads(namespace)
+		x.addServices(namespace, affected)
 	}
-	for _, namespace := range x.namespaces() {
-		x.addConnections(namespace)
-	}
+	x.addConnections()
 	x.addClaims()
 	x.addHosts()
 	x.addUnfinished()
@@ -43,6 +42,7 @@ func Expect(b *object.Baseline, commit Commit, now time.Time) {
 	subjects := slices.SortedFunc(maps.Keys(x.expected), Ref.Compare)
 	if len(subjects) > object.MaxBaseline {
 		slices.SortStableFunc(subjects, func(a, b Ref) int { return cmp.Compare(x.rank(a), x.rank(b)) })
+		b.Unchecked = len(slices.DeleteFunc(subjects[object.MaxBaseline:], isLongRunning))
 		subjects = subjects[:object.MaxBaseline]
 		b.Confined = false
 	}
@@ -94,20 +94,25 @@ func (x *expecter) namespaces() []string {
 	return sets.List(names.Delete(""))
 }
 
+func (x *expecter) isEdited(obj Ref) bool { return x.edits[object.Subject(obj)] != nil }
+
 // edited returns those of the objects that the commit edits.
 func (x *expecter) edited(objects ...Ref) []Ref {
-	return slices.DeleteFunc(objects, func(ref Ref) bool { return x.edits[object.Subject(ref)] == nil })
+	return slices.DeleteFunc(objects, func(ref Ref) bool { return !x.isEdited(ref) })
 }
 
-func (x *expecter) editedPolicies(namespace string) (policies []Ref) {
-	all := x.editsByKind[kindPolicy]
-	first, _ := slices.BinarySearchFunc(all, Ref{Namespace: namespace}, Ref.Compare)
-	for _, policy := range all[first:min(first+maxLines, len(all))] {
-		if policy.Namespace == namespace {
-			policies = append(policies, policy)
-		}
-	}
-	return policies
+// editsIn returns the edited objects of a kind in a namespace.
+func (x *expecter) editsIn(kind, namespace string) []Ref {
+	all := x.editsByKind[kind]
+	first := sort.Search(len(all), func(i int) bool { return all[i].Namespace >= namespace })
+	end := sort.Search(len(all), func(i int) bool { return all[i].Namespace > namespace })
+	return all[first:end]
+}
+
+// editedPolicies returns as many of the edited NetworkPolicies of a namespace as a message can name.
+func (x *expecter) editedPolicies(namespace string) []Ref {
+	policies := x.editsIn(kindPolicy, namespace)
+	return policies[:min(len(policies), maxLines)]
 }
 
 // add records a subject. If an earlier commit has affected it too, what counts is how it worked before that one.
@@ -130,11 +135,22 @@ func (x *expecter) worked(subject Ref) bool {
 	return existed && (x.before.works(subject) || !x.before.checkOf(subject).State.IsFailing())
 }
 
-func (x *expecter) addWorkloads(namespace string) {
-	for obj := range workloadsIn(x.after.view, namespace) {
-		subject := RefOf(obj)
+// addWorkloads adds the workloads of a namespace whose spec or configuration changes. It returns an index of their old
+// and new templates, which includes the workloads that the commit deletes.
+func (x *expecter) addWorkloads(namespace string) templateIndex {
+	affected := templateIndex{}
+	for _, subject := range x.mayAffectWorkloads(namespace) {
+		obj := objectOf(x.after.view, subject)
 		causes := x.edited(append(configurationOf(obj), subject)...)
-		if len(causes) == 0 || !isLongRunning(subject) {
+		if len(causes) == 0 {
+			continue
+		}
+		for _, version := range []object.Object{objectOf(x.before.view, subject), obj} {
+			if version != nil {
+				affected.add(version)
+			}
+		}
+		if obj == nil || !isLongRunning(subject) {
 			continue
 		}
 		e := object.Expectation{New: !x.worked(subject)}
@@ -144,10 +160,32 @@ func (x *expecter) addWorkloads(namespace string) {
 		}
 		x.add(subject, e, causes)
 	}
+	return affected
 }
 
-// configurationOf returns the ConfigMaps and Secrets that a workload refers to.
+// mayAffectWorkloads returns the edited workloads and Pods of a namespace. If a ConfigMap or Secret changes, it returns
+// the others too.
+func (x *expecter) mayAffectWorkloads(namespace string) []Ref {
+	workloads := slices.Clone(x.editsIn(kindPod, namespace))
+	for _, kind := range object.Workloads() {
+		workloads = append(workloads, x.editsIn(kind.Kind, namespace)...)
+	}
+	if len(x.editsIn(kindConfigMap, namespace)) == 0 && len(x.editsIn(kindSecret, namespace)) == 0 {
+		return workloads
+	}
+	for obj := range workloadsIn(x.after.view, namespace) {
+		if subject := RefOf(obj); !x.isEdited(subject) {
+			workloads = append(workloads, subject)
+		}
+	}
+	return workloads
+}
+
+// configurationOf returns the ConfigMaps and Secrets that a workload refers to. workload may be nil.
 func configurationOf(workload object.Object) (refs []Ref) {
+	if workload == nil {
+		return nil
+	}
 	spec, _ := object.PodSpec(workload)
 	for ref := range podspec.References(spec) {
 		refs = append(refs, Ref{Kind: ref.Kind, Namespace: workload.GetNamespace(), Name: ref.Name})
@@ -155,10 +193,15 @@ func configurationOf(workload object.Object) (refs []Ref) {
 	return refs
 }
 
-func (x *expecter) addServices(namespace string) {
+// addServices adds the Services of a namespace that change, or whose workloads or NetworkPolicies do.
+func (x *expecter) addServices(namespace string, affected templateIndex) {
 	exists := func(ref Ref) bool { return objectOf(x.after.view, ref) != nil }
+	policies := x.editedPolicies(namespace)
 	for old := range state.List[*corev1.Service](x.before.view, namespace) {
-		subject := RefOf(old)
+		subject := Ref{Kind: kindService, Namespace: namespace, Name: old.Name}
+		if !x.isEdited(subject) && len(policies) == 0 && len(affected.selectedBy(old)) == 0 {
+			continue
+		}
 		svc, ok := objectOf(x.after.view, subject).(*corev1.Service)
 		if !ok {
 			continue
@@ -173,9 +216,10 @@ func (x *expecter) addServices(namespace string) {
 		for _, workload := range workloads {
 			causes = append(causes, x.causes[workload]...)
 		}
-		causes = append(causes, x.editedPolicies(namespace)...)
+		causes = append(causes, policies...)
 		if len(causes) > 0 && x.worked(subject) {
-			x.add(subject, object.Expectation{Ports: provenPorts(old, backendsOf(x.before.inputs, old))}, causes)
+			ports := provenPorts(old, backendsOf(x.before.inputs, old))
+			x.add(subject, object.Expectation{Ports: ports, Exposed: isExposed(old)}, causes)
 		}
 	}
 }
@@ -188,36 +232,6 @@ func provenPorts(svc *corev1.Service, pods []*corev1.Pod) []int32 {
 	}))
 }
 
-// addConnections adds the workloads whose way to a Service the commit may have cut.
-func (x *expecter) addConnections(namespace string) {
-	for obj := range workloadsIn(x.before.view, namespace) {
-		workload := RefOf(obj)
-		if workload.Kind == kindPod {
-			continue
-		}
-		causes := slices.Concat(x.editedPolicies(namespace), x.causes[workload])
-		template := object.KindOf(obj).Workload.Template(obj)
-		pod := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
-		pod.Namespace = namespace
-		used := slices.SortedFunc(maps.Keys(portsUsedBy(x.before.view, pod)), Ref.Compare)
-		for _, service := range used {
-			causes = append(causes, x.causes[service]...)
-		}
-		if len(used) == 0 || len(causes) == 0 {
-			continue
-		}
-		e := x.inherited[connectionsOf(workload)]
-		for svc, v := range connectionsFrom(x.before.inputs, workload) {
-			if v.Reason == "" {
-				e.Uses = append(e.Uses, state.KeyOf(svc).String())
-			}
-		}
-		if len(e.Uses) > 0 {
-			x.add(connectionsOf(workload), e, causes)
-		}
-	}
-}
-
 func (x *expecter) addClaims() {
 	for _, claim := range x.editsByKind[kindClaim] {
 		if x.worked(claim) {
@@ -228,8 +242,8 @@ func (x *expecter) addClaims() {
 
 // addHosts adds the Services that get new routes, and the hosts that lose their routers or their certificates.
 func (x *expecter) addHosts() {
-	isEdited := func(kind string) bool { return len(x.editsByKind[kind]) > 0 }
-	if !slices.ContainsFunc(append([]string{kindSecret, kindCluster, kindNode}, routeKinds...), isEdited) {
+	hasEdits := func(kind string) bool { return len(x.editsByKind[kind]) > 0 }
+	if !slices.ContainsFunc(append([]string{kindSecret, kindCluster, kindNode}, routeKinds...), hasEdits) {
 		return
 	}
 	x.before.loadRoutes()
@@ -282,11 +296,13 @@ func (x *expecter) addUnfinished() {
 func (x *expecter) rank(subject Ref) int {
 	switch {
 	case isLongRunning(subject):
-		return 2
+		return 3
 	case x.after.checkOf(subject).State.IsFailing():
 		return 0
+	case x.isEdited(subject) || x.after.hasRoute(subject):
+		return 1
 	}
-	return 1
+	return 2
 }
 
 func (x *expecter) linesOf(subject Ref) (lines []string) {

@@ -175,6 +175,7 @@ const (
 	kindVolume    = "PersistentVolume"
 	kindClaim     = "PersistentVolumeClaim"
 	kindCluster   = "Cluster"
+	kindConfigMap = "ConfigMap"
 	kindDaemonSet = "DaemonSet"
 	kindEvent     = "Event"
 	kindJob       = "Job"

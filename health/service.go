@@ -7,7 +7,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
@@ -31,7 +30,6 @@ const (
 
 // judgeService checks a Service. Without a ready Pod, it has the state of the workloads that it selects.
 func judgeService(in *inputs, svc *corev1.Service) verdict {
-	subject := RefOf(svc)
 	selectsPods := len(svc.Spec.Selector) > 0 && svc.Spec.Type != corev1.ServiceTypeExternalName
 	var pods []*corev1.Pod
 	if selectsPods {
@@ -48,20 +46,7 @@ func judgeService(in *inputs, svc *corev1.Service) verdict {
 	case ports.State == Progressing:
 		return ports
 	}
-	if symptom := ServiceSymptom(svc); symptom != nil {
-		v := symptom.verdict(subject, subject.String())
-		v.Steps[0].Command = in.command("describe", subject)
-		return v
-	}
-	return verdict{}
-}
-
-// ServiceSymptom returns nil unless a Service of type LoadBalancer lacks a port or an address.
-func ServiceSymptom(svc *corev1.Service) *Symptom {
-	if c := apimeta.FindStatusCondition(svc.Status.Conditions, corev1.LoadBalancerPortsError); c != nil {
-		return degradedBy(c, ReasonNotExposed, "is not exposed as declared")
-	}
-	return nil
+	return judgeLoadBalancer(in, svc)
 }
 
 // areAllDown reports whether some workloads all count as Down. One that is flapping does, even with a ready Pod.
@@ -129,20 +114,32 @@ func serviceWithoutEndpoints(in *inputs, subject Ref) verdict {
 	return v
 }
 
-// templateIndex finds the workloads and bare Pods of a namespace by a label of their Pods, as KEY=VALUE.
-type templateIndex map[string][]object.Object
+// templateIndex finds the workloads and bare Pods of a namespace by a label of their Pods.
+type templateIndex map[label][]object.Object
+
+type label struct{ key, value string }
 
 // selectedWorkloads returns the workloads and bare Pods whose Pods a Service selects.
-func selectedWorkloads(in *inputs, svc *corev1.Service) (selected []Ref) {
+func selectedWorkloads(in *inputs, svc *corev1.Service) []Ref {
 	in.watch(Ref{Namespace: svc.Namespace, Part: partWorkloadsAndLabels})
-	index := templatesIn(in, svc.Namespace)
+	return templatesIn(in, svc.Namespace).selectedBy(svc)
+}
+
+func (index templateIndex) add(workload object.Object) {
+	for key, value := range PodLabels(workload) {
+		l := label{key, value}
+		index[l] = append(index[l], workload)
+	}
+}
+
+func (index templateIndex) selectedBy(svc *corev1.Service) (selected []Ref) {
 	selector := labels.Set{}
 	var candidates []object.Object
 	for key, value := range svc.Spec.Selector {
 		if slices.Contains(generatedLabels, key) {
 			continue
 		}
-		if found := index[key+"="+value]; len(selector) == 0 || len(found) < len(candidates) {
+		if found := index[label{key, value}]; len(selector) == 0 || len(found) < len(candidates) {
 			candidates = found
 		}
 		selector[key] = value
@@ -173,9 +170,7 @@ func templatesIn(in *inputs, namespace string) templateIndex {
 	}
 	index := templateIndex{}
 	for obj := range workloadsIn(in.view, namespace) {
-		for key, value := range PodLabels(obj) {
-			index[key+"="+value] = append(index[key+"="+value], obj)
-		}
+		index.add(obj)
 	}
 	known[namespace] = index
 	return index

@@ -44,9 +44,19 @@ func (s *snapshot) works(subject Ref) bool {
 	check := s.checkOf(subject)
 	isWarning := check.Advisory
 	if subject.Kind == kindService {
-		isWarning = check.Reason == ReasonNotExposed // it still serves the cluster
+		// A LoadBalancer that has never been exposed still serves the cluster.
+		isWarning = check.Reason == ReasonNotExposed && !s.hasLostExposure(subject)
 	}
 	return check.State.Compare(Suspended) <= 0 || isWarning
+}
+
+// hasRoute reports whether a subject is a Service that a route sends to.
+func (s *snapshot) hasRoute(subject Ref) bool {
+	if subject.Kind != kindService {
+		return false
+	}
+	s.loadRoutes()
+	return len(s.backends[subject]) > 0
 }
 
 // rootOf returns the check in which the problem of a subject begins.

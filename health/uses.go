@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"iter"
 	"regexp"
 	"slices"
 	"strconv"
@@ -9,7 +10,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -51,27 +54,52 @@ func servicesUsedBy(view state.Reader, pod *corev1.Pod) (services []Ref) {
 	return services
 }
 
-// portsUsedBy is like servicesUsedBy, with the ports that the Pod names for each Service, or 0 if it names none. It
-// ignores envFrom, because many Pods share such settings without using them all.
+// portsUsedBy is like servicesUsedBy, with the ports that the Pod names for each Service, or 0 if it names none.
 func portsUsedBy(view state.Reader, pod *corev1.Pod) map[Ref][]int32 {
 	ports := map[Ref][]int32{}
-	add := func(value string, names []string) {
-		for _, host := range names {
-			if ref, ok := serviceAt(view, pod.Namespace, host); ok && len(ports) < maxUsedServices {
-				ports[ref] = appendNew(ports[ref], portAfter(host, value))
-			}
-		}
-	}
-	add("", object.SplitList(pod.Annotations[object.UsesAnnotation]))
-	for c := range podspec.Containers(&pod.Spec) {
-		for _, arg := range slices.Concat(c.Command, c.Args) {
-			add(arg, hostsIn("", arg))
-		}
-		for _, e := range c.Env {
-			add(e.Value, hostsIn(e.Name, e.Value))
+	for host, value := range hostsNamedBy(pod) {
+		if ref, ok := serviceAt(view, pod.Namespace, host); ok && len(ports) < maxUsedServices {
+			ports[ref] = appendNew(ports[ref], portAfter(host, value))
 		}
 	}
 	return ports
+}
+
+// hostsNamedBy yields each host in a Pod's own settings, with the value that contains it.
+func hostsNamedBy(pod *corev1.Pod) iter.Seq2[string, string] {
+	return func(yield func(host, value string) bool) {
+		for name, value := range settingsOf(pod.Annotations, &pod.Spec) {
+			for _, host := range hostsIn(name, value) {
+				if !yield(host, value) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// settingsOf yields the names and values of a Pod's variables and arguments, and the entries of its UsesAnnotation. It
+// ignores ConfigMaps, because many Pods share such settings without using them all.
+func settingsOf(annotations map[string]string, spec *corev1.PodSpec) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for _, host := range object.SplitList(annotations[object.UsesAnnotation]) {
+			if !yield("host", host) {
+				return
+			}
+		}
+		for c := range podspec.Containers(spec) {
+			for _, arg := range slices.Concat(c.Command, c.Args) {
+				if !yield("", arg) {
+					return
+				}
+			}
+			for i := range c.Env {
+				if !yield(c.Env[i].Name, c.Env[i].Value) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // hostPortPattern finds HOST:PORT, and also USER:PASSWORD@ if the password begins with digits.
@@ -130,9 +158,8 @@ func hostsIn(name, value string) (hosts []string) {
 
 // serviceAt returns the Service that cluster DNS resolves a host to, for a Pod in the given namespace.
 func serviceAt(view state.Reader, namespace, host string) (Ref, bool) {
-	host = strings.TrimSuffix(strings.TrimSuffix(strings.TrimSuffix(host, "."), ".cluster.local"), ".svc")
 	var candidates []state.Key
-	switch labels := strings.Split(host, "."); len(labels) {
+	switch labels := strings.Split(withoutClusterDomain(host), "."); len(labels) {
 	case 1:
 		candidates = []state.Key{{Namespace: namespace, Name: labels[0]}}
 	case 2: // POD.SERVICE, or SERVICE.NAMESPACE
@@ -149,4 +176,43 @@ func serviceAt(view state.Reader, namespace, host string) (Ref, bool) {
 		}
 	}
 	return Ref{}, false
+}
+
+func withoutClusterDomain(host string) string {
+	for _, suffix := range []string{".", ".cluster.local", ".svc"} {
+		host = strings.TrimSuffix(host, suffix)
+	}
+	return host
+}
+
+// misspells reports whether a Pod names a host that does not exist, and that resembles the address of a Service.
+func misspells(view state.Reader, pod *corev1.Pod, service Ref) bool {
+	addresses := []string{service.Name, service.Name + "." + service.Namespace}
+	for host := range hostsNamedBy(pod) {
+		if display.Closest(withoutClusterDomain(host), addresses) != "" && !resolves(view, pod, host) {
+			return true
+		}
+	}
+	return false
+}
+
+// resolves reports whether the cluster may know a host by this name. It reads all Services.
+func resolves(view state.Reader, pod *corev1.Pod, host string) bool {
+	_, isService := serviceAt(view, pod.Namespace, host)
+	isHost := func(name string) bool { return strings.EqualFold(name, host) }
+	hasAlias := func(alias corev1.HostAlias) bool { return slices.ContainsFunc(alias.Hostnames, isHost) }
+	if isService || slices.ContainsFunc(pod.Spec.HostAliases, hasAlias) {
+		return true
+	}
+	hasName := func(network dockeropts.NetworkNames) bool { return slices.ContainsFunc(network.Names, isHost) }
+	for svc := range state.List[*corev1.Service](view, "") {
+		if !dockeropts.HasServiceNames(svc) {
+			continue
+		}
+		names, _ := dockeropts.ServiceNamesOf(svc) // the loader has validated them
+		if names.Links[host] != "" || slices.ContainsFunc(names.Networks, hasName) {
+			return true
+		}
+	}
+	return false
 }

@@ -51,10 +51,10 @@ func (p *Plan) Edits() map[object.Subject]func() []string {
 }
 
 // changedLines locates the first fields in which two declarations differ. Annotations and the object's own labels count
-// only if nothing else has changed: most are checksums and versions.
+// only if nothing else has changed: most are versions. A checksum never counts, because its input has its own lines.
 func (c *Change) changedLines() (lines []string) {
 	before, after := jsontree.Decode(c.OldSource.Spec.Declared), jsontree.Decode(c.Source.Spec.Declared)
-	all := changedPaths(nil, before, after)
+	all := slices.DeleteFunc(changedPaths(nil, before, after), isChecksum)
 	fields := slices.DeleteFunc(slices.Clone(all), func(field []string) bool {
 		return slices.Index(field, "metadata") == 0 || slices.Contains(field, "annotations")
 	})
@@ -66,6 +66,11 @@ func (c *Change) changedLines() (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s:%d", file, line)+c.lineInFile(field))
 	}
 	return lines
+}
+
+func isChecksum(field []string) bool {
+	i := slices.Index(field, "annotations")
+	return i >= 0 && i+1 < len(field) && strings.HasPrefix(field[i+1], "checksum/")
 }
 
 // lineInFile returns a text such as " (line 5 of nginx.conf)" if a field is a file in a ConfigMap, and otherwise "".

@@ -32,9 +32,9 @@ type waitOptions struct {
 	timeout time.Duration
 }
 
-// defaultWaitTimeout is Kubernetes' default progress deadline of a Deployment: a commit that has not converged by then
-// has failed.
-const defaultWaitTimeout = 10 * time.Minute
+// defaultWaitTimeout outlasts the default progress deadline, which begins only when the commit is active. So a stalled
+// rollout ends with its verdict, and not with a timeout.
+const defaultWaitTimeout = object.ProgressDeadline + 5*time.Minute
 
 func Command() *cobra.Command {
 	o := &waitOptions{}

@@ -1,6 +1,7 @@
 package revision
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -90,6 +91,10 @@ func (c *progressCheck) ignoredMessage() string {
 	}
 	if len(c.unmoved) > 0 {
 		parts = append(parts, "volumes that cannot leave their nodes: "+display.FirstFew(c.unmoved))
+	}
+	if n := c.baseline.Unchecked; n > 0 {
+		parts = append(parts, fmt.Sprintf("%d of the affected Services, hosts and connections were not checked, "+
+			"because the commit is too large: see `mainstay health`", n))
 	}
 	return strings.Join(parts, "; ")
 }

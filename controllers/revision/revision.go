@@ -43,6 +43,9 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 		engine.Each(engine.FixedKey[*corev1.PersistentVolumeClaim](activeKey)),
 		engine.Each(engine.FixedKey[*corev1.Secret](activeKey)), // It may be a certificate.
 		engine.Each(engine.FixedKey[*discoveryv1.EndpointSlice](activeKey)),
+		engine.Each(func(svc *corev1.Service) (state.Key, bool) {
+			return activeKey, svc.Spec.Type == corev1.ServiceTypeLoadBalancer
+		}),
 		engine.Each(func(task *object.VolumeTask) (state.Key, bool) { return activeKey, task.Spec.Type.IsTransfer() }),
 		engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
 			isBare := metav1.GetControllerOfNoCopy(pod) == nil

@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -70,7 +71,7 @@ func (c rollbackCheck) skipReason(pending []pendingWorkload) (why string) {
 		if !pending[i].failed {
 			continue
 		}
-		why = c.skipReasonFor(pending[i].object)
+		why = c.skipReasonFor(&pending[i])
 		if why == "" {
 			return ""
 		}
@@ -79,9 +80,10 @@ func (c rollbackCheck) skipReason(pending []pendingWorkload) (why string) {
 }
 
 // skipReasonFor is like skipReason for a single failed object.
-func (c rollbackCheck) skipReasonFor(failed object.Object) (why string) {
-	namespace := failed.GetNamespace()
-	if !changedIn(c, namespace) {
+func (c rollbackCheck) skipReasonFor(w *pendingWorkload) (why string) {
+	failed, namespace := w.object, w.object.GetNamespace()
+	isRegression := w.subject != health.Ref{} // It may be a client of a Service in another namespace.
+	if !isRegression && !changedIn(c, namespace) {
 		return "nothing changed in namespace " + namespace
 	}
 	if task, ok := failed.(*object.VolumeTask); ok {

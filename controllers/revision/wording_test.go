@@ -22,7 +22,7 @@ func TestRollbackSkipsInterruptedJobWhateverItsMessage(t *testing.T) {
 		"stored by an older version": {Failure: "it was interrupted: Pod a: node n1 is lost"},
 	} {
 		result := &object.JobResult{ObjectMeta: named("default", "migrate.run"), Spec: spec}
-		if (rollbackCheck{Reader: view}).skipReasonFor(result) == "" {
+		if (rollbackCheck{Reader: view}).skipReasonFor(&pendingWorkload{object: result}) == "" {
 			t.Errorf("%s: the rollback is not skipped", name)
 		}
 		if got := jobFailure(view, state.Key{Name: "migrate"}, result); !strings.HasSuffix(got, spec.Failure) {

@@ -16,6 +16,8 @@ type Baseline struct {
 	Retried []string `json:"retried,omitempty"`
 	// Expected lists what the commits affect, and what must therefore work before the revision converges.
 	Expected []Expectation `json:"expected,omitempty"`
+	// Unchecked counts the Services, hosts and connections for which Expected has no room.
+	Unchecked int `json:"unchecked,omitempty"`
 	// Confined means that the commits have changed nothing outside of Namespaces, and that Expected is complete.
 	Confined   bool     `json:"confined,omitempty"`
 	Namespaces []string `json:"namespaces,omitempty"`
@@ -41,6 +43,7 @@ type Expectation struct {
 	Lines   []string `json:"lines,omitempty"`   // the changes that affect it, as path:line
 	New     bool     `json:"new,omitempty"`     // it did not exist, or did not work
 	Ports   []int32  `json:"ports,omitempty"`   // the ports of a Service that accepted connections
+	Exposed bool     `json:"exposed,omitempty"` // a LoadBalancer had its ports or its address
 	Sockets int      `json:"sockets,omitempty"` // on how many sockets a Pod of a workload listened
 	Uses    []string `json:"uses,omitempty"`    // the Services that a workload could reach, as namespace/name
 }
