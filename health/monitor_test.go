@@ -101,6 +101,14 @@ func BenchmarkMonitor(b *testing.B) {
 				s.report()
 			}
 		})
+		b.Run(fmt.Sprintf("pods=%d/commit", pods), func(b *testing.B) {
+			edited := object.Subject{Kind: "ReplicaSet", Namespace: "shop", Name: "app7"}
+			commit := Commit{Before: s.store.View(), After: s.store.View()}
+			commit.Edits = map[object.Subject]func() []string{edited: func() []string { return nil }}
+			for b.Loop() {
+				Expect(&object.Baseline{}, commit, time.Now())
+			}
+		})
 		b.Run(fmt.Sprintf("pods=%d/change", pods), func(b *testing.B) {
 			statuses := []func(*corev1.Pod){podIsCrashing, podIsReady}
 			for i := 0; b.Loop(); i++ {

@@ -2,16 +2,12 @@ package health
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -112,92 +108,4 @@ func serviceWithoutEndpoints(in *inputs, subject Ref) verdict {
 		v.Advisory, v.Steps[0].Command = true, in.command("describe", subject)
 	}
 	return v
-}
-
-// templateIndex finds the workloads and bare Pods of a namespace by a label of their Pods.
-type templateIndex map[label][]object.Object
-
-type label struct{ key, value string }
-
-// selectedWorkloads returns the workloads and bare Pods whose Pods a Service selects.
-func selectedWorkloads(in *inputs, svc *corev1.Service) []Ref {
-	in.watch(Ref{Namespace: svc.Namespace, Part: partWorkloadsAndLabels})
-	return templatesIn(in, svc.Namespace).selectedBy(svc)
-}
-
-func (index templateIndex) add(workload object.Object) {
-	for key, value := range PodLabels(workload) {
-		l := label{key, value}
-		index[l] = append(index[l], workload)
-	}
-}
-
-func (index templateIndex) selectedBy(svc *corev1.Service) (selected []Ref) {
-	selector := labels.Set{}
-	var candidates []object.Object
-	for key, value := range svc.Spec.Selector {
-		if slices.Contains(generatedLabels, key) {
-			continue
-		}
-		if found := index[label{key, value}]; len(selector) == 0 || len(found) < len(candidates) {
-			candidates = found
-		}
-		selector[key] = value
-	}
-	for _, obj := range candidates {
-		if labels.SelectorFromValidatedSet(selector).Matches(PodLabels(obj)) {
-			selected = append(selected, RefOf(obj))
-		}
-	}
-	if set, _, ok := object.SplitOrdinal(svc.Spec.Selector[generatedLabels[0]]); ok && len(selector) == 0 {
-		selected = append(selected, Ref{Kind: "StatefulSet", Namespace: svc.Namespace, Name: set})
-	}
-	return selected
-}
-
-// generatedLabels are the labels that controllers add to Pods. No template has them.
-var generatedLabels = []string{
-	"statefulset.kubernetes.io/pod-name",
-	"apps.kubernetes.io/pod-index",
-	"controller-revision-hash",
-	"pod-template-hash",
-}
-
-func templatesIn(in *inputs, namespace string) templateIndex {
-	known := oncePerRound(in, func() map[string]templateIndex { return map[string]templateIndex{} })
-	if index, ok := known[namespace]; ok {
-		return index
-	}
-	index := templateIndex{}
-	for obj := range workloadsIn(in.view, namespace) {
-		index.add(obj)
-	}
-	known[namespace] = index
-	return index
-}
-
-// workloadsIn yields the workloads and Pods of a namespace that have no owner.
-func workloadsIn(view state.Reader, namespace string) iter.Seq[object.Object] {
-	return func(yield func(object.Object) bool) {
-		for _, kind := range object.Workloads() {
-			for obj := range state.ListKind(view, kind, namespace) {
-				if metav1.GetControllerOfNoCopy(obj) == nil && !yield(obj) {
-					return
-				}
-			}
-		}
-		for pod := range state.ListBy(view, tables.OrphanPods, namespace) {
-			if metav1.GetControllerOfNoCopy(pod) == nil && !yield(pod) {
-				return
-			}
-		}
-	}
-}
-
-// PodLabels returns the labels of a Pod, or of a workload's Pods.
-func PodLabels(obj object.Object) labels.Set {
-	if w := object.KindOf(obj).Workload; w != nil {
-		return w.Template(obj).Labels
-	}
-	return obj.GetLabels()
 }

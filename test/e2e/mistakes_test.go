@@ -29,6 +29,7 @@ var mistakesInManifests = []mistake{
 	{"configuration file", "web.yaml", "|\n    root=/bin", "|\n    root=/nope", "(line 1 of web.conf)"},
 	{"mount", "web.yaml", "mountPath: /config", "mountPath: /conf", "keeps crashing"},
 	{"address of a dependency", "web.yaml", "api:80", "api:81", "cannot reach Service default/api"},
+	{"name of a dependency", "web.yaml", "api:80", "aip:80", "it names a similar host"},
 	{"name of a port", "api.yaml", "targetPort: http", "targetPort: htp", "has a port of that name"},
 	{"port of a Service", "api.yaml", "port: 80", "port: 81", "a port that the Service does not have"},
 	{"command", "api.yaml", "[httpd,", "[htpd,", "not found"},
@@ -51,6 +52,7 @@ var mistakesInCompose = []mistake{
 	{"port of the route", "compose.yaml", "port: 8080", "port: 80", "shop.example.com is down"},
 	{"variable", "compose.yaml", "0.0.0.0:9000", "127.0.0.1:9000", "it listens on 127.0.0.1:9000"},
 	{"address of a dependency", "compose.yaml", "api:9000", "api:900", "cannot reach service shop/api"},
+	{"name of a dependency", "compose.yaml", "api:9000", "aip:9000", "it names a similar host"},
 	{"network", "compose.yaml", "[front, back]", "[front]", "share no network"},
 	{"secret", "compose.yaml", "[password]", "[pasword]", "was rejected"},
 	{"depends_on", "compose.yaml", "[db]", "[bd]", "was rejected"},
@@ -115,6 +117,9 @@ func (f *fleet) pushMistake(t *testing.T, m mistake, content string) {
 	location := regexp.MustCompile(fmt.Sprintf(`shop/%s:%d\b|line %[2]d of \./%[1]s`, m.file, line))
 	if !location.MatchString(out) || !strings.Contains(out, m.cause) {
 		t.Errorf("want %s and %q", location, m.cause)
+	}
+	if m.file == "web.conf" && strings.Contains(out, "compose.yaml") {
+		t.Error("a file is named that has not changed")
 	}
 	f.converge(t, good)
 }
