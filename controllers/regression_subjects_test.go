@@ -67,7 +67,8 @@ func TestP15HostMustKeepItsCertificate(t *testing.T) {
 			encode := base64.StdEncoding.EncodeToString
 			secret := fmt.Sprintf(`{apiVersion: v1, kind: Secret, metadata: {namespace: default, name: tls},
   type: kubernetes.io/tls, data: {tls.crt: %s, tls.key: %s}}`, encode(chain), encode(key))
-			return append(withObjects(secret), "{rules:", "{tls: [{hosts: [shop.example.com], secretName: tls}], rules:")
+			const withTLS = "{tls: [{hosts: [shop.example.com], secretName: tls}], rules:"
+			return append(withObjects(secret), "{rules:", withTLS)
 		}
 		r := newSite(t, object.ClusterSpec{RollbackOnFailure: new(true)})
 		r.editSite(withCertificateFor("shop.example.com")...)
