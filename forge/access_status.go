@@ -14,73 +14,114 @@ import (
 // tokenExpiryHeader is GitHub's. Other Git hosts do not say in their responses when a token expires.
 const tokenExpiryHeader = "GitHub-Authentication-Token-Expiration"
 
+// deniedExpiry is how long a denied operation is reported if it is not tried again, as after its pull request was
+// closed. Retries are at most an hour apart.
+const deniedExpiry = 2 * time.Hour
+
 // CallStatus is the outcome of the calls to a forge so far.
 type CallStatus struct {
-	Problem      string // why the last call failed, or ""
+	Problem      string // why calls fail, or ""
 	FailingSince time.Time
 	TokenExpires time.Time // zero if the forge does not say
 	TokenSeen    time.Time // when the forge first named TokenExpires
 }
 
-// callRecord holds a CallStatus. Safe for concurrent use.
+// operation is something that a token needs a separate permission for.
+type operation int
+
+const (
+	opListPulls operation = iota
+	opSetStatus
+	opComment
+	operationCount
+)
+
+// failure is a series of failed calls. It is zero if the last call succeeded.
+type failure struct {
+	problem     string
+	since, last time.Time
+}
+
+func (f *failure) add(err error) {
+	f.problem, f.last = err.Error(), time.Now()
+	f.since = cmp.Or(f.since, f.last)
+}
+
+// callRecord holds the outcomes of calls. Safe for concurrent use.
 type callRecord struct {
-	mu     sync.Mutex
-	status CallStatus // guarded by mu
-	called bool       // guarded by mu
-	// notFound is the first URL that got the status 404 since the last success. Guarded by mu.
-	notFound string
+	mu sync.Mutex // guards what follows
+	callOutcomes
+}
+
+type callOutcomes struct {
+	called bool
+	outage failure                 // any success ends it
+	denied [operationCount]failure // only a success of the same operation ends one
+	// notFound is the first subject of each operation that got the status 404 since its last success.
+	notFound     [operationCount]string
+	tokenExpires time.Time
+	tokenSeen    time.Time
 }
 
 // Status returns the outcome of the calls so far. called is false if there was none.
 func (a *Access) Status() (status CallStatus, called bool) {
-	a.calls.mu.Lock()
-	defer a.calls.mu.Unlock()
-	return a.calls.status, a.calls.called
+	r := &a.calls
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	current := r.outage
+	for _, denied := range r.denied {
+		if current.problem == "" && time.Since(denied.last) < deniedExpiry {
+			current = denied
+		}
+	}
+	return CallStatus{
+		Problem:      current.problem,
+		FailingSince: current.since,
+		TokenExpires: r.tokenExpires,
+		TokenSeen:    r.tokenSeen,
+	}, r.called
 }
 
 // ResetStatus forgets the calls so far.
 func (a *Access) ResetStatus() {
 	a.calls.mu.Lock()
 	defer a.calls.mu.Unlock()
-	a.calls.status, a.calls.called = CallStatus{}, false
+	a.calls.callOutcomes = callOutcomes{}
 }
 
-// record adds the outcome of one call. header may be nil.
-func (r *callRecord) record(url string, header http.Header, err error) {
-	var limited *rest.RateLimitError
-	if errors.Is(err, context.Canceled) || errors.As(err, &limited) {
+// record adds the outcome of an operation. subject is its commit or pull request, or "" if it has none.
+func (r *callRecord) record(op operation, subject string, err error) {
+	if errors.Is(err, context.Canceled) || errors.As(err, new(*rest.RateLimitError)) {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.called = true
-	s := &r.status
+	rejected, isRejected := errors.AsType[*rest.RejectedError](err)
 	switch {
 	case err == nil:
-		s.Problem, s.FailingSince, r.notFound = "", time.Time{}, ""
-	case !r.isOutage(url, err):
-	case s.Problem == "":
-		s.Problem, s.FailingSince = err.Error(), time.Now()
-	default:
-		s.Problem = err.Error()
-	}
-	if expires := tokenExpiry(header); err == nil && !expires.Equal(s.TokenExpires) {
-		s.TokenExpires, s.TokenSeen = expires, time.Now()
+		r.outage, r.denied[op] = failure{}, failure{}
+		r.notFound[op] = ""
+	case !isRejected, rejected.Status == http.StatusUnauthorized, rejected.IsRedirect():
+		r.outage.add(err)
+	case rejected.Status == http.StatusForbidden:
+		r.denied[op].add(err)
+	case rejected.Status == http.StatusNotFound:
+		// Forges respond with 404 both for a commit that is gone, and for a repository that the token may not see.
+		r.notFound[op] = cmp.Or(r.notFound[op], subject)
+		if subject == "" || subject != r.notFound[op] {
+			r.denied[op].add(err)
+		}
 	}
 }
 
-// isOutage reports whether an error concerns more than one commit or pull request. Forges respond with 404 both for a
-// commit that is gone, and for a repository that the token may not see. The caller holds r.mu.
-func (r *callRecord) isOutage(url string, err error) bool {
-	var rejected *rest.RejectedError
-	if !errors.As(err, &rejected) {
-		return true
+// recordToken notes when the token of a successful call expires.
+func (r *callRecord) recordToken(header http.Header) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if expires := tokenExpiry(header); !expires.Equal(r.tokenExpires) {
+		r.tokenExpires, r.tokenSeen = expires, time.Now()
 	}
-	if rejected.Status == http.StatusNotFound {
-		r.notFound = cmp.Or(r.notFound, url)
-		return r.notFound != url
-	}
-	return rejected.Status == http.StatusUnauthorized || rejected.Status == http.StatusForbidden
 }
 
 // tokenExpiry returns when the token of a call expires, or the zero time. GitHub uses both forms of time zones.

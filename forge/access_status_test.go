@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/forge/rest"
@@ -13,7 +14,7 @@ func TestAccessStatusTellsOutagesFromSingleRejections(t *testing.T) {
 	var access Access
 	notFound := &rest.RejectedError{Status: http.StatusNotFound}
 	for i, call := range []struct {
-		url     string
+		commit  string
 		err     error
 		failing bool
 	}{
@@ -26,7 +27,7 @@ func TestAccessStatusTellsOutagesFromSingleRejections(t *testing.T) {
 		{"c", nil, false},
 		{"c", &rest.RejectedError{Status: http.StatusUnauthorized}, true},
 	} {
-		access.calls.record(call.url, nil, call.err)
+		access.calls.record(opSetStatus, call.commit, call.err)
 		if status, _ := access.Status(); status.Problem != "" != call.failing {
 			t.Errorf("after call %d, the problem is %q", i, status.Problem)
 		}
@@ -38,9 +39,20 @@ func TestAccessStatusHasTheTokensExpiry(t *testing.T) {
 		var access Access
 		header := http.Header{}
 		header.Set(tokenExpiryHeader, value)
-		access.calls.record("a", header, nil)
+		access.calls.recordToken(header)
 		if status, _ := access.Status(); !status.TokenExpires.Equal(time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)) {
 			t.Errorf("%s: the token expires at %s", value, status.TokenExpires)
 		}
 	}
+}
+
+func TestAccessStatusForgetsADenialThatIsNotRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var access Access
+		access.calls.record(opComment, "7", &rest.RejectedError{Status: http.StatusForbidden})
+		time.Sleep(deniedExpiry)
+		if status, _ := access.Status(); status.Problem != "" {
+			t.Errorf("the problem is still %q", status.Problem)
+		}
+	})
 }

@@ -120,6 +120,9 @@ func (b *bitbucket) editComment(ctx context.Context, pull int, old comment, text
 }
 
 func (b *bitbucket) setStatus(ctx context.Context, commit string, s Status) error {
+	if s.State == Stopped && s.Pull.Number > 0 {
+		s.State = Failure // the merge check only counts builds, so another build could make up for a stopped one
+	}
 	url := b.apiURL + "/commit/" + commit + "/statuses/build"
 	_, err := b.call(ctx, http.MethodPost, url, buildStatus(s, b.webURL+"/commits/"+commit), nil)
 	return err

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -34,11 +36,19 @@ func (s *hostClient) MaxCommentLen() int {
 // SupportsDetails implements Forge.
 func (s *hostClient) SupportsDetails() bool { return !s.api.noDetails }
 
+// LineURL implements Forge. The path is escaped for any part of a URL.
+func (s *hostClient) LineURL(commit, path string, line int) string {
+	escaped := strings.NewReplacer("%2F", "/", "+", "%20").Replace(url.QueryEscape(path))
+	return s.api.webURL + fmt.Sprintf(s.linePathFormat, commit, escaped, line)
+}
+
 // SetStatus implements Forge.
 func (s *hostClient) SetStatus(ctx context.Context, commit string, status Status) error {
 	title := strings.Join(strings.Fields(status.Title), " ")
 	status.Title = rest.Truncate(strings.Map(replaceNonBMP, title), s.maxTitleLen)
-	return s.wrapError("set the status of commit "+commit, s.setStatus(ctx, commit, status))
+	err := s.wrapError("set the status of commit "+commit, s.setStatus(ctx, commit, status))
+	s.api.access.calls.record(opSetStatus, commit, err)
+	return err
 }
 
 // replaceNonBMP replaces the characters that take 4 bytes in UTF-8, such as most emoji. GitHub rejects them in a commit
@@ -52,6 +62,7 @@ func replaceNonBMP(r rune) rune {
 
 // Pulls implements Forge.
 func (s *hostClient) Pulls(ctx context.Context) (all []Pull, err error) {
+	defer func() { s.api.access.calls.record(opListPulls, "", err) }()
 	for page := 1; page <= maxPages; page++ {
 		found, more, err := s.listPulls(ctx, page)
 		if err != nil {
@@ -67,11 +78,18 @@ func (s *hostClient) Pulls(ctx context.Context) (all []Pull, err error) {
 
 // Comment implements Forge.
 func (s *hostClient) Comment(ctx context.Context, pull int, text string) (link string, err error) {
+	defer func() { s.api.access.calls.record(opComment, strconv.Itoa(pull), err) }()
 	posted, err := s.upsertComment(ctx, pull, s.withMarker(pull, text))
 	if err != nil {
 		return "", s.wrapError(fmt.Sprintf("comment on pull request %d", pull), err)
 	}
 	return s.api.webURL + fmt.Sprintf(s.commentPathFormat, pull, cmp.Or(posted.thread, posted.ID)), nil
+}
+
+// HasComment implements Forge. It records no outcome, because a token that can read comments may not write them.
+func (s *hostClient) HasComment(ctx context.Context, pull int) (bool, error) {
+	found, err := s.findOwnComment(ctx, pull)
+	return found != nil, s.wrapError(fmt.Sprintf("list the comments of pull request %d", pull), err)
 }
 
 func (s *hostClient) upsertComment(ctx context.Context, pull int, text string) (comment, error) {

@@ -9,10 +9,14 @@ type Forge interface {
 	// Comment creates or updates the cluster's single comment on a pull request. text is Markdown, and link is the
 	// comment's web URL.
 	Comment(ctx context.Context, pull int, text string) (link string, err error)
+	// HasComment reports whether a pull request has the cluster's comment.
+	HasComment(ctx context.Context, pull int) (bool, error)
 	// Pulls returns the open pull requests.
 	Pulls(ctx context.Context) ([]Pull, error)
 	// SetStatus sets the commit status that belongs to this cluster.
 	SetStatus(ctx context.Context, commit string, s Status) error
+	// LineURL returns the web URL of a line of a file in a commit.
+	LineURL(commit, path string, line int) string
 	// MaxCommentLen returns the maximum length of a comment, in characters.
 	MaxCommentLen() int
 	// SupportsDetails reports whether comments may hide parts in <details>. Bitbucket shows HTML as text.
@@ -41,7 +45,7 @@ type Status struct {
 // State is the progress or outcome of a commit status.
 type State string
 
-// The states of a commit status.
+// The states of a commit status. Only Success lets a pull request pass a required check.
 const (
 	Pending State = "pending"
 	Success State = "success"

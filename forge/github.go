@@ -7,10 +7,7 @@ import (
 )
 
 // github is the driver for GitHub, and for Gitea and Forgejo, whose APIs are modelled on GitHub's.
-type github struct {
-	*apiClient
-	stoppedState string // this forge's name for the state Stopped
-}
+type github struct{ *apiClient }
 
 func newGitHub(c *apiClient, host string, parts []string) (driver, error) {
 	api := host + "/api/v3"
@@ -18,14 +15,14 @@ func newGitHub(c *apiClient, host string, parts []string) (driver, error) {
 		api = "https://api.github.com"
 	}
 	c.apiURL = api + "/repos" + joinEscaped(parts...)
-	return &github{apiClient: c, stoppedState: "error"}, nil
+	return &github{c}, nil
 }
 
 // newGitea treats all but the last two parts of the address as the path below which Gitea is installed.
 func newGitea(c *apiClient, host string, parts []string) (driver, error) {
 	root, name := parts[:len(parts)-2], parts[len(parts)-2:]
 	c.apiURL = host + joinEscaped(root...) + "/api/v1/repos" + joinEscaped(name...)
-	return &github{apiClient: c, stoppedState: "warning"}, nil
+	return &github{c}, nil
 }
 
 // listPulls asks for the largest page size. The parameter is called per_page on GitHub and limit on Gitea.
@@ -78,7 +75,7 @@ func (g *github) editComment(ctx context.Context, _ int, old comment, text strin
 func (g *github) setStatus(ctx context.Context, commit string, s Status) error {
 	state := string(s.State)
 	if s.State == Stopped {
-		state = g.stoppedState
+		state = "error" // Gitea also has "warning" and "skipped", but both pass a required check
 	}
 	body := map[string]string{
 		"state":       state,

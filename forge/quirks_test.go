@@ -68,15 +68,97 @@ func TestCommitStatusIsSetForForks(t *testing.T) {
 }
 
 // A stopped pull request may later target the cluster's branch again.
-func TestAzureBranchPolicyFailsOnStoppedStatus(t *testing.T) {
-	site := forgetest.NewSite(t, forge.Azure)
-	status := forge.Status{State: forge.Stopped, Context: "mainstay/a/plan", Pull: forge.Pull{Number: pull}}
-	if err := open(t, site).SetStatus(t.Context(), "abc", status); err != nil {
-		t.Fatal(err)
+func TestOnlySuccessPassesTheMergeGate(t *testing.T) {
+	const check = "mainstay/a/plan"
+	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
+		if err := f.SetStatus(t.Context(), "abc", forge.Status{State: forge.Success, Context: "tests"}); err != nil {
+			t.Fatal(err)
+		}
+		for _, state := range []forge.State{forge.Pending, forge.Success, forge.Stopped, forge.Failure} {
+			status := forge.Status{State: state, Context: check, Pull: forge.Pull{Number: pull}}
+			if err := f.SetStatus(t.Context(), "abc", status); err != nil {
+				t.Fatal(err)
+			}
+			if got := site.CanMerge(pull, "abc", check); got != (state == forge.Success) {
+				t.Errorf("with the state %s, it can be merged: %t", state, got)
+			}
+		}
+	})
+}
+
+func TestRenamedRepositoryKeepsItsChecks(t *testing.T) {
+	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
+		site.QueueFaults(forgetest.Renamed, forgetest.Renamed)
+		status := forge.Status{State: forge.Success, Context: "mainstay/a/plan", Pull: forge.Pull{Number: pull}}
+		if err := f.SetStatus(t.Context(), "abc", status); err != nil || !site.CanMerge(pull, "abc", status.Context) {
+			t.Errorf("checks %v, error %v", site.Checks(), err)
+		}
+		site.QueueFaults(forgetest.Renamed, forgetest.NoFault, forgetest.Renamed)
+		postComment(t, f, "plan")
+		if got := commentsEndingWith(site, "plan"); len(got) != 1 {
+			t.Errorf("comments: %v", got)
+		}
+	})
+}
+
+func TestMoveToAnotherHostIsReported(t *testing.T) {
+	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
+		site.QueueFaults(func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
+			http.Redirect(w, r, "https://elsewhere.example.com"+r.URL.Path, http.StatusMovedPermanently)
+		})
+		_ = f.SetStatus(t.Context(), "abc", forge.Status{State: forge.Success, Context: "mainstay/a"})
+		if status, _ := site.Access.Status(); !strings.Contains(status.Problem, "new URL") || len(site.Calls()) != 1 {
+			t.Errorf("the problem is %q, after the calls %v", status.Problem, site.Calls())
+		}
+	})
+}
+
+func TestMissingScopeIsReportedWhileOtherCallsSucceed(t *testing.T) {
+	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
+		site.QueueFaults(forgetest.NoFault, forgetest.MissingScope)
+		_, _ = f.Comment(t.Context(), pull, "plan")
+		_, listing := f.Pulls(t.Context())
+		_, reading := f.HasComment(t.Context(), pull)
+		setting := f.SetStatus(t.Context(), "abc", forge.Status{State: forge.Success, Context: "mainstay/a"})
+		if err := errors.Join(listing, reading, setting); err != nil {
+			t.Fatal(err)
+		}
+		if status, _ := site.Access.Status(); !strings.Contains(status.Problem, "comment on pull request 7") {
+			t.Errorf("the problem is %q", status.Problem)
+		}
+		postComment(t, f, "plan")
+		if status, _ := site.Access.Status(); status.Problem != "" {
+			t.Errorf("with the scope, the problem is %q", status.Problem)
+		}
+	})
+}
+
+func TestHasCommentFindsOnlyTheClustersComment(t *testing.T) {
+	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
+		site.AddComment(pull, "Looks good.")
+		before, _ := f.HasComment(t.Context(), pull)
+		postComment(t, f, "plan")
+		if after, err := f.HasComment(t.Context(), pull); before || !after {
+			t.Errorf("before: %t, after: %t, error %v", before, after, err)
+		}
+	})
+}
+
+func TestLineURLEscapesThePath(t *testing.T) {
+	const path = "a/b%20%28%26%29.yaml"
+	want := map[string]string{
+		forge.GitHub:          "/ops/deploy/blob/abc/" + path + "#L3",
+		forge.Gitea:           "/ops/deploy/src/commit/abc/" + path + "#L3",
+		forge.GitLab:          "/ops/deploy/-/blob/abc/" + path + "#L3",
+		forge.Bitbucket:       "/ops/deploy/src/abc/" + path + "#lines-3",
+		forge.BitbucketServer: "/repos/deploy/browse/" + path + "?at=abc#3",
+		forge.Azure:           "/_git/deploy?version=GCabc&path=/" + path + "&line=3&",
 	}
-	if got := site.PullChecks(); len(got) != 1 || got[0].State != "error" {
-		t.Errorf("branch policies see %+v, want an error", got)
-	}
+	forEachForge(t, func(t *testing.T, site *forgetest.Site, f forge.Forge) {
+		if got := f.LineURL("abc", "a/b (&).yaml", 3); !strings.Contains(got, want[site.Repository.Kind]) {
+			t.Errorf("the URL is %s", got)
+		}
+	})
 }
 
 func TestForgeBelowAPathIsFound(t *testing.T) {

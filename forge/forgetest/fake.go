@@ -21,6 +21,7 @@ type Fake struct {
 	pullsErr error
 	recorded Recorded
 	err      error
+	denied   error         // what Comment and HasComment return
 	changed  chan struct{} // closed at the next call; nil if nobody waits
 	attempts int
 }
@@ -76,11 +77,40 @@ func (f *Fake) Pulls(context.Context) ([]forge.Pull, error) {
 }
 
 // Comment implements forge.Forge.
-func (f *Fake) Comment(_ context.Context, pull int, text string) (link string, err error) {
+func (f *Fake) Comment(ctx context.Context, pull int, text string) (link string, err error) {
+	if _, err := f.HasComment(ctx, pull); err != nil {
+		return "", err
+	}
 	return fmt.Sprintf("https://example.com/pull/%d", pull), f.record(func(s *Recorded) {
 		s.Comments[pull] = text
 		s.Edits[pull]++
 	})
+}
+
+// HasComment implements forge.Forge.
+func (f *Fake) HasComment(_ context.Context, pull int) (bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.recorded.Comments[pull] != "", f.denied
+}
+
+// DeleteComment deletes the comment on a pull request.
+func (f *Fake) DeleteComment(pull int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.recorded.Comments, pull)
+}
+
+// FailComments makes only the calls for comments return err. FailComments(nil) restores normal operation.
+func (f *Fake) FailComments(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.denied = err
+}
+
+// LineURL implements forge.Forge.
+func (f *Fake) LineURL(commit, path string, line int) string {
+	return fmt.Sprintf("https://example.com/%s/%s#L%d", commit, path, line)
 }
 
 // SetStatus implements forge.Forge.

@@ -64,3 +64,16 @@ func Redirect(to string) Fault {
 		http.Redirect(w, r, to, http.StatusTemporaryRedirect)
 	}
 }
+
+// Renamed redirects the call to the same path with the status 301, as Gitea does for a repository's former name.
+func Renamed(w http.ResponseWriter, r *http.Request, _ http.Handler) {
+	http.Redirect(w, r, r.URL.RequestURI(), http.StatusMovedPermanently)
+}
+
+// MissingScope rejects a call that the token has no permission for.
+func MissingScope(w http.ResponseWriter, _ *http.Request, _ http.Handler) {
+	writeError(w, http.StatusForbidden, "token does not have at least one of required scope(s)")
+}
+
+// NoFault handles the call normally, so that a later fault can be queued.
+func NoFault(w http.ResponseWriter, r *http.Request, serve http.Handler) { serve.ServeHTTP(w, r) }

@@ -56,9 +56,15 @@ func (e *RejectedError) Error() string {
 	if e.SignIn {
 		return "received a web page, such as a sign-in page, instead of JSON: the token may have expired"
 	}
+	if e.IsRedirect() {
+		return fmt.Sprintf("server responded with a redirect (%d) that cannot be followed: use the new URL", e.Status)
+	}
 	text := fmt.Sprintf("server responded with %d %s: %s", e.Status, http.StatusText(e.Status), e.Text)
 	return strings.TrimSuffix(text, ": ")
 }
+
+// IsRedirect reports whether the service redirected the call to another service, or too often.
+func (e *RejectedError) IsRedirect() bool { return e.Status/100 == 3 }
 
 // RateLimitError means that the service accepts no more calls for a while.
 type RateLimitError struct{ Until time.Time }
@@ -147,13 +153,18 @@ func (c *Client) rateLimitedUntil() time.Time {
 
 // sameServiceOnly is the redirect policy. It follows a repository that has moved within a service, but never sends
 // credentials to another service. Unlike a browser, it never turns a write into a GET.
-func sameServiceOnly(next *http.Request, via []*http.Request) error {
+func sameServiceOnly(next *http.Request, via []*http.Request) (err error) {
 	first := via[0]
-	same := next.URL.Host == first.URL.Host && next.URL.Scheme == first.URL.Scheme && next.Method == first.Method
-	if !same || len(via) > maxRedirects {
+	isSameService := next.URL.Host == first.URL.Host && next.URL.Scheme == first.URL.Scheme
+	hasMoved := next.Response.StatusCode == http.StatusMovedPermanently
+	if !isSameService || len(via) > maxRedirects || next.Method != first.Method && !hasMoved {
 		return http.ErrUseLastResponse
 	}
-	return nil
+	// After the status 301, net/http has dropped the method and the body.
+	next.Method, next.Header = first.Method, first.Header.Clone()
+	next.ContentLength, next.GetBody = first.ContentLength, first.GetBody
+	next.Body, err = first.GetBody()
+	return err
 }
 
 // withoutURL drops the URL from an error. Callers name the repository instead.
