@@ -108,6 +108,32 @@ func TestPlanConfirmationRequiresCleanWorktree(t *testing.T) {
 	}
 }
 
+func TestP8PlanAppliesTheConfirmationOfAPullRequest(t *testing.T) {
+	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b")})
+	base, err := repo.CommitObject(currentCommit())
+	if err != nil {
+		t.Fatal(err)
+	}
+	hash := base.Hash.String()
+	reviewed := revision(hash, 1, object.RevisionConverged)
+	plan.SetConfirmations(reviewed, []plan.Confirmation{{
+		Pull:        7,
+		Trailers:    []string{"Delete-Objects: 1"},
+		Tree:        base.TreeHash.String(),
+		Active:      reviewed.Name,
+		NeedsNumber: true,
+	}})
+	c := startCluster(t, clusterAt(hash, reviewed.Name), reviewed)
+	c.plan.Objects = []plan.ObjectChange{{Action: plan.Delete, Kind: "ConfigMap", Name: "old"}}
+	c.plan.Held = &plan.Hold{Deleted: 1, Confirm: "Delete-Objects: 1"}
+	for message, wantHeld := range map[string]bool{"Remove it (#7)": false, "Remove it": true} {
+		commitMessage(t, repo, message)
+		if got := c.run(t, "plan"); strings.Contains(got.out, "would be held") != wantHeld {
+			t.Errorf("%s: %+v", message, got)
+		}
+	}
+}
+
 func TestPlanWarnsOfWorkloadsThatAMessageStops(t *testing.T) {
 	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b")})
 	c := clusterAtHead(t, metav1.Condition{

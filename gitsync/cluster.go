@@ -91,7 +91,7 @@ func ReadCluster(ctx context.Context, c Config) (*object.Cluster, error) {
 	if err != nil {
 		return nil, unreadableError{err}
 	}
-	if err := c.CheckSignature(ctx, objects, tip.hash); err != nil {
+	if _, err := c.CheckSignature(ctx, objects, tip.hash); err != nil {
 		return nil, fmt.Errorf("verify commit %s: %w", shortHash(tip.hash), err)
 	}
 	tree, err := load.Git(objects, tip.hash, dir)

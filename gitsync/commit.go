@@ -22,6 +22,7 @@ type commit struct {
 	author      string // name <email>
 	subject     string
 	committedAt time.Time
+	tree        plumbing.Hash
 	parents     []plumbing.Hash
 	message     string
 	// deletes names the claims whose data the commit message asks to delete immediately, as namespace/name.
@@ -40,6 +41,7 @@ func readCommit(objects storer.EncodedObjectStorer, tip head) (commit, error) {
 		author:      authorOf(c),
 		subject:     sanitizeText(subject),
 		committedAt: c.Committer.When.UTC(),
+		tree:        c.TreeHash,
 		parents:     c.ParentHashes,
 		message:     c.Message,
 		deletes:     plan.DeletedVolumes(c.Message),

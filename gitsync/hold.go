@@ -36,6 +36,24 @@ func holdOf(tx *state.Txn, c loadedCommit, p *plan.Plan) *plan.Hold {
 	return hold
 }
 
+// addConfirmation adds to the message of a verified commit the trailers that confirmed its pull request.
+func (f *follower) addConfirmation(c *loadedCommit) {
+	view := f.store.View()
+	cluster := tables.Cluster(view)
+	if cluster == nil {
+		return
+	}
+	previous, _ := state.Get[*object.Revision](view, state.Key{Name: RevisionName(cluster.Status.Head)})
+	head := plan.NewHead{Hash: c.hash.String(), Tree: c.tree.String(), Message: c.message}
+	confirmation, ok := plan.ConfirmationOf(head, previous, cluster.Status.Revision)
+	if !ok || f.Signers != "" && !confirmation.Signed {
+		return
+	}
+	c.message = confirmation.AddTo(c.message)
+	f.log.Info("commit is confirmed by its pull request",
+		"commit", shortHash(c.hash), "pull", confirmation.Pull, "confirm", confirmation.Trailers)
+}
+
 // recordHeld records what a commit would delete and how to confirm it, and changes nothing else.
 func (f *follower) recordHeld(tx *state.Txn, c loadedCommit, p *plan.Plan, hold *plan.Hold, now time.Time) {
 	deletions := p.Deletions()

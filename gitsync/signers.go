@@ -39,18 +39,19 @@ func (c Config) CheckSigners() error {
 	return err
 }
 
-// CheckSignature returns a *verify.UntrustedError if Config.Signers is set and does not trust a commit. It does not
-// check for a replay.
-func (c Config) CheckSignature(ctx context.Context, objects storer.EncodedObjectStorer, commit plumbing.Hash) error {
+// CheckSignature returns the signer of a commit, or a *verify.UntrustedError if Config.Signers does not trust it. The
+// signer is zero if Config.Signers is not set. It does not check for a replay.
+func (c Config) CheckSignature(
+	ctx context.Context, objects storer.EncodedObjectStorer, commit plumbing.Hash,
+) (object.Signer, error) {
 	if c.Signers == "" {
-		return nil
+		return object.Signer{}, nil
 	}
 	signers, err := verify.Load(c.Signers)
 	if err != nil {
-		return err
+		return object.Signer{}, err
 	}
-	_, err = signers.Head(ctx, objects, commit)
-	return err
+	return signers.Head(ctx, objects, commit)
 }
 
 // verifyCommit sets c.verification. If the commit is untrusted or replayed, it also sets c.problems, and the caller

@@ -119,6 +119,7 @@ func (f *follower) loadManifests(ctx context.Context, c *loadedCommit) error {
 	if err := f.verifyCommit(ctx, c); err != nil || len(c.problems) > 0 {
 		return err
 	}
+	f.addConfirmation(c)
 	start, parsed := time.Now(), f.loader.Stats().Parsed
 	defer func() {
 		f.metrics.load.Observe(time.Since(start).Seconds())

@@ -43,6 +43,22 @@ func (in planInput) withHead(dir string) planInput {
 	return in
 }
 
+// withConfirmation adds to the message of in.head the trailers that confirmed its pull request, as the cluster does.
+func (in planInput) withConfirmation(target *planTarget) planInput {
+	if in.head == nil {
+		return in
+	}
+	status := &target.cluster.Status
+	previous := target.revision(func(r *object.Revision) bool { return r.Spec.Commit == status.Head })
+	head := plan.NewHead{Hash: in.head.Hash.String(), Tree: in.head.TreeHash.String(), Message: in.head.Message}
+	if confirmation, ok := plan.ConfirmationOf(head, previous, status.Revision); ok {
+		confirmed := *in.head
+		confirmed.Message = confirmation.AddTo(confirmed.Message)
+		in.head = &confirmed
+	}
+	return in
+}
+
 // unrelatedRevision returns the name of the active revision if it has no common ancestor with in.head, or else "".
 func (in planInput) unrelatedRevision(target *planTarget) string {
 	if active := target.active(); active != nil && in.head != nil &&

@@ -22,6 +22,7 @@ import (
 // requestPlan validates the manifests and has the server plan them. Validation is local because the server receives
 // only names and contents, and so cannot see symbolic links, for example.
 func requestPlan(ctx context.Context, c *client.Client, input planInput, target *planTarget) (*plan.Report, error) {
+	input = input.withConfirmation(target)
 	input.fetcher.Pins = target.unlockedInputs()
 	loader := load.Loader{Fetcher: input.fetcher, OwnURLs: []string{target.cluster.Status.Repo}}
 	deferrals, notes := upgrade.Accept(upgrade.DeferralsOf(target.active()), upgrade.Accepted(input.newMessage(target)))

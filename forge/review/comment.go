@@ -18,8 +18,8 @@ type CommentLimits struct {
 // Comment returns the review as Markdown, most important points first. The same review always gives the same text. Text
 // from the repository or the cluster is escaped, so it is never interpreted as markup.
 func (r *Review) Comment(limits CommentLimits) string {
-	b := &commentBuilder{supportsDetails: limits.SupportsDetails}
-	safe, reason := r.Verdict()
+	b := &commentBuilder{supportsDetails: limits.SupportsDetails, overflowBudget: limits.MaxBytes / 3}
+	safe, reason := r.verdict(codeSpan)
 	icon := "✅"
 	if !safe {
 		icon = "❌"
@@ -29,9 +29,10 @@ func (r *Review) Comment(limits CommentLimits) string {
 	b.list("⚠️ DELETES THE DATA of these "+claims+"; a revert does not restore it", codeItems(r.Report.DeletedData()))
 	r.writeMentions(b)
 	b.list("Conflicts to resolve", bullets(r.Conflicts, conflictText))
-	b.list("Problems to fix", bullets(r.Report.Problems, problemText))
+	b.list("Problems to fix", bullets(r.Report.Problems, r.problemText))
+	r.writeBranch(b)
 	r.writeHold(b)
-	b.list("⚠️ New privileges", bullets(r.Report.Privileges(), privilegeText))
+	b.list("⚠️ New privileges", bullets(r.Report.Privileges(), r.privilegeText))
 	r.writeOutages(b)
 	b.list("⚠️ Host paths", bullets(r.Report.HostPaths, hostPathsText))
 	r.writeJobReruns(b)
@@ -42,13 +43,13 @@ func (r *Review) Comment(limits CommentLimits) string {
 	b.list("Released volumes", bullets(r.Report.Volumes, releasedVolumeText))
 	b.list("If these "+claims+" are renamed, add these lines to the commit message; "+
 		"otherwise the new ones start empty", codeItems(r.Report.Renames))
-	b.list("Add these lines to the merge commit message; they take effect only there", codeItems(r.Trailers))
+	r.writeTrailers(b)
 	r.writeSignature(b)
 	b.list("Volumes larger than their disk", bullets(r.Report.Oversized, oversizedText))
 	b.list("PodDisruptionBudgets that allow no evictions", codeItems(r.Report.BlockedBudgets))
 	b.list("Images not yet pulled on any node", codeItems(r.Report.UnpulledImages))
 	r.writeObjectChanges(b)
-	notes := bullets(r.Report.Notes, problemText)
+	notes := bullets(r.Report.Notes, r.problemText)
 	b.details(pluralize(len(notes), "note"), notes)
 	notice := fmt.Sprintf("**Comment truncated.** Run `mainstay plan %s` to see the full plan.", shortHash(r.Head))
 	return b.render(limits.MaxBytes, notice, r.footer())
@@ -68,15 +69,21 @@ func (r *Review) writeHold(b *commentBuilder) {
 		return
 	}
 	items := []string{"- " + messageSpan(h.Reason())}
+	if r.Behind {
+		items = append(items, "- first rebase onto "+codeSpan(r.Branch)+", or merge it")
+	}
 	for _, line := range h.Trailers() {
-		items = append(items, "- to confirm, add this line to the merge commit message: "+codeSpan(line))
+		items = append(items, "- to confirm, end the last commit's message with a blank line and "+messageSpan(line))
 	}
 	b.list("Held until confirmed", items)
 }
 
 // writeOutages lists what stops working.
 func (r *Review) writeOutages(b *commentBuilder) {
-	var items []string
+	items := codeItems(r.Report.Pods.DownHosts)
+	for _, host := range r.Report.Pods.DegradedHosts {
+		items = append(items, "- parts of "+codeSpan(host))
+	}
 	for _, o := range r.Report.Pods.Outages() {
 		items = append(items, "- "+titleSpan(o.Title)+" loses all of its "+o.Noun+"s")
 	}
@@ -154,12 +161,8 @@ func placement(w *plan.Workload) string {
 	if more := len(w.Nodes) - maxListedNodes; more > 0 {
 		nodes = append(nodes, pluralize(more, "more node"))
 	}
-	unschedulable := 0
-	for _, u := range w.Unschedulable {
-		unschedulable += u.Pods
-	}
-	if unschedulable > 0 {
-		nodes = append(nodes, fmt.Sprintf("unschedulable (%d)", unschedulable))
+	if n := unschedulablePods(w); n > 0 {
+		nodes = append(nodes, fmt.Sprintf("unschedulable (%d)", n))
 	}
 	if w.Gated > 0 {
 		nodes = append(nodes, fmt.Sprintf("held by scheduling gates (%d)", w.Gated))
@@ -173,10 +176,17 @@ func placement(w *plan.Workload) string {
 	return " → " + strings.Join(nodes, ", ")
 }
 
+func unschedulablePods(w *plan.Workload) (n int) {
+	for _, u := range w.Unschedulable {
+		n += u.Pods
+	}
+	return n
+}
+
 func conflictText(c merge.Conflict) string { return codeSpan(c.Path) + ": " + c.Reason }
 
-func privilegeText(p plan.ObjectPrivilege) string {
-	return codeSpan(p.Object) + " in " + codeSpan(fmt.Sprintf("%s:%d", p.Path, p.Line)) + ": " + messageSpan(p.Message)
+func (r *Review) privilegeText(p plan.ObjectPrivilege) string {
+	return codeSpan(p.Object) + " in " + r.links.declared(p.Path, p.Line, 0) + ": " + messageSpan(p.Message)
 }
 
 func hostPathsText(left plan.LeftHostPaths) string { return messageSpan(left.String()) }

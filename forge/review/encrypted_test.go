@@ -41,7 +41,7 @@ func TestP11CommentsNeitherShowNorConfirmEncryptedValues(t *testing.T) {
 		s.awaitPolls()
 		comment := func(number int) string {
 			text, _, _ := strings.Cut(s.forge.Recorded().Comments[number], "Cluster `home`") // the footer has hashes
-			return text
+			return withoutLinks(text)
 		}
 		rotated := comment(1)
 		if !strings.Contains(rotated, "3 Pods restart") || !strings.Contains(rotated, "planned with placeholders") ||
@@ -66,7 +66,7 @@ func TestCommentListsNewPrivileges(t *testing.T) {
 		s.awaitPolls()
 		const want = "**⚠️ New privileges**\n\n" +
 			"- `Deployment default/web` in `web.yaml:13`: `` can read the host path /@ada` ``\n"
-		if got := s.forge.Recorded().Comments[2]; !strings.Contains(got, want) || !strings.HasPrefix(got, "### ✅") {
+		if got := s.comment(2); !strings.Contains(got, want) || !strings.HasPrefix(got, "### ✅") {
 			t.Errorf("the comment:\n%s", got)
 		}
 	})

@@ -107,6 +107,8 @@ func reportOf(text string) plan.Report {
 		}},
 		Pods: plan.PodReport{
 			ServicesWithoutPods: []string{text},
+			DownHosts:           []string{text},
+			DegradedHosts:       []string{text},
 			Unfinished:          text,
 			Workloads: []plan.Workload{{
 				Kind: "Deployment", Namespace: text, Name: text, Replaced: 1,

@@ -40,14 +40,14 @@ func truncatedCodeSpan(limit int, text string) string {
 	return fence + text + fence
 }
 
-// diffBlock formats printable lines as an indented code block. Its fence is longer than any run of backticks in the
+// codeBlock formats printable lines as an indented code block. Its fence is longer than any run of backticks in the
 // lines.
-func diffBlock(indent string, lines []string) string {
+func codeBlock(indent, language string, lines []string) string {
 	text, fence := strings.Join(lines, "\n"+indent), "```"
 	for strings.Contains(text, fence) {
 		fence += "`"
 	}
-	return indent + fence + "diff\n" + indent + text + "\n" + indent + fence
+	return indent + fence + language + "\n" + indent + text + "\n" + indent + fence
 }
 
 // pluralize returns a number with its noun.
@@ -77,22 +77,38 @@ func bullets[T any](list []T, text func(T) string) (items []string) {
 // commentBuilder is a comment under construction. Its lines are in the order in which a reviewer needs them.
 type commentBuilder struct {
 	supportsDetails bool // the forge can collapse text
-	lines           []string
+	// overflowBudget is how many more bytes the collapsed ends of lists may take. They must leave room for the changes.
+	overflowBudget int
+	lines          []string
 }
 
 func (b *commentBuilder) line(text string) { b.lines = append(b.lines, text) }
 
-// list adds a titled list, unless it is empty. Items beyond maxVisibleItems are collapsed.
-func (b *commentBuilder) list(title string, items []string) {
-	if len(items) == 0 {
-		return
+func (b *commentBuilder) heading(title string) { b.lines = append(b.lines, "", "**"+title+"**") }
+
+// section adds a titled list, unless it is empty.
+func (b *commentBuilder) section(title string, items []string) {
+	if len(items) > 0 {
+		b.heading(title)
+		b.line("")
+		b.lines = append(b.lines, items...)
 	}
-	b.line("")
-	b.line("**" + title + "**")
-	b.line("")
+}
+
+// list is like section, but collapses the items beyond maxVisibleItems, and only counts those beyond overflowBudget.
+func (b *commentBuilder) list(title string, items []string) {
 	shown := min(len(items), maxVisibleItems)
-	b.lines = append(b.lines, items[:shown]...)
-	b.details(fmt.Sprintf("%d more", len(items)-shown), items[shown:])
+	b.section(title, items[:shown])
+	var overflow []string
+	for i, item := range items[shown:] {
+		if b.overflowBudget <= 0 {
+			overflow = append(overflow, fmt.Sprintf("- %d are not listed: run `mainstay plan`", len(items)-shown-i))
+			break
+		}
+		overflow = append(overflow, item)
+		b.overflowBudget -= len(item)
+	}
+	b.details(fmt.Sprintf("%d more", len(items)-shown), overflow)
 }
 
 const (
@@ -102,21 +118,13 @@ const (
 
 // details adds a collapsed list. The title is not escaped, so it must not contain untrusted text.
 func (b *commentBuilder) details(title string, items []string) {
-	if len(items) == 0 {
+	if len(items) == 0 || !b.supportsDetails {
+		b.section(title, items)
 		return
 	}
-	b.line("")
-	if b.supportsDetails {
-		b.line(detailsOpen + title + "</summary>")
-	} else {
-		b.line("**" + title + "**")
-	}
-	b.line("")
+	b.lines = append(b.lines, "", detailsOpen+title+"</summary>", "")
 	b.lines = append(b.lines, items...)
-	if b.supportsDetails {
-		b.line("")
-		b.line(detailsClose)
-	}
+	b.lines = append(b.lines, "", detailsClose)
 }
 
 // render returns the comment followed by footer. If the result would exceed maxBytes, render truncates the comment and

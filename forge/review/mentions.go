@@ -32,13 +32,22 @@ func mentionsIn(place, text string) (mentions []Mention) {
 	return mentions
 }
 
-func pullMentions(pull forge.Pull) []Mention {
-	return append(mentionsIn("the title", pull.Title), mentionsIn("the description", pull.Description)...)
+// pullMentions returns the mentions in the titles and descriptions of pull requests that have the same commit. own is
+// the number of the one that is reviewed.
+func pullMentions(pulls []forge.Pull, own int) (mentions []Mention) {
+	for _, pull := range pulls {
+		var of string
+		if pull.Number != own {
+			of = fmt.Sprintf(" of pull request %d (same commit)", pull.Number)
+		}
+		mentions = append(mentions, mentionsIn("the title"+of, pull.Title)...)
+		mentions = append(mentions, mentionsIn("the description"+of, pull.Description)...)
+	}
+	return mentions
 }
 
 // mentionsDigest changes whenever an edit of a pull request changes its review. It is "" if there are no mentions.
-func mentionsDigest(pull forge.Pull) string {
-	mentions := pullMentions(pull)
+func mentionsDigest(mentions []Mention) string {
 	if len(mentions) == 0 {
 		return ""
 	}
@@ -47,7 +56,7 @@ func mentionsDigest(pull forge.Pull) string {
 
 // findMentions sets Mentions. It omits the trailers of the newest commit, because the plan shows their effect.
 func (r *Review) findMentions(ctx context.Context, objects storer.EncodedObjectStorer, t target) error {
-	commits, err := merge.AddedCommits(ctx, objects, t.base, t.pull.Commit)
+	commits, err := merge.AddedCommits(ctx, objects, t.commit, t.pull.Commit)
 	if err != nil {
 		return err
 	}

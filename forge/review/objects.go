@@ -2,47 +2,116 @@ package review
 
 import (
 	"fmt"
+	"html"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
-// maxDiffBytes limits the total size of the line diffs in one comment, so that they leave room for the other objects.
-const maxDiffBytes = 20_000
+const (
+	// maxDiffBytes limits the total size of the line diffs in one comment, so that they leave room for other objects.
+	// It also limits the total size of the manifests.
+	maxDiffBytes = 20_000
+	// maxOpenLines is how many lines of changed fields are shown without a click.
+	maxOpenLines = 25
+)
 
-// writeObjectChanges adds the changes field by field, in a collapsed section.
+// writeObjectChanges lists the changed objects, then the deleted ones, then the new ones. A comment is truncated from
+// its end, and the diff of the pull request already shows new objects well.
 func (r *Review) writeObjectChanges(b *commentBuilder) {
-	var charts, items []string
-	for _, c := range r.Report.Charts {
-		release := codeSpan(c.Namespace + "/" + c.Release)
-		charts = append(charts, "- "+release+": "+messageSpan(c.String()))
-	}
-	b.list("Charts", charts)
-	diffBudget := maxDiffBytes
-	changes := plan.Fold(r.Report.Objects)
-	for i := range changes {
-		change := &changes[i]
-		items = append(items, "- "+actionOf(change)+sourceLocation(change))
-		items = append(items, fieldItems(change, &diffBudget)...)
-		if note := change.EncryptionNote(); note != "" {
-			items = append(items, "  - "+note)
+	b.list("Charts", bullets(r.Report.Charts, func(c plan.ChartChange) string {
+		return codeSpan(c.Namespace+"/"+c.Release) + ": " + messageSpan(c.String())
+	}))
+	var changed, deleted, created []plan.ObjectChange
+	for _, c := range plan.Fold(r.Report.Objects) {
+		switch c.Action {
+		case plan.Create:
+			created = append(created, c)
+		case plan.Delete:
+			deleted = append(deleted, c)
+		default:
+			changed = append(changed, c)
 		}
 	}
-	changed := pluralize(len(r.Report.Objects), "changed object")
-	b.details(fmt.Sprintf("%s, field by field; %d untouched", changed, r.Report.Counts.Untouched), items)
+	r.writeChangedObjects(b, changed)
+	b.list(pluralize(len(deleted), "deleted object"), bullets(deleted, r.objectText))
+	r.writeNewObjects(b, created)
+}
+
+// writeChangedObjects adds the changes field by field. They are collapsed unless they are few.
+func (r *Review) writeChangedObjects(b *commentBuilder, changes []plan.ObjectChange) {
+	var items []string
+	diffBudget := maxDiffBytes
+	for _, c := range changes {
+		items = append(items, "- "+r.objectText(c))
+		items = append(items, fieldItems(&c, &diffBudget)...)
+		items = append(items, encryptionItems(&c)...)
+	}
+	title := fmt.Sprintf("%s; %d untouched", pluralize(len(changes), "changed object"), r.Report.Counts.Untouched)
+	if strings.Count(strings.Join(items, "\n"), "\n") < maxOpenLines {
+		b.section(title, items)
+	} else {
+		b.details(title, items)
+	}
+}
+
+// writeNewObjects lists new objects with their collapsed manifests. Unless they are few, each kind is collapsed too.
+func (r *Review) writeNewObjects(b *commentBuilder, created []plan.ObjectChange) {
+	var all []string
+	byKind, budget := map[string][]string{}, maxDiffBytes
+	for _, c := range created {
+		lines := append([]string{"- " + r.objectText(c)}, encryptionItems(&c)...)
+		if manifest := r.manifests[c.Title()]; manifest != "" && b.supportsDetails && budget > 0 {
+			lines = append(lines, manifestBlock(manifest))
+			budget -= len(manifest)
+		}
+		kind, _, _ := strings.Cut(c.Title(), " ")
+		item := strings.Join(lines, "\n")
+		all, byKind[kind] = append(all, item), append(byKind[kind], item)
+	}
+	title := pluralize(len(created), "new object")
+	if len(created) <= maxVisibleItems {
+		b.section(title, all)
+		return
+	}
+	b.heading(title)
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		b.details(fmt.Sprintf("%s (%d)", html.EscapeString(kind), len(byKind[kind])), byKind[kind])
+	}
+}
+
+// manifestBlock returns a collapsed manifest that continues a list item.
+func manifestBlock(manifest string) string {
+	block := codeBlock("  ", "yaml", strings.Split(manifest, "\n"))
+	return "  " + detailsOpen + "manifest</summary>\n\n" + block + "\n\n  " + detailsClose
+}
+
+func encryptionItems(c *plan.ObjectChange) []string {
+	if note := c.EncryptionNote(); note != "" {
+		return []string{"  - " + note}
+	}
+	return nil
+}
+
+// objectText names an object and its file.
+func (r *Review) objectText(c plan.ObjectChange) string {
+	switch {
+	case c.Path == "":
+		return actionOf(&c)
+	case c.Action == plan.Delete:
+		return actionOf(&c) + " in " + r.links.deleted(c.Path, c.Line)
+	}
+	return actionOf(&c) + " in " + r.links.declared(c.Path, c.Line, 0)
 }
 
 func actionOf(c *plan.ObjectChange) string {
 	name := titleSpan(c.Title())
 	switch c.Action {
 	case plan.Create:
-		return "new: " + name
-	case plan.Delete:
-		if c.Retained {
-			return "deleted, but " + c.Remark() + ": " + name
-		}
-		return "deleted: " + name
+		return name
 	case plan.Replace:
 		if c.RunsAgain() {
 			return "runs again: " + name
@@ -61,13 +130,6 @@ func titleSpan(title string) string {
 	return kind + " " + codeSpan(name)
 }
 
-func sourceLocation(c *plan.ObjectChange) string {
-	if c.Path == "" {
-		return ""
-	}
-	return " in " + codeSpan(fmt.Sprintf("%s:%d", c.Path, c.Line))
-}
-
 // redactedChange is shown in place of a change to a value that may be secret.
 const redactedChange = "changes (hidden)"
 
@@ -81,7 +143,7 @@ func fieldItems(c *plan.ObjectChange, budget *int) (items []string) {
 		text := " " + fieldText(f)
 		if *budget > 0 {
 			if lines := c.DiffOf(f); lines != nil {
-				text = "\n" + diffBlock("    ", lines)
+				text = "\n" + codeBlock("    ", "diff", lines)
 				*budget -= len(text)
 			}
 		}
@@ -110,11 +172,10 @@ func fieldText(f plan.FieldChange) string {
 }
 
 // problemText returns a problem or a note with its source location.
-func problemText(p object.Problem) string {
-	location := object.Problem{Path: p.Path, Line: p.Line, Column: p.Column}.String()
+func (r *Review) problemText(p object.Problem) string {
 	text := strings.TrimPrefix(object.Problem{Object: p.Object, Field: p.Field, Message: p.Message}.String(), ": ")
-	if location != "" {
-		location = codeSpan(location) + ": "
+	if p.Path == "" {
+		return messageSpan(text)
 	}
-	return location + messageSpan(text)
+	return r.links.declared(p.Path, p.Line, p.Column) + ": " + messageSpan(text)
 }

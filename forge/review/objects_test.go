@@ -1,6 +1,7 @@
 package review
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -21,5 +22,38 @@ func TestDiffCannotEscapeCodeBlock(t *testing.T) {
 	const want = "  - `data.a`:\n    ````diff\n    @@ line 1\n      ```\n    - old\n    + @team\n    ````\n"
 	if got := reviewOf(report).Comment(github); !strings.Contains(got, want) {
 		t.Errorf("the comment:\n%s", got)
+	}
+}
+
+func TestTruncationNeverCutsTheOnlyChange(t *testing.T) {
+	var report plan.Report
+	for i := range 3000 {
+		name := fmt.Sprintf("app-%d", i)
+		report.Objects = append(report.Objects, inShop(plan.Create, "Role", name), inShop(plan.Delete, "Job", name))
+		report.Pods.Workloads = append(report.Pods.Workloads, plan.Workload{Kind: "Pod", Name: name, Created: 1})
+	}
+	report.Objects = append(report.Objects, imageChangeReport().Objects...)
+	for _, limits := range []CommentLimits{github, {MaxBytes: 32767}} {
+		got := reviewOf(report).Comment(limits)
+		if len(got) > limits.MaxBytes || !strings.Contains(got, "truncated") || !strings.Contains(got, "web:1.5.0") {
+			t.Errorf("%+v: the comment has %d bytes, and lacks the change or the notice", limits, len(got))
+		}
+	}
+}
+
+func TestOnlyLargeChangesAreCollapsed(t *testing.T) {
+	report := imageChangeReport()
+	report.Objects = append(report.Objects, inShop(plan.Create, "Service", "s"))
+	if got := reviewOf(report).Comment(github); strings.Contains(got, detailsOpen) {
+		t.Errorf("a small change:\n%s", got)
+	}
+	for i := range 20 {
+		report.Objects = append(report.Objects, report.Objects[0], inShop(plan.Create, "ConfigMap", fmt.Sprint(i)))
+	}
+	got := reviewOf(report).Comment(github)
+	for _, title := range []string{"21 changed objects", "ConfigMap (20)", "Service (1)"} {
+		if !strings.Contains(got, detailsOpen+title) {
+			t.Errorf("%q is not collapsed:\n%s", title, got)
+		}
 	}
 }

@@ -24,11 +24,11 @@ type openPulls struct {
 // poll, because Bitbucket allows a thousand calls an hour.
 const pullsPerPage = 50
 
-// listOpen returns the open pull requests, or none if the forge cannot list them. It does not use the cache after the
+// listOpen returns the open pull requests, and whether the forge could list them. It does not use the cache after the
 // branch has moved, because that usually means that a pull request was merged.
-func (r *reviewer) listOpen(ctx context.Context, base plumbing.Hash) []forge.Pull {
+func (r *reviewer) listOpen(ctx context.Context, base plumbing.Hash) (open []forge.Pull, ok bool) {
 	if !r.pollRequested && base == r.open.base && time.Now().Before(r.open.next) {
-		return r.open.list
+		return r.open.list, true
 	}
 	r.pollRequested = false
 	var found []forge.Pull
@@ -41,9 +41,9 @@ func (r *reviewer) listOpen(ctx context.Context, base plumbing.Hash) []forge.Pul
 			r.Log.Warn("cannot list open pull requests; none will be planned", "err", err)
 		}
 		r.open = openPulls{lastError: err.Error()}
-		return nil
+		return nil, false
 	}
 	pause := time.Duration(len(found)/pullsPerPage) * cmp.Or(r.Git.Poll, gitsync.DefaultPoll)
 	r.open = openPulls{list: found, base: base, next: time.Now().Add(pause)}
-	return found
+	return found, true
 }

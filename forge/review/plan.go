@@ -35,14 +35,15 @@ var (
 	errPlanPanic   = errors.New("planning hit a bug in Mainstay; see the leader's log")
 )
 
-// target is a pull request and the commit of the branch to merge it with.
+// target is a pull request and what to plan it against.
 type target struct {
-	base plumbing.Hash
+	planInputs
 	pull gitsync.Pull
 	// audience says which private inputs the plan may show.
 	audience gitsync.Audience
-	// mentions are those in the title and the description.
+	// mentions are those in titles and descriptions.
 	mentions []Mention
+	lineURL  func(commit, path string, line int) string
 }
 
 var errUnavailableInput = errors.New("a remote input is new, private or unreachable: run `mainstay lock`")
@@ -52,26 +53,21 @@ func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target
 	out := &Review{
 		Cluster: cluster.Name,
 		Branch:  cluster.Status.Branch,
-		Base:    t.base.String(),
+		Base:    t.commit.String(),
 		Head:    t.pull.Commit.String(),
 	}
-	objects, err := r.pulls.Objects(ctx, out.Branch, t.base, t.pull)
+	objects, err := r.pulls.Objects(ctx, out.Branch, t.commit, t.pull)
 	if err == nil {
+		branch := r.planBranch(ctx, cluster, objects, t)
 		limited, cancel := context.WithTimeoutCause(ctx, planTimeout, errPlanTimeout)
 		defer cancel()
 		var merged merge.Result
-		merged, err = merge.Commits(limited, objects, t.base, t.pull.Commit)
+		merged, err = merge.Commits(limited, objects, t.commit, t.pull.Commit)
 		out.Conflicts = merged.Conflicts
 		if err == nil && len(merged.Conflicts) == 0 {
-			message := commitMessage(objects, t.pull.Commit)
-			out.Report, err = r.plan(limited, cluster.Status.Path, merged, message, t.audience)
-			out.Report.Stopped = plan.StoppedWorkloads(cluster, message)
-			out.applyTrailers(message)
-			if known := cluster.Status.ClusterKey; clusterkey.Confirms(message, known) {
-				out.Trailers = append(out.Trailers, clusterkey.Trailer+": "+known)
-			}
-			out.checkSignature(limited, r.Git, objects)
-			err = cmp.Or(err, out.findMentions(limited, objects, t))
+			out.setPending(limited, objects, t, branch)
+			err = r.reviewMerge(limited, cluster, merged, t, out)
+			out.separateFromBranch(&branch.Report)
 		}
 		if limited.Err() != nil && ctx.Err() == nil {
 			err = errPlanTimeout
@@ -82,6 +78,29 @@ func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target
 		err = nil
 	}
 	return out, err
+}
+
+// reviewMerge adds to a review the plan of its merge, and what the commit messages do.
+func (r *reviewer) reviewMerge(
+	ctx context.Context, cluster *object.Cluster, merged merge.Result, t target, out *Review,
+) error {
+	message := commitMessage(merged.Objects, t.pull.Commit)
+	result, err := r.plan(ctx, cluster.Status.Path, merged, message, t.audience)
+	out.Report, out.manifests = result.report, result.manifests
+	out.Report.Stopped = plan.StoppedWorkloads(cluster, message)
+	out.applyTrailers(message, cluster.Status.ClusterKey)
+	out.checkSignature(ctx, r.Git, merged.Objects)
+	out.links = &fileLinks{
+		lineURL: t.lineURL,
+		merged:  readSnapshot(merged.Objects, merged.Commit),
+		head:    readSnapshot(merged.Objects, t.pull.Commit),
+		base:    readSnapshot(merged.Objects, t.commit),
+	}
+	if active, ok := state.Get[*object.Revision](r.store.View(), state.Key{Name: t.revision}); ok {
+		out.links.active = readSnapshot(merged.Objects, plumbing.NewHash(active.Spec.Commit))
+	}
+	out.baseTree, out.mergedTree = out.links.base.treeHash(), out.links.merged.treeHash()
+	return cmp.Or(err, out.findMentions(ctx, merged.Objects, t))
 }
 
 // skipReason returns why a pull request cannot be planned, or "" if the pull request did not cause err.
@@ -104,18 +123,24 @@ func skipReason(err error) string {
 	return ""
 }
 
+// planResult is the plan of a commit, without the values of Secrets.
+type planResult struct {
+	report    plan.Report
+	manifests map[string]string // see newManifests
+}
+
 // plan processes a commit as the sync loop does, but on a copy of the live state. Unlike `mainstay plan`, it compares
 // plain Secrets, because anyone who can push here can also read the branch that declares them.
 //
 // A panic must not crash the leader, because the next leader would review the same pull request.
 func (r *reviewer) plan(
 	ctx context.Context, dir string, merged merge.Result, message string, audience gitsync.Audience,
-) (report plan.Report, err error) {
+) (result planResult, err error) {
 	defer func() {
 		if reason := recover(); reason != nil { // reason may contain a secret, so log only its type
 			r.Log.Error("planning a pull request hit a bug in Mainstay: please report it",
 				"reason", fmt.Sprintf("%T", reason), "stack", string(debug.Stack()))
-			report, err = plan.Report{}, errPlanPanic
+			result, err = planResult{}, errPlanPanic
 		}
 	}()
 	tree, err := load.Git(merged.Objects, merged.Commit, dir)
@@ -125,35 +150,36 @@ func (r *reviewer) plan(
 			Message: "would be deleted, but the cluster syncs from this directory",
 			Code:    object.CodeNoObjects,
 		}
-		return plan.Report{Problems: []object.Problem{problem}}, nil
+		return planResult{report: plan.Report{Problems: []object.Problem{problem}}}, nil
 	}
 	if err != nil {
-		return plan.Report{}, err
+		return planResult{}, err
 	}
 	inputs := gitsync.ProposalInputs(r.store.View(), audience, r.loader.Network())
 	withInputs := remote.WithFetcher(tree, inputs)
 	snap := r.store.View()
 	set, desired, problems, err := gitsync.LoadNext(ctx, r.loader.Load, withInputs, snap, upgrade.Accepted(message))
 	if _, ok := gitsync.Unavailable(problems); ok {
-		return plan.Report{}, errUnavailableInput
+		return planResult{}, errUnavailableInput
 	}
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, tree, gitsync.ClusterKeyOf(r.store.View()), message)
 	}
-	defer redactSecrets(&report, plan.PlainSecrets(desired, snap))
+	secrets := plan.PlainSecrets(desired, snap)
+	defer redactSecrets(&result.report, secrets)
 	if err != nil || len(problems) > 0 {
-		return plan.Report{Problems: problems, Notes: set.Notes}, err
+		return planResult{report: plan.Report{Problems: problems, Notes: set.Notes}}, err
 	}
 	if desiredPods(desired) > int64(state.Len[*corev1.Pod](snap))+maxNewPods {
-		return plan.Report{}, &merge.LimitError{Exceeds: fmt.Sprintf("it requests more than %d new Pods", maxNewPods)}
+		return planResult{}, &merge.LimitError{Exceeds: fmt.Sprintf("it requests more than %d new Pods", maxNewPods)}
 	}
 	desired = plan.KeepUnrendered(desired, r.Cluster.Rules, snap)
 	plan.MaskEncrypted(desired, r.Cluster.Rules, snap)
 	commit := simulate.Commit{Hash: merged.Commit.String(), Deletes: plan.DeletedVolumes(message)}
 	commit.Transfers = plan.TransferTrailers(message)
-	report, err = simulate.Run(ctx, snap, r.Cluster, desired, commit)
+	report, err := simulate.Run(ctx, snap, r.Cluster, desired, commit)
 	report.Notes = append(set.Notes, upgrade.Notes(set.Deferrals)...)
-	return report, err
+	return planResult{report: report, manifests: newManifests(&report, desired, secrets)}, err
 }
 
 // desiredPods returns the total desired number of Pods of all workloads.

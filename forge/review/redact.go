@@ -36,8 +36,10 @@ func redactSecrets(report *plan.Report, secrets []*corev1.Secret) {
 			redact(&left.Paths[i])
 		}
 	}
-	for i := range report.UnpulledImages {
-		redact(&report.UnpulledImages[i])
+	for _, list := range [][]string{report.UnpulledImages, report.Pods.DownHosts, report.Pods.DegradedHosts} {
+		for i := range list {
+			redact(&list[i])
+		}
 	}
 	report.Problems, report.Notes = slices.Clone(report.Problems), slices.Clone(report.Notes)
 	for _, list := range [][]object.Problem{report.Problems, report.Notes} {

@@ -7,16 +7,16 @@ package review
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/go-git/go-git/v5/plumbing"
+
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -34,7 +34,7 @@ type Config struct {
 const (
 	minPollInterval = time.Second // minimum time between two polls, however often polls are requested
 
-	// activationTimeout bounds the wait for the cluster to process a new head of its branch.
+	// activationTimeout bounds the wait for the cluster to process a new head of its branch, once its poll is due.
 	activationTimeout = 10 * time.Second
 )
 
@@ -50,12 +50,13 @@ func Run(ctx context.Context, c Config, store *state.Store) error {
 	}
 	defer pulls.Close()
 	r := &reviewer{
-		Config:  c,
-		store:   store,
-		pulls:   pulls,
-		loader:  cmp.Or(c.Git.Loader, &load.Loader{}),
-		retries: map[string]retryState{},
-		posted:  map[string]postedStatus{},
+		Config:      c,
+		store:       store,
+		pulls:       pulls,
+		loader:      cmp.Or(c.Git.Loader, &load.Loader{}),
+		retries:     map[string]retryState{},
+		posted:      map[string]postedStatus{},
+		commentSeen: map[int]time.Time{},
 	}
 	for {
 		if err := store.Await(ctx, followsPullRequests); err != nil {
@@ -106,6 +107,9 @@ type reviewer struct {
 	reviewed        reviewedHeads           // nil until the record is read
 	retries         map[string]retryState   // failed reviews that await a retry, keyed by ref
 	posted          map[string]postedStatus // the last commit status set, keyed by ref
+	commentSeen     map[int]time.Time       // when the comment of each open pull request was last written or looked for
+	branchInputs    planInputs              // what branchPlans were computed from
+	branchPlans     map[gitsync.Audience]*branchPlan
 	open            openPulls
 	hasPendingTasks bool // the last poll left tasks undone
 	pollRequested   bool // the next poll was requested, not triggered by the timer
@@ -113,9 +117,9 @@ type reviewer struct {
 
 // retryState holds the retry state of a failed review.
 type retryState struct {
-	commit string
-	wait   time.Duration // current backoff
-	next   time.Time
+	head string        // see task
+	wait time.Duration // current backoff
+	next time.Time
 }
 
 // postedStatus is the last commit status that this leader has set for a ref.
@@ -132,19 +136,18 @@ func (r *reviewer) poll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.loadReviewedHeads(ctx, refs); err != nil || len(refs) == 0 {
+	if err := r.loadReviewedHeads(ctx, refs); err != nil {
 		return err
 	}
-	// Until the cluster has activated the branch's head, a plan would attribute the head's changes to the pull request.
-	if err := r.store.AwaitFor(ctx, activationTimeout, func(now state.Reader) bool {
-		head := tables.Cluster(now).Status.Head
-		return head == "" || head == base.String()
-	}); err != nil {
+	inputs, err := r.awaitBranch(ctx, base)
+	if err != nil {
+		return err
+	}
+	tasks, err := r.findTasks(ctx, refs, inputs)
+	if err != nil {
 		return err
 	}
 	cluster = tables.Cluster(r.store.View())
-	inputs := planInputs{branch: cluster.Status.Branch, commit: base, revision: cluster.Status.Revision}
-	tasks := r.prioritize(r.reviewed.dueTasks(refs, r.listOpen(ctx, base), inputs))
 	nextPoll := time.Now().Add(cmp.Or(r.Git.Poll, gitsync.DefaultPoll))
 	for _, t := range tasks {
 		start := time.Now()
@@ -154,7 +157,7 @@ func (r *reviewer) poll(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		if err != nil {
-			r.scheduleRetry(t.Pull, err)
+			r.scheduleRetry(t, err)
 		} else if err := r.markDone(ctx, t, refs); err != nil {
 			return err
 		}
@@ -168,6 +171,36 @@ func (r *reviewer) poll(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// awaitBranch gives the cluster time to process the branch's head, and returns what plans then depend on.
+func (r *reviewer) awaitBranch(ctx context.Context, base plumbing.Hash) (planInputs, error) {
+	isProcessed := func(now state.Reader) bool {
+		head := tables.Cluster(now).Status.Head
+		return head == "" || head == base.String()
+	}
+	err := r.store.AwaitFor(ctx, cmp.Or(r.Git.Poll, gitsync.DefaultPoll)+activationTimeout, isProcessed)
+	view := r.store.View()
+	return planInputs{
+		branch:   tables.Cluster(view).Status.Branch,
+		commit:   base,
+		revision: tables.Cluster(view).Status.Revision,
+		isNew:    !isProcessed(view),
+	}, err
+}
+
+// findTasks returns the tasks that are due, most urgent first. It returns none if the open pull requests are unknown,
+// because a branch's status could then replace that of a pull request.
+func (r *reviewer) findTasks(ctx context.Context, refs []gitsync.Pull, inputs planInputs) ([]task, error) {
+	if len(refs) == 0 {
+		return nil, r.dropConfirmations(ctx, inputs, nil)
+	}
+	open, ok := r.listOpen(ctx, inputs.commit)
+	if !ok {
+		return nil, nil
+	}
+	r.findDeletedComment(ctx, refs, open, inputs.branch)
+	return r.prioritize(r.reviewed.dueTasks(refs, open, inputs)), r.dropConfirmations(ctx, inputs, open)
 }
 
 // loadReviewedHeads reads the reviewed heads from their ConfigMap. If the ConfigMap does not exist, it records the
@@ -195,7 +228,7 @@ func (r *reviewer) loadReviewedHeads(ctx context.Context, refs []gitsync.Pull) e
 func (r *reviewer) prioritize(tasks []task) []task {
 	tasks = slices.DeleteFunc(tasks, func(t task) bool {
 		last := r.retries[t.Ref]
-		return last.commit == t.Commit.String() && time.Now().Before(last.next)
+		return last.head == t.head && time.Now().Before(last.next)
 	})
 	order := map[bool]int{true: 1}
 	slices.SortStableFunc(tasks, func(a, b task) int {
@@ -217,63 +250,15 @@ func (r *reviewer) markDone(ctx context.Context, t task, refs []gitsync.Pull) er
 	return r.saveReviewedHeads(ctx, r.reviewed.pruned(refs))
 }
 
-// scheduleRetry schedules a retry of a failed review, with exponential backoff.
-func (r *reviewer) scheduleRetry(pull gitsync.Pull, err error) {
-	retry := r.retries[pull.Ref]
-	if retry.commit != pull.Commit.String() {
-		retry = retryState{commit: pull.Commit.String()}
+// scheduleRetry schedules a retry of a failed review, with exponential backoff. New inputs end the wait.
+func (r *reviewer) scheduleRetry(t task, err error) {
+	retry := r.retries[t.Ref]
+	if retry.head != t.head {
+		retry = retryState{head: t.head}
 	}
 	retry.wait = retryBackoff.Next(retry.wait)
 	retry.next = time.Now().Add(retry.wait)
-	r.retries[pull.Ref] = retry
-	r.Log.Warn("cannot review pull request", "ref", pull.Ref, "commit", retry.commit, "err", err, "retry", retry.wait)
-}
-
-// postReview posts the comment and the commit status for one task.
-func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inputs planInputs, t task) error {
-	if t.action == recordOnly {
-		return nil
-	}
-	host, err := r.Forge()
-	if err != nil {
-		return err
-	}
-	text := fmt.Sprintf("### Not planned\n\nCluster %s follows %s, and this pull request targets another branch.\n",
-		codeSpan(cluster.Name), codeSpan(inputs.branch))
-	status := forge.Status{State: forge.Stopped, Title: "not planned: it does not target " + inputs.branch}
-	if t.action == postPlan {
-		planned := target{base: inputs.commit, pull: t.Pull, mentions: pullMentions(t.pull)}
-		if t.Number == 0 || t.pull.Branch != "" { // it is not from a fork
-			planned.audience = gitsync.Pusher
-		}
-		review, err := r.review(ctx, cluster, planned)
-		if err != nil {
-			return err
-		}
-		limits := CommentLimits{MaxBytes: host.MaxCommentLen(), SupportsDetails: host.SupportsDetails()}
-		safe, reason := review.Verdict()
-		text, status = review.Comment(limits), forge.Status{State: forge.Failure, Title: reason}
-		if safe {
-			status.State = forge.Success
-		}
-	}
-	status.Context, status.Pull = "mainstay/"+cluster.Name+"/plan", t.pull
-	if t.Number > 0 {
-		if status.Link, err = host.Comment(ctx, t.Number, text); err != nil {
-			return err
-		}
-	}
-	return r.setStatus(ctx, host, t, status)
-}
-
-// setStatus sets a commit status unless it is unchanged, because GitHub accepts only a thousand updates for a commit.
-func (r *reviewer) setStatus(ctx context.Context, host forge.Forge, t task, status forge.Status) error {
-	commit := t.Commit.String()
-	if last := r.posted[t.Ref]; last.commit != commit || last.status != status {
-		if err := host.SetStatus(ctx, commit, status); err != nil {
-			return err
-		}
-	}
-	r.posted[t.Ref] = postedStatus{commit: commit, status: status, at: time.Now()}
-	return nil
+	r.retries[t.Ref] = retry
+	r.reviewed.outdate(t.Ref) // the status may have been set, so it is wrong if the last inputs return
+	r.Log.Warn("cannot review pull request", "ref", t.Ref, "commit", t.Commit.String(), "err", err, "retry", retry.wait)
 }

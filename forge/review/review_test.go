@@ -311,8 +311,8 @@ func TestReviewIsRetriedUntilPosted(t *testing.T) {
 		s.forge.Fail(errors.New("down for maintenance"))
 		s.pushPull("refs/pull/2/head", "web.yaml", web("web:2"))
 		time.Sleep(3 * time.Hour)
-		if n := s.forge.Attempts(); n < 2 || n > 12 {
-			t.Errorf("it was tried %d times in three hours", n)
+		if n := s.forge.Attempts(); n < 2 || n > 24 {
+			t.Errorf("there were %d calls in three hours", n)
 		}
 		s.forge.Fail(nil)
 		time.Sleep(time.Hour)

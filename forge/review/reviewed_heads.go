@@ -29,6 +29,14 @@ const (
 // follow, separated by spaces.
 type reviewedHeads map[string]string
 
+// outdate makes the review of a pull request due again.
+func (reviewed reviewedHeads) outdate(ref string) {
+	if number := plannedNumber(reviewed[ref]); number > 0 {
+		commit, _, _ := strings.Cut(reviewed[ref], " ")
+		reviewed[ref] = fmt.Sprintf("%s %d", commit, number)
+	}
+}
+
 // pruned returns the heads whose refs still exist, limited to the newest maxRecorded.
 func (reviewed reviewedHeads) pruned(pulls []gitsync.Pull) reviewedHeads {
 	out := reviewedHeads{}

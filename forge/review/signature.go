@@ -15,8 +15,9 @@ import (
 // --signers file, because the sync loop reports them.
 func (r *Review) checkSignature(ctx context.Context, git gitsync.Config, objects storer.EncodedObjectStorer) {
 	r.Verifies = git.Signers != ""
-	var untrusted *verify.UntrustedError
-	if errors.As(git.CheckSignature(ctx, objects, plumbing.NewHash(r.Head)), &untrusted) {
+	signer, err := git.CheckSignature(ctx, objects, plumbing.NewHash(r.Head))
+	r.Signed = r.Verifies && err == nil && !signer.Merge
+	if untrusted, ok := errors.AsType[*verify.UntrustedError](err); ok {
 		r.Untrusted = untrusted.Reason()
 	}
 }
@@ -30,7 +31,7 @@ func (r *Review) writeSignature(b *commentBuilder) {
 			messageSpan(r.Untrusted))
 	}
 	if r.Verifies && (len(r.Trailers) > 0 || r.Report.Held != nil) {
-		items = append(items, "- trailers in the merge commit message count only if a trusted key signs that commit")
+		items = append(items, "- a trailer counts only if a trusted key signs the commit that has it")
 	}
 	b.list("⚠️ Signature needed", items)
 }

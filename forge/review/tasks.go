@@ -15,6 +15,7 @@ type planInputs struct {
 	branch   string
 	commit   plumbing.Hash // the branch's head
 	revision string        // the active revision
+	isNew    bool          // the cluster has not processed commit yet
 }
 
 // task is a ref whose comment or commit status is out of date.
@@ -24,7 +25,12 @@ type task struct {
 	head           string     // the value to record in reviewedHeads when the task is done
 	action         action
 	reviewedBefore bool // the ref's commit has been reviewed before
+	// sharing are the open pull requests into the branch that have the ref's commit. A commit has only one status, so
+	// its verdict must hold for all of them.
+	sharing []forge.Pull
 }
+
+func (t task) isFromFork() bool { return t.Number > 0 && t.pull.Branch == "" }
 
 // action is what a task posts.
 type action int
@@ -32,7 +38,7 @@ type action int
 const (
 	postPlan     action = iota
 	withdrawPlan        // the pull request was planned, but now targets another branch
-	recordOnly          // only record a branch's head, so that it is not planned once its pull request is closed
+	recordOnly          // only record the ref's commit, so that it is planned when a pull request is opened
 )
 
 // dueTasks returns the tasks for the refs that match the cluster's patterns:
@@ -41,17 +47,23 @@ const (
 //   - Pull requests that are closed or target another branch are not planned.
 func (reviewed reviewedHeads) dueTasks(refs []gitsync.Pull, open []forge.Pull, inputs planInputs) (tasks []task) {
 	pulls := matchPullsToRefs(refs, open, inputs.branch)
+	byCommit := pullsByCommit(refs, pulls, inputs.branch)
 	for _, ref := range refs {
 		pull, matched := pulls[ref.Ref]
 		last := reviewed[ref.Ref]
-		t := task{Pull: ref, pull: pull, head: ref.Commit.String()}
+		t := task{Pull: ref, pull: pull, head: ref.Commit.String(), sharing: byCommit[ref.Commit]}
 		t.Number, t.reviewedBefore = pull.Number, strings.HasPrefix(last, t.head)
 		switch {
 		case pull.Target == inputs.branch:
 			t.head = fmt.Sprintf("%s %d %s %s", ref.Commit, pull.Number, inputs.commit, inputs.revision)
-			t.head += mentionsDigest(pull)
+			t.head += mentionsDigest(pullMentions(t.sharing, pull.Number))
+			if inputs.isNew {
+				t.head += " new"
+			}
 		case pull.Number > 0 && plannedNumber(last) == pull.Number:
 			t.action = withdrawPlan
+		case pull.Number == 0 && plannedNumber(last) > 0 && t.reviewedBefore:
+			t.action = recordOnly // its commit's status may change while it is closed
 		case ref.Number > 0, t.reviewedBefore:
 			continue
 		case pull.Number > 0, !matched:
@@ -62,6 +74,17 @@ func (reviewed reviewedHeads) dueTasks(refs []gitsync.Pull, open []forge.Pull, i
 		}
 	}
 	return tasks
+}
+
+// pullsByCommit groups the pull requests into a branch by their commit. pulls is the result of matchPullsToRefs.
+func pullsByCommit(refs []gitsync.Pull, pulls map[string]forge.Pull, branch string) map[plumbing.Hash][]forge.Pull {
+	byCommit := map[plumbing.Hash][]forge.Pull{}
+	for _, ref := range refs {
+		if pull := pulls[ref.Ref]; pull.Target == branch {
+			byCommit[ref.Commit] = append(byCommit[ref.Commit], pull)
+		}
+	}
+	return byCommit
 }
 
 // plannedNumber returns the pull request that a recorded head was planned for, or 0 if there is none.

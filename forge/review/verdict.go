@@ -1,11 +1,13 @@
 package review
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -20,27 +22,32 @@ type Review struct {
 	Report     plan.Report
 	Conflicts  []merge.Conflict // if there are any, nothing was planned
 	SkipReason string           // why planning was skipped, or ""; never contains untrusted text
-	// Trailers are the lines of the newest commit's message that affect the report. The merge commit must repeat them.
-	Trailers []string
+	// Pending is the plan of Base alone, if Base has changes that are not active.
+	Pending *plan.Report
+	// Blocked means that the merge would be rejected or held for Pending. Report then has only what Head adds.
+	Blocked bool
+	// Behind means that Head cannot confirm anything, because it lacks Base, which may have deletions of its own.
+	Behind bool
+	// Confirmations and Trailers are the lines of Head's message that affect the report. The cluster applies
+	// Confirmations to the merge. The merge commit must repeat Trailers.
+	Confirmations, Trailers []string
 	// Mentions are the lines that look like trailers, but are not part of the plan.
 	Mentions []Mention
 	// Verifies means that the servers have --signers. If they do not trust Head, Untrusted says why.
 	Verifies  bool
 	Untrusted string
+	Signed    bool // a trusted key has signed Head itself
+
+	manifests            map[string]string // the YAML of new objects, by title
+	links                *fileLinks        // nil if files are not linked
+	baseTree, mergedTree string
 }
 
-// Verdict reports whether a pull request is safe to merge, with a short reason. The reason contains no text from the
-// repository or the cluster.
-func (r *Review) Verdict() (safe bool, reason string) {
-	outageList := outages(&r.Report)
-	losses := lostData(&r.Report)
-	if n := r.Report.Stopped; n > 0 {
-		losses = append(losses, pluralize(n, "undeclared workload")+" "+conjugate(n, "stop"))
-	}
-	risksData := slices.ContainsFunc(r.Mentions, Mention.affectsData)
-	if risksData {
-		losses = append(losses, "Unplanned trailers may delete or replace data")
-	}
+// Verdict reports whether a pull request is safe to merge, with a short reason in plain text.
+func (r *Review) Verdict() (safe bool, reason string) { return r.verdict(display.Printable) }
+
+// verdict is like Verdict. quote formats host names, the only text in it from the repository or the cluster.
+func (r *Review) verdict(quote func(string) string) (safe bool, reason string) {
 	switch {
 	case r.SkipReason != "":
 		return false, "Not planned: " + r.SkipReason
@@ -48,22 +55,56 @@ func (r *Review) Verdict() (safe bool, reason string) {
 		return false, "Conflicts with the branch in " + pluralize(len(r.Conflicts), "file")
 	case len(r.Report.Problems) > 0:
 		return false, "Would be rejected: " + pluralize(len(r.Report.Problems), "problem")
+	case r.Blocked && len(r.Pending.Problems) > 0:
+		return false, "The branch is rejected; this change adds no problem"
 	case r.Report.Held != nil:
-		return false, strings.Join(append([]string{heldVerdict(r.Report.Held)}, losses...), ", ")
-	case len(outageList) > 0:
-		return false, strings.Join(append(losses, outageList...), ", ")
-	case r.Report.Empty() && !risksData:
+		parts := slices.Concat([]string{heldVerdict(r.Report.Held)}, r.losses(), releasedVolumes(&r.Report))
+		return false, strings.Join(parts, ", ")
+	}
+	safe, parts := r.effects(quote)
+	reason = strings.Join(parts, ", ")
+	switch {
+	case r.Blocked:
+		return false, "The branch is held; this change alone: " + cmp.Or(reason, "changes nothing")
+	case reason == "":
 		return true, "Changes nothing"
+	case r.Pending != nil:
+		reason += " (with the branch's pending changes)"
 	}
-	parts := losses
-	if len(parts) == 0 || len(r.Report.Objects) > 0 {
-		parts = append(parts, changeSummary(&r.Report))
+	if rest, ok := strings.CutPrefix(reason, "this "); ok {
+		reason = "This " + rest
 	}
-	transfers, stuck := transferSummary(r.Report.Transfers, r.Report.Words().Claim)
-	if len(r.Report.HostPaths) > 0 {
+	return safe, reason
+}
+
+// effects lists what a commit that is accepted would do, worst first.
+func (r *Review) effects(quote func(string) string) (safe bool, parts []string) {
+	report, losses := &r.Report, r.losses()
+	removals := append(deletedObjects(report), releasedVolumes(report)...)
+	if down := outages(report, quote); len(down) > 0 {
+		return false, slices.Concat(losses, down, removals)
+	}
+	transfers, stuck := transferSummary(report.Transfers, report.Words().Claim)
+	if len(report.HostPaths) > 0 {
 		transfers = append(transfers, "host paths are not copied")
 	}
-	return len(losses) == 0 && !stuck, strings.Join(append(parts, transfers...), ", ")
+	parts = slices.Concat(losses, removals)
+	if len(report.Objects) > 0 || len(losses) == 0 && !report.Empty() {
+		parts = append(parts, changeSummary(report))
+	}
+	return len(losses) == 0 && !stuck, append(parts, transfers...)
+}
+
+// losses lists what commit messages destroy, or may destroy.
+func (r *Review) losses() []string {
+	losses := lostData(&r.Report)
+	if n := r.Report.Stopped; n > 0 {
+		losses = append(losses, pluralize(n, "undeclared workload")+" "+conjugate(n, "stop"))
+	}
+	if slices.ContainsFunc(r.Mentions, Mention.affectsData) {
+		losses = append(losses, "Unplanned trailers may delete or replace data")
+	}
+	return losses
 }
 
 // transferSummary counts the claims that get another volume. stuck reports whether one cannot get the data that it asks
@@ -108,25 +149,59 @@ func heldVerdict(h *plan.Hold) string {
 
 // lostData describes how many volumes lose their data because of the commit message. It returns nil if none do.
 func lostData(report *plan.Report) []string {
-	n := 0
-	for i := range report.Volumes {
-		if report.Volumes[i].Deleted {
+	n := count(report.Volumes, func(v plan.VolumeChange) bool { return v.Deleted })
+	return counted(n, "volume loses its data", "volumes lose their data")
+}
+
+func releasedVolumes(report *plan.Report) []string {
+	n := count(report.Volumes, func(v plan.VolumeChange) bool { return !v.Deleted })
+	return counted(n, "volume is released", "volumes are released")
+}
+
+func deletedObjects(report *plan.Report) []string {
+	return counted(count(plan.Fold(report.Objects), isDeletion), "object is deleted", "objects are deleted")
+}
+
+func isDeletion(c plan.ObjectChange) bool { return c.Action == plan.Delete }
+
+func count[T any](list []T, matches func(T) bool) (n int) {
+	for _, element := range list {
+		if matches(element) {
 			n++
 		}
 	}
+	return n
+}
+
+// counted returns a number with its singular or plural text, as a list that is empty for 0.
+func counted(n int, singular, plural string) []string {
 	switch n {
 	case 0:
 		return nil
 	case 1:
-		return []string{"1 volume loses its data"}
+		return []string{"1 " + singular}
 	}
-	return []string{pluralize(n, "volume") + " lose their data"}
+	return []string{fmt.Sprintf("%d %s", n, plural)}
 }
 
-// outages lists what would stop working.
-func outages(report *plan.Report) (out []string) {
+// hostOutage is like pods.HostOutage, with each host formatted by quote.
+func hostOutage(pods *plan.PodReport, quote func(string) string) string {
+	var quoted plan.PodReport
+	for _, host := range pods.DownHosts {
+		quoted.DownHosts = append(quoted.DownHosts, quote(host))
+	}
+	for _, host := range pods.DegradedHosts {
+		quoted.DegradedHosts = append(quoted.DegradedHosts, quote(host))
+	}
+	return quoted.HostOutage()
+}
+
+// outages lists what would stop working. It counts Services only if no host goes down.
+func outages(report *plan.Report, quote func(string) string) (out []string) {
 	pods, pod := &report.Pods, report.Words().Pod
-	if all := pods.Outages(); len(all) > 0 {
+	if hosts := hostOutage(pods, quote); hosts != "" {
+		out = append(out, "this "+hosts)
+	} else if all := pods.Outages(); len(all) > 0 {
 		service, _, _ := strings.Cut(all[0].Title, " ")
 		out = append(out, pluralize(len(all), service)+" "+conjugate(len(all), "lose")+" all "+all[0].Noun+"s")
 	}
@@ -139,7 +214,7 @@ func outages(report *plan.Report) (out []string) {
 	return out
 }
 
-// changeSummary summarises what happens to Pods, or to objects if no Pod changes.
+// changeSummary summarises what happens to Pods, or to the objects that remain if no Pod changes.
 func changeSummary(report *plan.Report) string {
 	pods, pod := report.Pods, report.Words().Pod
 	var parts []string
@@ -165,6 +240,8 @@ func changeSummary(report *plan.Report) string {
 	if len(parts) > 0 {
 		return strings.Join(parts, ", ")
 	}
-	n := len(report.Objects)
-	return pluralize(n, "object") + " " + conjugate(n, "change") + ", no " + pod + " restarts"
+	if n := len(report.Objects) - count(report.Objects, isDeletion); n > 0 {
+		parts = append(parts, pluralize(n, "object")+" "+conjugate(n, "change"))
+	}
+	return strings.Join(append(parts, "no "+pod+" restarts"), ", ")
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/server/join"
+	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -99,6 +100,22 @@ func (c *clone) commit(file, content string) {
 	c.days++
 	c.git("add -A")
 	c.git("commit -q -m " + file)
+}
+
+func TestPushNamesTheHostThatGoesDown(t *testing.T) {
+	h := newHost(t)
+	statetest.Update(t, h.Origin.Store, func(tx *state.Txn) {
+		tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) { s.Branch, s.Revision = "main", "abc" })
+	})
+	h.Predict = func(context.Context, gitsync.DryRunResult) (plan.Report, error) {
+		pods := plan.PodReport{ServicesWithoutPods: []string{"shop/web"}, DownHosts: []string{"shop.example.com"}}
+		return plan.Report{Pods: pods}, nil
+	}
+	c := newClone(t, serve(t, h))
+	c.commit("a", "1")
+	if out := c.git("push origin main"); !strings.Contains(out, "Warning: This takes shop.example.com down.") {
+		t.Errorf("the push prints:\n%s", out)
+	}
 }
 
 func TestUnreachableCommitsCannotBeFetched(t *testing.T) {

@@ -1,0 +1,119 @@
+package review
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/forge"
+	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// commentCheckInterval is the minimum time between two lookups of a comment.
+const commentCheckInterval = time.Minute
+
+// postReview posts the comment and the commit status for one task. It sets the status even if the comment fails.
+func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inputs planInputs, t task) error {
+	if t.action == recordOnly {
+		return nil
+	}
+	host, err := r.Forge()
+	if err != nil {
+		return err
+	}
+	text := fmt.Sprintf("### Not planned\n\nCluster %s follows %s, and this pull request targets another branch.\n",
+		codeSpan(cluster.Name), codeSpan(inputs.branch))
+	status := forge.Status{State: forge.Stopped, Title: "not planned: it does not target " + inputs.branch}
+	if t.action == postPlan {
+		review, err := r.reviewTask(ctx, cluster, host, inputs, t)
+		if err != nil {
+			return err
+		}
+		text = review.Comment(CommentLimits{MaxBytes: host.MaxCommentLen(), SupportsDetails: host.SupportsDetails()})
+		status = statusOf(review)
+	}
+	status.Context, status.Pull = "mainstay/"+cluster.Name+"/plan", t.pull
+	var commentErr error
+	if t.Number > 0 {
+		status.Link, commentErr = host.Comment(ctx, t.Number, text)
+		r.commentSeen[t.Number] = time.Now()
+	}
+	if t.pull.Target != inputs.branch && len(t.sharing) > 0 {
+		return commentErr // the status belongs to the pull requests into the branch
+	}
+	return cmp.Or(r.setStatus(ctx, host, t, status), commentErr)
+}
+
+// reviewTask plans a task's ref, and records what that confirms.
+func (r *reviewer) reviewTask(
+	ctx context.Context, cluster *object.Cluster, host forge.Forge, inputs planInputs, t task,
+) (*Review, error) {
+	planned := target{
+		planInputs: inputs,
+		pull:       t.Pull,
+		mentions:   pullMentions(t.sharing, t.Number),
+		lineURL:    host.LineURL,
+	}
+	if !t.isFromFork() {
+		planned.audience = gitsync.Pusher
+	}
+	review, err := r.review(ctx, cluster, planned)
+	if err != nil {
+		return nil, err
+	}
+	return review, r.recordConfirmation(ctx, inputs, t, review)
+}
+
+func statusOf(review *Review) forge.Status {
+	safe, reason := review.Verdict()
+	if safe {
+		return forge.Status{State: forge.Success, Title: reason}
+	}
+	return forge.Status{State: forge.Failure, Title: reason}
+}
+
+// setStatus sets a commit status unless it is unchanged, because GitHub accepts only a thousand updates for a commit.
+func (r *reviewer) setStatus(ctx context.Context, host forge.Forge, t task, status forge.Status) error {
+	commit := t.Commit.String()
+	if last := r.posted[t.Ref]; last.commit != commit || last.status != status {
+		// This replaces the status of every ref with the same commit.
+		maps.DeleteFunc(r.posted, func(_ string, other postedStatus) bool { return other.commit == commit })
+		if err := host.SetStatus(ctx, commit, status); err != nil {
+			return err
+		}
+	}
+	r.posted[t.Ref] = postedStatus{commit: commit, status: status, at: time.Now()}
+	return nil
+}
+
+// findDeletedComment makes a review due if its comment is gone. It looks only for the comment that was seen longest
+// ago, so that a poll costs one more call at most.
+func (r *reviewer) findDeletedComment(ctx context.Context, refs []gitsync.Pull, open []forge.Pull, branch string) {
+	pulls, seen := matchPullsToRefs(refs, open, branch), map[int]time.Time{}
+	dueRef, oldest := "", time.Now().Add(-commentCheckInterval)
+	for ref, pull := range pulls {
+		if pull.Target != branch || plannedNumber(r.reviewed[ref]) != pull.Number {
+			continue
+		}
+		seen[pull.Number] = r.commentSeen[pull.Number]
+		if seen[pull.Number].Before(oldest) {
+			dueRef, oldest = ref, seen[pull.Number]
+		}
+	}
+	r.commentSeen = seen
+	host, err := r.Forge()
+	if dueRef == "" || err != nil {
+		return
+	}
+	number := pulls[dueRef].Number
+	seen[number] = time.Now()
+	exists, err := host.HasComment(ctx, number)
+	if err != nil {
+		r.Log.Debug("cannot look for the comment of a pull request", "pull", number, "err", err)
+	} else if !exists {
+		r.reviewed.outdate(dueRef)
+	}
+}

@@ -1,0 +1,25 @@
+package plan_test
+
+import (
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan"
+)
+
+func TestConfirmationNeedsTheStateOfItsPlan(t *testing.T) {
+	base := &object.Revision{Spec: object.RevisionSpec{Commit: "base"}}
+	plan.SetConfirmations(base, []plan.Confirmation{{Pull: 7, Tree: "tree", Active: "active"}})
+	for name, tc := range map[string]struct {
+		hash, active string
+		want         bool
+	}{
+		"the merge":              {"merge", "active", true},
+		"after a rollback":       {"merge", "earlier", false},
+		"the base is read again": {"base", "active", false},
+	} {
+		if _, got := plan.ConfirmationOf(plan.NewHead{Hash: tc.hash, Tree: "tree"}, base, tc.active); got != tc.want {
+			t.Errorf("%s: confirmed: %t", name, got)
+		}
+	}
+}
