@@ -79,15 +79,16 @@ func TestPullRequestIsNotBlamedForTheBranch(t *testing.T) {
 }
 
 func TestCommentOmitsTheNotesOfTheBranch(t *testing.T) {
-	const secret = "---\n{apiVersion: v1, kind: Secret, metadata: {name: %s}, stringData: {a: b}}\n"
+	const service = "---\n{apiVersion: v1, kind: Service, metadata: {name: %s}, " +
+		"spec: {selector: {app: %[1]s}, ports: [{port: 80}]}}\n"
 	synctest.Test(t, func(t *testing.T) {
-		old := fmt.Sprintf(secret, "old")
-		s := newFixture(t, map[string]string{"s.yaml": old})
-		s.pushPull("refs/pull/1/head", "s.yaml", fmt.Sprintf(secret, "new")+old)
+		old := fmt.Sprintf(service, "old")
+		s := newFixture(t, map[string]string{"s.yaml": old, "web.yaml": web("web:1")})
+		s.pushPull("refs/pull/1/head", "s.yaml", fmt.Sprintf(service, "new")+old)
 		defer s.startAndPoll()()
-		got := s.comment(1)
-		if !strings.Contains(got, "default/new: has a plain") || strings.Contains(got, "default/old") {
-			t.Errorf("the comment:\n%s", got)
+		_, notes, _ := strings.Cut(s.comment(1), "<summary>1 note</summary>")
+		if !strings.Contains(notes, "default/new") {
+			t.Errorf("the comment:\n%s", s.comment(1))
 		}
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -224,6 +225,18 @@ func TestConfirmationNeedsATrustedSignature(t *testing.T) {
 			t.Errorf("the comment:\n%s", comment)
 		}
 		s.expectPhase(trustedKey.SignCommit(t, s.dir, s.merged("merge", "Merge #7")), object.RevisionHeld)
+	})
+	t.Run("it was reviewed before the servers had signers", func(t *testing.T) {
+		s := newLiveFixture(t, verifytest.SignersFile(t, trustedKey))
+		removal := trustedKey.SignCommit(t, s.dir, s.change("main", "maps.yaml", "", "Remove the maps"))
+		main := state.Key{Name: gitsync.RevisionName(s.git("rev-parse", "main"))}
+		unsigned := plan.Confirmation{Pull: 7, Trailers: []string{confirmLine}, Active: main.Name}
+		unsigned.Tree = s.git("rev-parse", removal+"^{tree}")
+		s.propose("topic", removal)
+		statetest.Update(t, s.store, func(tx *state.Txn) {
+			state.Edit(tx, main, func(r *object.Revision) { plan.SetConfirmations(r, []plan.Confirmation{unsigned}) })
+		})
+		s.expectPhase(removal, object.RevisionHeld)
 	})
 	t.Run("the line is in an unsigned merge of signed commits", func(t *testing.T) {
 		s := newLiveFixture(t, verifytest.SignersFile(t, trustedKey))
