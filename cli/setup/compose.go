@@ -3,6 +3,7 @@ package setup
 import (
 	"context"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
@@ -28,15 +29,26 @@ func (r *Repository) scanEnvFiles(ctx context.Context, repository *source.Reposi
 		if !strings.HasSuffix(file.Path, ".env") || strings.Contains(path.Base(file.Path), "ample") { // sample, example
 			continue
 		}
-		switch file.Mode {
-		case filetree.ModeIgnored:
-			r.EnvFiles.Ignored = append(r.EnvFiles.Ignored, file.Path)
-		case filetree.ModeFile:
-			if text, _ := repository.Read(ctx, file); encrypted.IsEncrypted(text) {
-				r.EnvFiles.Encrypted = append(r.EnvFiles.Encrypted, file.Path)
-			} else if len(text) > 0 {
-				r.EnvFiles.Plain = append(r.EnvFiles.Plain, file.Path)
-			}
+		if name, err := repository.RealPath(ctx, file.Path); err == nil {
+			file, _ = repository.Find(ctx, name) // its mode says what is wrong
+			r.EnvFiles.add(ctx, repository, file)
+		}
+	}
+}
+
+// add records a file once, although several links may lead to it.
+func (e *EnvFiles) add(ctx context.Context, repository *source.Repository, file filetree.Entry) {
+	if slices.Contains(slices.Concat(e.Ignored, e.Plain, e.Encrypted), file.Path) {
+		return
+	}
+	switch file.Mode {
+	case filetree.ModeIgnored:
+		e.Ignored = append(e.Ignored, file.Path)
+	case filetree.ModeFile:
+		if text, _ := repository.Read(ctx, file); encrypted.IsEncrypted(text) {
+			e.Encrypted = append(e.Encrypted, file.Path)
+		} else if len(text) > 0 {
+			e.Plain = append(e.Plain, file.Path)
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 // Listing is the result of Walk. A source such as kustomize moves its input files from Files to Inputs.
 type Listing struct {
 	Files      []filetree.Entry // manifests, sorted by path
+	FileLinks  []filetree.Entry // symbolic links with the names of manifests; each has a problem
 	links      []filetree.Entry // symbolic links that may point to directories of manifests
 	Problems   []object.Problem
 	entries    int      // how many files and directories were seen
@@ -143,6 +144,7 @@ func (w *walker) visit(ctx context.Context, e filetree.Entry, rules IgnoreRules,
 			"copy its manifests into this repository, or list it in .mainstayignore")
 	case filetree.ModeSymlink:
 		if IsManifest(name) {
+			w.listing.FileLinks = append(w.listing.FileLinks, e)
 			w.listing.addProblem(object.CodeInvalidFile, e.Path, "is a symbolic link, and links are not followed: "+
 				"put the manifest itself here, or list the link in .mainstayignore")
 		} else if !strings.Contains(name, ".") {

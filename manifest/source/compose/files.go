@@ -24,7 +24,7 @@ func IsFileName(name string) bool { return slices.Contains(project.FileNames, pa
 func Find(ctx context.Context, r *source.Repository, listing *source.Listing) (files []string, err error) {
 	rank := func(e filetree.Entry) int { return slices.Index(project.FileNames, path.Base(e.Path)) }
 	mains := map[string]filetree.Entry{} // by directory
-	for _, e := range listing.Files {
+	for _, e := range slices.Concat(listing.Files, listing.FileLinks) {
 		if other, has := mains[path.Dir(e.Path)]; rank(e) < 0 || has && rank(other) < rank(e) {
 			continue
 		}
@@ -32,17 +32,17 @@ func Find(ctx context.Context, r *source.Repository, listing *source.Listing) (f
 		if err != nil {
 			return nil, err
 		}
-		if c == otherContent {
+		if c != noContent && c < versionContent {
 			mains[path.Dir(e.Path)] = e
 		}
 	}
-	listing.Files = slices.DeleteFunc(listing.Files, func(e filetree.Entry) bool {
-		isMain := mains[path.Dir(e.Path)] == e
-		if isMain {
+	isMain := func(e filetree.Entry) bool { return mains[path.Dir(e.Path)] == e }
+	for _, e := range slices.Concat(listing.Files, listing.FileLinks) {
+		if isMain(e) {
 			files = append(files, path.Join(r.Subdir(), e.Path))
 		}
-		return isMain
-	})
+	}
+	listing.Files = slices.DeleteFunc(listing.Files, isMain)
 	return files, nil
 }
 
@@ -51,8 +51,10 @@ type content uint8
 
 const (
 	noContent       content = iota // nothing, or too much to read
-	otherContent                   // neither apiVersion nor kind
-	versionContent                 // apiVersion without kind, as in Grafana's configuration
+	otherContent                   // the file of another program
+	composeContent                 // services
+	partialContent                 // metadata or spec, as in a manifest that has lost its first lines
+	versionContent                 // apiVersion without kind
 	manifestContent                // kind
 )
 
@@ -64,36 +66,62 @@ var manifestKey = sync.OnceValue(func() *regexp.Regexp {
 // contentOf takes a file of a Listing.
 func contentOf(ctx context.Context, r *source.Repository, file filetree.Entry) (content, error) {
 	file.Path = path.Join(r.Subdir(), file.Path)
-	text, err := r.Fork().Read(ctx, file)
-	if _, isLarge := errors.AsType[*source.PathError](err); isLarge {
+	text, err := readThroughLinks(ctx, r.Fork(), file)
+	if _, isUnreadable := errors.AsType[*source.PathError](err); isUnreadable {
 		return noContent, nil
 	}
 	if err != nil {
 		return noContent, err
 	}
 	has := func(word string) bool { return bytes.Contains(text, []byte(word)) }
-	if has("\nservices:") && !has("apiVersion") && !has("kind") { // the usual case needs no parser
-		return otherContent, nil
+	if has("\nservices:") && has("image:") && !has("apiVersion") && !has("kind") { // the usual case needs no parser
+		return composeContent, nil
 	}
 	var problems yamltree.Problems
 	found := noContent
 	for _, v := range yamltree.ParseCompose(bytes.TrimPrefix(text, yamltree.ByteOrderMark), &problems) {
-		switch {
-		case v.Get("kind") != nil:
-			return manifestContent, nil
-		case v.Get("apiVersion") != nil:
-			found = versionContent
-		case !v.IsEmptyObject():
-			found = max(found, otherContent)
-		}
+		found = max(found, contentOfDocument(v))
 	}
 	switch {
-	case len(problems.List) == 0:
+	case len(problems.List) == 0 || found == manifestContent:
 		return found, nil
 	case manifestKey().Match(text):
 		return manifestContent, nil
 	}
 	return otherContent, nil
+}
+
+func contentOfDocument(v *yamltree.Value) content {
+	isService := func(service *yamltree.Value) bool { return service.Get("image") != nil || service.Get("build") != nil }
+	switch version := v.Get("apiVersion"); {
+	case v.Get("kind") != nil:
+		return manifestContent
+	case version != nil && version.Type != yamltree.Number: // Grafana's is a number
+		return versionContent
+	case v.Get("metadata") != nil || v.Get("spec") != nil:
+		return partialContent
+	case slices.ContainsFunc(yamltree.ListField(v, "services"), isService):
+		return composeContent
+	case v.IsEmptyObject():
+		return noContent
+	}
+	return otherContent
+}
+
+// readThroughLinks returns the content of a file, or of the file that a link leads to.
+func readThroughLinks(ctx context.Context, r *source.Repository, file filetree.Entry) ([]byte, error) {
+	if file.Mode != filetree.ModeSymlink {
+		return r.Read(ctx, file)
+	}
+	name, err := r.RealPath(ctx, file.Path)
+	if err != nil {
+		return nil, err
+	}
+	file, err = r.Find(ctx, name)
+	if err != nil || file.Mode != filetree.ModeFile {
+		return nil, err
+	}
+	return r.Read(ctx, file)
 }
 
 // Files tells which files of a tree belong to its projects, and so are not manifests.
@@ -148,18 +176,21 @@ func (f *Files) Takes(ctx context.Context, file filetree.Entry, objects, problem
 		}
 		return true, nil
 	}
-	p := f.owner(f.dirs, file.Path)
-	if p == nil || problems == 0 {
+	if problems == 0 || file.Path == source.ClusterFile {
 		return false, nil
 	}
+	const remedy = ": to silence this note, list it in .mainstayignore"
+	p := f.owner(f.dirs, file.Path)
 	switch c, err := contentOf(ctx, f.repository, file); {
-	case !p.isRead: // it may mount the file
+	case p != nil && !p.isRead: // it may mount the file
 		return c != manifestContent, err
-	case c != otherContent:
+	case p != nil && c != noContent && c < versionContent:
+		note("is skipped, because it is not a manifest and its Compose project does not use it" + remedy)
+	case c == otherContent && objects == 0:
+		note("is skipped, because it is neither a manifest nor a Compose file" + remedy)
+	default:
 		return false, err
 	}
-	note("is skipped, because it is not a manifest and its Compose project does not use it: " +
-		"to silence this note, list it in .mainstayignore")
 	return true, nil
 }
 

@@ -68,12 +68,14 @@ func hostMount(name string) mount {
 
 // relativeMount converts a relative path: into files if Git has some there, and otherwise into a place for data.
 func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.ServiceVolumeConfig) (mount, bool) {
-	entry, err := m.git.find(ctx, v.Source)
+	entry, err := m.project.Find(ctx, v.Source)
+	written := v.Source
+	v.Source = m.project.RealPath(written)
 	missing, _ := errors.AsType[*source.PathError](err)
 	if missing != nil && missing.NotExist {
 		return m.missingMount(key, v, entry)
 	}
-	if m.git.failed(key, v.Source, err) {
+	if m.git.failed(key, written, err) {
 		return mount{}, false
 	}
 	entries, ok := m.git.listFiles(ctx, key, entry)
@@ -87,9 +89,9 @@ func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.Se
 		}
 		return m.dataMount(key, v.Source), ok
 	}
-	name := "files." + composeview.UniqueName(m.git.displayPath(v.Source))
+	name := "files." + composeview.UniqueName(m.git.displayPath(written))
 	set := m.store.once(name, func() *fileSet {
-		return m.store.storeFiles(key, name, nil, m.git.readFiles(ctx, key, entry, entries)...)
+		return m.store.storeFiles(key, name, nil, m.git.readFiles(ctx, key, written, entries)...)
 	})
 	if set == nil {
 		return mount{}, false
@@ -98,7 +100,7 @@ func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.Se
 		m.note(object.CodeSubstituted, key, "files of Git are mounted read-only: add :ro, or mount a volume where the "+
 			"service writes")
 	}
-	mounted := set.mount(volumeName("files--", m.git.displayPath(v.Source)))
+	mounted := set.mount(volumeName("files--", m.git.displayPath(written)))
 	mounted.relative = v.Source
 	return mounted, true
 }

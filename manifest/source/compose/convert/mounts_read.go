@@ -91,16 +91,17 @@ func (r *fileReader) refuseTooMuch(key project.Key) {
 		"mount less, or put the files into the image", maxMountedFiles, maxMountedBytes>>20)
 }
 
-// readFiles reads the entries that listFiles has returned for root. It returns nil if one is refused.
+// readFiles reads the entries that listFiles has returned for the path name. It returns nil if one is refused.
 func (r *fileReader) readFiles(
-	ctx context.Context, key project.Key, root filetree.Entry, entries []filetree.Entry,
+	ctx context.Context, key project.Key, name string, entries []filetree.Entry,
 ) (files []file) {
-	declared := r.secretFiles()
+	declared, root := r.secretFiles(ctx), r.project.RealPath(name)
 	for _, e := range entries {
-		f := file{display: r.displayPath(e.Path), isExecutable: e.Executable, isLink: e.Mode == filetree.ModeSymlink}
-		if e != root {
-			f.path, _ = cutDir(e.Path, filetree.OrDot(root.Path))
+		f := file{isExecutable: e.Executable, isLink: e.Mode == filetree.ModeSymlink}
+		if e.Path != root {
+			f.path, _ = cutDir(e.Path, filetree.OrDot(root))
 		}
+		f.display = r.displayPath(path.Join(name, f.path))
 		f.isSecret = slices.Contains(declared, e.Path)
 		if r.failed(key, e.Path, r.readFile(ctx, key, e, &f)) {
 			return nil
@@ -126,7 +127,8 @@ func (r *fileReader) readFile(ctx context.Context, key project.Key, e filetree.E
 		r.note(object.CodeSuspiciousValue, key, "the service gets %s still encrypted: to decrypt it, mount the file "+
 			"by itself", display.Printable(f.display))
 	}
-	f.isSecret = f.isSecret || isEncrypted || secretFileName().MatchString(f.display) || hasCredentials(f.data)
+	hasSecretName := slices.ContainsFunc([]string{f.display, r.displayPath(e.Path)}, secretFileName().MatchString)
+	f.isSecret = f.isSecret || isEncrypted || hasSecretName || hasCredentials(f.data)
 	if target := string(f.data); err == nil && f.isLink && (path.IsAbs(target) || leaves(path.Dir(f.path), target)) {
 		return &source.PathError{Message: "is a symbolic link that leaves the mounted folder: mount its target instead"}
 	}
@@ -136,8 +138,8 @@ func (r *fileReader) readFile(ctx context.Context, key project.Key, e filetree.E
 // leaves reports whether a relative path leads above the root that dir is in.
 func leaves(dir, name string) bool { return strings.HasPrefix(path.Join(dir, name)+"/", "../") }
 
-// secretFiles returns the paths of the files that the project uses for variables and secrets.
-func (r *fileReader) secretFiles() []string {
+// secretFiles returns the real paths of the files that the project uses for variables and secrets.
+func (r *fileReader) secretFiles(ctx context.Context) []string {
 	paths := []string{path.Join(r.project.Dir, ".env")}
 	for _, name := range r.project.Settings().EnvFile {
 		paths = append(paths, path.Join(r.project.Dir, name))
@@ -148,7 +150,11 @@ func (r *fileReader) secretFiles() []string {
 		}
 	}
 	for _, secret := range r.project.Secrets {
+		_, _ = r.project.Find(ctx, secret.File) // for RealPath. A service that uses the secret reports the error.
 		paths = append(paths, secret.File)
+	}
+	for i, name := range paths {
+		paths[i] = r.project.RealPath(name)
 	}
 	return paths
 }
@@ -158,7 +164,7 @@ func (r *fileReader) readPath(ctx context.Context, key project.Key, name string)
 	if !r.isMountable(key, name) {
 		return nil
 	}
-	entry, err := r.find(ctx, name)
+	entry, err := r.project.Find(ctx, name)
 	if missing, ok := errors.AsType[*source.PathError](err); ok && missing.NotExist {
 		err = &source.PathError{Message: "Git has no such file: commit it, encrypted with SOPS if it is secret, " +
 			"or write its absolute path on the node"}
@@ -170,15 +176,7 @@ func (r *fileReader) readPath(ctx context.Context, key project.Key, name string)
 	if ok && len(entries) == 0 {
 		r.refuse(object.CodeInvalidFile, key, "is an empty directory: commit its files")
 	}
-	return r.readFiles(ctx, key, entry, entries)
-}
-
-// find is Repository.Find for the paths of a Project, whose root is a dot.
-func (r *fileReader) find(ctx context.Context, name string) (filetree.Entry, error) {
-	if name == "." {
-		name = ""
-	}
-	return r.project.Repository.Find(ctx, name)
+	return r.readFiles(ctx, key, name, entries)
 }
 
 // displayPath returns a path of the repository relative to the project, such as ./data. It stays the same when the

@@ -78,7 +78,7 @@ func (m *mounter) fileOnNode(ctx context.Context, o fileObject) (string, bool) {
 	if o.File == "" || path.IsAbs(o.File) || m.project.Settings().Directory == "" {
 		return o.File, path.IsAbs(o.File)
 	}
-	_, err := m.git.find(ctx, o.File)
+	_, err := m.project.Find(ctx, o.File)
 	missing, ok := errors.AsType[*source.PathError](err)
 	if ok && missing.NotExist && m.git.isMountable(o.key, o.File) {
 		return m.directoryPath(o.key.Child("file"), o.File)

@@ -84,7 +84,7 @@ func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec) (*t
 
 // removeService removes a service from the project, and from the dependencies of the others.
 func (t *traefikSetup) removeService(name string) {
-	p, model := *t.project, *t.project.Project
+	p, model := t.project, *t.project.Project
 	model.Services = types.Services{}
 	for _, other := range sortedKeys(p.Services) {
 		s := p.Services[other]
@@ -102,7 +102,7 @@ func (t *traefikSetup) removeService(name string) {
 			model.Services[other] = s
 		}
 	}
-	p.Project, t.project = &model, &p
+	p.Project = &model
 }
 
 // traefikSettings is Traefik's own configuration, by the names of its flags in lower case.
@@ -153,7 +153,7 @@ func (t *traefikSetup) settingsOf(ctx context.Context, s *service) (traefikSetti
 
 // readFiles adds the settings in a file, or in the files of a directory.
 func (t *traefikSetup) readFiles(ctx context.Context, name string, key project.Key, into traefikSettings) error {
-	entry, err := t.project.Repository.Find(ctx, name)
+	entry, err := t.project.Find(ctx, name)
 	files := []filetree.Entry{entry}
 	if err == nil && entry.Mode == filetree.ModeDir {
 		files, err = t.project.Repository.Walk(ctx, entry, func(filetree.Entry) bool { return false })

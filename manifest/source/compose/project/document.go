@@ -37,7 +37,7 @@ type document struct {
 
 // prepare fills in d.node. After a problem, it lacks the invalid values.
 func (r *reader) prepare(d *document, v *yamltree.Value) {
-	at := source.Place{Path: r.Repository.DisplayPath(d.file), Position: v.Position}
+	at := source.Place{Path: r.displayPath(d.file), Position: v.Position}
 	d.node = r.build(d, v, nil, at)
 	if d.node == nil || !r.validate(d.node, d.isOverride) {
 		d.node = newObject(at)
@@ -143,7 +143,7 @@ const encryptedMessage = "uses an encrypted value, but must be readable without 
 // interpolate fills in the variables of a string. It returns nil if that fails.
 func (r *reader) interpolate(n *node, key Key, s scope, service string) *node {
 	e := expansion{lookup: s.variables.lookup}
-	if err := e.expand(n.text(), 0); err != nil {
+	if err := e.expand(r.withoutPWD(n.text(), key, s), 0); err != nil {
 		r.refuse(object.CodeSyntaxError, key, n, "%s", err)
 		return nil
 	}
@@ -180,7 +180,7 @@ func (s scope) unsetProblem(m missing, key Key, n *node) object.Problem {
 	case s.isIgnored:
 		remedy = fmt.Sprintf("Git ignores %s: %s", s.envFile, s.commitRemedy())
 	case m.name == "PWD":
-		remedy = "write . for the project's directory"
+		remedy = "write . for the project's directory in a path of Git, and otherwise the path on the node"
 	case !m.isBraced:
 		remedy = fmt.Sprintf("set it in %s, or write $$ if the $ is meant for the container", s.envFile)
 	}

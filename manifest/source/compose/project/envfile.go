@@ -53,7 +53,7 @@ func (r *reader) readEnvFile(ctx context.Context, f envFile) error {
 	}
 	r.addEncrypted(f.name, file)
 	text := strings.TrimPrefix(string(content), string(yamltree.ByteOrderMark))
-	at := source.Place{Path: r.Repository.DisplayPath(f.name), Position: yamltree.Start()}
+	at := source.Place{Path: r.displayPath(f.name), Position: yamltree.Start()}
 	if !utf8.ValidString(text) {
 		r.addProblem(at.Problem(object.CodeInvalidCharacter, "is not UTF-8 text: save it as UTF-8"))
 		return nil
@@ -178,10 +178,7 @@ func (r *reader) addEnvFiles(ctx context.Context, name string, service *node) {
 		if f.format != "" && f.format != rawFormat {
 			r.refuse(object.CodeInvalidValue, key.Child("env_file", i, "format"), item.get("format"), "must be raw")
 		}
-		err := r.readEnvFile(ctx, f)
-		if isRequired := item.get("required").text() != "false"; isRequired || !isNotExist(err) {
-			r.checkFile(err, key.Child("env_file", i), item, f.name)
-		}
+		r.readServiceEnvFile(ctx, f, key.Child("env_file", i), item)
 	}
 	for i, item := range service.get("label_file").list() {
 		err := r.readEnvFile(ctx, envFile{name: item.text(), into: labels})
@@ -211,9 +208,4 @@ func (r *reader) addDefaults(service *node, field string, defaults variables) {
 		service.get(field).fields[name] = n
 		r.addProblem(v.unset...)
 	}
-}
-
-func isNotExist(err error) bool {
-	failure, ok := errors.AsType[*source.PathError](err)
-	return ok && failure.NotExist
 }

@@ -26,14 +26,17 @@ const fileWork = 100
 func (r *reader) readFiles(ctx context.Context, files []reference, s scope) *node {
 	merged := newObject(r.Place(nil))
 	for i, file := range files {
-		if !slices.Contains(r.Included, file.name) {
-			r.Included = append(r.Included, file.name)
+		documents := r.parse(ctx, file)
+		for _, name := range []string{file.name, r.RealPath(file.name)} {
+			if !slices.Contains(r.Included, name) {
+				r.Included = append(r.Included, name)
+			}
 		}
 		if slices.Contains(s.stack, file.name) {
 			r.refuse(object.CodeInvalidReference, file.key, file.at, "the files include each other: remove one include")
 			continue
 		}
-		for j, v := range r.parse(ctx, file) {
+		for j, v := range documents {
 			if ctx.Err() != nil || !r.spend(file.at.place, fileWork) {
 				return merged
 			}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,6 +48,7 @@ type Project struct {
 	root      *node
 	namePlace source.Place
 	defined   map[source.Place]Variable
+	links     map[string]string // see RealPath
 }
 
 // Variable is a line of .env or of an env file. Its value is secret.
@@ -128,7 +128,7 @@ func (p *Project) PlainSource(key Key) (source.Place, bool) {
 	n, _ := p.root.find(key)
 	places := n.allVariables()
 	if len(key) >= 2 && key[0] == "secrets" && p.Secrets[key[1]].File != "" {
-		places = []source.Place{{Path: p.Repository.DisplayPath(p.Secrets[key[1]].File), Position: yamltree.Start()}}
+		places = []source.Place{{Path: p.displayPath(p.Secrets[key[1]].File), Position: yamltree.Start()}}
 	}
 	for _, place := range places {
 		if !slices.ContainsFunc(p.Encrypted, func(f source.EncryptedFile) bool { return f.Path == place.Path }) {
@@ -162,10 +162,10 @@ func (p *Project) readAs(ctx context.Context, name string, role encrypted.Role) 
 		return nil, nil, err
 	}
 	var problems yamltree.Problems
-	text, file := encrypted.Read(name, text, role, &problems)
+	text, file := encrypted.Read(p.RealPath(name), text, role, &problems)
 	if len(problems.List) > 0 {
 		first := problems.List[0]
-		message := fmt.Sprintf("%s:%d: %s", p.Repository.DisplayPath(name), first.Line, first.Message)
+		message := fmt.Sprintf("%s:%d: %s", p.displayPath(name), first.Line, first.Message)
 		return nil, nil, &source.PathError{Message: message}
 	}
 	return text, file, nil
@@ -174,14 +174,15 @@ func (p *Project) readAs(ctx context.Context, name string, role encrypted.Role) 
 func (p *Project) readText(ctx context.Context, name string) ([]byte, error) {
 	const remedy = "copy the file into the repository, and give its relative path"
 	switch {
-	case strings.HasPrefix(name, "~") || path.IsAbs(name):
+	case isHostPath(name):
 		return nil, &source.PathError{Message: "is a file of the host, but only files in Git are read: " + remedy}
-	case strings.HasSuffix("/"+name, "/"+clusterkey.Path):
-		return nil, &source.PathError{Message: "is the cluster key, which no service may read"}
 	case strings.HasPrefix(name+"/", "../"):
 		return nil, &source.PathError{Message: "points outside the repository: " + remedy}
 	}
-	file, err := p.Repository.Find(ctx, name)
+	file, err := p.Find(ctx, name)
+	if strings.HasSuffix("/"+p.RealPath(name), "/"+clusterkey.Path) {
+		return nil, &source.PathError{Message: "is the cluster key, which no service may read"}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +194,7 @@ func (p *Project) readText(ctx context.Context, name string) ([]byte, error) {
 
 func (p *Project) addEncrypted(name string, file *encrypted.File) {
 	if file != nil && !slices.ContainsFunc(p.Encrypted, func(f source.EncryptedFile) bool { return f.ID == file.ID }) {
-		p.Encrypted = append(p.Encrypted, source.EncryptedFile{File: file, Path: p.Repository.DisplayPath(name)})
+		p.Encrypted = append(p.Encrypted, source.EncryptedFile{File: file, Path: p.displayPath(name)})
 		maps.Copy(p.Placeholders, file.Placeholders)
 	}
 }

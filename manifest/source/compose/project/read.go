@@ -65,7 +65,7 @@ func Read(ctx context.Context, repository *source.Repository, file string) (*Pro
 	silenceLog()
 	p := &Project{Project: &types.Project{}, Root: repository.DisplayPath(file), Repository: repository}
 	p.Placeholders, p.root = encrypted.Placeholders{}, &node{}
-	p.defined = map[source.Place]Variable{}
+	p.defined, p.links = map[source.Place]Variable{}, map[string]string{}
 	p.Dir, _ = source.Join(file, "..")
 	r := &reader{Project: p, variables: variables{}, included: variables{}}
 	r.documents, r.unset = map[string][]*yamltree.Value{}, map[string][]object.Problem{}
@@ -104,9 +104,10 @@ type reference struct {
 // newScope adds the variables of a directory's .env to those that are not set yet.
 func (r *reader) newScope(ctx context.Context, dir string, vars variables) scope {
 	name := path.Join(dir, ".env")
-	s := scope{dir: dir, variables: vars, envFile: r.Repository.DisplayPath(name)}
+	entry, err := r.Find(ctx, name)
+	s := scope{dir: dir, variables: vars, envFile: r.displayPath(name)}
 	at := &node{place: source.Place{Path: s.envFile, Position: yamltree.Start()}}
-	switch entry, err := r.Repository.Find(ctx, name); {
+	switch {
 	case entry.Mode == filetree.ModeIgnored:
 		s.isIgnored = true
 		r.note(object.CodeSkipped, at.place, "is ignored by Git, so its variables do not count: "+s.commitRemedy())
@@ -169,7 +170,7 @@ func (r *reader) last(ctx context.Context, files []reference, field string) (*ya
 	for _, file := range slices.Backward(files) {
 		for _, document := range slices.Backward(r.parse(ctx, file)) {
 			if v, pos, ok := document.Lookup(field); ok {
-				return v, source.Place{Path: r.Repository.DisplayPath(file.name), Position: pos}
+				return v, source.Place{Path: r.displayPath(file.name), Position: pos}
 			}
 		}
 	}
@@ -224,7 +225,7 @@ func (r *reader) parse(ctx context.Context, file reference) []*yamltree.Value {
 	if !r.checkFile(err, file.key, file.at, file.name) || !r.spend(file.at.place, len(text)/bytesPerValue) {
 		return nil
 	}
-	r.Files = append(r.Files, file.name)
+	r.Files = append(r.Files, slices.Compact([]string{file.name, r.RealPath(file.name)})...)
 	var problems yamltree.Problems
 	if encrypted.IsEncrypted(text) {
 		problems.Addf(object.CodeInvalidFile, yamltree.Start(), "a Compose file must stay readable: decrypt it, "+
@@ -234,18 +235,10 @@ func (r *reader) parse(ctx context.Context, file reference) []*yamltree.Value {
 		r.spend(file.at.place, int(problems.AliasBytes/bytesPerValue)) // even unused ones stay in memory
 	}
 	for _, problem := range problems.Finish() {
-		problem.Path = r.Repository.DisplayPath(file.name)
+		problem.Path = r.displayPath(file.name)
 		r.addProblem(problem)
 	}
 	return r.documents[file.name]
-}
-
-// resolve returns the path in the repository of a name that is relative to dir. It leaves the paths of a host alone.
-func resolve(dir, name string) string {
-	if path.IsAbs(name) || strings.HasPrefix(name, "~") {
-		return name
-	}
-	return path.Join(dir, ".", name)
 }
 
 // spend counts work, and reports whether the project is still within its limit.
@@ -295,7 +288,7 @@ func (r *reader) checkFile(err error, key Key, n *node, name string) bool {
 	}
 	problem := problemAt(object.CodeInvalidFile, key, n, "%s", failure.Message)
 	if failure.NotExist && len(n.allVariables()) == 0 {
-		name = display.Printable(r.Repository.DisplayPath(name))
+		name = display.Printable(r.displayPath(name))
 		problem = problemAt(object.CodeInvalidFile, key, n, "%s: %s", name, failure.Message)
 		problem.Subject = "file " + name
 	}
