@@ -1,14 +1,17 @@
 package simulate
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -72,4 +75,35 @@ func hostPathsOf(r state.Reader, namespace string) (paths []string) {
 	}
 	slices.Sort(paths)
 	return slices.Compact(paths)
+}
+
+// adoptionNotes warns about projects that get `adopt` after they have run. A node never replaces a volume's own files.
+func adoptionNotes(before, after state.Reader) (notes []object.Problem) {
+	adopts := func(n *corev1.Namespace) bool { return n.Annotations[dockeropts.AdoptAnnotation] == "true" }
+	for namespace := range state.List[*corev1.Namespace](after, "") {
+		old, existed := state.Get[*corev1.Namespace](before, state.KeyOf(namespace))
+		if !existed || adopts(old) || !adopts(namespace) {
+			continue
+		}
+		if names := usedVolumes(before, old); len(names) > 0 {
+			const text = "adopt has no effect on a volume that already has files, and services have used %s: " +
+				"to use the data of Compose instead, mount its Docker volume under a new key, as an external one"
+			message := fmt.Sprintf(text, strings.Join(names, ", "))
+			notes = append(notes, object.Problem{Code: object.CodeNoEffect, Message: message})
+		}
+	}
+	return notes
+}
+
+// usedVolumes returns the names of a project's own volumes that a node has created.
+func usedVolumes(r state.Reader, project *corev1.Namespace) (names []string) {
+	dockerVolumes, _ := dockeropts.DockerVolumesOf(project) // validated
+	for claim := range state.List[*corev1.PersistentVolumeClaim](r, project.Name) {
+		volume := volumes.BoundVolume(r, claim)
+		isCreated := volume != nil && volume.Annotations[provision.ProvisionedAnnotation] == "true"
+		if isCreated && composeview.PartOf(claim) != nil && !dockerVolumes[claim.Name].External {
+			names = append(names, composeview.VolumeName(claim))
+		}
+	}
+	return names
 }
