@@ -33,3 +33,19 @@ func TestInitSaysWhatComposeProjectsNeed(t *testing.T) {
 		t.Errorf("the projects declare their namespaces:\n%s", settings)
 	}
 }
+
+func TestInitSaysRunsOnlyOfWhatWillWork(t *testing.T) {
+	inDirectory(t, map[string]string{
+		"api/compose.yaml":   "services: {api: {build: ., image: 'api:dev'}}\n",
+		"app/compose.yaml":   "services: {app: {build: ., image: example.com/app}}\n",
+		"caddy/compose.yaml": "services: {caddy: {image: 'lucaslorentz/caddy-docker-proxy:2'}}\n",
+		"edge/compose.yaml": "services: {edge: {image: traefik, volumes: ['./a.yml:/a.yml'], " +
+			"command: --providers.docker --providers.file.filename=/a.yml}}\n",
+		"edge/a.yml": "http: {routers: {nas: {service: nas}}}\n",
+	})
+	got := strings.Join(strings.Fields(run(t, "init").out), " ")
+	wantParts(t, got, "api Project needs a build api", "docker compose build --push",
+		"app Project runs if you have pushed example.com/app",
+		"caddy Project cannot run the proxy caddy finds no containers",
+		"edge Project built in traefik; no route for nas")
+}

@@ -192,8 +192,8 @@ func whyMissing(d decode.Located, reference string) string {
 	}
 	name, isFile := strings.CutPrefix(reference, corev1.NamespaceDefault+"/")
 	if isFile && d.Object.GetLabels()[object.ComposeProjectLabel] != "" {
-		return fmt.Sprintf("the middleware %s@file is in Traefik's own configuration, which Mainstay does not read: "+
-			"add a manifest with a Middleware %[1]s in the namespace default", name)
+		return fmt.Sprintf("the middleware %s@file is not defined exactly once in the YAML files of Git that "+
+			"Traefik's file provider reads: commit its file, or add a Middleware %[1]s in the namespace default", name)
 	}
 	return "Middleware " + reference + " is not declared in the repository, or is only stored: add it, or correct it"
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
 
-// Survey implements survey.Addon. It finds the middlewares of Traefik's own configuration that projects name.
+// Survey implements survey.Addon. It finds the middlewares that projects name as NAME@file, and nothing defines.
 func Survey(s *survey.Surveyor) {
 	declared := map[string]bool{}
 	for d := range manifest.OfType[*traefikapi.Middleware](s.Objects) {

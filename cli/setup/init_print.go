@@ -193,7 +193,8 @@ func (in *initializer) problemSteps() (steps []string) {
 	if names := in.subjects("file "); len(names) > 0 {
 		steps = append(steps, fmt.Sprintf("Add the missing files (%s).", display.ListSome(names, 3, ", ")))
 	}
-	if len(in.subjects("build ")) > 0 {
+	needsBuild := func(v *survey.Verdict) bool { return v.Status == survey.NeedsBuild }
+	if len(in.subjects("build ")) > 0 || slices.ContainsFunc(in.set.Survey.Applications, needsBuild) {
 		steps = append(steps, "Mainstay does not build images. Give each service with build an image in a registry, "+
 			"and publish it:\ndocker compose build --push")
 	}
@@ -203,7 +204,7 @@ func (in *initializer) problemSteps() (steps []string) {
 	}
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	if len(names) > 0 {
-		steps = append(steps, fmt.Sprintf("Mainstay does not read Traefik's own configuration. Write a Middleware "+
+		steps = append(steps, fmt.Sprintf("Commit the YAML files of Traefik's file provider, or write a Middleware "+
 			"manifest in the namespace default for each NAME@file (%s).", display.ListSome(names, 3, ", ")))
 	}
 	return steps

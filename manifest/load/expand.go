@@ -90,6 +90,7 @@ func (p *pass) expandAll(ctx context.Context) error {
 func (p *pass) expandObjects(ctx context.Context) error {
 	for round := 0; ; round++ {
 		x := p.newIndex()
+		p.middlewares = x.middlewares
 		next, stale := p.sortOut(x)
 		problem, exceeded := p.checkLimits(round, next, stale)
 		if exceeded {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -17,6 +19,7 @@ type index struct {
 	kinds       map[kindKey][]source.ID // sorted
 	crds        []decode.Located        // the CustomResourceDefinitions
 	definitions definitions
+	middlewares []string // the names of Traefik's in the namespace default, which labels call NAME@file
 	// unseal returns the Secret of a SealedSecret.
 	unseal func(decode.Located) *decode.Declaration
 }
@@ -46,6 +49,9 @@ func (x *index) add(m *decode.Manifest, at decode.Located) {
 		}
 		if _, ok := d.Object.(*object.Definition); ok {
 			x.crds = append(x.crds, d)
+		}
+		if id := d.SourceID(); id.Kind == "Middleware" && id.Namespace == metav1.NamespaceDefault {
+			x.middlewares = append(x.middlewares, id.Name)
 		}
 		if d.Value() == nil {
 			continue

@@ -41,6 +41,7 @@ type pass struct {
 	roots        []renderedUnit
 	rootLookups  *lookups           // what rootUnits depend on
 	definitions  definitions        // those of the current round
+	middlewares  []string           // see index
 	charts       []*decode.Manifest // see implicitCharts
 	expansions   map[source.ID]*expansion
 	composeFiles []string // the main files of projects

@@ -18,7 +18,7 @@ func (p *pass) expandProjects(ctx context.Context) error {
 	if len(mains) == 0 {
 		return nil
 	}
-	apps, files, err := p.compose.Applications(ctx, &p.scope, mains)
+	apps, files, err := p.compose.Applications(ctx, &p.scope, mains, p.middlewares)
 	if err != nil {
 		return err
 	}

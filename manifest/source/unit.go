@@ -49,5 +49,13 @@ type Note struct {
 	Cause   string         // notes with the same cause are merged
 }
 
+// The first words in the subjects of notes that say whether a Compose project works. A name follows.
+const (
+	SubjectBuild = "build" // a service whose image only a build makes
+	SubjectImage = "image" // an image that is built, and that a registry may have
+	SubjectProxy = "proxy" // a service that will not find the others
+	SubjectRoute = "route" // a route that is not served
+)
+
 // NoteOf returns a Note whose cause is its message.
 func NoteOf(p object.Problem) Note { return Note{Problem: p, Cause: p.Message} }

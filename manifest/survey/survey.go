@@ -35,7 +35,7 @@ const (
 	NotFetched     Status = "NotFetched" // a remote input is not available, so its objects are unknown
 	NeedsSecret    Status = "NeedsSecret"
 	NeedsVariables Status = "NeedsVariables" // a Compose project lacks a variable, or a file of them
-	NeedsBuild     Status = "NeedsBuild"     // a service of a Compose project has no image
+	NeedsBuild     Status = "NeedsBuild"     // a service of a Compose project has no image in a registry
 	CannotRun      Status = "CannotRun"
 	BuiltIn        Status = "BuiltIn"
 	Skipped        Status = "Skipped" // by spec.skip
@@ -158,6 +158,7 @@ func Of(t manifest.Decoded, resolved *resolve.Result, problems []object.Problem,
 	s.addMissingSecrets(unknown)
 	s.markBuiltIn(t.Rendered)
 	s.addOmissions(t.Rendered)
+	s.addProjectNotes(t.Rendered)
 	s.foldGroups()
 	return survey
 }
@@ -194,7 +195,7 @@ func verdictOn(p object.Problem) (Status, string) {
 	switch sort, subject, _ := strings.Cut(p.Subject, " "); {
 	case sort == "variable", sort == "file" && strings.Contains(path.Base(subject), "env"):
 		return NeedsVariables, subject
-	case sort == "build":
+	case sort == source.SubjectBuild:
 		return NeedsBuild, subject
 	case p.Code == object.CodeUnavailable:
 		return NotFetched, p.Subject

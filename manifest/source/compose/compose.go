@@ -10,6 +10,7 @@ import (
 	"maps"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -33,7 +34,7 @@ const keptTrees = 4
 // use, and it is safe for concurrent use.
 type Source struct {
 	mu     sync.Mutex
-	recent []map[string]*rendering // by main file, the latest tree first; guarded by mu
+	recent []map[string]*rendering // by variant.id, the latest tree first; guarded by mu
 }
 
 // Project is a Compose project of one tree. It implements source.Unit.
@@ -45,10 +46,11 @@ type Project struct {
 }
 
 // Applications returns an application for each project that has one of these main files, and the files that they use.
+// middlewares has the names of those that manifests declare in the namespace default.
 func (s *Source) Applications(
-	ctx context.Context, scope *source.Scope, mains []string,
+	ctx context.Context, scope *source.Scope, mains []string, middlewares []string,
 ) ([]*source.Application, *Files, error) {
-	projects, err := s.projects(ctx, scope, mains)
+	projects, err := s.projects(ctx, scope, mains, middlewares)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -62,48 +64,79 @@ func (s *Source) Applications(
 	return apps, filesOf(scope.Repository, projects), nil
 }
 
+// treeRenderer renders the projects of one tree.
+type treeRenderer struct {
+	*Source
+	scope    *source.Scope
+	settings string                // a digest of the cluster's
+	size     atomic.Int64          // the loader charges it only when all projects have been rendered
+	all      map[string]*rendering // by variant.id
+}
+
 // projects returns the projects that have these main files, except for those that another one includes.
-func (s *Source) projects(ctx context.Context, scope *source.Scope, files []string) ([]*Project, error) {
+func (s *Source) projects(
+	ctx context.Context, scope *source.Scope, files []string, middlewares []string,
+) ([]*Project, error) {
 	cluster, _ := json.Marshal(scope.Cluster) // it was decoded from JSON
-	settings := encrypted.Digest(string(cluster))
-	projects := make([]*Project, len(files))
-	var size atomic.Int64 // the loader charges it only when all projects have been rendered
+	t := &treeRenderer{Source: s, scope: scope, settings: encrypted.Digest(string(cluster))}
+	t.all = map[string]*rendering{}
+	variants := make([]variant, len(files))
+	for i, file := range files {
+		variants[i].file = file
+	}
+	projects, err := t.renderAll(ctx, variants)
+	if err != nil {
+		return nil, err
+	}
+	projects = withoutIncluded(projects)
+	if err := t.connect(ctx, projects, middlewares); err != nil {
+		return nil, err
+	}
+	s.remember(t.all)
+	return projects, nil
+}
+
+func (t *treeRenderer) renderAll(ctx context.Context, variants []variant) ([]*Project, error) {
+	projects := make([]*Project, len(variants))
 	var group errgroup.Group
 	group.SetLimit(runtime.GOMAXPROCS(0))
-	for i, file := range files {
+	for i, v := range variants {
 		group.Go(func() (err error) {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			ctx := limits.At(ctx, limits.Place{Path: scope.Repository.DisplayPath(file), Line: 1, Column: 1})
+			ctx := limits.At(ctx, limits.Place{Path: t.scope.Repository.DisplayPath(v.file), Line: 1, Column: 1})
 			defer child.MeterCaller(ctx)()
-			projects[i], err = s.project(ctx, scope, file, settings)
+			projects[i], err = t.project(ctx, v)
 			if err != nil {
 				return err
 			}
-			return limits.Afford(ctx, size.Add(int64(projects[i].output.Size)))
+			return limits.Afford(ctx, t.size.Add(int64(projects[i].output.Size)))
 		})
 	}
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
-	s.remember(projects)
-	return withoutIncluded(projects), nil
+	for _, p := range projects {
+		t.all[p.id] = p.rendering
+	}
+	return projects, nil
 }
 
 // project returns a cached project if there is one, and otherwise renders it.
-func (s *Source) project(ctx context.Context, scope *source.Scope, file, settings string) (*Project, error) {
+func (t *treeRenderer) project(ctx context.Context, v variant) (*Project, error) {
 	check := func(r *rendering) (key string, used []filetree.Entry, err error) {
-		files := scope.Repository.Fork()
+		files := t.scope.Repository.Fork()
 		digest, err := files.Digest(ctx, r.lookups)
-		return "compose " + digest + " " + settings + " " + files.DisplayPath(file), files.Used(), err
+		key = strings.Join([]string{"compose", digest, t.settings, files.DisplayPath(v.file), r.id}, " ")
+		return key, files.Used(), err
 	}
-	for _, r := range s.candidates(file) {
+	for _, r := range t.candidates(v.id()) {
 		if key, used, err := check(r); err != nil || key == r.key {
 			return newProject(r, used), err
 		}
 	}
-	r, err := render(ctx, scope, file)
+	r, err := render(ctx, t.scope, v)
 	if err != nil {
 		return nil, err
 	}
@@ -112,22 +145,18 @@ func (s *Source) project(ctx context.Context, scope *source.Scope, file, setting
 	return newProject(r, used), err
 }
 
-func (s *Source) candidates(file string) (found []*rendering) {
+func (s *Source) candidates(id string) (found []*rendering) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, tree := range s.recent {
-		if r := tree[file]; r != nil && !slices.Contains(found, r) {
+		if r := tree[id]; r != nil && !slices.Contains(found, r) {
 			found = append(found, r)
 		}
 	}
 	return found
 }
 
-func (s *Source) remember(projects []*Project) {
-	tree := make(map[string]*rendering, len(projects))
-	for _, p := range projects {
-		tree[p.file] = p.rendering
-	}
+func (s *Source) remember(tree map[string]*rendering) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	others := slices.DeleteFunc(s.recent, func(other map[string]*rendering) bool { return maps.Equal(other, tree) })

@@ -92,7 +92,7 @@ func contentOf(ctx context.Context, r *source.Repository, file filetree.Entry) (
 }
 
 func contentOfDocument(v *yamltree.Value) content {
-	isService := func(service *yamltree.Value) bool { return service.Get("image") != nil || service.Get("build") != nil }
+	isService := func(s *yamltree.Value) bool { return s.Get("image") != nil || s.Get("build") != nil }
 	switch version := v.Get("apiVersion"); {
 	case v.Get("kind") != nil:
 		return manifestContent

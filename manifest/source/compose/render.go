@@ -25,6 +25,7 @@ import (
 type rendering struct {
 	*Origins
 	file, dir string // in the repository
+	id        string // see variant
 	lookups   source.Lookups
 	key       string // see source.Unit.CacheKey
 
@@ -38,13 +39,14 @@ type rendering struct {
 	keys      string            // see source.Application
 	documents []source.Document // without their values
 	output    source.Output
+	exports   convert.Exports
 }
 
 // render reads and converts a project. An error means that the repository could not be read.
-func render(ctx context.Context, scope *source.Scope, file string) (r *rendering, err error) {
-	files := scope.Repository.Tracing()
+func render(ctx context.Context, scope *source.Scope, v variant) (r *rendering, err error) {
+	files, file := scope.Repository.Tracing(), v.file
 	r = &rendering{Origins: &Origins{root: files.DisplayPath(file)}, file: file, dir: path.Dir(file)}
-	r.nameAt = r.at(noOrigin).place
+	r.id, r.nameAt = v.id(), r.at(noOrigin).place
 	defer func() {
 		if reason := recover(); reason != nil {
 			r.output.Problems = []object.Problem{r.nameAt.Problem(object.CodeInternalError, source.BugMessage, reason)}
@@ -65,7 +67,7 @@ func render(ctx context.Context, scope *source.Scope, file string) (r *rendering
 	if r.output.Problems != nil {
 		return r, nil
 	}
-	return r, r.convert(ctx, p, scope.Cluster)
+	return r, r.convert(ctx, p, scope.Cluster, v.imports)
 }
 
 // describe records what is known even about an invalid project.
@@ -87,13 +89,16 @@ func (r *rendering) checkNamespace() []object.Problem {
 	return nil
 }
 
-func (r *rendering) convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec) error {
-	result, err := convert.Convert(ctx, p, cluster)
+func (r *rendering) convert(
+	ctx context.Context, p *project.Project, cluster object.ClusterSpec, imports convert.Imports,
+) error {
+	result, err := convert.Convert(ctx, p, cluster, imports)
 	if err != nil {
 		return err
 	}
 	r.output = source.Output{Problems: result.Problems, Encrypted: p.Encrypted}
 	r.output.Notes = slices.Concat(p.Notes, result.Notes)
+	r.exports = result.Exports
 	r.addSettings(p)
 	keys, _ := json.Marshal(result.Keys) // it has only texts
 	r.keys = string(keys)

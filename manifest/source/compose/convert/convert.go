@@ -16,6 +16,7 @@ type Result struct {
 	Problems []object.Problem
 	Notes    []source.Note
 	Keys     composeview.Keys
+	Exports  Exports
 }
 
 // Object is a generated object, with the keys that it comes from.
@@ -32,11 +33,14 @@ type converter struct {
 	*output
 	all     serviceList
 	cluster object.ClusterSpec
+	imports Imports
+	exports Exports
 }
 
 // Convert returns the objects of a project. An error means that the repository could not be read.
-func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec) (Result, error) {
-	c := &converter{report: &report{project: p}, output: newOutput(p.Name), cluster: cluster}
+func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec, imports Imports) (Result, error) {
+	c := &converter{report: &report{project: p}, output: newOutput(p.Name), cluster: cluster, imports: imports}
+	c.exports.namespace = c.namespace.Name
 	traefik, err := skipTraefik(ctx, c.report, cluster)
 	if err != nil {
 		return Result{}, err
@@ -49,6 +53,13 @@ func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec
 	c.addNetworks()
 	c.addRoutes(traefik)
 	c.addWorkloads()
+	c.noteWhatCannotWork()
 	c.checkKeys()
-	return Result{Objects: c.objects, Problems: c.problems, Notes: c.notes, Keys: c.keptKeys()}, nil
+	return Result{
+		Objects:  c.objects,
+		Problems: c.problems,
+		Notes:    c.notes,
+		Keys:     c.keptKeys(),
+		Exports:  c.exports,
+	}, nil
 }

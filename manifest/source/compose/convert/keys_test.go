@@ -114,7 +114,7 @@ func outcomeOf(t *testing.T, document any) (text string, isRefused bool) {
 	if err != nil {
 		return err.Error(), true
 	}
-	result, err := Convert(t.Context(), p, object.ClusterSpec{})
+	result, err := Convert(t.Context(), p, object.ClusterSpec{}, Imports{})
 	if err != nil || len(result.Problems) > 0 {
 		return fmt.Sprint(err, result.Problems), true
 	}

@@ -16,7 +16,7 @@ import (
 func convertPlaced(t *testing.T, compose string) Result {
 	t.Helper()
 	result, err := Convert(t.Context(), projecttest.Read(t, map[string]string{"shop/compose.yaml": compose}),
-		object.ClusterSpec{})
+		object.ClusterSpec{}, Imports{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -60,10 +60,15 @@ func (c *converter) addRoutes(traefik *traefikSetup) {
 		backends:      map[*traefikSection]traefikapi.TraefikService{},
 		ports:         map[*service]map[int32]project.Key{},
 	}
+	if traefik.isPresent {
+		c.exports.traefik = &traefik.TraefikDefaults
+	}
 	r.addTraefikLabels()
+	r.shareFileMiddlewares()
 	for _, s := range c.all {
 		r.addHosts(s)
 	}
+	r.shareAuthServers()
 	secure := map[string]bool{}
 	for _, site := range r.sites {
 		for _, host := range site.hosts {
@@ -81,7 +86,7 @@ func (c *converter) addRoutes(traefik *traefikSetup) {
 }
 
 func (r *routeBuilder) addTraefikLabels() {
-	labels := &labelReader{report: r.report, exposesByDefault: r.traefik.exposesByDefault}
+	labels := &labelReader{report: r.report, defaults: r.defaults}
 	for _, s := range slices.Concat(r.all, r.traefik.skipped) {
 		labels.readLabels(s)
 	}
@@ -108,8 +113,9 @@ func (r *routeBuilder) addTraefikLabels() {
 	}
 	for _, s := range labels.withoutRouter {
 		if len(r.ports[s])+len(r.ownServices[s]) == 0 {
-			r.note(object.CodeNoEffect, s.key.Child("labels"), "the service gets no route, because Traefik's "+
-				"default rule is not applied: add the label traefik.http.routers.NAME.rule")
+			r.note(object.CodeNoEffect, s.key.Child("labels"), "the service gets no route, because its labels name "+
+				"no router: add the label traefik.http.routers.NAME.rule")
+			r.setNoteSubject(source.SubjectRoute, s.Name)
 		}
 	}
 }
@@ -187,10 +193,10 @@ func (r *routeBuilder) backendFor(s *service, port int32, key project.Key) strin
 		r.ports[s] = map[int32]project.Key{}
 	}
 	r.ports[s][port] = key
-	return backendName(s)
+	return backendName(s.Name)
 }
 
-func backendName(s *service) string { return objectName("route-" + s.name) }
+func backendName(service string) string { return objectName("route-" + objectName(service)) }
 
 // addBackend adds the Service for routers. Unlike the one with the service's own name, it omits unhealthy containers.
 func (r *routeBuilder) addBackend(s *service) {
@@ -199,7 +205,7 @@ func (r *routeBuilder) addBackend(s *service) {
 	}
 	r.refuseOtherGuards(s)
 	backend := &corev1.Service{
-		ObjectMeta: r.ownedBy(s, backendName(s)),
+		ObjectMeta: r.ownedBy(s, backendName(s.Name)),
 		Spec:       corev1.ServiceSpec{Selector: r.selector(s)},
 	}
 	origins := r.add(backend, s.key).Origins

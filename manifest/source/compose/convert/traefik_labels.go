@@ -17,10 +17,14 @@ import (
 type traefikLabel struct {
 	key   project.Key
 	value string
+	items []string // of a list in a file, which may have commas
 }
 
 // list returns the items of a value with commas.
 func (l traefikLabel) list() (items []string) {
+	if l.items != nil {
+		return l.items
+	}
 	for item := range strings.SplitSeq(l.value, ",") {
 		item = strings.TrimSpace(item)
 		if item != "" {
@@ -36,6 +40,15 @@ type traefikSection struct {
 	key     project.Key             // of its first label
 	owner   *service                // the service that has the labels
 	options map[string]traefikLabel // by the rest of the label's name, in lower case
+	isFile  bool                    // it is in a file of Traefik's instead
+}
+
+// objectName returns the name of the section's object.
+func (t *traefikSection) objectName() string {
+	if t.isFile {
+		return t.name + fileSuffix
+	}
+	return objectName(t.name)
 }
 
 // sorted returns the names of the options.
@@ -48,7 +61,7 @@ func (t *traefikSection) equal(other *traefikSection) bool {
 // labelReader collects the sections of a project, in the order of its services. A name may repeat.
 type labelReader struct {
 	*report
-	exposesByDefault bool
+	defaults func() TraefikDefaults
 
 	routers, services, middlewares []*traefikSection
 	withoutRouter                  []*service // the services with traefik.enable, but without a router
@@ -58,7 +71,7 @@ type labelReader struct {
 func allLabels(s *service) (labels []traefikLabel) {
 	add := func(key project.Key, values map[string]string) {
 		for name, value := range values {
-			labels = append(labels, traefikLabel{key.Child(name), strings.TrimSpace(value)})
+			labels = append(labels, traefikLabel{key: key.Child(name), value: strings.TrimSpace(value)})
 		}
 	}
 	add(s.key.Child("labels"), s.Labels)
@@ -92,7 +105,7 @@ func (r *labelReader) readLabels(s *service) {
 		r.readLabel(s, l)
 	}
 	switch hasRouter := len(r.routers) > routers; {
-	case hasRouter && enable == nil && !r.exposesByDefault:
+	case hasRouter && enable == nil && !r.defaults().ExposesByDefault:
 		r.refuse(object.CodeMissingField, r.routers[routers].key, "whether Traefik publishes this depends on its "+
 			"own configuration: add the label traefik.enable=true, or traefik.enable=false")
 	case !hasRouter && enable != nil && s.pod != nil && len(r.problems) == problems:
@@ -120,11 +133,12 @@ func (r *labelReader) readLabel(s *service, l traefikLabel) {
 	case isReadable && encrypted.HasPlaceholder(l.value):
 		r.refuse(object.CodeInvalidValue, l.key, "has an encrypted value, but routes are readable: "+
 			"write it in plain text")
-	case isReadable && slices.ContainsFunc(r.project.VariablesOf(l.key), isCredential):
+	case isReadable && r.hasCredential(l):
 		r.refuse(object.CodeInvalidValue, l.key, "%s", variableInRoute)
 	default:
 		if n := len(*sections); n == 0 || (*sections)[n-1].owner != s || (*sections)[n-1].name != name {
-			*sections = append(*sections, &traefikSection{name, l.key, s, map[string]traefikLabel{}})
+			t := &traefikSection{name: name, key: l.key, owner: s}
+			t.options, *sections = map[string]traefikLabel{}, append(*sections, t)
 		}
 		(*sections)[len(*sections)-1].options[option] = l // the labels are sorted
 	}
@@ -164,6 +178,11 @@ func (r *routeBuilder) groupSections(sections []*traefikSection) (groups [][]*tr
 		}
 	}
 	return groups
+}
+
+// hasCredential reports whether a label uses a variable that is named like a credential.
+func (r *report) hasCredential(l traefikLabel) bool {
+	return slices.ContainsFunc(r.project.VariablesOf(l.key), isCredential)
 }
 
 // hasVariable reports whether text, which is a part of a label, contains a value from .env.

@@ -2,8 +2,6 @@ package convert
 
 import (
 	"math"
-	"net"
-	"net/url"
 	"reflect"
 	"slices"
 	"strconv"
@@ -13,7 +11,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
-	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -27,7 +24,8 @@ const usersOption = "basicauth.users"
 var idleMiddlewareOptions = strings.Fields(`buffering.maxresponsebodybytes buffering.memrequestbodybytes
 	buffering.memresponsebodybytes buffering.retryexpression compress.defaultencoding compress.encodings
 	forwardauth.headerfield forwardauth.maxbodysize forwardauth.maxresponsebodysize headers.addvaryheader
-	headers.hostsproxyheaders headers.sslproxyheaders retry.initialinterval stripprefix.forceslash`)
+	headers.hostsproxyheaders headers.sslforcehost headers.sslhost headers.sslproxyheaders retry.initialinterval
+	stripprefix.forceslash`)
 
 // middlewareRemedies says what to do about an option or a type that routers lack.
 var middlewareRemedies = map[string]string{
@@ -51,9 +49,18 @@ func (r *routeBuilder) middlewareRef(written string) config.Ref {
 		}
 		return config.Ref{Name: objectName(name) + traefik.DockerProvider}
 	case "file":
-		return config.Ref{Namespace: corev1.NamespaceDefault, Name: objectName(name)}
+		return r.fileMiddlewareRef(objectName(name))
 	}
 	return config.Ref{Name: written}
+}
+
+// fileMiddlewareRef returns the reference for NAME@file: to the project that has the file, or else to a manifest.
+func (r *routeBuilder) fileMiddlewareRef(name string) config.Ref {
+	r.exports.usedMiddlewares = append(r.exports.usedMiddlewares, name)
+	if namespace := r.imports.FileMiddlewares[name]; namespace != "" {
+		return config.Ref{Namespace: namespace, Name: name + fileSuffix}
+	}
+	return config.Ref{Namespace: corev1.NamespaceDefault, Name: name}
 }
 
 func (r *routeBuilder) middlewareRefs(l traefikLabel) (refs []config.Ref) {
@@ -65,7 +72,7 @@ func (r *routeBuilder) middlewareRefs(l traefikLabel) (refs []config.Ref) {
 
 // addMiddleware adds the Middleware of a section, and its Secret.
 func (r *routeBuilder) addMiddleware(t *traefikSection) {
-	m := &traefikapi.Middleware{ObjectMeta: r.ownedBy(t.owner, objectName(t.name))}
+	m := &traefikapi.Middleware{ObjectMeta: r.ownedBy(t.owner, t.objectName())}
 	origins, problems := map[string]project.Key{"": t.key}, len(r.problems)
 	for _, option := range t.sorted() {
 		l, steps := t.options[option], strings.Split(option, ".")
@@ -77,9 +84,9 @@ func (r *routeBuilder) addMiddleware(t *traefikSection) {
 		case isKnown:
 			r.refuse(object.CodeUnsupportedField, l.key, "is not supported: %s", remedy)
 		case option == usersOption:
-			r.setOption(spec, []string{"basicauth", "secret"}, traefikLabel{l.key, r.addUsers(t, l)})
+			r.setOption(spec, []string{"basicauth", "secret"}, traefikLabel{key: l.key, value: r.addUsers(t, l)})
 		case len(steps) > 1 && slices.Contains(idleMiddlewareOptions, steps[0]+"."+steps[1]):
-			r.setOption(spec, steps[:1], traefikLabel{l.key, "true"})
+			r.setOption(spec, steps[:1], traefikLabel{key: l.key, value: "true"})
 			r.note(object.CodeNoEffect, l.key, "has no effect in Mainstay's routers")
 		default:
 			origins["spec"+r.setOption(spec, steps, l)] = l.key
@@ -144,12 +151,13 @@ func (r *routeBuilder) setValue(v reflect.Value, l traefikLabel) {
 	}
 }
 
-// setHeader refuses a value from .env in a request header, which is how a backend gets a token.
+// setHeader refuses a value from .env in a request header, unless it is an address or a name. Such a header is how a
+// backend gets a token.
 func (r *routeBuilder) setHeader(headers *map[string]string, name string, l traefikLabel) {
-	header := strings.ToLower(name)
 	isAddress := slices.Contains(strings.Fields("host origin x-forwarded-host x-forwarded-port x-forwarded-proto "+
-		"x-forwarded-prefix x-script-name"), header)
-	if strings.Contains(l.name(), ".customrequestheaders.") && !isAddress && r.project.IsSecret(l.key) {
+		"x-forwarded-prefix x-script-name"), strings.ToLower(name))
+	isPublic := isAddress || !isCredentialHeader(name) && !slices.ContainsFunc(r.project.VariablesOf(l.key), mayBeToken)
+	if strings.Contains(l.name(), ".customrequestheaders.") && !isPublic && r.project.IsSecret(l.key) {
 		r.refuse(object.CodeInvalidValue, l.key, "%s", variableInRoute)
 		return
 	}
@@ -162,48 +170,9 @@ const variableInRoute = "has a value from .env, which is secret, but routes are 
 // addUsers adds the Secret for basic authentication, and returns its name.
 func (r *routeBuilder) addUsers(t *traefikSection, l traefikLabel) string {
 	secret := &corev1.Secret{
-		ObjectMeta: r.ownedBy(t.owner, objectName(t.name)+".users"),
+		ObjectMeta: r.ownedBy(t.owner, t.objectName()+".users"),
 		StringData: map[string]string{"users": strings.Join(l.list(), "\n")},
 	}
 	r.add(secret, l.key)
 	return secret.Name
-}
-
-// authAddress returns the address of an authentication service. Routers do not resolve the names of services, so such
-// a name is replaced by that of a Service with the port.
-func (r *routeBuilder) authAddress(l traefikLabel) string {
-	backend, err := ingress.AuthBackend(l.value, r.namespace.Name)
-	u, _ := url.Parse(l.value)
-	if err != nil { // validation reports it
-		return l.value
-	}
-	if s := r.serviceByHost(strings.ToLower(u.Hostname())); s != nil {
-		port, _ := strconv.Atoi(u.Port())
-		if port == 0 {
-			port = map[string]int{ingress.HTTP: 80, ingress.HTTPS: 443}[u.Scheme]
-		}
-		u.Host = net.JoinHostPort(r.backendFor(s, int32(port), l.key), strconv.Itoa(port))
-		return u.String()
-	}
-	if backend != nil && !strings.Contains(u.Hostname(), ".") {
-		r.refuse(object.CodeInvalidReference, l.key, "names no service of this project: move the middleware's "+
-			"labels to the authentication service; other projects can still use it")
-	}
-	return l.value
-}
-
-// serviceByHost returns the service that has a host name on a network, or nil.
-func (r *routeBuilder) serviceByHost(host string) *service {
-	for _, s := range r.all {
-		names := []string{s.Name, s.ContainerName, s.Hostname}
-		for _, network := range s.Networks {
-			if network != nil {
-				names = append(names, network.Aliases...)
-			}
-		}
-		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, host) }) {
-			return s
-		}
-	}
-	return nil
 }

@@ -21,6 +21,9 @@ func (r *routeBuilder) addRouter(group []*traefikSection) {
 	t := group[0]
 	rule, hasRule := t.options["rule"]
 	if !hasRule {
+		rule = traefikLabel{key: t.key, value: r.defaultRule(t.owner)}
+	}
+	if !hasRule && (rule.value == "" || len(group) > 1) {
 		r.refuse(object.CodeMissingField, t.key, "the router has no rule: add the label "+
 			"traefik.http.routers.%s.rule=Host(`HOST`)", t.name)
 		return
@@ -89,7 +92,7 @@ func (r *routeBuilder) setRouterOption(site *site, option string, l traefikLabel
 
 func (r *routeBuilder) setEntryPoints(site *site, l traefikLabel) {
 	for _, name := range l.list() {
-		switch r.traefik.portOf(name) {
+		switch r.portOf(name) {
 		case rules.HTTPPort:
 			site.onHTTP = true
 		case rules.HTTPSPort:

@@ -3,11 +3,9 @@ package convert
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
-	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -18,7 +16,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -27,9 +24,10 @@ import (
 // traefikSetup is what a project's own Traefik says about routes.
 type traefikSetup struct {
 	*report
-	skipped          []*service       // they have no Pod, but their labels count
-	entryPoints      map[string]int32 // the node's port by the name in lower case; 0 if it is not public
-	exposesByDefault bool
+	TraefikDefaults
+	isPresent       bool
+	skipped         []*service                 // they have no Pod, but their labels count
+	fileMiddlewares map[string]*fileMiddleware // by name; nil if it is defined twice
 }
 
 // usualEntryPoints match the names that people give to the entry points for ports 80 and 443.
@@ -38,12 +36,8 @@ var usualEntryPoints = map[int32]*regexp.Regexp{
 	rules.HTTPSPort: regexp.MustCompile(`^(public|external)?(web)?(secured?|https|ssl|tls)(443|public|external)?$`),
 }
 
-// portOf returns the public port of an entry point, or 0.
-func (t *traefikSetup) portOf(entryPoint string) int32 {
-	name := strings.ToLower(entryPoint)
-	if port, isKnown := t.entryPoints[name]; isKnown {
-		return port
-	}
+// usualPort returns the port that an entry point usually has, or 0. name is in lower case.
+func usualPort(name string) int32 {
 	for port, usual := range usualEntryPoints {
 		if usual.MatchString(strings.NewReplacer("-", "", "_", "").Replace(name)) {
 			return port
@@ -56,23 +50,27 @@ func (t *traefikSetup) portOf(entryPoint string) int32 {
 // routers' ports.
 func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec) (*traefikSetup, error) {
 	const component = "traefik"
-	t := &traefikSetup{report: r, entryPoints: map[string]int32{}}
+	t := &traefikSetup{report: r}
 	for _, name := range sortedKeys(r.project.Services) {
 		s := &service{ServiceConfig: r.project.Services[name], key: project.Key{"services", name}}
 		if skip.ByImage(s.Image, source.ID{Name: component}, nil, object.ClusterSpec{}) != skip.ByName(component) {
 			continue
 		}
-		settings, err := t.settingsOf(ctx, s)
+		files, err := t.filesOf(ctx, s)
 		if err != nil {
 			return nil, err
 		}
+		settings := settingsOf(s, files)
 		if settings.has("providers.") && !settings.has("providers.docker") && !settings.has("providers.swarm") {
 			continue // it reads no labels, and works like any other service
 		}
+		t.isPresent = true
 		t.readSettings(s, settings)
 		if slices.Contains(cluster.DeployAnyway, component) {
+			r.noteProxy(s)
 			continue
 		}
+		t.readFileProvider(s, settings, files)
 		r.note(skip.CodeBuiltIn, s.key, "Traefik is skipped: Mainstay's routers serve its labels; if its own "+
 			"configuration puts a middleware on an entry point, add that to each router")
 		r.notes[len(r.notes)-1].Problem.Subject = component
@@ -115,12 +113,12 @@ func (t traefikSettings) has(prefix string) bool {
 }
 
 // settingsOf returns the settings in a service's flags, its environment, and the files that it mounts from Git.
-func (t *traefikSetup) settingsOf(ctx context.Context, s *service) (traefikSettings, error) {
+func settingsOf(s *service, files []traefikFile) traefikSettings {
 	settings := traefikSettings{}
 	for name, value := range s.Environment {
 		if flag, ok := strings.CutPrefix(name, "TRAEFIK_"); ok && value != nil {
 			flag = strings.ToLower(strings.ReplaceAll(flag, "_", "."))
-			settings[flag] = traefikLabel{s.key.Child("environment", name), *value}
+			settings[flag] = traefikLabel{key: s.key.Child("environment", name), value: *value}
 		}
 	}
 	for i, arg := range s.Command {
@@ -129,46 +127,13 @@ func (t *traefikSetup) settingsOf(ctx context.Context, s *service) (traefikSetti
 			value = s.Command[i+1]
 		}
 		if flag, ok := strings.CutPrefix(flag, "--"); ok {
-			settings[strings.ToLower(flag)] = traefikLabel{s.key.Child("command", i), cmp.Or(value, "true")}
+			settings[strings.ToLower(flag)] = traefikLabel{key: s.key.Child("command", i), value: cmp.Or(value, "true")}
 		}
 	}
-	for i, v := range s.Volumes {
-		if v.Type == types.VolumeTypeBind && !path.IsAbs(v.Source) {
-			if err := t.readFiles(ctx, v.Source, s.key.Child("volumes", i), settings); err != nil {
-				return nil, err
-			}
-		}
+	for _, f := range files {
+		settings.addFile(string(f.text), f.key)
 	}
-	for i, ref := range s.Configs {
-		key, config := s.key.Child("configs", i), t.project.Configs[ref.Source]
-		settings.addFile(config.Content, key)
-		if config.File != "" && !path.IsAbs(config.File) {
-			if err := t.readFiles(ctx, config.File, key, settings); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return settings, nil
-}
-
-// readFiles adds the settings in a file, or in the files of a directory.
-func (t *traefikSetup) readFiles(ctx context.Context, name string, key project.Key, into traefikSettings) error {
-	entry, err := t.project.Find(ctx, name)
-	files := []filetree.Entry{entry}
-	if err == nil && entry.Mode == filetree.ModeDir {
-		files, err = t.project.Repository.Walk(ctx, entry, func(filetree.Entry) bool { return false })
-	}
-	for _, file := range files {
-		if err == nil && slices.Contains([]string{".yml", ".yaml", ".toml"}, path.Ext(file.Path)) {
-			var text []byte
-			text, err = t.project.Repository.Read(ctx, file)
-			into.addFile(string(text), key)
-		}
-	}
-	if _, isMissing := errors.AsType[*source.PathError](err); isMissing {
-		return nil // as for a file of the node, the note says what to check
-	}
-	return err
+	return settings
 }
 
 // settingLine matches a table of TOML, or a key of TOML or YAML with its indentation and its value.
@@ -191,7 +156,7 @@ func (t traefikSettings) addFile(text string, key project.Key) {
 			indents, parents = append(indents[:depth], len(m[1])), append(parents[:depth], display.Shorten(m[3]))
 			name = strings.Join(parents, ".")
 		}
-		t[strings.ToLower(name)] = traefikLabel{key, value}
+		t[strings.ToLower(name)] = traefikLabel{key: key, value: value}
 	}
 }
 
@@ -211,8 +176,8 @@ func (t *traefikSetup) readSettings(s *service, settings traefikSettings) {
 			t.refuse(object.CodeUnsupportedField, l.key, "Traefik is built in, but its setting %s may guard all "+
 				"sites and does not carry over: guard each router in its labels, then remove the setting", name)
 		case len(steps) == 3 && steps[0] == "entrypoints" && steps[2] == "address":
-			t.entryPoints[steps[1]] = publicPort(s, l.value)
-			if publicPort(s, l.value) == 0 && (&traefikSetup{}).portOf(steps[1]) != 0 {
+			t.EntryPoints = withEntry(t.EntryPoints, steps[1], publicPort(s, l.value))
+			if publicPort(s, l.value) == 0 && usualPort(steps[1]) != 0 {
 				t.refuse(object.CodeUnsupportedValue, l.key, "the entry point %s is not published on port 80 or 443 "+
 					"of all addresses, but routers would serve it there: give private sites an ipallowlist "+
 					"middleware, then publish it or remove Traefik", steps[1])
@@ -223,7 +188,10 @@ func (t *traefikSetup) readSettings(s *service, settings traefikSettings) {
 		exposes, err := strconv.ParseBool(cmp.Or(settings[provider+".exposedbydefault"].value, "true"))
 		isInline := strings.Contains(strings.ToLower(settings[provider].value), "exposedbydefault") // YAML's flow style
 		if settings.has(provider) && exposes && err == nil && !isInline {
-			t.exposesByDefault = true
+			t.ExposesByDefault = true
+		}
+		if l, isSet := settings[provider+".defaultrule"]; isSet {
+			t.setDefaultRule(l)
 		}
 		if l, isSet := settings[provider+".constraints"]; isSet {
 			t.refuse(object.CodeUnsupportedField, l.key, "routers publish every service with traefik.enable=true, "+

@@ -24,7 +24,7 @@ func convertServices(t *testing.T, services string, files ...string) Result {
 	for pair := range slices.Chunk(files, 2) {
 		tree["shop/"+pair[0]] = pair[1]
 	}
-	result, err := Convert(t.Context(), projecttest.Read(t, tree), object.ClusterSpec{})
+	result, err := Convert(t.Context(), projecttest.Read(t, tree), object.ClusterSpec{}, Imports{})
 	if err != nil {
 		t.Fatal(err)
 	}

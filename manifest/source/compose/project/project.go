@@ -48,7 +48,8 @@ type Project struct {
 	root      *node
 	namePlace source.Place
 	defined   map[source.Place]Variable
-	links     map[string]string // see RealPath
+	links     map[string]string       // see RealPath
+	foreign   map[string]source.Place // see KeyInFile
 }
 
 // Variable is a line of .env or of an env file. Its value is secret.
@@ -69,6 +70,9 @@ func (k Key) Child(steps ...any) Key {
 
 // String returns the key as messages show it, such as services.web.ports[0].
 func (k Key) String() string {
+	if k.isInFile() {
+		return display.Printable(k[1])
+	}
 	var text strings.Builder
 	for i, step := range k {
 		_, err := strconv.ParseUint(step, 10, 32)
@@ -84,6 +88,11 @@ func (k Key) String() string {
 	return display.Printable(text.String())
 }
 
+// fileMark begins the keys of KeyInFile. No key of a Compose file has it.
+const fileMark = "\x00"
+
+func (k Key) isInFile() bool { return len(k) == 2 && strings.HasPrefix(k[0], fileMark) }
+
 // matches reports whether k has the steps of a pattern, in which * stands for any step.
 func (k Key) matches(pattern string) bool {
 	for _, step := range k {
@@ -98,6 +107,9 @@ func (k Key) matches(pattern string) bool {
 
 // Place returns where a key is written, or else its closest ancestor.
 func (p *Project) Place(key Key) source.Place {
+	if key.isInFile() {
+		return p.foreign[key[0]]
+	}
 	if key.matches("name") && p.namePlace.Path != "" {
 		return p.namePlace
 	}
@@ -105,6 +117,13 @@ func (p *Project) Place(key Key) source.Place {
 		return n.place
 	}
 	return source.Place{Path: p.Root, Position: yamltree.Start()}
+}
+
+// KeyInFile returns a key for a value in a mounted file, so that problems can point there.
+func (p *Project) KeyInFile(name string, at source.Place) Key {
+	id := fmt.Sprint(fileMark, at)
+	p.foreign[id] = at
+	return Key{id, name}
 }
 
 // IsSecret reports whether a value, or any value below it, comes in whole or in part from .env or an env_file.

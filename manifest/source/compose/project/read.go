@@ -66,6 +66,7 @@ func Read(ctx context.Context, repository *source.Repository, file string) (*Pro
 	p := &Project{Project: &types.Project{}, Root: repository.DisplayPath(file), Repository: repository}
 	p.Placeholders, p.root = encrypted.Placeholders{}, &node{}
 	p.defined, p.links = map[source.Place]Variable{}, map[string]string{}
+	p.foreign = map[string]source.Place{}
 	p.Dir, _ = source.Join(file, "..")
 	r := &reader{Project: p, variables: variables{}, included: variables{}}
 	r.documents, r.unset = map[string][]*yamltree.Value{}, map[string][]object.Problem{}

@@ -1,0 +1,171 @@
+package convert_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
+)
+
+const sharedNetwork = "networks: {default: {name: proxy}}\n"
+
+// routeCase is the project shop and further files. It has one problem, or else parts of routesText.
+type routeCase struct {
+	services           string
+	more               []string
+	want, not, problem string
+}
+
+func checkRoutes(t *testing.T, cases map[string]routeCase) {
+	for name, tc := range cases {
+		t.Run(name, func(t *testing.T) {
+			set, problems := loadRoutes(t, tc.services, tc.more...)
+			if len(problems) != min(1, len(tc.problem)) || !strings.Contains(fmt.Sprint(problems), tc.problem) {
+				t.Fatalf("got the problems %q, want %q", problems, tc.problem)
+			}
+			got := routesText(set)
+			for part := range strings.SplitSeq(tc.want, " … ") {
+				if !strings.Contains(got, part) || tc.not != "" && strings.Contains(got, tc.not) {
+					t.Fatalf("want %q and no %q in\n%s", part, tc.not, got)
+				}
+			}
+		})
+	}
+}
+
+func authenticatedWeb() string {
+	return routedWeb("http.routers.r.middlewares=m", "http.middlewares.m.forwardauth.address=http://sso:91/v")
+}
+
+const authProject = "services: {server: {image: auth, container_name: sso}}\n" + sharedNetwork
+
+func TestForwardAuthFindsServiceOfAnotherProject(t *testing.T) {
+	skipAuth := fmt.Sprintf(routesCluster, "skip: [{kind: Project, name: auth}]")
+	checkRoutes(t, map[string]routeCase{
+		"on a shared network": {services: authenticatedWeb(), more: []string{"auth/compose.yaml", authProject},
+			want: "address:http://route-server.auth.svc:91/v … name:route-server,namespace:auth … port:91"},
+		"its own comes first": {services: authenticatedWeb() + "  sso: {image: auth}\n",
+			more: []string{"auth/compose.yaml", authProject}, want: "http://route-sso:91/v", not: "route-server"},
+		"on a private network": {services: authenticatedWeb(),
+			more: []string{"auth/compose.yaml", "services: {sso: {image: auth}}"}, problem: "names no service"},
+		"skipped": {services: authenticatedWeb(),
+			more: []string{"auth/compose.yaml", authProject, "mainstay.yaml", skipAuth}, problem: "names no service"},
+		"in two projects": {services: authenticatedWeb(),
+			more: []string{"a/compose.yaml", "services: {sso: {image: a}}\n" + sharedNetwork,
+				"auth/compose.yaml", authProject},
+			problem: "in both a and auth"},
+	})
+}
+
+// fileProvider returns a project with Traefik, whose file provider reads conf/a.yml, and further files.
+func fileProvider(dynamic string, more ...string) []string {
+	proxy := traefikService("volumes: ['./conf:/conf', './old:/old'],", "--providers.file.directory=/conf")
+	return append(more, "proxy/compose.yaml", "services:\n"+proxy, "proxy/conf/a.yml", dynamic)
+}
+
+func TestMiddlewaresOfTraefiksFilesGuardRoutes(t *testing.T) {
+	const lan = "http: {middlewares: {lan: {ipAllowList: {sourceRange: [10.0.0.0/8, 10.1.1.1]}}, idle: {plugin: {}}}}"
+	const chain = `http:
+  middlewares:
+    lan: {chain: {middlewares: [zip, sso, strip]}}
+    zip: {compress: {}}
+    sso: {forwardAuth: {address: "http://sso:91"}}
+    strip: {stripPrefixRegex: {regex: ["/a{1,2}"]}}`
+	const manifest = "{apiVersion: %s/v1alpha1, kind: Middleware, metadata: {name: lan}, spec: {compress: {}}}"
+	web := routedWeb("http.routers.r.middlewares=lan@file")
+	only := func(middleware string) []string { return fileProvider("http:\n middlewares:\n  lan: " + middleware) }
+	checkRoutes(t, map[string]routeCase{
+		"only those in use": {services: web, more: fileProvider(lan), not: "idle",
+			want: "middlewares:[{name:lan.file,namespace:proxy}] … sourceRange:[10.0.0.0/8,10.1.1.1]"},
+		"a chain": {services: web, more: fileProvider(chain, "auth/compose.yaml", authProject),
+			want: "{name:zip.file,namespace:proxy} … http://route-server.auth.svc:91 … regex:[/a{1,2}]"},
+		"a manifest comes first": {services: web, not: "lan.file", want: "{name:lan,namespace:default}",
+			more: fileProvider(lan, "m.yaml", fmt.Sprintf(manifest, "traefik.io"))},
+		"also one of Traefik 2": {services: web, not: "lan.file", want: "{name:lan,namespace:default}",
+			more: fileProvider(lan, "m.yaml", fmt.Sprintf(manifest, "traefik.containo.us"))},
+		"a file that Traefik does not read": {services: web, more: fileProvider("{}", "proxy/old/a.yml", lan),
+			problem: "lan@file is not defined"},
+		"defined twice": {services: web, more: fileProvider(lan, "proxy/conf/b.yml", lan),
+			problem: "lan@file is not defined exactly once"},
+		"a plugin": {services: web, more: only("{plugin: {a: b}}"),
+			problem: "proxy/conf/a.yml:3:21: http.middlewares.lan.plugin.a: is not supported"},
+		"an invalid value": {services: web, more: only("{ipAllowList: {sourceRange: [a]}}"),
+			problem: "proxy/conf/a.yml:3:"},
+		"a template": {services: web, more: only("{basicAuth: {users: ['{{ env `A` }}']}}"), problem: "is a template"},
+		"a token": {services: web, more: only("{headers: {customRequestHeaders: {X-Api-Key: a}}}"),
+			problem: "seems to be secret"},
+		"nothing": {services: web, more: only("{}"), problem: "exactly one type"},
+	})
+}
+
+func TestP9RoutersOfTraefiksFilesAreNamed(t *testing.T) {
+	const note = "the router nas is not served"
+	checkRoutes(t, map[string]routeCase{
+		"YAML": {services: routedWeb(), more: fileProvider("http:\n  routers: {nas: {service: a}}"),
+			want: "proxy/conf/a.yml:2:13: routers.nas: " + note},
+		"TOML": {services: routedWeb(), more: fileProvider("{}", "proxy/conf/b.toml", "[tcp.routers.nas]\nrule = 'a'"),
+			want: "proxy/conf/b.toml:1:1: routers.nas: " + note},
+		"a template": {services: routedWeb(), more: fileProvider("http:\n routers:\n  nas:\n   a: {{ b }}: ["),
+			want: note},
+		"on the host": {services: traefikService("", "--providers.file.filename=/a.yml"),
+			want: "reads files that Git does not have"},
+		"no provider": {services: traefikService(""), not: "not served"},
+	})
+}
+
+func TestLabelsRelyOnTraefikOfAnotherProject(t *testing.T) {
+	proxy := func(flags ...string) []string {
+		return []string{"proxy/compose.yaml", "services:\n" + traefikService("ports: ['443:1'],", flags...)}
+	}
+	rule := func(action string) []string {
+		return proxy("--providers.docker.defaultRule=Host(`" + action + ".org`)")
+	}
+	noRule := labeledService("my_web", "expose: [80],", "http.routers.r.tls=true")
+	notEnabled := strings.Replace(routedWeb(), "traefik.enable=true, ", "", 1)
+	checkRoutes(t, map[string]routeCase{
+		"an entry point": {services: routedWeb("http.routers.r.entrypoints=in"),
+			more: proxy("--entrypoints.in.address=:1"), want: "entryPoints:[websecure]"},
+		"a private entry point": {services: routedWeb("http.routers.r.entrypoints=in"),
+			more: proxy("--entrypoints.in.address=:2"), problem: "may be private"},
+		"exposed by default": {services: notEnabled, more: proxy(), want: "Host(`a.example.com`)"},
+		"not exposed": {services: notEnabled, more: proxy("--providers.docker.exposedByDefault=false"),
+			problem: "traefik.enable=true"},
+		"two Traefiks": {services: notEnabled, problem: "traefik.enable=true",
+			more: append(proxy(), "b/compose.yaml", "services:\n"+traefikService(""))},
+		"a rule by name": {services: noRule, more: rule("{{ .Name }}"), want: "Host(`my-web-shop.org`)"},
+		"a rule by container": {services: noRule, more: rule("{{ normalize .ContainerName }}"),
+			want: "Host(`shop-my-web-1.org`)"},
+		"a rule by service": {services: noRule, want: "Host(`my-web.org`)",
+			more: rule(`{{ normalize (index .Labels "com.docker.compose.service") }}`)},
+		"another rule": {services: noRule, more: rule("{{ lower .Name }}"), problem: "the router has no rule"},
+	})
+}
+
+func TestChangeInOneProjectReachesItsNeighbor(t *testing.T) {
+	var l load.Loader
+	for _, service := range []string{"server", "other", "server"} {
+		got := loadtest.Describe(t, &l, load.Files(map[string][]byte{
+			"shop/compose.yaml": []byte("services:\n" + authenticatedWeb()),
+			"auth/compose.yaml": []byte(strings.Replace(authProject, "server", service, 1)),
+		}, ""))
+		if !strings.Contains(got, "http://route-"+service+".auth.svc:91") {
+			t.Errorf("want the service %s in\n%s", service, got)
+		}
+	}
+}
+
+func TestRequestHeaderTakesOnlyNamesFromEnv(t *testing.T) {
+	header := func(text string) string { return routedWeb("http.middlewares.m.headers." + text) }
+	env := []string{"shop/.env", "APP_URL=https://a.org\nUSER=ali\nHOOK_URL=https://a.org/x7Y\nSHARED=abc"}
+	const request, refused = "customrequestheaders.", "has a value from .env"
+	checkRoutes(t, map[string]routeCase{
+		"an address":      {services: header(request + "X-Base=$APP_URL/a"), more: env, want: "X-Base:https://a.org/a"},
+		"a user":          {services: header(request + "X-WebAuth-User=$USER"), more: env, want: "User:ali"},
+		"a secret header": {services: header(request + "X-Api-Key=$USER"), more: env, problem: refused},
+		"a secret path":   {services: header(request + "X-Base=$HOOK_URL"), more: env, problem: refused},
+		"any other value": {services: header(request + "X-Base=$SHARED"), more: env, problem: refused},
+		"SSLHost":         {services: header("SSLHost=a.org"), want: "SSLHost: has no effect"},
+	})
+}

@@ -1,0 +1,37 @@
+package survey
+
+import (
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/manifest"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+// addProjectNotes accounts for what is valid in a Compose project, but will not work.
+func (s *Surveyor) addProjectNotes(rendered []manifest.Rendered) {
+	for _, r := range rendered {
+		if !r.Application.IsProject() {
+			continue
+		}
+		for _, note := range r.Notes {
+			s.Of(r.Application).addNote(note.Problem.Subject)
+		}
+	}
+}
+
+func (v *Verdict) addNote(subject string) {
+	sort, name, _ := strings.Cut(subject, " ")
+	if v.Status == BuiltIn && sort == source.SubjectRoute {
+		v.Raise(BuiltIn, "no route for "+name)
+	}
+	switch sort {
+	case source.SubjectBuild:
+		v.Raise(NeedsBuild, name)
+	case source.SubjectImage:
+		v.Raise(Runs, "if you have pushed "+name)
+	case source.SubjectProxy:
+		v.Raise(CannotRun, "the proxy "+name+" finds no containers")
+	case source.SubjectRoute:
+		v.Raise(Runs, "no route for "+name)
+	}
+}
