@@ -126,8 +126,7 @@ func (c *Comparison) keepsCrashing(workload object.Object) bool {
 			if !isDown || last == nil || container.RestartCount < 2 {
 				continue
 			}
-			networkReady := podstatus.PodCondition(pod, corev1.PodReadyToStartContainers).LastTransitionTime.Time
-			graceEnd := latest(c.activatedAt, networkReady).Add(CrashGrace)
+			graceEnd := latest(c.activatedAt, readyToStartAt(pod)).Add(CrashGrace)
 			attempt := cmp.Or(last.StartedAt.Time, last.FinishedAt.Time)
 			if !attempt.Before(graceEnd) && attempt.After(c.LastStart()) {
 				return true
@@ -135,6 +134,14 @@ func (c *Comparison) keepsCrashing(workload object.Object) bool {
 		}
 	}
 	return false
+}
+
+// readyToStartAt returns since when the containers of a Pod could run.
+func readyToStartAt(pod *corev1.Pod) time.Time {
+	if dockeropts.RestartsInPlace(pod) { // each crash may give it a new network
+		return pod.CreationTimestamp.Time
+	}
+	return podstatus.PodCondition(pod, corev1.PodReadyToStartContainers).LastTransitionTime.Time
 }
 
 // LastStart returns when a Pod last became ready or opened a port. It looks at the affected workloads, and at the

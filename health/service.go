@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -91,10 +92,16 @@ func serviceWithoutPods(in *inputs, svc *corev1.Service) verdict {
 	switch {
 	case worst.State.IsFailing():
 		v.State, v.Since = Down, worst.Since
+	case worst.State == Healthy && hasCompleted(in, workloads[0]): // after a reboot, its Pods have no address
+		return verdict{}
 	case worst.State == Healthy, worst.Reason == reasonPaused:
 		return serviceWithoutEndpoints(in, subject)
 	}
 	return v
+}
+
+func hasCompleted(in *inputs, workload Ref) bool {
+	return slices.ContainsFunc(readyPodsOf(in, workload, nil), dockeropts.IsCompleted)
 }
 
 // serviceWithoutEndpoints checks a Service that has no endpoints, although its workloads have all their Pods.

@@ -27,8 +27,8 @@ const (
 )
 
 // checkpoint holds what the agent must remember across a restart, because the engine and the servers may not know it:
-// which Pods the agent has evicted, which containers it has stopped for a copy, and which images were pre-pulled for
-// a rollout. It is safe for concurrent use.
+// which Pods the agent has evicted, which containers it has stopped for a copy, which one-shot containers have
+// completed, and which images were pre-pulled for a rollout. It is safe for concurrent use.
 type checkpoint struct {
 	path string // if "", the checkpoint is kept only in memory
 	log  *slog.Logger
@@ -36,7 +36,8 @@ type checkpoint struct {
 
 	mu        sync.Mutex
 	evicted   map[types.UID]evictionRequest // guarded by mu
-	stopped   map[types.UID][]string        // container IDs; guarded by mu
+	stopped   map[types.UID][]string        // keys of instances; guarded by mu
+	completed map[types.UID][]string        // keys of instances; guarded by mu
 	prePulled map[string]time.Time          // when a server last asked for each image; guarded by mu
 }
 
@@ -44,6 +45,7 @@ type checkpoint struct {
 type checkpointData struct {
 	Evicted   map[types.UID]evictionRequest `json:"evicted,omitempty"`
 	Stopped   map[types.UID][]string        `json:"stoppedForCopy,omitempty"`
+	Completed map[types.UID][]string        `json:"completed,omitempty"`
 	PrePulled map[string]time.Time          `json:"ahead,omitempty"`
 }
 
@@ -54,6 +56,7 @@ func loadCheckpoint(dir string, log *slog.Logger) *checkpoint {
 		wake:      wakeup.New(),
 		evicted:   map[types.UID]evictionRequest{},
 		stopped:   map[types.UID][]string{},
+		completed: map[types.UID][]string{},
 		prePulled: map[string]time.Time{},
 	}
 	if dir == "" {
@@ -68,6 +71,7 @@ func loadCheckpoint(dir string, log *slog.Logger) *checkpoint {
 	}
 	maps.Copy(c.evicted, stored.Evicted)
 	maps.Copy(c.stopped, stored.Stopped)
+	maps.Copy(c.completed, stored.Completed)
 	maps.Copy(c.prePulled, stored.PrePulled)
 	return c
 }
@@ -102,11 +106,28 @@ func (c *checkpoint) stoppedForCopy(uid types.UID) []string {
 	return c.stopped[uid]
 }
 
+// recordCompleted sets the one-shot instances of a Pod that have completed.
+func (c *checkpoint) recordCompleted(uid types.UID, keys []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.completed[uid] = keys
+	c.wake.Send()
+}
+
+// completedIn returns what recordCompleted has set.
+func (c *checkpoint) completedIn(uid types.UID) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.completed[uid]
+}
+
 // forgetPods drops the records of the Pods for which gone returns true.
 func (c *checkpoint) forgetPods(gone func(types.UID) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.stopped, func(uid types.UID, _ []string) bool { return gone(uid) })
+	isGone := func(uid types.UID, _ []string) bool { return gone(uid) }
+	maps.DeleteFunc(c.stopped, isGone)
+	maps.DeleteFunc(c.completed, isGone)
 	for uid := range c.evicted {
 		if gone(uid) {
 			delete(c.evicted, uid)
@@ -184,7 +205,12 @@ func (c *checkpoint) save() error {
 		return nil
 	}
 	c.mu.Lock()
-	data := checkpointData{maps.Clone(c.evicted), maps.Clone(c.stopped), maps.Clone(c.prePulled)}
+	data := checkpointData{
+		Evicted:   maps.Clone(c.evicted),
+		Stopped:   maps.Clone(c.stopped),
+		Completed: maps.Clone(c.completed),
+		PrePulled: maps.Clone(c.prePulled),
+	}
 	c.mu.Unlock()
 	return atomicfile.WriteJSON(c.path, data)
 }

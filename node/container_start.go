@@ -23,6 +23,7 @@ type startRequest struct {
 	container    *corev1.Container
 	attempt      int
 	image        string // image ID on the engine
+	restarts     string // see runtime.ContainerConfig
 	isFirstStart bool   // no container of the Pod has run before
 	sandbox      runtime.Sandbox
 	data         envData
@@ -70,6 +71,9 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		w.recorder.secrets.addEnv(req.pod, req.container, env)
 	}
 	command, args := expandCommand(req.container, env)
+	for name, value := range options.Labels {
+		options.Labels[name] = runtime.Expand(value, lookupIn(env))
+	}
 	env, hidden := splitHidden(env, options.HiddenEnv)
 	err = w.rt.StartContainer(ctx, req.sandbox, runtime.ContainerConfig{
 		Pod:                 req.pod,
@@ -80,6 +84,7 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		HiddenEnv:           hidden,
 		Options:             options,
 		Retries:             req.retries,
+		Restarts:            req.restarts,
 		Command:             command,
 		Args:                args,
 		Volumes:             volumesOf(config),
@@ -98,7 +103,9 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 	if usesClaim(req.pod, req.container) {
 		w.claimMounted.Send()
 	}
-	w.recorder.normal(req.pod, req.container.Name, "Created", "Container created")
+	if req.restarts == "" {
+		w.recorder.normal(req.pod, req.container.Name, "Created", "Container created")
+	}
 	w.recorder.normal(req.pod, req.container.Name, "Started", "Container started")
 	return func(o *observedState) {
 		o.Config = config

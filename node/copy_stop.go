@@ -68,20 +68,26 @@ func (w *podWorker) checkCopyStop() {
 // recordCopyStop records the container instances that a task is about to stop.
 func (w *podWorker) recordCopyStop(toKill []containerToKill) {
 	o := w.observed
-	isRemoved := func(id string) bool { return o.instanceByID(id) == nil }
-	ids := slices.DeleteFunc(slices.Clone(o.StoppedForCopy), isRemoved)
-	for _, k := range toKill {
-		if !slices.Contains(ids, k.ID) {
-			ids = append(ids, k.ID)
+	var keys []string
+	for _, all := range o.Instances {
+		for i := range all {
+			if slices.Contains(o.StoppedForCopy, all[i].key()) {
+				keys = append(keys, all[i].key())
+			}
 		}
 	}
-	o.StoppedForCopy = ids
-	w.checkpoint.recordCopyStop(w.ref.UID, ids)
+	for _, k := range toKill {
+		if key := o.instanceByID(k.ID).key(); !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
+	}
+	o.StoppedForCopy = keys
+	w.checkpoint.recordCopyStop(w.ref.UID, keys)
 }
 
 // stoppedForCopy reports whether a task has stopped a container instance. That is not a crash.
 func (o *observedState) stoppedForCopy(inst *containerInstance) bool {
-	return inst != nil && inst.State == runtime.Exited && slices.Contains(o.StoppedForCopy, inst.ID)
+	return inst != nil && inst.State == runtime.Exited && slices.Contains(o.StoppedForCopy, inst.key())
 }
 
 // nextCopyStopAction returns the next action for a Pod that a task needs stopped. The sandbox stays, and with it

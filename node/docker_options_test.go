@@ -56,8 +56,14 @@ func TestRestartOptionKeepsContainerExited(t *testing.T) {
 				}
 				starts := c.starts("app")
 				c.engine.Reboot()
+				c.restart()
 				c.advance(3 * time.Minute)
-				if got := c.starts("app"); got != 2*starts {
+				want := 2 * starts
+				if tc.isReady { // it has completed
+					want = starts
+					c.wantStatus("uid-p", tc.want)
+				}
+				if got := c.starts("app"); got != want {
 					t.Errorf("%d starts before a reboot, and %d after it", starts, got-starts)
 				}
 			})

@@ -223,7 +223,7 @@ func selectLogContainer(p runtime.Pod, req logRequest) (string, error) {
 	}
 	var instances []runtime.Container
 	for _, c := range p.Containers {
-		if c.Name == req.Container && c.State != runtime.Created {
+		if c.Name == req.Container && (c.State != runtime.Created || c.Restarted) {
 			instances = append(instances, c)
 		}
 	}
@@ -234,7 +234,7 @@ func selectLogContainer(p runtime.Pod, req logRequest) (string, error) {
 			return "", req.notStartedError(reasonInitializing)
 		}
 		return "", req.notStartedError(reasonCreating)
-	case !req.Previous:
+	case !req.Previous, instances[n-1].Restarted: // its log has the earlier instances, too
 		return instances[n-1].ID, nil
 	case n == 1:
 		message := fmt.Sprintf("previous terminated container %q in pod %q not found", req.Container, req.Pod)

@@ -17,20 +17,21 @@ import (
 type verb string
 
 const (
-	idle             verb = "idle"       // wait until WakeAt, or until something changes
-	exitWorker       verb = "finish"     // nothing is left of the Pod: the worker can exit
-	pullImage        verb = "pull"       // ensure that the image for Container's next instance is present
-	createSandbox    verb = "sandbox"    // ensure that the sandbox runs
-	stopSandbox      verb = "end"        // free the resources of a terminated Pod's sandbox
-	startContainer   verb = "start"      // start instance number Attempt of Container
-	runPostStart     verb = "postStart"  // run the postStart hook of the instance with this ID
-	killContainer    verb = "kill"       // gracefully stop the instance with this ID
-	killPod          verb = "kill-all"   // stop every container, gracefully
-	unpauseContainer verb = "unpause"    // unpause the instance with this ID
-	restoreLimits    verb = "limits"     // restore the limits of the instance with this ID
-	resizeContainer  verb = "resize"     // give the instance with this ID the CPU and memory of Container
-	removeContainer  verb = "prune"      // remove the stopped instance with this ID
-	removePod        verb = "remove-pod" // remove all that is left of the Pod
+	idle              verb = "idle"       // wait until WakeAt, or until something changes
+	exitWorker        verb = "finish"     // nothing is left of the Pod: the worker can exit
+	pullImage         verb = "pull"       // ensure that the image for Container's next instance is present
+	createSandbox     verb = "sandbox"    // ensure that the sandbox runs
+	stopSandbox       verb = "end"        // free the resources of a terminated Pod's sandbox
+	disconnectSandbox verb = "disconnect" // stop the sandbox after the exit of instance number Attempt of Container
+	startContainer    verb = "start"      // start instance number Attempt of Container
+	runPostStart      verb = "postStart"  // run the postStart hook of the instance with this ID
+	killContainer     verb = "kill"       // gracefully stop the instance with this ID
+	killPod           verb = "kill-all"   // stop every container, gracefully
+	unpauseContainer  verb = "unpause"    // unpause the instance with this ID
+	restoreLimits     verb = "limits"     // restore the limits of the instance with this ID
+	resizeContainer   verb = "resize"     // give the instance with this ID the CPU and memory of Container
+	removeContainer   verb = "prune"      // remove the stopped instance with this ID
+	removePod         verb = "remove-pod" // remove all that is left of the Pod
 )
 
 const (
@@ -81,6 +82,9 @@ func nextAction(d desiredState, o *observedState) action {
 	if o.AdmissionBlocked != "" {
 		deadline, _ := activeDeadline(d, o)
 		return action{Verb: idle, WakeAt: earlier(deadline, o.RejectAt)}
+	}
+	if a, ok := nextNetworkResetAction(d, o); ok {
+		return a
 	}
 	if a, ok := nextRepairAction(d, o); ok {
 		return a

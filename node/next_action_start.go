@@ -22,7 +22,7 @@ func nextStartAction(d desiredState, o *observedState) action {
 	}
 	n := nextAttempt(o, c.Name)
 	switch {
-	case !imagePresent(o, c):
+	case !imagePresent(o, c) && restartable(d.Pod, o, c) == nil:
 		return action{Verb: pullImage, Container: c.Name, Attempt: n}
 	case o.Sandbox.Running:
 		return action{Verb: startContainer, Container: c.Name, Attempt: n}
@@ -58,7 +58,9 @@ func nextAttempt(o *observedState, name string) int {
 func nextContainerToStart(d desiredState, o *observedState) (*corev1.Container, time.Time) {
 	var wakeAt time.Time
 	initialized := appContainersStarted(d, o)
-	if !initialized && !anyWantsStart(d, o) {
+	runsToCompletion := d.Pod.Spec.RestartPolicy == corev1.RestartPolicyNever ||
+		d.Pod.Spec.RestartPolicy == corev1.RestartPolicyOnFailure
+	if runsToCompletion && !initialized && !anyWantsStart(d, o) {
 		return nil, wakeAt // containers that outlived their sandbox may run to completion
 	}
 	for i := range d.Pod.Spec.InitContainers {

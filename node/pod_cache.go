@@ -71,6 +71,7 @@ func (c *podCache) unblocked() bool {
 func samePodState(a, b *runtime.Pod) bool {
 	return a.Sandbox == b.Sandbox && slices.EqualFunc(a.Containers, b.Containers, func(x, y runtime.Container) bool {
 		return x.ID == y.ID &&
+			x.Attempt == y.Attempt &&
 			x.State == y.State &&
 			x.Started.Equal(y.Started) &&
 			x.Finished.Equal(y.Finished) &&

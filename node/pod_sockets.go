@@ -106,16 +106,21 @@ func (sw *socketWatcher) read(now time.Time) (changed bool) {
 // They may be the host's, another runtime may have its own network stack, and a container may redirect ports.
 func socketsMislead(pod *corev1.Pod) bool {
 	for c := range containers(pod) {
-		security := ptr.Deref(c.SecurityContext, corev1.SecurityContext{})
-		added := ptr.Deref(security.Capabilities, corev1.Capabilities{}).Add
-		if ptr.Deref(security.Privileged, false) || slices.ContainsFunc(added, canRedirectPorts) {
+		if canChangeNetwork(c) {
 			return true
 		}
 	}
 	return pod.Spec.HostNetwork || pod.Annotations[object.RuntimeHandlerAnnotation] != ""
 }
 
-func canRedirectPorts(capability corev1.Capability) bool {
+// canChangeNetwork reports whether a container may change the links, routes and firewall of its network namespace.
+func canChangeNetwork(c *corev1.Container) bool {
+	security := ptr.Deref(c.SecurityContext, corev1.SecurityContext{})
+	added := ptr.Deref(security.Capabilities, corev1.Capabilities{}).Add
+	return ptr.Deref(security.Privileged, false) || slices.ContainsFunc(added, administersNetwork)
+}
+
+func administersNetwork(capability corev1.Capability) bool {
 	name := strings.TrimPrefix(strings.ToUpper(string(capability)), "CAP_")
 	return name == "NET_ADMIN" || name == "SYS_ADMIN" || name == "ALL"
 }

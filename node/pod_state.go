@@ -46,6 +46,7 @@ func (d desiredState) gracePeriod() time.Duration {
 type containerInstance struct {
 	runtime.Container
 	Lost       bool      // the instance vanished from the engine; the other fields are the last known values
+	Reused     bool      // it is Lost only because its container runs a later instance
 	Unknown    bool      // the instance vanished while running, so its exit code is unknown
 	ObservedAt time.Time // when the instance was first seen in its current state
 }
@@ -92,10 +93,16 @@ type pulledImage struct {
 // containerHealth is what probes and hooks have found out about one container instance.
 type containerHealth struct {
 	ID      string // container ID of the instance
-	Started bool   // the startup probe has succeeded, or there is none
-	Ready   bool   // the readiness probe is passing, or there is none
-	Probed  bool   // the readiness probe has a result, or there is no such probe
+	Attempt int
+	Started bool // the startup probe has succeeded, or there is none
+	Ready   bool // the readiness probe is passing, or there is none
+	Probed  bool // the readiness probe has a result, or there is no such probe
 	Restart *restartReason
+}
+
+// describes reports whether the health is that of an instance.
+func (h containerHealth) describes(inst *containerInstance) bool {
+	return h.ID != "" && h.ID == inst.ID && (!inst.Restarted || h.Attempt == inst.Attempt)
 }
 
 // restartReason is why a running container instance must be replaced.
@@ -107,11 +114,12 @@ type restartReason struct {
 
 // containerState is the state of one container that carries over from one instance to the next.
 type containerState struct {
-	Image        pulledImage
-	Failure      syncFailure
-	Backoff      restartBackoff
-	Health       containerHealth
-	PostStartFor int // Attempt+1 of the instance whose postStart hook is due; 0 if none
+	Image         pulledImage
+	Failure       syncFailure
+	Backoff       restartBackoff
+	Health        containerHealth
+	PostStartFor  int // Attempt+1 of the instance whose postStart hook is due; 0 if none
+	DisconnectFor int // Attempt+1 of the instance whose exit has made the agent stop the sandbox; 0 if none
 }
 
 // observedState is all that is known of one Pod on this node. It belongs to the Pod's worker.
@@ -131,7 +139,8 @@ type observedState struct {
 	RejectAt         time.Time                      // when a host port conflict rejects the Pod, or zero
 	ShuttingDown     bool                           // the Pod must stop now for a node shutdown
 	CopyStop         bool                           // the Pod must be stopped now for a copy
-	StoppedForCopy   []string                       // IDs of the instances that tasks have stopped
+	StoppedForCopy   []string                       // keys of the instances that tasks have stopped
+	Completed        []string                       // keys of the one-shot instances that have exited with 0
 	ResizeError      string                         // why the last resize failed; "" if it did not
 	Removed          bool                           // nothing of the Pod is left on the engine
 }
@@ -186,13 +195,18 @@ func (o *observedState) exitAnnounced(inst *containerInstance) bool {
 // removedExternally reports whether a container instance did not exit by itself: it was removed manually, a task
 // has stopped it, or its sandbox is gone. That is not a crash, so no back-off follows.
 func (o *observedState) removedExternally(inst *containerInstance) bool {
-	return inst.Lost || o.stoppedForCopy(inst) || !o.inCurrentSandbox(inst)
+	return inst.Lost && !inst.Reused || o.stoppedForCopy(inst) || o.lostSandbox(inst)
+}
+
+// lostSandbox reports whether the sandbox of an instance has ended, and the instance was not the reason.
+func (o *observedState) lostSandbox(inst *containerInstance) bool {
+	return !o.inCurrentSandbox(inst) && !o.causedDisconnect(inst)
 }
 
 // healthOf returns a container instance's health. It returns the zero value if the recorded health belongs to another
 // instance.
 func (o *observedState) healthOf(inst *containerInstance) containerHealth {
-	if state := o.Containers[inst.Name]; state != nil && inst.ID != "" && state.Health.ID == inst.ID {
+	if state := o.Containers[inst.Name]; state != nil && state.Health.describes(inst) {
 		return state.Health
 	}
 	return containerHealth{}
@@ -250,7 +264,8 @@ func (o *observedState) applyRelist(p runtime.Pod) {
 	fresh := map[string][]containerInstance{}
 	for _, c := range p.Containers {
 		observedAt := o.Now
-		if before := o.instanceByID(c.ID); before != nil && before.State == c.State {
+		before := o.instanceByID(c.ID)
+		if before != nil && before.State == c.State && before.Attempt == c.Attempt {
 			observedAt = before.ObservedAt
 		}
 		fresh[c.Name] = append(fresh[c.Name], containerInstance{Container: c, ObservedAt: observedAt})
@@ -280,17 +295,23 @@ func withLost(fresh, before []containerInstance, now time.Time) []containerInsta
 	}
 	for i := len(before) - 1; i >= 0 && countNewer(before[i].Attempt) < instancesKept; i-- {
 		if !isListed(before[i].Attempt) {
-			fresh = append(fresh, before[i].asLost(now))
+			lost := before[i].asLost(now)
+			lost.Reused = slices.ContainsFunc(fresh, func(inst containerInstance) bool {
+				return inst.Restarted && inst.ID == lost.ID
+			})
+			fresh = append(fresh, lost)
 		}
 	}
 	return fresh
 }
 
-// instanceByID returns the container instance with that ID on the engine, nil if there is none.
+// instanceByID returns the newest container instance with that ID on the engine, nil if there is none.
 func (o *observedState) instanceByID(id string) *containerInstance {
 	for _, all := range o.Instances {
-		if i := slices.IndexFunc(all, func(inst containerInstance) bool { return inst.ID == id }); i >= 0 {
-			return &all[i]
+		for i := range slices.Backward(all) {
+			if all[i].ID == id {
+				return &all[i]
+			}
 		}
 	}
 	return nil

@@ -316,6 +316,18 @@ func findContainerStatus(s *corev1.PodStatus, name string) *corev1.ContainerStat
 	return nil
 }
 
+// statusIn returns the status of a container if it describes this instance, and otherwise nil.
+func (inst *containerInstance) statusIn(s *corev1.PodStatus) *corev1.ContainerStatus {
+	known := findContainerStatus(s, inst.Name)
+	if known == nil || known.ContainerID != containerIDPrefix+inst.ID {
+		return nil
+	}
+	if inst.Restarted && int(known.RestartCount) != inst.Attempt {
+		return nil
+	}
+	return known
+}
+
 // lastTermination returns the last termination recorded in a status. A container recorded as running is treated as
 // lost.
 func lastTermination(s *corev1.ContainerStatus) corev1.ContainerState {

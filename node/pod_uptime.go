@@ -33,7 +33,5 @@ func missingUptime(pod *corev1.Pod, o *observedState) (missing time.Duration) {
 // reportedAsWorking reports whether a status, perhaps of an older agent, already counts an instance as working.
 func reportedAsWorking(s *corev1.PodStatus, inst *containerInstance) bool {
 	ready := findCondition(s, corev1.ContainersReady)
-	known := findContainerStatus(s, inst.Name)
-	return ready.Status == corev1.ConditionTrue && ready.Reason != uptime.ReasonJustStarted &&
-		known != nil && known.ContainerID == containerIDPrefix+inst.ID
+	return ready.Status == corev1.ConditionTrue && ready.Reason != uptime.ReasonJustStarted && inst.statusIn(s) != nil
 }

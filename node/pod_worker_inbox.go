@@ -96,6 +96,7 @@ func (w *podWorker) processUpdates(now time.Time) {
 	if pod, ok := w.cache.take(); ok {
 		o.applyRelist(pod)
 		w.trackNewInstances()
+		w.recordCompletions()
 	}
 	for _, r := range in.probeResults {
 		applyProbeResult(w.desired, o, r)
@@ -145,7 +146,7 @@ func (w *podWorker) restoreHealth() {
 	for c := range containers(w.desired.Pod) {
 		last := w.observed.latest(c.Name)
 		h := &w.observed.container(c.Name).Health
-		if last == nil || h.ID == "" || h.ID != last.ID {
+		if last == nil || !h.describes(last) {
 			continue
 		}
 		restored := newHealth(c, last, &w.observed.LastStatus)
@@ -184,7 +185,7 @@ func (w *podWorker) trackNewInstances() {
 			continue
 		}
 		state := o.container(c.Name)
-		if state.Health.ID == last.ID {
+		if state.Health.describes(last) {
 			continue
 		}
 		switch before := o.previous(c.Name); {
@@ -209,11 +210,12 @@ func newHealth(c *corev1.Container, inst *containerInstance, known *corev1.PodSt
 	isUnchecked := c.ReadinessProbe == nil && inst.HealthCheck == nil
 	h := containerHealth{
 		ID:      inst.ID,
+		Attempt: inst.Attempt,
 		Started: c.StartupProbe == nil,
 		Ready:   isUnchecked,
 		Probed:  isUnchecked,
 	}
-	if s := findContainerStatus(known, c.Name); s != nil && s.ContainerID == containerIDPrefix+inst.ID {
+	if s := inst.statusIn(known); s != nil {
 		h.Started = h.Started || ptr.Deref(s.Started, false)
 		h.Ready = h.Ready || s.Ready
 	}

@@ -88,6 +88,8 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 		return func(ctx context.Context) (effect, error) { return w.createSandbox(ctx, pod) }
 	case stopSandbox:
 		return w.stopSandbox
+	case disconnectSandbox:
+		return w.prepareDisconnect(a)
 	case startContainer:
 		s := w.newStartRequest(pod, c, a.Attempt)
 		return func(ctx context.Context) (effect, error) {
@@ -313,6 +315,9 @@ func (w *podWorker) newStartRequest(pod *corev1.Pod, c *corev1.Container, n int)
 	}
 	if last := w.observed.latest(c.Name); last != nil && last.SpecHash == runtime.ContainerHash(c) {
 		s.previousEnv = slices.Concat(last.Env, last.HiddenEnv)
+	}
+	if last := restartable(pod, w.observed, c); last != nil {
+		s.restarts, s.image = last.ID, last.ImageID
 	}
 	s.data = envData{Pod: pod, HostIPs: w.hostIPs, Allocatable: maps.Clone(w.allocatable)}
 	if s.sandbox.IP.IsValid() {

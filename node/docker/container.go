@@ -67,6 +67,13 @@ func (cm *containerManager) startContainer(ctx context.Context, s runtime.Sandbo
 	if err := cm.useHandler(ctx, s.ID, cfg.Pod, config, hostConfig); err != nil {
 		return err
 	}
+	old, err := cm.findRestartable(ctx, cfg, hostConfig)
+	if err != nil {
+		return err
+	}
+	if old != nil {
+		return cm.restartContainer(ctx, old, cfg)
+	}
 	name := containerName(cfg.Pod, cfg.Container.Name, cfg.Attempt)
 	id, adopted, err := cm.engine.create(ctx, name, config, hostConfig)
 	if err != nil {
@@ -76,6 +83,11 @@ func (cm *containerManager) startContainer(ctx context.Context, s runtime.Sandbo
 		return nil // an earlier call already tried to start the container
 	}
 	defer cm.engine.cache.markStarting(id)()
+	return cm.start(ctx, id, cfg)
+}
+
+// start starts a container that exists.
+func (cm *containerManager) start(ctx context.Context, id string, cfg runtime.ContainerConfig) error {
 	if cfg.BeforeStart != nil {
 		cfg.BeforeStart()
 	}

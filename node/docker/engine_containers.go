@@ -29,8 +29,8 @@ func (e *engine) hasInheritedLabels(c container.Summary) bool {
 	}
 	delay := time.Unix(c.Created, 0).Sub(id.created)
 	isOwnName := func(name string) bool {
-		_, resized := parseSizeSuffix(name, c.Labels)
-		return resized || name == "/"+nameFromLabels(c.Labels)
+		_, _, ok := parseName(name, c.Labels)
+		return ok
 	}
 	if delay <= maxCreationDelay || slices.ContainsFunc(c.Names, isOwnName) {
 		return false
@@ -108,6 +108,12 @@ func (e *engine) startContainerByID(ctx context.Context, id string) error {
 	ctx, cancel := withTimeout(ctx, changeTimeout, "start container "+id)
 	defer cancel()
 	return causeOr(ctx, e.cli().ContainerStart(ctx, id, container.StartOptions{}))
+}
+
+func (e *engine) rename(ctx context.Context, id, name string) error {
+	defer e.cache.invalidate(id)
+	ctx, endCall := beginCall(ctx, changeTimeout, "rename container "+id)
+	return endCall(e.cli().ContainerRename(ctx, id, name))
 }
 
 // stop sends a container its stop signal, and SIGKILL after grace. A missing container is not an error.

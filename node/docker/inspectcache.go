@@ -11,8 +11,7 @@ import (
 )
 
 // cacheTTL is how long a cached inspection of a running container is valid while events are followed. If events are not
-// followed, such an inspection is never reused. An inspection of an exited container is always valid, because its state
-// no longer changes.
+// followed, such an inspection is never reused. An inspection of an exited container is valid until its next start.
 const cacheTTL = 30 * time.Second
 
 // inspectCache caches the engine's responses. Any entry may be dropped at any time.
@@ -68,7 +67,11 @@ func (c *inspectCache) details(id string, listed runtime.State, now time.Time) (
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entries[id]
-	if e == nil || !e.valid || e.listed != listed {
+	if e == nil || e.listed != listed {
+		return runtime.Container{}, false
+	}
+	isRestarting := e.starting > 0 && e.details.State == runtime.Exited // an inspection would block
+	if !e.valid && !isRestarting {
 		return runtime.Container{}, false
 	}
 	switch e.details.State {
@@ -102,6 +105,12 @@ func (c *inspectCache) markSignaled(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.entry(id).signaled = true
+}
+
+func (c *inspectCache) clearSignaled(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entry(id).signaled = false
 }
 
 func (c *inspectCache) wasSignaled(id string) bool {

@@ -117,7 +117,8 @@ func (pl *podLister) addContainer(
 		if err != nil && !cerrdefs.IsNotFound(err) {
 			return err
 		}
-		s.Running = err == nil && details.Finished.IsZero()
+		s.Running = err == nil && hasOwnNetwork(details)
+		s.Created = cmp.Or(details.Created, s.Created)
 		s.PID = details.PID
 	}
 	if !p.Sandbox.Running || s.Running && s.Created.After(p.Sandbox.Created) {
@@ -146,11 +147,12 @@ func (pl *podLister) describeInstance(
 	}
 	details.ID = c.ID
 	details.Name = id.container
-	details.Attempt = id.attempt
+	if !details.Restarted {
+		details.Attempt, details.Created = id.attempt, id.created
+	}
 	details.SpecHash = cmp.Or(details.SpecHash, id.specHash)
 	details.ImageID = c.ImageID
 	details.Image = c.Image
-	details.Created = id.created
 	details.Signaled = pl.engine.cache.wasSignaled(c.ID)
 	if spec := containerOf(p, id.container); spec != nil {
 		details.Image = spec.Image
@@ -212,6 +214,9 @@ func describeContainer(c container.InspectResponse) runtime.Container {
 	}
 	if d.State == runtime.Exited {
 		d.Message = c.State.Error
+	}
+	if c.Config != nil {
+		describeRestart(&d, c)
 	}
 	return d
 }

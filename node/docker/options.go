@@ -40,6 +40,11 @@ func (d *containerDefaults) applyOptions(
 	applyProcessOptions(o, config, hostConfig)
 	applyDeviceOptions(o, hostConfig)
 	config.Healthcheck.Test = append(config.Healthcheck.Test, cfg.HiddenEnv...)
+	for name, value := range o.Labels {
+		if !dockeropts.IsReservedLabel(name) {
+			config.Labels[name] = value
+		}
+	}
 	if cfg.Retries > 0 {
 		config.Labels[labelRetries] = strconv.Itoa(cfg.Retries)
 	}

@@ -39,7 +39,8 @@ func sizeSuffix(r corev1.ResourceRequirements) string {
 
 // parseSizeSuffix returns the size at the end of a container's name. ok is false if the container was never resized.
 func parseSizeSuffix(name string, labels map[string]string) (size corev1.ResourceRequirements, ok bool) {
-	suffix, ok := strings.CutPrefix(name, "/"+nameFromLabels(labels)+resizedMark)
+	_, suffix, _ := parseName(name, labels)
+	suffix, ok = strings.CutPrefix(suffix, resizedMark)
 	parts := strings.Split(suffix, "_")
 	if !ok || len(parts) != 2*len(podspec.ResizableResources()) {
 		return size, false
@@ -80,13 +81,12 @@ func (cm *containerManager) resize(ctx context.Context, id string, c *corev1.Con
 	if err := cm.restoreLimits(ctx, id, c); err != nil {
 		return err
 	}
-	name := nameFromLabels(current.Config.Labels) + sizeSuffix(c.Resources)
+	last, _, _ := parseName(current.Name, current.Config.Labels)
+	name := nameFromLabels(current.Config.Labels) + last.suffix() + sizeSuffix(c.Resources)
 	if current.Name == "/"+name {
 		return nil
 	}
-	renameCtx, cancel := withTimeout(ctx, changeTimeout, "rename container "+id)
-	defer cancel()
-	return ignoreNotFound(causeOr(renameCtx, cm.engine.cli().ContainerRename(renameCtx, id, name)))
+	return ignoreNotFound(cm.engine.rename(ctx, id, name))
 }
 
 // describeLimits sets the fields of d that depend on the container's size. spec is the spec from the container's

@@ -246,7 +246,8 @@ func (r *Runtime) RepairNetwork(ctx context.Context) error {
 	var sandboxes []podnet.Sandbox
 	for _, p := range pods {
 		if p.Sandbox.Running && !p.Pod.Spec.HostNetwork {
-			sandboxes = append(sandboxes, podnet.Sandbox{Key: p.Sandbox.ID, HostPorts: hostPorts(p.Pod)})
+			s := podnet.Sandbox{Key: p.Sandbox.ID, Service: composeServiceOf(p.Pod), HostPorts: hostPorts(p.Pod)}
+			sandboxes = append(sandboxes, s)
 		}
 	}
 	return network.Sync(ctx, sandboxes)

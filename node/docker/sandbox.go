@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
@@ -91,7 +93,7 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		PID:     c.State.Pid,
 		Running: true,
 		Held:    true,
-		Created: id.created,
+		Created: cmp.Or(describeContainer(*c).Created, id.created),
 		IP:      sm.nodeIP,
 	}
 	if p.Spec.HostNetwork {
@@ -105,6 +107,7 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 	options, _ := dockeropts.PodOptionsOf(p.Annotations) // servers have validated them
 	s.IP, err = network.Attach(ctx, podnet.Sandbox{
 		Key:       c.ID,
+		Service:   composeServiceOf(p),
 		NetNS:     "/proc/self/fd/" + strconv.Itoa(int(ns.Fd())),
 		HostPorts: hostPorts(p),
 		DockerDNS: options.DockerDNS,
@@ -112,11 +115,18 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 	return s, err
 }
 
-// isSandboxUsable reports whether a Pod's sandbox has been running since it was created, and has no address outside the
-// node's Pod range. A sandbox that was restarted has a different network namespace from the containers that joined it
-// before.
+// composeServiceOf returns a name that all Pods of a Compose service share, or "" for other Pods.
+func composeServiceOf(p *corev1.Pod) string {
+	if service := p.Labels[object.ComposeServiceLabel]; service != "" {
+		return p.Namespace + "/" + service
+	}
+	return ""
+}
+
+// isSandboxUsable reports whether a Pod's sandbox has been running since the agent started it, and has no address
+// outside the node's Pod range.
 func isSandboxUsable(network *podnet.Network, p *corev1.Pod, c *container.InspectResponse) (bool, error) {
-	if c == nil || !c.State.Running || !parseTime(c.State.FinishedAt).IsZero() {
+	if c == nil || !c.State.Running || !hasOwnNetwork(describeContainer(*c)) {
 		return false, nil
 	}
 	if p.Spec.HostNetwork {
@@ -145,16 +155,26 @@ func (sm *sandboxManager) findSandbox(ctx context.Context, p *corev1.Pod) (*cont
 	return &found, err
 }
 
-// replaceSandbox creates and starts a new sandbox. First it removes the old sandbox, if any, and stops the containers
-// that shared the old sandbox's network.
+// replaceSandbox starts a sandbox with a new network namespace. old may be nil.
 func (sm *sandboxManager) replaceSandbox(
 	ctx context.Context, p *corev1.Pod, old *container.InspectResponse,
 ) (*container.InspectResponse, error) {
-	if err := sm.removeOldSandbox(ctx, p, old); err != nil {
+	if err := sm.leaveOldSandbox(ctx, p, old); err != nil {
 		return nil, err
 	}
 	if err := sm.etc.removeFilesOf(p); err != nil {
 		return nil, err
+	}
+	if canRestartSandbox(p, old) {
+		restarted, err := sm.restartSandbox(ctx, old.ID)
+		if restarted != nil || err != nil {
+			return restarted, err
+		}
+	}
+	if old != nil {
+		if err := sm.engine.forceRemove(ctx, old.ID); err != nil {
+			return nil, err
+		}
 	}
 	id, err := sm.createSandbox(ctx, p)
 	if err != nil {
@@ -164,6 +184,11 @@ func (sm *sandboxManager) replaceSandbox(
 		return nil, err
 	}
 	sm.engine.cache.setSandbox(p.UID, id)
+	return sm.inspectStarted(ctx, id)
+}
+
+// inspectStarted inspects a sandbox that has just been started.
+func (sm *sandboxManager) inspectStarted(ctx context.Context, id string) (*container.InspectResponse, error) {
 	started, err := sm.engine.inspect(ctx, id)
 	if err != nil {
 		return nil, err
@@ -175,10 +200,10 @@ func (sm *sandboxManager) replaceSandbox(
 	return &started, nil
 }
 
-// removeOldSandbox removes a dead or lost sandbox. First it kills the containers that run in its network namespace, and
+// leaveOldSandbox detaches a dead or lost sandbox. First it kills the containers that run in its network namespace, and
 // removes the containers that were created for it but never started. A Pod that is new to this runtime has nothing to
 // clean up.
-func (sm *sandboxManager) removeOldSandbox(ctx context.Context, p *corev1.Pod, old *container.InspectResponse) error {
+func (sm *sandboxManager) leaveOldSandbox(ctx context.Context, p *corev1.Pod, old *container.InspectResponse) error {
 	if old == nil && !sm.engine.cache.hasPod(p.UID) {
 		return nil
 	}
@@ -211,10 +236,7 @@ func (sm *sandboxManager) removeOldSandbox(ctx context.Context, p *corev1.Pod, o
 	if old == nil {
 		return nil
 	}
-	if err := sm.network.current().Detach(ctx, old.ID); err != nil {
-		return err
-	}
-	return sm.engine.forceRemove(ctx, old.ID)
+	return sm.network.current().Detach(ctx, old.ID)
 }
 
 // createSandbox creates the sandbox container, or adopts a sandbox that an earlier call left behind, and returns its

@@ -48,6 +48,10 @@ type Runtime interface {
 	// network namespace are killed, and stay listed as exited.
 	EnsureSandbox(ctx context.Context, p *corev1.Pod) (Sandbox, error)
 
+	// DisconnectSandbox stops a sandbox, and cuts the containers that still run in its network namespace off from the
+	// network. Unlike EndSandbox, it keeps the Pod's volumes.
+	DisconnectSandbox(ctx context.Context, s Sandbox) error
+
 	// EndSandbox frees the process, address and host ports of a terminated Pod's sandbox. The sandbox and the Pod's
 	// containers stay listed, with their logs. It does nothing if there is nothing to free.
 	EndSandbox(ctx context.Context, uid types.UID) error
@@ -219,7 +223,8 @@ const (
 	Exited  State = "exited"
 )
 
-// Container is one instance of a Pod's container. Each restart creates a new instance.
+// Container is one instance of a Pod's container. Each restart creates a new instance, which has the ID of the one
+// before if it is Restarted.
 type Container struct {
 	ID        string
 	Name      string
@@ -243,6 +248,7 @@ type Container struct {
 	HiddenEnv   []string     // see ContainerConfig. Holds secrets: never print it
 	Retries     int          // see ContainerConfig
 	HealthCheck *HealthCheck // the image's, if the option healthCheck makes it the readiness probe
+	Restarted   bool         // see ContainerConfig.Restarts. The instance before it is no longer listed
 	Signaled    bool         // this Runtime has seen the engine send it a signal, as for `docker stop` or `docker kill`
 }
 
@@ -271,6 +277,9 @@ type ContainerConfig struct {
 	Volumes map[string]corev1.PersistentVolume
 	// Secrets returns the pull Secrets for an image that is mounted as a volume. It may be nil.
 	Secrets func(image string) PullSecrets
+	// Restarts is the ID of a stopped container to start again, with its files and its environment. If it is "", or if
+	// that is impossible, a new container is created.
+	Restarts string
 	// BeforeStart is called between creating the container and starting it. It may be nil.
 	BeforeStart func()
 

@@ -26,6 +26,10 @@ type PodOptions struct {
 	// ExtraHosts maps names to addresses in /etc/hosts. Unlike hostAliases, it allows underscores and HostGateway.
 	ExtraHosts map[string][]string `json:"extraHosts,omitempty"`
 
+	// RestartInPlace restarts a container as Docker does: with its files and its image, and without a pull. If the
+	// first container can change the Pod's network, it gets a new one.
+	RestartInPlace bool `json:"restartInPlace,omitempty"`
+
 	// Project is the name of the Pod's Compose project, as Compose writes it.
 	Project string `json:"project,omitempty"`
 
@@ -52,6 +56,9 @@ type ContainerOptions struct {
 	// env, and exec probes and hooks can refer to them as $(NAME). With this option or with Plain, exec probes
 	// and hooks are expanded like the command.
 	HiddenEnv []string `json:"hiddenEnv,omitempty"`
+
+	// Labels are further labels of the container. Their values are expanded like the command. See IsReservedLabel.
+	Labels map[string]string `json:"labels,omitempty"`
 
 	// Restart is RestartNo, RestartOnFailure or "on-failure:RETRIES", for a Pod whose restartPolicy is Always. A
 	// container that is not restarted stays exited in its Pod, and counts as down.
@@ -105,6 +112,11 @@ type ContainerOptions struct {
 	// LogMaxSize, in bytes, and LogMaxFiles limit the container's log. The driver is always one that writes files.
 	LogMaxSize  int64 `json:"logMaxSize,omitempty"`
 	LogMaxFiles int   `json:"logMaxFiles,omitempty"`
+}
+
+// IsReservedLabel reports whether Mainstay or Compose recognizes its own containers by a label.
+func IsReservedLabel(name string) bool {
+	return strings.Contains(name, "mainstay.dev/") || strings.HasPrefix(name, "com.docker.compose.")
 }
 
 // PodOptionsOf returns the options in a Pod's annotations.

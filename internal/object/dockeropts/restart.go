@@ -36,6 +36,11 @@ func ForbidsRestart(p *corev1.Pod, container string, exitCode, retries int) bool
 	return ok && (exitCode == 0 || retries >= limit)
 }
 
+// RestartsInPlace reports whether a Pod has the option restartInPlace.
+func RestartsInPlace(p *corev1.Pod) bool {
+	return p.Annotations[dockerOptionDomain+"restartInPlace"] == "true"
+}
+
 // IsOneShot reports whether a container has the option oneShot.
 func IsOneShot(p *corev1.Pod, container string) bool {
 	return len(p.Annotations) > 0 && p.Annotations[ContainerOptionKey(container, "oneShot")] == "true"

@@ -164,6 +164,8 @@ func (c *optionCheck) checkContainerOptions(o *dockeropts.ContainerOptions) {
 		c.require(min(l.Soft, l.Hard) >= -1 && uint64(l.Soft) <= uint64(l.Hard), "ulimits",
 			"must have a soft limit of at most the hard limit; -1 is unlimited")
 	}
+	c.require(!slices.ContainsFunc(slices.Collect(maps.Keys(o.Labels)), dockeropts.IsReservedLabel), "labels",
+		"must not have a label of mainstay.dev or com.docker.compose")
 	c.require(o.LogMaxSize > 0, "logMaxSize", mustBePositive)
 	c.require(o.LogMaxFiles > 0 && o.LogMaxFiles <= maxLogFiles, "logMaxFiles", between(1, maxLogFiles))
 }

@@ -5,26 +5,63 @@ import "net/netip"
 // ipAllocator allocates the addresses of a range round-robin, so that a freed address is reused as late as possible.
 type ipAllocator struct {
 	pods      netip.Prefix
-	last      netip.Addr          // the most recently allocated address
-	allocated map[netip.Addr]bool // the value is true until the address has a link
+	last      netip.Addr            // the most recently allocated address
+	allocated map[netip.Addr]bool   // the value is true until the address has a link
+	services  map[netip.Addr]string // see Network.services
 }
 
-func newIPAllocator(pods netip.Prefix) *ipAllocator {
-	return &ipAllocator{pods: pods.Masked(), last: gateway(pods), allocated: map[netip.Addr]bool{}}
+func newIPAllocator(pods netip.Prefix, services map[netip.Addr]string) *ipAllocator {
+	return &ipAllocator{
+		pods:      pods.Masked(),
+		last:      gateway(pods),
+		allocated: map[netip.Addr]bool{},
+		services:  services,
+	}
 }
 
-// allocate returns a free address, or false if there is none.
-func (a *ipAllocator) allocate() (netip.Addr, bool) {
-	for address := a.nextUsable(a.last); ; address = a.nextUsable(address) {
-		if _, taken := a.allocated[address]; !taken {
-			a.allocated[address] = true
+// allocate returns a free address, or false if there is none. It prefers one that the service has had, and then one
+// that no service has had. service may be "".
+func (a *ipAllocator) allocate(service string) (netip.Addr, bool) {
+	isOwn := func(address netip.Addr) bool { return service != "" && a.services[address] == service }
+	isUnclaimed := func(address netip.Addr) bool { return a.services[address] == "" }
+	isAny := func(netip.Addr) bool { return true }
+	for _, fits := range []func(netip.Addr) bool{isOwn, isUnclaimed, isAny} {
+		address, ok := a.findFree(fits)
+		if !ok {
+			continue
+		}
+		if !isOwn(address) {
 			a.last = address
+		}
+		a.allocated[address] = true
+		a.services[address] = service
+		return address, true
+	}
+	return netip.Addr{}, false
+}
+
+// findFree returns the next free address that fits.
+func (a *ipAllocator) findFree(fits func(netip.Addr) bool) (netip.Addr, bool) {
+	first := a.nextUsable(a.last)
+	for address := first; ; {
+		if _, taken := a.allocated[address]; !taken && fits(address) {
 			return address, true
 		}
-		if address == a.last {
+		address = a.nextUsable(address)
+		if address == first {
 			return netip.Addr{}, false
 		}
 	}
+}
+
+// isInUseBy reports whether an allocated address belongs to a service.
+func (a *ipAllocator) isInUseBy(service string) bool {
+	for address := range a.allocated {
+		if service != "" && a.services[address] == service {
+			return true
+		}
+	}
+	return false
 }
 
 // nextUsable returns the next usable address and wraps around at the end of the range. It skips the network, gateway

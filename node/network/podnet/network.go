@@ -33,7 +33,8 @@ type Config struct {
 
 // Sandbox is a network namespace to connect.
 type Sandbox struct {
-	Key       string     // never reused, even after removal; no spaces, at most 64 bytes
+	Key       string     // reused only after Detach; no spaces, at most 64 bytes
+	Service   string     // if set, the sandbox gets an address that an earlier one of the service has freed
 	NetNS     string     // path of the namespace
 	HostPorts []HostPort // ports of the host that are forwarded to the sandbox
 	DockerDNS bool       // the node's DNS also responds at 127.0.0.11
@@ -56,10 +57,12 @@ type Network struct {
 
 	upTimeout time.Duration // linkUpTimeout, except in tests
 
-	mu   sync.Mutex   // guards ipam, and is held while the gateway is created
-	ipam *ipAllocator // nil until the first Attach
+	mu       sync.Mutex            // guards the fields below, and is held while the gateway is created
+	ipam     *ipAllocator          // nil until the first Attach
+	services map[netip.Addr]string // the Sandbox.Service that last had each address
 
-	syncing sync.Mutex // held during Sync: two at a time would both insert a missing rule
+	syncing       sync.Mutex // held during Sync: two at a time would both insert a missing rule
+	knowsServices bool       // guarded by syncing
 
 	peersMu    sync.Mutex // guards the fields below, and is held while routes to other nodes are changed
 	peersKnown bool       // SetPeers was called; until then, routes from before a restart are left alone
@@ -85,6 +88,7 @@ func Open(config Config) (*Network, error) {
 	}
 	names := namesForCluster(config.Cluster)
 	n := &Network{names: names, config: config, handle: handle, upTimeout: linkUpTimeout}
+	n.services = map[netip.Addr]string{}
 	n.nat = &natTable{
 		names:  names,
 		config: config,
@@ -118,7 +122,7 @@ func (n *Network) Attach(ctx context.Context, s Sandbox) (netip.Addr, error) {
 
 // attachNew gives the sandbox an address. It creates the link last: a complete link means that everything else is done.
 func (n *Network) attachNew(ctx context.Context, s Sandbox) (netip.Addr, error) {
-	address, err := n.allocateAddress(ctx)
+	address, err := n.allocateAddress(ctx, s.Service)
 	if err != nil {
 		return netip.Addr{}, err
 	}
@@ -147,27 +151,32 @@ func (n *Network) attachedAddress(key string) (netip.Addr, bool, error) {
 }
 
 // allocateAddress creates the gateway if there is none, and picks a free address.
-func (n *Network) allocateAddress(ctx context.Context) (netip.Addr, error) {
+func (n *Network) allocateAddress(ctx context.Context, service string) (netip.Addr, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err := n.ensureGateway(); err != nil {
 		return netip.Addr{}, err
 	}
-	if n.ipam == nil {
-		n.ipam = newIPAllocator(n.config.PodCIDR)
+	isNew := n.ipam == nil
+	if isNew {
+		n.ipam = newIPAllocator(n.config.PodCIDR, n.services)
+	}
+	if isNew || n.ipam.isInUseBy(service) { // the service's last sandbox may have died without a Detach
 		if err := n.resyncIPAM(ctx); err != nil {
-			n.ipam = nil // the allocator does not know which addresses are in use
+			if isNew {
+				n.ipam = nil // the allocator does not know which addresses are in use
+			}
 			return netip.Addr{}, err
 		}
 	}
-	address, ok := n.ipam.allocate()
+	address, ok := n.ipam.allocate(service)
 	if ok {
 		return address, nil
 	}
 	if err := n.resyncIPAM(ctx); err != nil {
 		return netip.Addr{}, err
 	}
-	if address, ok = n.ipam.allocate(); !ok {
+	if address, ok = n.ipam.allocate(service); !ok {
 		return netip.Addr{}, fmt.Errorf("no free address in %s", n.config.PodCIDR)
 	}
 	return address, nil
@@ -272,7 +281,32 @@ func (n *Network) Sync(ctx context.Context, sandboxes []Sandbox) error {
 	if err := n.syncLinks(); err != nil {
 		return err
 	}
-	return errors.Join(n.nat.sync(ctx, sandboxes), n.resyncPeers(ctx), ensureForwardRules(ctx, n.names))
+	return errors.Join(
+		n.learnServices(sandboxes),
+		n.nat.sync(ctx, sandboxes),
+		n.resyncPeers(ctx),
+		ensureForwardRules(ctx, n.names),
+	)
+}
+
+// learnServices records which addresses an earlier agent has given to services. The caller holds syncing.
+func (n *Network) learnServices(sandboxes []Sandbox) error {
+	if n.knowsServices {
+		return nil
+	}
+	addresses, err := n.Addresses()
+	if err != nil {
+		return err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, s := range sandboxes {
+		if address, ok := addresses[s.Key]; ok && s.Service != "" {
+			n.services[address] = s.Service
+		}
+	}
+	n.knowsServices = true
+	return nil
 }
 
 // Cleanup removes every link, route and rule of the network, and so disconnects all Pods.

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -48,10 +49,14 @@ func (f *Fake) EnsureSandbox(ctx context.Context, p *corev1.Pod) (runtime.Sandbo
 	if err != nil {
 		return runtime.Sandbox{}, err
 	}
+	id := pod.sandbox.ID
+	if id == "" || !dockeropts.RestartsInPlace(p) {
+		id = f.newID("sandbox")
+	}
 	pod.pod = withoutStatus(p)
 	pod.sandbox = runtime.Sandbox{
 		UID:     p.UID,
-		ID:      f.newID("sandbox"),
+		ID:      id,
 		Running: true,
 		Held:    true,
 		IP:      ip,
@@ -59,6 +64,15 @@ func (f *Fake) EnsureSandbox(ctx context.Context, p *corev1.Pod) (runtime.Sandbo
 	}
 	f.emitChange(p.UID)
 	return pod.sandbox, nil
+}
+
+// DisconnectSandbox implements runtime.Runtime.
+func (f *Fake) DisconnectSandbox(ctx context.Context, s runtime.Sandbox) error {
+	if err := f.recordCall(ctx, Call{Method: "DisconnectSandbox", UID: s.UID}); err != nil {
+		return err
+	}
+	f.KillSandbox(s.UID)
+	return nil
 }
 
 // EndSandbox implements runtime.Runtime.
@@ -167,6 +181,12 @@ func (f *Fake) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtim
 	}
 	if cfg.Options.HealthCheck != nil && cfg.Container.ReadinessProbe == nil {
 		c.HealthCheck = c.behaviour.HealthCheck
+	}
+	isRestarted := func(old *fakeContainer) bool { return old.ID == cfg.Restarts && old.sandbox == s.ID }
+	if i := slices.IndexFunc(pod.containers, isRestarted); i >= 0 {
+		c.ID, c.Env = cfg.Restarts, pod.containers[i].Env
+		c.Restarted = true
+		pod.containers = slices.Delete(pod.containers, i, i+1)
 	}
 	pod.setSize(c, cfg.Container)
 	pod.containers = append(pod.containers, c)

@@ -66,7 +66,7 @@ func (b containerBuilder) setCommand() {
 	b.options.NoCommand = b.Command != nil && len(b.Command) == 0 && b.Entrypoint == nil
 }
 
-// words returns the words of a command, escaped. A secret word becomes a reference to a hidden variable.
+// words returns the words of a command, escaped or hidden.
 func (b containerBuilder) words(command []string, key project.Key) (words []string) {
 	written := b.valueAt(key)
 	isList := written != nil && written.Type == yamltree.List && len(written.Items) == len(command)
@@ -75,19 +75,24 @@ func (b containerBuilder) words(command []string, key project.Key) (words []stri
 		if isList {
 			origin = key.Child(i)
 		}
-		if !b.project.IsSecret(origin) {
-			words = append(words, literal(word))
-			continue
-		}
-		name := fmt.Sprintf("MAINSTAY_%s_%d", strings.ToUpper(key[len(b.key)]), i)
-		for b.Environment[name] != nil {
-			name += "_"
-		}
-		b.addSecretVariable(name, word, origin)
-		b.options.HiddenEnv = append(b.options.HiddenEnv, name)
-		words = append(words, "$("+name+")")
+		words = append(words, b.escapeOrHide(word, origin, i))
 	}
 	return words
+}
+
+// escapeOrHide returns a text that the node expands to the i-th value of a key. A secret value becomes a reference to a
+// hidden variable.
+func (b containerBuilder) escapeOrHide(value string, key project.Key, i int) string {
+	if !b.project.IsSecret(key) {
+		return literal(value)
+	}
+	name := fmt.Sprintf("MAINSTAY_%s_%d", strings.ToUpper(key[len(b.key)]), i)
+	for b.Environment[name] != nil {
+		name += "_"
+	}
+	b.addSecretVariable(name, value, key)
+	b.options.HiddenEnv = append(b.options.HiddenEnv, name)
+	return "$(" + name + ")"
 }
 
 // literal escapes the text that Kubernetes would expand in a command or a variable.

@@ -8,19 +8,25 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
-// setLabels gives the Pod a service's annotations, and the labels that a Pod can have.
+// labelsWithoutEffect has the labels of programs that act on containers, by prefix, with what happens instead.
+var labelsWithoutEffect = map[string]string{
+	"autoheal":                        "autoheal never restarts this service, because the engine does not run its healthcheck",
+	"com.centurylinklabs.watchtower.": "Watchtower never updates this service: change the image's tag in Git",
+	"docker-volume-backup.stop-during-backup": "Mainstay starts a stopped container again immediately, so " +
+		"the backup reads files in use: set x-mainstay.backup.stop on the volume instead",
+}
+
+// setLabels gives the container a service's labels. The Pod gets its annotations, and the labels that a Pod can have.
 func (b containerBuilder) setLabels() {
 	template := &b.pod.template
 	names := slices.DeleteFunc(sortedKeys(b.Labels), isTraefikLabel)
-	if len(names) > 0 {
-		b.note(object.CodeNoEffect, b.key.Child("labels", names[0]), "containers do not get labels, so programs that "+
-			"read them from Docker find none")
-	}
-	for _, name := range names {
+	for i, name := range names {
 		key := b.key.Child("labels", name)
+		b.setContainerLabel(name, key, i)
 		if _, isSet := template.Labels[name]; !isSet && isPodLabel(name, b.Labels[name]) && !b.project.IsSecret(key) {
 			template.Labels[name] = b.Labels[name]
 			b.pod.origins["metadata.labels["+name+"]"] = key
@@ -37,6 +43,19 @@ func (b containerBuilder) setLabels() {
 		default:
 			template.Annotations[name] = b.Annotations[name]
 			b.pod.origins["metadata.annotations["+name+"]"] = key
+		}
+	}
+}
+
+func (b containerBuilder) setContainerLabel(name string, key project.Key, i int) {
+	if dockeropts.IsReservedLabel(name) {
+		b.note(object.CodeNoEffect, key, "has no effect: only Mainstay and Compose set such labels")
+		return
+	}
+	b.options.Labels = withEntry(b.options.Labels, name, b.escapeOrHide(b.Labels[name], key, i))
+	for prefix, text := range labelsWithoutEffect {
+		if strings.HasPrefix(name, prefix) && b.Labels[name] != "false" {
+			b.note(object.CodeNoEffect, key, "%s", text)
 		}
 	}
 }

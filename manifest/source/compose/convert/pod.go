@@ -55,6 +55,7 @@ func (b podBuilder) build() map[string]project.Key {
 	for field, key := range b.origins {
 		origins["spec.template."+field] = key
 	}
+	b.options.RestartInPlace = !b.isJob() // a Job that differs would run again
 	b.options.Annotate(b.template.Annotations)
 	return origins
 }

@@ -200,6 +200,19 @@ func TestLabelsCannotRedirectSelectors(t *testing.T) {
 		spec template metadata labels a: null, spec template metadata labels network.compose.mainstay.dev/x: null`)
 }
 
+func TestLabelsReachTheContainer(t *testing.T) {
+	result := convertServices(t, `web:
+  image: a
+  labels: {a: b c, autoheal: "true", com.docker.compose.project: x, key: "${KEY}"}`, ".env", "KEY=hunter2")
+	const want = `{"a":"b c","autoheal":"true","key":"$(MAINSTAY_LABELS_3)"}`
+	if got := fieldOf(result, "Deployment/web", "option:labels"); got != want {
+		t.Errorf("labels = %v, want %s", got, want)
+	}
+	wantFindings(t, result,
+		"noted services.web.labels.autoheal: autoheal never restarts this service",
+		"noted services.web.labels.com.docker.compose.project: has no effect")
+}
+
 func TestDependenciesOrderWorkloads(t *testing.T) {
 	result := convertServices(t, `
 web:
