@@ -41,6 +41,15 @@ func TestP15CommitThatCutsOffAnotherNamespaceIsRolledBack(t *testing.T) {
 	r.mustHaveReturnedTo("r2")
 }
 
+func TestP15RenamedServiceMustTakeItsClientsAlong(t *testing.T) {
+	rename := []string{"Service, metadata: {name: db}", "Service, metadata: {namespace: default, name: pg}"}
+	r := newSite(t, object.ClusterSpec{})
+	r.editSite(rename...)
+	r.mustHavePhase(object.RevisionFailed, "no Service has that name any more", "changed at 1.yaml:1 (deleted)")
+	r.editSite(append(rename, "//db:", "//pg:")...)
+	r.mustHavePhase(object.RevisionConverged)
+}
+
 func TestP15LoadBalancerMustKeepItsPort(t *testing.T) {
 	balancer := func(name string, port int) string {
 		return fmt.Sprintf(`{apiVersion: v1, kind: Service, metadata: {namespace: default, name: %s},

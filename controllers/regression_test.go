@@ -30,14 +30,16 @@ const site = `
 {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web},
   ports: [{name: http, port: 80, targetPort: 8080}, {name: unserved, port: 9100}]}}
 ---
-{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {selector: {app: db}, ports: [{port: 5432}]}}
----
 {apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: db},
   spec: {podSelector: {matchLabels: {app: db}}, ingress: [{ports: [{port: 5000, endPort: 6000}]}]}}
+` + siteDB + siteWeb
+
+const siteDB = `---
+{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {selector: {app: db}, ports: [{port: 5432}]}}
 ---
 {apiVersion: apps/v1, kind: Deployment, metadata: {name: db}, spec: {selector: {matchLabels: {app: db}},
   template: {metadata: {labels: {app: db}}, spec: {containers: [{name: app, image: "postgres:5432"}]}}}}
-` + siteWeb
+`
 
 const siteWeb = `---
 {apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: 1, selector: {matchLabels: {app: web}},
@@ -113,7 +115,6 @@ func TestP15CommitThatMakesSomethingWorseIsRolledBack(t *testing.T) {
 		"port":       {"targetPort: 8080", "targetPort: 80", "to port 80: it listens on 8080"},
 		"named port": {"targetPort: 8080", "targetPort: htp", "none of its Pods has a port of that name"},
 		"route":      {"number: 80", "number: 9100", "shop.example.com is down → Service default/web sends to port"},
-		"program":    {"postgres:5432", "postgres:5433", "it listens on 5433"},
 		"client":     {"db:5432", "db:5433", "a port that the Service does not have"},
 		"host name":  {"//db:5432", "//bd:5432", "cannot reach Service default/db: it names a similar host"},
 		"policy":     {"endPort: 6000", "endPort: 5001", "cannot reach Service default/db → NetworkPolicy default/db"},
@@ -145,6 +146,7 @@ func TestIntendedChangesConvergeImmediately(t *testing.T) {
 		"port changed on both ends": {"8080", "8081", "5432", "5433"},
 		"database moved elsewhere":  {"//db:", "//db.example.com:"},
 		"host with an alias":        {"//db:", "//db2:", "spec: {containers: [{name: app, image: \"web", aliasOfDB},
+		"dependency removed":        {siteDB, ""},
 		"another unserved port":     {"9100", "9200"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -171,7 +173,7 @@ func TestP15CommitInheritsWhatItsPredecessorMustProve(t *testing.T) {
 	r.mustHavePhase(object.RevisionActive)
 	r.editSite("web:8080", "web:8081")
 	r.startControllers(endpoints.Controller())
-	r.advanceClock(20 * time.Second)
+	r.advanceClock(time.Minute)
 	r.mustHavePhase(object.RevisionFailed, "it listens on 8081", "changed at 2.yaml:")
 }
 

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -9,15 +8,11 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
-
-// CrashGrace is how long a new container may crash before that fails its commit. What it needs may still be starting.
-const CrashGrace = 10 * time.Second
 
 // expectations are those of a revision's baseline.
 type expectations map[Ref]object.Expectation
@@ -34,6 +29,16 @@ func (in *inputs) expected(subject Ref) object.Expectation {
 		in.watch(Ref{Kind: kindCluster}) // another revision may become active
 	}
 	return e
+}
+
+// expectedOf returns the expectation for the workload of a Pod. ok is false if the commit does not affect it.
+func (in *inputs) expectedOf(pod *corev1.Pod) (e object.Expectation, ok bool) {
+	_, workload := tables.Owners(in.view, pod)
+	if workload == nil {
+		workload = pod
+	}
+	e, ok = in.expectations()[RefOf(workload)]
+	return e, ok
 }
 
 func expectationsOf(rev *object.Revision) expectations {
@@ -93,8 +98,8 @@ func (c *Comparison) Regressions() (found []Regression) {
 		switch {
 		case root.Subject.Kind == kindNode:
 			continue
-		case isLongRunning(subject): // The revision waits for a workload until its deadline, unless it keeps crashing.
-			r.Lasting = root.State.IsFailing() && c.keepsCrashing(obj)
+		case isLongRunning(subject): // The revision waits for a workload until its deadline, unless that is pointless.
+			r.Lasting = root.State.IsFailing() && c.willNotRecover(obj)
 			if !r.Lasting {
 				continue
 			}
@@ -107,41 +112,6 @@ func (c *Comparison) Regressions() (found []Regression) {
 		found = append(found, r)
 	}
 	return found
-}
-
-// keepsCrashing reports whether an up-to-date Pod has stopped for good, or has crashed again after CrashGrace and after
-// all other Pods had started.
-func (c *Comparison) keepsCrashing(workload object.Object) bool {
-	for pod, creator := range podsOf(c.snapshot.view, workload) {
-		isCurrent := creator == nil || object.IsUpToDate(workload, creator, pod)
-		if !isCurrent || pod.DeletionTimestamp != nil || podstatus.PodFinished(pod) {
-			continue
-		}
-		if dockeropts.StoppedContainer(pod) != nil {
-			return true
-		}
-		for _, container := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-			last := cmp.Or(container.State.Terminated, container.LastTerminationState.Terminated)
-			isDown := container.State.Running == nil && !container.Ready
-			if !isDown || last == nil || container.RestartCount < 2 {
-				continue
-			}
-			graceEnd := latest(c.activatedAt, readyToStartAt(pod)).Add(CrashGrace)
-			attempt := cmp.Or(last.StartedAt.Time, last.FinishedAt.Time)
-			if !attempt.Before(graceEnd) && attempt.After(c.LastStart()) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// readyToStartAt returns since when the containers of a Pod could run.
-func readyToStartAt(pod *corev1.Pod) time.Time {
-	if dockeropts.RestartsInPlace(pod) { // each crash may give it a new network
-		return pod.CreationTimestamp.Time
-	}
-	return podstatus.PodCondition(pod, corev1.PodReadyToStartContainers).LastTransitionTime.Time
 }
 
 // LastStart returns when a Pod last became ready or opened a port. It looks at the affected workloads, and at the
@@ -168,11 +138,15 @@ func (c *Comparison) LastStart() time.Time {
 func (c *Comparison) addStarts(pods ...*corev1.Pod) {
 	for _, pod := range pods {
 		if podstatus.PodReady(pod) {
-			_, opened, _ := listening.Of(pod)
-			ready := podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time
-			c.lastStart = latest(c.lastStart, latest(ready, opened))
+			c.lastStart = latest(c.lastStart, workingSince(pod))
 		}
 	}
+}
+
+// workingSince returns when a ready Pod became ready, or later opened a port.
+func workingSince(pod *corev1.Pod) time.Time {
+	_, opened, _ := listening.Of(pod)
+	return latest(podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time, opened)
 }
 
 // IsFailing reports whether an object is Degraded or Down.

@@ -48,7 +48,7 @@ func judgeConnections(in *inputs, subject Ref) (worst verdict) {
 	return worst
 }
 
-// judgeHostNames looks for a typo in the name of a Service that a workload could reach before.
+// judgeHostNames looks for a Service that a workload could reach before, and that it now calls by a wrong name.
 func judgeHostNames(in *inputs, subject Ref, reached []string) verdict {
 	pods := readyPodsOf(in, subject, nil)
 	if len(pods) == 0 {
@@ -56,17 +56,24 @@ func judgeHostNames(in *inputs, subject Ref, reached []string) verdict {
 	}
 	used := portsUsedBy(in.view, pods[0])
 	for _, key := range reached {
-		namespace, name, _ := strings.Cut(key, "/")
-		service := Ref{Kind: kindService, Namespace: namespace, Name: name}
-		svc := objectOf(in.view, service)
-		if svc != nil && used[service] == nil && misspells(in.view, pods[0], service) {
-			// The name may come from an encrypted value.
-			const format = "%s cannot reach %s: it names a similar host that the cluster does not have"
-			text := fmt.Sprintf(format, in.name(subject), wording.Name(svc))
-			return newVerdict(subject, Degraded, reasonUnknownHost, text, in.command("describe", subject))
+		service := serviceByKey(key)
+		if used[service] != nil || !misspells(in.view, pods[0], service) {
+			continue
 		}
+		why := "it names a similar host that the cluster does not have" // which may be an encrypted value
+		if objectOf(in.view, service) == nil {
+			why = "no Service has that name any more"
+		}
+		text := fmt.Sprintf("%s cannot reach %s: %s", in.name(subject), in.name(service), why)
+		return newVerdict(subject, Degraded, reasonUnknownHost, text, in.command("describe", subject))
 	}
 	return verdict{}
+}
+
+// serviceByKey returns the Service for an entry of Expectation.Uses.
+func serviceByKey(key string) Ref {
+	namespace, name, _ := strings.Cut(key, "/")
+	return Ref{Kind: kindService, Namespace: namespace, Name: name}
 }
 
 // connectionsFrom yields each Service that a ready Pod of a workload names, with the verdict on the connection.

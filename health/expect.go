@@ -49,6 +49,7 @@ func Expect(b *object.Baseline, commit Commit, now time.Time) {
 	for _, subject := range subjects {
 		e := x.expected[subject]
 		e.Subject, e.Lines = object.Subject(subject), x.linesOf(subject)
+		e.Uses = slices.DeleteFunc(slices.Clone(e.Uses), func(key string) bool { return x.retired[serviceByKey(key)] })
 		b.Expected = append(b.Expected, e)
 	}
 }
@@ -157,6 +158,7 @@ func (x *expecter) addWorkloads(namespace string) templateIndex {
 		for _, pod := range readyPodsOf(x.before.inputs, subject, nil) {
 			sockets, _, _ := listening.Of(pod)
 			e.Sockets = max(e.Sockets, len(sockets))
+			e.StartSeconds = max(e.StartSeconds, int(workingSince(pod).Sub(lastStart(pod)).Seconds()))
 		}
 		x.add(subject, e, causes)
 	}
@@ -203,7 +205,9 @@ func (x *expecter) addServices(namespace string, affected templateIndex) {
 			continue
 		}
 		svc, ok := objectOf(x.after.view, subject).(*corev1.Service)
-		if !ok {
+		if !ok { // It was only renamed if its workloads stay, and then its clients must follow.
+			x.retired[subject] = !slices.ContainsFunc(selectedWorkloads(x.before.inputs, old), exists)
+			x.causes[subject] = x.edited(subject)
 			continue
 		}
 		workloads := append(selectedWorkloads(x.before.inputs, old), selectedWorkloads(x.after.inputs, svc)...)

@@ -66,7 +66,7 @@ func (x *expecter) addConnectionsOf(workload Ref, template *corev1.PodTemplateSp
 	}
 	for svc, v := range connectionsFrom(x.before.inputs, workload) {
 		if v.Reason == "" {
-			e.Uses = append(e.Uses, state.KeyOf(svc).String())
+			e.Uses = appendNew(e.Uses, state.KeyOf(svc).String())
 		}
 	}
 	if len(e.Uses) > 0 {

@@ -140,7 +140,9 @@ func judgeHost(in *inputs, subject Ref) verdict {
 		v.DependsOn = append(v.DependsOn, check.Subject)
 	}
 	isAboutPorts := len(unready[0].Ports) > 0
-	if isAboutPorts {
+	if isAboutPorts && v.State == Progressing {
+		v.Steps[0].Text = name + " is waiting for a backend"
+	} else if isAboutPorts {
 		v.Steps[0].Text = name + " has no working backend"
 	}
 	switch {

@@ -44,6 +44,9 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	case reasonExited:
 		return append(steps, restartAdvice(in, pod)), append(dependsOn, servicesUsedBy(in.view, pod)...)
 	case reasonCrashing, reasonSlowStart:
+		if tables.KilledByProbe(in.view, pod) {
+			steps = append(steps, lastProbeFailure(in, pod)...)
+		}
 		return append(steps, blockedConnection(in, pod)...), append(dependsOn, servicesUsedBy(in.view, pod)...)
 	}
 	return steps, append(dependsOn, externalSecretsOf(in.view, pod)...)

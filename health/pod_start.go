@@ -5,25 +5,57 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // readinessDeadline returns when a running Pod should be Ready.
 func readinessDeadline(pod *corev1.Pod) time.Time {
+	return lastStart(pod).Add(timeToStart(pod) + readinessGrace)
+}
+
+// timeToStart returns how long the probes or the health checks of a Pod allow it to take.
+func timeToStart(pod *corev1.Pod) time.Duration {
 	var allowed int64 // seconds
 	for c := range podspec.Containers(&pod.Spec) {
 		allowed = max(allowed, secondsToStart(pod, c))
 	}
 	const limit = 30 * 24 * 60 * 60 // keeps the duration from overflowing
-	return lastStart(pod).Add(time.Duration(min(allowed, limit))*time.Second + readinessGrace)
+	return time.Duration(min(allowed, limit)) * time.Second
+}
+
+// timeToPassCheck returns how long a Pod that replaces a working one may fail its Compose healthcheck. ok is false for
+// other Pods. Unlike a readiness probe, a healthcheck says when to give up.
+func timeToPassCheck(in *inputs, pod *corev1.Pod) (allowed time.Duration, ok bool) {
+	for c := range podspec.Containers(&pod.Spec) {
+		options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, c.Name)
+		ok = ok || options.HealthCheck != nil && c.ReadinessProbe != nil
+	}
+	if !ok || mayUseImageCheck(pod) {
+		return 0, false
+	}
+	e, isAffected := in.expectedOf(pod)
+	return max(timeToStart(pod), usualStartLimit(e)) + CrashGrace, isAffected && !e.New
+}
+
+// usualStartLimit returns how long a Pod may take to start, judging by the Pods before it.
+func usualStartLimit(e object.Expectation) time.Duration {
+	return min(2*time.Duration(e.StartSeconds)*time.Second, creationGrace)
+}
+
+// startupProbeSeconds returns how long a container's startup probe may fail, or 0 if it has none.
+func startupProbeSeconds(c *corev1.Container) int64 {
+	p := c.StartupProbe
+	if p == nil {
+		return 0
+	}
+	return int64(p.InitialDelaySeconds) + int64(p.PeriodSeconds)*int64(p.FailureThreshold)
 }
 
 // secondsToStart returns how long the probes or the health check of a container allow it to take.
 func secondsToStart(pod *corev1.Pod, c *corev1.Container) (seconds int64) {
-	if p := c.StartupProbe; p != nil {
-		seconds = int64(p.InitialDelaySeconds) + int64(p.PeriodSeconds)*int64(p.FailureThreshold)
-	}
+	seconds = startupProbeSeconds(c)
 	options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, c.Name)
 	switch check, p := options.HealthCheck, c.ReadinessProbe; {
 	case check != nil && p != nil: // as long as Docker says "starting"
@@ -39,6 +71,11 @@ func secondsToStart(pod *corev1.Pod, c *corev1.Container) (seconds int64) {
 // classify returns the health of a Pod now. It allows more time to a Pod whose start is known to be slow.
 func classify(in *inputs, pod *corev1.Pod) podHealth {
 	h := classifyPod(pod)
+	if h.reason == reasonNotReady && !h.deadline.IsZero() {
+		if allowed, ok := timeToPassCheck(in, pod); ok {
+			h.deadline = earliest(h.deadline, lastStart(pod).Add(allowed))
+		}
+	}
 	if in.now.Before(h.deadline) {
 		h.state, h.reason = Progressing, reasonStarting
 	} else {

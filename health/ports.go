@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -30,6 +31,9 @@ const (
 	// listenGrace is how long a program that has started may take to open another port. It includes the time until its
 	// node notices.
 	listenGrace = 15 * time.Second
+
+	// minListenGrace is how long a new program may take to open a port after it has opened others.
+	minListenGrace = time.Minute
 
 	reasonPortClosed = "PortClosed"
 	partSockets      = "sockets" // of the Pods of one owner; checks watch it
@@ -183,6 +187,8 @@ func splitByPort(pods []*corev1.Pod, port *corev1.ServicePort) (accepting, refus
 		accepts := func(s netip.AddrPort) bool { return int32(s.Port()) == target && isReachable(s) }
 		switch {
 		case !exists:
+		case dockeropts.IsCompleted(pod):
+			refusing = append(refusing, pod)
 		case !known || slices.ContainsFunc(sockets, accepts):
 			accepting = append(accepting, pod)
 		default:
@@ -210,12 +216,13 @@ func judgePort(in *inputs, svc *corev1.Service, port *corev1.ServicePort, pods [
 		v.Steps[0].Text += ", but none of its Pods has a port of that name"
 		return v
 	}
+	deadlineOf := func(pod *corev1.Pod) time.Time { return listenDeadline(in, pod, port) }
 	pod := slices.MinFunc(refusing, func(a, b *corev1.Pod) int {
-		return cmp.Or(listenDeadline(in, a).Compare(listenDeadline(in, b)), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(deadlineOf(a).Compare(deadlineOf(b)), cmp.Compare(a.Name, b.Name))
 	})
 	target, _ := podspec.TargetPort(&pod.Spec, port)
 	format := "%s refuses connections to port %d: it listens on %s"
-	switch deadline := listenDeadline(in, pod); {
+	switch deadline := deadlineOf(pod); {
 	case in.now.Before(deadline):
 		format = "%s has not opened port %d yet: it listens on %s"
 		v.State, v.recheckAt = Progressing, deadline
@@ -227,22 +234,35 @@ func judgePort(in *inputs, svc *corev1.Service, port *corev1.ServicePort, pods [
 	return v
 }
 
-// listenDeadline returns when a ready Pod should have opened its ports. Without a probe, it is Ready while it starts.
-func listenDeadline(in *inputs, pod *corev1.Pod) time.Time {
+// listenDeadline returns when a ready Pod should have opened a port. Without a probe, it is Ready while it starts.
+func listenDeadline(in *inputs, pod *corev1.Pod, port *corev1.ServicePort) time.Time {
 	sockets, since, _ := listening.Of(pod)
-	_, workload := tables.Owners(in.view, pod)
-	expected, isAffected := in.expectations()[RefOf(cmp.Or[object.Object](workload, pod))]
-	lacksProbe := func(c corev1.Container) bool { return c.ReadinessProbe == nil && c.StartupProbe == nil }
-	slowest := lastStart(pod).Add(creationGrace)
+	expected, isAffected := in.expectedOf(pod)
+	target, _ := podspec.TargetPort(&pod.Spec, port)
+	hasWrongAddress := slices.ContainsFunc(sockets, func(s netip.AddrPort) bool { return int32(s.Port()) == target })
+	started := lastStart(pod)
+	slowest := started.Add(creationGrace)
 	switch {
-	case !slices.ContainsFunc(pod.Spec.Containers, lacksProbe):
+	case dockeropts.IsCompleted(pod):
+		return time.Time{}
+	case !lacksProbe(pod):
 		return podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Add(listenGrace)
 	case len(sockets) == 0 || len(sockets) < expected.Sockets:
 		return slowest
-	case expected.Sockets > 0, !isAffected && predatesCommit(in, pod): // it has opened as many as before
+	case expected.Sockets > 0 && hasWrongAddress, !isAffected && predatesCommit(in, pod):
 		return earliest(slowest, since.Add(listenGrace))
+	case expected.Sockets > 0: // it has opened as many as before
+		usual := started.Add(max(minListenGrace, usualStartLimit(expected)))
+		return earliest(slowest, latest(usual, since.Add(listenGrace)))
 	}
-	return lastStart(pod).Add(readinessGrace)
+	return started.Add(readinessGrace)
+}
+
+// lacksProbe reports whether a Pod has a container that is ready as soon as it starts.
+func lacksProbe(pod *corev1.Pod) bool {
+	return slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool {
+		return c.ReadinessProbe == nil && c.StartupProbe == nil
+	})
 }
 
 // predatesCommit reports whether a Pod already ran when the active revision was activated.

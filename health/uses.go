@@ -185,7 +185,7 @@ func withoutClusterDomain(host string) string {
 	return host
 }
 
-// misspells reports whether a Pod names a host that does not exist, and that resembles the address of a Service.
+// misspells reports whether a Pod names a host that does not exist, and that is or resembles a Service's address.
 func misspells(view state.Reader, pod *corev1.Pod, service Ref) bool {
 	addresses := []string{service.Name, service.Name + "." + service.Namespace}
 	for host := range hostsNamedBy(pod) {

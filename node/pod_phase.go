@@ -139,7 +139,7 @@ func setConditions(s *corev1.PodStatus, d desiredState, o *observedState) {
 	ready := containersReadyCondition(s, d)
 	podReady := ready
 	podReady.Type = corev1.PodReady
-	if ready.Status == corev1.ConditionTrue && missingUptime(d.Pod, o) > 0 {
+	if ready.Status == corev1.ConditionTrue && isUnproven(d.Pod, o) {
 		ready.Reason = uptime.ReasonJustStarted
 	}
 	own := []corev1.PodCondition{

@@ -96,6 +96,7 @@ type containerHealth struct {
 	Attempt int
 	Started bool // the startup probe has succeeded, or there is none
 	Ready   bool // the readiness probe is passing, or there is none
+	Live    bool // the liveness probe has succeeded once
 	Probed  bool // the readiness probe has a result, or there is no such probe
 	Restart *restartReason
 }

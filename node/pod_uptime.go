@@ -9,6 +9,22 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 )
 
+// isUnproven reports whether a ready Pod may still turn out not to work: a container has only just started, or its
+// liveness probe has never succeeded.
+func isUnproven(pod *corev1.Pod, o *observedState) bool {
+	if object.IsJobPod(pod) {
+		return false
+	}
+	for c := range containers(pod) {
+		last := o.latest(c.Name)
+		hasBothProbes := c.LivenessProbe != nil && c.ReadinessProbe != nil
+		if hasBothProbes && last.alive() && !o.healthOf(last).Live && !reportedAsWorking(&o.LastStatus, last) {
+			return true
+		}
+	}
+	return missingUptime(pod, o) > 0
+}
+
 // missingUptime returns how much longer the running containers without a probe must stay up before the Pod counts as
 // working, or 0. A liveness probe does not count, because readiness does not wait for it.
 func missingUptime(pod *corev1.Pod, o *observedState) (missing time.Duration) {

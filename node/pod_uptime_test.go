@@ -56,3 +56,26 @@ func TestUptimeIsNotAwaitedAgainAfterUpgrade(t *testing.T) {
 		}
 	})
 }
+
+func TestP15PodIsUnprovenUntilItsLivenessProbeSucceeds(t *testing.T) {
+	for name, tc := range map[string]struct {
+		code       int
+		isUnproven bool
+	}{
+		"right probe": {0, false},
+		"wrong probe": {1, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(c *cluster) {
+				c.setExitCodes(map[string]int{"live": tc.code})
+				c.server.bind(aPod("web", withReadinessProbe, func(p *corev1.Pod) {
+					probe := &corev1.Probe{ProbeHandler: execOf("live"), InitialDelaySeconds: 30, FailureThreshold: 1}
+					p.Spec.Containers[0].LivenessProbe = probe
+				}))
+				c.advance(20 * time.Second)
+				c.wantStatus("uid-web", "Running app#0:Ready")
+				c.wantJustStarted(tc.isUnproven)
+			})
+		})
+	}
+}

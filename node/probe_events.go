@@ -1,7 +1,7 @@
 package node
 
 // actionProbeRestart is the action of a Killing Event whose cause is a failed startup or liveness probe. Servers read
-// it (see controllers/revision), so it must not change.
+// it (see state/tables), so it must not change.
 const actionProbeRestart = "RestartAfterFailedProbe"
 
 // Servers match on these messages, so they must not be reworded.

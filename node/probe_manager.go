@@ -112,6 +112,8 @@ func applyProbeResult(d desiredState, o *observedState, r probeResult) {
 			return // a server has since reported the container as started
 		}
 		h.Started = r.Err == nil
+	case liveness:
+		h.Live = h.Live || r.Err == nil
 	}
 	if r.Err != nil && !d.terminating() {
 		h.Restart = restartForFailedProbe(r)

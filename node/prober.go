@@ -43,6 +43,7 @@ type prober struct {
 	target        probeTarget
 	started       time.Time         // when the container instance started
 	startupPassed bool              // the startup probe succeeded before the agent restarted
+	triedLiveness bool              // belongs to the readiness probe's goroutine
 	publish       func(probeResult) // may be called from any goroutine
 }
 
@@ -80,6 +81,9 @@ func (p *prober) probeLoop(ctx context.Context, kind probeKind, probe *corev1.Pr
 	warm := p.target.warmUpOf(kind, interval)
 	for {
 		err := p.probeAndRecord(ctx, kind, probe, warm.expectsFailure(time.Since(p.started)))
+		if kind == readiness && err == nil {
+			p.tryLiveness(ctx)
+		}
 		switch {
 		case ctx.Err() != nil:
 			return false
@@ -106,6 +110,19 @@ func (p *prober) probeLoop(ctx context.Context, kind probeKind, probe *corev1.Pr
 			return false
 		case <-period.C:
 		}
+	}
+}
+
+// tryLiveness runs the liveness probe once when the container first becomes ready, so that a rollout need not wait for
+// its schedule. A failure restarts nothing.
+func (p *prober) tryLiveness(ctx context.Context) {
+	c := p.target.Container
+	if c.LivenessProbe == nil || p.triedLiveness {
+		return
+	}
+	p.triedLiveness = true
+	if p.probeAndRecord(ctx, liveness, c.LivenessProbe, false) == nil {
+		p.publish(probeResult{ID: p.target.ID, Container: c.Name, Kind: liveness})
 	}
 }
 

@@ -65,6 +65,10 @@ func (c *Change) changedLines() (lines []string) {
 		file, line, _ := c.desired.Position(jsontree.PathText(field))
 		lines = append(lines, fmt.Sprintf("%s:%d", file, line)+c.lineInFile(field))
 	}
+	firstLine := fmt.Sprintf("%s:%d", c.desired.Path, c.desired.Line) // where generated fields are located
+	if exact := slices.DeleteFunc(slices.Clone(lines), func(l string) bool { return l == firstLine }); len(exact) > 0 {
+		return exact
+	}
 	return lines
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -58,7 +57,7 @@ func notReadyReason(r state.Reader, pod *corev1.Pod) string {
 	switch {
 	case slices.ContainsFunc(pod.Status.ContainerStatuses, runningButNotReady):
 		return joinReason(cmp.Or(why, "running, not ready"), tables.LastProbeFailure(r, pod))
-	case why != "" && killedByProbe(r, pod): // Otherwise the probe fails only because the container has exited.
+	case why != "" && tables.KilledByProbe(r, pod): // Otherwise the probe fails only because the container has exited.
 		return joinReason(why, tables.LastProbeFailure(r, pod))
 	}
 	return why
@@ -66,25 +65,6 @@ func notReadyReason(r state.Reader, pod *corev1.Pod) string {
 
 // runningButNotReady reports whether a container is running but not ready.
 func runningButNotReady(c corev1.ContainerStatus) bool { return c.State.Running != nil && !c.Ready }
-
-// actionProbeRestart is the action that agents set on a Killing Event whose cause is a failed probe.
-const actionProbeRestart = "RestartAfterFailedProbe"
-
-// isLegacyProbeRestart recognizes a probe restart by the Event's message. It is needed for agents that predate
-// actionProbeRestart.
-func isLegacyProbeRestart(e *corev1.Event) bool {
-	return e.Action == "" && strings.Contains(e.Message, " probe, ")
-}
-
-// killedByProbe reports whether an agent stopped a container of the Pod because a probe failed.
-func killedByProbe(r state.Reader, pod *corev1.Pod) bool {
-	for e := range state.ListBy(r, tables.EventsByObject, string(pod.UID)) {
-		if e.Reason == "Killing" && (e.Action == actionProbeRestart || isLegacyProbeRestart(e)) {
-			return true
-		}
-	}
-	return false
-}
 
 // reasonUnhealthy is the reason of Events about failed probes.
 const reasonUnhealthy = "Unhealthy"

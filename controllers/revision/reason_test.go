@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 func TestReasonDescribesContainerFailure(t *testing.T) {
@@ -116,8 +117,8 @@ func TestKilledByProbeReadsActionOrLegacyMessage(t *testing.T) {
 			pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "web-1", UID: "u1"}}
 			killing := eventAbout(pod, "Killing", tc.message)
 			killing.Action = tc.action
-			if got := killedByProbe(statetest.New(t, killing).View(), pod); got != tc.want {
-				t.Errorf("killedByProbe = %t, want %t", got, tc.want)
+			if got := tables.KilledByProbe(statetest.New(t, killing).View(), pod); got != tc.want {
+				t.Errorf("KilledByProbe = %t, want %t", got, tc.want)
 			}
 		})
 	}

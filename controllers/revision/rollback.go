@@ -20,6 +20,9 @@ const recheckInterval = 10 * time.Second
 // nodeRecoveryGracePeriod is how long the Pods of a node have to start once the node has recovered.
 const nodeRecoveryGracePeriod = object.ProgressDeadline
 
+// regressionGracePeriod replaces nodeRecoveryGracePeriod for Pods that have started, and that health has seen fail.
+const regressionGracePeriod = 30 * time.Second
+
 // pressureConditions are the conditions under which a Ready node rejects Pods.
 var pressureConditions = []corev1.NodeConditionType{
 	corev1.NodeMemoryPressure,
@@ -62,6 +65,7 @@ type rollbackCheck struct {
 	state.Reader
 	activatedAt time.Time // when the revision became active
 	now         time.Time
+	grace       time.Duration // how long a node's recovery excuses the failure in question
 }
 
 // skipReason returns a reason why the failure may not be caused by the commits since the last good revision. It returns
@@ -95,6 +99,10 @@ func (c rollbackCheck) skipReasonFor(w *pendingWorkload) (why string) {
 	if result, ok := failed.(*object.JobResult); ok && result.WasInterrupted() {
 		job := tables.Name(c, "Job", state.Key{Namespace: namespace, Name: result.Spec.Job})
 		return job.Short().String() + " was interrupted"
+	}
+	c.grace = nodeRecoveryGracePeriod
+	if isRegression {
+		c.grace = regressionGracePeriod
 	}
 	for _, pod := range unreadyPods(c, failed) {
 		why = c.nodeProblemForPod(pod)
@@ -149,7 +157,7 @@ func (c rollbackCheck) nodeProblemForPod(pod *corev1.Pod) string {
 }
 
 // nodeProblem describes why a node may not be running its Pods, or returns "". A node that has recovered during the
-// rollout gets nodeRecoveryGracePeriod to start them.
+// rollout gets some time to start them.
 func (c rollbackCheck) nodeProblem(node *corev1.Node) string {
 	ready := object.NodeCondition(node, corev1.NodeReady)
 	switch {
@@ -169,7 +177,7 @@ func (c rollbackCheck) nodeProblem(node *corev1.Node) string {
 	return ""
 }
 
-// recoveredRecently reports whether a node recovered during the rollout, and less than nodeRecoveryGracePeriod ago.
+// recoveredRecently reports whether a node recovered during the rollout, and less than c.grace ago.
 func (c rollbackCheck) recoveredRecently(recovered time.Time) bool {
-	return recovered.After(c.activatedAt) && c.now.Before(recovered.Add(nodeRecoveryGracePeriod))
+	return recovered.After(c.activatedAt) && c.now.Before(recovered.Add(c.grace))
 }

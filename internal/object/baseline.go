@@ -46,6 +46,9 @@ type Expectation struct {
 	Exposed bool     `json:"exposed,omitempty"` // a LoadBalancer had its ports or its address
 	Sockets int      `json:"sockets,omitempty"` // on how many sockets a Pod of a workload listened
 	Uses    []string `json:"uses,omitempty"`    // the Services that a workload could reach, as namespace/name
+
+	// StartSeconds is how long a Pod of a workload took to become ready and to open its ports.
+	StartSeconds int `json:"startSeconds,omitempty"`
 }
 
 // BaselineID returns the name of an object in a Baseline, such as "Deployment shop/web".

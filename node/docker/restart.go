@@ -17,8 +17,8 @@ import (
 )
 
 // With the option restartInPlace, a container is started again instead of being replaced. Its labels still describe its
-// first start, so its name describes the last: ms_…_0_restart_3_2_1700000000000000000. A container refers to its sandbox
-// by ID, so the sandbox is started again too. That gives it a new network namespace.
+// first start, so its name describes the last: ms_…_0_restart_3_2_1700000000000000000. A container refers to its
+// sandbox by ID, so the sandbox is started again too. That gives it a new network namespace.
 
 const restartFormat = "_restart_%d_%d_%d"
 

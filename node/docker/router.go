@@ -73,14 +73,22 @@ func (rm *routerManager) Routers(ctx context.Context) (routers []runtime.Router,
 	list, err := rm.engine.list(ctx, labelRouter)
 	for _, c := range list {
 		if number, err := strconv.Atoi(c.Labels[labelRouter]); err == nil {
+			program := c.Labels[labelRouterProgram]
 			routers = append(routers, runtime.Router{
 				Number:  number,
-				Program: c.Labels[labelRouterProgram],
-				Running: stateOf(string(c.State)) == runtime.Running,
+				Program: program,
+				Running: stateOf(string(c.State)) == runtime.Running && !rm.hasLost(program),
 			})
 		}
 	}
 	return routers, err
+}
+
+// hasLost reports whether the copy of a router's program is gone. The data directory has then been deleted, and with it
+// the router's socket. Such a router keeps its ports and its last routes, but can never be updated.
+func (rm *routerManager) hasLost(program string) bool {
+	_, err := os.Stat(filepath.Join(rm.dataDir, binariesDir, program))
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // StartRouter starts a router with a copy of this binary. The engine restarts it after a crash or a reboot.

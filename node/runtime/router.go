@@ -4,5 +4,5 @@ package runtime
 type Router struct {
 	Number  int    // a router takes over from lower-numbered routers on its host
 	Program string // content hash of its executable
-	Running bool
+	Running bool   // false also if the agent can no longer reach it
 }

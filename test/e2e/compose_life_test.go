@@ -70,7 +70,8 @@ func (l *projectLife) run(t *testing.T) {
 	l.deploy(l.variables("goodbye"), "app")
 	l.expect(t, "a replaced service keeps its address", map[string]string{"proxy": "goodbye"})
 
-	labeled, err := l.docker(t, "ps", "--filter", "label=homepage.key=goodbye", "--format", `{{.Label "homepage.name"}}`)
+	const nameLabel = `{{.Label "homepage.name"}}`
+	labeled, err := l.docker(t, "ps", "--filter", "label=homepage.key=goodbye", "--format", nameLabel)
 	if err != nil || labeled != "The $(first) app" {
 		t.Errorf("the containers with the label: %q, %v", labeled, err)
 	}

@@ -67,6 +67,25 @@ func TestIngressFailsNoRequest(t *testing.T) {
 	reader.check(t)
 }
 
+// The router outlives the data directory, which held its socket.
+func TestP15RouterFollowsCommitsAfterRebuild(t *testing.T) {
+	t.Parallel()
+	const host = "web.example.com"
+	c := newCluster(t, map[string]string{
+		"mainstay.yaml": aCluster,
+		"web.yaml":      deployment("web", "hello:1.0", 1),
+		"outside.yaml":  ingressFor("web", host),
+	})
+	c.up(t)
+	c.converge(t, c.head(t))
+	c.startLoad(t, host).stop()
+	c.stop(t)
+	c.loseAllButVolumes(t)
+	c.up(t)
+	c.converge(t, c.commit(t, "web 2.0", map[string]string{"web.yaml": deployment("web", "hello:2.0", 1)}))
+	c.awaitResponses(t, c.startLoad(t, host))
+}
+
 // awaitResponses waits for enough further responses that each of a few Pods has served some.
 func (c *cluster) awaitResponses(t testing.TB, a *loadClient) {
 	t.Helper()

@@ -18,7 +18,7 @@ const Minimum = 2 * time.Second
 const ReasonJustStarted = "JustStarted"
 
 // JustStarted reports whether a ready Pod has a container without a probe that has run for less than Minimum, by its
-// node's clock. It is always false for older agents.
+// node's clock, or one whose liveness probe has yet to succeed. It is always false for older agents.
 func JustStarted(pod *corev1.Pod) bool {
 	return podstatus.PodCondition(pod, corev1.ContainersReady).Reason == ReasonJustStarted
 }

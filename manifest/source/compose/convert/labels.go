@@ -14,7 +14,7 @@ import (
 
 // labelsWithoutEffect has the labels of programs that act on containers, by prefix, with what happens instead.
 var labelsWithoutEffect = map[string]string{
-	"autoheal":                        "autoheal never restarts this service, because the engine does not run its healthcheck",
+	"autoheal":                        "autoheal never restarts this service: Mainstay runs its healthcheck",
 	"com.centurylinklabs.watchtower.": "Watchtower never updates this service: change the image's tag in Git",
 	"docker-volume-backup.stop-during-backup": "Mainstay starts a stopped container again immediately, so " +
 		"the backup reads files in use: set x-mainstay.backup.stop on the volume instead",
