@@ -43,7 +43,7 @@ func TestComposeProjectsLiveAsUnderCompose(t *testing.T) {
 		l.deploy = func(variables map[string]string, _ ...string) { l.converge(t, l.commit(t, "deploy", variables)) }
 		l.boot = func() { l.up(t) }
 		l.run(t)
-		l.awaitOutput(t, []string{"health"}, "Healthy")
+		l.awaitOutput(t, []string{l.bin, "health"}, "Healthy")
 	})
 }
 
@@ -113,7 +113,7 @@ func (l *projectLife) tagImage(t *testing.T, version string) {
 func (l *projectLife) expect(t *testing.T, what string, changes map[string]string) {
 	t.Helper()
 	maps.Copy(l.want, changes)
-	l.eventually(t, what, func() error {
+	eventually(t, what, func() error {
 		got := map[string]string{}
 		for service := range l.want {
 			content, _ := os.ReadFile(filepath.Join(l.hostDir, service))
