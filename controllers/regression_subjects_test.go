@@ -113,6 +113,14 @@ func TestP15ChangedClaimMustKeepItsVolume(t *testing.T) {
 	r.mustHavePhase(object.RevisionFailed, "default/data has lost its volume")
 }
 
+func TestFailedJobNamesItsLine(t *testing.T) {
+	r := newSite(t, object.ClusterSpec{})
+	r.editSite(withObjects(strings.Replace(jobManifest("migrate", "migrate:1", "", ""), "{name:", `{"name":`, 1))...)
+	r.changePod("migrate:1", func(s *corev1.PodStatus) { s.Phase = corev1.PodFailed })
+	r.advanceClock(time.Second)
+	r.mustHavePhase(object.RevisionFailed, "migrate", "changed at 2.yaml:1")
+}
+
 func TestP15LargeCommitSaysWhatWasNotChecked(t *testing.T) {
 	services := make([]string, object.MaxBaseline+5)
 	for i := range services {

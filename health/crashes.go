@@ -75,11 +75,11 @@ func startPeriod(pod *corev1.Pod) time.Duration {
 
 // staysUnhealthy reports whether a Pod's healthcheck has used up its retries since all other Pods had started.
 func (c *Comparison) staysUnhealthy(pod *corev1.Pod) bool {
-	allowed, ok := timeToPassCheck(c.snapshot.inputs, pod)
-	if !ok || classifyPod(pod).reason != reasonNotReady {
+	if classifyPod(pod).reason != reasonNotReady {
 		return false
 	}
-	return c.hasPassed(latest(lastStart(pod), c.LastStart()).Add(allowed))
+	allowed, ok := timeToPassCheck(c.snapshot.inputs, pod)
+	return ok && c.hasPassed(latest(lastStart(pod), c.LastStart()).Add(allowed))
 }
 
 // awaitsDependency reports whether a workload may fail only because another Pod has not opened its port yet. A Secret

@@ -42,7 +42,7 @@ func Expect(b *object.Baseline, commit Commit, now time.Time) {
 	subjects := slices.SortedFunc(maps.Keys(x.expected), Ref.Compare)
 	if len(subjects) > object.MaxBaseline {
 		slices.SortStableFunc(subjects, func(a, b Ref) int { return cmp.Compare(x.rank(a), x.rank(b)) })
-		b.Unchecked = len(slices.DeleteFunc(subjects[object.MaxBaseline:], isLongRunning))
+		b.Unchecked = len(slices.DeleteFunc(subjects[object.MaxBaseline:], isAwaitedAnyway))
 		subjects = subjects[:object.MaxBaseline]
 		b.Confined = false
 	}
@@ -150,6 +150,9 @@ func (x *expecter) addWorkloads(namespace string) templateIndex {
 			if version != nil {
 				affected.add(version)
 			}
+		}
+		if obj != nil && subject.Kind == kindJob { // only for its lines
+			x.add(subject, object.Expectation{New: true}, causes)
 		}
 		if obj == nil || !isLongRunning(subject) {
 			continue
@@ -296,10 +299,13 @@ func (x *expecter) addUnfinished() {
 	}
 }
 
-// rank orders subjects by how much they need a place in a baseline. A revision waits for all workloads anyway.
+// isAwaitedAnyway reports whether a revision waits for a subject even if its baseline lacks it.
+func isAwaitedAnyway(subject Ref) bool { return isLongRunning(subject) || subject.Kind == kindJob }
+
+// rank orders subjects by how much they need a place in a baseline.
 func (x *expecter) rank(subject Ref) int {
 	switch {
-	case isLongRunning(subject):
+	case isAwaitedAnyway(subject):
 		return 3
 	case x.after.checkOf(subject).State.IsFailing():
 		return 0

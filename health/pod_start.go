@@ -32,11 +32,16 @@ func timeToPassCheck(in *inputs, pod *corev1.Pod) (allowed time.Duration, ok boo
 		options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, c.Name)
 		ok = ok || options.HealthCheck != nil && c.ReadinessProbe != nil
 	}
-	if !ok || mayUseImageCheck(pod) {
+	allowed = timeToStart(pod)
+	if mayUseImageCheck(pod) { // only the node knows its timing, and reports a failure after the start period
+		ok = lastProbeFailure(in, pod) != nil
+		allowed += readinessGrace
+	}
+	if !ok {
 		return 0, false
 	}
 	e, isAffected := in.expectedOf(pod)
-	return max(timeToStart(pod), usualStartLimit(e)) + CrashGrace, isAffected && !e.New
+	return max(allowed, usualStartLimit(e)) + CrashGrace, isAffected && !e.New
 }
 
 // usualStartLimit returns how long a Pod may take to start, judging by the Pods before it.

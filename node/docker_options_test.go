@@ -160,6 +160,21 @@ func TestImageHealthCheckDecidesReadiness(t *testing.T) {
 	})
 }
 
+// A relist during the start lists the container without what only an inspection shows.
+func TestP15ContainerSeenBeforeItsStartAwaitsItsHealthCheck(t *testing.T) {
+	w := &podWorker{desired: desiredFor(aPod("p")), observed: newObservedState()}
+	created := runtime.Container{ID: "id0", Name: "app", State: runtime.Created}
+	running := created
+	running.State, running.HealthCheck = runtime.Running, &runtime.HealthCheck{Command: []string{"check"}}
+	for _, listed := range []runtime.Container{created, running} {
+		w.observed.applyRelist(runtime.Pod{Containers: []runtime.Container{listed}})
+		w.trackNewInstances()
+	}
+	if h := w.observed.healthOf(w.observed.latest("app")); h.ID == "" || h.Ready {
+		t.Errorf("health = %+v", h)
+	}
+}
+
 func TestAppWaitsUntilSidecarIsReady(t *testing.T) {
 	inCluster(t, func(c *cluster) {
 		c.setExitCodes(map[string]int{"ready": 1})

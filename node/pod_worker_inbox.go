@@ -181,7 +181,7 @@ func (w *podWorker) trackNewInstances() {
 	o := w.observed
 	for c := range containers(w.desired.Pod) {
 		last := o.latest(c.Name)
-		if last == nil || last.ID == "" {
+		if last == nil || last.ID == "" || last.State == runtime.Created { // its image's health check is not known yet
 			continue
 		}
 		state := o.container(c.Name)

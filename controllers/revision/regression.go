@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // withRegressions adds what package health finds to be worse than before the commit. Nothing fails while something else
@@ -58,7 +59,11 @@ func (c *progressCheck) describeFailure(w pendingWorkload) string {
 	if len(c.baseline.Expected) == 0 {
 		return w.describe()
 	}
-	explanation := c.health.Explain(cmp.Or(w.subject, health.RefOf(w.object)))
+	subject := cmp.Or(w.subject, health.RefOf(w.object))
+	if result, ok := w.object.(*object.JobResult); ok {
+		subject.Kind, subject.Name = "Job", result.Spec.Job
+	}
+	explanation := c.health.Explain(subject)
 	if explanation.HitsAHost {
 		w.message = func() string { return explanation.Cause }
 	}
