@@ -22,9 +22,14 @@ var (
 	}
 )
 
+// optionalOptions are ignored by earlier agents, whose Pods then run as they always have. If they needed a feature,
+// each Compose service that changes during an upgrade would stay down until its agent is upgraded.
+var optionalOptions = []string{"restartInPlace", "labels"}
+
 func featureOf(key string) string {
 	container, option := dockeropts.SplitDockerOption(key)
 	switch {
+	case slices.Contains(optionalOptions, option):
 	case container == "" && !slices.Contains(firstPodOptions, option):
 		return "DockerPodOption/" + option
 	case container != "" && !slices.Contains(firstContainerOptions, option):
