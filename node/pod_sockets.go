@@ -21,6 +21,8 @@ const (
 	minSocketDelay     = 250 * time.Millisecond
 	maxSocketDelay     = 10 * time.Second
 	socketDelayDivisor = 16
+	// listeningDelayDivisor applies once a Pod listens. Few programs open another port later.
+	listeningDelayDivisor = 2
 	// After more than maxClosings reads have missed a socket, the list is withheld until none has closed for
 	// closingsResetAfter. Otherwise short-lived listeners would cause a status write at each read.
 	maxClosings        = 5
@@ -82,7 +84,7 @@ func (sw *socketWatcher) addToStatus(s *corev1.PodStatus, pod *corev1.Pod, o *ob
 func (sw *socketWatcher) read(now time.Time) (changed bool) {
 	sockets, err := sw.rt.Listening(sw.stage.sandbox)
 	slices.SortFunc(sockets, netip.AddrPort.Compare)
-	sw.readAt = now.Add(min(max(now.Sub(sw.stageSince)/socketDelayDivisor, minSocketDelay), maxSocketDelay))
+	sw.readAt = nextSocketRead(now, now.Sub(sw.stageSince), len(sockets))
 	if errors.Is(err, errors.ErrUnsupported) {
 		sw.readAt = time.Time{}
 	}
@@ -100,6 +102,18 @@ func (sw *socketWatcher) read(now time.Time) (changed bool) {
 	changed = known != sw.known || !slices.Equal(sockets, sw.sockets)
 	sw.sockets, sw.known = sockets, known
 	return changed
+}
+
+// nextSocketRead returns when to read the sockets of a Pod of the given age again.
+func nextSocketRead(now time.Time, age time.Duration, sockets int) time.Time {
+	delay := age / socketDelayDivisor
+	if sockets > 0 {
+		delay = age / listeningDelayDivisor
+	}
+	if delay < maxSocketDelay {
+		return now.Add(max(delay, minSocketDelay))
+	}
+	return now.Truncate(maxSocketDelay).Add(maxSocketDelay) // all Pods at once: waking up costs more than reading
 }
 
 // socketsMislead reports whether the sockets in a Pod's network namespace may differ from the ports that it serves.

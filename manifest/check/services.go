@@ -34,8 +34,7 @@ func serviceNotes(c *manifest.Compilation) []object.Problem {
 	var notes manifest.NoteGroups
 	index := indexTemplates(c)
 	for d, svc := range manifest.OfType[*corev1.Service](c.All) {
-		selector := maps.Clone(svc.Spec.Selector)
-		maps.DeleteFunc(selector, func(key, _ string) bool { return slices.Contains(generatedLabels, key) })
+		selector := withoutGeneratedLabels(svc.Spec.Selector)
 		isUnknown := encrypts(d, "selector", "ports") || index.hasEncryptedLabels[svc.Namespace]
 		if len(selector) == 0 || svc.Spec.Type == corev1.ServiceTypeExternalName || isUnknown || d.IsFromCompose() {
 			continue
@@ -50,6 +49,17 @@ func serviceNotes(c *manifest.Compilation) []object.Problem {
 		})
 	}
 	return notes.Notes()
+}
+
+// withoutGeneratedLabels returns the selector itself if it has none of them.
+func withoutGeneratedLabels(selector map[string]string) map[string]string {
+	for _, key := range generatedLabels {
+		if _, ok := selector[key]; ok {
+			selector = maps.Clone(selector)
+			delete(selector, key)
+		}
+	}
+	return selector
 }
 
 // encrypts reports whether a value is encrypted at or below a field with one of the names. No note may depend on it.
@@ -148,6 +158,10 @@ func (t *podTemplate) similarity(service string, selector labels.Set) (score int
 // noteTargetPorts notes the target ports that none of the selected Pods declares. Declaring a port is optional, so a
 // number is suspicious only if every container declares ports, and the Service leaves one of these unused.
 func noteTargetPorts(notes *manifest.NoteGroups, d decode.Located, selected []*podTemplate) {
+	ports := d.Object.(*corev1.Service).Spec.Ports
+	if !slices.ContainsFunc(ports, selected[0].lacks) { // this runs for all Services at each commit
+		return
+	}
 	numbers, isComplete := map[intstr.IntOrString]int32{}, true
 	for _, t := range selected {
 		if encrypts(t.owner, "ports", "port") {
@@ -159,7 +173,7 @@ func noteTargetPorts(notes *manifest.NoteGroups, d decode.Located, selected []*p
 		declaresNone := func(c corev1.Container) bool { return len(declaredPorts(&c)) == 0 }
 		isComplete = isComplete && !slices.ContainsFunc(t.Spec.Containers, declaresNone)
 	}
-	ports, isUsed := d.Object.(*corev1.Service).Spec.Ports, map[int32]bool{}
+	isUsed := map[int32]bool{}
 	for _, port := range ports {
 		isUsed[numbers[port.TargetPort]] = true
 	}
@@ -180,6 +194,19 @@ func noteTargetPorts(notes *manifest.NoteGroups, d decode.Located, selected []*p
 		}
 		notes.AddField(object.CodeSuspiciousValue, d, fmt.Sprintf("spec.ports[%d].targetPort", i), text)
 	}
+}
+
+// lacks reports whether no container lists the target of a port.
+func (t *podTemplate) lacks(port corev1.ServicePort) bool {
+	isTarget := func(p corev1.ContainerPort) bool {
+		return port.TargetPort == intstr.FromString(p.Name) || port.TargetPort == intstr.FromInt32(p.ContainerPort)
+	}
+	for i := range t.Spec.Containers {
+		if slices.ContainsFunc(t.Spec.Containers[i].Ports, isTarget) {
+			return false
+		}
+	}
+	return true
 }
 
 // declaredPorts returns the numbers of the ports that a container lists or is probed on, by name and by number.
