@@ -36,6 +36,9 @@ func bindingNotes(c *manifest.Compilation) []object.Problem {
 	var found manifest.NoteGroups
 	for _, d := range c.All {
 		ref, _ := manifest.BindingOf(d.Object)
+		if ref.Name == "" {
+			continue
+		}
 		id := roleIdentity(d, ref)
 		if _, declared := c.ByID[id]; !declared && isKubernetesRole(id) && !roles.IsBuiltIn(id.Kind, id.Name) {
 			found.AddField(object.CodeNoEffect, d, "roleRef.name",
