@@ -40,6 +40,13 @@ func TestProgramThatOpensAnotherPortFirstIsAwaited(t *testing.T) {
 	}
 }
 
+func TestWrongTargetPortOfANewPodFailsQuickly(t *testing.T) {
+	r := newSite(t, object.ClusterSpec{})
+	r.editSite("web:8080", "new:8080", "targetPort: 8080", "targetPort: 80")
+	r.advanceClock(16 * time.Second)
+	r.mustHavePhase(object.RevisionFailed, "to port 80: it listens on 8080")
+}
+
 func TestCrashesAreAwaitedWhileANewDependencyStarts(t *testing.T) {
 	const cache = `{apiVersion: apps/v1, kind: Deployment, metadata: {namespace: default, name: cache},
   spec: {selector: {matchLabels: {app: cache}},

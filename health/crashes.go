@@ -17,8 +17,8 @@ import (
 // CrashGrace is how long a new container may crash before that fails its commit. What it needs may still be starting.
 const CrashGrace = 10 * time.Second
 
-// willNotRecover reports whether an up-to-date Pod of a workload has stopped for good, or still fails after it has had
-// its time to start.
+// willNotRecover reports whether an up-to-date Pod of a workload has stopped permanently, or still fails after it has
+// had its time to start.
 func (c *Comparison) willNotRecover(workload object.Object) bool {
 	for pod, creator := range podsOf(c.snapshot.view, workload) {
 		isCurrent := creator == nil || object.IsUpToDate(workload, creator, pod)
@@ -94,7 +94,7 @@ func (c *Comparison) awaitsDependency(workload Ref) bool {
 	}
 	for _, e := range c.baseline.Expected {
 		other := Ref(e.Subject)
-		mayListen := isLongRunning(other) && (e.New || e.Sockets > 0)
+		mayListen := isLongRunning(other) && (e.New || len(e.Opened) > 0)
 		if mayListen && other != workload && c.isAnyStarting(readyPodsOf(s.inputs, other, nil), readinessGrace) {
 			return true
 		}

@@ -159,8 +159,9 @@ func (x *expecter) addWorkloads(namespace string) templateIndex {
 		}
 		e := object.Expectation{New: !x.worked(subject)}
 		for _, pod := range readyPodsOf(x.before.inputs, subject, nil) {
-			sockets, _, _ := listening.Of(pod)
-			e.Sockets = max(e.Sockets, len(sockets))
+			if opened := openedPorts(pod); len(opened) > len(e.Opened) {
+				e.Opened = opened
+			}
 			e.StartSeconds = max(e.StartSeconds, int(workingSince(pod).Sub(lastStart(pod)).Seconds()))
 		}
 		x.add(subject, e, causes)

@@ -216,13 +216,12 @@ func judgePort(in *inputs, svc *corev1.Service, port *corev1.ServicePort, pods [
 		v.Steps[0].Text += ", but none of its Pods has a port of that name"
 		return v
 	}
-	deadlineOf := func(pod *corev1.Pod) time.Time { return listenDeadline(in, pod, port) }
 	pod := slices.MinFunc(refusing, func(a, b *corev1.Pod) int {
-		return cmp.Or(deadlineOf(a).Compare(deadlineOf(b)), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(listenDeadline(in, a).Compare(listenDeadline(in, b)), cmp.Compare(a.Name, b.Name))
 	})
 	target, _ := podspec.TargetPort(&pod.Spec, port)
 	format := "%s refuses connections to port %d: it listens on %s"
-	switch deadline := deadlineOf(pod); {
+	switch deadline := listenDeadline(in, pod); {
 	case in.now.Before(deadline):
 		format = "%s has not opened port %d yet: it listens on %s"
 		v.State, v.recheckAt = Progressing, deadline
@@ -234,12 +233,13 @@ func judgePort(in *inputs, svc *corev1.Service, port *corev1.ServicePort, pods [
 	return v
 }
 
-// listenDeadline returns when a ready Pod should have opened a port. Without a probe, it is Ready while it starts.
-func listenDeadline(in *inputs, pod *corev1.Pod, port *corev1.ServicePort) time.Time {
-	sockets, since, _ := listening.Of(pod)
+// listenDeadline returns when a ready Pod should have opened its ports. Without a probe, it is Ready while it starts.
+func listenDeadline(in *inputs, pod *corev1.Pod) time.Time {
+	_, since, _ := listening.Of(pod)
 	expected, isAffected := in.expectedOf(pod)
-	target, _ := podspec.TargetPort(&pod.Spec, port)
-	hasWrongAddress := slices.ContainsFunc(sockets, func(s netip.AddrPort) bool { return int32(s.Port()) == target })
+	opened := openedPorts(pod)
+	isMissing := func(port int32) bool { return !slices.Contains(opened, port) }
+	hasOpenedTheSame := len(expected.Opened) > 0 && !slices.ContainsFunc(expected.Opened, isMissing)
 	started := lastStart(pod)
 	slowest := started.Add(creationGrace)
 	switch {
@@ -247,15 +247,24 @@ func listenDeadline(in *inputs, pod *corev1.Pod, port *corev1.ServicePort) time.
 		return time.Time{}
 	case !lacksProbe(pod):
 		return podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Add(listenGrace)
-	case len(sockets) == 0 || len(sockets) < expected.Sockets:
+	case len(opened) == 0 || len(opened) < len(expected.Opened):
 		return slowest
-	case expected.Sockets > 0 && hasWrongAddress, !isAffected && predatesCommit(in, pod):
+	case hasOpenedTheSame, !isAffected && predatesCommit(in, pod):
 		return earliest(slowest, since.Add(listenGrace))
-	case expected.Sockets > 0: // it has opened as many as before
+	case len(expected.Opened) > 0: // it has opened as many as before, but others
 		usual := started.Add(max(minListenGrace, usualStartLimit(expected)))
 		return earliest(slowest, latest(usual, since.Add(listenGrace)))
 	}
 	return started.Add(readinessGrace)
+}
+
+// openedPorts returns the ports on which a Pod listens, at any address.
+func openedPorts(pod *corev1.Pod) (ports []int32) {
+	sockets, _, _ := listening.Of(pod)
+	for _, socket := range sockets {
+		ports = appendNew(ports, int32(socket.Port()))
+	}
+	return ports
 }
 
 // lacksProbe reports whether a Pod has a container that is ready as soon as it starts.

@@ -44,7 +44,7 @@ type Expectation struct {
 	New     bool     `json:"new,omitempty"`     // it did not exist, or did not work
 	Ports   []int32  `json:"ports,omitempty"`   // the ports of a Service that accepted connections
 	Exposed bool     `json:"exposed,omitempty"` // a LoadBalancer had its ports or its address
-	Sockets int      `json:"sockets,omitempty"` // on how many sockets a Pod of a workload listened
+	Opened  []int32  `json:"opened,omitempty"`  // the ports on which the Pods of a workload listened
 	Uses    []string `json:"uses,omitempty"`    // the Services that a workload could reach, as namespace/name
 
 	// StartSeconds is how long a Pod of a workload took to become ready and to open its ports.

@@ -118,8 +118,8 @@ func (f *fleet) pushMistake(t *testing.T, m mistake, content string) {
 	if !location.MatchString(out) || !strings.Contains(out, m.cause) {
 		t.Errorf("want %s and %q", location, m.cause)
 	}
-	if m.file == "web.conf" && strings.Contains(out, "compose.yaml") {
-		t.Error("a file is named that has not changed")
+	if m.file == "web.conf" && strings.Count(out, "compose.yaml") > 1 {
+		t.Error("more lines are named than that of the mount")
 	}
 	f.converge(t, good)
 }
