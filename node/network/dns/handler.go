@@ -53,8 +53,11 @@ func (s *Server) respond(ctx context.Context, r *dns.Msg, sender netip.Addr) (m 
 	}
 	q := r.Question[0]
 	client := table.clientAt(sender)
-	a, isOnNetwork := table.resolveOnNetworks(client, q)
-	if !isOnNetwork {
+	a, found := table.resolveOnNetworks(client, q)
+	if !found {
+		a, found = s.preferOutside(ctx, table, client, q)
+	}
+	if !found {
 		if name := dns.CanonicalName(q.Name); !table.isAuthoritative(name) {
 			return m, s.forward(ctx, m, r, name, client)
 		}
@@ -69,6 +72,24 @@ func (s *Server) respond(ctx context.Context, r *dns.Msg, sender netip.Addr) (m 
 		s.forward(ctx, m, r, a.alias, client)
 	}
 	return m, fromCluster
+}
+
+// outsideTimeout limits preferOutside. It allows for one dead nameserver, and ends before the client gives up.
+const outsideTimeout = serverTimeout + time.Second
+
+// preferOutside returns an alias for the outside name that a client is searching for, if a later domain of its search
+// list would hide that name; see table.ambiguousName. If the outside has no address for it, the search goes on.
+func (s *Server) preferOutside(ctx context.Context, t *table, client *member, q dns.Question) (a answer, ok bool) {
+	name, ok := t.ambiguousName(client, dns.CanonicalName(q.Name))
+	if !ok {
+		return answer{}, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, outsideTimeout)
+	defer cancel()
+	var outside dns.Msg
+	s.forward(ctx, &outside, new(dns.Msg).SetQuestion(name, dns.TypeA), name, client)
+	alias := lookupResult{alias: name}.records(q.Name, q.Qtype)
+	return answer{records: alias, alias: name}, len(outside.Answer) > 0
 }
 
 // validateQuery returns the error code for a message that is not supported, or RcodeSuccess.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/miekg/dns"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/utils/ptr"
@@ -217,4 +218,20 @@ func (t *table) findAmong(
 		}
 	}
 	return nil, false
+}
+
+// ambiguousName returns the name that a client is searching for, such as plex.tv, if it is also SERVICE.NAMESPACE of a
+// member. Docker has no such names, so there it means the domain. Only the first domain of the search list tells this
+// search from a query for the Service's full name.
+func (t *table) ambiguousName(client *member, name string) (bare string, ok bool) {
+	if client == nil {
+		return "", false
+	}
+	short, isSearched := strings.CutSuffix(name, "."+client.namespace+".svc."+zone)
+	labels := dns.SplitDomainName(short)
+	if !isSearched || len(labels) < 2 || t.find(name).exists {
+		return "", false
+	}
+	row, _ := t.services.Get(serviceRow{key: labels[len(labels)-1] + "/" + labels[len(labels)-2]})
+	return short + ".", row.member != nil && t.findService(labels).exists
 }

@@ -187,3 +187,49 @@ func TestClientsWithOwnNameserversShareNoResponses(t *testing.T) {
 		}
 	}
 }
+
+func TestProjectHidesNoOutsideName(t *testing.T) {
+	const search = ".shop.svc.cluster.local."
+	host := startFakeUpstream(t, "127.77.15.4", 0, func(w dns.ResponseWriter, r *dns.Msg) {
+		switch name := r.Question[0].Name; name {
+		case "free.tv.":
+			respondWith(dns.RcodeNameError)(w, r)
+		case "empty.tv.":
+			respondWith(dns.RcodeSuccess)(w, r)
+		case "broken.tv.":
+			respondWith(dns.RcodeServerFailure)(w, r)
+		default:
+			respondWith(dns.RcodeSuccess, name+" 60 IN A 192.0.2.1")(w, r)
+		}
+	})
+	n := composeNetwork()
+	for _, name := range []string{"plex", "free", "empty", "broken"} {
+		putMember(n, "tv/"+name, on(private("tv_default", name)), "10.244.0.20")
+	}
+	put(n, serviceOf("tv", "api", "10.96.0.8"))
+	s := serverOf(t, n)
+	s.upstream = upstreamOf(t, host.port, "127.77.15.4")
+	for name, tc := range map[string]struct {
+		client, name string
+		want         []string // nil lets the search go on
+	}{
+		"the outside has it": {
+			shopWeb, "plex.tv" + search, []string{"plex.tv. A 192.0.2.1", "plex.tv" + search + " CNAME plex.tv."},
+		},
+		"the full name": {
+			shopWeb, "plex.tv.svc.cluster.local.", []string{"plex.tv.svc.cluster.local. A 10.244.0.20"},
+		},
+		"the outside lacks it":       {shopWeb, "free.tv" + search, nil},
+		"the outside has no address": {shopWeb, "empty.tv" + search, nil},
+		"the outside fails":          {shopWeb, "broken.tv" + search, nil},
+		"no such service":            {shopWeb, "other.tv" + search, nil},
+		"a manifest's Service":       {shopWeb, "api.tv" + search, nil},
+		"a manifest's Pod":           {manifest, "plex.tv" + search, nil},
+	} {
+		m, _ := s.respond(t.Context(), query("A", tc.name), netip.MustParseAddr(tc.client))
+		got := formatRecords(m.Answer)
+		if !slices.Equal(got, tc.want) || (m.Rcode == dns.RcodeNameError) != (tc.want == nil) {
+			t.Errorf("%s: %s %q, want %q", name, dns.RcodeToString[m.Rcode], got, tc.want)
+		}
+	}
+}
