@@ -1,5 +1,5 @@
 // Package unixsock opens Unix sockets at paths of any length. The kernel accepts only short paths, and data directories
-// may be deeply nested. Start at Listen.
+// may be deeply nested. On Linux, it also passes open files and credentials. Start at Listen.
 package unixsock
 
 import (

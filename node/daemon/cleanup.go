@@ -29,8 +29,9 @@ type Leftovers struct {
 	DeleteVolumes bool
 }
 
-// Remove removes the cluster's containers, networks and firewall rules from this host, and nothing else. It logs the
-// persistent volumes, and keeps them unless DeleteVolumes is set. The caller must hold the data directory's lock.
+// Remove removes the cluster's containers, networks, firewall rules and DNS server from this host, and nothing else. It
+// logs the persistent volumes, and keeps them unless DeleteVolumes is set. The caller must hold the data directory's
+// lock.
 func (l Leftovers) Remove(ctx context.Context) error {
 	rt, err := docker.New(docker.Config{
 		Cluster: l.Cluster,
@@ -50,6 +51,7 @@ func (l Leftovers) Remove(ctx context.Context) error {
 		proxy.Cleanup(ctx, l.Cluster),
 		announce.Cleanup(l.Cluster),
 		policy.New(policy.Config{Cluster: l.Cluster, Log: l.Log}).Cleanup(ctx),
+		dns.StopFallback(ctx, l.Cluster),
 		dns.NewStandby(l.Cluster, "", l.Log).Cleanup(ctx),
 	)
 	if err != nil {

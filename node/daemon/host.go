@@ -74,7 +74,7 @@ func (n *Node) openLocalHost(cluster, dir string) (Host, error) {
 		unlock()
 		return Host{}, fmt.Errorf("connect to the Docker Engine: %w", err)
 	}
-	host := n.setUpNetwork(cluster, rt)
+	host := n.setUpNetwork(cluster, dir, rt)
 	pingFunc, closePing := n.openPinger()
 	host.Ping = pingFunc
 	host.Runtime = rt
@@ -86,13 +86,17 @@ func (n *Node) openLocalHost(cluster, dir string) (Host, error) {
 }
 
 // setUpNetwork returns a Host with the networking for rt's Pods: the routers and their background tasks.
-func (n *Node) setUpNetwork(cluster string, rt *docker.Runtime) Host {
-	dnsServer := dns.New(dns.Config{
+func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
+	dnsConfig := dns.Config{
 		Node:     n.Name,
 		Metrics:  n.Registry,
 		Log:      n.Log,
 		Isolated: n.Drill != nil,
-	})
+	}
+	if n.Drill == nil {
+		dnsConfig.Fallback = FallbackDNS{Cluster: cluster, Node: n.Name, Dir: dir}.config()
+	}
+	dnsServer := dns.New(dnsConfig)
 	policies := policy.New(policy.Config{Cluster: cluster, Node: n.Name, Log: n.Log})
 	services := servicesRouter(proxy.Config{
 		Cluster: cluster,

@@ -7,12 +7,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
@@ -74,7 +72,7 @@ func Freeze(ctx context.Context, groups []Cgroup, limit time.Duration, record st
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("a process was still busy after %s", limit))
 	defer cancel()
-	stopWatchdog, err := startWatchdog(limit, record)
+	stopWatchdog, err := startThawWatchdog(limit, record)
 	if err != nil {
 		_ = os.Remove(record) // nothing is frozen
 		return nil, fmt.Errorf("start the watchdog, which needs sh, timeout and cat: %w", err)
@@ -141,11 +139,7 @@ func writeExisting(path, value string) error {
 }
 
 // watchdogScript waits until its input ends, or for $1 seconds. Then it does what ThawRecorded does with $2.
-// It first leaves the agent's cgroup, since systemd kills all processes of a unit together.
 const watchdogScript = `trap '' HUP INT TERM
-for procs in /sys/fs/cgroup/cgroup.procs /sys/fs/cgroup/unified/cgroup.procs /sys/fs/cgroup/systemd/cgroup.procs; do
-	[ -w "$procs" ] && echo $$ >"$procs"
-done
 timeout -s KILL "$1" cat </dev/null || exit
 echo ready
 timeout -s KILL "$1" cat
@@ -153,27 +147,15 @@ while read -r value file; do
 	echo "$value" >"$file"
 done <"$2" && rm "$2"`
 
-// startWatchdog returns when watchdogScript is ready. The kernel ends its input if this process dies.
-func startWatchdog(limit time.Duration, record string) (stop func(), err error) {
+// startThawWatchdog returns when watchdogScript is ready.
+func startThawWatchdog(limit time.Duration, record string) (stop func(), err error) {
 	seconds := strconv.Itoa(int(limit/time.Second) + 1)
-	cmd := exec.Command("/bin/sh", "-c", watchdogScript, "mainstay-thaw", seconds, record)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	input, err := cmd.StdinPipe()
+	watchdog, err := StartWatchdog(watchdogScript, []string{"mainstay-thaw", seconds, record}, nil)
 	if err != nil {
 		return nil, err
-	}
-	output, err := cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := cmd.Start(); err != nil {
-		return nil, err
-	}
-	if _, err := output.Read(make([]byte, 1)); err != nil {
-		return nil, cmp.Or(cmd.Wait(), err)
 	}
 	return func() {
-		_ = input.Close()
-		_ = cmd.Wait() // the caller has already done its work
+		watchdog.Trigger("")
+		_ = watchdog.Wait() // the caller has already done its work
 	}, nil
 }

@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,12 +17,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
 )
 
-const (
-	// maxSockets is how many sockets the kernel can pass in one message. The successor opens further ports itself.
-	maxSockets = 250
-	// handoverTimeout bounds how long another router may take to hand over, or to take over.
-	handoverTimeout = 10 * time.Second
-)
+// handoverTimeout bounds how long another router may take to hand over, or to take over.
+const handoverTimeout = 10 * time.Second
 
 // handoverState is the state that a router passes to its successor along with its sockets. It never touches the disk,
 // because it contains the private keys of all certificates.
@@ -71,7 +66,7 @@ func (r *Router) takeOver(ctx context.Context) (taken bool, err error) {
 func (r *Router) receiveHandover(conn *net.UnixConn) error {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(r.handoverTimeout)) // if this fails, so does the I/O below
-	files, err := receiveFiles(conn)
+	files, err := unixsock.ReceiveFiles(conn)
 	defer func() {
 		for _, f := range files {
 			f.Close() // the listeners have copies
@@ -98,46 +93,6 @@ func (r *Router) receiveHandover(conn *net.UnixConn) error {
 	r.Apply(&state.Config)
 	_, err = io.WriteString(conn, "!") // tells the old router to start draining
 	return err
-}
-
-// sendFiles sends file descriptors, attached to a one-byte message.
-func sendFiles(conn *net.UnixConn, files []*os.File) error {
-	var descriptors []int
-	for _, f := range files {
-		raw, err := f.SyscallConn() // not f.Fd, which would put the shared socket into blocking mode
-		if err != nil {
-			return err
-		}
-		if err := raw.Control(func(fd uintptr) { descriptors = append(descriptors, int(fd)) }); err != nil {
-			return err
-		}
-	}
-	_, _, err := conn.WriteMsgUnix([]byte{0}, syscall.UnixRights(descriptors...), nil)
-	return err
-}
-
-// receiveFiles receives the file descriptors that sendFiles sent.
-func receiveFiles(conn *net.UnixConn) (files []*os.File, err error) {
-	oob := make([]byte, syscall.CmsgSpace(4*maxSockets))
-	_, n, _, _, err := conn.ReadMsgUnix(make([]byte, 1), oob)
-	if err != nil {
-		return nil, err
-	}
-	messages, err := syscall.ParseSocketControlMessage(oob[:n])
-	if err != nil {
-		return nil, err
-	}
-	for i := range messages {
-		descriptors, err := syscall.ParseUnixRights(&messages[i])
-		if err != nil {
-			return files, err
-		}
-		for _, fd := range descriptors {
-			syscall.CloseOnExec(fd)
-			files = append(files, os.NewFile(uintptr(fd), "listener"))
-		}
-	}
-	return files, nil
 }
 
 // serveHandovers hands over to the next router that asks, until ctx ends.
@@ -193,7 +148,7 @@ func (r *Router) handOver(conn *net.UnixConn) error {
 	if err != nil {
 		return err
 	}
-	if err := sendFiles(conn, files); err != nil {
+	if err := unixsock.SendFiles(conn, files); err != nil {
 		return err
 	}
 	r.mu.Lock()
@@ -219,8 +174,8 @@ func (s *listenerSet) dupSockets() (ports []int32, files []*os.File, err error) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for port, pl := range s.listening {
-		if len(files) == maxSockets {
-			break
+		if len(files) == unixsock.MaxFiles {
+			break // the successor opens further ports itself
 		}
 		f, err := pl.listener.File()
 		if err != nil {

@@ -4,7 +4,8 @@ import (
 	"context"
 	"net"
 	"os"
-	"syscall"
+
+	"github.com/mainstay-cluster/mainstay/internal/unixsock"
 )
 
 // socketFile is the Unix socket for administration, in the data directory. It is not reachable over the network.
@@ -15,15 +16,8 @@ type peerKey struct{}
 
 // withPeer adds the uid of the connection's other end to ctx.
 func withPeer(ctx context.Context, conn net.Conn) context.Context {
-	raw, err := conn.(*net.UnixConn).SyscallConn()
+	peer, err := unixsock.Peer(conn.(*net.UnixConn))
 	if err != nil {
-		return ctx
-	}
-	var peer *syscall.Ucred
-	_ = raw.Control(func(fd uintptr) {
-		peer, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
-	})
-	if err != nil || peer == nil {
 		return ctx
 	}
 	return context.WithValue(ctx, peerKey{}, peer.Uid)

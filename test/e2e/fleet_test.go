@@ -241,11 +241,12 @@ func (f *fleet) containersOn(t testing.TB, nodes ...*fleetNode) map[string]conta
 	return all
 }
 
-// awaitDNS waits until a node's agent listens for DNS requests.
+// awaitDNS waits until a node's agent listens for DNS requests, and not only its fallback server.
 func (f *fleet) awaitDNS(t testing.TB, m *fleetNode) {
 	t.Helper()
 	m.eventually(t, m.name+" serves DNS", func() error {
-		return m.listens(t, "udp", 53)
+		sockets := m.host.Run(t, "ss", "--udp", "--listening", "--numeric", "--processes")
+		return findLine(sockets, ":53 ", fmt.Sprintf("pid=%d,", m.proc.Process.Pid))
 	})
 }
 

@@ -20,7 +20,7 @@ func TestAgentRestartFailsNoRequest(t *testing.T) {
 			for _, m := range f.nodes {
 				m.stop(t)
 				f.startAgent(t, m)
-				f.awaitDNS(t, m) // until then, agents of other nodes serve its Pods
+				f.awaitDNS(t, m)
 			}
 		})
 	})
@@ -34,7 +34,7 @@ func TestAgentRestartFailsNoRequest(t *testing.T) {
 				m.kill(t)
 				probers[0].awaitRequests(t)
 				f.startAgent(t, m)
-				f.awaitDNS(t, m) // it serves DNS for the next node while that has no agent
+				f.awaitDNS(t, m)
 			}
 		})
 	})

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"os"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -19,6 +21,8 @@ import (
 type listener struct {
 	udp *net.UDPConn
 	tcp *net.TCPListener
+
+	isShared atomic.Bool // another process continues to serve the sockets
 
 	responseGrace time.Duration // see shutdownResponseGrace
 	readGrace     time.Duration // see shutdownReadGrace
@@ -36,12 +40,36 @@ func listen(ctx context.Context, address netip.AddrPort) (*listener, error) {
 	if err != nil {
 		return nil, errors.Join(err, udp.Close())
 	}
+	return newListener(udp, tcp), nil
+}
+
+// listenerFromFiles returns a listener with copies of another process's sockets.
+func listenerFromFiles(udpFile, tcpFile *os.File) (*listener, error) {
+	udp, err := net.FilePacketConn(udpFile)
+	if err != nil {
+		return nil, err
+	}
+	tcp, err := net.FileListener(tcpFile)
+	if err != nil {
+		return nil, errors.Join(err, udp.Close())
+	}
+	return newListener(udp, tcp), nil
+}
+
+func newListener(udp net.PacketConn, tcp net.Listener) *listener {
 	return &listener{
 		udp:           udp.(*net.UDPConn),
 		tcp:           tcp.(*net.TCPListener),
 		responseGrace: shutdownResponseGrace,
 		readGrace:     shutdownReadGrace,
-	}, nil
+	}
+}
+
+func (l *listener) address() netip.AddrPort { return l.udp.LocalAddr().(*net.UDPAddr).AddrPort() }
+
+func (l *listener) close() {
+	l.udp.Close()
+	l.tcp.Close()
 }
 
 // receiveBufferBytes holds a few thousand queries. The kernel's default holds about 250, which a node's Pods can send
@@ -76,10 +104,9 @@ const (
 
 // run serves until ctx is done, addressChanged is closed (errAddressChanged) or a socket fails. It still serves queries
 // that have already arrived, within shutdownResponseGrace. Later queries are refused immediately, so that no client
-// waits for a timeout. Then run closes both sockets.
+// waits for a timeout, unless the sockets are shared. Then run closes both sockets.
 func (l *listener) run(ctx context.Context, s *Server, addressChanged <-chan struct{}) error {
-	defer l.tcp.Close()
-	defer l.udp.Close()
+	defer l.close()
 	responding, stopResponding := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopResponding()
 	reading, stopReading := context.WithCancel(context.WithoutCancel(ctx))
@@ -137,6 +164,9 @@ func serveSocket(ctx context.Context, g *errgroup.Group, server *dns.Server, fin
 // drainUDP returns when all queries in the socket have been read, or ctx is done. Closing the socket would lose them
 // silently.
 func (l *listener) drainUDP(ctx context.Context) {
+	if l.isShared.Load() {
+		return
+	}
 	socket, err := l.udp.SyscallConn()
 	if err != nil {
 		return // it is closed already

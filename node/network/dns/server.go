@@ -4,8 +4,8 @@
 // For Pods on Compose's networks, it also resolves the names that Docker would; see member.
 //
 // It listens on one address, the gateway address of the node's Pod CIDR, and stores nothing on disk. It keeps serving
-// while no server is reachable. While the agent is down, the kernel sends queries to other nodes; see Standby. Start at
-// Server; table.find resolves a name.
+// while no server is reachable. While the agent is down, another process serves that address; see Fallback. Without
+// that one, the kernel sends queries to other nodes; see Standby. Start at Server; table.find resolves a name.
 package dns
 
 import (
@@ -13,7 +13,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,7 +37,8 @@ type Config struct {
 	Port       uint16               // 53 if zero
 	Metrics    *prometheus.Registry // may be nil
 	Log        *slog.Logger
-	Isolated   bool // no query is forwarded: names outside the cluster do not exist
+	Isolated   bool      // no query is forwarded: names outside the cluster do not exist
+	Fallback   *Fallback // may be nil
 }
 
 // Server serves DNS queries. Its methods are safe for concurrent use, except that calls of Apply must not overlap.
@@ -46,6 +49,7 @@ type Server struct {
 	listenErr     atomic.Pointer[error] // why Run cannot listen, or nil
 	upstream      *upstream
 	metrics       *metrics
+	predecessor   *net.UnixConn // to a running fallback server, or nil; used only by Run
 }
 
 var errAddressChanged = errors.New("the node's Pod CIDR changed")
@@ -111,6 +115,8 @@ func (s *Server) setListenAddress(podCIDR string) error {
 // Run serves until ctx is done, and returns nil after it has sent the last response. It waits while the node's Pod CIDR
 // is unknown or another process is using the port.
 func (s *Server) Run(ctx context.Context) error {
+	s.connectToPredecessor(ctx)
+	defer s.disconnectFromPredecessor()
 	for ctx.Err() == nil {
 		target := s.listenAddress.Load()
 		var retry <-chan time.Time
@@ -134,15 +140,63 @@ func (s *Server) Run(ctx context.Context) error {
 // serve serves at one address. It returns nil when ctx is done or there is a new address.
 func (s *Server) serve(ctx context.Context, target *listenAddress) error {
 	address := netip.AddrPortFrom(target.address, s.config.Port)
-	l, err := listen(ctx, address)
+	l, err := s.takeOverOrListen(ctx, address)
 	if err != nil {
 		const advice = "if another process uses the port, configure it not to listen on this address"
 		return fmt.Errorf("listen on %s: %w; %s", address, err, advice)
 	}
 	s.listenErr.Store(nil)
 	s.config.Log.Info("DNS server listening", "address", address)
-	if err := l.run(ctx, s, target.changed); err != nil && !errors.Is(err, errAddressChanged) {
+	if err := s.runWithFallback(ctx, l, target.changed); err != nil && !errors.Is(err, errAddressChanged) {
 		return fmt.Errorf("serve %s: %w", address, err)
 	}
 	return nil
+}
+
+// runWithFallback is like l.run. When ctx is done, it keeps serving until the fallback server has been started.
+func (s *Server) runWithFallback(ctx context.Context, l *listener, addressChanged <-chan struct{}) error {
+	if s.config.Fallback == nil {
+		return l.run(ctx, s, addressChanged)
+	}
+	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
+	waiting, stopWaiting := context.WithCancelCause(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stopWaiting(errFallbackNotNeeded)
+	wg.Go(func() {
+		defer stopServing()
+		s.keepFallbackReady(waiting, l)
+	})
+	return l.run(serving, s, addressChanged)
+}
+
+// takeOverOrListen returns the sockets of the fallback server if those have the address, or else new ones.
+func (s *Server) takeOverOrListen(ctx context.Context, address netip.AddrPort) (*listener, error) {
+	s.connectToPredecessor(ctx)
+	defer s.disconnectFromPredecessor()
+	if s.predecessor == nil {
+		return listen(ctx, address)
+	}
+	l := takeOver(s.predecessor)
+	if l != nil && l.address() == address {
+		return l, nil
+	}
+	if l != nil {
+		l.close()
+	}
+	return listen(ctx, address)
+}
+
+// connectToPredecessor tells a running fallback server to keep serving until this agent asks for the sockets.
+func (s *Server) connectToPredecessor(ctx context.Context) {
+	if s.config.Fallback != nil && s.predecessor == nil {
+		s.predecessor, _ = dialTrusted(ctx, handoverSocket(s.config.Fallback.Cluster))
+	}
+}
+
+func (s *Server) disconnectFromPredecessor() {
+	if s.predecessor != nil {
+		s.predecessor.Close()
+		s.predecessor = nil
+	}
 }

@@ -27,8 +27,8 @@ const (
 	standbyNATPriority = knftables.DNATPriority + "-10"
 )
 
-// Standby makes the kernel send DNS queries of this node's Pods to other nodes while the local agent is not listening.
-// This takes effect as soon as the agent exits, even if it is killed.
+// Standby makes the kernel send DNS queries of this node's Pods to other nodes while neither the local agent nor its
+// Fallback is listening. This takes effect as soon as the last of them exits, even if it is killed.
 //
 // Refusing the queries would not be enough: the kernel sends each Pod only one refusal a second, and resolvers wait
 // seconds for a query without any reply. Queries that the agent serves bypass conntrack. Otherwise the kernel would
@@ -69,7 +69,7 @@ func (s *Standby) Apply(ctx context.Context, n *nodeproto.Network, changed nodep
 	s.inSync = s.inSync && !changed.Full
 	err := s.syncRules(ctx, standbyRules(n, s.node))
 	if err != nil && ctx.Err() == nil && !s.failed {
-		s.log.Warn("DNS will be unavailable while this node's agent is down", "err", err)
+		s.log.Warn("DNS cannot fail over to other nodes", "err", err)
 	}
 	s.failed = err != nil
 	return nil

@@ -25,7 +25,7 @@ const (
 	writeDelayFactor  = 2
 	// saveRetryDelay is the pause after a failed save.
 	saveRetryDelay = 5 * time.Second
-	// catchUpTimeout limits catchUp. Meanwhile the node's rules stay as they are, but its DNS server does not run.
+	// catchUpTimeout limits catchUp. Meanwhile the node's rules stay as they are, and so do its DNS names.
 	catchUpTimeout = 5 * time.Second
 	// fieldsVersion is incremented when objects of the network get new fields. Older agents omit such fields from the
 	// file. 1: rate limits and CORS of Ingresses. 2: middlewares and conditions.
@@ -40,21 +40,40 @@ type savedNetwork struct {
 	Fields int      `json:"fields,omitempty"` // fieldsVersion of the binary that wrote the file
 }
 
+func readSaved(dir string) (*savedNetwork, error) {
+	raw, err := os.ReadFile(filepath.Join(dir, networkFile))
+	if err != nil {
+		return nil, fmt.Errorf("read saved network state: %w", err)
+	}
+	var file savedNetwork
+	if err := json.Unmarshal(raw, &file); err != nil {
+		return nil, fmt.Errorf("parse saved network state in %s: %w", networkFile, err)
+	}
+	return &file, nil
+}
+
+// Saved returns the network that a Follower has last saved in its DataDir.
+func Saved(dir string) (*nodeproto.Network, error) {
+	file, err := readSaved(dir)
+	if err != nil {
+		return nil, err
+	}
+	n := nodeproto.NewNetwork()
+	n.Merge(&file.NetworkResponse)
+	return n, nil
+}
+
 // restore loads the network that an earlier run saved. If there was a saved network, the returned change has Full set.
 func (f *Follower) restore() (nodeproto.NetworkChange, error) {
 	if f.cfg.DataDir == "" {
 		return nodeproto.NetworkChange{}, nil
 	}
-	raw, err := os.ReadFile(filepath.Join(f.cfg.DataDir, networkFile))
+	file, err := readSaved(f.cfg.DataDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nodeproto.NetworkChange{}, nil
 	}
 	if err != nil {
-		return nodeproto.NetworkChange{}, fmt.Errorf("read saved network state: %w", err)
-	}
-	var file savedNetwork
-	if err := json.Unmarshal(raw, &file); err != nil {
-		return nodeproto.NetworkChange{}, fmt.Errorf("parse saved network state in %s: %w", networkFile, err)
+		return nodeproto.NetworkChange{}, err
 	}
 	if !slices.Equal(file.Kinds, nodeproto.NetworkKinds()) || file.Fields != fieldsVersion {
 		file.Store, file.Version = "", 0 // written by another version: fetch the whole network again

@@ -49,12 +49,12 @@ func serveUDP(port string) {
 	log.Fatal(err)
 }
 
-// answer resolves one name, which no other server knows.
+// answer resolves two names to its own address, which no other server does.
 func answer(w dns.ResponseWriter, query *dns.Msg) {
 	response := new(dns.Msg).SetReply(query)
 	response.RecursionAvailable = true
 	switch q := query.Question[0]; {
-	case q.Name != "intranet.example.":
+	case q.Name != "intranet.example." && q.Name != "plex.tv.":
 		response.Rcode = dns.RcodeNameError
 	case q.Qtype == dns.TypeA:
 		header := dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}
