@@ -78,7 +78,7 @@ func lost(a *containerInstance) { a.Lost = true }
 
 // backingOff delays restarts of container app.
 func backingOff(delay time.Duration) func(o *observedState) {
-	return func(o *observedState) { o.container("app").Backoff.Delay = delay }
+	return func(o *observedState) { o.container("app").Backoff = restartBackoff{delay, backoffResetAfter} }
 }
 
 // inPhase sets the phase that was reported last.

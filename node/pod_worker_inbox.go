@@ -178,7 +178,7 @@ func copyForeignConditions(last, server *corev1.PodStatus) {
 
 // trackNewInstances updates back-off and health of containers that a fresh relist shows with a new instance.
 func (w *podWorker) trackNewInstances() {
-	o := w.observed
+	o, restarts := w.observed, restartScheduleOf(w.desired.Pod)
 	for c := range containers(w.desired.Pod) {
 		last := o.latest(c.Name)
 		if last == nil || last.ID == "" || last.State == runtime.Created { // its image's health check is not known yet
@@ -190,12 +190,12 @@ func (w *podWorker) trackNewInstances() {
 		}
 		switch before := o.previous(c.Name); {
 		case state.Health.ID == "" && w.adopted:
-			state.Backoff = restoreBackoff(before, last)
+			state.Backoff = restarts.restore(before, last)
 		case before == nil || before.SpecHash != last.SpecHash:
 			state.Backoff = restartBackoff{}
 		case o.removedExternally(before):
 		default:
-			state.Backoff = state.Backoff.next(before.runDuration())
+			state.Backoff = restarts.next(state.Backoff, before.runDuration())
 		}
 		if last.failedStart() {
 			state.Failure = syncFailure{} // the instance holds the error, and the back-off decides when to retry

@@ -52,7 +52,7 @@ func TestRestartInPlaceKeepsContainerWithoutPull(t *testing.T) {
 	}
 }
 
-func TestRestartInPlaceBacksOffLikeOtherRestarts(t *testing.T) {
+func TestRestartInPlaceBacksOffLikeDocker(t *testing.T) {
 	for name, change := range map[string]func(*corev1.Pod){
 		"same network": func(*corev1.Pod) {},
 		"new network":  withNetAdmin,
@@ -60,9 +60,9 @@ func TestRestartInPlaceBacksOffLikeOtherRestarts(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, func(c *cluster) {
 				c.server.bind(aPod("p", withScript("sleep 1; exit 1"), restartingInPlace, change))
-				c.advance(time.Minute) // the delays are 0, 10, 20 and 40 s
+				c.advance(55 * time.Second) // the delays are 0, 0.2, 0.4 … 25.6 s
 				status := c.server.status("uid-p").ContainerStatuses[0]
-				if c.starts("app") != 4 || status.RestartCount != 3 || waitingReason(&status) != reasonCrashLoop {
+				if c.starts("app") != 9 || status.RestartCount != 8 || waitingReason(&status) != reasonCrashLoop {
 					t.Errorf("%d starts; status %+v", c.starts("app"), status)
 				}
 			})
