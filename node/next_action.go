@@ -101,11 +101,18 @@ func nextTerminationAction(d desiredState, o *observedState) action {
 	switch {
 	case o.Removed:
 		return action{Verb: exitWorker}
+	case o.anyAlive() && awaitsDependents(d, o):
+		return action{Verb: idle}
 	case o.anyAlive():
 		return action{Verb: killPod, Grace: d.gracePeriod()}
 	default:
 		return action{Verb: removePod}
 	}
+}
+
+// awaitsDependents reports whether a terminating Pod must keep running for the Pods that depend on it.
+func awaitsDependents(d desiredState, o *observedState) bool {
+	return len(object.StopsAfter(d.Pod)) > 0 && !d.Gone && !o.ShuttingDown && o.Eviction.Message == ""
 }
 
 // podFinished reports whether the Pod is finished, which means that none of its containers may start again.

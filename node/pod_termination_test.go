@@ -6,7 +6,9 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
@@ -160,5 +162,24 @@ func TestTerminationIsReportedIfPortReleaseFails(t *testing.T) {
 		c.server.bind(aPod("job", terminatingPods["succeeded"].change...))
 		c.advance(4 * time.Second)
 		c.wantStatus("uid-job", terminatingPods["succeeded"].want)
+	})
+}
+
+func TestTerminatingPodRunsUntilItsDependentsHaveStopped(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		pod := aPod("db")
+		c.server.bind(pod)
+		c.settle()
+		pod.DeletionTimestamp = new(metav1.Now())
+		pod.Annotations = map[string]string{object.StopsAfterAnnotation: "uid-app"}
+		c.server.bind(pod)
+		c.advance(time.Hour)
+		c.wantCalls("StopContainer")
+		pod.Annotations = nil
+		c.server.bind(pod)
+		c.advance(time.Minute)
+		if c.server.has("uid-db") {
+			t.Errorf("the Pod is still there: %s", c.server.show("uid-db"))
+		}
 	})
 }

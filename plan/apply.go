@@ -32,6 +32,7 @@ type Commit struct {
 func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	newVolumes := false
 	retained := retentionCache{}
+	p.stopInOrder(tx, now)
 	for i := range p.Changes {
 		change := &p.Changes[i]
 		change.keepCopiesHidden(tx)

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -16,6 +18,9 @@ type retentionCache map[string]tables.Dependencies
 // mustRetain reports whether an object that the repository has removed must stay for now.
 func (cache retentionCache) mustRetain(r state.Reader, obj object.Object) bool {
 	if !object.IsRetainable(obj) || tables.Level(r) < object.RetainedLevel {
+		return false
+	}
+	if _, isService := obj.(*corev1.Service); isService && tables.Level(r) < object.StopOrderLevel {
 		return false
 	}
 	namespace := obj.GetNamespace()

@@ -20,6 +20,7 @@ const burst = 500
 func Controllers() []engine.Controller {
 	return []engine.Controller{
 		podGC(),
+		stopOrderGC(),
 		dependentGC("garbage-replicasets", tables.ReplicaSetsByOwner),
 		dependentGC("garbage-revisions", tables.RevisionsByOwner),
 		dependentGC("garbage-jobs", tables.JobsByOwner),

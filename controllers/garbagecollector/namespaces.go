@@ -5,6 +5,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
@@ -62,6 +63,9 @@ func emptyNamespace(tx *state.Txn, key state.Key, now time.Time) (time.Duration,
 			if tx.Writes() >= burst {
 				return engine.Soon, nil
 			}
+			if namesTerminatingPods(tx, o) {
+				continue
+			}
 			switch o := o.(type) {
 			case *corev1.Pod:
 				podcontrol.Delete(tx, o, now)
@@ -75,4 +79,18 @@ func emptyNamespace(tx *state.Txn, key state.Key, now time.Time) (time.Duration,
 		}
 	}
 	return 0, nil
+}
+
+// namesTerminatingPods reports whether an object is a retained Service, or has its endpoints.
+func namesTerminatingPods(r state.Reader, o object.Object) bool {
+	key := state.KeyOf(o)
+	switch o.(type) {
+	case *corev1.Service:
+	case *discoveryv1.EndpointSlice:
+		key.Name = o.GetLabels()[discoveryv1.LabelServiceName]
+	default:
+		return false
+	}
+	svc, ok := state.Get[*corev1.Service](r, key)
+	return ok && object.IsRetained(svc)
 }

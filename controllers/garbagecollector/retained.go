@@ -14,8 +14,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// retainedConfigGC returns the controller that deletes ConfigMaps, Secrets and ServiceAccounts that were removed from
-// Git, once no Pod needs them. Its keys are the names of namespaces.
+// retainedConfigGC returns the controller that deletes ConfigMaps, Secrets, ServiceAccounts and Services that were
+// removed from Git, once no Pod needs them. Its keys are the names of namespaces.
 func retainedConfigGC() engine.Controller {
 	triggers := []engine.Trigger{
 		engine.EachMany(addIfRetaining[*corev1.Pod]),
@@ -25,6 +25,7 @@ func retainedConfigGC() engine.Controller {
 		engine.EachMany(addIfRetaining[*certapi.ManagedCertificate]),
 		engine.Each(namespaceIfRetained[*corev1.ConfigMap]),
 		engine.Each(namespaceIfRetained[*corev1.Secret]),
+		engine.Each(namespaceIfRetained[*corev1.Service]),
 	}
 	for _, kind := range object.Workloads() {
 		triggers = append(triggers, engine.EachKind(kind, addIfRetaining[object.Object]))

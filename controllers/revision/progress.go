@@ -60,7 +60,7 @@ func (c *progressCheck) pending() []pendingWorkload {
 		pending = c.unstartedMoves()
 	}
 	if len(pending) == 0 {
-		pending = c.outdatedStatus()
+		pending = append(c.outdatedStatus(), c.pendingRemovals()...)
 	}
 	for i := range pending {
 		c.enforceDeadline(&pending[i])

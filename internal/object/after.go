@@ -1,10 +1,25 @@
 package object
 
-import "strings"
+import (
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+)
 
 // AfterAnnotation on a workload lists Dependencies: workloads in its namespace that its new Pods wait for. They also
 // wait for the dependencies of those.
 const AfterAnnotation = "mainstay.dev/after"
+
+// StopsAfterAnnotation on a terminating Pod lists the UIDs of owners whose Pods depend on it. The node stops the Pod
+// only when a server has removed the annotation.
+const StopsAfterAnnotation = "mainstay.dev/stops-after"
+
+// StopOrderLevel is the minimum storage format level at which Pods stop in order, and Services are retained for them.
+// Older servers would end neither.
+const StopOrderLevel = 7
+
+// StopsAfter returns the entries of a Pod's StopsAfterAnnotation.
+func StopsAfter(pod *corev1.Pod) []string { return SplitList(pod.Annotations[StopsAfterAnnotation]) }
 
 // Dependency is an entry of AfterAnnotation, such as Deployment/db or Deployment/cache:started:restart. Without
 // options, it is met when the workload has rolled out or, if it is a Job, has succeeded.

@@ -4,8 +4,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// retainedAnnotation marks a ConfigMap, Secret or ServiceAccount that the repository no longer declares. The object
-// stays until no Pod needs it.
+// retainedAnnotation marks a ConfigMap, Secret, ServiceAccount or Service that the repository no longer declares. The
+// object stays until no Pod needs it.
 const retainedAnnotation = "mainstay.dev/retained"
 
 // RetainedLevel is the minimum storage format level at which objects are retained. Older servers would never delete
@@ -20,7 +20,7 @@ func IsRetainable(obj Object) bool {
 		return obj.GetName() != RootCA
 	case *corev1.ServiceAccount:
 		return obj.GetName() != DefaultAccount
-	case *corev1.Secret:
+	case *corev1.Secret, *corev1.Service:
 		return true
 	}
 	return false

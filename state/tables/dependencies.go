@@ -2,10 +2,12 @@ package tables
 
 import (
 	"iter"
+	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
@@ -16,7 +18,7 @@ import (
 )
 
 // Dependencies are the ConfigMaps, Secrets and ServiceAccounts that the present and future Pods of one namespace refer
-// to.
+// to, and the Services that name its terminating Pods.
 type Dependencies map[dependency]reference
 
 type dependency struct{ kind, name string }
@@ -43,7 +45,32 @@ func DependenciesOf(r state.Reader, namespace string) Dependencies {
 	for c := range state.List[*certapi.ManagedCertificate](r, namespace) {
 		deps[dependency{"Secret", c.Spec.SecretName}] = reference{required: true}
 	}
+	for _, name := range servicesOfTerminatingPods(r, namespace) {
+		deps[dependency{"Service", name}] = reference{required: true}
+	}
 	return deps
+}
+
+// servicesOfTerminatingPods returns the headless Services through which Pods find each other until they have stopped.
+func servicesOfTerminatingPods(r state.Reader, namespace string) (names []string) {
+	var terminating []*corev1.Pod
+	for pod := range state.List[*corev1.Pod](r, namespace) {
+		if pod.DeletionTimestamp != nil && !podstatus.PodFinished(pod) {
+			terminating = append(terminating, pod)
+		}
+	}
+	if len(terminating) == 0 {
+		return nil
+	}
+	for svc := range state.List[*corev1.Service](r, namespace) {
+		selector := labels.SelectorFromValidatedSet(svc.Spec.Selector)
+		isSelected := func(pod *corev1.Pod) bool { return selector.Matches(labels.Set(pod.Labels)) }
+		namesAll := svc.Spec.ClusterIP == corev1.ClusterIPNone && svc.Spec.PublishNotReadyAddresses
+		if namesAll && !selector.Empty() && slices.ContainsFunc(terminating, isSelected) {
+			names = append(names, svc.Name)
+		}
+	}
+	return names
 }
 
 // Requires reports whether an object that was removed from the repository must be kept. An optional reference counts

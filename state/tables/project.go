@@ -84,3 +84,13 @@ func onlyNodeEver(r state.Reader) string {
 	}
 	return ""
 }
+
+// DockerVolumeOf returns the Docker volume that a claim stands for. It has no name if there is none.
+func DockerVolumeOf(r state.Reader, claim state.Key) dockeropts.DockerVolume {
+	namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: claim.Namespace})
+	if !ok {
+		return dockeropts.DockerVolume{}
+	}
+	byClaim, _ := dockeropts.DockerVolumesOf(namespace) // validated
+	return byClaim[claim.Name]
+}

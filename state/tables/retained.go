@@ -12,6 +12,7 @@ var (
 	retainedConfigMaps = state.NewIndex("retained", retainedKeys[*corev1.ConfigMap])
 	retainedSecrets    = state.NewIndex("retained", retainedKeys[*corev1.Secret])
 	retainedAccounts   = state.NewIndex("retained", retainedKeys[*corev1.ServiceAccount])
+	retainedServices   = state.NewIndex("retained", retainedKeys[*corev1.Service])
 )
 
 func retainedKeys[T object.Object](o T) []string {
@@ -30,6 +31,9 @@ func Retained(r state.Reader, namespace string) (all []object.Object) {
 		all = append(all, o)
 	}
 	for o := range state.ListBy(r, retainedAccounts, namespace) {
+		all = append(all, o)
+	}
+	for o := range state.ListBy(r, retainedServices, namespace) {
 		all = append(all, o)
 	}
 	return all

@@ -46,6 +46,8 @@ var (
 	SlicesByService = state.NewIndex("service", func(s *discoveryv1.EndpointSlice) []string {
 		return []string{s.Namespace + "/" + s.Labels[discoveryv1.LabelServiceName]}
 	})
+	// PodsByAwaitedOwner finds terminating Pods by each entry of their object.StopsAfterAnnotation.
+	PodsByAwaitedOwner = state.NewIndex("stops-after", object.StopsAfter)
 	// PodsByClaim finds Pods by the namespace/name of each PersistentVolumeClaim that they use.
 	PodsByClaim = state.NewIndex("claim", func(p *corev1.Pod) (claims []string) {
 		for _, claim := range provision.Claims(p) {
@@ -207,6 +209,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, AutoscalersByTarget)
 	state.AddIndex(s, SlicesByService)
 	state.AddIndex(s, PodsByClaim)
+	state.AddIndex(s, PodsByAwaitedOwner)
 	state.AddIndex(s, VolumesByClaim)
 	state.AddIndex(s, VolumesByFormerClaim)
 	state.AddIndex(s, VolumesToErase)
@@ -237,6 +240,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, retainedConfigMaps)
 	state.AddIndex(s, retainedSecrets)
 	state.AddIndex(s, retainedAccounts)
+	state.AddIndex(s, retainedServices)
 	state.AddIndex(s, ExternalSecretsByTarget)
 	state.AddIndex(s, CertificatesBySecret)
 	return s

@@ -1,0 +1,44 @@
+package revision
+
+import (
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// pendingRemovals returns the Pods that still run although Git no longer has their workloads. Like outdatedStatus, it
+// reads all Pods.
+func (c *progressCheck) pendingRemovals() (pending []pendingWorkload) {
+	for pod := range state.List[*corev1.Pod](c, "") {
+		if podstatus.PodFinished(pod) || !isRemoved(c, pod) {
+			continue
+		}
+		// A node that is down cannot confirm the stop. A Pod that was overdue before this revision is not its concern.
+		node, isBound := state.Get[*corev1.Node](c, state.Key{Name: pod.Spec.NodeName})
+		isOverdue := pod.DeletionTimestamp != nil && pod.DeletionTimestamp.Time.Before(c.activatedAt)
+		if !isBound || !object.NodeReady(node) || isOverdue {
+			continue
+		}
+		c.requeueAfter(outdatedRecheckInterval)
+		w := pendingf("%s is stopping", wording.Name(pod))
+		w.object, w.progress = pod, func(now time.Time) time.Time { return waitingSince(c, pod, now) }
+		pending = append(pending, *w)
+	}
+	return pending
+}
+
+// isRemoved reports whether a Pod, or the workload that it belongs to, has been deleted.
+func isRemoved(r state.Reader, pod *corev1.Pod) bool {
+	if metav1.GetControllerOfNoCopy(pod) == nil {
+		return pod.DeletionTimestamp != nil
+	}
+	creator, _ := tables.Owners(r, pod)
+	return tables.AllOwnersDeleted(r, pod) || creator != nil && tables.AllOwnersDeleted(r, creator)
+}

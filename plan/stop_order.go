@@ -1,0 +1,112 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// stopSlack is how long beyond its grace period a Pod may delay its dependencies. A busy node stops it late.
+const stopSlack = 30 * time.Second
+
+// removal is a workload that a plan deletes.
+type removal struct {
+	workload   object.Object
+	dependents []*removal
+
+	isVisited bool
+	owners    []string  // the UIDs of the owners of its running Pods, and of those of its dependents
+	stoppedBy time.Time // when all these Pods should have stopped
+}
+
+// stopInOrder terminates the Pods of deleted workloads, each after those that depend on it. Only the plan knows that
+// order: it is deleted with the workloads.
+func (p *Plan) stopInOrder(tx *state.Txn, now time.Time) {
+	if tables.Level(tx) < object.StopOrderLevel {
+		return
+	}
+	var all []*removal
+	byID := map[tables.WorkloadID]*removal{}
+	for i := range p.Changes {
+		if c := &p.Changes[i]; c.Action == Delete && c.Kind.Workload != nil && c.Before != nil {
+			r := &removal{workload: c.Before}
+			all, byID[tables.WorkloadID{Kind: c.Kind.Kind, Key: c.Key}] = append(all, r), r
+		}
+	}
+	for _, r := range all {
+		for _, d := range object.OrderOf(r.workload).Dependencies() {
+			key := state.Key{Namespace: r.workload.GetNamespace(), Name: d.Name}
+			if dependency := byID[tables.WorkloadID{Kind: d.Kind, Key: key}]; dependency != nil {
+				dependency.dependents = append(dependency.dependents, r)
+			}
+		}
+	}
+	for _, r := range all {
+		// A Pod with Docker's DNS resolves names through its own Service, which is retained only if the Pod terminates.
+		options, _ := dockeropts.PodOptionsOf(object.KindOf(r.workload).PodAnnotations(r.workload))
+		if len(r.dependents) > 0 || options.DockerDNS {
+			r.terminate(tx, now)
+		}
+	}
+}
+
+// terminate marks the running Pods of a removal and of its dependents as terminating.
+func (r *removal) terminate(tx *state.Txn, now time.Time) {
+	if r.isVisited {
+		return
+	}
+	r.isVisited, r.stoppedBy = true, now
+	for _, dependent := range r.dependents {
+		dependent.terminate(tx, now)
+		r.owners, r.stoppedBy = append(r.owners, dependent.owners...), later(r.stoppedBy, dependent.stoppedBy)
+	}
+	slices.Sort(r.owners)
+	r.owners = slices.Compact(r.owners)
+	awaited, stopAt := strings.Join(r.owners, ","), r.stoppedBy
+	for _, pod := range r.takeRunningPods(tx) {
+		terminating := podstatus.MarkTerminating(pod, stopAt)
+		if pod.DeletionTimestamp == nil {
+			if awaited != "" {
+				metav1.SetMetaDataAnnotation(&terminating.ObjectMeta, object.StopsAfterAnnotation, awaited)
+			}
+			tx.Update(terminating)
+		}
+		r.owners = append(r.owners, string(metav1.GetControllerOfNoCopy(pod).UID))
+		r.stoppedBy = later(r.stoppedBy, terminating.DeletionTimestamp.Add(stopSlack))
+	}
+}
+
+// takeRunningPods returns the Pods that may be running. It deletes the ReplicaSets that would replace them.
+func (r *removal) takeRunningPods(tx *state.Txn) (pods []*corev1.Pod) {
+	var creators []object.Object
+	for pod, creator := range tables.PodsOf(tx, r.workload) {
+		isGenerated := creator.GetUID() != r.workload.GetUID()
+		if !hasNode(tx, pod) || podstatus.PodFinished(pod) || isGenerated && tables.IsDeclared(tx, creator) {
+			continue
+		}
+		pods = append(pods, pod)
+		if isGenerated && !slices.Contains(creators, creator) {
+			creators = append(creators, creator)
+		}
+	}
+	for _, creator := range creators {
+		tx.Delete(creator)
+	}
+	return pods
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
