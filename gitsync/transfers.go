@@ -23,7 +23,7 @@ func requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan) []object.Pr
 		for _, line := range lines {
 			c.notes = append([]object.Problem{plan.IgnoredTrailer(line, "it may have been applied before")}, c.notes...)
 		}
-		return nil
+		return p.RequestTransfers(r, c.desired, nil, nil)
 	}
 	c.notes = append(skippedTransfers(r, c), c.notes...) // A Revision keeps only the first notes.
 	return p.RequestTransfers(r, c.desired, lines, c.deletes)

@@ -33,6 +33,7 @@ func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	newVolumes := false
 	retained := retentionCache{}
 	p.stopInOrder(tx, now)
+	p.recordDockerNames(tx)
 	for i := range p.Changes {
 		change := &p.Changes[i]
 		change.keepCopiesHidden(tx)

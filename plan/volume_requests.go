@@ -21,19 +21,17 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// transferRequest is a transfer that a commit message requests.
+// transferRequest is a transfer that a commit requests.
 type transferRequest struct {
 	transferTrailer
-	line string
+	line string // "" if the files of the commit imply it
 	spec object.VolumeTaskSpec
 }
 
 // RequestTransfers adds the lines of TransferTrailers to a plan that was computed from desired and r. deletes are the
-// commit's DeletedVolumes. It returns a problem for each line that cannot be applied.
+// commit's DeletedVolumes. It also adds the renames that need no line, and returns a problem for each transfer that
+// cannot be applied.
 func (p *Plan) RequestTransfers(r state.Reader, desired []Desired, lines, deletes []string) (all []object.Problem) {
-	if len(lines) == 0 {
-		return nil
-	}
 	q := requestChecker{r: r, desired: desired, named: slices.Clone(deletes)}
 	for _, line := range lines {
 		request, err := q.check(line)
@@ -44,13 +42,15 @@ func (p *Plan) RequestTransfers(r state.Reader, desired []Desired, lines, delete
 		}
 		p.transfers = append(p.transfers, *request)
 	}
-	return all
+	return append(all, p.requestNamedVolumes(&q)...)
 }
 
 // TransferTrailers returns the lines that RequestTransfers has added.
 func (p *Plan) TransferTrailers() (lines []string) {
 	for i := range p.transfers {
-		lines = append(lines, p.transfers[i].line)
+		if line := p.transfers[i].line; line != "" {
+			lines = append(lines, line)
+		}
 	}
 	return lines
 }

@@ -90,6 +90,14 @@ func usedMoreRecently(a, b *corev1.PersistentVolume) bool {
 	if genA, genB := object.VolumeGeneration(a), object.VolumeGeneration(b); genA != genB && min(genA, genB) > 0 {
 		return genA > genB
 	}
+	return UsedLater(a, b)
+}
+
+// UsedLater is like usedMoreRecently for the volumes of different claims, whose generations are unrelated.
+func UsedLater(a, b *corev1.PersistentVolume) bool {
+	if b == nil {
+		return true
+	}
 	if isBound(a) != isBound(b) {
 		return isBound(a)
 	}
