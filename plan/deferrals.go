@@ -12,8 +12,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // passiveKinds do nothing until another object uses them. Their creation is never deferred, because a later commit may
@@ -135,7 +137,25 @@ func KeepDeferred(desired []Desired, deferrals []upgrade.Deferral, rules Rules, 
 			}
 		}
 	}
+	releaseUsedClaims(desired, isDeferred, r)
 	return append(slices.DeleteFunc(desired, func(d Desired) bool { return isDeferred[sourceKeyOf(&d)] }), kept...)
+}
+
+// releaseUsedClaims ends the deferral of each new claim that a workload with the new behavior needs.
+func releaseUsedClaims(desired []Desired, isDeferred map[state.Key]bool, r state.Reader) {
+	claims := object.KindFor[*corev1.PersistentVolumeClaim]()
+	for i := range desired {
+		spec, _ := object.PodSpec(desired[i].Object)
+		if spec == nil || isDeferred[sourceKeyOf(&desired[i])] {
+			continue
+		}
+		for _, name := range provision.Claims(&corev1.Pod{Spec: *spec}) {
+			key := tables.SourceKey(claims, state.Key{Namespace: desired[i].Object.GetNamespace(), Name: name})
+			if _, exists := state.Get[*object.Source](r, key); !exists {
+				delete(isDeferred, key)
+			}
+		}
+	}
 }
 
 // isUnchanged reports whether an object is declared as it was before.

@@ -15,19 +15,27 @@ import (
 // of Git and data of the node.
 const ReplaceMounts = "Replace-Mounts"
 
-// mountSort is what a service gets for a relative path. It depends on whether Git has files there.
+// mountSort is what a service gets for a relative path. It depends on whether Git has files there, and whether a
+// service writes there.
 type mountSort int
 
 const (
 	otherMount mountSort = iota
 	gitMount
 	dataMount
+	folderMount // data, with the files of Git in it
 )
+
+// hides reports whether a service loses sight of files if it gets this sort in place of another.
+func (after mountSort) hides(before mountSort) bool {
+	hadData := before == dataMount || before == folderMount
+	return after == gitMount && hadData || after == dataMount && before == gitMount
+}
 
 type containerMount struct{ container, path string }
 
 // replacedMounts names the Compose services in which files of Git would hide a directory's data, or the reverse.
-// Committing or deleting one file is enough for that, so the author may not know.
+// Committing one file or adding a replica can be enough for that, so the author may not know.
 func (p *Plan) replacedMounts() (services []string) {
 	for i := range p.Changes {
 		c := &p.Changes[i]
@@ -37,7 +45,7 @@ func (p *Plan) replacedMounts() (services []string) {
 		}
 		before := mountSorts(c.Before)
 		for at, sort := range mountSorts(c.After) {
-			if sort != otherMount && before[at] != otherMount && sort != before[at] {
+			if sort.hides(before[at]) {
 				services = append(services, c.Key.Namespace+"/"+at.container)
 			}
 		}
@@ -54,8 +62,12 @@ func mountSorts(workload object.Object) map[containerMount]mountSort {
 	}
 	sorts := map[containerMount]mountSort{}
 	for c := range podspec.Containers(spec) { // a service that shares its network is a sidecar
-		for _, m := range c.VolumeMounts {
+		options, _ := dockeropts.ContainerOptionsOf(object.KindOf(workload).PodAnnotations(workload), c.Name)
+		for _, m := range options.OwnMounts(c) {
 			sorts[containerMount{c.Name, m.MountPath}] = byVolume[m.Name]
+			if options.Folders[m.MountPath].Files != "" {
+				sorts[containerMount{c.Name, m.MountPath}] = folderMount
+			}
 		}
 	}
 	return sorts

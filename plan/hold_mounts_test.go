@@ -12,17 +12,34 @@ func TestHoldWhenDirectorySwitchesBetweenGitAndData(t *testing.T) {
 		files = "name: files--a, projected: {sources: [{configMap: {name: o}}]}"
 		data  = "name: dir--a, persistentVolumeClaim: {claimName: dir.a}"
 		named = "name: a, persistentVolumeClaim: {claimName: a}"
+		both  = data + "}, {" + files
 		text  = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: default,
   labels: {compose.mainstay.dev/project: shop}}, spec: {selector: {matchLabels: {a: b}}, template: {
-  metadata: {labels: {a: b}}, spec: {volumes: [{%s}], containers: [{name: guest, image: app}],
-  initContainers: [{name: web, image: app, restartPolicy: Always, volumeMounts: [{%s, mountPath: /a}]}]}}}}`
+  metadata: {labels: {a: b}, annotations: {%s}}, spec: {volumes: [{%s}], containers: [{name: guest, image: app}],
+  initContainers: [{name: web, image: app, restartPolicy: Always, volumeMounts: [{%s}]}]}}}}`
 		confirm = "Replace-Mounts: default/web"
 	)
 	with := func(volume string) tree {
 		name, _, _ := strings.Cut(volume, ",")
-		return tree{otherFile, {"web.yaml", fmt.Sprintf(text, volume, name)}}
+		options := ""
+		if volume == both {
+			name += ", mountPath: /a}, {name: files--a, subPath: content/f, mountPath: /a/f"
+			options = `web.docker.mainstay.dev/folders: '{"/a": {"files": "files--a"}}', ` +
+				`docker.mainstay.dev/files: '{"files--a": {}}'`
+		} else {
+			name += ", mountPath: /a"
+		}
+		return tree{otherFile, {"web.yaml", fmt.Sprintf(text, options, volume, name)}}
 	}
-	for change, isHeld := range map[[2]string]bool{{data, files}: true, {files, data}: true, {files, named}: false} {
+	for change, isHeld := range map[[2]string]bool{
+		{data, files}:  true,
+		{files, data}:  true,
+		{both, files}:  true,
+		{files, named}: false,
+		{files, both}:  false,
+		{data, both}:   false,
+		{both, data}:   false,
+	} {
 		s := storeWithoutHolds(t)
 		activate(t, s, with(change[0]), commitA)
 		switch hold := holdFor(t, s, with(change[1])); {

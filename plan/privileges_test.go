@@ -100,6 +100,12 @@ func TestPrivilegesOfPods(t *testing.T) {
 		"a host path becomes writable": {
 			withHostPath("/a", "true"), withHostPath("/a", "false"), []string{"can write to the host path /a"},
 		},
+		"the node writes to a read-only host path": {
+			withHostPath("/a", "true"),
+			strings.Replace(withHostPath("/a", "true"), "metadata: {labels:",
+				`metadata: {annotations: {web.docker.mainstay.dev/folders: '{"/v": {}}'}, labels:`, 1),
+			[]string{"can write to the host path /a"},
+		},
 		"a host path becomes read-only": {withHostPath("/a", "false"), withHostPath("/a", "true"), nil},
 		"an encrypted Boolean":          {webShop, withSecurity("privileged: ENC a true"), encrypted},
 		"an encrypted host path becomes writable": {

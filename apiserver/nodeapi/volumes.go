@@ -28,13 +28,22 @@ func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[str
 		if !ok {
 			return
 		}
-		volume := volumes.MountableVolume(view, claim)
-		// The Pod of an image claim may have been scheduled before the claim existed.
-		if volume == nil || dockeropts.IsImageClaim(pod.Annotations, spec, name) &&
+		provider := volumes.Provider(view, claim)
+		if provider == nil {
+			return
+		}
+		volume := volumes.MountableVolume(view, provider)
+		// The scheduler does not see a lender, nor an image claim that did not exist yet.
+		isUnchecked := provider != claim || dockeropts.IsImageClaim(pod.Annotations, spec, name)
+		if volume == nil || isUnchecked &&
 			!slices.Contains([]string{"", pod.Spec.NodeName}, provision.VolumeNode(volume)) {
 			return
 		}
-		found[name] = withTakeover(volume, tables.ProjectOf(view, pod), name)
+		project := tables.ProjectOf(view, pod)
+		if provider != claim {
+			project, _ = state.Get[*corev1.Namespace](view, state.Key{Name: provider.Namespace})
+		}
+		found[name] = withTakeover(volume, project, provider.Name)
 	}
 	for _, claim := range provision.Claims(declared) {
 		add(claim)

@@ -141,6 +141,11 @@ func (p *pass) complete(g *group) {
 		claim := p.claim(task)
 		old := volumes.BoundVolume(p.tx, claim)
 		volume := volumes.CompleteTransfer(p.tx, task, claim, p.now)
+		if old != nil && old.Name != volume.Name {
+			for _, pod := range volumes.PodsBorrowing(p.tx, volumes.ClaimOfTask(task)) {
+				p.evict(pod, task)
+			}
+		}
 		eventType, reason := corev1.EventTypeNormal, reasonTransferred
 		if old != nil && task.Spec.Type == object.TaskRestore && task.Status.Snapshot == nil {
 			eventType, reason = corev1.EventTypeWarning, reasonDataLost

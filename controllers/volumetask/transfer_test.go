@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -331,5 +332,19 @@ func TestP13SnapshotFromBeforeMoveFindsTheNewVolume(t *testing.T) {
 			}
 		}
 		w.wantRunning("files", "n2")
+	}
+}
+
+func TestP13RestoreReplacesPodsThatBorrowTheVolume(t *testing.T) {
+	borrowed := testClaim("borrowed")
+	borrowed.Annotations = map[string]string{dockeropts.LenderAnnotation: "shop/files"}
+	w := newWorld(t, testClaim("files"), testDeployment("a", "files"), borrowed, testDeployment("b", "borrowed"))
+	w.settle()
+	before := volumes.PodsUsing(w.store.View(), keyOf("borrowed"))[0]
+	w.snapshot = &backup{writes: 1000, time: w.now()}
+	w.start(restore("files", "c1"))
+	w.switchTo("files", 1000)
+	if after := volumes.PodsUsing(w.store.View(), keyOf("borrowed")); len(after) != 1 || after[0].UID == before.UID {
+		t.Errorf("Pod %s still has the old volume", before.Name)
 	}
 }

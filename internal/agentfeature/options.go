@@ -24,7 +24,7 @@ var (
 
 // optionalOptions are ignored by earlier agents, whose Pods then run as they always have. If they needed a feature,
 // each Compose service that changes during an upgrade would stay down until its agent is upgraded.
-var optionalOptions = []string{"restartInPlace", "labels"}
+var optionalOptions = []string{"restartInPlace", "labels", "folders"}
 
 func featureOf(key string) string {
 	container, option := dockeropts.SplitDockerOption(key)

@@ -16,6 +16,7 @@ var nestedFields = map[string]string{
 	"container.healthCheck":    "intervalSeconds timeoutSeconds retries startPeriodSeconds startIntervalSeconds",
 	"container.mounts":         "fill relabel share mustExist propagation recursive",
 	"container.mounts.share":   "type device subPath",
+	"container.folders":        "files except",
 	"container.devices":        "host path permissions",
 	"container.deviceRequests": "driver count ids capabilities options",
 	"container.ulimits":        "soft hard",

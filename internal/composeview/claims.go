@@ -48,6 +48,9 @@ func ShortHash(name string) string {
 func SplitDirectory(relative string) (top, rest string) {
 	steps := strings.Split(relative, "/")
 	end := 1 + slices.IndexFunc(steps, func(step string) bool { return step != "." && step != ".." })
+	if end == 0 { // the project's own directory, or one above it
+		return relative, ""
+	}
 	return strings.Join(steps[:end], "/"), path.Join(steps[end:]...)
 }
 

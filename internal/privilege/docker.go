@@ -14,7 +14,7 @@ import (
 // isPrivilegedOption reports whether optionGrants looks at an annotation.
 func isPrivilegedOption(key string) bool {
 	_, option := dockeropts.SplitDockerOption(key)
-	return slices.Contains([]string{"devices", "deviceCgroupRules", "deviceRequests", "mounts"}, option)
+	return slices.Contains([]string{"devices", "deviceCgroupRules", "deviceRequests", "mounts", "folders"}, option)
 }
 
 // optionGrants returns the access to devices and shares that Docker options give. at is the path of the Pod's spec.

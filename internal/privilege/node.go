@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
@@ -83,8 +84,9 @@ func podGrants(obj object.Object) (grants []Grant) {
 	for container, c := range Containers(spec, at) {
 		grants = append(grants, containerGrants(c, container)...)
 	}
-	grants = append(grants, optionGrants(object.KindOf(obj).PodAnnotations(obj), spec, at)...)
-	return slices.Concat(grants, hostPathGrants(spec, at), nfsGrants(spec, at))
+	annotations := object.KindOf(obj).PodAnnotations(obj)
+	grants = append(grants, optionGrants(annotations, spec, at)...)
+	return slices.Concat(grants, hostPathGrants(annotations, spec, at), nfsGrants(spec, at))
 }
 
 // nfsGrants returns the NFS volumes of a Pod. The node mounts them itself, from its own address.
@@ -147,11 +149,13 @@ func profileGrants(subject string, s *corev1.SecurityContext, at Path) (grants [
 	return grants
 }
 
-func hostPathGrants(spec *corev1.PodSpec, at Path) (grants []Grant) {
+func hostPathGrants(annotations map[string]string, spec *corev1.PodSpec, at Path) (grants []Grant) {
 	writable := map[string]bool{}
 	for _, c := range Containers(spec, at) {
+		options, _ := dockeropts.ContainerOptionsOf(annotations, c.Name) // validation reports errors
 		for _, mount := range c.VolumeMounts {
-			writable[mount.Name] = writable[mount.Name] || !mount.ReadOnly
+			_, isFolder := options.Folders[mount.MountPath] // the node writes there
+			writable[mount.Name] = writable[mount.Name] || !mount.ReadOnly || isFolder
 		}
 	}
 	for i, volume := range spec.Volumes {

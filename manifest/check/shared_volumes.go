@@ -31,8 +31,8 @@ func checkSharedVolumes(c *manifest.Compilation) {
 	for i := 1; i < len(volumes); i++ {
 		a, b := volumes[i-1], volumes[i]
 		if a.name == b.name && a.claim.ID.Namespace != b.claim.ID.Namespace && !(a.isAdopted && b.isAdopted) {
-			addSharing(c, b, a, "mount one absolute path in both, or create the volume with Docker and mark it "+
-				"external in both")
+			addSharing(c, b, a, "mark the volume external in all projects but one, and give them the same "+
+				"x-mainstay.node")
 		}
 	}
 	for _, a := range directories {
@@ -45,13 +45,13 @@ func checkSharedVolumes(c *manifest.Compilation) {
 				(strings.HasPrefix(a.name+"/", b.name+"/") || strings.HasPrefix(b.name, a.name+"/"))
 		}
 		if i := slices.IndexFunc(directories, overlaps); i >= 0 {
-			addSharing(c, a, directories[i], "mount one absolute path in both")
+			addSharing(c, a, directories[i], "mount one absolute path in both, or add :ro if Git has its files")
 		}
 	}
 }
 
 func addSharing(c *manifest.Compilation, use, other storageUse, remedy string) {
-	const text = "the project %s uses %s too, but projects can share only what is on the node: %s"
+	const text = "the project %s uses %s too: %s"
 	c.Reject(use.claim.ProblemAt(object.CodeConflict, use.claim.Pos, "", text,
 		other.claim.ID.Namespace, display.Printable(other.name), remedy))
 }

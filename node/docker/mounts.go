@@ -42,7 +42,7 @@ func (mt *mounter) prepareMounts(
 		return nil, err
 	}
 	v := volume.ForPod(cfg.Pod, dir)
-	mounts, err := mt.volumeMounts(ctx, v, cfg)
+	mounts, err := mt.volumeMounts(ctx, v, withOwnMounts(cfg))
 	if err != nil {
 		return nil, err
 	}
@@ -102,6 +102,9 @@ func (mt *mounter) volumeMounts(
 			return nil, err
 		}
 		all = append(all, prepared)
+	}
+	if err := mt.prepareFolders(ctx, v, cfg, all); err != nil {
+		return nil, err
 	}
 	extra, err := imageDirMounter{mounter: mt, pod: v, cfg: cfg}.mounts(ctx, all)
 	return append(all, extra...), err

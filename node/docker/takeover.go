@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,7 +17,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/node/storage"
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
@@ -107,9 +105,11 @@ func foreignName(c container.Summary) string {
 type foreignVolumes struct{ own *engineVolumes }
 
 // Find implements volume.Foreign.
-func (f foreignVolumes) Find(ctx context.Context, t dockeropts.Takeover, service, path string) (string, error) {
+func (f foreignVolumes) Find(
+	ctx context.Context, t dockeropts.Takeover, service, path, gitFiles string,
+) (string, error) {
 	if t.Name == "" {
-		return f.findUnnamed(ctx, t, service, path)
+		return f.findUnnamed(ctx, t, service, path, gitFiles)
 	}
 	switch v, err := f.own.engine.inspectVolume(ctx, t.Name); {
 	case err != nil:
@@ -130,7 +130,9 @@ func (f foreignVolumes) Find(ctx context.Context, t dockeropts.Takeover, service
 }
 
 // findUnnamed looks at what the service's old container has mounted at a path.
-func (f foreignVolumes) findUnnamed(ctx context.Context, t dockeropts.Takeover, service, path string) (string, error) {
+func (f foreignVolumes) findUnnamed(
+	ctx context.Context, t dockeropts.Takeover, service, path, gitFiles string,
+) (string, error) {
 	old, m, err := f.oldMount(ctx, t.Project, service, path)
 	if err != nil || m.Type == mount.TypeVolume && !anonymousName.MatchString(m.Name) {
 		return "", err // The Compose file no longer mounts that volume.
@@ -143,12 +145,16 @@ func (f foreignVolumes) findUnnamed(ctx context.Context, t dockeropts.Takeover, 
 			return m.Name, nil
 		}
 	}
-	if !hasFiles(m.Source) {
+	data := volume.FirstData(m.Source, gitFiles)
+	if data == "" {
 		return "", nil
 	}
 	where, advice := "an anonymous volume", "add "+adoptAdvice+" to the Compose file"
 	if m.Type == mount.TypeBind {
 		where, advice = m.Source, "mount that path, or name the old project's directory in x-mainstay.directory"
+	}
+	if gitFiles != "" {
+		where += ", such as " + display.Printable(data)
 	}
 	return "", waitForTakeover("container %s on this node has the data of %s in %s: to use it, %s; "+
 		"to start empty, run `docker rm %[1]s` there", old, path, where, advice)
@@ -176,15 +182,6 @@ func (f foreignVolumes) oldMount(
 func isService(c container.Summary, name string) bool {
 	service := strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(c.Labels[composeServiceLabel]))
 	return strings.Trim(service, "-") == name
-}
-
-func hasFiles(dir string) bool {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return false
-	}
-	defer root.Close()
-	return !storage.IsEmpty(root, ".")
 }
 
 // Source implements volume.Foreign.

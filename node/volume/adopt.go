@@ -22,8 +22,9 @@ import (
 // Foreign gives access to Docker volumes that Mainstay has not created. It never changes or deletes one.
 type Foreign interface {
 	// Find returns the Docker volume to adopt for a path of a container, or "". The error is a *runtime.WaitError if
-	// the container must not start with an empty volume there.
-	Find(ctx context.Context, t dockeropts.Takeover, container, path string) (name string, err error)
+	// the container must not start with an empty volume there. gitFiles is the directory with the files that Git has
+	// for the path, or "".
+	Find(ctx context.Context, t dockeropts.Takeover, container, path, gitFiles string) (name string, err error)
 	// Source returns the mount source of a volume: a directory, or its name. It returns "" if the volume is gone.
 	Source(ctx context.Context, name string) (string, error)
 	// CheckUnused returns a *runtime.WaitError while a running container of somebody else uses a volume.
@@ -42,11 +43,14 @@ type claimUse struct {
 	paths map[string]string
 	// subPaths is like paths for mounts with a subPath. These are never adopted on their own.
 	subPaths map[string]string
+	// gitFiles has the directory with the files of Git, by the path in the container.
+	gitFiles map[string]string
 }
 
 // mountedClaim returns the use of a claim that a container has in its volumeMounts.
 func mountedClaim(c *corev1.Container, volume, claim string) claimUse {
 	use := claimUse{claim: claim, paths: map[string]string{}, subPaths: map[string]string{}}
+	use.gitFiles = map[string]string{}
 	for _, m := range slices.Backward(c.VolumeMounts) { // the first one counts
 		if m.Name != volume {
 			continue
@@ -134,7 +138,7 @@ func (m *Manager) findToAdopt(
 	for _, sub := range slices.Sorted(maps.Keys(use.paths)) {
 		hasData, err := m.hasOwnData(ctx, pv.Name, sub)
 		if err == nil && !hasData && adopted[sub] == "" {
-			found[sub], err = m.foreign.Find(ctx, t, container, use.paths[sub])
+			found[sub], err = m.foreign.Find(ctx, t, container, use.paths[sub], use.gitFiles[use.paths[sub]])
 		}
 		if err != nil && !(isMissingExternal(err) && m.isFreshRestore(pv.Name)) {
 			return nil, err
@@ -155,7 +159,7 @@ func (m *Manager) checkSubPaths(
 	for _, sub := range slices.Sorted(maps.Keys(use.subPaths)) {
 		hasData, err := m.hasOwnData(ctx, name, sub)
 		if err == nil && !hasData {
-			_, err = m.foreign.Find(ctx, t, container, use.subPaths[sub])
+			_, err = m.foreign.Find(ctx, t, container, use.subPaths[sub], use.gitFiles[use.subPaths[sub]])
 		}
 		if err != nil {
 			return err

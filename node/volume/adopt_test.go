@@ -27,7 +27,7 @@ type composeHost struct {
 	isProtected bool
 }
 
-func (h *composeHost) Find(_ context.Context, t dockeropts.Takeover, container, path string) (string, error) {
+func (h *composeHost) Find(_ context.Context, t dockeropts.Takeover, container, path, _ string) (string, error) {
 	if t.Name == "" && container == "db" && path == "/db" {
 		return "", errOldData
 	}

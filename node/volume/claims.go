@@ -37,7 +37,11 @@ func (m *Manager) MountClaims(ctx context.Context, cfg runtime.ContainerConfig, 
 		if !IsMounted(cfg.Container, volume) {
 			continue
 		}
-		source, err := m.mountClaim(ctx, cfg, claimFile(v.dir, claim), mountedClaim(cfg.Container, volume, claim))
+		use := mountedClaim(cfg.Container, volume, claim)
+		for path, folder := range cfg.Options.Folders {
+			use.gitFiles[path], _ = v.FilesOf(folder) // Preparing the folder reports the error.
+		}
+		source, err := m.mountClaim(ctx, cfg, claimFile(v.dir, claim), use)
 		if err != nil {
 			return &runtime.MountError{Volume: volume, Err: err}
 		}

@@ -194,6 +194,7 @@ func (r *rewriter) rewriteWorkload(obj object.Object, template *corev1.PodTempla
 
 // rewriteClaim gives a claim a local volume, whatever it has in the real cluster.
 func (r *rewriter) rewriteClaim(meta *metav1.ObjectMeta, spec *corev1.PersistentVolumeClaimSpec) {
+	delete(meta.Annotations, dockeropts.LenderAnnotation) // see rewriteProject
 	class, specified := provision.ClaimClass(&corev1.PersistentVolumeClaim{ObjectMeta: *meta, Spec: *spec})
 	if !specified {
 		class = r.defaultClass

@@ -2,7 +2,14 @@
 // for. Start at PodOptions and ContainerOptions.
 package dockeropts
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"path"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+)
 
 // MountOptions are the Docker options of one volumeMount.
 type MountOptions struct {
@@ -17,6 +24,35 @@ type MountOptions struct {
 	MustExist   bool   `json:"mustExist,omitempty"`   // a missing path is an error, and is not created
 	Propagation string `json:"propagation,omitempty"` // one of Propagations
 	Recursive   string `json:"recursive,omitempty"`   // one of RecursiveModes
+}
+
+// FilesPath is where a projected volume has a mounted file or folder. As a subPath, it has no links to ..data.
+const FilesPath = "content"
+
+// Folder is a directory of a claim or a hostPath that has data beside the files of Git. If it belongs to root, a
+// container that may write to it gets it for its user.
+type Folder struct {
+	// Files names a projected volume. What that has at FilesPath is copied into the directory, and what an earlier Pod
+	// has copied there is updated or deleted.
+	Files string `json:"files,omitempty"`
+	// Except lists the files that are never copied, relative to the directory.
+	Except []string `json:"except,omitempty"`
+}
+
+// Replaces reports whether a copy takes the place of a volumeMount. at is the folder's mountPath. Such mounts show the
+// files, read-only, on an agent that does not know folders.
+func (f Folder) Replaces(at string, m *corev1.VolumeMount) bool {
+	name, isInside := strings.CutPrefix(m.MountPath, at+"/")
+	return isInside && m.Name == f.Files && m.SubPath == path.Join(FilesPath, name) && !slices.Contains(f.Except, name)
+}
+
+// OwnMounts returns the volumeMounts of a container that none of its folders replaces.
+func (o ContainerOptions) OwnMounts(c *corev1.Container) []corev1.VolumeMount {
+	mounts := slices.Clone(c.VolumeMounts)
+	for at, folder := range o.Folders {
+		mounts = slices.DeleteFunc(mounts, func(m corev1.VolumeMount) bool { return folder.Replaces(at, &m) })
+	}
+	return mounts
 }
 
 // Share is a file system that the engine's local volume driver mounts.
@@ -75,7 +111,7 @@ const (
 	ComposeFilesAnnotation = "compose.mainstay.dev/files"
 )
 
-// ComposeDirectoryPrefix begins the name of each Pod's volume that stands for a relative path that Git does not have.
+// ComposeDirectoryPrefix begins the name of each Pod's volume that has the data of a relative path.
 const ComposeDirectoryPrefix = "dir--"
 
 // MountedFiles returns the path of the file that each key of a ConfigMap or Secret holds, relative to its Compose

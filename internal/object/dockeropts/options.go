@@ -88,6 +88,8 @@ type ContainerOptions struct {
 
 	// Mounts has the options of volumeMounts, by mountPath.
 	Mounts map[string]MountOptions `json:"mounts,omitempty"`
+	// Folders makes volumeMounts behave like folders of a Git checkout, by mountPath.
+	Folders map[string]Folder `json:"folders,omitempty"`
 
 	Devices           []Device        `json:"devices,omitempty"`
 	DeviceCgroupRules []string        `json:"deviceCgroupRules,omitempty"` // such as "c 189:* rmw"

@@ -25,6 +25,13 @@ const (
 	DockerVolumesAnnotation = "compose.mainstay.dev/volumes"
 )
 
+// LenderAnnotation of a claim names a claim of another project, as namespace/name. Pods get that claim's volume, if
+// both Namespaces name the same Docker volume. The claim's name is that in DockerVolumesAnnotation, and BorrowerSuffix.
+const (
+	LenderAnnotation = "compose.mainstay.dev/lender"
+	BorrowerSuffix   = ".borrowed"
+)
+
 // DockerVolume is the Docker volume that Compose would use in place of a claim.
 type DockerVolume struct {
 	Name     string `json:"name,omitempty"`

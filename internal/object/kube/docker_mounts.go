@@ -46,6 +46,25 @@ func (c *optionCheck) checkMounts(o *dockeropts.ContainerOptions) {
 	}
 }
 
+// checkFolders checks the option folders.
+func (c *optionCheck) checkFolders(o *dockeropts.ContainerOptions) {
+	require := func(valid bool, detail string) { c.require(valid, "folders", detail) }
+	podOptions, _ := dockeropts.PodOptionsOf(c.annotations)
+	for _, at := range slices.Sorted(maps.Keys(o.Folders)) {
+		folder, mounts := o.Folders[at], c.container.VolumeMounts
+		isFolder := func(m corev1.VolumeMount) bool {
+			v := volumeOf(c.spec, m.Name)
+			return m.MountPath == at && v != nil && (v.HostPath != nil || v.PersistentVolumeClaim != nil)
+		}
+		require(at == path.Join("/", at) && slices.ContainsFunc(mounts, isFolder),
+			"each key must be the absolute mountPath of a claim or a hostPath")
+		_, isFixed := podOptions.Files[folder.Files]
+		isMounted := slices.ContainsFunc(mounts, func(m corev1.VolumeMount) bool { return m.Name == folder.Files })
+		require(folder.Files == "" || isFixed && isMounted,
+			"files must name a volume that the container mounts, and that is in the Pod's option files")
+	}
+}
+
 // checkFiles checks the option files.
 func (c *optionCheck) checkFiles(o *dockeropts.PodOptions) {
 	require := func(valid bool, detail string) { c.require(valid, "files", detail) }

@@ -20,9 +20,11 @@ func TestOptionsOfMountsAreChecked(t *testing.T) {
 		Volumes: []corev1.Volume{
 			{Name: "a", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}},
 			{Name: "b", VolumeSource: projected}, {Name: "whole", VolumeSource: projected},
+			{Name: "h", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{}}},
 		},
 		Containers: []corev1.Container{{Name: "app", VolumeMounts: []corev1.VolumeMount{
 			{Name: "a", MountPath: "/a"}, {Name: "b", MountPath: "/b", SubPath: "d"}, {Name: "whole", MountPath: "/w"},
+			{Name: "h", MountPath: "/h"},
 		}}},
 	}
 	for option, want := range map[string]string{
@@ -34,13 +36,16 @@ func TestOptionsOfMountsAreChecked(t *testing.T) {
 		`mounts={"/b":{"fill":true}}`:                               "fill needs",
 		`mounts={"/b":{"share":{"type":"ext4","device":"/dev/a"}}}`: "share.type must be one of",
 		`mounts={"/a":{"share":{"type":"nfs","device":":/x"}}}`:     "needs a projected volume",
+		`folders={"/h":{}}`:                                         "",
+		`folders={"/a":{}}`:                                         "of a claim or a hostPath",
+		`folders={"/h":{"files":"b"}}`:                              "in the Pod's option files",
 		files + `{"b":{"uid":1,"links":{"d/l":"f"}}}`:               "",
 		files + `{"a":{}}`:                                          "name of a projected volume",
 		files + `{"b":{"links":{"../l":"f"}}}`:                      "inside the volume",
 		files + `{"whole":{"links":{"l":"f"}}}`:                     "mounted by subPath",
 	} {
 		key, value, _ := strings.Cut(option, "=")
-		if key == "mounts" {
+		if key == "mounts" || key == "folders" {
 			key = dockeropts.ContainerOptionKey("app", key)
 		}
 		errs := strictDockerOptions(field.NewPath("metadata"), map[string]string{key: value}, spec)

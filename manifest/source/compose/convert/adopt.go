@@ -10,12 +10,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
-// adoptVolume records the Docker volume that Compose would use for a claim. name is a key of the project's volumes. It
-// is "" for an anonymous volume or a relative path, whose data the node finds through the service's old container.
-func (m *mounter) adoptVolume(claim, name string) {
-	if name == "" {
-		return
-	}
+// adoptVolume records the Docker volume that Compose would use for a claim. name is a key of the project's volumes.
+// The node finds the data of an anonymous volume or a relative path through the service's old container.
+func (m *mounter) adoptVolume(claim, name string) dockeropts.DockerVolume {
 	declared := m.project.Volumes[name]
 	volume := dockeropts.DockerVolume{Name: cmp.Or(declared.Name, m.project.Name+"_"+name)}
 	volume.External = bool(declared.External)
@@ -24,6 +21,8 @@ func (m *mounter) adoptVolume(claim, name string) {
 		m.needSingleNode(project.Key{"volumes", name, "external"})
 	}
 	m.dockerVolumes = withEntry(m.dockerVolumes, claim, volume)
+	m.exportVolume(claim, volume)
+	return volume
 }
 
 // recordDockerVolumes tells the nodes what adoptVolume has found.
@@ -34,17 +33,20 @@ func (m *mounter) recordDockerVolumes() {
 	}
 }
 
-// directoryPath returns the host path for a path of the repository that Git does not have. ok is false if the project
-// names no directory.
-func (m *mounter) directoryPath(key project.Key, source string) (hostPath string, ok bool) {
-	settings := m.project.Settings()
-	relative := path.Clean(m.git.displayPath(source))
-	if settings.Directory == "" && settings.Adopt {
+// directoryPath returns the host path for a path of the repository that has data. ok is false if the project names no
+// directory.
+func (m *mounter) directoryPath(source string) (hostPath string, ok bool) {
+	directory := m.project.Settings().Directory
+	return path.Join(directory, m.git.displayPath(source)), directory != ""
+}
+
+// requireDirectory refuses a path that Git does not have, if a project adopts its data and does not say where it is.
+func (m *mounter) requireDirectory(key project.Key, source string) {
+	if settings := m.project.Settings(); settings.Directory == "" && settings.Adopt {
 		const text = "Git does not have %s, so its data is in the directory where Compose ran: " +
 			"add that directory, such as `x-mainstay: {adopt: true, directory: /srv/%s}`"
-		m.refuse(object.CodeMissingField, key, text, relative, m.project.Name)
+		m.refuse(object.CodeMissingField, key, text, path.Clean(m.git.displayPath(source)), m.project.Name)
 	}
-	return path.Join(settings.Directory, relative), settings.Directory != ""
 }
 
 // addTakeover tells the nodes which containers of Compose belong to the project, and whether to adopt their volumes.

@@ -29,6 +29,7 @@ type mounter struct {
 	named       map[string]*mount     // by key in volumes; nil if it is refused
 	directories map[string]*directory // by the name of the claim
 	mounts      map[*service][]mount  // without secrets and configs
+	written     []string              // see listWrittenPaths
 
 	dockerVolumes map[string]dockeropts.DockerVolume // by claim
 }
@@ -45,6 +46,8 @@ type mount struct {
 	isData   bool     // it is a host path with data
 	// relative is the path in the repository that the service asks for, or "".
 	relative string
+	folder   *dockeropts.Folder // set for a relative path with data
+	gitFiles *mount             // the files of Git beside that data, or nil
 }
 
 // addMounts converts volumes, secrets and configs.
@@ -58,12 +61,13 @@ func (c *converter) addMounts(ctx context.Context) error {
 		mounts:      map[*service][]mount{},
 	}
 	m.addNamedVolumes()
+	m.listWrittenPaths(ctx)
 	for _, s := range c.all {
 		m.mountsOf(ctx, s)
 	}
 	for _, s := range c.all {
 		mounts := slices.Concat(m.mounts[s], m.fileObjectMounts(ctx, s))
-		for _, mounted := range m.withNestedData(mounts) {
+		for _, mounted := range withFolderFiles(m.withNestedData(mounts)) {
 			m.attach(s, mounted)
 		}
 	}
@@ -127,7 +131,7 @@ func (m *mounter) convertVolume(
 	case types.VolumeTypeVolume:
 		mounted, ok = m.volumeMount(s, key, v)
 	case types.VolumeTypeBind:
-		mounted, ok = m.bindMount(ctx, key, v)
+		mounted, ok = m.bindMount(ctx, s, key, v)
 	case types.VolumeTypeImage:
 		mounted, ok = imageMount(v), true
 	case types.VolumeTypeTmpfs:
@@ -168,20 +172,26 @@ func addTmpfs(s *service, v types.ServiceVolumeConfig) {
 // Compose, those are part of the same folder.
 func (m *mounter) withNestedData(mounts []mount) []mount {
 	for _, outer := range mounts {
-		if outer.files == nil || outer.relative == "" {
+		if outer.files == nil && outer.gitFiles == nil || outer.relative == "" {
 			continue
 		}
 		for _, s := range m.all {
 			for _, inner := range m.mounts[s] {
 				rest, isNested := cutDir(inner.relative, outer.relative)
 				inner.key, inner.target, inner.readOnly = outer.key, path.Join(outer.target, rest), outer.readOnly
-				if isNested && inner.relative != "" && inner.files == nil && !hasTarget(mounts, inner.target) {
+				isSeparate := inner.files == nil && !outer.includes(inner)
+				if isNested && inner.relative != "" && isSeparate && !hasTarget(mounts, inner.target) {
 					mounts = append(mounts, inner)
 				}
 			}
 		}
 	}
 	return mounts
+}
+
+// includes reports whether a mount of data shows the files of a relative path below it by itself.
+func (outer mount) includes(inner mount) bool {
+	return outer.volume.Name == inner.volume.Name || outer.volume.HostPath != nil
 }
 
 // cutDir returns a path relative to a directory that it is below. Both are relative to the repository's root.
@@ -206,6 +216,9 @@ func (m *mounter) attach(s *service, mounted mount) {
 	}
 	if mounted.options != (dockeropts.MountOptions{}) {
 		s.options.Mounts = withEntry(s.options.Mounts, mounted.target, mounted.options)
+	}
+	if mounted.folder != nil && (!mounted.readOnly || mounted.gitFiles != nil) {
+		s.options.Folders = withEntry(s.options.Folders, mounted.target, *mounted.folder)
 	}
 	if mounted.isData {
 		s.useHostPath(mounted)

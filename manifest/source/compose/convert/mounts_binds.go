@@ -24,18 +24,20 @@ import (
 var fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .html .ini .js .json .key .log .pem .php " +
 	".properties .py .sh .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
 
-// directory is a claim for the relative paths that Git does not have.
+// directory is a claim for the relative paths with data.
 type directory struct {
 	key   project.Key // the first use
 	paths []string    // relative to the project
 }
 
 // bindMount converts an entry of type bind.
-func (m *mounter) bindMount(ctx context.Context, key project.Key, v types.ServiceVolumeConfig) (mount, bool) {
+func (m *mounter) bindMount(
+	ctx context.Context, s *service, key project.Key, v types.ServiceVolumeConfig,
+) (mount, bool) {
 	bind := ptr.Deref(v.Bind, types.ServiceVolumeBind{CreateHostPath: true})
 	mounted, ok := hostMount(v.Source), m.git.isMountable(key, v.Source)
 	if ok && !path.IsAbs(v.Source) {
-		mounted, ok = m.relativeMount(ctx, key, v)
+		mounted, ok = m.relativeMount(ctx, s, key, v)
 	}
 	mounted.options.Relabel = bind.SELinux
 	if mounted.volume.HostPath == nil {
@@ -66,8 +68,10 @@ func hostMount(name string) mount {
 	return mounted
 }
 
-// relativeMount converts a relative path: into files if Git has some there, and otherwise into a place for data.
-func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.ServiceVolumeConfig) (mount, bool) {
+// relativeMount converts a relative path: into files of Git, a place for data, or both.
+func (m *mounter) relativeMount(
+	ctx context.Context, s *service, key project.Key, v types.ServiceVolumeConfig,
+) (mount, bool) {
 	entry, err := m.project.Find(ctx, v.Source)
 	written := v.Source
 	v.Source = m.project.RealPath(written)
@@ -87,6 +91,7 @@ func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.Se
 			_, err := m.project.Repository.ID(ctx, e)
 			ok = ok && !m.git.failed(key, e.Path, err)
 		}
+		m.requireDirectory(key, v.Source)
 		return m.dataMount(key, v.Source), ok
 	}
 	name := "files." + composeview.UniqueName(m.git.displayPath(written))
@@ -96,12 +101,15 @@ func (m *mounter) relativeMount(ctx context.Context, key project.Key, v types.Se
 	if set == nil {
 		return mount{}, false
 	}
-	if !v.ReadOnly {
-		m.note(object.CodeSubstituted, key, "files of Git are mounted read-only: add :ro, or mount a volume where the "+
-			"service writes")
-	}
 	mounted := set.mount(volumeName("files--", m.git.displayPath(written)))
-	mounted.relative = v.Source
+	isFolder := entry.Mode == filetree.ModeDir
+	if isFolder && m.isWritten(v.Source) {
+		return m.folderMount(key, v, mounted), true
+	}
+	mounted.relative, v.Source = v.Source, written
+	if !v.ReadOnly {
+		m.noteReadOnly(s, key, v, isFolder)
+	}
 	return mounted, true
 }
 
@@ -126,6 +134,7 @@ func (m *mounter) missingMount(key project.Key, v types.ServiceVolumeConfig, ent
 		m.note(object.CodeSuspiciousValue, key, "Git ignores %s, so the service starts with an empty directory: "+
 			"commit the files that it needs, or set x-mainstay.directory", name)
 	}
+	m.requireDirectory(key, v.Source)
 	return m.dataMount(key, v.Source), true
 }
 
@@ -133,9 +142,10 @@ func (m *mounter) missingMount(key project.Key, v types.ServiceVolumeConfig, ent
 // a claim. So nested paths see the same files, and no claim depends on what else is mounted.
 func (m *mounter) dataMount(key project.Key, name string) mount {
 	relative := m.git.displayPath(name)
-	if hostPath, ok := m.directoryPath(key, name); ok {
+	if hostPath, ok := m.directoryPath(name); ok {
 		mounted := hostMount(hostPath)
 		mounted.volume.Name, mounted.relative = volumeName(dockeropts.ComposeDirectoryPrefix, relative), name
+		mounted.folder = &dockeropts.Folder{}
 		return mounted
 	}
 	top, rest := composeview.SplitDirectory(relative)
@@ -148,6 +158,7 @@ func (m *mounter) dataMount(key project.Key, name string) mount {
 		volume:   claimVolume(volumeName(dockeropts.ComposeDirectoryPrefix, top), claim),
 		subPath:  rest,
 		relative: name,
+		folder:   &dockeropts.Folder{},
 	}
 }
 
@@ -155,7 +166,7 @@ func (m *mounter) addDirectoryClaims() {
 	for _, name := range sortedKeys(m.directories) {
 		d := m.directories[name]
 		slices.Sort(d.paths)
-		claim, _ := m.addClaim(d.key, name, "")
+		claim, _ := m.addClaim(d.key, name)
 		claim.Annotations[dockeropts.ComposeSourceAnnotation] = strings.Join(slices.Compact(d.paths), ", ")
 	}
 }

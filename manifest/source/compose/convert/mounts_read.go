@@ -32,6 +32,7 @@ type file struct {
 	isExecutable bool
 	isLink       bool
 	isSecret     bool
+	isDecrypted  bool
 }
 
 // fileReader reads the files of Git that a project mounts.
@@ -122,6 +123,7 @@ func (r *fileReader) readFile(ctx context.Context, key project.Key, e filetree.E
 	isEncrypted := false
 	if !f.isLink && (f.path == "" || f.isSecret) {
 		f.data, isEncrypted, err = r.project.ReadFile(ctx, e.Path)
+		f.isDecrypted = isEncrypted
 	} else if f.data, err = r.project.Repository.Read(ctx, e); err == nil && encrypted.IsEncrypted(f.data) {
 		isEncrypted = true
 		r.note(object.CodeSuspiciousValue, key, "the service gets %s still encrypted: to decrypt it, mount the file "+

@@ -81,7 +81,7 @@ func (m *mounter) fileOnNode(ctx context.Context, o fileObject) (string, bool) {
 	_, err := m.project.Find(ctx, o.File)
 	missing, ok := errors.AsType[*source.PathError](err)
 	if ok && missing.NotExist && m.git.isMountable(o.key, o.File) {
-		return m.directoryPath(o.key.Child("file"), o.File)
+		return m.directoryPath(o.File)
 	}
 	return "", false
 }
@@ -161,7 +161,7 @@ func (m *mounter) readFileObject(ctx context.Context, o fileObject) (project.Key
 // externalFiles refers to the Secret or ConfigMap that a manifest declares. Its key is the name that Compose uses.
 func externalFiles(o fileObject) *fileSet {
 	key := cmp.Or(o.Name, o.key[1])
-	name, items := key, []corev1.KeyToPath{{Key: key, Path: contentPath}}
+	name, items := key, []corev1.KeyToPath{{Key: key, Path: dockeropts.FilesPath}}
 	if len(validation.IsDNS1123Subdomain(name)) > 0 {
 		name = objectName(name)
 	}

@@ -2,20 +2,20 @@ package convert
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
-
-	"cmp"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
@@ -28,8 +28,6 @@ const (
 	maxChunkBytes = 480 << 10
 	// maxChunkKeys keeps the annotation with the files' paths small.
 	maxChunkKeys = 100
-	// contentPath is where a volume has the mounted file or folder. As a subPath, it has no links to ..data.
-	contentPath = "content"
 
 	plainMode      = 0o644
 	executableMode = 0o755
@@ -42,7 +40,9 @@ var plainKey = lazyPattern(`^\.?[\w-][\w.-]{0,200}$`)
 type fileSet struct {
 	projected corev1.ProjectedVolumeSource
 	options   dockeropts.FileOptions
-	checksum  string // of the files that are not secret
+	checksum  string   // of the files that are not secret
+	entries   []string // the files and directories at the top of a folder
+	decrypted []string // the paths of the decrypted files in a folder
 }
 
 // fileStore puts files into ConfigMaps and Secrets.
@@ -60,7 +60,7 @@ type chunk struct {
 }
 
 func (set *fileSet) mount(volume string) mount {
-	mounted := mount{files: set, subPath: contentPath}
+	mounted := mount{files: set, subPath: dockeropts.FilesPath}
 	mounted.volume.Name, mounted.volume.Projected = volume, &set.projected
 	return mounted
 }
@@ -81,9 +81,11 @@ func (s *fileStore) storeFiles(key project.Key, name string, labels map[string]s
 	set := &fileSet{projected: corev1.ProjectedVolumeSource{DefaultMode: ptr.To[int32](plainMode)}}
 	var public, secret []*chunk
 	for _, f := range files {
+		set.list(f)
 		switch {
 		case f.isLink:
-			set.options.Links = withEntry(set.options.Links, path.Join(contentPath, f.path), string(f.data))
+			at := path.Join(dockeropts.FilesPath, f.path)
+			set.options.Links = withEntry(set.options.Links, at, string(f.data))
 		case f.isSecret:
 			secret = set.pack(secret, f)
 		default:
@@ -100,10 +102,20 @@ func (s *fileStore) storeFiles(key project.Key, name string, labels map[string]s
 	return set
 }
 
+// list adds a file to the set's entries.
+func (set *fileSet) list(f file) {
+	if top, _, isNested := strings.Cut(f.path, "/"); isNested || !f.isLink {
+		set.entries = appendNew(set.entries, top)
+	}
+	if f.isDecrypted {
+		set.decrypted = append(set.decrypted, f.path)
+	}
+}
+
 // pack adds a file to the last of the chunks, or to new ones. A large file is split, unless that could cut through a
 // placeholder.
 func (set *fileSet) pack(chunks []*chunk, f file) []*chunk {
-	whole, parts := path.Join(contentPath, f.path), [][]byte{f.data}
+	whole, parts := path.Join(dockeropts.FilesPath, f.path), [][]byte{f.data}
 	if len(f.data) > maxChunkBytes && !encrypted.HasPlaceholder(string(f.data)) {
 		parts = slices.Collect(slices.Chunk(f.data, maxChunkBytes))
 	}

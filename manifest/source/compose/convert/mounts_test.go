@@ -82,6 +82,9 @@ func mountedObject[T object.Object](s mountedSet, name string) (found T) {
 }
 
 func (s mountedSet) template(service string) corev1.PodTemplateSpec {
+	if global := mountedObject[*appsv1.DaemonSet](s, service); global != nil {
+		return global.Spec.Template
+	}
 	return mountedObject[*appsv1.Deployment](s, service).Spec.Template
 }
 
@@ -201,7 +204,7 @@ func TestMountsAreAsUnderCompose(t *testing.T) {
 			},
 		},
 		"files of Git": {
-			tree: webWith("volumes: ['./site:/w', '../common/run.sh:/run.sh:ro']").and(
+			tree: webWith("volumes: ['./site:/w:ro', '../common/run.sh:/run.sh']").and(
 				"common/run.sh*", "run", "shop/site/a b/ü:$.txt", "a\r\n", "shop/site/..x", "",
 				"shop/site/bin", "\x00\xff", "shop/site/on/l@", "../bin"),
 			want: seen{

@@ -47,15 +47,22 @@ func (m *mounter) addNamedVolumes() {
 }
 
 func (m *mounter) addNamedClaim(key project.Key, name string, v types.VolumeConfig) *mount {
-	claim, o := m.addClaim(key, name, key[1])
+	dockerName := m.adoptVolume(name, key[1]).Name
+	if lender := m.imports.Lenders[dockerName]; lender != "" {
+		return m.addBorrowingClaim(key, name, lender)
+	}
+	claim, o := m.addClaim(key, name)
+	if slices.Contains(m.imports.Lent, dockerName) { // a move would not stop the other project's services
+		claim.Annotations[object.MoveAnnotation] = "false"
+	}
 	claim.Labels[dockeropts.ComposeVolumeLabel] = labelValue(key[1])
 	settings := claimSettings{m.report, m.all, claim, o.Origins}
 	settings.apply(key.Child(project.ExtensionKey), v.Extensions[project.ExtensionKey])
 	return &mount{volume: claimVolume(name, name)}
 }
 
-// addClaim adds a claim that behaves like a Docker volume. volume is its key in the top-level volumes, or "".
-func (m *mounter) addClaim(key project.Key, name, volume string) (*corev1.PersistentVolumeClaim, *Object) {
+// addClaim adds a claim that behaves like a Docker volume.
+func (m *mounter) addClaim(key project.Key, name string) (*corev1.PersistentVolumeClaim, *Object) {
 	claim := &corev1.PersistentVolumeClaim{ObjectMeta: m.meta(name)}
 	claim.Annotations = map[string]string{
 		dockeropts.SizeAnnotation: dockeropts.OpenSize, dockeropts.RootModeAnnotation: "0755",
@@ -63,7 +70,6 @@ func (m *mounter) addClaim(key project.Key, name, volume string) (*corev1.Persis
 	claim.Spec.StorageClassName = ptr.To(provision.DefaultStorageClass)
 	claim.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 	claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse(nominalSize)}
-	m.adoptVolume(name, volume)
 	return claim, m.add(claim, key)
 }
 
@@ -94,7 +100,7 @@ func (m *mounter) volumeMount(s *service, key project.Key, v types.ServiceVolume
 
 // addAnonymousClaim adds the claim of a service for a path. No named volume's claim has a dot in its name.
 func (m *mounter) addAnonymousClaim(s *service, key project.Key, target string) *mount {
-	claim, _ := m.addClaim(key, composeview.AnonymousClaim(s.Name, target), "")
+	claim, _ := m.addClaim(key, composeview.AnonymousClaim(s.Name, target))
 	claim.Labels[object.ComposeServiceLabel] = labelValue(s.Name)
 	claim.Annotations[dockeropts.ComposeSourceAnnotation] = target
 	if s.GetScale() > 1 {

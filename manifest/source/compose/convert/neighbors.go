@@ -13,6 +13,9 @@ type Exports struct {
 	authServers     []authServer // those that its middlewares name, and that it does not have
 	usedMiddlewares []string     // the NAME of each NAME@file
 	needsTraefik    bool         // the meaning of a label depends on Traefik's configuration
+
+	volumes         map[dockerVolumeID]string // the claims of its own named volumes
+	externalVolumes []dockerVolumeID
 }
 
 // authServer is the address of a service for forward authentication.
@@ -29,6 +32,9 @@ type Imports struct {
 	FileMiddlewares map[string]string `json:",omitempty"`
 	Provided        []string          `json:",omitempty"` // its own file middlewares that are used
 	Traefik         *TraefikDefaults  `json:",omitempty"`
+
+	Lenders map[string]string `json:",omitempty"` // the claim of another project, by the name of an external volume
+	Lent    []string          `json:",omitempty"` // its own Docker volumes that other projects use
 }
 
 // Peer is a service of a project.
@@ -67,6 +73,7 @@ func Connect(all []Exports, declared []string) []Imports {
 			imports[i].Traefik = n.traefiks[0]
 		}
 	}
+	connectVolumes(all, imports)
 	return imports
 }
 
