@@ -48,8 +48,13 @@ type CreatedSecret struct {
 	WhyUnusable func(decode.Reference) string
 }
 
-// Everything returns all objects that are deployed.
-func (o *Objects) Everything() []decode.Located { return slices.Concat(o.All, o.Custom, o.Generated) }
+// Everything returns all objects that are deployed. The result may share its memory with All.
+func (o *Objects) Everything() []decode.Located {
+	if len(o.Custom) == 0 && len(o.Generated) == 0 {
+		return slices.Clip(o.All)
+	}
+	return slices.Concat(o.All, o.Custom, o.Generated)
+}
 
 // IsDeclared reports whether the tree declares an object.
 func (o *Objects) IsDeclared(id decode.Identity) bool { return o.ByID[id].Declaration != nil }

@@ -2,7 +2,6 @@ package object
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -158,7 +157,13 @@ func replicaSetRollout(obj Object) Rollout {
 
 // Workloads lists the kinds that run Pods from a template, in the order of Kinds.
 func Workloads() []Kind {
-	return slices.DeleteFunc(Kinds(), func(k Kind) bool { return k.Workload == nil })
+	var workloads []Kind
+	for i := range kinds {
+		if kinds[i].Workload != nil {
+			workloads = append(workloads, kinds[i])
+		}
+	}
+	return workloads
 }
 
 // PodSpec returns the spec of the Pods that an object stands for, and the path of that spec. For a Pod, this is its own

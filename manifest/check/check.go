@@ -9,7 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
-// Check adds what it finds to the report. It must not change the objects, or depend on another check.
+// Check adds what it finds to the report. Checks run concurrently, so it must not change the objects.
 type Check func(*manifest.Compilation)
 
 // Checks returns the checks that every tree gets. Their order only decides that of the notes.

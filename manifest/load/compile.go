@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/resolve"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
 
@@ -69,14 +70,11 @@ func (l *Loader) compile(ctx context.Context, t manifest.Decoded) (*result, erro
 	if err != nil {
 		return nil, err
 	}
-	c := &manifest.Compilation{Objects: resolved.Objects}
-	for _, check := range stages.checks {
-		check(c)
-	}
+	report := runChecks(stages.checks, resolved.Objects)
 	r := &result{
-		Objects:  c.Everything(),
-		Problems: append(c.Problems, resolved.Problems...),
-		Notes:    append(c.Notes, resolved.Notes...),
+		Objects:  resolved.Everything(),
+		Problems: append(report.Problems, resolved.Problems...),
+		Notes:    append(report.Notes, resolved.Notes...),
 		resolved: resolved,
 	}
 	r.setAside(resolved.Certain)
@@ -91,6 +89,31 @@ func (l *Loader) compile(ctx context.Context, t manifest.Decoded) (*result, erro
 		r.rejectPlaceholders()
 	}
 	return r, nil
+}
+
+// runChecks runs checks concurrently, and returns what they find in their order.
+func runChecks(checks []check.Check, objects manifest.Objects) (all manifest.Report) {
+	reports := make([]manifest.Report, len(checks))
+	inParallel(len(checks), len(checks), func(i int) {
+		reports[i] = runCheck(checks[i], objects)
+	})
+	for _, report := range reports {
+		all.Reject(report.Problems...)
+		all.Note(report.Notes...)
+	}
+	return all
+}
+
+// runCheck turns a panic into a problem, because nothing else could recover it.
+func runCheck(check check.Check, objects manifest.Objects) (report manifest.Report) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			report.Reject(source.StartOf(".").Problem(object.CodeInternalError, source.BugMessage, reason))
+		}
+	}()
+	c := &manifest.Compilation{Objects: objects}
+	check(c)
+	return c.Report
 }
 
 // rejectPlaceholders reports the first object of a decrypted tree that still has a placeholder.

@@ -149,7 +149,7 @@ func (p *pass) allExpansions() []*expansion { return append(p.sortedExpansions()
 
 // newIndex returns the objects that are declared, as far as is known.
 func (p *pass) newIndex() *index {
-	x := &index{objects: map[source.ID]indexed{}, kinds: map[kindKey][]source.ID{}, unseal: p.secretOf}
+	x := &index{unseal: p.secretOf}
 	claimed := p.claimed()
 	for i, m := range p.files {
 		if name := path.Join(p.prefix, p.listing.Files[i].Path); m != nil && !claimed[name] {
@@ -169,9 +169,6 @@ func (p *pass) newIndex() *index {
 			x.add(m, decode.Located{Application: app})
 		}
 	}
-	for _, ids := range x.kinds {
-		slices.SortFunc(ids, source.ID.Compare)
-	}
 	if p.decryption == nil { // the second pass keeps those of the first
 		p.definitions = p.definitions.next(x.crds, p.scope.Cluster)
 	}
@@ -183,8 +180,9 @@ func (p *pass) newIndex() *index {
 func (p *pass) sortOut(x *index) (next map[source.ID]*expansion, stale []indexed) {
 	next = map[source.ID]*expansion{}
 	var releases []indexed
-	for id, d := range x.objects {
-		if p.expanderOf(id) == nil || p.isUnexpanded(id, d.Located) {
+	for _, d := range x.declared {
+		id := d.SourceID()
+		if p.expanderOf(id) == nil || x.find(id) != d || p.isUnexpanded(id, d.Located) {
 			continue
 		}
 		d.Application = ownerOf(id, d.Application)

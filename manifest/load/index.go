@@ -15,13 +15,16 @@ import (
 
 // index holds the objects that sources may look up in one round. It is not modified during that round.
 type index struct {
-	objects     map[source.ID]indexed
-	kinds       map[kindKey][]source.ID // sorted
-	crds        []decode.Located        // the CustomResourceDefinitions
+	declared    []indexed        // in the order of their files; an ID may repeat
+	crds        []decode.Located // the CustomResourceDefinitions
 	definitions definitions
 	middlewares []string // the names of Traefik's in the namespace default, which labels call NAME@file
 	// unseal returns the Secret of a SealedSecret.
 	unseal func(decode.Located) *decode.Declaration
+
+	once    sync.Once // fills the maps for the first lookup: a tree without Flux and Argo CD has none
+	objects map[source.ID]indexed
+	kinds   map[kindKey][]source.ID // sorted
 }
 
 // kindKey selects the objects of a kind. If label is not "", they must have a label with that key.
@@ -41,7 +44,7 @@ func (a indexed) isSame(b indexed) bool {
 	return a.Value() == b.Value() && a.Path == b.Path && a.LinesBefore == b.LinesBefore
 }
 
-// add adds the objects of a manifest. Of two with the same ID, the first stays.
+// add adds the objects of a manifest.
 func (x *index) add(m *decode.Manifest, at decode.Located) {
 	for _, d := range m.Locate(nil, at) {
 		if d.Converted() != nil {
@@ -53,13 +56,35 @@ func (x *index) add(m *decode.Manifest, at decode.Located) {
 		if id := d.SourceID(); id.Kind == "Middleware" && id.Namespace == metav1.NamespaceDefault {
 			x.middlewares = append(x.middlewares, id.Name)
 		}
-		if d.Value() == nil {
-			continue
+		if d.Value() != nil {
+			x.declared = append(x.declared, indexed{d, m})
 		}
+	}
+}
+
+// find returns the first object with an ID, or the zero value.
+func (x *index) find(id source.ID) indexed {
+	x.once.Do(x.fill)
+	return x.objects[id]
+}
+
+// ofKind returns the sorted IDs that a key selects.
+func (x *index) ofKind(key kindKey) []source.ID {
+	x.once.Do(x.fill)
+	return x.kinds[key]
+}
+
+func (x *index) fill() {
+	x.objects = make(map[source.ID]indexed, len(x.declared))
+	x.kinds = map[kindKey][]source.ID{}
+	for _, d := range x.declared {
 		if id := d.SourceID(); x.objects[id].Declaration == nil {
-			x.objects[id] = indexed{d, m}
+			x.objects[id] = d
 			x.list(id, d.Object.GetLabels())
 		}
+	}
+	for _, ids := range x.kinds {
+		slices.SortFunc(ids, source.ID.Compare)
 	}
 }
 
@@ -98,7 +123,7 @@ func newLookups(x *index, credentials func(context.Context, indexed) map[string]
 func (l *lookups) get(id source.ID) indexed {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.found[id] = l.index.objects[id]
+	l.found[id] = l.index.find(id)
 	return l.found[id]
 }
 
@@ -113,7 +138,7 @@ func (l *lookups) All(group, kind string) []*source.Object { return l.Labeled(gr
 
 func (l *lookups) Labeled(group, kind, label string) (all []*source.Object) {
 	key := kindKey{group, kind, label}
-	ids := l.index.kinds[key]
+	ids := l.index.ofKind(key)
 	for _, id := range ids {
 		all = append(all, l.Find(id))
 	}
@@ -147,7 +172,7 @@ func (l *lookups) holdIn(x *index) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, d := range l.found {
-		if !d.isSame(x.objects[id]) {
+		if !d.isSame(x.find(id)) {
 			return false
 		}
 	}
@@ -157,7 +182,7 @@ func (l *lookups) holdIn(x *index) bool {
 		}
 	}
 	for kind, ids := range l.lists {
-		if !slices.Equal(ids, x.kinds[kind]) {
+		if !slices.Equal(ids, x.ofKind(kind)) {
 			return false
 		}
 	}

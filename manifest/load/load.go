@@ -203,14 +203,15 @@ func setOf(t manifest.Decoded, result *result) Set {
 	set.Files = len(t.Listing.Files) + len(t.Listing.Inputs)
 	set.Objects = make([]Object, len(all))
 	slices.SortFunc(all, func(a, b decode.Located) int {
-		if a.Rank != b.Rank {
+		switch {
+		case a.Rank != b.Rank:
 			return cmp.Compare(a.Rank, b.Rank)
+		case a.ID.Kind != b.ID.Kind: // all custom kinds have the same rank
+			return strings.Compare(a.ID.Kind, b.ID.Kind)
+		case a.ID.Namespace != b.ID.Namespace:
+			return strings.Compare(a.ID.Namespace, b.ID.Namespace)
 		}
-		return cmp.Or( // all custom kinds have the same rank
-			strings.Compare(a.ID.Kind, b.ID.Kind),
-			strings.Compare(a.ID.Namespace, b.ID.Namespace),
-			strings.Compare(a.ID.Name, b.ID.Name),
-		)
+		return strings.Compare(a.ID.Name, b.ID.Name)
 	})
 	for i, d := range all {
 		set.Objects[i] = d.AsObject()
