@@ -131,7 +131,7 @@ func judgeConnection(in *inputs, client *corev1.Pod, svc *corev1.Service, number
 		return newVerdict(RefOf(svc), Degraded, reasonPortClosed, text, describeCommand(RefOf(svc)))
 	}
 	c := netpolicy.Connection{From: client, To: pods[0]}
-	c.Port, _ = podspec.TargetPort(&c.To.Spec, &port)
+	c.Port, _ = podspec.TargetPort(c.To, &port)
 	if steps := blockingPolicy(in, c); steps != nil {
 		return verdict{Check: Check{State: Degraded, Reason: reasonBlocked, Steps: steps}}
 	}

@@ -36,7 +36,7 @@ func judgeRouterAccess(in *inputs, svc *corev1.Service, port *corev1.ServicePort
 	}
 	for _, node := range someRouters(in) {
 		for _, pod := range pods {
-			target, exists := podspec.TargetPort(&pod.Spec, port)
+			target, exists := podspec.TargetPort(pod, port)
 			if !exists || pod.Spec.NodeName == node.Name {
 				continue
 			}

@@ -182,7 +182,7 @@ func servedPorts(svc *corev1.Service, pods []*corev1.Pod) (served []int32) {
 // splitByPort omits the Pods that lack a named port. A Pod whose sockets are unknown counts as accepting.
 func splitByPort(pods []*corev1.Pod, port *corev1.ServicePort) (accepting, refusing []*corev1.Pod) {
 	for _, pod := range pods {
-		target, exists := podspec.TargetPort(&pod.Spec, port)
+		target, exists := podspec.TargetPort(pod, port)
 		sockets, _, known := listening.Of(pod)
 		accepts := func(s netip.AddrPort) bool { return int32(s.Port()) == target && isReachable(s) }
 		switch {
@@ -210,16 +210,21 @@ func judgePort(in *inputs, svc *corev1.Service, port *corev1.ServicePort, pods [
 		return verdict{}
 	}
 	subject := RefOf(svc)
-	text := fmt.Sprintf("%s sends to port %s", wording.Name(svc), port.TargetPort.String())
+	destination, missing := "port "+port.TargetPort.String(), "none of its Pods has a port of that name"
+	if port.TargetPort.StrVal == podspec.ExposedPortName {
+		destination = "the lowest port that its image exposes"
+		missing = "there is none: add the label traefik.http.services.NAME.loadbalancer.server.port"
+	}
+	text := fmt.Sprintf("%s sends to %s", wording.Name(svc), destination)
 	v := newVerdict(subject, Down, reasonPortClosed, text, in.command("describe", subject))
 	if len(refusing) == 0 {
-		v.Steps[0].Text += ", but none of its Pods has a port of that name"
+		v.Steps[0].Text += ", but " + missing
 		return v
 	}
 	pod := slices.MinFunc(refusing, func(a, b *corev1.Pod) int {
 		return cmp.Or(listenDeadline(in, a).Compare(listenDeadline(in, b)), cmp.Compare(a.Name, b.Name))
 	})
-	target, _ := podspec.TargetPort(&pod.Spec, port)
+	target, _ := podspec.TargetPort(pod, port)
 	format := "%s refuses connections to port %d: it listens on %s"
 	switch deadline := listenDeadline(in, pod); {
 	case in.now.Before(deadline):

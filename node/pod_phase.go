@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -149,7 +150,7 @@ func setConditions(s *corev1.PodStatus, d desiredState, o *observedState) {
 		ready,
 		{Type: corev1.PodScheduled, Status: corev1.ConditionTrue}, // implied: the Pod is on this node
 	}
-	for _, c := range append(own, resizeConditions(d, o)...) {
+	for _, c := range slices.Concat(own, resizeConditions(d, o), exposedPortConditions(d.Pod, o)) {
 		c.ObservedGeneration = d.Pod.Generation
 		c.LastTransitionTime = transitionTime(o, c)
 		s.Conditions = append(s.Conditions, c)
@@ -161,7 +162,7 @@ func agentOwnsCondition(t corev1.PodConditionType) bool {
 	switch t {
 	case corev1.PodScheduled, corev1.PodReadyToStartContainers, corev1.PodInitialized,
 		corev1.ContainersReady, corev1.PodReady, corev1.PodResizePending, corev1.PodResizeInProgress,
-		session.Modified, listening.Type:
+		session.Modified, listening.Type, podspec.ExposedPortCondition:
 		return true
 	default:
 		return false

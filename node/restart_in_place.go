@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"slices"
 	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
@@ -40,7 +39,7 @@ func nextNetworkResetAction(d desiredState, o *observedState) (a action, ok bool
 	if !dockeropts.RestartsInPlace(d.Pod) || d.Pod.Spec.HostNetwork {
 		return action{}, false
 	}
-	owner := &slices.Concat(d.Pod.Spec.InitContainers, d.Pod.Spec.Containers)[0]
+	owner := firstContainer(d.Pod)
 	last := o.latest(owner.Name)
 	switch {
 	case !canChangeNetwork(owner) || last == nil || last.State != runtime.Exited || last.failedStart():

@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // forwardOptions are the flags of `port-forward`.
@@ -174,6 +175,9 @@ func servicePortFor(service *corev1.Service, port intstr.IntOrString) (corev1.Se
 func podPortFor(pod *corev1.Pod, port intstr.IntOrString) (int32, error) {
 	if port.Type == intstr.Int {
 		return port.IntVal, nil
+	}
+	if number, ok := podspec.ExposedPort(pod); ok && port.StrVal == podspec.ExposedPortName {
+		return number, nil
 	}
 	var ports []string
 	for _, c := range slices.Concat(pod.Spec.Containers, pod.Spec.InitContainers) {

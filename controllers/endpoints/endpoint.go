@@ -48,7 +48,7 @@ func portsOf(svc *corev1.Service, pod *corev1.Pod) []discoveryv1.EndpointPort {
 	var ports []discoveryv1.EndpointPort
 	for i := range svc.Spec.Ports {
 		p := &svc.Spec.Ports[i]
-		number, ok := podspec.TargetPort(&pod.Spec, p)
+		number, ok := podspec.TargetPort(pod, p)
 		if !ok {
 			continue
 		}

@@ -204,6 +204,7 @@ func describeContainer(c container.InspectResponse) runtime.Container {
 	}
 	if c.Config != nil {
 		d.Env = c.Config.Env
+		d.ExposedPort = lowestExposedPort(c.Config)
 		describeOptions(&d, c.Config)
 	}
 	if !d.Finished.IsZero() && d.Finished.Before(d.Started) && d.State == runtime.Exited {
@@ -219,6 +220,17 @@ func describeContainer(c container.InspectResponse) runtime.Container {
 		describeRestart(&d, c)
 	}
 	return d
+}
+
+// lowestExposedPort returns the lowest TCP port that a container exposes, or 0.
+func lowestExposedPort(config *container.Config) (lowest int32) {
+	for port := range config.ExposedPorts {
+		number := int32(port.Int())
+		if port.Proto() == "tcp" && number > 0 && (lowest == 0 || number < lowest) {
+			lowest = number
+		}
+	}
+	return lowest
 }
 
 // parseTime parses a timestamp from the engine. The result is zero for the engine's zero time.

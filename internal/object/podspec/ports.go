@@ -3,6 +3,7 @@ package podspec
 import (
 	"cmp"
 	"slices"
+	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -23,9 +24,30 @@ func NamedPort(spec *corev1.PodSpec, name string, protocol corev1.Protocol) (int
 }
 
 // TargetPort returns the port of a Pod that a Service's port sends to. It reports false if the Pod lacks that name.
-func TargetPort(spec *corev1.PodSpec, p *corev1.ServicePort) (int32, bool) {
-	if p.TargetPort.StrVal == "" {
+func TargetPort(pod *corev1.Pod, p *corev1.ServicePort) (int32, bool) {
+	name := p.TargetPort.StrVal
+	if name == "" {
 		return cmp.Or(p.TargetPort.IntVal, p.Port), true
 	}
-	return NamedPort(spec, p.TargetPort.StrVal, cmp.Or(p.Protocol, corev1.ProtocolTCP))
+	number, ok := NamedPort(&pod.Spec, name, cmp.Or(p.Protocol, corev1.ProtocolTCP))
+	if !ok && name == ExposedPortName {
+		return ExposedPort(pod)
+	}
+	return number, ok
+}
+
+const (
+	// ExposedPortName is the name by which a Service sends to a Pod's ExposedPort.
+	ExposedPortName = "lowest-exposed"
+	// ExposedPortCondition has the ExposedPort as its message. Agents report it for the Pods of Compose projects.
+	ExposedPortCondition corev1.PodConditionType = "mainstay.dev/ExposedPort"
+)
+
+// ExposedPort returns the lowest TCP port that a Pod's first container lists, or that its image exposes.
+func ExposedPort(pod *corev1.Pod) (int32, bool) {
+	number, err := strconv.ParseUint(podstatus.PodCondition(pod, ExposedPortCondition).Message, 10, 16)
+	if err != nil {
+		return 0, false
+	}
+	return int32(number), true
 }

@@ -15,8 +15,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -165,8 +167,31 @@ func (r *routeBuilder) addHosts(s *service) {
 // traefikGuard matches the labels that may restrict access to a service, also in Traefik 1.
 var traefikGuard = regexp.MustCompile(`^traefik\.(.*\.(middlewares|entrypoints|tls\.options)$|.*frontend\.)`)
 
-// onlyPort returns the one TCP port that a service lists. Traefik would also ask the image, which is not known here.
+// imagePort stands for podspec.ExposedPort, which only the service's node knows.
+const imagePort = 0
+
+// traefikPort returns the port for a service without a port label.
+func (r *routeBuilder) traefikPort(s *service, key project.Key, remedy string) int32 {
+	hasOwnNetwork := s == s.pod.owner && !s.pod.template.Spec.HostNetwork
+	podListsAllPorts := len(s.Ports) == 0 || !needsBalancer(s)
+	if listedPort(s) == 0 && hasOwnNetwork && podListsAllPorts {
+		return imagePort
+	}
+	return r.onlyPort(s, key, remedy)
+}
+
+// onlyPort is like listedPort, but refuses a service that has no such port.
 func (r *routeBuilder) onlyPort(s *service, key project.Key, remedy string) int32 {
+	if port := listedPort(s); port != 0 {
+		return port
+	}
+	r.refuse(object.CodeMissingField, key, "the port is not known, because service %s does not list exactly one "+
+		"under ports or expose: %s", s.Name, remedy)
+	return 1
+}
+
+// listedPort returns the TCP port that a service lists, or 0 unless there is exactly one.
+func listedPort(s *service) int32 {
 	ports := map[string]bool{}
 	for _, p := range s.Ports {
 		if p.Protocol == "" || p.Protocol == "tcp" {
@@ -179,10 +204,8 @@ func (r *routeBuilder) onlyPort(s *service, key project.Key, remedy string) int3
 		}
 	}
 	port, err := strconv.ParseUint(strings.Join(slices.Collect(maps.Keys(ports)), ","), 10, 16)
-	if err != nil || port == 0 {
-		r.refuse(object.CodeMissingField, key, "the port is not known, because service %s does not list exactly one "+
-			"under ports or expose: %s", s.Name, remedy)
-		return 1
+	if err != nil {
+		return 0
 	}
 	return int32(port)
 }
@@ -211,9 +234,21 @@ func (r *routeBuilder) addBackend(s *service) {
 	origins := r.add(backend, s.key).Origins
 	for i, port := range slices.Sorted(maps.Keys(r.ports[s])) {
 		origins[fmt.Sprintf("spec.ports[%d]", i)] = r.ports[s][port]
-		backend.Spec.Ports = append(backend.Spec.Ports,
-			corev1.ServicePort{Name: fmt.Sprint("tcp-", port), Port: port, TargetPort: intstr.FromInt32(port)})
+		backend.Spec.Ports = append(backend.Spec.Ports, r.servicePort(s, port))
 	}
+}
+
+// servicePort returns the entry for a port in the Service for routers.
+func (r *routeBuilder) servicePort(s *service, port int32) corev1.ServicePort {
+	if port != imagePort {
+		return corev1.ServicePort{Name: fmt.Sprint("tcp-", port), Port: port, TargetPort: intstr.FromInt32(port)}
+	}
+	unused := int32(rules.HTTPPort)
+	for r.ports[s][unused] != nil {
+		unused++
+	}
+	name := podspec.ExposedPortName
+	return corev1.ServicePort{Name: name, Port: unused, TargetPort: intstr.FromString(name)}
 }
 
 // otherGuard matches the labels with which other proxies restrict access: caddy-docker-proxy, SWAG, GoDoxy, Pangolin,

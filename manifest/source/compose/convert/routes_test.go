@@ -64,6 +64,12 @@ func TestLabelsBecomeRoutes(t *testing.T) {
 	for name, tc := range map[string]struct{ services, cluster, want, not string }{
 		"the only port": {services: labeledService("web", "ports: ['8080:81', '53:53/udp'],", hostRule),
 			want: "entryPoints:[web,websecure] … services:[{name:route-web,port:81,scheme:http}]"},
+		"the image's port": {services: labeledService("web", "", hostRule),
+			want: "{name:route-web,port:lowest-exposed, … port:80,targetPort:lowest-exposed}"},
+		"the image's port beside another": {
+			services: labeledService("web", "expose: [80, 90],", hostRule,
+				middleware+"forwardauth.address=http://web:80"),
+			want: "port:81,targetPort:lowest-exposed} … port:80,targetPort:80}"},
 		"a service's settings": {
 			services: routedWeb(service+"server.port=90", service+"server.scheme=h2c", service+"passHostHeader=false",
 				service+"sticky.cookie=true", "http.routers.R.priority=7"),
@@ -104,6 +110,8 @@ func TestLabelsBecomeRoutes(t *testing.T) {
 		"Traefik's redirect": {services: strings.Replace(labeledService("proxy", "", "http.routers.r.middlewares=m",
 			"http.routers.r.rule=HostRegexp(`.+`)", middleware+"redirectscheme.scheme=https"), "app", "traefik", 1),
 			want: "name:noop@internal"},
+		"a closed entry point that redirects": {want: "Traefik is skipped",
+			services: traefikService("", "--entrypoints.web.address=:80", "--entrypoints.web.http.redirections")},
 		"Traefik anyway": {services: traefikService(""), cluster: "deployAnyway: [traefik]", want: "traefik:v3"},
 		"Traefik without labels": {services: "  proxy: {image: 'traefik:v3', command: --providers.file.filename=/a}\n",
 			want: "traefik:v3"},
@@ -158,13 +166,14 @@ func TestP9GuardInLabelsIsNeverDropped(t *testing.T) {
 		{traefikService("ports: ['10.0.0.1:443:443'],"), "listens on one address"},
 		{traefikService("ports: ['8443:443'],", "--entrypoints.https.address=:443"), "is not published on port 80"},
 
-		{labeledService("web", "expose: [1, 2],", hostRule), "add the label traefik.http.services.r.loadbalancer."},
+		{labeledService("web", "ports: [1, 2], scale: 2,", hostRule), "add the label traefik.http.services.r."},
 		{labeledService("web", "", router+"tls=true"), "the router has no rule"},
 		{labeledService("web", "expose: [1],", router+"rule=Host(a)"), "a value in backticks"},
 		{routedWeb(router + "service=s@file"), "names no service"},
 		{labeledService("web", "expose: [1], scale: 2,", hostRule, "http.services.s.loadbalancer.sticky=true"),
 			"sticky sessions"},
 		{"  web: {image: app, x-mainstay: {host: a.org}}\n", "add port to x-mainstay"},
+		{labeledService("web", "network_mode: host,", hostRule), "loadbalancer.server.port"},
 		{hostedWeb("a.org`) || Host(`b.org"), "must be a host name"},
 	} {
 		_, problems := loadRoutes(t, tc.services,

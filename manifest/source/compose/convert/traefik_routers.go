@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -187,7 +188,7 @@ func (r *routeBuilder) backendOf(t *traefikSection) traefikapi.TraefikService {
 		r.setServiceOption(&b, t.owner, option, t.options[option])
 	}
 	if b.Port.IntVal == 0 {
-		b.Port.IntVal = r.onlyPort(t.owner, t.key,
+		b.Port.IntVal = r.traefikPort(t.owner, t.key,
 			"add the label traefik.http.services."+t.name+".loadbalancer.server.port")
 	}
 	key := t.key
@@ -195,6 +196,9 @@ func (r *routeBuilder) backendOf(t *traefikSection) traefikapi.TraefikService {
 		key = label.key
 	}
 	b.Name = r.backendFor(t.owner, b.Port.IntVal, key)
+	if b.Port.IntVal == imagePort {
+		b.Port = intstr.FromString(podspec.ExposedPortName)
+	}
 	r.backends[t] = b
 	return b
 }

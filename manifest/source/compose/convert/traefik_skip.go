@@ -177,7 +177,8 @@ func (t *traefikSetup) readSettings(s *service, settings traefikSettings) {
 				"sites and does not carry over: guard each router in its labels, then remove the setting", name)
 		case len(steps) == 3 && steps[0] == "entrypoints" && steps[2] == "address":
 			t.EntryPoints = withEntry(t.EntryPoints, steps[1], publicPort(s, l.value))
-			if publicPort(s, l.value) == 0 && usualPort(steps[1]) != 0 {
+			onlyRedirects := settings.has("entrypoints." + steps[1] + ".http.redirections")
+			if publicPort(s, l.value) == 0 && usualPort(steps[1]) != 0 && !onlyRedirects {
 				t.refuse(object.CodeUnsupportedValue, l.key, "the entry point %s is not published on port 80 or 443 "+
 					"of all addresses, but routers would serve it there: give private sites an ipallowlist "+
 					"middleware, then publish it or remove Traefik", steps[1])
