@@ -100,6 +100,17 @@ func TestDiffOfComposeProjectUsesItsKeys(t *testing.T) {
 	}
 }
 
+func TestDiffShowsPlainSettingOfEnvFile(t *testing.T) {
+	files := func(level string) map[string]string {
+		return shopFiles("MODE: a", "MODE: $LEVEL", "TAG=17", "TAG=17\nLEVEL="+level)
+	}
+	commitFiles(t, repository(t, files("info")), files("debug"))
+	got := words(run(t, "diff", "HEAD~1", "HEAD", "--path", ".").out)
+	if !strings.Contains(got, `environment.MODE "info" → "debug"`) || strings.Contains(got, redact.Hidden) {
+		t.Error(got)
+	}
+}
+
 func TestLintNamesComposeKeys(t *testing.T) {
 	files := shopFiles("  db:\n", "  db:\n    privileged: true\n")
 	files["namespace.yaml"] = "{apiVersion: v1, kind: Namespace, " +

@@ -51,6 +51,7 @@ func (p Projects) ChangeOf(v Versions) *ComposeChange {
 	switch {
 	case kind.Kind == "ConfigMap" || kind.Kind == "Secret":
 		c.addData(v.Before, v.After, fields)
+		c.showSettings(changed[c.Section()])
 	case len(changed) == 0 || v.IsEncrypted:
 		c.addFields(v, fields)
 	case kind.Kind == "Namespace":
@@ -107,6 +108,16 @@ func usedData(workloads ...object.Object) (names []string) {
 }
 
 func isRedacted(f FieldChange) bool { return f.Old == Redacted || f.New == Redacted }
+
+// showSettings replaces the hidden changes of variables with those of their keys, which hold no secret value.
+func (c *ComposeChange) showSettings(keys []FieldChange) {
+	for i, f := range c.Fields {
+		j := slices.IndexFunc(keys, func(key FieldChange) bool { return key.Path == f.Path })
+		if j >= 0 && isRedacted(f) && strings.HasPrefix(f.Path, "environment.") {
+			c.Fields[i] = keys[j]
+		}
+	}
+}
 
 // addData adds the changes of a ConfigMap or Secret. All values of a Secret are hidden, because its labels and
 // annotations may repeat its data.

@@ -116,7 +116,7 @@ func (k keyKeeper) isSecret(v *yamltree.Value, key project.Key) bool {
 	case !privateKey().MatchString(name):
 		return false
 	case strings.HasPrefix(name, "environment."): // any other value is in the workload
-		return k.project.IsSecret(key)
+		return k.project.IsSecret(key) && !isPlainSetting(key[len(key)-1], v.Text, k.project.VariablesOf(key))
 	case strings.HasSuffix(name, ".rule"): // of a router, and so public
 		return encrypted.HasPlaceholder(v.Text) || slices.ContainsFunc(k.project.VariablesOf(key), isCredential)
 	}

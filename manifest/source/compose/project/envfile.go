@@ -40,6 +40,7 @@ type envFile struct {
 	name, format string
 	into         variables
 	outer        variables // they take precedence in the file's own interpolation
+	plainPath    string    // see Variable.PlainFile
 }
 
 // readEnvFile adds the variables of a file to f.into. The error may be a *source.PathError.
@@ -54,6 +55,9 @@ func (r *reader) readEnvFile(ctx context.Context, f envFile) error {
 	r.addEncrypted(f.name, file)
 	text := strings.TrimPrefix(string(content), string(yamltree.ByteOrderMark))
 	at := source.Place{Path: r.displayPath(f.name), Position: yamltree.Start()}
+	if file == nil {
+		f.plainPath = at.Path
+	}
 	if !utf8.ValidString(text) {
 		r.addProblem(at.Problem(object.CodeInvalidCharacter, "is not UTF-8 text: save it as UTF-8"))
 		return nil
@@ -76,7 +80,8 @@ func (f envFile) define(r *reader, text string, at source.Place) int {
 		if v, isSet := f.outer[name]; !hasValue && isSet {
 			f.into[name] = v
 		} else if hasValue && !strings.HasPrefix(name, "#") {
-			f.into[name], r.defined[at] = variable{value: value, places: []source.Place{at}}, Variable{name, value}
+			f.into[name] = variable{value: value, places: []source.Place{at}}
+			r.defined[at] = Variable{name, value, f.plainPath}
 		}
 		return min(len(text), len(line)+1)
 	}
@@ -118,7 +123,7 @@ func (f envFile) parse(r *reader, text string, e *expansion, at source.Place) er
 	}
 	for name, value := range parsed {
 		v.value = value
-		f.into[name], r.defined[at] = v, Variable{name, value}
+		f.into[name], r.defined[at] = v, Variable{name, value, f.plainPath}
 	}
 	return nil
 }

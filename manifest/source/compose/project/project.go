@@ -53,7 +53,10 @@ type Project struct {
 }
 
 // Variable is a line of .env or of an env file. Its value is secret.
-type Variable struct{ Name, Value string }
+type Variable struct {
+	Name, Value string
+	PlainFile   string // the path of its file, or "" if that is a SOPS file
+}
 
 // Key is the path of a value in a Project, such as services, web, ports, 0. A list that Compose turns into a map, such
 // as environment, is addressed by name. The index of any other list is that of the Project.
