@@ -7,6 +7,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -47,6 +50,20 @@ func (in *inputs) command(verb string, ref Ref) string {
 		return "mainstay " + verb + " " + argument
 	}
 	return objectCommand(verb, ref)
+}
+
+// describePodCommand returns the command that describes a Pod, or its Compose service.
+func describePodCommand(pod *corev1.Pod) string {
+	if service := composeview.ServiceIn(pod, "").Argument(); service != "" {
+		return "mainstay describe " + service
+	}
+	return describeCommand(RefOf(pod))
+}
+
+// isServedByCompose reports whether a Pod waits only for the planned step of a takeover, so that nothing is down.
+func isServedByCompose(pod *corev1.Pod, problem podproblem.PodProblem) bool {
+	isServed := podstatus.PodCondition(pod, dockeropts.ServedByCompose).Status == corev1.ConditionTrue
+	return isServed && problem.Reason == dockeropts.WaitingForTakeover
 }
 
 // memoryAdvice completes the text about a container that ran out of memory, if it is a Compose service with a limit.

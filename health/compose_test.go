@@ -35,15 +35,30 @@ func TestComposeRemediesNameKeys(t *testing.T) {
 	pod.Spec.Containers[0].Resources.Limits = corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Mi")}
 	podIsNotReady(pod)
 	view, later := statetest.New(t).View(), time.Now().Add(time.Hour)
-	if got := JudgePod(view, pod, later).Steps[0].Text; got != "replica my-api-0 does not pass its healthcheck" {
-		t.Errorf("not ready: %s", got)
+	got := JudgePod(view, pod, later).Steps[0]
+	if got.Text != "a replica of my_api does not pass its healthcheck" || got.Command != "mainstay logs shop/app" {
+		t.Errorf("not ready: %+v", got)
 	}
 	podIsCrashing(pod)
 	pod.Status.ContainerStatuses[0].LastTerminationState.Terminated.Reason = "OOMKilled"
-	const want = "replica my-api-0 keeps crashing: container app ran out of memory; " +
+	const want = "a replica of my_api keeps crashing: container app ran out of memory; " +
 		"raise its mem_limit or deploy.resources.limits.memory"
 	if got := JudgePod(view, pod, time.Now()).Steps[0].Text; got != want {
 		t.Errorf("out of memory: %s", got)
+	}
+}
+
+// Only Compose's own containers keep a site up while its Pods wait (P15).
+func TestTakeoverIsDownUnlessComposeServes(t *testing.T) {
+	for status, want := range map[corev1.ConditionStatus]State{"True": Progressing, "False": Down} {
+		pod := &corev1.Pod{ObjectMeta: inShop("my-api-0")}
+		pod.Labels, pod.Spec.NodeName = composeLabels(), "n1"
+		waiting := &corev1.ContainerStateWaiting{Reason: dockeropts.WaitingForTakeover}
+		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: waiting}}}
+		pod.Status.Conditions = []corev1.PodCondition{{Type: dockeropts.ServedByCompose, Status: status}}
+		if got := JudgePod(statetest.New(t).View(), pod, time.Now().Add(time.Hour)).State; got != want {
+			t.Errorf("served by Compose is %s: %s, want %s", status, got, want)
+		}
 	}
 }
 

@@ -45,6 +45,10 @@ func judgeJob(in *inputs, subject Ref) verdict {
 	}
 	pods := surveyPods(in, job)
 	v.recheckAt, v.freesRoom = pods.nextDeadline, pods.freesRoom
+	if pods.health.reason == reasonTakeover {
+		v.Reason, v.Steps[0].Text = reasonTakeover, name+" is waiting"
+		v.Steps = append(v.Steps, podStep(pods.worst, pods.health))
+	}
 	if pods.running == 0 && cannotStart(pods.worst, pods.health) { // otherwise its Pods may just be taking turns
 		v.State, v.Reason, v.Since = Degraded, pods.health.reason, pods.health.since
 		v.Steps[0].Text = name + " cannot start"

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
@@ -37,6 +38,7 @@ const (
 	reasonCannotRun     = "CannotRun"
 	reasonNotReady      = "NotReady"
 	reasonSlowStart     = "SlowStart"
+	reasonTakeover      = dockeropts.WaitingForTakeover
 )
 
 // podHealth is the health of a Pod, without the texts.
@@ -75,6 +77,8 @@ func classifyPod(pod *corev1.Pod) podHealth {
 	switch severity := h.problem.Severity; {
 	case severity == podproblem.Healthy:
 		h.state, h.reason = Progressing, reasonTerminating
+	case isServedByCompose(pod, h.problem):
+		h.state, h.reason = Progressing, reasonTakeover
 	case severity == podproblem.Unscheduled:
 		h.reason, h.deadline = reasonUnschedulable, created.Add(schedulingGrace)
 	case dockeropts.StoppedContainer(pod) != nil:
@@ -155,7 +159,7 @@ func podStep(pod *corev1.Pod, h podHealth) Step {
 	step := Step{Ref: RefOf(pod)}
 	name := wording.Short(pod).String()
 	if h.state == Down {
-		step.Command = describeCommand(step.Ref)
+		step.Command = describePodCommand(pod)
 	}
 	switch h.reason {
 	case "":
@@ -171,19 +175,21 @@ func podStep(pod *corev1.Pod, h podHealth) Step {
 		step.Text = withDetail(name+" is Pending", h.problem.Message)
 	case reasonCannotRun:
 		step.Text = withDetail(name+" cannot run", h.problem.Summary())
+	case reasonTakeover:
+		step.Text = withDetail(name+" waits for the takeover", h.problem.Message)
 	case reasonSlowStart:
 		step.Text = name + " has not started in time"
 	case reasonNotReady:
 		step.Text = notReadyText(pod)
-		step.setLog(Log{Namespace: pod.Namespace, Pod: pod.Name, Container: unreadyContainer(pod)})
+		step.setPodLog(pod, Log{Container: unreadyContainer(pod)})
 	case reasonExited:
 		step.Text = withDetail(name+" has stopped", h.problem.Summary())
-		step.setLog(Log{Namespace: pod.Namespace, Pod: pod.Name, Container: dockeropts.StoppedContainer(pod).Name})
+		step.setPodLog(pod, Log{Container: dockeropts.StoppedContainer(pod).Name})
 	case reasonCrashing:
 		c := crashedContainer(pod)
 		step.Text = crashText(pod, c)
 		previous := c.State.Terminated == nil && c.RestartCount > 0
-		step.setLog(Log{Namespace: pod.Namespace, Pod: pod.Name, Container: c.Name, Previous: previous})
+		step.setPodLog(pod, Log{Container: c.Name, Previous: previous})
 	}
 	return step
 }
@@ -228,6 +234,18 @@ func (s *Step) setLog(log Log) {
 	}
 	if log.Previous {
 		s.Command += " --previous"
+	}
+}
+
+// setPodLog is like setLog for a log of a Pod that exists. The command names a Compose service as such.
+func (s *Step) setPodLog(pod *corev1.Pod, log Log) {
+	log.Namespace, log.Pod = pod.Namespace, pod.Name
+	s.setLog(log)
+	if service := composeview.ServiceIn(pod, log.Container).Argument(); service != "" {
+		s.Command = "mainstay logs " + service
+		if log.Previous {
+			s.Command += " --previous"
+		}
 	}
 }
 

@@ -33,7 +33,7 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	}
 	if node := in.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {
 		step.Text = wording.Short(pod).String() + " is on node " + node.Name
-		step.Command, step.Log = describeCommand(step.Ref), nil // the node serves no logs
+		step.Command, step.Log = describePodCommand(pod), nil // the node serves no logs
 		return []Step{step}, []Ref{RefOf(node)}
 	}
 	steps, dependsOn = []Step{step}, claimsOf(pod)

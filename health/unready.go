@@ -31,6 +31,14 @@ func UnreadyWorkload(r *object.Rollout, pods []*corev1.Pod) *Unready {
 	return cmp.Or(UnreadyPod(pods...), &Unready{Text: cmp.Or(r.WaitingFor, r.Message, r.Failed, "waiting")})
 }
 
+// PodText says what a Pod is doing, or why it is not ready.
+func PodText(pod *corev1.Pod) string {
+	if u := UnreadyPod(pod); u != nil {
+		return u.Text
+	}
+	return podStep(pod, classifyPod(pod)).Text
+}
+
 // UnreadyPod describes the Pod with the most severe problem. It returns nil if all are ready or being deleted.
 func UnreadyPod(pods ...*corev1.Pod) *Unready {
 	var u Unready

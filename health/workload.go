@@ -60,6 +60,9 @@ func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdi
 	switch {
 	case pods.health.state == Down:
 		v.Reason, v.Since = pods.health.reason, pods.health.since
+	case pods.health.reason == reasonTakeover:
+		v.Reason, v.Steps = reasonTakeover, append(v.Steps, podStep(pods.worst, pods.health))
+		return v
 	case !isRollout && in.now.Before(v.plannedStopEnd):
 		v.Reason, v.recheckAt = reasonStoppedForTask, earliest(v.recheckAt, v.plannedStopEnd)
 		return pods.task.explain(v)

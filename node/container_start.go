@@ -185,7 +185,8 @@ func (w *podWorker) recordWait(o *observedState, pod *corev1.Pod, current *syncF
 	if needsOperator(wait.Reason) && current.Message != wait.Message {
 		w.recorder.warning(pod, "", wait.Reason, wait.Message)
 	}
-	recordFailure(o, current, syncFailure{Reason: wait.Reason, Message: wait.Message}, waitBackoff)
+	failure := syncFailure{Reason: wait.Reason, Message: wait.Message, ServedByCompose: wait.ServedByCompose}
+	recordFailure(o, current, failure, waitBackoff)
 }
 
 // containerEnv resolves the container's environment. If no server is reachable, it uses the last known ConfigMaps and

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 const privateImage = "ghcr.io/team/app:1"
@@ -81,7 +82,7 @@ func TestImagePullFailureMentionsLocalImage(t *testing.T) {
 		c.server.bind(aPod("missing", always, func(p *corev1.Pod) { p.Spec.Containers[0].Image = "other:1" }))
 		c.settle()
 		for uid, want := range map[types.UID]string{
-			"uid-here":    "denied" + hintImagePresent,
+			"uid-here":    "denied" + wording.Reader{}.Text(wording.ImageIsLocal),
 			"uid-missing": "manifest unknown",
 		} {
 			if got := c.server.status(uid).ContainerStatuses[0].State.Waiting.Message; got != want {

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -80,18 +81,15 @@ func (ip imagePuller) handlePullError(
 		ip.recorder.warning(pod, c.Name, "EngineUnresponsive", failure.Message)
 		return func(o *observedState) { recordFailure(o, &o.container(c.Name).Failure, failure, retryBackoff) }, err
 	}
-	failure := pullFailure(c, err)
+	reader := wording.For(pod)
+	failure := pullFailure(reader, c, err)
 	if c.ImagePullPolicy == corev1.PullAlways && ip.hasImage(ctx, c.Image) {
-		failure.Message += hintImagePresent
+		failure.Message += reader.Text(wording.ImageIsLocal) // for those who build images on the node itself
 	}
 	ip.recorder.warning(pod, c.Name, "Failed", fmt.Sprintf("Failed to pull image %q: %s", c.Image, failure.Message))
-	ip.recorder.warning(pod, c.Name, "Failed", "Error: "+failure.Reason)
+	ip.recorder.warning(pod, c.Name, "Failed", "Error: "+reader.Reason(failure.Reason))
 	return func(o *observedState) { recordFailure(o, &o.container(c.Name).Failure, failure, containerBackoff) }, err
 }
-
-// hintImagePresent is a hint for users who build images on the node itself. For an image without a tag, or with the tag
-// latest, Kubernetes' default policy is Always.
-const hintImagePresent = "; the node has a local image with this name: set imagePullPolicy: IfNotPresent to use it"
 
 // hasImage reports whether the engine has an image.
 func (ip imagePuller) hasImage(ctx context.Context, ref string) bool {
@@ -104,10 +102,9 @@ func isPullReason(reason string) bool {
 	return reason == reasonErrImagePull || reason == reasonImageNeverPull
 }
 
-func pullFailure(c *corev1.Container, err error) syncFailure {
+func pullFailure(reader wording.Reader, c *corev1.Container, err error) syncFailure {
 	if errors.Is(err, runtime.ErrImageNeverPull) {
-		message := fmt.Sprintf("Container image %q is not present with pull policy of Never", c.Image)
-		return syncFailure{Reason: reasonImageNeverPull, Message: message}
+		return syncFailure{Reason: reasonImageNeverPull, Message: reader.Text(wording.NeverPulled, c.Image)}
 	}
 	return syncFailure{Reason: reasonErrImagePull, Message: pullMessage(err)}
 }

@@ -150,6 +150,9 @@ func setConditions(s *corev1.PodStatus, d desiredState, o *observedState) {
 		ready,
 		{Type: corev1.PodScheduled, Status: corev1.ConditionTrue}, // implied: the Pod is on this node
 	}
+	if isServedByCompose(d, o) {
+		own = append(own, corev1.PodCondition{Type: dockeropts.ServedByCompose, Status: corev1.ConditionTrue})
+	}
 	for _, c := range slices.Concat(own, resizeConditions(d, o), exposedPortConditions(d.Pod, o)) {
 		c.ObservedGeneration = d.Pod.Generation
 		c.LastTransitionTime = transitionTime(o, c)
@@ -157,12 +160,22 @@ func setConditions(s *corev1.PodStatus, d desiredState, o *observedState) {
 	}
 }
 
+// isServedByCompose reports whether the sandbox or a container waits until Compose's containers are stopped.
+func isServedByCompose(d desiredState, o *observedState) bool {
+	for c := range containers(d.Pod) {
+		if o.container(c.Name).Failure.ServedByCompose {
+			return true
+		}
+	}
+	return !o.Sandbox.Running && o.SandboxFailure.ServedByCompose
+}
+
 // agentOwnsCondition reports whether the agent owns a condition.
 func agentOwnsCondition(t corev1.PodConditionType) bool {
 	switch t {
 	case corev1.PodScheduled, corev1.PodReadyToStartContainers, corev1.PodInitialized,
 		corev1.ContainersReady, corev1.PodReady, corev1.PodResizePending, corev1.PodResizeInProgress,
-		session.Modified, listening.Type, podspec.ExposedPortCondition:
+		session.Modified, listening.Type, podspec.ExposedPortCondition, dockeropts.ServedByCompose:
 		return true
 	default:
 		return false

@@ -78,7 +78,8 @@ type syncFailure struct {
 	RetryAt time.Time     // earliest time for a retry
 	Delay   time.Duration // time from Since to RetryAt; grows with each failure
 
-	EngineSlow bool // the engine did not respond when asked for the image
+	EngineSlow      bool // the engine did not respond when asked for the image
+	ServedByCompose bool // see dockeropts.ServedByCompose
 }
 
 // inBackoff reports whether it is too early for a retry.

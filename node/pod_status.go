@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -214,22 +215,23 @@ func willRestart(d desiredState, o *observedState, c *corev1.Container, last *co
 func waitingState(d desiredState, o *observedState, c *corev1.Container) *corev1.ContainerStateWaiting {
 	state := o.container(c.Name)
 	last := o.latest(c.Name)
+	reader := wording.For(d.Pod)
 	switch {
 	case state.Failure.inBackoff(o.Now):
-		return waitingStateForFailure(state.Failure, c.Image, o.Now)
+		return waitingStateForFailure(reader, state.Failure, c.Image, o.Now)
 	case last != nil && last.State == runtime.Exited && earliestStart(o, c).After(o.Now):
 		if last.failedStart() {
 			return &corev1.ContainerStateWaiting{Reason: reasonRunError, Message: last.Message}
 		}
-		message := fmt.Sprintf("back-off %s restarting failed container=%s pod=%s_%s(%s)",
-			state.Backoff.delayAfter(last.runDuration()), c.Name, d.Pod.Name, d.Pod.Namespace, d.Pod.UID)
+		message := reader.Text(wording.RestartDelayed,
+			state.Backoff.delayAfter(last.runDuration()), c.Name, kubeletName(d.Pod))
 		return &corev1.ContainerStateWaiting{Reason: reasonCrashLoop, Message: message}
 	case state.Failure.Reason != "":
-		return waitingStateForFailure(state.Failure, c.Image, o.Now)
+		return waitingStateForFailure(reader, state.Failure, c.Image, o.Now)
 	case o.stoppedForCopy(last):
 		return &corev1.ContainerStateWaiting{Reason: provision.StoppedForCopy}
 	case !o.Sandbox.Running && needsOperator(o.SandboxFailure.Reason):
-		return waitingStateForFailure(o.SandboxFailure, c.Image, o.Now)
+		return waitingStateForFailure(reader, o.SandboxFailure, c.Image, o.Now)
 	default:
 		return &corev1.ContainerStateWaiting{Reason: defaultWaitingReason(d.Pod), Message: sandboxMessage(o)}
 	}
@@ -259,14 +261,24 @@ func sandboxMessage(o *observedState) string {
 
 // waitingStateForFailure returns the waiting state for a failure. As in Kubernetes, ErrImagePull soon turns into
 // ImagePullBackOff.
-func waitingStateForFailure(failure syncFailure, image string, now time.Time) *corev1.ContainerStateWaiting {
-	if failure.Reason == reasonErrImagePull && !now.Before(failure.Since.Add(errImagePullDuration)) {
-		return &corev1.ContainerStateWaiting{
-			Reason:  reasonImagePullBackOff,
-			Message: fmt.Sprintf("Back-off pulling image %q: %s: %s", image, reasonErrImagePull, failure.Message),
-		}
+func waitingStateForFailure(
+	reader wording.Reader, failure syncFailure, image string, now time.Time,
+) *corev1.ContainerStateWaiting {
+	waiting := &corev1.ContainerStateWaiting{Reason: failure.Reason, Message: failure.Message}
+	switch {
+	case failure.Reason != reasonErrImagePull:
+	case now.Before(failure.Since.Add(errImagePullDuration)):
+		waiting.Message = reader.Text(wording.PullFailed, image, failure.Message)
+	default:
+		waiting.Reason = reasonImagePullBackOff
+		waiting.Message = reader.Text(wording.PullBackOff, image, failure.Message)
 	}
-	return &corev1.ContainerStateWaiting{Reason: failure.Reason, Message: failure.Message}
+	return waiting
+}
+
+// kubeletName names a Pod as the kubelet's messages do.
+func kubeletName(pod *corev1.Pod) string {
+	return fmt.Sprintf("%s_%s(%s)", pod.Name, pod.Namespace, pod.UID)
 }
 
 // terminatedState returns how a container instance terminated.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
@@ -75,8 +76,7 @@ func (w *podWorker) recordBackoff(before, after *corev1.PodStatus) {
 		}
 		switch waitingReason(s) {
 		case reasonCrashLoop, reasonRunError:
-			message := fmt.Sprintf("Back-off restarting failed container %s in pod %s_%s(%s)",
-				c.Name, w.ref.Name, w.ref.Namespace, w.ref.UID)
+			message := wording.For(w.desired.Pod).Text(wording.RestartBackOff, c.Name, kubeletName(w.desired.Pod))
 			w.recorder.warning(w.desired.Pod, c.Name, "BackOff", message)
 		case reasonImagePullBackOff:
 			w.recorder.normal(w.desired.Pod, c.Name, "BackOff", fmt.Sprintf("Back-off pulling image %q", c.Image))

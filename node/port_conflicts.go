@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/network/sockets"
 )
 
@@ -87,7 +88,7 @@ func (w wantedPorts) conflicts(users hostport.Users) map[string]string {
 		}
 	}
 	for _, pod := range w.pods {
-		name := "Pod " + pod.Namespace + "/" + pod.Name
+		name := wording.Name(pod).String()
 		for address := range addresses {
 			for _, port := range hostPortsAt(pod, address) {
 				if wanted.Has(hostport.Frontend{Address: address, Port: port}) {

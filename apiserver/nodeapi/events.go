@@ -15,7 +15,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 const (
@@ -79,6 +81,7 @@ func writeEvent(tx *state.Txn, e *corev1.Event) {
 	if exists {
 		e.Message = conceal.Message(tx, e.Message, pod)
 	}
+	e.Labels = eventLabels(tx, e, pod)
 	if len(e.Message) > maxEventMessageBytes {
 		e.Message = strings.ToValidUTF8(e.Message[:maxEventMessageBytes-len("…")], "") + "…"
 	}
@@ -93,4 +96,15 @@ func writeEvent(tx *state.Txn, e *corev1.Event) {
 	}
 	e.ResourceVersion = existing.ResourceVersion
 	tx.Update(e)
+}
+
+// eventLabels returns the labels for an Event about a Pod. If that is gone, its earlier Events have them.
+func eventLabels(tx *state.Txn, e *corev1.Event, pod *corev1.Pod) map[string]string {
+	if pod != nil {
+		return wording.EventLabels(pod)
+	}
+	for earlier := range state.ListBy(tx, tables.EventsByObject, string(e.InvolvedObject.UID)) {
+		return wording.EventLabels(earlier)
+	}
+	return nil
 }

@@ -98,6 +98,9 @@ func completeEvent(o *Objects, out *Event, e *corev1.Event) {
 	}
 	obj := o.find(kind, out.Object.Namespace, out.Object.Name)
 	out.Compose = composeview.NamedPart(obj)
+	if obj == nil { // the Event outlives it
+		out.Compose, out.Message = composeview.NamedPart(e), wording.For(e).Event(e.Reason, e.Message)
+	}
 	if pod, ok := obj.(*corev1.Pod); ok {
 		out.Compose, out.Message = composeview.PartOf(pod), wording.For(pod).Event(e.Reason, e.Message)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -50,6 +51,7 @@ func eventsOf(o *Objects, objects []object.Object) List[Event] {
 }
 
 func newestEvents(o *Objects, events []*corev1.Event, limit int) List[Event] {
+	events = slices.DeleteFunc(events, func(e *corev1.Event) bool { return !wording.IsRelevant(e) })
 	slices.SortFunc(events, func(a, b *corev1.Event) int {
 		if order := lastSeen(b).Compare(lastSeen(a)); order != 0 {
 			return order

@@ -90,7 +90,7 @@ func (o *describeOptions) run(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// describeService describes the workload of the Compose service that args name. If there is none, it returns notAKind.
+// describeService describes the Compose service that args name. If there is none, it returns notAKind.
 func (o *describeOptions) describeService(cmd *cobra.Command, args []string, notAKind error) error {
 	if len(args) == 2 && args[0] == composeview.Service { // as plans name it
 		args = args[1:]
@@ -104,7 +104,17 @@ func (o *describeOptions) describeService(cmd *cobra.Command, args []string, not
 		return cmp.Or(err, notAKind)
 	}
 	ref := lookup.Ref{Kind: object.KindOf(s.Workload), Namespace: c.Namespace, Name: s.Workload.GetName()}
-	return describeOne(cmd.Context(), c, cmd.OutOrStdout(), ref)
+	d := &description{
+		client: c,
+		ref:    ref,
+		obj:    s.Workload,
+		now:    time.Now(),
+	}
+	text, err := d.service(cmd.Context(), s.Container)
+	if err != nil {
+		return err
+	}
+	return printDescription(cmd.Context(), c, cmd.OutOrStdout(), ref, text)
 }
 
 // refs returns the objects that t selects.
@@ -134,10 +144,14 @@ func describeOne(ctx context.Context, c *client.Client, w io.Writer, ref lookup.
 	if err != nil {
 		return c.ExplainNotFound(ctx, ref.Kind, ref.Name, err)
 	}
+	return printDescription(ctx, c, w, ref, text)
+}
+
+func printDescription(ctx context.Context, c *client.Client, w io.Writer, ref lookup.Ref, text string) error {
 	if err := describeOrigin(ctx, c, w, ref, valueColumn(text)); err != nil {
 		return err
 	}
-	_, err = io.WriteString(w, text)
+	_, err := io.WriteString(w, text)
 	return err
 }
 

@@ -222,6 +222,10 @@ func (d *description) events(ctx context.Context) error {
 	events = slices.DeleteFunc(events, func(e *corev1.Event) bool {
 		return e.InvolvedObject.UID != "" && e.InvolvedObject.UID != d.obj.GetUID()
 	})
+	return d.eventTable(events)
+}
+
+func (d *description) eventTable(events []*corev1.Event) error {
 	if len(events) == 0 {
 		d.row("Events", "<none>")
 		return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // eventsOptions are the flags of `events`.
@@ -135,8 +136,10 @@ func (o *eventsOptions) matches(e *corev1.Event) bool {
 	if o.warnings && e.Type != corev1.EventTypeWarning {
 		return false
 	}
-	return o.forObject == "" ||
-		e.InvolvedObject.Kind == o.involved.Kind.Kind && e.InvolvedObject.Name == o.involved.Names[0]
+	if o.forObject == "" {
+		return o.output.IsStructured() || wording.IsRelevant(e)
+	}
+	return e.InvolvedObject.Kind == o.involved.Kind.Kind && e.InvolvedObject.Name == o.involved.Names[0]
 }
 
 // follow prints the events that happen after version, until the command is interrupted.

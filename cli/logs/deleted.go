@@ -85,7 +85,7 @@ func (o *logsOptions) listPods(ctx context.Context, c *client.Client, args []str
 func (o *logsOptions) findPodOrDeleted(
 	ctx context.Context, c *client.Client, arg string, hints io.Writer,
 ) (*corev1.Pod, error) {
-	pod, err := lookup.Pod(ctx, c, arg)
+	pod, err := lookup.PodForLogs(ctx, c, arg)
 	// A Pod that has replaced another of its name has no previous container: the one that is meant was deleted.
 	replaced := err == nil && o.previous && strings.HasSuffix("/"+arg, "/"+pod.Name) && !hasRestarted(pod)
 	if !command.IsNegative(err) && !replaced {

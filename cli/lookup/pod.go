@@ -18,6 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
@@ -34,6 +35,24 @@ func ParsePodSource(arg string) (Target, error) {
 
 // Pod returns the Pod that arg names: NAME, pod/NAME, or KIND/NAME of an object that selects Pods.
 func Pod(ctx context.Context, c *client.Client, arg string) (*corev1.Pod, error) {
+	return firstPod(ctx, c, arg, compareForLogs)
+}
+
+// PodForLogs is like Pod, but prefers a failing replica of a Compose service. Hints name such a replica by its service.
+func PodForLogs(ctx context.Context, c *client.Client, arg string) (*corev1.Pod, error) {
+	rank := func(p *corev1.Pod) int {
+		isFailing := p.DeletionTimestamp == nil && p.Status.Phase == corev1.PodRunning && !podstatus.PodReady(p)
+		if isFailing && composeview.PartOf(p) != nil {
+			return 0
+		}
+		return 1
+	}
+	return firstPod(ctx, c, arg, func(a, b *corev1.Pod) int { return cmp.Or(rank(a)-rank(b), compareForLogs(a, b)) })
+}
+
+func firstPod(
+	ctx context.Context, c *client.Client, arg string, order func(a, b *corev1.Pod) int,
+) (*corev1.Pod, error) {
 	t, err := ParsePodSource(arg)
 	if err != nil {
 		return nil, err
@@ -60,7 +79,7 @@ func Pod(ctx context.Context, c *client.Client, arg string) (*corev1.Pod, error)
 	if len(pods) == 0 {
 		return nil, command.Negativef("%s %q has no Pods", strings.ToLower(t.Kind.Kind), name)
 	}
-	return slices.MinFunc(pods, compareForLogs), nil
+	return slices.MinFunc(pods, order), nil
 }
 
 // belongsTo reports whether the workload of that name owns the Pod. Pods of other workloads may have the same labels.

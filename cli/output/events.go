@@ -9,6 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
+
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // EventRows returns the header and a row per event. columns are titles, such as "LAST SEEN".
@@ -20,8 +22,8 @@ func EventRows(events []*corev1.Event, now time.Time, columns []string) [][]stri
 			"LAST SEEN": lastSeen(e, now),
 			"TYPE":      e.Type,
 			"REASON":    OneLine(e.Reason),
-			"OBJECT":    EventObject(e),
-			"MESSAGE":   OneLine(e.Message),
+			"OBJECT":    wording.EventSubject(e),
+			"MESSAGE":   OneLine(wording.For(e).Event(e.Reason, e.Message)),
 		}
 		var row []string
 		for _, title := range columns {

@@ -199,7 +199,7 @@ func (p *printer) warnings(events []EventSummary) {
 		if e.Count > 1 {
 			age += fmt.Sprintf(" ×%d", e.Count)
 		}
-		rows = append(rows, output.PlainCells(age, cmp.Or(e.Namespace, "-"), e.Object, e.Reason+": "+e.Message))
+		rows = append(rows, output.PlainCells(age, cmp.Or(e.Namespace, "-"), e.subject, e.Reason+": "+e.Message))
 	}
 	if p.err == nil {
 		p.err = output.WriteList(p.w, "  ", rows) // `mainstay events` shows the full messages

@@ -129,4 +129,6 @@ type EventSummary struct {
 	Object    string      `json:"object"` // kind/name
 	Reason    string      `json:"reason"`
 	Message   string      `json:"message"`
+
+	subject string // Object, as its reader knows it
 }

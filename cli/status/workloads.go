@@ -212,6 +212,7 @@ func (in *statusInput) latestWarnings(now time.Time) []EventSummary {
 			Object:    output.EventObject(e),
 			Reason:    output.OneLine(e.Reason),
 			Message:   output.OneLine(reader.Event(e.Reason, e.Message)),
+			subject:   wording.EventSubject(e),
 		})
 	}
 	return recent

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -79,7 +80,7 @@ func (r Recorder) Emit(eventType, reason, message string) {
 	}
 	apiVersion, kindName := object.KindOf(r.about).ToAPIVersionAndKind()
 	r.tx.Create(&corev1.Event{
-		ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name},
+		ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name, Labels: wording.EventLabels(r.about)},
 		InvolvedObject: corev1.ObjectReference{
 			APIVersion:      apiVersion,
 			Kind:            kindName,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // Reasons of the Progressing condition that the controller acts on. All other reasons are informational.
@@ -103,7 +104,7 @@ func (r *deploymentSync) syncProgressingCondition() {
 	}
 	subject := fmt.Sprintf("Deployment %q", r.d.Name)
 	if r.newRS != nil {
-		subject = fmt.Sprintf("ReplicaSet %q", r.newRS.Name)
+		subject = wording.For(r.newRS).Text(wording.NewReplicaSet, r.newRS.Name, wording.Short(r.newRS))
 	}
 	switch {
 	case r.d.Spec.Paused:

@@ -36,6 +36,9 @@ type Part struct {
 // String returns a name such as "service shop/web" or "project shop".
 func (p Part) String() string { return p.Kind + " " + strings.TrimSuffix(p.Project+"/"+p.Name, "/") }
 
+// Label returns the label that has the name of the part.
+func (p Part) Label() string { return labelPrefix + p.Kind }
+
 // PartOf returns the part that an object is generated for, or nil if it is not from a Compose project.
 func PartOf(obj metav1.Object) *Part {
 	labels := obj.GetLabels()
@@ -97,4 +100,17 @@ func ContainerOf(workload object.Object, service string) string {
 		}
 	}
 	return ""
+}
+
+// ServiceIn returns the service that a container of a Pod or workload runs, or nil if that is not from a Compose
+// project. Without a container, it is the main one. The others have the names of their containers.
+func ServiceIn(obj metav1.Object, container string) *Part {
+	part := PartOf(obj)
+	if part == nil || part.Kind != Service {
+		return nil
+	}
+	if container != "" && container != ObjectName(part.Name) {
+		part.Name = container
+	}
+	return part
 }

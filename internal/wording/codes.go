@@ -12,6 +12,8 @@ const (
 	CrashLoop Code = "CrashLoop"
 	FailedPod Code = "FailedPod"
 	VolumeOf  Code = "VolumeOf"
+
+	NewReplicaSet Code = "NewReplicaSet"
 )
 
 // Facts and advice.
@@ -22,6 +24,28 @@ const (
 	NoVolume     Code = "NoVolume"
 	OptedOut     Code = "OptedOut"
 )
+
+// What a node says about a container. Kubernetes' readers get the words of the kubelet.
+const (
+	ImageIsLocal   Code = "ImageIsLocal"
+	NeverPulled    Code = "NeverPulled"
+	PullFailed     Code = "PullFailed"
+	PullBackOff    Code = "PullBackOff"
+	RestartDelayed Code = "RestartDelayed"
+	RestartBackOff Code = "RestartBackOff"
+)
+
+// composeReasons has Compose's words for the kubelet's reasons.
+var composeReasons = map[string]string{
+	"ErrImagePull":               "pull failed",
+	"ImagePullBackOff":           "pull failed",
+	"ErrImageNeverPull":          "image missing",
+	"CrashLoopBackOff":           "restarting",
+	"CreateContainerConfigError": "start failed",
+	"CreateContainerError":       "start failed",
+	"RunContainerError":          "start failed",
+	"StartError":                 "start failed",
+}
 
 // Why the scheduler rejects a node. Kubernetes' readers get the words of kube-scheduler, where it has any.
 const (
@@ -70,6 +94,8 @@ var wordings = map[Code]struct{ kubernetes, compose string }{
 	FailedPod: {"failed pod", "failed run"},
 	VolumeOf:  {"the volume of %s", "%s"},
 
+	NewReplicaSet: {"ReplicaSet %[1]q", "the new version of %[2]s"},
+
 	RollOut: {"roll out", "become healthy"},
 	BackoffLimit: {
 		"Job has reached the specified backoff limit of %d, with %s",
@@ -78,6 +104,25 @@ var wordings = map[Code]struct{ kubernetes, compose string }{
 	RunAgain: {"change its template to run it again", "run it again with `mainstay restart`"},
 	NoVolume: {"the claim has no volume", "it has not been created"},
 	OptedOut: {"the claim has the annotation mainstay.dev/%s: \"false\"", "it has x-mainstay.%s: \"false\""},
+
+	ImageIsLocal: {
+		"; the node has a local image with this name: set imagePullPolicy: IfNotPresent to use it",
+		"; the node has a local image with this name: set pull_policy: missing to use it",
+	},
+	NeverPulled: {
+		"Container image %q is not present with pull policy of Never",
+		"%q is not on the node, and pull_policy is never",
+	},
+	PullFailed:  {"%[2]s", "image %[1]q: %[2]s"},
+	PullBackOff: {"Back-off pulling image %q: ErrImagePull: %s", "image %q: %s"},
+	RestartDelayed: {
+		"back-off %[1]s restarting failed container=%[2]s pod=%[3]s",
+		"container %[2]s restarts after %[1]s",
+	},
+	RestartBackOff: {
+		"Back-off restarting failed container %[1]s in pod %[2]s",
+		"Container %[1]s restarts after a delay",
+	},
 
 	CPURequest:    {"requests.cpu", "cpus"},
 	CPULimit:      {"limits.cpu", "cpus"},

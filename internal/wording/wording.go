@@ -47,35 +47,36 @@ func (r Reader) Sprintf(format string, args ...any) string {
 	return fmt.Sprintf(format, worded...)
 }
 
-// Event returns the message of an Event about a Pod. The only probe of a Compose service is its healthcheck, so that
-// replaces the title before the probe's result.
-func (r Reader) Event(reason, message string) string {
-	if !r.isCompose || reason != "Unhealthy" {
-		return message
+// Reason words the reason for which a container waits or has exited.
+func (r Reader) Reason(reason string) string {
+	if words, ok := composeReasons[reason]; ok && r.isCompose {
+		return words
 	}
-	if _, result := object.SplitProbeEvent(message); result != "" {
-		return "healthcheck failed: " + result
-	}
-	return "healthcheck failed"
+	return reason
 }
 
 // Ref refers to an object. It prints as its reader knows the object: "Deployment shop/web" or "service shop/web".
 type Ref struct {
 	Reader
 	noun, scope, name string
-	isPart            bool // it is a service or a volume of a Compose project
+	isPart            bool // it is a service, a replica or a volume of a Compose project
 }
 
 // Name returns the Ref of an object.
 func Name(obj object.Object) Ref {
 	ref := Missing(object.KindOf(obj).Kind, obj.GetNamespace(), obj.GetName())
 	ref.Reader = For(obj)
-	if _, isPod := obj.(*corev1.Pod); isPod {
-		ref.noun = ref.Text(Pod)
+	part := composeview.NamedPart(obj)
+	_, isPod := obj.(*corev1.Pod)
+	if isPod {
+		part = composeview.ServiceIn(obj, "")
 	}
-	if part := composeview.NamedPart(obj); part != nil {
+	if part != nil {
 		ref.noun, ref.scope = part.Kind, part.Project
 		ref.name, ref.isPart = part.Name, true
+	}
+	if isPod && part != nil {
+		ref.noun = "a replica of" // its own name is a hash
 	}
 	return ref
 }

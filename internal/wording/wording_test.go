@@ -12,7 +12,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
-	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 )
 
 func composeMeta(name, label, composeName string) metav1.ObjectMeta {
@@ -32,8 +31,7 @@ func TestRefsNameServicesAndVolumes(t *testing.T) {
 	}{
 		{Name(&appsv1.Deployment{ObjectMeta: db}), "service my_shop/my_db"},
 		{Short(&appsv1.Deployment{ObjectMeta: db}), "service my_db"},
-		{Short(&corev1.Pod{ObjectMeta: db}), "replica my-db"},
-		{podproblem.ContainerTitle(&corev1.Pod{ObjectMeta: db}, "my-db"), "container my_db"},
+		{Short(&corev1.Pod{ObjectMeta: db}), "a replica of my_db"},
 		{data.As("PersistentVolumeClaim"), "volume my_shop/db_data"},
 		{data.Short().Capitalized(), "Volume db_data"},
 		{data.Quoted(), "volume db_data"},
@@ -69,5 +67,15 @@ func TestWordingsOfCodeTakeTheSameArguments(t *testing.T) {
 		if w.compose == "" || !slices.Equal(verbs.FindAllString(w.kubernetes, -1), verbs.FindAllString(w.compose, -1)) {
 			t.Errorf("%s: %q and %q", code, w.kubernetes, w.compose)
 		}
+	}
+}
+
+func TestComposeWordingsOmitGeneratedNames(t *testing.T) {
+	rs := &appsv1.ReplicaSet{ObjectMeta: composeMeta("web-5d6bb4c774", object.ComposeServiceLabel, "web")}
+	if got := For(rs).Text(NewReplicaSet, rs.Name, Short(rs)); got != "the new version of service web" {
+		t.Error(got)
+	}
+	if got := (Reader{}).Text(NewReplicaSet, rs.Name, Short(rs)); got != `ReplicaSet "web-5d6bb4c774"` {
+		t.Error(got)
 	}
 }

@@ -63,8 +63,10 @@ func (e *engine) checkComposeStopped(ctx context.Context, p *corev1.Pod) error {
 		return err
 	}
 	// Unlike down, stop keeps the containers, and only they know their anonymous volumes.
-	return waitForTakeover("Compose still runs project %s on this node (%s): run `docker compose -p %[1]s stop` there",
+	wait := waitForTakeover("Compose still runs project %s on this node (%s): run `docker compose -p %[1]s stop` there",
 		project, describeContainers(running))
+	wait.ServedByCompose = true
+	return wait
 }
 
 // yieldToCompose stops the sandbox of a waiting Pod if Compose runs its project again, and returns why. The sandbox

@@ -36,6 +36,8 @@ var ErrVolumeInUse = errors.New("the volume is still in use by a container")
 type WaitError struct {
 	Reason  string // object.WaitingForTakeover, object.RequestingVolume or hostport.InUse
 	Message string
+
+	ServedByCompose bool // see dockeropts.ServedByCompose
 }
 
 func (e *WaitError) Error() string { return e.Message }

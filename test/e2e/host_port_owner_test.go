@@ -39,7 +39,7 @@ func TestP12PublishedPortLeavesHostsOwnPortAlone(t *testing.T) {
 	c.converge(t, c.head(t))
 
 	listen()
-	c.awaitReport(t, []string{"health"}, "2222/TCP (Pod git/web-", "instead of busybox)")
+	c.awaitReport(t, []string{"health"}, "2222/TCP (a replica of git/web", "instead of busybox)")
 }
 
 // awaitReport is like awaitOutput, for a mainstay command that may fail, or print the text to stderr.

@@ -83,6 +83,9 @@ const (
 	RequestingVolume = "RequestingVolume"
 )
 
+// ServedByCompose is True for a Pod that is WaitingForTakeover while Compose's containers still run its project.
+const ServedByCompose corev1.PodConditionType = "mainstay.dev/ServedByCompose"
+
 // ImageVolume returns the volume of a Pod that keeps the VOLUMEs of a container's image, or "". It is faster than
 // ContainerOptionsOf.
 func ImageVolume(annotations map[string]string, container string) string {

@@ -13,12 +13,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
 // PodProblem describes why a Pod is not Ready. The zero value means that nothing is wrong with it.
 type PodProblem struct {
 	Severity     Severity
-	Reason       string // in one word, such as Unschedulable or OOMKilled; may be empty
+	Reason       string // in the words of its reader, such as Unschedulable or OOMKilled; may be empty
 	Message      string
 	Output       string // what the container wrote when it exited; only for users who may read its log
 	CrashLooping bool   // the container is in a crash loop, waiting to be restarted
@@ -101,7 +102,7 @@ func diagnoseContainer(pod *corev1.Pod, c *corev1.ContainerStatus) PodProblem {
 		exited := fmt.Sprintf("%s exited with code %d", ContainerTitle(pod, c.Name), last.ExitCode)
 		problem := PodProblem{
 			Severity:     Broken,
-			Reason:       last.Reason,
+			Reason:       wording.For(pod).Reason(last.Reason),
 			Message:      cmp.Or(nodeMessage, exited),
 			Output:       output,
 			CrashLooping: waiting != nil,
@@ -112,7 +113,7 @@ func diagnoseContainer(pod *corev1.Pod, c *corev1.ContainerStatus) PodProblem {
 		}
 		return problem
 	case waiting != nil && !isStartupReason(waiting.Reason):
-		return PodProblem{Severity: Broken, Reason: waiting.Reason, Message: waiting.Message}
+		return PodProblem{Severity: Broken, Reason: wording.For(pod).Reason(waiting.Reason), Message: waiting.Message}
 	case c.State.Running != nil && !c.Ready && c.RestartCount > 0:
 		return PodProblem{
 			Severity: NotReady,

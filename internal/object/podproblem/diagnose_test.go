@@ -39,3 +39,11 @@ func TestDiagnosePodWithoutContainerStatuses(t *testing.T) {
 		}
 	}
 }
+
+func TestContainerTitleNamesComposeService(t *testing.T) {
+	pod := &corev1.Pod{}
+	pod.Labels = map[string]string{"compose.mainstay.dev/service": "my_db"}
+	if got := podproblem.ContainerTitle(pod, "my-db"); got != "container my_db" {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,121 @@
+package get
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
+)
+
+// service describes the Compose service that a container of the workload d.obj runs.
+func (d *description) service(ctx context.Context, container string) (string, error) {
+	part, kind := composeview.PartOf(d.obj), d.ref.Kind
+	d.row("Service", "%s", composeview.ServiceIn(d.obj, container).Name)
+	d.row("Project", "%s", part.Project)
+	spec, _ := object.PodSpec(d.obj)
+	for c := range podspec.Containers(spec) {
+		if c.Name == container {
+			d.container(c)
+		}
+	}
+	rollout := kind.Workload.Rollout(d.obj)
+	if rollout.Desired > 0 {
+		d.row("Ready", "%d of %d", rollout.Ready, rollout.Desired)
+	}
+	if rollout.WaitingFor != "" {
+		d.row("Waiting", "%s", rollout.WaitingFor)
+	}
+	d.row("Manifest", "mainstay describe %s/%s -n %s", kind.Singular(), d.ref.Name, d.ref.Namespace)
+	ctx = client.WithOptionalReads(ctx)
+	ofService := labels.Set{object.ComposeProjectLabel: part.Project, object.ComposeServiceLabel: part.Name}
+	query := url.Values{"labelSelector": {ofService.String()}}
+	if err := d.noteIfForbidden("Replicas", d.replicas(ctx, query, container)); err != nil {
+		return "", err
+	}
+	err := d.noteIfForbidden("Events", d.serviceEvents(ctx, query))
+	return d.String(), err
+}
+
+func (d *description) container(c *corev1.Container) {
+	d.row("Image", "%s", c.Image)
+	var ports, variables, mounts []string
+	for _, p := range c.Ports {
+		ports = append(ports, portText(p))
+	}
+	for _, v := range c.Env {
+		if v.ValueFrom != nil {
+			v.Value = redact.Hidden
+		}
+		variables = append(variables, v.Name+"="+v.Value)
+	}
+	for _, m := range c.VolumeMounts {
+		if m.ReadOnly {
+			m.MountPath += " (read-only)"
+		}
+		mounts = append(mounts, m.MountPath)
+	}
+	d.lines("Ports", ports)
+	d.lines("Environment", variables)
+	d.lines("Mounts", mounts)
+}
+
+// portText returns a port in Compose's short syntax.
+func portText(p corev1.ContainerPort) string {
+	text := fmt.Sprintf("%d/%s", p.ContainerPort, strings.ToLower(string(cmp.Or(p.Protocol, corev1.ProtocolTCP))))
+	if p.HostPort == 0 {
+		return text
+	}
+	return strings.TrimPrefix(fmt.Sprintf("%s:%d:%s", p.HostIP, p.HostPort, text), ":")
+}
+
+func (d *description) replicas(ctx context.Context, query url.Values, container string) error {
+	pods, _, err := client.List[*corev1.Pod](ctx, d.client, d.ref.Namespace, query)
+	if err != nil {
+		return err
+	}
+	if len(pods) == 0 {
+		d.row("Replicas", "<none>")
+		return nil
+	}
+	rows := [][]string{{"NODE", "ADDRESS", "AGE", "RESTARTS", "STATUS"}}
+	for _, pod := range pods {
+		restarts := 0
+		for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+			if c.Name == container {
+				restarts = int(c.RestartCount)
+			}
+		}
+		rows = append(rows, []string{
+			output.OrDash(pod.Spec.NodeName),
+			output.OneLine(output.OrDash(pod.Status.PodIP)),
+			output.AgeText(&pod.CreationTimestamp, d.now),
+			strconv.Itoa(restarts),
+			output.OneLine(health.PodText(pod)),
+		})
+	}
+	return d.table("Replicas", rows)
+}
+
+// serviceEvents prints the events of the workload and of its Pods, including deleted ones.
+func (d *description) serviceEvents(ctx context.Context, query url.Values) error {
+	events, _, err := client.List[*corev1.Event](ctx, d.client, d.ref.Namespace, query)
+	if err != nil {
+		return err
+	}
+	return d.eventTable(slices.DeleteFunc(events, func(e *corev1.Event) bool { return !wording.IsRelevant(e) }))
+}
