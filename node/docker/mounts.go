@@ -153,6 +153,11 @@ func (mt *mounter) volumeMount(v volume.Pod, cfg runtime.ContainerConfig, index 
 		mounted.ReadOnly = mounted.Type == mount.TypeVolume && readOnly
 		return mounted, nil
 	}
+	if slices.Contains(cfg.Options.DataFiles, m.MountPath) {
+		if err := volume.CreateDataFile(source, sub); err != nil {
+			return mount.Mount{}, subPathError(m, err)
+		}
+	}
 	if sub != "" {
 		target := v.BindTarget(cfg.Container.Name, fmt.Sprint(index))
 		if source, err = v.MountSubPath(m.Name, source, sub, target); err != nil {

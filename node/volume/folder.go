@@ -39,9 +39,13 @@ func (v Pod) PrepareFoldersOnce(container string, prepare func() error) error {
 }
 
 // FirstData returns the first path below a directory that the directory gitFiles lacks, or "". gitFiles may be "".
+// If dir is a file with content, the result is its name.
 func FirstData(dir, gitFiles string) (first string) {
 	if dir == "" {
 		return ""
+	}
+	if info, err := os.Stat(dir); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		return info.Name()
 	}
 	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, _ fs.DirEntry, err error) error {
 		if err != nil || name == "." || strings.HasPrefix(name, ownPrefix) {

@@ -51,6 +51,28 @@ func CreateSubPath(root *os.Root, sub string) error {
 	return createDirs(root, filepath.Clean(sub), func(dir string) error { return InheritMode(root, dir) })
 }
 
+// CreateDataFile creates an empty file in a volume, unless the path exists. Any user may write to it, because many
+// images choose their user only when they start.
+func CreateDataFile(volume, sub string) error {
+	const mode = 0o666
+	root, err := os.OpenRoot(volume)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if err := CreateSubPath(root, filepath.Dir(sub)); err != nil {
+		return err
+	}
+	file, err := root.OpenFile(sub, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if errors.Is(err, os.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Chmod(mode), file.Close())
+}
+
 // InheritMode gives a directory the mode of the volume's root.
 func InheritMode(root *os.Root, sub string) error {
 	info, err := root.Stat(".")

@@ -253,3 +253,24 @@ func TestP13ComposeFolderIsTakenOverWithItsData(t *testing.T) {
 	c.inService(t, "home", "echo 2 >/config/log")
 	c.expectFiles(t, "home", "config", "config/home.db:1", "config/log:2", "config/settings:imperial")
 }
+
+// P13: a database file that Git does not have starts empty, but not in place of one that docker-compose has left.
+func TestP13ComposeKeepsAMountedDatabaseFile(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, defaultSettings())
+	c.host.BusyboxImage(t, "busybox:1")
+	project := "services:\n" + idleService("app", "user: '1000', volumes: ['./app.db:/app.db']")
+	const old = "../old/files"
+	c.write(t, map[string]string{old + "/compose.yaml": project, old + "/app.db": "old"})
+	c.compose(t, old, "up", "--no-start")
+
+	commit := c.commit(t, "deploy", map[string]string{"files/compose.yaml": project})
+	c.up(t)
+	c.awaitStatus(t, "has the data of /app.db")
+	c.compose(t, old, "down")
+	c.converge(t, commit)
+	c.inService(t, "app", "echo 1 >>/app.db")
+	changed := strings.Replace(project, "sleep 1d", "sleep 2d", 1)
+	c.converge(t, c.commit(t, "replace the container", map[string]string{"files/compose.yaml": changed}))
+	c.inService(t, "app", `[ "$(cat /app.db)" = 1 ]`)
+}

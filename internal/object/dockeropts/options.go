@@ -90,6 +90,8 @@ type ContainerOptions struct {
 	Mounts map[string]MountOptions `json:"mounts,omitempty"`
 	// Folders makes volumeMounts behave like folders of a Git checkout, by mountPath.
 	Folders map[string]Folder `json:"folders,omitempty"`
+	// DataFiles lists the mountPaths whose missing subPath is created as an empty file, and not as a directory.
+	DataFiles []string `json:"dataFiles,omitempty"`
 
 	Devices           []Device        `json:"devices,omitempty"`
 	DeviceCgroupRules []string        `json:"deviceCgroupRules,omitempty"` // such as "c 189:* rmw"

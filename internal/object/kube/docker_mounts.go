@@ -65,6 +65,18 @@ func (c *optionCheck) checkFolders(o *dockeropts.ContainerOptions) {
 	}
 }
 
+// checkDataFiles checks the option dataFiles.
+func (c *optionCheck) checkDataFiles(o *dockeropts.ContainerOptions) {
+	for _, at := range o.DataFiles {
+		isInClaim := func(m corev1.VolumeMount) bool {
+			v := volumeOf(c.spec, m.Name)
+			return m.MountPath == at && m.SubPath != "" && v != nil && v.PersistentVolumeClaim != nil
+		}
+		c.require(slices.ContainsFunc(c.container.VolumeMounts, isInClaim), "dataFiles",
+			"each item must be the mountPath of a claim's subPath")
+	}
+}
+
 // checkFiles checks the option files.
 func (c *optionCheck) checkFiles(o *dockeropts.PodOptions) {
 	require := func(valid bool, detail string) { c.require(valid, "files", detail) }

@@ -36,6 +36,7 @@ func TestOptionsOfMountsAreChecked(t *testing.T) {
 		`mounts={"/b":{"fill":true}}`:                               "fill needs",
 		`mounts={"/b":{"share":{"type":"ext4","device":"/dev/a"}}}`: "share.type must be one of",
 		`mounts={"/a":{"share":{"type":"nfs","device":":/x"}}}`:     "needs a projected volume",
+		`dataFiles=["/b"]`:                                          "of a claim's subPath",
 		`folders={"/h":{}}`:                                         "",
 		`folders={"/a":{}}`:                                         "of a claim or a hostPath",
 		`folders={"/h":{"files":"b"}}`:                              "in the Pod's option files",
@@ -45,7 +46,7 @@ func TestOptionsOfMountsAreChecked(t *testing.T) {
 		files + `{"whole":{"links":{"l":"f"}}}`:                     "mounted by subPath",
 	} {
 		key, value, _ := strings.Cut(option, "=")
-		if key == "mounts" || key == "folders" {
+		if !strings.HasPrefix(option, files) {
 			key = dockeropts.ContainerOptionKey("app", key)
 		}
 		errs := strictDockerOptions(field.NewPath("metadata"), map[string]string{key: value}, spec)

@@ -153,6 +153,7 @@ func (c *optionCheck) checkContainerOptions(o *dockeropts.ContainerOptions) {
 	c.checkTmpfs(o)
 	c.checkMounts(o)
 	c.checkFolders(o)
+	c.checkDataFiles(o)
 	c.require(slices.ContainsFunc(c.spec.Volumes, func(v corev1.Volume) bool {
 		return v.Name == o.ImageVolumes && v.PersistentVolumeClaim != nil
 	}), "imageVolumes", "must name a volume of the Pod that has a persistentVolumeClaim")

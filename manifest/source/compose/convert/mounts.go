@@ -48,6 +48,8 @@ type mount struct {
 	relative string
 	folder   *dockeropts.Folder // set for a relative path with data
 	gitFiles *mount             // the files of Git beside that data, or nil
+
+	isDataFile bool // it is a relative path for a file that Git does not have
 }
 
 // addMounts converts volumes, secrets and configs.
@@ -219,6 +221,9 @@ func (m *mounter) attach(s *service, mounted mount) {
 	}
 	if mounted.folder != nil && (!mounted.readOnly || mounted.gitFiles != nil) {
 		s.options.Folders = withEntry(s.options.Folders, mounted.target, *mounted.folder)
+	}
+	if mounted.isDataFile {
+		s.options.DataFiles = append(s.options.DataFiles, mounted.target)
 	}
 	if mounted.isData {
 		s.useHostPath(mounted)

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -23,6 +24,12 @@ import (
 // fileExtensions are those that no directory is likely to have.
 var fileExtensions = strings.Fields(".cfg .cnf .conf .crt .db .env .html .ini .js .json .key .log .pem .php " +
 	".properties .py .sh .sql .sqlite .sqlite3 .toml .txt .xml .yaml .yml")
+
+// isDataFile reports whether a name is that of a file which programs write, and which may start empty.
+func isDataFile(name string) bool {
+	return slices.Contains([]string{".db", ".log", ".sqlite", ".sqlite3"}, path.Ext(name)) ||
+		path.Base(name) == "acme.json"
+}
 
 // directory is a claim for the relative paths with data.
 type directory struct {
@@ -126,6 +133,11 @@ func (m *mounter) missingMount(key project.Key, v types.ServiceVolumeConfig, ent
 	case v.Bind != nil && !bool(v.Bind.CreateHostPath):
 		m.refuse(object.CodeInvalidFile, key, "Git has no %s, and create_host_path is false: commit it", name)
 		return mount{}, false
+	case isDataFile(v.Source):
+		m.note(object.CodeSubstituted, key, "Git has no %s, so the service starts with an empty file, which is kept "+
+			"on a volume", name)
+		m.requireDirectory(key, v.Source)
+		return m.dataFileMount(key, v.Source), true
 	case slices.Contains(fileExtensions, path.Ext(v.Source)):
 		m.refuse(object.CodeInvalidFile, key, "Git has no file %s: commit it. If the service writes the file, mount "+
 			"its directory, or set x-mainstay.directory. If it is a directory, commit a .gitkeep in it", name)
@@ -160,6 +172,14 @@ func (m *mounter) dataMount(key project.Key, name string) mount {
 		relative: name,
 		folder:   &dockeropts.Folder{},
 	}
+}
+
+// dataFileMount is like dataMount for a single file on a claim.
+func (m *mounter) dataFileMount(key project.Key, name string) mount {
+	mounted := m.dataMount(key, name)
+	mounted.subPath = cmp.Or(mounted.subPath, path.Base(name))
+	mounted.folder, mounted.isDataFile = nil, true
+	return mounted
 }
 
 func (m *mounter) addDirectoryClaims() {

@@ -85,6 +85,19 @@ func TestFolderOfProjectShowsTheDataOfItsOtherFolders(t *testing.T) {
 	}
 }
 
+func TestMissingDatabaseFileIsKeptOnAVolume(t *testing.T) {
+	set := webWith("volumes: ['./app.db:/app.db', './data/x/a.log:/a.log']").load(t)
+	template := set.template("web")
+	options, _ := dockeropts.ContainerOptionsOf(template.Annotations, "web")
+	if diff := cmp.Diff([]string{"/app.db", "/a.log"}, options.DataFiles); diff != "" || len(options.Folders) > 0 {
+		t.Errorf("the folders are %v; data files (-want +got):\n%s", options.Folders, diff)
+	}
+	seen := set.seenBy("web")
+	if !strings.HasSuffix(seen["/app.db"], "/app.db") || seen["/a.log"] != "claim dir.data/x/a.log" {
+		t.Errorf("the service sees %q", seen)
+	}
+}
+
 func TestP11FolderKeepsDecryptedFilesOffItsVolume(t *testing.T) {
 	key := loadtest.NewKey(t)
 	files := map[string][]byte{}
