@@ -2,6 +2,7 @@ package convert
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,6 +86,9 @@ func allLabels(s *service) (labels []traefikLabel) {
 // name returns the label's name in lower case.
 func (l traefikLabel) name() string { return strings.ToLower(l.key[len(l.key)-1]) }
 
+// leftoverLabel matches labels that guard nothing, and that Traefik 2 and 3 ignore.
+var leftoverLabel = regexp.MustCompile(`^traefik\.(port|protocol|backend|frontend\.rule|certificatesresolvers\..*)$`)
+
 // readLabels adds the labels of a service, unless they are disabled.
 func (r *labelReader) readLabels(s *service) {
 	labels := slices.DeleteFunc(allLabels(s), func(l traefikLabel) bool { return !isTraefikLabel(l.name()) })
@@ -101,7 +105,13 @@ func (r *labelReader) readLabels(s *service) {
 		return
 	}
 	routers, problems := len(r.routers), len(r.problems)
+	isCurrent := func(l traefikLabel) bool { return strings.HasPrefix(l.name(), "traefik.http.") }
+	hasCurrent := slices.ContainsFunc(labels, isCurrent)
 	for _, l := range labels {
+		if hasCurrent && leftoverLabel.MatchString(l.name()) {
+			r.note(object.CodeNoEffect, l.key, "has no effect, as in Traefik 2 and 3: remove it")
+			continue
+		}
 		r.readLabel(s, l)
 	}
 	switch hasRouter := len(r.routers) > routers; {
