@@ -57,7 +57,7 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 			recordFailure(o, &o.container(req.container.Name).Failure, failure, retryBackoff)
 		}, err
 	}
-	if err := w.checkClaimsReleased(req, volumesOf(config)); err != nil {
+	if err := cmp.Or(w.checkClaimsReleased(req, volumesOf(config)), w.checkHostPathsReleased(req)); err != nil {
 		return w.handleStartError(ctx, req, err)
 	}
 	if err := w.startLimiter.acquire(ctx, &w.startLimiter.containers); err != nil {

@@ -81,7 +81,11 @@ func volumesByDockerName(r state.Reader) map[string][]*corev1.PersistentVolume {
 		}
 		name := volume.Annotations[dockerNameAnnotation]
 		if volumes.IsDeclared(r, claimOfVolume(volume)) {
-			name = tables.DockerVolumeOf(r, claimOfVolume(volume)).Name
+			docker := tables.DockerVolumeOf(r, claimOfVolume(volume))
+			if docker.External && volume.Annotations[provision.ProvisionedAnnotation] != "true" {
+				continue // Its project still waits for somebody to create it.
+			}
+			name = docker.Name
 		}
 		if name != "" && volumes.LastVolume(r, claimOfVolume(volume)) == volume {
 			byName[name] = append(byName[name], volume)

@@ -62,7 +62,10 @@ func keptByCompose(_ *testing.T, c *cluster) projectKeeper {
 func keptByMainstay(t *testing.T, c *cluster) projectKeeper {
 	c.up(t)
 	k := projectKeeper{cluster: c}
-	k.deploy = func(t *testing.T, _ string, files map[string]string) { c.converge(t, c.commit(t, "deploy", files)) }
+	k.deploy = func(t *testing.T, _ string, files map[string]string) {
+		c.converge(t, c.commit(t, "deploy", files))
+		c.awaitOutput(t, []string{c.bin, "health"}, "Healthy")
+	}
 	k.remove = func(t *testing.T, project string) {
 		c.git(t, "rm", "-rq", project)
 		k.deploy(t, project, nil)
@@ -223,8 +226,12 @@ func (k projectKeeper) testNamedVolumes(t *testing.T) {
 	k.deploy(t, "report", map[string]string{"report/compose.yaml": project("report", "name: shopdb, external: true")})
 	k.inService(t, "report", "echo 2 >/db/report")
 	k.expectFiles(t, "report", "db", "db/report:2", "db/shop:1")
+
+	k.remove(t, "market")
+	k.inService(t, "report", "echo 3 >/db/alone")
+	k.deploy(t, "shop", map[string]string{"shop/compose.yaml": project("db", "name: shopdb")})
 	k.remove(t, "report")
-	k.expectFiles(t, "db", "db", "db/report:2", "db/shop:1")
+	k.expectFiles(t, "db", "db", "db/alone:3", "db/report:2", "db/shop:1")
 }
 
 // P13: what a service has written beside Git's files under docker-compose is not hidden by a takeover.
