@@ -28,6 +28,8 @@ type ServiceNames struct {
 	Nameservers []string `json:"nameservers,omitempty"`
 	// Internal makes queries for names outside the cluster fail.
 	Internal bool `json:"internal,omitempty"`
+	// OutsideFirst makes SERVICE.NAMESPACE of another such Service mean the domain of that name, if there is one.
+	OutsideFirst bool `json:"outsideFirst,omitempty"`
 }
 
 // NetworkNames are the names of a Service's Pods on one network.

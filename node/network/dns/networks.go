@@ -224,7 +224,7 @@ func (t *table) findAmong(
 // member. Docker has no such names, so there it means the domain. Only the first domain of the search list tells this
 // search from a query for the Service's full name.
 func (t *table) ambiguousName(client *member, name string) (bare string, ok bool) {
-	if client == nil {
+	if client == nil || !client.OutsideFirst {
 		return "", false
 	}
 	short, isSearched := strings.CutSuffix(name, "."+client.namespace+".svc."+zone)

@@ -59,6 +59,7 @@ func composeNetwork() *nodeproto.Network {
 	n.Peers["me"] = nodeproto.Peer{Name: "me", PodCIDR: "10.244.0.0/24"}
 	web := on(shared("proxy", "web"), private("shop_back", "web"))
 	web.Links = map[string]string{"SQL": "db"}
+	web.OutsideFirst = true
 	putMember(n, "shop/web", web, shopWeb)
 	putMember(n, "shop/db", on(private("shop_back", "db", "Shop_DB.local")), shopDB)
 	putMember(n, "shop/log", on(private("shop_other", "log")), shopLog)
@@ -225,6 +226,7 @@ func TestProjectHidesNoOutsideName(t *testing.T) {
 		"no such service":            {shopWeb, "other.tv" + search, nil},
 		"a manifest's Service":       {shopWeb, "api.tv" + search, nil},
 		"a manifest's Pod":           {manifest, "plex.tv" + search, nil},
+		"of an earlier release":      {shopDB, "plex.tv" + search, nil},
 	} {
 		m, _ := s.respond(t.Context(), query("A", tc.name), netip.MustParseAddr(tc.client))
 		got := formatRecords(m.Answer)

@@ -26,6 +26,7 @@ const (
 func (b *networkBuilder) addNames(s *service, networks []network) {
 	owner := s.pod.owner
 	names := dockeropts.ServiceNames{Links: owner.links(), Internal: isInternal(owner, networks)}
+	names.OutsideFirst = true
 	if owner.NetworkMode != modeHost {
 		names.Nameservers = usableNameservers(owner.DNS)
 	}

@@ -85,6 +85,10 @@ func TestMiddlewaresOfTraefiksFilesGuardRoutes(t *testing.T) {
 			more: fileProvider(lan, "m.yaml", fmt.Sprintf(manifest, "traefik.io"))},
 		"also one of Traefik 2": {services: web, not: "lan.file", want: "{name:lan,namespace:default}",
 			more: fileProvider(lan, "m.yaml", fmt.Sprintf(manifest, "traefik.containo.us"))},
+		"in a checkout on the host": {services: web, want: "name:lan.file … is a path of the host", more: []string{
+			"proxy/conf/a.yml", lan, "proxy/compose.yaml",
+			"services:\n" + traefikService("volumes: ['/srv/proxy/conf:/conf'],", "--providers.file.directory=/conf"),
+		}},
 		"a file that Traefik does not read": {services: web, more: fileProvider("{}", "proxy/old/a.yml", lan),
 			problem: "lan@file is not defined"},
 		"defined twice": {services: web, more: fileProvider(lan, "proxy/conf/b.yml", lan),

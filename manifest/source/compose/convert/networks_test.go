@@ -70,6 +70,7 @@ func TestNamesOfAService(t *testing.T) {
 			{Network: "shop_default", Names: []string{"vpn"}, Numbered: "shop-vpn-"},
 		}},
 	} {
+		want.OutsideFirst = true
 		got, err := dockeropts.ServiceNamesOf(networkObjects[*corev1.Service](set)[service])
 		if diff := cmp.Diff(want, got); diff != "" || err != nil {
 			t.Errorf("%s: %v (-want +got):\n%s", service, err, diff)

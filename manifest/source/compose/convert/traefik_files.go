@@ -64,6 +64,10 @@ func (t *traefikSetup) filesOf(ctx context.Context, s *service) (files []traefik
 
 // readFiles returns a mounted file, or the files of a mounted directory.
 func (t *traefikSetup) readFiles(ctx context.Context, name string, mount traefikFile) (files []traefikFile, _ error) {
+	inGit, isInCheckout := t.project.InCheckout(name)
+	if isInCheckout {
+		name = inGit
+	}
 	if name == "" || path.IsAbs(name) {
 		return nil, nil
 	}
@@ -79,6 +83,10 @@ func (t *traefikSetup) readFiles(ctx context.Context, name string, mount traefik
 			f.text, err = t.project.Repository.Read(ctx, e)
 			files = append(files, f)
 		}
+	}
+	if isInCheckout && len(files) > 0 {
+		t.note(object.CodeSubstituted, mount.key, "is a path of the host, so Traefik's files at that place in the "+
+			"repository are read instead: check that they are the same, and write a relative path")
 	}
 	if _, isMissing := errors.AsType[*source.PathError](err); isMissing {
 		return files, nil // as for a file of the node, the note says what to check

@@ -75,16 +75,16 @@ func isRelativeToProject(key Key) bool {
 	return false
 }
 
-// inCheckout returns the path in the repository of a host's file that is in a checkout of it. x-mainstay.directory says
+// InCheckout returns the path in the repository of a host's file that is in a checkout of it. x-mainstay.directory says
 // where the checkout is. Otherwise the path must name the project's directory, or one that holds it.
-func (r *reader) inCheckout(hostPath string) (name string, ok bool) {
+func (p *Project) InCheckout(hostPath string) (name string, ok bool) {
 	if !isHostPath(hostPath) {
 		return "", false
 	}
 	hostPath = path.Clean(hostPath)
-	if onHost := r.root.get(ExtensionKey, "directory").text(); path.IsAbs(onHost) {
+	if onHost := p.root.get(ExtensionKey, "directory").text(); path.IsAbs(onHost) {
 		onHost = path.Clean(onHost)
-		for dir := path.Clean(r.Dir); ; dir, onHost = path.Dir(dir), path.Dir(onHost) {
+		for dir := path.Clean(p.Dir); ; dir, onHost = path.Dir(dir), path.Dir(onHost) {
 			if rest, isBelow := strings.CutPrefix(hostPath, onHost+"/"); isBelow {
 				return path.Join(dir, rest), true
 			}
@@ -93,7 +93,7 @@ func (r *reader) inCheckout(hostPath string) (name string, ok bool) {
 			}
 		}
 	}
-	for dir := path.Clean(r.Dir); dir != "."; dir = path.Dir(dir) {
+	for dir := path.Clean(p.Dir); dir != "."; dir = path.Dir(dir) {
 		if i := strings.LastIndex(hostPath, "/"+dir+"/"); i >= 0 {
 			return hostPath[i+1:], true
 		}
@@ -104,7 +104,7 @@ func (r *reader) inCheckout(hostPath string) (name string, ok bool) {
 // readServiceEnvFile reads an entry of a service's env_file.
 func (r *reader) readServiceEnvFile(ctx context.Context, f envFile, key Key, item *node) {
 	isRequired := item.get("required").text() != "false"
-	if name, ok := r.inCheckout(f.name); ok {
+	if name, ok := r.InCheckout(f.name); ok {
 		f.name, item.get("path").scalar = name, name
 		isRequired = true // the host may have it
 		text := "is a file of the host, so the repository's file at that place is read instead"
