@@ -64,6 +64,7 @@ func (pl *podLister) Pods(ctx context.Context) ([]runtime.Pod, error) {
 		sorted = append(sorted, *p)
 	}
 	slices.SortFunc(sorted, func(a, b runtime.Pod) int { return cmp.Compare(a.Pod.UID, b.Pod.UID) })
+	pl.network.listed.Store(new(slices.Clone(sorted)))
 	return sorted, nil
 }
 

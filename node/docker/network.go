@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -14,6 +15,8 @@ import (
 type podNetwork struct {
 	cluster   string
 	isolation *podnet.Isolation
+	// listed is the last result of Pods. It is nil if a sandbox or the network has been set up since.
+	listed atomic.Pointer[[]runtime.Pod]
 
 	mu           sync.Mutex      // guards the fields below
 	podnet       *podnet.Network // cannot connect Pods before Configure

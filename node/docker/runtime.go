@@ -230,6 +230,7 @@ func (r *Runtime) Configure(ctx context.Context, network runtime.Network) error 
 	if err := r.openNetwork(network); err != nil {
 		return err
 	}
+	r.podNetwork.listed.Store(nil)
 	return errors.Join(r.RepairNetwork(ctx), r.connectPeers(ctx))
 }
 
@@ -239,7 +240,7 @@ func (r *Runtime) RepairNetwork(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	pods, err := r.Pods(ctx)
+	pods, err := r.recentPods(ctx)
 	if err != nil {
 		return err
 	}
@@ -251,6 +252,15 @@ func (r *Runtime) RepairNetwork(ctx context.Context) error {
 		}
 	}
 	return network.Sync(ctx, sandboxes)
+}
+
+// recentPods is like Pods, but reuses the last list. Listing is most of what an idle agent does, and it relists after
+// each change.
+func (r *Runtime) recentPods(ctx context.Context) ([]runtime.Pod, error) {
+	if pods := r.podNetwork.listed.Load(); pods != nil {
+		return *pods, nil
+	}
+	return r.Pods(ctx)
 }
 
 // Cleanup removes every Pod and router of the cluster, its network and the sandbox image from the host. The images of

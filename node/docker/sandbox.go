@@ -50,6 +50,7 @@ type sandboxManager struct {
 // EnsureSandbox implements runtime.Runtime.
 func (sm *sandboxManager) EnsureSandbox(ctx context.Context, p *corev1.Pod) (runtime.Sandbox, error) {
 	defer sm.locks.Lock(string(p.UID))()
+	defer sm.network.listed.Store(nil)
 	s, err := sm.ensureSandbox(ctx, p)
 	if err != nil {
 		return runtime.Sandbox{}, fmt.Errorf("sandbox of pod %s: %w", podName(p), err)

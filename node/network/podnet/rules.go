@@ -27,6 +27,7 @@ type natTable struct {
 	// changing is held from reading the table until the change is applied, because deleting an element twice is an
 	// error.
 	changing sync.Mutex
+	client   knftables.Interface // guarded by changing; kept because opening one runs nft
 }
 
 const (
@@ -186,12 +187,15 @@ type hostPortState struct {
 
 // runTransaction does the part of update that needs the lock. It returns the addresses whose ports it has dropped.
 func (t *natTable) runTransaction(ctx context.Context, change tableEdit) (dropped map[netip.Addr]bool, err error) {
-	client, err := nft.Open(t.names.gateway)
-	if err != nil {
-		return nil, err
-	}
 	t.changing.Lock()
 	defer t.changing.Unlock()
+	if t.client == nil {
+		t.client, err = nft.Open(t.names.gateway)
+		if err != nil {
+			return nil, err
+		}
+	}
+	client := t.client
 	present, err := t.listMappings(ctx, client)
 	if err != nil {
 		return nil, err
