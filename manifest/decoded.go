@@ -43,6 +43,20 @@ func (t Decoded) Manifests() []*decode.Manifest {
 	return all
 }
 
+// Readable returns the tree without the files and units whose objects are unknown.
+func (t Decoded) Readable() Decoded {
+	listing := *t.Listing
+	listing.Incomplete = false
+	t.Listing, t.Files = &listing, slices.Clone(t.Files)
+	for i, m := range t.Files {
+		if m != nil && m.Unparsed.All {
+			t.Files[i] = nil
+		}
+	}
+	t.Rendered = slices.DeleteFunc(slices.Clone(t.Rendered), func(r Rendered) bool { return r.Unparsed.All })
+	return t
+}
+
 // isUnreadable reports whether a problem has kept a file or a unit from being decoded.
 func (t Decoded) isUnreadable() bool {
 	hasFailed := func(m *decode.Manifest) bool { return m == nil || m.HasFailed() }

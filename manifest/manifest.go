@@ -36,6 +36,20 @@ type Objects struct {
 	Settings object.ClusterSpec // those of the Cluster
 	// Created holds the Secrets that a controller creates from another object.
 	Created map[decode.Identity]CreatedSecret
+	// SkippedOwner names the skipped component or database that an undeclared object would come with, or returns "".
+	// It may be nil.
+	SkippedOwner func(decode.Identity) string
+}
+
+// Advice returns what to do about a reference to an undeclared object: usual, unless it has a skipped owner.
+func (o *Objects) Advice(missing decode.Identity, usual string) string {
+	if o.SkippedOwner == nil {
+		return usual
+	}
+	if owner := o.SkippedOwner(missing); owner != "" {
+		return "it comes with " + owner + ", which is skipped; replace that, or add this object to spec.skip"
+	}
+	return usual
 }
 
 // CreatedSecret is a Secret that no file declares.

@@ -47,10 +47,17 @@ func Imply(c *manifest.Compilation) {
 
 // Survey implements survey.Addon.
 func Survey(s *survey.Surveyor) {
+	works, isDeclared := map[decode.Identity]bool{}, map[decode.Identity]bool{}
+	for _, d := range s.Objects {
+		isDeclared[d.ID] = true
+		if store := esapi.AsSecretStore(d.Object); store != nil {
+			works[d.ID] = s.Exists[d.ID] && store.Spec.Provider.Unsupported == ""
+		}
+	}
 	for d, e := range manifest.OfType[*esapi.ExternalSecret](s.Objects) {
 		s.Exists[targetOf(e)] = true
-		if store := storeOf(e); store.Name != "" && !s.Exists[store] {
-			s.Of(d.Application).Lacks(targetOf(e), " (store "+store.Name+")")
+		if store := storeOf(e); store.Name != "" && !works[store] && !isDeclared[targetOf(e)] {
+			s.Lacks(d, targetOf(e), " (store "+store.Name+")")
 		}
 	}
 }

@@ -65,7 +65,7 @@ func Survey(s *survey.Surveyor) {
 		s.Unopened = found.secrets
 	}
 	for _, d := range s.Unopened {
-		s.Of(d.Application).Raise(survey.NeedsSecret, "the keys of Sealed Secrets")
+		s.Block(d, survey.NeedsSecret, "the keys of Sealed Secrets")
 	}
 }
 

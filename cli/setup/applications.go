@@ -30,6 +30,7 @@ type Application struct {
 
 var statusTexts = map[survey.Status]output.Cell{
 	survey.Runs:           output.Green.Cell("runs"),
+	survey.Unchecked:      output.Yellow.Cell("not checked"),
 	survey.NotFetched:     output.Yellow.Cell("not fetched"),
 	survey.NeedsSecret:    output.Yellow.Cell("needs a Secret"),
 	survey.NeedsVariables: output.Yellow.Cell("needs variables"),

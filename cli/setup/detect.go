@@ -1,5 +1,5 @@
 // Package setup implements `init`: it determines the settings with which Mainstay reads an existing repository, and
-// writes them. It fetches nothing. Start at Detect and Suggest.
+// writes them. Start at Detect and Suggest.
 package setup
 
 import (
@@ -49,6 +49,10 @@ type Repository struct {
 	declaring map[string]Sort     // the directories with applications
 	targets   map[string][]string // the directories that the applications in each directory deploy
 	bootstrap []string            // the directories that Flux itself starts at
+	names     map[string][]string // those of the applications in each directory, unless they are templates
+	includes  map[string][]string // the files and directories that the kustomization in each directory lists
+	workloads map[string]bool     // the files with workloads
+	installed map[string]bool     // the charts that a HelmRelease or a kustomization installs
 }
 
 // toolObject matches a file that declares an application, even if it is a template.
@@ -63,7 +67,15 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Repository{dirs: map[string]bool{}, declaring: map[string]Sort{}, targets: map[string][]string{}}
+	r := &Repository{
+		dirs:      map[string]bool{},
+		declaring: map[string]Sort{},
+		targets:   map[string][]string{},
+		names:     map[string][]string{},
+		includes:  map[string][]string{},
+		workloads: map[string]bool{},
+		installed: map[string]bool{},
+	}
 	for _, file := range files {
 		for dir := path.Dir(file.Path); !r.dirs[dir]; dir = path.Dir(dir) {
 			r.dirs[dir] = true
@@ -107,6 +119,10 @@ func (r *Repository) chartOf(name string) (chart string) {
 // scan records what a file says about applications.
 func (r *Repository) scan(name string, text []byte) {
 	dir := cmp.Or(r.chartOf(name), path.Dir(name))
+	r.workloads[name] = workloadKind.Match(text)
+	if source.IsKustomization(name) {
+		r.scanKustomization(path.Dir(name), text)
+	}
 	if m := toolObject.FindSubmatch(text); m != nil {
 		r.declaring[dir] = ArgoCD
 		if bytes.HasPrefix(m[1], []byte("kustomize")) {
@@ -122,6 +138,12 @@ func (r *Repository) scan(name string, text []byte) {
 		}
 		isRoot := textAt(document, "metadata", "name") == "flux-system"
 		switch target := textAt(document, "spec", "path"); textAt(document, "kind") {
+		case "HelmRelease":
+			if textAt(document, "spec", "chart", "spec", "sourceRef", "kind") == "GitRepository" {
+				r.installed[path.Join(".", textAt(document, "spec", "chart", "spec", "chart"))] = true
+			}
+		case "Application", "ApplicationSet":
+			r.addName(dir, document)
 		case "GitRepository":
 			if isRoot {
 				r.addURL(textAt(document, "spec", "url"))
@@ -132,8 +154,34 @@ func (r *Repository) scan(name string, text []byte) {
 				r.bootstrap = append(r.bootstrap, target)
 			}
 			r.addTarget(dir, target)
+			r.addName(dir, document)
 		}
 		visitMaps(document, func(m map[string]any) { r.scanArgoSource(dir, m) })
+	}
+}
+
+func (r *Repository) addName(dir string, application map[string]any) {
+	if name := textAt(application, "metadata", "name"); isName(name) {
+		r.names[dir] = append(r.names[dir], name)
+	}
+}
+
+var workloadKind = regexp.MustCompile(`\bkind"?: *["']?(Deployment|StatefulSet|DaemonSet|CronJob|Pod|HelmRelease)\b`)
+
+// scanKustomization records the bases and the charts of a kustomization.
+func (r *Repository) scanKustomization(dir string, text []byte) {
+	var k struct {
+		Resources, Bases, Components []string
+		Charts                       []struct{ Name string } `yaml:"helmCharts"`
+		Globals                      map[string]string       `yaml:"helmGlobals"`
+	}
+	_ = yaml.Unmarshal(text, &k) // lint reports what is invalid
+	r.includes[dir] = nil
+	for _, name := range slices.Concat(k.Resources, k.Bases, k.Components) {
+		r.includes[dir] = append(r.includes[dir], path.Join(dir, name))
+	}
+	for _, chart := range k.Charts {
+		r.installed[path.Join(dir, cmp.Or(k.Globals["chartHome"], "charts"), chart.Name)] = true
 	}
 }
 
@@ -177,7 +225,7 @@ func WithoutCredentials(url string) string { return credentials.ReplaceAllString
 func (r *Repository) classify(dir string) {
 	isOutside := func(name string) bool { return !isWithin(name, dir) }
 	manifests := slices.DeleteFunc(slices.Clone(r.manifests), isOutside)
-	entries := slices.DeleteFunc(r.entryPoints(), isOutside)
+	entries := r.entryPoints(dir)
 	r.Sort, r.Paths = Plain, []string{dir}
 	switch {
 	case len(manifests) == 0:
@@ -191,6 +239,8 @@ func (r *Repository) classify(dir string) {
 		}
 		if len(entries) > 0 && !slices.Contains(entries, dir) {
 			r.Paths = entries
+		} else if overlays := slices.DeleteFunc(r.overlays(dir), r.lacksApplications); len(overlays) > 0 {
+			r.Paths = overlays
 		}
 	case slices.Contains(r.charts, dir):
 		r.Sort = Chart
@@ -198,6 +248,9 @@ func (r *Repository) classify(dir string) {
 		r.Sort = Charts
 	case slices.ContainsFunc(manifests, source.IsKustomization):
 		r.Sort = Kustomize
+		if overlays := r.overlays(dir); len(overlays) > 0 {
+			r.Paths = overlays
+		}
 	case slices.ContainsFunc(manifests, compose.IsFileName):
 		r.Sort = Compose
 	}
@@ -207,42 +260,18 @@ func (r *Repository) classify(dir string) {
 	}
 }
 
-// entryPoints returns the directories at which Flux or Argo CD starts to read.
-func (r *Repository) entryPoints() (entries []string) {
-	if len(r.bootstrap) > 0 {
-		return slices.Compact(slices.Sorted(slices.Values(r.bootstrap)))
-	}
-	for dir := range r.declaring {
-		if !r.isDeployed(dir) {
-			entries = append(entries, dir)
-		}
-	}
-	if slices.Contains(entries, ".") && len(r.targets["."]) == 1 { // a root application beside unrelated files
-		return r.targets["."]
-	}
-	depth := func(dir string) int { return strings.Count(dir, "/") }
-	slices.SortFunc(entries, func(a, b string) int { return cmp.Or(depth(a)-depth(b), strings.Compare(a, b)) })
-	return slices.DeleteFunc(slices.Clone(entries), func(dir string) bool { return depth(dir) > depth(entries[0]) })
-}
-
-// isDeployed reports whether an application in another directory deploys dir.
-func (r *Repository) isDeployed(dir string) bool {
-	for from, targets := range r.targets {
-		if !isWithin(from, dir) && slices.ContainsFunc(targets, func(t string) bool {
-			return isWithin(dir, t) && !isWithin(from, t)
-		}) {
-			return true
-		}
-	}
-	return false
-}
-
-// ChartPatterns returns patterns for spec.charts that match the charts below dir.
+// ChartPatterns returns patterns for spec.charts that match the charts below dir, except those that something installs.
 func (r *Repository) ChartPatterns(dir string) (patterns []string) {
 	for _, chart := range r.charts {
-		if chart != dir && isWithin(chart, dir) && r.chartOf(chart) == chart {
-			patterns = append(patterns, path.Join(path.Dir(strings.TrimPrefix(chart, dir+"/")), "*"))
+		if chart == dir || !isWithin(chart, dir) || r.chartOf(chart) != chart || r.installed[chart] {
+			continue
 		}
+		pattern := globCharacter.ReplaceAllString(strings.TrimPrefix(chart, dir+"/"), `\$0`)
+		isTaken := func(other string) bool { return r.installed[other] && path.Dir(other) == path.Dir(chart) }
+		if !slices.ContainsFunc(r.charts, isTaken) {
+			pattern = path.Join(path.Dir(pattern), "*")
+		}
+		patterns = append(patterns, pattern)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(patterns)))
 }

@@ -19,7 +19,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/fetch"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -29,6 +32,7 @@ import (
 const maxInitRounds = 5
 
 func Command() *cobra.Command {
+	in := &initializer{}
 	cmd := &cobra.Command{
 		Use:     "init [PATH]",
 		GroupID: command.GroupGit,
@@ -38,29 +42,42 @@ that directory, write mainstay.yaml and, if needed, .mainstayignore. Then list w
 
 PATH is the repository's root or that directory, by default the current directory. The command
 fetches nothing, and only adds to the two files, so you can run it again. In a directory without
-manifests, it also writes a small example.`,
+manifests, it also writes a small example.
+
+With --skip-blocked, it also skips each application that cannot run, all that needs it, and all that
+it may guard. It lists each with its reason, so that the rest passes "mainstay lint". For that, it
+fetches charts as lint does. It exits with 1 if a problem remains.`,
 		Example: `  # Set up the repository that Flux or Argo CD reads
   mainstay init
 
   # See which Compose projects can run, and what the others need
   mainstay init stacks
 
+  # Start with what can run
+  mainstay init --skip-blocked
+
   # Choose one of several clusters
   mainstay init clusters/production`,
 		Args: command.AtMostOneArg("the directory to set up"),
-		RunE: func(cmd *cobra.Command, args []string) error { return runInit(cmd, append(args, ".")[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error { return in.run(cmd, append(args, ".")[0]) },
 	}
-	worktree.AddFetcher(cmd) // scripts may pass --offline, although the command fetches nothing
+	in.fetcher = worktree.AddFetcher(cmd)
+	cmd.Flags().BoolVar(&in.skipsBlocked, "skip-blocked", false, "skip what cannot run, and all that needs it")
 	return cmd
 }
 
 // initializer sets up one directory.
 type initializer struct {
+	skipsBlocked bool
+	fetcher      *fetch.User // only for skipsBlocked
+	loader       *load.Loader
+
 	dir     string // on disk
 	path    string // in the repository
 	sort    Sort
 	written []string
 	added   []Setting
+	skipped []exclusion // by skipsBlocked
 
 	envFiles EnvFiles
 
@@ -70,7 +87,7 @@ type initializer struct {
 	decisions []string
 }
 
-func runInit(cmd *cobra.Command, dir string) error {
+func (in *initializer) run(cmd *cobra.Command, dir string) error {
 	tree, err := worktree.Read(dir, dir)
 	if err != nil {
 		return err
@@ -84,7 +101,7 @@ func runInit(cmd *cobra.Command, dir string) error {
 		rel, _ := filepath.Rel(cmp.Or(subdir, "."), name) // both are relative to the root
 		return filepath.Join(dir, rel)
 	}
-	in := &initializer{sort: found.Sort}
+	in.sort = found.Sort
 	if in.path, err = choosePath(cmd, found, onDisk); err != nil {
 		return err
 	}
@@ -95,10 +112,23 @@ func runInit(cmd *cobra.Command, dir string) error {
 	if err := in.createFiles(); err != nil {
 		return err
 	}
-	if err := in.settle(cmd.Context(), found); err != nil {
+	in.loader = &load.Loader{}
+	if in.skipsBlocked {
+		in.loader = worktree.NewLoader(in.fetcher, in.dir)
+	}
+	in.loader.Survey = true
+	err = in.settle(cmd.Context(), found, firstSettings(found, in.dir, in.path))
+	if err == nil && in.skipsBlocked {
+		err = in.skipBlocked(cmd.Context(), found)
+	}
+	if err != nil {
 		return err
 	}
-	return in.print(cmd.OutOrStdout())
+	if err := in.print(cmd.OutOrStdout()); err != nil || !in.skipsBlocked || len(in.problems) == 0 {
+		return err
+	}
+	output.PrintCauses(cmd.ErrOrStderr(), in.problems)
+	return command.Negativef("%s could not be skipped.", display.Plural(len(in.problems), "problem"))
 }
 
 // choosePath returns the directory to set up. If there are several, it asks on a terminal, and fails otherwise.
@@ -111,7 +141,10 @@ func choosePath(cmd *cobra.Command, found *Repository, onDisk func(string) strin
 		commands += "\n  mainstay init " + output.ShellWord(onDisk(name))
 		choices += fmt.Sprintf("%3d  %s\n", i+1, output.OneLine(name))
 	}
-	intro := fmt.Sprintf("This is %s with %d clusters.", found.Sort, len(found.Paths))
+	intro := fmt.Sprintf("This is %s, and a cluster could start at %d directories.", found.Sort, len(found.Paths))
+	if found.Sort == Kustomize {
+		intro += " They share a base. To run several in one cluster, list them in a kustomization.yaml above them."
+	}
 	if stdin, ok := cmd.InOrStdin().(*os.File); ok && output.WidthOf(stdin) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s\n%sWhich one? ", intro, choices)
 		line, _ := bufio.NewReader(stdin).ReadString('\n') // no answer is handled below
@@ -212,9 +245,8 @@ func (in *initializer) write(name string, text []byte) error {
 }
 
 // settle adds settings, and loads the tree, until nothing more is suggested.
-func (in *initializer) settle(ctx context.Context, found *Repository) error {
-	loader := load.Loader{Survey: true}
-	suggested := Suggestions{Settings: firstSettings(found, in.dir, in.path)}
+func (in *initializer) settle(ctx context.Context, found *Repository, first []Setting) error {
+	suggested := Suggestions{Settings: first}
 	for round := range maxInitRounds {
 		before := len(in.added)
 		if err := in.addSettings(suggested.Settings); err != nil {
@@ -228,7 +260,10 @@ func (in *initializer) settle(ctx context.Context, found *Repository) error {
 		if err != nil {
 			return err
 		}
-		if in.set, in.problems, err = loader.Load(ctx, tree); err != nil {
+		if err := in.checkNotIgnored(ctx, tree); err != nil {
+			return err
+		}
+		if in.set, in.problems, err = in.loader.Load(ctx, tree); err != nil {
 			return err
 		}
 		suggested = Suggest(in.set.Survey, in.problems)
@@ -236,6 +271,19 @@ func (in *initializer) settle(ctx context.Context, found *Repository) error {
 		in.decisions = suggested.Decisions
 	}
 	return nil
+}
+
+// checkNotIgnored returns an error if Git ignores a file of settings, because the loader would not read it.
+func (in *initializer) checkNotIgnored(ctx context.Context, tree load.Tree) error {
+	entries, err := tree.List(ctx, filetree.Entry{Mode: filetree.ModeDir})
+	for _, e := range entries {
+		if e.Mode == filetree.ModeIgnored && (e.Path == source.ClusterFile || e.Path == source.IgnoreFile) {
+			const text = "Git ignores %s, so no cluster would read it. Add it, and run this command again:\n" +
+				"  git add --force %[1]s"
+			return command.Negativef(text, output.ShellWord(filepath.Join(in.dir, e.Path)))
+		}
+	}
+	return err
 }
 
 func (in *initializer) addSettings(settings []Setting) error {
@@ -259,6 +307,15 @@ var globCharacter = regexp.MustCompile(`[*?\[\\]`)
 
 // addIgnores appends to .mainstayignore those of the files that are no manifests. It reports whether any were new.
 func (in *initializer) addIgnores(files []string) (bool, error) {
+	files = slices.DeleteFunc(slices.Clone(files), func(file string) bool {
+		content, err := os.ReadFile(file)
+		return err != nil || IsManifest(content)
+	})
+	return in.ignore(files, "These files are not manifests.")
+}
+
+// ignore appends files and directories to .mainstayignore, below a comment. It reports whether any were new.
+func (in *initializer) ignore(files []string, comment string) (bool, error) {
 	text, err := os.ReadFile(filepath.Join(in.dir, source.IgnoreFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
@@ -266,12 +323,11 @@ func (in *initializer) addIgnores(files []string) (bool, error) {
 	var rules string
 	for _, file := range files {
 		rel, err := filepath.Rel(in.dir, file)
-		content, readErr := os.ReadFile(file)
-		if err != nil || readErr != nil || !filepath.IsLocal(rel) || IsManifest(content) {
+		if err != nil || !filepath.IsLocal(rel) || rel == "." || strings.ContainsAny(rel, "\r\n") {
 			continue
 		}
 		rule := "/" + globCharacter.ReplaceAllString(filepath.ToSlash(rel), `\$0`) + "\n"
-		if !strings.Contains(string(text), rule) {
+		if !strings.Contains("\n"+string(text)+rules, "\n"+rule) {
 			rules += rule
 		}
 	}
@@ -281,5 +337,5 @@ func (in *initializer) addIgnores(files []string) (bool, error) {
 	if len(text) > 0 {
 		text = append(text, '\n')
 	}
-	return true, in.write(source.IgnoreFile, append(text, "# These files are not manifests.\n"+rules...))
+	return true, in.write(source.IgnoreFile, append(text, "# "+display.OneLine(comment)+"\n"+rules...))
 }

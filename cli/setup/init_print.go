@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
@@ -55,17 +56,20 @@ func (in *initializer) print(w io.Writer) error {
 	return nil
 }
 
+// ruleWords shortens the end of an entry of spec.skip.
+var ruleWords = strings.NewReplacer("}", "", ", namespace: ", " ", ", name: ", " ")
+
 // addedRows returns a row for each field of mainstay.yaml that has new entries.
 func (in *initializer) addedRows() (rows [][]output.Cell) {
 	var fields []string
 	entries := map[string][]string{}
-	for _, s := range in.added {
+	for _, s := range slices.Concat(in.added, in.skipSettings()) {
 		if entries[s.Field] == nil {
 			fields = append(fields, s.Field)
 		}
 		text := s.Value
 		if _, kind, isRule := strings.Cut(text, "kind: "); isRule {
-			text = strings.TrimSuffix(kind, "}")
+			text = ruleWords.Replace(kind)
 		} else if s.Key != "" {
 			text = s.Key + " → " + s.Value
 		}
@@ -118,12 +122,19 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, fmt.Sprintf("While Flux still reads this branch, add /%s to .sourceignore.",
 			path.Join(in.path, source.ClusterFile)))
 	}
-	if len(in.problems) > 0 && in.sort == Compose {
-		return append(steps, "See each problem. Fix it, or list the project's directory in "+source.IgnoreFile+
-			":\nmainstay lint "+dir)
+	if len(in.skipped) > 0 {
+		steps = append(steps, "Work through what is skipped. Each entry in "+source.ClusterFile+" and "+
+			source.IgnoreFile+" has its reason. Remove one, and see what it needs:\nmainstay lint "+dir)
 	}
-	if len(in.problems) > 0 {
-		return append(steps, "See each application, and fix or skip what cannot run:\nmainstay lint "+dir)
+	if in.skipsBlocked && len(in.problems) > 0 {
+		return append(steps, "Fix what could not be skipped, and run this command again.")
+	}
+	if in.skipsBlocked && !in.hasWorkloads() {
+		steps = append(steps, "No workload is left, so the cluster starts empty.")
+	}
+	if len(in.problems) > 0 || len(in.set.Survey.Blockers) > 0 && !in.skipsBlocked {
+		return append(steps, "See what cannot run, and fix it:\nmainstay lint "+dir,
+			"Or skip it for now, with all that needs it:\nmainstay init --skip-blocked "+dir)
 	}
 	if root, _ := worktree.WorktreeRoot(in.dir); root == "" {
 		steps = append(steps, "Create a Git repository:\ngit init -b main")
@@ -133,6 +144,13 @@ func (in *initializer) steps() (steps []string) {
 		up += " --path " + output.ShellWord(in.path)
 	}
 	return append(steps, "Commit, and start a cluster from the repository's root:\n"+up)
+}
+
+func (in *initializer) hasWorkloads() bool {
+	return slices.ContainsFunc(in.set.Objects, func(o load.Object) bool {
+		spec, _ := object.PodSpec(o.Object)
+		return spec != nil
+	})
 }
 
 func (in *initializer) missingSecrets() (secrets []string) {
@@ -146,6 +164,9 @@ func (in *initializer) missingSecrets() (secrets []string) {
 			secrets = append(secrets, app.SecretNames...)
 		}
 	}
+	secrets = slices.DeleteFunc(secrets, func(name string) bool {
+		return slices.Contains(in.set.Survey.DatabaseSecrets, name)
+	})
 	return slices.Compact(slices.Sorted(slices.Values(secrets)))
 }
 

@@ -2,12 +2,17 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // Setting is an entry of a list or a map in mainstay.yaml.
@@ -30,8 +35,8 @@ var fieldComments = map[string]string{
 }
 
 // Merge adds settings to the text of a mainstay.yaml, and returns those that were new. It keeps all values and
-// comments. If nothing is new, it returns text unchanged.
-func Merge(text []byte, settings []Setting) (merged []byte, added []Setting, err error) {
+// comments, except the entries of spec.skip in replaced. If nothing is new, it returns text unchanged.
+func Merge(text []byte, settings []Setting, replaced ...Setting) (merged []byte, added []Setting, err error) {
 	var documents []*yaml.Node
 	var cluster *yaml.Node
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
@@ -48,6 +53,11 @@ func Merge(text []byte, settings []Setting) (merged []byte, added []Setting, err
 	}
 	if cluster == nil {
 		return nil, nil, errors.New("declares no Cluster: rename the file, or add one")
+	}
+	for _, s := range replaced {
+		if rules := valueOf(cmp.Or(valueOf(cluster, "spec"), cluster), "skip"); rules != nil {
+			rules.Content = slices.DeleteFunc(rules.Content, func(n *yaml.Node) bool { return isEqual(n, s.entry()) })
+		}
 	}
 	for _, s := range settings {
 		if s.addTo(cluster) {
@@ -70,6 +80,7 @@ func Merge(text []byte, settings []Setting) (merged []byte, added []Setting, err
 // addTo adds the setting to a Cluster, unless it is there or the field has another type.
 func (s Setting) addTo(node *yaml.Node) bool {
 	steps := strings.Split("spec."+s.Field, ".")
+	parents := []*yaml.Node{node}
 	for i, name := range steps {
 		kind := yaml.MappingNode
 		if i == len(steps)-1 && s.Key == "" {
@@ -89,18 +100,10 @@ func (s Setting) addTo(node *yaml.Node) bool {
 		if node.Kind != kind {
 			return false
 		}
+		parents = append(parents, node)
 	}
-	entry := scalar(s.Value)
-	if s.Field == "skip" {
-		var document yaml.Node
-		if yaml.Unmarshal([]byte(s.Value), &document) != nil {
-			return false
-		}
-		entry = document.Content[0]
-	}
-	if node.Style&yaml.FlowStyle == 0 {
-		entry.LineComment = s.Comment
-	}
+	entry := s.entry()
+	entry.LineComment = display.OneLine(s.Comment)
 	switch {
 	case s.Key != "" && valueOf(node, s.Key) == nil:
 		node.Content = append(node.Content, scalar(s.Key), entry)
@@ -109,7 +112,37 @@ func (s Setting) addTo(node *yaml.Node) bool {
 	default:
 		return false
 	}
+	if s.Comment != "" {
+		for _, parent := range parents {
+			parent.Style &^= yaml.FlowStyle // it has no room for comments
+		}
+	}
 	return true
+}
+
+func (s Setting) entry() *yaml.Node {
+	var document yaml.Node
+	if s.Field == "skip" && yaml.Unmarshal([]byte(s.Value), &document) == nil {
+		return document.Content[0]
+	}
+	return scalar(s.Value)
+}
+
+// skipSetting returns the entry of spec.skip for an application or an object, or for a kind if id has no name.
+func skipSetting(id source.ID, reason string) Setting {
+	if id.Kind == object.ComposeKind { // it has its namespace's name
+		id.Namespace = ""
+	}
+	isApplication := id.Name != "" && source.IsToolKind(id.Group, id.Kind)
+	rule := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle}
+	keys := []string{"group", "kind", "namespace", "name"}
+	for i, value := range []string{id.Group, id.Kind, id.Namespace, id.Name} {
+		if value != "" && (keys[i] != "group" || !isApplication) {
+			rule.Content = append(rule.Content, scalar(keys[i]), scalar(value))
+		}
+	}
+	text, _ := yaml.Marshal(rule) // it has only texts
+	return Setting{Field: "skip", Value: strings.TrimSpace(string(text)), Comment: reason}
 }
 
 func scalar(text string) *yaml.Node {

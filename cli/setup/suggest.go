@@ -9,13 +9,16 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -73,6 +76,8 @@ func Suggest(tree *survey.Survey, problems []object.Problem) Suggestions {
 			visitMaps(contentOf(o.Declaration)["spec"], s.addAddresses)
 		}
 	}
+	s.suggestServiceAddresses(tree)
+	s.suggestLeftovers(tree, problems)
 	s.suggestIgnores(problems)
 	return s.Suggestions
 }
@@ -98,7 +103,9 @@ func (r *Repository) SuggestURLs(tree *survey.Survey) (settings []Setting) {
 }
 
 func contentOf(d *decode.Declaration) (content map[string]any) {
-	_ = json.Unmarshal(d.Declared, &content) // what is not JSON has a problem, and no content
+	if d != nil {
+		_ = json.Unmarshal(d.Declared, &content) // what is not JSON has a problem, and no content
+	}
 	return content
 }
 
@@ -172,6 +179,55 @@ func (s *suggester) addAddresses(m map[string]any) {
 	}
 }
 
+// suggestServiceAddresses handles the addresses that Services ask for, if no pool provides any.
+func (s *suggester) suggestServiceAddresses(tree *survey.Survey) {
+	isPool := func(setting Setting) bool { return setting.Field == "loadBalancer.addresses" }
+	if s.spec.LoadBalancer != nil || slices.ContainsFunc(s.Settings, isPool) {
+		return
+	}
+	var addresses []string
+	allAsk := true
+	for _, svc := range manifest.OfType[*corev1.Service](tree.Objects) {
+		if address, err := netip.ParseAddr(svc.Spec.LoadBalancerIP); err == nil && address.Is4() {
+			addresses = append(addresses, address.String())
+		} else if svc.Spec.Type == corev1.ServiceTypeLoadBalancer && !traffic.BalancedByNodes(svc, true) {
+			allAsk = false
+		}
+	}
+	for _, address := range addresses {
+		if allAsk {
+			s.add(Setting{Field: "loadBalancer.addresses", Value: address})
+		} else { // the others would lose the nodes' addresses
+			s.decide("Add the addresses that Services ask for (%s) to spec.loadBalancer.addresses, and a free one "+
+				"for each other LoadBalancer.", display.ListSome(addresses, 3, ", "))
+		}
+	}
+}
+
+// suggestLeftovers skips the routes and bindings that only serve a skipped component.
+func (s *suggester) suggestLeftovers(tree *survey.Survey, problems []object.Problem) {
+	if tree.SkippedOwner == nil {
+		return
+	}
+	for _, d := range tree.Objects {
+		var needs []decode.Identity
+		if role, _ := manifest.BindingOf(d.Object); role.Kind == "Role" {
+			needs = append(needs, decode.Identity{Kind: role.Kind, Namespace: d.ID.Namespace, Name: role.Name})
+		} else if role.Name != "" {
+			needs = append(needs, decode.Identity{Kind: role.Kind, Name: role.Name})
+		} else if isRoute(d.ID.Kind) {
+			needs = backendsOf(d.ID.Namespace, contentOf(d.Declaration))
+		}
+		isOther := func(id decode.Identity) bool { return s.declared[id] != nil || tree.SkippedOwner(id) == "" }
+		isRejected := func(p object.Problem) bool {
+			return p.Code == object.CodeUndeclaredReference && p.Object == d.Title()
+		}
+		if len(needs) > 0 && !slices.ContainsFunc(needs, isOther) && slices.ContainsFunc(problems, isRejected) {
+			s.add(skipSetting(d.Header().ID, "it only serves "+tree.SkippedOwner(needs[0])+", which is skipped"))
+		}
+	}
+}
+
 // suggestSkips handles the kinds that Mainstay does not support, and returns them.
 func (s *suggester) suggestSkips(tree *survey.Survey, problems []object.Problem) (kinds map[string]bool) {
 	kinds = map[string]bool{}
@@ -186,7 +242,7 @@ func (s *suggester) suggestSkips(tree *survey.Survey, problems []object.Problem)
 			continue
 		}
 		isUnsupported := kinds[h.Kind] && !s.isDefined(tree, h)
-		rule := fmt.Sprintf("{group: %s, kind: %s}", h.Group, h.Kind)
+		rule := skipSetting(source.ID{Group: h.Group, Kind: h.Kind}, "").Value
 		switch effect := decode.OperatorEffect(h.Group, h.Kind); {
 		case skip.MayGuard(h.Group, h.Kind) && effect != "": // a definition does not make it work
 			s.decide("%s is not enforced, and may guard something: %s. Then remove it, or add %s to spec.skip.",

@@ -35,9 +35,16 @@ func (s Ref) IsClaim() bool { return s.Group == "" && s.Kind == "PersistentVolum
 // IsBackup reports whether the source is the newest backup of a claim.
 func (s Ref) IsBackup() bool { return s.Group == object.GroupVersion.Group && s.Kind == "Backup" }
 
-// IsVolSync reports whether the source is VolSync's way to restore a claim's own backup. Every claim does that anyway.
-func (s Ref) IsVolSync() bool {
-	return s.Group == "volsync.backube" && s.Kind == "ReplicationDestination"
+// IsOperatorRestore reports whether the source is a backup operator's way to restore a claim's own backup. Every claim
+// does that anyway.
+func (s Ref) IsOperatorRestore() bool {
+	switch s.Group {
+	case "volsync.backube":
+		return s.Kind == "ReplicationDestination"
+	case "kopiur.home-operations.com", "k8up.io", "velero.io":
+		return s.Kind == "Restore"
+	}
+	return false
 }
 
 // HasData reports whether a claim with this source must not start empty.

@@ -18,8 +18,9 @@ func checkAccount(c *manifest.Compilation, d decode.Located) {
 	}
 	id := decode.Identity{Kind: decode.AccountKind, Namespace: d.ID.Namespace, Name: f.Name}
 	if f.Name != object.DefaultAccount && c.IsMissing(id) {
-		const text = "ServiceAccount %s is not declared in the repository: add it, or remove this field"
-		c.RejectUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, f.Pos, f.Field, text, id))
+		const text = "ServiceAccount %s is not declared in the repository: %s"
+		c.RejectUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, f.Pos, f.Field, text, id,
+			c.Advice(id, "add it, or remove this field")))
 	}
 	account := manifest.Find[*corev1.ServiceAccount](&c.Objects, id)
 	if f.Name == object.DefaultAccount && account != nil && !ptr.Deref(account.AutomountServiceAccountToken, true) {

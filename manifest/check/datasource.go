@@ -68,7 +68,7 @@ func checkDataSources(c *manifest.Compilation) {
 	grants := newGatewayResolver(c).grants
 	for _, s := range claims {
 		switch from := s.source; {
-		case from.IsVolSync():
+		case from.IsOperatorRestore():
 		case !from.HasData():
 			const text = "kind %s is not supported: name a PersistentVolumeClaim, or a Backup of the apiGroup %s"
 			c.Reject(s.problem(object.CodeUnsupportedValue, text, display.Shorten(from.Kind),
@@ -162,9 +162,9 @@ func isNotLocal(c *manifest.Compilation, spec *corev1.PersistentVolumeClaimSpec)
 func dataSourceNotes(c *manifest.Compilation) (notes []object.Problem) {
 	for _, s := range sourcedClaims(c.All) {
 		switch {
-		case s.source.IsVolSync():
-			const text = "VolSync's backups are not read: with spec.backups in %s, the claim is restored from " +
-				"Mainstay's own backups; without one, it starts empty"
+		case s.source.IsOperatorRestore():
+			const text = "the backup operator's backups are not read: with spec.backups in %s, the claim is " +
+				"restored from Mainstay's own backups; without one, it starts empty"
 			notes = append(notes, s.problem(object.CodeSubstituted, text, source.ClusterFile))
 		case s.spec.VolumeName != "":
 			notes = append(notes, s.problem(object.CodeNoEffect, "has no effect, because the claim names its volume"))

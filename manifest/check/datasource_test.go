@@ -68,7 +68,11 @@ func TestDataSourceIsChecked(t *testing.T) {
 	}
 }
 
-func TestDataSourceOfVolSyncIsNoted(t *testing.T) {
-	const source = "dataSourceRef: {apiGroup: volsync.backube, kind: ReplicationDestination, name: a}"
-	loadtest.OneFile([]string{claimOfSize("name: a", "1Gi", source)}, "VolSync's backups are not read").Check(t)
+func TestDataSourceOfBackupOperatorIsNoted(t *testing.T) {
+	for _, source := range []string{
+		"dataSourceRef: {apiGroup: volsync.backube, kind: ReplicationDestination, name: a}",
+		"dataSourceRef: {apiGroup: kopiur.home-operations.com, kind: Restore, name: a}",
+	} {
+		loadtest.OneFile([]string{claimOfSize("name: a", "1Gi", source)}, "backups are not read").Check(t)
+	}
 }

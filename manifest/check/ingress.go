@@ -137,8 +137,9 @@ func Backend(c *manifest.Compilation, d decode.Located, field string, b *ingress
 	case !declared &&
 		(c.Unparsed.MayDeclare(id.Kind, b.Service) || kube.ReservedServiceReason(b.Namespace, b.Service) != ""):
 	case !declared:
-		const text = "Service %s is not declared in the repository: add it"
-		c.RejectUndeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field+".name", text, id.String()))
+		const text = "Service %s is not declared in the repository: %s"
+		c.RejectUndeclared(id, d.FieldProblem(object.CodeUndeclaredReference, field+".name", text, id.String(),
+			c.Advice(id, "add it")))
 	default:
 		if problem := backendProblem(target.Object.(*corev1.Service), b); problem != "" {
 			c.Reject(d.FieldProblem(object.CodeInvalidReference, field+".port",

@@ -40,7 +40,7 @@ func checkReferences(c *manifest.Compilation) {
 			case c.IsMissing(id) && !ref.Item && !ref.IsRootCA():
 				const text = "%s %s is not declared in the repository: %s"
 				c.RejectUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, ref.Pos, ref.Field, text,
-					id.Kind, id, adviceOnMissing(d, ref, id, secretKeys()[id])))
+					id.Kind, id, c.Advice(id, adviceOnMissing(d, ref, id, secretKeys()[id]))))
 			}
 		}
 	}

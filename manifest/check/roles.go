@@ -49,7 +49,7 @@ func checkRoleRef(c *manifest.Compilation, d decode.Located, ref rbacv1.RoleRef)
 	if !known && c.IsMissing(id) {
 		const text = "%s %s is not declared in the repository, so the binding would grant nothing: %s"
 		c.RejectUndeclared(id, d.RawFieldProblem(object.CodeUndeclaredReference, "roleRef.name", text,
-			ref.Kind, id.String(), roleAdvice(ref)))
+			ref.Kind, id.String(), c.Advice(id, roleAdvice(ref))))
 	}
 }
 

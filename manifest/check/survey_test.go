@@ -75,3 +75,26 @@ func TestHelmHookIsNamedByItsPrefix(t *testing.T) {
 	}
 	wantObjects(t, set, "Job default/sql")
 }
+
+func TestVerdictIncludesPoliciesThatOtherProblemsTurnOff(t *testing.T) {
+	const policy = "{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, " +
+		"metadata: {name: a}, spec: {validations: [expression: \"object.metadata.name != 'bad'\"], " +
+		"matchConstraints: {resourceRules: [{apiGroups: [''], apiVersions: [v1], operations: [CREATE], " +
+		"resources: [pods]}]}}}\n---\n{apiVersion: admissionregistration.k8s.io/v1, " +
+		"kind: ValidatingAdmissionPolicyBinding, metadata: {name: a}, spec: {policyName: a, validationActions: [Deny]}}"
+	loader := load.Loader{Survey: true}
+	set, _, err := loader.Load(t.Context(), load.Files(map[string][]byte{
+		"policy.yaml": []byte(policy),
+		"a.yaml":      []byte(loadtest.PodNamed("bad", "") + "---\n" + loadtest.PodNamed("broken", "unknown: 1")),
+	}, ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, b := range set.Survey.Blockers {
+		got = append(got, b.Object.Name)
+	}
+	if fmt.Sprint(got) != "[broken bad]" {
+		t.Errorf("blocked: %q, want broken and bad", got)
+	}
+}

@@ -26,6 +26,7 @@ type result struct {
 	Doubtful []object.Problem
 
 	resolved *resolve.Result
+	surveys  []survey.Addon
 	survey   *survey.Survey
 }
 
@@ -65,6 +66,28 @@ func (l *Loader) stagesFor(t manifest.Decoded) (s stages) {
 // compile resolves and checks a decoded tree. An error means that the tree could not be checked.
 func (l *Loader) compile(ctx context.Context, t manifest.Decoded) (*result, error) {
 	t.Partial = l.Part
+	r, err := l.check(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.applyPolicies(ctx, t, l.Policies()); err != nil {
+		return nil, err
+	}
+	if l.Survey {
+		hidden, err := l.hiddenProblems(ctx, t, r)
+		if err != nil {
+			return nil, err
+		}
+		r.survey = survey.Of(t, r.resolved, r.Problems, hidden, r.surveys)
+	}
+	if t.IsDecrypted && len(r.Problems) == 0 {
+		r.rejectPlaceholders()
+	}
+	return r, nil
+}
+
+// check runs the stages before the policies.
+func (l *Loader) check(ctx context.Context, t manifest.Decoded) (*result, error) {
 	stages := l.stagesFor(t)
 	resolved, err := stages.resolver.Run(ctx, t)
 	if err != nil {
@@ -76,18 +99,10 @@ func (l *Loader) compile(ctx context.Context, t manifest.Decoded) (*result, erro
 		Problems: append(report.Problems, resolved.Problems...),
 		Notes:    append(report.Notes, resolved.Notes...),
 		resolved: resolved,
+		surveys:  stages.surveys,
 	}
 	r.setAside(resolved.Certain)
 	r.Problems = t.WithoutWaived(manifest.SortProblems(r.Problems))
-	if err := r.applyPolicies(ctx, t, l.Policies()); err != nil {
-		return nil, err
-	}
-	if l.Survey {
-		r.survey = survey.Of(t, resolved, r.Problems, stages.surveys)
-	}
-	if t.IsDecrypted && len(r.Problems) == 0 {
-		r.rejectPlaceholders()
-	}
 	return r, nil
 }
 

@@ -286,7 +286,12 @@ func (p *pass) expand(ctx context.Context, x *index, d indexed) *expansion {
 		return p.expanderOf(e.object.ID).Expand(ctx, &scope, e.object)
 	})
 	if err != nil {
+		app := &source.Application{ID: e.object.ID, Object: e.object}
 		e.problems, e.err = splitError(err)
+		app.Skipped = skip.Application(app, scope.Cluster)
+		if app.Skipped != nil && e.err == nil {
+			e.problems, e.applications = nil, []*builtApplication{{Application: app}}
+		}
 		return e
 	}
 	for _, app := range declared {

@@ -51,7 +51,7 @@ func (r Resolver) Run(ctx context.Context, t manifest.Decoded) (*Result, error) 
 	in, skipper := collectDeployed(t)
 	c := &manifest.Compilation{}
 	c.All, c.Unparsed = in.objects, in.unparsed
-	c.Problems = in.problems
+	c.Problems, c.SkippedOwner = in.problems, skipper.ownerOf
 	resolveHooks(c, t, in.hooks)
 	result := &Result{Compilation: c, Rejected: in.rejected, Omitted: skipper.omitted}
 	result.Written = r.snapshot(c)

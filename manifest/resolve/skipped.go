@@ -31,7 +31,7 @@ type Omitted struct {
 type Rejected struct {
 	decode.Rejected
 	Application *source.Application
-	at          source.Place // its file
+	At          source.Place // its file
 }
 
 // skipper removes from a tree the objects that spec.skip selects, and those of known components.
@@ -44,14 +44,15 @@ type skipper struct {
 	installed map[*source.Application][]*skip.Component
 
 	omitted  []Omitted
-	matches  map[string]int            // how much each rule has selected, by its field
+	unread   []*skip.Component         // those whose charts or bases were skipped
+	matches  map[string][]string       // the titles of what each rule has selected, by its field
 	first    map[string]object.Problem // the note on each component, by its name
 	problems []object.Problem
 }
 
 // skipObjects removes the objects that are not deployed from in, with their problems.
 func skipObjects(t manifest.Decoded, in *content) *skipper {
-	s := &skipper{matches: map[string]int{}, first: map[string]object.Problem{}}
+	s := &skipper{matches: map[string][]string{}, first: map[string]object.Problem{}}
 	s.hasApps = slices.ContainsFunc(t.Applications, func(app *source.Application) bool { return !app.IsProject() })
 	s.ownChart = path.Join(t.Prefix, source.ChartFile)
 	if i := slices.IndexFunc(in.objects, func(d decode.Located) bool { return d.Kind.Singleton }); i >= 0 {
@@ -105,7 +106,11 @@ func (s *skipper) countSkipped(t manifest.Decoded) {
 	for _, r := range t.Rendered {
 		for _, f := range r.Notes {
 			if skip.IsRuleNote(f.Problem) && !isDeclaredItself(r.Application, s.spec) {
-				s.matches[f.Problem.Subject]++
+				title := cmp.Or(f.Problem.Object, f.Problem.Path)
+				s.matches[f.Problem.Subject] = append(s.matches[f.Problem.Subject], title)
+			}
+			if c := skip.ByName(f.Problem.Subject); c != nil && !r.Application.IsProject() {
+				s.unread = append(s.unread, c)
 			}
 		}
 	}
@@ -134,7 +139,8 @@ func (s *skipper) isSelected(id source.ID) bool {
 	for i, rule := range s.spec.Skip {
 		if skip.Matches(rule, id) {
 			selected = true
-			s.matches[skip.RuleField(i)]++
+			title := id.Kind + " " + decode.Identity{Namespace: id.Namespace, Name: id.Name}.String()
+			s.matches[skip.RuleField(i)] = append(s.matches[skip.RuleField(i)], display.Shorten(title))
 		}
 	}
 	return selected
@@ -223,7 +229,7 @@ func (s *skipper) dropProblems(in *content, dropped map[string]bool) {
 			s.omitted = append(s.omitted, Omitted{ID: r.ID, Application: r.Application})
 			dropped[r.Title] = true
 		case c != nil:
-			s.omit(Omitted{ID: r.ID, Application: r.Application, Component: c}, r.at)
+			s.omit(Omitted{ID: r.ID, Application: r.Application, Component: c}, r.At)
 			dropped[r.Title] = true
 		}
 		remains = remains || !dropped[r.Title]
@@ -239,6 +245,25 @@ func (s *skipper) dropProblems(in *content, dropped map[string]bool) {
 	}
 }
 
+// ownerOf implements manifest.Objects.SkippedOwner.
+func (s *skipper) ownerOf(id decode.Identity) string {
+	for _, o := range s.omitted {
+		switch {
+		case o.Namespace != id.Namespace:
+		case o.Component != nil && o.Kind == id.Kind && o.Name == id.Name:
+			return o.Component.Name
+		case (id.Kind == "Secret" || id.Kind == "Service") && slices.Contains(skip.DatabaseNames(o.ID), id.Name):
+			return "the database " + o.ID.String()
+		}
+	}
+	for _, c := range s.unread {
+		if c.MayDeclare(id.Kind, id.Name) {
+			return c.Name
+		}
+	}
+	return ""
+}
+
 // componentNotes returns one note for each component whose objects are skipped.
 func (s *skipper) componentNotes() (notes []object.Problem) {
 	for _, name := range slices.Sorted(maps.Keys(s.first)) {
@@ -251,8 +276,9 @@ func (s *skipper) componentNotes() (notes []object.Problem) {
 func (s *skipper) ruleNotes(partial bool) (notes []object.Problem) {
 	for i := range s.spec.Skip {
 		field := skip.RuleField(i)
-		if n := s.matches[field]; n > 0 {
-			notes = append(notes, s.cluster.RawFieldProblem(object.CodeSkipped, field, "%d skipped", n))
+		if titles := s.matches[field]; len(titles) > 0 {
+			notes = append(notes, s.cluster.RawFieldProblem(object.CodeSkipped, field, "%d skipped: %s",
+				len(titles), display.Printable(display.ListSome(titles, 3, ", "))))
 		} else if !partial {
 			notes = append(notes, s.cluster.RawFieldProblem(object.CodeNoEffect, field, "matches nothing"))
 		}

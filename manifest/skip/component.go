@@ -2,6 +2,7 @@ package skip
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -77,6 +78,13 @@ const supportKinds = "ServiceAccount Role ClusterRole RoleBinding ClusterRoleBin
 // Supports reports whether an object that is declared together with the component's workloads belongs to them.
 func (c *Component) Supports(id source.ID, labels map[string]string) bool {
 	return matchesAny(supportKinds, id.Kind) && c.isNamed(id.Name, labels)
+}
+
+// MayDeclare reports whether an object seems to come from the component's chart or base, which is not read.
+func (c *Component) MayDeclare(kind, name string) bool {
+	isPrefix := func(chart string) bool { return glob(chart+"-*", name) }
+	isNamed := c.isNamed(name, nil) || slices.ContainsFunc(strings.Fields(c.charts), isPrefix)
+	return isNamed && matchesAny("Service ServiceAccount Role ClusterRole", kind)
 }
 
 func (c *Component) isNamed(name string, labels map[string]string) bool {

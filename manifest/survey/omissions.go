@@ -11,7 +11,7 @@ import (
 // with the application's name counts, or else the first.
 func (s *Surveyor) markBuiltIn(rendered []manifest.Rendered) {
 	installs := func(v *Verdict, c *skip.Component) {
-		if v != nil && c != nil && v.workloads+len(v.children) == 0 && (v.main == nil || c.Name == v.Name) {
+		if v != nil && c != nil && v.Workloads+len(v.Children) == 0 && (v.main == nil || c.Name == v.Name) {
 			v.main = c
 		}
 	}
@@ -26,7 +26,7 @@ func (s *Surveyor) markBuiltIn(rendered []manifest.Rendered) {
 		}
 	}
 	for _, v := range s.Applications {
-		if v.isBuiltIn() && (v.Status == Runs || v.Status == NeedsSecret) {
+		if v.isBuiltIn() && (v.Status.Compare(Unchecked) <= 0 || v.Status == NeedsSecret) {
 			v.Raise(BuiltIn, v.main.Name)
 			for _, name := range v.Secrets {
 				v.Raise(BuiltIn, "needs "+name)
@@ -43,7 +43,7 @@ func (s *Surveyor) addOmissions(rendered []manifest.Rendered) {
 	add := func(v *Verdict, c *skip.Component, what string) {
 		switch {
 		case v == nil:
-		case v.workloads > 0 || len(v.children) > 0:
+		case v.Workloads > 0 || len(v.Children) > 0:
 			v.Raise(Runs, "without "+what)
 		case v.isBuiltIn() && (c == nil || c.Operator):
 			if v.Status == BuiltIn {
@@ -75,11 +75,12 @@ func (s *Surveyor) addOmissions(rendered []manifest.Rendered) {
 			add(s.Of(o.Application), o.Component, o.Component.Name)
 			continue
 		}
+		isSupported := o.Declaration != nil && !o.Declaration.IsCandidate()
 		switch v := s.Of(o.Application); {
 		case v == nil || source.IsToolKind(o.Group, o.Kind):
 		case v.isBuiltIn() || o.Kind == "GrafanaDashboard" && v.Objects > 0:
 			add(v, nil, o.Kind)
-		case v.workloads+len(v.children) == 0 && decode.OperatorEffect(o.Group, o.Kind) != "":
+		case v.Workloads+len(v.Children) == 0 && !isSupported && decode.OperatorEffect(o.Group, o.Kind) != "":
 			v.Raise(CannotRun, o.Kind+" needs an operator")
 		default:
 			add(v, nil, o.Kind)

@@ -4,9 +4,7 @@ package survey
 
 import (
 	"cmp"
-	"path"
 	"slices"
-	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
@@ -20,10 +18,25 @@ import (
 type Survey struct {
 	Applications []*Verdict       // sorted by ID
 	Objects      []decode.Located // including invalid ones, and those of unknown kinds
-	Rejected     []decode.Rejected
+	Rejected     []resolve.Rejected
 	Omitted      []resolve.Omitted
 	// Unopened holds the SealedSecrets if the tree declares no key for them.
 	Unopened []decode.Located
+	// Blockers lists what keeps applications and other objects from running.
+	Blockers []Blocker
+	// DatabaseSecrets lists what the operators of databases would create, as namespace/name.
+	DatabaseSecrets []string
+	// SkippedOwner is that of manifest.Objects.
+	SkippedOwner func(decode.Identity) string
+}
+
+// Blocker is one reason why something does not run.
+type Blocker struct {
+	Verdict *Verdict  // nil outside of applications
+	Object  source.ID // zero if it is about the whole application, or about a file
+	Path    string    // the file, as problems show it
+	Status  Status
+	Reason  string
 }
 
 // Status says whether an application runs.
@@ -32,6 +45,7 @@ type Status string
 // The statuses. If several apply to an application, the last one counts.
 const (
 	Runs           Status = "Runs"
+	Unchecked      Status = "Unchecked"  // it depends on objects that are unknown
 	NotFetched     Status = "NotFetched" // a remote input is not available, so its objects are unknown
 	NeedsSecret    Status = "NeedsSecret"
 	NeedsVariables Status = "NeedsVariables" // a Compose project lacks a variable, or a file of them
@@ -41,7 +55,12 @@ const (
 	Skipped        Status = "Skipped" // by spec.skip
 )
 
-var statusOrder = []Status{Runs, NotFetched, NeedsSecret, NeedsVariables, NeedsBuild, CannotRun, BuiltIn, Skipped}
+var statusOrder = []Status{
+	Runs, Unchecked, NotFetched, NeedsSecret, NeedsVariables, NeedsBuild, CannotRun, BuiltIn, Skipped,
+}
+
+// IsBlocked reports whether an application with this status is known not to run.
+func (s Status) IsBlocked() bool { return s.Compare(Unchecked) > 0 && s.Compare(BuiltIn) < 0 }
 
 // Compare orders statuses as they are declared.
 func (s Status) Compare(other Status) int {
@@ -62,9 +81,12 @@ type Verdict struct {
 	// IsGroup is set if the application only declares other applications, whose verdicts say everything.
 	IsGroup bool
 
-	workloads int
-	children  []*Verdict
-	main      *skip.Component // the skipped component that it is meant to install, or nil
+	Workloads int
+	Children  []*Verdict
+	// IsUnbuilt is set if problems keep its objects unknown.
+	IsUnbuilt bool
+
+	main *skip.Component // the skipped component that it is meant to install, or nil
 }
 
 // Raise records a reason for a status, unless a later status applies. v may be nil.
@@ -86,14 +108,6 @@ func (v *Verdict) Raise(status Status, reason string) {
 	}
 }
 
-// Lacks records a missing Secret. detail follows its name in the reason. v may be nil.
-func (v *Verdict) Lacks(secret decode.Identity, detail string) {
-	if v != nil {
-		v.SecretNames = append(v.SecretNames, secret.String())
-		v.Raise(NeedsSecret, secret.String()+detail)
-	}
-}
-
 // Surveyor gives the verdicts on a tree's applications.
 type Surveyor struct {
 	*Survey
@@ -102,7 +116,32 @@ type Surveyor struct {
 	Exists map[decode.Identity]bool
 
 	byID    map[source.ID]*Verdict
-	byTitle map[string]*Verdict // by the titles of its objects, and by its own
+	byTitle map[string]Blocker // the Verdict and the Object, by the titles of objects and applications
+}
+
+// Block records why an object does not run.
+func (s *Surveyor) Block(d decode.Located, status Status, reason string) {
+	b := Blocker{Verdict: s.Of(d.Application), Object: d.Header().ID}
+	if own := s.byID[b.Object]; own != nil {
+		b = Blocker{Verdict: own}
+	}
+	b.Path, b.Status, b.Reason = d.Place().Path, status, reason
+	s.add(b)
+}
+
+func (s *Surveyor) add(b Blocker) {
+	b.Verdict.Raise(b.Status, b.Reason)
+	if b.Status.IsBlocked() {
+		s.Blockers = append(s.Blockers, b)
+	}
+}
+
+// Lacks records that an object lacks a Secret. detail follows its name in the reason.
+func (s *Surveyor) Lacks(d decode.Located, secret decode.Identity, detail string) {
+	if v := s.Of(d.Application); v != nil {
+		v.SecretNames = append(v.SecretNames, secret.String())
+	}
+	s.Block(d, NeedsSecret, secret.String()+detail)
 }
 
 // Of returns the verdict on an application. It returns nil if app is nil.
@@ -117,40 +156,19 @@ func (s *Surveyor) Of(app *source.Application) *Verdict {
 // application's objects are unknown.
 type Addon func(*Surveyor)
 
-// Of returns the survey of a tree that has these problems.
-func Of(t manifest.Decoded, resolved *resolve.Result, problems []object.Problem, addons []Addon) *Survey {
-	survey, rejected := &Survey{Objects: resolved.Declared, Omitted: resolved.Omitted}, resolved.Rejected
+// Of returns the survey of a tree that has these problems. hidden holds those that it would also have, if its
+// unreadable parts declared nothing.
+func Of(t manifest.Decoded, resolved *resolve.Result, problems, hidden []object.Problem, addons []Addon) *Survey {
+	survey := &Survey{Objects: resolved.Declared, Omitted: resolved.Omitted, SkippedOwner: resolved.SkippedOwner}
+	rejected := resolved.Rejected
 	t = withCharts(t, survey, rejected)
 	s := &Surveyor{Survey: survey, Written: resolved.Written, Exists: validObjects(survey.Objects, rejected)}
-	s.byID, s.byTitle = map[source.ID]*Verdict{}, map[string]*Verdict{}
-	for _, app := range t.Applications {
-		if s.byID[app.ID] == nil {
-			s.byID[app.ID] = &Verdict{Application: app, Status: Runs}
-			s.Applications = append(s.Applications, s.byID[app.ID])
-		}
-	}
-	for _, r := range rejected {
-		s.Rejected = append(s.Rejected, r.Rejected)
-		s.byTitle[r.Title] = s.Of(r.Application)
-	}
-	for _, d := range s.Objects {
-		if v := s.Of(d.Application); v != nil {
-			v.Objects++
-			if spec, _ := object.PodSpec(d.Object); spec != nil {
-				v.workloads++
-			}
-			for _, title := range d.Titles() {
-				s.byTitle[title] = v
-			}
-		}
-	}
-	for _, v := range s.Applications {
-		s.byTitle[v.ID.String()] = v
-		if parent := s.Of(v.Object.Owner); parent != nil {
-			parent.children = append(parent.children, v)
-		}
-	}
+	s.index(t, rejected)
+	s.addUnbuilt(t.Rendered)
+	s.addMissingDatabases()
 	s.addProblems(t.Rendered, problems)
+	s.addHiddenProblems(hidden)
+	s.addMissingDependencies()
 	unknown := s.unknownNamespaces()
 	for _, addon := range addons {
 		addon(s)
@@ -163,64 +181,39 @@ func Of(t manifest.Decoded, resolved *resolve.Result, problems []object.Problem,
 	return survey
 }
 
-func (s *Surveyor) addProblems(rendered []manifest.Rendered, problems []object.Problem) {
-	owners := map[object.Problem][]*Verdict{}
-	for _, r := range rendered {
-		for _, p := range r.Problems {
-			if r.Application != nil {
-				owners[p] = append(owners[p], s.Of(r.Application))
+// index creates the verdicts, and counts the objects of each.
+func (s *Surveyor) index(t manifest.Decoded, rejected []resolve.Rejected) {
+	s.byID, s.byTitle = map[source.ID]*Verdict{}, map[string]Blocker{}
+	for _, app := range t.Applications {
+		if s.byID[app.ID] == nil {
+			s.byID[app.ID] = &Verdict{Application: app, Status: Runs}
+			s.Applications = append(s.Applications, s.byID[app.ID])
+		}
+	}
+	for _, r := range rejected {
+		s.Rejected = append(s.Rejected, r)
+		s.byTitle[r.Title] = Blocker{Verdict: s.Of(r.Application), Object: r.ID}
+	}
+	for _, o := range s.Omitted {
+		s.byTitle[o.ID.String()] = Blocker{Verdict: s.Of(o.Application), Object: o.ID}
+	}
+	for _, d := range s.Objects {
+		for _, title := range d.Titles() {
+			s.byTitle[title] = Blocker{Verdict: s.Of(d.Application), Object: d.Header().ID}
+		}
+		if v := s.Of(d.Application); v != nil {
+			v.Objects++
+			if spec, _ := object.PodSpec(d.Object); spec != nil {
+				v.Workloads++
 			}
 		}
 	}
-	for _, p := range problems {
-		if p.Code == object.CodeMissingKey && owners[p] == nil { // one problem stands for all charts
-			for _, r := range rendered {
-				if r.NeedsKey != nil {
-					owners[p] = append(owners[p], s.Of(r.Application))
-				}
-			}
-		}
-		if owners[p] == nil {
-			owners[p] = []*Verdict{s.byTitle[p.Object]}
-		}
-		for _, v := range owners[p] {
-			v.Raise(verdictOn(p))
+	for _, v := range s.Applications {
+		s.byTitle[v.ID.String()] = Blocker{Verdict: v}
+		if parent := s.Of(v.Object.Owner); parent != nil {
+			parent.Children = append(parent.Children, v)
 		}
 	}
-}
-
-// verdictOn returns what a problem means for its application.
-func verdictOn(p object.Problem) (Status, string) {
-	name, isSecret := strings.CutPrefix(p.Subject, "Secret ")
-	switch sort, subject, _ := strings.Cut(p.Subject, " "); {
-	case sort == "variable", sort == "file" && strings.Contains(path.Base(subject), "env"):
-		return NeedsVariables, subject
-	case sort == source.SubjectBuild:
-		return NeedsBuild, subject
-	case p.Code == object.CodeUnavailable:
-		return NotFetched, p.Subject
-	case p.Code == object.CodeUndeclaredReference && isSecret:
-		return NeedsSecret, name
-	case p.Code == object.CodeUndeclaredReference && strings.HasPrefix(p.Object, "SealedSecret "):
-		return NeedsSecret, "" // addMissingSecrets says why
-	case p.Code == object.CodeMissingKey:
-		return NeedsSecret, "the cluster's key"
-	case p.Code == object.CodeUndeclaredReference && p.Subject != "":
-		return CannotRun, p.Subject + " is not declared"
-	case p.Code == object.CodeUnsupportedKind && p.Subject != "":
-		return CannotRun, "kind " + p.Subject
-	case p.Code == object.CodeTruncated:
-		return Runs, ""
-	}
-	message := p.Cause()
-	field, _, _ := strings.Cut(p.Field, "[")
-	if !strings.Contains(p.Field, "/") { // it has no key such as that of an annotation
-		field, _, _ = strings.Cut(p.Field[strings.LastIndexByte(p.Field, '.')+1:], "[")
-	}
-	if field != "" {
-		message = field + ": " + message
-	}
-	return CannotRun, message
 }
 
 func validObjects(all []decode.Located, rejected []resolve.Rejected) map[decode.Identity]bool {
@@ -251,7 +244,7 @@ func (s *Surveyor) addMissingSecrets(unknown map[string]bool) {
 		for _, ref := range d.Facts.Refs {
 			id := manifest.SecretID(d.ID.Namespace, ref.Name)
 			if ref.Kind == "Secret" && !ref.Item && !s.Exists[id] && !unknown[id.Namespace] {
-				s.Of(d.Application).Lacks(id, "")
+				s.Lacks(d, id, "")
 			}
 		}
 	}
@@ -260,12 +253,12 @@ func (s *Surveyor) addMissingSecrets(unknown map[string]bool) {
 // foldGroups marks the applications that only declare others. An only child takes over its parent's verdict.
 func (s *Surveyor) foldGroups() {
 	for _, v := range s.Applications {
-		if v.workloads > 0 || len(v.children) == 0 {
+		if v.Workloads > 0 || len(v.Children) == 0 {
 			continue
 		}
 		v.IsGroup = v.Status == Runs
-		child := v.children[0]
-		if len(v.children) == 1 && len(child.children) == 0 && child.Status.Compare(BuiltIn) < 0 {
+		child := v.Children[0]
+		if len(v.Children) == 1 && len(child.Children) == 0 && child.Status.Compare(BuiltIn) < 0 {
 			v.IsGroup = true
 			for _, reason := range v.Reasons {
 				child.Raise(v.Status, reason)

@@ -1,0 +1,134 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/go-git/go-git/v5"
+)
+
+func TestVerdictRunsOnlyIfEverythingIsChecked(t *testing.T) {
+	const secret = "{apiVersion: external-secrets.io/v1, kind: ExternalSecret, metadata: {name: a}, " +
+		"spec: {secretStoreRef: {name: a}, dataFrom: [extract: {key: a}]}}\n---\n" +
+		"{apiVersion: external-secrets.io/v1, kind: SecretStore, metadata: {name: a}, " +
+		"spec: {provider: {azurekv: {}}}}\n"
+	pod := podRunning("a", "a", "")
+	files := fluxRepository(map[string]string{
+		"unbuilt": podRunning("a", "'${A}'", ""),
+		"fine":    pod,
+		"routed":  pod + ingressTo("a", "absent", ""),
+		"secret":  pod + secret,
+		"waiting": pod,
+	}, map[string]string{"unbuilt": needsVariable, "waiting": ", dependsOn: [name: absent]"})
+	inDirectory(t, files)
+	got := run(t, "init")
+	wantParts(t, got.out+got.err, "Create 1 Secret (secret/a)", "mainstay init --skip-blocked cluster")
+	wantStatuses(t, "cluster", map[string]string{
+		"unbuilt": "CannotRun", "fine": "Runs",
+		"routed": "Unchecked", "secret": "NeedsSecret", "waiting": "Unchecked",
+	})
+}
+
+func TestVerdictCannotRunWithoutDatabase(t *testing.T) {
+	inDirectory(t, fluxRepository(map[string]string{
+		"wiki":     cnpgDatabase + podRunning("a", "a", ", envFrom: [secretRef: {name: db-app}]"),
+		"client":   podRunning("a", "a", ", args: [db-rw.wiki]"),
+		"hidden":   cnpgDatabase + podRunning("a", "a", ""),
+		"replaced": cnpgDatabase + podRunning("a", "a", ", args: [db-rw]") + serviceWithPort("db-rw", "5432"),
+	}, nil))
+	if got := run(t, "init").out; strings.Contains(got, "secret create") || strings.Contains(got, "start a cluster") {
+		t.Errorf("wrong advice:\n%s", got)
+	}
+	wantStatuses(t, "cluster", map[string]string{
+		"wiki": "CannotRun", "client": "CannotRun", "hidden": "CannotRun", "replaced": "Runs",
+	})
+	got := run(t, "lint", "--offline", "cluster")
+	wantParts(t, strings.Join(strings.Fields(got.out+got.err), " "),
+		"it comes with the database Cluster wiki/db", "3 skipped: Cluster hidden/db")
+}
+
+func TestInitSkipsRoutesOfSkippedComponents(t *testing.T) {
+	const charts = "repoURL: 'https://example.com/charts', targetRevision: 1.0.0, chart: "
+	inDirectory(t, map[string]string{
+		"a.yaml": argoApplication("cni", charts+"cilium") + ingressTo("ui", "hubble-ui", "") +
+			ingressTo("typo", "absent", ""),
+	})
+	wantParts(t, run(t, "lint", "--offline").out, "it comes with cilium, which is skipped")
+	run(t, "init")
+	settings := textOfFile(t, "mainstay.yaml")
+	if wantParts(t, settings, "name: ui} # it only serves cilium"); strings.Contains(settings, "typo") {
+		t.Errorf("a mistake is skipped:\n%s", settings)
+	}
+}
+
+func TestInitChoosesTheDirectoryByItsReferences(t *testing.T) {
+	for name, tc := range map[string]struct {
+		files map[string]string
+		want  string
+	}{
+		"parts of one cluster, beside a template": {map[string]string{
+			"k8s/clusters/one/apps/a.yaml":  fluxKustomization("web", ""),
+			"k8s/clusters/one/infra/a.yaml": fluxKustomization("db", ""),
+			"templates/a.yaml":              fluxKustomization("$NAME", ""),
+		}, "Use --path k8s/clusters/one\n"},
+		"a kustomization that lists applications": {map[string]string{
+			"shared/a.yaml":                  fluxKustomization("web", ""),
+			"shared/kustomization.yaml":      "resources: [a.yaml]\n",
+			"k8s/cluster/kustomization.yaml": "resources: [../../shared]\n",
+		}, "Use --path k8s/cluster\n"},
+		"a root that deploys itself": {map[string]string{
+			"list/root/a.yaml":        argoApplication("root", "repoURL: 'https://example.com/a', path: root"),
+			"root/kustomization.yaml": "resources: [../list/root/a.yaml]\n",
+		}, "Use --path root\n"},
+		"environments": {map[string]string{
+			"k8s/prod/a.yaml":    fluxKustomization("web", ""),
+			"k8s/staging/a.yaml": fluxKustomization("db", ""),
+		}, "mainstay init k8s/prod\n  mainstay init k8s/staging"},
+		"overlays of one base": {map[string]string{
+			"apps/web/kustomization.yaml": "resources: [a.yaml]\n",
+			"east/kustomization.yaml":     "resources: [../apps/web]\n",
+			"west/kustomization.yaml":     "resources: [../apps/web]\n",
+		}, "mainstay init east\n  mainstay init west"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tc.files["apps/web/a.yaml"] = podRunning("a", "a", "")
+			tc.files["apps/db/a.yaml"] = podRunning("a", "a", "")
+			inDirectory(t, tc.files)
+			got := run(t, "init")
+			wantParts(t, got.out+got.err, tc.want)
+		})
+	}
+}
+
+func TestInitListsNoChartThatIsInstalled(t *testing.T) {
+	files := map[string]string{
+		"release.yaml": "{apiVersion: helm.toolkit.fluxcd.io/v2, kind: HelmRelease, metadata: {name: a}, " +
+			"spec: {chart: {spec: {chart: ./charts/a, sourceRef: {kind: GitRepository, name: flux-system}}}}}",
+		"b/kustomization.yaml": "helmGlobals: {chartHome: ../charts}\nhelmCharts: [name: b]\n",
+	}
+	for _, name := range []string{"a", "b", "c"} {
+		files["charts/"+name+"/Chart.yaml"] = "{apiVersion: v2, name: " + name + ", version: 1.0.0}"
+	}
+	inDirectory(t, files)
+	run(t, "init")
+	wantParts(t, textOfFile(t, "mainstay.yaml"), "charts:\n    - charts/c\n")
+}
+
+func TestInitAddsTheAddressThatAServiceAsksFor(t *testing.T) {
+	const service = "{apiVersion: v1, kind: Service, spec: {type: LoadBalancer, ports: [port: 80]"
+	const asking = service + ", loadBalancerIP: 192.0.2.10}, metadata: {name: a}}\n---\n"
+	inDirectory(t, map[string]string{"a.yaml": asking})
+	run(t, "init")
+	wantParts(t, run(t, "lint").err, "no problems")
+
+	inDirectory(t, map[string]string{"a.yaml": asking + service + "}, metadata: {name: b}}\n"})
+	wantParts(t, run(t, "init").out, "Add the addresses that Services ask for (192.0.2.10)")
+}
+
+func TestInitSaysThatGitIgnoresItsFile(t *testing.T) {
+	inDirectory(t, map[string]string{".gitignore": "/mainstay.yaml\n", "a.yaml": podRunning("a", "a", "")})
+	if _, err := git.PlainInit(".", false); err != nil {
+		t.Fatal(err)
+	}
+	wantParts(t, run(t, "init").err, "git add --force mainstay.yaml")
+}

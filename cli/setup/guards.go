@@ -1,0 +1,306 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/skip"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/survey"
+)
+
+// item is an object that skipping may remove, with what is known about it.
+type item struct {
+	source.ID
+	app     *survey.Verdict // nil outside of applications
+	owners  []source.ID     // app, and the applications that declare it
+	content map[string]any  // nil if it is unknown
+	path    string          // as problems show it
+	line    int
+
+	isWorkload  bool
+	isUnread    bool // it is only found in a file that the loader has not decoded
+	guardsSites bool // it configures an ingress controller, and may guard all its sites
+}
+
+func (it item) location() string {
+	if it.line == 0 {
+		return it.path
+	}
+	return fmt.Sprintf("%s:%d", it.path, it.line)
+}
+
+func ownersOf(app *source.Application) (owners []source.ID) {
+	for ; app != nil; app = app.Object.Owner {
+		owners = append(owners, app.ID)
+	}
+	return owners
+}
+
+// listItems returns all objects that no entry of spec.skip selects, including those of unbuilt applications.
+func (r *round) listItems() (items []item) {
+	add := func(id source.ID, app *source.Application, d *decode.Declaration, at source.Place) *item {
+		it := item{ID: id, owners: ownersOf(app), content: contentOf(d), path: at.Path, line: at.Line}
+		if app != nil {
+			it.app = r.verdicts[app.ID]
+		}
+		it.guardsSites = it.hasSiteGuard()
+		items = append(items, it)
+		return &items[len(items)-1]
+	}
+	for _, d := range r.tree.Objects {
+		spec, _ := object.PodSpec(d.Object)
+		add(d.Header().ID, d.Application, d.Declaration, d.Place()).isWorkload = spec != nil
+	}
+	for _, o := range r.tree.Rejected {
+		add(o.ID, o.Application, nil, source.Place{Path: o.At.Path})
+	}
+	for _, o := range r.tree.Omitted {
+		if o.Component != nil && o.Declaration != nil && o.Component.GuardSetting(o.Declaration.Declared) != "" {
+			add(o.ID, o.Application, nil, source.Place{}).guardsSites = true
+		}
+	}
+	for _, v := range r.tree.Applications {
+		switch {
+		case v.Skipped != nil:
+		case v.IsProject() && runsTraefik(v):
+			add(v.ID, v.Application, nil, v.Object.Place("")).guardsSites = true
+		case v.IsUnbuilt && !v.IsProject():
+			items = append(items, readItems(r.unreadFiles(v), v)...)
+		}
+	}
+	return items
+}
+
+var traefikImage = regexp.MustCompile(`(?im)\bimage["']?:[^#\n]*traefik([:@"'},_\s]|$)`)
+
+// runsTraefik reports whether a project has Traefik. It reads the text, because the project may be invalid.
+func runsTraefik(v *survey.Verdict) bool {
+	return slices.ContainsFunc(append([]string{v.Object.Place("").Path}, v.Object.MadeOf...), func(name string) bool {
+		text, _ := readPlainFile(name)
+		return traefikImage.Match(text)
+	})
+}
+
+// readPlainFile is like os.ReadFile, but follows no link, since that may lead to a device.
+func readPlainFile(name string) ([]byte, error) {
+	if info, err := os.Lstat(name); err != nil || !info.Mode().IsRegular() {
+		return nil, err
+	}
+	return os.ReadFile(name)
+}
+
+// unreadFiles returns the files of an unbuilt application, except those from which others have built objects.
+func (r *round) unreadFiles(v *survey.Verdict) []string {
+	isBuilt := map[string]bool{}
+	for _, d := range r.tree.Objects {
+		isBuilt[d.Place().Path] = true
+	}
+	names := r.onDisk(r.found.reachableFrom(r.directoriesOf(v)))
+	return slices.DeleteFunc(names, func(name string) bool { return isBuilt[name] })
+}
+
+var kindLine = regexp.MustCompile(`(?m)^kind: *["']?(\w+)`)
+
+// readItems returns the guards in the files of an application, which may be nil. A guard is listed for each
+// namespace that it may get.
+func readItems(names []string, v *survey.Verdict) (items []item) {
+	var found []item
+	var namespaces []string
+	for _, name := range names {
+		for _, it := range parseItems(name) {
+			if namespace := textAt(it.content, "namespace"); source.IsKustomization(name) && namespace != "" {
+				namespaces = append(namespaces, namespace)
+			}
+			if namespace := textAt(it.content, "spec", "targetNamespace"); namespace != "" {
+				namespaces = append(namespaces, namespace)
+			}
+			found = append(found, it)
+		}
+	}
+	if v != nil && v.TargetNamespace != "" {
+		namespaces = append(namespaces, v.TargetNamespace)
+	}
+	for _, it := range found {
+		if v != nil {
+			it.app, it.owners = v, ownersOf(v.Application)
+		}
+		it.guardsSites = it.hasSiteGuard()
+		if !it.guardsSites && !it.isPolicy() && !it.guardsCluster() && it.Kind != "Namespace" {
+			continue
+		}
+		candidates := slices.Clone(namespaces)
+		if it.Namespace != "" || len(candidates) == 0 {
+			candidates = append(candidates, cmp.Or(it.Namespace, "default"))
+		}
+		for _, it.Namespace = range slices.Compact(slices.Sorted(slices.Values(candidates))) {
+			items = append(items, it)
+		}
+	}
+	return items
+}
+
+// parseItems returns the documents of a file. If it is invalid, any kind in it may be declared in any namespace in it.
+func parseItems(name string) (items []item) {
+	text, _ := readPlainFile(name) // what cannot be read declares nothing
+	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
+		var node yaml.Node
+		it := item{path: name, isUnread: true}
+		if decoder.Decode(&node) != nil || node.Decode(&it.content) != nil {
+			break
+		}
+		if group, _, hasGroup := strings.Cut(textAt(it.content, "apiVersion"), "/"); hasGroup {
+			it.Group = group
+		}
+		it.Kind, it.line = textAt(it.content, "kind"), node.Content[0].Line
+		it.Namespace, it.Name = textAt(it.content, "metadata", "namespace"), textAt(it.content, "metadata", "name")
+		items = append(items, it)
+	}
+	kinds := kindLine.FindAllSubmatch(text, -1)
+	if len(kinds) <= len(items) {
+		return items
+	}
+	for _, kind := range kinds {
+		for _, namespace := range namespaceLine.FindAllSubmatch(append(text, "\nnamespace: default"...), -1) {
+			id := source.ID{Kind: string(kind[1]), Namespace: string(namespace[1])}
+			items = append(items, item{ID: id, path: name, isUnread: true})
+		}
+	}
+	return items
+}
+
+var namespaceLine = regexp.MustCompile(`\bnamespace: *["']?([\w-]+)`)
+
+var ingressControllerName = regexp.MustCompile(`traefik|ingress`)
+
+func (it item) hasSiteGuard() bool {
+	if it.Kind == "TLSOption" && it.Name == "default" {
+		return true
+	}
+	isRelease := it.Kind == "HelmRelease" || it.Kind == "Application" || it.Kind == "HelmChartConfig"
+	charts := textAt(it.content, "spec", "chart", "spec", "chart") + textAt(it.content, "spec", "source", "chart")
+	if !isRelease || !ingressControllerName.MatchString(it.Name+charts) {
+		return false
+	}
+	text, _ := json.Marshal(it.content) // only keys that are not texts fail, which the loader rejects
+	return skip.ByName("traefik").GuardSetting(text) != ""
+}
+
+func isRoute(kind string) bool {
+	return kind == "Ingress" || strings.HasSuffix(kind, "Route") || strings.HasPrefix(kind, "IngressRoute")
+}
+
+// backendsOf returns the Services of a route.
+func backendsOf(namespace string, route map[string]any) (services []decode.Identity) {
+	visitMaps(route["spec"], func(m map[string]any) {
+		for _, key := range []string{"service", "services", "backendRefs"} {
+			refs, isList := m[key].([]any)
+			if !isList {
+				refs = []any{m[key]}
+			}
+			for _, ref := range refs {
+				if ref, ok := ref.(map[string]any); ok {
+					in, name := cmp.Or(textAt(ref, "namespace"), namespace), textAt(ref, "name")
+					services = append(services, decode.Identity{Kind: "Service", Namespace: in, Name: name})
+				}
+			}
+		}
+	})
+	return services
+}
+
+// isPolicy reports whether an item may guard objects that do not refer to it. What refers to a lost guard, such as a
+// Middleware, is rejected by the next load.
+func (it item) isPolicy() bool {
+	isReferenced := it.Kind == "Middleware" || it.Kind == "TLSOption"
+	return skip.MayGuard(it.Group, it.Kind) && !isReferenced
+}
+
+var clusterWide = regexp.MustCompile(`Cluster|Global|Admin|^(Validating|Mutating)`)
+
+// guardsCluster reports whether an item may guard any object, so that nothing could stay without it.
+func (it item) guardsCluster() bool {
+	isWide := clusterWide.MatchString(it.Kind) || strings.HasSuffix(it.Group, "gatekeeper.sh") ||
+		it.Namespace == "istio-system" || strings.Contains(it.Namespace, "$")
+	return it.isPolicy() && isWide || it.Kind == "ValidatingAdmissionPolicyBinding"
+}
+
+// guards reports whether an item may restrict another one, or the access to it.
+func (it item) guards(other item) bool {
+	switch {
+	case it.Kind == "Namespace":
+		level := textAt(it.content, "metadata", "labels", "pod-security.kubernetes.io/enforce")
+		return level != "" && level != "privileged" && other.isWorkload && other.Namespace == it.Name
+	case it.Kind == "GatewayClass": // its parameters may keep Gateways private
+		return other.Kind == "Gateway" && textAt(other.content, "spec", "gatewayClassName") == it.Name
+	case it.Namespace != other.Namespace:
+		return false
+	case isRoute(it.Kind): // it may ask for a password on a path that the other would then serve
+		theirs := backendsOf(other.Namespace, other.content)
+		isShared := func(id decode.Identity) bool { return slices.Contains(theirs, id) }
+		mayShare := it.content == nil || slices.ContainsFunc(backendsOf(it.Namespace, it.content), isShared)
+		return isRoute(other.Kind) && mayShare
+	case !it.isPolicy():
+		return false
+	}
+	var targets []string
+	for _, key := range []string{"targetRef", "targetRefs"} {
+		visitMaps(jsontree.At(it.content, "spec", key), func(ref map[string]any) {
+			targets = append(targets, textAt(ref, "kind")+" "+textAt(ref, "name"))
+		})
+	}
+	if len(targets) > 0 {
+		return slices.Contains(targets, other.Kind+" "+other.Name)
+	}
+	selector := jsontree.At(it.content, "spec", "podSelector", "matchLabels")
+	if selector == nil {
+		selector = jsontree.At(it.content, "spec", "endpointSelector", "matchLabels")
+	}
+	if !strings.HasSuffix(it.Kind, "NetworkPolicy") && (isRoute(other.Kind) || other.Kind == "Gateway") {
+		return true
+	}
+	return other.isWorkload && !other.contradicts(selector)
+}
+
+// podLabels returns the labels of a workload's Pods, or nil.
+func (it item) podLabels() map[string]any {
+	template := jsontree.At(it.content, "spec", "template")
+	if it.Kind == "Pod" {
+		template = it.content
+	}
+	labels, _ := jsontree.At(template, "metadata", "labels").(map[string]any)
+	return labels
+}
+
+// contradicts reports whether a workload's Pods have another value for a label of a selector. They may get further
+// labels, so a missing one decides nothing.
+func (it item) contradicts(selector any) bool {
+	wanted, _ := selector.(map[string]any)
+	for key := range wanted {
+		if has, want := textAt(it.podLabels(), key), textAt(wanted, key); has != "" && has != want && isName(want) {
+			return true
+		}
+	}
+	return false
+}
+
+func (it item) isSelectedBy(service item) bool {
+	selector, _ := jsontree.At(service.content, "spec", "selector").(map[string]any)
+	for key := range selector {
+		if textAt(it.podLabels(), key) != textAt(selector, key) {
+			return false
+		}
+	}
+	return it.isWorkload && len(selector) > 0
+}
