@@ -153,7 +153,8 @@ func (w *Workspace) adviseOnPlacement(path string) {
 		return
 	}
 	if cluster, err := w.clusterDir(filepath.Dir(path)); err == nil && !isBelow(cluster, path) {
-		w.printf("The cluster reads only %s. Move the file there, or list it in a kustomization.", display(cluster))
+		w.printf("The cluster starts at %s. Unless an application deploys this directory, move the file there, "+
+			"or list it in a kustomization.", display(cluster))
 	}
 }
 

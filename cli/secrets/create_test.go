@@ -196,5 +196,5 @@ func TestCreateSaysWhereAManifestMustBeListed(t *testing.T) {
 	f.must(f.create(Secret{Name: "db", Literals: []string{"a=b"}, File: "apps/new/db.yaml"}))
 	f.expectReport("Add new/db.yaml to resources in apps/kustomization.yaml.")
 	f.must(f.create(literals("a=b")))
-	f.expectReport("The cluster reads only prod.")
+	f.expectReport("The cluster starts at prod. Unless an application deploys this directory")
 }
