@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -25,6 +26,12 @@ func Default(obj object.Object) {
 		defaultDefinition(o)
 	case *appsv1.StatefulSet:
 		defaultStatefulSet(o)
+	case *gatewayv1.Gateway:
+		defaultGateway(o)
+	case *gatewayv1.HTTPRoute:
+		defaultHTTPRoute(o)
+	case *gatewayv1.GRPCRoute:
+		defaultGRPCRoute(o)
 	default:
 		scheme().Default(obj)
 	}
