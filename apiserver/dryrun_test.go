@@ -109,6 +109,7 @@ func TestDryRunErrors(t *testing.T) {
 		has                 string
 	}{
 		"unknown field":   {"bob", "PUT " + webPath + try, web("replicas", "replica"), 422, "replicas"},
+		"invented field":  {"bob", "PUT " + webPath + try, web("replicas", "frobnicate"), 422, "spec.frobnicate"},
 		"immutable field": {"bob", "PUT " + webPath + try, web("app: web", "app: x"), 422, "spec.selector"},
 		"another name":    {"bob", "PUT " + webPath + try, web("name: web", "name: x"), 422, "the request URL"},
 		"stale":           {"bob", "PUT " + webPath + try, web("name: web", `resourceVersion: "1"`), 409, "changed"},

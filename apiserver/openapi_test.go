@@ -74,6 +74,19 @@ func TestOpenAPIV2HasTheConstraintsOfCustomKinds(t *testing.T) {
 	}
 }
 
+func TestOpenAPIV2SaysNothingAboutOpenKinds(t *testing.T) {
+	t.Parallel()
+	const want = `{"type":"object","x-kubernetes-group-version-kind":[{"group":"example.com","kind":"Kite",` +
+		`"version":"v1"}]}`
+	definition := definitionOf(t, "Kite")
+	definition.Spec.Versions[2].Schema.OpenAPIV3Schema.XPreserveUnknownFields = new(true)
+	a := inMemoryAPI(statetest.New(t, activeCluster(""), definition))
+	body := getAsViewer(t.Context(), a, "/openapi/v2").Body.String()
+	if _, got, _ := strings.Cut(body, `"com.example.v1.Kite":`); !strings.HasPrefix(got, want) {
+		t.Errorf("got %.500s\nwant %s", got, want)
+	}
+}
+
 func TestOpenAPIV2FollowsTheDefinitions(t *testing.T) {
 	t.Parallel()
 	store := statetest.New(t, activeCluster(""), definitionOf(t, "Widget"))

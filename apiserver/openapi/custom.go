@@ -71,6 +71,10 @@ func customSchemaName(k object.Kind) string {
 // customV2 returns the schema of a custom kind for OpenAPI v2.
 func customV2(k object.Kind) jsonMap {
 	root := *k.DefinedVersion().Schema.OpenAPIV3Schema
+	if ptr.Deref(root.XPreserveUnknownFields, false) { // as in Kubernetes, nothing else is said about such a kind
+		root = apiextensionsv1.JSONSchemaProps{Type: "object"}
+		root.AdditionalProperties = &apiextensionsv1.JSONSchemaPropsOrBool{Allows: true}
+	}
 	root.XEmbeddedResource = true
 	root.Required = slices.DeleteFunc(slices.Clone(root.Required), func(name string) bool { return name == "status" })
 	schema := schemaV2(&root)

@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -116,7 +117,7 @@ func (h *Handler) runDryRun(ctx context.Context, d *dryRun, payload jsonMap) (re
 		return result, err
 	}
 	authz := auth.AuthzOf(d.r)
-	return h.DryRun(ctx, DryRunRequest{
+	result, err = h.DryRun(ctx, DryRunRequest{
 		View:       d.view,
 		Kind:       d.kind,
 		Key:        d.key,
@@ -126,6 +127,40 @@ func (h *Handler) runDryRun(ctx context.Context, d *dryRun, payload jsonMap) (re
 			return authz.Allows(auth.AccessToList(kind, namespace))
 		},
 	})
+	if d.kind.Redact == nil {
+		result.Problems = withUnknownFieldNames(result.Problems, manifest)
+	}
+	return result, err
+}
+
+// withUnknownFieldNames adds the names of unknown fields to their problems. The loader gives only their positions, in
+// case a name is a misplaced password. But the caller has sent the name, and cannot see the manifest that has it.
+func withUnknownFieldNames(problems []object.Problem, manifest []byte) []object.Problem {
+	isUnknown := func(p object.Problem) bool { return p.Code == object.CodeUnknownField }
+	if !slices.ContainsFunc(problems, isUnknown) {
+		return problems
+	}
+	names := map[yamltree.Position]string{}
+	for _, document := range yamltree.ParseJSON(manifest, &yamltree.Problems{}) {
+		addKeys(names, document)
+	}
+	problems = slices.Clone(problems) // the loader's cache may hold them
+	for i, p := range problems {
+		name, ok := names[yamltree.PositionOf(p)]
+		if ok && isUnknown(p) && !strings.HasSuffix("."+p.Field, "."+name) {
+			problems[i].Field = strings.TrimPrefix(p.Field+"."+display.Shorten(name), ".")
+		}
+	}
+	return problems
+}
+
+func addKeys(names map[yamltree.Position]string, v *yamltree.Value) {
+	for _, key := range v.Keys {
+		names[key.Position] = key.Name
+	}
+	for _, item := range v.Items {
+		addKeys(names, item)
+	}
 }
 
 // parseDryRun returns nil unless r is a dry run for one object of a kind that Git can declare.
