@@ -45,8 +45,8 @@ func TestBindingsSelectObjects(t *testing.T) {
 
 		oldVersion:                          {namespaces},
 		oldVersion + ", matchPolicy: Exact": nil,
-		strings.Replace(oldVersion, `"*"`, "UPDATE", 1): nil,
-		strings.Replace(oldVersion, `""`, "apps", 1):    nil,
+		strings.Replace(oldVersion, `"*"`, "CONNECT", 1): nil,
+		strings.Replace(oldVersion, `""`, "apps", 1):     nil,
 	} {
 		t.Run(match, func(t *testing.T) {
 			got := lint(t, &load.Loader{}, policyFor(`"*"`, "false", ""),
@@ -100,7 +100,7 @@ func TestPolicyOutcomes(t *testing.T) {
 }
 
 func TestP9PolicyPartsWithoutEffectAreReported(t *testing.T) {
-	p := policyFor("pods/exec", "oldObject == null && request.userInfo.username != ''",
+	p := policyFor("pods/exec", "request.userInfo.username != ''",
 		`auditAnnotations: [{key: k, valueExpression: "'v'"}]`)
 	p = strings.Replace(p, "message: bad", `messageExpression: "'bad'"`, 1)
 	got := strings.Join(lint(t, &load.Loader{}, p, strings.Replace(binding("Deny", ""), "Name: p", "Name: q", 1)), "\n")
@@ -108,13 +108,38 @@ func TestP9PolicyPartsWithoutEffectAreReported(t *testing.T) {
 		"b: spec.policyName: ValidatingAdmissionPolicy q is not declared",
 		"p: has no effect: add a ValidatingAdmissionPolicyBinding",
 		"resourceRules[0]: never matches",
-		"oldObject is null",
 		"request.userInfo is",
 		"messageExpression: is not evaluated",
 		"auditAnnotations: are not evaluated",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in:\n%s", want, got)
+		}
+	}
+}
+
+func TestP9PolicyAboutChangesIsRefused(t *testing.T) {
+	const (
+		compares   = "oldObject == null || object.data == oldObject.data"
+		policy     = "ValidatingAdmissionPolicy p: spec."
+		operations = policy + "matchConstraints.resourceRules[0].operations: cannot be enforced"
+		expression = policy + "validations[0].expression: cannot be enforced"
+	)
+	for _, c := range []struct{ resources, operations, expression, action, want string }{
+		{"configmaps", "CREATE, UPDATE", "true", "Deny", ""},
+		{"configmaps", `"*"`, "true", "Deny", ""},
+		{"configmaps", "CREATE", compares, "Deny", ""},
+		{"pods/ephemeralcontainers", "UPDATE", compares, "Deny", ""},
+		{"configmaps", "CREATE, UPDATE", compares, "Deny", expression},
+		{"configmaps", `"*"`, "request.operation != 'UPDATE'", "Deny", expression},
+		{"configmaps", "UPDATE", "true", "Deny", operations},
+		{"configmaps", "CREATE, DELETE", "true", "Deny", operations},
+		{"configmaps", "DELETE", "false", "Warn", "note: " + operations},
+	} {
+		p := strings.Replace(policyFor(c.resources, c.expression, ""), "CREATE", c.operations, 1)
+		got := strings.Join(lint(t, &load.Loader{}, p, binding(c.action, "")), "\n")
+		if cause, _, _ := strings.Cut(got, ", because"); cause != c.want {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

@@ -52,7 +52,9 @@ func (r *run) validatePolicies(ctx context.Context, t Tree) bool {
 	if len(all) > 0 && !t.Partial && !t.Invalid {
 		r.checkBindings(all)
 	}
-	return !r.stopped && !slices.ContainsFunc(r.found[before:], func(f Problem) bool { return !f.IsNote })
+	usable := !r.stopped && !slices.ContainsFunc(r.found[before:], func(f Problem) bool { return !f.IsNote })
+	r.refuseTransitions(t, all) // the policies still apply if an upgrade has waived this
+	return usable
 }
 
 // compile returns the errors in a policy's expressions.
@@ -105,10 +107,7 @@ func note(code object.ProblemCode, field, message string) Violation {
 	return Violation{Code: code, Field: field, Message: message, IsNote: true}
 }
 
-var (
-	oldObject = regexp.MustCompile(`\boldObject\b`)
-	userInfo  = regexp.MustCompile(`\brequest\.\??userInfo\b`)
-)
+var userInfo = regexp.MustCompile(`\brequest\.\??userInfo\b`)
 
 // unsupportedParts returns notes on the parts of a policy that do not work as in Kubernetes.
 func unsupportedParts(spec *admissionv1.ValidatingAdmissionPolicySpec) (notes []Violation) {
@@ -121,23 +120,12 @@ func unsupportedParts(spec *admissionv1.ValidatingAdmissionPolicySpec) (notes []
 			}
 		}
 	}
-	checkExpression := func(list string, i int, text string) {
-		field := fmt.Sprintf("spec.%s[%d].expression", list, i)
-		if oldObject.MatchString(text) {
-			add(field, "oldObject is null: every object of a commit counts as created")
+	for _, e := range expressionsOf(spec) {
+		if userInfo.MatchString(e.text) {
+			add(e.field, "request.userInfo is "+commitUser+" for every commit, whoever wrote it")
 		}
-		if userInfo.MatchString(text) {
-			add(field, "request.userInfo is "+commitUser+" for every commit, whoever wrote it")
-		}
-	}
-	for i, v := range spec.MatchConditions {
-		checkExpression("matchConditions", i, v.Expression)
-	}
-	for i, v := range spec.Variables {
-		checkExpression("variables", i, v.Expression)
 	}
 	for i, v := range spec.Validations {
-		checkExpression("validations", i, v.Expression)
 		if v.MessageExpression != "" {
 			add(fmt.Sprintf("spec.validations[%d].messageExpression", i),
 				"is not evaluated, because it could reveal values: message is shown instead")
@@ -149,10 +137,34 @@ func unsupportedParts(spec *admissionv1.ValidatingAdmissionPolicySpec) (notes []
 	return notes
 }
 
-// canMatch reports whether a rule covers the creation of objects, or debug containers.
-func canMatch(rule admissionv1.NamedRuleWithOperations) bool {
+type expression struct{ field, text string }
+
+// expressionsOf returns the expressions of a policy that are evaluated.
+func expressionsOf(spec *admissionv1.ValidatingAdmissionPolicySpec) (all []expression) {
+	add := func(list string, i int, text string) {
+		all = append(all, expression{field: fmt.Sprintf("spec.%s[%d].expression", list, i), text: text})
+	}
+	for i, v := range spec.MatchConditions {
+		add("matchConditions", i, v.Expression)
+	}
+	for i, v := range spec.Variables {
+		add("variables", i, v.Expression)
+	}
+	for i, v := range spec.Validations {
+		add("validations", i, v.Expression)
+	}
+	return all
+}
+
+// coversObjects reports whether a rule covers whole objects, and not only subresources.
+func coversObjects(rule admissionv1.NamedRuleWithOperations) bool {
 	isWhole := func(name string) bool { return !strings.Contains(strings.TrimSuffix(name, "/*"), "/") }
+	return slices.ContainsFunc(rule.Resources, isWhole)
+}
+
+// canMatch reports whether a rule covers objects, or debug containers.
+func canMatch(rule admissionv1.NamedRuleWithOperations) bool {
 	coversDebug := coversKind(rule, object.KindFor[*corev1.Pod](), debugSubresource)
-	return includes(rule.Operations, admissionv1.Create) && slices.ContainsFunc(rule.Resources, isWhole) ||
-		includes(rule.Operations, admissionv1.Update) && coversDebug
+	isConnect := slices.Equal(rule.Operations, []admissionv1.OperationType{admissionv1.Connect})
+	return coversObjects(rule) && !isConnect || includes(rule.Operations, admissionv1.Update) && coversDebug
 }
