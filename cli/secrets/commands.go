@@ -28,7 +28,8 @@ The public keys come from the nearest .sops.yaml, or from spec.secrets.recipient
 			return nil
 		},
 	}
-	return command.Parent(cmd, secretCreateCommand(), secretEditCommand(), secretEncryptCommand(), secretRekeyCommand())
+	return command.Parent(cmd, secretCreateCommand(), secretEditCommand(), secretEncryptCommand(),
+		secretDecryptCommand(), secretRekeyCommand(), secretMergeCommand())
 }
 
 func secretCreateCommand() *cobra.Command {
@@ -146,6 +147,57 @@ Git's history keeps the values that were already committed. Change them afterwar
 	}
 	cmd.Flags().StringVar(&keys, "keys", "", "encrypt only the variables whose names match this `regex`")
 	AddClusterPathFlag(cmd)
+	return cmd
+}
+
+func secretDecryptCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "decrypt PATH...",
+		Short: "Decrypt files in place",
+		Long: `Decrypt files, or all encrypted files in directories, in place. The cluster key stays encrypted. Use
+a copy of the repository, so that you cannot commit the plain values by mistake.
+
+The key is read from ` + KeyLocations,
+		Example: `  # See why the cluster has rejected a commit after decrypting it
+  git clone . ../plain && cd ../plain && mainstay secret decrypt . && mainstay lint`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return command.UsageError(cmd, errors.New("`mainstay secret decrypt` requires at least one PATH"))
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error { return WorkspaceOf(cmd).Decrypt(args) },
+	}
+	AddKeyFileFlag(cmd)
+	return cmd
+}
+
+func secretMergeCommand() *cobra.Command {
+	var install bool
+	cmd := &cobra.Command{
+		Use:   "merge --install | BASE OURS THEIRS PATH",
+		Short: "Let Git merge encrypted files",
+		Long: `Merge two versions of an encrypted file key by key. Git runs this command as a merge driver. If both
+branches have changed the same value, the file keeps yours, and Git reports a conflict.
+
+--install registers the driver in this clone. In .gitattributes, it lists *.sops.* and the other
+files that are encrypted now.
+
+Git passes no flags, so set $MAINSTAY_KEY_FILE.
+Otherwise the key is read from ` + KeyLocations,
+		Example: `  mainstay secret merge --install`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case install && len(args) == 0:
+				return WorkspaceOf(cmd).InstallMergeDriver(cmd.Context())
+			case !install && len(args) == 4:
+				return WorkspaceOf(cmd).Merge(cmd.Context(), args[0], args[1], args[2], args[3])
+			}
+			return command.UsageError(cmd, errors.New("pass --install, and then run `git merge`"))
+		},
+	}
+	cmd.Flags().BoolVar(&install, "install", false, "register the merge driver in this clone")
+	AddKeyFileFlag(cmd)
 	return cmd
 }
 

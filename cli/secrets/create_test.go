@@ -198,3 +198,11 @@ func TestCreateSaysWhereAManifestMustBeListed(t *testing.T) {
 	f.must(f.create(literals("a=b")))
 	f.expectReport("The cluster starts at prod. Unless an application deploys this directory")
 }
+
+func TestCreateHidesDoubledDollarsFromPostBuild(t *testing.T) {
+	f, id := newKeyedFixture(t)
+	f.must(f.create(literals("password=pa$$word")))
+	if secret, _ := f.secret("db.sops.yaml", id); string(secret.Data["password"]) != "pa$$word" {
+		t.Errorf("data is %q, and stringData %q", secret.Data, secret.StringData)
+	}
+}

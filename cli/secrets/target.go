@@ -177,7 +177,9 @@ func (t *target) render(s *Secret, v values) ([]byte, error) {
 func (t *target) set(key string, value []byte) {
 	section, other, text := "stringData", "data", string(value)
 	unprintable := func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }
-	if !utf8.Valid(value) || bytes.ContainsFunc(value, unprintable) || field(t.secret, "data", key) != nil {
+	isText := utf8.Valid(value) && !bytes.ContainsFunc(value, unprintable)
+	isAlteredByFlux := strings.Contains(text, "$$") // postBuild would turn it into $, but not in base64
+	if !isText || isAlteredByFlux || field(t.secret, "data", key) != nil {
 		section, other, text = other, section, base64.StdEncoding.EncodeToString(value)
 	}
 	deleteField(field(t.secret, other), key)

@@ -97,7 +97,8 @@ func (in *initializer) steps() (steps []string) {
 	}
 	secrets := in.missingSecrets()
 	if isEncrypted {
-		steps = append(steps, "Give the servers the age key of the SOPS files, with --key-file.")
+		steps = append(steps, "Give the servers the age key of the SOPS files, with --key-file.",
+			"Optionally, let Git merge branches that change the same SOPS file:\nmainstay secret merge --install")
 	}
 	toEncrypt := len(secrets) + len(in.set.Survey.Unopened) + len(in.envFiles.Ignored) + len(in.envFiles.Plain)
 	if has(object.CodeMissingKey) || toEncrypt > 0 && !isEncrypted {

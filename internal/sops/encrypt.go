@@ -52,20 +52,26 @@ func (p *Plaintext) Update(edited []byte) ([]byte, error) {
 // key. That fails if the file has OtherKeys, because they could no longer decrypt it.
 func (p *Plaintext) Rekey(recipients []string) ([]byte, error) {
 	f, w := p.file, p.writer()
-	switch {
-	case containsAll(recipients, f.Recipients) && containsAll(f.Recipients, recipients):
+	if containsAll(recipients, f.Recipients) && containsAll(f.Recipients, recipients) {
 		return f.text, nil
+	}
+	if err := w.rekey(recipients); err != nil {
+		return nil, err
+	}
+	return w.write(f.tree.with(f.leaves, p.plain))
+}
+
+// rekey sets the recipients of a new version of a file. If one is removed, it also changes the data key.
+func (w *writer) rekey(recipients []string) error {
+	switch f := w.previous.file; {
 	case containsAll(recipients, f.Recipients):
 	case len(f.OtherKeys) > 0:
-		return nil, fmt.Errorf("removing a recipient needs a new data key, which only sops can encrypt for the file's "+
+		return fmt.Errorf("removing a recipient needs a new data key, which only sops can encrypt for the file's "+
 			"%s keys: run `sops updatekeys` and `sops rotate -i` on the file", strings.Join(f.OtherKeys, " and "))
 	default:
 		w.dataKey, w.previous = newDataKey(), nil
 	}
-	if err := w.setRecipients(recipients); err != nil {
-		return nil, err
-	}
-	return w.write(f.tree.with(f.leaves, p.plain))
+	return w.setRecipients(recipients)
 }
 
 func containsAll(all, some []string) bool {
