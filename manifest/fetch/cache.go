@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,7 +20,8 @@ type User struct {
 	Dir      string           // caches what is fetched; "" for no cache
 	Offline  bool             // use only the cache
 	Refresh  bool             // only write to the cache
-	Pins     remote.Pins      // the versions to use
+	Pins     remote.Pins      // the versions that a cluster has; see Fetch
+	Verify   bool             // online, the cache answers only for Pins: a version may be published anew
 	Progress func(remote.Ref) // is called before each download; may be nil
 	Rule     netguard.Rule    // limits the addresses
 
@@ -29,25 +31,31 @@ type User struct {
 }
 
 // Fetch implements remote.Fetcher. The cache answers for a version that is pinned or exact. It answers for a range or
-// a branch only if the host cannot be asked.
+// a branch only if the host cannot be asked. An input in Pins exists, so a failure to get it is always Unavailable.
 func (u *User) Fetch(ctx context.Context, request remote.Request) (remote.Download, error) {
 	u.once.Do(func() { u.client.UserConfig, u.client.Rule = true, u.Rule })
-	if request.Pin == nil {
-		request.Pin = u.Pins.Find(request)
-	}
+	known := u.Pins.Find(request)
+	request.Pin = cmp.Or(request.Pin, known)
 	cached, ok := u.read(request.Key())
 	ok = ok && (request.Pin == nil || request.Pin.Resolved == cached.Resolved && request.Pin.Source == cached.Source)
+	if u.Verify && !u.Offline {
+		ok = ok && known != nil && (known.Source != "" || known.Digest == cached.Digest)
+	}
 	isExact := cached.Resolved == request.Version && request.Type == remote.Chart ||
 		cached.Source == request.Revision && cached.Source != ""
 	if ok && (request.Pin != nil || isExact) {
 		return cached, nil
 	}
 	download, err := u.download(ctx, request)
-	if failure, isFailure := remote.AsError(err); ok && isFailure && failure.Code == object.CodeUnavailable {
-		return cached, nil
-	}
-	if err == nil {
+	failure, isFailure := remote.AsError(err)
+	isUnavailable := isFailure && failure.Code == object.CodeUnavailable
+	switch {
+	case err == nil:
 		u.write(ctx, request.Key(), download)
+	case isUnavailable && ok:
+		return cached, nil
+	case isFailure && !isUnavailable && known != nil:
+		err = remote.Unavailable(remote.HostOf(request.URL), failure.Message)
 	}
 	return download, err
 }

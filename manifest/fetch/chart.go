@@ -55,7 +55,7 @@ func (c *Client) index(ctx context.Context, s *session) (*index, error) {
 	if shared.index != nil {
 		return shared.index, nil
 	}
-	body, err := s.get(ctx, s.url.JoinPath("index.yaml"))
+	body, err := s.get(ctx, s.url.JoinPath("index.yaml"), nil)
 	if err != nil {
 		return nil, err
 	}

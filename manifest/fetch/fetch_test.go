@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"compress/gzip"
 	"context"
 	"crypto/ed25519"
 	"encoding/pem"
@@ -148,7 +149,7 @@ func TestRegistryLogsInWithToken(t *testing.T) {
 			w.Header().Set("WWW-Authenticate", `Bearer realm="http://`+r.Host+`/token"`)
 			w.WriteHeader(http.StatusUnauthorized)
 		case r.URL.Path == "/v2/charts/db/tags/list":
-			io.WriteString(w, `{"tags":["latest","1.0.0","1.1.0_b","2.0.0"]}`)
+			io.WriteString(w, `{"tags":["latest","1.0.0","1.1.0_b","2.0.0-rc.1","4817263"]}`)
 		case r.URL.Path == "/v2/charts/db/manifests/1.1.0_b":
 			w.Header().Set("Content-Type", "application/vnd.oci.image.manifest.v1+json")
 			io.WriteString(w, manifest)
@@ -164,6 +165,8 @@ func TestRegistryLogsInWithToken(t *testing.T) {
 	expect(t, &Client{}, request, "Unavailable")
 	request.Secrets = secret(".dockerconfigjson", `{"auths":{"https://`+host+`/v1/":{"auth":"dTpw"}}}`)
 	expect(t, &Client{}, request, "1.1.0+b archive")
+	request.Version = ">=1.0.0" // a build number is no version
+	expect(t, &Client{}, request, "1.1.0+b archive")
 	request.Version = "3.0.0"
 	expect(t, &Client{}, request, "UndeclaredReference")
 	request.Ref = remote.Ref{Type: remote.Artifact, URL: request.URL + "/db", Revision: "1.1.0_b"}
@@ -175,7 +178,7 @@ func gitRepository(t *testing.T) (dir, first, second string) {
 	dir = filepath.Join(t.TempDir(), "app")
 	script := `git init -qb main "$0" && cd "$0" && git config user.name a && git config user.email a@example.com &&
 		echo 1 >a && git add a && git commit -qm 1 && git tag -m 1 v1.0.0 && echo 2 >a && git commit -qam 2 &&
-		git rev-parse HEAD~ HEAD`
+		git tag 20240101 && git rev-parse HEAD~ HEAD`
 	cmd := exec.Command("sh", "-c", script, dir)
 	cmd.Env = append(os.Environ(), "GIT_CONFIG_GLOBAL=/dev/null")
 	out, err := cmd.Output()
@@ -196,7 +199,7 @@ func TestGitResolvesRevisions(t *testing.T) {
 	} {
 		expect(t, &Client{}, remote.Request{Ref: remote.Ref{Type: remote.Git, URL: url, Revision: revision}}, want)
 	}
-	expect(t, &Client{}, remote.Request{Ref: remote.Ref{Type: remote.Git, URL: url, Version: "^1"}}, first)
+	expect(t, &Client{}, remote.Request{Ref: remote.Ref{Type: remote.Git, URL: url, Version: ">=1"}}, first)
 	pinned := remote.Request{Ref: remote.Ref{Type: remote.Git, URL: url}, Pin: &object.RemoteInput{Source: first}}
 	expect(t, &Client{}, pinned, first)
 }
@@ -329,4 +332,38 @@ func TestRuleAppliesToEveryInputAndRedirect(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestChartArchiveIsNotUnpackedInTransit(t *testing.T) {
+	var archive strings.Builder
+	packer := gzip.NewWriter(&archive)
+	io.WriteString(packer, "tar")
+	packer.Close()
+	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/index.yaml" {
+			io.WriteString(w, "entries: {db: [{version: 1.0.0, urls: [db.tgz]}]}")
+			return
+		}
+		w.Header().Set("Content-Encoding", "gzip")
+		io.WriteString(w, archive.String())
+	})
+	expect(t, &Client{}, chart(url, "db", "1.0.0"), "1.0.0 "+archive.String())
+}
+
+func TestPlanDoesNotTakeRepublishedChartFromCache(t *testing.T) {
+	var content atomic.Value
+	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/index.yaml" {
+			io.WriteString(w, "entries: {db: [{version: 1.0.0, urls: [db.tgz]}]}")
+			return
+		}
+		io.WriteString(w, content.Load().(string))
+	})
+	request, dir := chart(url, "db", "1.0.0"), t.TempDir()
+	content.Store("old")
+	expect(t, &User{Dir: dir}, request, "1.0.0 old")
+	content.Store("new")
+	running := remote.Pins{{Key: request.Key(), Resolved: "1.0.0", Digest: remote.DigestOf([]byte("old"))}}
+	expect(t, &User{Dir: dir, Verify: true, Pins: running}, request, "1.0.0 old")
+	expect(t, &User{Dir: dir, Verify: true}, request, "1.0.0 new")
 }

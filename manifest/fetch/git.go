@@ -174,6 +174,9 @@ func (s *session) chooseRef(refs *packp.AdvRefs) (string, error) {
 		var tags []string
 		for _, name := range slices.Sorted(maps.Keys(refs.References)) {
 			tag, isTag := strings.CutPrefix(name, "refs/tags/")
+			if s.Pin == nil && tag != s.Version && strings.Trim(tag, "0123456789") == "" {
+				continue // a build number or a date would count as the highest version
+			}
 			if isTag && (s.Pin == nil || cmp.Or(refs.Peeled[name], refs.References[name]).String() == s.Pin.Source) {
 				tags = append(tags, tag)
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"time"
@@ -122,12 +123,13 @@ func (s *session) RoundTrip(req *http.Request) (*http.Response, error) {
 	return s.transport.RoundTrip(req)
 }
 
-// get returns the body of a successful response.
-func (s *session) get(ctx context.Context, address *url.URL) (io.ReadCloser, error) {
+// get returns the body of a successful response. header may be nil.
+func (s *session) get(ctx context.Context, address *url.URL, header http.Header) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address.String(), nil)
 	if err != nil || address.Scheme != "http" && address.Scheme != "https" {
 		return nil, remote.Errorf(object.CodeInvalidValue, "%s: the address of the download is not HTTP", s.Ref)
 	}
+	maps.Copy(req.Header, header)
 	resp, err := s.client.Do(req)
 	if err != nil {
 		return nil, err
@@ -151,7 +153,11 @@ func (s *session) statusError(status int, what string) error {
 }
 
 func (s *session) download(ctx context.Context, address *url.URL) ([]byte, error) {
-	body, err := s.get(ctx, address)
+	header := http.Header{}
+	if s.Type == remote.Chart { // some hosts label an archive with Content-Encoding: gzip, and Go would unpack it
+		header.Set("Accept-Encoding", "identity")
+	}
+	body, err := s.get(ctx, address, header)
 	if err != nil {
 		return nil, err
 	}

@@ -92,11 +92,18 @@ func (s *session) chooseTag(ctx context.Context, repo *registry.Repository) (ver
 		return s.Version, asTag(s.Version), nil
 	}
 	var versions []string
+	var count int
 	err = repo.Tags(ctx, "", func(tags []string) error {
 		for _, tag := range tags {
-			versions = append(versions, strings.ReplaceAll(tag, "_", "+"))
+			version := strings.ReplaceAll(tag, "_", "+")
+			// A lenient parser would take a build number such as 4817263 for the highest version.
+			_, notVersion := semver.StrictNewVersion(strings.TrimPrefix(version, "v"))
+			if notVersion == nil || version == s.Version {
+				versions = append(versions, version)
+			}
 		}
-		if len(versions) > maxTags {
+		count += len(tags)
+		if count > maxTags {
 			return remote.Errorf(object.CodeLimitExceeded, "%s has more than %d tags", s.Ref, maxTags)
 		}
 		return nil
