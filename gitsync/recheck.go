@@ -111,7 +111,7 @@ func (f *follower) findDeferrals(
 	if err != nil {
 		return nil, err
 	}
-	tree = remote.WithFetcher(tree, c.fetcher)
+	tree = load.OnBranch(remote.WithFetcher(tree, c.fetcher), rev.Spec.Branch)
 	waiveAll := func(object.Problem) bool { return true }
 	set, problems, err := f.loader.LoadDecrypted(ctx, load.AsActivated(tree, record, waiveAll))
 	if err != nil {
@@ -173,4 +173,12 @@ func LoadNext(
 	desired = plan.KeepDeferred(Desired(set), set.Deferrals, PlanRules, r)
 	set.Notes = append(set.Notes, plan.ExposureNotes(desired, set.Deferrals, r)...)
 	return set, desired, nil, nil
+}
+
+// OnFollowedBranch is like load.OnBranch, for the branch that a cluster follows.
+func OnFollowedBranch(tree load.Tree, r state.Reader) load.Tree {
+	if cluster := tables.Cluster(r); cluster != nil {
+		return load.OnBranch(tree, cluster.Status.Branch)
+	}
+	return tree
 }

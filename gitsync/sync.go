@@ -146,7 +146,8 @@ func (f *follower) loadManifests(ctx context.Context, c *loadedCommit) error {
 	if isNewCommit(view, *c) {
 		accepted = upgrade.Accepted(c.message)
 	}
-	set, desired, problems, err := LoadNext(ctx, loadTree, remote.WithFetcher(tree, c.fetcher), view, accepted)
+	withInputs := load.OnBranch(remote.WithFetcher(tree, c.fetcher), c.branch)
+	set, desired, problems, err := LoadNext(ctx, loadTree, withInputs, view, accepted)
 	c.notes = append(c.ignored, set.Notes...)
 	if err != nil || len(problems) > 0 {
 		c.problems = problems

@@ -47,7 +47,7 @@ func (f *follower) warmHead(ctx context.Context) {
 	err := f.withCommit(ctx, tip, func(c commit) error {
 		tree, err := load.Git(c.objects, c.hash, f.Path)
 		if err == nil {
-			tree = remote.WithFetcher(tree, storedInputs{view: snap})
+			tree = OnFollowedBranch(remote.WithFetcher(tree, storedInputs{view: snap}), snap)
 			_, _, _, err = LoadNext(ctx, f.Loader.LoadDecrypted, tree, snap, nil)
 		}
 		return err

@@ -70,6 +70,6 @@ func ChartChanges(p Plan) (changes []ChartChange) {
 // replaceInventory plans a changed Inventory. Only the loader sets its fields, so there is nothing to merge.
 func replaceInventory(d *Desired, change *Change) {
 	after := object.ShallowCopy(change.Before).(*object.Inventory)
-	after.Spec = d.Object.(*object.Inventory).Spec
+	after.Spec, after.Annotations = d.Object.(*object.Inventory).Spec, d.Object.GetAnnotations()
 	change.Action, change.After = Update, after
 }

@@ -50,7 +50,10 @@ func protectionMarker(obj object.Object) string {
 // owner.
 func (p *Plan) protectedDeletions(r state.Reader) (names []string) {
 	add := func(kind object.Kind, key state.Key, obj object.Object) {
-		if marker := protectionMarker(obj); marker != "" {
+		marker := protectionMarker(obj)
+		if inventory, ok := obj.(*object.Inventory); ok && marker != "" {
+			names = append(names, inventory.Title()+" (the syncPolicy of its ApplicationSet)")
+		} else if marker != "" {
 			names = append(names, fmt.Sprintf("%s (%s)", objectName(kind, key), marker))
 		}
 	}
@@ -98,7 +101,7 @@ func PreservedOnRollback(r state.Reader) (names []string, sources map[state.Key]
 			continue
 		}
 		live, exists := state.GetKind(r, kind, key)
-		if !exists || protectionMarker(live) == "" {
+		if !exists || protectionMarker(live) == "" || isInventory(kind) {
 			continue
 		}
 		displayKind, displayKey := (&Change{Kind: kind, Key: key, Before: live}).displayKindAndKey()

@@ -117,6 +117,8 @@ func TestP11EncryptedValuesReachOnlyTheChart(t *testing.T) {
 		return set.Spec.Template.Annotations["checksum/secret"]
 	}
 	c.files["db.yaml"] += "  valuesFrom: [{kind: Secret, name: values}]\n"
+	c.files["postgresql/templates/default.yaml"] = "{{ if not .Values.metrics }}\n" +
+		"{apiVersion: v1, kind: ConfigMap, metadata: {name: without-metrics}}\n{{ end }}\n"
 	setValues("{auth: {password: planted-1}, metrics: true}")
 	c.commit(t, c.files)
 	c.ada.must(t, []string{"-c", "user.name=a", "-c", "user.email=a@b", "commit", "--amend", "-m",
@@ -127,7 +129,7 @@ func TestP11EncryptedValuesReachOnlyTheChart(t *testing.T) {
 	if c.password() != "planted-1" || metrics == nil || !strings.Contains(metrics.Data["url"], "planted-1") {
 		t.Fatalf("the password is %q, and the ConfigMap %v", c.password(), metrics)
 	}
-	c.expectPlan(t, "No changes") // although only the encrypted values enable the ConfigMap
+	c.expectPlan(t, "No changes") // although the encrypted values enable one ConfigMap, and disable another
 
 	pods, before := uids(c.running.store.View()), checksum()
 	c.files["other.yaml"] = "{apiVersion: v1, kind: ConfigMap, metadata: {name: other}}"

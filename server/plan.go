@@ -29,9 +29,9 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	dir := cmp.Or(req.Path, s.cfg.Git.Path)
 	// Each request gets its own Loader. A shared Loader would cache the repository's files, so its timing would reveal
 	// a correct guess of a Secret's value.
-	inputs := gitsync.ProposalInputs(s.store.View(), gitsync.Anyone, s.cfg.minimum.Network())
-	tree := remote.WithFetcher(uploadedTree(req, dir), inputs)
 	view := s.store.View()
+	inputs := gitsync.ProposalInputs(view, gitsync.Anyone, s.cfg.minimum.Network())
+	tree := gitsync.OnFollowedBranch(remote.WithFetcher(uploadedTree(req, dir), inputs), view)
 	set, desired, problems, err := gitsync.LoadNext(ctx, s.cfg.newLoader().Load, tree, view, req.AcceptUpgrade)
 	if err != nil {
 		return nil, err

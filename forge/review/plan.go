@@ -156,8 +156,8 @@ func (r *reviewer) plan(
 		return planResult{}, err
 	}
 	inputs := gitsync.ProposalInputs(r.store.View(), audience, r.loader.Network())
-	withInputs := remote.WithFetcher(tree, inputs)
 	snap := r.store.View()
+	withInputs := gitsync.OnFollowedBranch(remote.WithFetcher(tree, inputs), snap)
 	set, desired, problems, err := gitsync.LoadNext(ctx, r.loader.Load, withInputs, snap, upgrade.Accepted(message))
 	if _, ok := gitsync.Unavailable(problems); ok {
 		return planResult{}, errUnavailableInput

@@ -33,11 +33,19 @@ func checkEncryption(c *manifest.Compilation) {
 func plainSecret(d decode.Located, finding string) object.Problem {
 	file := d.Locate(d.Facts.PlainValue).Path
 	remedy := "run `mainstay secret encrypt " + manifest.Argument(file, "FILE") + "`"
+	// `secret encrypt` would find nothing in the values of a HelmRelease or an Application.
+	isInline := d.Release != "" && d.Application != nil && d.Application.Object.Place("spec").Path == file
 	switch {
+	case isInline && d.Application.Kind == "HelmRelease":
+		remedy = "move it to a Secret that you create with `mainstay secret create`, and refer to that in valuesFrom"
+	case isInline, d.Release != "" && source.IsKustomization(file):
+		remedy = "move it to a values file of its own, and run `mainstay secret encrypt FILE`; " +
+			"or give the chart the name of a Secret that you create with `mainstay secret create`"
 	case source.IsKustomization(file):
 		remedy = "move it to a file that the secretGenerator lists in envs, and run `mainstay secret encrypt FILE`"
 	case d.File.IsEncrypted(file):
-		remedy = "the rules in the file's sops section skip it; decrypt the file, and " + remedy
+		remedy = "the rules in the file's sops section skip it; run `mainstay secret decrypt` on the file, and " +
+			remedy
 	}
 	return d.ProblemAt(object.CodeUnencryptedSecret, d.Facts.PlainValue, "", "%s: %s", finding, remedy)
 }

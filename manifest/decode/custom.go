@@ -3,6 +3,9 @@ package decode
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
 	"sync/atomic"
 
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -43,6 +46,7 @@ func (d *Decoder) decodeCustom(v *yamltree.Value) bool {
 		v = defined.dropGeneration(v)
 	}
 	defined.decodeMetadata(obj, v)
+	v = withDecimalModes(v)
 	defined.checkNumbers(v)
 	obj.Fields = v.WithoutKeys("apiVersion", "kind", "metadata").AppendJSON(nil)
 	declared := v.AppendJSON(nil)
@@ -95,6 +99,30 @@ func (d *Decoder) decodeMetadata(obj *object.Custom, v *yamltree.Value) {
 	for _, err := range dropConsequentErrors(rejected, invalidFields) {
 		d.reportFieldError(kind, v, err)
 	}
+}
+
+// fileMode matches the octal numbers in which file modes are written, such as 0640.
+var fileMode = regexp.MustCompile(`^0o?[0-7]{3,4}$`)
+
+func isFileMode(v *yamltree.Value) bool {
+	return v.Type == yamltree.Number && fileMode.MatchString(v.Text)
+}
+
+func hasFileMode(v *yamltree.Value) bool {
+	return isFileMode(v) || slices.ContainsFunc(v.Items, hasFileMode)
+}
+
+// withDecimalModes returns v with its file modes as kubectl and Helm read them.
+func withDecimalModes(v *yamltree.Value) *yamltree.Value {
+	if !hasFileMode(v) {
+		return v
+	}
+	return v.Map(func(v *yamltree.Value) {
+		if isFileMode(v) {
+			n, _ := strconv.ParseInt(v.Text, 0, 64) // the pattern admits only valid numbers
+			v.Text = strconv.FormatInt(n, 10)
+		}
+	})
 }
 
 // checkNumbers reports the numbers that JSON cannot hold as they are written, such as 0x10 and .inf.

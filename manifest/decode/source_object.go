@@ -43,7 +43,7 @@ func (d *Declaration) SourceID() source.ID {
 
 // SourceObject returns the object as sources see it. Its Value must not be nil.
 func (d Located) SourceObject() *source.Object {
-	o := &source.Object{ID: d.SourceID(), Owner: d.Application}
+	o := &source.Object{ID: d.SourceID(), Owner: d.Application, Encrypted: d.Encrypted}
 	d.Application = nil // cached units keep Locate, and must not keep a whole load
 	o.Value, o.MadeOf = d.value, d.MadeOf
 	if o.MadeOf == nil {

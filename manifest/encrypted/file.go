@@ -191,7 +191,7 @@ func (p Placeholders) AcceptIdentity(v *yamltree.Value, problems *yamltree.Probl
 		} {
 			if value, _, found := o.Lookup(field); found && p.SizeIn(value) > 0 {
 				const text = "%s is encrypted, but must be readable without a key: " +
-					"run `sops decrypt -i` and then `mainstay secret encrypt` on the file, " +
+					"run `mainstay secret decrypt` and then `mainstay secret encrypt` on the file, " +
 					"or set encrypted_regex: ^(data|stringData)$ in .sops.yaml and encrypt it again"
 				problems.FailFile(object.CodeInvalidManifest, value.Position, text, field)
 				return false

@@ -121,9 +121,13 @@ func (p Placeholders) Mark(v *yamltree.Value) *yamltree.Value {
 // binarySubject is the Subject of the problems that Fill reports.
 const binarySubject = "binary data"
 
-// IsBinaryProblem reports whether Fill has reported a problem. Its message repeats nothing of the value.
-func IsBinaryProblem(p object.Problem) bool {
-	return p.Code == object.CodeInvalidCharacter && p.Subject == binarySubject
+// AlteredSubject is the Subject of problems about a secret value that would not arrive as it is written. Their messages
+// must be constants, because they are shown even if only decryption reveals the problem.
+const AlteredSubject = "secret value that would be altered"
+
+// HasConstantMessage reports whether a problem about a decrypted value is known to repeat nothing of it.
+func HasConstantMessage(p object.Problem) bool {
+	return p.Code == object.CodeInvalidCharacter && p.Subject == binarySubject || p.Subject == AlteredSubject
 }
 
 // Fill returns a deep copy of v with the real values in place of the placeholders.

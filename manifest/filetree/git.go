@@ -150,3 +150,6 @@ func (t *gitTree) checkSize(hash plumbing.Hash, limit int64) error {
 	}
 	return nil
 }
+
+// BlobID returns the ID that a file has in a commit. Digests of a commit's files then equal those of an uploaded copy.
+func BlobID(data []byte) string { return plumbing.ComputeHash(plumbing.BlobObject, data).String() }

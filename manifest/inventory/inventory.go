@@ -113,6 +113,9 @@ func (apps *applications) addDeclared(declared *source.Application, hasNamespace
 		a.Namespace = metav1.NamespaceSystem
 	}
 	a.Spec.NoWait, a.Spec.Digest = declared.NoWait, declared.Digest
+	if declared.IsProtected {
+		a.Annotations = map[string]string{"argocd.argoproj.io/sync-options": "Delete=false"}
+	}
 	if declared.Skipped != nil {
 		a.Spec.Skipped = declared.Skipped.Message
 	}

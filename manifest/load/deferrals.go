@@ -23,14 +23,32 @@ import (
 // WithDeferrals returns a tree in which deferrals apply to the manifests that have not changed. Set.Deferrals lists
 // them. The tree must not be wrapped again.
 func WithDeferrals(tree Tree, deferrals []upgrade.Deferral) Tree {
-	return deferringTree{Tree: tree, record: upgrade.Record{Deferrals: deferrals}}
+	return AsActivated(tree, upgrade.Record{Deferrals: deferrals}, nil)
+}
+
+// OnBranch returns a tree for a cluster that follows a branch. A source that names this branch means the tree itself.
+// The tree must not be wrapped again, except by WithDeferrals, AsActivated and Lenient.
+func OnBranch(tree Tree, branch string) Tree {
+	wrapped := asDeferring(tree)
+	wrapped.branch = branch
+	return wrapped
+}
+
+func asDeferring(tree Tree) deferringTree {
+	wrapped, ok := tree.(deferringTree)
+	if !ok {
+		wrapped.Tree = tree
+	}
+	return wrapped
 }
 
 // AsActivated returns a tree that the version of a record has accepted. The problems of its objects are waived if
 // mayWaive agrees, and newer rules are deferred. Set.Deferrals has an entry for every manifest, even an empty one.
 // The tree must not be wrapped again.
 func AsActivated(tree Tree, record upgrade.Record, mayWaive func(object.Problem) bool) Tree {
-	return deferringTree{Tree: tree, record: record, mayWaive: mayWaive}
+	wrapped := asDeferring(tree)
+	wrapped.record, wrapped.mayWaive = record, mayWaive
+	return wrapped
 }
 
 // Lenient returns a tree that some earlier version may have accepted, with fewer checks. Its objects must be readable,
@@ -47,6 +65,7 @@ type deferringTree struct {
 	Tree
 	record   upgrade.Record
 	mayWaive func(object.Problem) bool // only set by AsActivated
+	branch   string                    // only set by OnBranch
 }
 
 // deferrer applies the deferrals of one load. It decides in the first pass, so that plans and activations agree.
@@ -66,10 +85,7 @@ type usedWaiver struct {
 
 // newDeferrer unwraps a tree.
 func newDeferrer(tree Tree) *deferrer {
-	wrapped, ok := tree.(deferringTree)
-	if !ok {
-		wrapped.Tree = tree
-	}
+	wrapped := asDeferring(tree)
 	f := &deferrer{
 		deferringTree: wrapped,
 		previous:      map[string]upgrade.Deferral{},

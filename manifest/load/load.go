@@ -71,6 +71,8 @@ type Loader struct {
 	Server *Server
 	// OwnURLs are the addresses that a client takes for Server.Repository.
 	OwnURLs []string
+	// LocalBranch is the branch that a client takes for the one that the cluster follows; see OnBranch.
+	LocalBranch string
 	// Minimum holds the policies that apply in addition to those of a tree. It may be nil.
 	Minimum *policy.Minimum
 	// Fetcher gets the remote inputs that are not locked. If it is nil, they are problems.

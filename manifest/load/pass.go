@@ -100,6 +100,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	if l.Server != nil && l.Server.Repository != "" {
 		p.scope.OwnURLs = append(p.scope.OwnURLs, l.Server.Repository)
 	}
+	p.scope.Branch, p.scope.LocalBranch = deferrer.branch, l.LocalBranch
 	p.scope.Remotes = remote.NewResolver(own, tree, l.Fetcher, &l.remotes)
 	p.resetRootLookups()
 	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {
@@ -207,9 +208,12 @@ func (e *expansion) addTo(t *manifest.Decoded) {
 		if app.Skipped == nil && len(app.Notes) > 0 {
 			add(app.Application, decode.Noted(app.Notes...))
 		}
+		if app.Skipped == nil && len(app.Problems) > 0 {
+			add(app.Application, &decode.Manifest{Output: source.Output{Problems: app.Problems}})
+		}
 		if app.Digest != "" {
 			const text = "has values that are encrypted as a whole, so `lint` and `plan` render the chart without " +
-				"them: for exact plans, give each encrypted value its own key and a targetPath"
+				"them: for exact plans, give each encrypted value its own key, a targetPath and literal: true"
 			add(app.Application, decode.Noted(source.NoteOf(app.Object.Problem(object.CodeSkipped, "", text))))
 		}
 		for _, unit := range app.units {

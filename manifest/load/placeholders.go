@@ -122,7 +122,7 @@ func (r *result) hideValues(public *result) {
 	for i, p := range r.Problems {
 		d, isEncrypted := doubts.objects[p.Object]
 		isSecretData := isEncrypted && d.ID.Kind == "Secret" && strings.HasPrefix(p.Field, "data")
-		isSafe := isSecretData || p.Code == object.CodeDecryptionFailed || encrypted.IsBinaryProblem(p)
+		isSafe := isSecretData || p.Code == object.CodeDecryptionFailed || encrypted.HasConstantMessage(p)
 		if !known[p] && !isSafe {
 			r.Problems[i].Subject, r.Problems[i].Message = "", hiddenMessage
 		}
@@ -164,4 +164,4 @@ func (names publicNames) restrict(p object.Problem) object.Problem {
 }
 
 const hiddenMessage = "is rejected after decryption, and the reason may contain a secret: " +
-	"to see it, run `mainstay lint` on a decrypted copy of the files"
+	"to see it, run `mainstay secret decrypt .` in a copy of the repository, and then `mainstay lint`"

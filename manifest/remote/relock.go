@@ -15,6 +15,8 @@ type Relock struct {
 	// Names restricts Update to the inputs with these short names or addresses. Only an input that is named here may
 	// have new bytes under its old version.
 	Names []string
+	// Running are the inputs that a cluster uses. An input that is new in the lock gets its version from them.
+	Running Pins
 
 	resolver *Resolver
 }
@@ -34,8 +36,11 @@ func (r *Resolver) resolveAgain(ctx context.Context, request Request, pin *objec
 	switch {
 	case r.relock.Update && slices.ContainsFunc(r.relock.Names, request.HasName):
 		return r.fetch(ctx, request, nil)
-	case pin == nil || r.relock.Update && len(r.relock.Names) == 0:
-		return r.fetch(ctx, request, r.lock.pins)
+	case r.relock.Update && len(r.relock.Names) == 0:
+		return r.fetch(ctx, request, slices.Concat(r.lock.pins, r.relock.Running))
+	case pin == nil:
+		request.Pin = r.relock.Running.Find(request)
+		return r.fetch(ctx, request, slices.Concat(r.lock.pins, r.relock.Running))
 	}
 	download, err := r.lock.open(ctx, r.tree, pin, r.cache)
 	if _, isDamaged := AsError(err); isDamaged {

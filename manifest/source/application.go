@@ -34,6 +34,10 @@ type Application struct {
 	Limit *Limit
 	// Notes are shown unless the application is skipped. Equal causes share one note.
 	Notes []Note
+	// Problems reject the tree unless the application is skipped. It is still rendered, so an upgrade can waive them.
+	Problems []object.Problem
+	// IsProtected holds the commit that would remove the application.
+	IsProtected bool
 	// Build fetches what is needed, and returns the units to render. It is not called if the application is skipped.
 	// Its scope is that of Expand. The error may be Problems.
 	Build func(ctx context.Context) ([]Unit, error)

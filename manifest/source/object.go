@@ -3,9 +3,11 @@ package source
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -82,6 +84,8 @@ type Object struct {
 	// Data holds the entries of a ConfigMap or a Secret, decoded from base64. Unless the tree is being decrypted, an
 	// encrypted entry has one of Placeholders, and nothing tells what it stands for.
 	Data map[string]string
+	// Encrypted lists the fields that are encrypted in Git, even while the tree is being decrypted.
+	Encrypted []object.EncryptedField
 	// Owner is the application that declares the object, or nil if the object is read from --path.
 	Owner *Application
 }
@@ -105,5 +109,25 @@ func (o *Object) AtField(field string, err error) error {
 func (o *Object) Problem(code object.ProblemCode, field, format string, args ...any) object.Problem {
 	p := o.Place(field).Problem(code, format, args...)
 	p.Object, p.Field = o.ID.String(), field
+	return p
+}
+
+// IsEncrypted reports whether a field, such as spec.values, is encrypted in Git.
+func (o *Object) IsEncrypted(field string) bool {
+	isField := func(f object.EncryptedField) bool { return apifield.Join(f.Path) == field }
+	return slices.ContainsFunc(o.Encrypted, isField)
+}
+
+// IsSecret reports whether an entry of Data is in a Secret, or is encrypted in Git.
+func (o *Object) IsSecret(key string) bool {
+	isEntry := func(f object.EncryptedField) bool { return slices.Equal(f.Path[1:], []string{key}) }
+	return o.Kind == "Secret" || slices.ContainsFunc(o.Encrypted, isEntry)
+}
+
+// AlteredSecret returns the problem of a field whose secret value would not arrive as it is written. message must be a
+// constant.
+func (o *Object) AlteredSecret(field, message string) object.Problem {
+	p := o.Problem(object.CodeUnsupportedValue, field, "%s", message)
+	p.Subject = encrypted.AlteredSubject
 	return p
 }

@@ -203,7 +203,7 @@ func (r *Repository) ID(ctx context.Context, file filetree.Entry) (string, error
 		return file.ID, nil
 	}
 	text, err := r.Read(ctx, file)
-	return filetree.ContentID(text), err
+	return filetree.BlobID(text), err
 }
 
 func (r *Repository) use(file filetree.Entry) {

@@ -19,6 +19,8 @@ type Scope struct {
 	Program    string // the executable for child processes; see load.Loader.Program
 	// OwnURLs are the addresses of the loaded repository; see IsOwn.
 	OwnURLs []string
+	// Branch is the one that the cluster follows, or "" if that is not known. LocalBranch is a client's guess at it.
+	Branch, LocalBranch string
 	// APIVersions returns the versions and kinds that the commit defines, as a release sees them in
 	// .Capabilities.APIVersions. It takes Document.Release. It may be nil.
 	APIVersions func(release string) []string

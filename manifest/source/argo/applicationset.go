@@ -20,10 +20,20 @@ type setSpec struct {
 	GoTemplateOptions []string          `json:"goTemplateOptions"`
 
 	ApplyNestedSelectors         bool            `json:"applyNestedSelectors"` // they always apply
-	SyncPolicy                   *yamltree.Value `json:"syncPolicy"`
+	SyncPolicy                   setSyncPolicy   `json:"syncPolicy"`
 	Strategy                     *yamltree.Value `json:"strategy"`
 	PreservedFields              *yamltree.Value `json:"preservedFields"`
 	IgnoreApplicationDifferences *yamltree.Value `json:"ignoreApplicationDifferences"`
+}
+
+type setSyncPolicy struct {
+	PreserveResourcesOnDeletion bool   `json:"preserveResourcesOnDeletion"`
+	ApplicationsSync            string `json:"applicationsSync"`
+}
+
+// preservesApplications reports whether Argo CD would keep the objects of an application that is no longer generated.
+func (p setSyncPolicy) preservesApplications() bool {
+	return p.PreserveResourcesOnDeletion || p.ApplicationsSync == "create-only" || p.ApplicationsSync == "create-update"
 }
 
 // generation is the expansion of one ApplicationSet.
@@ -36,6 +46,7 @@ type generation struct {
 	charge func(bytes int64) error
 	// unmatched is about a selector that does not match this cluster. It counts only if the set yields nothing.
 	unmatched source.Problems
+	notes     []source.Note // those of its generators
 
 	// The remaining fields belong to the current entry of spec.generators.
 
@@ -50,7 +61,13 @@ func (s Source) generate(
 	g := &generation{Source: s, scope: scope, object: o}
 	g.charge = func(bytes int64) error { return limits.Charge(ctx, overhead*bytes) }
 	r := o.ReadSpec(&g.spec)
-	r.NoEffect("an application that is no longer generated is deleted with its objects", "spec.syncPolicy")
+	if g.spec.SyncPolicy.preservesApplications() {
+		r.Note(object.CodeSubstituted, "spec.syncPolicy", "a commit that removes one of its applications is held: "+
+			"confirming it deletes the application's objects")
+	}
+	if policy := g.spec.SyncPolicy.ApplicationsSync; policy == "create-only" || policy == "create-delete" {
+		r.NoEffect("every commit updates the applications", "spec.syncPolicy.applicationsSync")
+	}
 	r.NoEffect("all applications are updated together; order them with sync waves", "spec.strategy.rollingSync")
 	if g.spec.Template == nil {
 		r.Addf(object.CodeMissingField, "spec.template", "is required")
@@ -83,7 +100,7 @@ func (s Source) generate(
 	if len(apps) == 0 && g.unmatched != nil {
 		return nil, nil, g.unmatched
 	}
-	return apps, r.Notes, nil
+	return apps, append(r.Notes, g.notes...), nil
 }
 
 // applicationsOf returns the documents of the Applications that one generator yields.

@@ -44,10 +44,13 @@ func (s Source) Expand(ctx context.Context, scope *source.Scope, o *source.Objec
 		return []*source.Application{s.application(scope, o, o)}, nil
 	}
 	generated, notes, err := s.generate(ctx, scope, o)
+	var policy setSyncPolicy
+	(&source.Report{Object: o}).Decode("spec.syncPolicy", &policy) // generate has reported its problems
 	apps := make([]*source.Application, len(generated))
 	for i, app := range generated {
 		apps[i] = s.application(scope, app, o)
 		apps[i].Notes = append(apps[i].Notes, notes...)
+		apps[i].IsProtected = policy.preservesApplications()
 	}
 	return apps, err
 }
@@ -133,6 +136,7 @@ func (s Source) application(scope *source.Scope, o, declared *source.Object) *so
 	app.Build = func(ctx context.Context) ([]source.Unit, error) {
 		units, err := b.build(ctx)
 		app.Notes = append(app.Notes, b.report.Notes...)
+		app.Problems = b.alteredSecrets
 		return units, err
 	}
 	return app
@@ -146,6 +150,8 @@ type builder struct {
 	report  *source.Report
 	spec    applicationSpec
 	sources []sourceSpec
+
+	alteredSecrets []object.Problem // see source.Application.Problems
 }
 
 // listSources sets b.sources. As in Argo CD, sources takes precedence over source.

@@ -40,3 +40,21 @@ func TestEncryptedLimitsAreRefused(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestEncryptedParameterThatWouldChangeIsRefused(t *testing.T) {
+	key := loadtest.NewKey(t)
+	for value, isRefused := range map[string]bool{"hunter,2": false, "hunter$$2": true, `hunter\2`: true} {
+		app := application("source: {path: chart, helm: {parameters: [{name: a, value: '" + value + "'}]}}")
+		files := map[string][]byte{
+			"cluster/app.yaml":       []byte(loadtest.Encrypt(t, key, "app.yaml", "^value$", app)),
+			"chart/Chart.yaml":       []byte("apiVersion: v2\nname: web\nversion: 1.0.0\n"),
+			"chart/templates/a.yaml": []byte(configMap("a", "v: {{ quote .Values.a }} ")),
+		}
+		loader := &load.Loader{Server: &load.Server{Key: key}}
+		_, problems, err := loader.LoadDecrypted(t.Context(), filetree.FilesBelow(files, "cluster", "cluster"))
+		hasRemedy := len(problems) == 1 && strings.Contains(problems[0].Message, "move it to valuesObject")
+		if err != nil || hasRemedy != isRefused || !isRefused && len(problems) > 0 {
+			t.Errorf("%s: got %v and %v", value, problems, err)
+		}
+	}
+}

@@ -43,6 +43,9 @@ func (g *generation) git(ctx context.Context, r *source.Report, spec *gitSpec) (
 	if err := g.checkRepositories(g.project); err != nil { // a project with parameters is checked later
 		return nil, err
 	}
+	noted := &source.Report{Object: r.Object}
+	noteRevision(g.scope, noted, "generator.git.revision", spec.RepoURL, spec.Revision)
+	g.notes = append(g.notes, noted.Notes...)
 	repository, err := repositoryOf(ctx, g.scope, g.object, spec.RepoURL, spec.Revision, at)
 	if err != nil {
 		return nil, err

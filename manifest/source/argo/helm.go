@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -57,6 +56,9 @@ func (b *builder) remoteChart(ctx context.Context, src sourceSpec) ([]source.Uni
 	return b.release(ctx, src, helm.Chart{Archive: archive})
 }
 
+const parsedSecret = "the chart would get another value than the encrypted one, because parameters are parsed: " +
+	"move it to valuesObject"
+
 // release returns the unit of a chart. Values take precedence in the order of Argo CD's manual.
 func (b *builder) release(ctx context.Context, src sourceSpec, chart helm.Chart) ([]source.Unit, error) {
 	spec := cmp.Or(src.Helm, &helmSpec{})
@@ -73,21 +75,20 @@ func (b *builder) release(ctx context.Context, src sourceSpec, chart helm.Chart)
 		APIVersions: spec.APIVersions,
 		Request:     func(ref remote.Ref) remote.Request { return withCredentials(b.scope, b.object, ref) },
 	}
-	for i, name := range spec.ValueFiles {
-		at := fmt.Sprintf("%s.valueFiles[%d]", field, i)
-		values := helm.Values{Fragment: b.fragmentAt(at), Optional: spec.IgnoreMissingValueFiles}
-		var err error
-		if values.Repository, values.File, err = b.locateFile(ctx, chart, b.substitute(src, name)); err != nil {
-			return nil, b.object.AtField(at, err)
-		}
-		release.Values = append(release.Values, values)
+	var err error
+	if release.Values, err = b.valueFiles(ctx, src, chart); err != nil {
+		return nil, err
 	}
 	b.addInlineValues(&release, spec, field)
 	for i, p := range spec.Parameters {
-		at := b.fragmentAt(fmt.Sprintf("%s.parameters[%d].value", field, i))
-		text := escapeCommas(b.substitute(src, p.Value))
+		at := fmt.Sprintf("%s.parameters[%d].value", field, i)
+		text := b.substitute(src, at, p.Value)
+		isAltered := text != p.Value || helm.IsAlteredBySet(strings.ReplaceAll(text, ",", "_")) // commas are escaped
+		if isAltered && b.object.IsEncrypted(at) {
+			b.alteredSecrets = append(b.alteredSecrets, b.object.AlteredSecret(at, parsedSecret))
+		}
 		release.Values = append(release.Values,
-			helm.Values{Fragment: at, Set: p.Name, Text: text, AsString: p.ForceString})
+			helm.Values{Fragment: b.fragmentAt(at), Set: p.Name, Text: escapeCommas(text), AsString: p.ForceString})
 	}
 	for i, p := range spec.FileParameters {
 		at := fmt.Sprintf("%s.fileParameters[%d].path", field, i)
@@ -138,11 +139,14 @@ func (b *builder) fragmentAt(field string) source.Fragment {
 	return fragment
 }
 
+// secretsScheme marks a file for the plugin helm-secrets. SOPS files are decrypted in any case.
+const secretsScheme = "secrets://"
+
 // locateFile resolves the name of a values file. The repository is nil for a file in the chart's archive.
 func (b *builder) locateFile(
 	ctx context.Context, chart helm.Chart, name string,
 ) (repository *source.Repository, path string, err error) {
-	name = strings.TrimPrefix(name, "secrets://") // helm-secrets: SOPS files are decrypted in any case
+	name = strings.TrimPrefix(name, secretsScheme)
 	first, rest, _ := strings.Cut(name, "/")
 	switch {
 	case strings.Contains(name, "://"):
@@ -176,31 +180,6 @@ func (b *builder) readFile(ctx context.Context, chart helm.Chart, name string) (
 	}
 	text, err := readPlain(ctx, repository, path)
 	return string(text), err
-}
-
-// substitute replaces the variables of Argo CD's build environment. The commit is not among them: it would change the
-// output, and restart Pods, with every commit.
-func (b *builder) substitute(src sourceSpec, text string) string {
-	if !strings.Contains(text, "ARGOCD_APP_") {
-		return text
-	}
-	var pairs []string
-	for _, v := range [][2]string{
-		{"NAMESPACE", b.spec.Destination.Namespace}, // before NAME, which is its prefix
-		{"NAME", b.object.Name},
-		{"PROJECT_NAME", b.spec.Project},
-		{"SOURCE_PATH", src.Path},
-		{"SOURCE_REPO_URL", src.RepoURL},
-		{"SOURCE_TARGET_REVISION", src.revision()},
-	} {
-		pairs = append(pairs, "$ARGOCD_APP_"+v[0], v[1], "${ARGOCD_APP_"+v[0]+"}", v[1])
-	}
-	text = strings.NewReplacer(pairs...).Replace(text)
-	if strings.Contains(text, "ARGOCD_APP_REVISION") {
-		b.report.Addf(object.CodeUnsupportedValue, src.field,
-			"ARGOCD_APP_REVISION is not set, because the output must not change with every commit: write the value")
-	}
-	return text
 }
 
 // escapeCommas keeps Helm from splitting a parameter, unless it is a list in braces.

@@ -69,7 +69,7 @@ func (b *builder) kustomizeFields(src sourceSpec) *yamltree.Value {
 			fields.Set(name, v)
 		}
 	}
-	substitute := func(text string) string { return b.substitute(src, text) }
+	substitute := func(text string) string { return b.substitute(src, src.field+".kustomize", text) }
 	set("namePrefix", spec.NamePrefix)
 	set("nameSuffix", spec.NameSuffix)
 	set("namespace", spec.Namespace)

@@ -115,3 +115,37 @@ func TestRemoteSourcesDoNotDecodeOtherSecrets(t *testing.T) {
 		t.Errorf("%d bytes were allocated: a copy of the Secret for each application", allocated)
 	}
 }
+
+func TestOtherBranchIsRemoteInput(t *testing.T) {
+	const pinned, substituted = "names another revision", "the cluster follows another branch"
+	for _, c := range []struct {
+		revision, followed, local string
+		isFetched                 bool
+		note                      string
+	}{
+		{revision: "HEAD", followed: "production"},
+		{revision: "main"},
+		{revision: "main", followed: "main"},
+		{revision: "main", followed: "production", note: substituted},
+		{revision: "refs/heads/production", followed: "production"},
+		{revision: "production", local: "production"},
+		{revision: "production", followed: "main", isFetched: true, note: pinned},
+		{revision: "v1.0.0", isFetched: true, note: pinned},
+	} {
+		fetcher := &absent{}
+		l := &load.Loader{Fetcher: fetcher, OwnURLs: []string{"https://example.com/infra.git"}, LocalBranch: c.local}
+		tree := load.Files(map[string][]byte{
+			"app.yaml":    []byte(application("source: {" + url + ", path: base, targetRevision: " + c.revision + "}")),
+			"base/a.yaml": []byte(configMap("a", "")),
+		}, "")
+		set, _, err := l.Load(t.Context(), load.WithDeferrals(load.OnBranch(tree, c.followed), nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		notes := fmt.Sprint(set.Notes)
+		hasNote := strings.Contains(notes, "targetRevision")
+		if fetcher.requests.Load() > 0 != c.isFetched || hasNote != (c.note != "") || !strings.Contains(notes, c.note) {
+			t.Errorf("%+v: %d requests, notes: %s", c, fetcher.requests.Load(), notes)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
@@ -20,6 +21,14 @@ func TestHelmSettings(t *testing.T) {
 		"parameters: [{name: a, value: '{x,y}'}]":                "shop/shop [x y] chart",
 		"parameters: [{name: a, value: $ARGOCD_APP_NAMESPACE}]":  "shop/shop shop chart",
 		"parameters: [{name: a, value: $ARGOCD_APP_REVISION}]":   "ARGOCD_APP_REVISION is not set",
+		"parameters: [{name: a, value: $$2y$$05$$abc}]":          "shop/shop $2y$05$abc chart",
+		"parameters: [{name: a, value: $KUBE_VERSION}]":          "shop/shop 1." + object.KubernetesMinor + ".0 chart",
+		"valueFiles: ['/env/*.yaml']":                            "shop/shop z z chart",
+		"valueFiles: ['../env/**/*.yaml']":                       "shop/shop nested z chart",
+		"valueFiles: [/env/z.yaml, '/env/?.yaml']":               "shop/shop a z chart",
+		"valueFiles: ['/env/**/*.yaml', '/env/[z].yaml']":        "shop/shop nested z chart",
+		"valueFiles: ['*.yml']":                                  "matches no file",
+		"valueFiles: ['*.yml'], ignoreMissingValueFiles: true":   "shop/shop chart chart",
 		"fileParameters: [{name: a, path: ../word}]":             "shop/shop x,y=z chart",
 		"fileParameters: [{name: a, path: templates}]":           "is a directory",
 		"valueFiles: [/prod.yaml]":                               "shop/shop chart file",
@@ -29,7 +38,12 @@ func TestHelmSettings(t *testing.T) {
 		"valueFiles: ['https://example.com/a.yaml']":             "is an address",
 	} {
 		cluster := map[string]string{"app.yaml": from("chart", "helm: {"+settings+"}")}
-		got := strings.Join(loadPath(t, cluster, map[string]string{"word": "x,y=z"}), "\n")
+		got := strings.Join(loadPath(t, cluster, map[string]string{
+			"word":              "x,y=z",
+			"env/a.yaml":        "a: a",
+			"env/z.yaml":        "{a: z, b: z}",
+			"env/nested/c.yaml": "a: nested",
+		}), "\n")
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", settings, got, want)
 		}

@@ -57,15 +57,31 @@ func (s sourceSpec) normalized() sourceSpec {
 	return s
 }
 
-var (
-	// pinnedRevision matches commits, tags and ranges of tags. Anything else is taken for a branch.
-	pinnedRevision = regexp.MustCompile(`^([0-9a-f]{7,64}|refs/tags/.*|v?\d+(\.\d+)+.*)$|[*^~<>=]`)
-	versionRange   = regexp.MustCompile(`[*^~<>=]|^v?\d+(\.\d+)?\.x\b`)
-)
+var versionRange = regexp.MustCompile(`[*^~<>=]|^v?\d+(\.\d+)?\.x\b`)
+
+// usualBranches always count as the cluster's own, so that a copy of them can be tried out, and linted, unchanged.
+var usualBranches = []string{"main", "master"}
+
+func branchName(revision string) string { return strings.TrimPrefix(revision, "refs/heads/") }
 
 // isOwn reports whether a repository and a revision mean the commit that is being loaded.
 func isOwn(scope *source.Scope, url, revision string) bool {
-	return url == "" || scope.IsOwn(url) && !pinnedRevision.MatchString(revision)
+	own := append([]string{"", "HEAD", scope.Branch, scope.LocalBranch}, usualBranches...)
+	return url == "" || scope.IsOwn(url) && slices.Contains(own, branchName(revision))
+}
+
+// noteRevision adds a note at a field whose revision of this repository does not follow its branch as in Argo CD.
+func noteRevision(scope *source.Scope, r *source.Report, field, url, revision string) {
+	branch := branchName(revision)
+	switch {
+	case !scope.IsOwn(url):
+	case !isOwn(scope, url, revision):
+		r.Note(object.CodeRecommendation, field, "names another revision of this repository, so it is pinned like "+
+			"any remote input, unless the cluster follows that branch: use HEAD for the commit that is being deployed")
+	case scope.Branch != "" && branch != scope.Branch && slices.Contains(usualBranches, branch):
+		r.Note(object.CodeSubstituted, field, "is read from the commit that is being deployed, although the cluster "+
+			"follows another branch: use HEAD if you mean that, or else a tag or a commit")
+	}
 }
 
 func (b *builder) originOf(src sourceSpec) source.Artifact {
@@ -131,6 +147,7 @@ func (b *builder) repositoryOf(ctx context.Context, src sourceSpec) (*source.Rep
 
 // unitsOf returns the units of one source.
 func (b *builder) unitsOf(ctx context.Context, src sourceSpec) ([]source.Unit, error) {
+	noteRevision(b.scope, b.report, src.field+".targetRevision", src.RepoURL, src.revision())
 	if src.hasOnlyValues() {
 		return nil, nil
 	}

@@ -34,6 +34,7 @@ type postBuild struct {
 type variables struct {
 	owner        source.ID
 	values       map[string]string
+	secrets      map[string]secretVariable // by name
 	placeholders encrypted.Placeholders
 }
 
@@ -44,13 +45,22 @@ func (e *expansion) variables(r *source.Report, spec *postBuild) *variables {
 	if spec == nil {
 		return nil
 	}
-	v := &variables{owner: e.app.ID, values: map[string]string{}, placeholders: encrypted.Placeholders{}}
-	add := func(field string, values map[string]string, placeholders encrypted.Placeholders) {
-		maps.Copy(v.placeholders, placeholders)
+	v := &variables{
+		owner:        e.app.ID,
+		values:       map[string]string{},
+		secrets:      map[string]secretVariable{},
+		placeholders: encrypted.Placeholders{},
+	}
+	add := func(field string, values map[string]string, from *source.Object) {
+		maps.Copy(v.placeholders, from.Placeholders)
 		isValid := true
 		for name, value := range values {
 			isValid = isValid && variableName.MatchString(name)
 			v.values[name] = strings.ReplaceAll(value, "\n", "")
+			delete(v.secrets, name)
+			if from.IsSecret(name) {
+				v.secrets[name] = secretVariable{from: from.ID, value: strings.TrimRight(value, "\n")}
+			}
 		}
 		if !isValid {
 			r.Addf(object.CodeInvalidValue, field, "has a key that is not a variable's name: "+
@@ -60,10 +70,10 @@ func (e *expansion) variables(r *source.Report, spec *postBuild) *variables {
 	for i, from := range spec.SubstituteFrom {
 		field := fmt.Sprintf("spec.postBuild.substituteFrom[%d]", i)
 		if o := e.data(r, field, reference{Kind: from.Kind, Name: from.Name}); o != nil {
-			add(field, o.Data, o.Placeholders)
+			add(field, o.Data, o)
 		}
 	}
-	add("spec.postBuild.substitute", spec.Substitute, r.Object.Placeholders)
+	add("spec.postBuild.substitute", spec.Substitute, r.Object)
 	if !slices.Contains([]string{"", "WithVariables", "Always"}, spec.SubstituteStrategy) {
 		r.Addf(object.CodeInvalidValue, "spec.postBuild.substituteStrategy", "must be WithVariables or Always")
 	}
@@ -78,8 +88,11 @@ func (v *variables) apply(unit source.Unit, scope *source.Scope) source.Unit {
 	if v == nil {
 		return unit
 	}
-	key := filetree.ContentID(fmt.Appendf(nil, "postBuild %q %q", v.owner, v.values))
-	return substituted{source.Transform(decrypted{unit, scope.Decrypt}, key, v.substitute)}
+	text := fmt.Appendf(nil, "postBuild %q %q", v.owner, v.values)
+	if len(v.secrets) > 0 {
+		text = fmt.Appendf(text, " %v", v.secrets)
+	}
+	return substituted{source.Transform(decrypted{unit, scope.Decrypt, v}, filetree.ContentID(text), v.substitute)}
 }
 
 // substituted reports each missing variable only once.
@@ -98,10 +111,12 @@ func (s substituted) Render(
 	return out, err
 }
 
-// decrypted fills in the values of SOPS files, because Flux also substitutes variables in those.
+// decrypted fills in the values of SOPS files, because Flux also substitutes variables in those. It reports the secret
+// values that the substitution would alter.
 type decrypted struct {
 	source.Unit
-	decrypt func(*encrypted.File) encrypted.Plaintexts // see source.Scope.Decrypt
+	decrypt   func(*encrypted.File) encrypted.Plaintexts // see source.Scope.Decrypt
+	variables *variables
 }
 
 func (d decrypted) Render(
@@ -118,9 +133,11 @@ func (d decrypted) Render(
 		}
 	}
 	for _, doc := range documents {
+		written := doc.Value
 		if len(values) > 0 {
 			doc.Value = placeholders.Fill(doc.Value, values, p)
 		}
+		d.variables.checkSecrets(doc, written, p)
 		emit(doc)
 	}
 	return out, err
@@ -128,18 +145,24 @@ func (d decrypted) Render(
 
 const substituteSwitch = "kustomize.toolkit.fluxcd.io/substitute"
 
-func (v *variables) substitute(doc source.Document) (source.Document, []object.Problem) {
+// isExempt reports whether the variables of a document are left as they are.
+func isExempt(v *yamltree.Value) bool {
 	for _, field := range []string{"labels", "annotations"} {
-		if yamltree.StringOf(doc.Value.Get("metadata").Get(field).Get(substituteSwitch)) == "disabled" {
-			return doc, nil
+		if yamltree.StringOf(v.Get("metadata").Get(field).Get(substituteSwitch)) == "disabled" {
+			return true
 		}
 	}
 	// The descriptions in Flux's own definitions have ${var} as an example.
-	group := yamltree.StringOf(doc.Value.Get("spec").Get("group"))
-	if yamltree.StringOf(doc.Value.Get("kind")) == "CustomResourceDefinition" && source.IsToolKind(group, "") {
+	group := yamltree.StringOf(v.Get("spec").Get("group"))
+	return yamltree.StringOf(v.Get("kind")) == "CustomResourceDefinition" && source.IsToolKind(group, "")
+}
+
+func (v *variables) substitute(doc source.Document) (source.Document, []object.Problem) {
+	if isExempt(doc.Value) {
 		return doc, nil
 	}
 	s := substitution{variables: v, file: doc.File}
+	s.checkName(doc.Value)
 	doc.Value = s.value(doc.Value)
 	if _, inKey := v.placeholders.FirstKeyIn(doc.Value); inKey || v.placeholders.SizeIn(doc.Value) > 0 {
 		all := maps.Clone(v.placeholders)
@@ -219,6 +242,9 @@ func (s *substitution) text(v *yamltree.Value) *yamltree.Value {
 		}
 		s.fail(object.CodeSyntaxError, v.Position,
 			"is not valid YAML once its variables are substituted: put quotes into the variable's value")
+		if len(s.secretsIn(v.Text)) > 0 {
+			s.problems[len(s.problems)-1].Subject = encrypted.AlteredSubject
+		}
 	}
 	return v
 }

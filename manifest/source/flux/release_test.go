@@ -40,6 +40,10 @@ func TestHelmRelease(t *testing.T) {
 					{kind: Secret, name: missing, optional: true}]`)),
 			want: []string{"{'a':'one','b':'two','c':'inline','d':'4','e':{'f':5}}"},
 		},
+		"file mode": {
+			files: withChart(helmRelease("web", chart+"values: {mode: 0640}")),
+			want:  []string{"'mode':416"},
+		},
 		"values files": {
 			files: withChart(helmRelease("web", `chart: {spec: {chart: ./charts/web,
 				sourceRef: {kind: GitRepository, name: undeclared},

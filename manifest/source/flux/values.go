@@ -60,6 +60,9 @@ func (e *expansion) creatorOf(id source.ID) *source.Object {
 	return nil
 }
 
+const parsedSecret = "the chart would get another value than the secret one, which is parsed like `helm --set`: " +
+	"add literal: true, and write the value without extra quotes or escapes"
+
 // addValues adds the layers of valuesFrom in order, then the inline values. A targetPath overrides inline values too.
 func (e *expansion) addValues(r *source.Report, release *helm.Release, spec releaseSpec) {
 	var overrides []helm.Values
@@ -78,6 +81,9 @@ func (e *expansion) addValues(r *source.Report, release *helm.Release, spec rele
 			r.Addf(object.CodeInvalidReference, field, "%s has no key %q: add it, or correct valuesKey", o.ID, key)
 		case ref.TargetPath != "":
 			layer := setLayer(o, key, ref)
+			if o.IsSecret(key) && !ref.Literal && (layer.AsString || helm.IsAlteredBySet(text)) {
+				e.app.Problems = append(e.app.Problems, r.Object.AlteredSecret(field, parsedSecret))
+			}
 			release.Values = append(release.Values, layer)
 			if _, _, ok := r.Object.Value.Lookup("spec.values." + ref.TargetPath); ok {
 				overrides = append(overrides, layer)

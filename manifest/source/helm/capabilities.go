@@ -8,8 +8,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// kubeVersion is what charts see as .Capabilities.KubeVersion. It omits Mainstay's version, which would restart Pods.
-const kubeVersion = "v" + object.KubernetesMajor + "." + object.KubernetesMinor + ".0"
+// KubeVersion is what charts see as .Capabilities.KubeVersion. It omits Mainstay's version, which would restart Pods.
+const KubeVersion = "v" + object.KubernetesMajor + "." + object.KubernetesMinor + ".0"
 
 // kindsWithoutDefinitions has the kinds of operators that Mainstay accepts, by API version.
 var kindsWithoutDefinitions = map[string]string{
@@ -17,6 +17,9 @@ var kindsWithoutDefinitions = map[string]string{
 	"cert-manager.io/v1":       "Certificate Issuer ClusterIssuer",
 	"traefik.io/v1alpha1":      "IngressRoute Middleware",
 }
+
+// ServedAPIVersions returns the versions and kinds that every cluster has. The result must not be modified.
+func ServedAPIVersions() []string { return apiVersions() }
 
 // apiVersions returns what charts see as .Capabilities.APIVersions.
 var apiVersions = sync.OnceValue(func() (all []string) {

@@ -135,7 +135,7 @@ func (u *unit) readInputs(ctx context.Context) (err error) {
 		SkipCRDs:    r.SkipCRDs,
 		SkipHooks:   r.SkipHooks,
 		SkipSchema:  r.SkipSchema,
-		KubeVersion: cmp.Or(r.KubeVersion, kubeVersion),
+		KubeVersion: cmp.Or(r.KubeVersion, KubeVersion),
 		APIVersions: slices.Concat(apiVersions(), r.APIVersions),
 		IsPartial:   r.Hidden != "",
 	}

@@ -3,6 +3,8 @@ package helm
 import (
 	"context"
 	"maps"
+	"strconv"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -116,4 +118,16 @@ func (u *unit) decrypted(file *encrypted.File, v *yamltree.Value, p *yamltree.Pr
 	}
 	u.usePlaceholders(file.Placeholders, v)
 	return file.Placeholders.Mark(v)
+}
+
+// IsAlteredBySet reports whether a chart would get another text than the one that `helm --set` is given.
+func IsAlteredBySet(text string) bool {
+	lower := strings.ToLower(text)
+	if lower == "true" || lower == "false" {
+		return text != lower
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return text[0] != '0' && text != strconv.FormatInt(n, 10) // with a leading zero, it stays a string
+	}
+	return lower == "null" || strings.HasPrefix(text, "{") || strings.ContainsAny(text, `,\`)
 }
