@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +12,9 @@ import (
 	"testing"
 
 	"github.com/go-git/go-git/v5"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
 func TestLockPinsUpdatesAndRemovesInputs(t *testing.T) {
@@ -81,5 +85,78 @@ func TestP8PlanTakesClusterRepositoryForOwnAddress(t *testing.T) {
 	}
 	if sent := c.planRequest(t); sent.Sources["apps/web/a.yaml"] == nil {
 		t.Errorf("the application's file is not uploaded: %+v", sent)
+	}
+}
+
+// clusterWithChart starts a cluster that runs version 1.10.0 of a private chart, whose host also has 3.0.0. It changes
+// into a directory that asks for any version. The host responds with status, unless that is 0.
+func clusterWithChart(t *testing.T, status *atomic.Int32, running string) *testCluster {
+	for _, variable := range []string{"XDG_CACHE_HOME", "XDG_CONFIG_HOME"} {
+		t.Setenv(variable, t.TempDir())
+	}
+	archive := func(version, value string) []byte {
+		return remote.Pack(map[string][]byte{
+			"db/Chart.yaml":       []byte("apiVersion: v2\nname: db\nversion: " + version + "\n"),
+			"db/templates/a.yaml": []byte(configMap("a", value)),
+		})
+	}
+	files := map[string][]byte{
+		"/index.yaml": []byte("entries: {db: [{version: 3.0.0, urls: [new]}, {version: 1.10.0, urls: [old]}]}"),
+		"/old":        archive("1.10.0", "published"),
+		"/new":        archive("3.0.0", "published"),
+	}
+	host := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(cmp.Or(int(status.Load()), http.StatusOK))
+		w.Write(files[r.URL.Path])
+	}))
+	t.Cleanup(host.Close)
+	inDirectory(t, map[string]string{"app.yaml": `apiVersion: argoproj.io/v1alpha1
+kind: Application
+metadata: {name: db}
+spec: {destination: {namespace: default}, source: {repoURL: "` + host.URL + `", chart: db, targetRevision: "*"}}
+`})
+	input := remote.Request{Ref: remote.Ref{Type: remote.Chart, URL: host.URL, Name: "db", Version: "*"}}.Input()
+	input.Resolved, input.Digest = "1.10.0", remote.DigestOf(archive("1.10.0", running))
+	input.Secrets = []string{"default/login"}
+	active := revision(commit1, 1, object.RevisionConverged)
+	active.Spec.Inputs = []object.RemoteInput{input}
+	return startCluster(t, clusterAt(commit1, active.Name), active)
+}
+
+func TestLockPinsTheVersionThatRuns(t *testing.T) {
+	c := clusterWithChart(t, new(atomic.Int32), "published")
+	if got := c.run(t, "lock"); got.code != 0 || !strings.Contains(got.out, "db 1.10.0") {
+		t.Errorf("lock: %+v", got)
+	}
+	if got := c.run(t, "lock", "--update"); got.code != 0 || !strings.Contains(got.out, "db 3.0.0") {
+		t.Errorf("lock --update: %+v", got)
+	}
+	if err := os.Remove(remote.LockFile); err != nil {
+		t.Fatal(err)
+	}
+	if got := run(t, "lock"); got.code != 0 || !strings.Contains(got.err, "got their newest versions") {
+		t.Errorf("without a cluster: %+v", got)
+	}
+}
+
+func TestRepublishedChartIsNeitherLockedNorPlanned(t *testing.T) {
+	c := clusterWithChart(t, new(atomic.Int32), "earlier")
+	if got := c.run(t, "plan", "."); got.code != 2 || !strings.Contains(got.err, "was published anew") {
+		t.Errorf("plan: %+v", got)
+	}
+	if got := c.run(t, "lock"); got.code != 1 || !strings.Contains(got.err, "lock --update db") {
+		t.Errorf("lock: %+v", got)
+	}
+}
+
+func TestPlanWithoutLoginGivesNoVerdict(t *testing.T) {
+	var status atomic.Int32
+	c := clusterWithChart(t, &status, "published")
+	for _, code := range []int32{http.StatusUnauthorized, http.StatusNotFound} {
+		status.Store(code)
+		got := c.run(t, "plan", ".")
+		if got.code != 2 || !strings.Contains(got.err, "cannot be planned here") {
+			t.Errorf("status %d: %+v", code, got)
+		}
 	}
 }

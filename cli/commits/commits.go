@@ -72,6 +72,7 @@ func (o *Options) OpenCommits(ctx context.Context, ref string) (*Reader, *gitobj
 	reader := NewReader(repo, o.Path, o.Fetcher)
 	reader.Namespace = cmp.Or(composeview.NameOf(o.Namespace), metav1.NamespaceDefault)
 	reader.loader.OwnURLs = worktree.RemoteURLs(".")
+	reader.loader.LocalBranch = worktree.CurrentBranch(".")
 	if ref != "" { // report a bad ref even if there is no cluster
 		if _, err := reader.Commit(ref); err != nil {
 			return nil, nil, err

@@ -2,6 +2,7 @@ package lint
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
@@ -30,6 +32,7 @@ var lockSettings = map[string]string{".gitignore": "!*\n", ".gitattributes": "* 
 func LockCommand() *cobra.Command {
 	var relock remote.Relock
 	var fetcher *fetch.User
+	var connection client.Connection
 	cmd := &cobra.Command{
 		Use:     "lock [PATH] [--update [NAME...]]",
 		GroupID: command.GroupGit,
@@ -38,8 +41,9 @@ func LockCommand() *cobra.Command {
 Commit both. Nothing is fetched for a locked input, so the cluster can be rebuilt without its host.
 
 PATH is the directory that the server's --path points to, by default the current directory. Locked
-inputs keep their versions, and unused ones are removed. --update moves ranges, branches and tags to
-their newest versions. NAME is the name of a chart, or the last element of an address.
+inputs keep their versions, and unused ones are removed. Other inputs get the versions that the cluster
+runs, if there is one for PATH, or else the newest. --update moves ranges, branches and tags to their
+newest versions. NAME is the name of a chart, or the last element of an address.
 
 Credentials come from the Secrets that the sources name, or else from your Helm, Docker and SSH
 configuration. Encrypted Secrets are opened with the key from ` + secrets.KeyLocations + `
@@ -62,11 +66,12 @@ Exit codes:
 				return command.UsageError(cmd, errors.New("names of inputs need --update"))
 			}
 			relock.Names = args
-			return runLock(cmd, dir, &relock, fetcher)
+			return runLock(cmd, dir, &relock, fetcher, &connection)
 		},
 	}
 	cmd.Flags().BoolVar(&relock.Update, "update", false, "move the named inputs, or all, to their newest versions")
 	fetcher = worktree.AddFetcher(cmd)
+	connection.AddFlags(cmd)
 	secrets.AddKeyFileFlag(cmd)
 	return cmd
 }
@@ -77,7 +82,39 @@ func isLockPath(arg string) bool {
 	return err == nil || worktree.IsDirectory(arg) && (arg == "." || strings.ContainsAny(arg, `/\`))
 }
 
-func runLock(cmd *cobra.Command, dir string, relock *remote.Relock, fetcher *fetch.User) error {
+// runningInputs returns the inputs of the active commit of the cluster that reads a directory of its repository.
+func runningInputs(ctx context.Context, connection *client.Connection, dir string) (remote.Pins, error) {
+	c, err := connection.Open()
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := client.Cluster(ctx, c, nil)
+	if err != nil {
+		return nil, err
+	}
+	if worktree.CleanDir(cluster.Status.Path) != dir {
+		return nil, fmt.Errorf("cluster %s reads another directory", cluster.Name)
+	}
+	revisions, _, err := client.List[*object.Revision](ctx, c, "", nil)
+	for _, r := range revisions {
+		if r.Name == cluster.Status.Revision {
+			return r.Spec.Inputs, nil
+		}
+	}
+	return nil, err
+}
+
+// hasChosenVersion reports whether a lock has a new entry whose version is not the declared one.
+func hasChosenVersion(before, after *remote.Lock) bool {
+	return slices.ContainsFunc(after.Inputs, func(e remote.LockEntry) bool {
+		isExact := e.Resolved == e.Version || e.Source != "" && e.Source == e.Revision
+		return !isExact && !slices.Contains(before.Inputs, e)
+	})
+}
+
+func runLock(
+	cmd *cobra.Command, dir string, relock *remote.Relock, fetcher *fetch.User, connection *client.Connection,
+) error {
 	ctx, stderr := cmd.Context(), cmd.ErrOrStderr()
 	tree, err := worktree.Read(dir, dir)
 	if err != nil {
@@ -90,6 +127,13 @@ func runLock(cmd *cobra.Command, dir string, relock *remote.Relock, fetcher *fet
 	key, err := secrets.WorkspaceOf(cmd).Key()
 	if err != nil {
 		return err
+	}
+	noCluster := errors.New("--offline is set")
+	if _, subdir := tree.Whole(); !fetcher.Offline {
+		relock.Running, noCluster = runningInputs(ctx, connection, subdir)
+	}
+	if noCluster != nil && !fetcher.Offline && cmd.Flags().Changed("kubeconfig") {
+		return fmt.Errorf("find the versions that run: %w", noCluster)
 	}
 	loader := worktree.NewLoader(fetcher, dir)
 	fetcher.Refresh = !fetcher.Offline
@@ -117,6 +161,11 @@ func runLock(cmd *cobra.Command, dir string, relock *remote.Relock, fetcher *fet
 	}
 	printLockChanges(cmd.OutOrStdout(), old, lock)
 	fmt.Fprintf(stderr, "%s locked\n", display.Plural(len(lock.Inputs), "input"))
+	if noCluster != nil && !relock.Update && hasChosenVersion(old, lock) {
+		reason, _, _ := strings.Cut(noCluster.Error(), "\n")
+		fmt.Fprintf(stderr, "Note: new inputs got their newest versions: %s\n"+
+			"To pin the versions that a cluster runs, undo this change, and pass --kubeconfig.\n", reason)
+	}
 	failed := slices.DeleteFunc(slices.Clone(problems), func(p object.Problem) bool { return !p.NotLocked })
 	failed = remote.OnePerHost(failed)
 	if len(failed) > 0 {

@@ -61,7 +61,7 @@ used.
 Exit codes:
   0  no changes
   1  changes found, or unknown
-  2  error, or the commit would be rejected`,
+  2  error, or the commit would be rejected or cannot be planned here`,
 		Example: `  # Preview uncommitted changes
   mainstay plan
 
@@ -153,6 +153,8 @@ func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 	}
 	noteRollback(cmd.ErrOrStderr(), cluster.Status, revisions)
 	switch {
+	case slices.ContainsFunc(report.Problems, isUnavailable):
+		return errNotPlanned
 	case len(report.Problems) > 0:
 		return errRejected
 	case report.Empty() && report.Held == nil && report.Counts.NotCompared == 0:
@@ -163,6 +165,10 @@ func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 
 // errRejected is the error of a plan that a cluster would reject. The problems have already been printed.
 var errRejected = errors.New("the cluster would reject this commit")
+
+// errNotPlanned is the error of a plan that lacks an input, which the cluster may well have.
+var errNotPlanned = errors.New("this commit cannot be planned here, because an input is unavailable: " +
+	"log in to its host, or run `mainstay lock`")
 
 // findTree returns the reader for the directory or commit that arg names. An empty arg means the worktree.
 func findTree(arg string) (treeReader, error) {

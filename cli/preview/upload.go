@@ -23,10 +23,11 @@ import (
 // only names and contents, and so cannot see symbolic links, for example.
 func requestPlan(ctx context.Context, c *client.Client, input planInput, target *planTarget) (*plan.Report, error) {
 	input = input.withConfirmation(target)
-	input.fetcher.Pins = target.unlockedInputs()
+	input.fetcher.Pins, input.fetcher.Verify = target.unlockedInputs(), true
 	loader := load.Loader{Fetcher: input.fetcher, OwnURLs: []string{target.cluster.Status.Repo}}
 	deferrals, notes := upgrade.Accept(upgrade.DeferralsOf(target.active()), upgrade.Accepted(input.newMessage(target)))
-	set, problems, err := loader.Load(ctx, load.WithDeferrals(input.tree, deferrals))
+	tree := load.OnBranch(input.tree, target.cluster.Status.Branch)
+	set, problems, err := loader.Load(ctx, load.WithDeferrals(tree, deferrals))
 	set.Notes = append(notes, set.Notes...)
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, input.tree, target.cluster.Status.ClusterKey, input.message())
@@ -38,6 +39,9 @@ func requestPlan(ctx context.Context, c *client.Client, input planInput, target 
 	if err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(report.Problems, isUnavailable) { // the other problems may only follow from these
+		report.Problems = slices.DeleteFunc(report.Problems, func(p object.Problem) bool { return !isUnavailable(p) })
+	}
 	isKnown := func(note object.Problem) bool { return slices.Contains(set.Notes, note) }
 	report.Notes = append(slices.DeleteFunc(report.Notes, isKnown), set.Notes...) // the server has policies of its own
 	input.applyTrailers(ctx, report, target, set.Objects)
@@ -46,6 +50,8 @@ func requestPlan(ctx context.Context, c *client.Client, input planInput, target 
 	}
 	return report, nil
 }
+
+func isUnavailable(p object.Problem) bool { return p.Code == object.CodeUnavailable }
 
 // planPath is the API path for computing plans.
 const planPath = "/mainstay/v1/plan"
@@ -136,6 +142,14 @@ func addInputs(ctx context.Context, files, sources map[string][]byte, inputs []r
 		}
 		if slices.ContainsFunc(stored, isPublic) {
 			continue
+		}
+		isRepublished := func(pin object.RemoteInput) bool {
+			return pin.Key == in.Key && pin.Source == "" && pin.Digest != in.RemoteInput.Digest
+		}
+		if !in.Locked && slices.ContainsFunc(stored, isRepublished) {
+			const text = "this commit cannot be planned here: %s was published anew, but the cluster keeps the " +
+				"content that it has: to use the new one, run `mainstay lock --update NAME`"
+			return fmt.Errorf(text, in.RemoteInput)
 		}
 		data, err := in.Bytes(ctx)
 		if err != nil {

@@ -112,7 +112,7 @@ func (in *initializer) run(cmd *cobra.Command, dir string) error {
 	if err := in.createFiles(); err != nil {
 		return err
 	}
-	in.loader = &load.Loader{}
+	in.loader = &load.Loader{LocalBranch: worktree.CurrentBranch(in.dir)}
 	if in.skipsBlocked {
 		in.loader = worktree.NewLoader(in.fetcher, in.dir)
 	}

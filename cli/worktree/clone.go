@@ -11,6 +11,7 @@ import (
 	"github.com/go-git/go-billy/v5/osfs"
 	"github.com/go-git/go-git/v5"
 	"github.com/go-git/go-git/v5/config"
+	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/cache"
 	"github.com/go-git/go-git/v5/storage/filesystem"
 	"github.com/go-git/go-git/v5/storage/filesystem/dotgit"
@@ -120,6 +121,19 @@ func RemoteURLs(dir string) (urls []string) {
 	return urls
 }
 
+// CurrentBranch returns the branch that is checked out in the clone that holds dir, or "".
+func CurrentBranch(dir string) string {
+	c, err := OpenClone(dir)
+	if err != nil {
+		return ""
+	}
+	head, err := c.Reference(plumbing.HEAD, false)
+	if err != nil {
+		return ""
+	}
+	return head.Target().Short()
+}
+
 // AddFetcher adds --offline to a command that loads manifests, and returns the fetcher that the flag configures.
 func AddFetcher(cmd *cobra.Command) *fetch.User {
 	var printing sync.Mutex
@@ -135,7 +149,8 @@ func AddFetcher(cmd *cobra.Command) *fetch.User {
 	return fetcher
 }
 
-// NewLoader returns a Loader for the manifests in dir. It takes the clone's remotes for the servers' --repo.
+// NewLoader returns a Loader for the manifests in dir. It takes the clone's remotes for the servers' --repo, and
+// its current branch for theirs.
 func NewLoader(fetcher *fetch.User, dir string) *load.Loader {
-	return &load.Loader{Fetcher: fetcher, OwnURLs: RemoteURLs(dir)}
+	return &load.Loader{Fetcher: fetcher, OwnURLs: RemoteURLs(dir), LocalBranch: CurrentBranch(dir)}
 }
