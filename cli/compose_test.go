@@ -231,6 +231,24 @@ func runningProject(t *testing.T, name string) (objects []object.Object) {
 	return append(objects, &corev1.Namespace{ObjectMeta: meta("", name)})
 }
 
+func TestHintNamesServiceOfProjectThatIsCalledLikeAKind(t *testing.T) {
+	c := startCluster(t, clusterAt(commit1, commit1[:12]), node("n1"))
+	statetest.Put(t, c.store, append(runningProject(t, "shop"), runningProject(t, "ingress")...)...)
+	c.check(t, map[string]outcome{"logs web": {code: 2, err: "specify web -n ingress or shop/web"}})
+}
+
+func TestDiffListsOnlyTheFileThatAFolderGets(t *testing.T) {
+	files := map[string]string{
+		"home/compose.yaml": "services: {app: {image: app, volumes: ['./config:/config:rw']}}",
+		"home/config/a":     "1",
+	}
+	commitFiles(t, repository(t, files), map[string]string{"home/config/b": "2"})
+	got := words(run(t, "diff", "HEAD~1", "HEAD", "--path", ".").out)
+	if !strings.Contains(got, "./config/b") || strings.Contains(got, "spec.template") {
+		t.Error(got)
+	}
+}
+
 func TestCommandsFindComposeServicesByName(t *testing.T) {
 	cluster := clusterAt(commit1, commit1[:12])
 	cluster.Status.Level = object.Level

@@ -12,6 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -93,6 +94,7 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 			return w.images.pullSecrets(req.pod, image).fetch
 		},
 		BeforeStart: func() { w.waitForNames(ctx, req) },
+		OnSaved:     func(folder string, saved []string) { w.reportSaved(req, folder, saved) },
 	})
 	if errors.Is(err, runtime.ErrNoFiles) && mountErr != nil {
 		err = mountErr
@@ -111,6 +113,13 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		o.Config = config
 		w.recordStarted(o, req)
 	}, nil
+}
+
+// reportSaved warns that files of Git have replaced what a container had written.
+func (w *podWorker) reportSaved(req startRequest, folder string, saved []string) {
+	const text = "Files of Git have replaced what was written in %s. It is saved there as %s"
+	message := fmt.Sprintf(text, folder, display.Printable(display.FirstFew(saved)))
+	w.recorder.warning(req.pod, req.container.Name, "FilesReplaced", message)
 }
 
 // waitForNames delays a container on Compose's networks until its first query and its first connection can succeed.

@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -47,6 +48,9 @@ func (p Projects) ChangeOf(v Versions) *ComposeChange {
 	if kind.Workload != nil {
 		fields = slices.DeleteFunc(fields, func(f FieldChange) bool { return !v.IsManifest && isDerived(f) })
 		c.Reloads, c.Uses = slices.ContainsFunc(v.Fields, isDerived), usedData(v.Before, v.After)
+		if c.Reloads && !v.IsManifest {
+			fields = slices.DeleteFunc(fields, func(f FieldChange) bool { return folderField.MatchString(f.Path) })
+		}
 	}
 	switch {
 	case kind.Kind == "ConfigMap" || kind.Kind == "Secret":
@@ -69,6 +73,9 @@ func (p Projects) ChangeOf(v Versions) *ComposeChange {
 	}
 	return c
 }
+
+// folderField matches the fields that change when Git's files in a mounted folder are added or removed.
+var folderField = regexp.MustCompile(`\.volumeMounts\[|\.volumes\[name=files--|/folders\]$`)
 
 func isDerived(f FieldChange) bool { return composeview.IsDerived(f.Path) }
 

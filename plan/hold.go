@@ -201,7 +201,7 @@ func (p *Plan) Deletions() []object.Problem {
 		if c.Before != nil && composeview.PartOf(c.Before) != nil {
 			deletion.Object = composeview.PartOf(c.Before).String()
 			if !composeview.PartOf(c.Before).IsMain(c.Kind.Kind) {
-				deletion.Message = "has a supporting object that would be deleted"
+				deletion.Object = "a part of " + deletion.Object
 			}
 		}
 		if marker := protectionMarker(c.Before); marker != "" {

@@ -55,7 +55,8 @@ func (n serviceName) FindIn(objects []object.Object, namespace string) (found co
 		project := composeview.PartOf(obj).Project
 		isAnywhere := n.project == "" && cmp.Or(namespace, metav1.NamespaceDefault) == metav1.NamespaceDefault
 		if isAnywhere || n.project == project || cmp.Or(n.project, namespace) == obj.GetNamespace() {
-			found, names = composeService{Workload: obj, Container: container}, append(names, project+"/"+n.Service)
+			found = composeService{Workload: obj, Container: container}
+			names = append(names, fullName(project, n.Service, obj.GetNamespace()))
 		}
 	}
 	if len(names) > 1 {
@@ -63,6 +64,14 @@ func (n serviceName) FindIn(objects []object.Object, namespace string) (found co
 		return composeService{}, fmt.Errorf(text, n.Service, strings.Join(names, " or "))
 	}
 	return found, nil
+}
+
+// fullName returns the arguments that name a service. PROJECT/SERVICE will not do if it reads as KIND/NAME.
+func fullName(project, service, namespace string) string {
+	if _, ok := ParseServiceName(project + "/" + service); !ok {
+		return service + " -n " + namespace
+	}
+	return project + "/" + service
 }
 
 // FindVolumeOrProject returns the claim that VOLUME or PROJECT/VOLUME names, the Namespace of PROJECT, or nil.

@@ -81,9 +81,8 @@ func (f folderMount) prepare(ctx context.Context, v volume.Pod, folder dockeropt
 		}
 	}
 	err = checkout.Update(files, folder.Except, time.Now())
-	if len(checkout.Saved) > 0 {
-		f.engine.log.Warn("files of Git have replaced data, which is saved in the folder",
-			"pod", podName(f.cfg.Pod), "folder", f.Target, "saved", checkout.Saved)
+	if len(checkout.Saved) > 0 && f.cfg.OnSaved != nil {
+		f.cfg.OnSaved(f.Target, checkout.Saved)
 	}
 	return err
 }

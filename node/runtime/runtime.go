@@ -283,6 +283,8 @@ type ContainerConfig struct {
 	Restarts string
 	// BeforeStart is called between creating the container and starting it. It may be nil.
 	BeforeStart func()
+	// OnSaved is told where data is that files of Git have replaced in a folder. It may be nil.
+	OnSaved func(folder string, saved []string)
 
 	Options   dockeropts.ContainerOptions // from Pod's annotations
 	HiddenEnv []string                    // NAME=value; kept with the container, but not in its environment or labels

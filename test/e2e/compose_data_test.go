@@ -259,6 +259,7 @@ func TestP13ComposeFolderIsTakenOverWithItsData(t *testing.T) {
 	c.converge(t, c.commit(t, "name the directory", map[string]string{"home/compose.yaml": settings + project}))
 	c.inService(t, "home", "echo 2 >/config/log")
 	c.expectFiles(t, "home", "config", "config/home.db:1", "config/log:2", "config/settings:imperial")
+	c.awaitOutput(t, []string{c.bin, "describe", "home/home"}, "FilesReplaced", ".mainstay-saved/")
 }
 
 // P13: a database file that Git does not have starts empty, but not in place of one that docker-compose has left.

@@ -82,9 +82,9 @@ func TestLabelsBecomeRoutes(t *testing.T) {
 			want:     "name:route-b,port:7", not: "gets no route"},
 		"deploy.labels": {services: "  web: {image: app, expose: [80], deploy: {labels: [Traefik.Enable=true, " +
 			"'traefik." + hostRule + "']}}\n", want: "match:Host(`a.example.com`)"},
-		"disabled":            {services: strings.Replace(routedWeb("tcp.a=b"), "=true", "=false", 1), not: "IngressRoute"},
-		"left from Traefik 1": {services: routedWeb("port=81"), want: "route-web,port:80 … has no effect"},
-		"no router":           {services: labeledService("web", ""), want: "gets no route"},
+		"disabled":  {services: strings.Replace(routedWeb("tcp.a=b"), "=true", "=false", 1), not: "IngressRoute"},
+		"leftovers": {services: routedWeb("port=81"), want: "route-web,port:80 … has no effect"},
+		"no router": {services: labeledService("web", ""), want: "gets no route"},
 		"a resolver": {services: routedWeb("http.routers.r.tls.certresolver=le"), cluster: routesCA,
 			want: "entryPoints:[websecure] … tls:{secretName:a-example-com.tls}"},
 		"a resolver without a CA": {services: routedWeb("http.routers.r.tls.certresolver=le"),
