@@ -22,7 +22,7 @@ func webWith(annotations, fields string) []string {
 
 func TestProgramThatOpensAnotherPortFirstIsAwaited(t *testing.T) {
 	for name, tc := range map[string]struct{ startedIn, grace time.Duration }{
-		"fast predecessor": {0, time.Minute},
+		"fast predecessor": {0, 20 * time.Second},
 		"slow predecessor": {100 * time.Second, 200 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -33,7 +33,7 @@ const (
 	listenGrace = 15 * time.Second
 
 	// minListenGrace is how long a new program may take to open a port after it has opened others.
-	minListenGrace = time.Minute
+	minListenGrace = 20 * time.Second
 
 	reasonPortClosed = "PortClosed"
 	partSockets      = "sockets" // of the Pods of one owner; checks watch it
