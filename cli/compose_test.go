@@ -232,7 +232,9 @@ func runningProject(t *testing.T, name string) (objects []object.Object) {
 }
 
 func TestHintNamesServiceOfProjectThatIsCalledLikeAKind(t *testing.T) {
-	c := startCluster(t, clusterAt(commit1, commit1[:12]), node("n1"))
+	cluster := clusterAt(commit1, commit1[:12])
+	cluster.Status.Level = object.Level
+	c := startCluster(t, cluster, node("n1"))
 	statetest.Put(t, c.store, append(runningProject(t, "shop"), runningProject(t, "ingress")...)...)
 	c.check(t, map[string]outcome{"logs web": {code: 2, err: "specify web -n ingress or shop/web"}})
 }
