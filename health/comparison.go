@@ -84,13 +84,21 @@ type Regression struct {
 	OpeningPorts bool
 }
 
+// MayRegress reports whether Regressions has anything to check. Unlike that, it reads no Pod.
+func (c *Comparison) MayRegress() bool { return slices.ContainsFunc(c.baseline.Expected, c.canRegress) }
+
+// canRegress reports whether a subject worked before the commit, or a route needs it.
+func (c *Comparison) canRegress(e object.Expectation) bool {
+	return !e.New || c.snapshot.hasRoute(Ref(e.Subject))
+}
+
 // Regressions returns what the commit has made worse. It omits what is down because of a node.
 func (c *Comparison) Regressions() (found []Regression) {
 	s := c.snapshot
 	for _, e := range c.baseline.Expected {
 		subject := Ref(e.Subject)
 		obj := objectOf(s.view, subject)
-		if obj == nil || e.New && !s.hasRoute(subject) || s.works(subject) {
+		if obj == nil || !c.canRegress(e) || s.works(subject) {
 			continue
 		}
 		root := s.rootOf(subject)

@@ -13,7 +13,7 @@ import (
 // withRegressions adds what package health finds to be worse than before the commit. Nothing fails while something else
 // is still starting, because that may repair it.
 func (c *progressCheck) withRegressions(pending []pendingWorkload) []pendingWorkload {
-	if len(c.baseline.Expected) == 0 {
+	if !c.health.MayRegress() {
 		return pending
 	}
 	isEarly := len(pending) > 0 && !c.hasPassed(c.activatedAt.Add(health.CrashGrace))
