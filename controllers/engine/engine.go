@@ -59,6 +59,8 @@ type Controller struct {
 	Workers   int    // how many keys are reconciled at a time; 0 means 1
 	Triggers  []Trigger
 	Reconcile Reconcile
+	// Busy is for a controller whose key almost every write triggers. It gets a short cooldown even if it is fast.
+	Busy bool
 }
 
 // Run reconciles until ctx is done. It returns the cause after everything that it started has returned. At the start,
@@ -154,7 +156,7 @@ func (w *worker) run(ctx context.Context) error {
 		}
 		again, took, err := w.reconcile(ctx, key)
 		if err == nil {
-			w.queue.done(key, again, cooldownAfter(took))
+			w.queue.done(key, again, w.cooldown(took))
 			continue
 		}
 		retry := w.queue.failed(key)
@@ -176,6 +178,15 @@ func (w *worker) reconcile(ctx context.Context, key state.Key) (again, took time
 	})
 	w.duration.Observe(time.Since(start).Seconds())
 	return again, took, err
+}
+
+// cooldown is cooldownAfter for this controller.
+func (c Controller) cooldown(took time.Duration) time.Duration {
+	const busyFactor, maxBusyCooldown = 50, 25 * time.Millisecond // too short for anybody to notice
+	if c.Busy {
+		return max(cooldownAfter(took), min(busyFactor*took, maxBusyCooldown))
+	}
+	return cooldownAfter(took)
 }
 
 // cooldownAfter returns the cooldown of a key given how long its reconciliation took.

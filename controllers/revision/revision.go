@@ -68,6 +68,7 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 	return engine.Controller{
 		Name:     "revision",
 		Triggers: triggers,
+		Busy:     true,
 		Reconcile: func(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error) {
 			return reconcile(tx, now, rollBack), nil
 		},
