@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 )
 
-// In these files, everything that leads to the real cluster contains "outside" or "192.0.2.".
+// In these files, everything that leads to the real cluster contains "faraway" or "192.0.2.".
 var realCluster = map[string]string{
 	"mainstay.yaml": `apiVersion: mainstay.dev/v1alpha1
 kind: Cluster
@@ -22,10 +22,10 @@ metadata: {name: prod}
 spec:
   storageClasses: {efs: shared}
   loadBalancer: {addresses: [192.0.2.10]}
-  certificates: {authority: "https://outside.example.com/acme", acceptTerms: true}
-  pullRequests: [outside/*]
+  certificates: {authority: "https://faraway.example.com/acme", acceptTerms: true}
+  pullRequests: [faraway/*]
 `,
-	"objects.yaml": `{apiVersion: v1, kind: Node, metadata: {name: outside}}
+	"objects.yaml": `{apiVersion: v1, kind: Node, metadata: {name: faraway}}
 ---
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
@@ -35,13 +35,13 @@ parameters: {type: nfs, o: addr=192.0.2.1, device: ":/export"}
 ---
 apiVersion: v1
 kind: PersistentVolume
-metadata: {name: outside}
+metadata: {name: faraway}
 spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteMany], nfs: {server: 192.0.2.1, path: /files}}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {name: files}
-spec: {volumeName: outside, storageClassName: "", accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}
+spec: {volumeName: faraway, storageClassName: "", accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}
 ---
 apiVersion: v1
 kind: Service
@@ -52,7 +52,7 @@ apiVersion: cert-manager.io/v1
 kind: ClusterIssuer
 metadata: {name: public}
 spec:
-  acme: {server: "https://outside.example.com", privateKeySecretRef: {name: a}, solvers: [{http01: {ingress: {}}}]}
+  acme: {server: "https://faraway.example.com", privateKeySecretRef: {name: a}, solvers: [{http01: {ingress: {}}}]}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -65,7 +65,7 @@ spec:
     spec:
       hostNetwork: true
       hostPID: true
-      nodeSelector: {kubernetes.io/hostname: outside}
+      nodeSelector: {kubernetes.io/hostname: faraway}
       containers:
       - name: db
         image: db:1
@@ -75,14 +75,14 @@ spec:
         lifecycle: {postStart: {httpGet: {host: 192.0.2.3, port: 80}}}
         volumeMounts: [{name: nas, mountPath: /nas}, {name: zone, mountPath: /etc/localtime}]
       volumes:
-      - {name: nas, hostPath: {path: /mnt/outside}}
+      - {name: nas, hostPath: {path: /mnt/faraway}}
       - {name: zone, hostPath: {path: /etc/localtime}}
       - {name: share, nfs: {server: 192.0.2.1, path: /a}}
   volumeClaimTemplates:
   - metadata: {name: data}
     spec: {storageClassName: efs, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}
 `,
-	"shop/compose.yaml": `x-mainstay: {node: outside, adopt: true}
+	"shop/compose.yaml": `x-mainstay: {node: faraway, adopt: true}
 services:
   web: {image: "web:1", volumes: ["media:/media", "old:/old"]}
 volumes:
@@ -115,7 +115,7 @@ func TestRewriteLeavesNoWayToTheRealCluster(t *testing.T) {
 	}
 	before, after := encode(t, desired), encode(t, rewritten)
 	for _, gone := range []string{
-		"outside", "192.0.2.", "hostNetwork", "hostPID", "hostPort", "hostPath", "localtime", "512Gi",
+		"faraway", "192.0.2.", "hostNetwork", "hostPID", "hostPort", "hostPath", "localtime", "512Gi",
 		`"LoadBalancer"`, `"storageClassName":"efs"`, `"storageClassName":""`,
 		dockeropts.AdoptAnnotation, dockeropts.DockerVolumesAnnotation,
 	} {
@@ -128,7 +128,7 @@ func TestRewriteLeavesNoWayToTheRealCluster(t *testing.T) {
 		`"mountPath":"/nas"`,
 		`"selfSigned"`,
 		"claim default/files: a local volume replaces",
-		"StatefulSet default/db: the host path /mnt/outside is not mounted",
+		"StatefulSet default/db: the host path /mnt/faraway is not mounted",
 		"StatefulSet default/db: a real rebuild needs a node",
 		"service shop/web: the share at /media is not mounted",
 	} {
