@@ -26,7 +26,7 @@ func (sm *sandboxManager) PortUsers(ctx context.Context, pods ...*corev1.Pod) (h
 	if err != nil {
 		return nil, err
 	}
-	users := append(publishedPorts(foreign), programs...)
+	users := append(publishedPorts(foreign), sm.network.nameClusterDNS(programs)...)
 	var blocking hostport.Users
 	for _, p := range pods {
 		blocking = append(blocking, users.Blocking(p)...)
@@ -35,6 +35,19 @@ func (sm *sandboxManager) PortUsers(ctx context.Context, pods ...*corev1.Pod) (h
 		sm.engine.log.Warn("cannot save the ports that Pods must leave to others after a reboot", "err", err)
 	}
 	return users, nil
+}
+
+// nameClusterDNS names the sockets of the cluster's DNS server by their address. Their process does not tell, because
+// the fallback server and its shell hold them too.
+func (pn *podNetwork) nameClusterDNS(users hostport.Users) hostport.Users {
+	pn.mu.Lock()
+	defer pn.mu.Unlock()
+	for i, u := range users {
+		if strings.HasPrefix(u.Port, "53/") && pn.settings.PodCIDR.Contains(u.Address) {
+			users[i].Name = "mainstay DNS"
+		}
+	}
+	return users
 }
 
 func publishedPorts(containers []container.Summary) (users hostport.Users) {

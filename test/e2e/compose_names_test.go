@@ -122,3 +122,13 @@ func (w *witnesses) reaches(t testing.TB, want map[string]string) error {
 	}
 	return nil
 }
+
+// The cluster's DNS server and its fallback listen on port 53, but do not keep a service from publishing that port.
+func TestComposeServicePublishesTheDNSPort(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, defaultSettings())
+	c.host.BusyboxImage(t, "busybox:1")
+	c.up(t)
+	project := "services:\n" + idleService("dns", "ports: ['53:53/udp', '53:53']")
+	c.converge(t, c.commit(t, "serve DNS", map[string]string{"dns/compose.yaml": project}))
+}
