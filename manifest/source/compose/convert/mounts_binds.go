@@ -133,7 +133,7 @@ func (m *mounter) missingMount(key project.Key, v types.ServiceVolumeConfig, ent
 	case v.Bind != nil && !bool(v.Bind.CreateHostPath):
 		m.refuse(object.CodeInvalidFile, key, "Git has no %s, and create_host_path is false: commit it", name)
 		return mount{}, false
-	case isDataFile(v.Source):
+	case isDataFile(v.Source) && (!v.ReadOnly || m.isWritten(v.Source)):
 		m.note(object.CodeSubstituted, key, "Git has no %s, so the service starts with an empty file, which is kept "+
 			"on a volume", name)
 		m.requireDirectory(key, v.Source)
