@@ -41,11 +41,13 @@ func TestInitSaysRunsOnlyOfWhatWillWork(t *testing.T) {
 		"caddy/compose.yaml": "services: {caddy: {image: 'lucaslorentz/caddy-docker-proxy:2'}}\n",
 		"edge/compose.yaml": "services: {edge: {image: traefik, volumes: ['./a.yml:/a.yml'], " +
 			"command: --providers.docker --providers.file.filename=/a.yml}}\n",
-		"edge/a.yml": "http: {routers: {nas: {service: nas}}}\n",
+		"wiki/compose.yaml": "services: {wiki: {image: wiki, volumes: ['./wiki.yml:/a.yml', '~/pages:/pages']}}\n",
+		"edge/a.yml":        "http: {routers: {nas: {service: nas}}}\n",
 	})
 	got := strings.Join(strings.Fields(run(t, "init").out), " ")
 	wantParts(t, got, "api Project needs a build api", "docker compose build --push",
 		"app Project runs if you have pushed example.com/app",
 		"caddy Project cannot run the proxy caddy finds no containers",
+		"wiki Project waits for files ./wiki.yml; /root/pages",
 		"edge Project built in traefik; no route for nas")
 }

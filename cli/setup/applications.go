@@ -32,6 +32,7 @@ var statusTexts = map[survey.Status]output.Cell{
 	survey.Runs:           output.Green.Cell("runs"),
 	survey.Unchecked:      output.Yellow.Cell("not checked"),
 	survey.NotFetched:     output.Yellow.Cell("not fetched"),
+	survey.WaitsForFiles:  output.Yellow.Cell("waits for files"),
 	survey.NeedsSecret:    output.Yellow.Cell("needs a Secret"),
 	survey.NeedsVariables: output.Yellow.Cell("needs variables"),
 	survey.NeedsBuild:     output.Yellow.Cell("needs a build"),

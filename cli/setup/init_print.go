@@ -215,6 +215,11 @@ func (in *initializer) problemSteps() (steps []string) {
 	if names := in.subjects("file "); len(names) > 0 {
 		steps = append(steps, fmt.Sprintf("Add the missing files (%s).", display.ListSome(names, 3, ", ")))
 	}
+	waits := func(v *survey.Verdict) bool { return v.Status == survey.WaitsForFiles }
+	if slices.ContainsFunc(in.set.Survey.Applications, waits) {
+		steps = append(steps, "Commit the files that services wait for, or put them on the node after the push. This "+
+			"then says where each belongs:\nmainstay health")
+	}
 	needsBuild := func(v *survey.Verdict) bool { return v.Status == survey.NeedsBuild }
 	if len(in.subjects("build ")) > 0 || slices.ContainsFunc(in.set.Survey.Applications, needsBuild) {
 		steps = append(steps, "Mainstay does not build images. Give each service with build an image in a registry, "+

@@ -25,6 +25,8 @@ func (v *Verdict) addNote(subject string) {
 		v.Raise(BuiltIn, "no route for "+name)
 	}
 	switch sort {
+	case source.SubjectAwait:
+		v.Raise(WaitsForFiles, name)
 	case source.SubjectBuild:
 		v.Raise(NeedsBuild, name)
 	case source.SubjectImage:

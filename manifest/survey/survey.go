@@ -45,8 +45,9 @@ type Status string
 // The statuses. If several apply to an application, the last one counts.
 const (
 	Runs           Status = "Runs"
-	Unchecked      Status = "Unchecked"  // it depends on objects that are unknown
-	NotFetched     Status = "NotFetched" // a remote input is not available, so its objects are unknown
+	WaitsForFiles  Status = "WaitsForFiles" // a Compose project is valid, and starts once its node has certain files
+	Unchecked      Status = "Unchecked"     // it depends on objects that are unknown
+	NotFetched     Status = "NotFetched"    // a remote input is not available, so its objects are unknown
 	NeedsSecret    Status = "NeedsSecret"
 	NeedsVariables Status = "NeedsVariables" // a Compose project lacks a variable, or a file of them
 	NeedsBuild     Status = "NeedsBuild"     // a service of a Compose project has no image in a registry
@@ -56,7 +57,7 @@ const (
 )
 
 var statusOrder = []Status{
-	Runs, Unchecked, NotFetched, NeedsSecret, NeedsVariables, NeedsBuild, CannotRun, BuiltIn, Skipped,
+	Runs, WaitsForFiles, Unchecked, NotFetched, NeedsSecret, NeedsVariables, NeedsBuild, CannotRun, BuiltIn, Skipped,
 }
 
 // IsBlocked reports whether an application with this status is known not to run.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -30,8 +31,8 @@ func (mt *mounter) mountWithOptions(
 	}
 	options, declared := all.Mounts[spec.MountPath], volume.Declared(cfg.Pod, spec.Name)
 	isHostPath := declared != nil && declared.HostPath != nil
-	if isHostPath && options.MustExist {
-		if _, err := os.Stat(declared.HostPath.Path); err != nil {
+	if declared != nil && options.MustExist {
+		if err := mt.checkExists(ctx, v, declared, spec); err != nil {
 			return mount.Mount{}, &runtime.MountError{Volume: spec.Name, Err: err}
 		}
 	}
@@ -52,6 +53,32 @@ func (mt *mounter) mountWithOptions(
 		return m, &runtime.MountError{Volume: spec.Name, Err: err}
 	}
 	return m, nil
+}
+
+// checkExists applies the option mustExist. Its error says where the missing file belongs.
+func (mt *mounter) checkExists(
+	ctx context.Context, v volume.Pod, declared *corev1.Volume, spec *corev1.VolumeMount,
+) error {
+	if declared.HostPath != nil {
+		_, err := os.Stat(declared.HostPath.Path)
+		if errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("waiting for %s, which does not exist on this node: create it there, or correct the "+
+				"path", declared.HostPath.Path)
+		}
+		return err
+	}
+	source, err := v.Source(spec.Name)
+	if err != nil {
+		return err
+	}
+	return mt.engineVolumes.withDataPath(ctx, source, func(dir string, _ bool) error {
+		exists, err := volume.PrepareForFile(dir, spec.SubPath)
+		if err != nil || exists {
+			return err
+		}
+		return fmt.Errorf("waiting for the file that is mounted at %s: commit it, or copy it to %s on this node",
+			spec.MountPath, filepath.Join(dir, spec.SubPath))
+	})
 }
 
 func applyBindOptions(m *mount.Mount, options dockeropts.MountOptions) {

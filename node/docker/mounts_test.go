@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -58,4 +60,21 @@ func TestMountsInsideAReadOnlyVolumeStayWritable(t *testing.T) {
 			t.Errorf("%s: %+v, %+v", m.Target, m, m.BindOptions)
 		}
 	}
+}
+
+func TestFileThatMustExistIsAwaited(t *testing.T) {
+	p, dir := pod("p"), t.TempDir()
+	p.Spec.Volumes = []corev1.Volume{{Name: "v"}}
+	p.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "c"}
+	v := volume.ForPod(p, t.TempDir())
+	v.Sources["v"] = dir
+	spec := &corev1.VolumeMount{Name: "v", MountPath: "/app.yml", SubPath: "conf/app.yml"}
+	file := filepath.Join(dir, spec.SubPath)
+
+	err := new(mounter).checkExists(t.Context(), v, &p.Spec.Volumes[0], spec)
+	if err == nil || !strings.Contains(err.Error(), "copy it to "+file) {
+		t.Fatalf("error = %v, want one that says where the file belongs", err)
+	}
+	check(t, os.WriteFile(file, nil, 0o644)) // its directory exists, and nothing is in the way
+	check(t, new(mounter).checkExists(t.Context(), v, &p.Spec.Volumes[0], spec))
 }

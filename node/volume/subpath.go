@@ -73,6 +73,20 @@ func CreateDataFile(volume, sub string) error {
 	return errors.Join(file.Chmod(mode), file.Close())
 }
 
+// PrepareForFile creates the directory in which a volume's file belongs, and reports whether the file exists.
+func PrepareForFile(volume, sub string) (exists bool, _ error) {
+	root, err := os.OpenRoot(volume)
+	if err != nil {
+		return false, err
+	}
+	defer root.Close()
+	_, err = root.Stat(sub)
+	if errors.Is(err, os.ErrNotExist) {
+		return false, CreateSubPath(root, filepath.Dir(sub))
+	}
+	return err == nil, err
+}
+
 // InheritMode gives a directory the mode of the volume's root.
 func InheritMode(root *os.Root, sub string) error {
 	info, err := root.Stat(".")

@@ -19,9 +19,10 @@ type MountOptions struct {
 	Relabel string `json:"relabel,omitempty"`
 	// Share makes the engine mount a file system instead. The volumeMount's file holds the mount options.
 	Share *Share `json:"share,omitempty"`
+	// MustExist makes a missing hostPath, or a claim's missing subPath, an error. It is not created.
+	MustExist bool `json:"mustExist,omitempty"`
 
 	// The rest applies to a hostPath.
-	MustExist   bool   `json:"mustExist,omitempty"`   // a missing path is an error, and is not created
 	Propagation string `json:"propagation,omitempty"` // one of Propagations
 	Recursive   string `json:"recursive,omitempty"`   // one of RecursiveModes
 }

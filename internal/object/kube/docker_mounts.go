@@ -32,8 +32,11 @@ func (c *optionCheck) checkMounts(o *dockeropts.ContainerOptions) {
 		oneOf("propagation", options.Propagation, dockeropts.Propagations...)
 		oneOf("recursive", options.Recursive, dockeropts.RecursiveModes...)
 		require(options.Relabel == "" || !strings.Contains(at, ":"), "relabel needs a mountPath without a colon")
-		require(v.HostPath != nil || !options.MustExist && options.Propagation+options.Recursive == "",
-			"mustExist, propagation and recursive are only valid for a hostPath")
+		require(v.HostPath != nil || options.Propagation+options.Recursive == "",
+			"propagation and recursive are only valid for a hostPath")
+		isInClaim := v.PersistentVolumeClaim != nil && mounts[i].SubPath != ""
+		require(v.HostPath != nil || isInClaim || !options.MustExist,
+			"mustExist is only valid for a hostPath or a claim's subPath")
 		isStorage := v.PersistentVolumeClaim != nil || v.HostPath != nil || v.EmptyDir != nil || v.NFS != nil
 		require(!options.Fill || isStorage || options.Share != nil, "fill needs a claim, hostPath, emptyDir or share")
 		if share := options.Share; share != nil {

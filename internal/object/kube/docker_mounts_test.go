@@ -33,6 +33,7 @@ func TestOptionsOfMountsAreChecked(t *testing.T) {
 		`mounts={"/c":{"fill":true}}`:                               "mountPath of the container",
 		`mounts={"/a":{"relabel":"x"}}`:                             "relabel must be one of",
 		`mounts={"/a":{"propagation":"rshared"}}`:                   "only valid for a hostPath",
+		`mounts={"/a":{"mustExist":true}}`:                          "or a claim's subPath",
 		`mounts={"/b":{"fill":true}}`:                               "fill needs",
 		`mounts={"/b":{"share":{"type":"ext4","device":"/dev/a"}}}`: "share.type must be one of",
 		`mounts={"/a":{"share":{"type":"nfs","device":":/x"}}}`:     "needs a projected volume",

@@ -42,10 +42,7 @@ func (m *mounter) bindMount(
 	ctx context.Context, s *service, key project.Key, v types.ServiceVolumeConfig,
 ) (mount, bool) {
 	bind := ptr.Deref(v.Bind, types.ServiceVolumeBind{CreateHostPath: true})
-	mounted, ok := hostMount(v.Source), m.git.isMountable(key, v.Source)
-	if ok && !path.IsAbs(v.Source) {
-		mounted, ok = m.relativeMount(ctx, s, key, v)
-	}
+	mounted, ok := m.sourceMount(ctx, s, key, v)
 	mounted.options.Relabel = bind.SELinux
 	if mounted.volume.HostPath == nil {
 		if bind.Propagation != "" || bind.Recursive != "" {
@@ -55,7 +52,7 @@ func (m *mounter) bindMount(
 	}
 	hostPath := mounted.volume.HostPath.Path
 	mounted.isData = mounted.isData && !(v.ReadOnly && composeview.IsMonitoredPath(hostPath))
-	mounted.options.MustExist = !bool(bind.CreateHostPath)
+	mounted.options.MustExist = mounted.options.MustExist || !bool(bind.CreateHostPath)
 	mounted.options.Propagation, mounted.options.Recursive = bind.Propagation, bind.Recursive
 	if v.ReadOnly && bind.Recursive == "" {
 		mounted.options.Recursive = "enabled" // in a Pod, the mounts below a read-only one stay writable
@@ -65,6 +62,21 @@ func (m *mounter) bindMount(
 			"other names and labels than under Compose, and Mainstay undoes changes to them")
 	}
 	return mounted, ok
+}
+
+// sourceMount returns the mount of a bind's source, without the bind's options.
+func (m *mounter) sourceMount(
+	ctx context.Context, s *service, key project.Key, v types.ServiceVolumeConfig,
+) (mount, bool) {
+	switch {
+	case path.IsAbs(v.Source):
+		return hostMount(v.Source), true
+	case isInHome(v.Source):
+		return m.homeMount(key, v.Source)
+	case !m.git.isMountable(key, v.Source):
+		return mount{}, false
+	}
+	return m.relativeMount(ctx, s, key, v)
 }
 
 func hostMount(name string) mount {
@@ -139,9 +151,7 @@ func (m *mounter) missingMount(key project.Key, v types.ServiceVolumeConfig, ent
 		m.requireDirectory(key, v.Source)
 		return m.dataFileMount(key, v.Source), true
 	case slices.Contains(fileExtensions, path.Ext(v.Source)):
-		m.refuse(object.CodeInvalidFile, key, "Git has no file %s: commit it. If the service writes the file, mount "+
-			"its directory, or set x-mainstay.directory. If it is a directory, commit a .gitkeep in it", name)
-		return mount{}, false
+		return m.awaitedFileMount(key, v.Source), true
 	case entry.Mode == filetree.ModeIgnored:
 		m.note(object.CodeSuspiciousValue, key, "Git ignores %s, so the service starts with an empty directory: "+
 			"commit the files that it needs, or set x-mainstay.directory", name)

@@ -100,8 +100,8 @@ func TestMissingDatabaseFileIsKeptOnAVolume(t *testing.T) {
 
 func TestMissingDatabaseFileNeedsAWriter(t *testing.T) {
 	const reader = "volumes: ['./app.db:/app.db:ro']"
-	if alone := webWith(reader).loadWith(t, new(load.Loader)); !strings.Contains(alone.problems, "Git has no file") {
-		t.Errorf("a file that nothing writes has the problems %q", alone.problems)
+	if got := webWith(reader).load(t).seenBy("web")["/app.db"]; !strings.Contains(got, "mustExist") {
+		t.Errorf("a file that nothing writes is %q", got)
 	}
 	shared := webWith(reader, "  app: {image: app, volumes: ['./app.db:/app.db']}").load(t)
 	if got := shared.seenBy("web")["/app.db"]; !strings.HasSuffix(got, "/app.db ro") {

@@ -196,7 +196,7 @@ func (r *fileReader) displayPath(name string) string {
 func (r *fileReader) isMountable(key project.Key, name string) bool {
 	switch {
 	case strings.HasPrefix(name, "~"):
-		r.refuse(object.CodeUnsupportedValue, key, "a node has no home directory for ~: write the absolute path")
+		r.refuse(object.CodeUnsupportedValue, key, "no home directory is known for this: write the absolute path")
 	case name == ".." || strings.HasPrefix(name, "../"):
 		r.refuse(object.CodeInvalidFile, key, "points outside the repository: write the absolute path on the node")
 	default:

@@ -54,8 +54,11 @@ func (m *mounter) referenceMounts(
 	}
 	target = path.Join("/", target)
 	var mounted mount
-	if hostPath, ok := m.fileOnNode(ctx, o); ok {
-		mounted = hostMount(hostPath)
+	if onNode, ok := m.fileOnNode(ctx, key, o); ok {
+		if onNode.volume.Name == "" {
+			return nil
+		}
+		mounted = onNode
 		mounted.options.MustExist = true
 		if ref.UID != "" || ref.GID != "" || ref.Mode != nil {
 			m.note(object.CodeNoEffect, key, "uid, gid and mode have no effect on a file of the node")
@@ -73,17 +76,32 @@ func (m *mounter) referenceMounts(
 	return []mount{mounted}
 }
 
-// fileOnNode returns the path of a secret or config that is a file of the node.
-func (m *mounter) fileOnNode(ctx context.Context, o fileObject) (string, bool) {
-	if o.File == "" || path.IsAbs(o.File) || m.project.Settings().Directory == "" {
-		return o.File, path.IsAbs(o.File)
+// fileOnNode returns the mount of a secret or config that is a file of the node. The mount is zero if it is refused.
+func (m *mounter) fileOnNode(ctx context.Context, key project.Key, o fileObject) (_ mount, isOnNode bool) {
+	switch {
+	case o.File == "":
+		return mount{}, false
+	case path.IsAbs(o.File):
+		return hostMount(o.File), true
+	case isInHome(o.File):
+		mounted, _ := m.homeMount(key, o.File)
+		return mounted, true
+	}
+	hostPath, hasDirectory := m.directoryPath(o.File)
+	if o.isSecret && !hasDirectory { // a volume would put it into backups
+		return mount{}, false
 	}
 	_, err := m.project.Find(ctx, o.File)
 	missing, ok := errors.AsType[*source.PathError](err)
-	if ok && missing.NotExist && m.git.isMountable(o.key, o.File) {
-		return m.directoryPath(o.File)
+	switch {
+	case !ok || !missing.NotExist:
+		return mount{}, false
+	case !m.git.isMountable(o.key, o.File):
+		return mount{}, true
+	case hasDirectory:
+		return hostMount(hostPath), true
 	}
-	return "", false
+	return m.awaitedFileMount(key, o.File), true
 }
 
 // withPermissions returns a fileSet with the owner and mode that a service asks for.

@@ -356,9 +356,10 @@ func TestMountsAreRefusedWithARemedy(t *testing.T) {
 	}
 	const other = "services: {web: {image: app, volumes: ['%s:/v']}}\nvolumes: {vv: {name: common}}"
 	for want, tree := range map[string]mountTree{
-		"no home directory":       webWith("volumes: ['~/a:/a']"),
+		"no home directory":       webWith("volumes: ['~ali/a:/a']"),
+		"whose home directory":    webWith("volumes: ['~/.ssh:/a']"),
 		"outside the repository":  webWith("volumes: ['../../a:/a']"),
-		"no file ./config.yml":    webWith("volumes: ['./config.yml:/a']"),
+		"where Compose ran":       webWith("volumes: ['./config.yml:/a']", "x-mainstay: {adopt: true}"),
 		"use volume, bind":        webWith("volumes: [{type: npipe, source: a, target: /a}]"),
 		"names no service":        webWith("volumes_from: ['container:other']"),
 		"./d/l: is a symbolic":    folder.and("shop/d/l@", "../.env"),

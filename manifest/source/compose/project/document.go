@@ -143,7 +143,7 @@ const encryptedMessage = "uses an encrypted value, but must be readable without 
 // interpolate fills in the variables of a string. It returns nil if that fails.
 func (r *reader) interpolate(n *node, key Key, s scope, service string) *node {
 	e := expansion{lookup: s.variables.lookup}
-	if err := e.expand(r.withoutPWD(n.text(), key, s), 0); err != nil {
+	if err := e.expand(r.withoutShellDirectory(n.text(), key, s), 0); err != nil {
 		r.refuse(object.CodeSyntaxError, key, n, "%s", err)
 		return nil
 	}

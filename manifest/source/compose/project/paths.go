@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -47,19 +48,33 @@ func (p *Project) RealPath(name string) string { return cmp.Or(p.links[name], na
 // displayPath returns the path that problems show for a file that has been looked up.
 func (p *Project) displayPath(name string) string { return p.Repository.DisplayPath(p.RealPath(name)) }
 
-// workingDirectory matches $PWD at the start of a path.
-var workingDirectory = regexp.MustCompile(`^\$(?:PWD|\{PWD\})([/:]|$)`)
+// shellDirectory matches $PWD or $HOME at the start of a path.
+var shellDirectory = regexp.MustCompile(`^\$(?:(PWD|HOME)|\{(PWD|HOME)\})([/:]|$)`)
 
-// withoutPWD replaces a $PWD that is not set with a dot, where that means the same.
-func (r *reader) withoutPWD(template string, key Key, s scope) string {
-	if !strings.HasPrefix(template, "$") {
+// withoutShellDirectory replaces a $PWD that is not set with a dot, and such a $HOME with ~, where that means the same.
+func (r *reader) withoutShellDirectory(template string, key Key, s scope) string {
+	if !strings.HasPrefix(template, "$") || !isRelativeToProject(key) {
 		return template
 	}
-	_, isSet := s.variables["PWD"]
-	if isSet || s.dir != r.Dir || !isRelativeToProject(key) {
+	match := shellDirectory.FindStringSubmatch(template)
+	if match == nil {
 		return template
 	}
-	return workingDirectory.ReplaceAllString(template, ".$1")
+	name, rest := match[1]+match[2], match[3]+template[len(match[0]):]
+	switch _, isSet := s.variables[name]; {
+	case !isSet && name == "HOME":
+		return "~" + rest
+	case !isSet && s.dir == r.Dir:
+		return "." + rest
+	}
+	return template
+}
+
+func (r *reader) setHome() {
+	home := r.variables["HOME"]
+	if path.IsAbs(home.value) && len(home.unset) == 0 && !encrypted.HasPlaceholder(home.value) {
+		r.Home = home.value
+	}
 }
 
 // isRelativeToProject reports whether a value begins with a path that may be relative to the project's directory.

@@ -36,6 +36,7 @@ type Project struct {
 	// Repository holds the files that services mount. Whatever is looked up there becomes part of the cache key.
 	Repository *source.Repository
 
+	Home      string   // the variable HOME, if it is an absolute path in plain text
 	IsUnnamed bool     // its Name is DefaultName for want of another
 	Files     []string // its Compose files, relative to the repository's root; the main file is first
 	// Included are those of Files that belong to the project as a whole, rather than through extends.

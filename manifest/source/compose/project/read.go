@@ -75,6 +75,7 @@ func Read(ctx context.Context, repository *source.Repository, file string) (*Pro
 	files := r.mainFiles(ctx, file, s)
 	r.readSettingsEnvFiles(ctx, files, s)
 	r.setName(ctx, files, s)
+	r.setHome()
 	r.root = r.readFiles(ctx, files, s)
 	r.finish(ctx)
 	if err := cmp.Or(r.err, context.Cause(ctx)); err != nil || len(r.problems) == 0 {
