@@ -41,7 +41,7 @@ type converter struct {
 func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec, imports Imports) (Result, error) {
 	c := &converter{report: &report{project: p}, output: newOutput(p.Name), cluster: cluster, imports: imports}
 	c.exports.namespace = c.namespace.Name
-	traefik, err := skipTraefik(ctx, c.report, cluster)
+	traefik, err := skipTraefik(ctx, c.report, cluster, imports)
 	if err != nil {
 		return Result{}, err
 	}

@@ -132,7 +132,7 @@ func TestLabelsRelyOnTraefikOfAnotherProject(t *testing.T) {
 		"an entry point": {services: routedWeb("http.routers.r.entrypoints=in"),
 			more: proxy("--entrypoints.in.address=:1"), want: "entryPoints:[websecure]"},
 		"a private entry point": {services: routedWeb("http.routers.r.entrypoints=in"),
-			more: proxy("--entrypoints.in.address=:2"), problem: "may be private"},
+			more: proxy("--entrypoints.in.address=:2"), want: "may be private", not: "IngressRoute"},
 		"exposed by default": {services: notEnabled, more: proxy(), want: "Host(`a.example.com`)"},
 		"not exposed": {services: notEnabled, more: proxy("--providers.docker.exposedByDefault=false"),
 			problem: "traefik.enable=true"},

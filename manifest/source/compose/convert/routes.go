@@ -34,6 +34,7 @@ type routeBuilder struct {
 	backends      map[*traefikSection]traefikapi.TraefikService
 	ports         map[*service]map[int32]project.Key // the ports that routers connect to, and where they are set
 	sites         []*site
+	skipped       []skippedRouter
 }
 
 // site is a router of Traefik, or the x-mainstay.host of a service. It becomes an IngressRoute.
@@ -45,6 +46,7 @@ type site struct {
 	origins map[string]project.Key
 
 	onHTTP, onHTTPS bool        // the entry points that it names
+	inherited       []string    // the middlewares of those
 	hasTLS          bool        // it has a tls label
 	resolver        project.Key // the label that asks for a certificate, or nil
 	tlsOptions      *config.Ref
@@ -108,8 +110,9 @@ func (r *routeBuilder) addTraefikLabels() {
 	for _, group := range r.groupSections(labels.routers) {
 		r.addRouter(group)
 	}
+	r.checkSkippedRouters()
 	for _, t := range labels.services {
-		if _, isUsed := r.backends[t]; !isUsed && t.owner.pod != nil {
+		if _, isUsed := r.backends[t]; !isUsed && t.owner.pod != nil && len(r.skipped) == 0 {
 			r.note(object.CodeNoEffect, t.key, "has no effect: no router of this project leads to this service")
 		}
 	}

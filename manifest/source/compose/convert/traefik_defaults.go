@@ -12,6 +12,8 @@ type TraefikDefaults struct {
 	EntryPoints      map[string]int32 // the node's port by the name in lower case; 0 if it is not public
 	ExposesByDefault bool
 	DefaultRule      string // a template
+	// Binding is set if an entry point guards its sites or keeps them private. Every router then depends on it.
+	Binding map[string]EntryPoint `json:",omitempty"`
 }
 
 // defaults returns the settings of the project's own Traefik, or else of the tree's only one. Call it only if a label

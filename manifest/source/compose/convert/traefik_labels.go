@@ -9,8 +9,10 @@ import (
 
 	"cmp"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -134,9 +136,12 @@ func (r *labelReader) readLabel(s *service, l traefikLabel) {
 	case l.name() == "traefik.enable":
 	case protocol == "docker" || protocol == "swarm":
 		r.note(object.CodeNoEffect, l.key, "has no effect: routers reach a service on any network")
+	case (protocol == "tcp" || protocol == "udp") && kind == "routers":
+		r.note(object.CodeNoEffect, l.key, "the router %s is not served, because routers serve only HTTP: publish "+
+			"the port under ports if everybody may reach it", display.Printable(name))
+		r.setNoteSubject(source.SubjectRoute, display.Printable(name))
 	case protocol == "tcp" || protocol == "udp":
-		r.refuse(object.CodeUnsupportedField, l.key, "routers serve only HTTP: remove the label, and publish the "+
-			"port under ports if everybody may reach it")
+		r.note(object.CodeNoEffect, l.key, "has no effect: routers serve only HTTP")
 	case protocol != "http" || sections == nil || name == "" || option == "":
 		r.refuse(object.CodeUnsupportedField, l.key, "is not a label of Traefik 2 or 3: use labels such as "+
 			"traefik.http.routers.NAME.rule, also for what guards the site")

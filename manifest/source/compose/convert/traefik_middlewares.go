@@ -81,6 +81,9 @@ func (r *routeBuilder) addMiddleware(t *traefikSection) {
 			remedy, isKnown = middlewareRemedies[steps[0]]
 		}
 		switch spec := reflect.ValueOf(&m.Spec).Elem(); {
+		case steps[0] == "errors" && !leadsToSignIn(t):
+			r.setOption(spec, []string{"headers"}, traefikLabel{key: l.key, value: "true"}) // it changes nothing
+			r.note(object.CodeNoEffect, l.key, "has no effect: clients get the service's own error pages")
 		case isKnown:
 			r.refuse(object.CodeUnsupportedField, l.key, "is not supported: %s", remedy)
 		case option == usersOption:
@@ -99,6 +102,11 @@ func (r *routeBuilder) addMiddleware(t *traefikSection) {
 		r.refuse(object.CodeMissingField, t.key, "add the label traefik.http.middlewares.%s.%s", t.name, usersOption)
 	}
 	r.add(m, t.key).Origins = origins
+}
+
+// leadsToSignIn reports whether a middleware for error pages is how users reach the sign-in page of their forwardauth.
+func leadsToSignIn(t *traefikSection) bool {
+	return strings.Contains(t.options["errors.status"].value, "401")
 }
 
 // setOption sets the field below v that steps name in lower case, and returns its path.

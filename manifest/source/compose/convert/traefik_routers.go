@@ -9,7 +9,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
-	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -31,6 +30,10 @@ func (r *routeBuilder) addRouter(group []*traefikSection) {
 	}
 	site := &site{name: objectName(t.name), owner: t.owner, origins: map[string]project.Key{"": rule.key}}
 	site.route.Match, site.onlyRedirects = rule.value, r.onlyRedirects(t)
+	if !r.setEntryPoints(site, t) {
+		r.skipRouter(t, rule.value)
+		return
+	}
 	for _, t := range group {
 		for _, backend := range r.routerBackends(t) {
 			isSame := func(b traefikapi.TraefikService) bool { return b.Name == backend.Name && b.Port == backend.Port }
@@ -45,6 +48,7 @@ func (r *routeBuilder) addRouter(group []*traefikSection) {
 	for _, option := range t.sorted() {
 		r.setRouterOption(site, option, t.options[option])
 	}
+	site.route.Middlewares = append(r.entryPointMiddlewares(site), site.route.Middlewares...)
 	condition, err := traefik.ParseRule(site.route.Match, site.route.Syntax)
 	if err != nil {
 		r.refuse(object.CodeInvalidValue, rule.key, "%s", err)
@@ -59,15 +63,13 @@ func (r *routeBuilder) addRouter(group []*traefikSection) {
 
 func (r *routeBuilder) setRouterOption(site *site, option string, l traefikLabel) {
 	switch {
-	case option == "rule" || option == "service":
+	case option == "rule" || option == "service" || option == "entrypoints":
 	case option == "rulesyntax":
 		site.route.Syntax, site.origins["spec.routes[0].syntax"] = l.value, l.key
 	case option == "priority":
 		site.route.Priority = l.number(r.report, math.MinInt64, math.MaxInt64)
 	case option == "middlewares":
 		site.route.Middlewares, site.origins["spec.routes[0].middlewares"] = r.middlewareRefs(l), l.key
-	case option == "entrypoints":
-		r.setEntryPoints(site, l)
 	case option == "tls":
 		site.hasTLS = l.isTrue(r.report)
 	case option == "tls.certresolver":
@@ -88,21 +90,6 @@ func (r *routeBuilder) setRouterOption(site *site, option string, l traefikLabel
 		r.note(object.CodeNoEffect, l.key, "has no effect in Mainstay's routers")
 	default:
 		r.refuse(object.CodeUnsupportedField, l.key, "is not a setting that routers support: correct or remove it")
-	}
-}
-
-func (r *routeBuilder) setEntryPoints(site *site, l traefikLabel) {
-	for _, name := range l.list() {
-		switch r.portOf(name) {
-		case rules.HTTPPort:
-			site.onHTTP = true
-		case rules.HTTPSPort:
-			site.onHTTPS = true
-		default:
-			r.refuse(object.CodeUnsupportedValue, l.key, "names an entry point that may be private: %s",
-				traefikapi.UnknownEntryPoint)
-			return
-		}
 	}
 }
 

@@ -26,6 +26,7 @@ type traefikSetup struct {
 	*report
 	TraefikDefaults
 	isPresent       bool
+	isOnly          bool                       // the tree has no other Traefik
 	skipped         []*service                 // they have no Pod, but their labels count
 	fileMiddlewares map[string]*fileMiddleware // by name; nil if it is defined twice
 }
@@ -48,14 +49,15 @@ func usualPort(name string) int32 {
 
 // skipTraefik removes Traefik from the project. It would find no services through Docker's socket, and would take the
 // routers' ports.
-func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec) (*traefikSetup, error) {
+func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec, imports Imports) (*traefikSetup, error) {
 	const component = "traefik"
-	t := &traefikSetup{report: r}
-	for _, name := range sortedKeys(r.project.Services) {
+	names := slices.DeleteFunc(sortedKeys(r.project.Services), func(name string) bool {
+		image := r.project.Services[name].Image
+		return skip.ByImage(image, source.ID{Name: component}, nil, object.ClusterSpec{}) != skip.ByName(component)
+	})
+	t := &traefikSetup{report: r, isOnly: imports.Traefik != nil && len(names) == 1}
+	for _, name := range names {
 		s := &service{ServiceConfig: r.project.Services[name], key: project.Key{"services", name}}
-		if skip.ByImage(s.Image, source.ID{Name: component}, nil, object.ClusterSpec{}) != skip.ByName(component) {
-			continue
-		}
 		files, err := t.filesOf(ctx, s)
 		if err != nil {
 			return nil, err
@@ -71,8 +73,11 @@ func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec) (*t
 			continue
 		}
 		t.readFileProvider(s, settings, files)
-		r.note(skip.CodeBuiltIn, s.key, "Traefik is skipped: Mainstay's routers serve its labels; if its own "+
-			"configuration puts a middleware on an entry point, add that to each router")
+		advice := "if its own configuration puts a middleware on an entry point, add that to each router"
+		if t.Binding != nil {
+			advice = "they apply the middlewares of its entry points, and serve only the public ones"
+		}
+		r.note(skip.CodeBuiltIn, s.key, "Traefik is skipped: Mainstay's routers serve its labels; %s", advice)
 		r.notes[len(r.notes)-1].Problem.Subject = component
 		t.skipped = append(t.skipped, s)
 		t.removeService(name)
@@ -112,13 +117,27 @@ func (t traefikSettings) has(prefix string) bool {
 	})
 }
 
+// set adds a setting. Lists of middlewares add up, so that no guard is lost.
+func (t traefikSettings) set(name string, l traefikLabel) {
+	name = strings.ToLower(name)
+	if strings.HasSuffix(name, ".middlewares") {
+		if strings.HasPrefix(l.value, "[") && strings.HasSuffix(l.value, "]") {
+			l.value = l.value[1 : len(l.value)-1]
+		}
+		if earlier, isSet := t[name]; isSet {
+			l.value = earlier.value + "," + l.value
+		}
+	}
+	t[name] = l
+}
+
 // settingsOf returns the settings in a service's flags, its environment, and the files that it mounts from Git.
 func settingsOf(s *service, files []traefikFile) traefikSettings {
 	settings := traefikSettings{}
 	for name, value := range s.Environment {
 		if flag, ok := strings.CutPrefix(name, "TRAEFIK_"); ok && value != nil {
 			flag = strings.ToLower(strings.ReplaceAll(flag, "_", "."))
-			settings[flag] = traefikLabel{key: s.key.Child("environment", name), value: *value}
+			settings.set(flag, traefikLabel{key: s.key.Child("environment", name), value: *value})
 		}
 	}
 	for i, arg := range s.Command {
@@ -127,7 +146,7 @@ func settingsOf(s *service, files []traefikFile) traefikSettings {
 			value = s.Command[i+1]
 		}
 		if flag, ok := strings.CutPrefix(flag, "--"); ok {
-			settings[strings.ToLower(flag)] = traefikLabel{key: s.key.Child("command", i), value: cmp.Or(value, "true")}
+			settings.set(flag, traefikLabel{key: s.key.Child("command", i), value: cmp.Or(value, "true")})
 		}
 	}
 	for _, f := range files {
@@ -139,12 +158,29 @@ func settingsOf(s *service, files []traefikFile) traefikSettings {
 // settingLine matches a table of TOML, or a key of TOML or YAML with its indentation and its value.
 var settingLine = regexp.MustCompile(`(?m)^( *)(?:\[+([^\]\n]+)\]|["']?([\w.-]+)["']?[ \t]*([:=])[ \t]*([^#\n]*))`)
 
+var (
+	// middlewareBlock matches the key middlewares of YAML, with a list on the following lines.
+	middlewareBlock = regexp.MustCompile(`(?m)^ *middlewares:[ \t\r]*(#.*)?\n([ \t\r]*(- .*|#.*)?\n)+`)
+	blockItem       = regexp.MustCompile(`(?m)^[ \t]*- +([^#\r\n]*)`)
+)
+
+// inOneLine returns a match of middlewareBlock with the items behind the key.
+func inOneLine(block string) string {
+	key, _, _ := strings.Cut(block, ":")
+	var items []string
+	for _, m := range blockItem.FindAllStringSubmatch(block, -1) {
+		items = append(items, m[1])
+	}
+	return key + ": " + strings.Join(items, ",") + "\n"
+}
+
 // addFile adds the settings in a YAML or TOML file. It reads lines, because Traefik's files may be templates.
 func (t traefikSettings) addFile(text string, key project.Key) {
 	const maxDepth = 16 // none of Traefik's settings is deeper
 	var table string
 	var parents []string
 	var indents []int
+	text = middlewareBlock.ReplaceAllStringFunc(text+"\n", inOneLine)
 	for _, m := range settingLine.FindAllStringSubmatch(text, -1) {
 		name, value := table+m[3], strings.Trim(m[5], "\"' \r")
 		switch {
@@ -156,7 +192,7 @@ func (t traefikSettings) addFile(text string, key project.Key) {
 			indents, parents = append(indents[:depth], len(m[1])), append(parents[:depth], display.Shorten(m[3]))
 			name = strings.Join(parents, ".")
 		}
-		t[strings.ToLower(name)] = traefikLabel{key: key, value: value}
+		t.set(name, traefikLabel{key: key, value: value})
 	}
 }
 
@@ -164,23 +200,35 @@ func (t traefikSettings) addFile(text string, key project.Key) {
 var globalGuard = regexp.MustCompile(`(?s)^entrypoints\b.*\b(middlewares|tls\.options)\b|` +
 	`^tls\.options\.default\b.*clientauth`)
 
-// readSettings records the entry points, and refuses guards that would be lost. They cannot be enforced,
-// because they also apply to the routers of other projects.
+// isCarriedOver reports whether a match of globalGuard is the middlewares of a known entry point.
+func isCarriedOver(setting string, entryPoints map[string]EntryPoint) bool {
+	name, isList := strings.CutSuffix(strings.TrimPrefix(setting, "entrypoints."), ".http.middlewares")
+	return isList && entryPoints[name].Middlewares != nil
+}
+
+// readSettings records the entry points, and refuses guards that would be lost.
 func (t *traefikSetup) readSettings(s *service, settings traefikSettings) {
+	const lostGuard = "Traefik is built in, but its setting %s may guard all sites and does not carry over: guard " +
+		"each router in its labels, then remove the setting"
 	refused, problems := map[string]bool{}, len(t.problems)
+	all := entryPointsOf(s, settings)
 	for _, name := range sortedKeys(settings) {
 		l, steps := settings[name], strings.Split(name, ".")
 		switch {
+		case isCarriedOver(name, all):
+			t.restrict(all, object.CodeUnsupportedField, l.key, lostGuard, name)
+		case len(steps) == 3 && steps[2] == "asdefault" && all[steps[1]].IsDefault && all[steps[1]].Port == 0 &&
+			usualPort(steps[1]) == 0:
+			t.restrict(all, object.CodeUnsupportedField, l.key, lostGuard, name)
 		case globalGuard.MatchString(name+" "+strings.ToLower(l.value)) && !refused[l.key.String()]:
 			refused[l.key.String()] = true
-			t.refuse(object.CodeUnsupportedField, l.key, "Traefik is built in, but its setting %s may guard all "+
-				"sites and does not carry over: guard each router in its labels, then remove the setting", name)
+			t.refuse(object.CodeUnsupportedField, l.key, lostGuard, name)
 		case len(steps) == 3 && steps[0] == "entrypoints" && steps[2] == "address":
 			t.EntryPoints = withEntry(t.EntryPoints, steps[1], publicPort(s, l.value))
 			onlyRedirects := settings.has("entrypoints." + steps[1] + ".http.redirections")
 			if publicPort(s, l.value) == 0 && usualPort(steps[1]) != 0 && !onlyRedirects {
-				t.refuse(object.CodeUnsupportedValue, l.key, "the entry point %s is not published on port 80 or 443 "+
-					"of all addresses, but routers would serve it there: give private sites an ipallowlist "+
+				t.restrict(all, object.CodeUnsupportedValue, l.key, "the entry point %s is not published on port 80 "+
+					"or 443 of all addresses, but routers would serve it there: give private sites an ipallowlist "+
 					"middleware, then publish it or remove Traefik", steps[1])
 			}
 		}
@@ -202,8 +250,8 @@ func (t *traefikSetup) readSettings(s *service, settings traefikSettings) {
 	for i, p := range s.Ports {
 		isWeb := p.Published == "80" || p.Published == "443" || p.Target == 80 || p.Target == 443
 		if isWeb && !isAnyAddress(p.HostIP) && len(t.problems) == problems {
-			t.refuse(object.CodeUnsupportedValue, s.key.Child("ports", i), "Traefik listens on one address, but "+
-				"routers listen on all: give private sites an ipallowlist middleware, then remove the address")
+			t.restrict(all, object.CodeUnsupportedValue, s.key.Child("ports", i), "Traefik listens on one address, "+
+				"but routers listen on all: give private sites an ipallowlist middleware, then remove the address")
 		}
 	}
 }
