@@ -108,6 +108,8 @@ func TestLabelsBecomeRoutes(t *testing.T) {
 			traefikService("ports: ['443:8443'], labels: ['traefik.http.routers.api.rule=Host(`t`)', "+
 				"traefik.http.routers.api.service=api@internal],", "--entryPoints.front.address=:8443"),
 			want: "entryPoints:[websecure] … Traefik is skipped … leads to Traefik itself", not: "traefik:v3"},
+		"Traefik's own router without a rule": {want: "leads to Traefik itself",
+			services: traefikService("labels: [traefik.enable=true, traefik.http.routers.api.tls=true],")},
 		"Traefik's redirect": {services: strings.Replace(labeledService("proxy", "", "http.routers.r.middlewares=m",
 			"http.routers.r.rule=HostRegexp(`.+`)", middleware+"redirectscheme.scheme=https"), "app", "traefik", 1),
 			want: "name:noop@internal"},

@@ -24,6 +24,9 @@ func (r *routeBuilder) addRouter(group []*traefikSection) {
 		rule = traefikLabel{key: t.key, value: r.defaultRule(t.owner)}
 	}
 	if !hasRule && (rule.value == "" || len(group) > 1) {
+		if len(group) == 1 && t.owner.pod == nil && len(r.routerBackends(t)) == 0 {
+			return // it leads to Traefik itself, and needs no rule
+		}
 		r.refuse(object.CodeMissingField, t.key, "the router has no rule: add the label "+
 			"traefik.http.routers.%s.rule=Host(`HOST`)", t.name)
 		return
