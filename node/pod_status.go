@@ -237,9 +237,9 @@ func waitingState(d desiredState, o *observedState, c *corev1.Container) *corev1
 	}
 }
 
-// needsOperator reports whether a waiting reason means that a person must move something out of the Pod's way.
+// needsOperator reports whether a waiting reason means that a person must act before the Pod can start.
 func needsOperator(reason string) bool {
-	return reason == dockeropts.WaitingForTakeover || reason == hostport.InUse
+	return reason == dockeropts.WaitingForTakeover || reason == hostport.InUse || reason == runtime.WaitingForFile
 }
 
 // defaultWaitingReason returns the waiting reason for containers that have not started and have had no error.

@@ -62,8 +62,8 @@ func (mt *mounter) checkExists(
 	if declared.HostPath != nil {
 		_, err := os.Stat(declared.HostPath.Path)
 		if errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("waiting for %s, which does not exist on this node: create it there, or correct the "+
-				"path", declared.HostPath.Path)
+			return waitForFile("%s does not exist on this node: create it there, or correct the path",
+				declared.HostPath.Path)
 		}
 		return err
 	}
@@ -76,9 +76,13 @@ func (mt *mounter) checkExists(
 		if err != nil || exists {
 			return err
 		}
-		return fmt.Errorf("waiting for the file that is mounted at %s: commit it, or copy it to %s on this node",
+		return waitForFile("the file that is mounted at %s is missing: commit it, or copy it to %s on this node",
 			spec.MountPath, filepath.Join(dir, spec.SubPath))
 	})
+}
+
+func waitForFile(format string, args ...any) error {
+	return &runtime.WaitError{Reason: runtime.WaitingForFile, Message: fmt.Sprintf(format, args...)}
 }
 
 func applyBindOptions(m *mount.Mount, options dockeropts.MountOptions) {

@@ -97,6 +97,21 @@ func TestMountOptions(t *testing.T) {
 		}
 	})
 
+	t.Run("a claim's file that must exist is awaited", func(t *testing.T) {
+		f := engine.withPV(localVolume("awaited", "1Gi", attributes))
+		reader := func(name string) *corev1.Pod {
+			p := podWith(name, "cat /a.yml", withClaim(corev1.VolumeMount{MountPath: "/a.yml", SubPath: "conf/a.yml"}))
+			return withMountOptions(p, map[string]dockeropts.MountOptions{"/a.yml": {MustExist: true}})
+		}
+		err := f.start(t, reader("early"), 0)
+		if err == nil {
+			t.Fatal("the container has started without its file")
+		}
+		_, file, _ := strings.Cut(strings.TrimSuffix(err.Error(), " on this node"), "copy it to ")
+		check(t, os.WriteFile(file, []byte("a: 1\n"), 0o644))
+		expect(t, f.output(t, reader("late")), "a: 1\n")
+	})
+
 	t.Run("a path that must exist is not created", func(t *testing.T) {
 		missing := &corev1.HostPathVolumeSource{Path: filepath.Join(t.TempDir(), "missing")}
 		p := podWith("missing", "true", withVolume(corev1.VolumeSource{HostPath: missing}, corev1.VolumeMount{}))

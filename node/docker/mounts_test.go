@@ -72,8 +72,9 @@ func TestFileThatMustExistIsAwaited(t *testing.T) {
 	file := filepath.Join(dir, spec.SubPath)
 
 	err := new(mounter).checkExists(t.Context(), v, &p.Spec.Volumes[0], spec)
-	if err == nil || !strings.Contains(err.Error(), "copy it to "+file) {
-		t.Fatalf("error = %v, want one that says where the file belongs", err)
+	wait, _ := errors.AsType[*runtime.WaitError](err)
+	if wait == nil || wait.Reason != runtime.WaitingForFile || !strings.Contains(wait.Message, "copy it to "+file) {
+		t.Fatalf("error = %v, want a wait that says where the file belongs", err)
 	}
 	check(t, os.WriteFile(file, nil, 0o644)) // its directory exists, and nothing is in the way
 	check(t, new(mounter).checkExists(t.Context(), v, &p.Spec.Volumes[0], spec))

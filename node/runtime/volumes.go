@@ -34,13 +34,16 @@ var ErrVolumeInUse = errors.New("the volume is still in use by a container")
 
 // WaitError is wrapped in an error of EnsureSandbox or StartContainer if the Pod must wait for somebody else.
 type WaitError struct {
-	Reason  string // object.WaitingForTakeover, object.RequestingVolume or hostport.InUse
+	Reason  string // object.WaitingForTakeover, object.RequestingVolume, hostport.InUse or WaitingForFile
 	Message string
 
 	ServedByCompose bool // see dockeropts.ServedByCompose
 }
 
 func (e *WaitError) Error() string { return e.Message }
+
+// WaitingForFile is the reason of a WaitError for a mounted path that a person must put on the node.
+const WaitingForFile = "WaitingForFile"
 
 // MountError is returned by StartContainer if a volume of the Pod cannot be mounted.
 type MountError struct {
