@@ -189,6 +189,7 @@ func (a *API) addNodeHandlers(cfg Config, forwarder *forward.Forwarder) {
 		Join:            cfg.Join,
 		Renew:           cfg.Renew,
 		RecordHeartbeat: cfg.RecordHeartbeat,
+		LastHeartbeat:   cfg.LastHeartbeat,
 		CAFingerprint:   cfg.CAFingerprint,
 		BackupPassword:  cfg.BackupPassword,
 	})

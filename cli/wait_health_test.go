@@ -7,6 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/apiserver"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -22,6 +24,28 @@ func TestP15WaitSaysIfClusterIsUnhealthy(t *testing.T) {
 	got = startCluster(t, clusterAt(commit1, commit1[:12]), converged(testNow)).run(t, "wait", "--commit", commit1)
 	if got.code != 0 || strings.Count(got.out, "\n") != 1 {
 		t.Errorf("in a healthy cluster: %+v", got)
+	}
+}
+
+func TestP15NothingIsGreenBeforeTheNodesHaveReported(t *testing.T) {
+	var monitor *health.Monitor
+	c := startWith(t, func(cfg *apiserver.Config) {
+		monitor = health.NewMonitor(cfg.Store)
+		cfg.Health = monitor
+	}, clusterAt(commit1, commit1[:12]), converged(testNow))
+	monitor.Observe("nodes", []health.Check{health.AwaitingNodes()})
+	got := c.run(t, "wait", "--commit", commit1, "--timeout", "1s")
+	if got.code == 0 || strings.Contains(got.out, "converged") {
+		t.Errorf("wait: %+v", got)
+	}
+	got = c.run(t, "health", "-n", "default")
+	if got.code != 0 || !strings.Contains(got.out, "Progressing") {
+		t.Errorf("health: %+v", got)
+	}
+	monitor.Observe("nodes", nil)
+	got = c.run(t, "wait", "--commit", commit1)
+	if got.code != 0 {
+		t.Errorf("wait after the reports: %+v", got)
 	}
 }
 

@@ -25,6 +25,7 @@ const (
 	partCA         = "CA"
 	partForge      = "forge"
 	partQuorum     = "quorum"
+	partReports    = "node reports"
 )
 
 const (

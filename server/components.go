@@ -276,7 +276,7 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 		NewToken: s.gate.CreateNodeToken,
 		CAPin:    s.ca.Pin,
 	}
-	s.observer = healthcheck.New(s.peers, toPeers, s.health, s.runner.Forge)
+	s.observer = healthcheck.New(s.peers, toPeers, s.heartbeats, s.health, s.runner.Forge)
 	s.users = &users.Users{Store: s.store, ReadIndex: s.peers.ReadIndex, Log: s.log}
 	s.admin = admin.New(s.peers, admin.Parts{
 		DataDir: s.cfg.DataDir,

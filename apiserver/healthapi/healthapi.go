@@ -79,6 +79,9 @@ func (h *Handler) read(ctx context.Context, previous reading) (reading, error) {
 // report returns what a caller sees of the reading.
 func (r reading) report(s scope) health.Report {
 	report := s.report(r.checks)
+	if awaiting, ok := r.checks.Explain(health.AwaitingNodes().Subject, nil); ok { // it concerns every scope
+		addFinding(&report, awaiting)
+	}
 	if !r.unstartedSince.IsZero() {
 		const text = "the cluster has not started, because it has not read its repository yet"
 		addFinding(&report, clusterFinding("startup", "NotStarted", text, r.unstartedSince))

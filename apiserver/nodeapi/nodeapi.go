@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
@@ -44,6 +45,7 @@ type Config struct {
 	Join            JoinFunc
 	Renew           RenewFunc
 	RecordHeartbeat func(node string)
+	LastHeartbeat   func(node string) (at time.Time, ok bool)
 	CAFingerprint   func() string
 	BackupPassword  PasswordFunc
 }
@@ -225,6 +227,17 @@ func boundPod(view state.Reader, node string, ref nodeproto.PodRef) (*corev1.Pod
 		return nil, false
 	}
 	return pod, true
+}
+
+// renewHeartbeat is like recordHeartbeat, but never records a node's first one. That tells health that the statuses of
+// the node's Pods are current, and an agent may send reports before it has registered.
+func (h *Handler) renewHeartbeat(node string) {
+	if h.LastHeartbeat != nil {
+		if _, ok := h.LastHeartbeat(node); !ok {
+			return
+		}
+	}
+	h.recordHeartbeat(node)
 }
 
 // recordHeartbeat reports that a node is alive.

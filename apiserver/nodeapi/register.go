@@ -1,6 +1,7 @@
 package nodeapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -40,6 +41,7 @@ func (h *Handler) register(
 	if err != nil {
 		return nodeproto.RegisterResponse{}, err
 	}
+	h.recordHeartbeat(req.Node.Name)
 	// Debug level is enough, because the agent logs its own registration.
 	h.Log.Debug("node registered", "node", id.Name, "podCIDR", out.PodCIDR, "adopted", out.Adopted)
 	return out, nil
@@ -143,10 +145,13 @@ func (h *Handler) admitBatch(ctx context.Context, nodes []pendingRegistration) {
 	}
 }
 
-// admit writes a registration and immediately records a heartbeat, so that the node is not marked unreachable.
+// admit writes a registration. A node that becomes Ready gets a heartbeat immediately, so that it is not marked
+// unreachable. Others get it once their Pods' statuses are stored: see renewHeartbeat.
 func (h *Handler) admit(tx *state.Txn, req nodeproto.Registration) (nodeproto.RegisterResponse, error) {
+	before, known := state.Get[*corev1.Node](tx, state.Key{Name: req.Node.Name})
+	wasReady := known && object.NodeReady(before)
 	out, err := writeRegistration(tx, req)
-	if err == nil {
+	if err == nil && !wasReady {
 		h.recordHeartbeat(req.Node.Name)
 	}
 	return out, err
@@ -209,24 +214,47 @@ func commonRegistrationResponse(r state.Reader, cluster *object.Cluster) nodepro
 
 // updatePods updates the Pods of a known node that registers again. If the node was marked unreachable, its Pods get
 // the statuses that it reports. If only its agent restarted, the statuses stay: the agent may not know yet which Pods
-// are Ready, and reports that later. Bound Pods that the node does not report are marked not ready until the node has
-// started them. Pods are missing like this if the engine has lost their containers, or if the machine is new.
+// are Ready, and reports that later. But a Pod is marked not ready if a container has stopped, as after a reboot, or if
+// the node does not report it. Pods are missing if the engine has lost their containers, or if the machine is new.
 func updatePods(tx *state.Txn, req nodeproto.Registration, before, node *corev1.Node) {
-	onNode := make(map[types.UID]bool, len(req.Pods))
+	onNode := make(map[types.UID]*corev1.Pod, len(req.Pods))
 	for i := range req.Pods {
 		pod := &req.Pods[i]
-		onNode[pod.UID] = true
+		onNode[pod.UID] = pod
 		if !object.NodeUnreachable(before) || pod.Status.Phase == "" {
 			continue
 		}
 		reportPod(tx, node, nodeproto.PodStatus{PodRef: refOf(pod), Status: pod.Status})
 	}
 	for pod := range state.ListBy(tx, tables.PodsByNode, req.Node.Name) {
-		if !onNode[pod.UID] && podstatus.PodReady(pod) {
+		switch reported := onNode[pod.UID]; {
+		case !podstatus.PodReady(pod):
+		case reported == nil:
 			why := "node " + req.Node.Name + " registered without this Pod and has not started it yet"
 			tx.SetStatus(podstatus.MarkNotReady(pod, "NotOnNode", why, time.Now()))
+		case !podstatus.PodReady(reported) && wasInterrupted(pod, reported):
+			why := "a container stopped while the agent of node " + req.Node.Name + " was down"
+			tx.SetStatus(podstatus.MarkNotReady(pod, "Interrupted", why, time.Now()))
 		}
 	}
+}
+
+// wasInterrupted reports whether a container that runs according to the stored Pod has stopped or restarted since.
+// The stored status may be the newer one, because an agent that registers again keeps reporting.
+func wasInterrupted(stored, reported *corev1.Pod) bool {
+	known := slices.Concat(stored.Status.InitContainerStatuses, stored.Status.ContainerStatuses)
+	for _, now := range slices.Concat(reported.Status.InitContainerStatuses, reported.Status.ContainerStatuses) {
+		i := slices.IndexFunc(known, func(c corev1.ContainerStatus) bool { return c.Name == now.Name })
+		if i < 0 || known[i].State.Running == nil {
+			continue
+		}
+		exit := cmp.Or(now.State.Terminated, now.LastTerminationState.Terminated)
+		hasExited := now.State.Running == nil && exit != nil
+		if now.RestartCount > known[i].RestartCount || now.RestartCount == known[i].RestartCount && hasExited {
+			return true
+		}
+	}
+	return false
 }
 
 // agentLabels are the labels that an agent may set on its own node, each mapped to its deprecated Kubernetes name.

@@ -26,7 +26,7 @@ func (h *Handler) applyReport(ctx context.Context, id auth.Identity, req nodepro
 	if err := checkOwnNode(id, req.Node); err != nil {
 		return err
 	}
-	h.recordHeartbeat(req.Node)
+	h.renewHeartbeat(req.Node)
 	if err := h.reports.wait(ctx); err != nil {
 		return err
 	}

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -91,14 +94,50 @@ func (w *waiter) successor(r *object.Revision) string {
 	return " by " + display.ShortCommit(next.Spec.Commit) + " " + output.Quoted(next.Spec.Subject)
 }
 
-// waitHealthTimeout limits how long `wait` delays its exit to ask for the cluster's health.
-const waitHealthTimeout = time.Minute
+const (
+	// waitHealthTimeout limits how long `wait` delays its exit to ask for the cluster's health.
+	waitHealthTimeout = time.Minute
+	// awaitNodesInterval is the pause between two such requests while the servers wait for the nodes.
+	awaitNodesInterval = 200 * time.Millisecond
+)
 
-// printHealth warns if something is failing although the commit has converged.
-func printHealth(ctx context.Context, c *client.Client, out io.Writer) {
+func (w *waiter) hasConverged() bool {
+	found := w.matches()
+	return len(found) == 1 && found[0].Status.Phase == object.RevisionConverged
+}
+
+// awaitNodes returns the cluster's health, and errDecided, once the nodes have reported to servers that have just
+// started. The report is empty if it cannot be read.
+func (w *waiter) awaitNodes(ctx context.Context, c *client.Client) (health.Report, error) {
+	isAwaiting := func(f health.Finding) bool { return f.Reason == health.ReasonAwaitingNodes }
+	for {
+		report := readHealth(ctx, c)
+		i := slices.IndexFunc(report.Findings, isAwaiting)
+		switch {
+		case ctx.Err() != nil && w.unconfirmed != "":
+			return report, context.Cause(ctx)
+		case i < 0:
+			return report, errDecided
+		}
+		w.unconfirmed = output.OneLine(report.Findings[i].Cause)
+		w.showProgress(time.Now())
+		backoff.Sleep(ctx, awaitNodesInterval)
+	}
+}
+
+func readHealth(ctx context.Context, c *client.Client) health.Report {
 	ctx, cancel := context.WithTimeout(client.WithOptionalReads(ctx), waitHealthTimeout)
 	defer cancel()
-	if report, err := client.ReadHealth(ctx, c, ""); err == nil && report.State.IsFailing() {
+	report, err := client.ReadHealth(ctx, c, "")
+	if err != nil {
+		return health.Report{}
+	}
+	return report
+}
+
+// printHealth warns if something is failing although the commit has converged.
+func printHealth(out io.Writer, report health.Report) {
+	if report.State.IsFailing() {
 		text := fmt.Sprintf("The cluster is %s: %s. See `mainstay health`.", report.State, output.OneLine(report.Cause))
 		fmt.Fprintf(out, "%s %s\n", output.Yellow.Paint(out, "!"), output.WrapIndented(text, output.WidthOf(out), "  "))
 	}

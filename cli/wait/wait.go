@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -107,6 +108,10 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 		progress:      output.Progress{W: cmd.ErrOrStderr()},
 	}
 	err = w.run(ctx, c)
+	var report health.Report
+	if errors.Is(err, errDecided) && w.hasConverged() {
+		report, err = w.awaitNodes(ctx, c)
+	}
 	w.progress.Clear()
 	if o.commit == "" && errors.Is(err, errDecided) && worktree.HasUncommittedChanges(ctx, w.cluster.Status.Path) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Your uncommitted changes are not deployed: see `git status`.")
@@ -116,7 +121,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 		if err := w.printResult(cmd.OutOrStdout(), time.Now()); err != nil {
 			return err
 		}
-		printHealth(cmd.Context(), c, cmd.OutOrStdout())
+		printHealth(cmd.OutOrStdout(), report)
 		return nil
 	case errors.Is(err, errTimeout):
 		return fmt.Errorf("%s has not converged within %s: %s", display.ShortCommit(hash), o.timeout, w.pendingReason())
@@ -177,6 +182,7 @@ type waiter struct {
 	checkedHead   string // the last head that was checked by wasSkipped
 	diverged      bool   // during the wait, the branch moved to a head that is not in the commit's history
 	wasWaiting    bool   // the commit has been seen waiting for a remote input
+	unconfirmed   string // why a commit that has converged is not known to run; "" if it is
 
 	startedAt  time.Time
 	progress   output.Progress
@@ -309,6 +315,9 @@ func hashes(revisions []*object.Revision) []string {
 
 // pendingReason says why the commit has not converged yet.
 func (w *waiter) pendingReason() string {
+	if w.unconfirmed != "" {
+		return w.unconfirmed
+	}
 	if found := w.matches(); len(found) == 1 {
 		if m := found[0].Status.Message; m != "" {
 			return output.OneLine(m)

@@ -1,6 +1,6 @@
 // Package healthcheck gives a server's health.Monitor the facts that the store does not hold: the quorum, the other
-// servers and the Git host. Only the leader knows most of them, so followers copy what the leader has observed.
-// Start at Observer.Run.
+// servers, the Git host, and whether the nodes have reported since the servers started. Only the leader knows most of
+// them, so followers copy what the leader has observed. Start at Observer.Run.
 package healthcheck
 
 import (
@@ -10,16 +10,22 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/server/heartbeats"
 	"github.com/mainstay-cluster/mainstay/server/peers"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 const (
 	// interval is the pause between two observations.
 	interval = 2 * time.Second
+	// startInterval replaces it while the servers wait for the nodes, because `mainstay wait` waits as long.
+	startInterval = 100 * time.Millisecond
 	// timeout bounds one observation.
 	timeout = 3 * time.Second
 	// unreachableAfter is how long a server may not respond before it is reported. A restart takes less.
@@ -35,6 +41,7 @@ const (
 	sourceQuorum  = "quorum"
 	sourceServers = "servers"
 	sourceForge   = "forge"
+	sourceNodes   = "nodes"
 )
 
 // requestObserved names the request with which a follower reads the leader's checks.
@@ -42,22 +49,28 @@ const requestObserved = "observed"
 
 // Observer observes the servers and the Git host.
 type Observer struct {
-	peers   *peers.Peers
-	toPeers http.RoundTripper
-	monitor *health.Monitor
-	forge   *forge.Access
+	peers      *peers.Peers
+	toPeers    http.RoundTripper
+	heartbeats *heartbeats.Heartbeats
+	monitor    *health.Monitor
+	forge      *forge.Access
 
 	silentSince map[string]time.Time // by server; only Run uses it
 }
 
 // New returns the Observer of this server. toPeers is the transport to the other servers.
-func New(p *peers.Peers, toPeers http.RoundTripper, monitor *health.Monitor, access *forge.Access) *Observer {
+func New(
+	p *peers.Peers, toPeers http.RoundTripper, h *heartbeats.Heartbeats, monitor *health.Monitor, access *forge.Access,
+) *Observer {
 	o := &Observer{
-		peers:   p,
-		toPeers: toPeers,
-		monitor: monitor,
-		forge:   access,
+		peers:      p,
+		toPeers:    toPeers,
+		heartbeats: h,
+		monitor:    monitor,
+		forge:      access,
 	}
+	// A leader that has been running meanwhile ends this with its first response, so a failover does not wait again.
+	monitor.Observe(sourceNodes, []health.Check{health.AwaitingNodes()})
 	peers.Handle(p, requestObserved, o.share)
 	return o
 }
@@ -67,10 +80,14 @@ func (o *Observer) Run(ctx context.Context) error {
 	for {
 		changed := o.peers.Raft.LeaderChanged()
 		o.observe(ctx)
+		pause := interval
+		if o.awaitsNodes() {
+			pause = startInterval
+		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(interval):
+		case <-time.After(pause):
 		case <-changed:
 			const settle = 100 * time.Millisecond // the new leader is about to make contact
 			backoff.Sleep(ctx, settle)
@@ -85,6 +102,7 @@ func (o *Observer) observe(ctx context.Context) {
 	switch leader, address := o.peers.Raft.Leader(); leader {
 	case "":
 	case o.peers.ID:
+		o.observeNodes()
 		o.observeServers(ctx)
 		o.observeForge()
 	default:
@@ -101,6 +119,23 @@ func (o *Observer) quorum() []health.Check {
 		return nil
 	}
 	return health.JudgeQuorum(o.peers.Raft.DiskProblem())
+}
+
+func (o *Observer) awaitsNodes() bool { return len(o.monitor.Observed(sourceNodes)) > 0 }
+
+// observeNodes ends the wait for the nodes. One that never reports stops being Ready, and so ends it too.
+func (o *Observer) observeNodes() {
+	if !o.awaitsNodes() || o.heartbeats.Term() == nil { // before its first term, the store may be incomplete
+		return
+	}
+	// A node's first heartbeat follows its registration. So they are read before the view that must include those.
+	reported := map[string]bool{}
+	for node := range state.List[*corev1.Node](o.peers.Store.View(), "") {
+		_, reported[node.Name] = o.heartbeats.LastHeartbeat(node.Name)
+	}
+	if health.StatusesAreCurrent(o.peers.Store.View(), func(node string) bool { return reported[node] }) {
+		o.monitor.Observe(sourceNodes, nil)
+	}
 }
 
 func (o *Observer) observeServers(ctx context.Context) {
