@@ -78,7 +78,7 @@ func (w *podWorker) checkAdmission() {
 	o := w.observed
 	previous := o.AdmissionBlocked
 	o.AdmissionBlocked = ""
-	if w.adopted || o.Sandbox.ID != "" || o.anyInstance() || podFinished(w.desired, o) {
+	if w.observed.Adopted || o.Sandbox.ID != "" || o.anyInstance() || podFinished(w.desired, o) {
 		return
 	}
 	switch o.AdmissionBlocked = w.admission.blockReason(w.desired.Pod); {

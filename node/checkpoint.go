@@ -28,7 +28,8 @@ const (
 
 // checkpoint holds what the agent must remember across a restart, because the engine and the servers may not know it:
 // which Pods the agent has evicted, which containers it has stopped for a copy, which one-shot containers have
-// completed, and which images were pre-pulled for a rollout. It is safe for concurrent use.
+// completed, which Pods Fallback must not restart, and which images were pre-pulled for a rollout. It is safe for
+// concurrent use.
 type checkpoint struct {
 	path string // if "", the checkpoint is kept only in memory
 	log  *slog.Logger
@@ -38,6 +39,7 @@ type checkpoint struct {
 	evicted   map[types.UID]evictionRequest // guarded by mu
 	stopped   map[types.UID][]string        // keys of instances; guarded by mu
 	completed map[types.UID][]string        // keys of instances; guarded by mu
+	held      map[types.UID]bool            // see podWorker.recordHold; guarded by mu
 	prePulled map[string]time.Time          // when a server last asked for each image; guarded by mu
 }
 
@@ -46,6 +48,7 @@ type checkpointData struct {
 	Evicted   map[types.UID]evictionRequest `json:"evicted,omitempty"`
 	Stopped   map[types.UID][]string        `json:"stoppedForCopy,omitempty"`
 	Completed map[types.UID][]string        `json:"completed,omitempty"`
+	Held      map[types.UID]bool            `json:"held,omitempty"`
 	PrePulled map[string]time.Time          `json:"ahead,omitempty"`
 }
 
@@ -57,6 +60,7 @@ func loadCheckpoint(dir string, log *slog.Logger) *checkpoint {
 		evicted:   map[types.UID]evictionRequest{},
 		stopped:   map[types.UID][]string{},
 		completed: map[types.UID][]string{},
+		held:      map[types.UID]bool{},
 		prePulled: map[string]time.Time{},
 	}
 	if dir == "" {
@@ -72,6 +76,7 @@ func loadCheckpoint(dir string, log *slog.Logger) *checkpoint {
 	maps.Copy(c.evicted, stored.Evicted)
 	maps.Copy(c.stopped, stored.Stopped)
 	maps.Copy(c.completed, stored.Completed)
+	maps.Copy(c.held, stored.Held)
 	maps.Copy(c.prePulled, stored.PrePulled)
 	return c
 }
@@ -121,6 +126,32 @@ func (c *checkpoint) completedIn(uid types.UID) []string {
 	return c.completed[uid]
 }
 
+// hold records that a Pod's containers must stay stopped.
+func (c *checkpoint) hold(uid types.UID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.held[uid] {
+		c.held[uid] = true
+		c.wake.Send()
+	}
+}
+
+// release undoes hold.
+func (c *checkpoint) release(uid types.UID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.held[uid] {
+		delete(c.held, uid)
+		c.wake.Send()
+	}
+}
+
+func (c *checkpoint) isHeld(uid types.UID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.held[uid]
+}
+
 // forgetPods drops the records of the Pods for which gone returns true.
 func (c *checkpoint) forgetPods(gone func(types.UID) bool) {
 	c.mu.Lock()
@@ -128,6 +159,7 @@ func (c *checkpoint) forgetPods(gone func(types.UID) bool) {
 	isGone := func(uid types.UID, _ []string) bool { return gone(uid) }
 	maps.DeleteFunc(c.stopped, isGone)
 	maps.DeleteFunc(c.completed, isGone)
+	maps.DeleteFunc(c.held, func(uid types.UID, _ bool) bool { return gone(uid) })
 	for uid := range c.evicted {
 		if gone(uid) {
 			delete(c.evicted, uid)
@@ -209,6 +241,7 @@ func (c *checkpoint) save() error {
 		Evicted:   maps.Clone(c.evicted),
 		Stopped:   maps.Clone(c.stopped),
 		Completed: maps.Clone(c.completed),
+		Held:      maps.Clone(c.held),
 		PrePulled: maps.Clone(c.prePulled),
 	}
 	c.mu.Unlock()

@@ -168,7 +168,7 @@ func TestP15ContainerSeenBeforeItsStartAwaitsItsHealthCheck(t *testing.T) {
 	running.State, running.HealthCheck = runtime.Running, &runtime.HealthCheck{Command: []string{"check"}}
 	for _, listed := range []runtime.Container{created, running} {
 		w.observed.applyRelist(runtime.Pod{Containers: []runtime.Container{listed}})
-		w.trackNewInstances()
+		w.observed.trackNewInstances(w.desired.Pod)
 	}
 	if h := w.observed.healthOf(w.observed.latest("app")); h.ID == "" || h.Ready {
 		t.Errorf("health = %+v", h)

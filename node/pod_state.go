@@ -129,6 +129,7 @@ type observedState struct {
 	Now              time.Time
 	HostIPs          []string
 	StartTime        time.Time // when the Pod came to this node
+	Adopted          bool      // the Pod was on the engine before this process started
 	Sandbox          runtime.Sandbox
 	SandboxFailure   syncFailure
 	Instances        map[string][]containerInstance // by container name, oldest first

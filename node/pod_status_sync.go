@@ -101,7 +101,7 @@ func (w *podWorker) initialProbesFinished() bool {
 
 // recordStartDuration records once the time from the Pod's arrival until all its containers are running.
 func (w *podWorker) recordStartDuration(s *corev1.PodStatus) {
-	if w.startRecorded || w.adopted {
+	if w.startRecorded || w.observed.Adopted {
 		return
 	}
 	for i := range s.ContainerStatuses {

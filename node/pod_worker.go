@@ -79,7 +79,6 @@ type podWorker struct {
 	observed      *observedState
 	retryAt       time.Time     // earliest time for the next step after a failure
 	retryDelay    time.Duration // the delay after the last failed step; 0 if the last step succeeded
-	adopted       bool          // the Pod was on the engine before this agent started
 	assigned      bool          // a server has sent the Pod, and so accepts its status
 	filesStale    bool          // the files of running containers may be out of date
 	startRecorded bool          // the Pod's start time has been recorded in the metrics
@@ -117,7 +116,7 @@ func newPodWorker(deps *workerDeps, pod *corev1.Pod) *podWorker {
 // desired state is the spec that the Pod was created with.
 func newAdoptedPodWorker(deps *workerDeps, number uint64, found runtime.Pod) *podWorker {
 	w := newPodWorker(deps, found.Pod)
-	w.adopted = true
+	w.observed.Adopted = true
 	w.hostPortsReserved.Store(true)
 	if !found.Sandbox.Created.IsZero() {
 		w.observed.StartTime = found.Sandbox.Created

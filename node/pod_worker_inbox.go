@@ -95,7 +95,7 @@ func (w *podWorker) processUpdates(now time.Time) {
 	}
 	if pod, ok := w.cache.take(); ok {
 		o.applyRelist(pod)
-		w.trackNewInstances()
+		o.trackNewInstances(w.desired.Pod)
 		w.recordCompletions()
 	}
 	for _, r := range in.probeResults {
@@ -112,6 +112,7 @@ func (w *podWorker) processUpdates(now time.Time) {
 	}
 	w.checkCopyStop()
 	w.checkAdmission()
+	w.recordHold()
 }
 
 // handlePodUpdate applies a Pod that was received from a server. The first status received is the baseline for the
@@ -177,9 +178,9 @@ func copyForeignConditions(last, server *corev1.PodStatus) {
 }
 
 // trackNewInstances updates back-off and health of containers that a fresh relist shows with a new instance.
-func (w *podWorker) trackNewInstances() {
-	o, restarts := w.observed, restartScheduleOf(w.desired.Pod)
-	for c := range containers(w.desired.Pod) {
+func (o *observedState) trackNewInstances(pod *corev1.Pod) {
+	restarts := restartScheduleOf(pod)
+	for c := range containers(pod) {
 		last := o.latest(c.Name)
 		if last == nil || last.ID == "" || last.State == runtime.Created { // its image's health check is not known yet
 			continue
@@ -189,7 +190,7 @@ func (w *podWorker) trackNewInstances() {
 			continue
 		}
 		switch before := o.previous(c.Name); {
-		case state.Health.ID == "" && w.adopted:
+		case state.Health.ID == "" && o.Adopted:
 			state.Backoff = restarts.restore(before, last)
 		case before == nil || before.SpecHash != last.SpecHash:
 			state.Backoff = restartBackoff{}

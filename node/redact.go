@@ -126,7 +126,8 @@ func (w *podWorker) redactStatus(s *corev1.PodStatus) {
 	secrets, pod := &w.recorder.secrets, w.desired.Pod
 	for c := range containers(pod) {
 		for _, inst := range w.observed.Instances[c.Name] {
-			if w.adopted && inst.failedStart() { // the engine keeps the error, but an earlier agent had the Secrets
+			// The engine keeps the error, but an earlier agent had the Secrets.
+			if w.observed.Adopted && inst.failedStart() {
 				secrets.addEnv(pod, c, slices.Concat(inst.Env, inst.HiddenEnv))
 			}
 		}

@@ -15,7 +15,7 @@ func fallbackDNSCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:    "fallback-dns",
 		Hidden: true,
-		Short:  "Serve DNS to Pods while the agent is down (started by the agent)",
+		Short:  "Serve DNS and restart containers while the agent is down (started by the agent)",
 		Args:   command.NoArgs,
 		RunE:   func(cmd *cobra.Command, _ []string) error { return server.Run(cmd.Context()) },
 	}
@@ -23,5 +23,6 @@ func fallbackDNSCommand() *cobra.Command {
 	f.StringVar(&server.Cluster, "cluster", "", "ID of the cluster")
 	f.StringVar(&server.Node, "node", "", "name of this node")
 	f.StringVar(&server.Dir, "dir", "", "directory in which the agent saves the network")
+	f.StringVar(&server.DockerHost, "docker-host", "", "address of the Docker Engine")
 	return cmd
 }

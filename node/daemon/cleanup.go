@@ -45,13 +45,13 @@ func (l Leftovers) Remove(ctx context.Context) error {
 	defer rt.Close()
 	restic.Cleanup()
 	err = errors.Join(
+		dns.StopFallback(ctx, l.Cluster), // first, because it restarts containers
 		rt.Cleanup(ctx),
 		os.RemoveAll(filepath.Join(l.DataDir, "node", logarchive.Dir)),
 		l.cleanUpVolumes(ctx, rt),
 		proxy.Cleanup(ctx, l.Cluster),
 		announce.Cleanup(l.Cluster),
 		policy.New(policy.Config{Cluster: l.Cluster, Log: l.Log}).Cleanup(ctx),
-		dns.StopFallback(ctx, l.Cluster),
 		dns.NewStandby(l.Cluster, "", l.Log).Cleanup(ctx),
 	)
 	if err != nil {

@@ -94,7 +94,12 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 		Isolated: n.Drill != nil,
 	}
 	if n.Drill == nil {
-		dnsConfig.Fallback = FallbackDNS{Cluster: cluster, Node: n.Name, Dir: dir}.config()
+		dnsConfig.Fallback = FallbackDNS{
+			Cluster:    cluster,
+			Node:       n.Name,
+			Dir:        dir,
+			DockerHost: n.DockerHost,
+		}.config()
 	}
 	dnsServer := dns.New(dnsConfig)
 	policies := policy.New(policy.Config{Cluster: cluster, Node: n.Name, Log: n.Log})

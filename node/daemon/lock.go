@@ -29,11 +29,11 @@ func lockCluster(id, pin string) (release func(), err error) {
 	return func() { byPin.Close(); l.Close() }, nil
 }
 
-// isClusterLocked reports whether an agent on this host has locked the cluster whose CA has this pin. The pin is all
-// that a token reveals about its cluster. The check misses an agent that started before a CA rotation. In that case,
-// lockCluster fails after the host has joined.
-func isClusterLocked(pin string) bool {
-	conn, err := net.Dial("unix", lockPrefix+pin)
+// isClusterLocked reports whether an agent on this host has locked the cluster with this id, or whose CA has this pin.
+// The pin is all that a token reveals about its cluster. A check by pin misses an agent that started before a CA
+// rotation. In that case, lockCluster fails after the host has joined.
+func isClusterLocked(idOrPin string) bool {
+	conn, err := net.Dial("unix", lockPrefix+idOrPin)
 	if err != nil {
 		return false
 	}

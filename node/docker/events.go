@@ -46,7 +46,8 @@ func (pl *podLister) forwardEvents(ctx context.Context, yield func(runtime.Event
 	}
 	// The engine sends its response a moment before the subscription starts. With Since, the engine replays the
 	// events in that gap.
-	messages, errs := pl.engine.cli().Events(ctx, events.ListOptions{Filters: filter, Since: timestamp(time.Now())})
+	since := timestamp(time.Now().Add(-pl.replay))
+	messages, errs := pl.engine.cli().Events(ctx, events.ListOptions{Filters: filter, Since: since})
 	select {
 	case err := <-errs: // the subscription failed
 		return err
@@ -78,10 +79,12 @@ func (pl *podLister) translateEvent(m events.Message) (e runtime.Event, ours boo
 		return e, false
 	}
 	pl.engine.cache.invalidate(m.Actor.ID)
-	if m.Action == events.ActionKill {
+	switch m.Action {
+	case events.ActionStart:
+		pl.engine.cache.clearSignaled(m.Actor.ID)
+	case events.ActionKill:
 		pl.engine.cache.markSignaled(m.Actor.ID)
-	}
-	if m.Action == events.ActionDie {
+	case events.ActionDie:
 		e.Exited = m.Actor.ID
 	}
 	return e, true

@@ -26,7 +26,8 @@ type podLister struct {
 	images  *imageManager
 	logs    *logReader
 	nodeIP  netip.Addr
-	root    string // see Config.Root
+	root    string        // see Config.Root
+	replay  time.Duration // see Config.EventReplay
 }
 
 // Pods implements runtime.Runtime. It lists the containers and inspects only those that are new or have changed. The

@@ -123,6 +123,27 @@ func (cm *containerManager) restartContainer(
 	return cm.start(ctx, c.ID, cfg)
 }
 
+// RestartExited starts the next instance in a container that has exited, with the mounts that it had. It is for
+// node.Fallback, which cannot prepare any.
+func (cm *containerManager) RestartExited(ctx context.Context, id string, attempt, retries int) error {
+	c, err := cm.engine.inspect(ctx, id)
+	if err != nil || c.State.Running {
+		return err
+	}
+	pod := decodePod(c.Config.Labels)
+	spec := containerOf(pod, c.Config.Labels[labelContainer])
+	if spec == nil {
+		return fmt.Errorf("container %s has damaged labels", id)
+	}
+	cfg := runtime.ContainerConfig{
+		Pod:       pod,
+		Container: spec,
+		Attempt:   attempt,
+		Retries:   retries,
+	}
+	return cm.restartContainer(ctx, &c, cfg)
+}
+
 // canRestartSandbox reports whether a Pod keeps its sandbox, which may be nil. Its GPUs may be another Pod's by now.
 func canRestartSandbox(p *corev1.Pod, old *container.InspectResponse) bool {
 	return old != nil && dockeropts.RestartsInPlace(p) && old.Config.Labels[labelGPUs] == ""

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	goruntime "runtime"
 	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -45,6 +46,8 @@ type Config struct {
 	Root string
 	// Isolation is passed to podnet.Config.
 	Isolation *podnet.Isolation
+	// EventReplay makes Events begin that long ago, as far as the engine remembers.
+	EventReplay time.Duration
 }
 
 // Runtime implements runtime.Runtime. Each embedded part implements one group of methods.
@@ -161,6 +164,7 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 		logs:    r.logReader,
 		nodeIP:  config.NodeIP,
 		root:    config.Root,
+		replay:  config.EventReplay,
 	}
 	r.sandboxManager = &sandboxManager{
 		engine:   r.engine,

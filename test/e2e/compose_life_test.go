@@ -86,12 +86,17 @@ func (l *projectLife) run(t *testing.T) {
 	})
 
 	l.stop(t)
+	check(t, os.WriteFile(filepath.Join(l.hostDir, "crash-setup"), nil, 0o644))
+	l.expect(t, "P5: a restart needs nothing that manages the project", map[string]string{
+		"setup": "start 3 of version 1",
+	})
+
 	l.host.StopEngine(t)
 	check(t, os.Remove(filepath.Join(l.hostDir, "proxy")))
 	l.host.StartEngine(t, "--live-restore=false")
 	l.boot()
 	l.expect(t, "so does a reboot", map[string]string{
-		"setup":  "start 3 of version 1",
+		"setup":  "start 4 of version 1",
 		"tunnel": "start 3",
 	})
 }
