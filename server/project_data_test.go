@@ -264,6 +264,46 @@ x-mainstay: {node: %s}`
 	})
 }
 
+func TestP13RenamedProjectHasLostNothingAfterRebuild(t *testing.T) {
+	const line = "\n\nRename-Volume: shop/data store/data"
+	const settings = "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: lives}, " +
+		"spec: {holdDeletions: false}}"
+	for name, tc := range map[string]struct{ volume, first, second string }{
+		"the line comes late": {second: line},
+		"the line comes once": {first: line},
+		"the line is twice":   {first: line, second: line},
+		"a name":              {volume: "name: data"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			project := "services: {db: {image: app:1, volumes: [data:/data]}}\nvolumes: {data: {" + tc.volume + "}}\n"
+			runProject(t, project, func(t *testing.T, c *projectCluster) {
+				data := filepath.Dir(c.fileIn("data", "n1"))
+				expectData := func(when string) {
+					key := state.Key{Namespace: "store", Name: "data"}
+					claim, _ := state.Get[*corev1.PersistentVolumeClaim](c.view(), key)
+					if claim == nil || c.nodes["n1"].engine.VolumeDir(claim.Spec.VolumeName) != data {
+						t.Errorf("%s, the project has another volume:\n%s", when, c.describe())
+					}
+					if report := c.health(); report.State.IsFailing() {
+						t.Errorf("%s, the cluster is %s: %s", when, report.State, report.Cause)
+					}
+				}
+				steps := [][2]string{{"shop", ""}, {"store", tc.first}, {"shop", ""}, {"store", tc.second}}
+				for _, step := range steps {
+					files := projectFiles("name: "+step[0]+"\n"+project, "")
+					files["mainstay.yaml"] = []byte(settings)
+					c.git.commit(files, "rename"+step[1])
+					c.settle()
+				}
+				expectData("after the renames")
+				c.rebuild()
+				c.join("n1")
+				expectData("after a rebuild")
+			})
+		})
+	}
+}
+
 // fileIn returns the path on a node of a file in a claim's volume.
 func (c *projectCluster) fileIn(name, node string) string {
 	c.t.Helper()

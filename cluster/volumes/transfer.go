@@ -72,6 +72,11 @@ func succeed(
 		restoredBy = cmp.Or(restoredBy, old.Annotations[object.RestoredByAnnotation])
 	}
 	addReplaced(volume, claim.Spec.VolumeName)
+	if volume.Spec.ClaimRef != nil && !refersTo(volume, claim) { // an earlier rename may have left the claim a volume
+		for own := range state.ListBy(r, tables.VolumesByClaim, state.KeyOf(claim).String()) {
+			addReplaced(volume, own.Name)
+		}
+	}
 	annotate(volume, object.RestoredByAnnotation, cmp.Or(restoredBy, volume.Annotations[object.RestoredByAnnotation]))
 	promote(r, volume, now)
 }

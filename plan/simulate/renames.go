@@ -32,10 +32,12 @@ func likelyRenames(before, after state.Reader, deletes []string) (lines []string
 	if len(gone) == 0 {
 		return nil
 	}
-	fresh := emptyClaims(before, after)
+	fresh := newClaims(before, after)
 	for _, isLike := range likeness {
 		for _, old := range gone {
-			matches := filter(fresh, func(key state.Key) bool { return isLike(old, key) })
+			matches := filter(fresh, func(key state.Key) bool {
+				return isLike(old, key) && lacksDataOf(before, after, key, old)
+			})
 			isRival := func(key state.Key) bool { return key != old && isLike(key, matches[0]) }
 			if len(matches) != 1 || slices.ContainsFunc(gone, isRival) {
 				continue
@@ -69,17 +71,29 @@ func abandonedClaims(before, after state.Reader) (keys []state.Key) {
 	return keys
 }
 
-// emptyClaims returns the new claims that get no volume that exists.
-func emptyClaims(before, after state.Reader) (keys []state.Key) {
+// newClaims returns the claims that a commit adds, and that wait for no volume.
+func newClaims(before, after state.Reader) (keys []state.Key) {
 	for claim := range state.List[*corev1.PersistentVolumeClaim](after, "") {
 		_, existed := state.Get[*corev1.PersistentVolumeClaim](before, state.KeyOf(claim))
-		_, hasOldVolume := state.Get[*corev1.PersistentVolume](before, state.Key{Name: claim.Spec.VolumeName})
-		if !existed && !hasOldVolume && volumes.BlockedVolume(after, claim) == nil &&
+		if !existed && volumes.BlockedVolume(after, claim) == nil &&
 			claim.Annotations[provision.EphemeralAnnotation] != "true" {
 			keys = append(keys, state.KeyOf(claim))
 		}
 	}
 	return keys
+}
+
+// lacksDataOf reports whether a new claim gets an empty volume, or one of its own that is younger than that of the old
+// claim. A rename that was reverted leaves such a volume. An older one means that this commit is the revert.
+func lacksDataOf(before, after state.Reader, fresh, old state.Key) bool {
+	claim, _ := state.Get[*corev1.PersistentVolumeClaim](after, fresh)
+	own, hasOwn := state.Get[*corev1.PersistentVolume](before, state.Key{Name: claim.Spec.VolumeName})
+	if !hasOwn {
+		return true
+	}
+	abandoned := volumes.LastVolume(before, old)
+	isLeftover := own.Status.Phase == corev1.VolumeReleased && own == volumes.LastVolume(before, fresh)
+	return isLeftover && abandoned != nil && abandoned.CreationTimestamp.Before(&own.CreationTimestamp)
 }
 
 // isSibling reports whether two claims have the same namespace, and the same ordinal or none.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -206,6 +207,27 @@ func TestPlanSuggestsRenameVolume(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The first rename has left the new name a volume, and the revert must not give that one to the old name.
+func TestPlanSuggestsRenameVolumeAgainAfterRevert(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const before, after = "claim p/a", "claim q/a"
+		r := newRepository(t, before)
+		time.Sleep(time.Minute)
+		r.commit("", after)
+		if lines := r.plan("", before).Renames; len(lines) > 0 {
+			t.Errorf("the revert suggests %q", lines)
+		}
+		r.commit("Revert", before)
+		want := []string{"Rename-Volume: p/a q/a"}
+		if diff := cmp.Diff(want, r.plan("", after).Renames); diff != "" {
+			t.Errorf("renames (-want +got):\n%s", diff)
+		}
+		if lines := r.plan(want[0], after).Renames; len(lines) > 0 {
+			t.Errorf("with the line, the plan suggests %q", lines)
+		}
+	})
 }
 
 func TestP13RestoreVolumeCanBeUndone(t *testing.T) {
