@@ -11,7 +11,7 @@ import (
 
 const (
 	// A subject is flapping if it fails again within relapseWindow of an improvement. Its next improvement counts only
-	// after minStablePeriod, or after twice as long as the last one lasted.
+	// after minStablePeriod, or, if the fault is its own, after twice as long as the last one lasted.
 	relapseWindow   = 5 * time.Minute
 	minStablePeriod = time.Minute
 )
@@ -128,6 +128,9 @@ func (h *history) damp(v verdict, now time.Time) verdict {
 	if h.betterSince.IsZero() {
 		h.betterSince = now
 	}
+	if isInterruption(h.check) {
+		h.stablePeriod = min(h.stablePeriod, minStablePeriod)
+	}
 	if stableAt := h.betterSince.Add(h.stablePeriod); now.Before(stableAt) {
 		if v.State.IsFailing() {
 			v.State = h.state()
@@ -161,12 +164,17 @@ func asFlapping(failed *Check) Check {
 		name = cmp.Or(c.ComposeName, name)
 	}
 	c.Steps[0].Text = name + " keeps failing, and has recovered only recently"
-	isNodeOrTask := func(cause Ref) bool { return cause.Kind == kindNode || cause.Kind == kindTask }
-	if c.Reason == reasonStarting || slices.ContainsFunc(c.DependsOn, isNodeOrTask) { // no fault of its Pods
-		c.Steps = c.Steps[:1]
+	if isInterruption(failed) {
+		c.State, c.Steps = Degraded, c.Steps[:1]
 		c.Steps[0].Text = name + " runs again, but was interrupted more than once within minutes"
 	}
 	return c
+}
+
+// isInterruption reports whether a failure is no fault of the subject's Pods.
+func isInterruption(failed *Check) bool {
+	isNodeOrTask := func(cause Ref) bool { return cause.Kind == kindNode || cause.Kind == kindTask }
+	return failed.Reason == reasonStarting || slices.ContainsFunc(failed.DependsOn, isNodeOrTask)
 }
 
 // stamp sets when a check's state began. It returns nil for a Healthy check. previous may be nil.

@@ -132,6 +132,23 @@ func TestCrashLoopDoesNotFlap(t *testing.T) {
 	})
 }
 
+func TestInterruptedWorkloadIsNotDownOnceItRuns(t *testing.T) {
+	inShopTest(t, func(t *testing.T, s *shop) {
+		interrupt := func() {
+			s.replacePod("db-0", podIsCreating)
+			s.expectState(Down)
+			s.setPods(podIsReady, "db-0")
+		}
+		interrupt()
+		s.expect(Healthy)
+		time.Sleep(4 * time.Minute)
+		interrupt()
+		s.expect(Degraded, "ReplicaSet shop/db runs again, but was interrupted more than once within minutes")
+		time.Sleep(minStablePeriod)
+		s.expect(Healthy)
+	})
+}
+
 func TestCommitEndsFlapping(t *testing.T) {
 	inShopTest(t, func(t *testing.T, s *shop) {
 		for _, status := range []func(*corev1.Pod){podIsCrashing, podIsReady, podIsCrashing} {
