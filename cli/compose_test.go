@@ -262,7 +262,7 @@ func TestCommandsFindComposeServicesByName(t *testing.T) {
 	c.check(t, map[string]outcome{
 		"logs shop/web":            {out: "hello\n"},
 		"logs log_shipper -n blog": {out: "hello\n"},
-		"logs shop":                {out: "db-1/log-shipper: hello\ndb-1/db: hello\nweb-1/web: hello\n"},
+		"logs shop":                {out: "log-shipper: hello\ndb: hello\nweb: hello\n"},
 		"logs web":                 {code: 2, err: "specify blog/web or shop/web"},
 		"port-forward shop 80":     {code: 2, err: "specify one of its services"},
 	})

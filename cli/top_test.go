@@ -10,7 +10,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
 func TestTop(t *testing.T) {
@@ -49,5 +52,26 @@ func TestTop(t *testing.T) {
 	}
 	if r := startCluster(t).run(t, "top"); !strings.Contains(r.err, "too old") {
 		t.Errorf("with an old server: %s", r.err)
+	}
+}
+
+func TestTopNamesComposeServices(t *testing.T) {
+	table := &usage.Table{}
+	c := startWith(t, func(cfg *apiserver.Config) { cfg.Usage = table }, node("n1"))
+	report := &usage.Report{Node: "n1"}
+	for _, name := range []string{"db-7c9f-abcde", "web-5d8b-fghij", "web-5d8b-klmno"} {
+		service, _, _ := strings.Cut(name, "-")
+		pod := &corev1.Pod{Spec: corev1.PodSpec{NodeName: "n1"}}
+		pod.ObjectMeta = metav1.ObjectMeta{Namespace: "default", Name: name, UID: types.UID(name)}
+		pod.Labels = map[string]string{object.ComposeProjectLabel: "default", object.ComposeServiceLabel: service}
+		statetest.Put(t, c.store, pod)
+		stored, _ := state.Get[*corev1.Pod](c.store.View(), state.KeyOf(pod))
+		used := usage.Pod{UID: string(stored.UID), Containers: []usage.Container{{Name: service}}}
+		report.Pods = append(report.Pods, used)
+	}
+	table.Put(report)
+	const want = "NAME CPU MEMORY db 0m 0Mi web-1 0m 0Mi web-2 0m 0Mi"
+	if got := strings.Join(strings.Fields(c.run(t, "top").out), " "); got != want {
+		t.Errorf("top printed %q, want %q", got, want)
 	}
 }

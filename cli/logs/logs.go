@@ -58,7 +58,7 @@ A service of a Compose project is selected by its name, or as PROJECT/SERVICE if
 have it. The name of a project selects all of its services.
 
 --selector and --all-containers can select several logs. They are printed one after another or, with
---follow, interleaved. Each line is then prefixed with its Pod and container.
+--follow, interleaved. Each line is then prefixed with its Pod and container, or its Compose service.
 
 A node keeps the end of a Pod's logs for 24 hours after the Pod's deletion, or 7 days if it failed.
 If POD no longer exists, or KIND/NAME has no Pods, the newest deleted Pod is selected. --deleted and

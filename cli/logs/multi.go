@@ -2,6 +2,7 @@ package logs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 )
 
 // maxFollowed limits how many logs one command follows, because each log needs a connection from the server to a node.
@@ -72,17 +74,23 @@ func (o *logsOptions) containers(hints io.Writer, pods []*corev1.Pod) ([]podCont
 	return containers, nil
 }
 
-// streamAll copies several logs to w, with the Pod and container before each line. It prints one log after the other
-// or, with --follow, each line as it arrives.
+// streamAll copies several logs to w, with the Pod and container, or the Compose service, before each line. It prints
+// one log after the other or, with --follow, each line as it arrives.
 func (o *logsOptions) streamAll(ctx context.Context, c *client.Client, containers []podContainer, w io.Writer) error {
 	g, ctx := errgroup.WithContext(ctx)
 	if !o.follow {
 		g.SetLimit(1) // one log after the other
 	}
 	writeMu := &sync.Mutex{}
-	for _, source := range containers {
+	services := make([]*composeview.Part, len(containers))
+	for i, source := range containers {
+		services[i] = composeview.ServiceIn(source.pod, source.container)
+	}
+	names := lookup.NumberReplicas(services)
+	for i, source := range containers {
 		g.Go(func() error {
-			lines := &lineWriter{mu: writeMu, w: w, prefix: source.pod.Name + "/" + source.container + ": "}
+			name := cmp.Or(names[i], source.pod.Name+"/"+source.container)
+			lines := &lineWriter{mu: writeMu, w: w, prefix: name + ": "}
 			if err := o.stream(ctx, c, source, lines); err != nil {
 				return err
 			}

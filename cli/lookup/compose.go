@@ -142,3 +142,26 @@ func ResolveService(ctx context.Context, c *client.Client, arg string) (workload
 	}
 	return s.Arg(), s.Container, nil
 }
+
+// NumberReplicas returns the name of each service, or "" for nil. One that occurs several times gets -1, -2 and so on,
+// as under Compose.
+func NumberReplicas(services []*composeview.Part) []string {
+	total, seen := map[composeview.Part]int{}, map[composeview.Part]int{}
+	for _, service := range services {
+		if service != nil {
+			total[*service]++
+		}
+	}
+	names := make([]string, len(services))
+	for i, service := range services {
+		switch {
+		case service == nil:
+		case total[*service] == 1:
+			names[i] = service.Name
+		default:
+			seen[*service]++
+			names[i] = fmt.Sprintf("%s-%d", service.Name, seen[*service])
+		}
+	}
+	return names
+}

@@ -38,6 +38,7 @@ type usageRow struct {
 	Namespace  string `json:"namespace,omitempty"`
 	Name       string `json:"name"`
 	Container  string `json:"container,omitempty"`
+	Service    string `json:"service,omitempty"` // of a Compose project; replicas are numbered
 	Millicores int64  `json:"millicores"`
 	Memory     int64  `json:"memoryBytes"`
 }
@@ -202,34 +203,47 @@ func (o *topOptions) readPods(ctx context.Context, c *client.Client, query url.V
 	if err := c.Get(ctx, client.Request{Path: path, Query: query}, &response); err != nil {
 		return nil, err
 	}
+	return o.podRows(response.Items), nil
+}
+
+func (o *topOptions) podRows(pods []metricsv1beta1.PodMetrics) []usageRow {
 	rows := []usageRow{}
-	for _, pod := range response.Items {
+	var services []*composeview.Part
+	for _, pod := range pods {
 		for i, container := range pod.Containers {
+			row := usageRow{Namespace: pod.Namespace, Name: pod.Name}
 			if o.containers {
-				rows = append(rows, usageRow{Namespace: pod.Namespace, Name: pod.Name, Container: container.Name})
-			} else if i == 0 {
-				rows = append(rows, usageRow{Namespace: pod.Namespace, Name: pod.Name})
+				row.Container = container.Name
+			}
+			if o.containers || i == 0 {
+				rows = append(rows, row)
+				services = append(services, composeview.ServiceIn(&pod, row.Container))
 			}
 			rows[len(rows)-1].add(container.Usage)
 		}
 	}
-	return rows, nil
+	for i, name := range lookup.NumberReplicas(services) {
+		rows[i].Service = name
+	}
+	return rows
 }
 
 func (o *topOptions) podGrid(_ context.Context, _ *client.Client, rows []usageRow) ([][]output.Cell, error) {
+	hasPods := slices.ContainsFunc(rows, func(r usageRow) bool { return r.Service == "" })
 	line := func(namespace, name, container, cpu, memory string) []output.Cell {
 		texts := []string{name}
 		if o.AllNamespaces {
 			texts = []string{namespace, name}
 		}
-		if o.containers {
+		if o.containers && hasPods { // a service is one container
 			texts = append(texts, container)
 		}
 		return output.PlainCells(append(texts, cpu, memory)...)
 	}
 	grid := [][]output.Cell{line("NAMESPACE", "NAME", "CONTAINER", "CPU", "MEMORY")}
 	for _, r := range rows {
-		grid = append(grid, line(r.Namespace, r.Name, output.OneLine(r.Container), r.cpuText(), r.memoryText()))
+		name := output.OneLine(cmp.Or(r.Service, r.Name))
+		grid = append(grid, line(r.Namespace, name, output.OneLine(r.Container), r.cpuText(), r.memoryText()))
 	}
 	return grid, nil
 }
