@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/test/s3test"
+	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 
 const databaseClaim = "data-db-0"
@@ -200,6 +201,11 @@ func (m *fleetNode) powerOff(t *testing.T) {
 func (f *backupFleet) recoverOnNewHost(t *testing.T) *fleet {
 	host := f.network.Host(t)
 	host.PostgresImage(t, "postgres:15")
+	return f.recoverOn(t, host)
+}
+
+// recoverOn is like recoverOnNewHost for a host that has the images.
+func (f *backupFleet) recoverOn(t *testing.T, host *testhost.Host) *fleet {
 	c := f.newHostCluster(t, host)
 	c.repo = filepath.Join(host.Dir, "clone")
 	f.git(t, "clone", "--quiet", "-c", "user.name=Ada", "-c", "user.email=ada@example.com", ".", c.repo)

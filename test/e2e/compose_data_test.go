@@ -282,3 +282,35 @@ func TestP13ComposeKeepsAMountedDatabaseFile(t *testing.T) {
 	c.converge(t, c.commit(t, "replace the container", map[string]string{"files/compose.yaml": changed}))
 	c.inService(t, "app", `[ "$(cat /app.db)" = 1 ]`)
 }
+
+// P13: a folder keeps what the service has written, and knows which files are Git's, after a move and after a restore.
+func TestP13ComposeFolderMovesAndOutlivesAllHosts(t *testing.T) {
+	t.Parallel()
+	f := newBackupFleet(t, directoryTarget(t))
+	from := f.addNode(t)
+	from.host.BusyboxImage(t, "busybox:1")
+	f.deploy(t, map[string]string{
+		"home/compose.yaml":    "services:\n" + idleService("home", "user: '1000', volumes: ['./config:/config']"),
+		"home/config/settings": "metric",
+		"home/config/old":      "old",
+		"home/config/ui":       "plain",
+	})
+	from.inService(t, "home", "cd /config; echo 1 >db; echo dark >ui")
+
+	to := f.addNode(t)
+	to.host.BusyboxImage(t, "busybox:1")
+	f.deploy(t, drained(from))
+	to.expectFiles(t, "home", "config", "config/db:1", "config/old:old", "config/settings:metric", "config/ui:dark")
+	to.inService(t, "home", "echo 2 >/config/db")
+
+	f.mainstay(t, "backup", "now", "home/dir.config", "--data-dir", f.data)
+	f.destroyAllHosts(t)
+	changes := withTaint(from, "node.kubernetes.io/out-of-service")
+	changes["home/config/settings"], changes["home/config/old"] = "imperial", ""
+	f.commit(t, "change the files", changes)
+	host := f.network.Host(t)
+	host.BusyboxImage(t, "busybox:1")
+	recovered := f.recoverOn(t, host)
+	recovered.expectFiles(t, "home", "config", "config/db:2", "config/settings:imperial", "config/ui:dark")
+	recovered.inService(t, "home", "echo 3 >/config/db; touch /config/new; [ ! -e /config/.mainstay-saved ]")
+}
