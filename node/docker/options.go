@@ -45,6 +45,7 @@ func (d *containerDefaults) applyOptions(
 			config.Labels[name] = value
 		}
 	}
+	maps.Copy(config.Labels, composeLabels(cfg.Pod, cfg.Container.Name))
 	if cfg.Retries > 0 {
 		config.Labels[labelRetries] = strconv.Itoa(cfg.Retries)
 	}

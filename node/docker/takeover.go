@@ -14,6 +14,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -26,6 +27,19 @@ const (
 	composeServiceLabel = "com.docker.compose.service"
 	composeOneOffLabel  = "com.docker.compose.oneoff" // "True" for `docker compose run`, else "False"
 )
+
+// projectSuffix follows the name of a project in the labels of our containers. Compose allows no dot in a name, so it
+// never takes them for its own: `docker-compose down` would stop all containers that have the project's label.
+const projectSuffix = ".mainstay"
+
+// composeLabels returns the labels by which programs such as log viewers group the containers of a project.
+func composeLabels(p *corev1.Pod, container string) map[string]string {
+	service := composeview.ServiceIn(p, container)
+	if service == nil {
+		return nil
+	}
+	return map[string]string{composeProjectLabel: service.Project + projectSuffix, composeServiceLabel: service.Name}
+}
 
 // adoptAdvice is the setting that lets a project use the volumes of Compose.
 const adoptAdvice = "`x-mainstay: {adopt: true}`"

@@ -58,8 +58,9 @@ func (m *mounter) bindMount(
 		mounted.options.Recursive = "enabled" // in a Pod, the mounts below a read-only one stay writable
 	}
 	if path.Base(hostPath) == "docker.sock" {
-		m.note(object.CodeSuspiciousValue, key, "Docker's socket gives control of the node. Containers here have "+
-			"other names and labels than under Compose, and Mainstay undoes changes to them")
+		m.note(object.CodeSuspiciousValue, key, "Docker's socket gives control of the node. Containers there have "+
+			"no health status, are not named by container_name, and have the project label NAME.mainstay. "+
+			"Mainstay undoes changes to them")
 	}
 	return mounted, ok
 }
