@@ -124,9 +124,14 @@ func (w *podWorker) reportSaved(req startRequest, folder string, saved []string)
 
 // waitForNames delays a container on Compose's networks until its first query and its first connection can succeed.
 func (w *podWorker) waitForNames(ctx context.Context, req startRequest) {
-	if options, _ := dockeropts.PodOptionsOf(req.pod.Annotations); options.DockerDNS && !req.pod.Spec.HostNetwork {
+	if hasNetworkNames(req.pod) {
 		w.routes.WaitForNames(ctx, req.pod.UID, req.sandbox.IP.String())
 	}
+}
+
+func hasNetworkNames(pod *corev1.Pod) bool {
+	options, _ := dockeropts.PodOptionsOf(pod.Annotations)
+	return options.DockerDNS && !pod.Spec.HostNetwork
 }
 
 // recordStarted records the container instance before a relist shows it, so that the next step need not wait for a

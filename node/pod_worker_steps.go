@@ -212,6 +212,9 @@ func cancellationCause(ctx context.Context, err error) error {
 func (w *podWorker) createSandbox(ctx context.Context, pod *corev1.Pod) (effect, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, errEngineUnresponsive)
 	defer cancel()
+	if hasNetworkNames(pod) {
+		w.routes.WaitForService(ctx, pod)
+	}
 	if err := w.startLimiter.acquire(ctx, &w.startLimiter.sandboxes); err != nil {
 		return nil, err
 	}

@@ -156,7 +156,12 @@ func serviceDiffers(old, cur *corev1.Service) bool {
 // nodeAnnotations returns the annotations of a Service that nodes read, or nil if there are none.
 func nodeAnnotations(svc *corev1.Service) map[string]string {
 	if dockeropts.HasServiceNames(svc) { // it is headless, so it is no LoadBalancer
-		return map[string]string{dockeropts.NamesAnnotation: svc.Annotations[dockeropts.NamesAnnotation]}
+		named := &corev1.Service{}
+		named.Annotations = map[string]string{dockeropts.NamesAnnotation: svc.Annotations[dockeropts.NamesAnnotation]}
+		if object.IsRetained(svc) { // a renamed service may inherit the addresses of its Pods
+			return object.Retain(named).GetAnnotations()
+		}
+		return named.Annotations
 	}
 	return traffic.BalancerAnnotations(svc)
 }

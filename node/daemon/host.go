@@ -184,9 +184,13 @@ func pingOnce(ctx context.Context, hosts []netip.Addr, wait time.Duration) (map[
 	return pinger.Ping(ctx, hosts, wait)
 }
 
-// podRouter returns the router that sets the routes to other nodes' Pods. The runtime rechecks the routes periodically.
+// podRouter returns the router that sets the routes to other nodes' Pods, and the names that Pods' addresses follow.
+// The runtime rechecks the routes periodically.
 func podRouter(rt *docker.Runtime) applyFunc {
 	return func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
+		if changed.Full || len(changed.Services) > 0 {
+			rt.SetServices(n.Services)
+		}
 		if !changed.Full && !changed.Peers {
 			return nil
 		}

@@ -15,6 +15,7 @@ import (
 type podNetwork struct {
 	cluster   string
 	isolation *podnet.Isolation
+	serviceNames
 	// listed is the last result of Pods. It is nil if a sandbox or the network has been set up since.
 	listed atomic.Pointer[[]runtime.Pod]
 

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
+	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
@@ -78,6 +79,9 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		if err := sm.checkHostPortsFree(ctx, p); err != nil {
 			return runtime.Sandbox{}, err
 		}
+		if err := sm.inheritAddress(ctx, network, p); err != nil {
+			return runtime.Sandbox{}, err
+		}
 		if c, err = sm.replaceSandbox(ctx, p, c); err != nil {
 			return runtime.Sandbox{}, err
 		}
@@ -122,6 +126,25 @@ func composeServiceOf(p *corev1.Pod) string {
 		return p.Namespace + "/" + service
 	}
 	return ""
+}
+
+// inheritAddress gives a Pod's service the addresses of a removed service that had its names, as after the rename of a
+// project. It returns a *runtime.WaitError while that one is still stopping.
+func (sm *sandboxManager) inheritAddress(ctx context.Context, network *podnet.Network, p *corev1.Pod) error {
+	service := composeServiceOf(p)
+	predecessor, removedAt := sm.network.predecessorOf(service)
+	if predecessor == "" || p.Spec.HostNetwork {
+		return nil
+	}
+	err := network.Inherit(ctx, service, predecessor)
+	switch {
+	case !errors.Is(err, podnet.ErrAddressInUse):
+		return err
+	case time.Since(removedAt) > predecessorWait:
+		return nil
+	}
+	const message = "waiting for the address of a removed service that had the same name"
+	return &runtime.WaitError{Reason: "ContainerCreating", Message: message}
 }
 
 // isSandboxUsable reports whether a Pod's sandbox has been running since the agent started it, and has no address

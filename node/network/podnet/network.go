@@ -12,7 +12,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -157,15 +159,8 @@ func (n *Network) allocateAddress(ctx context.Context, service string) (netip.Ad
 	if err := n.ensureGateway(); err != nil {
 		return netip.Addr{}, err
 	}
-	isNew := n.ipam == nil
-	if isNew {
-		n.ipam = newIPAllocator(n.config.PodCIDR, n.services)
-	}
-	if isNew || n.ipam.isInUseBy(service) { // the service's last sandbox may have died without a Detach
-		if err := n.resyncIPAM(ctx); err != nil {
-			if isNew {
-				n.ipam = nil // the allocator does not know which addresses are in use
-			}
+	if n.ipam == nil || n.ipam.isInUseBy(service) { // the service's last sandbox may have died without a Detach
+		if err := n.refreshIPAM(ctx); err != nil {
 			return netip.Addr{}, err
 		}
 	}
@@ -180,6 +175,45 @@ func (n *Network) allocateAddress(ctx context.Context, service string) (netip.Ad
 		return netip.Addr{}, fmt.Errorf("no free address in %s", n.config.PodCIDR)
 	}
 	return address, nil
+}
+
+// ErrAddressInUse means that a service still has a sandbox.
+var ErrAddressInUse = errors.New("the address is still in use")
+
+// Inherit makes the addresses that a predecessor has freed those of a service, unless that has had one of its own. Both
+// are a Sandbox.Service. It fails with ErrAddressInUse until the predecessor has freed all.
+func (n *Network) Inherit(ctx context.Context, service, predecessor string) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	known := slices.Collect(maps.Values(n.services))
+	if slices.Contains(known, service) || !slices.Contains(known, predecessor) {
+		return nil
+	}
+	if err := n.refreshIPAM(ctx); err != nil {
+		return err
+	}
+	if n.ipam.isInUseBy(predecessor) {
+		return ErrAddressInUse
+	}
+	for address, owner := range n.services {
+		if owner == predecessor {
+			n.services[address] = service
+		}
+	}
+	return nil
+}
+
+// refreshIPAM is like resyncIPAM, but creates the allocator if there is none. The caller holds mu.
+func (n *Network) refreshIPAM(ctx context.Context) error {
+	isNew := n.ipam == nil
+	if isNew {
+		n.ipam = newIPAllocator(n.config.PodCIDR, n.services)
+	}
+	err := n.resyncIPAM(ctx)
+	if err != nil && isNew {
+		n.ipam = nil // the allocator does not know which addresses are in use
+	}
+	return err
 }
 
 // resyncIPAM frees the addresses of links that are gone. An address stays allocated while host ports are forwarded to

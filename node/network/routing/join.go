@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -22,6 +24,23 @@ func (f *Follower) WaitForNames(ctx context.Context, uid types.UID, address stri
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	f.await(ctx, func() bool { return f.memberAddresses(f.view)[uid] == address })
+}
+
+// WaitForService waits until the routers know a Service that gives a Pod names on Docker's networks, but at most for
+// joinTimeout. The Pod's address may depend on them.
+func (f *Follower) WaitForService(ctx context.Context, pod *corev1.Pod) {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	f.await(ctx, func() bool {
+		for service := range f.members {
+			svc := f.view.Services[service]
+			isCandidate := service.Namespace == pod.Namespace && svc != nil
+			if isCandidate && labels.SelectorFromValidatedSet(svc.Spec.Selector).Matches(labels.Set(pod.Labels)) {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 // memberAddresses returns the address of each Pod that is on Docker's networks.
