@@ -63,6 +63,7 @@ func newRepo(t *testing.T, spec object.ClusterSpec, reported ...object.Object) *
 func (r *repo) startControllers(more ...engine.Controller) {
 	r.settler = engine.NewSerialRunner(r.store, append(slices.Concat(garbagecollector.Controllers(), more),
 		declared.DriftController(kube.Default), declared.JobResultController(), revision.Controller(gitsync.RollBack),
+		declared.ReleaseController(),
 		deployment.Controller(), replicaset.Controller(), replicaset.ReplicationController(),
 		statefulset.Controller(), daemonset.Controller(), job.Controller(), job.TTLController(),
 	))

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/releases"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -32,6 +33,7 @@ type Commit struct {
 func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	newVolumes := false
 	retained := retentionCache{}
+	releases.BeforeCommit(tx)
 	p.stopInOrder(tx, now)
 	p.recordDockerNames(tx)
 	for i := range p.Changes {
@@ -53,6 +55,10 @@ func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 func (c *Change) write(tx *state.Txn, retained retentionCache, now time.Time) {
 	if c.isNewRun {
 		replaceJob(tx, c.After)
+		return
+	}
+	if isInventory(c.Kind) && c.After != nil {
+		c.writeInventory(tx)
 		return
 	}
 	if c.namesCluster() {

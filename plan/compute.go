@@ -78,9 +78,10 @@ type planner struct {
 	problems      []object.Problem
 	// isRollback is set when restoring previously active declarations. They are known to be valid, so
 	// updates are not validated: Kubernetes would reject reverting an immutable ConfigMap, for example.
-	isRollback bool
-	admission  *admission.Policy         // built on first use: see admissionPolicy
-	resized    map[state.Key]*corev1.Pod // the Pods that the plan resizes, with their new size
+	isRollback  bool
+	admission   *admission.Policy         // built on first use: see admissionPolicy
+	inventories []*object.Inventory       // the desired ones, found on first use
+	resized     map[state.Key]*corev1.Pod // the Pods that the plan resizes, with their new size
 }
 
 // planObject adds the change that one declared object needs. source and live are nil if they do not exist.

@@ -22,7 +22,7 @@ import (
 const (
 	DeleteObjects  = "Delete-Objects"  // value: how many objects the commit may delete
 	ReplaceHistory = "Replace-History" // value: the commit whose history is replaced
-	// ChangePassword has as its value the Secrets whose generated values the commit may change, as namespace/name.
+	// ChangePassword has as its value the objects whose generated values the commit may change, as namespace/name.
 	ChangePassword = "Change-Password"
 )
 
@@ -40,7 +40,7 @@ type Hold struct {
 	Projects   []string `json:"projects,omitempty"`   // the Compose projects among them, by their own names
 	Unrelated  string   `json:"unrelated,omitempty"`  // the active revision, if the histories have no common commit
 	Protected  []string `json:"protected,omitempty"`  // protected objects that would be deleted
-	Passwords  []string `json:"passwords,omitempty"`  // Secrets in which generated values would change
+	Passwords  []string `json:"passwords,omitempty"`  // objects in which generated values would change
 	Mounts     []string `json:"mounts,omitempty"`     // Compose services in which a directory's content would be hidden
 	Upgrade    bool     `json:"upgrade,omitempty"`    // the commit would apply an upgrade that could not be deferred
 	Confirm    string   `json:"confirm"`              // the trailers that confirm the commit, one on each line
@@ -61,7 +61,7 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 		Declared:   state.Len[*object.Source](r) - state.Len[*object.Inventory](r),
 		Namespaces: p.deletedNonEmptyNamespaces(),
 		Protected:  p.protectedDeletions(r),
-		Passwords:  p.changedGeneratedValues(),
+		Passwords:  p.changedPasswords(r),
 		Mounts:     p.replacedMounts(),
 		Upgrade:    upgrade.Current(r).Incomplete,
 	}
@@ -221,7 +221,7 @@ func (h *Hold) Reason() string {
 		reasons = append(reasons, h.deletionReason())
 	}
 	if len(h.Passwords) > 0 {
-		reasons = append(reasons, "it would change a generated password or key in the Secret "+
+		reasons = append(reasons, "it would change a generated password or key in "+
 			display.FirstFew(h.Passwords)+", but a database keeps its first password")
 	}
 	if len(h.Mounts) > 0 {

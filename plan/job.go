@@ -25,8 +25,9 @@ func (c *planner) planJob(d *Desired, change *Change) bool {
 	}
 	change.Action, change.isNewRun = Replace, true
 	name := object.JobResultName(change.Key.Name, change.Source.Run())
-	if _, ran := state.Get[*object.JobResult](c.reader, state.Key{Namespace: change.Key.Namespace, Name: name}); ran {
-		change.Action = Update // the new Job gets the status of that run
+	_, ran := state.Get[*object.JobResult](c.reader, state.Key{Namespace: change.Key.Namespace, Name: name})
+	if ran || c.willSkip(change.Key) {
+		change.Action = Update // the new Job finishes without a Pod
 	}
 	change.Before, change.After = c.previousJob(change), job
 	return true

@@ -29,7 +29,7 @@ type Desired struct {
 	NotCompared bool
 	// Encrypted lists the fields that are encrypted in Git. No plan shows their values. See MaskEncrypted.
 	Encrypted []object.EncryptedField
-	// Generated lists the keys of a Secret whose values a chart has generated. Each has a digest that changes with it.
+	// Generated identifies the values in the object that a chart has generated. See source.Document.
 	Generated map[string]string
 	Hidden    HiddenValues // see KeepUnrendered
 

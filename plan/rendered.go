@@ -1,11 +1,8 @@
 package plan
 
 import (
-	"maps"
 	"slices"
 	"strings"
-
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -125,24 +122,4 @@ func recordedDesired(source *object.Source, rules Rules) (d Desired, ok bool) {
 		Encrypted: EncryptedFields(source),
 		Generated: recordOf(source, generatedRecord),
 	}, err == nil
-}
-
-// changedGeneratedValues returns the Secrets in which a plan replaces a generated value, or replaces another value with
-// a generated one. Each is given as namespace/name.
-func (p *Plan) changedGeneratedValues() (secrets []string) {
-	for i := range p.Changes {
-		c := &p.Changes[i]
-		before, existed := c.Before.(*corev1.Secret)
-		after, exists := c.After.(*corev1.Secret)
-		if !existed || !exists || c.Source == nil {
-			continue
-		}
-		old, now := recordOf(c.OldSource, generatedRecord), recordOf(c.Source, generatedRecord)
-		isRegenerated := func(key string) bool { return old[key] != now[key] }
-		if !maps.Equal(old, now) && slices.ContainsFunc(ChangedKeys(before, after), isRegenerated) {
-			secrets = append(secrets, c.Key.String())
-		}
-	}
-	slices.Sort(secrets)
-	return secrets
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/cluster/releases"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -43,6 +44,7 @@ func RollBack(tx *state.Txn, rules Rules, now time.Time) (Counts, []object.Probl
 	if len(problems) > 0 {
 		return Counts{}, problems
 	}
+	releases.BeforeCommit(tx)
 	retained := retentionCache{}
 	for i := range p.Changes {
 		p.Changes[i].write(tx, retained, now)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
@@ -140,7 +141,11 @@ func TestP11EncryptedValuesReachOnlyTheChart(t *testing.T) {
 
 	setValues("{auth: {password: planted-1}, metrics: true}")
 	c.commit(t, c.files)
-	if c.push(t); checksum() == before {
+	if c.push(t); checksum() != before {
+		t.Error("P4: another ciphertext of the same values has changed the checksum")
+	}
+	secret := "apiVersion: v1\nkind: Secret\nmetadata: {name: db}\ndata:\n  password: \"cGxhbnRlZC0x\"\n"
+	if before == fmt.Sprintf("%x", sha256.Sum256([]byte(secret))) {
 		t.Error("the checksum depends only on the password, so its readers could test guesses")
 	}
 	if strings.Contains(c.shown, "planted") {

@@ -66,6 +66,9 @@ type dataLife struct {
 	*life
 	mounts sync.Map // the directory of each Pod's volume, by UID
 
+	moreFiles map[string]string                                   // of the repository
+	behave    func(runtime.ContainerConfig) runtimetest.Behaviour // may be nil
+
 	down     map[string]bool     // the nodes that are off
 	written  map[string][]string // each application's acknowledged writes, except those that a commit has given up
 	content  map[string][]string // what its volume had after the last write
@@ -109,6 +112,9 @@ func (l *dataLife) replaceMachine(name string) {
 		for _, volume := range c.Volumes {
 			l.mounts.Store(c.Pod.UID, filepath.Join(dir, volume.Name))
 		}
+		if l.behave != nil {
+			return l.behave(c)
+		}
 		return runtimetest.Behaviour{}
 	})
 }
@@ -122,11 +128,15 @@ func (l *dataLife) pushChange(subject string, trailers ...string) {
 		return []byte(os.Expand(text, func(name string) string { return l.current[name] }))
 	}
 	time.Sleep(time.Second) // a line counts only in a commit that is newer than the active one
-	l.repo.commit(map[string][]byte{
+	files := map[string][]byte{
 		"apps.yaml":     expand(string(manifests)),
 		"mainstay.yaml": expand(dataSettings),
 		clusterkey.Path: l.key.clusterKey,
-	}, subject+"\n\n"+strings.Join(trailers, "\n"))
+	}
+	for name, text := range l.moreFiles {
+		files[name] = []byte(text)
+	}
+	l.repo.commit(files, subject+"\n\n"+strings.Join(trailers, "\n"))
 	s := l.cluster.server.Load()
 	if s == nil {
 		return

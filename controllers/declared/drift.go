@@ -1,7 +1,7 @@
 // Package declared corrects drift: it recreates objects that Git declares but that are missing from the store. The
 // usual case is a standalone Pod whose spec has changed in Git. The package stops the old Pod once the new images are
-// on its node, and then recreates it. The package also maintains the results of declared Jobs. Start at correctDrift,
-// replacePod and syncJobResult.
+// on its node, and then recreates it. The package also maintains the results of declared Jobs, and the phases of Helm
+// releases. Start at correctDrift, replacePod, syncJobResult and decideReleases.
 package declared
 
 import (

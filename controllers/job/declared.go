@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/cluster/releases"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -52,6 +53,27 @@ func (r *jobSync) restoreResult() bool {
 		failed.Type = batchv1.JobFailed
 		r.job.Status.Conditions = append(r.job.Status.Conditions, failed)
 	}
+	return true
+}
+
+// reasonSkipped is the reason of a hook that has completed without a Pod.
+const reasonSkipped = "Skipped"
+
+// skipHook completes a hook that must not run in this phase of its release, and reports whether it has done so.
+// Call it only at the hook's turn: until then, a backup of the release may be found.
+func (r *jobSync) skipHook() bool {
+	if r.started() || r.source() == nil {
+		return false
+	}
+	why := releases.SkipReason(r.tx, state.KeyOf(r.job))
+	if why == "" {
+		return false
+	}
+	r.tx.Require(tables.InventoryOf(r.tx, tables.IDOf(r.job)))
+	r.job.Status.StartTime = r.timestamp()
+	r.setCondition(batchv1.JobSuccessCriteriaMet, corev1.ConditionTrue, reasonSkipped, why)
+	r.events().Normal(reasonSkipped, "The hook is skipped: "+why)
+	r.finishAndRecordResult()
 	return true
 }
 

@@ -3,6 +3,7 @@ package podcontrol
 import (
 	"slices"
 
+	"github.com/mainstay-cluster/mainstay/cluster/releases"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -18,8 +19,12 @@ func (s *waitSearch) inApplication() *wait {
 	}
 	s.started, s.finished = map[*object.Inventory]bool{}, map[*object.Inventory]bool{}
 	s.stages = map[string]object.Stage{}
-	members := s.currentMembers(inventory)
+	statuses := releases.Statuses(inventory)
+	members := s.currentMembers(inventory, statuses)
 	waiter := memberOf(members, s.waiter)
+	if statuses[waiter.Release].Phase == releases.New {
+		return &wait{id: tables.IDOf(inventory), until: untilNodesReport, application: inventory}
+	}
 	for i := range members {
 		if m := &members[i]; inventory.Spec.Precedes(m, waiter) {
 			if why := s.awaitMember(m); why != nil {
@@ -44,29 +49,39 @@ func memberOf(members []object.Member, id tables.WorkloadID) *object.Member {
 	return &members[slices.IndexFunc(members, func(m object.Member) bool { return idOfMember(&m) == id })]
 }
 
-// currentMembers returns the members of an application. The hooks of a release that is being installed have their
+// currentMembers returns the members of an application. The hooks of a release without a previous version have their
 // phase in an install.
-func (s *waitSearch) currentMembers(inventory *object.Inventory) []object.Member {
+func (s *waitSearch) currentMembers(inventory *object.Inventory, statuses map[string]releases.Status) []object.Member {
 	members := inventory.Spec.Workloads
 	differs := func(m object.Member) bool { return m.Hook && m.InstallPhase != m.Stage.Phase }
 	if !slices.ContainsFunc(members, differs) {
 		return members
 	}
-	upgrading := map[string]bool{} // the releases in which a workload that serves has changed since it was created
-	for i := range members {
-		if m := &members[i]; !m.Hook && m.Kind != "Job" {
-			if workload, rollout := s.rolloutOf(idOfMember(m)); rollout.Available > 0 && workload.GetGeneration() > 1 {
-				upgrading[m.Release] = true
-			}
-		}
+	isUpgrade := func(release string) bool { return statuses[release].Phase == releases.Installed }
+	if inventory.Spec.Kind == object.ArgoApplicationKind {
+		changed := s.changedReleases(members)
+		isUpgrade = func(release string) bool { return changed[release] }
 	}
 	members = slices.Clone(members)
 	for i := range members {
-		if m := &members[i]; m.Hook && !upgrading[m.Release] {
+		if m := &members[i]; m.Hook && !isUpgrade(m.Release) {
 			m.Stage.Phase = m.InstallPhase
 		}
 	}
 	return members
+}
+
+// changedReleases returns the releases in which a workload that serves has changed since it was created.
+func (s *waitSearch) changedReleases(members []object.Member) map[string]bool {
+	changed := map[string]bool{}
+	for i := range members {
+		if m := &members[i]; !m.Hook && m.Kind != "Job" {
+			if workload, rollout := s.rolloutOf(idOfMember(m)); rollout.Available > 0 && workload.GetGeneration() > 1 {
+				changed[m.Release] = true
+			}
+		}
+	}
+	return changed
 }
 
 // awaitMember is awaitSource for a member. A suspended Job makes others wait only if it is a hook or has a wave.

@@ -27,11 +27,15 @@ const (
 	untilRolledOut milestone = iota
 	untilStarted
 	untilSucceeded
-	untilRunAgain // it is a Job that has failed
+	untilRunAgain    // it is a Job that has failed
+	untilNodesReport // it is the Inventory of a new release
 )
 
 // text words the wait of a workload in a namespace.
 func (w *wait) text(r state.Reader, namespace string) string {
+	if w.until == untilNodesReport {
+		return "waits for the nodes to report whether " + w.application.Title() + " was installed before"
+	}
 	awaited := tables.Name(r, w.id.Kind, w.id.Key)
 	if w.id.Key.Namespace == namespace {
 		awaited = awaited.Short()
@@ -101,6 +105,14 @@ func orderTriggers[T object.Object]() []engine.Trigger {
 		engine.EachMany(func(r state.Reader, result *object.JobResult, add func(state.Key)) {
 			job := tables.WorkloadID{Kind: "Job", Key: state.Key{Namespace: result.Namespace, Name: result.Spec.Job}}
 			addHeld(r, job.String(), add)
+		}),
+		engine.EachMany(func(r state.Reader, inventory *object.Inventory, add func(state.Key)) {
+			for _, m := range inventory.Spec.Workloads { // the phase of their release may have changed
+				workload, ok := state.Get[T](r, idOfMember(&m).Key)
+				if ok && object.KindOf(workload).Workload.Rollout(workload).Held {
+					add(state.KeyOf(workload))
+				}
+			}
 		}),
 		// A workload's status does not change when a container starts.
 		engine.EachMany(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {

@@ -2,6 +2,7 @@ package decode
 
 import (
 	"cmp"
+	"encoding/hex"
 	"encoding/json"
 	"reflect"
 	"regexp"
@@ -20,12 +21,16 @@ import (
 // was rendered with placeholders and without the cluster key.
 type Comparison struct {
 	public map[source.ID]*Declaration
-	hidden string // see source.Output
+	output *source.Output // the public one
+	derive func(purpose string, destination ...string) []byte
 }
 
-// Compare returns a Comparison with a unit's public output.
-func Compare(public *Manifest) Comparison {
-	c := Comparison{public: map[source.ID]*Declaration{}, hidden: public.Hidden}
+// checksumPurpose separates checksums from other uses of the cluster key. Another text would restart Pods.
+const checksumPurpose = "checksum"
+
+// Compare returns a Comparison with a unit's public output. derive is source.Scope.Derive, and may be nil.
+func Compare(public *Manifest, derive func(purpose string, destination ...string) []byte) Comparison {
+	c := Comparison{public: map[source.ID]*Declaration{}, output: &public.Output, derive: derive}
 	for _, d := range public.deployable() {
 		c.public[d.SourceID()] = d
 	}
@@ -53,8 +58,7 @@ var checksum = sync.OnceValue(func() *regexp.Regexp {
 // checksumKey matches the names of these annotations.
 var checksumKey = regexp.MustCompile(`(?i)checksum|hash|sha\d`)
 
-// HideChecksums returns a real document with public checksums. A real one would let its readers test guesses of a
-// password. A public one changes with the ciphertext.
+// HideChecksums returns a real document without its real checksums, which would let readers test guesses of a password.
 func (c Comparison) HideChecksums(doc source.Document) *yamltree.Value {
 	v := withNamespace(doc.Value, doc.Namespace)
 	kind, meta := source.KindOf(v), v.Get("metadata")
@@ -64,17 +68,30 @@ func (c Comparison) HideChecksums(doc source.Document) *yamltree.Value {
 	if d := c.public[id]; d != nil {
 		public = parseDeclared(d.Declared)
 	}
-	return c.hideChecksums(v, public, false)
+	return c.hideChecksums(id, v, public, false)
 }
 
-func (c Comparison) hideChecksums(v *yamltree.Value, public any, inAnnotations bool) *yamltree.Value {
+// substitute returns a text that changes whenever a real checksum does.
+func (c Comparison) substitute(id source.ID, real, public string) string {
+	isHidden := c.output.Hidden != ""
+	switch {
+	case !isHidden && !checksum().MatchString(public):
+		return real // it is an encrypted value itself, and Mark hides it
+	case !isHidden && !c.output.NeedsPlaintext:
+		return public // only generated values differ, and they change together with their stand-ins
+	case c.derive != nil:
+		return hex.EncodeToString(c.derive(checksumPurpose, id.String(), real))
+	case isHidden: // Any input may matter, so this changes too often.
+		return encrypted.Digest(c.output.Hidden + c.output.Checksum + public)
+	}
+	return public
+}
+
+func (c Comparison) hideChecksums(id source.ID, v *yamltree.Value, public any, inAnnotations bool) *yamltree.Value {
 	if text, _ := public.(string); inAnnotations && checksum().MatchString(v.Text) && v.Text != text {
-		switch {
-		case c.hidden != "":
-			return yamltree.NewString(encrypted.Digest(text+c.hidden), v.Position)
-		case checksum().MatchString(text):
-			return yamltree.NewString(text, v.Position)
-		}
+		v = yamltree.CloneOf(v)
+		v.Text = c.substitute(id, v.Text, text)
+		return v
 	}
 	if v.Type != yamltree.Object {
 		return v
@@ -86,7 +103,7 @@ func (c Comparison) hideChecksums(v *yamltree.Value, public any, inAnnotations b
 		if inAnnotations && !checksum().MatchString(text) && !checksumKey.MatchString(key.Name) {
 			continue // a hidden value, such as the ID of an account, may look like a checksum
 		}
-		v.Items[i] = c.hideChecksums(v.Items[i], fields[key.Name], inAnnotations || key.Name == "annotations")
+		v.Items[i] = c.hideChecksums(id, v.Items[i], fields[key.Name], inAnnotations || key.Name == "annotations")
 	}
 	return v
 }
@@ -96,7 +113,7 @@ func (c Comparison) hideChecksums(v *yamltree.Value, public any, inAnnotations b
 func (c Comparison) Mark(real *Manifest) (source.Place, bool) {
 	for _, d := range real.deployable() {
 		public := c.public[d.SourceID()]
-		if public == nil && c.hidden == "" {
+		if public == nil && c.output.Hidden == "" {
 			return Located{Declaration: d}.Place(), false
 		}
 		if public == nil {

@@ -28,7 +28,7 @@ func TestOnlyChecksumsAreReplaced(t *testing.T) {
 	public := manifestOf(configMapWith("", ""))
 	public.Hidden = "digest"
 	hex := strings.Repeat("ab", 16)
-	v := decode.Compare(public).HideChecksums(configMapWith("checksum/secret: "+hex+", zone: "+hex, ""))
+	v := decode.Compare(public, nil).HideChecksums(configMapWith("checksum/secret: "+hex+", zone: "+hex, ""))
 	got := v.Get("metadata").Get("annotations")
 	if got.Get("checksum/secret").Text == hex || got.Get("zone").Text != hex {
 		t.Errorf("got %s", got.AppendJSON(nil))
@@ -38,7 +38,7 @@ func TestOnlyChecksumsAreReplaced(t *testing.T) {
 func TestP11GeneratedValuesOfSkippedHooksAreMarked(t *testing.T) {
 	const hook = "helm.sh/hook: test"
 	real := manifestOf(configMapWith(hook, "password"))
-	if _, ok := decode.Compare(manifestOf(configMapWith(hook, "public"))).Mark(real); !ok {
+	if _, ok := decode.Compare(manifestOf(configMapWith(hook, "public")), nil).Mark(real); !ok {
 		t.Fatal("the hook is not found")
 	}
 	if got := real.Hooks[0].Hook.Usable.Encrypted; len(got) != 1 {

@@ -5,8 +5,10 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -31,6 +33,7 @@ type Declaration struct {
 
 	Release   string            // see source.Document
 	Generated map[string]string // see source.Document
+	Event     release.Event     // see source.Document
 
 	Pos   yamltree.Position
 	File  *source.File // shared by all objects of the file
@@ -65,6 +68,24 @@ func (d *Declaration) PodTemplate() (template *corev1.PodTemplateSpec, prefix st
 		return workload.Template(d.Object), strings.TrimSuffix(workload.PodSpec, "spec")
 	}
 	return nil, ""
+}
+
+// WithPodAnnotation returns a copy of a Job's declaration, with an annotation in its Pod template.
+func (d *Declaration) WithPodAnnotation(key, text string) *Declaration {
+	changed := *d
+	changed.Object = d.Object.DeepCopyObject().(object.Object)
+	metav1.SetMetaDataAnnotation(&d.Kind.Workload.Template(changed.Object).ObjectMeta, key, text)
+	v := d.declaredValue()
+	if template := v.Get("spec").Get("template"); template != nil {
+		v = v.With("spec", v.Get("spec").With("template", template.WithMetadata("annotations", key, text)))
+	}
+	changed.Declared = v.AppendJSON(nil)
+	return &changed
+}
+
+// declaredValue parses Declared. Its positions are not those of any file.
+func (d *Declaration) declaredValue() *yamltree.Value {
+	return yamltree.ParseJSON(d.Declared, new(yamltree.Problems))[0]
 }
 
 // Object is one declared object and its location.

@@ -41,11 +41,14 @@ func (d *Declaration) SourceID() source.ID {
 	return source.ID{Group: gvk.Group, Kind: gvk.Kind, Namespace: namespace, Name: d.Object.GetName()}
 }
 
-// SourceObject returns the object as sources see it. Its Value must not be nil.
+// SourceObject returns the object as sources see it. It must have a Value, or Declared.
 func (d Located) SourceObject() *source.Object {
 	o := &source.Object{ID: d.SourceID(), Owner: d.Application, Encrypted: d.Encrypted}
 	d.Application = nil // cached units keep Locate, and must not keep a whole load
 	o.Value, o.MadeOf = d.value, d.MadeOf
+	if o.Value == nil {
+		o.Value = d.declaredValue()
+	}
 	if o.MadeOf == nil {
 		o.MadeOf = []string{d.Path}
 	}
@@ -53,7 +56,7 @@ func (d Located) SourceObject() *source.Object {
 	if d.undecrypted != nil {
 		o.Placeholders = d.undecrypted.placeholders
 	}
-	if o.Group == "" {
+	if o.Group == "" && d.value != nil {
 		addData(o)
 	}
 	return o

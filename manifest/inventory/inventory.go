@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -204,7 +205,7 @@ func memberOf(w *orderedWorkload) object.Member {
 	return m
 }
 
-// helmPhases returns when a hook runs. A hook for upgrades alone also runs once after an install.
+// helmPhases returns when a hook runs. Where a hook for upgrades alone finds no previous version, it runs last.
 func helmPhases(hooks []string) (install, upgrade object.Phase) {
 	install = object.PostSync
 	if slices.Contains(hooks, "pre-install") {
@@ -228,9 +229,14 @@ func waveOf(text string) int {
 func (apps *applications) inventories() []Declared {
 	byRef := map[string]Declared{}
 	for _, a := range apps.all {
+		events := map[string]release.Event{}
 		for _, w := range a.workloads {
 			a.Spec.Workloads = append(a.Spec.Workloads, w.member)
+			if w.Event != "" {
+				events[w.ID.Namespace+"/"+w.ID.Name] = w.Event
+			}
 		}
+		release.SetEvents(a.Inventory, events)
 		slices.SortFunc(a.Spec.Workloads, func(a, b object.Member) int {
 			return cmp.Or(
 				cmp.Compare(a.Namespace, b.Namespace),

@@ -39,6 +39,7 @@ type builtApplication struct {
 	*source.Application
 	problems []object.Problem // why it has no units
 	units    []renderedUnit
+	lookups  []source.Lookup // those of all renderings of its chart
 }
 
 // manifests yields the manifests of all units, with their applications.
@@ -299,23 +300,18 @@ func (p *pass) expand(ctx context.Context, x *index, d indexed) *expansion {
 		built := &builtApplication{Application: app}
 		e.applications = append(e.applications, built)
 		if e.err == nil {
-			built.problems, e.err = splitError(p.build(ctx, built))
+			built.problems, e.err = splitError(p.build(ctx, e.lookups, built))
 		}
 	}
 	return e
 }
 
-// build renders the units of an application, unless it is skipped.
-func (p *pass) build(ctx context.Context, app *builtApplication) error {
+// build renders the units of an application, unless it is skipped. l may be nil if it has no chart.
+func (p *pass) build(ctx context.Context, l *lookups, app *builtApplication) error {
 	if app.Skipped != nil {
 		return nil
 	}
-	units, err := metered(ctx, app.Build)
-	if err != nil {
-		return err
-	}
-	if app.units, err = p.renderUnits(ctx, app.ID, units); err != nil {
-		app.units = nil // some have no manifest
+	if err := p.renderApplication(ctx, l, app); err != nil {
 		return err
 	}
 	var hidden, keys strings.Builder

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
@@ -25,6 +26,10 @@ type index struct {
 	once    sync.Once // fills the maps for the first lookup: a tree without Flux and Argo CD has none
 	objects map[source.ID]indexed
 	kinds   map[kindKey][]source.ID // sorted
+
+	manifests []indexed // the arguments of add
+	allOnce   sync.Once // fills all for the first lookup of a chart, which may ask for any kind
+	all       map[schema.GroupKind][]indexed
 }
 
 // kindKey selects the objects of a kind. If label is not "", they must have a label with that key.
@@ -41,15 +46,14 @@ func (a indexed) isSame(b indexed) bool {
 	if a.Declaration == nil || b.Declaration == nil {
 		return a.Declaration == b.Declaration
 	}
-	return a.Value() == b.Value() && a.Path == b.Path && a.LinesBefore == b.LinesBefore
+	hasSameContent := a.Declaration == b.Declaration || a.Value() != nil && a.Value() == b.Value()
+	return hasSameContent && a.Path == b.Path && a.LinesBefore == b.LinesBefore
 }
 
 // add adds the objects of a manifest.
 func (x *index) add(m *decode.Manifest, at decode.Located) {
-	for _, d := range m.Locate(nil, at) {
-		if d.Converted() != nil {
-			d.Declaration = x.unseal(d)
-		}
+	x.manifests = append(x.manifests, indexed{at, m})
+	for _, d := range x.locate(m, at) {
 		if _, ok := d.Object.(*object.Definition); ok {
 			x.crds = append(x.crds, d)
 		}
@@ -60,6 +64,17 @@ func (x *index) add(m *decode.Manifest, at decode.Located) {
 			x.declared = append(x.declared, indexed{d, m})
 		}
 	}
+}
+
+// locate returns the objects of a manifest, with the Secret of each SealedSecret in its place.
+func (x *index) locate(m *decode.Manifest, at decode.Located) []decode.Located {
+	all := m.Locate(nil, at)
+	for i, d := range all {
+		if d.Converted() != nil {
+			all[i].Declaration = x.unseal(d)
+		}
+	}
+	return all
 }
 
 // find returns the first object with an ID, or the zero value.
@@ -105,9 +120,10 @@ type lookups struct {
 	credentials func(context.Context, indexed) map[string][]byte
 
 	mu       sync.Mutex
-	found    map[source.ID]indexed   // guarded by mu, like lists
-	lists    map[kindKey][]source.ID // the results of Labeled
-	versions map[string][]string     // the results of apiVersions
+	found    map[source.ID]indexed    // guarded by mu, like lists
+	lists    map[kindKey][]source.ID  // the results of Labeled
+	versions map[string][]string      // the results of apiVersions
+	matches  map[chartQuery][]indexed // the results of answer
 }
 
 func newLookups(x *index, credentials func(context.Context, indexed) map[string][]byte) *lookups {
@@ -117,6 +133,7 @@ func newLookups(x *index, credentials func(context.Context, indexed) map[string]
 		found:       map[source.ID]indexed{},
 		lists:       map[kindKey][]source.ID{},
 		versions:    map[string][]string{},
+		matches:     map[chartQuery][]indexed{},
 	}
 }
 
@@ -178,6 +195,11 @@ func (l *lookups) holdIn(x *index) bool {
 	}
 	for release, versions := range l.versions {
 		if !slices.Equal(versions, x.definitions.visibleTo(release)) {
+			return false
+		}
+	}
+	for q, matches := range l.matches {
+		if !slices.EqualFunc(matches, x.match(q), indexed.isSame) {
 			return false
 		}
 	}

@@ -26,7 +26,7 @@ func (p *pass) expandProjects(ctx context.Context) error {
 	errs := make([]error, len(apps))
 	inParallel(len(apps), cap(p.slots), func(i int) {
 		e.applications[i] = &builtApplication{Application: apps[i]}
-		errs[i] = p.build(ctx, e.applications[i])
+		errs[i] = p.build(ctx, nil, e.applications[i])
 	})
 	if err := cmp.Or(errs...); err != nil {
 		return err

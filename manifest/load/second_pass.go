@@ -33,6 +33,7 @@ type decryption struct {
 	clusterKey        *clusterkey.Key // nil unless a chart needs it
 	previous, current *plaintextCache
 	first             map[unitID]renderedUnit                    // the units of the first pass
+	lookups           map[source.ID][]source.Lookup              // those of the charts in the first pass
 	unsealed          encrypted.Plaintexts                       // the values of all SealedSecrets, or nil
 	secrets           map[*decode.Conversion]*decode.Declaration // the results of secretOf
 }
@@ -106,7 +107,7 @@ func (d *decryption) open(ctx context.Context, tree Tree, t manifest.Decoded) (p
 	if len(problems) > 0 || ctx.Err() != nil {
 		return problems, context.Cause(ctx)
 	}
-	if slices.ContainsFunc(t.Rendered, func(m manifest.Rendered) bool { return m.NeedsKey != nil || m.Hidden != "" }) {
+	if slices.ContainsFunc(t.Rendered, func(m manifest.Rendered) bool { return isRenderedAgain(m.Manifest) }) {
 		file, err := clusterkey.Read(ctx, tree)
 		if err != nil {
 			return nil, err
@@ -212,13 +213,14 @@ func (d *decryption) secondPass(ctx context.Context, first *pass) (*pass, error)
 
 // remember sets d.first, and returns the expansions whose own units involve no secret.
 func (d *decryption) remember(first *pass) map[source.ID]*expansion {
-	d.first = map[unitID]renderedUnit{}
+	d.first, d.lookups = map[unitID]renderedUnit{}, map[source.ID][]source.Lookup{}
 	for i, unit := range first.roots {
 		d.first[unitID{index: i}] = unit
 	}
 	reusable := maps.Clone(first.expansions)
 	for _, e := range first.allExpansions() {
 		for _, app := range e.applications {
+			d.lookups[app.ID] = app.lookups
 			for i, unit := range app.units {
 				d.first[unitID{app.ID, i}] = unit
 				if e.object != nil && involvesSecrets(unit.Manifest) {
@@ -268,7 +270,7 @@ func (p *pass) decryptUnit(ctx context.Context, id unitID, unit source.Unit) (*d
 func (p *pass) renderDecrypted(
 	ctx context.Context, unit source.Unit, public *decode.Manifest,
 ) (*decode.Manifest, error) {
-	d, comparison := p.decryption, decode.Compare(public)
+	d, comparison := p.decryption, decode.Compare(public, p.scope.Derive)
 	m, err := p.render(ctx, unit, comparison.HideChecksums)
 	switch {
 	case err != nil || m.HasFailed():
@@ -278,7 +280,9 @@ func (p *pass) renderDecrypted(
 	}
 	m = d.fill(m) // even if it has problems, which may be skipped or waived
 	if at, ok := comparison.Mark(m); !ok {
-		return decode.Failed(append(m.Problems, secretName(at))...), nil
+		failed := decode.Failed(append(m.Problems, secretName(at))...)
+		failed.Lookups = m.Lookups // their results may solve the problem
+		return failed, nil
 	}
 	return m, nil
 }

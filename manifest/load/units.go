@@ -106,7 +106,7 @@ func withoutDoubtfulProblems(m *decode.Manifest) *decode.Manifest {
 	doubtful := decode.Noted(source.NoteOf(note))
 	doubtful.Unparsed.All = true
 	doubtful.Encrypted, doubtful.Releases = m.Encrypted, m.Releases
-	doubtful.Hidden = m.Hidden
+	doubtful.Hidden, doubtful.Lookups = m.Hidden, m.Lookups
 	return doubtful
 }
 

@@ -53,6 +53,7 @@ func (r Resolver) Run(ctx context.Context, t manifest.Decoded) (*Result, error) 
 	c.All, c.Unparsed = in.objects, in.unparsed
 	c.Problems, c.SkippedOwner = in.problems, skipper.ownerOf
 	resolveHooks(c, t, in.hooks)
+	repeatSyncHooks(c.All)
 	result := &Result{Compilation: c, Rejected: in.rejected, Omitted: skipper.omitted}
 	result.Written = r.snapshot(c)
 	if err := r.convert(ctx, c); err != nil {

@@ -46,6 +46,7 @@ type Application struct {
 
 	Skipped  *object.Problem // the note that says why it is left out, or nil
 	Releases []Release       // the charts that it has rendered
+	Found    []Found         // what its chart has looked up; Build is called again when that changes
 	NeedsKey bool            // one of them generates values
 	// Digest is set if it has hidden values; see Output.Hidden. It is a digest of their ciphertext, a colon, and a
 	// digest of all other inputs.

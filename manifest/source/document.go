@@ -7,6 +7,7 @@ import (
 	"sync"
 	"weak"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
@@ -26,7 +27,10 @@ type Document struct {
 	Release string
 	// Generated lists the keys of a Secret that contain generated values, each with a digest. The digest changes if and
 	// only if the generated value does, assuming the same cluster key. It is the same with and without that key.
+	// In other kinds, the digest is also the key.
 	Generated map[string]string
+	// Event is set if the document is a Job that runs only when its release is installed, or only when it is upgraded.
+	Event release.Event
 	// PlainValue is set if only the source knows which values of a Secret are plain text in Git. It is the position of
 	// one, or zero if there is none.
 	PlainValue *yamltree.Position

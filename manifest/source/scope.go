@@ -24,6 +24,8 @@ type Scope struct {
 	// APIVersions returns the versions and kinds that the commit defines, as a release sees them in
 	// .Capabilities.APIVersions. It takes Document.Release. It may be nil.
 	APIVersions func(release string) []string
+	// RendersTemplates means that charts are rendered as by Argo CD: always as an install, with all hooks.
+	RendersTemplates bool
 	// NoFetch is the message with which Fetch refuses every input, or "".
 	NoFetch string
 	// Derive returns 32 secret bytes for a destination, from the cluster key. It is nil unless the tree is being

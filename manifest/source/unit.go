@@ -38,6 +38,10 @@ type Output struct {
 	// Hidden is set if a chart has values that are encrypted as a whole, and changes with their ciphertext. Without
 	// them, the output is only an approximation. It is also set if there are Problems.
 	Hidden string
+	// Checksum changes with the charts and their values.
+	Checksum string
+	// Lookups are those of a chart. They are also set if there are Problems.
+	Lookups []Lookup
 }
 
 // ErrSlow means that a unit was not rendered because that would outlast the context's deadline.

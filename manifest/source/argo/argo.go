@@ -40,6 +40,7 @@ func (s Source) Expands(g, kind string) bool {
 
 // Expand implements source.Expander.
 func (s Source) Expand(ctx context.Context, scope *source.Scope, o *source.Object) ([]*source.Application, error) {
+	scope.RendersTemplates = true
 	if o.Kind == "Application" {
 		return []*source.Application{s.application(scope, o, o)}, nil
 	}

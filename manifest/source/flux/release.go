@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize"
@@ -77,8 +78,12 @@ func (e *expansion) helmRelease(ctx context.Context) buildFunc {
 		Namespace:  cmp.Or(spec.TargetNamespace, o.Namespace),
 		At:         o.Locate(o.Value.Position),
 		SkipCRDs:   spec.Install.CRDs == "Skip" || spec.Install.CRDs == "" && spec.Install.SkipCRDs,
-		SkipHooks:  spec.Install.DisableHooks,
+		SkipHooks:  spec.Install.DisableHooks && spec.Upgrade.DisableHooks,
 		SkipSchema: spec.Install.DisableSchemaValidation || spec.Upgrade.DisableSchemaValidation,
+	}
+	release.DisabledHooks = disabledHooks(spec)
+	if v := o.Value.Get("spec").Get("postRenderers"); v != nil {
+		release.PostRenderers = string(v.AppendJSON(nil))
 	}
 	e.app.TargetNamespace, e.app.CreateNamespace = release.Namespace, spec.Install.CreateNamespace
 	e.app.NoWait = spec.Install.DisableWait || spec.Upgrade.DisableWait
@@ -87,7 +92,7 @@ func (e *expansion) helmRelease(ctx context.Context) buildFunc {
 	e.addValues(r, &release, spec)
 	return func(ctx context.Context) (source.Unit, error) {
 		release := release
-		release.Request = e.dependencyRequest
+		release.Request, release.Found = e.dependencyRequest, e.app.Found
 		if err := c.load(ctx, &release); err != nil {
 			return nil, err
 		}
@@ -104,6 +109,16 @@ func (e *expansion) helmRelease(ctx context.Context) buildFunc {
 		}
 		return spec.CommonMetadata.apply(unit), nil
 	}
+}
+
+func disabledHooks(spec releaseSpec) release.Event {
+	switch {
+	case spec.Install.DisableHooks:
+		return release.Install
+	case spec.Upgrade.DisableHooks:
+		return release.Upgrade
+	}
+	return ""
 }
 
 // releaseName returns the name that Flux gives a release. Claims are named after it, so it must be exactly that.
@@ -133,9 +148,6 @@ func checkActions(r *source.Report, spec releaseSpec) {
 		"spec.install.disableOpenAPIValidation", "spec.upgrade.disableOpenAPIValidation")
 	r.NoEffect(waitsForWorkloads, "spec.install.disableWaitForJobs", "spec.upgrade.disableWaitForJobs")
 	const installs = "has no effect: every commit renders the chart as spec.install says"
-	if spec.Upgrade.DisableHooks != spec.Install.DisableHooks {
-		r.Note(object.CodeNoEffect, "spec.upgrade.disableHooks", installs)
-	}
 	if spec.Upgrade.CRDs != "" && (spec.Upgrade.CRDs == "Skip") != (spec.Install.CRDs == "Skip") {
 		r.Note(object.CodeNoEffect, "spec.upgrade.crds", installs)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
@@ -44,6 +45,11 @@ type Release struct {
 	SkipCRDs, SkipHooks, SkipSchema bool
 	KubeVersion                     string   // "" for the version that Mainstay serves
 	APIVersions                     []string // in addition to those that Mainstay serves and the commit defines
+	// DisabledHooks is the event at which no hook runs, or "".
+	DisabledHooks release.Event
+	// PostRenderers describes what changes the output afterwards. Another text is an upgrade.
+	PostRenderers string
+	Found         []source.Found // what the chart's lookups return
 	// Request returns what is needed to fetch a dependency of the chart. It may be nil.
 	Request func(remote.Ref) remote.Request
 }
@@ -71,18 +77,19 @@ type Values struct {
 }
 
 // Unit returns the unit that renders a release. It fetches missing dependencies. The error may be source.Problems.
-func (s *Source) Unit(ctx context.Context, scope *source.Scope, release Release) (source.Unit, error) {
+func (s *Source) Unit(ctx context.Context, scope *source.Scope, r Release) (source.Unit, error) {
 	if scope.APIVersions != nil {
-		defined := scope.APIVersions(cmp.Or(release.Namespace, "default") + "/" + release.Name)
-		release.APIVersions = slices.Concat(defined, release.APIVersions)
+		defined := scope.APIVersions(cmp.Or(r.Namespace, "default") + "/" + r.Name)
+		r.APIVersions = slices.Concat(defined, r.APIVersions)
 	}
-	u := &unit{source: s, scope: scope, release: release}
+	u := &unit{source: s, scope: scope, release: r}
 	if err := u.findChart(ctx); err != nil {
 		return nil, err
 	}
 	if err := u.findLayers(ctx); err != nil {
 		return nil, err
 	}
+	u.addFound()
 	u.setKeys()
 	return u, nil
 }

@@ -44,7 +44,7 @@ func TestOutputFollowsHelm(t *testing.T) {
 	if diff := cmp.Diff(want, got.json()); diff != "" {
 		t.Error(diff)
 	}
-	if d := got.documents[0]; d.Namespace != "shop" || d.Release != "shop/db" || len(got.Notes) != 1 {
+	if d := got.documents[0]; d.Namespace != "shop" || d.Release != "shop/db" || len(got.Notes) != 2 {
 		t.Errorf("namespace %q, release %q, notes %v", d.Namespace, d.Release, got.Notes)
 	}
 }

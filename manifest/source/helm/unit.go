@@ -33,6 +33,7 @@ type unit struct {
 	files        []input
 	layers       []layer
 	omitted      []string // see job.Request.Omit
+	found        []job.Found
 	notes        []source.Note
 	placeholders encrypted.Placeholders
 	// chartKey identifies the chart and the options. cacheKey adds the values, and all that Locate depends on.
@@ -52,6 +53,10 @@ func (u *unit) setKeys() {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q %q %q %q ", r.Name, r.Namespace, r.Hidden, r.KubeVersion, r.APIVersions)
 	fmt.Fprintln(h, r.SkipCRDs, r.SkipHooks, r.SkipSchema, u.omitted, cmp.Or(u.archive, &input{}).id)
+	fmt.Fprintf(h, "%t %q %q\n", u.scope.RendersTemplates, r.DisabledHooks, r.PostRenderers)
+	for _, found := range u.found {
+		fmt.Fprintf(h, "%#v %s\n", found.Query, found.JSON)
+	}
 	for _, file := range u.files {
 		fmt.Fprintf(h, "%q %s\n", file.name, file.id)
 	}
@@ -138,6 +143,11 @@ func (u *unit) readInputs(ctx context.Context) (err error) {
 		KubeVersion: cmp.Or(r.KubeVersion, KubeVersion),
 		APIVersions: slices.Concat(apiVersions(), r.APIVersions),
 		IsPartial:   r.Hidden != "",
+
+		IsTemplate:    u.scope.RendersTemplates,
+		DisabledHooks: r.DisabledHooks,
+		PostRenderers: r.PostRenderers,
+		Found:         u.found,
 	}
 	if err := u.readChart(ctx); err != nil {
 		return err
@@ -213,6 +223,7 @@ func (u *unit) Render(ctx context.Context, p *yamltree.Problems, emit func(sourc
 	if keyless.Plan != nil {
 		out.NeedsKey = new(u.release.At)
 	}
+	out.Checksum, out.Lookups = response.Checksum, response.Lookups
 	out.Releases = []source.Release{{
 		Namespace:  u.request.Namespace,
 		Name:       u.release.Name,
@@ -237,7 +248,7 @@ func (u *unit) run(ctx context.Context) (keyless, response *job.Response, err er
 	if err != nil || keyless.Plan == nil || u.scope.Derive == nil {
 		return keyless, keyless, err
 	}
-	seeds := &job.Seeds{ByCall: map[string][]byte{}, Public: keyless.Plan.Public}
+	seeds := &job.Seeds{ByCall: map[string][]byte{}, Public: keyless.Plan.Public, Volatile: keyless.Plan.Volatile}
 	seeds.Release = u.scope.Derive(derivePurpose, "release", u.request.Namespace, u.request.Name)
 	for call, destination := range keyless.Plan.Destinations {
 		seeds.ByCall[call] = u.scope.Derive(derivePurpose, destination...)
@@ -265,7 +276,8 @@ func (u *unit) emitDocuments(p *yamltree.Problems, emit func(source.Document)) (
 				Placeholders: u.placeholders,
 				Namespace:    u.request.Namespace,
 				Release:      u.request.Namespace + "/" + u.request.Name,
-				Generated:    u.keyless.Generated[document.Secret],
+				Generated:    u.keyless.Generated[document.Title],
+				Event:        document.Event,
 			})
 		}
 	}

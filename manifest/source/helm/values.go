@@ -53,9 +53,12 @@ func (u *unit) findLayers(ctx context.Context) error {
 
 // usePlaceholders records placeholders if v contains any of them.
 func (u *unit) usePlaceholders(placeholders encrypted.Placeholders, v *yamltree.Value) {
-	if placeholders.SizeIn(v) == 0 {
-		return
+	if placeholders.SizeIn(v) > 0 {
+		u.addPlaceholders(placeholders)
 	}
+}
+
+func (u *unit) addPlaceholders(placeholders encrypted.Placeholders) {
 	if u.placeholders == nil {
 		u.placeholders = encrypted.Placeholders{}
 	}

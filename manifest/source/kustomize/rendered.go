@@ -115,6 +115,8 @@ func (r *repository) renderInputs(ctx context.Context, b *build) (all source.Out
 		all.Notes = append(all.Notes, out.Notes...)
 		all.Releases = append(all.Releases, out.Releases...)
 		all.Hidden += out.Hidden
+		all.Checksum += out.Checksum
+		all.Lookups = append(all.Lookups, out.Lookups...)
 		all.NeedsPlaintext = all.NeedsPlaintext || out.NeedsPlaintext
 		if all.NeedsKey == nil {
 			all.NeedsKey = out.NeedsKey

@@ -37,31 +37,37 @@ func respond(request *job.Request) (response job.Response) {
 			response = job.Response{Problems: []job.Problem{problem}}
 		}
 	}()
-	r := &release{Request: request}
+	r := &renderer{Request: request}
 	r.Problems = r.prepare()
 	if len(r.Problems) > 0 {
 		return r.Response
 	}
 	generator := newGenerator(request)
-	documents, problem := r.render(generator)
+	documents, problem := r.renderAll(generator)
 	if problem != nil && r.mayBlameEncryption(problem) {
 		note := *problem
 		note.Code, note.Message = object.CodeSkipped, "unless the encrypted values prevent it: "+note.Message
 		r.Notes, r.isLenient, generator = append(r.Notes, note), true, newGenerator(request)
-		documents, problem = r.render(generator)
+		documents, problem = r.renderAll(generator)
 	}
+	r.reportQueries(generator, documents)
 	if problem != nil {
-		return job.Response{Problems: []job.Problem{*problem}}
+		return job.Response{Problems: []job.Problem{*problem}, Lookups: r.Lookups}
+	}
+	if r.upgradeNote != nil {
+		r.Notes = append(r.Notes, *r.upgradeNote)
 	}
 	if request.Seeds == nil {
-		r.plan(generator, documents)
+		r.addChecksums(documents, generator, r.plan(generator, documents))
+	} else {
+		r.addChecksums(documents, generator, request.Seeds.Volatile)
 	}
 	r.trace(r.withoutSkipped(documents))
 	return r.Response
 }
 
 // mayBlameEncryption reports whether the real values might pass the check that the placeholders have failed.
-func (r *release) mayBlameEncryption(problem *job.Problem) bool {
+func (r *renderer) mayBlameEncryption(problem *job.Problem) bool {
 	return r.IsPartial && problem.Code == object.CodeMissingField ||
 		(r.IsPartial || r.HasPlaceholders) && r.hasFailed
 }

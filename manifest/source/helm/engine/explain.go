@@ -42,7 +42,7 @@ func yamlLine(err error) int {
 }
 
 // explainLoad returns the problem for a chart that Helm cannot load. No values have been read yet.
-func (r *release) explainLoad(err error) []job.Problem {
+func (r *renderer) explainLoad(err error) []job.Problem {
 	problems := failf(object.CodeInvalidFile, "the chart is invalid: %s", err)
 	name := "Chart.yaml"
 	if match := fileInError.FindStringSubmatch(err.Error()); match != nil {
@@ -60,7 +60,7 @@ func (r *release) explainLoad(err error) []job.Problem {
 }
 
 // explainRender returns the problem for a template that has failed.
-func (r *release) explainRender(err error) *job.Problem {
+func (r *renderer) explainRender(err error) *job.Problem {
 	text := err.Error()
 	p := &job.Problem{Code: object.CodeInvalidValue, Message: text}
 	places := placeInError.FindAllStringSubmatch(text, -1)
@@ -87,7 +87,7 @@ func (r *release) explainRender(err error) *job.Problem {
 }
 
 // explainOutput returns the problem for a template whose output is not an object in YAML.
-func (r *release) explainOutput(name, text string, err error) *job.Problem {
+func (r *renderer) explainOutput(name, text string, err error) *job.Problem {
 	p := &job.Problem{Code: object.CodeSyntaxError, Template: r.files[name].Template}
 	p.Message = "the template's output is not valid YAML: check the indentation and quoting of the values in it"
 	if errors.Is(err, errNotObject) {
@@ -104,7 +104,7 @@ func (r *release) explainOutput(name, text string, err error) *job.Problem {
 	return p
 }
 
-func (r *release) lineOf(template string, line int) string {
+func (r *renderer) lineOf(template string, line int) string {
 	if lines := strings.Split(r.files[template].text, "\n"); line > 0 && line <= len(lines) {
 		return lines[line-1]
 	}
@@ -112,7 +112,7 @@ func (r *release) lineOf(template string, line int) string {
 }
 
 // valueIn returns the first value that a part of a template mentions, or else the release's values as a whole.
-func (r *release) valueIn(template, text string) *job.ValuePath {
+func (r *renderer) valueIn(template, text string) *job.ValuePath {
 	var path []string
 	chartPath, _, _ := strings.Cut(template, "/templates/")
 	if match := valueInTemplate.FindStringSubmatch(text); match != nil {
@@ -122,7 +122,7 @@ func (r *release) valueIn(template, text string) *job.ValuePath {
 }
 
 // locate returns the layer that has most of a path. It returns nil if the release has no values.
-func (r *release) locate(path []string) (best *job.ValuePath) {
+func (r *renderer) locate(path []string) (best *job.ValuePath) {
 	deepest := 0
 	for i := range r.Layers {
 		if depth := depthIn(r.layers[i], path); depth >= deepest && r.layers[i] != nil {
@@ -161,7 +161,7 @@ variable want with wrong zero action gotpl 0 1 2 3`
 
 // conceal returns a message without the release's values. A template can transform a value before it fails. So only
 // the words remain that the chart or the libraries contain.
-func (r *release) conceal(message string) string {
+func (r *renderer) conceal(message string) string {
 	var all strings.Builder
 	all.WriteString(libraryWords)
 	for _, file := range r.files {

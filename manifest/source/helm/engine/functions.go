@@ -26,8 +26,8 @@ const (
 	symbols = " !\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~"
 )
 
-// now is the time that charts see. The time of a commit would restart Pods with each commit.
-var now = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+// fixedTime is the time that charts see. The time of a commit would restart Pods with each commit.
+var fixedTime = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 var sprigFunctions = sync.OnceValue(sprig.TxtFuncMap)
 
@@ -47,6 +47,7 @@ func (g *generator) functions() template.FuncMap {
 		"bcrypt":       g.bcrypt,
 		"htpasswd":     g.htpasswd,
 		"encryptAES":   g.encryptAES,
+		"lookup":       g.lookup,
 		"keys":         sortedKeys,
 		"values":       sortedValues,
 		// Most passwords pass through these two. Following them saves the renderings that would find the passwords.
@@ -57,7 +58,7 @@ func (g *generator) functions() template.FuncMap {
 		},
 	}
 	maps.Copy(functions, g.certificateFunctions())
-	maps.Copy(functions, timeFunctions())
+	maps.Copy(functions, g.timeFunctions())
 	maps.Copy(functions, durationFunctions())
 	return functions
 }
@@ -147,13 +148,13 @@ func sortedValues(dict map[string]any) []any {
 	return values
 }
 
-func timeFunctions() template.FuncMap {
+func (g *generator) timeFunctions() template.FuncMap {
 	inZone := func(layout string, date any, zone string) string {
-		return sprigFunctions()["dateInZone"].(func(string, any, string) string)(layout, timeOf(date), zone)
+		return sprigFunctions()["dateInZone"].(func(string, any, string) string)(layout, g.timeOf(date), zone)
 	}
 	return template.FuncMap{
-		"now":            func() time.Time { return now },
-		"ago":            func(date any) string { return now.Sub(timeOf(date)).Round(time.Second).String() },
+		"now":            g.time,
+		"ago":            func(date any) string { return g.time().Sub(g.timeOf(date)).Round(time.Second).String() },
 		"date":           func(layout string, date any) string { return inZone(layout, date, "UTC") },
 		"dateInZone":     inZone,
 		"date_in_zone":   inZone,
@@ -161,15 +162,20 @@ func timeFunctions() template.FuncMap {
 		"htmlDateInZone": func(date any, zone string) string { return inZone(time.DateOnly, date, zone) },
 		"durationRound": func(duration any) string {
 			if date, ok := duration.(time.Time); ok {
-				duration = int64(now.Sub(date))
+				duration = int64(g.time().Sub(date))
 			}
 			return sprigFunctions()["durationRound"].(func(any) string)(duration)
 		},
 	}
 }
 
+func (g *generator) time() time.Time {
+	g.usedTime = true
+	return g.now
+}
+
 // timeOf converts a date as sprig does, which reads the clock for all other types.
-func timeOf(date any) time.Time {
+func (g *generator) timeOf(date any) time.Time {
 	switch date := date.(type) {
 	case time.Time:
 		return date
@@ -182,5 +188,5 @@ func timeOf(date any) time.Time {
 	case int:
 		return time.Unix(int64(date), 0)
 	}
-	return now
+	return g.time()
 }

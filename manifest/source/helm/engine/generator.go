@@ -7,13 +7,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 )
 
 // Clusters keep what this file generates as the passwords of their databases. No result may ever change.
 
-// generator replaces the random numbers of one rendering, and records who has asked for them.
+// generator replaces the random numbers, the time and the lookups of one rendering, and records who has asked for them.
 type generator struct {
 	release  string
 	seeds    *job.Seeds      // nil without the cluster key
@@ -22,10 +23,45 @@ type generator struct {
 	depth    int
 	counts   map[string]int
 	calls    []*call
+
+	now      time.Time
+	usedTime bool
+
+	namespace    string
+	fullTemplate string // template, as Helm shows it
+	found        []job.Found
+	installed    []document // nil unless this is an upgrade
+	queries      []query
 }
 
 func newGenerator(request *job.Request) *generator {
-	return &generator{release: request.Namespace + "/" + request.Name, seeds: request.Seeds, counts: map[string]int{}}
+	return &generator{
+		release:   request.Namespace + "/" + request.Name,
+		seeds:     request.Seeds,
+		counts:    map[string]int{},
+		now:       fixedTime,
+		namespace: request.Namespace,
+		found:     request.Found,
+	}
+}
+
+// forUpgrade returns a generator with the same results, for the upgrade of an install.
+func (g *generator) forUpgrade(installed []document) *generator {
+	second := *g
+	second.counts = map[string]int{}
+	second.calls = nil
+	second.installed = installed
+	return &second
+}
+
+// addCallsOf adds the calls that only the upgrade has made.
+func (g *generator) addCallsOf(upgrade *generator) {
+	for _, c := range upgrade.calls {
+		if !slices.ContainsFunc(g.calls, func(known *call) bool { return known.id == c.id }) {
+			g.calls = append(g.calls, c)
+		}
+	}
+	g.queries = upgrade.queries
 }
 
 // call is one call of a template function that is random in Helm. It is an endless stream of numbers.
@@ -53,6 +89,7 @@ const minMark = 8
 func (g *generator) enter(template string) string {
 	g.depth++
 	if g.depth == 1 {
+		g.fullTemplate = template
 		_, g.template, _ = strings.Cut(template, "/")
 	}
 	return ""

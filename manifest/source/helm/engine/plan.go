@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 )
 
@@ -26,7 +27,7 @@ type output struct {
 	text    string           // all objects
 }
 
-func (r *release) outputOf(documents []document) output {
+func (r *renderer) outputOf(documents []document) output {
 	out := output{entries: map[entry]string{}}
 	var names, text strings.Builder
 	for _, d := range documents {
@@ -42,7 +43,7 @@ func (r *release) outputOf(documents []document) output {
 				if decoded, err := base64.StdEncoding.DecodeString(value); err == nil && field == "data" {
 					value = string(decoded)
 				}
-				if d.Secret != "" {
+				if d.Secret != "" && !d.isAdded { // it must not become the destination of an existing password
 					out.entries[entry{d.Secret, key}] = value
 				}
 			}
@@ -70,47 +71,106 @@ type landing struct {
 
 // planner finds out where the results of calls land.
 type planner struct {
-	*release
+	*renderer
 	base     output
 	landings map[*call][]landing
 	public   map[string]bool
+	unused   map[string]bool // the calls that do not change the output
 	probes   int
 }
 
-// plan sets Response.Plan and Response.Generated, unless the output needs no key.
-func (r *release) plan(g *generator, documents []document) {
+// plan sets Response.Plan and Response.Generated, unless the output needs no key. It returns Plan.Volatile.
+func (r *renderer) plan(g *generator, documents []document) (volatile map[string]bool) {
 	if len(g.calls) == 0 {
-		return
+		return nil
 	}
-	p := &planner{release: r, base: r.outputOf(documents), landings: map[*call][]landing{}, public: map[string]bool{}}
+	p := &planner{
+		renderer: r,
+		base:     r.outputOf(documents),
+		landings: map[*call][]landing{},
+		public:   map[string]bool{},
+		unused:   map[string]bool{},
+	}
 	p.probe(slices.DeleteFunc(slices.Clone(g.calls), p.search))
-	if len(p.public) == len(g.calls) {
-		return
-	}
-	r.Plan = &job.Plan{Destinations: map[string][]string{}, Public: p.public}
-	counts, contents := map[string]int{}, map[entry][]string{}
+	volatile = map[string]bool{}
 	for _, c := range g.calls {
+		if len(p.landings[c]) == 0 && !p.unused[c.id] {
+			volatile[c.id] = true
+		}
+	}
+	if len(p.public) < len(g.calls) {
+		r.Plan = &job.Plan{Destinations: map[string][]string{}, Public: p.public, Volatile: volatile}
+		r.Generated = map[string]map[string]string{}
+		p.planSecrets(g.calls)
+		p.planOthers(g.calls, documents)
+	}
+	return volatile
+}
+
+// planSecrets plans the calls whose results land in Secrets.
+func (p *planner) planSecrets(calls []*call) {
+	counts, contents := map[string]int{}, map[entry][]string{}
+	for _, c := range calls {
 		if len(p.landings[c]) == 0 {
 			continue
 		}
-		destination := r.destination(c, slices.MinFunc(p.landings[c], compareLandings).entry)
+		destination := p.destination(c, slices.MinFunc(p.landings[c], compareLandings).entry)
 		place := fmt.Sprintf("%q", destination)
 		counts[place]++
-		r.Plan.Destinations[c.id] = append(destination, strconv.Itoa(counts[place]))
+		p.Plan.Destinations[c.id] = append(destination, strconv.Itoa(counts[place]))
 		for _, l := range p.landings[c] {
 			content := fmt.Sprintln(place, counts[place], l.form, l.options)
 			contents[l.entry] = append(contents[l.entry], content)
 		}
 	}
-	r.Generated = map[string]map[string]string{}
 	for e, content := range contents {
-		if r.Generated[e.secret] == nil {
-			r.Generated[e.secret] = map[string]string{}
-		}
 		slices.Sort(content)
-		r.Generated[e.secret][e.key] = fmt.Sprintf("%.16x", sha256.Sum256([]byte(strings.Join(content, ""))))
+		p.record("Secret "+e.secret, e.key, digestOf(strings.Join(content, "")))
 	}
 }
+
+// planOthers records the results that land in no Secret. It ignores Jobs, which keep no password, and annotations.
+func (p *planner) planOthers(calls []*call, documents []document) {
+	for _, d := range documents {
+		if d.Secret != "" || d.isJob() || !p.isInstalled(d) {
+			continue
+		}
+		text := d.content()
+		for _, c := range calls {
+			if !p.Plan.Volatile[c.id] || p.public[c.id] || c.isSalt() {
+				continue
+			}
+			for _, r := range c.results {
+				if r.isIn(text) {
+					digest := digestOf(fmt.Sprintln(p.Namespace, p.Name, c.id, r.options))
+					p.record(d.Title, digest, digest)
+				}
+			}
+		}
+	}
+}
+
+// isSalt reports whether another result of the call would stand for the same password.
+func (c *call) isSalt() bool { return c.function == "bcrypt" || c.function == "encryptAES" }
+
+// content returns the data of a ConfigMap or the Pod spec of a workload, as text.
+func (d document) content() string {
+	return fmt.Sprint(
+		d.value["data"],
+		d.value["binaryData"],
+		jsontree.At(d.value, "spec", "template", "spec"),
+		jsontree.At(d.value, "spec", "jobTemplate", "spec", "template", "spec"),
+	)
+}
+
+func (p *planner) record(title, key, digest string) {
+	if p.Generated[title] == nil {
+		p.Generated[title] = map[string]string{}
+	}
+	p.Generated[title][key] = digest
+}
+
+func digestOf(text string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(text))) }
 
 func compareLandings(a, b landing) int {
 	return cmp.Or(cmp.Compare(a.form, b.form), strings.Compare(a.secret, b.secret), strings.Compare(a.key, b.key))
@@ -118,7 +178,7 @@ func compareLandings(a, b landing) int {
 
 // destination returns what a call's seed is derived from. It includes the release's namespace, so that a release
 // cannot learn the passwords of another namespace by rendering a Secret for it.
-func (r *release) destination(c *call, e entry) []string {
+func (r *renderer) destination(c *call, e entry) []string {
 	return []string{"secret", r.Namespace, e.secret, e.key, c.function}
 }
 
@@ -169,7 +229,7 @@ func (p *planner) probe(calls []*call) {
 	for _, c := range calls {
 		g.shifted[c.id] = true
 	}
-	documents, problem := p.render(g)
+	documents, problem := p.renderAll(g)
 	if problem != nil {
 		return
 	}
@@ -182,6 +242,7 @@ func (p *planner) probe(calls []*call) {
 	switch c := calls[0]; {
 	case out.text == p.base.text:
 		maps.Copy(p.public, g.shifted)
+		maps.Copy(p.unused, g.shifted)
 	case len(changed) == 0 && out.names == p.base.names:
 	case len(calls) > 1:
 		p.probe(calls[:len(calls)/2])

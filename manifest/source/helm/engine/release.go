@@ -21,8 +21,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
-// release is a request and its response.
-type release struct {
+// renderer is a request and its response.
+type renderer struct {
 	*job.Request
 	job.Response
 
@@ -32,7 +32,10 @@ type release struct {
 	layers       map[int]map[string]any // by job.ValuePath.Layer
 	files        map[string]chartFile   // the templates and definitions, by the name that Helm shows
 	indexes      map[*byte]int          // the index in Request.Files, by a file's first byte
-	renderValues common.Values          // for the next rendering only, since templates can modify them
+	renderValues common.Values          // for the first rendering only, since templates can modify them
+
+	encodedValues []byte       // see valuesJSON
+	upgradeNote   *job.Problem // how an upgrade differs from Helm's, or nil
 
 	isLenient bool // fail does nothing
 	hasFailed bool // fail was called
@@ -48,7 +51,7 @@ func failf(code object.ProblemCode, format string, args ...any) []job.Problem {
 }
 
 // prepare does what `helm template` does before it runs the templates.
-func (r *release) prepare() []job.Problem {
+func (r *renderer) prepare() []job.Problem {
 	if err := chartutil.ValidateReleaseName(r.Name); err != nil {
 		const text = "the release's name must be at most 53 lower-case letters, digits, dots and dashes"
 		return failf(object.CodeInvalidValue, text)
@@ -62,7 +65,7 @@ func (r *release) prepare() []job.Problem {
 	if err == nil {
 		r.files = map[string]chartFile{}
 		r.indexFiles(r.chart)
-		r.renderValues, err = r.newRenderValues()
+		r.renderValues, err = r.newRenderValues(r.asInstall(1))
 	}
 	if err != nil {
 		return failf(object.CodeInvalidValue, "the values do not fit the chart: %s", r.conceal(err.Error()))
@@ -73,13 +76,12 @@ func (r *release) prepare() []job.Problem {
 	return r.checkSchemas(r.chart, r.renderValues["Values"].(common.Values), nil)
 }
 
-func (r *release) newRenderValues() (common.Values, error) {
-	options := common.ReleaseOptions{Name: r.Name, Namespace: r.Namespace, Revision: 1, IsInstall: true}
+func (r *renderer) newRenderValues(options common.ReleaseOptions) (common.Values, error) {
 	const skipSchema = true // Helm's own check refuses references to other files
 	return util.ToRenderValuesWithSchemaValidation(r.chart, r.values, options, r.capabilities, skipSchema)
 }
 
-func (r *release) loadChart() []job.Problem {
+func (r *renderer) loadChart() []job.Problem {
 	if isTooLarge(r.Request) {
 		const text = "the chart is too large: it may expand to %d bytes in %d files, with %d levels of dependencies"
 		return failf(object.CodeLimitExceeded, text, maxChartBytes, maxArchiveEntries, maxChartDepth)
@@ -97,7 +99,7 @@ func (r *release) loadChart() []job.Problem {
 }
 
 // chartFiles returns the files of the request's archive or directory. For a directory, it sets r.indexes.
-func (r *release) chartFiles() (files []*archive.BufferedFile, err error) {
+func (r *renderer) chartFiles() (files []*archive.BufferedFile, err error) {
 	if r.Archive != nil {
 		files, err = archive.LoadArchiveFiles(bytes.NewReader(r.Archive))
 		if err != nil {
@@ -116,7 +118,7 @@ func (r *release) chartFiles() (files []*archive.BufferedFile, err error) {
 	return files, nil
 }
 
-func (r *release) checkChart() []job.Problem {
+func (r *renderer) checkChart() []job.Problem {
 	metadata := r.chart.Metadata
 	r.Chart, r.Version, r.AppVersion = metadata.Name, metadata.Version, metadata.AppVersion
 	if metadata.Type == "library" {
@@ -147,7 +149,7 @@ func (r *release) checkChart() []job.Problem {
 }
 
 // mergeLayers sets r.values and r.layers.
-func (r *release) mergeLayers() []job.Problem {
+func (r *renderer) mergeLayers() []job.Problem {
 	r.values, r.layers = map[string]any{}, map[int]map[string]any{}
 	var defaults map[string]any
 	for i, layer := range r.Layers {
@@ -177,7 +179,7 @@ func (r *release) mergeLayers() []job.Problem {
 }
 
 // parseLayer returns the values of a layer, or a message.
-func (r *release) parseLayer(layer job.Layer) (map[string]any, string) {
+func (r *renderer) parseLayer(layer job.Layer) (map[string]any, string) {
 	if layer.Set != "" {
 		values := map[string]any{}
 		if setValue(layer, values) != nil {
@@ -218,7 +220,7 @@ func setValue(layer job.Layer, values map[string]any) error {
 }
 
 // indexFiles fills r.files, and makes each template tell the generator when it runs.
-func (r *release) indexFiles(c *chart.Chart) {
+func (r *renderer) indexFiles(c *chart.Chart) {
 	for _, file := range c.Files {
 		if strings.HasPrefix(file.Name, "crds/") {
 			r.indexFile(c, file)
@@ -237,14 +239,14 @@ func (r *release) indexFiles(c *chart.Chart) {
 	}
 }
 
-func (r *release) indexFile(c *chart.Chart, file *common.File) (name string) {
+func (r *renderer) indexFile(c *chart.Chart, file *common.File) (name string) {
 	name = path.Join(c.ChartFullPath(), file.Name)
 	r.files[name] = chartFile{job.Template{Name: name, File: r.indexOf(file.Data)}, string(file.Data)}
 	return name
 }
 
 // indexOf returns the index of a file in Request.Files, or -1. Helm does not copy the content of files.
-func (r *release) indexOf(data []byte) int {
+func (r *renderer) indexOf(data []byte) int {
 	if len(data) > 0 {
 		if i, ok := r.indexes[&data[0]]; ok {
 			return i

@@ -11,11 +11,13 @@ import (
 	"slices"
 	"strings"
 
+	"helm.sh/helm/v4/pkg/chart/common"
 	helmengine "helm.sh/helm/v4/pkg/engine"
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 )
@@ -23,15 +25,16 @@ import (
 // document is a rendered object.
 type document struct {
 	job.Document
-	value map[string]any // numbers are json.Number
+	value   map[string]any // numbers are json.Number
+	isAdded bool           // only an upgrade renders it
 }
 
 // render runs the templates, and returns their objects along with those in crds/.
-func (r *release) render(g *generator) ([]document, *job.Problem) {
+func (r *renderer) render(g *generator, options common.ReleaseOptions) ([]document, *job.Problem) {
 	values := r.renderValues
 	r.renderValues = nil
 	if values == nil {
-		values, _ = r.newRenderValues() // has succeeded before
+		values, _ = r.newRenderValues(options) // has succeeded before
 	}
 	engine := helmengine.Engine{CustomTemplateFuncs: g.functions(), LintMode: r.isLenient && r.IsPartial}
 	engine.CustomTemplateFuncs["fail"] = r.fail
@@ -64,7 +67,7 @@ func (r *release) render(g *generator) ([]document, *job.Problem) {
 	return documents, nil
 }
 
-func (r *release) fail(message string) (string, error) {
+func (r *renderer) fail(message string) (string, error) {
 	r.hasFailed = true
 	if r.isLenient {
 		return "", nil
@@ -78,7 +81,7 @@ var separator = regexp.MustCompile(`(?m)^---[ \t]*`)
 var errNotObject = errors.New("not an object")
 
 // appendDocument parses a document with the library that Helm uses. It is more lenient than package yamltree.
-func (r *release) appendDocument(documents []document, name, text string) ([]document, error) {
+func (r *renderer) appendDocument(documents []document, name, text string) ([]document, error) {
 	text = strings.TrimLeft(text, " \t\r\n")
 	if text == "" {
 		return documents, nil
@@ -108,10 +111,12 @@ func (r *release) appendDocument(documents []document, name, text string) ([]doc
 	return documents, nil
 }
 
-func (r *release) newDocument(template string, data []byte, value map[string]any) document {
-	d := document{job.Document{JSON: data, Template: r.files[template].Template}, value}
+func (r *renderer) newDocument(template string, data []byte, value map[string]any) document {
+	d := document{Document: job.Document{JSON: data, Template: r.files[template].Template}, value: value}
+	key := cmp.Or(d.text("metadata", "namespace"), r.Namespace) + "/" + d.text("metadata", "name")
+	d.Title = d.text("kind") + " " + key
 	if value["kind"] == "Secret" && value["apiVersion"] == "v1" {
-		d.Secret = cmp.Or(d.text("metadata", "namespace"), r.Namespace) + "/" + d.text("metadata", "name")
+		d.Secret = key
 	}
 	return d
 }
@@ -127,10 +132,18 @@ func (d document) hooks() []string {
 }
 
 // isInstalled reports whether a document becomes an object of the cluster.
-func (r *release) isInstalled(d document) bool {
+func (r *renderer) isInstalled(d document) bool {
 	hooks := d.hooks()
 	isUsed := func(hook string) bool { return object.UnusedHook(object.HelmHook, hook) == "" }
-	return len(hooks) == 0 || !r.SkipHooks && !hasUnknownHook(hooks) && slices.ContainsFunc(hooks, isUsed)
+	return len(hooks) == 0 || !r.isDisabled(d) && !hasUnknownHook(hooks) && slices.ContainsFunc(hooks, isUsed)
+}
+
+// isDisabled reports whether a document is a hook that the release has switched off.
+func (r *renderer) isDisabled(d document) bool {
+	if len(d.hooks()) == 0 {
+		return false
+	}
+	return r.SkipHooks || r.DisabledHooks != "" && !r.runsAt(d, release.Install) && !r.runsAt(d, release.Upgrade)
 }
 
 var knownHook = regexp.MustCompile(`^((pre|post)-(install|upgrade|delete|rollback)|test|test-success)$`)
@@ -140,7 +153,7 @@ func hasUnknownHook(hooks []string) bool {
 }
 
 // withoutSkipped removes the hooks that `helm template` does not print. The decoder skips other unused hooks.
-func (r *release) withoutSkipped(documents []document) []document {
+func (r *renderer) withoutSkipped(documents []document) []document {
 	return slices.DeleteFunc(documents, func(d document) bool {
 		hooks := d.hooks()
 		if hasUnknownHook(hooks) {
@@ -148,6 +161,6 @@ func (r *release) withoutSkipped(documents []document) []document {
 			r.Notes = append(r.Notes, job.Problem{Code: object.CodeSkipped, Message: text, Template: d.Template})
 			return true
 		}
-		return r.SkipHooks && len(hooks) > 0
+		return r.isDisabled(d)
 	})
 }

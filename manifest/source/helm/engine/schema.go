@@ -28,7 +28,7 @@ const (
 )
 
 // checkSchemas checks the values of a chart and of its dependencies. prefix is their path in the release's values.
-func (r *release) checkSchemas(c *chart.Chart, values map[string]any, prefix []string) (problems []job.Problem) {
+func (r *renderer) checkSchemas(c *chart.Chart, values map[string]any, prefix []string) (problems []job.Problem) {
 	if c.Schema != nil {
 		problems = r.checkSchema(c, values, prefix)
 	}
@@ -42,7 +42,7 @@ func (r *release) checkSchemas(c *chart.Chart, values map[string]any, prefix []s
 	return problems[:min(len(problems), limits.FileProblems)]
 }
 
-func (r *release) checkSchema(c *chart.Chart, values map[string]any, prefix []string) (problems []job.Problem) {
+func (r *renderer) checkSchema(c *chart.Chart, values map[string]any, prefix []string) (problems []job.Problem) {
 	file := job.Template{Name: c.ChartFullPath() + "/" + schemaFile, File: r.indexOf(c.Schema)}
 	files := &schemaLoader{chart: c}
 	compiler := jsonschema.NewCompiler()

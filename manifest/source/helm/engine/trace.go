@@ -21,7 +21,7 @@ const maxCandidates = 100
 
 // tracer finds the origins of fields.
 type tracer struct {
-	*release
+	*renderer
 	scalars map[string][]*scalar // by text; those of later layers come first
 	origins []job.Position
 	decode  bool // the document is a Secret
@@ -53,8 +53,8 @@ func walkScalars(v any, path []string, visit func(path []string, text string)) {
 }
 
 // trace sets Response.Documents and Response.Values.
-func (r *release) trace(documents []document) {
-	t := &tracer{release: r, scalars: map[string][]*scalar{}}
+func (r *renderer) trace(documents []document) {
+	t := &tracer{renderer: r, scalars: map[string][]*scalar{}}
 	seen := map[string]bool{}
 	for layer := len(r.Layers) - 1; layer >= -1; layer-- {
 		walkScalars(r.layers[layer], nil, func(path []string, text string) {

@@ -1,0 +1,55 @@
+// Package release holds the annotations that tell the install of a Helm release from its upgrades. It reads no state:
+// package cluster/releases decides which of them is happening. Start at Event.
+package release
+
+import (
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// ChecksumAnnotation on a Pod template changes with the template's release or application. So an upgrade runs a hook
+// again, and replaces the Pods of a workload whose chart asks for that.
+const ChecksumAnnotation = "checksum/mainstay"
+
+// Event is the only occasion on which a Job runs. It is "" for a Job that runs on both.
+type Event string
+
+// The events.
+const (
+	Install Event = "install"
+	Upgrade Event = "upgrade"
+)
+
+// eventsAnnotation on an Inventory holds the Event of each Job that has one, by namespace/name. The loader sets it.
+const eventsAnnotation = "mainstay.dev/job-events"
+
+// Events returns the Event of each Job of an application that has one, by namespace/name.
+func Events(inventory *object.Inventory) map[string]Event {
+	events, _ := object.DecodeAnnotation[map[string]Event](inventory, eventsAnnotation)
+	return events
+}
+
+// SetEvents records what Events returns.
+func SetEvents(inventory *object.Inventory, events map[string]Event) {
+	if len(events) > 0 {
+		object.EncodeAnnotation(inventory, eventsAnnotation, events)
+	}
+}
+
+// Tracked returns the releases of an application whose install differs from an upgrade, as namespace/name. Argo CD has
+// none, because it makes no such difference.
+func Tracked(inventory *object.Inventory) (releases []string) {
+	if inventory.Spec.Kind == object.ArgoApplicationKind {
+		return nil
+	}
+	events := Events(inventory)
+	for _, m := range inventory.Spec.Workloads {
+		hasEvent := m.Kind == "Job" && events[m.Namespace+"/"+m.Name] != ""
+		hasTwoPhases := m.Hook && m.InstallPhase != m.Stage.Phase
+		if (hasEvent || hasTwoPhases) && !slices.Contains(releases, m.Release) {
+			releases = append(releases, m.Release)
+		}
+	}
+	return releases
+}

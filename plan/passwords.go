@@ -1,0 +1,236 @@
+package plan
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// A chart's generated values derive from where they land, so they change when that moves. Desired.Generated shows this
+// without the key. Only an activation can see that a commit gives the same value in another way.
+
+// changedPasswords returns the objects, as namespace/name, whose generated values a plan changes or replaces.
+func (p *Plan) changedPasswords(r state.Reader) []string {
+	namespaces := p.namespacesWithPasswords()
+	if len(namespaces) == 0 {
+		return nil
+	}
+	c := passwordCheck{reader: r, desired: map[state.Key]*Desired{}, changed: sets.Set[string]{}}
+	for i := range p.desired {
+		if d := &p.desired[i]; namespaces.Has(d.Object.GetNamespace()) {
+			c.desired[sourceKeyOf(d)] = d
+		}
+	}
+	for namespace := range namespaces {
+		for source := range state.List[*object.Source](r, namespace) {
+			c.checkSecret(source)
+			c.checkWorkload(source)
+		}
+	}
+	if len(c.changed) == 0 {
+		return nil
+	}
+	return sets.List(c.changed)
+}
+
+// namespacesWithPasswords returns the namespaces that have generated values before or after a plan.
+func (p *Plan) namespacesWithPasswords() sets.Set[string] {
+	namespaces := sets.Set[string]{}
+	for i := range p.desired {
+		if d := &p.desired[i]; len(d.Generated) > 0 {
+			namespaces.Insert(d.Object.GetNamespace())
+		}
+	}
+	for i := range p.Changes {
+		if c := &p.Changes[i]; len(recordOf(c.OldSource, generatedRecord)) > 0 {
+			namespaces.Insert(c.Key.Namespace)
+		}
+	}
+	return namespaces
+}
+
+type passwordCheck struct {
+	reader  state.Reader
+	desired map[state.Key]*Desired // by the key of their Source
+	changed sets.Set[string]
+}
+
+// checkSecret finds the entries of a Secret in which a generated value replaces another value, or is replaced.
+func (c *passwordCheck) checkSecret(source *object.Source) {
+	d := c.desired[state.KeyOf(source)]
+	if d == nil || d.Kind.Kind != "Secret" {
+		return
+	}
+	after := d.Object.(*corev1.Secret)
+	before, exists := state.Get[*corev1.Secret](c.reader, state.KeyOf(after))
+	if !exists {
+		return
+	}
+	old := recordOf(source, generatedRecord)
+	for key, value := range after.Data {
+		previous, had := before.Data[key]
+		isKept := !d.NotCompared && bytes.Equal(previous, value)
+		if had && old[key] != d.Generated[key] && !isKept {
+			c.changed.Insert(state.KeyOf(after).String())
+		}
+	}
+}
+
+// checkWorkload finds the generated values that a workload gets something else in place of. A workload that only loses
+// one, as when a feature is switched off, needs no confirmation.
+func (c *passwordCheck) checkWorkload(source *object.Source) {
+	kind, key, ok := DeclaredObject(source)
+	if !ok || kind.Workload == nil || kind.Kind == "Job" {
+		return
+	}
+	live, exists := state.GetKind(c.reader, kind, key)
+	if !exists {
+		return
+	}
+	before := inputsOf(live, c.recorded)
+	if len(before.generated) == 0 {
+		return
+	}
+	for _, successor := range c.successorsOf(live, source) {
+		after := inputsOf(successor.Object, c.declared)
+		if before.all.IsSuperset(after.all) {
+			continue
+		}
+		for digest, old := range before.generated {
+			if _, isKept := after.generated[digest]; !isKept && !after.secrets.Has(old.value) {
+				c.changed.Insert(old.holder.String())
+			}
+		}
+	}
+}
+
+// successorsOf returns the workload's own declaration. If that is gone, it returns the workloads that get its data.
+func (c *passwordCheck) successorsOf(live object.Object, source *object.Source) (successors []*Desired) {
+	if d := c.desired[state.KeyOf(source)]; d != nil {
+		return []*Desired{d}
+	}
+	claims := claimNames(live)
+	for key, d := range c.desired {
+		if key.Namespace != source.Namespace || d.Kind.Workload == nil || d.Kind.Kind == "Job" {
+			continue
+		}
+		_, isOld := state.Get[*object.Source](c.reader, key)
+		if !isOld && len(claims.Intersection(claimNames(d.Object))) > 0 {
+			successors = append(successors, d)
+		}
+	}
+	return successors
+}
+
+// claimNames returns the claims that a workload mounts. Of a StatefulSet's own claims, it returns the first.
+func claimNames(workload object.Object) sets.Set[string] {
+	names := sets.Set[string]{}
+	spec, _ := object.PodSpec(workload)
+	for _, v := range spec.Volumes {
+		if v.PersistentVolumeClaim != nil {
+			names.Insert(v.PersistentVolumeClaim.ClaimName)
+		}
+	}
+	if set, ok := workload.(*appsv1.StatefulSet); ok {
+		for _, template := range set.Spec.VolumeClaimTemplates {
+			names.Insert(template.Name + "-" + set.Name + "-0")
+		}
+	}
+	return names
+}
+
+// contents is what an object holds, before or after a plan.
+type contents struct {
+	generated map[string]string // see Desired.Generated
+	secrets   map[string][]byte // the data of a Secret; the values are nil if they must not be compared
+}
+
+func (c *passwordCheck) recorded(kind object.Kind, key state.Key) (found contents) {
+	found.generated = recordOf(tables.Source(c.reader, kind, key), generatedRecord)
+	if secret, ok := state.Get[*corev1.Secret](c.reader, key); ok && kind.Kind == "Secret" {
+		found.secrets = secret.Data
+	}
+	return found
+}
+
+func (c *passwordCheck) declared(kind object.Kind, key state.Key) (found contents) {
+	d := c.desired[tables.SourceKey(kind, key)]
+	if d == nil {
+		return found
+	}
+	found.generated = d.Generated
+	secret, isSecret := d.Object.(*corev1.Secret)
+	if !isSecret {
+		return found
+	}
+	found.secrets = maps.Clone(secret.Data)
+	if d.NotCompared {
+		for key := range found.secrets {
+			found.secrets[key] = nil
+		}
+	}
+	return found
+}
+
+// inputs are the values that a workload gets.
+type inputs struct {
+	generated map[string]generatedValue // by digest
+	secrets   sets.Set[string]          // the known values of its Secrets, except for empty ones
+	all       sets.Set[string]          // identifies each input that may hold a password
+}
+
+type generatedValue struct {
+	holder state.Key
+	value  string // "" outside of a Secret
+}
+
+func inputsOf(workload object.Object, read func(object.Kind, state.Key) contents) inputs {
+	in := inputs{generated: map[string]generatedValue{}, secrets: sets.Set[string]{}, all: sets.Set[string]{}}
+	in.add(state.KeyOf(workload), "", read(object.KindOf(workload), state.KeyOf(workload)))
+	spec, _ := object.PodSpec(workload)
+	for ref := range podspec.References(spec) {
+		key := state.Key{Namespace: workload.GetNamespace(), Name: ref.Name}
+		if ref.Kind == "ConfigMap" {
+			in.add(key, "", read(object.KindFor[*corev1.ConfigMap](), key))
+			continue
+		}
+		in.all.Insert("Secret " + ref.Name + " " + ref.Key)
+		in.add(key, ref.Key, read(object.KindFor[*corev1.Secret](), key))
+	}
+	for container := range podspec.Containers(spec) {
+		for _, env := range container.Env {
+			if env.ValueFrom == nil {
+				in.all.Insert("variable " + env.Name)
+			}
+		}
+	}
+	return in
+}
+
+// add adds one entry of an object, or all of them if entry is "".
+func (in *inputs) add(holder state.Key, entry string, found contents) {
+	for _, key := range slices.Sorted(maps.Keys(found.generated)) {
+		if entry == "" || entry == key {
+			in.generated[found.generated[key]] = generatedValue{holder, string(found.secrets[key])}
+			in.all.Insert(found.generated[key])
+		}
+	}
+	for key, value := range found.secrets {
+		if entry != "" && entry != key {
+			continue
+		}
+		in.all.Insert("Secret " + holder.Name + " " + key)
+		if len(value) > 0 {
+			in.secrets.Insert(string(value))
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+const passwordChart = `{{ $password := default (randAlphaNum 16) .Values.own }}
+{{ $secret := default "db" .Values.secret }}{{ $key := default "password" .Values.key }}
+{{ $name := default "db" .Values.name }}
+{apiVersion: v1, kind: Secret, metadata: {name: {{ $secret }}}, stringData: { {{ $key }}: {{ $password }} }}
+{{ with .Values.copy }}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: {{ . }}}, stringData: {password: {{ $password }} }}
+{{ end }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: db}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Mi}}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: {{ $name }}}
+spec:
+  selector: {matchLabels: {app: {{ $name }}}}
+  template:
+    metadata: {labels: {app: {{ $name }}}}
+    spec:
+      volumes: [{name: data, persistentVolumeClaim: {claimName: db}}]
+      containers:
+      - name: main
+        image: "hello:1.0"
+        args: [serve, "--salt={{ randAlpha (int (default 10 .Values.salt)) }}"]
+        {{- if not .Values.noAuth }}
+        env:
+        - {name: PASSWORD, valueFrom: {secretKeyRef: {name: {{ default $secret .Values.existing }}, key: {{ $key }} }}}
+        {{- end }}
+`
+
+func passwordRelease(values string) map[string]string {
+	return map[string]string{
+		"postgresql/Chart.yaml":        "{apiVersion: v2, name: db, version: 1.0.0}",
+		"postgresql/templates/db.yaml": passwordChart,
+		"db.yaml":                      chartRelease + "  values: {" + values + "}\n",
+		"mine.yaml":                    "{apiVersion: v1, kind: Secret, metadata: {name: mine}, stringData: {password: x}}",
+	}
+}
+
+// isHeld commits files, and reports whether the cluster holds them. wasPlanned is what the plan has said.
+func (c *releaseCluster) isHeld(files map[string]string) (isHeld, wasPlanned bool) {
+	c.t.Helper()
+	for name, text := range files {
+		must(c.t, os.WriteFile(filepath.Join(c.repo, name), []byte(text), 0o644))
+	}
+	_, planned := c.planDirectory(c.t, c.repo)
+	c.commit(c.t, nil)
+	var rev *object.Revision
+	until(c.t, c.running, "the commit is stored", func(r state.Reader) (ok bool) {
+		rev, ok = state.Get[*object.Revision](r, state.Key{Name: c.head(c.t)[:12]})
+		return ok
+	})
+	if rev.Status.Phase == object.RevisionRejected {
+		c.t.Fatalf("the commit is rejected: %+v", rev.Status)
+	}
+	return rev.Status.Phase == object.RevisionHeld, strings.Contains(planned, "Change-Password: default/db")
+}
+
+func TestP13GeneratedPasswordNeverChangesWithoutHold(t *testing.T) {
+	c := newReleaseCluster(t, "")
+	c.commit(t, passwordRelease(""))
+	c.await(object.RevisionConverged)
+	for _, step := range []struct {
+		values string
+		want   bool
+	}{
+		{"key: postgres-password", true},
+		{"secret: db-auth", true},
+		{"secret: db-auth, name: renamed", true},
+		{"copy: app-binding", true},
+		{"existing: mine", true},
+		{"salt: 12", true},
+		{"own: other", true},
+		{"copy: web-binding", false},
+		{"noAuth: true", false},
+	} {
+		isHeld, wasPlanned := c.isHeld(passwordRelease(step.values))
+		if isHeld != step.want || wasPlanned != step.want {
+			t.Errorf("%s: held %t, and in the plan %t; want %t", step.values, isHeld, wasPlanned, step.want)
+		}
+	}
+}
+
+func TestGeneratedPasswordCanBeKeptAcrossRename(t *testing.T) {
+	c := newReleaseCluster(t, "")
+	c.commit(t, passwordRelease(""))
+	c.await(object.RevisionConverged)
+	old := (&chartCluster{running: c.running}).password()
+	if isHeld, _ := c.isHeld(passwordRelease("secret: db-auth, own: " + old)); isHeld {
+		t.Error("the commit is held, although it gives the chart the same password")
+	}
+}
+
+const checksumChart = `apiVersion: apps/v1
+kind: Deployment
+metadata: {name: mail}
+spec:
+  selector: {matchLabels: {app: mail}}
+  template:
+    metadata:
+      labels: {app: mail}
+      annotations: {checksum/secret: {{ include (print .Template.BasePath "/secret.yaml") . | sha256sum }} }
+    spec: {containers: [{name: main, image: "hello:1.0", args: [serve], envFrom: [{secretRef: {name: mail}}]}]}
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {name: hook, annotations: {helm.sh/hook: post-upgrade}}
+spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: "hello:1.0", args: [hook]}]}}}
+`
+
+const checksumSecret = `apiVersion: v1
+kind: Secret
+metadata: {name: mail}
+stringData: { {{ with .Values.password }}URL: "smtp://{{ . }}@{{ $.Values.host }}"{{ end }} }
+`
+
+func TestChecksumChangesWithTheRealConfiguration(t *testing.T) {
+	for name, tc := range map[string]struct{ reference, format string }{
+		"whole values": {"", "password: %s"},
+		"one value":    {"targetPath: password, literal: true", "%s"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newReleaseCluster(t, "")
+			deploy := func(password, host string, want ...string) {
+				t.Helper()
+				const secret = "{apiVersion: v1, kind: Secret, metadata: {name: values}, stringData: {values.yaml: %q}}"
+				text := fmt.Sprintf(secret, fmt.Sprintf(tc.format, password))
+				spec := "  values: {host: " + host + "}\n  valuesFrom: [{kind: Secret, name: values, " + tc.reference + "}]\n"
+				c.commit(t, map[string]string{
+					"postgresql/Chart.yaml":            "{apiVersion: v2, name: mail, version: 1.0.0}",
+					"postgresql/templates/app.yaml":    checksumChart,
+					"postgresql/templates/secret.yaml": checksumSecret,
+					"db.yaml":                          chartRelease + spec,
+					"values.yaml":                      loadtest.Encrypt(t, c.key, "values.yaml", loadtest.SecretValues, text),
+				})
+				c.await(object.RevisionConverged)
+				if got := c.take(); !slices.Equal(got, want) {
+					t.Fatalf("%s at %s has started %q, want %q", password, host, got, want)
+				}
+			}
+			deploy("first", "old", "serve")
+			deploy("first", "old") // only the ciphertext changes, as with a new key
+			deploy("first", "new", "serve", "hook")
+			deploy("second", "new", "serve", "hook")
+		})
+	}
+}

@@ -1,0 +1,376 @@
+package server
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// releaseStep is an install or an upgrade of the chart in testdata/release.
+type releaseStep struct {
+	Files  map[string]string
+	Values map[string]any
+}
+
+func newReleaseStep(t *testing.T, version string, values map[string]any) releaseStep {
+	files := map[string]string{"Chart.yaml": "{apiVersion: v2, name: app, version: " + version + "}\n"}
+	chart := os.DirFS("testdata/release/chart")
+	must(t, fs.WalkDir(chart, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		text, err := fs.ReadFile(chart, name)
+		files[name] = string(text)
+		return err
+	}))
+	return releaseStep{files, values}
+}
+
+// repository returns the files that declare the step. spec has more entries for the HelmRelease.
+func (s releaseStep) repository(t *testing.T, spec string) map[string]string {
+	const release = `{apiVersion: helm.toolkit.fluxcd.io/v2, kind: HelmRelease, metadata: {name: app},
+spec: {chart: {spec: {chart: ./chart, sourceRef: {kind: GitRepository, name: flux-system}}}, values: %s, %s}}`
+	values, err := json.Marshal(s.Values)
+	must(t, err)
+	existing, err := os.ReadFile("testdata/release/existing.yaml")
+	must(t, err)
+	files := map[string]string{"release.yaml": fmt.Sprintf(release, values, spec), "existing.yaml": string(existing)}
+	for name, text := range s.Files {
+		files["chart/"+name] = text
+	}
+	return files
+}
+
+// startLog records the arguments of the containers that start. A Job fails if the variable FAILING names it.
+type startLog struct {
+	mu      sync.Mutex
+	started []string
+}
+
+func (l *startLog) behave(c runtime.ContainerConfig) runtimetest.Behaviour {
+	if len(c.Args) == 0 {
+		return runtimetest.Behaviour{}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.started = append(l.started, strings.Join(c.Args, " "))
+	if slices.Contains(c.Env, "FAILING="+c.Args[0]) {
+		return runtimetest.Behaviour{Exits: true, ExitCode: 1}
+	}
+	return runtimetest.Behaviour{Exits: !isServer(c.Args[0])}
+}
+
+// take returns what has started since the last call.
+func (l *startLog) take() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	started := sortServers(l.started)
+	l.started = nil
+	return started
+}
+
+func isServer(args string) bool { return strings.HasPrefix(args, "serve") }
+
+// sortServers sorts the containers that start together.
+func sortServers(started []string) []string {
+	first := max(0, slices.IndexFunc(started, isServer))
+	last := first
+	for last < len(started) && isServer(started[last]) {
+		last++
+	}
+	slices.Sort(started[first:last])
+	return started
+}
+
+// releaseCluster is a cluster with a key, and with the Secret and the Service that the chart looks up.
+type releaseCluster struct {
+	*fixture
+	startLog
+	t       *testing.T
+	key     *agekey.Key
+	running *server
+	stop    func() error
+}
+
+func newReleaseCluster(t *testing.T, settings string) *releaseCluster {
+	t.Parallel()
+	key := loadtest.NewKey(t)
+	keyFile, err := clusterkey.Generate(key.Recipients())
+	must(t, err)
+	cluster := "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: c}, spec: {" + settings + "}}"
+	files := map[string]string{clusterkey.Path: string(keyFile), "mainstay.yaml": cluster}
+	files["other.yaml"] = "{apiVersion: v1, kind: ConfigMap, metadata: {name: other}}"
+	c := &releaseCluster{fixture: newFixture(t, files), t: t, key: key}
+	c.host.Behave(c.behave)
+	c.configure = func(config *Config) { config.Key = key }
+	c.running, c.stop = c.startUp(t)
+	c.await(object.RevisionConverged)
+	return c
+}
+
+func (c *releaseCluster) await(phase string) {
+	c.t.Helper()
+	head := state.Key{Name: c.head(c.t)[:12]}
+	until(c.t, c.running, "the commit is "+phase, func(r state.Reader) bool {
+		rev, ok := state.Get[*object.Revision](r, head)
+		if ok && rev.IsRejectedOrHeld() {
+			c.t.Fatalf("the commit is refused: %+v", rev.Status)
+		}
+		return ok && rev.Status.Phase == phase
+	})
+}
+
+func (c *releaseCluster) deploy(version string, values map[string]any) {
+	c.t.Helper()
+	c.commit(c.t, newReleaseStep(c.t, version, values).repository(c.t, ""))
+	c.await(object.RevisionConverged)
+}
+
+// remove deletes the release, and waits until its Pods are gone.
+func (c *releaseCluster) remove() {
+	c.t.Helper()
+	must(c.t, os.Remove(filepath.Join(c.repo, "release.yaml")))
+	must(c.t, os.RemoveAll(filepath.Join(c.repo, "chart")))
+	c.commit(c.t, nil)
+	until(c.t, c.running, "the release is gone", commitConverged(c.head(c.t), 0))
+}
+
+// expectJobs checks which Jobs have run since the last check, in order.
+func (c *releaseCluster) expectJobs(want ...string) {
+	c.t.Helper()
+	got := slices.DeleteFunc(c.take(), isServer)
+	if !slices.Equal(want, got) {
+		c.t.Fatalf("these Jobs have run: %q, want %q", got, want)
+	}
+}
+
+const unheld = "holdDeletions: false"
+
+var (
+	installJobs = []string{"prepare 1.0.0", "seed 1.0.0", "users", "schema", "notify install"}
+	upgradeJobs = []string{"migrate 1.1.0", "schema", "users", "flush", "notify upgrade"}
+	// Without a previous version, the hooks that would run before an upgrade wait for the workloads.
+	restoreJobs = []string{"migrate 1.0.0", "users", "schema", "flush", "notify upgrade"}
+)
+
+// stepResult is what a step has done.
+type stepResult struct {
+	Started []string       // the arguments of the containers, in order
+	Objects map[string]any // all but hooks, by kind and name
+}
+
+func releaseSteps(t *testing.T) []releaseStep {
+	return []releaseStep{
+		newReleaseStep(t, "1.0.0", nil),
+		newReleaseStep(t, "1.1.0", nil),
+		newReleaseStep(t, "1.2.0", nil),
+		newReleaseStep(t, "1.2.0", map[string]any{"user": "bob"}),
+	}
+}
+
+// comparableObjects returns objects without the values that are random in Helm. passwords numbers those seen so far.
+func comparableObjects(objects []map[string]any, passwords map[any]int) map[string]any {
+	found := map[string]any{}
+	for _, o := range objects {
+		name := jsontree.At(o, "metadata", "name")
+		if o["kind"] == "Job" || name == "redis" || name == "other" {
+			continue
+		}
+		if data, ok := o["data"].(map[string]any); ok && o["kind"] == "Secret" {
+			if passwords[data["PASSWORD"]] == 0 {
+				passwords[data["PASSWORD"]] = len(passwords) + 1
+			}
+			data["PASSWORD"] = fmt.Sprint("password ", passwords[data["PASSWORD"]])
+		}
+		annotations, _ := jsontree.At(o, "spec", "template", "metadata", "annotations").(map[string]any)
+		maps.DeleteFunc(annotations, func(key string, _ any) bool { return key == "roll" || key == "checksum/mainstay" })
+		found[fmt.Sprint(o["kind"], " ", name)] = map[string]any{"data": o["data"], "spec": o["spec"]}
+	}
+	return found
+}
+
+const helmResults = "testdata/release/helm.json"
+
+// TestRecordedHelmResultsAreCurrent checks helmResults against Helm's own actions.
+func TestReleaseLivesAsUnderHelm(t *testing.T) {
+	c := newReleaseCluster(t, "")
+	var got, want []stepResult
+	passwords := map[any]int{}
+	for _, step := range releaseSteps(t) {
+		c.commit(t, step.repository(t, ""))
+		c.await(object.RevisionConverged)
+		var objects []map[string]any
+		for source := range state.List[*object.Source](c.running.store.View(), "default") {
+			var declared map[string]any
+			must(t, json.Unmarshal(source.Spec.Declared, &declared))
+			if !strings.Contains(source.Spec.APIVersion, ".") { // as have the HelmRelease and its Inventory
+				objects = append(objects, declared)
+			}
+		}
+		got = append(got, stepResult{c.take(), comparableObjects(objects, passwords)})
+	}
+	recorded, err := os.ReadFile(helmResults)
+	must(t, err)
+	must(t, json.Unmarshal(recorded, &want))
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-Helm +Mainstay):\n%s", diff)
+	}
+
+	c.commit(t, map[string]string{"other.yaml": "{apiVersion: v1, kind: ConfigMap, metadata: {name: another}}"})
+	c.await(object.RevisionConverged)
+	if started := c.take(); len(started) > 0 {
+		t.Errorf("P4: an unrelated commit has started %q", started)
+	}
+}
+
+func TestP8PlanSaysWhichHooksRun(t *testing.T) {
+	c := newReleaseCluster(t, "")
+	c.deploy("1.0.0", nil)
+	for name, text := range newReleaseStep(t, "1.1.0", nil).repository(t, "") {
+		must(t, os.WriteFile(filepath.Join(c.repo, name), []byte(text), 0o644))
+	}
+	_, out := c.planDirectory(t, c.repo)
+	var again []string
+	for line := range strings.Lines(out) {
+		if _, name, ok := strings.Cut(line, "Job default/"); ok && strings.Contains(line, "runs again") {
+			again = append(again, strings.Fields(name)[0])
+		}
+	}
+	if want := []string{"flush", "migrate", "notify-upgrade", "schema", "users"}; !slices.Equal(again, want) {
+		t.Errorf("%q run again, want %q:\n%s", again, want, out)
+	}
+}
+
+func TestRebuildThatFindsPodsIsNoInstall(t *testing.T) {
+	c := newReleaseCluster(t, "")
+	c.deploy("1.0.0", nil)
+	c.expectJobs(installJobs...)
+	rebuild := func(version string) {
+		must(t, c.stop())
+		must(t, os.RemoveAll(c.data))
+		files := newReleaseStep(t, version, nil).repository(t, "")
+		files["README.md"] = version
+		c.commit(t, files)
+		c.running, c.stop = c.startUp(t)
+		c.await(object.RevisionConverged)
+	}
+	rebuild("1.0.0")
+	if started := c.take(); len(started) > 0 {
+		t.Fatalf("the rebuild has started %q", started)
+	}
+	rebuild("1.1.0")
+	want := slices.Insert(slices.Clone(upgradeJobs), 2, "serve random", "serve revision", "serve time", "serve version")
+	if diff := cmp.Diff(want, c.take()); diff != "" {
+		t.Errorf("a rebuild from a later commit is no upgrade (-want +got):\n%s", diff)
+	}
+}
+
+func TestP13ReleaseThatReturnsToItsVolumeIsNoInstall(t *testing.T) {
+	c := newReleaseCluster(t, unheld)
+	c.deploy("1.0.0", nil)
+	c.expectJobs(installJobs...)
+	c.remove()
+	c.deploy("1.0.0", nil)
+	c.expectJobs(restoreJobs...)
+	c.deploy("1.1.0", nil)
+	c.expectJobs(upgradeJobs...)
+}
+
+func TestFailedInstallContinuesWithNextCommit(t *testing.T) {
+	c := newReleaseCluster(t, "")
+	c.commit(t, newReleaseStep(t, "1.0.0", map[string]any{"failing": "users"}).repository(t, ""))
+	c.await(object.RevisionFailed)
+	c.expectJobs("prepare 1.0.0", "seed 1.0.0", "users")
+	c.deploy("1.0.0", nil)
+	c.expectJobs("users", "schema", "notify install")
+}
+
+func TestRolledBackInstallIsRepeated(t *testing.T) {
+	c := newReleaseCluster(t, "rollbackOnFailure: true")
+	c.commit(t, newReleaseStep(t, "1.0.0", map[string]any{"failing": "seed"}).repository(t, ""))
+	until(t, c.running, "the commit is rolled back", func(r state.Reader) bool {
+		return state.Len[*corev1.PersistentVolume](r) == 1 && state.Len[*corev1.Pod](r) == 0 &&
+			state.Len[*object.Inventory](r) == 0
+	})
+	c.expectJobs("prepare 1.0.0", "seed 1.0.0")
+	c.deploy("1.0.0", nil)
+	c.expectJobs(installJobs...)
+}
+
+func TestHooksCanBeDisabledForOneEvent(t *testing.T) {
+	c := newReleaseCluster(t, "")
+	for _, step := range []struct {
+		version, spec string
+		want          []string
+	}{
+		{"1.0.0", "install: {disableHooks: true}", nil},
+		{"1.1.0", "install: {disableHooks: true}", upgradeJobs},
+		{"1.2.0", "upgrade: {disableHooks: true}", nil},
+	} {
+		c.commit(t, newReleaseStep(t, step.version, nil).repository(t, step.spec))
+		c.await(object.RevisionConverged)
+		c.expectJobs(step.want...)
+	}
+}
+
+func TestP13RebuildFromBackupsIsNoInstall(t *testing.T) {
+	inDataLife(t, 0, func(l *dataLife) {
+		var log startLog
+		l.behave = log.behave
+		awaitHead := func() {
+			isConverged := func() bool {
+				head := l.headIn(l.view())
+				return head != nil && head.Status.Phase == object.RevisionConverged
+			}
+			if !l.await(recoveryLimit, isConverged) {
+				l.t.Fatal("the commit does not converge")
+			}
+		}
+		l.moreFiles = newReleaseStep(t, "1.0.0", nil).repository(t, "")
+		for name, text := range l.moreFiles {
+			l.moreFiles[name] = strings.ReplaceAll(text, "hello:1.0", "app:1")
+		}
+		l.pushChange("install the release")
+		awaitHead()
+		claim := state.Key{Namespace: "default", Name: "store"}
+		must(l.t, os.WriteFile(l.fileInUse("store"), []byte("data"), 0o600))
+		if !l.await(time.Hour, func() bool { return len(volumes.ListedBackups(l.view(), claim)) > 0 }) {
+			l.t.Fatal("the release has no backup")
+		}
+		log.take()
+
+		l.stopAll()
+		for _, name := range dataNodes {
+			l.replaceMachine(name)
+		}
+		l.loseServer(".")
+		l.rebuildWith(dataNodes, time.Second)
+		awaitHead()
+		// No node looks for a backup until a Pod needs the claim, so a hook without one runs before that is known.
+		want := append([]string{"prepare 1.0.0"}, restoreJobs...)
+		if got := slices.DeleteFunc(log.take(), isServer); !slices.Equal(got, want) {
+			l.t.Errorf("these Jobs have run: %q, want %q", got, want)
+		}
+	})
+}

@@ -1,0 +1,3 @@
+user: ann
+existingSecret: redis
+failing: ""
