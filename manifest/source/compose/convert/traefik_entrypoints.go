@@ -150,6 +150,9 @@ func (r *routeBuilder) skipRouter(router *traefikSection, rule string) {
 	if err == nil {
 		skipped.hosts = traefik.Hosts(condition)
 	}
+	if r.refuseMisspelled(router.options["entrypoints"]) {
+		return
+	}
 	name := display.Printable(router.name)
 	r.note(object.CodeNoEffect, skipped.key, "the router %s is not served, because its entry point may be private or "+
 		"only redirect: %s", name, traefikapi.UnknownEntryPoint)
@@ -157,6 +160,24 @@ func (r *routeBuilder) skipRouter(router *traefikSection, rule string) {
 		r.setNoteSubject(source.SubjectRoute, name)
 		r.skipped = append(r.skipped, skipped)
 	}
+}
+
+// refuseMisspelled refuses an entry point that Traefik lacks, but whose name resembles another. The site would
+// otherwise vanish with only a note.
+func (r *routeBuilder) refuseMisspelled(l traefikLabel) bool {
+	declared := r.defaults().EntryPoints
+	known := append(sortedKeys(declared), "web", "websecure", "http", "https")
+	for _, name := range l.list() {
+		name = strings.ToLower(name)
+		if _, isDeclared := declared[name]; isDeclared || usualPort(name) != 0 {
+			continue
+		}
+		if meant := display.Closest(name, known); meant != "" {
+			r.refuse(object.CodeInvalidReference, l.key, "is not an entry point of Traefik: did you mean %s?", meant)
+			return true
+		}
+	}
+	return false
 }
 
 // checkSkippedRouters refuses a skipped router whose requests another one would get, unless that is known to be public.

@@ -26,6 +26,7 @@ func TestPrivateEntryPointIsNotServed(t *testing.T) {
 	privateDefault := proxyWith(open, "--entrypoints.lan.address=:1", "--entrypoints.lan.asDefault=true")
 	checkRoutes(t, map[string]routeCase{
 		"an unknown one": {services: routedWeb(onEntryPoints + "web-internal"), want: notServed, not: anyRoute},
+		"misspelled":     {services: routedWeb(onEntryPoints + "websecur"), problem: "did you mean websecure?"},
 		"beside HTTPS": {services: routedWeb(onEntryPoints + "websecure,vpn"),
 			want: "entryPoints:[websecure] … served only on ports 80 and 443"},
 		"beside HTTP, which may redirect": {services: routedWeb(onEntryPoints + "web,vpn"), not: anyRoute},
