@@ -47,11 +47,12 @@ spec:
 `
 
 func passwordRelease(values string) map[string]string {
+	const mine = "{apiVersion: v1, kind: Secret, metadata: {name: mine}, stringData: {password: x}}"
 	return map[string]string{
 		"postgresql/Chart.yaml":        "{apiVersion: v2, name: db, version: 1.0.0}",
 		"postgresql/templates/db.yaml": passwordChart,
 		"db.yaml":                      chartRelease + "  values: {" + values + "}\n",
-		"mine.yaml":                    "{apiVersion: v1, kind: Secret, metadata: {name: mine}, stringData: {password: x}}",
+		"mine.yaml":                    mine,
 	}
 }
 
@@ -143,13 +144,15 @@ func TestChecksumChangesWithTheRealConfiguration(t *testing.T) {
 				t.Helper()
 				const secret = "{apiVersion: v1, kind: Secret, metadata: {name: values}, stringData: {values.yaml: %q}}"
 				text := fmt.Sprintf(secret, fmt.Sprintf(tc.format, password))
-				spec := "  values: {host: " + host + "}\n  valuesFrom: [{kind: Secret, name: values, " + tc.reference + "}]\n"
+				text = loadtest.Encrypt(t, c.key, "values.yaml", loadtest.SecretValues, text)
+				spec := "  values: {host: " + host + "}\n"
+				spec += "  valuesFrom: [{kind: Secret, name: values, " + tc.reference + "}]\n"
 				c.commit(t, map[string]string{
 					"postgresql/Chart.yaml":            "{apiVersion: v2, name: mail, version: 1.0.0}",
 					"postgresql/templates/app.yaml":    checksumChart,
 					"postgresql/templates/secret.yaml": checksumSecret,
 					"db.yaml":                          chartRelease + spec,
-					"values.yaml":                      loadtest.Encrypt(t, c.key, "values.yaml", loadtest.SecretValues, text),
+					"values.yaml":                      text,
 				})
 				c.await(object.RevisionConverged)
 				if got := c.take(); !slices.Equal(got, want) {

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -204,7 +203,8 @@ func comparableObjects(objects []map[string]any, passwords map[any]int) map[stri
 			data["PASSWORD"] = fmt.Sprint("password ", passwords[data["PASSWORD"]])
 		}
 		annotations, _ := jsontree.At(o, "spec", "template", "metadata", "annotations").(map[string]any)
-		maps.DeleteFunc(annotations, func(key string, _ any) bool { return key == "roll" || key == "checksum/mainstay" })
+		delete(annotations, "roll")
+		delete(annotations, "checksum/mainstay")
 		found[fmt.Sprint(o["kind"], " ", name)] = map[string]any{"data": o["data"], "spec": o["spec"]}
 	}
 	return found

@@ -18,12 +18,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// unfinishedAnnotation marks the volumes of an install that has not finished. If the release is rolled back or reverted,
-// and returns, they do not count as its data.
+// unfinishedAnnotation marks the volumes of an install that has not finished. If the release is removed and
+// returns, they do not count as its data.
 const unfinishedAnnotation = "mainstay.dev/unfinished-install"
 
-// Decide looks for what an earlier install has left of the releases of an application, and records the result. A release
-// of which nothing is found stays New as long as a node in awaited may have something.
+// Decide looks for what an earlier install has left of the releases of an application, and records the result.
+// A release of which nothing is found stays New as long as a node in awaited may have something.
 func Decide(tx *state.Txn, inventory *object.Inventory, awaited []string) {
 	statuses := Statuses(inventory)
 	for name, status := range statuses {
@@ -133,7 +133,8 @@ func isShared(r state.Reader, claim state.Key, members []object.Member) bool {
 		if top == nil || pod.DeletionTimestamp != nil {
 			continue
 		}
-		isOwner := func(m object.Member) bool { return tables.IDOf(top) == tables.WorkloadID{Kind: m.Kind, Key: keyOf(m)} }
+		owner := tables.IDOf(top)
+		isOwner := func(m object.Member) bool { return m.Kind == owner.Kind && keyOf(m) == owner.Key }
 		if !slices.ContainsFunc(members, isOwner) {
 			return true
 		}

@@ -17,9 +17,12 @@ type Rule string
 // The rules.
 const (
 	Applications Rule = "Applications"
+	ArgoBranches Rule = "ArgoBranches"
 	Reloader     Rule = "Reloader"
 	VolumeMoves  Rule = "VolumeMoves"
 )
+
+const argoBranchesLevel = 7
 
 var rules = map[Rule]struct {
 	since   int // the storage format level of the first release that has it
@@ -27,6 +30,7 @@ var rules = map[Rule]struct {
 	effect  string // follows "this version would"
 }{
 	Applications: {object.ApplicationsLevel, isApplication, "deploy its application"},
+	ArgoBranches: {argoBranchesLevel, isApplication, "read its manifests from the branch that it names"},
 	Reloader:     {object.ApplicationsLevel, usesReloader, "replace its Pods when their configuration changes"},
 	VolumeMoves:  {object.BackupsLevel, hasNoExecuteTaint, "move volumes off it"},
 }

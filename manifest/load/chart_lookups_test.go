@@ -15,7 +15,8 @@ import (
 
 // withRelease adds a HelmRelease whose chart has one template.
 func withRelease(files map[string]string, name, spec, template string) map[string]string {
-	const release = `{apiVersion: helm.toolkit.fluxcd.io/v2, kind: HelmRelease, metadata: {name: %s, namespace: default},
+	const release = `{apiVersion: helm.toolkit.fluxcd.io/v2, kind: HelmRelease,
+metadata: {name: %s, namespace: default},
 spec: {chart: {spec: {chart: ./%[1]s, sourceRef: {kind: GitRepository, name: flux-system}}}, %s}}`
 	files[name+".yaml"] = fmt.Sprintf(release, name, spec)
 	files[name+"/Chart.yaml"] = "{apiVersion: v2, name: " + name + ", version: 1.0.0}"
@@ -97,7 +98,8 @@ func TestP11LookupOfEncryptedSecretIsMarked(t *testing.T) {
 	key := loadtest.NewKey(t)
 	secret := fmt.Sprintf(lookedUpSecret, "default", "planted")
 	files := map[string]string{"db.yaml": loadtest.Encrypt(t, key, "db.yaml", loadtest.SecretValues, secret)}
-	withRelease(files, "app", "", showing(strings.Replace(fmt.Sprintf(showPassword, "default"), "password", "password | upper", 1)))
+	action := strings.Replace(fmt.Sprintf(showPassword, "default"), "password", "password | upper", 1)
+	withRelease(files, "app", "", showing(action))
 	loader := &load.Loader{Server: &load.Server{Key: key}}
 	set, problems, err := loader.LoadDecrypted(t.Context(), treeOfTexts(files))
 	if got := shownBy(t)(set, problems, err); got != "PLANTED" {
@@ -125,7 +127,8 @@ subjects: [{kind: ServiceAccount, name: tenant}], roleRef: {kind: ClusterRole, n
 }
 
 func TestArgoHooksRunAgainWhenTheirApplicationChanges(t *testing.T) {
-	const application = `{apiVersion: argoproj.io/v1alpha1, kind: Application, metadata: {name: app, namespace: default},
+	const application = `{apiVersion: argoproj.io/v1alpha1, kind: Application,
+metadata: {name: app, namespace: default},
 spec: {project: default, source: {path: app}, destination: {name: in-cluster, namespace: default}}}`
 	const hook = `{apiVersion: batch/v1, kind: Job, metadata: {name: hook, annotations: {%s}},
 spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: hook}]}}}}`

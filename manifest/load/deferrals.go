@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -75,7 +76,8 @@ type deferrer struct {
 	current    map[string]*upgrade.Deferral // by each title that problems use for the object
 	list       []*upgrade.Deferral
 	used       map[usedWaiver]bool
-	unexpanded map[source.ID]bool // the objects of Flux and Argo CD that are only stored
+	rules      map[source.ID][]upgrade.Rule // those that are deferred for each object of Flux and Argo CD
+	onBranches sync.Map                     // the titles of the objects that have used upgrade.ArgoBranches
 }
 
 type usedWaiver struct {
@@ -91,7 +93,7 @@ func newDeferrer(tree Tree) *deferrer {
 		previous:      map[string]upgrade.Deferral{},
 		current:       map[string]*upgrade.Deferral{},
 		used:          map[usedWaiver]bool{},
-		unexpanded:    map[source.ID]bool{},
+		rules:         map[source.ID][]upgrade.Rule{},
 	}
 	for _, d := range wrapped.record.Deferrals {
 		f.previous[d.Object] = d
@@ -127,10 +129,20 @@ func DeferralOf(deferrals []upgrade.Deferral, o Object) upgrade.Deferral {
 // isUnexpanded reports whether the application of an object is deferred.
 func (p *pass) isUnexpanded(id source.ID, manifest decode.Located) bool {
 	if p.decryption == nil {
-		d := p.deferrer.deferralOf(manifest)
-		p.deferrer.unexpanded[id] = d != nil && slices.Contains(d.Rules, upgrade.Applications)
+		p.deferrer.rules[id] = cmp.Or(p.deferrer.deferralOf(manifest), &upgrade.Deferral{}).Rules
 	}
-	return p.deferrer.unexpanded[id]
+	return slices.Contains(p.deferrer.rules[id], upgrade.Applications)
+}
+
+// ignoresBranch returns source.Scope.IgnoresBranch for an object that isUnexpanded has seen.
+func (f *deferrer) ignoresBranch(manifest decode.Located) func() bool {
+	if !slices.Contains(f.rules[manifest.SourceID()], upgrade.ArgoBranches) {
+		return nil
+	}
+	return func() bool {
+		f.onBranches.Store(manifest.Titles()[0], true)
+		return true
+	}
 }
 
 // match finds the deferrals that apply to a tree with placeholders.
@@ -176,11 +188,15 @@ func (f *deferrer) waive(p object.Problem) bool {
 	return true
 }
 
-// deferrals returns Set.Deferrals. A waiver ends with its problem.
+// deferrals returns Set.Deferrals. A waiver ends with its problem, and upgrade.ArgoBranches with its use.
 func (f *deferrer) deferrals() (all []upgrade.Deferral) {
 	for _, d := range f.list {
 		isUnused := func(w upgrade.Waiver) bool { return !f.used[usedWaiver{d.Object, w}] }
 		d.Waivers = slices.DeleteFunc(slices.Clone(d.Waivers), isUnused)
+		if _, isUsed := f.onBranches.Load(d.Object); !isUsed {
+			isOnBranches := func(rule upgrade.Rule) bool { return rule == upgrade.ArgoBranches }
+			d.Rules = slices.DeleteFunc(slices.Clone(d.Rules), isOnBranches)
+		}
 		if !d.IsEmpty() || f.isActivated() {
 			all = append(all, *d)
 		}

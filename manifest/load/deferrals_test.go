@@ -1,6 +1,8 @@
 package load_test
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,6 +34,38 @@ func TestP17StoredReleaseIsRenderedOnlyOnceItChanges(t *testing.T) {
 		if lacksSource := len(problems) > 0; err != nil || lacksSource != isRendered {
 			t.Errorf("chart %s: problems %v, error %v", chart, problems, err)
 		}
+	}
+}
+
+func TestP17ArgoSourceOnAnotherBranchFollowsCommitsUntilAccepted(t *testing.T) {
+	const settings = "spec: {repositoryURLs: [https://example.com/r.git]}"
+	const spec = "spec: {project: default, destination: {name: in-cluster, namespace: default}, " +
+		"source: {repoURL: https://example.com/r.git, path: app, targetRevision: %s}}"
+	tree := func(revision, text string) load.Tree {
+		spec := fmt.Sprintf(spec, revision)
+		return treeOf(map[string]string{
+			"mainstay.yaml": loadtest.ManifestOf("mainstay.dev/v1alpha1", "Cluster", "name: c", settings),
+			"a.yaml":        loadtest.ManifestOf("argoproj.io/v1alpha1", "Application", "name: a", spec),
+			"app/a.yaml":    showing(text),
+		})
+	}
+	deferralsOf := func(revision string) []upgrade.Deferral {
+		waiveAll := func(object.Problem) bool { return true }
+		activated := load.AsActivated(tree(revision, "old"), upgrade.Record{Level: 6}, waiveAll)
+		set, _, _ := new(load.Loader).Load(t.Context(), activated)
+		return slices.DeleteFunc(set.Deferrals, func(d upgrade.Deferral) bool { return d.IsEmpty() })
+	}
+	if deferrals := deferralsOf("HEAD"); len(deferrals) > 0 {
+		t.Errorf("nothing changes for HEAD, but the deferrals are %v", deferrals)
+	}
+	next := load.WithDeferrals(tree("production", "new"), deferralsOf("production"))
+	set, problems, err := new(load.Loader).Load(t.Context(), next)
+	if got := shownBy(t)(set, problems, err); got != "new" || len(set.Deferrals) != 1 {
+		t.Errorf("got %q, and the deferrals %v", got, set.Deferrals)
+	}
+	_, problems, err = new(load.Loader).Load(t.Context(), tree("production", "new"))
+	if len(problems) == 0 && err == nil {
+		t.Error("without the deferral, the branch is not fetched")
 	}
 }
 

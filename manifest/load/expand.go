@@ -268,7 +268,7 @@ func (p *pass) expand(ctx context.Context, x *index, d indexed) *expansion {
 	e := &expansion{from: d, object: d.SourceObject(), lookups: newLookups(x, p.credentials)}
 	scope := p.scope
 	scope.Index, scope.Repository = e.lookups, scope.Repository.Fork()
-	scope.APIVersions = e.lookups.apiVersions
+	scope.APIVersions, scope.IgnoresBranch = e.lookups.apiVersions, p.deferrer.ignoresBranch(d.Located)
 	defer func() {
 		if reason := recover(); reason != nil {
 			e.applications = nil

@@ -21,6 +21,9 @@ type Scope struct {
 	OwnURLs []string
 	// Branch is the one that the cluster follows, or "" if that is not known. LocalBranch is a client's guess at it.
 	Branch, LocalBranch string
+	// IgnoresBranch reports whether a source on another branch means the loaded commit, because an upgrade has deferred
+	// the difference. Call it only for such a source. It may be nil.
+	IgnoresBranch func() bool
 	// APIVersions returns the versions and kinds that the commit defines, as a release sees them in
 	// .Capabilities.APIVersions. It takes Document.Release. It may be nil.
 	APIVersions func(release string) []string

@@ -59,6 +59,9 @@ func (s sourceSpec) normalized() sourceSpec {
 
 var versionRange = regexp.MustCompile(`[*^~<>=]|^v?\d+(\.\d+)?\.x\b`)
 
+// notBranch matches commits, tags and ranges of tags.
+var notBranch = regexp.MustCompile(`^([0-9a-f]{7,64}|refs/tags/.*|v?\d+(\.\d+)+.*)$|[*^~<>=]`)
+
 // usualBranches always count as the cluster's own, so that a copy of them can be tried out, and linted, unchanged.
 var usualBranches = []string{"main", "master"}
 
@@ -67,7 +70,15 @@ func branchName(revision string) string { return strings.TrimPrefix(revision, "r
 // isOwn reports whether a repository and a revision mean the commit that is being loaded.
 func isOwn(scope *source.Scope, url, revision string) bool {
 	own := append([]string{"", "HEAD", scope.Branch, scope.LocalBranch}, usualBranches...)
-	return url == "" || scope.IsOwn(url) && slices.Contains(own, branchName(revision))
+	switch {
+	case url == "":
+		return true
+	case !scope.IsOwn(url):
+		return false
+	case slices.Contains(own, branchName(revision)):
+		return true
+	}
+	return !notBranch.MatchString(revision) && scope.IgnoresBranch != nil && scope.IgnoresBranch()
 }
 
 // noteRevision adds a note at a field whose revision of this repository does not follow its branch as in Argo CD.

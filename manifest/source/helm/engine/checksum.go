@@ -17,8 +17,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/release"
 )
 
-// Helm runs hooks at each upgrade. It also replaces the Pods whose template has a random text, the time or the revision.
-// None of these changes here, so such templates get a checksum of the release instead.
+// Helm runs hooks at each upgrade. It also replaces the Pods whose template has a random text, the time or the
+// revision. None of these changes here, so such templates get a checksum of the release instead.
 
 // checksum returns a digest of the chart, its values, its post-renderers, and the objects that it looks up by name.
 func (r *renderer) checksum() string {
