@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/peers"
@@ -192,6 +193,22 @@ func TestLeaderFailsOverOnStop(t *testing.T) {
 	until(t, c.servers[old], "the server that was away still knows all three", func(r state.Reader) bool {
 		return state.Len[*object.Server](r) == 3
 	})
+}
+
+func TestFailoverDoesNotWaitForNodesAgain(t *testing.T) {
+	t.Parallel()
+	c := newThreeServers(t, map[string]string{"web.yaml": web})
+	isCurrent := func(i int) bool {
+		return c.servers[i].health.Current().StateOf(health.AwaitingNodes().Subject) == health.Healthy
+	}
+	eventually(t, "no server waits for nodes", func() bool { return isCurrent(0) && isCurrent(1) && isCurrent(2) })
+	old := c.leader(t)
+	c.stop(t, old)
+	if !isCurrent(c.leader(t, old)) {
+		t.Error("the new leader waits for nodes")
+	}
+	c.start(t, old)
+	eventually(t, "the server that was away has learned that from the leader", func() bool { return isCurrent(old) })
 }
 
 // makeLeader makes server i the leader. It retries, because the former leader may not notice immediately, and on a busy
