@@ -51,18 +51,17 @@ func appendChart(lines []string, c *chart.Chart) []string {
 }
 
 // addChecksums sets the checksum of the release in the Pod templates that Helm would start again at each upgrade.
-// volatile has the calls whose results change the output, but land in no Secret.
+// volatile is job.Plan.Volatile.
 func (r *renderer) addChecksums(documents []document, g *generator, volatile map[string]bool) {
 	r.Checksum = r.checksum()
-	next := r.renderLater(g, volatile)
+	changing := r.changingTemplates(documents, g, volatile)
 	for i := range documents {
 		d := &documents[i]
 		isRolling := slices.Contains(object.RollingKinds(), d.id().kind)
 		if !r.isInstalled(*d) || !isRolling && !d.isJob() || d.podTemplate() == nil {
 			continue
 		}
-		changes := next != nil && !reflect.DeepEqual(d.podTemplate(), next[d.id()].podTemplate())
-		if changes || d.isJob() && r.isHook(*d) {
+		if changing[d.id()] || d.isJob() && r.isHook(*d) {
 			d.set(r.Checksum, "spec", "template", "metadata", "annotations", release.ChecksumAnnotation)
 		}
 	}
@@ -75,8 +74,10 @@ func (r *renderer) isHook(d document) bool {
 
 func (d document) podTemplate() any { return jsontree.At(d.value, "spec", "template") }
 
-// renderLater renders the chart as if at another time. It returns nil if that cannot make a difference.
-func (r *renderer) renderLater(first *generator, volatile map[string]bool) map[documentID]document {
+// changingTemplates renders the chart as if at another time, and returns the workloads whose Pod templates differ then.
+func (r *renderer) changingTemplates(
+	installed []document, first *generator, volatile map[string]bool,
+) map[documentID]bool {
 	revision := 1
 	if !r.IsTemplate && r.usesRevision() {
 		revision = 2
@@ -84,14 +85,22 @@ func (r *renderer) renderLater(first *generator, volatile map[string]bool) map[d
 	if revision == 1 && !first.usedTime && len(volatile) == 0 {
 		return nil
 	}
-	g := newGenerator(r.Request)
-	g.shifted = volatile
-	g.now = g.now.AddDate(1, 1, 1).Add(time.Hour + time.Minute + time.Second) // for any format
-	documents, problem := r.render(g, r.asInstall(revision))
+	before := installed
+	if len(first.queries) > 0 { // a chart that finds its passwords generates none
+		before, _ = r.render(first.forUpgrade(installed), r.asInstall(1))
+	}
+	later := first.forUpgrade(installed)
+	later.shifted = volatile
+	later.now = later.now.AddDate(1, 1, 1).Add(time.Hour + time.Minute + time.Second) // for any format
+	documents, problem := r.render(later, r.asInstall(revision))
 	if problem != nil {
 		return nil
 	}
-	return byID(documents)
+	changing, after := map[documentID]bool{}, byID(documents)
+	for _, d := range before {
+		changing[d.id()] = !reflect.DeepEqual(d.podTemplate(), after[d.id()].podTemplate())
+	}
+	return changing
 }
 
 func (r *renderer) usesRevision() bool {

@@ -69,6 +69,7 @@ type call struct {
 	id, function string
 	results      []*result
 	isKeyed      bool // the seed comes from the cluster key
+	isRepeated   bool // its template is being included in another, as for the checksum of a Secret
 
 	seed    []byte
 	counter uint64
@@ -104,7 +105,7 @@ func (g *generator) leave() string {
 func (g *generator) newCall(function string) *call {
 	place := g.template + " " + function
 	g.counts[place]++
-	c := &call{id: fmt.Sprint(place, " ", g.counts[place]), function: function}
+	c := &call{id: fmt.Sprint(place, " ", g.counts[place]), function: function, isRepeated: g.depth > 1}
 	c.isKeyed = g.seeds != nil && !g.seeds.Public[c.id]
 	switch {
 	case !c.isKeyed:

@@ -94,7 +94,7 @@ func (r *renderer) plan(g *generator, documents []document) (volatile map[string
 	p.probe(slices.DeleteFunc(slices.Clone(g.calls), p.search))
 	volatile = map[string]bool{}
 	for _, c := range g.calls {
-		if len(p.landings[c]) == 0 && !p.unused[c.id] {
+		if len(p.landings[c]) == 0 && !p.unused[c.id] && !c.isRepeated {
 			volatile[c.id] = true
 		}
 	}
@@ -137,7 +137,7 @@ func (p *planner) planOthers(calls []*call, documents []document) {
 		}
 		text := d.content()
 		for _, c := range calls {
-			if !p.Plan.Volatile[c.id] || p.public[c.id] || c.isSalt() {
+			if len(p.landings[c]) > 0 || p.public[c.id] || c.isSalt() {
 				continue
 			}
 			for _, r := range c.results {

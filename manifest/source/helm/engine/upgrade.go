@@ -1,15 +1,16 @@
 package engine
 
 import (
-	"bytes"
 	"encoding/json"
 	"maps"
 	"path"
+	"reflect"
 	"slices"
 	"strings"
 
 	"helm.sh/helm/v4/pkg/chart/common"
 
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
@@ -103,7 +104,7 @@ func (r *renderer) merge(installed, upgraded []document) (all []document) {
 	pending := byID(upgraded)
 	for _, d := range installed {
 		other, isUpgraded := pending[d.id()]
-		isSame := isUpgraded && bytes.Equal(d.JSON, other.JSON)
+		isSame := isUpgraded && reflect.DeepEqual(withoutChecksums(d), withoutChecksums(other))
 		switch {
 		case isSame || !r.isInstalled(d):
 			delete(pending, d.id())
@@ -145,6 +146,19 @@ func forUpgrades(d document, taken map[documentID]document) document {
 		d.set(name+upgradeSuffix, "metadata", "name")
 	}
 	return d
+}
+
+// withoutChecksums returns a document's fields without the checksums of its Pod template. These cover another random
+// password in an install, and the existing one in an upgrade.
+func withoutChecksums(d document) map[string]any {
+	path := []string{"spec", "template", "metadata", "annotations"}
+	annotations, _ := jsontree.At(d.value, path...).(map[string]any)
+	for key := range annotations {
+		if strings.Contains(key, "checksum") {
+			d.set("", append(path, key)...)
+		}
+	}
+	return d.value
 }
 
 func (r *renderer) noteUpgrade(d document) {

@@ -62,7 +62,7 @@ type Plan struct {
 	Destinations map[string][]string
 	// Public has the calls that need no key, because their results land nowhere, or in a name.
 	Public map[string]bool
-	// Volatile has the calls whose results change the output, but land in no Secret.
+	// Volatile has the calls whose results change the output, but land in no Secret or its checksum.
 	Volatile map[string]bool
 }
 
