@@ -35,6 +35,7 @@ func Desired(set load.Set) []plan.Desired {
 			Position:  o.Position,
 			Encrypted: o.Encrypted,
 			Generated: o.Generated,
+			Kept:      o.Kept,
 		}
 		if o.IsFromCompose() {
 			out[i].ComposeKey = o.ComposeKey

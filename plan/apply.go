@@ -2,6 +2,7 @@ package plan
 
 import (
 	"bytes"
+	"cmp"
 	"strings"
 	"time"
 
@@ -33,7 +34,7 @@ type Commit struct {
 func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	newVolumes := false
 	retained := retentionCache{}
-	releases.BeforeCommit(tx)
+	releases.BeforeCommit(tx, cmp.Or[state.Reader](p.progress, tx))
 	p.stopInOrder(tx, now)
 	p.recordDockerNames(tx)
 	for i := range p.Changes {

@@ -221,7 +221,7 @@ func (h *Hold) Reason() string {
 		reasons = append(reasons, h.deletionReason())
 	}
 	if len(h.Passwords) > 0 {
-		reasons = append(reasons, "it would change a generated password or key in "+
+		reasons = append(reasons, "it would change a chart's password or key in "+
 			display.FirstFew(h.Passwords)+", but a database keeps its first password")
 	}
 	if len(h.Mounts) > 0 {

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"encoding/json"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -35,6 +36,7 @@ func MaskEncrypted(desired []Desired, rules Rules, r state.Reader) {
 	for i, source := range SourcesOf(desired, r) {
 		d := &desired[i]
 		recorded, fields := recordedDeclaration(d, source, r)
+		d.markGenerated()
 		d.hasPlaceholders = len(d.Encrypted) > 0
 		if d.Hidden.Digest != "" { // the hidden values decide what is generated
 			d.Generated = recordOf(source, generatedRecord)
@@ -61,6 +63,21 @@ func MaskEncrypted(desired []Desired, rules Rules, r state.Reader) {
 		}
 		if err := m.redeclare(d, rules); err != nil {
 			d.NotCompared = true // a field with a strict format, such as a time, cannot be altered
+		}
+	}
+}
+
+// markGenerated marks the entries of a ConfigMap that have stand-ins for generated values, as an activation does.
+func (d *Desired) markGenerated() {
+	configMap, ok := d.Object.(*corev1.ConfigMap)
+	if !ok {
+		return
+	}
+	for _, key := range slices.Sorted(maps.Keys(d.Generated)) {
+		if treeOf(d.Encrypted).at("data", key) == nil {
+			generated := object.EncryptedField{Path: []string{"data", key}}
+			generated.Digest = object.RenderedDigest(configMap.Data[key])
+			d.Encrypted = append(slices.Clip(d.Encrypted), generated)
 		}
 	}
 }

@@ -42,11 +42,11 @@ func (p *Plan) changedPasswords(r state.Reader) []string {
 	return sets.List(c.changed)
 }
 
-// namespacesWithPasswords returns the namespaces that have generated values before or after a plan.
+// namespacesWithPasswords returns the namespaces that have generated or kept values before or after a plan.
 func (p *Plan) namespacesWithPasswords() sets.Set[string] {
 	namespaces := sets.Set[string]{}
 	for i := range p.desired {
-		if d := &p.desired[i]; len(d.Generated) > 0 {
+		if d := &p.desired[i]; len(d.Generated)+len(d.Kept) > 0 {
 			namespaces.Insert(d.Object.GetNamespace())
 		}
 	}
@@ -96,6 +96,7 @@ func (c *passwordCheck) checkWorkload(source *object.Source) {
 	if !exists {
 		return
 	}
+	c.checkKept(live)
 	before := inputsOf(live, c.recorded)
 	if len(before.generated) == 0 {
 		return
@@ -111,6 +112,35 @@ func (c *passwordCheck) checkWorkload(source *object.Source) {
 			}
 		}
 	}
+}
+
+// checkKept finds the entries that a workload uses, and that a commit changes although Helm would keep them.
+func (c *passwordCheck) checkKept(workload object.Object) {
+	spec, _ := object.PodSpec(workload)
+	for ref := range podspec.References(spec) {
+		kind, _ := object.ByName(ref.Kind)
+		key := state.Key{Namespace: workload.GetNamespace(), Name: ref.Name}
+		d := c.desired[tables.SourceKey(kind, key)]
+		live, exists := state.GetKind(c.reader, kind, key)
+		if !exists || d == nil || d.NotCompared {
+			continue
+		}
+		before, after := dataOf(live), dataOf(d.Object)
+		for _, entry := range d.Kept {
+			old, had := before[entry]
+			isUsed := ref.Key == "" || ref.Key == entry
+			if isUsed && had && old != after[entry] && !d.isGuessed(entry) {
+				c.changed.Insert(key.String())
+			}
+		}
+	}
+}
+
+// isGuessed reports whether a plan only assumes that an entry changes. Generated tells for generated ones.
+func (d *Desired) isGuessed(entry string) bool {
+	field := treeOf(d.Encrypted).at("data", entry)
+	hasCiphertext := field != nil && field.digest != guessDigest || d.Hidden.Digest != ""
+	return d.Generated[entry] != "" || d.hasPlaceholders && hasCiphertext
 }
 
 // successorsOf returns the workload's own declaration. If that is gone, it returns the workloads that get its data.

@@ -31,6 +31,7 @@ type Desired struct {
 	Encrypted []object.EncryptedField
 	// Generated identifies the values in the object that a chart has generated. See source.Document.
 	Generated map[string]string
+	Kept      []string     // the entries that Helm would not change; see source.Document
 	Hidden    HiddenValues // see KeepUnrendered
 
 	public          []byte        // Declared as it was loaded, if MaskSecrets has replaced it
@@ -88,6 +89,7 @@ type Plan struct {
 
 	desired   []Desired
 	transfers []transferRequest // see RequestTransfers
+	progress  state.Reader      // see UseProgressOf; nil for the state that the plan is applied to
 }
 
 // Empty reports whether applying the plan writes nothing.

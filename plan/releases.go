@@ -19,6 +19,10 @@ func (c *Change) writeInventory(tx *state.Txn) {
 	}
 }
 
+// UseProgressOf makes Apply judge by another state whether an install has finished. A simulation finishes all rollouts
+// before it applies a plan, also those that fail in the real cluster.
+func (p *Plan) UseProgressOf(r state.Reader) { p.progress = r }
+
 // willSkip reports whether a Job is a hook for an install, and its release is being upgraded, or the reverse.
 func (c *planner) willSkip(job state.Key) bool {
 	isJob := func(m object.Member) bool {

@@ -115,6 +115,8 @@ type ObjectChange struct {
 	Restarted []string `json:"restarted,omitempty"`
 	// Retained is set for a deleted object that would stay for now, because Pods would still need it.
 	Retained bool `json:"retained,omitempty"`
+	// Skipped is set for a hook that does not run, such as an install hook in an upgrade.
+	Skipped bool `json:"skipped,omitempty"`
 	// StartsJobs names the Jobs that a CronJob starts for new requests of manual runs.
 	StartsJobs []string `json:"startsJobs,omitempty"`
 	// Placeholders is set if the plan lacks the real values of encrypted fields, and assumes that they change.
@@ -144,6 +146,8 @@ func (c *ObjectChange) EncryptionNote() string {
 // Remark says what a change does that its action does not show, or returns "".
 func (c *ObjectChange) Remark() string {
 	switch {
+	case c.Skipped:
+		return "does not run now"
 	case c.Retained:
 		return "retained while Pods need it"
 	case len(c.Restarted) > 0:

@@ -44,7 +44,7 @@ func RollBack(tx *state.Txn, rules Rules, now time.Time) (Counts, []object.Probl
 	if len(problems) > 0 {
 		return Counts{}, problems
 	}
-	releases.BeforeCommit(tx)
+	releases.BeforeCommit(tx, tx)
 	retained := retentionCache{}
 	for i := range p.Changes {
 		p.Changes[i].write(tx, retained, now)

@@ -2,8 +2,6 @@ package server
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -59,9 +57,7 @@ func passwordRelease(values string) map[string]string {
 // isHeld commits files, and reports whether the cluster holds them. wasPlanned is what the plan has said.
 func (c *releaseCluster) isHeld(files map[string]string) (isHeld, wasPlanned bool) {
 	c.t.Helper()
-	for name, text := range files {
-		must(c.t, os.WriteFile(filepath.Join(c.repo, name), []byte(text), 0o644))
-	}
+	c.write(files)
 	_, planned := c.planDirectory(c.t, c.repo)
 	c.commit(c.t, nil)
 	var rev *object.Revision
@@ -97,6 +93,50 @@ func TestP13GeneratedPasswordNeverChangesWithoutHold(t *testing.T) {
 		if isHeld != step.want || wasPlanned != step.want {
 			t.Errorf("%s: held %t, and in the plan %t; want %t", step.values, isHeld, wasPlanned, step.want)
 		}
+	}
+}
+
+func TestP13ValueThatHelmWouldKeepIsHeld(t *testing.T) {
+	const consumer = `
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: db}
+spec:
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec: {containers: [{name: main, image: "hello:1.0", args: [serve], envFrom: [{%sRef: {name: db}}]}]}`
+	const secret = "{apiVersion: v1, kind: Secret, metadata: {name: db, annotations: {%s}}, stringData: {a: %s}}"
+	const existing = `{{ with lookup "v1" "Secret" "default" "db" }}{{ b64dec .data.a }}` +
+		`{{ else }}{{ $.Values.a }}{{ end }}`
+	const shifted = `{apiVersion: v1, kind: ConfigMap, metadata: {name: db}, data: {
+{{ if eq .Values.a "second" }}added: {{ randAlpha 12 }},{{ end }} id: {{ randAlpha 12 }} }}`
+	for name, tc := range map[string]struct {
+		template, kind string
+		want           bool
+	}{
+		"install hook": {fmt.Sprintf(secret, "helm.sh/hook: pre-install", "{{ .Values.a }} "), "secret", true},
+		"lookup":       {fmt.Sprintf(secret, "", existing+" "), "secret", true},
+		"other call":   {shifted, "configMap", true},
+		"plain value":  {fmt.Sprintf(secret, "", "{{ .Values.a }} "), "secret", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newReleaseCluster(t, "")
+			files := func(values string) map[string]string {
+				files := passwordRelease(values)
+				files["postgresql/templates/db.yaml"] = tc.template + fmt.Sprintf(consumer, tc.kind)
+				return files
+			}
+			c.commit(t, files("a: first"))
+			c.await(object.RevisionConverged)
+			if isHeld, wasPlanned := c.isHeld(files("a: first, b: other")); isHeld || wasPlanned {
+				t.Errorf("another value: held %t, and in the plan %t", isHeld, wasPlanned)
+			}
+			if isHeld, wasPlanned := c.isHeld(files("a: second")); isHeld != tc.want || wasPlanned != tc.want {
+				t.Errorf("held %t, and in the plan %t; want %t", isHeld, wasPlanned, tc.want)
+			}
+		})
 	}
 }
 

@@ -92,7 +92,7 @@ func TestGeneratedPasswordChangesOnlyIfConfirmed(t *testing.T) {
 
 	const trailer = "Change-Password: default/db"
 	c.commit(t, map[string]string{"db.yaml": chartRelease + "  values: {auth: {length: 20}}\n"})
-	c.ada.mustFail(t, words("push CLUSTER main"), "generated password", trailer)
+	c.ada.mustFail(t, words("push CLUSTER main"), "chart's password", trailer)
 	c.ada.must(t, []string{"-c", "user.name=a", "-c", "user.email=a@b", "commit", "--amend", "-m", "x", "-m", trailer})
 	if c.push(t); len(c.password()) != 20 {
 		t.Errorf("the confirmed commit has the password %q", c.password())

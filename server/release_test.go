@@ -146,6 +146,13 @@ func (c *releaseCluster) deploy(version string, values map[string]any) {
 	c.await(object.RevisionConverged)
 }
 
+// write changes files without a commit.
+func (c *releaseCluster) write(files map[string]string) {
+	for name, text := range files {
+		must(c.t, os.WriteFile(filepath.Join(c.repo, name), []byte(text), 0o644))
+	}
+}
+
 // remove deletes the release, and waits until its Pods are gone.
 func (c *releaseCluster) remove() {
 	c.t.Helper()
@@ -247,15 +254,16 @@ func TestReleaseLivesAsUnderHelm(t *testing.T) {
 func TestP8PlanSaysWhichHooksRun(t *testing.T) {
 	c := newReleaseCluster(t, "")
 	c.deploy("1.0.0", nil)
-	for name, text := range newReleaseStep(t, "1.1.0", nil).repository(t, "") {
-		must(t, os.WriteFile(filepath.Join(c.repo, name), []byte(text), 0o644))
-	}
+	c.write(newReleaseStep(t, "1.1.0", nil).repository(t, ""))
 	_, out := c.planDirectory(t, c.repo)
 	var again []string
 	for line := range strings.Lines(out) {
 		if _, name, ok := strings.Cut(line, "Job default/"); ok && strings.Contains(line, "runs again") {
 			again = append(again, strings.Fields(name)[0])
 		}
+	}
+	if strings.Contains(out, "waits for Job prepare") {
+		t.Errorf("a workload waits for a hook that is skipped:\n%s", out)
 	}
 	if want := []string{"flush", "migrate", "notify-upgrade", "schema", "users"}; !slices.Equal(again, want) {
 		t.Errorf("%q run again, want %q:\n%s", again, want, out)
@@ -302,6 +310,11 @@ func TestFailedInstallContinuesWithNextCommit(t *testing.T) {
 	c.commit(t, newReleaseStep(t, "1.0.0", map[string]any{"failing": "users"}).repository(t, ""))
 	c.await(object.RevisionFailed)
 	c.expectJobs("prepare 1.0.0", "seed 1.0.0", "users")
+	c.write(newReleaseStep(t, "1.0.0", nil).repository(t, ""))
+	_, out := c.planDirectory(t, c.repo)
+	if !strings.Contains(out, "Job default/migrate (does not run now)") {
+		t.Errorf("P8: the plan does not say that the install continues:\n%s", out)
+	}
 	c.deploy("1.0.0", nil)
 	c.expectJobs("users", "schema", "notify install")
 }

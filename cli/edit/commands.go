@@ -18,11 +18,13 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 const (
 	// restartedAt is the annotation that `kubectl rollout restart` sets.
-	restartedAt = "kubectl.kubernetes.io/restartedAt"
+	restartedAt = source.RestartedAt
 	// unsyncedFor is how long a committed request for a run stays in the annotation. The cluster may not have seen it.
 	unsyncedFor = 10 * time.Minute
 )
@@ -30,16 +32,32 @@ const (
 // Restart changes the Pod templates of workloads, so that their Pods are replaced. Targets are results of Find.
 func (e *Editor) Restart(ctx context.Context, targets []Target, now time.Time) error {
 	var wanted []assignment
-	field := fieldPath{"spec", "template", "metadata", "annotations", restartedAt}
 	for _, t := range targets {
 		o := e.declared(t)
 		if err := checkRollsOut(o.Object); err != nil {
 			return fmt.Errorf("cannot restart %s (%s:%d): %w", t, o.Path, o.Line, err)
 		}
+		field := fieldPath{"spec", "template", "metadata", "annotations", restartedAt}
+		if application := e.upgradedBy(o); application != nil {
+			o, field = application, fieldPath{"metadata", "annotations", restartedAt}
+		}
 		last, _ := time.Parse(time.RFC3339, field.valueIn(o)) // zero if there is none
-		wanted = append(wanted, assignment{target: t, field: field, value: formatTime(after(last, now))})
+		wanted = append(wanted, assignment{target: targetOf(o), field: field, value: formatTime(after(last, now))})
 	}
 	return e.assign(ctx, wanted)
+}
+
+// upgradedBy returns the HelmRelease or the Application whose upgrade starts a chart's workload again, or nil.
+func (e *Editor) upgradedBy(o *load.Object) *load.Object {
+	if o.Release == "" || o.Application == nil || checksumField.valueIn(o) == "" {
+		return nil
+	}
+	for i := range e.objects {
+		if other := &e.objects[i]; other.SourceID() == o.Application.Object.ID {
+			return other
+		}
+	}
+	return nil
 }
 
 // CheckRestartable returns an error with the remedy if a new template does not replace the Pods of t's kind.

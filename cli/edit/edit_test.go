@@ -11,11 +11,15 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
+	"github.com/mainstay-cluster/mainstay/manifest/source/helm/engine"
+	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 )
 
 func TestMain(m *testing.M) {
+	child.Serve(map[string]child.Job{job.Name: engine.Serve})
 	load.ServeChild()
 	os.Exit(m.Run())
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
+	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
@@ -68,6 +69,8 @@ func verify(before, after []load.Object, a assignment, wanted []assignment) erro
 	return rejection(reason)
 }
 
+var checksumField = fieldPath{"spec", "template", "metadata", "annotations", release.ChecksumAnnotation}
+
 // changedAsWanted reports whether every difference between two declarations of an object is a wanted one.
 func changedAsWanted(before, after *load.Object, wanted []assignment) bool {
 	if bytes.Equal(before.Declared, after.Declared) {
@@ -78,6 +81,9 @@ func changedAsWanted(before, after *load.Object, wanted []assignment) bool {
 		if a.target == targetOf(after) && a.field.valueIn(after) == a.value {
 			a.field.setIn(expected, a.value)
 		}
+	}
+	if sum := checksumField.valueIn(after); sum != "" { // any edit of an application runs its hooks again
+		checksumField.setIn(expected, sum)
 	}
 	return reflect.DeepEqual(expected, jsontree.Decode(after.Declared))
 }

@@ -9,10 +9,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// BeforeCommit records how far each release has come. Call it before a commit or a rollback writes its changes.
-func BeforeCommit(tx *state.Txn) {
+// BeforeCommit records how far each release has come in progress, which is usually tx. Call it before a commit or a
+// rollback writes its changes.
+func BeforeCommit(tx *state.Txn, progress state.Reader) {
 	for _, inventory := range Unfinished(tx) {
-		before, after := Statuses(inventory), advanced(tx, inventory)
+		before, after := Statuses(inventory), advanced(progress, inventory)
 		for name, status := range before {
 			if status.Phase == Installing {
 				markVolumes(tx, membersOf(inventory, name), after[name].Phase)

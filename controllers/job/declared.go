@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -60,7 +61,6 @@ func (r *jobSync) restoreResult() bool {
 const reasonSkipped = "Skipped"
 
 // skipHook completes a hook that must not run in this phase of its release, and reports whether it has done so.
-// Call it only at the hook's turn: until then, a backup of the release may be found.
 func (r *jobSync) skipHook() bool {
 	if r.started() || r.source() == nil {
 		return false
@@ -69,8 +69,13 @@ func (r *jobSync) skipHook() bool {
 	if why == "" {
 		return false
 	}
-	r.tx.Require(tables.InventoryOf(r.tx, tables.IDOf(r.job)))
-	r.job.Status.StartTime = r.timestamp()
+	inventory := tables.InventoryOf(r.tx, tables.IDOf(r.job))
+	isForUpgrades := release.Events(inventory)[state.KeyOf(r.job).String()] == release.Upgrade
+	if isForUpgrades && r.heldReason() != "" {
+		return false // until its turn, a backup of the release may be found
+	}
+	r.tx.Require(inventory)
+	r.job.Status.Conditions, r.job.Status.StartTime = nil, r.timestamp()
 	r.setCondition(batchv1.JobSuccessCriteriaMet, corev1.ConditionTrue, reasonSkipped, why)
 	r.events().Normal(reasonSkipped, "The hook is skipped: "+why)
 	r.finishAndRecordResult()

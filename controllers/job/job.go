@@ -86,7 +86,7 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 		return engine.Soon, nil // to adopt its Pods
 	}
 	r.countPods(r.claimPods())
-	if r.syncHeldCondition() || r.skipHook() {
+	if r.skipHook() || r.syncHeldCondition() {
 		r.save(stored)
 		return r.again, nil
 	}

@@ -90,6 +90,9 @@ func (s *waitSearch) awaitMember(m *object.Member) *wait {
 	if m.Kind != "Job" {
 		return s.awaitRollout(id)
 	}
+	if releases.SkipReason(s, id.Key) != "" {
+		return nil
+	}
 	source := tables.JobSource(s, id.Key)
 	if _, rollout := s.rolloutOf(id); source == nil || rollout.Paused && !m.Staged {
 		return nil

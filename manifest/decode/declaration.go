@@ -33,6 +33,7 @@ type Declaration struct {
 
 	Release   string            // see source.Document
 	Generated map[string]string // see source.Document
+	Kept      []string          // see source.Document
 	Event     release.Event     // see source.Document
 
 	Pos   yamltree.Position

@@ -217,7 +217,7 @@ func (d *Declaration) decrypt(values encrypted.Plaintexts) (problems []object.Pr
 	decrypted := decoder.declarations[0]
 	decrypted.Encrypted, decrypted.Notes = d.Encrypted, d.Notes
 	decrypted.Release, decrypted.Generated = d.Release, d.Generated
-	decrypted.Event = d.Event
+	decrypted.Event, decrypted.Kept = d.Event, d.Kept
 	decrypted.Facts.PlainValue = d.Facts.PlainValue
 	*d = decrypted
 	return nil

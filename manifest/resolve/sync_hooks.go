@@ -26,8 +26,8 @@ func repeatSyncHooks(all []decode.Located) {
 		return
 	}
 	for _, d := range all {
-		if d.Application != nil && sums[d.Application.ID] != nil && !isSyncHook(d) && isPublic(d) {
-			sums[d.Application.ID].Write(d.Declared)
+		if d.Application != nil && sums[d.Application.ID] != nil && !isSyncHook(d) && d.Release == "" {
+			fmt.Fprint(sums[d.Application.ID], publicContent(d))
 		}
 	}
 	for i, d := range all {
@@ -47,7 +47,10 @@ func isSyncHook(d decode.Located) bool {
 	return job.Annotations[object.ArgoHook] != "" || job.Annotations[object.HelmHook] != ""
 }
 
-// isPublic reports whether an object is the same with and without the keys, and may be guessed from a checksum.
-func isPublic(d decode.Located) bool {
-	return d.Release == "" && len(d.Encrypted) == 0 && d.ID.Kind != "Secret" && d.Conversion == nil
+// publicContent returns what an object has with and without the keys, and what may be guessed from a checksum.
+func publicContent(d decode.Located) string {
+	if len(d.Encrypted) > 0 || d.ID.Kind == "Secret" {
+		return fmt.Sprint(d.ID, d.Encrypted)
+	}
+	return string(d.Declared)
 }

@@ -25,10 +25,12 @@ type Document struct {
 	Namespace string
 	// Release is the namespace/name of the Helm release that has rendered the document, or "".
 	Release string
-	// Generated lists the keys of a Secret that contain generated values, each with a digest. The digest changes if and
+	// Generated lists the entries that contain generated values, each with a digest. The digest changes if and
 	// only if the generated value does, assuming the same cluster key. It is the same with and without that key.
-	// In other kinds, the digest is also the key.
+	// A workload's Pod spec counts as one entry.
 	Generated map[string]string
+	// Kept lists the entries of a ConfigMap or a Secret that an upgrade by Helm would leave as they are.
+	Kept []string
 	// Event is set if the document is a Job that runs only when its release is installed, or only when it is upgraded.
 	Event release.Event
 	// PlainValue is set if only the source knows which values of a Secret are plain text in Git. It is the position of

@@ -12,7 +12,7 @@ import (
 // Activate applies desired to the store itself, not to a fork.
 func Activate(ctx context.Context, s *state.Store, cluster Cluster, desired []plan.Desired) error {
 	f := fork{Cluster: cluster, store: s, now: time.Now()}
-	return f.activate(ctx, desired, Commit{})
+	return f.activate(ctx, f.store.View(), desired, Commit{})
 }
 
 // ApplyAndConverge is like Activate, but then also runs controllers, scheduler and simulated nodes until nothing
@@ -24,7 +24,7 @@ func ApplyAndConverge(ctx context.Context, s *state.Store, cluster Cluster, desi
 // CommitAndConverge is like ApplyAndConverge, for a commit with a message.
 func CommitAndConverge(ctx context.Context, s *state.Store, cluster Cluster, desired []plan.Desired, c Commit) error {
 	f := fork{Cluster: cluster, store: s, now: time.Now()}
-	if err := f.activate(ctx, desired, c); err != nil {
+	if err := f.activate(ctx, f.store.View(), desired, c); err != nil {
 		return err
 	}
 	return f.converge(ctx)

@@ -85,11 +85,12 @@ func (f *fork) resume() {
 
 // forecast takes the same steps as reportEffects.
 func (f *fork) forecast(ctx context.Context, desired []plan.Desired, commit Commit) (sched.Forecast, error) {
+	real := f.store.View()
 	f.resume()
 	if err := f.converge(ctx); err != nil {
 		return sched.Forecast{}, err
 	}
-	if err := f.activate(ctx, desired, commit); err != nil {
+	if err := f.activate(ctx, real, desired, commit); err != nil {
 		return sched.Forecast{}, err
 	}
 	if err := f.converge(ctx); err != nil {

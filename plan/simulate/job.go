@@ -7,6 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/cluster/releases"
+	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -20,6 +22,16 @@ func jobOf(r state.Reader, pod *corev1.Pod) *batchv1.Job {
 	controller, _ := tables.Owners(r, pod)
 	job, _ := controller.(*batchv1.Job)
 	return job
+}
+
+// markSkippedHooks marks the Jobs that are written, but are not due in the phase of their release.
+func markSkippedHooks(changes []plan.ObjectChange, activated state.Reader) {
+	for i := range changes {
+		c := &changes[i]
+		if c.Kind == "Job" && c.Action != plan.Delete {
+			c.Skipped = releases.SkipReason(activated, state.Key{Namespace: c.Namespace, Name: c.Name}) != ""
+		}
+	}
 }
 
 // completeJobPod marks a Job's Pod as succeeded.

@@ -16,7 +16,9 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/releases"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -154,6 +156,7 @@ func (m *memoryLog) Append(_ context.Context, entry []byte) ([]error, error) {
 // reportEffects lets the fork converge without the plan, then with it, and reports the difference: a rollout that is
 // already in progress is not caused by the plan.
 func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit Commit, report *plan.Report) error {
+	real := f.store.View()
 	// A rollout with very many steps may not finish here. The second call of converge then reports that rollout as
 	// unfinished.
 	if err := f.convergeWithMachines(ctx); err != nil && !errors.Is(err, errNotConverged) {
@@ -161,10 +164,11 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	}
 	before := f.store.View()
 	f.transfers = nil
-	if err := f.activate(ctx, desired, commit); err != nil {
+	if err := f.activate(ctx, real, desired, commit); err != nil {
 		return fmt.Errorf("simulate the activation: %w", err)
 	}
 	activated := f.store.View()
+	markSkippedHooks(report.Objects, activated)
 	markManualRuns(report.Objects, before, activated, f.now)
 	unfinished := ""
 	if err := f.convergeWithMachines(ctx); errors.Is(err, errNotConverged) {
@@ -193,13 +197,17 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	return nil
 }
 
-func (f *fork) activate(ctx context.Context, desired []plan.Desired, commit Commit) error {
+func (f *fork) activate(ctx context.Context, real state.Reader, desired []plan.Desired, commit Commit) error {
 	_, err := f.store.Update(ctx, func(tx *state.Txn) error {
 		p, problems := commit.plan(tx, f.Rules, desired)
 		if len(problems) > 0 {
 			return fmt.Errorf("%s:%d: %s", problems[0].Path, problems[0].Line, problems[0].Message)
 		}
+		p.UseProgressOf(real)
 		plan.Apply(tx, p, plan.Commit{Hash: commit.Hash, Author: commit.Author}, f.now)
+		for _, inventory := range releases.Unfinished(tx) { // the moment before that is no wait to report
+			releases.Decide(tx, inventory, podcontrol.UnreportedNodes(tx, inventory))
+		}
 		if cluster := tables.Cluster(tx); cluster != nil && cluster.Status.Revision == "" {
 			// Garbage collection does not start until there is an active revision.
 			tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) { s.Revision = "simulated" })

@@ -119,6 +119,7 @@ func (b *builder) deploysHere() bool {
 // returned by its Build, so that they do not count if it is skipped.
 func (s Source) application(scope *source.Scope, o, declared *source.Object) *source.Application {
 	b := &builder{Source: s, scope: scope, object: o}
+	b.triggers = declared.UpgradeRequests()
 	b.report = o.ReadSpec(&b.spec)
 	b.listSources()
 	b.checkSpec()
@@ -146,11 +147,12 @@ func (s Source) application(scope *source.Scope, o, declared *source.Object) *so
 // builder creates the units of one Application.
 type builder struct {
 	Source
-	scope   *source.Scope
-	object  *source.Object
-	report  *source.Report
-	spec    applicationSpec
-	sources []sourceSpec
+	scope    *source.Scope
+	object   *source.Object
+	report   *source.Report
+	spec     applicationSpec
+	sources  []sourceSpec
+	triggers string // see helm.Release
 
 	alteredSecrets []object.Problem // see source.Application.Problems
 }

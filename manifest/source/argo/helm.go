@@ -69,6 +69,7 @@ func (b *builder) release(ctx context.Context, src sourceSpec, chart helm.Chart)
 		At:          b.object.Place(src.field),
 		MadeOf:      b.object.MadeOf,
 		Chart:       chart,
+		Triggers:    b.triggers,
 		SkipCRDs:    spec.SkipCRDs,
 		SkipSchema:  spec.SkipSchemaValidation,
 		KubeVersion: spec.KubeVersion,

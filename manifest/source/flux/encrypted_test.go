@@ -143,7 +143,7 @@ func TestPostBuildKeepsSecretVariableOrIsRefused(t *testing.T) {
 	} {
 		t.Run(c.value, func(t *testing.T) {
 			tree := substituting(configMap("c", fmt.Sprintf("v: %q", c.text)))
-			expectValueOrRemedy(t, tree, "cluster/s.yaml", secretWith("P", c.value), c.want, "put single quotes")
+			expectValueOrRemedy(t, tree, "cluster/s.yaml", secretWith("P", c.value), c.want, "single quotes")
 		})
 	}
 }

@@ -30,8 +30,8 @@ const (
 	alteredDollar = "has a secret value with $$, which postBuild would turn into $: write the value as it must " +
 		"arrive, and annotate the object with " + substituteSwitch + ": disabled"
 	alteredVariable = "uses a secret variable whose value would change, because postBuild reads the result as one " +
-		"line of YAML: if the variable is the whole text, put single quotes into its value; or pass the Secret " +
-		"with secretKeyRef, or with valuesFrom and literal: true"
+		"line of YAML: pass the Secret with secretKeyRef, or with valuesFrom and literal: true. A value of one line " +
+		"also works with single quotes in it, if the variable is the whole text"
 )
 
 // secretsIn returns the names of the secret variables that a text uses.

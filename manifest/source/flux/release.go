@@ -82,8 +82,9 @@ func (e *expansion) helmRelease(ctx context.Context) buildFunc {
 		SkipSchema: spec.Install.DisableSchemaValidation || spec.Upgrade.DisableSchemaValidation,
 	}
 	release.DisabledHooks = disabledHooks(spec)
+	release.Triggers = o.UpgradeRequests()
 	if v := o.Value.Get("spec").Get("postRenderers"); v != nil {
-		release.PostRenderers = string(v.AppendJSON(nil))
+		release.Triggers += string(v.AppendJSON(nil))
 	}
 	e.app.TargetNamespace, e.app.CreateNamespace = release.Namespace, spec.Install.CreateNamespace
 	e.app.NoWait = spec.Install.DisableWait || spec.Upgrade.DisableWait

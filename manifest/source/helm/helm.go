@@ -47,9 +47,9 @@ type Release struct {
 	APIVersions                     []string // in addition to those that Mainstay serves and the commit defines
 	// DisabledHooks is the event at which no hook runs, or "".
 	DisabledHooks release.Event
-	// PostRenderers describes what changes the output afterwards. Another text is an upgrade.
-	PostRenderers string
-	Found         []source.Found // what the chart's lookups return
+	// Triggers describes what else makes an upgrade when it changes, such as post-renderers.
+	Triggers string
+	Found    []source.Found // what the chart's lookups return
 	// Request returns what is needed to fetch a dependency of the chart. It may be nil.
 	Request func(remote.Ref) remote.Request
 }

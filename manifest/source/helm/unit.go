@@ -53,7 +53,7 @@ func (u *unit) setKeys() {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %q %q %q %q ", r.Name, r.Namespace, r.Hidden, r.KubeVersion, r.APIVersions)
 	fmt.Fprintln(h, r.SkipCRDs, r.SkipHooks, r.SkipSchema, u.omitted, cmp.Or(u.archive, &input{}).id)
-	fmt.Fprintf(h, "%t %q %q\n", u.scope.RendersTemplates, r.DisabledHooks, r.PostRenderers)
+	fmt.Fprintf(h, "%t %q %q\n", u.scope.RendersTemplates, r.DisabledHooks, r.Triggers)
 	for _, found := range u.found {
 		fmt.Fprintf(h, "%#v %s\n", found.Query, found.JSON)
 	}
@@ -146,7 +146,7 @@ func (u *unit) readInputs(ctx context.Context) (err error) {
 
 		IsTemplate:    u.scope.RendersTemplates,
 		DisabledHooks: r.DisabledHooks,
-		PostRenderers: r.PostRenderers,
+		Triggers:      r.Triggers,
 		Found:         u.found,
 	}
 	if err := u.readChart(ctx); err != nil {
@@ -278,6 +278,7 @@ func (u *unit) emitDocuments(p *yamltree.Problems, emit func(source.Document)) (
 				Release:      u.request.Namespace + "/" + u.request.Name,
 				Generated:    u.keyless.Generated[document.Title],
 				Event:        document.Event,
+				Kept:         document.Kept,
 			})
 		}
 	}

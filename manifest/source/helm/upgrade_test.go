@@ -31,6 +31,31 @@ func TestOnlyTemplatesThatAskForItRollAtEachUpgrade(t *testing.T) {
 	}
 }
 
+func TestChecksumOfOwnSecretFollowsIt(t *testing.T) {
+	for _, field := range []string{"data", "metadata.resourceVersion"} {
+		checksumWith := func(values string) string {
+			return newFixture(map[string]string{
+				"app/templates/secret.yaml": secret + "  a: {{ .Values.a }}",
+				"app/templates/a.yaml": `{{ $s := lookup "v1" "Secret" "shop" "db" }}` +
+					`{kind: Deployment, spec: {template: {metadata: {annotations: ` +
+					`{sum: '{{ if $s }}{{ toJson $s.` + field + ` | sha256sum }}{{ end }}'}}}}}`,
+			}, values).render(t).field("spec.template.metadata.annotations.sum")
+		}
+		if first := checksumWith("a: one"); first == checksumWith("a: two") || first != checksumWith("{a: one, b: c}") {
+			t.Errorf("the checksum of %s does not change exactly with the Secret", field)
+		}
+	}
+}
+
+func TestJobThatIsNamedByTheRevisionExistsOnce(t *testing.T) {
+	const job = "{apiVersion: batch/v1, kind: Job, metadata: {name: a-{{ .Release.Revision }}}, spec: {template: {}}}"
+	got := withTemplate(job+" # {{ .Release.IsUpgrade }}", "").render(t)
+	checksum := got.field("spec.template.metadata.annotations[" + release.ChecksumAnnotation + "]")
+	if len(got.documents) != 1 || got.documents[0].Event != "" || checksum == "" {
+		t.Errorf("got %v", got.json())
+	}
+}
+
 func TestP9ObjectThatDiffersInAnUpgradeGetsANote(t *testing.T) {
 	got := withTemplate(`{kind: ConfigMap, metadata: {name: a}, data: {new: "{{ .Release.IsInstall }}"}}`, "").render(t)
 	if got.field("data.new") != "true" || len(got.Notes) != 1 {

@@ -20,9 +20,9 @@ import (
 // Helm runs hooks at each upgrade. It also replaces the Pods whose template has a random text, the time or the
 // revision. None of these changes here, so such templates get a checksum of the release instead.
 
-// checksum returns a digest of the chart, its values, its post-renderers, and the objects that it looks up by name.
+// checksum returns a digest of the chart, its values, its triggers, and the objects that it looks up by name.
 func (r *renderer) checksum() string {
-	lines := []string{fmt.Sprintf("%q %q %q %s", r.Name, r.Namespace, r.PostRenderers, r.valuesJSON())}
+	lines := []string{fmt.Sprintf("%q %q %q %s", r.Name, r.Namespace, r.Triggers, r.valuesJSON())}
 	for name, file := range r.files {
 		lines = append(lines, fmt.Sprintf("%q %x", name, sha256.Sum256([]byte(file.text))))
 	}
@@ -79,7 +79,7 @@ func (r *renderer) changingTemplates(
 	installed []document, first *generator, volatile map[string]bool,
 ) map[documentID]bool {
 	revision := 1
-	if !r.IsTemplate && r.usesRevision() {
+	if !r.IsTemplate && r.anyTemplate(usesRevision) {
 		revision = 2
 	}
 	if revision == 1 && !first.usedTime && len(volatile) == 0 {
@@ -103,14 +103,7 @@ func (r *renderer) changingTemplates(
 	return changing
 }
 
-func (r *renderer) usesRevision() bool {
-	for _, file := range r.files {
-		if asksForRevision(file.text) {
-			return true
-		}
-	}
-	return asksForRevision(string(r.valuesJSON()))
-}
+func usesRevision(text string) bool { return strings.Contains(text, ".Revision") }
 
 // valuesJSON returns the release's values, with the chart's defaults.
 func (r *renderer) valuesJSON() []byte {

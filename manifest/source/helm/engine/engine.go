@@ -57,11 +57,14 @@ func respond(request *job.Request) (response job.Response) {
 	if r.upgradeNote != nil {
 		r.Notes = append(r.Notes, *r.upgradeNote)
 	}
+	var volatile map[string]bool
 	if request.Seeds == nil {
-		r.addChecksums(documents, generator, r.plan(generator, documents))
+		volatile = r.plan(generator, documents)
 	} else {
-		r.addChecksums(documents, generator, request.Seeds.Volatile)
+		volatile = request.Seeds.Volatile
 	}
+	r.addChecksums(documents, generator, volatile)
+	r.followOwnLookups(documents, generator)
 	r.trace(r.withoutSkipped(documents))
 	return r.Response
 }

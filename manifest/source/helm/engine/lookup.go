@@ -3,7 +3,9 @@ package engine
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -48,6 +50,10 @@ func (g *generator) lookup(apiVersion, kind, namespace, name string) (map[string
 	if err := decoder.Decode(&found); err != nil {
 		return nil, err
 	}
+	if metadata, ok := found["metadata"].(map[string]any); ok { // charts use it as a checksum
+		sum := sha256.Sum256(data)
+		metadata["resourceVersion"] = fmt.Sprint(binary.BigEndian.Uint32(sum[:]))
+	}
 	return withNumbers(found).(map[string]any), nil
 }
 
@@ -91,6 +97,8 @@ func (d document) matches(q source.Query, defaultNamespace string) bool {
 	isInNamespace := q.Namespace == "" || q.Namespace == cmp.Or(id.namespace, defaultNamespace)
 	return id.kind == q.Kind && id.name == q.Name && isInNamespace
 }
+
+func isOwnData(l source.Lookup) bool { return l.IsOwn && (l.Kind == "Secret" || l.Kind == "ConfigMap") }
 
 // reportQueries sets Response.Lookups, and adds a note for each object that was not found.
 func (r *renderer) reportQueries(g *generator, documents []document) {

@@ -3,7 +3,6 @@ package engine
 import (
 	"cmp"
 	"crypto/sha256"
-	"encoding/base64"
 	"fmt"
 	"maps"
 	"slices"
@@ -36,16 +35,9 @@ func (r *renderer) outputOf(documents []document) output {
 		}
 		names.WriteString(strings.ToLower(d.text("metadata", "name")) + "\n")
 		text.Write(d.JSON)
-		for _, field := range []string{"data", "stringData"} {
-			entries, _ := d.value[field].(map[string]any)
-			for key, v := range entries {
-				value := fmt.Sprint(v)
-				if decoded, err := base64.StdEncoding.DecodeString(value); err == nil && field == "data" {
-					value = string(decoded)
-				}
-				if d.Secret != "" && !d.isAdded { // it must not become the destination of an existing password
-					out.entries[entry{d.Secret, key}] = value
-				}
+		if d.Secret != "" && !d.isAdded { // an added one must not become the destination of an existing password
+			for key, value := range d.entries() {
+				out.entries[entry{d.Secret, key}] = value
 			}
 		}
 	}
@@ -135,16 +127,21 @@ func (p *planner) planOthers(calls []*call, documents []document) {
 		if d.Secret != "" || d.isJob() || !p.isInstalled(d) {
 			continue
 		}
-		text := d.content()
-		for _, c := range calls {
-			if len(p.landings[c]) > 0 || p.public[c.id] || c.isSalt() {
-				continue
-			}
-			for _, r := range c.results {
-				if r.isIn(text) {
-					digest := digestOf(fmt.Sprintln(p.Namespace, p.Name, c.id, r.options))
-					p.record(d.Title, digest, digest)
+		texts := d.entries()
+		if texts == nil {
+			texts = map[string]string{"": d.podSpec()}
+		}
+		for key, text := range texts {
+			var contents []string
+			for _, c := range calls {
+				for _, r := range c.results {
+					if len(p.landings[c]) == 0 && !p.public[c.id] && !c.isSalt() && r.isIn(text) {
+						contents = append(contents, fmt.Sprintln(p.Namespace, p.Name, key, c.id, r.options))
+					}
 				}
+			}
+			if len(contents) > 0 {
+				p.record(d.Title, cmp.Or(key, "spec"), digestOf(strings.Join(contents, "")))
 			}
 		}
 	}
@@ -153,11 +150,9 @@ func (p *planner) planOthers(calls []*call, documents []document) {
 // isSalt reports whether another result of the call would stand for the same password.
 func (c *call) isSalt() bool { return c.function == "bcrypt" || c.function == "encryptAES" }
 
-// content returns the data of a ConfigMap or the Pod spec of a workload, as text.
-func (d document) content() string {
+// podSpec returns the Pod spec of a workload, as text.
+func (d document) podSpec() string {
 	return fmt.Sprint(
-		d.value["data"],
-		d.value["binaryData"],
 		jsontree.At(d.value, "spec", "template", "spec"),
 		jsontree.At(d.value, "spec", "jobTemplate", "spec", "template", "spec"),
 	)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -39,7 +40,10 @@ func (r *renderer) renderAll(g *generator) ([]document, *job.Problem) {
 		return documents, nil
 	}
 	second := g.forUpgrade(documents)
-	options := common.ReleaseOptions{Name: r.Name, Namespace: r.Namespace, Revision: 2, IsUpgrade: true}
+	options := common.ReleaseOptions{Name: r.Name, Namespace: r.Namespace, Revision: 1, IsUpgrade: true}
+	if r.anyTemplate(comparesRevision.MatchString) { // otherwise names with the revision stay those of the install
+		options.Revision = 2
+	}
 	upgraded, problem := r.render(second, options)
 	if problem != nil {
 		note := *problem
@@ -72,10 +76,21 @@ func (r *renderer) mayDifferInUpgrade() bool {
 }
 
 func asksForUpgrade(text string) bool {
-	return strings.Contains(text, ".IsUpgrade") || strings.Contains(text, ".IsInstall") || asksForRevision(text)
+	return strings.Contains(text, ".IsUpgrade") || strings.Contains(text, ".IsInstall") ||
+		comparesRevision.MatchString(text)
 }
 
-func asksForRevision(text string) bool { return strings.Contains(text, ".Revision") }
+var comparesRevision = regexp.MustCompile(`\b(eq|ne|gt|ge|lt|le) [^|}]*\.Revision`)
+
+// anyTemplate reports whether a template matches. Values may hold templates, too.
+func (r *renderer) anyTemplate(matches func(text string) bool) bool {
+	for _, file := range r.files {
+		if matches(file.text) {
+			return true
+		}
+	}
+	return matches(string(r.valuesJSON()))
+}
 
 // runsAt reports whether Helm creates a document at an event.
 func (r *renderer) runsAt(d document, event release.Event) bool {
@@ -164,7 +179,7 @@ func withoutChecksums(d document) map[string]any {
 func (r *renderer) noteUpgrade(d document) {
 	if r.upgradeNote == nil {
 		const text = "Helm would render this template differently in an upgrade, but only Jobs and hooks do so here: " +
-			"other objects stay as in an install, with revision 1"
+			"other objects stay as in an install"
 		r.upgradeNote = &job.Problem{Code: object.CodeNoEffect, Message: text, Template: d.Template}
 	}
 }

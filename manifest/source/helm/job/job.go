@@ -24,7 +24,7 @@ type Request struct {
 
 	IsTemplate    bool          // see source.Scope.RendersTemplates
 	DisabledHooks release.Event // the event at which no hook runs, or ""
-	PostRenderers string        // only its changes matter
+	Triggers      string        // see helm.Release
 	Found         []Found
 
 	// HasPlaceholders is set if some values stand for encrypted ones, and IsPartial if some are missing altogether.
@@ -95,6 +95,7 @@ type Document struct {
 	Secret  string // the namespace/name of a Secret, and otherwise ""
 	Title   string // Kind namespace/name
 	Event   release.Event
+	Kept    []string // see source.Document
 }
 
 // Position is a line of the document's template if it is positive. Otherwise it is Response.Values[-Position-1].
