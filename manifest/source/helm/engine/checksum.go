@@ -87,7 +87,7 @@ func (r *renderer) changingTemplates(
 	}
 	before := installed
 	if len(first.queries) > 0 { // a chart that finds its passwords generates none
-		before, _ = r.render(first.forUpgrade(installed), r.asInstall(1))
+		before = r.renderSettled(installed, first)
 	}
 	later := first.forUpgrade(installed)
 	later.shifted = volatile

@@ -26,15 +26,19 @@ func (r *renderer) followOwnLookups(documents []document, g *generator) {
 	if !slices.ContainsFunc(r.Lookups, isOwnData) {
 		return
 	}
-	settled, problem := r.render(g.forUpgrade(documents), r.asInstall(1))
-	if problem != nil {
-		return
-	}
-	after := byID(settled)
+	after := byID(r.renderSettled(documents, g))
 	for i := range documents {
 		documents[i].takeAnnotations(after[documents[i].id()], g)
 	}
 	r.findKept(documents, g)
+}
+
+// renderSettled returns the documents of a chart that finds its own objects, or nil if it fails then.
+func (r *renderer) renderSettled(installed []document, g *generator) []document {
+	if r.settled == nil {
+		r.settled, _ = r.render(g.forUpgrade(installed), r.asInstall(1))
+	}
+	return r.settled
 }
 
 // takeAnnotations replaces the annotations of a Pod template with those of another rendering. One that covers a

@@ -35,6 +35,7 @@ type renderer struct {
 	renderValues common.Values          // for the first rendering only, since templates can modify them
 
 	encodedValues []byte       // see valuesJSON
+	settled       []document   // see renderSettled
 	upgradeNote   *job.Problem // how an upgrade differs from Helm's, or nil
 
 	isLenient bool // fail does nothing

@@ -1,0 +1,13 @@
+{{- range list "post-install" "post-upgrade" }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {name: {{ . }}, annotations: {helm.sh/hook: {{ . }}}}
+spec:
+  backoffLimit: 0
+  template:
+    metadata: {labels: {app: {{ . }}}}
+    spec:
+      restartPolicy: Never
+      containers: [{name: job, image: "app:1", envFrom: [{secretRef: {name: {{ $.Release.Name }}}}]}]
+{{- end }}
