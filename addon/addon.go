@@ -48,6 +48,8 @@ type Kind struct {
 
 	Default  func(Object)             // may be nil
 	Validate func(*Validator, Object) // checks all but the metadata; may be nil
+	// RequiredLevel returns the storage format level that the fields of an object need. It may be nil.
+	RequiredLevel func(Object) int
 	// SecretName lists the fields that name the Secret that an object creates. The first one that is set counts.
 	SecretName []string
 

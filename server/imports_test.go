@@ -40,8 +40,8 @@ const netlinkUsers = "node/network/podnet node/network/proxy node/network/nft no
 // foreign confines a library to one package, so that replacing it is one package's change.
 var foreign = map[string]string{
 	"k8s.io/kubernetes/":                       "internal/object/kube",
-	"k8s.io/kubernetes/pkg/registry/rbac":      "apiserver/rbac",
-	"k8s.io/kubernetes/plugin/pkg/auth":        "apiserver/rbac",
+	"k8s.io/kubernetes/pkg/registry/rbac":      "cluster/rbac",
+	"k8s.io/kubernetes/plugin/pkg/auth":        "cluster/rbac",
 	"k8s.io/kubernetes/pkg/kubelet/envvars":    "node",
 	"k8s.io/kubernetes/pkg/probe":              "node",
 	"k8s.io/kubernetes/pkg/credentialprovider": "node/registryauth",

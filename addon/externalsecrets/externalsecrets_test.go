@@ -35,6 +35,25 @@ spec:
       url: "https://example.com/{{ .remoteRef.key }}"
       secrets: [{name: auth, secretRef: {name: login}}]
 `
+	connectStore = `apiVersion: external-secrets.io/v1
+kind: SecretStore
+metadata: {name: store}
+spec:
+  provider:
+    onepassword:
+      connectHost: http://connect.secrets.svc:8080
+      vaults: {Shop: 1, Shared: 2}
+      auth: {secretRef: {connectTokenSecretRef: {name: login, key: token}}}
+`
+	kubernetesStore = `apiVersion: external-secrets.io/v1
+kind: SecretStore
+metadata: {name: store}
+spec:
+  provider:
+    kubernetes:
+      server: {url: kubernetes.default, caProvider: {type: ConfigMap, name: kube-root-ca.crt, key: ca.crt}}
+      auth: {serviceAccount: {name: default}}
+`
 	loginSecret = "{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {token: t}}\n"
 	declaredDB  = "{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {password: p}}\n"
 	externalDB  = `apiVersion: external-secrets.io/v1
@@ -85,6 +104,19 @@ func TestExternalSecretProblems(t *testing.T) {
 		"db.yaml:5:20 … provider aws … `mainstay secret create db -n default --from-literal password=...`": {
 			"store": awsStore,
 		},
+		"store.yaml:8: … the same number":              {"store": edit(connectStore, "Shared: 2", "Shared: 1")},
+		"store.yaml:7: … must be a URL":                {"store": edit(connectStore, "//", "//me:hunter2@")},
+		"store.yaml:9: … mainstay secret create login": {"store": connectStore, "login": ""},
+		"db.yaml:8: … has no versions": {
+			"store": connectStore,
+			"db":    edit(externalDB, "key: db", "key: db, version: a"),
+		},
+		"store.yaml:7: … Secrets of other clusters": {
+			"store": edit(kubernetesStore, "kubernetes.default", "https://kubernetes.default.example.com"),
+		},
+		"store.yaml:8: … only with auth.serviceAccount": {
+			"store": edit(kubernetesStore, "auth: {", "auth: {token: {bearerToken: {name: login}}, "),
+		},
 		"db.yaml:9:3 … spec.syncWindows": {"db": externalDB + "  syncWindows: {kind: allow}\n"},
 		"db.yaml:9: … use Owner":         {"db": externalDB + "  target: {creationPolicy: Merge}\n"},
 		"db.yaml:9: … calls the function now": {
@@ -125,6 +157,26 @@ func TestExternalSecretNotes(t *testing.T) {
 			"store": webhookStore,
 			"login": edit(loginSecret, "name: login", "name: login, labels: {external-secrets.io/type: webhook}"),
 		})},
+		"onepassword": {Files: externalTree(files{"store": connectStore})},
+		"onepassword at a short name": {
+			Files: externalTree(files{"store": edit(connectStore, ".secrets.svc", "")}),
+			Want:  []string{"store.yaml:7 … NAME.NAMESPACE.svc"},
+		},
+		"onepassword deletes nothing": {
+			Files: externalTree(files{
+				"store": connectStore,
+				"db":    externalDB + "  target: {deletionPolicy: Delete}\n",
+			}),
+			Want: []string{"db.yaml:9 … keeps its values"},
+		},
+		"kubernetes": {Files: externalTree(files{
+			"store": kubernetesStore,
+			"db":    edit(externalDB, "key: db", "key: login"),
+		})},
+		"kubernetes without the Secret": {
+			Files: externalTree(files{"store": kubernetesStore, "db": edit(externalDB, "key: db", "key: other")}),
+			Want:  []string{"db.yaml:8 … names no Secret"},
+		},
 		"unknown keys": {Files: externalTree(files{
 			"db": edit(externalDB, "secretKey: password", "secretKey: user") + "  dataFrom: [{extract: {key: db}}]\n",
 		})},
@@ -184,3 +236,18 @@ func TestRepositoryWithTheOperatorsDefinitionsLoads(t *testing.T) {
 }
 
 func edit(text string, pairs ...string) string { return strings.NewReplacer(pairs...).Replace(text) }
+
+func TestNewProvidersNeedLevel7(t *testing.T) {
+	for store, want := range map[string]int{vaultStore: 0, connectStore: 7, kubernetesStore: 7} {
+		set, _ := loadtest.Load(t, externalTree(map[string]string{"store": store}))
+		got := 0
+		for _, o := range set.Objects {
+			if o.Kind.Kind == "SecretStore" {
+				got = o.Kind.RequiredLevel(o.Object)
+			}
+		}
+		if got != want {
+			t.Errorf("needs level %d, want %d:\n%s", got, want, store)
+		}
+	}
+}

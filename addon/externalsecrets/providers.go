@@ -12,9 +12,8 @@ import (
 var otherProviders = strings.Fields(`
 	akeyless alibaba aws azurekv barbican beyondtrust beyondtrustworkloadcredentials bitwardensecretsmanager chef
 	cloudrusm conjur crd delinea device42 doppler dvls fake fortanix gcpsm github gitlab ibm infisical
-	keepersecurity kubernetes nebiusmysterybox ngrok onboardbase onepassword onepasswordSDK oracle ovh passbolt
-	passworddepot previder pulumi scaleway secretserver senhasegura volcengine yandexcertificatemanager
-	yandexlockbox`)
+	keepersecurity nebiusmysterybox ngrok onboardbase onepasswordSDK oracle ovh passbolt passworddepot previder
+	pulumi scaleway secretserver senhasegura volcengine yandexcertificatemanager yandexlockbox`)
 
 // Adapt reduces the spec of a store with an unsupported provider to the provider's name. See decode.Addon.
 func Adapt(v *yamltree.Value) *yamltree.Value {

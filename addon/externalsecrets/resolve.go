@@ -95,11 +95,13 @@ func (x *checker) claimTarget(d decode.Located, e *esapi.ExternalSecret) bool {
 
 func (x *checker) checkStore(d decode.Located, store *esapi.SecretStore) {
 	if name := store.Spec.Provider.Unsupported; name != "" {
-		const text = "has no effect: the provider %s is not supported, only vault, openBao and webhook are"
+		const text = "has no effect: the provider %s is not supported, " +
+			"only vault, openBao, onepassword, kubernetes and webhook are"
 		x.report.Notes.Add(name, func() object.Problem {
 			return d.FieldProblem(object.CodeNoEffect, "spec.provider", text, display.Shorten(name))
 		})
 	}
+	x.noteShortHost(d, &store.Spec.Provider)
 	webhook := store.Spec.Provider.Webhook
 	if webhook == nil {
 		return
@@ -181,36 +183,10 @@ func (x *checker) checkUse(d decode.Located, e *esapi.ExternalSecret) {
 		x.report.Add(d.FieldProblem(object.CodeInvalidReference, field, "%s (%s) %s", found.Name(), found.Location(),
 			why))
 	}
+	x.noteDeletionPolicy(d, e, &store.Spec.Provider)
 	for _, ref := range store.References() {
 		x.checkStoreReference(found, ref, store.NamespaceOf(ref.Namespace, e.Namespace))
 	}
-}
-
-// unsupportedRead returns the first field of an ExternalSecret that the provider does not support, and why.
-func unsupportedRead(e *esapi.ExternalSecret, provider *esapi.SecretProvider) (field, why string) {
-	const noVersions = "uses KV version 1, which has no versions: remove this field"
-	vault, _ := provider.KV()
-	isV1 := vault != nil && vault.Version == "v1"
-	for i, entry := range e.Spec.Data {
-		if isV1 && entry.RemoteRef.Version != "" {
-			return fmt.Sprintf("spec.data[%d].remoteRef.version", i), noVersions
-		}
-	}
-	for i, from := range e.Spec.DataFrom {
-		at := fmt.Sprintf("spec.dataFrom[%d].", i)
-		switch {
-		case from.Extract != nil && isV1 && from.Extract.Version != "":
-			return at + "extract.version", noVersions
-		case from.Find == nil:
-		case vault == nil:
-			return at + "find", "is a webhook, which cannot list secrets: use extract"
-		case vault.Path == "":
-			return at + "find", "has no path: set it to the mount path of the secrets engine"
-		case isV1 && len(from.Find.Tags) > 0:
-			return at + "find.tags", "uses KV version 1, which has no tags: find by name"
-		}
-	}
-	return "", ""
 }
 
 // checkStoreReference checks an object that a store reads in a namespace.

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/audit"
-	"github.com/mainstay-cluster/mainstay/apiserver/rbac"
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
+	"github.com/mainstay-cluster/mainstay/cluster/rbac"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 

@@ -17,7 +17,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/rbac"
+	"github.com/mainstay-cluster/mainstay/cluster/rbac"
 	"github.com/mainstay-cluster/mainstay/cluster/roles"
 	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/state"

@@ -9,8 +9,8 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/mainstay-cluster/mainstay/apiserver/rbac"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
+	"github.com/mainstay-cluster/mainstay/cluster/rbac"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 

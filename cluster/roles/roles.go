@@ -1,5 +1,5 @@
 // Package roles defines the ClusterRoles and bindings that every cluster has, and computes the rules of aggregated
-// ClusterRoles. It does not authorize requests: apiserver/rbac does. Start at ClusterRoles.
+// ClusterRoles. It does not authorize requests: cluster/rbac does. Start at ClusterRoles.
 package roles
 
 import (

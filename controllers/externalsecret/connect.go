@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -132,6 +133,14 @@ func (m *manager) newProvider(ctx context.Context, t *task, client *secretstore.
 			},
 			AccountToken: func(ref *esapi.AccountRef) (string, error) { return m.accountToken(t, ref) },
 		}, nil
+	}
+	if spec := t.store.Spec.Provider.OnePassword; spec != nil {
+		ref := &spec.Auth.SecretRef.ConnectTokenSecretRef
+		token := redact.NewSecret(strings.TrimSpace(string(t.referencedSecret(ref).Data[ref.Key])))
+		return &secretstore.OnePassword{Client: client, Spec: spec, Token: token}, nil
+	}
+	if spec := t.store.Spec.Provider.Kubernetes; spec != nil {
+		return t.clusterSecrets(m.store.View(), spec), nil
 	}
 	spec, secrets := t.store.Spec.Provider.Webhook, map[string]map[string][]byte{}
 	for _, s := range spec.Secrets {

@@ -3,6 +3,7 @@ package externalsecret
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -74,6 +75,10 @@ func run(t *testing.T, test func(*env)) {
 			if r.Host == "slow" {
 				<-e.closed
 			}
+			if r.Host == "connect" {
+				serveConnect(w, r)
+				return
+			}
 			e.vault.ServeHTTP(w, r)
 		})}
 		go server.Serve(e)
@@ -82,6 +87,18 @@ func run(t *testing.T, test func(*env)) {
 		defer func() { e.stop() }()
 		test(e)
 	})
+}
+
+// serveConnect is a 1Password Connect server with one vault and one item.
+func serveConnect(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case r.Header.Get("Authorization") != "Bearer "+vaulttest.SecretID:
+		w.WriteHeader(http.StatusUnauthorized)
+	case r.URL.RawQuery != "":
+		fmt.Fprint(w, `[{"id": "only"}]`)
+	default:
+		fmt.Fprint(w, `{"fields": [{"label": "password", "value": "from Connect"}]}`)
+	}
 }
 
 func (e *env) Accept() (net.Conn, error) {

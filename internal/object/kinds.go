@@ -398,7 +398,7 @@ func define[T any, P interface {
 }
 
 func addonKind(k *addon.Kind) Kind {
-	return Kind{
+	kind := Kind{
 		GroupVersionKind: k.Version.WithKind(k.Name),
 		Resource:         k.Resource,
 		ShortNames:       k.ShortNames,
@@ -409,4 +409,8 @@ func addonKind(k *addon.Kind) Kind {
 		Since:            k.Since,
 		Addon:            k,
 	}
+	if k.RequiredLevel != nil {
+		kind.RequiredLevel = func(obj Object) int { return k.RequiredLevel(obj) }
+	}
+	return kind
 }

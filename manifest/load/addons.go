@@ -35,6 +35,7 @@ func addons(unseal sealed.Unseal) []addon {
 		{
 			decode:  decode.Addon{Adapt: externalsecrets.Adapt},
 			resolve: resolve.Addon{Imply: externalsecrets.Imply},
+			check:   check.Notes(externalsecrets.Notes),
 			survey:  externalsecrets.Survey,
 		},
 		{resolve: resolve.Addon{Imply: certmanager.Imply}, survey: certmanager.Survey},

@@ -69,10 +69,11 @@ func (m *Minimum) unlistedHosts(d decode.Located) []Violation {
 		return m.unlistedSettings(d, obj.Spec)
 	case *esapi.SecretStore, *esapi.ClusterSecretStore:
 		// The URL of a webhook is a template, so only its connections are checked.
-		vault, name := esapi.AsSecretStore(obj).Spec.Provider.KV()
-		field := "spec.provider." + name + ".server"
-		needsService := vault != nil && !m.listsStores
-		if needsService && (hasEncrypted(d, field) || !isService(vault.Server)) {
+		provider := &esapi.AsSecretStore(obj).Spec.Provider
+		address, name := provider.Address()
+		field := "spec.provider." + provider.Name() + "." + name
+		needsService := name != "" && !m.listsStores
+		if needsService && (hasEncrypted(d, field) || !isService(address)) {
 			return []Violation{mustBeListed(field, "--secret-store-hosts")}
 		}
 	}

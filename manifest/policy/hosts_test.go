@@ -58,6 +58,17 @@ func TestMinimumRequiresThatVaultIsAServiceOrListed(t *testing.T) {
 	expect(t, subjects(t, flags, local))
 }
 
+func TestMinimumRequiresThatConnectIsAServiceOrListed(t *testing.T) {
+	connectAt := func(host string) load.Tree {
+		const auth = "{secretRef: {connectTokenSecretRef: {name: login, key: token}}}"
+		spec := "spec: {provider: {onepassword: {connectHost: '" + host + "', vaults: {a: 1}, auth: " + auth + "}}}"
+		return treeOf(manifest("external-secrets.io/v1", "SecretStore", "name: s", spec))
+	}
+	flags := load.MinimumFlags{PodSecurity: "baseline"}
+	expect(t, subjects(t, flags, connectAt("http://127.0.0.1:8080")), "--secret-store-hosts")
+	expect(t, subjects(t, flags, connectAt("http://connect.secrets.svc:8080")))
+}
+
 func TestP17CAThatIsOlderThanTheMinimumStaysReachable(t *testing.T) {
 	m := loaderWith(t, load.MinimumFlags{PodSecurity: "baseline", AllowedHosts: []string{"new.example"}}).Minimum
 	for host, want := range map[string]netguard.Scope{

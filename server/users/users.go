@@ -1,5 +1,5 @@
 // Package users creates, lists and revokes users' bearer tokens, and authenticates requests with them. It stores only
-// hashes. It never decides what a user may do: apiserver/rbac does. Start at Users.Create and Users.Authenticate.
+// hashes. It never decides what a user may do: cluster/rbac does. Start at Users.Create and Users.Authenticate.
 package users
 
 import (

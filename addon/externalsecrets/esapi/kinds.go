@@ -19,8 +19,9 @@ import (
 //go:embed fields.txt
 var fields string
 
-var otherFields = strings.Fields(`auth cert checkAndSet controller finalizers forwardInconsistent gcp iam jwt ldap
-	manifest merge readYourWrites refreshInterval retrySettings sourceRef syncWindows templateFrom tls userPass`)
+var otherFields = strings.Fields(`auth authRef cert checkAndSet controller finalizers forwardInconsistent gcp iam jwt
+	ldap manifest merge readYourWrites refreshInterval retrySettings sourceRef syncWindows templateFrom tls token
+	userPass`)
 
 // Tool holds what the kinds have in common. The other kinds of its API group are custom resources.
 var Tool = addon.Tool{
@@ -56,16 +57,17 @@ var ExternalSecrets = addon.Kind{
 
 // Stores describes SecretStores.
 var Stores = addon.Kind{
-	Tool:       &Tool,
-	Name:       SecretStoreKind,
-	Resource:   "secretstores",
-	Referable:  true,
-	ShortNames: []string{"ss"},
-	New:        func() addon.Object { return new(SecretStore) },
-	Default:    defaultSecretStore,
-	Validate:   validateSecretStore,
-	Cells:      storeCells,
-	Columns:    storeColumns,
+	Tool:          &Tool,
+	Name:          SecretStoreKind,
+	Resource:      "secretstores",
+	Referable:     true,
+	ShortNames:    []string{"ss"},
+	New:           func() addon.Object { return new(SecretStore) },
+	Default:       defaultSecretStore,
+	Validate:      validateSecretStore,
+	RequiredLevel: storeRequiredLevel,
+	Cells:         storeCells,
+	Columns:       storeColumns,
 }
 
 // ClusterStores describes ClusterSecretStores.
@@ -79,8 +81,20 @@ var ClusterStores = addon.Kind{
 	New:           func() addon.Object { return new(ClusterSecretStore) },
 	Default:       defaultSecretStore,
 	Validate:      validateSecretStore,
+	RequiredLevel: storeRequiredLevel,
 	Cells:         storeCells,
 	Columns:       storeColumns,
+}
+
+// providersLevel is the storage format level that added the providers onepassword and kubernetes.
+const providersLevel = 7
+
+// storeRequiredLevel keeps a store out of the cluster while there are older servers, which would lose its provider.
+func storeRequiredLevel(obj addon.Object) int {
+	if p := &AsSecretStore(obj).Spec.Provider; p.OnePassword != nil || p.Kubernetes != nil {
+		return providersLevel
+	}
+	return 0
 }
 
 var storeColumns = []addon.Column{

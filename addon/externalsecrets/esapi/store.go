@@ -78,6 +78,9 @@ type SecretProvider struct {
 	Vault   *VaultProvider   `json:"vault,omitempty"`
 	OpenBao *VaultProvider   `json:"openBao,omitempty"`
 	Webhook *WebhookProvider `json:"webhook,omitempty"`
+
+	OnePassword *OnePasswordProvider `json:"onepassword,omitempty"`
+	Kubernetes  *KubernetesProvider  `json:"kubernetes,omitempty"`
 	// Unsupported is the name of any other provider. Its settings are not stored.
 	Unsupported string `json:"unsupported,omitempty" unlisted:"true"`
 }
@@ -92,10 +95,66 @@ func (p *SecretProvider) KV() (settings *VaultProvider, field string) {
 
 // Name returns the provider's name, as manifests spell it.
 func (p *SecretProvider) Name() string {
-	if settings, field := p.KV(); settings != nil {
+	switch settings, field := p.KV(); {
+	case settings != nil:
 		return field
+	case p.OnePassword != nil:
+		return "onepassword"
+	case p.Kubernetes != nil:
+		return "kubernetes"
 	}
 	return cmp.Or(p.Unsupported, "webhook")
+}
+
+// Address returns the URL of the provider's server with the name of its field. Both are "" if it has no fixed URL.
+func (p *SecretProvider) Address() (url, field string) {
+	if vault, _ := p.KV(); vault != nil {
+		return vault.Server, "server"
+	}
+	if p.OnePassword != nil {
+		return p.OnePassword.ConnectHost, "connectHost"
+	}
+	return "", ""
+}
+
+// OnePasswordProvider reads items from a 1Password Connect server.
+// +k8s:deepcopy-gen=true
+type OnePasswordProvider struct {
+	ConnectHost string          `json:"connectHost"`
+	Vaults      map[string]int  `json:"vaults"` // by name or ID; the lowest number is searched first
+	Auth        OnePasswordAuth `json:"auth"`
+}
+
+// OnePasswordAuth says how to log in to Connect.
+type OnePasswordAuth struct {
+	SecretRef OnePasswordToken `json:"secretRef"`
+}
+
+// OnePasswordToken names the access token for Connect.
+type OnePasswordToken struct {
+	ConnectTokenSecretRef SecretKeyRef `json:"connectTokenSecretRef"`
+}
+
+// KubernetesProvider reads the Secrets of one namespace of this cluster.
+// +k8s:deepcopy-gen=true
+type KubernetesProvider struct {
+	RemoteNamespace string           `json:"remoteNamespace,omitempty"`
+	Server          KubernetesServer `json:"server,omitzero"`
+	Auth            KubernetesAuth   `json:"auth"`
+}
+
+// KubernetesServer must name this cluster. Nothing connects to it.
+// +k8s:deepcopy-gen=true
+type KubernetesServer struct {
+	URL        string      `json:"url,omitempty"`
+	CABundle   []byte      `json:"caBundle,omitempty"`
+	CAProvider *CAProvider `json:"caProvider,omitempty"`
+}
+
+// KubernetesAuth names the account whose permissions apply.
+// +k8s:deepcopy-gen=true
+type KubernetesAuth struct {
+	ServiceAccount *AccountRef `json:"serviceAccount,omitempty"`
 }
 
 // VaultProvider reads the KV secrets engine of Vault or OpenBao.
@@ -222,6 +281,13 @@ func (s *SecretStore) References() (refs []StoreReference) {
 			addSecret(fmt.Sprintf("secrets[%d].secretRef", i), &secret.SecretRef)
 			refs[len(refs)-1].Labeled = true
 		}
+	}
+	if connect := s.Spec.Provider.OnePassword; connect != nil {
+		addSecret("auth.secretRef.connectTokenSecretRef", &connect.Auth.SecretRef.ConnectTokenSecretRef)
+	}
+	if cluster := s.Spec.Provider.Kubernetes; cluster != nil && cluster.Auth.ServiceAccount != nil {
+		ref := cluster.Auth.ServiceAccount
+		add("auth.serviceAccount", "ServiceAccount", ref.Namespace, ref.Name, "")
 	}
 	vault, _ := s.Spec.Provider.KV()
 	if vault == nil {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -30,6 +31,9 @@ func defaultSecretStore(obj addon.Object) {
 		webhook.Method = cmp.Or(webhook.Method, http.MethodGet)
 		webhook.Timeout = cmp.Or(webhook.Timeout, &metav1.Duration{Duration: defaultWebhookTimeout})
 	}
+	if cluster := s.Spec.Provider.Kubernetes; cluster != nil {
+		cluster.RemoteNamespace = cmp.Or(cluster.RemoteNamespace, metav1.NamespaceDefault)
+	}
 	vault, _ := s.Spec.Provider.KV()
 	if vault == nil {
 		return
@@ -51,17 +55,24 @@ func validateSecretStore(base *addon.Validator, obj addon.Object) {
 	s := AsSecretStore(obj)
 	provider := &s.Spec.Provider
 	isSet := map[string]bool{
-		"vault":   provider.Vault != nil,
-		"openBao": provider.OpenBao != nil,
-		"webhook": provider.Webhook != nil,
+		"vault":       provider.Vault != nil,
+		"openBao":     provider.OpenBao != nil,
+		"webhook":     provider.Webhook != nil,
+		"onepassword": provider.OnePassword != nil,
+		"kubernetes":  provider.Kubernetes != nil,
 	}
 	if provider.Unsupported != "" {
 		isSet["unsupported"] = true
 	}
 	v.CheckOneOf(at, isSet)
-	if vault, name := provider.KV(); vault != nil {
+	switch vault, name := provider.KV(); {
+	case vault != nil:
 		v.checkVault(at.Child(name), vault)
-	} else if provider.Webhook != nil {
+	case provider.OnePassword != nil:
+		v.checkOnePassword(at.Child("onepassword"), provider.OnePassword)
+	case provider.Kubernetes != nil:
+		v.checkKubernetes(at.Child("kubernetes"), provider.Kubernetes)
+	case provider.Webhook != nil:
 		v.checkWebhook(at.Child("webhook"), provider.Webhook)
 	}
 	if bundle, _ := s.CA(); len(bundle) > 0 && !x509.NewCertPool().AppendCertsFromPEM(bundle) {
@@ -73,12 +84,42 @@ func validateSecretStore(base *addon.Validator, obj addon.Object) {
 	v.checkConditions(field.NewPath("spec", "conditions"), s.Spec.Conditions)
 }
 
-func (v validator) checkVault(at *field.Path, vault *VaultProvider) {
-	u, err := url.Parse(vault.Server)
-	if err != nil || !isHTTP(vault.Server) || u.Host == "" || u.User != nil || strings.ContainsAny(vault.Server, "?#") {
-		const text = "must be a URL such as https://vault.example.com:8200, without credentials or a query"
-		v.Add(field.Invalid(at.Child("server"), "", text))
+func (v validator) checkServer(at *field.Path, address, example string) {
+	u, err := url.Parse(address)
+	if err != nil || !isHTTP(address) || u.Host == "" || u.User != nil || strings.ContainsAny(address, "?#") {
+		v.Add(field.Invalid(at, "", "must be a URL such as "+example+", without credentials or a query"))
 	}
+}
+
+func (v validator) checkOnePassword(at *field.Path, connect *OnePasswordProvider) {
+	v.checkServer(at.Child("connectHost"), connect.ConnectHost, "http://connect.onepassword.svc:8080")
+	at = at.Child("vaults")
+	v.Fits(at, len(connect.Vaults))
+	switch numbers := slices.Sorted(maps.Values(connect.Vaults)); {
+	case len(numbers) == 0:
+		v.Add(field.Required(at, "name at least one vault, such as {Production: 1}"))
+	case len(slices.Compact(numbers)) < len(connect.Vaults):
+		v.Add(field.Forbidden(at, "two vaults have the same number, so their order is unknown: change one"))
+	}
+}
+
+// ownAPI matches the addresses at which a Pod reaches the API of its own cluster.
+var ownAPI = regexp.MustCompile(`^(https://)?kubernetes\.default(\.svc(\.cluster\.local\.?)?)?(:443)?/?$`)
+
+func (v validator) checkKubernetes(at *field.Path, cluster *KubernetesProvider) {
+	if address := cluster.Server.URL; address != "" && !ownAPI.MatchString(address) {
+		const text = "Secrets of other clusters cannot be read: remove this field to read those of this cluster, " +
+			"or replace the store with `mainstay secret create`"
+		v.Add(field.Forbidden(at.Child("server", "url"), text))
+	}
+	v.CheckName(at.Child("remoteNamespace"), cluster.RemoteNamespace, validation.IsDNS1123Label)
+	if cluster.Auth.ServiceAccount == nil {
+		v.Add(field.Required(at.Child("auth"), "set serviceAccount to an account that may read the Secrets"))
+	}
+}
+
+func (v validator) checkVault(at *field.Path, vault *VaultProvider) {
+	v.checkServer(at.Child("server"), vault.Server, "https://vault.example.com:8200")
 	v.checkHeaders(at.Child("headers"), vault.Headers)
 	auth := &vault.Auth
 	at = at.Child("auth")

@@ -1,6 +1,6 @@
-// Package secretstore reads values from Vault, OpenBao and webhooks. It knows nothing of the cluster's state. A commit
-// chooses the addresses, so every request is limited in size, time and destination. Errors never contain a value, a
-// token, a URL or any part of a response. Start at Client.
+// Package secretstore reads values from Vault, OpenBao, 1Password Connect, webhooks and Secrets. It knows nothing of
+// the cluster's state. A commit chooses the addresses, so every request is limited in size, time and destination.
+// Errors never contain a value, a token, a URL or any part of a response. Start at Client.
 package secretstore
 
 import (
