@@ -23,9 +23,22 @@ apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata: {name: admin}
 spec: {parentRefs: [{name: %[1]s}], hostnames: [admin.example.com]}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata: {name: tuned}
+spec: {controllerName: example.com/gateway, parametersRef: {group: example.com, kind: Proxy, name: p}}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata: {name: skipped}
+spec: {controllerName: example.com/gateway, parametersRef: {group: example.com, kind: Proxy, name: p}}
 `
+	const parameters = "envoy, infrastructure: {parametersRef: {group: example.com, kind: Proxy, name: p}}"
 	const ownAddress = "envoy, infrastructure: {annotations: {lbipam.cilium.io/ips: 192.0.2.11}}"
 	r := newRepo(t)
+	r.write("mainstay.yaml", "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: home}, "+
+		"spec: {skip: [{kind: GatewayClass, name: skipped}]}}")
 	r.put("unrelated", "1")
 	c := follow(t, storeForInputs(t), gitsync.Config{Repo: r.dir})
 	for _, tc := range []struct {
@@ -35,6 +48,11 @@ spec: {parentRefs: [{name: %[1]s}], hostnames: [admin.example.com]}
 		{"web", "", "envoy, infrastructure: {labels: {team: a}}", true},
 		{"web", "", ownAddress, false},
 		{"web", "", "tailscale", false},
+		{"web", "", parameters, false},
+		{"web", "", "tuned", false},
+		{"web", "", "skipped", false},
+		{"web", gateway.PublicAnnotation + `: "true"`, parameters, true},
+		{"web", gateway.PublicAnnotation + `: "true"`, "tuned", true},
 		{"web", "", "gke-l7-rilb", false},
 		{"web", "networking.istio.io/service-type: ClusterIP", "istio", false},
 		{"web", "cloud.google.com/load-balancer-type: Internal", "istio", false},

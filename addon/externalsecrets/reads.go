@@ -97,7 +97,8 @@ func Notes(c *manifest.Compilation) (notes []object.Problem) {
 		for i, ref := range refs {
 			if id := manifest.SecretID(cluster.RemoteNamespace, ref.Key); c.IsMissing(id) && !c.IsCreated(id) {
 				const text = "names no Secret that the repository declares or creates in the remoteNamespace of %s"
-				notes = append(notes, d.FieldProblem(object.CodeUndeclaredReference, fields[i]+".key", text, found.Name()))
+				at := fields[i] + ".key"
+				notes = append(notes, d.FieldProblem(object.CodeUndeclaredReference, at, text, found.Name()))
 				break
 			}
 		}

@@ -42,12 +42,15 @@ func checkAutoscalers(c *manifest.Compilation) {
 	}
 }
 
-// checkPrometheusMetrics reports an autoscaler's Pods and External metrics if the cluster has no Prometheus.
+// checkPrometheusMetrics reports an autoscaler's Pods and External metrics if the cluster has no Prometheus. They do
+// not matter if the autoscaler allows only one number of replicas.
 func checkPrometheusMetrics(c *manifest.Compilation, d decode.Located) {
-	if c.Settings.Prometheus != nil || c.Unparsed.MayDeclareAny("Cluster") {
+	a := d.Object.(*autoscalingv2.HorizontalPodAutoscaler)
+	lowest, highest := object.ScaleBounds(a)
+	if c.Settings.Prometheus != nil || c.Unparsed.MayDeclareAny("Cluster") || lowest == highest {
 		return
 	}
-	for i, m := range d.Object.(*autoscalingv2.HorizontalPodAutoscaler).Spec.Metrics {
+	for i, m := range a.Spec.Metrics {
 		if m.Pods != nil || m.External != nil {
 			const text = "Pods and External metrics come from Prometheus: set spec.prometheus.url of the Cluster in %s"
 			c.Reject(d.ProblemAt(object.CodeInvalidValue, d.Facts.Scale.Metrics[i], decode.MetricField(i), text,

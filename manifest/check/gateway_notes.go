@@ -34,9 +34,15 @@ func gatewayNotes(c *manifest.Compilation) (notes []object.Problem) {
 				other := display.Shorten(string(o.Spec.ControllerName))
 				notes = append(notes, d.FieldProblem(object.CodeSubstituted, "spec.controllerName", text, other))
 			}
+			if o.Spec.ParametersRef != nil {
+				const text = "is not read: the Gateways of this class are served only with the annotation " +
+					"%s: \"true\"; the routers' settings are in spec.router of the Cluster"
+				notes = append(notes,
+					d.FieldProblem(object.CodeNoEffect, "spec.parametersRef", text, gateway.PublicAnnotation))
+			}
 		case *gatewayv1.Gateway:
 			if !gateway.IsServed(o) {
-				continue // the decoder has a note on it
+				continue // it has a note already
 			}
 			class := string(o.Spec.GatewayClassName)
 			isDeclared := c.IsDeclared(decode.Identity{Kind: "GatewayClass", Name: class})

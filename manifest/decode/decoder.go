@@ -158,6 +158,7 @@ func (d *Decoder) declareBuiltIn(v *yamltree.Value) {
 		return
 	}
 	v = d.markPrivate(kind, nameHookJob(kind, v))
+	v = d.keepOneReplica(kind, v)
 	status := v.Get("status")
 	if status != nil { // the cluster owns the status, so the manifest's is ignored
 		v = v.WithoutKeys("status")

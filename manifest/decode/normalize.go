@@ -103,6 +103,22 @@ func upgradeAutoscaler(v *yamltree.Value) *yamltree.Value {
 	return v
 }
 
+// keepOneReplica returns an autoscaler with 1 in place of minReplicas: 0. It returns other objects unchanged.
+func (d *Decoder) keepOneReplica(kind object.Kind, v *yamltree.Value) *yamltree.Value {
+	if kind.Kind != "HorizontalPodAutoscaler" {
+		return v
+	}
+	lowest := v.Get("spec").Get("minReplicas")
+	if lowest == nil || string(lowest.AppendJSON(nil)) != "0" {
+		return v
+	}
+	const text = "0 is not supported, so 1 applies: one Pod keeps running, whatever the metrics say"
+	d.noteAt(v, "spec.minReplicas", Note{Message: text})
+	one := *lowest
+	one.Text = "1"
+	return v.With("spec", v.Get("spec").With("minReplicas", &one))
+}
+
 // cpuMetrics returns the value of spec.metrics for a target of cpu utilization, as if it were written at one position.
 func cpuMetrics(percent *yamltree.Value, pos yamltree.Position) *yamltree.Value {
 	tagged := func(key, text, field string, content *yamltree.Value) *yamltree.Value {

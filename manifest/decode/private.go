@@ -105,6 +105,9 @@ func whyPrivateGateway(v *yamltree.Value) (field, why string) {
 			return "metadata." + section, "this Gateway asks for an address of its own"
 		}
 	}
+	if v.Get("spec").Get("infrastructure").Get("parametersRef") != nil {
+		return "spec.infrastructure.parametersRef", "the parameters are not read, and may make this Gateway internal"
+	}
 	return "", ""
 }
 

@@ -53,6 +53,7 @@ func (r Resolver) Run(ctx context.Context, t manifest.Decoded) (*Result, error) 
 	c.All, c.Unparsed = in.objects, in.unparsed
 	c.Problems, c.SkippedOwner = in.problems, skipper.ownerOf
 	resolveHooks(c, t, in.hooks)
+	markPrivateGateways(c, skipper.omitted)
 	repeatSyncHooks(c.All)
 	result := &Result{Compilation: c, Rejected: in.rejected, Omitted: skipper.omitted}
 	result.Written = r.snapshot(c)
