@@ -164,6 +164,53 @@ func TestSkipBlockedLeavesClusterWideGuardToTheUser(t *testing.T) {
 	}
 }
 
+// secretForKMS is encrypted for no age key.
+const secretForKMS = `apiVersion: v1
+kind: Secret
+metadata: {name: login}
+stringData:
+  token: ENC[AES256_GCM,data:YQ==,iv:YWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWE=,tag:YWFhYWFhYWFhYWFhYWFhYQ==,type:str]
+sops:
+  kms: [{arn: key, enc: YQ==}]
+  lastmodified: "2026-01-01T00:00:00Z"
+  mac: ENC[AES256_GCM,data:YQ==,iv:YWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWE=,tag:YWFhYWFhYWFhYWFhYWFhYQ==,type:str]
+  encrypted_regex: ^stringData$
+  version: 3.9.0
+`
+
+func TestSkipBlockedSkipsApplicationWithSOPSFileForAnotherKeyService(t *testing.T) {
+	files := fluxRepository(map[string]string{"web": podRunning("a", "a", ""), "wiki": podRunning("a", "a", "")}, nil)
+	files["apps/wiki/login.yaml"] = secretForKMS
+	inDirectory(t, files)
+	run(t, "init")
+	wantStatuses(t, "cluster", map[string]string{"web": "Runs", "wiki": "CannotRun"})
+	wantParts(t, skipBlocked(t, "cluster", "Pod", "web/a"), "name: wiki} # cannot run: the file is not encrypted for")
+}
+
+func TestSkipBlockedKeepsTheApplicationThatDeploysTheRoot(t *testing.T) {
+	files := fluxRepository(map[string]string{"web": podRunning("a", "a", ""), "wiki": podRunning("a", "a", "")}, nil)
+	root := strings.Replace(fluxKustomization("flux-system", ""), "./apps/flux-system", "./cluster", 1)
+	files["cluster/root.yaml"], files["cluster/login.yaml"] = root, secretForKMS
+	inDirectory(t, files)
+	got := run(t, "init", "--skip-blocked", "--offline")
+	wantParts(t, got.err, "not encrypted for an age key")
+	if settings := textOfFile(t, "cluster/mainstay.yaml"); strings.Contains(settings, "skip") {
+		t.Errorf("settings:\n%s", settings)
+	}
+}
+
+func TestSkipBlockedServesNoGatewayOfAnUnreadClassWithParameters(t *testing.T) {
+	const header = "{apiVersion: gateway.networking.k8s.io/v1, kind: "
+	inDirectory(t, fluxRepository(map[string]string{
+		"class": header + "GatewayClass, metadata: {name: envoy}, spec: {controllerName: example.com/a, " +
+			"parametersRef: {group: example.com, kind: Proxy, name: '${A}'}}}\n",
+		"edge": header + "Gateway, metadata: {name: edge}, spec: {gatewayClassName: envoy, " +
+			"listeners: [{name: http, protocol: HTTP, port: 80}]}}\n",
+		"web": podRunning("a", "a", ""),
+	}, map[string]string{"class": needsVariable}))
+	wantParts(t, skipBlocked(t, "cluster", "Gateway"), "may be guarded by GatewayClass")
+}
+
 func routedProject(name, more string) string {
 	return "services: {web: {image: web, expose: [80], labels: [traefik.enable=true, " +
 		"'traefik.http.routers." + name + ".rule=Host(`" + name + ".org`)'" + more + "]}}\n"

@@ -80,6 +80,18 @@ func TestInitChoosesTheDirectoryByItsReferences(t *testing.T) {
 			"list/root/a.yaml":        argoApplication("root", "repoURL: 'https://example.com/a', path: root"),
 			"root/kustomization.yaml": "resources: [../list/root/a.yaml]\n",
 		}, "Use --path root\n"},
+		"a root that its kustomization does not list": {map[string]string{
+			"argocd/kustomization.yaml": "resources: []\n",
+			"argocd/root.yaml":          argoApplication("root", "repoURL: 'https://example.com/a', path: argocd/all"),
+			"argocd/all/a.yaml":         argoApplication("web", "repoURL: 'https://example.com/a', path: apps/web"),
+		}, "Use --path argocd/all\n"},
+		"applications that are no longer used": {map[string]string{
+			"k8s/one/kustomization.yaml":  "resources: [../../base/web]\n",
+			"base/web/kustomization.yaml": "resources: [a.yaml]\n",
+			"base/web/a.yaml":             fluxKustomization("web", ""),
+			"base/db/a.yaml":              fluxKustomization("db", ""),
+			"_archive/a.yaml":             fluxKustomization("db", ""),
+		}, "Use --path k8s/one\n"},
 		"environments": {map[string]string{
 			"k8s/prod/a.yaml":    fluxKustomization("web", ""),
 			"k8s/staging/a.yaml": fluxKustomization("db", ""),

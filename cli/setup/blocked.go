@@ -209,7 +209,8 @@ func (r *round) mustStay(v *survey.Verdict) bool {
 func (r *round) excludeApplication(v *survey.Verdict, reason string) {
 	e := exclusion{id: v.ID, reason: reason, owners: ownersOf(v.Object.Owner)}
 	isLost := func(it item) bool { return it.ID == v.ID || slices.Contains(it.owners, v.ID) }
-	if !isSelectable(v.ID) || !r.exclude(e, isLost) {
+	isRoot := slices.Contains(r.directoriesOf(v), r.path) // its files would still be read, as plain manifests
+	if !isSelectable(v.ID) || isRoot || !r.exclude(e, isLost) {
 		return
 	}
 	if v.IsProject() {
@@ -321,6 +322,10 @@ func (r *round) excludeGuarded(lost item) {
 	if lost.guardsSites && lost.app != nil && lost.app.IsProject() {
 		reason = "the Traefik of the skipped project " + lost.Name + " may guard all sites"
 	}
+	if lost.isPolicy() && lost.isClusterWide() {
+		r.excludeTargets(lost, reason)
+		return
+	}
 	for _, it := range r.items {
 		switch {
 		case r.isExcluded(it) || it.isUnread:
@@ -329,6 +334,23 @@ func (r *round) excludeGuarded(lost item) {
 			r.exclude(all, func(item) bool { return false })
 		case lost.guards(it):
 			r.excludeObject(it, reason)
+		}
+	}
+}
+
+// excludeTargets excludes what a cluster-wide policy would have changed. Routes are excluded by kind, so that none is
+// served without the policy when its application comes back.
+func (r *round) excludeTargets(policy item, reason string) {
+	targets, _ := policy.targets()
+	for _, t := range targets {
+		if isRoute(t.kind) {
+			r.exclude(exclusion{id: source.ID{Kind: t.kind}, reason: reason}, func(item) bool { return false })
+			continue
+		}
+		for _, it := range r.items {
+			if t.selects(it) && !it.isUnread && !r.isExcluded(it) {
+				r.excludeObject(it, reason)
+			}
 		}
 	}
 }

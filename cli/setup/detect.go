@@ -52,6 +52,7 @@ type Repository struct {
 	names     map[string][]string // those of the applications in each directory, unless they are templates
 	includes  map[string][]string // the files and directories that the kustomization in each directory lists
 	workloads map[string]bool     // the files with workloads
+	appFiles  map[string]bool     // the files with applications
 	installed map[string]bool     // the charts that a HelmRelease or a kustomization installs
 }
 
@@ -74,6 +75,7 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 		names:     map[string][]string{},
 		includes:  map[string][]string{},
 		workloads: map[string]bool{},
+		appFiles:  map[string]bool{},
 		installed: map[string]bool{},
 	}
 	for _, file := range files {
@@ -124,7 +126,7 @@ func (r *Repository) scan(name string, text []byte) {
 		r.scanKustomization(path.Dir(name), text)
 	}
 	if m := toolObject.FindSubmatch(text); m != nil {
-		r.declaring[dir] = ArgoCD
+		r.declaring[dir], r.appFiles[name] = ArgoCD, true
 		if bytes.HasPrefix(m[1], []byte("kustomize")) {
 			r.declaring[dir] = Flux
 		}

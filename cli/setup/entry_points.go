@@ -5,6 +5,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -30,7 +31,43 @@ func (r *Repository) entryPoints(top string) (entries []string) {
 	if slices.Contains(entries, ".") && len(r.targets["."]) == 1 { // a root application beside unrelated files
 		return r.targets["."]
 	}
-	return r.joinParts(outermost(entries), top)
+	entries = r.joinParts(outermost(entries), top)
+	for i, dir := range entries {
+		if r.omitsRootApplication(dir) {
+			entries[i] = r.targets[dir][0]
+		}
+	}
+	inUse := slices.DeleteFunc(slices.Clone(entries), func(dir string) bool { return r.isLeftover(dir, entries) })
+	if len(inUse) == 0 {
+		return entries
+	}
+	return inUse
+}
+
+// omitsRootApplication reports whether dir has one application, which its kustomization does not list. Such an
+// application is applied by hand, after the kustomization has installed the tool.
+func (r *Repository) omitsRootApplication(dir string) bool {
+	_, hasKustomization := r.includes[dir]
+	declares := func(name string) bool { return r.appFiles[name] || r.declaring[name] != "" }
+	return hasKustomization && len(r.targets[dir]) == 1 && !slices.ContainsFunc(r.included(dir), declares)
+}
+
+var archiveName = regexp.MustCompile(`(?i)(^|/)_*(archived?|attic|deprecated|disabled)(/|$)`)
+
+// isLeftover reports whether dir holds applications that are no longer used: it is in an archive, or another entry
+// point lists its neighbors but not dir.
+func (r *Repository) isLeftover(dir string, entries []string) bool {
+	parent := path.Dir(dir)
+	if archiveName.MatchString(dir) {
+		return true
+	}
+	if environmentName.MatchString(dir) || slices.ContainsFunc(strings.Split(parent, "/"), clustersName.MatchString) {
+		return false
+	}
+	isNeighbor := func(name string) bool { return isWithin(name, parent) }
+	return slices.ContainsFunc(entries, func(other string) bool {
+		return !isNeighbor(other) && slices.ContainsFunc(r.included(other), isNeighbor)
+	})
 }
 
 // lacksApplications reports whether the kustomization in dir lists nothing from a directory with applications.

@@ -64,7 +64,8 @@ func (r *round) listItems() (items []item) {
 		add(d.Header().ID, d.Application, d.Declaration, d.Place()).isWorkload = spec != nil
 	}
 	for _, o := range r.tree.Rejected {
-		add(o.ID, o.Application, nil, source.Place{Path: o.At.Path})
+		it := add(o.ID, o.Application, nil, source.Place{Path: o.At.Path})
+		it.content = r.readPolicy(*it)
 	}
 	for _, o := range r.tree.Omitted {
 		if o.Component != nil && o.Declaration != nil && o.Component.GuardSetting(o.Declaration.Declared) != "" {
@@ -137,8 +138,12 @@ func readItems(names []string, v *survey.Verdict) (items []item) {
 			it.app, it.owners = v, ownersOf(v.Application)
 		}
 		it.guardsSites = it.hasSiteGuard()
-		if !it.guardsSites && !it.isPolicy() && !it.guardsCluster() && it.Kind != "Namespace" {
+		hasParameters := it.Kind == "GatewayClass" && jsontree.At(it.content, "spec", "parametersRef") != nil
+		if !it.guardsSites && !it.isPolicy() && !it.guardsCluster() && it.Kind != "Namespace" && !hasParameters {
 			continue
+		}
+		if it.isPolicy() && it.isClusterWide() && mayBePatched(it.ID, names, v) {
+			it.content = nil
 		}
 		candidates := slices.Clone(namespaces)
 		if it.Namespace != "" || len(candidates) == 0 {
@@ -229,11 +234,19 @@ func (it item) isPolicy() bool {
 
 var clusterWide = regexp.MustCompile(`Cluster|Global|Admin|^(Validating|Mutating)`)
 
+// isClusterWide reports whether a policy may apply outside of its namespace.
+func (it item) isClusterWide() bool {
+	return clusterWide.MatchString(it.Kind) || strings.HasSuffix(it.Group, "gatekeeper.sh") ||
+		it.Namespace == "istio-system" || strings.Contains(it.Namespace, "$")
+}
+
 // guardsCluster reports whether an item may guard any object, so that nothing could stay without it.
 func (it item) guardsCluster() bool {
-	isWide := clusterWide.MatchString(it.Kind) || strings.HasSuffix(it.Group, "gatekeeper.sh") ||
-		it.Namespace == "istio-system" || strings.Contains(it.Namespace, "$")
-	return it.isPolicy() && isWide || it.Kind == "ValidatingAdmissionPolicyBinding"
+	if !it.isPolicy() || !it.isClusterWide() {
+		return it.Kind == "ValidatingAdmissionPolicyBinding"
+	}
+	_, isLimited := it.targets()
+	return !isLimited
 }
 
 // guards reports whether an item may restrict another one, or the access to it.

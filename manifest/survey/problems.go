@@ -2,6 +2,7 @@ package survey
 
 import (
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -26,6 +27,9 @@ func (s *Surveyor) addProblems(rendered []manifest.Rendered, problems []object.P
 				}
 			}
 		}
+		if p.Code == object.CodeInvalidFile && owners[p] == nil {
+			owners[p] = s.readersOf(rendered, p.Path)
+		}
 		b := s.blockerOf(p)
 		if owners[p] == nil {
 			owners[p] = []*Verdict{b.Verdict}
@@ -34,6 +38,17 @@ func (s *Surveyor) addProblems(rendered []manifest.Rendered, problems []object.P
 			s.add(b)
 		}
 	}
+}
+
+// readersOf returns the applications that read a SOPS file.
+func (s *Surveyor) readersOf(rendered []manifest.Rendered, name string) (readers []*Verdict) {
+	isFile := func(f source.EncryptedFile) bool { return f.Path == name }
+	for _, r := range rendered {
+		if r.Application != nil && slices.ContainsFunc(r.Encrypted, isFile) {
+			readers = append(readers, s.Of(r.Application))
+		}
+	}
+	return readers
 }
 
 func (s *Surveyor) blockerOf(p object.Problem) Blocker {
