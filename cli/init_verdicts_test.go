@@ -144,3 +144,31 @@ func TestInitSaysThatGitIgnoresItsFile(t *testing.T) {
 	}
 	wantParts(t, run(t, "init").err, "git add --force mainstay.yaml")
 }
+
+func TestVerdictNeedsTheSecretWithWhichItsStoreLogsIn(t *testing.T) {
+	const header = "{apiVersion: external-secrets.io/v1, kind: "
+	const store = header + "ClusterSecretStore, metadata: {name: connect}, spec: {provider: {onepassword: " +
+		"{connectHost: 'http://connect.store.svc', vaults: {a: 1}, " +
+		"auth: {secretRef: {connectTokenSecretRef: {namespace: store, name: login, key: token}}}}}}}\n---\n"
+	external := func(name string) string {
+		return header + "ExternalSecret, metadata: {name: " + name + "}, spec: {dataFrom: [extract: {key: a}], " +
+			"secretStoreRef: {kind: ClusterSecretStore, name: connect}}}\n---\n"
+	}
+	for login, want := range map[string]string{
+		"{apiVersion: v1, kind: Secret, metadata: {name: login}, stringData: {token: t}}\n": "Runs",
+
+		"":                "NeedsSecret",
+		external("login"): "NeedsSecret",
+	} {
+		inDirectory(t, fluxRepository(map[string]string{
+			"store": store + login,
+			"wiki":  external("wiki") + podRunning("a", "a", ""),
+		}, nil))
+		run(t, "init")
+		for _, app := range lintReport(t, "cluster").Applications {
+			if app.Name == "wiki" && string(app.Status) != want {
+				t.Errorf("with %q: %+v, want %s", login, app, want)
+			}
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -48,18 +49,44 @@ func Imply(c *manifest.Compilation) {
 // Survey implements survey.Addon.
 func Survey(s *survey.Surveyor) {
 	works, isDeclared := map[decode.Identity]bool{}, map[decode.Identity]bool{}
+	stores := map[decode.Identity]*esapi.SecretStore{}
 	for _, d := range s.Objects {
 		isDeclared[d.ID] = true
 		if store := esapi.AsSecretStore(d.Object); store != nil {
+			stores[d.ID] = store
 			works[d.ID] = s.Exists[d.ID] && store.Spec.Provider.Unsupported == ""
 		}
 	}
-	for d, e := range manifest.OfType[*esapi.ExternalSecret](s.Objects) {
+	fetchedFrom := map[decode.Identity]decode.Identity{}
+	for _, e := range manifest.OfType[*esapi.ExternalSecret](s.Objects) {
 		s.Exists[targetOf(e)] = true
-		if store := storeOf(e); store.Name != "" && !works[store] && !isDeclared[targetOf(e)] {
-			s.Lacks(d, targetOf(e), " (store "+store.Name+")")
+		if !isDeclared[targetOf(e)] {
+			fetchedFrom[targetOf(e)] = storeOf(e)
 		}
 	}
+	for d, e := range manifest.OfType[*esapi.ExternalSecret](s.Objects) {
+		switch store := storeOf(e); {
+		case store.Name == "" || isDeclared[targetOf(e)]:
+		case !works[store]:
+			s.Lacks(d, targetOf(e), " (store "+store.Name+")")
+		default:
+			for _, id := range credentialsOf(stores[store], e.Namespace) {
+				if !s.Exists[id] || fetchedFrom[id] == store {
+					s.Lacks(d, id, " (to log in to store "+store.Name+")")
+				}
+			}
+		}
+	}
+}
+
+// credentialsOf returns the Secrets with which a store logs in for an ExternalSecret of a namespace.
+func credentialsOf(store *esapi.SecretStore, namespace string) (secrets []decode.Identity) {
+	for _, ref := range store.References() {
+		if ref.Kind == "Secret" && !strings.HasSuffix(ref.Field, ".caProvider") {
+			secrets = append(secrets, manifest.SecretID(store.NamespaceOf(ref.Namespace, namespace), ref.Name))
+		}
+	}
+	return secrets
 }
 
 func targetOf(e *esapi.ExternalSecret) decode.Identity {

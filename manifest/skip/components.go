@@ -141,7 +141,7 @@ var components = []Component{
 		config: "VolumeSnapshotClass MiroirNode",
 	}, {
 		Name:    "external-secrets",
-		Instead: "Mainstay reads ExternalSecrets from Vault, OpenBao and webhooks",
+		Instead: "Mainstay reads ExternalSecrets from Vault, OpenBao, 1Password Connect, Secrets and webhooks",
 		charts:  "external-secrets",
 		urls:    "*/external-secrets/external-secrets/*",
 		images:  "*/external-secrets/external-secrets",
