@@ -310,13 +310,23 @@ func TestFailedInstallContinuesWithNextCommit(t *testing.T) {
 	c.commit(t, newReleaseStep(t, "1.0.0", map[string]any{"failing": "users"}).repository(t, ""))
 	c.await(object.RevisionFailed)
 	c.expectJobs("prepare 1.0.0", "seed 1.0.0", "users")
+	c.deploy("1.0.0", nil)
+	c.expectJobs("users", "schema", "notify install")
+}
+
+func TestP8PlanKnowsThatAnInstallHasNotFinished(t *testing.T) {
+	c := newReleaseCluster(t, "")
+	broken := newReleaseStep(t, "1.0.0", nil).repository(t, "")
+	const helpers = "chart/templates/_helpers.tpl"
+	const onlyForHooks = `{{ empty .hook | ternary "missing" "hello:1.0" }}`
+	broken[helpers] = strings.Replace(broken[helpers], `"hello:1.0"`, onlyForHooks, 1)
+	c.commit(t, broken)
+	until(t, c.running, "the workloads have Pods", func(r state.Reader) bool { return state.Len[*corev1.Pod](r) == 7 })
 	c.write(newReleaseStep(t, "1.0.0", nil).repository(t, ""))
 	_, out := c.planDirectory(t, c.repo)
 	if !strings.Contains(out, "Job default/migrate (does not run now)") {
-		t.Errorf("P8: the plan does not say that the install continues:\n%s", out)
+		t.Errorf("the plan does not say that the install continues:\n%s", out)
 	}
-	c.deploy("1.0.0", nil)
-	c.expectJobs("users", "schema", "notify install")
 }
 
 func TestRolledBackInstallIsRepeated(t *testing.T) {
