@@ -222,7 +222,7 @@ func (h *Hold) Reason() string {
 	}
 	if len(h.Passwords) > 0 {
 		reasons = append(reasons, "it would change a chart's password or key in "+
-			display.FirstFew(h.Passwords)+", but a database keeps its first password")
+			display.FirstFew(h.Passwords)+", but a database keeps its first password (to keep it, set it as a value)")
 	}
 	if len(h.Mounts) > 0 {
 		reasons = append(reasons, "it would switch a directory of the service "+display.FirstFew(h.Mounts)+

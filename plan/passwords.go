@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -79,7 +80,7 @@ func (c *passwordCheck) checkSecret(source *object.Source) {
 	for key, value := range after.Data {
 		previous, had := before.Data[key]
 		isKept := !d.NotCompared && bytes.Equal(previous, value)
-		if had && old[key] != d.Generated[key] && !isKept {
+		if had && old[key] != d.Generated[key] && !isKept && !isCertificate(string(previous)) {
 			c.changed.Insert(state.KeyOf(after).String())
 		}
 	}
@@ -107,7 +108,8 @@ func (c *passwordCheck) checkWorkload(source *object.Source) {
 			continue
 		}
 		for digest, old := range before.generated {
-			if _, isKept := after.generated[digest]; !isKept && !after.secrets.Has(old.value) {
+			_, isKept := after.generated[digest]
+			if !isKept && !after.secrets.Has(old.value) && !isCertificate(old.value) {
 				c.changed.Insert(old.holder.String())
 			}
 		}
@@ -129,18 +131,23 @@ func (c *passwordCheck) checkKept(workload object.Object) {
 		for _, entry := range d.Kept {
 			old, had := before[entry]
 			isUsed := ref.Key == "" || ref.Key == entry
-			if isUsed && had && old != after[entry] && !d.isGuessed(entry) {
+			if isUsed && had && old != after[entry] && !d.isGuessed(entry) && !isCertificate(old) {
 				c.changed.Insert(key.String())
 			}
 		}
 	}
 }
 
-// isGuessed reports whether a plan only assumes that an entry changes. Generated tells for generated ones.
+// isGuessed reports whether a plan only assumes that an entry changes.
 func (d *Desired) isGuessed(entry string) bool {
 	field := treeOf(d.Encrypted).at("data", entry)
 	hasCiphertext := field != nil && field.digest != guessDigest || d.Hidden.Digest != ""
-	return d.Generated[entry] != "" || d.hasPlaceholders && hasCiphertext
+	return d.hasPlaceholders && (hasCiphertext || d.Generated[entry] != "")
+}
+
+// isCertificate reports whether a value is only a certificate. Nothing depends on one as it does on a key.
+func isCertificate(value string) bool {
+	return strings.HasPrefix(value, "-----BEGIN CERTIFICATE-----") && !strings.Contains(value, "PRIVATE KEY")
 }
 
 // successorsOf returns the workload's own declaration. If that is gone, it returns the workloads that get its data.

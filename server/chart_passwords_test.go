@@ -140,6 +140,28 @@ spec:
 	}
 }
 
+func TestP13InstallSecretWithGeneratedPartIsHeldButCertificateIsNot(t *testing.T) {
+	const install = `{apiVersion: v1, kind: Secret, metadata: {name: db, annotations: {helm.sh/hook: pre-install}},
+stringData: {password: "{{ .Values.a }}-{{ randAlphaNum 9 }}"}}`
+	const certificate = `{{ $c := genSignedCert "db" nil (list .Values.a) 1 (genCA "ca" 1) }}
+{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {password: {{ quote $c.Cert }} }}`
+	for template, want := range map[string]bool{install: true, certificate: false} {
+		t.Run(fmt.Sprint(want), func(t *testing.T) {
+			c := newReleaseCluster(t, "")
+			files := func(values string) map[string]string {
+				files := passwordRelease(values + ", secret: unused, existing: db")
+				files["postgresql/templates/secret.yaml"] = template
+				return files
+			}
+			c.commit(t, files("a: first"))
+			c.await(object.RevisionConverged)
+			if isHeld, _ := c.isHeld(files("a: second")); isHeld != want {
+				t.Errorf("held %t, want %t", isHeld, want)
+			}
+		})
+	}
+}
+
 func TestGeneratedPasswordCanBeKeptAcrossRename(t *testing.T) {
 	c := newReleaseCluster(t, "")
 	c.commit(t, passwordRelease(""))

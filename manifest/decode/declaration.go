@@ -78,6 +78,9 @@ func (d *Declaration) WithPodAnnotation(key, text string) *Declaration {
 	metav1.SetMetaDataAnnotation(&d.Kind.Workload.Template(changed.Object).ObjectMeta, key, text)
 	v := d.declaredValue()
 	if template := v.Get("spec").Get("template"); template != nil {
+		if template.Get("metadata") == nil || template.Get("metadata").Type == yamltree.Null {
+			template = template.With("metadata", &yamltree.Value{Type: yamltree.Object})
+		}
 		v = v.With("spec", v.Get("spec").With("template", template.WithMetadata("annotations", key, text)))
 	}
 	changed.Declared = v.AppendJSON(nil)

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -140,8 +139,8 @@ spec: {template: {spec: {restartPolicy: Never, containers: [{name: main, image: 
 			t.Errorf("Argo CD renders no upgrade, but got %q", got)
 		}
 		for _, o := range set.Objects {
-			if job, ok := o.Object.(*batchv1.Job); ok {
-				return object.JobHash(job) + string(o.Event)
+			if o.Kind.Kind == "Job" {
+				return string(o.Declared) + string(o.Event)
 			}
 		}
 		return ""

@@ -1,6 +1,7 @@
 package helm_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/release"
@@ -53,6 +54,28 @@ func TestJobThatIsNamedByTheRevisionExistsOnce(t *testing.T) {
 	checksum := got.field("spec.template.metadata.annotations[" + release.ChecksumAnnotation + "]")
 	if len(got.documents) != 1 || got.documents[0].Event != "" || checksum == "" {
 		t.Errorf("got %v", got.json())
+	}
+}
+
+func TestPodHookBecomesJob(t *testing.T) {
+	const pod = "{apiVersion: v1, kind: Pod, metadata: {name: a, labels: {a: b}, annotations: {helm.sh/hook: %s}}, " +
+		"spec: {restartPolicy: Never}}"
+	job := withTemplate(fmt.Sprintf(pod, "post-install"), "").render(t)
+	hasPod := job.field("spec.template.spec.restartPolicy") == "Never" &&
+		job.field("spec.template.metadata.labels.a") == "b"
+	if job.field("kind") != "Job" || !hasPod || job.documents[0].Event != release.Install {
+		t.Errorf("got %v", job.json())
+	}
+	if test := withTemplate(fmt.Sprintf(pod, "test"), "").render(t); test.field("kind") != "Pod" {
+		t.Errorf("a test has become %v", test.json())
+	}
+}
+
+func TestP9HookBeforeUpgradeGetsANoteOnConfiguration(t *testing.T) {
+	const hook = "{apiVersion: batch/v1, kind: Job, metadata: {name: a, annotations: {helm.sh/hook: pre-upgrade}}}\n"
+	alone, beside := withTemplate(hook, "").render(t), withTemplate(hook+"---\n"+secret+"  a: b", "").render(t)
+	if len(alone.Notes) != 0 || len(beside.Notes) != 1 {
+		t.Errorf("alone, the notes are %v; beside a Secret, %v", alone.Notes, beside.Notes)
 	}
 }
 

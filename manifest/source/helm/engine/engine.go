@@ -57,6 +57,7 @@ func respond(request *job.Request) (response job.Response) {
 	if r.upgradeNote != nil {
 		r.Notes = append(r.Notes, *r.upgradeNote)
 	}
+	r.noteEarlyConfiguration(documents)
 	var volatile map[string]bool
 	if request.Seeds == nil {
 		volatile = r.plan(generator, documents)

@@ -113,12 +113,43 @@ func (r *renderer) appendDocument(documents []document, name, text string) ([]do
 
 func (r *renderer) newDocument(template string, data []byte, value map[string]any) document {
 	d := document{Document: job.Document{JSON: data, Template: r.files[template].Template}, value: value}
+	if r.isPodHook(d) {
+		d.wrapInJob()
+	}
 	key := cmp.Or(d.text("metadata", "namespace"), r.Namespace) + "/" + d.text("metadata", "name")
 	d.Title = d.text("kind") + " " + key
 	if value["kind"] == "Secret" && value["apiVersion"] == "v1" {
 		d.Secret = key
 	}
 	return d
+}
+
+// isPodHook reports whether a document is a Pod that Helm runs to completion at an install or an upgrade.
+func (r *renderer) isPodHook(d document) bool {
+	isOrdered := func(hook string) bool {
+		_, ok := object.HookPhase(object.HelmHook, hook)
+		return ok
+	}
+	isPod := d.text("kind") == "Pod" && d.text("apiVersion") == "v1"
+	policy := d.text("spec", "restartPolicy")
+	return isPod && slices.ContainsFunc(d.hooks(), isOrdered) && (policy == "Never" || policy == "OnFailure")
+}
+
+// wrapInJob turns a Pod into a Job with one such Pod. Only Jobs are ordered, and run once.
+func (d *document) wrapInJob() {
+	metadata := d.value["metadata"].(map[string]any) // it has the annotation of a hook
+	annotations := maps.Clone(metadata["annotations"].(map[string]any))
+	maps.DeleteFunc(annotations, func(key string, _ any) bool { return strings.HasPrefix(key, object.HelmHook) })
+	own := map[string]any{"annotations": annotations}
+	if metadata["labels"] != nil {
+		own["labels"] = metadata["labels"]
+	}
+	spec := map[string]any{"template": map[string]any{"metadata": own, "spec": d.value["spec"]}}
+	if d.text("spec", "restartPolicy") == "Never" {
+		spec["backoffLimit"] = json.Number("0")
+	}
+	d.value = map[string]any{"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
+	d.JSON, _ = json.Marshal(d.value) // it was JSON
 }
 
 // text returns the string at a path, or "".

@@ -184,6 +184,20 @@ func (r *renderer) noteUpgrade(d document) {
 	}
 }
 
+// noteEarlyConfiguration adds a note at the first hook before which Helm would leave the configuration as it is.
+func (r *renderer) noteEarlyConfiguration(documents []document) {
+	isConfiguration := func(d document) bool { return len(d.hooks()) == 0 && d.entries() != nil }
+	runsFirst := func(d document) bool {
+		return d.isJob() && r.isInstalled(d) && d.Event != release.Install && slices.Contains(d.hooks(), "pre-upgrade")
+	}
+	if i := slices.IndexFunc(documents, runsFirst); i >= 0 && slices.ContainsFunc(documents, isConfiguration) {
+		const text = "only new Pods wait for the hook pre-upgrade: the release's ConfigMaps and Secrets change with " +
+			"the commit, so the hook and the old Pods see the new ones"
+		note := job.Problem{Code: object.CodeSubstituted, Message: text, Template: documents[i].Template}
+		r.Notes = append(r.Notes, note)
+	}
+}
+
 // documentID identifies a document within a rendering.
 type documentID struct{ kind, namespace, name string }
 
