@@ -128,10 +128,12 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 			s.RestartCount = known.RestartCount
 			s.LastTerminationState = lastTermination(known)
 			s.AllocatedResources, s.Resources = known.AllocatedResources, known.Resources
+			s.VolumeMounts = known.VolumeMounts
 		}
 		return s
 	}
 	fillInstanceFields(&s, last)
+	s.VolumeMounts = imageMounts(d.Pod, c, last.VolumePaths)
 	if before := o.previous(c.Name); before != nil && before.State == runtime.Exited {
 		s.LastTerminationState.Terminated = o.terminatedState(before)
 		// The size of a starting instance is not known yet. Without any, the servers would think that this node cannot
@@ -154,7 +156,9 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 		s.State.Terminated = o.terminatedState(last)
 		w := waitingState(d, o, c)
 		starting := w.Reason == reasonCreating || w.Reason == reasonInitializing
-		if !starting && willRestart(d, o, c, last) {
+		// After a reboot, a container starts whatever its option restart says. As Terminated, it would seem stopped.
+		seemsStopped := dockeropts.ForbidsRestart(d.Pod, c.Name, last.ExitCode, last.Attempt)
+		if (!starting || seemsStopped) && willRestart(d, o, c, last) {
 			s.LastTerminationState = s.State
 			s.State = corev1.ContainerState{Waiting: w}
 		}

@@ -74,14 +74,18 @@ func (d imageDirMounter) paths(ctx context.Context) ([]string, error) {
 	if err != nil || image.Config == nil {
 		return nil, err
 	}
-	var paths []string
-	for path := range maps.Keys(image.Config.Volumes) {
+	paths := volumePaths(image.Config.Volumes)
+	d.imageDirs.Store(image.ID, paths)
+	return paths, nil
+}
+
+// volumePaths returns the VOLUMEs in the configuration of an image or a container, outer ones first.
+func volumePaths(volumes map[string]struct{}) (paths []string) {
+	for path := range maps.Keys(volumes) {
 		paths = append(paths, containerPath(path))
 	}
 	slices.Sort(paths)
-	paths = slices.Compact(paths)
-	d.imageDirs.Store(image.ID, paths)
-	return paths, nil
+	return slices.Compact(paths)
 }
 
 func (d imageDirMounter) image() string { return cmp.Or(d.cfg.ImageID, d.cfg.Container.Image) }

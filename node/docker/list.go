@@ -207,6 +207,7 @@ func describeContainer(c container.InspectResponse) runtime.Container {
 	if c.Config != nil {
 		d.Env = c.Config.Env
 		d.ExposedPort = lowestExposedPort(c.Config)
+		d.VolumePaths = volumePaths(c.Config.Volumes)
 		describeOptions(&d, c.Config)
 	}
 	if !d.Finished.IsZero() && d.Finished.Before(d.Started) && d.State == runtime.Exited {

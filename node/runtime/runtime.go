@@ -249,6 +249,7 @@ type Container struct {
 	Retries     int          // see ContainerConfig
 	HealthCheck *HealthCheck // the image's, if the option healthCheck makes it the readiness probe
 	ExposedPort int32        // the lowest TCP port that its image exposes; 0 if there is none
+	VolumePaths []string     // the VOLUMEs of its image, sorted
 	Restarted   bool         // see ContainerConfig.Restarts. The instance before it is no longer listed
 	Signaled    bool         // this Runtime has seen the engine send it a signal, as for `docker stop` or `docker kill`
 }

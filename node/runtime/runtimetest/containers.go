@@ -182,6 +182,9 @@ func (f *Fake) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtim
 	if cfg.Options.HealthCheck != nil && cfg.Container.ReadinessProbe == nil {
 		c.HealthCheck = c.behaviour.HealthCheck
 	}
+	if c.behaviour.HasVolume {
+		c.VolumePaths = []string{VolumePath}
+	}
 	isRestarted := func(old *fakeContainer) bool { return old.ID == cfg.Restarts && old.sandbox == s.ID }
 	if i := slices.IndexFunc(pod.containers, isRestarted); i >= 0 {
 		c.ID, c.Env = cfg.Restarts, pod.containers[i].Env

@@ -36,7 +36,7 @@ type Behaviour struct {
 	Output      string // what Logs returns
 
 	HealthCheck *runtime.HealthCheck // its image's
-	HasVolume   bool                 // its image has a VOLUME that no mount covers
+	HasVolume   bool                 // its image has a VOLUME at VolumePath
 
 	// Listens returns its listening TCP sockets after it has run for some time. See Ports. With nil, they are unknown.
 	Listens func(uptime time.Duration) []netip.AddrPort

@@ -16,10 +16,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
+// VolumePath is the VOLUME of an image with Behaviour.HasVolume.
+const VolumePath = "/var/lib/app"
+
 // mount creates the volumes of the claims that a container uses. The caller holds mu.
 func (f *Fake) mount(pod *fakePod, cfg runtime.ContainerConfig) error {
 	mounts, kept := cfg.Container.VolumeMounts, dockeropts.ImageVolume(cfg.Pod.Annotations, cfg.Container.Name)
-	if kept != "" && f.behave(cfg).HasVolume {
+	isCovered := slices.ContainsFunc(mounts, func(m corev1.VolumeMount) bool { return m.MountPath == VolumePath })
+	if kept != "" && f.behave(cfg).HasVolume && !isCovered {
 		mounts = append(slices.Clip(mounts), corev1.VolumeMount{Name: kept})
 	}
 	for _, m := range mounts {
