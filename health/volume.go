@@ -112,10 +112,23 @@ func unboundClaim(in *inputs, c *corev1.PersistentVolumeClaim) Check {
 		return claimCheck(c, severity, reasonVolumeUnbound, withDetail("cannot be bound", why))
 	}
 	if len(pods) > 0 && mustHaveVolumes(pods[0]) {
-		const format = "has lost its volume: copy it back to its node, or change its %s to get an empty volume"
-		return claimCheck(c, Down, ReasonVolumeMissing, wording.For(c).Sprintf(format, wording.Pod))
+		return claimOfAdoptedPod(in, c, pods[0])
 	}
 	return healthyClaim(c)
+}
+
+// claimOfAdoptedPod describes a claim whose Pod a rebuilt cluster has found on a node that no longer has the data.
+func claimOfAdoptedPod(in *inputs, c *corev1.PersistentVolumeClaim, pod *corev1.Pod) Check {
+	check := claimCheck(c, Down, ReasonVolumeMissing, "has lost its data")
+	step := Step{Ref: RefOf(pod)}
+	remedy := "change " + wording.Short(pod).String()
+	if _, top := tables.Owners(in.view, pod); top != nil && slices.Contains(object.RollingKinds(), RefOf(top).Kind) {
+		remedy, step.Command = "restart "+wording.Name(top).String(), in.command("restart", RefOf(top))
+	}
+	const format = "the data is gone from node %s: copy it back, or %s to start with an empty volume"
+	step.Text = fmt.Sprintf(format, pod.Spec.NodeName, remedy)
+	check.Steps = append(check.Steps, step)
+	return check
 }
 
 func isRecovering(view state.Reader) bool {

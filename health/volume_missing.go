@@ -46,7 +46,9 @@ func MissingVolumes(all []*corev1.PersistentVolume, pods []*corev1.Pod) (missing
 		}
 		for _, name := range provision.Claims(pod) {
 			claim := pod.Namespace + "/" + name
-			if !known[claim] && !dockeropts.IsImageClaim(pod.Annotations, &pod.Spec, name) {
+			isUnused := dockeropts.IsImageClaim(pod.Annotations, &pod.Spec, name) &&
+				!volumes.HasMountedImageClaim(pod, name)
+			if !known[claim] && !isUnused {
 				known[claim] = true
 				missing = append(missing, MissingVolume{Claim: claim, Node: pod.Spec.NodeName})
 			}

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"maps"
+	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -41,4 +42,30 @@ func ImageClaim(r state.Reader, pod *corev1.Pod, name string) *corev1.Persistent
 	claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
 	claim.Status.Phase = corev1.ClaimPending
 	return claim
+}
+
+// ImageMounts returns the VOLUMEs of a container's image, each with the volume of the Pod that keeps it. The node
+// reports them once it has created the container.
+func ImageMounts(pod *corev1.Pod, container string) []corev1.VolumeMountStatus {
+	s := &pod.Status
+	for _, statuses := range [][]corev1.ContainerStatus{s.InitContainerStatuses, s.ContainerStatuses} {
+		for i := range statuses {
+			if statuses[i].Name == container {
+				return statuses[i].VolumeMounts
+			}
+		}
+	}
+	return nil
+}
+
+// HasMountedImageClaim reports whether a container of a Pod has had a volume for an image claim.
+func HasMountedImageClaim(pod *corev1.Pod, claim string) bool {
+	for container, name := range dockeropts.ImageClaims(pod.Annotations, &pod.Spec) {
+		volume := dockeropts.ImageVolume(pod.Annotations, container)
+		isKept := func(m corev1.VolumeMountStatus) bool { return m.Name == volume }
+		if name == claim && slices.ContainsFunc(ImageMounts(pod, container), isKept) {
+			return true
+		}
+	}
+	return false
 }

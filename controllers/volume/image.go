@@ -22,7 +22,7 @@ func addImageClaims(_ state.Reader, pod *corev1.Pod, add func(state.Key)) {
 }
 
 // syncImageClaim creates the claim for the VOLUMEs of an image once a node has found one. It also does so if the claim
-// has had a volume, as after a revert or a rebuild. It does nothing for other claims.
+// has had a volume, as after a revert or a rebuild, even if that volume is lost. It does nothing for other claims.
 func syncImageClaim(tx *state.Txn, key state.Key, now time.Time) {
 	for _, pod := range slices.Collect(state.ListBy(tx, tables.PodsByClaim, key.String())) {
 		if !podcontrol.Active(pod) || !dockeropts.IsImageClaim(pod.Annotations, &pod.Spec, key.Name) {
@@ -31,7 +31,7 @@ func syncImageClaim(tx *state.Txn, key state.Key, now time.Time) {
 		isRequested := dockeropts.RequestsClaim(pod, key.Name)
 		claim, exists := state.Get[*corev1.PersistentVolumeClaim](tx, key)
 		if !exists {
-			if !isRequested && volumes.LastVolume(tx, key) == nil {
+			if !isRequested && !volumes.HasMountedImageClaim(pod, key.Name) && volumes.LastVolume(tx, key) == nil {
 				continue
 			}
 			claim = volumes.ImageClaim(tx, pod, key.Name)
@@ -48,12 +48,15 @@ func syncImageClaim(tx *state.Txn, key state.Key, now time.Time) {
 
 // serveRequest gives a claim an empty volume on the node of a Pod that was scheduled without it. If the claim's data
 // may be elsewhere, on another node or in a backup, it deletes the Pod. The scheduler then places the next one.
+// A Pod that has lost its volume gets no empty one, as with any other claim.
 func serveRequest(tx *state.Txn, pod *corev1.Pod, claim *corev1.PersistentVolumeClaim, now time.Time) {
 	volume := volumes.LastVolume(tx, state.KeyOf(claim))
 	switch {
 	case volume != nil && volumes.IsLocal(volume) && provision.VolumeNode(volume) == pod.Spec.NodeName:
 	case volume == nil && mayStartEmpty(tx, claim, pod.Spec.NodeName):
-		volumes.Provision(tx, claim, pod.Spec.NodeName, now)
+		if !volumes.HasMountedImageClaim(pod, claim.Name) {
+			volumes.Provision(tx, claim, pod.Spec.NodeName, now)
+		}
 	case volume == nil || provision.VolumeNode(volume) != "":
 		podcontrol.Delete(tx, pod, now)
 	}
