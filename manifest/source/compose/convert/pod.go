@@ -52,6 +52,7 @@ func (b podBuilder) build() map[string]project.Key {
 			origins[annotationPath(name)] = s.optionKey(name)
 		}
 	}
+	b.noteRestartsNeedAgent()
 	for field, key := range b.origins {
 		origins["spec.template."+field] = key
 	}

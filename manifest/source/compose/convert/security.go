@@ -2,12 +2,14 @@ package convert
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // setSecurity converts privileged, read_only, cap_add, cap_drop and security_opt.
@@ -41,6 +43,26 @@ func (b containerBuilder) setSecurity() {
 	}
 	if context != (corev1.SecurityContext{}) {
 		b.container.SecurityContext = &context
+	}
+}
+
+// noteRestartsNeedAgent notes a service that can change its network. Only the agent can give it the new one that a
+// restart needs.
+func (b podBuilder) noteRestartsNeedAgent() {
+	s := b.owner
+	if b.isJob() || b.template.Spec.HostNetwork || s.options.Restart == dockeropts.RestartNo {
+		return
+	}
+	const text = "the service is not restarted while the node's agent or `mainstay up` is down, because it can " +
+		"change its network and needs a new one"
+	i := slices.IndexFunc(capabilities(s.CapAdd), func(name corev1.Capability) bool {
+		return name == "NET_ADMIN" || name == "SYS_ADMIN" || name == "ALL"
+	})
+	switch {
+	case s.Privileged:
+		b.note(object.CodeSubstituted, s.key.Child("privileged"), text)
+	case i >= 0:
+		b.note(object.CodeSubstituted, s.key.Child("cap_add", i), text)
 	}
 }
 

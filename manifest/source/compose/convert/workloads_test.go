@@ -278,3 +278,17 @@ func TestObjectNamesAreDNSLabels(t *testing.T) {
 		}
 	}
 }
+
+func TestP9ServiceThatOnlyTheAgentRestartsIsNoted(t *testing.T) {
+	const note = ": the service is not restarted while the node's agent"
+	for keys, want := range map[string][]string{
+		"restart: always, privileged: true":                     {"noted services.web.privileged" + note},
+		"restart: on-failure, cap_add: [CHOWN, net_admin]":      {"noted services.web.cap_add[1]" + note},
+		"restart: always, cap_add: [SYS_ADMIN]":                 {"noted services.web.cap_add[0]" + note},
+		"restart: always, cap_add: [CHOWN]":                     nil,
+		"restart: always, privileged: true, network_mode: host": nil,
+		"privileged: true":                                      nil,
+	} {
+		wantFindings(t, convertServices(t, "web: {image: app, "+keys+"}"), want...)
+	}
+}
