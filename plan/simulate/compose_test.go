@@ -47,3 +47,45 @@ func TestP9PlanSaysThatUsedVolumeAdoptsNothing(t *testing.T) {
 		t.Errorf("a later commit has the notes %v", notes)
 	}
 }
+
+// projectMounting returns the manifests of a project. Each service is NAME:IMAGE, or NAME:IMAGE:VOLUME:PATH.
+func projectMounting(services string) (manifests []string) {
+	const (
+		claim = "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: %s, namespace: default, labels: {" +
+			object.ComposeProjectLabel + ": default, " + dockeropts.ComposeVolumeLabel + ": %[1]s}}, " +
+			"spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}"
+		service = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: %s, namespace: default}, " +
+			"spec: {selector: {matchLabels: {app: %[1]s}}, template: {metadata: {labels: {app: %[1]s}}, " +
+			"spec: {containers: [{name: %[1]s, image: %s, volumeMounts: [%s]}], volumes: [%s]}}}}"
+	)
+	for text := range strings.FieldsSeq(services) {
+		parts := strings.Split(text, ":")
+		var mount, volume string
+		if len(parts) > 2 {
+			mount = "{name: v, mountPath: " + parts[3] + "}"
+			volume = "{name: v, persistentVolumeClaim: {claimName: " + parts[2] + "}}"
+			manifests = append(manifests, fmt.Sprintf(claim, parts[2]))
+		}
+		manifests = append(manifests, fmt.Sprintf(service, parts[0], parts[1], mount, volume))
+	}
+	return manifests
+}
+
+func TestPlanSuggestsRenameVolumeOnlyForTheSameMount(t *testing.T) {
+	for name, tc := range map[string]struct {
+		before, after string
+		isRename      bool
+	}{
+		"a renamed volume":     {"db:pg:a:/data", "db:pg:b:/data", true},
+		"a renamed service":    {"db:pg:a:/data", "store:pg:b:/data", true},
+		"another path":         {"db:pg:a:/data", "db:pg:b:/logs", false},
+		"another image":        {"db:pg:a:/data", "cache:redis:b:/data", false},
+		"an existing service":  {"back:pg:a:/data db:pg", "db:pg:b:/data", false},
+		"a service that stays": {"back:pg:a:/data", "back:pg db:pg:b:/data", false},
+	} {
+		s := clusterWith(t, nodes("n1"), projectMounting(tc.before)...)
+		if lines := runPlan(t, s, projectMounting(tc.after)...).Renames; (len(lines) > 0) != tc.isRename {
+			t.Errorf("%s: the plan suggests %q", name, lines)
+		}
+	}
+}

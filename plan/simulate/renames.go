@@ -36,7 +36,7 @@ func likelyRenames(before, after state.Reader, deletes []string) (lines []string
 	for _, isLike := range likeness {
 		for _, old := range gone {
 			matches := filter(fresh, func(key state.Key) bool {
-				return isLike(old, key) && lacksDataOf(before, after, key, old)
+				return isLike(old, key) && lacksDataOf(before, after, key, old) && takesPlaceOf(before, after, key, old)
 			})
 			isRival := func(key state.Key) bool { return key != old && isLike(key, matches[0]) }
 			if len(matches) != 1 || slices.ContainsFunc(gone, isRival) {
