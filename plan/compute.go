@@ -45,6 +45,7 @@ func (c *planner) compute() (Plan, []object.Problem) {
 	c.prune()
 	c.preserveAutoscaledReplicas()
 	c.rollOnConfig()
+	c.rerunOnNewVolumes()
 	c.rollDependents()
 	c.admit()
 	if len(c.problems) > 0 {

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
@@ -52,6 +53,61 @@ func (c *planner) restartingDependents() map[objectID][]object.Object {
 		}
 	}
 	return dependents
+}
+
+// rerunOnNewVolumes runs each one-off Compose service again that depends, also indirectly, on a service that gets
+// another volume. What it has set up there, such as a schema, is not on the new one.
+func (c *planner) rerunOnNewVolumes() {
+	var affected []objectID
+	for i := range c.plan.Changes {
+		if change := &c.plan.Changes[i]; change.hasNewVolumes() {
+			affected = append(affected, objectID{change.Kind.Resource, change.Key})
+		}
+	}
+	if len(affected) == 0 {
+		return
+	}
+	_, indexes := c.changedConfig()
+	dependents := c.composeDependents()
+	for i := 0; i < len(affected); i++ {
+		for _, d := range dependents[affected[i]] {
+			key := state.KeyOf(d.Object)
+			affected = append(affected, objectID{d.Kind.Resource, key})
+			if live, exists := state.GetKind(c.reader, d.Kind, key); exists && d.Kind.Kind == "Job" {
+				c.rerunJob(d, c.changeOf(live, indexes))
+			}
+		}
+		delete(dependents, affected[i])
+	}
+}
+
+// composeDependents returns the declared Compose workloads that depend on each workload.
+func (c *planner) composeDependents() map[objectID][]*Desired {
+	dependents := map[objectID][]*Desired{}
+	for i := range c.desired {
+		d := &c.desired[i]
+		if d.Kind.Workload == nil || d.Object.GetLabels()[object.ComposeProjectLabel] == "" {
+			continue
+		}
+		for _, dependency := range object.OrderOf(d.Object).Dependencies() {
+			kind, _ := object.ByName(dependency.Kind)
+			id := objectID{kind.Resource, state.Key{Namespace: d.Object.GetNamespace(), Name: dependency.Name}}
+			dependents[id] = append(dependents[id], d)
+		}
+	}
+	return dependents
+}
+
+// hasNewVolumes reports whether the change makes an existing Compose service keep data in other places.
+func (c *Change) hasNewVolumes() bool {
+	for name, after := range servicesOf(c.After) {
+		for oldName, before := range servicesOf(c.Before) {
+			if oldName == name && !maps.Equal(before.dataLocations(), after.dataLocations()) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // hasNewTemplate reports whether the change gives an existing workload other Pods.

@@ -41,7 +41,8 @@ type Hold struct {
 	Unrelated  string   `json:"unrelated,omitempty"`  // the active revision, if the histories have no common commit
 	Protected  []string `json:"protected,omitempty"`  // protected objects that would be deleted
 	Passwords  []string `json:"passwords,omitempty"`  // objects in which generated values would change
-	Mounts     []string `json:"mounts,omitempty"`     // Compose services in which a directory's content would be hidden
+	Mounts     []string `json:"mounts,omitempty"`     // Compose services in which files would be hidden
+	Paths      []string `json:"paths,omitempty"`      // the paths of those files, as namespace/service:path
 	Upgrade    bool     `json:"upgrade,omitempty"`    // the commit would apply an upgrade that could not be deferred
 	Confirm    string   `json:"confirm"`              // the trailers that confirm the commit, one on each line
 	// Requested is set only in the JSON of `mainstay plan`, if the commit's message requests deletions. CI pipelines
@@ -62,9 +63,9 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 		Namespaces: p.deletedNonEmptyNamespaces(),
 		Protected:  p.protectedDeletions(r),
 		Passwords:  p.changedPasswords(r),
-		Mounts:     p.replacedMounts(),
 		Upgrade:    upgrade.Current(r).Incomplete,
 	}
+	h.Mounts, h.Paths = p.hiddenPaths(r)
 	for _, name := range h.Namespaces {
 		if namespace, ok := state.Get[*corev1.Namespace](r, state.Key{Name: name}); ok {
 			if part := composeview.PartOf(namespace); part != nil {
@@ -225,13 +226,21 @@ func (h *Hold) Reason() string {
 			display.FirstFew(h.Passwords)+", but a database keeps its first password (to keep it, set it as a value)")
 	}
 	if len(h.Mounts) > 0 {
-		reasons = append(reasons, "it would switch a directory of the service "+display.FirstFew(h.Mounts)+
-			" between files of Git and data on the node, which hides what the service has there now")
+		reasons = append(reasons, h.mountsReason())
 	}
 	if h.Upgrade {
 		reasons = append(reasons, "it would also apply the changes of an upgrade, which could not be deferred")
 	}
 	return strings.Join(reasons, "; ")
+}
+
+func (h *Hold) mountsReason() string {
+	hidden := h.Paths
+	if len(hidden) == 0 { // from an older server
+		hidden = h.Mounts
+	}
+	return "it would hide the files that are now in " + display.FirstFew(hidden) +
+		", by putting another volume or files of Git there"
 }
 
 func (h *Hold) deletionReason() string {

@@ -1,84 +1,210 @@
 package plan
 
 import (
+	"maps"
+	pathpkg "path"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
-	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// ReplaceMounts has as its value the Compose services, as namespace/name, whose directories may change between files
-// of Git and data of the node.
+// ReplaceMounts has as its value the Compose services, as namespace/name, that may lose sight of files at a path.
 const ReplaceMounts = "Replace-Mounts"
 
-// mountSort is what a service gets for a relative path. It depends on whether Git has files there, and whether a
-// service writes there.
-type mountSort int
-
-const (
-	otherMount mountSort = iota
-	gitMount
-	dataMount
-	folderMount // data, with the files of Git in it
-)
-
-// hides reports whether a service loses sight of files if it gets this sort in place of another.
-func (after mountSort) hides(before mountSort) bool {
-	hadData := before == dataMount || before == folderMount
-	return after == gitMount && hadData || after == dataMount && before == gitMount
-}
-
-type containerMount struct{ container, path string }
-
-// replacedMounts names the Compose services in which files of Git would hide a directory's data, or the reverse.
-// Committing one file or adding a replica can be enough for that, so the author may not know.
-func (p *Plan) replacedMounts() (services []string) {
-	for i := range p.Changes {
+// hiddenPaths returns the paths at which Compose services would no longer see the files that are there now, although
+// the commit names no other source for them. Committing one file, or adding a replica or another service, can be enough
+// for that, so the author may not know. Services are given as namespace/name, and paths as namespace/name:path.
+func (p *Plan) hiddenPaths(r state.Reader) (services, paths []string) {
+	before, after := map[state.Key]serviceMounts{}, map[state.Key]serviceMounts{}
+	for i := range p.Changes { // A service may move to another workload.
 		c := &p.Changes[i]
-		if c.Before == nil || c.After == nil || c.Kind.Workload == nil ||
-			c.After.GetLabels()[object.ComposeProjectLabel] == "" {
-			continue
+		for name, mounts := range servicesOf(c.Before) {
+			before[state.Key{Namespace: c.Key.Namespace, Name: name}] = mounts
 		}
-		before := mountSorts(c.Before)
-		for at, sort := range mountSorts(c.After) {
-			if sort.hides(before[at]) {
-				services = append(services, c.Key.Namespace+"/"+at.container)
-			}
+		for name, mounts := range servicesOf(c.After) {
+			after[state.Key{Namespace: c.Key.Namespace, Name: name}] = mounts
+		}
+	}
+	projects := map[string]*projectChange{}
+	for key, mounts := range after {
+		if projects[key.Namespace] == nil {
+			projects[key.Namespace] = p.projectChange(r, key.Namespace)
+		}
+		project := projects[key.Namespace]
+		hidden := project.movedFolders(mounts.declared)
+		if old, existed := before[key]; existed {
+			hidden = append(hidden, project.hiddenIn(key.Name, old, mounts)...)
+		}
+		for _, at := range hidden {
+			services, paths = append(services, key.String()), append(paths, key.String()+":"+at)
 		}
 	}
 	slices.Sort(services)
-	return slices.Compact(services)
+	slices.Sort(paths)
+	return slices.Compact(services), slices.Compact(paths)
 }
 
-func mountSorts(workload object.Object) map[containerMount]mountSort {
-	spec, _ := object.PodSpec(workload)
-	byVolume := map[string]mountSort{}
-	for i := range spec.Volumes {
-		byVolume[spec.Volumes[i].Name] = sortOf(&spec.Volumes[i])
+// projectChange is what a plan does to the data of a Compose project.
+type projectChange struct {
+	r         state.Reader
+	namespace string
+	transfers []transferRequest
+	// before and after have the project's relative paths that are on volumes. Under Compose they form one tree, but
+	// here "." and "./uploads" have a volume each.
+	before, after mountTable
+}
+
+func (p *Plan) projectChange(r state.Reader, namespace string) *projectChange {
+	claims := map[string]object.Object{}
+	for claim := range state.List[*corev1.PersistentVolumeClaim](r, namespace) {
+		if claim.DeletionTimestamp == nil {
+			claims[claim.Name] = claim
+		}
 	}
-	sorts := map[containerMount]mountSort{}
-	for c := range podspec.Containers(spec) { // a service that shares its network is a sidecar
-		options, _ := dockeropts.ContainerOptionsOf(object.KindOf(workload).PodAnnotations(workload), c.Name)
-		for _, m := range options.OwnMounts(c) {
-			sorts[containerMount{c.Name, m.MountPath}] = byVolume[m.Name]
-			if options.Folders[m.MountPath].Files != "" {
-				sorts[containerMount{c.Name, m.MountPath}] = folderMount
+	change := &projectChange{r: r, namespace: namespace, transfers: p.transfers}
+	change.before = foldersOf(claims)
+	for i := range p.Changes {
+		switch c := &p.Changes[i]; {
+		case c.Key.Namespace != namespace || c.Kind.Kind != "PersistentVolumeClaim":
+		case c.Action == Delete:
+			delete(claims, c.Key.Name)
+		case c.After != nil:
+			claims[c.Key.Name] = c.After
+		}
+	}
+	change.after = foldersOf(claims)
+	return change
+}
+
+// maxProjectDepth is more than the number of ".." in any relative path.
+const maxProjectDepth = 64
+
+// foldersOf returns the relative paths that claims keep, below an imaginary directory of the project.
+func foldersOf(claims map[string]object.Object) mountTable {
+	folders, directory := mountTable{}, strings.Repeat("/\x00", maxProjectDepth)
+	for name, claim := range claims {
+		for relative := range strings.SplitSeq(claim.GetAnnotations()[dockeropts.ComposeSourceAnnotation], ", ") {
+			if top, rest := composeview.SplitDirectory(relative); composeview.DirectoryClaim(top) == name {
+				folders[pathpkg.Join(directory, relative)] = mount{location{name, pathpkg.Join("/", rest)}, dataMount}
 			}
 		}
 	}
-	return sorts
+	return folders
 }
 
-func sortOf(v *corev1.Volume) mountSort {
-	switch {
-	case v.Projected != nil:
-		return gitMount
-	case strings.HasPrefix(v.Name, dockeropts.ComposeDirectoryPrefix):
-		return dataMount
+// movedFolders returns where a service's new mounts show a relative path whose data is on another volume now.
+func (c *projectChange) movedFolders(mounts mountTable) (paths []string) {
+	for _, folder := range pathsIn(c.before, c.after) {
+		old, next := c.before.at(folder), c.after.at(folder)
+		if next.sort == noMount || !c.losesData(old, next) {
+			continue
+		}
+		for target, m := range mounts {
+			rest, isInside := cutDir(next.path, m.path)
+			switch at := pathpkg.Join(target, rest); {
+			case m.claim != next.claim:
+			case isInside && mounts.at(at).location == next.location:
+				paths = append(paths, at)
+			case next.path == "/" && pathpkg.Base(m.path) == pathpkg.Base(folder): // a single file
+				paths = append(paths, target)
+			}
+		}
 	}
-	return otherMount
+	return paths
+}
+
+// hiddenIn returns the paths at which a service's new mounts hide what its old ones have.
+func (c *projectChange) hiddenIn(service string, old, next serviceMounts) (paths []string) {
+	volumePaths := c.volumePaths(service, old, next)
+	before, after := old.withImage(volumePaths), next.withImage(volumePaths)
+	for _, at := range slices.Concat(pathsIn(before), volumePaths) {
+		was, now := before.at(at), after.at(at)
+		_, isMounted := after[at]
+		var hides bool
+		switch {
+		case was.sort == gitMount:
+			hides = isMounted && now.sort == dataMount
+		case was.sort.isRelativeData() && now.sort == gitMount:
+			hides = isMounted || c.hasData(was)
+		case !c.losesData(was, now):
+		case was.sort.isRelativeData() && now.sort.isRelativeData():
+			hides = (was.claim == "") != (now.claim == "") // x-mainstay.directory is added or removed
+		case isMounted:
+			hides = was.sort == unnamedMount || now.sort == unnamedMount
+		default: // The mount is removed. Docker would give the volume to the next container.
+			hides = slices.Contains(volumePaths, at)
+		}
+		if hides {
+			paths = append(paths, at)
+		}
+	}
+	return paths
+}
+
+// volumePaths returns the VOLUMEs of a service's image. If it has kept some but no container names them, as with no
+// replicas, they may be anywhere.
+func (c *projectChange) volumePaths(service string, old, next serviceMounts) (paths []string) {
+	for pod := range state.List[*corev1.Pod](c.r, c.namespace) {
+		for _, m := range volumes.ImageMounts(pod, service) {
+			paths = append(paths, m.MountPath)
+		}
+	}
+	if len(paths) > 0 || old.imageClaim == "" || !c.hasData(mount{location{claim: old.imageClaim}, unnamedMount}) {
+		return paths
+	}
+	paths = slices.DeleteFunc(pathsIn(old.declared, next.declared), func(at string) bool {
+		return old.declared[at].sort == gitMount || next.declared[at].sort == gitMount
+	})
+	return append(paths, "/")
+}
+
+// losesData reports whether there may be data in one mount that another does not show.
+func (c *projectChange) losesData(old, next mount) bool {
+	isKept := old.path == next.path && (old.claim == next.claim || c.isRenamed(old.claim, next.claim))
+	return !isKept && c.hasData(old)
+}
+
+// hasData reports whether a service may have written to a mount.
+func (c *projectChange) hasData(m mount) bool {
+	if m.claim == "" {
+		return m.sort.isData()
+	}
+	volume := volumes.LastVolume(c.r, c.key(m.claim))
+	return volume != nil &&
+		(!provision.IsProvisionedVolume(volume) || volume.Annotations[provision.ProvisionedAnnotation] == "true")
+}
+
+// isRenamed reports whether a claim gets the volume of another, by a rename or by its revert.
+func (c *projectChange) isRenamed(from, to string) bool {
+	volume := volumes.LastVolume(c.r, c.key(from))
+	if volume == nil {
+		return false
+	}
+	isRequested := func(t transferRequest) bool { return t.claim == c.key(to) && t.spec.Volume == volume.Name }
+	return slices.ContainsFunc(c.transfers, isRequested) || slices.Contains(tables.FormerClaims(volume), c.key(to))
+}
+
+func (c *projectChange) key(claim string) state.Key {
+	return state.Key{Namespace: c.namespace, Name: claim}
+}
+
+func pathsIn(all ...mountTable) (paths []string) {
+	for _, table := range all {
+		paths = slices.AppendSeq(paths, maps.Keys(table))
+	}
+	return paths
+}
+
+// cutDir returns the part of an absolute path that follows a directory. ok is false if the path is not in it.
+func cutDir(name, dir string) (rest string, ok bool) {
+	return strings.CutPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/")
 }

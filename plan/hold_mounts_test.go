@@ -47,7 +47,7 @@ func TestHoldWhenDirectorySwitchesBetweenGitAndData(t *testing.T) {
 			t.Errorf("%q: hold %+v, want one: %t", change, hold, isHeld)
 		case hold == nil:
 		case hold.Confirm != confirm, !hold.ConfirmedBy(confirm), hold.ConfirmedBy("Delete-Objects: 9"),
-			!strings.HasPrefix(hold.Reason(), "it would switch a directory of the service default/web"):
+			!strings.HasPrefix(hold.Reason(), "it would hide the files that are now in default/web:/a,"):
 			t.Errorf("%q: %s; %s", change, hold.Reason(), hold.Confirm)
 		}
 	}

@@ -33,8 +33,8 @@ func (c *planner) planJob(d *Desired, change *Change) bool {
 	return true
 }
 
-// rerunJob makes a Job run again, because its configuration changes. It counts the change in the Job's template, which
-// gives the run another hash.
+// rerunJob makes a Job run again, because its configuration or the volume of a dependency changes. It counts the change
+// in the Job's template, which gives the run another hash.
 func (c *planner) rerunJob(d *Desired, change *Change) {
 	if change.isNewRun || change.OldSource == nil {
 		return

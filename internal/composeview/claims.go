@@ -15,6 +15,9 @@ import (
 // ImageClaimSuffix ends the name of the claim for the VOLUMEs of an image.
 const ImageClaimSuffix = ".image"
 
+// AnonymousVolumePrefix begins the name of each Pod's volume that has an AnonymousClaim.
+const AnonymousVolumePrefix = "anonymous--"
+
 // ObjectName returns a name of Compose as a DNS label. A name that is too long ends in a hash.
 func ObjectName(name string) string {
 	label := strings.Trim(strings.Map(func(r rune) rune {
@@ -69,8 +72,8 @@ func AnonymousClaim(service, target string) string {
 
 var (
 	composeName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]*$`)
-	// topDirectory matches ./data, but not ./data/db, which is only a part of a volume.
-	topDirectory = regexp.MustCompile(`^(\./|(\.\./)+)[^/]+$`)
+	// topDirectory matches . and ./data, but not ./data/db, which is only a part of a volume.
+	topDirectory = regexp.MustCompile(`^(\.\.?|(\./|(\.\./)+)[^/]+)$`)
 )
 
 // NameOf returns the name of the object for a name of Compose, such as db-data for db_data. It changes neither a name

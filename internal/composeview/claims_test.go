@@ -13,7 +13,8 @@ func TestParseVolume(t *testing.T) {
 		"shop/main_db:/data": "shop/main-db." + UniqueName("/data"),
 		"shop/./data/db":     "", // Delete-Volume would delete more than that
 		"shop/":              "",
-		"shop/.":             "",
+		"shop/.":             "shop/dir." + UniqueName("."),
+		"shop/..":            "shop/dir." + UniqueName(".."),
 		"shop/./":            "",
 		"shop/a b":           "",
 		"shop/a/b":           "",

@@ -256,7 +256,8 @@ func TestP13ComposeFolderIsTakenOverWithItsData(t *testing.T) {
 	c.expectFiles(t, "plain", "plain", "plain/a:1") // It has no data, so it does not wait.
 
 	settings := fmt.Sprintf("x-mainstay: {adopt: true, directory: %s}\n", filepath.Join(c.repo, old))
-	c.converge(t, c.commit(t, "name the directory", map[string]string{"home/compose.yaml": settings + project}))
+	const message = "name the directory\n\nReplace-Mounts: home/plain" // It has started on a volume.
+	c.converge(t, c.commit(t, message, map[string]string{"home/compose.yaml": settings + project}))
 	c.inService(t, "home", "echo 2 >/config/log")
 	c.expectFiles(t, "home", "config", "config/home.db:1", "config/log:2", "config/settings:imperial")
 	c.awaitOutput(t, []string{c.bin, "describe", "home/home"}, "FilesReplaced", ".mainstay-saved/")

@@ -106,7 +106,7 @@ func (m *mounter) addAnonymousClaim(s *service, key project.Key, target string) 
 	if s.GetScale() > 1 {
 		m.note(object.CodeSubstituted, key, "all replicas share this volume: use a tmpfs if each needs its own")
 	}
-	return &mount{volume: claimVolume(volumeName("anonymous--", claim.Name), claim.Name)}
+	return &mount{volume: claimVolume(volumeName(composeview.AnonymousVolumePrefix, claim.Name), claim.Name)}
 }
 
 // driverMount converts a volume with options for the driver local. It returns nil if that is refused.
