@@ -216,6 +216,7 @@ demo-cluster-stop: build ## remove the cluster demo's hosts
 
 docs: ## write the pages of docs/ that are generated from the code, and the list of linked modules
 	$(STATIC) $(GO) test ./internal/object/kube -run TestKindsDoc -update
+	$(STATIC) $(GO) test ./apiserver/openapi -run TestSettingsSchemaIsCurrent -update
 	$(STATIC) $(GO) test ./cmd/mainstay -run TestCLIReference -update
 	$(STATIC) $(GO) test ./server -run 'TestMetricsReference|TestBinaryLinksListedModules' -update
 	$(STATIC) $(GO) test ./manifest/source/compose/convert -run TestComposeReference -update

@@ -24,6 +24,7 @@ func TestForeignCommandsGetHints(t *testing.T) {
 		"delete pod web-1":                  "remove the manifest from the repository and push",
 		"scale deploy/web --replicas=3":     "edit the manifest and push",
 		"edit deploy web":                   "edit the manifest and push",
+		"restore db":                        "`mainstay describe backup CLAIM` prints the line",
 		"sync":                              "the cluster syncs its branch automatically",
 		"pods -A":                           "did you mean `mainstay get pods`?",
 		"svc":                               "did you mean `mainstay get svc`?",

@@ -49,6 +49,9 @@ func (s schemaSet) addKind(k object.Kind) string {
 	}
 	t := reflect.TypeOf(k.New()).Elem()
 	name := s.add(t)
+	if t == reflect.TypeFor[object.Cluster]() {
+		s.describeSettings()
+	}
 	s.defs[name].(jsonMap)["x-kubernetes-group-version-kind"] = []any{gvkMap(k)}
 	return name
 }

@@ -26,6 +26,7 @@ const (
 
 // The IDs of the groups in which the root command's help lists commands. The root must add the groups with these IDs.
 const (
+	GroupBasic      = "basic"
 	GroupInspect    = "cluster"
 	GroupGit        = "commit"
 	GroupManagement = "run"
@@ -34,9 +35,10 @@ const (
 // Groups returns the groups of the root command's help, in order.
 func Groups() []*cobra.Group {
 	return []*cobra.Group{
-		{ID: GroupManagement, Title: "Cluster Management Commands:"},
+		{ID: GroupBasic, Title: "Basic Commands:"},
 		{ID: GroupGit, Title: "Git Workflow Commands:"},
 		{ID: GroupInspect, Title: "Inspection and Debugging Commands:"},
+		{ID: GroupManagement, Title: "Cluster Management Commands:"},
 	}
 }
 

@@ -36,6 +36,11 @@ var ForeignCommands = []foreignCommand{
 		"remove the manifest from the repository and push; `mainstay describe KIND NAME` shows its file and line",
 	},
 	{"rollback, revert, undo, rollout undo", "run `git revert COMMIT` and push; `mainstay history` lists the commits"},
+	{
+		"restore, recover",
+		"a commit restores a volume: `mainstay describe backup CLAIM` prints the line for its message. " +
+			"On a new machine, `mainstay up` restores the whole cluster from the repository, the key and the backups",
+	},
 	{"rollout restart", "`mainstay restart KIND NAME` edits the manifest; then commit and push"},
 	{"rollout history", "`mainstay history` lists the deployed commits"},
 	{"rollout", "`mainstay status` shows the progress of a rollout, and `mainstay wait` waits for it"},

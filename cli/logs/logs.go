@@ -46,7 +46,7 @@ func Command() *cobra.Command {
 	o := &logsOptions{}
 	cmd := &cobra.Command{
 		Use:     "logs POD | KIND/NAME | [PROJECT/]SERVICE | -l SELECTOR | --commit HASH",
-		GroupID: command.GroupInspect,
+		GroupID: command.GroupBasic,
 		Short:   "Print the logs of a container",
 		Long: `Print the standard output and standard error of a container in a Pod.
 

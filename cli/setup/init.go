@@ -35,7 +35,7 @@ func Command() *cobra.Command {
 	in := &initializer{}
 	cmd := &cobra.Command{
 		Use:     "init [PATH]",
-		GroupID: command.GroupGit,
+		GroupID: command.GroupBasic,
 		Short:   "Set up a repository for Mainstay",
 		Long: `Find out what sort of repository PATH is, and which directory the server's --path should name. In
 that directory, write mainstay.yaml and, if needed, .mainstayignore. Then list what is left to do.
@@ -209,6 +209,9 @@ spec:
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
+// schemaURL gives editors completion in mainstay.yaml.
+const schemaURL = "https://raw.githubusercontent.com/mainstay-cluster/mainstay/main/docs/reference/mainstay.schema.json"
+
 // createFiles creates mainstay.yaml, and the example in an empty directory. It replaces no file.
 func (in *initializer) createFiles() error {
 	absolute, err := filepath.Abs(in.dir)
@@ -216,7 +219,8 @@ func (in *initializer) createFiles() error {
 		return err
 	}
 	name := notInName.ReplaceAllString(strings.ToLower(filepath.Base(absolute)), "-")
-	const text = "# The cluster's settings. Its name cannot be changed once it has started.\n" +
+	const text = "# yaml-language-server: $schema=" + schemaURL + "\n" +
+		"# The cluster's settings. Its name cannot be changed once it has started.\n" +
 		"apiVersion: %s\nkind: Cluster\nmetadata:\n  name: %q\n"
 	name = cmp.Or(strings.Trim(name[:min(len(name), 63)], "-"), "mainstay")
 	err = in.create(source.ClusterFile, fmt.Sprintf(text, object.GroupVersion, name))

@@ -151,7 +151,7 @@ func nodesText(n NodeSummary) string {
 	if n.Total == 0 {
 		return "none joined yet"
 	}
-	return fmt.Sprintf("%d of %d ready · CPU %s · memory %s · Pods %d of %d", n.Ready, n.Total,
+	return fmt.Sprintf("%d of %d ready · requested CPU %s, memory %s · Pods %d of %d", n.Ready, n.Total,
 		usageText(n.CPU, cores, " cores"), usageText(n.Memory, gibibytes, " GiB"), n.Pods.Requested, n.Pods.Allocatable)
 }
 

@@ -35,7 +35,7 @@ func Command() *cobra.Command {
 	o := &statusOptions{}
 	cmd := &cobra.Command{
 		Use:     "status",
-		GroupID: command.GroupInspect,
+		GroupID: command.GroupBasic,
 		Short:   "Show health and sync status",
 		Long: `Show the cluster's health and sync status: what is failing and why, the head of the branch, the
 active commit, servers, nodes and Pods, the workloads that are not ready, and recent warnings.

@@ -18,8 +18,8 @@ func newRoot(management []*cobra.Command) *cobra.Command {
 		Short: "Keep a cluster in sync with a Git repository",
 		Long: `Mainstay keeps a cluster of Docker hosts in sync with a Git repository: what you push is what runs.
 
-Workloads are changed only through Git. The cluster management commands administer servers and
-nodes; the other commands change no objects.
+Workloads are changed only through Git. "up" and the cluster management commands administer servers
+and nodes; the other commands change no objects.
 
 Every flag can also be set with an environment variable (--data-dir with MAINSTAY_DATA_DIR) or in a
 YAML file (--config).
@@ -28,7 +28,10 @@ Exit codes:
   0  success
   1  negative result: differences found, commit rejected or failed, object not found
   2  error; "plan" also exits with 2 if the commit would be rejected`,
-		Example: `  # Run a single-node cluster from a repository
+		Example: `  # Set up a repository
+  mainstay init ~/deploy
+
+  # Run a single-node cluster from it
   mainstay up --repo ~/deploy
 
   # Show sync status and health
@@ -44,6 +47,11 @@ Exit codes:
 	}
 	cmd.AddGroup(command.Groups()...)
 	command.AddConfigFlag(cmd)
+	for _, c := range management {
+		if c.Name() == "up" || c.Name() == "server" || c.Name() == "agent" {
+			groupFlags(c)
+		}
+	}
 	cmd.AddCommand(management...)
 	cmd.AddCommand(cli.Commands()...)
 	backup, _, _ := cmd.Find([]string{"backup"}) // it is one of the client commands

@@ -29,8 +29,8 @@ const upHelp = `Run a complete cluster on this host's Docker Engine, and keep it
 repository. It requires root, and writes a kubeconfig to <data-dir>/kubeconfig.
 
 Containers keep running when the process stops, and it resumes where it left off when it is
-restarted. If the data directory is lost, it rebuilds the cluster from the repository and adopts the
-running containers.
+restarted. If its store is lost, it rebuilds the cluster from the repository and adopts the running
+containers. The data directory also holds the volumes, so use "mainstay reset" instead of deleting it.
 
 Credentials for https:// are read from --git-token-file or $MAINSTAY_GIT_TOKEN. Credentials for
 ssh:// are read from --git-ssh-key, ~/.ssh or the SSH agent, and the host key is always verified
@@ -67,7 +67,7 @@ func upCommand() *cobra.Command {
 	var nodeIP string
 	cmd := &cobra.Command{
 		Use:     "up --repo PATH|URL | --serve-git",
-		GroupID: command.GroupManagement,
+		GroupID: command.GroupBasic,
 		Short:   managementSummaries["up"],
 		Long:    upHelp,
 		Example: upExamples,

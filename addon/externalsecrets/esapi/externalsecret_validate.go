@@ -30,6 +30,10 @@ func defaultExternalSecret(obj addon.Object) {
 	spec.RefreshInterval = cmp.Or(spec.RefreshInterval, &metav1.Duration{Duration: DefaultRefreshInterval})
 	spec.Target.CreationPolicy = cmp.Or(spec.Target.CreationPolicy, CreationOwner)
 	spec.Target.DeletionPolicy = cmp.Or(spec.Target.DeletionPolicy, DeletionRetain)
+	if template := spec.Target.Template; template != nil {
+		template.EngineVersion = cmp.Or(template.EngineVersion, "v2")
+		template.MergePolicy = cmp.Or(template.MergePolicy, "Replace")
+	}
 }
 
 func (v validator) checkRegexp(at *field.Path, pattern string) {

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"path"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// flagGroups are the sections in the help of `up`, `server` and `agent`. Flags are listed in the order of the patterns.
+var flagGroups = []struct{ title, patterns string }{
+	{"Repository", "repo serve-git branch path poll git-* signers"},
+	{"Cluster", "server join token non-voter name listen advertise data-dir key-file node-provider dns01-*"},
+	{"Node", "node-* docker-host registry-config"},
+	{"Maintenance", "drill cleanup delete-volumes"},
+	{"Notification", "forge-* webhooks ui-url"},
+	{"Policy", "pod-security* policies *-hosts"},
+	{"Sign-in", "oidc-issuer-url oidc-*"},
+	{"Resource", "*-reserved eviction-* image-gc-* minimum-image-* pod-max-* deleted-pod-*"},
+	{"Other", "*"},
+}
+
+// groupFlags makes the help of a command list its flags by flagGroups.
+func groupFlags(cmd *cobra.Command) {
+	defaultUsage := cmd.UsageFunc()
+	cmd.SetUsageFunc(func(c *cobra.Command) error {
+		if c != cmd { // a subcommand
+			return defaultUsage(c)
+		}
+		out := c.OutOrStderr()
+		var usage bytes.Buffer
+		c.SetOut(&usage)
+		err := defaultUsage(c)
+		c.SetOut(out)
+		list := "Flags:\n" + strings.TrimRight(c.LocalFlags().FlagUsages(), " \n")
+		_, _ = io.WriteString(out, strings.Replace(usage.String(), list, groupedUsage(c.LocalFlags()), 1)) // as cobra
+		return err
+	})
+}
+
+func groupedUsage(flags *pflag.FlagSet) string {
+	var sections []string
+	isListed := map[string]bool{}
+	for _, group := range flagGroups {
+		section := pflag.NewFlagSet(group.title, pflag.ContinueOnError)
+		section.SortFlags = false
+		for pattern := range strings.FieldsSeq(group.patterns) {
+			flags.VisitAll(func(f *pflag.Flag) {
+				matches, _ := path.Match(pattern, f.Name) // the patterns are valid
+				if matches && !isListed[f.Name] {
+					isListed[f.Name] = true
+					section.AddFlag(f)
+				}
+			})
+		}
+		if section.HasAvailableFlags() {
+			sections = append(sections, fmt.Sprintf("%s Flags:\n%s", group.title, section.FlagUsages()))
+		}
+	}
+	return strings.TrimRight(strings.Join(sections, "\n"), " \n")
+}
