@@ -40,8 +40,10 @@ func (tc mountChange) run(t *testing.T) {
 		c.settle()
 		if tc.held != "" {
 			head, confirm := c.head(), "Replace-Mounts: "+tc.held
-			if head.Phase != object.RevisionHeld || head.Confirm != confirm || !strings.Contains(head.Message, tc.path) {
-				t.Fatalf("the commit is %s (%s; %s), want it held for %s", head.Phase, head.Message, head.Confirm, tc.path)
+			namesPath := strings.Contains(head.Message, tc.path)
+			if head.Phase != object.RevisionHeld || head.Confirm != confirm || !namesPath {
+				t.Fatalf("the commit is %s (%s; %s), want it held for %s",
+					head.Phase, head.Message, head.Confirm, tc.path)
 			}
 			c.git.commit(projectFiles(project(tc.after), ""), "confirm\n\n"+confirm)
 			c.settle()
@@ -112,7 +114,9 @@ func TestP13HiddenImageVolumeIsHeld(t *testing.T) {
 		"the volume is renamed": {
 			before: db(anonymous), after: db(named), message: "Rename-Volume: shop/db:" + data + " shop/one",
 		},
-		"other paths":               {before: db("volumes: [/x]"), after: db("volumes: [one:/var, two:" + data + "/b]")},
+		"other paths": {
+			before: db("volumes: [/x]"), after: db("volumes: [one:/var, two:" + data + "/b]"),
+		},
 		"no replicas":               {before: db(""), after: db("scale: 0")},
 		"replicas with a volume":    {before: db(anonymous), after: db(anonymous + ", scale: 2")},
 		"replicas without a VOLUME": {before: "db: {image: app:1}", after: "db: {image: app:1, scale: 2}"},
