@@ -89,7 +89,7 @@ type kind struct {
 	// newDriver completes c for the repository at a host and path, and returns a driver that uses c.
 	newDriver         func(c *apiClient, host string, parts []string) (driver, error)
 	commentPathFormat string // follows the web URL; takes the pull request's number and the comment's ID
-	linePathFormat    string // follows the web URL; takes a commit, a file's escaped path and a line
+	pages             Pages  // they follow the web URL
 	maxCommentLen     int    // maximum length of a comment, in characters
 	maxTitleLen       int    // maximum length of a commit status's title, in characters
 }
@@ -103,15 +103,13 @@ type comment struct {
 }
 
 var kinds = map[string]kind{
-	GitHub: {newGitHub, "/pull/%d#issuecomment-%d", "/blob/%s/%s#L%d", 65536, 140},
-	Gitea:  {newGitea, "/pulls/%d#issuecomment-%d", "/src/commit/%s/%s#L%d", 65536, 255}, // it has no limits of its own
-	GitLab: {newGitLab, "/-/merge_requests/%d#note_%d", "/-/blob/%s/%s#L%d", 1_000_000, 255},
-	Azure:  {newAzure, "/pullrequest/%d?discussionId=%d", azureLinePathFormat, 150_000, 255},
+	GitHub: {newGitHub, "/pull/%d#issuecomment-%d", githubPages, 65536, 140},
+	Gitea:  {newGitea, "/pulls/%d#issuecomment-%d", giteaPages, 65536, 255}, // it has no limits of its own
+	GitLab: {newGitLab, "/-/merge_requests/%d#note_%d", gitlabPages, 1_000_000, 255},
+	Azure:  {newAzure, "/pullrequest/%d?discussionId=%d", azurePages, 150_000, 255},
 
-	Bitbucket: {newBitbucket, "/pull-requests/%d/_/diff#comment-%d", "/src/%s/%s#lines-%d", 32767, 255},
-	BitbucketServer: {
-		newBitbucketServer, "/pull-requests/%d/overview?commentId=%d", "/browse/%[2]s?at=%[1]s#%[3]d", 32767, 255,
-	},
+	Bitbucket:       {newBitbucket, "/pull-requests/%d/_/diff#comment-%d", bitbucketPages, 32767, 255},
+	BitbucketServer: {newBitbucketServer, "/pull-requests/%d/overview?commentId=%d", bitbucketServerPages, 32767, 255},
 }
 
 // apiClient sends a driver's requests with the token, and describes the forge's conventions.

@@ -17,8 +17,6 @@ import (
 // azureVersion is the oldest API version that has every call used here. It shipped with Azure DevOps Server 2020.
 const azureVersion = "api-version=6.0"
 
-const azureLinePathFormat = "?version=GC%s&path=/%s&line=%[3]d&lineEnd=%[3]d&lineStartColumn=1&lineEndColumn=1"
-
 // azure is the driver for Azure DevOps, which groups comments into threads.
 type azure struct{ *apiClient }
 

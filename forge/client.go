@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -38,8 +37,8 @@ func (s *hostClient) SupportsDetails() bool { return !s.api.noDetails }
 
 // LineURL implements Forge. The path is escaped for any part of a URL.
 func (s *hostClient) LineURL(commit, path string, line int) string {
-	escaped := strings.NewReplacer("%2F", "/", "+", "%20").Replace(url.QueryEscape(path))
-	return s.api.webURL + fmt.Sprintf(s.linePathFormat, commit, escaped, line)
+	values := strings.NewReplacer("{commit}", commit, "{path}", escapePath(path), "{line}", strconv.Itoa(line))
+	return s.api.webURL + values.Replace(s.pages.Line)
 }
 
 // SetStatus implements Forge.

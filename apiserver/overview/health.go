@@ -35,16 +35,19 @@ type Frame struct {
 	Stale   bool         `json:"stale,omitempty"` // no quorum has confirmed the data
 	// Failing counts the Degraded and Down subjects by kind.
 	Failing map[string]int `json:"failing,omitempty"`
+	Git     *GitHost       `json:"git,omitempty"`
 }
 
 // Frame returns the frame for a user.
-func (h *Health) Frame(user string) Frame {
+func (v *Viewer) Frame(user string) Frame {
+	h := v.Health
 	f := Frame{
 		User:    user,
 		Cluster: h.Report.Cluster,
 		State:   h.Report.State,
 		Stale:   h.Report.Stale,
 		Failing: map[string]int{},
+		Git:     gitHostOf(v.Objects),
 	}
 	for check := range h.Checks.All() {
 		isInternal := check.Subject.Kind == "Service" && check.ComposeName != "" && len(check.DependsOn) > 0

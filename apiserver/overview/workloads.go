@@ -30,8 +30,8 @@ type Workload struct {
 	Item
 	Images []string `json:"images,omitempty"`
 	Commit string   `json:"commit,omitempty"` // the commit that last changed it
-	File   string   `json:"file,omitempty"`   // path:line
-	Nodes  []string `json:"nodes,omitempty"`  // where its Pods are; only in Workloads, for the filter
+	File   *File    `json:"file,omitempty"`
+	Nodes  []string `json:"nodes,omitempty"` // where its Pods are; only in Workloads, for the filter
 	// Application is set only in Workloads, and only if that is not the namespace.
 	Application string `json:"application,omitempty"`
 
@@ -123,7 +123,7 @@ func (v *Viewer) workloadOf(obj object.Object) Workload {
 		completeService(v.Objects, &w, spec)
 	}
 	if source, ok := v.Objects.sourceOf(obj); ok {
-		w.Commit, w.File = shortHash(source.Spec.Commit), fmt.Sprintf("%s:%d", source.Spec.Path, source.Spec.Line)
+		w.Commit, w.File = shortHash(source.Spec.Commit), fileOf(source)
 	}
 	return w
 }

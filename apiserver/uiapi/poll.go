@@ -139,7 +139,7 @@ func encodeView(r *http.Request, viewer *overview.Viewer, compute view) ([]byte,
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", r.URL.Path, err)
 	}
-	frame, _ := json.Marshal(viewer.Health.Frame(auth.CallerOf(r).Name)) // it has only strings and numbers
+	frame, _ := json.Marshal(viewer.Frame(auth.CallerOf(r).Name)) // it has only strings and numbers
 	if len(fields) > len("{}") {
 		frame = append(frame, ',')
 	}

@@ -40,7 +40,7 @@ func minutesAgo(n int) metav1.Time {
 // demo returns a cluster with every kind that the page shows. mood is "healthy", "rolling" or "broken".
 func demo(t testing.TB, mood string) []object.Object {
 	settings := &object.Cluster{ObjectMeta: meta("", "production", nil)}
-	settings.Status = object.ClusterStatus{Repo: "git.example.com/shop/deploy", Branch: "main", Level: object.Level}
+	settings.Status = object.ClusterStatus{Repo: "github.com:shop/deploy.git", Branch: "main", Level: object.Level}
 	settings.Status.Revision, settings.Status.Head = commitHash(5)[:12], commitHash(5)
 	phase, message := object.RevisionConverged, ""
 	checkout, lostNode := steady, node("node-3")

@@ -147,7 +147,7 @@ func TestBrowserShowsComposeProjectInItsWords(t *testing.T) {
 	}
 	s.eval(`document.querySelector('[data-target=manifest]').click()`)
 	s.waitForText("kind: Deployment")
-	s.eval(`document.querySelector('.line > .button').click()`)
+	s.eval(`document.querySelector('.buttons > :last-child').click()`)
 	s.waitForText("Logs for service my_web")
 }
 

@@ -176,3 +176,11 @@ func TestP14NodesOfWorkloadsNeedPermissionForPods(t *testing.T) {
 		wantEqual(t, user, read[overview.Workloads](c, user, "workloads").Workloads.Items[0].Nodes, want)
 	}
 }
+
+func TestP14GitHostNeedsPermissionForTheCluster(t *testing.T) {
+	c := start(t, append(demo(t, "healthy"), grant("bob", "shop", "*")...)...)
+	for user, want := range map[string]bool{"ada": true, "bob": false} {
+		got := c.get("/ui/data/frame", c.signIn(user)).Body.String()
+		wantEqual(t, "links for "+user, strings.Contains(got, "https://github.com/shop/deploy/commit/"), want)
+	}
+}

@@ -1,8 +1,10 @@
 // The timeline of commits, and one commit.
 import {h} from './dom.js';
-import {badge, commitLink, formatDuration, heading, healthIcon, link, logButton, metaLine, note, pagedList, pluralize,
-  reason, timeAgo, total} from './components.js';
+import {badge, formatDuration, heading, healthIcon, link, logButton, metaLine, note, pagedList, pluralize,
+  reason, timeAgo, toggleButton, total} from './components.js';
 import {views} from './frame.js';
+import {commandLine} from './findings.js';
+import {commitLink, editLink, fileLink, gitHostName, hostedCommit} from './git.js';
 import {planView} from './plan.js';
 
 const phases = {Converged: 'Healthy', Active: 'Progressing', Held: 'Degraded', Failed: 'Down', Rejected: 'Down'};
@@ -42,8 +44,8 @@ export function commitCard(state, commit) {
   return h('div', {class: 'card commit'},
     h('div', {class: 'line'},
       h('a', {class: 'name', href: link('commits', commit.commit)}, commit.subject || commit.name),
-      commitBadges(state, commit)),
-    metaLine(h('code', {}, commit.commit.slice(0, 7)), commit.author.replace(/ <.*/, ''),
+      commitBadge(commit)),
+    metaLine(currentMark(state, commit), hashLink(commit, 7), commit.author.replace(/ <.*/, ''),
       timeAgo(commit.fetchedAt ?? commit.commitTime), changeSummary(commit),
       rolledOut && `rolled out in ${elapsed(commit.activatedAt, commit.endedAt)}`),
     requestedDeletions(commit),
@@ -60,9 +62,16 @@ const commitMessage = commit => [
 
 const requestedDeletions = ({ordered}) => ordered && reason('Down', `This commit ${ordered}.`);
 
-const commitBadges = (state, commit) => h('span', {class: 'badges'},
-  state.data.repository?.inForce === commit.name && h('span', {class: 'badge current'}, 'Active'),
-  badge(healthOf(commit), phaseOf(commit)));
+const commitBadge = commit => badge(healthOf(commit), phaseOf(commit));
+
+// currentMark points out the commit that the cluster runs.
+const currentMark = (state, commit) =>
+  state.data.repository?.inForce === commit.name && h('b', {class: 'running'}, 'Running now');
+
+function hashLink({commit}, digits) {
+  const hash = h('code', {}, commit.slice(0, digits));
+  return hostedCommit(commit, hash) || hash;
+}
 
 const changeSummary = commit =>
   ['created', 'changed', 'deleted'].filter(verb => commit[verb] > 0).map(verb => `${commit[verb]} ${verb}`).join(', ');
@@ -77,13 +86,29 @@ function commitView(state, hash) {
   const {problems = [], plan, commits: [commit] = []} = state.data;
   return [
     h('p', {class: 'crumbs'}, h('a', {href: link('commits')}, 'Commits')),
-    heading(commit?.subject || `Commit ${hash.slice(0, 7)}`),
+    h('div', {class: 'line'},
+      h('div', {class: 'title'},
+        heading(commit?.subject || `Commit ${hash.slice(0, 7)}`), commit && commitBadge(commit)),
+      commit && commitButtons(state, commit)),
     commit && commitSummary(state, commit, problems),
     problems.length > 0 && !(plan && commit?.phase === 'Held') && problemList(commit, problems),
     problems.length === 0 && commit?.phase === 'Rejected' && hiddenProblems(commit),
     commit?.phase !== 'Rejected' && planView(state, hash, commit),
   ];
 }
+
+const revertKey = commit => `revert/${commit.commit}`;
+
+const commitButtons = (state, commit) => h('div', {class: 'buttons'},
+  hostedCommit(commit.commit, `View on ${gitHostName()}`, 'button'),
+  toggleButton(state, revertKey(commit), 'Revert'));
+
+// revertSteps leads to the commit's page, because most hosts have no URL that reverts.
+const revertSteps = (state, commit) => state.open.has(revertKey(commit)) && h('div', {class: 'card revert'},
+  note(gitHostName()
+    ? ['Revert the commit or its pull request on ', hostedCommit(commit.commit, gitHostName()), ', or in a clone:']
+    : 'In a clone of the repository, run:'),
+  commandLine(state, `git revert -m 1 ${commit.commit.slice(0, 12)} && git push`));
 
 function commitSummary(state, commit, problems) {
   const steps = [
@@ -93,9 +118,10 @@ function commitSummary(state, commit, problems) {
     [commit.phase, commit.endedAt],
   ];
   return [
-    h('div', {class: 'line'}, metaLine(h('code', {}, commit.commit), commit.author), commitBadges(state, commit)),
+    metaLine(currentMark(state, commit), hashLink(commit), commit.author),
     signerLine(commit),
     metaLine(...steps.map(([name, time]) => time && [name, ' ', timeAgo(time)])),
+    revertSteps(state, commit),
     requestedDeletions(commit),
     (commit.phase !== 'Rejected' || problems.length === 0) && commitMessage(commit),
     commit.confirm && note('To confirm it, add this line to a commit message: ', h('code', {}, commit.confirm)),
@@ -118,7 +144,7 @@ function problemList(commit, problems) {
       healthIcon(healthOf(commit ?? {})),
       h('div', {class: 'body'},
         h('span', {class: 'name'}, [p.field, p.message].filter(Boolean).join(': ')),
-        metaLine(p.path && h('code', {}, [p.path, p.line, p.column].filter(Boolean).join(':')), p.object)))))),
+        metaLine(fileLink(p, commit?.phase === 'Held' ? undefined : commit?.commit), editLink(p), p.object)))))),
     remaining > 0 && note(`And ${remaining} more.`),
   ];
 }

@@ -75,7 +75,6 @@ export const timeSince = time => Date.parse(time) > 0 &&
   timeText(time, ageOf(time) < 60000 ? 'just now' : `for ${roughly(ageOf(time))}`);
 
 export const link = (...parts) => '#/' + parts.filter(Boolean).map(encodeURIComponent).join('/');
-export const commitLink = hash => h('a', {class: 'hash', href: link('commits', hash)}, hash.slice(0, 7));
 
 // withQuery appends the parameters that have a value to a URL.
 export const withQuery = (url, parameters) =>
@@ -84,6 +83,10 @@ export const withQuery = (url, parameters) =>
 // logButton links to the log view. which holds its parameters.
 export const logButton = (which, text = 'Log') => which &&
   h('a', {class: 'button', href: withQuery('#/logs', which)}, icon('log'), text);
+
+// toggleButton adds a key to state.open, or removes it.
+export const toggleButton = (state, key, text, style) => h('button',
+  {class: style, 'data-action': 'toggle', 'data-target': key, 'aria-expanded': String(state.open.has(key))}, text);
 
 // linkTo returns the URL of the view that shows an object, or null.
 export function linkTo({kind, namespace, name, host}) {
@@ -116,7 +119,7 @@ export function objectLink(ref, text = nameOf(ref), style = 'name') {
   return h(href ? 'a' : 'span', {class: style, href}, text);
 }
 
-// siteLink links to a site that the cluster serves. It returns false unless the URL is a web address.
+// siteLink links to another site. It returns false unless the URL is a web address.
 export const siteLink = (url, text, style = 'site') => /^https?:\/\//.test(url ?? '') &&
   h('a', {class: style, href: url, target: '_blank', rel: 'noopener noreferrer'}, text, icon('external'));
 

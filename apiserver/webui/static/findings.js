@@ -1,8 +1,9 @@
 // What is wrong and why: findings, each as the chain from its symptom to its root cause.
 import {h} from './dom.js';
-import {badge, commitLink, empty, formatNumber, heading, healthIcon, isFailing, keyOf, link, linkTo, logButton, nameOf,
+import {badge, empty, formatNumber, heading, healthIcon, isFailing, keyOf, link, linkTo, logButton, nameOf,
   note, objectLink, pagedList, timeSince, toneOf, total} from './components.js';
 import {clusterState, views} from './frame.js';
+import {commitLink} from './git.js';
 
 export function findingCard(state, finding) {
   const [symptom, ...causes] = finding.steps ?? [];

@@ -2,6 +2,7 @@
 import {h} from './dom.js';
 import {areCompose, badge, compare, formatNumber, healthIcon, keyOf, kindOf, metaLine, nameOf, note, objectLink,
   pagedList, pluralize, reason, states, toneOf} from './components.js';
+import {editLink, fileLink, hostedCommit, placeText} from './git.js';
 import {causeOf} from './tables.js';
 
 const redacted = '(hidden)'; // as package plan writes redacted values
@@ -19,7 +20,7 @@ const actionOrder = Object.keys(planActions);
 export function planView(state, hash, commit) {
   const {plan, declared, held, earlier, partial} = state.data;
   const tense = held || commit?.phase === 'Held' ? 'held' : 'done';
-  const view = {state, hash, tense, findWorkload: workloadLookup(state.data)};
+  const view = {state, hash, commit: commit?.commit ?? hash, tense, findWorkload: workloadLookup(state.data)};
   return [
     h('div', {class: 'line section'},
       h('h2', {}, tense === 'held' ? 'Plan (not applied)' : 'Plan'), commit && !earlier && objectCounts(commit, tense)),
@@ -63,7 +64,11 @@ const rowList = (view, name, items, row) => items.length > 0 && pagedList(view.s
 
 const rowOf = (symbol, ...body) => h('li', {}, h('div', {class: 'row'}, symbol, h('div', {class: 'body'}, body)));
 const rowTitle = (name, label) => h('div', {class: 'line'}, h('span', {class: 'name'}, name), label);
-const locationOf = object => object.path && h('code', {}, `${object.path}:${object.line}`);
+
+// locationOf says where a commit declares an object. A deleted one is only in the commit's diff.
+const locationOf = ({commit}, object) => object.action === 'delete'
+  ? [object.path && ['was declared at ', hostedCommit(commit, placeText(object)) || placeText(object)]]
+  : [fileLink(object, commit), editLink(object)];
 
 // remarkOf is like plan.ObjectChange.Remark.
 function remarkOf({restarted, resized, inPlace, compose, fields}) {
@@ -72,21 +77,21 @@ function remarkOf({restarted, resized, inPlace, compose, fields}) {
   return resized ? 'resized in place' : inPlace && 'changed in place';
 }
 
-function objectRow({tense}, {object, more}) {
+function objectRow(view, {object, more}) {
   const action = planActions[object.action];
   const {compose, fields} = object;
   return rowOf(
     h('span', {class: `mark ${toneOf(action.tone)} sign`, 'aria-hidden': 'true'}, action.sign),
-    rowTitle(compose ? compose.name ?? compose.project : object.name, badge(action.tone, action[tense])),
-    metaLine(kindOf(object), compose?.project ?? object.namespace,
-      object.path && [object.action === 'delete' && 'was declared at ', locationOf(object)],
+    rowTitle(compose ? compose.name ?? compose.project : object.name, badge(action.tone, action[view.tense])),
+    metaLine(kindOf(object), compose?.project ?? object.namespace, ...locationOf(view, object),
       remarkOf(object), object.action === 'replace' && object.kind === 'Job' && 'reruns'),
-    object.privileges?.map(privilegeLine),
+    object.privileges?.map(privilege => privilegeLine(view, privilege)),
     fields && h('dl', {class: 'fields'}, fields.map(fieldDiff)),
     more > 0 && note(`${pluralize(more, 'more field')} omitted.`));
 }
 
-const privilegeLine = ({message, path, line}) => reason('Degraded', `New privileges: ${message} (${path}:${line})`);
+const privilegeLine = ({commit}, privilege) =>
+  reason('Degraded', [`New privileges: ${privilege.message} `, fileLink(privilege, commit)]);
 
 const fieldDiff = change => [
   h('dt', {}, change.path.split(/(?=[.[])/).map(part => [h('wbr', {}), part])),
@@ -174,11 +179,11 @@ function withoutPlan(view, {entries = [], leftOut}) {
   ];
 }
 
-function declaredRow({findWorkload}, {object}) {
-  const item = findWorkload(object);
+function declaredRow(view, {object}) {
+  const item = view.findWorkload(object);
   return rowOf(
     item ? healthIcon(item.state) : h('span', {class: 'mark'}),
     rowTitle(item ? objectLink(item) : object.name, item && badge(item.state, item.status)),
-    metaLine(kindOf(item ?? object), object.namespace, locationOf(object)),
+    metaLine(kindOf(item ?? object), object.namespace, ...locationOf(view, object)),
     item && causeOf(item));
 }

@@ -1,10 +1,11 @@
 // Workloads and CronJobs, and the page of one workload.
 import {h} from './dom.js';
-import {badge, commitLink, empty, formatDuration, heading, imageTag, kindOf, link, logButton, metaLine, nameOf, note,
-  objectLink, pluralize, section, timeAgo, timeUntil, withQuery} from './components.js';
+import {badge, empty, formatDuration, heading, imageTag, kindOf, link, logButton, metaLine, nameOf, note,
+  objectLink, pluralize, section, timeAgo, timeUntil, toggleButton, withQuery} from './components.js';
 import {views} from './frame.js';
 import {eventTable} from './events.js';
 import {commandLine, findingCards} from './findings.js';
+import {commitLink, editLink, fileLink} from './git.js';
 import {graphs} from './graphs.js';
 import {appLink, breadcrumbs, listHeader, omittedNote, subjectCell, table} from './tables.js';
 
@@ -25,7 +26,8 @@ views.workloads = {
       noun: 'workloads',
       list: state.data.workloads,
       fieldsOf: item =>
-        [kindOf(item), item.namespace, nameOf(item), item.with, item.state, item.images, item.file, item.nodes],
+        [kindOf(item), item.namespace, nameOf(item), item.with, item.state, item.images, item.file?.path,
+          item.nodes],
       columns: {
         Workload: item => subjectCell(item, [kindOf(item), ...placeOf(item), ...composeFacts(item)]),
         Status: statusBadge,
@@ -96,9 +98,10 @@ function workloadView(state, kind, namespace, name) {
     breadcrumbs(application, owner && objectLink(owner, nameOf(owner), 'crumb')),
     h('div', {class: 'line'},
       h('div', {class: 'title'}, heading(nameOf(workload)), badge(workload.state)),
-      logButton(isPod ? {namespace, pod: name} : logs, 'Logs')),
+      h('div', {class: 'buttons'},
+        editLink(workload.file, 'button'), logButton(isPod ? {namespace, pod: name} : logs, 'Logs'))),
     metaLine(isPod ? podNoun : kindOf(workload), !cronJob && workload.status, imageTags(workload.images),
-      ...composeFacts(workload), workload.file && h('code', {}, workload.file), workload.commit && commitLink(workload.commit)),
+      ...composeFacts(workload), fileLink(workload.file), workload.commit && commitLink(workload.commit)),
     findingCards(state, health.findings),
     cronJob && section('Runs', null, h('dl', {class: 'card details'},
       [['Schedule', scheduleOf], ['Last run', lastRun], ['Next run', nextRun]].map(([title, cell]) =>
@@ -117,9 +120,7 @@ function workloadView(state, kind, namespace, name) {
 // composeSource leads to the keys of a Compose service. Its manifest is generated, so it is shown only on request.
 function composeSource(state, workload, manifest) {
   const isOpen = state.open.has('manifest');
-  return section('Definition',
-    h('button', {'data-action': 'toggle', 'data-target': 'manifest', 'aria-expanded': String(isOpen)},
-      'Generated manifest'),
+  return section('Definition', toggleButton(state, 'manifest', 'Generated manifest'),
     note('In a clone of the repository, this shows each key of the service with its line and commit:'),
     commandLine(state, `mainstay blame ${workload.compose.name} -n ${workload.namespace}`),
     isOpen && manifestView(state, workload, manifest));
