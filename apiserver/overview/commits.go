@@ -33,6 +33,8 @@ type Commit struct {
 	RequestedDeletions string `json:"ordered,omitempty"` // deletions that the commit message requests
 	// Workloads counts the workloads that the commit has changed. It is set only while the commit rolls out.
 	Workloads Counts `json:"workloads,omitempty"`
+	// Stuck is the worst of those workloads, if it is failing. Its Summary is the root cause.
+	Stuck *Item `json:"stuck,omitempty"`
 }
 
 // Commits returns all commits that the cluster remembers.
@@ -74,14 +76,31 @@ func (v *Viewer) commitOf(r *object.Revision) Commit {
 	}
 	c.Problems = nil
 	if c.Phase == object.RevisionActive {
-		c.Workloads = Counts{}
-		for obj := range v.Objects.topLevel("") {
-			if source, ok := v.Objects.sourceOf(obj); ok && source.Spec.Commit == c.Commit {
-				c.Workloads[v.stateOf(obj)]++
-			}
-		}
+		v.addRollout(&c)
 	}
 	return c
+}
+
+// addRollout sets the Workloads of a commit, and Stuck.
+func (v *Viewer) addRollout(c *Commit) {
+	c.Workloads = Counts{}
+	for obj := range v.Objects.topLevel("") {
+		source, ok := v.Objects.sourceOf(obj)
+		if !ok || source.Spec.Commit != c.Commit {
+			continue
+		}
+		s := v.stateOf(obj)
+		c.Workloads[s]++
+		if s.IsFailing() && (c.Stuck == nil || s.Compare(c.Stuck.State) > 0) {
+			c.Stuck = new(v.workloadItem(obj))
+		}
+	}
+	if c.Stuck == nil || c.Stuck.Summary != "" {
+		return
+	}
+	if f, ok := v.Health.Checks.Explain(c.Stuck.Ref, v.Health.Filter); ok && len(f.Steps) > 0 {
+		c.Stuck.Summary = f.Steps[len(f.Steps)-1].Text
+	}
 }
 
 // CommitPage is the view of one commit.

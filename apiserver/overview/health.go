@@ -12,6 +12,8 @@ type Health struct {
 	Checks *health.Checks
 	Filter health.Filter
 	Report health.Report // the user's report of Checks
+
+	Objects *Objects // for the Pods that findings end at
 }
 
 func (h *Health) shows(ref health.Ref) bool { return h.Filter == nil || h.Filter(ref) }
@@ -22,7 +24,7 @@ func (h *Health) itemOf(subject health.Ref) Item {
 	if f, ok := h.Checks.Explain(subject, h.Filter); ok {
 		item.State, item.Since = f.State, f.Since
 		item.Cause, item.Log = f.Cause, f.Log
-		item.Finding = f.ID
+		item.Finding, item.Summary = f.ID, h.summaryOf(&f)
 	}
 	return item
 }
@@ -64,14 +66,16 @@ type Findings struct {
 	Omitted Counts        `json:"omittedFindings,omitempty"`
 	// OmittedSubjects counts, by the ID of a finding, the subjects that were cut from its Affected.
 	OmittedSubjects map[string]int `json:"omittedSubjects,omitempty"`
+	// Summaries holds, by the ID of a finding, its last step in one line if that quotes the engine.
+	Summaries map[string]string `json:"summaries,omitempty"`
 }
 
 // Findings returns the view of all findings.
-func (h *Health) Findings() Findings { return limitFindings(h.Report, maxFindings, maxAffected) }
+func (h *Health) Findings() Findings { return h.limitFindings(h.Report, maxFindings, maxAffected) }
 
 // Finding returns the view of one finding. Its report has no findings if the problem is over, or hidden.
 func (h *Health) Finding(id string) Findings {
-	return limitFindings(h.reportWith(func(f *health.Finding) bool { return f.ID == id }), 1, maxFindings)
+	return h.limitFindings(h.reportWith(func(f *health.Finding) bool { return f.ID == id }), 1, maxFindings)
 }
 
 // findingOf returns the way from one subject to the root of its problem.
@@ -80,7 +84,7 @@ func (h *Health) findingOf(subject health.Ref) Findings {
 	if f, ok := h.Checks.Explain(subject, h.Filter); ok {
 		report.Findings = append(report.Findings, f)
 	}
-	return Findings{Health: report}
+	return h.limitFindings(report, 1, maxFindings)
 }
 
 // reportWith returns the user's report with only some of its findings.
@@ -90,8 +94,13 @@ func (h *Health) reportWith(keep func(*health.Finding) bool) health.Report {
 	return report
 }
 
-func limitFindings(report health.Report, perState, subjects int) Findings {
-	out := Findings{Health: report, Omitted: Counts{}, OmittedSubjects: map[string]int{}}
+func (h *Health) limitFindings(report health.Report, perState, subjects int) Findings {
+	out := Findings{
+		Health:          report,
+		Omitted:         Counts{},
+		OmittedSubjects: map[string]int{},
+		Summaries:       map[string]string{},
+	}
 	out.Health.Findings = []health.Finding{}
 	seen := Counts{}
 	for _, f := range report.Findings {
@@ -107,6 +116,9 @@ func limitFindings(report health.Report, perState, subjects int) Findings {
 				delete(f.ComposeNames, omitted.String())
 			}
 			f.Affected = f.Affected[:subjects]
+		}
+		if summary := h.summaryOf(&f); summary != "" {
+			out.Summaries[f.ID] = summary
 		}
 		out.Health.Findings = append(out.Health.Findings, f)
 	}

@@ -32,7 +32,7 @@ type Home struct {
 func (v *Viewer) Home() Home {
 	apps := v.applications("")
 	home := Home{
-		Findings:     limitFindings(v.Health.Report, maxHomeFindings, maxAffected),
+		Findings:     v.Health.limitFindings(v.Health.Report, maxHomeFindings, maxAffected),
 		Commits:      v.commits(1),
 		Hosts:        firstOf(onePerName(worstOf(v.hosts(""), math.MaxInt).Items), maxHomeHosts),
 		Applications: firstOf(apps, maxHomeApplications),

@@ -46,7 +46,7 @@ func (v *Viewer) Picture(app string) Picture {
 		p.Application = found[0]
 	}
 	report := v.Health.reportWith(affects(v.Objects, app, p.otherItems()))
-	p.Findings = limitFindings(report, maxHomeFindings, maxAffected)
+	p.Findings = v.Health.limitFindings(report, maxHomeFindings, maxAffected)
 	var nodes []Node
 	for name := range p.nodeNames {
 		nodes = append(nodes, v.nodeNamed(name))
@@ -112,7 +112,9 @@ func (v *Viewer) pictureWorkloads(app string) List[PictureWorkload] {
 	worst := worstOf(v.workloads(app), maxPictureRows)
 	out := List[PictureWorkload]{Items: []PictureWorkload{}, Omitted: worst.Omitted}
 	for _, w := range worst.Items {
-		out.Items = append(out.Items, PictureWorkload{w, worstOf(v.podsOf(w.obj), maxPicturePods)})
+		pods := worstOf(v.podsOf(w.obj), maxPicturePods)
+		addTemplateCommits(v.Objects, w.obj, pods.Items)
+		out.Items = append(out.Items, PictureWorkload{w, pods})
 	}
 	return out
 }

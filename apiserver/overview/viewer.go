@@ -21,9 +21,10 @@ type Viewer struct {
 // Item is an object with its health.
 type Item struct {
 	health.Ref
-	State   health.State `json:"state,omitempty"`  // "" if the user may not see it
-	Status  string       `json:"status,omitempty"` // a few words, such as "2/3 ready"
-	Cause   string       `json:"cause,omitempty"`  // why it is not Healthy
+	State   health.State `json:"state,omitempty"`   // "" if the user may not see it
+	Status  string       `json:"status,omitempty"`  // a few words, such as "2/3 ready"
+	Cause   string       `json:"cause,omitempty"`   // why it is not Healthy
+	Summary string       `json:"summary,omitempty"` // Cause in one line, if that quotes the engine
 	Since   time.Time    `json:"since,omitzero"`
 	Finding string       `json:"finding,omitempty"` // the ID of the finding that it belongs to
 	Log     *health.Log  `json:"log,omitempty"`

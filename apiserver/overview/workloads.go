@@ -156,6 +156,7 @@ func (v *Viewer) podItem(pod *corev1.Pod) Item {
 		item.State = check.State
 		if item.State != health.Healthy {
 			item.Cause, item.Log = check.Steps[0].Text, check.Steps[0].Log
+			item.Summary = engineError(pod)
 		}
 	}
 	switch problem := podproblem.DiagnosePod(pod); {

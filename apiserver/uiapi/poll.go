@@ -108,7 +108,12 @@ func (h *Handler) viewerFor(r *http.Request, staleSince time.Time) *overview.Vie
 	reports := healthapi.Handler{Replica: h.Replica, Monitor: h.Health}
 	report, _ := reports.ReportOf(r, checks, staleSince) // a user without a role gets a report without a state
 	report.Stale = !staleSince.IsZero()
-	v.Health = &overview.Health{Checks: checks, Filter: auth.HealthFilter(r), Report: report}
+	v.Health = &overview.Health{
+		Checks:  checks,
+		Filter:  auth.HealthFilter(r),
+		Report:  report,
+		Objects: v.Objects,
+	}
 	return v
 }
 

@@ -24,7 +24,11 @@ type demoSite struct {
 }
 
 func startDemo(t *testing.T, mood string, more ...object.Object) *demoSite {
-	s := &demoSite{cluster: start(t, append(demo(t, mood), more...)...)}
+	return startSite(t, append(demo(t, mood), more...))
+}
+
+func startSite(t *testing.T, objects []object.Object) *demoSite {
+	s := &demoSite{cluster: start(t, objects...)}
 	server := httptest.NewUnstartedServer(s)
 	server.EnableHTTP2, server.TLS = true, &tls.Config{}
 	server.StartTLS()
@@ -82,6 +86,20 @@ func TestBrowserShowsEachMood(t *testing.T) {
 			s.inspectEverywhere(mood + "-app")
 		})
 	}
+}
+
+func TestBrowserSaysWhyRolloutIsStuck(t *testing.T) {
+	s := startSite(t, stuckDemo(t, "RunContainerError", startError))
+	s.waitForText(`checkout: container main cannot start: exec: "serve"`)
+	s.want(`document.querySelector('.commit .badge.degraded').textContent`, "Stuck")
+	s.want(`document.body.innerText.includes('OCI runtime')`, false)
+	s.inspectEverywhere("stuck-home")
+	s.eval(`document.querySelector('.finding .fold').click()`)
+	s.waitForText("OCI runtime")
+	s.show("apps/shop", "data-db-0")
+	s.want(`document.querySelector('[data-box^="Pod/shop/checkout"] .body').innerText.split(/\s+/).slice(1).join(' ')`,
+		"checkout 2.4 "+commitHash(5)[:7]+" · RunContainerError")
+	s.inspectEverywhere("stuck-app")
 }
 
 func TestBrowserShowsEveryViewOfBrokenCluster(t *testing.T) {

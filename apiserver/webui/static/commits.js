@@ -1,18 +1,19 @@
 // The timeline of commits, and one commit.
 import {h} from './dom.js';
-import {badge, formatDuration, heading, healthIcon, link, logButton, metaLine, note, pagedList, pluralize,
-  reason, timeAgo, toggleButton, total} from './components.js';
+import {badge, foldedText, formatDuration, heading, healthIcon, link, logButton, metaLine, nameOf, note, objectLink,
+  pagedList, pluralize, reason, timeAgo, toggleButton, toneOf, total} from './components.js';
 import {views} from './frame.js';
 import {commandLine} from './findings.js';
 import {commitLink, editLink, fileLink, gitHostName, hostedCommit} from './git.js';
 import {planView} from './plan.js';
 
 const phases = {Converged: 'Healthy', Active: 'Progressing', Held: 'Degraded', Failed: 'Down', Rejected: 'Down'};
-const healthOf = commit => phases[commit.phase] ?? 'Suspended';
+const healthOf = commit => commit.stuck?.state ?? phases[commit.phase] ?? 'Suspended';
 const elapsed = (from, to) => formatDuration(new Date(to) - new Date(from));
 
 function phaseOf(commit) {
   if (commit.takenBack) return 'Rolled back';
+  if (commit.stuck) return 'Stuck';
   return commit.phase === 'Active' ? 'Rolling out' : commit.phase ?? 'Fetched';
 }
 
@@ -50,14 +51,18 @@ export function commitCard(state, commit) {
       rolledOut && `rolled out in ${elapsed(commit.activatedAt, commit.endedAt)}`),
     requestedDeletions(commit),
     rolloutProgress(commit),
-    commitMessage(commit));
+    commitMessage(state, commit));
 }
 
 // commitMessage says why a commit has not converged, or what was unavailable when it did.
-const commitMessage = commit => [
-  reason(commit.phase === 'Converged' ? 'Degraded' : healthOf(commit), commit.message),
+const commitMessage = (state, commit) => [
+  reason(commit.phase === 'Converged' ? 'Degraded' : healthOf(commit), stuckText(state, commit) ?? commit.message),
   (commit.phase === 'Failed' || commit.takenBack) &&
     h('div', {class: 'next'}, logButton({commit: commit.commit}, 'Logs of its failed Pods')),
+];
+
+const stuckText = (state, {name, stuck}) => stuck && [
+  objectLink(stuck, nameOf(stuck), 'quiet'), `: ${stuck.summary ?? stuck.cause}`, foldedText(state, name, stuck.cause),
 ];
 
 const requestedDeletions = ({ordered}) => ordered && reason('Down', `This commit ${ordered}.`);
@@ -66,7 +71,7 @@ const commitBadge = commit => badge(healthOf(commit), phaseOf(commit));
 
 // currentMark points out the commit that the cluster runs.
 const currentMark = (state, commit) =>
-  state.data.repository?.inForce === commit.name && h('b', {class: 'running'}, 'Running now');
+  state.data.repository?.inForce === commit.name && h('b', {class: 'running'}, 'Current');
 
 function hashLink({commit}, digits) {
   const hash = h('code', {}, commit.slice(0, digits));
@@ -76,9 +81,9 @@ function hashLink({commit}, digits) {
 const changeSummary = commit =>
   ['created', 'changed', 'deleted'].filter(verb => commit[verb] > 0).map(verb => `${commit[verb]} ${verb}`).join(', ');
 
-function rolloutProgress({workloads}) {
+function rolloutProgress({workloads, stuck}) {
   const done = (workloads?.Healthy ?? 0) + (workloads?.Suspended ?? 0);
-  return total(workloads) > 0 && h('label', {class: 'progress'},
+  return total(workloads) > 0 && h('label', {class: `progress ${stuck ? toneOf(stuck.state) : ''}`},
     h('progress', {max: total(workloads), value: done}), `${done} of ${pluralize(total(workloads), 'workload')} ready`);
 }
 
@@ -123,7 +128,7 @@ function commitSummary(state, commit, problems) {
     metaLine(...steps.map(([name, time]) => time && [name, ' ', timeAgo(time)])),
     revertSteps(state, commit),
     requestedDeletions(commit),
-    (commit.phase !== 'Rejected' || problems.length === 0) && commitMessage(commit),
+    (commit.phase !== 'Rejected' || problems.length === 0) && commitMessage(state, commit),
     commit.confirm && note('To confirm it, add this line to a commit message: ', h('code', {}, commit.confirm)),
     commit.takenBack && note('The cluster rolled back to ', commitLink(commit.fallback), '.'),
   ];

@@ -88,6 +88,12 @@ export const logButton = (which, text = 'Log') => which &&
 export const toggleButton = (state, key, text, style) => h('button',
   {class: style, 'data-action': 'toggle', 'data-target': key, 'aria-expanded': String(state.open.has(key))}, text);
 
+// foldedText returns a button that shows the rest of a summary, and that rest if it is open.
+export const foldedText = (state, key, text) => [
+  ' ', toggleButton(state, `details/${key}`, 'Details', 'fold'),
+  state.open.has(`details/${key}`) && h('span', {class: 'unfolded'}, text),
+];
+
 // linkTo returns the URL of the view that shows an object, or null.
 export function linkTo({kind, namespace, name, host}) {
   if (host) return link('host', kind, namespace, name, host);
@@ -127,7 +133,8 @@ export const siteLink = (url, text, style = 'site') => /^https?:\/\//.test(url ?
 export function imageTag(image) {
   const [reference, digest] = image.split('@');
   const [name, tag] = reference.split('/').at(-1).split(':');
-  return h('span', {class: 'image', title: image}, name, h('b', {}, tag ?? digest?.slice(0, 14) ?? 'latest'));
+  return h('span', {class: 'image', title: image},
+    h('span', {}, name), h('b', {}, tag ?? digest?.slice(0, 14) ?? 'latest'));
 }
 
 export const stateBadges = counts => h('span', {class: 'badges'},

@@ -1,21 +1,26 @@
 // What is wrong and why: findings, each as the chain from its symptom to its root cause.
 import {h} from './dom.js';
-import {badge, empty, formatNumber, heading, healthIcon, isFailing, keyOf, link, linkTo, logButton, nameOf,
+import {badge, empty, foldedText, formatNumber, heading, healthIcon, isFailing, keyOf, link, linkTo, logButton, nameOf,
   note, objectLink, pagedList, timeSince, toneOf, total} from './components.js';
 import {clusterState, views} from './frame.js';
 import {commitLink} from './git.js';
 
 export function findingCard(state, finding) {
   const [symptom, ...causes] = finding.steps ?? [];
+  const summary = state.data.summaries?.[finding.id];
+  const textOfStep = step => summary && step === finding.steps.at(-1)
+    ? [stepText(step, step === symptom ? `${step.name}: ${summary}` : summary),
+      foldedText(state, finding.id, step.text)]
+    : stepText(step);
   return h('li', {class: `card finding ${toneOf(finding.state)}`, 'data-key': finding.id + finding.cause},
     h('div', {class: 'finding-head'},
       healthIcon(finding.state),
-      h('h3', {}, symptom ? stepText(symptom) : finding.cause),
+      h('h3', {}, symptom ? textOfStep(symptom) : finding.cause),
       h('a', {class: 'when', href: link('finding', finding.id)},
         badge(finding.state), ' ', timeSince(finding.since))),
     finding.data && h('p', {class: 'cause'}, finding.data),
     causes.length > 0 && h('ol', {class: 'chain', 'aria-label': 'Causes'},
-      withoutServices(causes).map(step => h('li', {}, stepText(step)))),
+      withoutServices(causes).map(step => h('li', {}, textOfStep(step)))),
     alsoAffected(state, finding),
     (finding.command || finding.log) && h('div', {class: 'next'},
       finding.command && commandLine(state, finding.command), logButton(finding.log)),
@@ -26,8 +31,8 @@ export function findingCard(state, finding) {
 // withoutServices drops the Services that only pass a problem on, as a finding's cause does.
 const withoutServices = steps => steps.filter((step, i) => step.kind !== 'Service' || i === steps.length - 1);
 
-const stepText = step => [
-  objectLink(step, step.text, 'step'),
+const stepText = (step, text = step.text) => [
+  objectLink(step, text, 'step'),
   step.commit && h('span', {class: 'origin'}, ' commit ', commitLink(step.commit)),
 ];
 

@@ -1,7 +1,7 @@
 // One application as a picture: host → Service → workload → Pods → volumes and nodes.
 import {h, svg} from './dom.js';
-import {areCompose, badge, empty, formatBytes, formatNumber, heading, healthIcon, isFailing, keyOf, link, linkTo,
-  logButton, metaLine, nameOf, note, section, siteLink, toneOf, total, withQuery} from './components.js';
+import {areCompose, badge, empty, formatBytes, formatNumber, heading, healthIcon, imageTag, isFailing, keyOf, link,
+  linkTo, logButton, metaLine, nameOf, note, section, siteLink, toneOf, total, withQuery} from './components.js';
 import {render, views} from './frame.js';
 import {failingFindings, findingCards, moreFindings} from './findings.js';
 import {applicationsView} from './home.js';
@@ -10,7 +10,7 @@ import {breadcrumbs, splitApp} from './tables.js';
 const columnTitles = ['Hosts', 'Services', 'Workloads', 'Pods', 'Volumes and nodes'];
 const composeTitles = ['Hosts', 'Published ports', 'Services', 'Replicas', 'Volumes and nodes'];
 const [hostColumn, serviceColumn, workloadColumn, podColumn, placeColumn] = columnTitles.keys();
-const [boxHeight, rowHeight, groupGap, titleHeight] = [50, 58, 14, 34]; // in pixels
+const [boxHeight, rowHeight, groupGap, titleHeight] = [62, 70, 14, 34]; // in pixels
 const columnShares = [1.2, 0.9, 1.05, 1.05, 0.95];
 const columnGap = 3.5; // in percent of the picture's width
 const narrowScreen = matchMedia('(max-width: 66rem)');
@@ -65,10 +65,10 @@ function boxesOf({hosts, services, workloads, volumes, nodes, edges}) {
   for (const workload of workloads.items) {
     const owner = workload.kind !== 'Pod' && add(workloadColumn, workload, workloadDetail(workload));
     for (const pod of workload.pods.items) {
-      connect(owner, add(podColumn, pod, pod.status, shortPodName(pod, workload)));
+      connect(owner, add(podColumn, pod, podDetail(pod), shortPodName(pod, workload)));
     }
     const {omitted} = workload.pods;
-    const rest = {...workload, state: undefined, cause: undefined};
+    const rest = {...workload, state: undefined, cause: undefined, summary: undefined};
     if (omitted) connect(owner, add(podColumn, rest, 'Show all', `${formatNumber(omitted)} more`, `${owner.key}/more`));
   }
   for (const volume of volumes.items) add(placeColumn, volume, volumeDetail(volume));
@@ -77,6 +77,7 @@ function boxesOf({hosts, services, workloads, volumes, nodes, edges}) {
   return boxes;
 }
 
+const podDetail = ({status, commit}) => commit ? `${commit.slice(0, 7)} · ${status}` : status;
 const volumeDetail = ({size}) => size ? `Volume · ${formatBytes(size)}` : 'Volume';
 
 function workloadDetail({kind, status, compose, ports = [], with: others}) {
@@ -171,11 +172,15 @@ function edgePath(fromX, fromTop, toX, toTop) {
 const boxLink = ({key, item, title, detail, next}, isLit = false) => h('a', {
   class: `box ${toneOf(item.state)}`,
   href: linkTo(item),
-  title: [nameOf(item), item.compose && detail, item.cause].filter(Boolean).join('\n'),
+  title: [nameOf(item), item.compose && detail, item.summary ?? item.cause].filter(Boolean).join('\n'),
   'data-box': key,
   'data-lit': isLit,
   'aria-description': next.length > 0 && `${item.kind}, leads to ${next.map(box => box.title).join(', ')}`,
-}, item.state && healthIcon(item.state), h('span', {class: 'body'}, h('b', {}, title), h('small', {}, detail)));
+}, item.state && healthIcon(item.state),
+h('span', {class: 'body'}, h('b', {}, title), item.kind === 'Pod' && podImage(item), h('small', {}, detail)));
+
+const podImage = ({images = []}) => images.length > 0 &&
+  h('small', {class: 'runs'}, imageTag(images[0]), images.length > 1 && `+${images.length - 1}`);
 
 // drawTree shows the picture on a narrow screen. A box with two parents has its children under the first one.
 function drawTree(boxes) {

@@ -1,7 +1,8 @@
 // The parts that the views of many objects share: a heading, a filter and tables.
 import {h} from './dom.js';
-import {empty, formatNumber, heading, healthIcon, isFailing, keyOf, link, logButton, metaLine, note, objectLink, pageOf,
-  stateBadges, timeSince, toneOf} from './components.js';
+import {empty, foldedText, formatNumber, heading, healthIcon, isFailing, keyOf, link, logButton, metaLine, note,
+  objectLink, pageOf, stateBadges, timeSince, toneOf} from './components.js';
+import {state} from './frame.js';
 
 const applicationKinds =
   {helmrelease: 'HelmRelease', kustomization: 'Kustomization', application: 'Application', chart: 'Chart'};
@@ -77,9 +78,10 @@ export const subjectCell = (item, facts = [], name = objectLink(item)) => h('div
   h('div', {class: 'body'}, name, facts.some(Boolean) && metaLine(...facts), causeOf(item)));
 
 export const causeOf = item => item.cause && h('p', {class: `cause ${toneOf(item.state)}`},
-  item.cause, ' ',
+  item.summary ?? item.cause, ' ',
   isFailing(item.state) && item.finding &&
     h('a', {href: link('finding', item.finding)}, item.state, ' ', timeSince(item.since)),
-  ' ', item.kind !== 'Pod' && logButton(item.log));
+  ' ', item.kind !== 'Pod' && logButton(item.log),
+  item.summary && foldedText(state, keyOf(item), item.cause));
 
 export const appLink = app => h('a', {class: 'quiet', href: link('apps', app)}, splitApp(app).name);
