@@ -13,6 +13,8 @@ const (
 	maxHomeFindings     = 12 // of each state
 	maxHomeHosts        = 12
 	maxHomeApplications = 24
+	maxHomeCommits      = 5
+	maxHomeBackups      = 5
 	maxAffected         = 8 // subjects of one finding in a list
 	maxFindings         = 200
 )
@@ -20,11 +22,12 @@ const (
 // Home is the front page.
 type Home struct {
 	Findings
-	Commits                        // only the newest one
+	Commits                        // only the newest ones
 	Hosts        List[Host]        `json:"hosts"`
 	Applications List[Application] `json:"applications"`
 	Workloads    Counts            `json:"workloads"`
 	Nodes        Counts            `json:"nodes"`
+	Backups      List[Volume]      `json:"backups"`             // the volume with the oldest backup first
 	NoBackups    bool              `json:"noBackups,omitempty"` // the cluster has data, but makes no backups
 }
 
@@ -33,11 +36,12 @@ func (v *Viewer) Home() Home {
 	apps := v.applications("")
 	home := Home{
 		Findings:     v.Health.limitFindings(v.Health.Report, maxHomeFindings, maxAffected),
-		Commits:      v.commits(1),
+		Commits:      v.commits(maxHomeCommits),
 		Hosts:        firstOf(onePerName(worstOf(v.hosts(""), math.MaxInt).Items), maxHomeHosts),
 		Applications: firstOf(apps, maxHomeApplications),
 		Workloads:    Counts{},
 		Nodes:        Counts{},
+		Backups:      firstOf(v.backedUpVolumes(), maxHomeBackups),
 		NoBackups:    lacksBackups(v.Objects),
 	}
 	for _, app := range apps {
@@ -50,6 +54,9 @@ func (v *Viewer) Home() Home {
 	}
 	return home
 }
+
+// Hosts returns all hosts that the user may see.
+func (v *Viewer) Hosts() []Host { return v.hosts("") }
 
 // onePerName keeps the first Host of each name, without the details that the front page does not show.
 func onePerName(hosts []Host) (unique []Host) {

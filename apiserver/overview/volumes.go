@@ -96,10 +96,7 @@ type Transfer struct {
 // addBackupAndTransfer also gives a volume their health, if that is worse than its own.
 func (v *Viewer) addBackupAndTransfer(volume *Volume) {
 	if b, ok := get[*object.Backup](v.Objects, volume.Namespace, volume.Name); ok {
-		volume.Backup = backupOf(b)
-		for _, subject := range slices.Backward(health.BackupSubjects(b.Namespace, b.Name)) {
-			volume.inherit(v.Health.itemOf(subject))
-		}
+		v.addBackup(volume, b)
 	}
 	name := object.VolumeTaskName(object.TaskMove, volume.Name)
 	if task, ok := get[*object.VolumeTask](v.Objects, volume.Namespace, name); ok {
@@ -110,6 +107,13 @@ func (v *Viewer) addBackupAndTransfer(volume *Volume) {
 			TotalBytes: task.Status.TotalBytes,
 		}
 		volume.inherit(v.Health.itemOf(health.RefOf(task)))
+	}
+}
+
+func (v *Viewer) addBackup(volume *Volume, b *object.Backup) {
+	volume.Backup = backupOf(b)
+	for _, subject := range slices.Backward(health.BackupSubjects(b.Namespace, b.Name)) {
+		volume.inherit(v.Health.itemOf(subject))
 	}
 }
 
@@ -130,6 +134,23 @@ func backupOf(b *object.Backup) *Backup {
 		summary.Verified = verified.Time.Time
 	}
 	return summary
+}
+
+// backedUpVolumes returns the claims that have a backup or wait for one, with the health of their backups. The oldest
+// backup comes first.
+func (v *Viewer) backedUpVolumes() (all []Volume) {
+	for b := range list[*object.Backup](v.Objects, "") {
+		claim, ok := get[*corev1.PersistentVolumeClaim](v.Objects, b.Namespace, b.Name)
+		if !ok || b.LastGood() == nil && b.Status.Skipped != "" {
+			continue
+		}
+		volume := Volume{Item: Item{Ref: health.RefOf(claim), State: health.Healthy}}
+		v.addBackup(&volume, b)
+		volume.Compose = composeview.NamedPart(claim)
+		all = append(all, volume)
+	}
+	slices.SortStableFunc(all, func(a, b Volume) int { return a.Backup.Last.Compare(b.Backup.Last) })
+	return all
 }
 
 // lacksBackups reports whether the user can see that the cluster has data, but makes no backups.

@@ -31,6 +31,8 @@ func (h *Handler) serveData(w http.ResponseWriter, r *http.Request, name string)
 		return h.serveLog(w, r)
 	case "usage":
 		return h.serveUsage(w, r)
+	case "traffic":
+		return h.serveTraffic(w, r)
 	case "volume-usage":
 		return h.serveVolumeUsage(w, r)
 	case "servers":

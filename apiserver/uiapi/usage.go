@@ -2,10 +2,12 @@ package uiapi
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -34,13 +36,61 @@ func (h *Handler) serveUsage(w http.ResponseWriter, r *http.Request) error {
 	if err := h.requireAccess(r, auth.AccessToList(kind, ref.Namespace), accessToMetrics(ref.Namespace)); err != nil {
 		return err
 	}
-	subject := usage.Subject{Kind: ref.Kind, Namespace: ref.Namespace, Name: ref.Name, Host: ref.Host}
-	result, err := h.Usage(r.Context(), usage.Query{Subjects: []usage.Subject{subject}})
+	result, err := h.Usage(r.Context(), usage.Query{Subjects: []usage.Subject{subjectOf(ref)}})
 	if err != nil {
 		return respond.Unavailable(err.Error())
 	}
 	respond.JSON(w, http.StatusOK, result.Series[0])
 	return nil
+}
+
+// serveTraffic sends the last hour of all hosts together. It omits those whose numbers the caller may not read.
+func (h *Handler) serveTraffic(w http.ResponseWriter, r *http.Request) error {
+	staleSince, err := h.confirm(r.Context())
+	if err != nil {
+		return err
+	}
+	var query usage.Query
+	for _, host := range h.viewerFor(r, staleSince).Hosts() {
+		if auth.AuthzOf(r).Allows(accessToMetrics(host.Namespace)) {
+			query.Subjects = append(query.Subjects, subjectOf(host.Ref))
+		}
+	}
+	result, err := h.Usage(r.Context(), query)
+	if err != nil {
+		return respond.Unavailable(err.Error())
+	}
+	var total usage.Series
+	for _, series := range result.Series {
+		total.Requests = addPoints(total.Requests, series.Requests)
+		total.Errors = addPoints(total.Errors, series.Errors)
+	}
+	respond.JSON(w, http.StatusOK, total)
+	return nil
+}
+
+// addPoints returns the sum of two series that end at the same time. A point is unknown only if it is so in both.
+func addPoints(a, b []float32) []float32 {
+	if len(a) < len(b) {
+		a, b = b, a
+	}
+	sum := slices.Clone(a)
+	overlap := sum[len(a)-len(b):]
+	for i, value := range b {
+		if value != usage.Unknown {
+			overlap[i] = max(overlap[i], 0) + value
+		}
+	}
+	return sum
+}
+
+func subjectOf(ref health.Ref) usage.Subject {
+	return usage.Subject{
+		Kind:      ref.Kind,
+		Namespace: ref.Namespace,
+		Name:      ref.Name,
+		Host:      ref.Host,
+	}
 }
 
 // serveVolumeUsage sends the use of the claims that the view of volumes shows, by namespace/name. It omits those that

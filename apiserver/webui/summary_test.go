@@ -21,8 +21,8 @@ func stuckDemo(t testing.TB, reason, message string) []object.Object {
 	objects := demo(t, "rolling")
 	for _, obj := range objects {
 		if p, ok := obj.(*corev1.Pod); ok && p.Status.Phase == corev1.PodPending {
-			p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main"}}
-			p.Status.ContainerStatuses[0].State.Waiting = &corev1.ContainerStateWaiting{Reason: reason, Message: message}
+			waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: reason, Message: message}}
+			p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", State: waiting}}
 		}
 	}
 	return objects

@@ -43,7 +43,7 @@ func (s *demoSite) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case s.isLost.Load():
 		panic(http.ErrAbortHandler)
-	case r.URL.Path == "/ui/data/usage":
+	case r.URL.Path == "/ui/data/usage" || r.URL.Path == "/ui/data/traffic":
 		series := usage.Series{CPU: wave(180), Memory: wave(90 << 20), Requests: wave(40), Errors: []float32{0.5}}
 		respond.JSON(w, http.StatusOK, series)
 	default:
@@ -86,6 +86,16 @@ func TestBrowserShowsEachMood(t *testing.T) {
 			s.inspectEverywhere(mood + "-app")
 		})
 	}
+}
+
+func TestBrowserFillsHealthyFrontPage(t *testing.T) {
+	objects := append(demo(t, "healthy"), backupAndMove()[0])
+	objects[0].(*object.Cluster).Spec.Backups = &object.BackupsSpec{}
+	s := startSite(t, objects)
+	for _, text := range []string{"Everything works", "Traffic", "peak", "Declare the shop", "5 h ago"} {
+		s.waitForText(text)
+	}
+	s.inspectEverywhere("filled-home")
 }
 
 func TestBrowserSaysWhyRolloutIsStuck(t *testing.T) {

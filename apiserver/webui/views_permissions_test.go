@@ -96,6 +96,9 @@ func TestP14BackupsAndTransfersNeedTheirPermissions(t *testing.T) {
 			t.Errorf("%s sees %+v", user, got)
 		}
 	}
+	for user, want := range map[string]int{"bob": 1, "eve": 0} {
+		wantEqual(t, "backups for "+user, len(read[overview.Home](c, user, "home").Backups.Items), want)
+	}
 	for user, want := range map[string]bool{"ada": true, "bob": false} { // only the Cluster has the settings
 		if got := read[overview.Home](c, user, "home").NoBackups; got != want {
 			t.Errorf("%s: noBackups is %v", user, got)

@@ -40,18 +40,26 @@ function commitsView(state) {
 const timelineEntry = (state, commit) =>
   h('li', {'data-key': commit.name}, healthIcon(healthOf(commit)), commitCard(state, commit));
 
-export function commitCard(state, commit) {
+export const commitCard = (state, commit) => h('div', {class: 'card commit'},
+  commitTitle(commit),
+  commitFacts(state, commit),
+  requestedDeletions(commit),
+  rolloutProgress(commit),
+  commitMessage(state, commit));
+
+// commitRow is a short form of commitCard.
+export const commitRow = (state, commit) => h('li', {class: 'row', 'data-key': commit.name},
+  healthIcon(healthOf(commit)),
+  h('div', {class: 'body'}, commitTitle(commit), commitFacts(state, commit)));
+
+const commitTitle = commit => h('div', {class: 'line'},
+  h('a', {class: 'name', href: link('commits', commit.commit)}, commit.subject || commit.name), commitBadge(commit));
+
+function commitFacts(state, commit) {
   const rolledOut = commit.phase === 'Converged' && commit.activatedAt && commit.endedAt;
-  return h('div', {class: 'card commit'},
-    h('div', {class: 'line'},
-      h('a', {class: 'name', href: link('commits', commit.commit)}, commit.subject || commit.name),
-      commitBadge(commit)),
-    metaLine(currentMark(state, commit), hashLink(commit, 7), commit.author.replace(/ <.*/, ''),
-      timeAgo(commit.fetchedAt ?? commit.commitTime), changeSummary(commit),
-      rolledOut && `rolled out in ${elapsed(commit.activatedAt, commit.endedAt)}`),
-    requestedDeletions(commit),
-    rolloutProgress(commit),
-    commitMessage(state, commit));
+  return metaLine(currentMark(state, commit), hashLink(commit, 7), commit.author.replace(/ <.*/, ''),
+    timeAgo(commit.fetchedAt ?? commit.commitTime), changeSummary(commit),
+    rolledOut && `rolled out in ${elapsed(commit.activatedAt, commit.endedAt)}`);
 }
 
 // commitMessage says why a commit has not converged, or what was unavailable when it did.

@@ -16,9 +16,12 @@ const graphMetrics = {
 export function graphs({extra, extraError}, ...metrics) {
   if (extraError?.status === 403) return section('Last hour', null, note('Graphs need access to metrics.k8s.io.'));
   if (extraError) return section('Last hour', null, note(`No graphs: ${extraError.message}.`));
-  return section('Last hour', null,
-    h('div', {class: 'graphs'}, metrics.map(metric => graph(metric, extra?.[metric] ?? [], extra !== null))));
+  return section('Last hour', null, graphRow(extra, ...metrics));
 }
+
+// graphRow shows some metrics of a series, which is null while it loads.
+export const graphRow = (series, ...metrics) =>
+  h('div', {class: 'graphs'}, metrics.map(metric => graph(metric, series?.[metric] ?? [], series !== null)));
 
 // graph draws values from the oldest to the newest. A negative value is a gap.
 function graph(metric, values, isLoaded) {

@@ -1,10 +1,12 @@
 // The front page, and the list of applications.
 import {h} from './dom.js';
-import {badge, empty, formatNumber, heading, healthIcon, icon, isFailing, link, nameOf, note, objectLink, pageOf,
-  pluralize, section, siteLink, stateBar, states, timeSince, toneOf, total} from './components.js';
+import {badge, empty, formatNumber, heading, healthIcon, icon, isFailing, keyOf, link, metaLine, nameOf, note,
+  objectLink, pageOf, pluralize, section, siteLink, stateBar, states, timeAgo, timeSince, toneOf, total}
+  from './components.js';
 import {clusterName, clusterState, views} from './frame.js';
-import {commitCard} from './commits.js';
+import {commitCard, commitRow} from './commits.js';
 import {failingFindings, findingCards, findingRows, moreFindings} from './findings.js';
+import {graphRow} from './graphs.js';
 import {filtered, listHeader, omittedNote, splitApp} from './tables.js';
 
 function homeView(state) {
@@ -12,6 +14,10 @@ function homeView(state) {
   const inState = health => (data.health.findings ?? []).filter(finding => finding.state === health);
   const rows = (title, health) => inState(health).length > 0 &&
     section(title, null, findingRows(inState(health)), moreFindings(data, health));
+  const [newest] = data.commits ?? [];
+  const isNews = newest && Boolean(newest.phase !== 'Converged' || newest.message || newest.ordered);
+  const recent = data.commits?.slice(isNews ? 1 : 0) ?? [];
+  const allCommits = () => h('a', {class: 'all', href: link('commits')}, 'All commits');
   return [
     hero(state),
     h('div', {class: 'columns'},
@@ -20,16 +26,28 @@ function homeView(state) {
           findingCards(state, failingFindings(data)), moreFindings(data, 'Down', 'Degraded')),
         rows('Rolling out', 'Progressing'),
         section('Applications', allLink('apps', data.applications), applicationCards(data.applications.items)),
+        state.extra?.requests && section('Traffic', null, graphRow(state.extra, 'requests', 'errors')),
+        recent.length > 0 && section('Recent commits', allCommits(),
+          h('ol', {class: 'card rows', role: 'list'}, recent.map(commit => commitRow(state, commit)))),
         rows('Suspended', 'Suspended')),
       h('div', {class: 'narrow'},
-        data.commits && section('Newest commit', h('a', {class: 'all', href: link('commits')}, 'All commits'),
-          commitCard(state, data.commits[0])),
+        isNews && section('Newest commit', allCommits(), commitCard(state, newest)),
         data.hosts.items.length > 0 && section('Hosts', allLink('network', data.hosts),
           h('ul', {class: 'card rows', role: 'list'}, data.hosts.items.map(siteRow))),
-        data.noBackups && section('Backups', null,
-          empty('The volumes are not backed up. To change that, set spec.backups in mainstay.yaml.')))),
+        backupSection(data))),
   ];
 }
+
+const backupSection = ({backups, noBackups}) => (noBackups || backups.items.length > 0) &&
+  section('Backups', allLink('volumes', backups),
+    backups.items.length > 0 && h('ul', {class: 'card rows', role: 'list'}, backups.items.map(backupRow)),
+    noBackups && empty('The volumes are not backed up. To change that, set spec.backups in mainstay.yaml.'));
+
+const backupRow = volume => h('li', {class: 'row', 'data-key': keyOf(volume)},
+  healthIcon(volume.backup.last || volume.state !== 'Healthy' ? volume.state : 'Unknown'),
+  h('div', {class: 'body'},
+    h('a', {class: 'name', href: link('volumes', volume.namespace)}, nameOf(volume)), metaLine(volume.namespace)),
+  h('span', {class: 'when'}, volume.backup.last ? timeAgo(volume.backup.last) : 'None yet'));
 
 const allLink = (view, {items, omitted}) => omitted > 0 &&
   h('a', {class: 'all', href: link(view)}, `All ${formatNumber(items.length + omitted)}`);
@@ -102,4 +120,4 @@ export function applicationsView(state) {
   ];
 }
 
-views.home = {data: () => 'data/home', render: homeView};
+views.home = {data: () => 'data/home', extra: () => 'data/traffic', render: homeView};
