@@ -82,14 +82,15 @@ func (l *life) commandOutputs() map[string]string {
 // pages returns the views of the web UI, with their parameters.
 func (l *life) pages() []string {
 	pages := strings.Fields("home findings apps workloads network volumes cronjobs events nodes commits " +
-		"node?name=n1 node?name=n2 app?name=shop app?name=blog/project.blog")
+		"node?name=n1 node?name=n2 app?name=shop app?name=blog/project.blog search?text=e")
 	if l.headIn(l.view()) != nil {
 		pages = append(pages, "commit?hash="+l.repo.head.String())
 	}
 	for source := range state.List[*object.Source](l.view(), "") {
+		ref := url.Values{"kind": {source.Spec.Kind}, "namespace": {source.Namespace}, "name": {source.Spec.Name}}
+		pages = append(pages, "object?"+ref.Encode())
 		switch source.Spec.Kind {
 		case "Pod", "Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob":
-			ref := url.Values{"kind": {source.Spec.Kind}, "namespace": {source.Namespace}, "name": {source.Spec.Name}}
 			pages = append(pages, "workload?"+ref.Encode())
 		}
 	}

@@ -29,7 +29,8 @@ type Event struct {
 	Count   int32      `json:"count,omitempty"`
 	Time    time.Time  `json:"time"` // when it last happened
 
-	Compose *composeview.Part `json:"compose,omitempty"` // the service or volume that Object belongs to
+	APIVersion string            `json:"apiVersion,omitempty"` // of Object
+	Compose    *composeview.Part `json:"compose,omitempty"`    // the service or volume that Object belongs to
 }
 
 // Events is the view of many Events.
@@ -70,6 +71,8 @@ func newestEvents(o *Objects, events []*corev1.Event, limit int) List[Event] {
 			Message: e.Message,
 			Count:   e.Count,
 			Time:    lastSeen(e),
+
+			APIVersion: about.APIVersion,
 		})
 		completeEvent(o, &out.Items[len(out.Items)-1], e)
 	}

@@ -17,7 +17,7 @@ import (
 // maxManifestLines limits how much of a manifest is shown.
 const maxManifestLines = 2000
 
-// Manifest is an object as the active commit declares it, with sorted keys and without comments.
+// Manifest is an object as YAML, with sorted keys and without comments.
 type Manifest struct {
 	Lines List[Line] `json:"lines"`
 	// Commits describes the commits of Lines, as far as the user may know them.
@@ -30,9 +30,11 @@ type Line struct {
 	Commit string `json:"commit,omitempty"` // the commit that last changed it; "" if that is not known
 }
 
-// manifestOf returns nil if the object is not declared. As for `kubectl diff`, the user must be allowed to get the
-// object. Values that are encrypted in Git, or whose names suggest a secret, are redacted. A copy of a Secret's value
-// is not: the user can get it from the API, so redacting it would reveal that it equals the Secret.
+// manifestOf returns an object as the active commit declares it, or nil. As for `kubectl diff`, the user must be
+// allowed to get the object.
+//
+// Values that are encrypted in Git, or whose names suggest a secret, are redacted. A copy of a Secret's value is
+// not: the user can get it from the API, so redacting it would reveal that it equals the Secret.
 func manifestOf(o *Objects, obj object.Object) *Manifest {
 	kind := object.KindOf(obj)
 	key := state.Key{Namespace: obj.GetNamespace(), Name: object.SourceName(kind, obj.GetName())}
@@ -41,14 +43,21 @@ func manifestOf(o *Objects, obj object.Object) *Manifest {
 		return nil
 	}
 	declared := plan.HideInManifest(source.Spec.Declared, plan.EncryptedFields(source))
-	doc, err := parseManifest(plan.HideBySecretName(declared))
+	return yamlOf(declared, func(doc *document) map[string]Author {
+		if _, seesSource := o.sourceOf(obj); !seesSource {
+			return nil
+		}
+		return blame(o, doc, kind, source)
+	})
+}
+
+// yamlOf converts an object's JSON, and redacts the values whose names suggest a secret.
+func yamlOf(encoded []byte, addCommits func(*document) map[string]Author) *Manifest {
+	doc, err := parseManifest(plan.HideBySecretName(encoded))
 	if err != nil {
 		return &Manifest{Lines: firstOf([]Line{{Text: "# this manifest cannot be shown as YAML"}}, 1)}
 	}
-	m := &Manifest{}
-	if _, seesSource := o.sourceOf(obj); seesSource {
-		m.Commits = blame(o, doc, kind, source)
-	}
+	m := &Manifest{Commits: addCommits(doc)}
 	m.Lines = firstOf(doc.lines, maxManifestLines)
 	return m
 }

@@ -27,6 +27,14 @@ func (h *Handler) serveData(w http.ResponseWriter, r *http.Request, name string)
 	switch name {
 	case "commit":
 		return h.serveCommit(w, r)
+	case "object":
+		return h.sendAudited(w, r, func(v *overview.Viewer) (namesSecrets, error) {
+			return v.ObjectPage(refOf(r.URL.Query()), r.URL.Query().Get("group")), nil
+		})
+	case "search":
+		return h.sendAudited(w, r, func(v *overview.Viewer) (namesSecrets, error) {
+			return v.Search(r.URL.Query().Get("text")), nil
+		})
 	case "log":
 		return h.serveLog(w, r)
 	case "usage":
@@ -90,7 +98,7 @@ func dnsNames(r *http.Request, v *overview.Viewer) []ingress.Name {
 	return hosts.DNSNames(v.Objects.View, v.Now)
 }
 
-// serveCommit sends the details of one commit, and records in the audit log which Secrets they name.
+// serveCommit sends the details of one commit.
 func (h *Handler) serveCommit(w http.ResponseWriter, r *http.Request) error {
 	const minDigits = 7 // as in Git's abbreviated hashes
 	hash := r.URL.Query().Get("hash")
@@ -98,9 +106,22 @@ func (h *Handler) serveCommit(w http.ResponseWriter, r *http.Request) error {
 		return apierrors.NewBadRequest(fmt.Sprintf("the commit hash must have at least %d characters", minDigits))
 	}
 	var plans overview.PlanCache
-	var page overview.CommitPage
+	return h.sendAudited(w, r, func(v *overview.Viewer) (namesSecrets, error) {
+		page, err := v.CommitPage(&plans, hash)
+		return &page, err
+	})
+}
+
+// namesSecrets is a view that may name Secrets.
+type namesSecrets interface{ Secrets() []object.Object }
+
+// sendAudited is like sendWhenChanged, but records in the audit log which Secrets the view names.
+func (h *Handler) sendAudited(
+	w http.ResponseWriter, r *http.Request, compute func(*overview.Viewer) (namesSecrets, error),
+) error {
+	var page namesSecrets
 	body, err := h.awaitChange(w, r, func(v *overview.Viewer) (_ any, err error) {
-		page, err = v.CommitPage(&plans, hash)
+		page, err = compute(v)
 		return page, err
 	})
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/healthapi"
 	"github.com/mainstay-cluster/mainstay/apiserver/overview"
@@ -118,18 +120,19 @@ func (h *Handler) viewerFor(r *http.Request, staleSince time.Time) *overview.Vie
 }
 
 func objectsFor(r *http.Request, view *state.Snapshot) *overview.Objects {
-	authz, filters := auth.AuthzOf(r), map[string]*auth.VisibilityFilter{}
+	authz, filters := auth.AuthzOf(r), map[schema.GroupKind]*auth.VisibilityFilter{}
 	return &overview.Objects{
 		View: view,
 		Allows: func(verb, group, resource, namespace string) bool {
 			return authz.Allows(auth.Access{Verb: verb, Group: group, Resource: resource, Namespace: namespace})
 		},
 		Redact: func(kind object.Kind, obj object.Object) object.Object {
-			if filters[kind.Kind] == nil {
-				filters[kind.Kind] = new(auth.VisibilityFor(r, kind, auth.AccessToList(kind, "")))
-				filters[kind.Kind].Sources.View = view
+			key := kind.GroupKind() // a custom kind may have the name of another
+			if filters[key] == nil {
+				filters[key] = new(auth.VisibilityFor(r, kind, auth.AccessToList(kind, "")))
+				filters[key].Sources.View = view
 			}
-			return filters[kind.Kind].Apply(obj)
+			return filters[key].Apply(obj)
 		},
 	}
 }

@@ -169,10 +169,11 @@ func webApp(namespace, name, version string, c condition) []object.Object {
 func event(about object.Object, eventType, reason, message string) *corev1.Event {
 	e := &corev1.Event{ObjectMeta: meta(about.GetNamespace(), about.GetName()+"."+reason, nil)}
 	e.InvolvedObject = corev1.ObjectReference{
-		Kind:      object.KindOf(about).Kind,
-		Namespace: about.GetNamespace(),
-		Name:      about.GetName(),
-		UID:       about.GetUID(),
+		APIVersion: object.KindOf(about).GroupVersion().String(),
+		Kind:       object.KindOf(about).Kind,
+		Namespace:  about.GetNamespace(),
+		Name:       about.GetName(),
+		UID:        about.GetUID(),
 	}
 	e.Type, e.Reason = eventType, reason
 	e.Message, e.LastTimestamp = message, minutesAgo(len(reason))

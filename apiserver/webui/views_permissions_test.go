@@ -19,20 +19,23 @@ import (
 
 // views maps the path of each view to a text that only a reader of the namespace shop gets from it.
 var views = map[string]string{
-	"frame":                        `"Deployment":1`,
-	"home":                         "pay.example.com",
-	"findings":                     "keeps crashing",
-	"apps":                         `"shop"`,
-	"app?name=shop":                "data-db-0",
-	"workloads":                    "example.com/checkout:2.4",
-	"workload" + checkoutQuery:     "apiVersion: apps/v1",
-	"network":                      "/api/catalog",
-	"volumes":                      "data-db-0",
-	"cronjobs":                     "@every 12h",
-	"events":                       "BackOff",
-	"nodes":                        "node-1",
-	"node?name=node-1":             "db-0",
-	"commit?hash=" + commitHash(5): "checkout:2.3",
+	"frame":                    `"Deployment":1`,
+	"home":                     "pay.example.com",
+	"findings":                 "keeps crashing",
+	"apps":                     `"shop"`,
+	"app?name=shop":            "data-db-0",
+	"workloads":                "example.com/checkout:2.4",
+	"workload" + checkoutQuery: "apiVersion: apps/v1",
+	"network":                  "/api/catalog",
+	"volumes":                  "data-db-0",
+	"cronjobs":                 "@every 12h",
+	"events":                   "BackOff",
+	"nodes":                    "node-1",
+	"node?name=node-1":         "db-0",
+	"search?text=checkout":     "shop/checkout.yaml",
+	"search?text=e":            "storefront",
+	"object?kind=Service&namespace=shop&name=checkout":                    "kind: Service",
+	"commit?hash=" + commitHash(5):                                        "checkout:2.3",
 	"host?kind=Ingress&namespace=shop&name=checkout&host=pay.example.com": "https://pay.example.com/",
 }
 
@@ -41,6 +44,8 @@ var hiddenViews = []string{
 	"commits", "app?name=wiki", "workloads?app=wiki", "workload?kind=StatefulSet&namespace=wiki&name=wiki",
 	"workload?kind=Pod&namespace=wiki&name=wiki-0", "network?app=wiki", "volumes?app=wiki", "events?app=data",
 	"node?name=node-3", "host?kind=Ingress&namespace=wiki&name=wiki&host=wiki.example.com",
+	"search?text=wiki", "search?text=search", "object?kind=Service&namespace=wiki&name=wiki",
+	"object?kind=Node&name=node-1",
 }
 
 func TestP14ViewsDoNotDependOnHiddenObjects(t *testing.T) {

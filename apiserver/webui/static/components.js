@@ -94,19 +94,29 @@ export const foldedText = (state, key, text) => [
   state.open.has(`details/${key}`) && h('span', {class: 'unfolded'}, text),
 ];
 
-// linkTo returns the URL of the view that shows an object, or null.
-export function linkTo({kind, namespace, name, host}) {
+// objectPage returns the URL of the page that any object has. Without a group, the server finds the kind by its name.
+export const objectPage = ({kind, group, namespace, name}) =>
+  link('object', group ? `${kind}.${group}` : kind, name, namespace);
+
+// groupOf returns the API group of an object, unless linkTo knows that group's kinds.
+export const groupOf = ({apiVersion = ''}) => apiVersion.match(/^(?!mainstay\.dev\/)(.*\..*)\//)?.[1];
+
+// linkTo returns the URL of the view that shows an object best, or null.
+export function linkTo(ref) {
+  const {kind, group, namespace, name, host, compose} = ref;
   if (host) return link('host', kind, namespace, name, host);
+  if (group) return objectPage(ref);
   switch (kind) {
     case 'Deployment': case 'StatefulSet': case 'DaemonSet': case 'ReplicaSet': case 'Job': case 'CronJob': case 'Pod':
       return link('workload', kind, namespace, name);
-    case 'Service': case 'Ingress': case 'IngressRoute': case 'HTTPRoute': case 'GRPCRoute':
-      return link('network', namespace);
-    case 'PersistentVolumeClaim': case 'Backup': case 'VolumeTask': return link('volumes', namespace);
+    case 'Service': return compose ? link('network', namespace) : objectPage(ref);
+    case 'PersistentVolumeClaim': return compose ? link('volumes', namespace) : objectPage(ref);
+    case 'Backup': case 'VolumeTask': return link('volumes', namespace);
     case 'Node': return link('nodes', name);
     case 'Server': return link('nodes');
     case 'Revision': return link('commits', name);
-    default: return null;
+    case 'HostCertificate': case 'UserToken': return null; // the API does not serve them
+    default: return name ? objectPage(ref) : null;
   }
 }
 

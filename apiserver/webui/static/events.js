@@ -1,13 +1,14 @@
 // Events: those of the cluster, of an application, or of one object.
 import {h} from './dom.js';
-import {badge, formatNumber, metaLine, objectLink, timeAgo, withQuery} from './components.js';
+import {badge, formatNumber, groupOf, metaLine, objectLink, timeAgo, withQuery} from './components.js';
 import {views} from './frame.js';
 import {listHeader, table} from './tables.js';
 
-function eventObject({object, compose}) {
+function eventObject({object, apiVersion, compose}) {
   const isReplica = compose && object.kind === 'Pod';
   return [
-    objectLink(object, compose && !isReplica ? compose.name : object.name, 'quiet'),
+    objectLink({...object, group: groupOf({apiVersion}), compose},
+      compose && !isReplica ? compose.name : object.name, 'quiet'),
     metaLine(isReplica ? `replica of ${compose.name}` : compose?.kind ?? object.kind, object.namespace),
   ];
 }

@@ -16,7 +16,6 @@ function homeView(state) {
     section(title, null, findingRows(inState(health)), moreFindings(data, health));
   const [newest] = data.commits ?? [];
   const isNews = newest && Boolean(newest.phase !== 'Converged' || newest.message || newest.ordered);
-  const recent = data.commits?.slice(isNews ? 1 : 0) ?? [];
   const allCommits = () => h('a', {class: 'all', href: link('commits')}, 'All commits');
   return [
     hero(state),
@@ -27,8 +26,8 @@ function homeView(state) {
         rows('Rolling out', 'Progressing'),
         section('Applications', allLink('apps', data.applications), applicationCards(data.applications.items)),
         state.extra?.requests && section('Traffic', null, graphRow(state.extra, 'requests', 'errors')),
-        recent.length > 0 && section('Recent commits', allCommits(),
-          h('ol', {class: 'card rows', role: 'list'}, recent.map(commit => commitRow(state, commit)))),
+        newest && !isNews && section('Recent commits', allCommits(),
+          h('ol', {class: 'card rows', role: 'list'}, data.commits.map(commit => commitRow(state, commit)))),
         rows('Suspended', 'Suspended')),
       h('div', {class: 'narrow'},
         isNews && section('Newest commit', allCommits(), commitCard(state, newest)),

@@ -21,10 +21,12 @@ function enterView(first = null) {
   const signal = leaveView();
   state.route = currentRoute();
   const [name, path] = state.route;
+  const isTyping = () => name === 'search' && document.activeElement === find('#search');
+  if (!isTyping()) find('#search').value = name === 'search' && path[0] || '';
   render();
   watch(views[name].data?.(...path) ?? 'data/frame', signal, name === 'home' ? first : null, () => {
     performance.mark('shown');
-    if (navigated) find('h1')?.focus({preventScroll: true});
+    if (navigated && !isTyping()) find('h1')?.focus({preventScroll: true});
     views[name].enter?.(signal, ...path);
     const extra = views[name].extra?.(state, ...path);
     if (extra) watchExtra(extra, signal);
@@ -136,8 +138,8 @@ document.addEventListener('input', ({target}) => {
 });
 
 document.addEventListener('keydown', event => {
-  const search = find('input[type=search]');
-  if (event.key !== '/' || !search || event.target.matches('input') || event.ctrlKey || event.metaKey) return;
+  const search = find('main input[type=search]') ?? find('#search');
+  if (event.key !== '/' || event.target.matches('input') || event.ctrlKey || event.metaKey) return;
   event.preventDefault();
   search.focus();
 });

@@ -1,11 +1,11 @@
 // Hosts with their certificates, and Services.
 import {h} from './dom.js';
-import {badge, empty, heading, kindOf, metaLine, nameOf, objectLink, section, siteLink, timeUntil, withQuery}
-  from './components.js';
+import {badge, empty, heading, kindOf, metaLine, nameOf, objectLink, objectPage, section, siteLink, timeUntil,
+  withQuery} from './components.js';
 import {views} from './frame.js';
 import {findingCards} from './findings.js';
 import {graphs} from './graphs.js';
-import {appLink, breadcrumbs, listHeader, subjectCell, table} from './tables.js';
+import {appLink, breadcrumbs, listHeader, objectName, subjectCell, table} from './tables.js';
 
 function certificateOf({tls, certificate, compose}) {
   if (!certificate) return tls ? 'TLS' : 'None';
@@ -19,7 +19,8 @@ function certificateOf({tls, certificate, compose}) {
 
 const pathsOf = ({paths = []}, limit) => [
   paths.slice(0, limit).map(({path, service, composeService}) =>
-    h('div', {class: 'route'}, h('code', {}, path), ' → ', objectLink(service, composeService ?? service.name, 'quiet'))),
+    h('div', {class: 'route'}, h('code', {}, path), ' → ',
+      objectLink({...service, compose: composeService}, composeService ?? service.name, 'quiet'))),
   paths.length > limit && metaLine(`and ${paths.length - limit} more`),
 ];
 
@@ -46,7 +47,7 @@ function networkView(state, app) {
         Service: item => subjectCell(item,
           [item.compose && item.status === 'LoadBalancer' ? 'published on all nodes' : item.status,
             appLink(item.namespace)],
-          h('span', {class: 'name'}, nameOf(item))),
+          objectName(item)),
         Address: item => [item.address, item.external && metaLine(...item.external)],
         Ports: item => item.ports?.join(', '),
       },
@@ -62,7 +63,7 @@ function hostView(state, kind, namespace, name, hostName) {
     breadcrumbs(application),
     h('div', {class: 'line'},
       h('div', {class: 'title'}, heading(nameOf(host)), badge(host.state)), siteLink(host.url, 'Open', 'button')),
-    metaLine(originOf(host)),
+    metaLine(host.compose ? originOf(host) : h('a', {href: objectPage(host)}, originOf(host))),
     findingCards(state, health.findings),
     graphs(state, 'requests', 'errors'),
     section('Routing', null, h('dl', {class: 'card details'},

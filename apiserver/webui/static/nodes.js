@@ -1,6 +1,6 @@
 // Nodes and servers, and the page of one node.
 import {h} from './dom.js';
-import {badge, formatBytes, formatNumber, heading, link, metaLine, note, pluralize, section, withQuery}
+import {badge, formatBytes, formatNumber, heading, link, metaLine, note, objectPage, pluralize, section, withQuery}
   from './components.js';
 import {views} from './frame.js';
 import {eventTable} from './events.js';
@@ -53,7 +53,8 @@ function nodeView(state) {
   return [
     h('p', {class: 'crumbs'}, h('a', {href: link('nodes')}, 'Nodes')),
     h('div', {class: 'title'}, heading(node.name), node.state && badge(node.state)),
-    node.state ? metaLine(node.status, node.address, capacityOf(node), node.version)
+    node.state ? metaLine(node.status, node.address, capacityOf(node), node.version,
+      h('a', {href: objectPage(node)}, 'YAML'))
       : note('This node does not exist, or you may not list nodes.'),
     findingCards(state, health.findings),
     node.state && graphs(state, 'cpu', 'memory'),

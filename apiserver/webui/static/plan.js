@@ -1,7 +1,7 @@
 // A commit's plan, and its effect on Pods.
 import {h} from './dom.js';
-import {areCompose, badge, compare, formatNumber, healthIcon, keyOf, kindOf, metaLine, nameOf, note, objectLink,
-  pagedList, pluralize, reason, states, toneOf} from './components.js';
+import {areCompose, badge, compare, formatNumber, groupOf, healthIcon, keyOf, kindOf, metaLine, nameOf, note,
+  objectLink, pagedList, pluralize, reason, states, toneOf} from './components.js';
 import {editLink, fileLink, hostedCommit, placeText} from './git.js';
 import {causeOf} from './tables.js';
 
@@ -82,12 +82,19 @@ function objectRow(view, {object, more}) {
   const {compose, fields} = object;
   return rowOf(
     h('span', {class: `mark ${toneOf(action.tone)} sign`, 'aria-hidden': 'true'}, action.sign),
-    rowTitle(compose ? compose.name ?? compose.project : object.name, badge(action.tone, action[view.tense])),
+    rowTitle(compose ? compose.name ?? compose.project : planLink(view, object),
+      badge(action.tone, action[view.tense])),
     metaLine(kindOf(object), compose?.project ?? object.namespace, ...locationOf(view, object),
       remarkOf(object), object.action === 'replace' && object.kind === 'Job' && 'reruns'),
     object.privileges?.map(privilege => privilegeLine(view, privilege)),
     fields && h('dl', {class: 'fields'}, fields.map(fieldDiff)),
     more > 0 && note(`${pluralize(more, 'more field')} omitted.`));
+}
+
+// planLink links to an object, unless the commit leaves it absent.
+function planLink({tense}, object) {
+  const isAbsent = object.action === (tense === 'held' ? 'create' : 'delete');
+  return isAbsent ? object.name : objectLink({...object, group: groupOf(object)});
 }
 
 const privilegeLine = ({commit}, privilege) =>
@@ -183,7 +190,7 @@ function declaredRow(view, {object}) {
   const item = view.findWorkload(object);
   return rowOf(
     item ? healthIcon(item.state) : h('span', {class: 'mark'}),
-    rowTitle(item ? objectLink(item) : object.name, item && badge(item.state, item.status)),
+    rowTitle(item ? objectLink(item) : planLink(view, object), item && badge(item.state, item.status)),
     metaLine(kindOf(item ?? object), object.namespace, ...locationOf(view, object)),
     item && causeOf(item));
 }

@@ -1,7 +1,7 @@
 // The parts that the views of many objects share: a heading, a filter and tables.
 import {h} from './dom.js';
-import {empty, foldedText, formatNumber, heading, healthIcon, isFailing, keyOf, link, logButton, metaLine, note,
-  objectLink, pageOf, stateBadges, timeSince, toneOf} from './components.js';
+import {empty, foldedText, formatNumber, heading, healthIcon, isFailing, keyOf, link, logButton, metaLine, nameOf,
+  note, objectLink, pageOf, stateBadges, timeSince, toneOf} from './components.js';
 import {state} from './frame.js';
 
 const applicationKinds =
@@ -85,3 +85,6 @@ export const causeOf = item => item.cause && h('p', {class: `cause ${toneOf(item
   item.summary && foldedText(state, keyOf(item), item.cause));
 
 export const appLink = app => h('a', {class: 'quiet', href: link('apps', app)}, splitApp(app).name);
+
+// objectName links to an object's own page. The objects of Compose projects are generated, so it only names those.
+export const objectName = item => item.compose ? h('span', {class: 'name'}, nameOf(item)) : objectLink(item);

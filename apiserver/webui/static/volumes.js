@@ -2,7 +2,7 @@
 import {h} from './dom.js';
 import {formatBytes, link, metaLine, nameOf, note, objectLink, timeUntil, toneOf, withQuery} from './components.js';
 import {views} from './frame.js';
-import {appLink, listHeader, subjectCell, table} from './tables.js';
+import {appLink, listHeader, objectName, subjectCell, table} from './tables.js';
 
 // volumeUse shows the share of the usable space that is used, as df does.
 function volumeUse(volume, measured) {
@@ -48,7 +48,7 @@ views.volumes = {
       noun: 'volumes',
       list: state.data.volumes,
       columns: {
-        Volume: item => subjectCell(item, volumeFacts(item), h('span', {class: 'name'}, nameOf(item))),
+        Volume: item => subjectCell(item, volumeFacts(item), objectName(item)),
         Use: item => [volumeUse(item, state.extra?.[`${item.namespace}/${item.name}`]), volumeTransfer(item)],
         ...state.data.volumes.items.some(item => item.backup) && {'Last backup': volumeBackup},
         Node: item => item.node && h('a', {class: 'quiet', href: link('nodes', item.node)}, item.node),

@@ -1,7 +1,7 @@
 // Workloads and CronJobs, and the page of one workload.
 import {h} from './dom.js';
 import {badge, empty, formatDuration, heading, imageTag, kindOf, link, logButton, metaLine, nameOf, note,
-  objectLink, pluralize, section, timeAgo, timeUntil, toggleButton, withQuery} from './components.js';
+  objectLink, objectPage, pluralize, section, timeAgo, timeUntil, toggleButton, withQuery} from './components.js';
 import {views} from './frame.js';
 import {eventTable} from './events.js';
 import {commandLine, findingCards} from './findings.js';
@@ -99,7 +99,9 @@ function workloadView(state, kind, namespace, name) {
     h('div', {class: 'line'},
       h('div', {class: 'title'}, heading(nameOf(workload)), badge(workload.state)),
       h('div', {class: 'buttons'},
-        editLink(workload.file, 'button'), logButton(isPod ? {namespace, pod: name} : logs, 'Logs'))),
+        editLink(workload.file, 'button'),
+        !(owner ?? workload).compose && h('a', {class: 'button', href: objectPage(workload)}, 'YAML'),
+        logButton(isPod ? {namespace, pod: name} : logs, 'Logs'))),
     metaLine(isPod ? podNoun : kindOf(workload), !cronJob && workload.status, imageTags(workload.images),
       ...composeFacts(workload), fileLink(workload.file), workload.commit && commitLink(workload.commit)),
     findingCards(state, health.findings),
@@ -156,7 +158,7 @@ function manifestView(state, {kind, namespace, name, compose, commit: newest}, {
   ];
 }
 
-function yamlLine(text) {
+export function yamlLine(text) {
   const [, key = '', rest = text] = text.match(/^([ -]*[\w./-]+:)( .*|)$/) ?? [];
   return h('code', {}, h('span', {class: 'key'}, key), rest);
 }
