@@ -130,6 +130,7 @@ func (p *printer) summary(s Status) [][]output.Cell {
 		output.Labeled("Transfers", p.transfers(s.Transfers)...),
 		output.Labeled("Secrets", secretCells(s.Secrets)...),
 		output.Labeled("Custom", customResourceCells(s.CustomResources)...),
+		output.Labeled("Checklist", checklistCells(s)...),
 	)
 }
 

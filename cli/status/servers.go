@@ -17,14 +17,14 @@ func readServers(ctx context.Context, c *client.Client) (list []health.Member, e
 	if client.IsNotFound(err) {
 		return nil, nil
 	}
-	for i := range list {
-		list[i].EncryptedFor = nil // only `server list` shows the keys
-	}
 	return list, err
 }
 
 // addServers adds the list of servers. Without a quorum, the cluster counts as not converged.
 func (s *Status) addServers(list []health.Member) {
+	for i := range list {
+		list[i].EncryptedFor = nil // only `server list` shows the keys
+	}
 	s.Servers = list
 	if reason := health.WhyReadOnly(list); reason != "" {
 		s.setNoQuorum(reason)

@@ -118,6 +118,7 @@ func readStatus(ctx context.Context, c *client.Client) (Status, error) {
 	s := input.status(time.Now())
 	s.Server = c.Server().Host
 	s.limitToVisible(input)
+	s.Checklist = input.checklist(servers, s.Backups)
 	s.addServers(servers)
 	if err := s.addHealth(ctx, c, report); err != nil {
 		return Status{}, err

@@ -39,6 +39,9 @@ type Status struct {
 
 	CustomResources []CustomResource `json:"customResources,omitempty"`
 
+	// Checklist names the items of the production checklist that the cluster is known to lack.
+	Checklist []string `json:"checklist,omitempty"`
+
 	// Health is the output of `health -o json`. It is nil if the server is too old.
 	Health *health.Report `json:"health,omitempty"`
 
