@@ -77,6 +77,8 @@ type Config struct {
 	AdmitDebug agentproxy.AdmitFunc
 	// Join admits a machine that has a join token. If nil, no machine can join.
 	Join nodeapi.JoinFunc
+	// Binary sends the server's binary to a machine that is about to join, and authorizes that itself. It may be nil.
+	Binary func(http.ResponseWriter, *http.Request) error
 	// Renew issues a new certificate for a node, for the same machine. If nil, certificates are not renewed.
 	Renew nodeapi.RenewFunc
 	// BackupPassword derives the passwords of restic repositories. If nil, nodes cannot back up or restore.

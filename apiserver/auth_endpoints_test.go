@@ -25,7 +25,7 @@ import (
 // Paths that need no role. Add one only if its response says nothing about any object.
 var (
 	// public paths need no credentials. Joining takes a token in the body, and /ui redirects to the web UI's files.
-	public = regexp.MustCompile(`^/(livez|readyz|healthz|mainstay/v1/join|ui)$`)
+	public = regexp.MustCompile(`^/(livez|readyz|healthz|mainstay/v1/(join|binary)|ui)$`)
 	// forAllUsers are discovery, questions about the caller, and a link to the web UI with the caller's own
 	// permissions.
 	forAllUsers = regexp.MustCompile(

@@ -20,7 +20,7 @@ import (
 
 // mainstayEndpoints are all endpoints below request.MainstayPrefix, except the servers' own.
 var mainstayEndpoints = []string{
-	"health", "plan", "trace", "servers", "hosts", "custom-resources", "scrape-targets", "join", "page-link",
+	"health", "plan", "trace", "servers", "hosts", "custom-resources", "scrape-targets", "join", "binary", "page-link",
 	"node/register", "node/renew", "node/pods", "node/report",
 	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage", "node/tokens",
 	"node/scrape", "logs", "recommendations",
@@ -44,6 +44,8 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 		return a.serveHealth(w, r)
 	case nodeproto.PathJoin:
 		return a.nodes.ServeJoin(w, r)
+	case nodeproto.PathBinary:
+		return a.serveBinary(w, r)
 	}
 	if uiapi.IsUIRequest(r) {
 		return a.ui.Serve(w, r)
@@ -86,6 +88,16 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return a.serveAuthorized(w, r)
+}
+
+func (a *API) serveBinary(w http.ResponseWriter, r *http.Request) error {
+	if a.cfg.Binary == nil {
+		return respond.NotFound(r.URL.Path)
+	}
+	if r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return respond.MethodNotAllowed("downloads must use GET")
+	}
+	return a.cfg.Binary(w, r)
 }
 
 // serveAuthorized serves a request whose caller has the access that auth.AccessOf returns.

@@ -343,6 +343,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) apiserver.Config {
 		Health:          s.health,
 		Agents:          s.agentTransport(),
 		Join:            s.handleJoin,
+		Binary:          s.gate.ServeBinary,
 		Renew:           s.gate.Renew,
 		CAFingerprint:   s.ca.BundleHash,
 		BackupPassword:  s.backupPassword,

@@ -13,7 +13,7 @@ import (
 // maxJoinBodyBytes limits a request without a certificate. A token and a certificate request need far less.
 const maxJoinBodyBytes = 16 << 10
 
-// ServeJoin admits a machine that has a join token. It is the only endpoint that works without a certificate.
+// ServeJoin admits a machine that has a join token. It works without a certificate.
 func (h *Handler) ServeJoin(w http.ResponseWriter, r *http.Request) error {
 	if h.Join == nil {
 		return respond.NotFound(r.URL.Path)

@@ -82,6 +82,23 @@ func applyEnvironment(cmd *cobra.Command) error {
 	return errors.Join(errs...)
 }
 
+// GivenFlags returns the values of the flags of cmd as they were typed, in args or else in the environment.
+func GivenFlags(cmd *cobra.Command, args []string) (map[string][]string, error) {
+	given := map[string][]string{}
+	err := cmd.Flags().ParseAll(args, func(f *pflag.Flag, value string) error {
+		given[f.Name] = append(given[f.Name], value)
+		return nil
+	})
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		for _, name := range nameAndAliases(f) {
+			if value, ok := os.LookupEnv(EnvironmentName(name)); ok && given[f.Name] == nil && !isAction(f) {
+				given[f.Name] = []string{value}
+			}
+		}
+	})
+	return given, err
+}
+
 func applyConfigFile(cmd *cobra.Command, path string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -139,10 +156,12 @@ func setFlag(flags *pflag.FlagSet, name string, value any) error {
 }
 
 // isAction reports whether the flag acts like a command. Such a flag is read only from the command line.
-func isAction(f *pflag.Flag) bool { return f.Name == "help" || f.Name == "version" }
+func isAction(f *pflag.Flag) bool {
+	return slices.Contains([]string{"help", "version", "install"}, f.Name)
+}
 
-// flagNames returns the flags that a config file may set: those of cmd and all its subcommands, except --config,
-// --help and --version.
+// flagNames returns the flags that a config file may set: those of cmd and all its subcommands, except --config
+// and the actions.
 func flagNames(cmd *cobra.Command) map[string]bool {
 	names := map[string]bool{}
 	add := func(f *pflag.Flag) {

@@ -72,7 +72,7 @@ Containers keep running when the agent is stopped or no server is reachable.`,
 		"remove the cluster's containers, networks and firewall rules from this host, delete the node's identity, "+
 			"and exit")
 	addDeleteVolumes(f, &cfg.DeleteVolumes)
-	return cmd
+	return addInstallFlag(cmd)
 }
 
 // addDeleteVolumes adds --delete-volumes, for commands that have --cleanup.

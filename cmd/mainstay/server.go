@@ -64,7 +64,7 @@ to <data-dir>/admin.sock, which only root and the server's user can access.`,
 	logs.addFlag(f)
 	cmd.AddCommand(serverListCommand(), serverRemoveCommand(), serverTransferCommand(), serverRecoverCommand())
 	cmd.AddCommand(serverProfileCommand())
-	return cmd
+	return addInstallFlag(cmd)
 }
 
 // addMemberFlags adds the flags for a cluster of several servers.

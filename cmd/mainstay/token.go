@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -17,8 +19,12 @@ import (
 	"golang.org/x/term"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/jointoken"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/githost"
 	"github.com/mainstay-cluster/mainstay/server/join"
@@ -92,12 +98,7 @@ func tokenCreateCommand(client *admin.Client) *cobra.Command {
 			fmt.Fprintln(cmd.OutOrStdout(), token)
 			stderr := cmd.ErrOrStderr()
 			if isTerminal(stderr) && isTerminal(cmd.OutOrStdout()) { // only for interactive use
-				servers, _ := client.Servers(cmd.Context()) // on error, the hint has a placeholder address
-				hint := joinHint(request.Role, servers)
-				if forGit {
-					hint = cloneHint(client.DataDir, servers)
-				}
-				fmt.Fprintln(stderr, hint)
+				fmt.Fprintln(stderr, usageHint(cmd.Context(), client, request.Role, token))
 			}
 			return nil
 		},
@@ -110,6 +111,38 @@ func tokenCreateCommand(client *admin.Client) *cobra.Command {
 	f.StringVar(&request.For, "for", "", "`NAME` of the token's holder, shown when tokens are listed")
 	f.BoolVar(&request.Once, "once", false, "allow only one host to join with the token")
 	return cmd
+}
+
+// usageHint says how to use a new token.
+func usageHint(ctx context.Context, client *admin.Client, role, token string) string {
+	if role == object.RoleAgent {
+		binary, binaryErr := client.Binary(ctx) // an older server does not offer its binary
+		parsed, tokenErr := jointoken.Parse(token)
+		if binaryErr == nil && tokenErr == nil && !isLoopback(binary.Server) {
+			return downloadHint(binary, parsed)
+		}
+	}
+	servers, _ := client.Servers(ctx) // on error, the hint has a placeholder address
+	if joinCommands[role] == "" {
+		return cloneHint(client.DataDir, servers)
+	}
+	return joinHint(role, servers)
+}
+
+// downloadHint returns the line that turns a host without Mainstay into a node.
+// curl cannot verify the server, so the line has the binary's checksum. The binary then verifies the token's CA hash.
+func downloadHint(binary join.Binary, token jointoken.Token) string {
+	const file = "./mainstay.download"
+	url := "https://" + binary.Server + nodeproto.PathBinary + "?token=" + token.ID
+	steps := []string{
+		"curl -fk -o " + file + " " + output.ShellWord(url),
+		"echo '" + binary.SHA256 + "  " + file + "' | sha256sum -c",
+		"chmod +x " + file,
+		fmt.Sprintf("MAINSTAY_TOKEN=%s %s agent --install --server %s", token, file, output.ShellWord(binary.Server)),
+		"rm " + file,
+	}
+	return "# to add a node, run this as root on a Linux host (" + binary.Architecture + ") with Docker:\n" +
+		strings.Join(steps, " && ")
 }
 
 // joinCommands maps a role to the command that joins with a token of that role.
@@ -136,8 +169,12 @@ func leaderAddress(servers []health.Member) (address string, unreachable bool) {
 			address = s.Address
 		}
 	}
+	return address, isLoopback(address)
+}
+
+func isLoopback(address string) bool {
 	addrPort, err := netip.ParseAddrPort(address)
-	return address, err == nil && addrPort.Addr().IsLoopback()
+	return err == nil && addrPort.Addr().IsLoopback()
 }
 
 // cloneHint returns the instructions for cloning the repository with a Git token.

@@ -44,6 +44,9 @@ if everything came back, or with 1 if something is missing.`
 const upExamples = `  # Run a cluster from a local repository
   mainstay up --repo /srv/deploy
 
+  # Run it as a service that starts at boot
+  mainstay up --repo /srv/deploy --install
+
   # Sync one directory of a remote repository
   mainstay up --repo https://git.example.com/ops/deploy.git --branch main --path clusters/prod
 
@@ -113,7 +116,7 @@ func upCommand() *cobra.Command {
 	f.BoolVar(&drill, "drill", false,
 		"rehearse a recovery from the repository and the backups in isolation, print a report, and exit")
 	addDeleteVolumes(f, &cfg.DeleteVolumes)
-	return cmd
+	return addInstallFlag(cmd)
 }
 
 // addServerFlags adds the flags that `up` and `server` share.

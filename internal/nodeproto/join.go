@@ -2,8 +2,11 @@ package nodeproto
 
 import "context"
 
-// PathJoin is the only endpoint that needs no client certificate: it issues a certificate in exchange for a token.
-const PathJoin = "/mainstay/v1/join"
+// These endpoints need no client certificate.
+const (
+	PathJoin   = "/mainstay/v1/join"   // issues a certificate in exchange for a token
+	PathBinary = "/mainstay/v1/binary" // sends the server's binary to a host that is about to join
+)
 
 // PathRenew is the endpoint that issues a new certificate to a node.
 const PathRenew = "/mainstay/v1/node/renew"

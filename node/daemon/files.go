@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/jointoken"
+	"github.com/mainstay-cluster/mainstay/internal/pki"
 )
 
 // Files of a node in its data directory.
@@ -67,6 +68,12 @@ func resolveName(dataDir, configured string) (string, error) {
 func Cluster(dataDir string) string {
 	id, _ := os.ReadFile(filepath.Join(dataDir, clusterFile)) // a missing file is the usual case
 	return strings.TrimSpace(string(id))
+}
+
+// HasJoined reports whether the data directory belongs to an agent that has joined a cluster.
+func HasJoined(dataDir string) bool {
+	_, err := pki.OpenNodeCertificate(filepath.Join(dataDir, identityDir))
+	return err == nil
 }
 
 // SaveCluster records the cluster's id.

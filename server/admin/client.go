@@ -43,6 +43,11 @@ func (c Client) RevokeToken(ctx context.Context, id string) (found bool, err err
 	return found, c.call(ctx, http.MethodDelete, "/tokens/"+url.PathEscape(id), nil, &found)
 }
 
+// Binary describes the binary that new nodes can download from the server on this host.
+func (c Client) Binary(ctx context.Context) (binary join.Binary, err error) {
+	return binary, c.call(ctx, http.MethodGet, "/binary", nil, &binary)
+}
+
 // Servers lists the servers as seen by the server on this host.
 func (c Client) Servers(ctx context.Context) (list []health.Member, err error) {
 	return list, c.call(ctx, http.MethodGet, "/servers", nil, &list)

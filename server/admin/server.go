@@ -93,6 +93,7 @@ func (s *Server) newHandler() http.Handler {
 		"GET /tokens":                       s.listTokens,
 		"POST /tokens":                      withBody(peers.Handle(s.Peers, "tokens", s.Gate.CreateToken)),
 		"DELETE /tokens/{id}":               withParam("id", peers.Handle(s.Peers, "revoke", s.Gate.RevokeToken)),
+		"GET /binary":                       s.describeBinary,
 		"GET /users":                        s.listUsers,
 		"POST /users":                       withBody(s.createUser),
 		"DELETE /users":                     withParam("name", peers.Handle(s.Peers, "revoke-user", s.Users.Revoke)),
@@ -165,6 +166,8 @@ func withParam[A any](name string, handle func(context.Context, string) (A, erro
 		return handle(r.Context(), cmp.Or(r.PathValue(name), r.URL.Query().Get(name)))
 	}
 }
+
+func (s *Server) describeBinary(*http.Request) (any, error) { return join.DescribeBinary(s.Advertise) }
 
 func (s *Server) listTokens(*http.Request) (any, error) { return s.Gate.Tokens(), nil }
 
