@@ -28,7 +28,7 @@ func TestInitSaysWhatComposeProjectsNeed(t *testing.T) {
 		"cannot run Middleware default/lan is not declared", "for each NAME@file (lan)",
 		"mainstay key create", "secret variables in db/.env, shop/.env", "git add --force db/.env",
 		"docker compose build --push",
-		"{adopt: true}", "stays on one node (shop)", "certificates: {authority")
+		"{adopt: true}", "stays on one node (shop)", "init --acme-email")
 	if settings := textOfFile(t, "mainstay.yaml"); strings.Contains(settings, "namespaces") {
 		t.Errorf("the projects declare their namespaces:\n%s", settings)
 	}

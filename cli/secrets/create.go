@@ -113,7 +113,9 @@ func (w *Workspace) reportCreated(s *Secret, t *target, v values) {
 		w.printf(historyWarning)
 	}
 	w.warnOfPlainInputs(s)
-	w.printf(deployAdvice)
+	if !w.OmitsAdvice {
+		w.printf(deployAdvice)
+	}
 }
 
 // warnOfPlainInputs warns about input files that the next `git add` could pick up.

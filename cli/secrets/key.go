@@ -44,12 +44,10 @@ func (w *Workspace) CreateKey(file string) error {
 	if err != nil && (!errors.Is(err, errSeveralClusters) || findUpward(here, sopsConfigFile) == "") {
 		return err
 	}
-	key, identity, err := agekey.Generate()
+	text, public, err := generateKey()
 	if err != nil {
 		return err
 	}
-	public := key.Recipients()[0]
-	text := fmt.Sprintf("# created: %s\n# public key: %s\n%s\n", time.Now().Format(time.RFC3339), public, identity)
 	shown := "FILE"
 	if file == "" {
 		err = w.printKey(text)
@@ -65,6 +63,46 @@ func (w *Workspace) CreateKey(file string) error {
 	}
 	w.printf(keyAdvice, shown, agekey.Credential)
 	return nil
+}
+
+// EnsureKey makes the key in file the key of the cluster in dir, and creates that file if it is missing.
+// It reports false if the repository already names a public key, which it keeps.
+func (w *Workspace) EnsureKey(dir, file string) (isNew bool, err error) {
+	dir = resolve(dir)
+	if _, err := w.settingsFor(clusterKeyPath(dir)); !errors.Is(err, errNoRecipients) {
+		w.ensureClusterKey(dir)
+		return false, err
+	}
+	if isBelow(dir, resolve(file)) {
+		return false, fmt.Errorf("%s could be committed: choose a file outside %s with --key-file", file, dir)
+	}
+	if exists(file) {
+		key, err := agekey.Load(file)
+		if err != nil {
+			return false, err
+		}
+		w.printf("Using the existing key in %s.", file)
+		return true, w.recordPublicKey(dir, key.Recipients()[0])
+	}
+	text, public, err := generateKey()
+	if err != nil {
+		return false, err
+	}
+	if err := w.writeKey(resolve(file), text); err != nil {
+		return false, fmt.Errorf("%w, with --key-file", err)
+	}
+	return true, w.recordPublicKey(dir, public)
+}
+
+// generateKey returns the text of a new key file, and its public key.
+func generateKey() (text, public string, err error) {
+	key, identity, err := agekey.Generate()
+	if err != nil {
+		return "", "", err
+	}
+	public = key.Recipients()[0]
+	text = fmt.Sprintf("# created: %s\n# public key: %s\n%s\n", time.Now().Format(time.RFC3339), public, identity)
+	return text, public, nil
 }
 
 // printKey prints a key file, unless the shell has redirected the output into the repository.

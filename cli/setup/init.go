@@ -41,14 +41,20 @@ func Command() *cobra.Command {
 that directory, write mainstay.yaml and, if needed, .mainstayignore. Then list what is left to do.
 
 PATH is the repository's root or that directory, by default the current directory. The command
-fetches nothing, and only adds to the two files, so you can run it again. In a directory without
+fetches nothing, and replaces nothing, so you can run it again. In a directory without
 manifests, it also writes a small example.
+
+On a terminal, the first run asks about certificates, backups and alerts. Flags can answer instead.
+Either way, it creates a key unless the repository has one.
 
 With --skip-blocked, it also skips each application that cannot run, all that needs it, and all that
 it may guard. It lists each with its reason, so that the rest passes "mainstay lint". For that, it
 fetches charts as lint does. It exits with 1 if a problem remains.`,
 		Example: `  # Set up the repository that Flux or Argo CD reads
   mainstay init
+
+  # Set it up for production, without questions
+  mainstay init --acme-email ops@example.com --backups /mnt/nas/backups --alerts ntfy=https://ntfy.sh/TOPIC
 
   # See which Compose projects can run, and what the others need
   mainstay init stacks
@@ -62,12 +68,14 @@ fetches charts as lint does. It exits with 1 if a problem remains.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return in.run(cmd, append(args, ".")[0]) },
 	}
 	in.fetcher = worktree.AddFetcher(cmd)
+	in.addFlags(cmd)
 	cmd.Flags().BoolVar(&in.skipsBlocked, "skip-blocked", false, "skip what cannot run, and all that needs it")
 	return cmd
 }
 
 // initializer sets up one directory.
 type initializer struct {
+	production
 	skipsBlocked bool
 	fetcher      *fetch.User // only for skipsBlocked
 	loader       *load.Loader
@@ -79,7 +87,8 @@ type initializer struct {
 	added   []Setting
 	skipped []exclusion // by skipsBlocked
 
-	envFiles EnvFiles
+	envFiles  EnvFiles
+	hasNewKey bool
 
 	// The results of the last load:
 	set       load.Set
@@ -88,6 +97,9 @@ type initializer struct {
 }
 
 func (in *initializer) run(cmd *cobra.Command, dir string) error {
+	if err := in.checkFlags(); err != nil {
+		return err
+	}
 	tree, err := worktree.Read(dir, dir)
 	if err != nil {
 		return err
@@ -109,7 +121,13 @@ func (in *initializer) run(cmd *cobra.Command, dir string) error {
 	if in.sort == Compose {
 		in.envFiles = found.EnvFiles
 	}
+	if err := in.askIfNew(cmd); err != nil {
+		return err
+	}
 	if err := in.createFiles(); err != nil {
+		return err
+	}
+	if err := in.setUpProduction(cmd); err != nil {
 		return err
 	}
 	in.loader = &load.Loader{LocalBranch: worktree.CurrentBranch(in.dir)}
@@ -166,10 +184,8 @@ func firstSettings(found *Repository, dir, path string) (settings []Setting) {
 		return settings
 	}
 	urls := found.URLs
-	if c, err := worktree.OpenClone(dir); err == nil && found.Sort != Chart {
-		if origin, err := c.Remote("origin"); err == nil && len(origin.Config().URLs) > 0 {
-			urls = append(urls, WithoutCredentials(origin.Config().URLs[0]))
-		}
+	if origin := originURL(dir); origin != "" && found.Sort != Chart {
+		urls = append(urls, origin)
 	}
 	for i, url := range urls {
 		isRepeated := slices.ContainsFunc(urls[:i], func(u string) bool { return remote.SameRepository(u, url) })
@@ -212,18 +228,20 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 // schemaURL gives editors completion in mainstay.yaml.
 const schemaURL = "https://raw.githubusercontent.com/mainstay-cluster/mainstay/main/docs/reference/mainstay.schema.json"
 
+// clusterName returns the name for a new cluster, which is that of its directory.
+func (in *initializer) clusterName() string {
+	absolute, _ := filepath.Abs(in.dir) // the directory has been read, so this works
+	name := notInName.ReplaceAllString(strings.ToLower(filepath.Base(absolute)), "-")
+	return cmp.Or(strings.Trim(name[:min(len(name), 63)], "-"), "mainstay")
+}
+
 // createFiles creates mainstay.yaml, and the example in an empty directory. It replaces no file.
 func (in *initializer) createFiles() error {
-	absolute, err := filepath.Abs(in.dir)
-	if err != nil {
-		return err
-	}
-	name := notInName.ReplaceAllString(strings.ToLower(filepath.Base(absolute)), "-")
 	const text = "# yaml-language-server: $schema=" + schemaURL + "\n" +
 		"# The cluster's settings. Its name cannot be changed once it has started.\n" +
-		"apiVersion: %s\nkind: Cluster\nmetadata:\n  name: %q\n"
-	name = cmp.Or(strings.Trim(name[:min(len(name), 63)], "-"), "mainstay")
-	err = in.create(source.ClusterFile, fmt.Sprintf(text, object.GroupVersion, name))
+		"apiVersion: %s\nkind: Cluster\nmetadata:\n  name: %q\n" +
+		"spec:\n  rollbackOnFailure: true\n"
+	err := in.create(source.ClusterFile, fmt.Sprintf(text, object.GroupVersion, in.clusterName()))
 	if err == nil && in.sort == Empty {
 		err = in.create("web.yaml", exampleManifest)
 	}

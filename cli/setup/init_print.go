@@ -64,6 +64,9 @@ func (in *initializer) addedRows() (rows [][]output.Cell) {
 	var fields []string
 	entries := map[string][]string{}
 	for _, s := range slices.Concat(in.added, in.skipSettings()) {
+		if s.isWholeField {
+			continue
+		}
 		if entries[s.Field] == nil {
 			fields = append(fields, s.Field)
 		}
@@ -96,7 +99,15 @@ func (in *initializer) steps() (steps []string) {
 		isEncrypted = isEncrypted || d.HasPlaceholders() && d.File.IsEncrypted(d.Place().Path)
 	}
 	secrets := in.missingSecrets()
-	if isEncrypted {
+	if step := in.backupSecretStep(secrets); step != "" {
+		steps = append(steps, step)
+		secrets = slices.DeleteFunc(secrets, func(name string) bool { return name == "default/"+backupSecret })
+	}
+	if in.hasNewKey {
+		isEncrypted = true
+		steps = append(steps, "Keep a copy of "+in.keyFile+" in a password manager, never in Git. "+
+			"Without it, nobody can read the Secrets or the backups.")
+	} else if isEncrypted {
 		steps = append(steps, "Give the servers the age key of the SOPS files, with --key-file.",
 			"Optionally, let Git merge branches that change the same SOPS file:\nmainstay secret merge --install")
 	}
@@ -140,11 +151,7 @@ func (in *initializer) steps() (steps []string) {
 	if root, _ := worktree.WorktreeRoot(in.dir); root == "" {
 		steps = append(steps, "Create a Git repository:\ngit init -b main")
 	}
-	up := "mainstay up --repo ."
-	if in.path != "." {
-		up += " --path " + output.ShellWord(in.path)
-	}
-	return append(steps, "Commit, and start a cluster from the repository's root:\n"+up)
+	return append(steps, in.startStep(isEncrypted))
 }
 
 func (in *initializer) hasWorkloads() bool {
@@ -240,12 +247,10 @@ func (in *initializer) problemSteps() (steps []string) {
 // projectSteps returns the settings that a project may need, although it is valid without them.
 func (in *initializer) projectSteps() (steps []string) {
 	var lackNode []string
-	var mayRun, hasRoutes, hasCA bool
+	var mayRun, hasRoutes bool
 	for _, d := range in.set.Survey.Objects {
 		project := d.Object.GetLabels()[object.ComposeProjectLabel]
 		switch o := d.Object.(type) {
-		case *object.Cluster:
-			hasCA = o.Spec.Certificates != nil
 		case *traefikapi.IngressRoute:
 			hasRoutes = hasRoutes || project != ""
 		case *corev1.Namespace:
@@ -264,10 +269,9 @@ func (in *initializer) projectSteps() (steps []string) {
 		steps = append(steps, fmt.Sprintf("A project with host paths stays on one node (%s). If the cluster gets "+
 			"several, name it in the Compose file:\nx-mainstay: {node: NAME}", display.ListSome(lackNode, 3, ", ")))
 	}
-	if hasRoutes && !hasCA {
-		steps = append(steps, fmt.Sprintf("For HTTPS with trusted certificates, name a CA under spec in %s:\n"+
-			"certificates: {authority: 'https://acme-v02.api.letsencrypt.org/directory', contact: EMAIL, "+
-			"acceptTerms: true}", source.ClusterFile))
+	if hasRoutes && in.cluster().Spec.Certificates == nil {
+		steps = append(steps, "For HTTPS with certificates from Let's Encrypt:\n"+
+			"mainstay init --acme-email ADDRESS "+output.ShellWord(in.dir))
 	}
 	return steps
 }

@@ -9,18 +9,27 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+	sigsyaml "sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
-// Setting is an entry of a list or a map in mainstay.yaml.
+// Setting is an entry of a list or a map in mainstay.yaml, or a whole field of spec.
 type Setting struct {
 	Field   string // its path below spec
 	Key     string // "" for a list
 	Value   string // text; for spec.skip, YAML
 	Comment string
+
+	isWholeField bool // Value is the field's YAML
+}
+
+// fieldSetting returns the setting for a whole field of spec.
+func fieldSetting(field string, value any) Setting {
+	text, _ := sigsyaml.Marshal(value) // the values are plain data
+	return Setting{Field: field, Value: string(text), isWholeField: true}
 }
 
 // fieldComments explain the fields that Merge adds.
@@ -83,7 +92,7 @@ func (s Setting) addTo(node *yaml.Node) bool {
 	parents := []*yaml.Node{node}
 	for i, name := range steps {
 		kind := yaml.MappingNode
-		if i == len(steps)-1 && s.Key == "" {
+		if i == len(steps)-1 && s.Key == "" && !s.isWholeField {
 			kind = yaml.SequenceNode
 		}
 		child := valueOf(node, name)
@@ -105,6 +114,10 @@ func (s Setting) addTo(node *yaml.Node) bool {
 	entry := s.entry()
 	entry.LineComment = display.OneLine(s.Comment)
 	switch {
+	case s.isWholeField && len(node.Content) > 0:
+		return false
+	case s.isWholeField:
+		node.Content = entry.Content
 	case s.Key != "" && valueOf(node, s.Key) == nil:
 		node.Content = append(node.Content, scalar(s.Key), entry)
 	case s.Key == "" && !slices.ContainsFunc(node.Content, func(n *yaml.Node) bool { return isEqual(n, entry) }):
@@ -122,7 +135,7 @@ func (s Setting) addTo(node *yaml.Node) bool {
 
 func (s Setting) entry() *yaml.Node {
 	var document yaml.Node
-	if s.Field == "skip" && yaml.Unmarshal([]byte(s.Value), &document) == nil {
+	if (s.Field == "skip" || s.isWholeField) && yaml.Unmarshal([]byte(s.Value), &document) == nil {
 		return document.Content[0]
 	}
 	return scalar(s.Value)

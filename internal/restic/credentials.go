@@ -40,6 +40,12 @@ func ValidateCredentials(keys []string) error {
 	return nil
 }
 
+// RequiredKeys returns the keys that the Secret of a valid target must have.
+func RequiredKeys(location string) []string {
+	parsed, _ := parseTarget(location)
+	return slices.Clone(requiredKeys[parsed.backend])
+}
+
 // RequireCredentials checks that keys include those that a valid target needs.
 func RequireCredentials(location string, keys []string) error {
 	parsed, err := parseTarget(location)

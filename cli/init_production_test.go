@@ -1,0 +1,99 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const shopProject = "services:\n  web: {image: 'nginx:1.28', expose: [80], x-mainstay: {host: shop.example.com}}\n"
+
+// inShop makes a directory with a Compose project the current one, and returns the user's empty home directory.
+func inShop(t *testing.T) (home string) {
+	home = t.TempDir()
+	t.Setenv("HOME", home)
+	inDirectory(t, map[string]string{"shop/compose.yaml": shopProject})
+	t.Chdir("shop")
+	return home
+}
+
+func mustInit(t *testing.T, args ...string) outcome {
+	t.Helper()
+	got := run(t, append([]string{"init"}, args...)...)
+	if got.code != 0 {
+		t.Fatalf("init %q: %+v", args, got)
+	}
+	return got
+}
+
+func decryptedAlerts(t *testing.T, key string) string {
+	t.Helper()
+	if got := run(t, "secret", "decrypt", "--key-file", key, "alerts.sops.yaml"); got.code != 0 {
+		t.Fatalf("secret decrypt: %+v", got)
+	}
+	return textOfFile(t, "alerts.sops.yaml")
+}
+
+func TestInitSetsUpForProduction(t *testing.T) {
+	key := filepath.Join(inShop(t), "mainstay-shop.key")
+	const address = "https://ntfy.example.com/a=b,c"
+	args := []string{"--acme-email", "ops@example.com", "--backups", "/mnt/backups", "--alerts", "ntfy=" + address}
+	wantParts(t, mustInit(t, args...).out, "mainstay up --repo . --key-file "+key+" --install")
+	settings, keyText := textOfFile(t, "mainstay.yaml"), textOfFile(t, key)
+	wantParts(t, settings, "rollbackOnFailure: true", "contact: ops@example.com", "repository: /mnt/backups")
+	if strings.Contains(settings+textOfFile(t, "alerts.sops.yaml"), "ntfy.example.com") {
+		t.Error("the receiver's address is not encrypted")
+	}
+	wantParts(t, run(t, "lint").err, "no problems")
+	wantParts(t, decryptedAlerts(t, key), address)
+
+	wantParts(t, mustInit(t, "--backups", "/elsewhere").err, "already has spec.backups")
+	if textOfFile(t, "mainstay.yaml") != settings || textOfFile(t, key) != keyText {
+		t.Error("a second run has changed the settings or the key")
+	}
+}
+
+func TestInitWithoutChoicesLeavesTheKeyToScripts(t *testing.T) {
+	home := inShop(t)
+	mustInit(t)
+	files, _ := os.ReadDir(home)
+	if _, err := os.Stat(".sops.yaml"); err == nil || len(files) > 0 {
+		t.Errorf("a key was created: %v", files)
+	}
+}
+
+func TestInitUsesAnExistingKey(t *testing.T) {
+	key := filepath.Join(inShop(t), "mainstay-shop.key")
+	mustInit(t, "--backups", "/mnt/backups")
+	keyText := textOfFile(t, key)
+	inShop(t)
+	mustInit(t, "--alerts", "json=https://example.com/hook", "--key-file", key)
+	wantParts(t, decryptedAlerts(t, key), "example.com/hook")
+	if textOfFile(t, key) != keyText {
+		t.Error("the key was replaced")
+	}
+}
+
+func TestInitSaysHowToStoreTheCredentialsOfBackups(t *testing.T) {
+	inShop(t)
+	got := mustInit(t, "--backups", "sftp:ada@nas:/backups")
+	wantParts(t, got.out, "secret create backup --file backup.sops.yaml --from-file ssh-privatekey=FILE")
+	if strings.Contains(got.out, "mainstay up") {
+		t.Errorf("init says to start a cluster that would reject the commit:\n%s", got.out)
+	}
+}
+
+func TestInitRefusesBadChoicesBeforeItWrites(t *testing.T) {
+	inShop(t)
+	for flag, value := range map[string]string{
+		"--acme-email": "hunter2", "--backups": "rest:https://a:hunter2@host", "--alerts": "https://host/hunter2",
+	} {
+		got := run(t, "init", flag, value)
+		_, err := os.Stat("mainstay.yaml")
+		namesOnlyTheFlag := strings.Contains(got.err, flag) && !strings.Contains(got.err, "hunter2")
+		if got.code != 2 || !namesOnlyTheFlag || err == nil {
+			t.Errorf("%s %s: %+v", flag, value, got)
+		}
+	}
+}

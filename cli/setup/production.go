@@ -1,0 +1,247 @@
+package setup
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/mail"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/secrets"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+const (
+	letsEncrypt  = "https://acme-v02.api.letsencrypt.org/directory"
+	backupSecret = "backup"
+	alertsSecret = "alerts"
+)
+
+// production holds the user's choices for certificates, backups and alerts. An empty one is not set up.
+type production struct {
+	acmeEmail, backups, alerts string
+	keyFile                    string
+
+	isInteractive bool // the choices were asked for on a terminal
+}
+
+// choice is a flag of `init` that is also a question.
+type choice struct {
+	flag, usage, question string
+	value                 *string
+	check                 func(string) error
+}
+
+func (p *production) choices() []choice {
+	return []choice{{
+		flag:     "acme-email",
+		usage:    "get certificates from Let's Encrypt, with this contact `ADDRESS`; accepts its terms of service",
+		question: "E-mail address for certificates from Let's Encrypt (you accept its terms of service)",
+		value:    &p.acmeEmail,
+		check:    checkEmail,
+	}, {
+		flag:     "backups",
+		usage:    "back up to this `TARGET`: a directory, s3:URL, sftp:USER@HOST:/PATH or rest:URL",
+		question: "Backup target, such as /mnt/nas/backups or s3:https://HOST/BUCKET",
+		value:    &p.backups,
+		check:    restic.ValidateTarget,
+	}, {
+		flag:     "alerts",
+		usage:    "send alerts to this receiver, given as `TYPE=URL`; the URL is stored encrypted",
+		question: "Alert receiver, such as ntfy=https://ntfy.sh/TOPIC or slack=URL",
+		value:    &p.alerts,
+		check:    checkReceiver,
+	}}
+}
+
+func (p *production) addFlags(cmd *cobra.Command) {
+	for _, c := range p.choices() {
+		cmd.Flags().StringVar(c.value, c.flag, "", c.usage)
+	}
+	cmd.Flags().StringVar(&p.keyFile, "key-file", "",
+		"`FILE` with the key, if the repository names none yet; created if missing (default: ~/mainstay-NAME.key)")
+}
+
+func checkEmail(text string) error {
+	if address, err := mail.ParseAddress(text); err != nil || address.Address != text {
+		return errors.New("must be an e-mail address")
+	}
+	return nil
+}
+
+// checkReceiver never repeats the text, which is secret.
+func checkReceiver(text string) error {
+	types := []string{
+		object.ReceiverAlertmanager, object.ReceiverDiscord, object.ReceiverEmail, object.ReceiverJSON,
+		object.ReceiverNtfy, object.ReceiverSlack, object.ReceiverTeams,
+	}
+	kind, address, _ := strings.Cut(text, "=")
+	if parsed, err := url.Parse(address); err != nil || parsed.Host == "" || !slices.Contains(types, kind) {
+		return errors.New("must be TYPE=URL, with one of the types " + strings.Join(types, ", "))
+	}
+	return nil
+}
+
+func (p *production) hasChoices() bool { return p.acmeEmail != "" || p.backups != "" || p.alerts != "" }
+
+func (p *production) checkFlags() error {
+	for _, c := range p.choices() {
+		if err := c.check(*c.value); *c.value != "" && err != nil {
+			return fmt.Errorf("--%s %w", c.flag, err)
+		}
+	}
+	return nil
+}
+
+// ask asks for each choice until the answer is valid or empty.
+func (p *production) ask(in io.Reader, out io.Writer) error {
+	p.isInteractive = true
+	fmt.Fprintln(out, "Three questions set up the cluster for production. Press Enter to skip one.")
+	lines := bufio.NewScanner(in)
+	for _, c := range p.choices() {
+		for {
+			fmt.Fprintf(out, "%s:\n> ", c.question)
+			if !lines.Scan() {
+				return errors.New("the input has ended, so nothing was written")
+			}
+			*c.value = strings.TrimSpace(lines.Text())
+			err := c.check(*c.value)
+			if *c.value == "" || err == nil {
+				break
+			}
+			fmt.Fprintf(out, "The answer %v.\n", err)
+		}
+	}
+	return nil
+}
+
+// askIfNew asks the questions if the command runs on a terminal, for the first time, and without their flags.
+func (in *initializer) askIfNew(cmd *cobra.Command) error {
+	stdin, isFile := cmd.InOrStdin().(*os.File)
+	isOnTerminal := isFile && output.WidthOf(stdin) > 0 && output.WidthOf(cmd.OutOrStdout()) > 0
+	if _, err := os.Lstat(filepath.Join(in.dir, source.ClusterFile)); err == nil || !isOnTerminal || in.hasChoices() {
+		return nil
+	}
+	return in.ask(stdin, cmd.ErrOrStderr())
+}
+
+// setUpProduction creates the key, and writes the settings and Secrets for the user's choices.
+// Without choices or a terminal it does nothing, because a script may create its own key.
+func (in *initializer) setUpProduction(cmd *cobra.Command) error {
+	if !in.hasChoices() && !in.isInteractive {
+		return nil
+	}
+	w := &secrets.Workspace{In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(), OmitsAdvice: true}
+	if err := in.ensureKey(w); err != nil {
+		return err
+	}
+	if in.acmeEmail != "" {
+		certificates := object.CertificatesSpec{Authority: letsEncrypt, Contact: in.acmeEmail, AcceptTerms: true}
+		if _, err := in.setField(w.Err, "certificates", certificates); err != nil {
+			return err
+		}
+	}
+	if err := in.setUpAlerts(cmd.Context(), w); err != nil {
+		return err
+	}
+	return in.setUpBackups(cmd.Context(), w)
+}
+
+func (in *initializer) ensureKey(w *secrets.Workspace) error {
+	home, err := os.UserHomeDir()
+	if err != nil && in.keyFile == "" {
+		return fmt.Errorf("choose a file for the key with --key-file: %w", err)
+	}
+	file := cmp.Or(in.keyFile, filepath.Join(home, "mainstay-"+in.clusterName()+".key"))
+	if in.hasNewKey, err = w.EnsureKey(in.dir, file); in.hasNewKey {
+		in.keyFile = file
+	}
+	return err
+}
+
+func (in *initializer) setUpAlerts(ctx context.Context, w *secrets.Workspace) error {
+	if in.alerts == "" {
+		return nil
+	}
+	kind, address, _ := strings.Cut(in.alerts, "=")
+	receiver := object.AlertReceiver{Type: kind, SecretRef: object.SecretKeyRef{Name: alertsSecret}}
+	isNew, err := in.setField(w.Err, "alerts", object.AlertsSpec{Receivers: []object.AlertReceiver{receiver}})
+	if !isNew || err != nil {
+		return err
+	}
+	secret := in.newSecret(alertsSecret)
+	secret.Literals = []string{"url=" + address}
+	return w.Create(ctx, secret)
+}
+
+func (in *initializer) setUpBackups(ctx context.Context, w *secrets.Workspace) error {
+	if in.backups == "" {
+		return nil
+	}
+	backups := map[string]any{"repository": in.backups}
+	secret := in.newSecret(backupSecret)
+	secret.Prompts = restic.RequiredKeys(in.backups)
+	if len(secret.Prompts) > 0 {
+		backups["secretRef"] = map[string]string{"name": backupSecret, "namespace": "default"}
+	}
+	isNew, err := in.setField(w.Err, "backups", backups)
+	if !isNew || err != nil || !in.isInteractive || !strings.HasPrefix(in.backups, "s3:") {
+		return err // if a Secret is missing, a step says how to create it
+	}
+	return w.Create(ctx, secret)
+}
+
+func (in *initializer) newSecret(name string) secrets.Secret {
+	return secrets.Secret{Name: name, Namespace: "default", File: filepath.Join(in.dir, name+".sops.yaml")}
+}
+
+// setField sets a field of spec in mainstay.yaml. It reports false, and says so, if the field already has a value.
+func (in *initializer) setField(notes io.Writer, field string, value any) (isNew bool, err error) {
+	before := len(in.added)
+	if err := in.addSettings([]Setting{fieldSetting(field, value)}); err != nil {
+		return false, err
+	}
+	if len(in.added) == before {
+		fmt.Fprintf(notes, "Note: %s already has spec.%s. To change it, edit the file.\n", source.ClusterFile, field)
+	}
+	return len(in.added) > before, nil
+}
+
+// cluster returns the Cluster of the last load, or an empty one.
+func (in *initializer) cluster() *object.Cluster {
+	for _, d := range in.set.Survey.Objects {
+		if cluster, ok := d.Object.(*object.Cluster); ok {
+			return cluster
+		}
+	}
+	return &object.Cluster{}
+}
+
+// backupSecretStep says how to create the Secret of the backup target. It returns "" if that is not in missing.
+func (in *initializer) backupSecretStep(missing []string) string {
+	backups := in.cluster().Spec.Backups
+	if backups == nil || !slices.Contains(missing, "default/"+backupSecret) {
+		return ""
+	}
+	command := "mainstay secret create " + backupSecret + " --file " + output.ShellWord(in.newSecret(backupSecret).File)
+	for _, key := range restic.RequiredKeys(backups.Repository) {
+		if strings.HasPrefix(backups.Repository, "sftp:") {
+			command += " --from-file " + key + "=FILE"
+		} else {
+			command += " --from-stdin " + key
+		}
+	}
+	return "Store the credentials of the backup target, and run this command again:\n" + command
+}

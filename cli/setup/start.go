@@ -1,0 +1,57 @@
+package setup
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
+)
+
+// originURL returns the address of the remote "origin", or "" if there is none or it is a local directory.
+func originURL(dir string) string {
+	clone, err := worktree.OpenClone(dir)
+	if err != nil {
+		return ""
+	}
+	origin, err := clone.Remote("origin")
+	if err != nil || len(origin.Config().URLs) == 0 || !strings.Contains(origin.Config().URLs[0], ":") {
+		return ""
+	}
+	return WithoutCredentials(origin.Config().URLs[0])
+}
+
+// startStep returns the last step, with the command that starts the cluster.
+func (in *initializer) startStep(isEncrypted bool) string {
+	text := "Commit, and start the cluster as root, in the repository's root:"
+	up := "mainstay up --repo ."
+	key := in.keyFile
+	if key == "" && (isEncrypted || in.hasClusterKey()) {
+		key = "KEY"
+	}
+	if origin := originURL(in.dir); origin != "" {
+		text = "Commit and push. Then start the cluster on the server, as root:"
+		up = "mainstay up --repo " + output.ShellWord(origin)
+		if branch := worktree.CurrentBranch(in.dir); branch != "" {
+			up += " --branch " + output.ShellWord(branch)
+		}
+		if key != "" {
+			text = "Commit and push. Copy the key to the server, and start the cluster there, as root:"
+			key = filepath.Base(key)
+		}
+	}
+	if in.path != "." {
+		up += " --path " + output.ShellWord(in.path)
+	}
+	if key != "" {
+		up += " --key-file " + output.ShellWord(key)
+	}
+	return text + "\n" + up + " --install"
+}
+
+func (in *initializer) hasClusterKey() bool {
+	_, err := os.Stat(filepath.Join(in.dir, filepath.FromSlash(clusterkey.Path)))
+	return err == nil
+}
