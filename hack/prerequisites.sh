@@ -35,6 +35,8 @@ if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	need restic restic
 	need ssh openssh-client
 	need rsync rsync
+	need curl curl
+	need openssl openssl
 	need sqlite3 sqlite3
 	need docker-compose docker-compose
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || packages+=(postgresql)

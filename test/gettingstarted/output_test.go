@@ -56,7 +56,10 @@ func (c command) check(status int, output string) error {
 		if optionalLine.MatchString(shown) {
 			continue
 		}
-		i := slices.IndexFunc(rest, func(line string) bool { return normalize(line) == normalize(shown) })
+		start, isCut := strings.CutSuffix(normalize(shown), "…")
+		i := slices.IndexFunc(rest, func(line string) bool {
+			return normalize(line) == normalize(shown) || isCut && strings.HasPrefix(normalize(line), start)
+		})
 		if i < 0 {
 			return fmt.Errorf("the output lacks this line of the page:\n%s", shown)
 		}
@@ -76,6 +79,7 @@ func TestCheckOutput(t *testing.T) {
 		"expected failure":    {shown: "x\n1 problem", output: "x\n1 problem", status: 1, wantOK: true},
 		"unexpected success":  {shown: "✗ rejected", output: "✗ rejected"},
 		"omitted lines":       {shown: "a\n…\nWaiting for x\nd", output: "a\nb\nc\nd", wantOK: true},
+		"cut line":            {shown: "a b …", output: "a b c", wantOK: true},
 		"other wording":       {shown: "8 untouched", output: "8 unchanged"},
 		"other count":         {shown: "3 replaced", output: "2 replaced"},
 		"other order":         {shown: "a\nb", output: "b\na"},

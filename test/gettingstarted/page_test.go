@@ -1,5 +1,5 @@
-// Package gettingstarted runs the commands of the README's "In one minute", demo.md and first-cluster.md, and compares
-// their output with what the pages show.
+// Package gettingstarted runs the commands of demo.md and first-cluster.md, and compares their output with what the
+// pages show.
 //
 // Every code block is run, except those marked yaml or json. In a block with "$ " prompts, the other lines are the
 // expected output. In a block without prompts, every line is a command. Commands that cannot run on a test host are
@@ -23,9 +23,9 @@ const root = "../.."
 
 // skipped lists the beginnings of the commands that are not run, each with the reason.
 var skipped = map[string]string{
-	"mainstay open":               "it needs a browser",
-	"mainstay up --repo https://": "it needs a Git host",
-	"make demo-cluster":           "its six hosts have fixed names on the machine, outside the test host",
+	"mainstay open":                         "it needs a browser",
+	"mainstay up --install --repo https://": "it needs a Git host",
+	"make demo-cluster":                     "its six hosts have fixed names on the machine, outside the test host",
 }
 
 // command is a shell command on a page.
@@ -102,18 +102,9 @@ func parseBlock(page, section string, firstLine int, block []string) []command {
 	return commands
 }
 
-// demoCommands returns the commands of the demo in the order in which a reader runs them: demo.md sends the reader to
-// the README after its first command.
 func demoCommands(t *testing.T) []command {
 	t.Helper()
-	demo := readCommands(t, "docs/getting-started/demo.md")
-	readme := slices.DeleteFunc(readCommands(t, "README.md"), func(c command) bool {
-		return c.Section != "In one minute"
-	})
-	if len(readme) == 0 {
-		t.Fatal(`README.md has no commands under "In one minute"`)
-	}
-	return slices.Concat(demo[:1], readme, demo[1:])
+	return readCommands(t, "docs/getting-started/demo.md")
 }
 
 func firstClusterCommands(t *testing.T) []command {
@@ -137,6 +128,19 @@ func TestSkippedCommandsAreOnPages(t *testing.T) {
 		if !slices.ContainsFunc(commands, func(c command) bool { return strings.HasPrefix(c.Text, prefix) }) {
 			t.Errorf("no page has the command %q: remove it from skipped", prefix)
 		}
+	}
+}
+
+func TestReadmeShowsTheTutorialsProject(t *testing.T) {
+	readme, err := os.ReadFile(filepath.Join(root, "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, _ := strings.Cut(string(readme), "```yaml\n")
+	project, _, _ := strings.Cut(rest, "```")
+	writesProject := func(c command) bool { return c.Text == "cat >compose.yaml <<EOF\n"+project+"EOF" }
+	if !slices.ContainsFunc(firstClusterCommands(t), writesProject) {
+		t.Errorf("the tutorial does not run the README's compose.yaml:\n%s", project)
 	}
 }
 

@@ -23,7 +23,8 @@ const (
 
 // readOnly matches the commands that only show the state of the cluster. They are retried until they show what the page
 // does, because a reader types more slowly than the test: an old Pod, for example, may still be terminating.
-var readOnly = regexp.MustCompile(`^(mainstay (status|get|describe|history|logs|events|top|plan)|kubectl get|grep)\b`)
+var readOnly = regexp.MustCompile(
+	`^(mainstay (status|get|describe|history|logs|events|top|plan)|kubectl get|grep|curl \S+ https:)`)
 
 var binaries testhost.Binaries
 
@@ -60,21 +61,10 @@ func TestDemoCanBeRepeated(t *testing.T) {
 	})
 }
 
-func TestFirstCluster(t *testing.T) {
-	t.Parallel()
-	mainstay := binaries.Build(t, module+"/cmd/mainstay")
-	host := testhost.New(t)
-	host.BinaryImage(t, binaries.Build(t, module+"/examples/hello"), "nginx:1.28") // there is no registry
-	path := "PATH=" + filepath.Dir(mainstay) + ":" + os.Getenv("PATH")
-	s := &session{host: host, shell: startShell(t, host, host.Dir, path)}
-	s.runAll(t, firstClusterCommands(t))
-}
-
 // session is a reader's terminal on a test host.
 type session struct {
-	host        *testhost.Host
-	shell       *shell
-	isUpRunning bool // `mainstay up` is the shell's background job
+	host  *testhost.Host
+	shell *shell
 }
 
 // newDemoSession starts a session in a copy of the files that `make demo` uses. The binary is already built there, and
@@ -107,11 +97,6 @@ func (s *session) runAll(t *testing.T, commands []command) {
 		switch reason := c.skipReason(); {
 		case reason != "":
 			t.Logf("%s: not running %q: %s", c.Position, c.Text, reason)
-		case strings.HasPrefix(c.Text, "mainstay up --cleanup"):
-			s.stopUp(t)
-			s.run(t, c)
-		case strings.HasPrefix(c.Text, "mainstay up"):
-			s.startUp(t, c)
 		case strings.HasPrefix(c.Text, killCommand):
 			s.kill(t, c)
 		default:
@@ -152,28 +137,4 @@ func (s *session) kill(t *testing.T, c command) {
 	s.run(t, command{Position: c.Position, Text: "killed=" + strings.TrimPrefix(c.Text, killCommand)})
 	s.run(t, c)
 	s.run(t, command{Position: c.Position, Text: await})
-}
-
-// startUp runs `mainstay up` in the background, where a reader uses a second terminal, and waits until it responds.
-func (s *session) startUp(t *testing.T, c command) {
-	t.Helper()
-	s.stopUp(t)
-	logFile := filepath.Join(s.host.Dir, "up.log")
-	t.Cleanup(func() {
-		if log, _ := os.ReadFile(logFile); t.Failed() {
-			t.Logf("log of %s:\n%s", c.Text, log)
-		}
-	})
-	s.run(t, command{Position: c.Position, Text: "{ exec " + c.Text + "\n} >" + logFile + " 2>&1 &"})
-	s.isUpRunning = true
-	s.run(t, command{Position: c.Position, Text: "mainstay get nodes"})
-}
-
-// stopUp stops `mainstay up`, if it is running, and checks its exit status.
-func (s *session) stopUp(t *testing.T) {
-	t.Helper()
-	if s.isUpRunning {
-		s.run(t, command{Text: "kill $! && wait $!"})
-		s.isUpRunning = false
-	}
 }

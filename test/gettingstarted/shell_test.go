@@ -30,7 +30,12 @@ type shell struct {
 // startShell starts a shell in dir. It has only the variables that keep its commands on the host, and those in env.
 func startShell(t *testing.T, host *testhost.Host, dir string, env ...string) *shell {
 	t.Helper()
-	cmd := host.Command(t.Context(), "bash")
+	return startShellWith(t, host.Command(t.Context(), "bash"), host, dir, env...)
+}
+
+// startShellWith is like startShell, for a command that ends by running Bash.
+func startShellWith(t *testing.T, cmd *exec.Cmd, host *testhost.Host, dir string, env ...string) *shell {
+	t.Helper()
 	cmd.Dir = dir
 	cmd.Env = append([]string{
 		"PATH=" + os.Getenv("PATH"),
