@@ -100,6 +100,7 @@ func planArgs(cmd *cobra.Command, args []string) error {
 // planInput is a tree of manifests to plan, and where it comes from.
 type planInput struct {
 	tree      load.Tree
+	root      string            // the directory on disk to which the tree's paths are relative
 	title     string            // shown in the plan's heading
 	repo      *git.Repository   // the repository that contains the tree; nil if there is none
 	head      *gitobject.Commit // the planned commit, or the HEAD of repo; nil if there is none
@@ -178,7 +179,7 @@ func findTree(arg string) (treeReader, error) {
 	case worktree.IsDirectory(arg):
 		return func(string) (planInput, error) {
 			tree, err := worktree.Read(arg, "")
-			return planInput{tree: tree, title: "the files in " + arg}.withHead(arg), err
+			return planInput{tree: tree, root: arg, title: "the files in " + arg}.withHead(arg), err
 		}, nil
 	case filepath.IsAbs(arg) || strings.HasPrefix(arg, "/") || strings.HasPrefix(arg, "."):
 		return nil, fmt.Errorf("directory %s not found", arg) // a Git ref cannot start that way
@@ -206,7 +207,7 @@ func readWorktree(manifestDir string) (planInput, error) {
 			"Run this command in a clone of that repository, or specify a PATH", dir, manifestDir)
 	}
 	tree, err := worktree.Read(dir, manifestDir)
-	return planInput{tree: tree, title: title}.withHead(root), err
+	return planInput{tree: tree, root: root, title: title}.withHead(root), err
 }
 
 // findCommit returns the reader for the commit that ref names in the local repository.
@@ -226,6 +227,7 @@ func findCommit(ref string) (treeReader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%q is not a directory, and %w", ref, err)
 	}
+	root, _ := worktree.WorktreeRoot(".") // only for advice
 	return func(dir string) (planInput, error) {
 		tree, err := load.Git(repo.Storer, hash, dir)
 		if errors.Is(err, load.ErrNoPath) {
@@ -237,6 +239,7 @@ func findCommit(ref string) (treeReader, error) {
 		}
 		return planInput{
 			tree:     tree,
+			root:     root,
 			title:    commits.CommitTitle(head),
 			isCommit: true,
 			repo:     repo,
@@ -249,6 +252,8 @@ func (o *planOptions) print(cmd *cobra.Command, report *plan.Report, input planI
 	if o.output.IsStructured() {
 		return o.output.Encode(cmd.OutOrStdout(), structuredReport(*report))
 	}
+	adaptAdvice(report.Problems, input.root)
+	adaptAdvice(report.Notes, input.root)
 	out := cmd.OutOrStdout()
 	fmt.Fprintf(out, "%s\n\n", output.Bold.Paint(out, "Plan for "+input.title))
 	if err := Print(out, report); err != nil {
