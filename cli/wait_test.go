@@ -338,3 +338,13 @@ func TestWaitHintsAtUncommittedChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestP15WaitOutsideCloneFailsWhileTheRepositoryIsUnreadable(t *testing.T) {
+	t.Chdir(t.TempDir())
+	cluster := clusterAt(commit1, commit1[:12])
+	cluster.Status.Error = "repository not found"
+	c := startCluster(t, cluster)
+	if got := c.run(t, "wait", "--timeout", "1s"); got.code != 2 || !strings.Contains(got.err, "branch is unknown") {
+		t.Errorf("wait: %+v", got)
+	}
+}

@@ -161,6 +161,10 @@ func headOfCluster(ctx context.Context, c *client.Client) (string, error) {
 		err = errors.New("the cluster has not seen any commit yet: " +
 			"specify one with --commit, or see `mainstay status`")
 	}
+	if err == nil && cluster.Status.Error != "" {
+		err = fmt.Errorf("the head of the branch is unknown, because the cluster cannot read its repository: %s",
+			output.OneLine(cluster.Status.Error))
+	}
 	return head, err
 }
 
