@@ -103,6 +103,9 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, step)
 		secrets = slices.DeleteFunc(secrets, func(name string) bool { return name == "default/"+backupSecret })
 	}
+	if path.IsAbs(in.backups) {
+		steps = append(steps, "Create "+in.backups+" on the server. Volumes wait until it exists.")
+	}
 	if in.hasNewKey {
 		isEncrypted = true
 		steps = append(steps, "Keep a copy of "+in.keyFile+" in a password manager, never in Git. "+

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/version"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
+	"github.com/mainstay-cluster/mainstay/packaging/systemd"
 )
 
 // agentCommand returns the command that runs the node agent.
@@ -52,6 +53,10 @@ Containers keep running when the agent is stopped or no server is reachable.`,
 			runtime.MemProfileRate = 0 // only servers can be profiled, and the samples take memory
 			cfg.Log = logs.logger(os.Stderr)
 			if cleanup {
+				isService := !daemon.HasJoined(cfg.DataDir) && daemon.HasJoined(systemd.AgentDataDir)
+				if isService && !cmd.Flags().Changed("data-dir") {
+					cfg.DataDir = systemd.AgentDataDir
+				}
 				return daemon.Cleanup(cmd.Context(), cfg)
 			}
 			if len(cfg.Servers) == 0 {

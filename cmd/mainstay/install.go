@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +15,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/packaging/systemd"
 	"github.com/mainstay-cluster/mainstay/server/admin"
@@ -58,12 +61,34 @@ func installService(cmd *cobra.Command) error {
 		service.Environment[systemd.DataDirVariable] = absolutePath(dataDir)
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "Starting the service %s…\n", service.Unit())
-	if err := host.Install(cmd.Context(), service); err != nil {
+	if dataDir, err = host.Install(cmd.Context(), service); err != nil {
 		return err
+	}
+	if cmd.Name() != "agent" {
+		defer warnOfRepository(cmd, dataDir)
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "The service %s runs, and starts at boot.\n"+
 		"Its flags are in %s, and `journalctl -u %[1]s` shows its log.\n", service.Unit(), service.FlagsFile())
 	return err
+}
+
+// warnOfRepository prints a warning if the server in dataDir cannot sync its repository. It may still be empty.
+func warnOfRepository(cmd *cobra.Command, dataDir string) {
+	var problem string
+	connection := client.Connection{Kubeconfig: filepath.Join(dataDir, "kubeconfig")}
+	if c, err := connection.Open(); err == nil {
+		cluster, _ := client.Cluster(cmd.Context(), c, nil) // a new server has none before it has read the repository
+		problem = cluster.Status.Error
+	}
+	servers, _ := admin.Client{DataDir: dataDir}.Servers(cmd.Context()) // it has just responded
+	for _, server := range servers {
+		if server.Repository != nil {
+			problem = cmp.Or(problem, server.Repository.Error)
+		}
+	}
+	if problem != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "Warning: the cluster cannot sync its repository:", output.OneLine(problem))
+	}
 }
 
 // serviceOf returns the service that runs cmd with the flags in args and in the environment.

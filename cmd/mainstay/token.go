@@ -142,7 +142,7 @@ func downloadHint(binary join.Binary, token jointoken.Token) string {
 		"rm " + file,
 	}
 	return "# to add a node, run this as root on a Linux host (" + binary.Architecture + ") with Docker:\n" +
-		strings.Join(steps, " && ")
+		strings.Join(steps, " && ") + "\n# if curl reports 403, the token has expired or been used: create a new one"
 }
 
 // joinCommands maps a role to the command that joins with a token of that role.

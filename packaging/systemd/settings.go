@@ -17,9 +17,10 @@ import (
 // DataDirVariable sets the data directory. The agent's unit sets it, so the flags file could not override it.
 const DataDirVariable = "MAINSTAY_DATA_DIR"
 
+// The default data directories of the services.
 const (
 	serverDataDir = "/var/lib/mainstay"
-	agentDataDir  = "/var/lib/mainstay-node" // as in the agent's unit
+	AgentDataDir  = "/var/lib/mainstay-node" // as in the agent's unit
 )
 
 // settings are the contents of a service's two files, and the data directory that they select.
@@ -41,7 +42,7 @@ func (h Host) mergeSettings(s Service) (merged settings, err error) {
 	if merged.environment, err = mergeEnvironment(environment, s.Environment); err != nil {
 		return merged, err
 	}
-	merged.dataDir = cmp.Or(dataDirIn(merged.environment), agentDataDir)
+	merged.dataDir = cmp.Or(dataDirIn(merged.environment), AgentDataDir)
 	if s.Command != "agent" {
 		var file struct {
 			DataDir string `yaml:"data-dir"`

@@ -82,23 +82,55 @@ func (h Host) path(name string) string { return filepath.Join(h.Root, name) }
 // IsInstalled reports whether the service has a flags file.
 func (h Host) IsInstalled(s Service) bool { return exists(h.path(s.FlagsFile())) }
 
-// Install installs or updates the service, enables it, and restarts it. It returns when the service is ready.
-func (h Host) Install(ctx context.Context, s Service) error {
+// Install installs or updates the service, enables it, and restarts it. It returns the service's data directory when
+// the service is ready. If a service that was running does not start again, it gets its previous settings back.
+func (h Host) Install(ctx context.Context, s Service) (dataDir string, err error) {
 	wasRunning, err := h.isRunning(ctx, s)
 	if err != nil {
-		return fmt.Errorf("--install needs systemd. Without it, let your init system run this command: %w", err)
+		return "", fmt.Errorf("--install needs systemd. Without it, let your init system run this command: %w", err)
 	}
-	settings, err := h.mergeSettings(s)
+	previous, err := h.mergeSettings(Service{Command: s.Command})
 	if err != nil {
-		return err
+		return "", err
 	}
-	if s.Command != "agent" && !wasRunning && s.IsReady(ctx, settings.dataDir) {
-		return fmt.Errorf("another process serves %s: stop it, and run this command again. Containers keep running",
-			settings.dataDir)
+	next, err := h.mergeSettings(s)
+	if err != nil {
+		return "", err
+	}
+	if err := h.checkDataDir(s, previous.dataDir, next.dataDir); err != nil {
+		return "", err
+	}
+	if s.Command != "agent" && !wasRunning && s.IsReady(ctx, next.dataDir) {
+		return "", fmt.Errorf("another process serves %s: stop it, and run this command again. Containers keep running",
+			next.dataDir)
 	}
 	if err := h.installProgram(s); err != nil {
-		return err
+		return "", err
 	}
+	err = h.start(ctx, s, next)
+	switch {
+	case err == nil || ctx.Err() != nil:
+		return next.dataDir, err
+	case wasRunning && h.start(ctx, s, previous) == nil:
+		return "", fmt.Errorf("%w\nThe service runs again with its previous flags", err)
+	}
+	return "", fmt.Errorf("%w\nCorrect %s, or the flags of this command, and run it again.\n"+
+		"systemd keeps trying until you run `systemctl disable --now %s`", err, s.FlagsFile(), s.Unit())
+}
+
+// checkDataDir refuses to leave the data of an installed service behind.
+func (h Host) checkDataDir(s Service, previous, next string) error {
+	entries, _ := os.ReadDir(h.path(previous)) // it is missing if it has been moved
+	if !h.IsInstalled(s) || len(entries) == 0 || filepath.Clean(previous) == filepath.Clean(next) {
+		return nil
+	}
+	return fmt.Errorf("the service keeps its state and volumes in %s, and would start without them in %s. "+
+		"To use another disk, stop Mainstay and its containers, copy the directory, and mount that disk at %[1]s",
+		previous, next)
+}
+
+// start restarts the service with the given settings, and waits until it is ready.
+func (h Host) start(ctx context.Context, s Service, settings settings) error {
 	if err := h.writeSettings(s, settings); err != nil {
 		return err
 	}
@@ -168,10 +200,8 @@ func (h Host) startError(ctx context.Context, s Service, problem string) error {
 	if err != nil {
 		log = err.Error()
 	}
-	return fmt.Errorf("the service %s %s. Its log ends with:\n  %s\n"+
-		"Correct %s, or the flags of this command, and run it again.\n"+
-		"systemd keeps trying until you run `systemctl disable --now %[1]s`",
-		s.Unit(), problem, strings.ReplaceAll(log, "\n", "\n  "), s.FlagsFile())
+	return fmt.Errorf("the service %s %s. Its log ends with:\n  %s",
+		s.Unit(), problem, strings.ReplaceAll(log, "\n", "\n  "))
 }
 
 func exists(path string) bool {

@@ -34,6 +34,9 @@ func (h *fakeHost) run(_ context.Context, program string, args ...string) (strin
 		return h.state, nil
 	case args[0] == "restart":
 		h.state = h.afterStart
+		if flags, _ := os.ReadFile(h.path("/etc/mainstay/up.yaml")); strings.Contains(string(flags), "typo") {
+			h.state = "auto-restart"
+		}
 	}
 	h.commands = append(h.commands, strings.Join(args, " "))
 	return "", nil
@@ -66,14 +69,14 @@ func (h *fakeHost) service(command, dataDir string, flags map[string][]string) S
 func TestInstallCopiesTheBinaryAndStartsTheService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newFakeHost(t, "/home/ada/go/bin/mainstay")
-		s := h.service("agent", agentDataDir, map[string][]string{"server": {"a:1", "b:1"}, "node-name": {"no"}})
+		s := h.service("agent", AgentDataDir, map[string][]string{"server": {"a:1", "b:1"}, "node-name": {"no"}})
 		s.Environment = map[string]string{"MAINSTAY_TOKEN": "a\"$b`\\"}
-		if err := h.Install(t.Context(), s); err != nil {
+		if _, err := h.Install(t.Context(), s); err != nil {
 			t.Fatal(err)
 		}
 		h.wantFile(t, localBinary, 0o755, "the binary")
 		h.wantFile(t, localUnits+"/mainstay-agent.service", 0o644, "ExecStart=/usr/local/bin/mainstay agent --config")
-		h.wantFile(t, localUnits+"/mainstay-agent.service", 0o644, DataDirVariable+"="+agentDataDir+"\n")
+		h.wantFile(t, localUnits+"/mainstay-agent.service", 0o644, DataDirVariable+"="+AgentDataDir+"\n")
 		h.wantFile(t, localUnits+"/docker.service.d/10-mainstay.conf", 0o644, "TimeoutStopSec")
 		h.wantFile(t, "/etc/mainstay/agent.yaml", 0o600, "node-name: \"no\"\nserver:\n    - a:1\n    - b:1\n")
 		h.wantFile(t, "/etc/mainstay/agent.env", 0o600, "MAINSTAY_TOKEN=\"a\\\"\\$b\\`\\\\\"\n")
@@ -93,7 +96,7 @@ func TestInstallKeepsSettingsAndThePackagesUnit(t *testing.T) {
 		h.write(t, "/etc/mainstay/up.env", "A=1\nB=2")
 		s := h.service("up", "/data", map[string][]string{"listen": {"0.0.0.0:7443"}})
 		s.Environment = map[string]string{"A": "3"}
-		if err := h.Install(t.Context(), s); err != nil {
+		if _, err := h.Install(t.Context(), s); err != nil {
 			t.Fatal(err)
 		}
 		const want = "# Ours.\nrepo: /srv/deploy\nlisten: 0.0.0.0:7443\ndata-dir: /data\n"
@@ -110,7 +113,7 @@ func TestInstallReportsAServiceThatDoesNotStart(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newFakeHost(t, localBinary)
 			h.afterStart = state
-			err := h.Install(t.Context(), h.service("up", "/elsewhere", nil))
+			_, err := h.Install(t.Context(), h.service("up", "/elsewhere", nil))
 			for _, part := range []string{want, "address already in use", "/etc/mainstay/up.yaml"} {
 				if err == nil || !strings.Contains(err.Error(), part) {
 					t.Errorf("%s: the error lacks %q: %v", state, part, err)
@@ -118,6 +121,23 @@ func TestInstallReportsAServiceThatDoesNotStart(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRunningServiceSurvivesATypo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newFakeHost(t, localBinary)
+		h.state = "running"
+		h.write(t, "/etc/mainstay/up.yaml", "key-file: /key\n")
+		h.write(t, "/etc/mainstay/up.env", "A=1\n")
+		s := h.service("up", serverDataDir, map[string][]string{"key-file": {"/typo"}})
+		s.Environment = map[string]string{"A": "2"}
+		_, err := h.Install(t.Context(), s)
+		if err == nil || !strings.Contains(err.Error(), "previous flags") || h.state != "running" {
+			t.Errorf("the service is in the state %s after the error %v", h.state, err)
+		}
+		h.wantFile(t, "/etc/mainstay/up.yaml", 0o600, "key-file: /key\n")
+		h.wantFile(t, "/etc/mainstay/up.env", 0o600, "A=1\n")
+	})
 }
 
 func TestRefusedInstallWritesNothing(t *testing.T) {
@@ -128,13 +148,18 @@ func TestRefusedInstallWritesNothing(t *testing.T) {
 		"another process serves": func(_ *fakeHost, s *Service) {
 			s.IsReady = func(context.Context, string) bool { return true }
 		},
+		"would start without them in /new": func(h *fakeHost, s *Service) {
+			h.write(t, s.FlagsFile(), "")
+			h.write(t, serverDataDir+"/node-name", "n1")
+			s.Environment = map[string]string{DataDirVariable: "/new"}
+		},
 		"must be a YAML mapping": func(h *fakeHost, s *Service) { h.write(t, s.FlagsFile(), "[a]") },
 		"must be a single line":  func(_ *fakeHost, s *Service) { s.Environment = map[string]string{"A": "1\nB=2"} },
 	} {
 		h := newFakeHost(t, "/root/mainstay")
 		s := h.service("up", serverDataDir, map[string][]string{"repo": {"/srv/deploy"}})
 		prepare(h, &s)
-		if err := h.Install(t.Context(), s); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := h.Install(t.Context(), s); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the error is %v, want %q", err, want)
 		}
 		if exists(filepath.Join(h.Root, "usr")) || len(h.commands) > 0 {
