@@ -28,7 +28,7 @@ func (c *planner) planCluster(d *Desired, change *Change) bool {
 	if tables.IsDeclared(c.reader, live) || !object.IsDerivedClusterID(live.Name) {
 		const format = "this cluster is named %s and cannot be renamed: " +
 			"a rebuild finds its containers and backups by that name; set name: %s. " +
-			"To replace the cluster with a new one, stop its servers and run `mainstay reset`"
+			"A new cluster needs an empty data directory"
 		c.addProblem(d, object.CodeInvalidUpdate, "metadata.name", fmt.Sprintf(format, live.Name, live.Name))
 		return true
 	}

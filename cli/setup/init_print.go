@@ -103,7 +103,8 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, step)
 		secrets = slices.DeleteFunc(secrets, func(name string) bool { return name == "default/"+backupSecret })
 	}
-	if path.IsAbs(in.backups) {
+	backups := in.cluster().Spec.Backups
+	if backups != nil && backups.Repository == in.backups && path.IsAbs(in.backups) {
 		steps = append(steps, "Create "+in.backups+" on the server. Volumes wait until it exists.")
 	}
 	if in.hasNewKey {

@@ -114,7 +114,7 @@ func (p *production) ask(in io.Reader, out io.Writer) error {
 		for {
 			fmt.Fprintf(out, "%s:\n> ", c.question)
 			if !lines.Scan() {
-				return errors.New("the input has ended, so nothing was written")
+				return cmp.Or(lines.Err(), errors.New("the input has ended, so nothing was written"))
 			}
 			*c.value = strings.TrimSpace(lines.Text())
 			err := c.check(*c.value)

@@ -11,7 +11,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
+	docker "github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -55,6 +57,11 @@ func installService(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	if f := cmd.Flag("docker-host"); f != nil && (f.Changed || !host.IsInstalled(service)) {
+		if err := pingEngine(cmd.Context(), f.Value.String()); err != nil {
+			return fmt.Errorf("the service needs Docker: install or start it, or correct --docker-host: %w", err)
+		}
+	}
 	dataDir := cmd.Flag("data-dir").Value.String()
 	if cmd.Name() == "agent" && !host.IsInstalled(service) && daemon.HasJoined(dataDir) {
 		// The node has run in the foreground. In the unit's own directory, it would lack its identity and volumes.
@@ -69,6 +76,23 @@ func installService(cmd *cobra.Command) error {
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "The service %s runs, and starts at boot.\n"+
 		"Its flags are in %s, and `journalctl -u %[1]s` shows its log.\n", service.Unit(), service.FlagsFile())
+	return err
+}
+
+// pingEngine checks that the Docker Engine at address responds. "" means the default.
+func pingEngine(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	options := []docker.Opt{docker.FromEnv}
+	if address != "" {
+		options = append(options, docker.WithHost(address))
+	}
+	engine, err := docker.NewClientWithOpts(options...)
+	if err != nil {
+		return err
+	}
+	defer engine.Close()
+	_, err = engine.Ping(ctx)
 	return err
 }
 

@@ -58,3 +58,9 @@ func TestServiceNeverCleansUp(t *testing.T) {
 		}
 	}
 }
+
+func TestMissingEngineIsNoticed(t *testing.T) {
+	if err := pingEngine(t.Context(), "unix://"+filepath.Join(t.TempDir(), "none")); err == nil {
+		t.Error("a socket that does not exist has responded")
+	}
+}

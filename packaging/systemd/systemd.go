@@ -4,6 +4,7 @@ package systemd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"embed"
 	"errors"
@@ -97,7 +98,7 @@ func (h Host) Install(ctx context.Context, s Service) (dataDir string, err error
 	if err != nil {
 		return "", err
 	}
-	if err := h.checkDataDir(s, previous.dataDir, next.dataDir); err != nil {
+	if err := cmp.Or(h.checkOtherServices(s), h.checkDataDir(s, previous.dataDir, next.dataDir)); err != nil {
 		return "", err
 	}
 	if s.Command != "agent" && !wasRunning && s.IsReady(ctx, next.dataDir) {
@@ -116,6 +117,19 @@ func (h Host) Install(ctx context.Context, s Service) (dataDir string, err error
 	}
 	return "", fmt.Errorf("%w\nCorrect %s, or the flags of this command, and run it again.\n"+
 		"systemd keeps trying until you run `systemctl disable --now %s`", err, s.FlagsFile(), s.Unit())
+}
+
+// checkOtherServices refuses to combine `up` with a server or an agent. At the next boot, either could start first.
+func (h Host) checkOtherServices(s Service) error {
+	conflicts := map[string][]string{"up": {"server", "agent"}, "server": {"up"}, "agent": {"up"}}
+	for _, command := range conflicts[s.Command] {
+		if other := (Service{Command: command}); h.IsInstalled(other) {
+			return fmt.Errorf("%s cannot run beside %s, which is installed on this host. "+
+				"To remove that, run `systemctl disable --now %[2]s`, and delete %s",
+				s.Unit(), other.Unit(), other.FlagsFile())
+		}
+	}
+	return nil
 }
 
 // checkDataDir refuses to leave the data of an installed service behind.

@@ -153,6 +153,9 @@ func TestRefusedInstallWritesNothing(t *testing.T) {
 			h.write(t, serverDataDir+"/node-name", "n1")
 			s.Environment = map[string]string{DataDirVariable: "/new"}
 		},
+		"cannot run beside mainstay-agent": func(h *fakeHost, _ *Service) {
+			h.write(t, "/etc/mainstay/agent.yaml", "")
+		},
 		"must be a YAML mapping": func(h *fakeHost, s *Service) { h.write(t, s.FlagsFile(), "[a]") },
 		"must be a single line":  func(_ *fakeHost, s *Service) { s.Environment = map[string]string{"A": "1\nB=2"} },
 	} {
