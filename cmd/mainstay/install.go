@@ -11,9 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
-	docker "github.com/docker/docker/client"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -21,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
+	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/packaging/systemd"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 )
@@ -58,7 +57,7 @@ func installService(cmd *cobra.Command) error {
 		return err
 	}
 	if f := cmd.Flag("docker-host"); f != nil && (f.Changed || !host.IsInstalled(service)) {
-		if err := pingEngine(cmd.Context(), f.Value.String()); err != nil {
+		if err := docker.Ping(cmd.Context(), f.Value.String()); err != nil {
 			return fmt.Errorf("the service needs Docker: install or start it, or correct --docker-host: %w", err)
 		}
 	}
@@ -76,23 +75,6 @@ func installService(cmd *cobra.Command) error {
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "The service %s runs, and starts at boot.\n"+
 		"Its flags are in %s, and `journalctl -u %[1]s` shows its log.\n", service.Unit(), service.FlagsFile())
-	return err
-}
-
-// pingEngine checks that the Docker Engine at address responds. "" means the default.
-func pingEngine(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	options := []docker.Opt{docker.FromEnv}
-	if address != "" {
-		options = append(options, docker.WithHost(address))
-	}
-	engine, err := docker.NewClientWithOpts(options...)
-	if err != nil {
-		return err
-	}
-	defer engine.Close()
-	_, err = engine.Ping(ctx)
 	return err
 }
 

@@ -72,6 +72,18 @@ func findCluster(ctx context.Context, host, label string) (string, error) {
 	return containers[0].Labels[labelCluster], nil
 }
 
+// Ping checks that the engine at host responds. "" means the default.
+func Ping(ctx context.Context, host string) error {
+	cli, err := newClient(host)
+	if err != nil {
+		return err
+	}
+	defer cli.Close()
+	ctx, endCall := beginCall(ctx, shortTimeout, "ping the engine")
+	_, err = cli.Ping(ctx)
+	return endCall(err)
+}
+
 func newClient(host string) (*client.Client, error) {
 	options := []client.Opt{client.WithAPIVersionNegotiation(), client.FromEnv}
 	if host != "" {
