@@ -162,6 +162,21 @@ func (c *releaseCluster) remove() {
 	until(c.t, c.running, "the release is gone", commitConverged(c.head(c.t), 0))
 }
 
+// awaitResultsOnNode waits until the node has stored the result of every Job. A commit converges before that.
+func (c *releaseCluster) awaitResultsOnNode() {
+	c.t.Helper()
+	eventually(c.t, "the node has all results", func() bool {
+		records, err := c.host.Records(c.t.Context())
+		must(c.t, err)
+		for result := range state.List[*object.JobResult](c.running.store.View(), "") {
+			if records[result.UID] == "" {
+				return false
+			}
+		}
+		return true
+	})
+}
+
 // expectJobs checks which Jobs have run since the last check, in order.
 func (c *releaseCluster) expectJobs(want ...string) {
 	c.t.Helper()
@@ -275,6 +290,7 @@ func TestRebuildThatFindsPodsIsNoInstall(t *testing.T) {
 	c.deploy("1.0.0", nil)
 	c.expectJobs(installJobs...)
 	rebuild := func(version string) {
+		c.awaitResultsOnNode()
 		must(t, c.stop())
 		must(t, os.RemoveAll(c.data))
 		files := newReleaseStep(t, version, nil).repository(t, "")
