@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -17,16 +18,20 @@ import (
 // DataDirVariable sets the data directory. The agent's unit sets it, so the flags file could not override it.
 const DataDirVariable = "MAINSTAY_DATA_DIR"
 
+// GitTokenVariable holds the token of the repository.
+const GitTokenVariable = "MAINSTAY_GIT_TOKEN"
+
 // The default data directories of the services.
 const (
 	serverDataDir = "/var/lib/mainstay"
 	AgentDataDir  = "/var/lib/mainstay-node" // as in the agent's unit
 )
 
-// settings are the contents of a service's two files, and the data directory that they select.
+// settings are the contents of a service's two files, and what they select.
 type settings struct {
 	flags, environment []byte
 	dataDir            string
+	gitHost            string // the host that gets the Git token, or ""
 }
 
 // mergeSettings adds the service's flags and environment to those that are already on disk.
@@ -42,13 +47,19 @@ func (h Host) mergeSettings(s Service) (merged settings, err error) {
 	if merged.environment, err = mergeEnvironment(environment, s.Environment); err != nil {
 		return merged, err
 	}
-	merged.dataDir = cmp.Or(dataDirIn(merged.environment), AgentDataDir)
+	merged.dataDir = cmp.Or(variableIn(merged.environment, DataDirVariable), AgentDataDir)
 	if s.Command != "agent" {
 		var file struct {
-			DataDir string `yaml:"data-dir"`
+			DataDir   string `yaml:"data-dir"`
+			Repo      string `yaml:"repo"`
+			TokenFile string `yaml:"git-token-file"`
 		}
 		_ = yaml.Unmarshal(merged.flags, &file) // the service reports a value of the wrong type
-		merged.dataDir = cmp.Or(dataDirIn(merged.environment), file.DataDir, serverDataDir)
+		merged.dataDir = cmp.Or(variableIn(merged.environment, DataDirVariable), file.DataDir, serverDataDir)
+		hasToken := file.TokenFile != "" || variableIn(merged.environment, GitTokenVariable) != ""
+		if repo, err := url.Parse(file.Repo); err == nil && hasToken && strings.HasPrefix(repo.Scheme, "http") {
+			merged.gitHost = repo.Host
+		}
 	}
 	return merged, nil
 }
@@ -136,12 +147,12 @@ func mergeEnvironment(text []byte, variables map[string]string) ([]byte, error) 
 	return merged.Bytes(), nil
 }
 
-// dataDirIn returns the data directory that an EnvironmentFile sets, or "".
-func dataDirIn(environment []byte) (dir string) {
+// variableIn returns the value of a variable in an EnvironmentFile, or "".
+func variableIn(environment []byte, name string) (found string) {
 	for line := range strings.Lines(string(environment)) {
-		if value, ok := strings.CutPrefix(strings.TrimSpace(line), DataDirVariable+"="); ok {
-			dir = unescaper.Replace(strings.Trim(value, `"'`))
+		if value, ok := strings.CutPrefix(strings.TrimSpace(line), name+"="); ok {
+			found = unescaper.Replace(strings.Trim(value, `"'`))
 		}
 	}
-	return dir
+	return found
 }

@@ -101,6 +101,11 @@ func (h Host) Install(ctx context.Context, s Service) (dataDir string, err error
 	if err := cmp.Or(h.checkOtherServices(s), h.checkDataDir(s, previous.dataDir, next.dataDir)); err != nil {
 		return "", err
 	}
+	hasNewToken := s.Environment[GitTokenVariable] != "" || s.Flags["git-token-file"] != nil
+	if next.gitHost != "" && next.gitHost != previous.gitHost && !hasNewToken {
+		return "", fmt.Errorf("the service would send its Git token to %s: pass a token for that host, "+
+			"or remove the old one from %s or %s", next.gitHost, s.environmentFile(), s.FlagsFile())
+	}
 	if s.Command != "agent" && !wasRunning && s.IsReady(ctx, next.dataDir) {
 		return "", fmt.Errorf("another process serves %s: stop it, and run this command again. Containers keep running",
 			next.dataDir)

@@ -156,6 +156,11 @@ func TestRefusedInstallWritesNothing(t *testing.T) {
 		"cannot run beside mainstay-agent": func(h *fakeHost, _ *Service) {
 			h.write(t, "/etc/mainstay/agent.yaml", "")
 		},
+		"would send its Git token to b.example": func(h *fakeHost, s *Service) {
+			h.write(t, s.FlagsFile(), "repo: https://a.example/x.git")
+			h.write(t, s.environmentFile(), GitTokenVariable+"=secret")
+			s.Flags["repo"] = []string{"https://b.example/x.git"}
+		},
 		"must be a YAML mapping": func(h *fakeHost, s *Service) { h.write(t, s.FlagsFile(), "[a]") },
 		"must be a single line":  func(_ *fakeHost, s *Service) { s.Environment = map[string]string{"A": "1\nB=2"} },
 	} {
