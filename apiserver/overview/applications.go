@@ -13,8 +13,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// An application is named either after a namespace, and has all its objects, or after an Inventory, as namespace/name.
-// It then has the workloads of that Inventory, and the other objects in their namespaces.
+// The UI groups workloads by application, and those without one by namespace. The JSON calls both groups applications,
+// and so do the names in this package. A namespace's group has its name, and all its objects. An application's group is
+// named after its Inventory, as namespace/name. It has the workloads of that Inventory, and the other objects in their
+// namespaces.
 
 func isInventory(app string) bool { return strings.Contains(app, "/") }
 
@@ -71,7 +73,7 @@ func inApplication[T object.Object](o *Objects, app string, objects iter.Seq[T])
 	}
 }
 
-// Application summarizes a group of objects that work together.
+// Application summarizes an application, or a namespace.
 type Application struct {
 	Name      string       `json:"name"`
 	State     health.State `json:"state"` // the worst state of its objects; Suspended if all its workloads are

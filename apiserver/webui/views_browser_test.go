@@ -146,6 +146,7 @@ func TestBrowserShowsApplicationsOfHelmFluxAndArgoCD(t *testing.T) {
 	s.show("apps", "Kustomization in monitoring")
 	s.want(`[...document.querySelectorAll('.app .name')].map(e => e.textContent).sort().join(' ')`,
 		"checkout grafana search shop wiki")
+	s.want(`document.querySelector('.app[href$="/wiki"] small').textContent`, "Namespace")
 	s.inspectEverywhere("releases-apps")
 
 	s.show("workloads", "storefront")

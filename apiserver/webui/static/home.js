@@ -1,4 +1,4 @@
-// The front page, and the list of applications.
+// The front page, and the list of applications and namespaces.
 import {h} from './dom.js';
 import {badge, empty, formatNumber, heading, healthIcon, icon, isFailing, keyOf, link, metaLine, nameOf, note,
   objectLink, pageOf, pluralize, section, siteLink, stateBar, states, timeAgo, timeSince, toneOf, total}
@@ -24,7 +24,7 @@ function homeView(state) {
         failingFindings(data).length > 0 && section('Needs attention', null,
           findingCards(state, failingFindings(data)), moreFindings(data, 'Down', 'Degraded')),
         rows('Rolling out', 'Progressing'),
-        section('Applications', allLink('apps', data.applications), applicationCards(data.applications.items)),
+        section(appsTitle, allLink('apps', data.applications), applicationCards(data.applications.items)),
         state.extra?.requests && section('Traffic', null, graphRow(state.extra, 'requests', 'errors')),
         newest && !isNews && section('Recent commits', allCommits(),
           h('ol', {class: 'card rows', role: 'list'}, data.commits.map(commit => commitRow(state, commit)))),
@@ -93,7 +93,9 @@ const siteRow = host => h('li', {class: 'row', 'data-key': host.host},
   h('div', {class: 'body'}, siteLink(host.url, nameOf(host)) || h('span', {class: 'name'}, nameOf(host))),
   objectLink(host, isFailing(host.state) ? badge(host.state) : 'Details', 'all'));
 
-const applicationCards = apps => apps.length === 0 ? empty('No applications to show.')
+const appsTitle = 'Applications and namespaces';
+
+const applicationCards = apps => apps.length === 0 ? empty('No applications or namespaces to show.')
   : h('ul', {class: 'apps', role: 'list'}, apps.map(app => h('li', {'data-key': app.name}, applicationCard(app))));
 
 function applicationCard(app) {
@@ -101,7 +103,7 @@ function applicationCard(app) {
   return h('a', {class: `card app ${toneOf(app.state)}`, href: link('apps', app.name)},
     h('span', {class: 'subject'}, healthIcon(app.state),
       h('span', {class: 'body'}, h('span', {class: 'name'}, name), h('b', {'aria-hidden': 'true'}, app.state))),
-    origin && h('small', {}, origin),
+    h('small', {}, origin ?? 'Namespace'),
     stateBar(app.workloads),
     h('small', {}, pluralize(total(app.workloads), isProject ? 'service' : 'workload')));
 }
@@ -111,11 +113,12 @@ export function applicationsView(state) {
   const fieldsOf = app => [app.name, app.state, app.charts];
   const [shown, more] = pageOf(state, 'apps', filtered(state, applications.items, fieldsOf));
   return [
-    listHeader(state, 'Applications', '', applications.items),
+    listHeader(state, appsTitle, '', applications.items),
     applicationCards(shown),
     more && h('div', {class: 'more'}, more),
-    omittedNote(applications, 'applications'),
-    note('An application is a Compose project, a Helm release, an application of Flux or Argo CD, or a namespace.'),
+    omittedNote(applications, 'applications and namespaces'),
+    note('An application is what one HelmRelease, Flux Kustomization, Argo CD Application or Compose project deploys. '
+      + 'Other workloads are listed by namespace.'),
   ];
 }
 

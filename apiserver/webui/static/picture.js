@@ -1,4 +1,4 @@
-// One application as a picture: host → Service → workload → Pods → volumes and nodes.
+// One application or namespace as a picture: host → Service → workload → Pods → volumes and nodes.
 import {h, svg} from './dom.js';
 import {areCompose, badge, empty, formatBytes, formatNumber, heading, healthIcon, imageTag, isFailing, keyOf, link,
   linkTo, logButton, metaLine, nameOf, note, section, siteLink, toneOf, total, withQuery} from './components.js';
@@ -33,9 +33,9 @@ function pictureView(state, name) {
         lists.map(list => h('a', {class: 'button', href: link(list.toLowerCase(), name)},
           isProject && list === 'Workloads' ? 'Services' : list)),
         logButton(origin ? logsOf(data.workloads) : {namespace: name}, 'Logs'))),
-    origin && metaLine(origin, ...(data.charts ?? []).map(chart => `Chart ${chart}`)),
+    metaLine(origin ?? 'Namespace', ...(data.charts ?? []).map(chart => `Chart ${chart}`)),
     findingCards(state, failing.slice(0, 1)),
-    boxes.size === 0 ? empty('This application has no objects that you may list.')
+    boxes.size === 0 ? empty(`This ${origin ? 'application' : 'namespace'} has no objects that you may list.`)
       : h('div', {class: 'card picture'}, narrowScreen.matches ? drawTree(boxes) : drawColumns(boxes, titles)),
     omitted.length > 0 && note(`The diagram shows what needs attention most. It omits ${omitted.join(', ')}.`),
     failing.length > 1 && section('More problems', null,

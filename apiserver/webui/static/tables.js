@@ -7,7 +7,7 @@ import {state} from './frame.js';
 const applicationKinds =
   {helmrelease: 'HelmRelease', kustomization: 'Kustomization', application: 'Application', chart: 'Chart'};
 
-// splitApp takes the key of an application apart: either a namespace, or namespace/kind.name.
+// splitApp takes a key apart: namespace/kind.name for an application, or else a namespace, which has no origin.
 export function splitApp(app) {
   const [, namespace, kind, name] = app.match(/^(.*?)\/(.*?)\.(.*)$/) ?? [];
   if (kind === 'project') return {name, origin: 'Compose project', isProject: true};
