@@ -6,7 +6,7 @@ import (
 )
 
 // kindAlternatives returns advice for unsupported kinds that many repositories use: what to use in their place, or why
-// they are not needed.
+// they are not needed. A kind that knownKinds has gets here only with another API group.
 var kindAlternatives = sync.OnceValue(func() map[string]string {
 	advice := make(map[string]string)
 	for _, line := range strings.Split(strings.TrimSpace(kindAlternativesText), "\n") {
@@ -26,8 +26,9 @@ ListenerSet XListenerSet: add its listeners to the Gateway
 BackendTLSPolicy: set appProtocol: https in the port of the Service; the certificate is not checked
 MutatingAdmissionPolicy MutatingAdmissionPolicyBinding: objects are stored as declared, so use a Kustomize patch
 APIService: nothing would call it, so remove it
-ServiceMonitor PodMonitor PrometheusRule: remove it, or add its CustomResourceDefinition if a program here reads it
-Kustomization: name its file kustomization.yaml, or remove it if it belongs to Flux
-HelmChart HelmRelease: commit the output of helm template
-Application ApplicationSet AppProject: Mainstay follows the repository itself, so remove it
+ServiceMonitor PodMonitor PrometheusRule: it needs apiVersion monitoring.coreos.com/v1
+Kustomization: name its file kustomization.yaml, or give it Flux's apiVersion kustomize.toolkit.fluxcd.io/v1
+HelmChart: use a HelmRelease
+HelmRelease: it needs Flux's apiVersion helm.toolkit.fluxcd.io/v2
+Application ApplicationSet AppProject: it needs Argo CD's apiVersion argoproj.io/v1alpha1
 `

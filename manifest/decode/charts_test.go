@@ -105,3 +105,19 @@ func TestForeignKindIsNotMistakenForBuiltIn(t *testing.T) {
 		}
 	}
 }
+
+func TestKindOfAnotherGroupIsPointedToTheSupportedOne(t *testing.T) {
+	for written, want := range map[string]string{
+		"helm.cattle.io/v1 HelmChart":                   "use a HelmRelease",
+		"helm.fluxcd.io/v1 HelmRelease":                 "helm.toolkit.fluxcd.io/v2",
+		"app.k8s.io/v1beta1 Application":                "argoproj.io/v1alpha1",
+		"azmonitoring.coreos.com/v1 PodMonitor":         "apiVersion monitoring.coreos.com/v1",
+		"kustomize.config.k8s.io/v1beta1 Kustomization": "name its file kustomization.yaml",
+	} {
+		version, kind, _ := strings.Cut(written, " ")
+		got := loadtest.ProblemsOf(t, map[string]string{"a.yaml": loadtest.ManifestOf(version, kind, "name: x", "")})
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: got %swant %s", written, got, want)
+		}
+	}
+}
