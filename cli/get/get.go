@@ -40,8 +40,7 @@ func Command() *cobra.Command {
 		GroupID: command.GroupInspect,
 		Short:   "Display one or many objects",
 		Long: `Display one or many objects, like "kubectl get". KIND can be singular, plural or a short name; "all"
-selects the kinds that an application usually consists of. The exit code is 1 if a named object is
-not found.
+selects the most common kinds. The exit code is 1 if a named object is not found.
 
 With --at, objects are shown as they are declared in a commit of the local repository. Columns that
 only a cluster can fill, such as the number of ready Pods, are empty.`,

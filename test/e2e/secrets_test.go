@@ -36,7 +36,7 @@ spec:
         env: [{name: DB_PASSWORD, valueFrom: {secretKeyRef: {name: db, key: password}}}]
 `
 
-// The steps of docs/guides/secrets.md.
+// A user creates a key, commits a password and rotates it. Then the cluster is rebuilt from Git and that key.
 func TestP11EncryptedPasswordReachesOnlyItsPod(t *testing.T) {
 	t.Parallel()
 	passwords := []string{"first-Zq8wX3vLk7Tj", "second-Hn5bR9cYm2Fd"}

@@ -1,5 +1,5 @@
 // Command provider creates the machines of node pools as test hosts on this machine. It needs root. Pass it to
-// --node-provider: see docs/reference/node-providers.md.
+// --node-provider: see README.md.
 //
 // In addition to the protocol's verbs, "provider network" creates the hosts' network. It removes the network and all
 // hosts when it is interrupted. Tests use their own testhost.Network instead.
