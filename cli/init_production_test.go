@@ -84,6 +84,17 @@ func TestInitSaysHowToStoreTheCredentialsOfBackups(t *testing.T) {
 	}
 }
 
+func TestInitRefusesReceiverThatTheClusterCannotUse(t *testing.T) {
+	inShop(t)
+	for value, want := range map[string]string{
+		"ntfy=https://ntfy.example.com": "has no topic",
+		"slack=ftp://example.com/hook":  "not an https:// or http:// URL",
+		"email=https://example.com":     "smtp://",
+	} {
+		wantParts(t, run(t, "init", "--alerts", value).err, "--alerts is not valid", want)
+	}
+}
+
 func TestInitRefusesBadChoicesBeforeItWrites(t *testing.T) {
 	inShop(t)
 	for flag, value := range map[string]string{

@@ -18,7 +18,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
+	"github.com/mainstay-cluster/mainstay/controllers/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -90,6 +92,9 @@ func checkReceiver(text string) error {
 	kind, address, _ := strings.Cut(text, "=")
 	if parsed, err := url.Parse(address); err != nil || parsed.Host == "" || !slices.Contains(types, kind) {
 		return errors.New("must be TYPE=URL, with one of the types " + strings.Join(types, ", "))
+	}
+	if err := (receiver.Target{Type: kind, Address: redact.NewSecret(address)}).Check(); err != nil {
+		return fmt.Errorf("is not valid: %w", err)
 	}
 	return nil
 }
@@ -176,8 +181,8 @@ func (in *initializer) setUpAlerts(ctx context.Context, w *secrets.Workspace) er
 		return nil
 	}
 	kind, address, _ := strings.Cut(in.alerts, "=")
-	receiver := object.AlertReceiver{Type: kind, SecretRef: object.SecretKeyRef{Name: alertsSecret}}
-	isNew, err := in.setField(w.Err, "alerts", object.AlertsSpec{Receivers: []object.AlertReceiver{receiver}})
+	receivers := []object.AlertReceiver{{Type: kind, SecretRef: object.SecretKeyRef{Name: alertsSecret}}}
+	isNew, err := in.setField(w.Err, "alerts", object.AlertsSpec{Receivers: receivers})
 	if !isNew || err != nil {
 		return err
 	}
