@@ -48,7 +48,10 @@ func servePullSecrets(t *testing.T) *server {
 	if declared.Spec.Declared, err = json.Marshal(next); err != nil {
 		t.Fatal(err)
 	}
-	objects = append(objects, job, declared, shopNode(metav1.ObjectMeta{Name: "n2"}))
+	job.Annotations = map[string]string{object.SuccessorNodeAnnotation: "n2"}
+	n2 := shopNode(metav1.ObjectMeta{Name: "n2"})
+	metav1.SetMetaDataAnnotation(&n2.ObjectMeta, object.PullAnnotation, "job:1")
+	objects = append(objects, job, declared, n2)
 	for _, name := range []string{"old", "new", "job"} {
 		objects = append(objects, shopSecret(metav1.ObjectMeta{Namespace: "shop", Name: name}))
 	}
@@ -75,6 +78,7 @@ func TestP11PullSecretsAreForTheNodeThatPulls(t *testing.T) {
 		"in advance for a declared Pod":         {"n1", "job:2", nil, "job"},
 		"in advance, but no server wants that":  {"n1", "shop/web:1", nil, "forbidden"},
 		"in advance, but only n1 is to pull it": {"n2", "web:2", nil, "forbidden"},
+		"in advance for a Pod that moves":       {"n2", "job:1", nil, "old"},
 		"for an unknown node":                   {"n3", "web:2", nil, "forbidden"},
 	} {
 		t.Run(name, func(t *testing.T) {

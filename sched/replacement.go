@@ -8,13 +8,19 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// ReplacementFits returns a function that reports whether a node would have room for a changed version of a stored
-// Pod, once the stored one is gone. It preempts nothing and reserves nothing. It is not safe for concurrent use.
-func ReplacementFits(r state.Reader) func(changed *corev1.Pod) bool {
+// SuccessorOf returns a Pod like p that does not exist yet, and has no node.
+func SuccessorOf(p *corev1.Pod) *corev1.Pod {
+	successor := &corev1.Pod{ObjectMeta: p.ObjectMeta, Spec: p.Spec}
+	successor.UID, successor.Spec.NodeName = "", ""
+	return successor
+}
+
+// ReplacementNode returns a function that finds the node for a changed version of a stored Pod, once the stored one is
+// gone. That is "" if no node has room. It preempts nothing and reserves nothing. It is not safe for concurrent use.
+func ReplacementNode(r state.Reader) func(changed *corev1.Pod) string {
 	v := newUncachedView(r)
-	return func(changed *corev1.Pod) bool {
-		p := &corev1.Pod{ObjectMeta: changed.ObjectMeta, Spec: changed.Spec}
-		p.UID = "" // It stands for a Pod that does not exist yet.
+	return func(changed *corev1.Pod) string {
+		p := SuccessorOf(changed)
 		v.applyNominations(p)
 		v.applyReservations(p)
 		if i, bound := v.byName[changed.Spec.NodeName]; bound {
@@ -24,10 +30,12 @@ func ReplacementFits(r state.Reader) func(changed *corev1.Pod) bool {
 				defer v.setReserved(v.nodes[i].pods[j], true)
 			}
 		}
-		p.Spec.NodeName = ""
 		in := v.newIncomingPod(p)
 		in.class = v.restrict(in.class, futureVolumesOf(v.current, p, nil).filter)
 		in.interPod = v.counts.interPodRulesOf(in)
-		return v.scorer.bestNode(in) >= 0
+		if best := v.scorer.bestNode(in); best >= 0 {
+			return v.nodes[best].object.Name
+		}
+		return ""
 	}
 }

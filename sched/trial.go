@@ -91,9 +91,7 @@ func (t *Trial) put(p *corev1.Pod, req *podRequirements, node int32) *podInfo {
 func (t *Trial) Vacate(node string, leaving []*corev1.Pod) (successors []*corev1.Pod) {
 	t.setVacated(node, leaving, true)
 	for _, p := range leaving {
-		successor := &corev1.Pod{ObjectMeta: p.ObjectMeta, Spec: p.Spec}
-		successor.UID, successor.Spec.NodeName = "", ""
-		successors = append(successors, successor)
+		successors = append(successors, SuccessorOf(p))
 	}
 	return successors
 }
@@ -121,9 +119,9 @@ func (t *Trial) setVacated(node string, leaving []*corev1.Pod, vacated bool) {
 // IsNeeded reports whether a node has taken Pods of a node that Remove has removed.
 func (t *Trial) IsNeeded(node string) bool { return t.received[node] }
 
-// Remove vacates a node and places its Pods on other nodes. If one fits nowhere, Remove changes nothing and returns
-// that Pod.
-func (t *Trial) Remove(node string, leaving []*corev1.Pod) (unplaced *corev1.Pod) {
+// Remove vacates a node and places its Pods on other nodes, which it returns in the order of the Pods. If one fits
+// nowhere, Remove changes nothing and returns that Pod.
+func (t *Trial) Remove(node string, leaving []*corev1.Pod) (destinations []string, unplaced *corev1.Pod) {
 	var placed []*podInfo
 	for i, successor := range t.Vacate(node, leaving) {
 		pi := t.place(successor)
@@ -133,12 +131,14 @@ func (t *Trial) Remove(node string, leaving []*corev1.Pod) (unplaced *corev1.Pod
 				t.v.scorer.rescore(pi.node)
 			}
 			t.setVacated(node, leaving, false)
-			return leaving[i]
+			return nil, leaving[i]
 		}
 		placed = append(placed, pi)
 	}
 	for _, pi := range placed {
-		t.received[t.v.nodes[pi.node].object.Name] = true
+		destination := t.v.nodes[pi.node].object.Name
+		t.received[destination] = true
+		destinations = append(destinations, destination)
 	}
-	return nil
+	return destinations, nil
 }

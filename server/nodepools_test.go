@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -304,6 +305,49 @@ func TestNodePoolReplacesAMachineThatDisappears(t *testing.T) {
 		p.awaitMachines(1)
 		p.await("both Pods are Ready", func(r state.Reader) bool { return readyCount(r) == 2 })
 		p.awaitHealthy()
+	})
+}
+
+// The recommendation is 3 CPUs, and each node has 4. The declared size would always fit on n1.
+func TestNodePoolGrowsForVerticalAutoscalerAsPlanned(t *testing.T) {
+	const autoscaler = `{apiVersion: autoscaling.k8s.io/v1, kind: VerticalPodAutoscaler, metadata: {name: web}, spec: {
+  targetRef: {apiVersion: apps/v1, kind: Deployment, name: web},
+  resourcePolicy: {containerPolicies: [{containerName: app, controlledResources: [cpu], minAllowed: {cpu: 3}}]}}}`
+	files := func(replicas int) map[string][]byte {
+		files := poolFiles(workers, replicas)
+		files["web.yaml"] = bytes.Replace(files["web.yaml"], []byte("cpu: 3"), []byte("cpu: 100m"), 1)
+		files["autoscaler.yaml"] = []byte(autoscaler)
+		return files
+	}
+	withPools(t, func(t *testing.T, p *poolCluster) {
+		awaitRecommendedPods := func(want int) {
+			t.Helper()
+			p.await(fmt.Sprint(want, " Pods have the recommended size"), func(r state.Reader) bool {
+				large := 0
+				for pod := range state.List[*corev1.Pod](r, "") {
+					if podstatus.PodReady(pod) && pod.Spec.Containers[0].Resources.Requests.Cpu().Value() == 3 {
+						large++
+					}
+				}
+				return large == want && converged(want)(r)
+			})
+			p.awaitMachines(want - 1)
+		}
+		p.push(files(2))
+		awaitRecommendedPods(2)
+
+		if unchanged := p.plan(files(2)); unchanged.Replaced > 0 || len(unchanged.Machines) > 0 {
+			t.Errorf("the plan of the active commit is %+v", unchanged)
+		}
+		want := []plan.AddedMachines{{Pool: "workers", Added: 1, Total: 2, Max: 4}}
+		if diff := cmp.Diff(want, p.plan(files(3)).Machines); diff != "" {
+			t.Errorf("the machines of the plan:\n%s", diff)
+		}
+		p.push(files(3))
+		awaitRecommendedPods(3)
+		if created := p.cloud.count("create"); created != 2 {
+			t.Errorf("%d machines were created, want 2", created)
+		}
 	})
 }
 

@@ -60,7 +60,7 @@ func pullSecretsOf(view state.Reader, namespace string, spec *corev1.PodSpec, im
 }
 
 // prePullSecrets returns the pull Secrets for an image that the node pre-pulls. They come from the Pods that will
-// replace the node's current Pods.
+// replace the node's current Pods, and from those that are about to move to it.
 func prePullSecrets(view state.Reader, name, image string) (keys []state.Key, err error) {
 	node, err := replica.RegisteredNode(view, name)
 	if err != nil {
@@ -73,6 +73,9 @@ func prePullSecrets(view state.Reader, name, image string) (keys []state.Key, er
 		if spec := replacementSpec(view, pod); spec != nil {
 			keys = append(keys, pullSecretsOf(view, pod.Namespace, spec, image)...)
 		}
+	}
+	for pod := range state.ListBy(view, tables.PodsBySuccessorNode, name) {
+		keys = append(keys, pullSecretsOf(view, pod.Namespace, &pod.Spec, image)...)
 	}
 	return keys, nil
 }

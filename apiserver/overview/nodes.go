@@ -2,6 +2,7 @@ package overview
 
 import (
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -27,11 +28,29 @@ type Server struct {
 	Version string `json:"version,omitempty"`
 }
 
-// Nodes is the view of all nodes and servers.
+// NodePool summarizes a NodePool.
+type NodePool struct {
+	Item
+	Ready    int32 `json:"ready"`
+	Machines int32 `json:"machines"`
+	Min      int32 `json:"min"`
+	Max      int32 `json:"max"`
+}
+
+// Machine summarizes a Machine. Its Status is its phase.
+type Machine struct {
+	Item
+	Pool    string `json:"pool"`
+	Message string `json:"message,omitempty"` // why it stays, or why it is deleted
+}
+
+// Nodes is the view of all nodes, node pools and servers.
 type Nodes struct {
-	SeesNodes bool         `json:"seesNodes"`
-	Nodes     List[Node]   `json:"nodes"`
-	Servers   List[Server] `json:"servers"`
+	SeesNodes bool           `json:"seesNodes"`
+	Nodes     List[Node]     `json:"nodes"`
+	Pools     List[NodePool] `json:"pools"`
+	Machines  List[Machine]  `json:"machines"`
+	Servers   List[Server]   `json:"servers"`
 }
 
 // Nodes returns the nodes and the servers. A user who may not list nodes gets those that run the user's Pods.
@@ -56,6 +75,8 @@ func (v *Viewer) Nodes() Nodes {
 	return Nodes{
 		SeesNodes: v.Objects.mayList(object.KindFor[*corev1.Node](), ""),
 		Nodes:     worstOf(nodes, maxRows),
+		Pools:     worstOf(v.nodePools(), maxRows),
+		Machines:  worstOf(v.machines(), maxRows),
 		Servers:   worstOf(v.servers(), maxRows),
 	}
 }
@@ -87,6 +108,27 @@ func nodeStatus(node *corev1.Node) string {
 		return "Cordoned"
 	}
 	return "Ready"
+}
+
+func (v *Viewer) nodePools() (all []NodePool) {
+	for pool := range list[*object.NodePool](v.Objects, "") {
+		all = append(all, NodePool{
+			Item:     v.Health.itemOf(health.RefOf(pool)),
+			Ready:    pool.Status.Ready,
+			Machines: pool.Status.Machines,
+			Min:      pool.Spec.Min,
+			Max:      ptr.Deref(pool.Spec.Max, 0),
+		})
+	}
+	return all
+}
+
+func (v *Viewer) machines() (all []Machine) {
+	for m := range list[*object.Machine](v.Objects, "") {
+		item := Item{Ref: health.RefOf(m), Status: string(m.Status.Phase)}
+		all = append(all, Machine{Item: item, Pool: m.Spec.Pool, Message: m.Status.Message})
+	}
+	return all
 }
 
 func (v *Viewer) servers() (all []Server) {

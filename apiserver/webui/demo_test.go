@@ -73,10 +73,22 @@ func demo(t testing.TB, mood string) []object.Object {
 			site("monitoring", "grafana.example.com", "/", "grafana"),
 			cronJob("shop", "backup", mood == "broken"),
 		},
+		nodePool(),
 		webApp("shop", "checkout", "2.4", checkout), webApp("shop", "storefront", "5.12.0", steady),
 		webApp("shop", "catalog", "1.9", steady), webApp("data", "search", "7.1", steady),
 		webApp("monitoring", "grafana", "11.3", steady),
 		database("shop", "db", node("node-1")), database("wiki", "wiki", lostNode))
+}
+
+// nodePool returns a pool with a machine that is on its way.
+func nodePool() []object.Object {
+	pool := &object.NodePool{ObjectMeta: meta("", "workers", nil)}
+	pool.Spec = object.NodePoolSpec{Name: pool.Name, Max: new(int32(10))}
+	pool.Status.Machines = 1
+	machine := &object.Machine{ObjectMeta: meta("", "workers-4f2a91-x7k2b", nil)}
+	machine.Spec.Pool = pool.Name
+	machine.Status = object.MachineStatus{Phase: object.MachineCreating, Message: "Pods fit on no node"}
+	return []object.Object{pool, machine}
 }
 
 // backupAndMove returns the backups of the shop's database, and a task that moves it.

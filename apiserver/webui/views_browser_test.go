@@ -128,6 +128,7 @@ func TestBrowserShowsEveryViewOfBrokenCluster(t *testing.T) {
 		{"volumes", "volumes", "65 %"},
 		{"cronjobs", "cronjobs", "in 11 h"},
 		{"nodes", "nodes", "Leader"},
+		{"pools", "nodes", "0 of 1 ready"},
 		{"node", "nodes/node-1", "peak"},
 		{"events", "events", "BackOff"},
 		{"commits", "commits", "Logs of its failed Pods"},

@@ -43,6 +43,17 @@ func wantEqual[T any](t *testing.T, what string, got, want T) {
 	}
 }
 
+func TestNodesViewShowsPoolsAndMachines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		view := read[overview.Nodes](start(t, demo(t, "healthy")...), "ada", "nodes")
+		if len(view.Pools.Items) != 1 || len(view.Machines.Items) != 1 {
+			t.Fatalf("the view is %+v", view)
+		}
+		wantEqual(t, "the pool's maximum", view.Pools.Items[0].Max, 10)
+		wantEqual(t, "why the machine is created", view.Machines.Items[0].Message, "Pods fit on no node")
+	})
+}
+
 func TestP15FrontPageHasTheReportOfTheHealthAPI(t *testing.T) {
 	states := map[string]health.State{"healthy": health.Healthy, "rolling": health.Progressing, "broken": health.Down}
 	for mood, want := range states {

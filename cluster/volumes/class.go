@@ -82,9 +82,6 @@ func BindsImmediately(class *storagev1.StorageClass) bool {
 	return mode == storagev1.VolumeBindingImmediate && !isNodeLocal(class)
 }
 
-// networkFileSystems lists the remote file system types that the engine's built-in driver can mount.
-var networkFileSystems = []string{"nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs"}
-
 // isNodeLocal reports whether a volume of the class can be mounted only on the node that created it. Volume plugins are
 // assumed to share their volumes; the engine's built-in driver shares only network file systems.
 func isNodeLocal(class *storagev1.StorageClass) bool {
@@ -92,11 +89,28 @@ func isNodeLocal(class *storagev1.StorageClass) bool {
 	case provision.LocalVolumes:
 		return true
 	case provision.DockerVolumes:
-		driver := class.Parameters["driver"]
-		return (driver == "" || driver == "local") &&
-			!slices.Contains(networkFileSystems, strings.ToLower(class.Parameters["type"]))
+		return hasBuiltInDriver(class.Parameters) && !hasNetworkFileSystem(class.Parameters)
 	}
 	return false
+}
+
+// IsNetworkShare reports whether a volume only mounts a share, so that no node has any of its data. A plugin may keep
+// data on the node, and finds it by the volume's name, which only nodes remember after a rebuild.
+func IsNetworkShare(volume *corev1.PersistentVolume) bool {
+	csi := volume.Spec.CSI
+	return csi != nil && csi.Driver == provision.DockerVolumes &&
+		hasBuiltInDriver(csi.VolumeAttributes) && hasNetworkFileSystem(csi.VolumeAttributes)
+}
+
+func hasBuiltInDriver(parameters map[string]string) bool {
+	return parameters["driver"] == "" || parameters["driver"] == "local"
+}
+
+// networkFileSystems lists the remote file system types that the engine's built-in driver can mount.
+var networkFileSystems = []string{"nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs"}
+
+func hasNetworkFileSystem(parameters map[string]string) bool {
+	return slices.Contains(networkFileSystems, strings.ToLower(parameters["type"]))
 }
 
 // CanProvision reports whether Mainstay provisions volumes of the class.

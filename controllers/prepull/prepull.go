@@ -1,7 +1,7 @@
 // Package prepull asks nodes to pull images before their Pods are replaced. That applies to rollouts, to standalone
-// Pods whose spec has changed in Git, and to Pods whose volumes are transferred. That way no healthy Pod has to stop
-// before its successor can start. Workloads that wait for others get their images in the meantime. The package stops no
-// Pods itself. Start at Controller.
+// Pods whose spec has changed in Git, to Pods whose volumes are transferred, and to Pods that autoscalers evict. That
+// way no healthy Pod has to stop before its successor can start. Workloads that wait for others get their images in the
+// meantime. The package stops no Pods itself. Start at Controller.
 package prepull
 
 import (
@@ -23,7 +23,7 @@ import (
 func Controller() engine.Controller {
 	triggers := []engine.Trigger{
 		engine.Each(engine.Self[*corev1.Node]),
-		engine.Each(nodeOfOutdatedPod),
+		engine.EachMany(nodesForSuccessor),
 		engine.Each(destinationOf),
 	}
 	for _, kind := range object.Workloads() {
@@ -58,10 +58,14 @@ func mayNeedPull(r state.Reader, key state.Key, images []string) bool {
 	return ok && (node.Annotations[object.PullAnnotation] != "" || len(podcontrol.ImagesToPull(r, node, images)) > 0)
 }
 
-// nodeOfOutdatedPod returns the node of a declared Pod that is waiting for its successor's images.
-func nodeOfOutdatedPod(pod *corev1.Pod) (state.Key, bool) {
-	_, replaced := object.ReplacementImages(pod)
-	return state.Key{Name: pod.Spec.NodeName}, replaced && pod.Spec.NodeName != ""
+// nodesForSuccessor adds the nodes on which a Pod waits for its successor's images.
+func nodesForSuccessor(_ state.Reader, pod *corev1.Pod, add func(state.Key)) {
+	if _, replaced := object.ReplacementImages(pod); replaced && pod.Spec.NodeName != "" {
+		add(state.Key{Name: pod.Spec.NodeName})
+	}
+	if node := pod.Annotations[object.SuccessorNodeAnnotation]; node != "" {
+		add(state.Key{Name: node})
+	}
 }
 
 // destinationOf returns the node on which the Pod of a transfer will run.
@@ -69,12 +73,16 @@ func destinationOf(task *object.VolumeTask) (state.Key, bool) {
 	return state.Key{Name: task.Spec.Node}, task.Spec.Node != "" && task.Spec.Pod != nil
 }
 
-func syncPullAnnotation(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
+func syncPullAnnotation(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+	again := podcontrol.ExpireSuccessors(tx, key.Name, now)
 	node, ok := state.Get[*corev1.Node](tx, key)
 	if !ok || !podcontrol.CanPrePull(node) {
-		return 0, nil
+		return again, nil
 	}
 	images := heldImages(tx, node)
+	for pod := range state.ListBy(tx, tables.PodsBySuccessorNode, node.Name) {
+		images = append(images, object.PodImages(&pod.Spec)...)
+	}
 	for pod := range state.ListBy(tx, tables.PodsByNode, node.Name) {
 		if replacements, replaced := object.ReplacementImages(pod); replaced && podcontrol.Healthy(pod) {
 			images = append(images, replacements...)
@@ -94,7 +102,7 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, _ time.Time) (time.Duratio
 		delete(updated.Annotations, object.PullAnnotation)
 	}
 	tx.Update(updated)
-	return 0, nil
+	return again, nil
 }
 
 // successorImages returns the images of the new template if a rollout will replace the Pod, and the Pod is healthy.

@@ -58,6 +58,17 @@ func ReplacementImages(pod *corev1.Pod) (images []string, replaced bool) {
 	return images, replaced
 }
 
+// Annotations of a healthy Pod that an autoscaler is about to evict.
+const (
+	// SuccessorNodeAnnotation names the node that pre-pulls the Pod's images, or is SuccessorNeedsMachine.
+	SuccessorNodeAnnotation = "mainstay.dev/successor-node"
+	// SuccessorExpiryAnnotation is when both annotations are removed, in RFC 3339.
+	SuccessorExpiryAnnotation = "mainstay.dev/successor-expiry"
+)
+
+// SuccessorNeedsMachine asks the node pools for a machine. No node can have this name.
+const SuccessorNeedsMachine = "(new machine)"
+
 // PodImages lists the images that a Pod of this spec may have to pull, sorted and without duplicates.
 func PodImages(spec *corev1.PodSpec) []string {
 	var images []string

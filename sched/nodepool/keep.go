@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
@@ -69,6 +70,9 @@ func dataByNode(r state.Reader) map[string]string {
 		}
 	}
 	for volume := range state.List[*corev1.PersistentVolume](r, "") {
+		if volumes.IsNetworkShare(volume) {
+			continue
+		}
 		for _, node := range provision.VolumeNodes(volume) {
 			data[node] = "it holds volume " + volume.Name
 		}

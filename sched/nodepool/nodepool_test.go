@@ -293,6 +293,12 @@ func volumeOn(node string) *corev1.PersistentVolume {
 	return volume
 }
 
+func dockerVolumeOn(node string, attributes map[string]string) *corev1.PersistentVolume {
+	volume := volumeOn(node)
+	volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.DockerVolumes, VolumeAttributes: attributes}
+	return volume
+}
+
 func budgetOf(maxUnavailable int32) *policyv1.PodDisruptionBudget {
 	budget := &policyv1.PodDisruptionBudget{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "web"}}
 	budget.Spec.Selector = &metav1.LabelSelector{MatchLabels: web}
@@ -316,6 +322,18 @@ func TestScaleDownKeepsMachines(t *testing.T) {
 		"not safe to evict": {func(_ *world, p *corev1.Pod) { annotate(p, safeToEvict, "false") }, "not safe"},
 		"no controller":     {func(_ *world, p *corev1.Pod) { p.OwnerReferences = nil }, "no controller"},
 		"emptyDir":          {func(_ *world, p *corev1.Pod) { p.Spec.Volumes = scratch }, "local volume tmp"},
+		"NFS volume": {func(w *world, _ *corev1.Pod) {
+			w.put(dockerVolumeOn(first, map[string]string{"type": "nfs"}))
+		}, ""},
+		"volume of a plugin": {func(w *world, _ *corev1.Pod) {
+			w.put(dockerVolumeOn(first, map[string]string{"driver": "plugin", "type": "nfs"}))
+		}, "holds volume data"},
+		"image is missing": {func(w *world, p *corev1.Pod) {
+			p.Spec.Containers[0].Image = "web:1"
+			w.editNode("n1", func(n *corev1.Node) {
+				n.Status.Conditions = append(n.Status.Conditions, corev1.NodeCondition{Type: object.PullCondition})
+			})
+		}, "image web:1 is not yet on node n1"},
 		"safe to evict": {func(_ *world, p *corev1.Pod) {
 			p.Spec.Volumes = scratch
 			annotate(p, safeToEvict, "true")

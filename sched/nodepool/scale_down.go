@@ -24,6 +24,8 @@ type occupancy struct {
 	machine *object.Machine
 	node    *corev1.Node
 	pods    []*corev1.Pod
+
+	destinations []string // the node for each of the Pods, once the machine is found unneeded
 }
 
 // occupancies returns the machines that could leave, in the order in which they should. The order changes little from
@@ -32,7 +34,7 @@ func (p *pass) occupancies(pools []*pool) (all []occupancy) {
 	for _, pool := range pools {
 		for _, m := range pool.in(object.MachineRunning, object.MachineDraining) {
 			if node := p.node(m); node != nil && object.NodeReady(node) {
-				all = append(all, occupancy{pool, m, node, movablePods(p, node)})
+				all = append(all, occupancy{pool: pool, machine: m, node: node, pods: movablePods(p, node)})
 			}
 		}
 	}
@@ -89,7 +91,7 @@ func (p *pass) scaleDown() {
 		s.isBusy = s.isBusy || len(pool.upcoming()) > 0
 	}
 	for _, o := range p.occupancies(p.pools) {
-		if why := s.whyNeeded(o); why != "" {
+		if why := s.whyNeeded(&o); why != "" {
 			p.setPhase(o.machine, object.MachineRunning, why)
 			continue
 		}
@@ -103,7 +105,7 @@ func (p *pass) scaleDown() {
 }
 
 // whyNeeded returns why a machine must stay. If it need not, it is removed from the trial.
-func (s *shrinker) whyNeeded(o occupancy) string {
+func (s *shrinker) whyNeeded(o *occupancy) string {
 	isDraining := o.machine.Status.Phase == object.MachineDraining
 	switch {
 	case s.provider == nil:
@@ -124,12 +126,14 @@ func (s *shrinker) whyNeeded(o occupancy) string {
 	if s.trial == nil {
 		s.trial = s.newTrial()
 	}
-	if s.trial.IsNeeded(o.node.Name) {
+	if s.trial.IsNeeded(o.node.Name) || !isDraining && awaitsSuccessor(s, o.node.Name) {
 		return "it has the room for Pods that wait, or that leave other machines"
 	}
-	if pod := s.trial.Remove(o.node.Name, o.pods); pod != nil {
-		return "Pod " + state.KeyOf(pod).String() + " fits on no other node"
+	destinations, unplaced := s.trial.Remove(o.node.Name, o.pods)
+	if unplaced != nil {
+		return "Pod " + state.KeyOf(unplaced).String() + " fits on no other node"
 	}
+	o.destinations = destinations
 	return ""
 }
 
@@ -153,10 +157,23 @@ func (s *shrinker) beginDrain(o occupancy) {
 	if len(o.pool.in(object.MachineRunning)) > o.pool.max() {
 		isDue, status.Message = true, "the pool is above its maximum"
 	}
-	if isDue && s.canScale() && (!s.isBusy || len(o.pods) == 0) {
-		s.setPhase(o.machine, object.MachineDraining, status.Message)
-		s.isBusy = s.isBusy || len(o.pods) > 0
+	if !isDue || !s.canScale() || s.isBusy && len(o.pods) > 0 {
+		return
 	}
+	if missing := s.prePull(o); missing != "" {
+		status.Message += ", but " + missing
+		return
+	}
+	s.setPhase(o.machine, object.MachineDraining, status.Message)
+	s.isBusy = s.isBusy || len(o.pods) > 0
+}
+
+// prePull asks other nodes to pull the images of a machine's Pods. It describes the first that is missing, if any.
+func (s *shrinker) prePull(o occupancy) (missing string) {
+	for i, pod := range o.pods {
+		missing = cmp.Or(missing, podcontrol.PrePullForSuccessor(s.tx, pod, o.destinations[i], s.now))
+	}
+	return missing
 }
 
 // continueDrain deletes a machine once every Pod has stopped that the drain evicts.

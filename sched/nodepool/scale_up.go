@@ -76,6 +76,7 @@ type estimate struct {
 func (p *pass) estimate() *estimate {
 	e := &estimate{Reader: p, added: map[*pool]int{}, retiring: p.retiring()}
 	e.pending = slices.DeleteFunc(sched.UnschedulablePods(p), object.IsDaemonPod)
+	e.pending = append(e.pending, successorsWithoutNode(p)...)
 	for _, pool := range p.pools {
 		for _, m := range pool.upcoming() {
 			e.nodes = append(e.nodes, pool.newNode(m.Name))

@@ -110,7 +110,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 			serviceaccount.Controller(),
 			volumetask.Controller(sched.FindNodes),
 			restore.Controller(),
-			vertical.PendingController(sched.ReplacementFits),
+			vertical.PendingController(verticalScheduler()),
 			nodepool.Controller(),
 		},
 		classes.Controllers(),
@@ -245,6 +245,10 @@ func (r *Runner) startControllers(ctx context.Context, g *errgroup.Group, nodeHe
 	r.startOperators(ctx, g, r.operators()...)
 }
 
+func verticalScheduler() vertical.Scheduler {
+	return vertical.Scheduler{ReplacementNode: sched.ReplacementNode, PoolCanGrowFor: nodepool.CanGrowFor}
+}
+
 // operators returns the controllers that have side effects.
 func (r *Runner) operators() []engine.Operator {
 	return slices.Concat(
@@ -252,7 +256,7 @@ func (r *Runner) operators() []engine.Operator {
 		autoscaler.Operators(r.Store, r.Usage),
 		r.Alerts.Operators(),
 		[]engine.Operator{
-			vertical.Operator(r.Store, r.Usage, sched.ReplacementFits),
+			vertical.Operator(r.Store, r.Usage, verticalScheduler()),
 			externalsecret.Operator(r.Store, r.ExternalSecrets, r.Log),
 			clusterbackup.Operator(r.Store, r.ClusterBackup, r.Log),
 			nodepools.Operator(r.Store, r.NodePools, r.Metrics.pools, r.Log),

@@ -48,6 +48,13 @@ var (
 	})
 	// PodsByAwaitedOwner finds terminating Pods by each entry of their object.StopsAfterAnnotation.
 	PodsByAwaitedOwner = state.NewIndex("stops-after", object.StopsAfter)
+	// PodsBySuccessorNode finds Pods by their object.SuccessorNodeAnnotation.
+	PodsBySuccessorNode = state.NewIndex("successor-node", func(p *corev1.Pod) []string {
+		if node := p.Annotations[object.SuccessorNodeAnnotation]; node != "" {
+			return []string{node}
+		}
+		return nil
+	})
 	// PodsByClaim finds Pods by the namespace/name of each PersistentVolumeClaim that they use.
 	PodsByClaim = state.NewIndex("claim", func(p *corev1.Pod) (claims []string) {
 		for _, claim := range provision.Claims(p) {
@@ -210,6 +217,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, SlicesByService)
 	state.AddIndex(s, PodsByClaim)
 	state.AddIndex(s, PodsByAwaitedOwner)
+	state.AddIndex(s, PodsBySuccessorNode)
 	state.AddIndex(s, VolumesByClaim)
 	state.AddIndex(s, VolumesByFormerClaim)
 	state.AddIndex(s, VolumesToErase)

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,22 +12,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 
-// A commit that needs two more machines gets them and converges. After its revert they are gone. No request fails.
-func TestNodePoolFollowsCommitAndRevert(t *testing.T) {
-	t.Parallel()
+// prepareServerWithPool is like prepareServer, for a cluster with a node pool of test hosts.
+func prepareServerWithPool(t *testing.T) *fleet {
 	const pool = `spec:
   nodePools:
   - {name: extra, max: 3, capacity: {cpu: 1, memory: 1Gi}, scaleDownAfter: 1s}
 `
-	const onePerNode = `      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-          - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: web}}}
-`
-	web := func(replicas int) map[string]string {
-		return map[string]string{"web.yaml": deployment("web", "hello:1.0", replicas) + onePerNode +
-			service("web", "NodePort", "nodePort: 30080", "")}
-	}
 	f := prepareServer(t, map[string]string{"mainstay.yaml": aCluster + pool})
 	f.env = []string{
 		"MAINSTAY_NODE_PROVIDER=" + binary(t, "github.com/mainstay-cluster/mainstay/test/testhost/provider"),
@@ -34,13 +25,31 @@ func TestNodePoolFollowsCommitAndRevert(t *testing.T) {
 		"TESTHOST_AGENT=" + f.bin,
 		"TESTHOST_IMAGES=hello:1.0=" + binary(t, "github.com/mainstay-cluster/mainstay/examples/hello"),
 	}
+	return f
+}
+
+// onePerNode returns the Service web and its Deployment, whose Pods need a node each.
+func onePerNode(replicas int) map[string]string {
+	const affinity = `      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: web}}}
+`
+	return map[string]string{"web.yaml": deployment("web", "hello:1.0", replicas) + affinity +
+		service("web", "NodePort", "nodePort: 30080", "")}
+}
+
+// A commit that needs two more machines gets them and converges. After its revert they are gone. No request fails.
+func TestNodePoolFollowsCommitAndRevert(t *testing.T) {
+	t.Parallel()
+	f := prepareServerWithPool(t)
 	f.startServer(t)
 	n1 := f.addNode(t)
-	f.deploy(t, web(1))
+	f.deploy(t, onePerNode(1))
 	client := f.startProber(t, n1.url())
 	checkRequests := expectNoFailures(t, client)
 
-	f.converge(t, f.commit(t, "three replicas", web(3)))
+	f.converge(t, f.commit(t, "three replicas", onePerNode(3)))
 	if err := f.hasMachines(t, 2); err != nil {
 		t.Fatal(err)
 	}
@@ -51,6 +60,78 @@ func TestNodePoolFollowsCommitAndRevert(t *testing.T) {
 	f.converge(t, f.head(t))
 	f.eventually(t, "the machines are gone", func() error { return f.hasMachines(t, 0) })
 	checkRequests()
+}
+
+// The leader of three servers is killed while it adds machines. The next one finishes that, and later drains a machine
+// whose Pods serve requests.
+func TestNodePoolSurvivesFailoverAndDrainsABusyMachine(t *testing.T) {
+	t.Parallel()
+	f := prepareServerWithPool(t)
+	f.startServer(t)
+	survivor := f.addServer(t)
+	f.addServer(t)
+	f.awaitVoters(t, 3)
+	n1 := f.addNode(t)
+	f.deploy(t, onePerNode(1))
+
+	commit := f.commit(t, "three replicas", onePerNode(3))
+	f.eventually(t, "a machine is being created", func() error {
+		if len(f.machines(t)) == 0 {
+			return errors.New("the provider has none")
+		}
+		return nil
+	})
+	f.kill(t) // the first server is the leader
+	survivor.repo = f.repo
+	f.cluster = survivor
+	f.converge(t, commit)
+	f.eventually(t, "there are two machines", func() error { return f.hasMachines(t, 2) })
+
+	busy := map[string]string{"busy.yaml": deployment("busy", "hello:1.0", 6) +
+		service("busy", "NodePort", "nodePort: 30081", "")}
+	f.converge(t, f.commit(t, "Pods for all nodes", busy))
+	if nodes := f.mainstay(t, "get", "pods", "-l", "app=busy", "-o", "wide"); !strings.Contains(nodes, "extra-") {
+		t.Fatalf("no machine has a Pod to drain:\n%s", nodes)
+	}
+	checkRequests := expectNoFailures(t, f.startProber(t, "http://"+n1.host.IP.String()+":30081/"))
+	f.converge(t, f.commit(t, "one replica", onePerNode(1)))
+	f.eventually(t, "the machines are gone", func() error { return f.hasMachines(t, 0) })
+	checkRequests()
+}
+
+// addServer joins another server with the first one's environment.
+func (f *fleet) addServer(t testing.TB) *cluster {
+	t.Helper()
+	s := f.newHostCluster(t, f.network.BareHost(t))
+	s.env = f.env
+	name, address := "s"+s.host.IP.String(), s.host.IP.String()+serverPort
+	token := strings.TrimSpace(f.mainstay(t, "token", "create", "--role", "server", "--once", "--data-dir", f.data))
+	s.launch(t, "server", "--name", name, "--repo", f.repo, "--data-dir", s.data,
+		"--listen", address, "--advertise", address, "--join", f.address, "--token", token)
+	t.Cleanup(func() { s.stop(t) })
+	s.awaitAPI(t)
+	return s
+}
+
+// awaitVoters waits until n servers have a vote.
+func (f *fleet) awaitVoters(t testing.TB, n int) {
+	t.Helper()
+	f.eventually(t, "the servers vote", func() error {
+		out, err := f.try("server", "list", "--data-dir", f.data, "-o", "json")
+		if err == nil && strings.Count(out, `"Voter"`) < n {
+			err = errors.New(out)
+		}
+		return err
+	})
+}
+
+// machines returns the provider's machines.
+func (f *fleet) machines(t testing.TB) []provider.Machine {
+	t.Helper()
+	hosts := testhost.Provider{Network: f.network.Name()}
+	machines, err := hosts.List(t.Context(), provider.ListRequest{Cluster: "fleet"})
+	check(t, err)
+	return machines
 }
 
 // hasMachines returns an error unless the provider has n machines, and the cluster has a node for each.

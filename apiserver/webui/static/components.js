@@ -113,7 +113,7 @@ export function linkTo(ref) {
     case 'PersistentVolumeClaim': return compose ? link('volumes', namespace) : objectPage(ref);
     case 'Backup': case 'VolumeTask': return link('volumes', namespace);
     case 'Node': return link('nodes', name);
-    case 'Server': return link('nodes');
+    case 'Server': case 'NodePool': return link('nodes');
     case 'Revision': return link('commits', name);
     case 'HostCertificate': case 'UserToken': return null; // the API does not serve them
     default: return name ? objectPage(ref) : null;

@@ -1,7 +1,7 @@
-// Nodes and servers, and the page of one node.
+// Nodes, node pools and servers, and the page of one node.
 import {h} from './dom.js';
-import {badge, formatBytes, formatNumber, heading, link, metaLine, note, objectPage, pluralize, section, withQuery}
-  from './components.js';
+import {badge, formatBytes, formatNumber, heading, link, metaLine, note, objectLink, objectPage, pluralize, section,
+  withQuery} from './components.js';
 import {views} from './frame.js';
 import {eventTable} from './events.js';
 import {findingCards} from './findings.js';
@@ -12,7 +12,7 @@ import {podTable} from './workloads.js';
 const capacityOf = ({cpu, memory}) => cpu && `${pluralize(cpu / 1000, 'core')}, ${formatBytes(memory ?? 0)}`;
 
 function nodesView(state) {
-  const {nodes, servers, seesNodes} = state.data;
+  const {nodes, pools, machines, servers, seesNodes} = state.data;
   const memberOf = server => state.extra?.find(member => member.name === server.name);
   return [
     listHeader(state, 'Nodes', '', nodes.items),
@@ -28,6 +28,8 @@ function nodesView(state) {
         Version: node => node.version,
       },
     }),
+    pools.items.length > 0 && section('Node pools', null, poolTable(state, pools)),
+    machines.items.length > 0 && section('Machines', null, machineTable(state, machines)),
     servers.items.length > 0 && section('Servers', null, table(state, {
       noun: 'servers',
       list: servers,
@@ -40,6 +42,27 @@ function nodesView(state) {
     })),
   ];
 }
+
+const poolTable = (state, list) => table(state, {
+  noun: 'node pools',
+  list,
+  columns: {
+    Pool: pool => subjectCell(pool, [], h('a', {class: 'name', href: objectPage(pool)}, pool.name)),
+    Machines: pool => `${formatNumber(pool.ready)} of ${formatNumber(pool.machines)} ready`,
+    Size: pool => `${formatNumber(pool.min)} to ${formatNumber(pool.max)}`,
+  },
+});
+
+const machineTable = (state, list) => table(state, {
+  noun: 'machines',
+  list,
+  columns: {
+    Machine: machine => objectLink(machine),
+    Pool: machine => machine.pool,
+    Phase: machine => machine.status,
+    Reason: machine => machine.message,
+  },
+});
 
 function replicationOf(member) {
   if (!member) return false;

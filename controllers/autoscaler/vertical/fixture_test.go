@@ -16,14 +16,19 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/controllers/classes"
+	"github.com/mainstay-cluster/mainstay/controllers/daemonset"
 	"github.com/mainstay-cluster/mainstay/controllers/deployment"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/job"
+	"github.com/mainstay-cluster/mainstay/controllers/prepull"
 	"github.com/mainstay-cluster/mainstay/controllers/replicaset"
+	"github.com/mainstay-cluster/mainstay/controllers/statefulset"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/sched"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -41,6 +46,8 @@ func parse[T object.Object](t *testing.T, name, fields string) T {
 	kube.Default(obj)
 	return obj
 }
+
+var scheduler = Scheduler{ReplacementNode: sched.ReplacementNode, PoolCanGrowFor: nodepool.CanGrowFor}
 
 const smallSize = "resources: {requests: {cpu: 25m, memory: 64Mi}, limits: {memory: 128Mi}}"
 
@@ -76,17 +83,18 @@ func newCluster(t *testing.T, objects ...object.Object) *cluster {
 	c := &cluster{t: t, store: statetest.New(t, settings), load: usage.Amount{Millicores: 5, Memory: 50 * mebibyte}}
 	statetest.Put(t, c.store, objects...)
 	c.runner = engine.NewSerialRunner(c.store, append(classes.Controllers(),
-		deployment.Controller(), replicaset.Controller(), PendingController(sched.ReplacementFits)))
+		deployment.Controller(), replicaset.Controller(), statefulset.Controller(), daemonset.Controller(),
+		job.Controller(), prepull.Controller(), PendingController(scheduler)))
 	c.changeLeader()
 	return c
 }
 
 func (c *cluster) changeLeader() {
 	c.scaler = &scaler{
-		learner: newLearner(c.store.View(), &usage.Table{}, time.Now()),
-		store:   c.store,
-		fits:    sched.ReplacementFits,
-		states:  map[state.Key]autoscalerState{},
+		learner:   newLearner(c.store.View(), &usage.Table{}, time.Now()),
+		store:     c.store,
+		scheduler: scheduler,
+		states:    map[state.Key]autoscalerState{},
 	}
 }
 

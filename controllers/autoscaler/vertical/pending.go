@@ -19,9 +19,9 @@ import (
 
 var pendingKey = state.Key{Name: "pending"}
 
-// PendingController returns the controller for Pods that got a recommended size and have found no node. It makes such a
-// Pod as large as fits, but not smaller than declared.
-func PendingController(fits FitsFunc) engine.Controller {
+// PendingController returns the controller for Pods that got a recommended size and have found no node. Unless a node
+// pool can add one, it makes such a Pod as large as fits, but not smaller than declared.
+func PendingController(scheduler Scheduler) engine.Controller {
 	ifAutoscaling := func(r state.Reader, add func(state.Key)) {
 		if state.Len[*vpa](r) > 0 {
 			add(pendingKey)
@@ -33,10 +33,11 @@ func PendingController(fits FitsFunc) engine.Controller {
 			engine.Each(func(pod *corev1.Pod) (state.Key, bool) { return pendingKey, isUnschedulable(pod) }),
 			engine.OnDelete(func(r state.Reader, _ *corev1.Pod, add func(state.Key)) { ifAutoscaling(r, add) }),
 			engine.Any[*corev1.Node](ifAutoscaling),
+			engine.Any[*object.NodePool](ifAutoscaling),
 			engine.Each(engine.FixedKey[*vpa](pendingKey)),
 		},
 		Reconcile: func(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error) {
-			return shrinkPending(tx, fits, now), nil
+			return shrinkPending(tx, scheduler, now), nil
 		},
 	}
 }
@@ -47,8 +48,15 @@ func isUnschedulable(pod *corev1.Pod) bool {
 }
 
 // shrinkPending returns when it must be called again, or 0.
-func shrinkPending(tx *state.Txn, newFits FitsFunc, now time.Time) (again time.Duration) {
-	var fits func(*corev1.Pod) bool
+func shrinkPending(tx *state.Txn, scheduler Scheduler, now time.Time) (again time.Duration) {
+	var nodeFor func(*corev1.Pod) string
+	fits := func(pod *corev1.Pod) bool {
+		if nodeFor == nil {
+			nodeFor = scheduler.ReplacementNode(tx)
+		}
+		return nodeFor(pod) != ""
+	}
+	awaitsMachine := map[object.Object]bool{} // by workload, because a trial reads every Pod
 	isTerminating := map[object.Object]bool{}
 	for pod := range state.ListBy(tx, tables.PodsByNode, "") {
 		if !isUnschedulable(pod) {
@@ -67,15 +75,18 @@ func shrinkPending(tx *state.Txn, newFits FitsFunc, now time.Time) (again time.D
 			again = syncPeriod
 			continue
 		}
-		if fits == nil {
-			fits = newFits(tx)
+		smallest := smallestOf(declared, pod)
+		if awaitsMachine[workload] || fits(pod) || !fits(smallest) {
+			continue
 		}
-		if smallest := smallestOf(declared, pod); !fits(pod) && fits(smallest) {
-			n := countUnplaced(tx, workload) // each of them gets an equal share of the room
-			allFit := func(p *corev1.Pod) bool { return fits(times(p, n)) }
-			shrink(tx, pod, admission.Approach(smallest, pod, allFit), now)
-			return engine.Soon // fits does not know that this Pod takes room
+		if scheduler.PoolCanGrowFor(tx, pod, now) {
+			awaitsMachine[workload] = true
+			continue
 		}
+		n := countUnplaced(tx, workload) // each of them gets an equal share of the room
+		allFit := func(p *corev1.Pod) bool { return fits(times(p, n)) }
+		shrink(tx, pod, admission.Approach(smallest, pod, allFit), now)
+		return engine.Soon // fits does not know that this Pod takes room
 	}
 	return again
 }

@@ -43,11 +43,11 @@ type updater struct {
 	workload  object.Object
 	now       time.Time
 	holdUntil time.Time
-	newFits   FitsFunc
+	scheduler Scheduler
 
-	pods    []*corev1.Pod          // the active ones
-	wanted  map[string]*corev1.Pod // by template
-	fits    func(*corev1.Pod) bool // nil until it is needed
+	pods    []*corev1.Pod            // the active ones
+	wanted  map[string]*corev1.Pod   // by template
+	nodeFor func(*corev1.Pod) string // nil until it is needed
 	budgets *podcontrol.Budgets
 
 	blocked   obstacle // the first one
@@ -102,6 +102,12 @@ func (u *updater) updatePod(pod *corev1.Pod) {
 	o, mayEvict := u.mayEvict(pod)
 	if mayEvict && u.fitsSomewhere(wanted) {
 		u.evict(pod, wanted)
+		return
+	}
+	if mayEvict && podcontrol.Healthy(pod) && u.scheduler.PoolCanGrowFor(u.tx, wanted, u.now) {
+		podcontrol.SetSuccessorNode(u.tx, pod, object.SuccessorNeedsMachine, u.now)
+		u.block(obstacle{"AwaitingMachine", "a node pool adds a machine on which the recommendation fits"})
+		u.disrupted = true
 		return
 	}
 	if !mayEvict && !canResize {
@@ -160,10 +166,10 @@ func fitsOnNode(r state.Reader, node *corev1.Node, pod, sized *corev1.Pod) bool 
 }
 
 func (u *updater) fitsSomewhere(sized *corev1.Pod) bool {
-	if u.fits == nil {
-		u.fits = u.newFits(u.tx)
+	if u.nodeFor == nil {
+		u.nodeFor = u.scheduler.ReplacementNode(u.tx)
 	}
-	return u.fits(sized)
+	return u.nodeFor(sized) != ""
 }
 
 // mayEvict is like mayDisrupt, for a Pod that would be replaced.
@@ -265,9 +271,14 @@ func restartsContainer(pod, sized *corev1.Pod) bool {
 	return false
 }
 
+// evict evicts a Pod once its images are where its successor will run. sized must fit somewhere.
 func (u *updater) evict(pod, sized *corev1.Pod) {
-	u.budgets.TryEvict(pod) // mayDisrupt has checked that it succeeds
 	u.disrupted = true
+	if missing := podcontrol.PrePullForSuccessor(u.tx, pod, u.nodeFor(sized), u.now); missing != "" {
+		u.block(obstacle{object.AwaitingImages, object.AwaitingImagesMessage(missing)})
+		return
+	}
+	u.budgets.TryEvict(pod) // mayDisrupt has checked that it succeeds
 	u.emit(pod, "EvictedByVPA", "evicts the Pod", sized)
 	podcontrol.Delete(u.tx, pod, u.now)
 }

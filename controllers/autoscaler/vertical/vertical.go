@@ -41,20 +41,23 @@ const (
 
 type vpa = vpaapi.VerticalPodAutoscaler
 
-// FitsFunc is sched.ReplacementFits.
-type FitsFunc func(r state.Reader) func(changed *corev1.Pod) bool
+// Scheduler says where a Pod of another size could run.
+type Scheduler struct {
+	ReplacementNode func(r state.Reader) func(changed *corev1.Pod) string    // see package sched
+	PoolCanGrowFor  func(tx *state.Txn, pod *corev1.Pod, now time.Time) bool // nodepool.CanGrowFor
+}
 
 // sampleKey is the key of the Task that learns. Every other key is that of an autoscaler.
 var sampleKey = state.Key{Name: "sample"}
 
 // Operator returns the Operator that learns and scales. It reads the nodes' reports from reports, and publishes there
 // what containers need.
-func Operator(store *state.Store, reports *usage.Table, fits FitsFunc) engine.Operator {
+func Operator(store *state.Store, reports *usage.Table, scheduler Scheduler) engine.Operator {
 	s := &scaler{
-		learner: newLearner(store.View(), reports, time.Now()),
-		store:   store,
-		fits:    fits,
-		states:  map[state.Key]autoscalerState{},
+		learner:   newLearner(store.View(), reports, time.Now()),
+		store:     store,
+		scheduler: scheduler,
+		states:    map[state.Key]autoscalerState{},
 	}
 	reports.PutNeeds(s.needs())
 	return engine.Operator{
@@ -74,9 +77,9 @@ func Operator(store *state.Store, reports *usage.Table, fits FitsFunc) engine.Op
 // scaler is the state of one term as leader.
 type scaler struct {
 	*learner
-	store  *state.Store
-	fits   FitsFunc
-	states map[state.Key]autoscalerState
+	store     *state.Store
+	scheduler Scheduler
+	states    map[state.Key]autoscalerState
 }
 
 // autoscalerState is the leader's in-memory state of one autoscaler.
@@ -144,7 +147,7 @@ func (s *scaler) reconcile(tx *state.Txn, key state.Key, last autoscalerState, n
 		a.Status.Recommendation = recommendation
 	}
 	if isNews || now.Sub(last.searchedAt) >= searchPeriod {
-		u := &updater{tx: tx, a: a, workload: workload, now: now, holdUntil: m.HoldUntil.Time, newFits: s.fits}
+		u := &updater{tx: tx, a: a, workload: workload, now: now, holdUntil: m.HoldUntil.Time, scheduler: s.scheduler}
 		u.update()
 		last.record(u)
 	}
@@ -165,7 +168,7 @@ func (s *autoscalerState) record(u *updater) {
 	if u.resized > 0 {
 		s.resizedAt = u.now
 	}
-	if u.fits != nil && u.tx.Writes() == 0 {
+	if u.nodeFor != nil && u.tx.Writes() == 0 {
 		s.searchedAt = u.now
 	}
 }

@@ -3,11 +3,14 @@ package vertical
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	schedulingv1 "k8s.io/api/scheduling/v1"
@@ -121,6 +124,77 @@ func TestAutoscalerUpdatesPods(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAutoscalerScalesOtherWorkloads(t *testing.T) {
+	const template = `template: {metadata: {labels: {app: web}}, spec: {restartPolicy: %s,
+  containers: [{name: app, image: web, ` + smallSize + `}]}}`
+	service := "selector: {matchLabels: {app: web}}, " + fmt.Sprintf(template, "Always")
+	workloads := map[string]func() object.Object{
+		"StatefulSet": func() object.Object {
+			return parse[*appsv1.StatefulSet](t, "web", "spec: {replicas: 2, "+service+"}")
+		},
+		"DaemonSet": func() object.Object { return parse[*appsv1.DaemonSet](t, "web", "spec: {"+service+"}") },
+		"ReplicaSet": func() object.Object {
+			return parse[*appsv1.ReplicaSet](t, "web", "spec: {replicas: 2, "+service+"}")
+		},
+		"Job": func() object.Object {
+			return parse[*batchv1.Job](t, "web", "spec: {parallelism: 2, "+fmt.Sprintf(template, "Never")+"}")
+		},
+	}
+	for _, tc := range []struct{ kind, update, want string }{
+		{"StatefulSet", "", "250Mi/500Mi, 250Mi/500Mi, 2 stopped"},
+		{"StatefulSet", inPlace, "250Mi/500Mi, 250Mi/500Mi, 0 stopped"},
+		{"DaemonSet", "", "250Mi/500Mi, 250Mi/500Mi, 2 stopped"},
+		{"DaemonSet", inPlace, "250Mi/500Mi, 250Mi/500Mi, 0 stopped"},
+		{"ReplicaSet", "", "250Mi/500Mi, 250Mi/500Mi, 2 stopped"},
+		{"Job", "", "64Mi/128Mi, 64Mi/128Mi, 0 stopped"},
+		{"Job", inPlace, "250Mi/500Mi, 250Mi/500Mi, 0 stopped"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a := autoscalerWith(t, tc.update, "")
+			workload := workloads[tc.kind]()
+			a.Spec.TargetRef.APIVersion = object.KindOf(workload).GroupVersion().String()
+			a.Spec.TargetRef.Kind = tc.kind
+			c := newCluster(t, nodeWith(t, "n1", "8Gi"), nodeWith(t, "n2", "8Gi"), workload, a)
+			c.runFor(5 * time.Minute)
+			c.want(tc.kind+" with "+tc.update, tc.want)
+		})
+	}
+}
+
+func TestP6EvictionWaitsForTheImageOnTheNextNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, nodeWith(t, "n1", "100Mi"), web(t, 1, smallSize))
+		c.runFor(time.Minute)
+		large := nodeWith(t, "n2", "8Gi")
+		large.Status.Conditions = append(large.Status.Conditions, corev1.NodeCondition{Type: object.PullCondition})
+		statetest.Put(t, c.store, large, autoscalerWith(t, "minReplicas: 1", ""))
+		wantPulls := func(when string, want ...string) {
+			t.Helper()
+			large, _ = state.Get[*corev1.Node](c.store.View(), state.Key{Name: "n2"})
+			if got := object.WantedImages(large); !slices.Equal(got, want) {
+				t.Errorf("%s, n2 pulls %q, want %q", when, got, want)
+			}
+		}
+		c.run(time.Hour+5*time.Minute, time.Minute)
+		c.want("without the image", "64Mi/128Mi, 0 stopped, AwaitingImages")
+		wantPulls("while the Pod waits", "web")
+
+		statetest.Update(t, c.store, func(tx *state.Txn) { tx.Delete(c.autoscaler()) })
+		c.run(time.Hour, time.Minute)
+		wantPulls("without the autoscaler")
+
+		statetest.Put(t, c.store, autoscalerWith(t, "minReplicas: 1", ""))
+		c.runFor(time.Minute)
+		statetest.Update(t, c.store, func(tx *state.Txn) {
+			pulled := large.DeepCopy()
+			pulled.Status.Images = []corev1.ContainerImage{{Names: []string{"web"}}}
+			tx.SetStatus(pulled)
+		})
+		c.runFor(3 * time.Minute)
+		c.want("with the image", "250Mi/500Mi, 1 stopped")
+	})
 }
 
 func TestAutoscalerKeepsHalfOfThePodsAvailable(t *testing.T) {

@@ -1,0 +1,62 @@
+package podcontrol
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// successorTimeout is how long a node prepares for a successor. An autoscaler that still waits then asks again, so one
+// that has lost interest need not clean up.
+const successorTimeout = 30 * time.Minute
+
+// PrePullForSuccessor asks a node to pull the images of a healthy Pod whose successor will run there. It describes the
+// images that are still missing. If it returns "", the Pod may be evicted.
+func PrePullForSuccessor(tx *state.Txn, pod *corev1.Pod, node string, now time.Time) (missing string) {
+	if !Healthy(pod) {
+		return ""
+	}
+	missing = MissingImages(tx, map[string]bool{node: true}, object.PodImages(&pod.Spec))
+	if missing != "" {
+		SetSuccessorNode(tx, pod, node, now)
+	}
+	return missing
+}
+
+// SetSuccessorNode sets a Pod's object.SuccessorNodeAnnotation.
+func SetSuccessorNode(tx *state.Txn, pod *corev1.Pod, node string, now time.Time) {
+	if pod.Annotations[object.SuccessorNodeAnnotation] == node {
+		return
+	}
+	expiry := now.Add(successorTimeout).UTC().Format(time.RFC3339)
+	state.Edit(tx, state.KeyOf(pod), func(changed *corev1.Pod) {
+		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, object.SuccessorNodeAnnotation, node)
+		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, object.SuccessorExpiryAnnotation, expiry)
+	})
+}
+
+// ExpireSuccessors removes the expired annotations that name a node. It returns when the next one expires, or 0.
+func ExpireSuccessors(tx *state.Txn, node string, now time.Time) (next time.Duration) {
+	for _, pod := range slices.Collect(state.ListBy(tx, tables.PodsBySuccessorNode, node)) {
+		expiry, _ := time.Parse(time.RFC3339, pod.Annotations[object.SuccessorExpiryAnnotation]) // zero has expired
+		if left := expiry.Sub(now); left > 0 {
+			if next == 0 || left < next {
+				next = left
+			}
+			continue
+		}
+		changed := *pod
+		changed.Annotations = maps.Clone(pod.Annotations)
+		delete(changed.Annotations, object.SuccessorNodeAnnotation)
+		delete(changed.Annotations, object.SuccessorExpiryAnnotation)
+		tx.Update(&changed)
+	}
+	return next
+}
