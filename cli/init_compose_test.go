@@ -34,6 +34,12 @@ func TestInitSaysWhatComposeProjectsNeed(t *testing.T) {
 	}
 }
 
+func TestInitSaysWhyItSkipsAProject(t *testing.T) {
+	inDirectory(t, map[string]string{"api/compose.yaml": "services: {api: {build: .}}\n"})
+	got := strings.Join(strings.Fields(run(t, "init", "--skip-blocked").out), " ")
+	wantParts(t, got, "api Project skipped needs a build: api")
+}
+
 func TestInitSaysRunsOnlyOfWhatWillWork(t *testing.T) {
 	inDirectory(t, map[string]string{
 		"api/compose.yaml":   "services: {api: {build: ., image: 'api:dev'}}\n",

@@ -39,7 +39,7 @@ func (in *initializer) print(w io.Writer) error {
 		return err
 	}
 	if apps := ApplicationsOf(in.set.Survey); in.sort == Compose {
-		if err := PrintApplications(w, apps); err != nil {
+		if err := PrintApplications(w, in.withSkipReasons(apps)); err != nil {
 			return err
 		}
 	} else if len(apps) > 0 {
@@ -54,6 +54,18 @@ func (in *initializer) print(w io.Writer) error {
 		}
 	}
 	return nil
+}
+
+// withSkipReasons adds to each application why this run has skipped it.
+func (in *initializer) withSkipReasons(apps []Application) []Application {
+	for i, app := range apps {
+		for _, e := range in.skipped {
+			if e.id.Kind == app.Kind && e.id.Namespace == app.Namespace && e.id.Name == app.Name {
+				apps[i].Reasons = []string{e.reason}
+			}
+		}
+	}
+	return apps
 }
 
 // ruleWords shortens the end of an entry of spec.skip.
