@@ -226,7 +226,7 @@ func TestSkipBlockedLeavesWhatRunsOfCompose(t *testing.T) {
 		"wiki/compose.yaml": "services: {wiki: {image: wiki, environment: {DB_HOST: pg}}}\n",
 		"blog/compose.yaml": "services: {blog: {image: blog, environment: {DB_HOST: pg}}, pg: {image: postgres}}\n",
 		"sql/compose.yaml":  "services: {sql: {image: 'pg:14', environment: {URL: 'sql://pg:x@sql'}}}\n",
-		"old [1].yml":       "services: {old: {image: old}}\n",
+		"old [1].yml":       "metadata: {name: old}\n",
 	})
 	wantParts(t, skipBlocked(t, ".", "Namespace", "/blog", "/shop", "/sql"),
 		"- {kind: Project, name: api} # needs a build: api\n", "name: auth} # needs variables: URL\n")

@@ -186,6 +186,9 @@ func (f *Files) Takes(ctx context.Context, file filetree.Entry, objects, problem
 		return c != manifestContent, err
 	case p != nil && c != noContent && c < versionContent:
 		note("is skipped, because it is not a manifest and its Compose project does not use it" + remedy)
+	case c == composeContent && objects == 0:
+		note("is skipped, because no project uses this Compose file: name it compose.yaml in a directory of its own, " +
+			"or include it from such a file" + remedy)
 	case c == otherContent && objects == 0:
 		note("is skipped, because it is neither a manifest nor a Compose file" + remedy)
 	default:

@@ -204,8 +204,17 @@ func TestFilesOfOtherProgramsAreSkippedBesideProjects(t *testing.T) {
 		"a template":           {files: with("b.yml", "a: {{ b }}: ["), want: note},
 		"Grafana's":            {files: with("b.yml", "apiVersion: 1\ndatasources: []"), want: note},
 		"a damaged manifest":   {files: with("b.yml", "metadata: {name: b}"), problem: missing},
-		"another Compose file": {files: with("b.yml", web), problem: "looks like a Compose file"},
+		"another Compose file": {files: with("b.yml", web), want: "no project uses this Compose file"},
+		"only that":            {files: files{"b.yml": web}, problem: "looks like a Compose file"},
 		"mainstay.yaml":        {files: with("mainstay.yaml", "skip: []"), problem: missing},
 		"without a project":    {files: files{"b.yml": "a: b"}, problem: missing},
 	})
+}
+
+func TestServiceMayExtendAnEmptyOne(t *testing.T) {
+	project := files{
+		"a/compose.yaml": webWith("extends: {file: gpu.yaml, service: none}"),
+		"a/gpu.yaml":     "services:\n  none:\n",
+	}
+	checkLoads(t, map[string]loadCase{"in another file": {files: project, want: `"web"`}})
 }

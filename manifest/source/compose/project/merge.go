@@ -202,6 +202,9 @@ func (r *reader) readBase(ctx context.Context, from *document, file reference, s
 	for _, v := range documents {
 		for name := service; needed.Get(name) == nil && v.Get("services").Get(name) != nil; {
 			key, value := v.Get("services").Find(name)
+			if value.Type == yamltree.Null { // it adds nothing
+				value = &yamltree.Value{Type: yamltree.Object, Position: value.Position}
+			}
 			needed.Keys, needed.Items = append(needed.Keys, key), append(needed.Items, value)
 			extends := value.Get("extends")
 			name = yamltree.StringOf(extends) + yamltree.StringOf(extends.Get("service"))
