@@ -70,7 +70,9 @@ func peersOn(networks ...network) (peers []networkingv1.NetworkPolicyPeer) {
 		})
 	}
 	for _, n := range networks {
-		add(networkLabel(n), metav1.LabelSelectorOpExists)
+		if !n.isIsolated {
+			add(networkLabel(n), metav1.LabelSelectorOpExists)
+		}
 	}
 	add(object.ComposeProjectLabel, metav1.LabelSelectorOpDoesNotExist)
 	return peers

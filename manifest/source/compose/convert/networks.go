@@ -24,6 +24,7 @@ type network struct {
 	isInternal bool
 	isShared   bool // the project expects others on it
 	hasNames   bool
+	isIsolated bool // its services do not reach each other
 }
 
 // networkBuilder is the state of addNetworks.
@@ -87,6 +88,7 @@ func (b *networkBuilder) networksOf(s *service) (networks []network) {
 		n := network{key: project.Key{"networks", title}, title: title, name: cmp.Or(config.Name, ownName)}
 		n.isInternal, n.isShared = config.Internal, bool(config.External) || n.name != ownName
 		n.hasNames = n.name != modeBridge
+		n.isIsolated = config.DriverOpts[iccOption] == "false" && !n.isShared // another project would open it
 		networks = append(networks, n)
 	}
 	return networks
@@ -170,12 +172,15 @@ func (b *networkBuilder) fieldWithAddress(s *service, address string) string {
 	return ""
 }
 
+// iccOption says whether the containers on a network reach each other.
+const iccOption = "com.docker.network.bridge.enable_icc"
+
 // restrictingOptions are the driver_opts that protect a network, each with its harmless value and a remedy.
 var restrictingOptions = map[string]struct{ harmless, remedy string }{
 	"com.docker.network.bridge.host_binding_ipv4":    {"0.0.0.0", "write the address in each entry of ports"},
-	"com.docker.network.bridge.enable_icc":           {"true", "put the services on separate networks"},
 	"com.docker.network.bridge.enable_ip_masquerade": {"true", "use internal: true"},
 	"encrypted": {"false", "remove it, and connect the nodes by a VPN"},
+	iccOption:   {"true", "write false on a network without a name, or put the services on separate networks"},
 }
 
 // checkNetwork refuses the settings of a network that only Docker's drivers have.
@@ -193,8 +198,14 @@ func (b *networkBuilder) checkNetwork(n network) {
 	}
 	for _, name := range sortedKeys(config.DriverOpts) {
 		key := n.key.Child("driver_opts", name)
-		if option, restricts := restrictingOptions[name]; restricts && config.DriverOpts[name] != option.harmless {
+		switch option, restricts := restrictingOptions[name]; {
+		case name == iccOption && n.isIsolated:
+			b.note(object.CodeSubstituted, key, "keeps only this project's services apart: published ports stay "+
+				"open, and the Pods of manifests reach all ports")
+		case restricts && config.DriverOpts[name] != option.harmless:
 			b.refuse(object.CodeUnsupportedField, key, "is not supported: %s", option.remedy)
+		case n.isIsolated: // checkKeys skips driver_opts once it has a note
+			b.note(object.CodeNoEffect, key, "has no effect: all containers are on the cluster's network")
 		}
 	}
 }

@@ -257,6 +257,37 @@ func TestP9NetworkSettingsAreRefused(t *testing.T) {
 	loadNetworks(t, networkProject(static, "  db: {image: a, dns: 172.20.0.20}"))
 }
 
+func TestNetworkWithoutICCConnectsNoServices(t *testing.T) {
+	const option = "driver_opts: {com.docker.network.bridge.enable_icc: 'false'}"
+	project := func(network string) map[string]string {
+		return networkProject("networks: [out, back]",
+			"  db: {image: db, networks: [out, back]}",
+			"  feed: {image: feed, networks: [out]}",
+			"networks: {back: {internal: true}, out: {"+network+"}}")
+	}
+	set := loadNetworks(t, project(option))
+	for _, tc := range []struct {
+		from, to string
+		want     bool
+	}{
+		{"shop/feed", "shop/db", false},
+		{"shop/db", "shop/feed", false},
+		{"shop/web", "shop/db", true},
+		{"shop/feed", "outside", true},
+	} {
+		if got := connects(t, set, tc.from, tc.to, 1); got != tc.want {
+			t.Errorf("%s to %s: %t, want %t", tc.from, tc.to, got, tc.want)
+		}
+	}
+	if notes := fmt.Sprint(set.Notes); strings.Contains(notes, "has no effect") {
+		t.Errorf("the option has an effect, but the notes are %s", notes)
+	}
+	_, problems := loadtest.Load(t, project("name: shared, "+option))
+	if len(problems) != 1 || !strings.Contains(problems[0], "a network without a name") {
+		t.Errorf("another project could open the network, but the problems are %q", problems)
+	}
+}
+
 func TestPortConflictsAreNoted(t *testing.T) {
 	const ingress = "apiVersion: networking.k8s.io/v1\nkind: Ingress\nmetadata: {name: site}\n" +
 		"spec: {defaultBackend: {service: {name: a, port: {number: 80}}}}\n---\n" +

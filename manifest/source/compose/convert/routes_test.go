@@ -74,6 +74,11 @@ func TestLabelsBecomeRoutes(t *testing.T) {
 			services: routedWeb(service+"server.port=90", service+"server.scheme=h2c", service+"passHostHeader=false",
 				service+"sticky.cookie=true", "http.routers.R.priority=7"),
 			want: "priority:7 … port:90,scheme:h2c,passHostHeader:false … the service has one replica"},
+		"a server's URL": {services: routedWeb(service + "server.url=h2c://web:90/"),
+			want: "services:[{name:route-web,port:90,scheme:h2c}]"},
+		"the URL of another service": {
+			services: routedWeb(service+"server.url=https://The_API") + "  api: {image: a, container_name: the_api}\n",
+			want:     "services:[{name:route-api,port:443,scheme:https}]", not: "route-web"},
 		"one service on two": {
 			services: routedWeb(service+"server.port=90") + labeledService("b", "", service+"server.port=90"),
 			want:     "{name:route-b,port:90,scheme:http},{name:route-web"},
@@ -173,6 +178,11 @@ func TestP9GuardInLabelsIsNeverDropped(t *testing.T) {
 			"sticky sessions"},
 		{"  web: {image: app, x-mainstay: {host: a.org}}\n", "add port to x-mainstay"},
 		{labeledService("web", "network_mode: host,", hostRule), "loadbalancer.server.port"},
+		{routedWeb("http.services.s.loadbalancer.server.url=http://192.0.2.1"), "must name a service"},
+		{routedWeb("http.services.s.loadbalancer.server.url=http://web/a"), "must name a service"},
+		{routedWeb("http.services.s.loadbalancer.server.url=http://web:0"), "from 1 to 65535"},
+		{routedWeb("http.services.s.loadbalancer.server.url=http://web", "http.services.s.loadbalancer.server.port=1"),
+			"excludes server.port"},
 		{hostedWeb("a.org`) || Host(`b.org"), "must be a host name"},
 	} {
 		_, problems := loadRoutes(t, tc.services,

@@ -2,6 +2,7 @@ package convert
 
 import (
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -174,23 +176,50 @@ func (r *routeBuilder) backendOf(t *traefikSection) traefikapi.TraefikService {
 		return backend
 	}
 	b := traefikapi.TraefikService{Scheme: ingress.HTTP}
+	target, key := t.owner, t.key
+	if l, isSet := t.options["loadbalancer.server.url"]; isSet {
+		target, key = r.setServerURL(&b, t, l), l.key
+	}
 	for _, option := range t.sorted() {
-		r.setServiceOption(&b, t.owner, option, t.options[option])
+		r.setServiceOption(&b, target, option, t.options[option])
 	}
 	if b.Port.IntVal == 0 {
-		b.Port.IntVal = r.traefikPort(t.owner, t.key,
+		b.Port.IntVal = r.traefikPort(target, t.key,
 			"add the label traefik.http.services."+t.name+".loadbalancer.server.port")
 	}
-	key := t.key
 	if label, isSet := t.options["loadbalancer.server.port"]; isSet {
 		key = label.key
 	}
-	b.Name = r.backendFor(t.owner, b.Port.IntVal, key)
+	b.Name = r.backendFor(target, b.Port.IntVal, key)
 	if b.Port.IntVal == imagePort {
 		b.Port = intstr.FromString(podspec.ExposedPortName)
 	}
 	r.backends[t] = b
 	return b
+}
+
+// serverURL matches a scheme, a host and an optional port.
+var serverURL = regexp.MustCompile(`^(https?|h2c)://([\w.-]+)(?::(\d+))?/?$`)
+
+// setServerURL sets the scheme and the port of a server.url, and returns the service that it names.
+func (r *routeBuilder) setServerURL(b *traefikapi.TraefikService, t *traefikSection, l traefikLabel) *service {
+	b.Port = intstr.FromInt32(rules.HTTPPort)
+	match := serverURL.FindStringSubmatch(strings.ToLower(l.value))
+	if match == nil || r.serviceByHost(match[2]) == nil {
+		r.refuse(object.CodeUnsupportedValue, l.key, "must name a service of this project, as in http://web:8080: "+
+			"correct it, or set server.port instead")
+		return t.owner
+	}
+	if t.options["loadbalancer.server.port"].value+t.options["loadbalancer.server.scheme"].value != "" {
+		r.refuse(object.CodeConflict, l.key, "excludes server.port and server.scheme: remove those")
+	}
+	b.Scheme, l.value = match[1], match[3]
+	if l.value != "" {
+		b.Port = intstr.FromInt32(int32(l.number(r.report, 1, math.MaxUint16)))
+	} else if b.Scheme == ingress.HTTPS {
+		b.Port = intstr.FromInt32(rules.HTTPSPort)
+	}
+	return r.serviceByHost(match[2])
 }
 
 func (r *routeBuilder) setServiceOption(b *traefikapi.TraefikService, s *service, option string, l traefikLabel) {
@@ -199,6 +228,7 @@ func (r *routeBuilder) setServiceOption(b *traefikapi.TraefikService, s *service
 		setting = ""
 	}
 	switch group, _, _ := strings.Cut(setting, "."); {
+	case setting == "server.url": // see setServerURL
 	case setting == "server.port":
 		b.Port = intstr.FromInt32(int32(l.number(r.report, 1, math.MaxUint16)))
 	case setting == "server.scheme":
