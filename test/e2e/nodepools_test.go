@@ -62,8 +62,8 @@ func TestNodePoolFollowsCommitAndRevert(t *testing.T) {
 	checkRequests()
 }
 
-// The leader of three servers is killed while it adds machines. The next one finishes that, and later drains a machine
-// whose Pods serve requests.
+// The leader of three servers is killed while new machines join. The next one takes them over, and later drains them
+// while their Pods serve requests.
 func TestNodePoolSurvivesFailoverAndDrainsABusyMachine(t *testing.T) {
 	t.Parallel()
 	f := prepareServerWithPool(t)
@@ -75,11 +75,12 @@ func TestNodePoolSurvivesFailoverAndDrainsABusyMachine(t *testing.T) {
 	f.deploy(t, onePerNode(1))
 
 	commit := f.commit(t, "three replicas", onePerNode(3))
-	f.eventually(t, "a machine is being created", func() error {
-		if len(f.machines(t)) == 0 {
-			return errors.New("the provider has none")
+	f.eventually(t, "the provider has created the machines", func() error { // half a test host would never join
+		out, err := f.try("get", "machines")
+		if err == nil && strings.Count(out, "Joining")+strings.Count(out, "Running") < 2 {
+			err = errors.New(out)
 		}
-		return nil
+		return err
 	})
 	f.kill(t) // the first server is the leader
 	survivor.repo = f.repo
@@ -123,15 +124,6 @@ func (f *fleet) awaitVoters(t testing.TB, n int) {
 		}
 		return err
 	})
-}
-
-// machines returns the provider's machines.
-func (f *fleet) machines(t testing.TB) []provider.Machine {
-	t.Helper()
-	hosts := testhost.Provider{Network: f.network.Name()}
-	machines, err := hosts.List(t.Context(), provider.ListRequest{Cluster: "fleet"})
-	check(t, err)
-	return machines
 }
 
 // hasMachines returns an error unless the provider has n machines, and the cluster has a node for each.
