@@ -144,5 +144,7 @@ func recordEvictionPause(tx *state.Txn, cluster *object.Cluster, c nodeCounts, n
 		eventType = corev1.EventTypeNormal
 	}
 	tables.SetClusterCondition(tx, condition)
-	event.For(tx, cluster, component, now).Emit(eventType, condition.Reason, condition.Message)
+	if state.Len[*corev1.Node](tx) > 1 { // a single node is not Ready at every reboot, and has no partition
+		event.For(tx, cluster, component, now).Emit(eventType, condition.Reason, condition.Message)
+	}
 }

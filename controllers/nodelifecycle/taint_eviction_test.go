@@ -154,6 +154,23 @@ func TestEvictionDeadlineStartsAtPodCreation(t *testing.T) {
 	}
 }
 
+func TestSingleNodeThatIsDownIsNotReportedAsPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := startTerm(t, statetest.New(t, joined("n1"), readyPod("p1", "n1"), homeCluster()), "n1")
+		defer m.end()
+		m.alive["n1"] = false
+		m.advance(15 * time.Minute)
+		if m.pods() != 1 {
+			t.Error("the Pod was evicted")
+		}
+		for e := range state.List[*corev1.Event](m.store.View(), "") {
+			if e.Reason == reasonPaused {
+				t.Errorf("there is an Event: %s", e.Message)
+			}
+		}
+	})
+}
+
 func TestEvictionPausesWhileHalfOfNodesAreUnreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = 400
