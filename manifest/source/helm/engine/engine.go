@@ -66,6 +66,7 @@ func respond(request *job.Request) (response job.Response) {
 	}
 	r.addChecksums(documents, generator, volatile)
 	r.followOwnLookups(documents, generator)
+	r.settleStandIns(documents)
 	r.trace(r.withoutSkipped(documents))
 	return r.Response
 }

@@ -16,10 +16,13 @@ import (
 
 // generator replaces the random numbers, the time and the lookups of one rendering, and records who has asked for them.
 type generator struct {
-	release  string
-	seeds    *job.Seeds      // nil without the cluster key
-	shifted  map[string]bool // the calls that get other numbers, to find out where their results land
-	template string          // the outermost template that is running, without the name of the release's chart
+	release string
+	seeds   *job.Seeds      // nil without the cluster key
+	shifted map[string]bool // the calls that get other numbers, to find out where their results land
+	// destinations is job.Plan.Destinations, if the stand-ins depend on them.
+	destinations map[string][]string
+
+	template string // the outermost template that is running, without the name of the release's chart
 	depth    int
 	counts   map[string]int
 	calls    []*call
@@ -108,6 +111,8 @@ func (g *generator) newCall(function string) *call {
 	c := &call{id: fmt.Sprint(place, " ", g.counts[place]), function: function, isRepeated: g.depth > 1}
 	c.isKeyed = g.seeds != nil && !g.seeds.Public[c.id]
 	switch {
+	case g.destinations[c.id] != nil:
+		c.seed = mac([]byte(g.release), fmt.Appendf(nil, "%q", g.destinations[c.id]))
 	case !c.isKeyed:
 		c.seed = mac([]byte(g.release), []byte(c.id))
 	case g.seeds.ByCall[c.id] != nil:

@@ -99,6 +99,27 @@ func (r *renderer) plan(g *generator, documents []document) (volatile map[string
 	return volatile
 }
 
+// settleStandIns gives a rendering without the key stand-ins that depend on where they land, as the real values do.
+// Otherwise a plan would show a change when a chart renames a template or adds a call. Annotations keep theirs, because
+// their checksums are deployed.
+func (r *renderer) settleStandIns(documents []document) {
+	if r.Plan == nil || len(r.Plan.Destinations) == 0 {
+		return
+	}
+	g := newGenerator(r.Request)
+	g.destinations = r.Plan.Destinations
+	rendered, _ := r.renderAll(g) // if it fails, the stand-ins stay
+	settled := byID(rendered)
+	for i := range documents {
+		d := &documents[i]
+		for _, path := range [][]string{{"data"}, {"stringData"}, {"spec", "template", "spec"}} {
+			if value := jsontree.At(settled[d.id()].value, path...); value != nil {
+				d.set(value, path...)
+			}
+		}
+	}
+}
+
 // planSecrets plans the calls whose results land in Secrets.
 func (p *planner) planSecrets(calls []*call) {
 	counts, contents := map[string]int{}, map[entry][]string{}

@@ -219,9 +219,9 @@ func byID(documents []document) map[documentID]document {
 	return found
 }
 
-// set sets a string, and creates the objects on its path. It does nothing if one of them has another type, which the
+// set sets a value, and creates the objects on its path. It does nothing if one of them has another type, which the
 // decoder reports.
-func (d *document) set(text string, path ...string) {
+func (d *document) set(value any, path ...string) {
 	d.value = maps.Clone(d.value)
 	parent, last := d.value, len(path)-1
 	for _, key := range path[:last] {
@@ -234,6 +234,6 @@ func (d *document) set(text string, path ...string) {
 		parent[key] = copied
 		parent = copied
 	}
-	parent[path[last]] = text
+	parent[path[last]] = value
 	d.JSON, _ = json.Marshal(d.value) // it was JSON
 }
