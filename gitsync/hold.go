@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -34,6 +35,26 @@ func holdOf(tx *state.Txn, c loadedCommit, p *plan.Plan) *plan.Hold {
 		return nil
 	}
 	return hold
+}
+
+// uncheckedPasswordNotes returns a note on the generated values of a rebuild's first commit. holdOf lets it pass, even
+// if the lost store held it.
+func uncheckedPasswordNotes(cluster *object.Cluster, c loadedCommit) []object.Problem {
+	if cluster == nil || cluster.Status.Revision != "" || !object.IsRecovering(cluster) {
+		return nil
+	}
+	var notes manifest.NoteGroups
+	for _, d := range c.desired {
+		if len(d.Generated) == 0 {
+			continue
+		}
+		const text = "a rebuild cannot check that this generated value is the one in use: " +
+			"if this commit was held for " + plan.ChangePassword + ", revert it"
+		notes.Add(text, func() object.Problem {
+			return object.Problem{Path: d.Path, Line: d.Line, Code: object.CodeSkipped, Message: text}
+		})
+	}
+	return notes.Notes()
 }
 
 // addConfirmation adds to the message of a verified commit the trailers that confirmed its pull request.

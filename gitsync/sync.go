@@ -249,6 +249,7 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 		result.effect = f.recordPlan(tx, c, &p, deletes)
 		return result
 	}
+	c.notes = append(uncheckedPasswordNotes(tables.Cluster(tx), c), c.notes...)
 	if f.OnActivate != nil {
 		f.OnActivate(f.store.View(), c.desired, &p)
 	}

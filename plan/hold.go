@@ -223,7 +223,8 @@ func (h *Hold) Reason() string {
 	}
 	if len(h.Passwords) > 0 {
 		reasons = append(reasons, "it would change a chart's password or key in "+
-			display.FirstFew(h.Passwords)+", but a database keeps its first password (to keep it, set it as a value)")
+			display.FirstFew(h.Passwords)+", but a database keeps its first password (to keep it, set it as a value; "+
+			"a rebuild would not hold this commit)")
 	}
 	if len(h.Mounts) > 0 {
 		reasons = append(reasons, h.mountsReason())

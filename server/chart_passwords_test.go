@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -226,5 +227,59 @@ func TestChecksumChangesWithTheRealConfiguration(t *testing.T) {
 			deploy("first", "new", "serve", "hook")
 			deploy("second", "new", "serve", "hook")
 		})
+	}
+}
+
+func TestP8PlanShowsNoChangeOfGeneratedValueThatStays(t *testing.T) {
+	const chart = `{{ $password := randAlphaNum 16 }}
+{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {a: {{ $password }}, b: {{ htpasswd "a" $password }} }}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: db}, data: {url: "//{{ $password }}@{{ .Values.host }}"}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: db}
+spec:
+  selector: {matchLabels: {app: db}}
+  template:
+    metadata: {labels: {app: db}}
+    spec: {containers: [{name: main, image: "hello:1.0", args: [serve, {{ $password }}]}]}`
+	c := newReleaseCluster(t, "")
+	files := passwordRelease("host: old")
+	files["postgresql/templates/db.yaml"] = chart
+	c.commit(t, files)
+	c.await(object.RevisionConverged)
+	c.write(map[string]string{
+		"postgresql/templates/db.yaml":    "",
+		"postgresql/templates/moved.yaml": "{{ $unused := randAlphaNum 9 }}" + chart,
+	})
+	if _, out := c.planDirectory(t, c.repo); !strings.Contains(out, "No changes") {
+		t.Errorf("the plan shows changes:\n%s", out)
+	}
+	c.write(map[string]string{"db.yaml": passwordRelease("host: new")["db.yaml"]})
+	if _, out := c.planDirectory(t, c.repo); !strings.Contains(out, "data.url") || strings.Contains(out, "~ Secret") {
+		t.Errorf("the plan must show only the new address:\n%s", out)
+	}
+}
+
+func TestP9RebuildSaysThatItCannotHoldAPassword(t *testing.T) {
+	c := newReleaseCluster(t, "")
+	headNotes := func() string { return fmt.Sprint(revisionOf(c.running.store.View(), c.head(t)).Notes()) }
+	const want = "a rebuild cannot check"
+	c.commit(t, passwordRelease(""))
+	c.await(object.RevisionConverged)
+	if notes := headNotes(); strings.Contains(notes, want) {
+		t.Errorf("an install has the notes %s", notes)
+	}
+	c.isHeld(passwordRelease("secret: db-auth"))
+	if held := revisionOf(c.running.store.View(), c.head(t)).Status; !strings.Contains(held.Message, "a rebuild") {
+		t.Errorf("the hold does not warn: %s", held.Message)
+	}
+	must(t, c.stop())
+	must(t, os.RemoveAll(c.data))
+	c.running, c.stop = c.startUp(t)
+	c.await(object.RevisionConverged)
+	if notes := headNotes(); !strings.Contains(notes, want) || !strings.Contains(notes, "templates/db.yaml") {
+		t.Errorf("the rebuild has the notes %s", notes)
 	}
 }
