@@ -28,6 +28,7 @@ func withoutCopies(all []decode.Located) []decode.Located {
 }
 
 // withoutOverridden keeps the last of the objects with one ID in an Application with several sources, as Argo CD does.
+// Likewise, the manifest of a Namespace replaces managedNamespaceMetadata.
 func withoutOverridden(all []decode.Located) []decode.Located {
 	type key struct {
 		app *source.Application
@@ -35,7 +36,8 @@ func withoutOverridden(all []decode.Located) []decode.Located {
 	}
 	last := map[key]*decode.Declaration{}
 	for _, d := range all {
-		if app := d.Application; app != nil && app.Kind == "Application" && len(app.Artifacts) > 1 {
+		app := d.Application
+		if app != nil && app.Kind == "Application" && (len(app.Artifacts) > 1 || d.ID.Kind == "Namespace") {
 			last[key{app, d.SourceID()}] = d.Declaration
 		}
 	}

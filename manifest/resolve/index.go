@@ -82,6 +82,10 @@ func (c indexer) reportOverlap(first, second decode.Located) bool {
 	c.compared[[2]source.Renderer{a, b}] = true
 	const text = "builds %s, as does %s: " +
 		"select one of the two directories with --path, or give them different namespaces"
-	c.Reject(source.StartOf(b.Root()).Problem(object.CodeDuplicateObject, text, second.Name(), a.Root()))
+	p := source.StartOf(b.Root()).Problem(object.CodeDuplicateObject, text, second.Name(), a.Root())
+	if second.Application != nil { // so that it is not said to run
+		p.Object = second.Application.ID.String()
+	}
+	c.Reject(p)
 	return true
 }
