@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/go-git/go-git/v5"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mainstay-cluster/mainstay/cli/lint"
@@ -152,18 +153,6 @@ func TestSkipBlockedOpensNoPathOfASkippedRoute(t *testing.T) {
 	skipBlocked(t, "cluster", "Ingress", "web/other")
 }
 
-func TestSkipBlockedLeavesClusterWideGuardToTheUser(t *testing.T) {
-	inDirectory(t, fluxRepository(map[string]string{
-		"guard": "{apiVersion: kyverno.io/v1, kind: ClusterPolicy, metadata: {name: add-auth}}\n",
-		"web":   podRunning("a", "a", ""),
-	}, nil))
-	got := run(t, "init", "--skip-blocked", "--offline")
-	wantParts(t, strings.Join(strings.Fields(got.out), " "), "ClusterPolicy add-auth (apps/guard/a.yaml:1) may guard")
-	if settings := textOfFile(t, "cluster/mainstay.yaml"); got.code != 1 || strings.Contains(settings, "skip") {
-		t.Errorf("%+v, settings:\n%s", got, settings)
-	}
-}
-
 // secretForKMS is encrypted for no age key.
 const secretForKMS = `apiVersion: v1
 kind: Secret
@@ -192,9 +181,9 @@ func TestSkipBlockedKeepsTheApplicationThatDeploysTheRoot(t *testing.T) {
 	root := strings.Replace(fluxKustomization("flux-system", ""), "./apps/flux-system", "./cluster", 1)
 	files["cluster/root.yaml"], files["cluster/login.yaml"] = root, secretForKMS
 	inDirectory(t, files)
-	got := run(t, "init", "--skip-blocked", "--offline")
-	wantParts(t, got.err, "not encrypted for an age key")
-	if settings := textOfFile(t, "cluster/mainstay.yaml"); strings.Contains(settings, "skip") {
+	settings := skipBlocked(t, "cluster", "Pod", "web/a", "wiki/a")
+	wantParts(t, settings, `{url: "./cluster/login.yaml"} # cannot run: the file is not encrypted for an age key`)
+	if strings.Contains(settings, "name: flux-system") {
 		t.Errorf("settings:\n%s", settings)
 	}
 }
@@ -241,4 +230,67 @@ func TestSkipBlockedServesNoSiteThatASkippedTraefikMayGuard(t *testing.T) {
 	})
 	wantParts(t, skipBlocked(t, ".", "IngressRoute"), "kind: IngressRoute} # the Traefik of the skipped project edge")
 	wantStatuses(t, ".", map[string]string{"edge": "Skipped", "shop": "Runs"})
+}
+
+func TestSkipBlockedSkipsResourcesOfTheRootKustomization(t *testing.T) {
+	inDirectory(t, map[string]string{
+		"root/kustomization.yaml": "resources:\n- web.yaml\n- absent.yaml\n- ../base\n- https://example.com/a.yaml\n",
+		"root/web.yaml":           podRunning("web", "a", ""),
+		"base/kustomization.yaml": "resources: [secret.yaml, wiki.yaml]\n",
+		"base/secret.yaml":        secretForKMS,
+		"base/wiki.yaml":          podRunning("wiki", "a", ", envFrom: [secretRef: {name: login}]"),
+	})
+	if _, err := git.PlainInit(".", false); err != nil {
+		t.Fatal(err)
+	}
+	wantParts(t, run(t, "init", "--skip-blocked", "--offline", "root").out, "If it has policies")
+	wantParts(t, textOfFile(t, "root/mainstay.yaml"), `{url: "./root/absent.yaml"} # cannot run`,
+		`{url: "./base/secret.yaml"} # cannot run`, `{url: "https://example.com/a.yaml"} # not fetched`,
+		"name: wiki} # needs a Secret")
+	wantParts(t, run(t, "render", "--offline", "root").out, "name: web")
+}
+
+func TestSkipBlockedIgnoresBrokenKustomizationAndWhatItGuards(t *testing.T) {
+	inDirectory(t, map[string]string{
+		"web.yaml":                  podRunning("web", "a", ""),
+		"broken/kustomization.yaml": "resources: [policy.yaml]\npatches: [path: absent.yaml]\n",
+		"broken/policy.yaml": "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: a}\n" +
+			"spec: {podSelector: {}}\n",
+	})
+	wantParts(t, skipBlocked(t, ".", "Pod"), "name: web} # may be guarded by NetworkPolicy")
+	wantParts(t, textOfFile(t, ".mainstayignore"), "\n/broken\n")
+}
+
+func TestSkipBlockedSkipsWhatABrokenResourceGuards(t *testing.T) {
+	inDirectory(t, map[string]string{
+		"kustomization.yaml": "namespace: web\nresources:\n- web.yaml\n- policy.yaml\n",
+		"web.yaml":           podRunning("web", "a", ""),
+		"policy.yaml":        "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: a\n",
+	})
+	wantParts(t, skipBlocked(t, ".", "Pod"), `{url: "./policy.yaml"}`, "name: web} # may be guarded by NetworkPolicy")
+}
+
+func TestSkipBlockedSkipsOneOfTwoApplicationsThatBuildTheSameObject(t *testing.T) {
+	const shared = "{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: a}, value: "
+	pod := podRunning("a", "a", "")
+	inDirectory(t, fluxRepository(map[string]string{"web": pod + shared + "1}", "wiki": pod + shared + "2}"}, nil))
+	run(t, "init")
+	wantStatuses(t, "cluster", map[string]string{"web": "Runs", "wiki": "CannotRun"})
+	skipBlocked(t, "cluster", "Pod", "web/a")
+}
+
+func TestManifestOfNamespaceReplacesManagedMetadata(t *testing.T) {
+	const application = "{apiVersion: argoproj.io/v1alpha1, kind: Application, metadata: {name: a}, " +
+		"spec: {source: {repoURL: 'https://example.com/a', path: apps/web}, destination: {namespace: web}, " +
+		"syncPolicy: {syncOptions: [CreateNamespace=true], managedNamespaceMetadata: {labels: {a: managed}}}}}\n"
+	inDirectory(t, map[string]string{
+		"root/a.yaml": application,
+		"root/mainstay.yaml": "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: c}, " +
+			"spec: {repositoryURLs: ['https://example.com/a']}}",
+		"apps/web/a.yaml": podRunning("a", "a", "") + "{apiVersion: v1, kind: Namespace, metadata: {name: web}}\n",
+	})
+	if _, err := git.PlainInit(".", false); err != nil {
+		t.Fatal(err)
+	}
+	wantStatuses(t, "root", map[string]string{"a": "Runs"})
 }

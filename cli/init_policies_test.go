@@ -59,7 +59,9 @@ func TestSkipBlockedSkipsClusterWidePolicyThatGuardsNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inRepositoryWithPolicy(t, policy, "")
-			skipBlocked(t, "cluster", "Pod", "web/a", "wiki/a")
+			if settings := skipBlocked(t, "cluster", "Pod", "web/a", "wiki/a"); strings.Contains(settings, "ENFORCED") {
+				t.Errorf("a needless warning:\n%s", settings)
+			}
 		})
 	}
 }
@@ -74,7 +76,7 @@ func TestSkipBlockedSkipsAllRoutesThatAPolicyChanges(t *testing.T) {
 	wantParts(t, skipBlocked(t, "cluster", "Ingress"), "{kind: Ingress} # may be guarded by ClusterPolicy")
 }
 
-func TestSkipBlockedKeepsPolicyThatMayGuardAnything(t *testing.T) {
+func TestSkipBlockedWarnsOfPolicyThatMayGuardAnything(t *testing.T) {
 	const enforce = `, patches: [{target: {kind: ClusterPolicy}, ` +
 		`patch: '[{op: add, path: /spec/validationFailureAction, value: Enforce}]'}]`
 	for name, tc := range map[string]struct{ policy, spec string }{
@@ -92,9 +94,9 @@ func TestSkipBlockedKeepsPolicyThatMayGuardAnything(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inRepositoryWithPolicy(t, tc.policy, tc.spec)
 			got := run(t, "init", "--skip-blocked", "--offline")
-			if got.code != 1 || !strings.Contains(strings.Join(strings.Fields(got.out), " "), "may guard every") {
-				t.Errorf("%+v", got)
-			}
+			wantParts(t, got.out, "- NOT ENFORCED: ")
+			wantParts(t, skipBlocked(t, "cluster", "Pod", "web/a", "wiki/a"),
+				"NOT ENFORCED: the other applications run without ")
 		})
 	}
 }

@@ -172,3 +172,30 @@ func TestVerdictNeedsTheSecretWithWhichItsStoreLogsIn(t *testing.T) {
 		}
 	}
 }
+
+func TestVerdictFollowsTheGateway(t *testing.T) {
+	const head = "{apiVersion: gateway.networking.k8s.io/v1, kind: "
+	const route = head + "HTTPRoute, metadata: {name: a}, " +
+		"spec: {parentRefs: [{name: a, namespace: edge}], rules: [backendRefs: [{name: a, port: 80}]]}}\n"
+	const private = head + "GatewayClass, metadata: {name: a}, " +
+		"spec: {controllerName: a.b/c, parametersRef: {group: a, kind: B, name: c}}}\n"
+	const foreignCertificate = "protocol: HTTPS, tls: {certificateRefs: [{name: a, namespace: b}]}"
+	const unrouted = "(1 with a route that is not served)"
+	for name, tc := range map[string]struct{ listener, more, before, after string }{
+		"served":     {"protocol: HTTP", "", "runs 2\n", "runs 2\n"},
+		"invalid":    {"protocol: SCTP", "", ": not checked 1, cannot run 1", unrouted},
+		"no grant":   {foreignCertificate, "", "not checked 1", unrouted},
+		"not served": {"protocol: HTTP", private, unrouted, unrouted},
+	} {
+		t.Run(name, func(t *testing.T) {
+			gateway := head + "Gateway, metadata: {name: a}, spec: {gatewayClassName: a, listeners: " +
+				"[{name: a, port: 80, allowedRoutes: {namespaces: {from: All}}, " + tc.listener + "}]}}\n---\n"
+			inDirectory(t, fluxRepository(map[string]string{
+				"edge": gateway + tc.more,
+				"web":  podRunning("a", "a", "") + serviceWithPort("a", "80") + route,
+			}, nil))
+			wantParts(t, run(t, "init").out, tc.before)
+			wantParts(t, run(t, "init", "--skip-blocked", "--offline").out, tc.after)
+		})
+	}
+}

@@ -26,6 +26,8 @@ type Application struct {
 	Reasons   []string      `json:"reasons,omitempty"`
 	Objects   int           `json:"objects"`
 	Group     bool          `json:"group,omitempty"` // it only declares other applications; the table omits it
+
+	lacksRoute bool
 }
 
 var statusTexts = map[survey.Status]output.Cell{
@@ -52,6 +54,8 @@ func ApplicationsOf(survey *survey.Survey) (apps []Application) {
 			Reasons:   v.Reasons,
 			Objects:   v.Objects,
 			Group:     v.IsGroup,
+
+			lacksRoute: v.LacksRoute,
 		})
 	}
 	slices.SortStableFunc(apps, func(a, b Application) int { return a.Status.Compare(b.Status) })
@@ -87,12 +91,21 @@ func PrintApplications(w io.Writer, apps []Application) error {
 func countApplications(apps []Application) string {
 	apps = slices.DeleteFunc(slices.Clone(apps), func(app Application) bool { return app.Group })
 	var counts []string
-	n := 0
+	n, unrouted := 0, 0
 	for i, app := range apps {
 		n++
-		if i+1 == len(apps) || apps[i+1].Status != app.Status {
-			counts, n = append(counts, fmt.Sprintf("%s %d", statusTexts[app.Status].Text, n)), 0
+		if app.lacksRoute && app.Status == survey.Runs {
+			unrouted++
 		}
+		if i+1 < len(apps) && apps[i+1].Status == app.Status {
+			continue
+		}
+		count := fmt.Sprintf("%s %d", statusTexts[app.Status].Text, n)
+		if unrouted > 0 {
+			count += fmt.Sprintf(" (%d with a route that is not served)", unrouted)
+		}
+		counts = append(counts, count)
+		n, unrouted = 0, 0
 	}
 	return display.Plural(len(apps), "application") + ": " + strings.Join(counts, ", ")
 }

@@ -21,17 +21,38 @@ import (
 type exclusion struct {
 	id     source.ID // without a name, it stands for all objects of its kind
 	file   string    // set instead of id; as problems show it
+	url    string    // set instead of id: a resource of a kustomization
 	reason string
 	owners []source.ID // the applications that declare it, the innermost first
+	// guards names the policies that go with it, although what they guard stays.
+	guards []string
+}
+
+// warning returns what follows the reason of an exclusion with these guards.
+func warning(guards []string) string {
+	if len(guards) == 0 {
+		return ""
+	}
+	return ". NOT ENFORCED: the other applications run without " + display.ListSome(guards, 3, ", ")
+}
+
+// guardsOf returns the guards of all exclusions that match.
+func (in *initializer) guardsOf(matches func(exclusion) bool) (guards []string) {
+	for _, e := range in.skipped {
+		if matches(e) {
+			guards = append(guards, e.guards...)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(guards)))
 }
 
 // skipBlocked skips what cannot run, and loads the tree again, until nothing more can be skipped.
 func (in *initializer) skipBlocked(ctx context.Context, found *Repository) error {
 	for {
+		in.skipsUnfetched = in.skipsUnfetched || in.hasProblem(object.CodeUnavailable)
 		r := in.newRound(found)
 		r.excludeBlocked()
 		if len(r.excluded) == 0 {
-			in.decisions = append(in.decisions, r.decisions...)
 			return nil
 		}
 		if err := in.apply(r.excluded); err != nil {
@@ -49,7 +70,7 @@ func (in *initializer) apply(excluded []exclusion) error {
 		if e.file == "" {
 			continue
 		}
-		if _, err := in.ignore([]string{e.file}, e.reason); err != nil {
+		if _, err := in.ignore([]string{e.file}, e.reason+warning(e.guards)); err != nil {
 			return err
 		}
 	}
@@ -75,14 +96,18 @@ func (in *initializer) skipSettings() (settings []Setting) {
 		return slices.ContainsFunc(in.skipped, func(e exclusion) bool { return e.id == id })
 	}
 	for i, e := range in.skipped {
-		if e.file != "" || slices.ContainsFunc(e.owners, isSkipped) {
+		if e.url != "" {
+			settings = append(settings, urlSetting(e.url, e.reason+warning(e.guards)))
+		}
+		if e.url != "" || e.file != "" || slices.ContainsFunc(e.owners, isSkipped) {
 			continue
 		}
 		isPart := func(part exclusion) bool { return slices.Contains(part.owners, e.id) && part.file == "" }
 		if first := slices.IndexFunc(in.skipped[:i], isPart); first >= 0 { // it is the cause
 			e.reason = in.skipped[first].id.String() + ": " + in.skipped[first].reason
 		}
-		settings = append(settings, skipSetting(e.id, e.reason))
+		guards := in.guardsOf(func(other exclusion) bool { return other.id == e.id || isPart(other) })
+		settings = append(settings, skipSetting(e.id, e.reason+warning(guards)))
 	}
 	return settings
 }
@@ -90,12 +115,11 @@ func (in *initializer) skipSettings() (settings []Setting) {
 // round decides what to exclude after one load.
 type round struct {
 	*initializer
-	found     *Repository
-	tree      *survey.Survey
-	items     []item
-	verdicts  map[source.ID]*survey.Verdict
-	excluded  []exclusion
-	decisions []string
+	found    *Repository
+	tree     *survey.Survey
+	items    []item
+	verdicts map[source.ID]*survey.Verdict
+	excluded []exclusion
 }
 
 func (in *initializer) newRound(found *Repository) *round {
@@ -110,6 +134,9 @@ func (in *initializer) newRound(found *Repository) *round {
 
 // excludeBlocked begins with what cannot be read, because the checks of the rest are not reliable until then.
 func (r *round) excludeBlocked() {
+	for _, guard := range r.lostGuards {
+		r.excludeGuarded(guard)
+	}
 	for _, b := range r.tree.Blockers {
 		switch v := b.Verdict; {
 		case v != nil && v.IsUnbuilt:
@@ -132,6 +159,12 @@ func (r *round) excludeBlocked() {
 		case b.Verdict != nil:
 			r.excludeApplication(b.Verdict, reasonOf(b.Status, b.Reason))
 		}
+	}
+	if len(r.excluded) > 0 {
+		return
+	}
+	for _, p := range r.problems { // these belong to no application that can be skipped
+		r.excludeResource(p)
 	}
 	if len(r.excluded) > 0 {
 		return
@@ -160,7 +193,7 @@ func (r *round) excludeObject(it item, reason string) {
 		r.excludeApplication(v, reason)
 		return
 	}
-	if it.app != nil && (it.app.IsProject() || !isRoute(it.Kind) && !r.mustStay(it.app)) {
+	if it.app != nil && (it.app.IsProject() || !survey.IsRoute(it.Kind) && !r.mustStay(it.app)) {
 		r.excludeApplication(it.app, reason)
 		return
 	}
@@ -276,16 +309,18 @@ func (r *round) excludeFile(name, reason string) {
 }
 
 // exclude records an exclusion, and excludes what the lost items have guarded or served. It returns false if the
-// exclusion is not new, or if a person must decide on it.
+// exclusion is not new.
 func (r *round) exclude(e exclusion, isLost func(item) bool) bool {
-	isSame := func(old exclusion) bool { return old.id == e.id && old.file == e.file }
+	isSame := func(old exclusion) bool { return old.id == e.id && old.file == e.file && old.url == e.url }
 	if slices.ContainsFunc(r.skipped, isSame) || slices.ContainsFunc(r.excluded, isSame) {
 		return false
 	}
 	lost := slices.DeleteFunc(slices.Clone(r.items), func(it item) bool { return !isLost(it) })
-	if i := slices.IndexFunc(lost, item.guardsCluster); i >= 0 {
-		r.leaveToUser(e, lost[i])
-		return false
+	for _, it := range lost {
+		name := strings.TrimSpace(it.Kind + " " + it.Name)
+		if it.guardsCluster() && !slices.Contains(e.guards, name) { // skipping all it guards would leave nothing
+			e.guards = append(e.guards, name)
+		}
 	}
 	r.excluded = append(r.excluded, e)
 	for _, it := range lost {
@@ -295,24 +330,12 @@ func (r *round) exclude(e exclusion, isLost func(item) bool) bool {
 	return true
 }
 
-func (r *round) leaveToUser(e exclusion, guard item) {
-	remedy := "add " + skipSetting(e.id, "").Value + " to spec.skip"
-	if e.file != "" {
-		remedy = "list the file in " + source.IgnoreFile
-	}
-	text := fmt.Sprintf("%s %s (%s) may guard every application, so it is not skipped. Replace it, or %s.",
-		guard.Kind, guard.Name, guard.location(), remedy)
-	if !slices.Contains(r.decisions, text) {
-		r.decisions = append(r.decisions, text)
-	}
-}
-
 func (r *round) isExcluded(it item) bool {
 	return slices.ContainsFunc(r.excluded, func(e exclusion) bool {
 		if e.file != "" {
 			return e.file == it.path && it.app == nil
 		}
-		return e.id == it.ID || slices.Contains(it.owners, e.id)
+		return e.url == "" && e.id == it.ID || slices.Contains(it.owners, e.id)
 	})
 }
 
@@ -329,7 +352,7 @@ func (r *round) excludeGuarded(lost item) {
 	for _, it := range r.items {
 		switch {
 		case r.isExcluded(it) || it.isUnread:
-		case lost.guardsSites && isRoute(it.Kind):
+		case lost.guardsSites && survey.IsRoute(it.Kind):
 			all := exclusion{id: source.ID{Group: it.Group, Kind: it.Kind}, reason: reason}
 			r.exclude(all, func(item) bool { return false })
 		case lost.guards(it):
@@ -342,8 +365,8 @@ func (r *round) excludeGuarded(lost item) {
 // served without the policy when its application comes back.
 func (r *round) excludeTargets(policy item, reason string) {
 	targets, _ := policy.targets()
-	for _, t := range targets {
-		if isRoute(t.kind) {
+	for _, t := range slices.DeleteFunc(targets, target.isEverywhere) {
+		if survey.IsRoute(t.kind) {
 			r.exclude(exclusion{id: source.ID{Kind: t.kind}, reason: reason}, func(item) bool { return false })
 			continue
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -27,18 +26,10 @@ type item struct {
 	owners  []source.ID     // app, and the applications that declare it
 	content map[string]any  // nil if it is unknown
 	path    string          // as problems show it
-	line    int
 
 	isWorkload  bool
 	isUnread    bool // it is only found in a file that the loader has not decoded
 	guardsSites bool // it configures an ingress controller, and may guard all its sites
-}
-
-func (it item) location() string {
-	if it.line == 0 {
-		return it.path
-	}
-	return fmt.Sprintf("%s:%d", it.path, it.line)
 }
 
 func ownersOf(app *source.Application) (owners []source.ID) {
@@ -51,7 +42,7 @@ func ownersOf(app *source.Application) (owners []source.ID) {
 // listItems returns all objects that no entry of spec.skip selects, including those of unbuilt applications.
 func (r *round) listItems() (items []item) {
 	add := func(id source.ID, app *source.Application, d *decode.Declaration, at source.Place) *item {
-		it := item{ID: id, owners: ownersOf(app), content: contentOf(d), path: at.Path, line: at.Line}
+		it := item{ID: id, owners: ownersOf(app), content: contentOf(d), path: at.Path}
 		if app != nil {
 			it.app = r.verdicts[app.ID]
 		}
@@ -168,7 +159,7 @@ func parseItems(name string) (items []item) {
 		if group, _, hasGroup := strings.Cut(textAt(it.content, "apiVersion"), "/"); hasGroup {
 			it.Group = group
 		}
-		it.Kind, it.line = textAt(it.content, "kind"), node.Content[0].Line
+		it.Kind = textAt(it.content, "kind")
 		it.Namespace, it.Name = textAt(it.content, "metadata", "namespace"), textAt(it.content, "metadata", "name")
 		items = append(items, it)
 	}
@@ -200,10 +191,6 @@ func (it item) hasSiteGuard() bool {
 	}
 	text, _ := json.Marshal(it.content) // only keys that are not texts fail, which the loader rejects
 	return skip.ByName("traefik").GuardSetting(text) != ""
-}
-
-func isRoute(kind string) bool {
-	return kind == "Ingress" || strings.HasSuffix(kind, "Route") || strings.HasPrefix(kind, "IngressRoute")
 }
 
 // backendsOf returns the Services of a route.
@@ -259,11 +246,11 @@ func (it item) guards(other item) bool {
 		return other.Kind == "Gateway" && textAt(other.content, "spec", "gatewayClassName") == it.Name
 	case it.Namespace != other.Namespace:
 		return false
-	case isRoute(it.Kind): // it may ask for a password on a path that the other would then serve
+	case survey.IsRoute(it.Kind): // it may ask for a password on a path that the other would then serve
 		theirs := backendsOf(other.Namespace, other.content)
 		isShared := func(id decode.Identity) bool { return slices.Contains(theirs, id) }
 		mayShare := it.content == nil || slices.ContainsFunc(backendsOf(it.Namespace, it.content), isShared)
-		return isRoute(other.Kind) && mayShare
+		return survey.IsRoute(other.Kind) && mayShare
 	case !it.isPolicy():
 		return false
 	}
@@ -280,7 +267,7 @@ func (it item) guards(other item) bool {
 	if selector == nil {
 		selector = jsontree.At(it.content, "spec", "endpointSelector", "matchLabels")
 	}
-	if !strings.HasSuffix(it.Kind, "NetworkPolicy") && (isRoute(other.Kind) || other.Kind == "Gateway") {
+	if !strings.HasSuffix(it.Kind, "NetworkPolicy") && (survey.IsRoute(other.Kind) || other.Kind == "Gateway") {
 		return true
 	}
 	return other.isWorkload && !other.contradicts(selector)

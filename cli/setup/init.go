@@ -49,7 +49,8 @@ Either way, it creates a key unless the repository has one.
 
 With --skip-blocked, it also skips each application that cannot run, all that needs it, and all that
 it may guard. It lists each with its reason, so that the rest passes "mainstay lint". For that, it
-fetches charts as lint does. It exits with 1 if a problem remains.`,
+fetches charts as lint does. If a skipped policy guards the whole cluster, it warns, and keeps the
+rest. It exits with 1 if a problem remains.`,
 		Example: `  # Set up the repository that Flux or Argo CD reads
   mainstay init
 
@@ -86,6 +87,10 @@ type initializer struct {
 	written []string
 	added   []Setting
 	skipped []exclusion // by skipsBlocked
+	// lostGuards are those in skipped resources. What they guard is known only once their kustomization builds.
+	lostGuards []item
+	// skipsUnfetched is set if skipsBlocked has met a remote input that is not available.
+	skipsUnfetched bool
 
 	envFiles  EnvFiles
 	hasNewKey bool

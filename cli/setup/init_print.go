@@ -99,10 +99,7 @@ func (in *initializer) addedRows() (rows [][]output.Cell) {
 // steps returns what is left to do. A step's second line is a command.
 func (in *initializer) steps() (steps []string) {
 	dir, keys := output.ShellWord(in.dir), output.ShellWord(filepath.Join(in.dir, "sealed-secrets-keys.yaml"))
-	has := func(code object.ProblemCode) bool {
-		return slices.ContainsFunc(in.problems, func(p object.Problem) bool { return p.Code == code })
-	}
-	if has(object.CodeUnavailable) {
+	if in.hasProblem(object.CodeUnavailable) {
 		steps = append(steps, "Fetch the charts and other remote inputs, and look at them too:\n"+
 			"mainstay lock "+dir+" && mainstay init "+dir)
 	}
@@ -128,7 +125,7 @@ func (in *initializer) steps() (steps []string) {
 			"Optionally, let Git merge branches that change the same SOPS file:\nmainstay secret merge --install")
 	}
 	toEncrypt := len(secrets) + len(in.set.Survey.Unopened) + len(in.envFiles.Ignored) + len(in.envFiles.Plain)
-	if has(object.CodeMissingKey) || toEncrypt > 0 && !isEncrypted {
+	if in.hasProblem(object.CodeMissingKey) || toEncrypt > 0 && !isEncrypted {
 		steps = append(steps, "Create the key for Secrets and generated passwords, unless you have one:\n"+
 			"mainstay key create")
 	}
@@ -145,7 +142,7 @@ func (in *initializer) steps() (steps []string) {
 	if in.sort == Compose {
 		steps = slices.Concat(steps, in.envFileSteps(), in.problemSteps(), in.projectSteps())
 	}
-	steps = append(steps, in.decisions...)
+	steps = slices.Concat(steps, in.guardSteps(), in.decisions)
 	if _, err := os.Stat(filepath.Join(in.dir, "kustomization.yaml")); err != nil && in.sort == Flux {
 		steps = append(steps, fmt.Sprintf("While Flux still reads this branch, add /%s to .sourceignore.",
 			path.Join(in.path, source.ClusterFile)))
@@ -168,6 +165,23 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "Create a Git repository:\ngit init -b main")
 	}
 	return append(steps, in.startStep(isEncrypted))
+}
+
+// guardSteps names the policies that --skip-blocked has removed, or may have, although what they guard stays.
+func (in *initializer) guardSteps() (steps []string) {
+	if guards := in.guardsOf(func(exclusion) bool { return true }); len(guards) > 0 {
+		steps = append(steps, fmt.Sprintf("NOT ENFORCED: %s. A cluster-wide policy may guard every application, and "+
+			"they now run without it. Before you start the cluster, replace it with NetworkPolicies or "+
+			"ValidatingAdmissionPolicies, or make sure that you do not need it.", strings.Join(guards, ", ")))
+	}
+	if in.skipsUnfetched {
+		steps = append(steps, "What is not fetched is skipped unread. If it has policies, the rest runs without them.")
+	}
+	return steps
+}
+
+func (in *initializer) hasProblem(code object.ProblemCode) bool {
+	return slices.ContainsFunc(in.problems, func(p object.Problem) bool { return p.Code == code })
 }
 
 func (in *initializer) hasWorkloads() bool {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -156,6 +157,11 @@ func skipSetting(id source.ID, reason string) Setting {
 	}
 	text, _ := yaml.Marshal(rule) // it has only texts
 	return Setting{Field: "skip", Value: strings.TrimSpace(string(text)), Comment: reason}
+}
+
+// urlSetting returns the entry of spec.skip for a resource of a kustomization.
+func urlSetting(url, reason string) Setting {
+	return Setting{Field: "skip", Value: "{url: " + strconv.Quote(url) + "}", Comment: reason}
 }
 
 func scalar(text string) *yaml.Node {

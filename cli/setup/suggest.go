@@ -215,7 +215,7 @@ func (s *suggester) suggestLeftovers(tree *survey.Survey, problems []object.Prob
 			needs = append(needs, decode.Identity{Kind: role.Kind, Namespace: d.ID.Namespace, Name: role.Name})
 		} else if role.Name != "" {
 			needs = append(needs, decode.Identity{Kind: role.Kind, Name: role.Name})
-		} else if isRoute(d.ID.Kind) {
+		} else if survey.IsRoute(d.ID.Kind) {
 			needs = backendsOf(d.ID.Namespace, contentOf(d.Declaration))
 		}
 		isOther := func(id decode.Identity) bool { return s.declared[id] != nil || tree.SkippedOwner(id) == "" }

@@ -87,7 +87,8 @@ type SkipRule struct {
 	Kind      string `json:"kind,omitempty"`
 	Namespace string `json:"namespace,omitempty"`
 	Name      string `json:"name,omitempty"`
-	// URL selects remote bases, and applications by the address of a chart or repository. It excludes other fields.
+	// URL selects remote bases, and applications by the address of a chart or repository. ./PATH selects a file in
+	// the resources of a kustomization. It excludes other fields.
 	URL string `json:"url,omitempty"`
 }
 

@@ -72,6 +72,16 @@ func Origin(o source.Artifact, at source.Place, cluster object.ClusterSpec) *obj
 	return nil
 }
 
+// File is like Origin for a file that a kustomization lists as a resource. name is relative to the repository's root.
+func File(name string, at source.Place, cluster object.ClusterSpec) *object.Problem {
+	for i, rule := range cluster.Skip {
+		if pattern, isLocal := strings.CutPrefix(rule.URL, "./"); isLocal && pattern != "" && glob(pattern, name) {
+			return ruleNote(i, at)
+		}
+	}
+	return nil
+}
+
 // RuleField returns the path of an entry of spec.skip.
 func RuleField(i int) string { return fmt.Sprintf("spec.skip[%d]", i) }
 

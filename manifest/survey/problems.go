@@ -54,7 +54,7 @@ func (s *Surveyor) readersOf(rendered []manifest.Rendered, name string) (readers
 func (s *Surveyor) blockerOf(p object.Problem) Blocker {
 	b := s.byTitle[p.Object]
 	b.Path = p.Path
-	b.Status, b.Reason = verdictOn(p)
+	b.Status, b.Reason = VerdictOn(p)
 	return b
 }
 
@@ -98,8 +98,8 @@ func (s *Surveyor) addMissingDependencies() {
 	}
 }
 
-// verdictOn returns what a problem means for its application.
-func verdictOn(p object.Problem) (Status, string) {
+// VerdictOn returns what a problem means for its application.
+func VerdictOn(p object.Problem) (Status, string) {
 	name, isSecret := strings.CutPrefix(p.Subject, "Secret ")
 	switch sort, subject, _ := strings.Cut(p.Subject, " "); {
 	case sort == "variable", sort == "file" && strings.Contains(path.Base(subject), "env"):

@@ -81,6 +81,8 @@ type Verdict struct {
 	FileMiddlewares []string
 	// IsGroup is set if the application only declares other applications, whose verdicts say everything.
 	IsGroup bool
+	// LacksRoute is set if one of its routes is skipped, or has a Gateway that is not served.
+	LacksRoute bool
 
 	Workloads int
 	Children  []*Verdict
@@ -178,6 +180,7 @@ func Of(t manifest.Decoded, resolved *resolve.Result, problems, hidden []object.
 	s.markBuiltIn(t.Rendered)
 	s.addOmissions(t.Rendered)
 	s.addProjectNotes(t.Rendered)
+	s.addRoutes()
 	s.foldGroups()
 	return survey
 }
@@ -261,6 +264,7 @@ func (s *Surveyor) foldGroups() {
 		child := v.Children[0]
 		if len(v.Children) == 1 && len(child.Children) == 0 && child.Status.Compare(BuiltIn) < 0 {
 			v.IsGroup = true
+			child.LacksRoute = child.LacksRoute || v.LacksRoute
 			for _, reason := range v.Reasons {
 				child.Raise(v.Status, reason)
 			}

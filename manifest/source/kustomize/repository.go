@@ -164,6 +164,9 @@ func (r *repository) resolve(ctx context.Context, l *layer, use library.Use) err
 		return r.resolveRemote(ctx, l, use)
 	}
 	entry, err := r.find(ctx, l.dir, use.Path)
+	if entry.Mode != filetree.ModeDir && r.skipsFile(l, use) { // a directory would be built by itself
+		return nil
+	}
 	if err != nil {
 		return l.rejectIfInvalid(use, err)
 	}

@@ -2,12 +2,29 @@ package kustomize
 
 import (
 	"fmt"
+	"path"
 	"slices"
 
+	"github.com/mainstay-cluster/mainstay/manifest/skip"
+	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize/library"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
-// skipsParts reports whether a remote base or a chart of the build is skipped.
+// skipsFile removes a resource from a layer, and returns true, if spec.skip selects its file. It need not exist.
+func (r *repository) skipsFile(l *layer, use library.Use) bool {
+	m, dir := r.mountOf(l.dir)
+	if use.As != library.Resource || m.record != r.scope.Repository || len(r.scope.Cluster.Skip) == 0 {
+		return false
+	}
+	note := skip.File(path.Join(dir, use.Path), l.placeOf(use.Field), r.scope.Cluster)
+	if note != nil {
+		l.notes = append(l.notes, *note)
+		l.redirect(use, nil)
+	}
+	return note != nil
+}
+
+// skipsParts reports whether a file, a remote base or a chart of the build is skipped.
 func (b *build) skipsParts() bool {
 	return slices.ContainsFunc(b.layers, func(l *layer) bool { return len(l.notes) > 0 })
 }
