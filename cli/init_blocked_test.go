@@ -188,6 +188,16 @@ func TestSkipBlockedKeepsTheApplicationThatDeploysTheRoot(t *testing.T) {
 	}
 }
 
+func TestSkipBlockedSkipsSingleObjectsOfTheApplicationThatDeploysTheRoot(t *testing.T) {
+	root := strings.NewReplacer("./apps/root", "./cluster", "targetNamespace: root, ", "")
+	inDirectory(t, map[string]string{
+		"cluster/root.yaml":          root.Replace(fluxKustomization("root", "")),
+		"cluster/kustomization.yaml": "resources: [root.yaml, pods.yaml]\n",
+		"cluster/pods.yaml":          podRunning("a", "a", "") + podRunning("b", "b", needsSecret),
+	})
+	wantParts(t, skipBlocked(t, "cluster", "Pod", "default/a"), "name: b} # needs a Secret")
+}
+
 func TestSkipBlockedServesNoGatewayOfAnUnreadClassWithParameters(t *testing.T) {
 	const header = "{apiVersion: gateway.networking.k8s.io/v1, kind: "
 	inDirectory(t, fluxRepository(map[string]string{

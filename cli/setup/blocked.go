@@ -225,7 +225,7 @@ func (r *round) mustStay(v *survey.Verdict) bool {
 	if v.IsProject() || v.IsUnbuilt {
 		return false
 	}
-	stays := slices.ContainsFunc(v.Children, isLive)
+	stays := slices.ContainsFunc(v.Children, isLive) || r.isRoot(v)
 	namespaces := map[string]bool{}
 	for _, it := range r.items {
 		if it.app != v {
@@ -239,11 +239,13 @@ func (r *round) mustStay(v *survey.Verdict) bool {
 	return stays || len(namespaces) > 1 && len(v.Releases) == 0
 }
 
+// isRoot reports whether an application deploys --path. If it were skipped, its files would be read as plain manifests.
+func (r *round) isRoot(v *survey.Verdict) bool { return slices.Contains(r.directoriesOf(v), r.path) }
+
 func (r *round) excludeApplication(v *survey.Verdict, reason string) {
 	e := exclusion{id: v.ID, reason: reason, owners: ownersOf(v.Object.Owner)}
 	isLost := func(it item) bool { return it.ID == v.ID || slices.Contains(it.owners, v.ID) }
-	isRoot := slices.Contains(r.directoriesOf(v), r.path) // its files would still be read, as plain manifests
-	if !isSelectable(v.ID) || isRoot || !r.exclude(e, isLost) {
+	if !isSelectable(v.ID) || r.isRoot(v) || !r.exclude(e, isLost) {
 		return
 	}
 	if v.IsProject() {
