@@ -1,6 +1,11 @@
 package convert
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
+)
 
 // Exports is what a project offers the other projects of a tree, and what it asks of them. Under Compose, one Traefik
 // serves them all.
@@ -13,6 +18,9 @@ type Exports struct {
 	authServers     []authServer // those that its middlewares name, and that it does not have
 	usedMiddlewares []string     // the NAME of each NAME@file
 	needsTraefik    bool         // the meaning of a label depends on Traefik's configuration
+
+	unsupported      map[string]Unsupported // the middlewares of its labels that are skipped, by name
+	labelMiddlewares []string               // those that it uses: NAME for its own, or else NAME@docker
 
 	volumes         map[dockerVolumeID]string // the claims of its own named volumes
 	externalVolumes []dockerVolumeID
@@ -32,9 +40,18 @@ type Imports struct {
 	FileMiddlewares map[string]string `json:",omitempty"`
 	Provided        []string          `json:",omitempty"` // its own file middlewares that are used
 	Traefik         *TraefikDefaults  `json:",omitempty"`
+	// Unsupported has the middlewares of labels that it uses, and that are skipped.
+	Unsupported map[string]Unsupported `json:",omitempty"`
 
 	Lenders map[string]string `json:",omitempty"` // the claim of another project, by the name of an external volume
 	Lent    []string          `json:",omitempty"` // its own Docker volumes that other projects use
+}
+
+// Unsupported is the label because of which a middleware is skipped.
+type Unsupported struct {
+	Path    string
+	Line    int
+	Message string
 }
 
 // Peer is a service of a project.
@@ -46,6 +63,8 @@ type neighbors struct {
 	providers map[string][]string // namespaces, by the name of a file middleware
 	traefiks  []*TraefikDefaults
 	imports   map[string]*Imports // by namespace
+
+	unsupported map[string]Unsupported // by NAME@docker
 }
 
 // Connect returns the Imports of each project. declared has each NAME@file that a manifest stands for. These take
@@ -61,6 +80,9 @@ func Connect(all []Exports, declared []string) []Imports {
 		}
 		for _, name := range slices.DeleteFunc(slices.Clone(e.fileMiddlewares), isDeclared) {
 			n.providers[name] = append(n.providers[name], e.namespace)
+		}
+		for name, label := range e.unsupported {
+			n.unsupported = withEntry(n.unsupported, name+traefik.DockerProvider, label)
 		}
 		if e.traefik != nil {
 			n.traefiks = append(n.traefiks, e.traefik)
@@ -91,6 +113,12 @@ func (n neighbors) connectAuthServers(e Exports, into *Imports) {
 }
 
 func (n neighbors) connectMiddlewares(e Exports, into *Imports) {
+	for _, name := range e.labelMiddlewares {
+		label := cmp.Or(e.unsupported[name], n.unsupported[name])
+		if label != (Unsupported{}) {
+			into.Unsupported = withEntry(into.Unsupported, name, label)
+		}
+	}
 	for _, name := range e.usedMiddlewares {
 		providers := n.providers[name]
 		if slices.Contains(providers, e.namespace) {

@@ -104,6 +104,38 @@ func TestMiddlewaresOfTraefiksFilesGuardRoutes(t *testing.T) {
 	})
 }
 
+func TestP9UnsupportedMiddlewareIsRejectedOnlyWhereItIsUsed(t *testing.T) {
+	const m, uses = "http.middlewares.", "http.routers.r.middlewares="
+	const refused = "uses the middleware sso@docker, which is not supported: auth/compose.yaml:2: "
+	auth := func(more ...string) []string {
+		labels := labeledService("a", "", m+"sso.plugin.oidc.secret=$TOKEN", m+"zip.compress=true",
+			m+"all.chain.middlewares=inner", m+"inner.chain.middlewares=zip,sso")
+		return append(more, "auth/compose.yaml", "services:\n"+labels, "auth/.env", "TOKEN=sesame")
+	}
+	proxy := traefikService("ports: ['443:1'],", "--entrypoints.in.address=:1",
+		"--entrypoints.in.http.middlewares=sso@docker")
+	namesake := "services:\n" + labeledService("b", "", m+"sso.compress=true")
+	checkRoutes(t, map[string]routeCase{
+		"unused": {services: routedWeb(uses + "zip"), more: auth(), not: "sesame",
+			want: "name:zip,namespace:auth … auth/compose.yaml:2: … the middleware is skipped"},
+		"no part of it stays": {services: routedWeb(m+"m.basicauth.users=a:b", m+"m.basicauth.usersfile=/a"),
+			want: "the middleware is skipped", not: "m.users"},
+		"by a router":       {services: routedWeb(uses + "zip,sso"), more: auth(), problem: refused},
+		"through chains":    {services: routedWeb(uses + "all"), more: auth(), problem: "uses the middleware all@"},
+		"by an entry point": {services: routedWeb() + proxy, more: auth(), problem: refused},
+		"with a namesake": {services: routedWeb(uses + "sso"), more: auth("b/compose.yaml", namesake),
+			problem: refused},
+		"its own comes first": {services: routedWeb(uses+"sso", m+"sso.compress=true"), more: auth()},
+		"by a router without a service": {services: routedWeb(uses+"sso", "http.routers.r.service=noop@internal"),
+			more: auth(), want: "name:noop@internal … only responds with an error", not: "route-web"},
+		"unused TLS options": {services: routedWeb("tls.options.a.minversion=x"), want: "needs a TLSOption"},
+		"used TLS options": {services: routedWeb("tls.options.a.minversion=x", "http.routers.r.tls.options=a"),
+			problem: "TLSOption default/a is not declared"},
+		"default TLS options": {services: routedWeb("tls.options.default.clientauth.cafiles=a"),
+			problem: "is not a label of Traefik"},
+	})
+}
+
 func TestP9RoutersOfTraefiksFilesAreNamed(t *testing.T) {
 	const note = "the router nas is not served"
 	checkRoutes(t, map[string]routeCase{

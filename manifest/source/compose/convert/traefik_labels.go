@@ -9,6 +9,7 @@ import (
 
 	"cmp"
 
+	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
@@ -125,13 +126,16 @@ func (r *labelReader) readLabels(s *service) {
 	}
 }
 
+// unreadableOption matches the options of a middleware that become a Secret, or never become an object.
+var unreadableOption = regexp.MustCompile(`^(basicauth\.users(file)?$|digestauth\.|plugin\.)`)
+
 func (r *labelReader) readLabel(s *service, l traefikLabel) {
 	parts := append(strings.SplitN(l.name(), ".", 5)[1:], "", "", "")
 	protocol, kind, name, option := parts[0], parts[1], parts[2], parts[3]
 	sections := map[string]*[]*traefikSection{
 		"routers": &r.routers, "services": &r.services, "middlewares": &r.middlewares,
 	}[kind]
-	isReadable := kind != "middlewares" || option != usersOption
+	isReadable := kind != "middlewares" || !unreadableOption.MatchString(option)
 	switch {
 	case l.name() == "traefik.enable":
 	case protocol == "docker" || protocol == "swarm":
@@ -142,6 +146,9 @@ func (r *labelReader) readLabel(s *service, l traefikLabel) {
 		r.setNoteSubject(source.SubjectRoute, display.Printable(name))
 	case protocol == "tcp" || protocol == "udp":
 		r.note(object.CodeNoEffect, l.key, "has no effect: routers serve only HTTP")
+	case protocol == "tls" && kind == "options" && name != traefikapi.TraefikDefault: // all routers use the default
+		r.note(object.CodeNoEffect, l.key, "has no effect: a router that uses these options needs a TLSOption of that "+
+			"name in the namespace default")
 	case protocol != "http" || sections == nil || name == "" || option == "":
 		r.refuse(object.CodeUnsupportedField, l.key, "is not a label of Traefik 2 or 3: use labels such as "+
 			"traefik.http.routers.NAME.rule, also for what guards the site")

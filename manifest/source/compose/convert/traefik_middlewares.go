@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -74,6 +75,7 @@ func (r *routeBuilder) middlewareRefs(l traefikLabel) (refs []config.Ref) {
 func (r *routeBuilder) addMiddleware(t *traefikSection) {
 	m := &traefikapi.Middleware{ObjectMeta: r.ownedBy(t.owner, t.objectName())}
 	origins, problems := map[string]project.Key{"": t.key}, len(r.problems)
+	objects := len(r.objects)
 	for _, option := range t.sorted() {
 		l, steps := t.options[option], strings.Split(option, ".")
 		remedy, isKnown := middlewareRemedies[option]
@@ -95,6 +97,13 @@ func (r *routeBuilder) addMiddleware(t *traefikSection) {
 			origins["spec"+r.setOption(spec, steps, l)] = l.key
 		}
 	}
+	if m.Spec.Chain != nil {
+		r.refuseUnsupported(m.Spec.Chain.Middlewares, t.key)
+	}
+	if !t.isFile && r.skipUnsupported(t, problems) {
+		r.objects = r.objects[:objects]
+		return
+	}
 	if auth := m.Spec.ForwardAuth; auth != nil {
 		auth.Address = r.authAddress(t.options["forwardauth.address"])
 	}
@@ -102,6 +111,49 @@ func (r *routeBuilder) addMiddleware(t *traefikSection) {
 		r.refuse(object.CodeMissingField, t.key, "add the label traefik.http.middlewares.%s.%s", t.name, usersOption)
 	}
 	r.add(m, t.key).Origins = origins
+}
+
+// skipUnsupported reports whether a middleware has a label that routers do not support. If so, one note replaces its
+// problems, which start at the index first. Whatever uses the middleware is refused in the next round of Connect.
+func (r *routeBuilder) skipUnsupported(t *traefikSection, first int) bool {
+	isUnsupported := func(p object.Problem) bool { return p.Code == object.CodeUnsupportedField }
+	i := slices.IndexFunc(r.problems[first:], isUnsupported)
+	if i < 0 {
+		return false
+	}
+	p := r.problems[first+i]
+	r.problems = r.problems[:first]
+	label := Unsupported{Path: p.Path, Line: p.Line, Message: p.Message}
+	r.exports.unsupported = withEntry(r.exports.unsupported, t.objectName(), label)
+	p.Code = object.CodeNoEffect
+	p.Message += "; until then, the middleware is skipped, and no router may use it"
+	r.notes = append(r.notes, source.Note{Problem: p, Cause: p.Message})
+	return true
+}
+
+// firstUnsupported returns the name of the first middleware that is skipped, or "".
+func (r *routeBuilder) firstUnsupported(refs []config.Ref) (name string) {
+	for _, ref := range refs {
+		if ref.Namespace != "" {
+			continue // it is not from labels
+		}
+		r.exports.labelMiddlewares = appendNew(r.exports.labelMiddlewares, ref.Name)
+		_, isSkipped := r.imports.Unsupported[ref.Name]
+		if isSkipped && name == "" {
+			name = ref.Name
+		}
+	}
+	return name
+}
+
+// refuseUnsupported refuses a key that uses a skipped middleware.
+func (r *routeBuilder) refuseUnsupported(refs []config.Ref, key project.Key) {
+	name := r.firstUnsupported(refs)
+	if name != "" {
+		label := r.imports.Unsupported[name]
+		r.refuse(object.CodeUnsupportedField, key, "uses the middleware %s, which is not supported: %s:%d: %s",
+			name, label.Path, label.Line, label.Message)
+	}
 }
 
 // leadsToSignIn reports whether a middleware for error pages is how users reach the sign-in page of their forwardauth.

@@ -54,6 +54,7 @@ func (r *routeBuilder) addRouter(group []*traefikSection) {
 		r.setRouterOption(site, option, t.options[option])
 	}
 	site.route.Middlewares = append(r.entryPointMiddlewares(site), site.route.Middlewares...)
+	r.checkMiddlewares(site)
 	condition, err := traefik.ParseRule(site.route.Match, site.route.Syntax)
 	if err != nil {
 		r.refuse(object.CodeInvalidValue, rule.key, "%s", err)
@@ -64,6 +65,24 @@ func (r *routeBuilder) addRouter(group []*traefikSection) {
 	}
 	site.hosts = traefik.Hosts(condition)
 	r.sites = append(r.sites, site)
+}
+
+// checkMiddlewares refuses a router that uses a skipped middleware, unless it leads to no service that needs a guard.
+func (r *routeBuilder) checkMiddlewares(site *site) {
+	key := site.origins["spec.routes[0].middlewares"]
+	if key == nil {
+		key = site.origins[""]
+	}
+	if site.route.Services[0].Name != traefikapi.NoopService {
+		r.refuseUnsupported(site.route.Middlewares, key)
+		return
+	}
+	name := r.firstUnsupported(site.route.Middlewares)
+	if name != "" {
+		site.route.Middlewares = nil // the route stays, so that no other router gets its requests
+		r.note(object.CodeNoEffect, key, "the router only responds with an error, because it leads to no service and "+
+			"the middleware %s is not supported", name)
+	}
 }
 
 func (r *routeBuilder) setRouterOption(site *site, option string, l traefikLabel) {
