@@ -179,6 +179,40 @@ func TestLabelsRelyOnTraefikOfAnotherProject(t *testing.T) {
 	})
 }
 
+func TestDefaultRuleIsFoundInDirectoryMountedByHostPath(t *testing.T) {
+	const settings = `entryPoints:
+  websecure:
+    address: :443
+    http:
+      middlewares: [lan@file]
+providers:
+  file:
+    filename: /etc/traefik/a.yml
+  docker:
+    defaultRule: "Host(` + "`{{ .Name }}.org`" + `)"
+`
+	proxy := func(mount, more string) []string {
+		return []string{
+			"proxy/compose.yaml",
+			"services: {proxy: {image: traefik, ports: ['443:443'], volumes: ['" + mount + ":/etc/traefik']}}",
+			"proxy/traefik.yml", settings + more,
+			"proxy/manifest.yml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: beside}}",
+			"proxy/a.yml", "http: {middlewares: {lan: {ipAllowList: {sourceRange: [10.0.0.0/8]}}}}",
+		}
+	}
+	noRule := labeledService("web", "expose: [80],", "http.routers.r.tls=true")
+	checkRoutes(t, map[string]routeCase{
+		"with the entry point's guard": {services: noRule, more: proxy("/srv/proxy/", ""),
+			want: "Host(`web-shop.org`) … middlewares:[{name:lan.file,namespace:proxy}]"},
+		"other routes do not change": {services: routedWeb(), more: proxy("/srv/proxy", ""),
+			want: "only routers without a rule", not: "lan.file"},
+		"manifests stay": {services: routedWeb(), more: proxy("/srv/proxy", ""), want: "name:beside"},
+		"a guard would be lost": {services: noRule, more: proxy("/srv/proxy", "    constraints: a\n"),
+			problem: "the router has no rule"},
+		"another directory": {services: noRule, more: proxy("/srv/other", ""), problem: "the router has no rule"},
+	})
+}
+
 func TestChangeInOneProjectReachesItsNeighbor(t *testing.T) {
 	var l load.Loader
 	for _, service := range []string{"server", "other", "server"} {

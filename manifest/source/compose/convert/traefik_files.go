@@ -62,6 +62,26 @@ func (t *traefikSetup) filesOf(ctx context.Context, s *service) (files []traefik
 	return files, nil
 }
 
+// ownFiles returns the files at targets in the container, if they come from a mount of the project's directory by its
+// path on the host. It reads no others, because a file that a project has read is not deployed as a manifest.
+func (t *traefikSetup) ownFiles(ctx context.Context, s *service, targets ...string) (files []traefikFile, _ error) {
+	for i, v := range s.Volumes {
+		for _, target := range targets {
+			rest, isBelow := strings.CutPrefix(target, path.Clean(v.Target)+"/")
+			name, isInCheckout := t.project.InCheckout(path.Join(v.Source, rest))
+			if !isBelow || !isInCheckout || name != path.Join(t.project.Dir, rest) {
+				continue
+			}
+			found, err := t.readFiles(ctx, name, traefikFile{key: s.key.Child("volumes", i), target: target})
+			if err != nil {
+				return nil, err
+			}
+			files = append(files, found...)
+		}
+	}
+	return files, nil
+}
+
 // readFiles returns a mounted file, or the files of a mounted directory.
 func (t *traefikSetup) readFiles(ctx context.Context, name string, mount traefikFile) (files []traefikFile, _ error) {
 	inGit, isInCheckout := t.project.InCheckout(name)
