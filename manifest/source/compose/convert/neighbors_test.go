@@ -213,6 +213,28 @@ providers:
 	})
 }
 
+func TestP9LabelsOfTraefik1AreNotesUnlessTheyGuard(t *testing.T) {
+	const refused = "is not a label of Traefik 2 or 3"
+	proxy := func(keys string) []string { return []string{"proxy/compose.yaml", "services: {proxy: {" + keys + "}}"} }
+	old := labeledService("web", "", "frontend.rule=Host:a.org")
+	cases := map[string]routeCase{
+		"Traefik 2": {services: old, more: proxy("image: 'traefik:v2.8'"), not: "IngressRoute",
+			want: "has no effect, as in Traefik 2 and 3 … gets no route"},
+		"known by its settings": {services: routedWeb("admin.port=1", "frontend.passHostHeader=true"),
+			more: proxy("image: traefik, command: --providers.docker"), want: "IngressRoute … has no effect"},
+		"Traefik 1":          {services: old, more: proxy("image: 'traefik:1.7'"), problem: refused},
+		"an unknown version": {services: old, more: proxy("image: traefik, command: --docker"), problem: refused},
+		"no Traefik":         {services: old, problem: refused},
+	}
+	for _, guard := range []string{
+		"frontend.auth.basic", "admin.frontend.auth.forward.address", "frontend.whiteList.sourceRange",
+		"frontend.entryPoints", "frontend.headers.allowedHosts", "frontend.passTLSCert", "tags",
+	} {
+		cases[guard] = routeCase{services: routedWeb(guard + "=a"), more: proxy("image: traefik:3"), problem: refused}
+	}
+	checkRoutes(t, cases)
+}
+
 func TestChangeInOneProjectReachesItsNeighbor(t *testing.T) {
 	var l load.Loader
 	for _, service := range []string{"server", "other", "server"} {

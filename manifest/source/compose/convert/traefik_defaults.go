@@ -14,6 +14,7 @@ import (
 type TraefikDefaults struct {
 	EntryPoints      map[string]int32 // the node's port by the name in lower case; 0 if it is not public
 	ExposesByDefault bool
+	IsCurrent        bool   // it is known to be Traefik 2 or 3
 	DefaultRule      string // a template
 	// Binding is set if an entry point guards its sites or keeps them private. Every router then depends on it.
 	Binding map[string]EntryPoint `json:",omitempty"`

@@ -92,6 +92,20 @@ func (l traefikLabel) name() string { return strings.ToLower(l.key[len(l.key)-1]
 // leftoverLabel matches labels that guard nothing, and that Traefik 2 and 3 ignore.
 var leftoverLabel = regexp.MustCompile(`^traefik\.(port|protocol|backend|frontend\.rule|certificatesresolvers\..*)$`)
 
+var (
+	// traefik1Label matches the labels of Traefik 1, which may name a segment.
+	traefik1Label = regexp.MustCompile(
+		`^traefik\.([\w-]+\.)?(port|protocol|weight|domain|backend|(backend|frontend)\..+)$`)
+	// traefik1Guard matches those of them that may restrict access.
+	traefik1Guard = regexp.MustCompile(
+		`(backend|frontend)\..*(auth|whitelist|allow(list|edhosts)|entrypoints|passtls|ratelimit|maxconn)`)
+)
+
+// isIgnored reports whether a label of Traefik 1 guards nothing, and the tree's Traefik ignores it.
+func (r *labelReader) isIgnored(l traefikLabel) bool {
+	return traefik1Label.MatchString(l.name()) && !traefik1Guard.MatchString(l.name()) && r.defaults().IsCurrent
+}
+
 // readLabels adds the labels of a service, unless they are disabled.
 func (r *labelReader) readLabels(s *service) {
 	labels := slices.DeleteFunc(allLabels(s), func(l traefikLabel) bool { return !isTraefikLabel(l.name()) })
@@ -111,7 +125,7 @@ func (r *labelReader) readLabels(s *service) {
 	isCurrent := func(l traefikLabel) bool { return strings.HasPrefix(l.name(), "traefik.http.") }
 	hasCurrent := slices.ContainsFunc(labels, isCurrent)
 	for _, l := range labels {
-		if hasCurrent && leftoverLabel.MatchString(l.name()) {
+		if hasCurrent && leftoverLabel.MatchString(l.name()) || r.isIgnored(l) {
 			r.note(object.CodeNoEffect, l.key, "has no effect, as in Traefik 2 and 3: remove it")
 			continue
 		}

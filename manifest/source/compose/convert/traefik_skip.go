@@ -47,6 +47,9 @@ func usualPort(name string) int32 {
 	return 0
 }
 
+// currentImage matches the images of Traefik 2 and 3.
+var currentImage = regexp.MustCompile(`traefik:v?[23]\b`)
+
 // skipTraefik removes Traefik from the project. It would find no services through Docker's socket, and would take the
 // routers' ports.
 func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec, imports Imports) (*traefikSetup, error) {
@@ -66,6 +69,8 @@ func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec, imp
 		if settings.has("providers.") && !settings.has("providers.docker") && !settings.has("providers.swarm") {
 			continue // it reads no labels, and works like any other service
 		}
+		isCurrent := currentImage.MatchString(s.Image) || settings.has("providers.") // Traefik 1 has no such setting
+		t.IsCurrent = isCurrent && (t.IsCurrent || !t.isPresent)
 		t.isPresent = true
 		t.readSettings(s, settings)
 		if slices.Contains(cluster.DeployAnyway, component) {
