@@ -1,25 +1,21 @@
 package replicaset
 
 import (
-	corev1 "k8s.io/api/core/v1"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // claimPods releases owned Pods that the selector no longer matches, and adopts matching Pods that have no controller.
-// It returns the active Pods that rs owns afterwards.
-func claimPods(tx *state.Txn, rs *replicaSet) []*corev1.Pod {
-	before := tx.Writes()
-	active := ownedPods(tx, rs, podcontrol.Active)
-	for _, pod := range active {
-		if !podcontrol.Selects(rs.spec.Selector, pod.Labels) {
-			podcontrol.Release(tx, rs.owner, pod)
-		}
+// It returns the Pods that rs owns afterwards.
+func claimPods(tx *state.Txn, rs *replicaSet, now time.Time) *podSurvey {
+	pods := surveyPods(tx, rs, now)
+	for _, pod := range pods.unselected {
+		podcontrol.Release(tx, rs.owner, pod)
 	}
-	podcontrol.Adopt(tx, rs.owner)
-	if tx.Writes() > before {
-		return ownedPods(tx, rs, podcontrol.Active)
+	if podcontrol.Adopt(tx, rs.owner) || len(pods.unselected) > 0 {
+		return surveyPods(tx, rs, now)
 	}
-	return active
+	return pods
 }

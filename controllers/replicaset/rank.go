@@ -51,7 +51,7 @@ func siblingsByNode(r state.Reader, rs *replicaSet) map[string]int {
 	}
 	count := map[string]int{}
 	for _, set := range sets {
-		for _, pod := range ownedPods(r, set, podcontrol.Active) {
+		for _, pod := range surveyPods(r, set, time.Time{}).active {
 			count[pod.Spec.NodeName]++
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // burst is how many Pods one transaction creates or deletes, as in Kubernetes; that many Pods take 1 MB in the Raft
@@ -55,21 +54,23 @@ func newController[T object.Object](name string, setOf func(T) *replicaSet) engi
 }
 
 func reconcile(tx *state.Txn, rs *replicaSet, now time.Time) (time.Duration, error) {
-	active := claimPods(tx, rs)
+	pods := claimPods(tx, rs, now)
 	writesBefore := tx.Writes()
-	morePending := !syncHeldCondition(tx, rs, now) && manageReplicas(tx, rs, active, now)
+	morePending := !syncHeldCondition(tx, rs, now) && manageReplicas(tx, rs, pods, now)
 	if tx.Writes() > writesBefore {
 		tx.Require(rs.owner) // Conflict if the ReplicaSet was scaled concurrently.
 	}
-	requeueAfter := updateStatus(tx, rs, now)
+	updateStatus(tx, rs, pods)
 	if morePending {
 		return engine.Soon, nil
 	}
-	return requeueAfter, nil
+	return pods.nextAvailable, nil
 }
 
-// manageReplicas creates or deletes Pods, at most one burst. It reports whether more remain to be created or deleted.
-func manageReplicas(tx *state.Txn, rs *replicaSet, active []*corev1.Pod, now time.Time) (more bool) {
+// manageReplicas creates or deletes Pods, at most one burst, and updates pods. It reports whether more remain to be
+// created or deleted.
+func manageReplicas(tx *state.Txn, rs *replicaSet, pods *podSurvey, now time.Time) (more bool) {
+	active := pods.active
 	diff := int(ptr.Deref(rs.spec.Replicas, 1)) - len(active)
 	limit := min(max(burst, len(active)/2), burstMax)
 	var created, deleted []string
@@ -78,6 +79,7 @@ func manageReplicas(tx *state.Txn, rs *replicaSet, active []*corev1.Pod, now tim
 	for range min(diff, limit) {
 		pod := podcontrol.FromTemplate(&rs.spec.Template, rs.owner)
 		podcontrol.Create(tx, pod)
+		pods.add(pod)
 		created = append(created, pod.Name)
 	}
 	if diff < 0 {
@@ -85,18 +87,8 @@ func manageReplicas(tx *state.Txn, rs *replicaSet, active []*corev1.Pod, now tim
 			podcontrol.Delete(tx, pod, now)
 			deleted = append(deleted, pod.Name)
 		}
+		*pods = *surveyPods(tx, rs, now)
 	}
 	podcontrol.ReportPods(event.For(tx, rs.owner, rs.component, now), deleted, created)
 	return max(diff, -diff) > limit
-}
-
-// ownedPods returns the Pods of rs that match a predicate.
-func ownedPods(r state.Reader, rs *replicaSet, match func(*corev1.Pod) bool) []*corev1.Pod {
-	pods := make([]*corev1.Pod, 0, rs.status.Replicas)
-	for pod := range state.ListBy(r, tables.PodsByOwner, string(rs.owner.GetUID())) {
-		if match(pod) {
-			pods = append(pods, pod)
-		}
-	}
-	return pods
 }
