@@ -14,11 +14,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// After each round of checks, Run pauses for pauseFactor times as long as the round took, within these limits.
+// After each round of checks, Run pauses for pauseFactor times as long as the round took, within these limits. A round
+// reads all Pods of the workloads that are rolling out.
 const (
 	pauseFactor = 20
 	minPause    = 100 * time.Millisecond
-	maxPause    = time.Second
+	maxPause    = 3 * time.Second
 )
 
 // Monitor keeps the Checks of a store current. Every server has one. Safe for concurrent use.
@@ -33,6 +34,7 @@ type Monitor struct {
 	observed map[string][]Check // by source
 	current  *Checks
 	changed  chan struct{} // closed when current is replaced
+	pauseEnd time.Time     // see pauseFactor
 }
 
 type feed struct {
@@ -56,12 +58,12 @@ func NewMonitor(store *state.Store) *Monitor {
 // Run follows the store until ctx is done.
 func (m *Monitor) Run(ctx context.Context) error {
 	for {
-		began := time.Now()
 		m.mu.Lock()
-		m.update()
+		m.updateUnlessPaused()
 		version, due := m.version, m.subjects.nextDue
+		pause := max(time.Until(m.pauseEnd), minPause)
 		m.mu.Unlock()
-		if !backoff.Sleep(ctx, min(max(pauseFactor*time.Since(began), minPause), maxPause)) {
+		if !backoff.Sleep(ctx, pause) {
 			return context.Cause(ctx)
 		}
 		m.awaitChange(ctx, version, due)
@@ -85,6 +87,20 @@ func (m *Monitor) Current() *Checks {
 	defer m.mu.Unlock()
 	m.update()
 	return m.current
+}
+
+// Recent is like Current, but may be up to maxPause old after a slow round. Use it in loops that run all the time.
+func (m *Monitor) Recent() *Checks {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.updateUnlessPaused()
+	return m.current
+}
+
+func (m *Monitor) updateUnlessPaused() {
+	if !time.Now().Before(m.pauseEnd) {
+		m.update()
+	}
 }
 
 // Changed returns a channel that is closed once Current returns something else than seen. It needs Run.
@@ -158,6 +174,7 @@ func (m *Monitor) update() {
 	if changed || name != m.current.cluster {
 		m.publish(name)
 	}
+	m.pauseEnd = time.Now().Add(min(pauseFactor*time.Since(now), maxPause))
 }
 
 // readFeeds adds the changes since the last call. It reports false if some are no longer known.

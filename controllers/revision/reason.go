@@ -14,13 +14,24 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
+// maxExaminedPods limits the work for a message that changes many times a second. While more Pods than that are
+// starting, the stuck ones among them are found later.
+const maxExaminedPods = 1000
+
 // explainWorstPod names a Pod that keeps a workload from being available and says why, or returns "". It prefers a
 // stuck Pod to one that is still starting. Only Pods of the newest template count, since the others are being replaced.
 func explainWorstPod(r state.Reader, workload object.Object) string {
 	var found *corev1.Pod
+	examined := 0
 	for pod, owner := range tables.PodsOf(r, workload) {
+		if !blocksRollout(pod) || !object.IsUpToDate(workload, owner, pod) {
+			continue
+		}
+		examined++
+		if examined > maxExaminedPods {
+			break
+		}
 		switch {
-		case !blocksRollout(pod) || !object.IsUpToDate(workload, owner, pod):
 		case stuckReason(pod) != "":
 			return fmt.Sprintf("%s: %s", wording.Short(pod), notReadyReason(r, pod))
 		case found == nil && notReadyReason(r, pod) != "":

@@ -52,7 +52,7 @@ func (h *healthCondition) run(ctx context.Context) error {
 		return err
 	}
 	for {
-		checks := h.monitor.Current()
+		checks := h.monitor.Recent()
 		var retry <-chan time.Time
 		if delay := h.update(ctx, checks.Report(nil).Condition()); delay > 0 {
 			retry = time.After(delay)

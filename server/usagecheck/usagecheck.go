@@ -32,7 +32,7 @@ func Run(ctx context.Context, store *state.Store, table *usage.Table, monitor *h
 	for {
 		reports, next, arrived := table.Since(cursor)
 		cursor = next
-		seen := monitor.Current()
+		seen := monitor.Recent()
 		warnings := c.update(store.View(), reports, seen, time.Now())
 		monitor.Observe(source, c.sorted())
 		if err := emit(ctx, store, warnings); err != nil && ctx.Err() == nil {
