@@ -102,7 +102,7 @@ func revokePodCIDR(tx *state.Txn, node *corev1.Node, pods []*corev1.Pod) {
 }
 
 func allocatedCIDRs(r state.Reader) map[netip.Prefix]bool {
-	allocated := map[netip.Prefix]bool{}
+	allocated := make(map[netip.Prefix]bool, state.Len[*corev1.Node](r))
 	for n := range state.List[*corev1.Node](r, "") {
 		if p, err := netip.ParsePrefix(n.Spec.PodCIDR); err == nil {
 			allocated[p.Masked()] = true

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -77,11 +78,17 @@ const (
 	writeTimeout   = 10 * time.Second
 )
 
+// buffers holds buffers of up to writeChunkSize bytes and a header. Thousands of nodes may get the same large response.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
 // writeFrame sends a frame. If that fails, it closes the connection, because the frame may have been partially sent.
 func writeFrame(conn net.Conn, h frameHeader, body []byte) error {
 	h.size = uint32(len(body))
 	first := min(len(body), writeChunkSize)
-	err := writeChunk(conn, append(h.appendTo(make([]byte, 0, frameHeaderSize+first)), body[:first]...))
+	buffer := buffers.Get().(*[]byte)
+	defer buffers.Put(buffer)
+	*buffer = append(h.appendTo((*buffer)[:0]), body[:first]...)
+	err := writeChunk(conn, *buffer)
 	for rest := range slices.Chunk(body[first:], writeChunkSize) {
 		if err == nil {
 			err = writeChunk(conn, rest)

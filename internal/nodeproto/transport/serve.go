@@ -116,7 +116,7 @@ type responseWriter struct {
 	callID   uint32
 	header   http.Header
 	status   int
-	buffered []byte // written but not sent yet, so that a small response is a single frame
+	buffered *[]byte // written but not sent yet, so that a small response is a single frame; from buffers, or nil
 }
 
 func (w *responseWriter) Header() http.Header { return w.header }
@@ -129,17 +129,28 @@ func (w *responseWriter) WriteHeader(status int) {
 
 func (w *responseWriter) Write(part []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
-	if len(w.buffered) > 0 {
-		if err := w.write(flagMore, w.buffered); err != nil {
+	if w.buffered != nil {
+		if err := w.flush(flagMore); err != nil {
 			return 0, err
 		}
-		w.buffered = nil
 	}
 	if len(part) > writeChunkSize {
 		return len(part), w.write(flagMore, part)
 	}
-	w.buffered = bytes.Clone(part)
+	w.buffered = buffers.Get().(*[]byte)
+	*w.buffered = append((*w.buffered)[:0], part...)
 	return len(part), nil
+}
+
+// flush sends a frame with the buffered bytes, if any.
+func (w *responseWriter) flush(flags uint16) error {
+	buffer := w.buffered
+	if buffer == nil {
+		return w.write(flags, nil)
+	}
+	w.buffered = nil
+	defer buffers.Put(buffer)
+	return w.write(flags, *buffer)
 }
 
 func (w *responseWriter) write(flags uint16, part []byte) error {
@@ -152,5 +163,5 @@ func (w *responseWriter) finish() {
 	if w.header.Get("Connection") == "close" {
 		flags = flagClose
 	}
-	_ = w.write(flags, w.buffered) // an error means that the client has disconnected
+	_ = w.flush(flags) // an error means that the client has disconnected
 }
