@@ -87,6 +87,8 @@ type binder struct {
 	budgets       *podcontrol.Budgets
 	requiredNodes []bool // by node index: whether tx already requires the node
 	result        Result
+	// isBurst omits the Events about success. Thousands of them would push all other Events out of the store.
+	isBurst bool
 }
 
 // bindPods places the Pods in their order and writes the results to tx.
@@ -98,6 +100,7 @@ func bindPods(tx *state.Txn, v *clusterView, pods []*corev1.Pod, now time.Time) 
 		now:           now,
 		budgets:       podcontrol.NewBudgets(tx),
 		requiredNodes: make([]bool, len(v.nodes)),
+		isBurst:       len(pods) >= maxPodsPerTxn,
 	}
 	for _, p := range pods {
 		if len(p.Spec.SchedulingGates) > 0 {
@@ -133,6 +136,10 @@ func (b *binder) schedulePod(p *corev1.Pod) {
 		in.volumes.bindClaims(b.tx, node, b.now)
 	}
 	bindPod(b.tx, p, node.Name, b.now)
+	if !b.isBurst {
+		message := fmt.Sprintf("Successfully assigned %s/%s to %s", p.Namespace, p.Name, node.Name)
+		event.For(b.tx, p, eventSource, b.now).Normal("Scheduled", message)
+	}
 	b.result.Bound++
 	b.result.Bindings = append(b.result.Bindings, Binding{p, node.Name})
 }
@@ -154,8 +161,6 @@ func bindPod(tx *state.Txn, p *corev1.Pod, node string, now time.Time) {
 	bound.Status.NominatedNodeName = ""
 	bound.Status.Conditions = withScheduledCondition(p, corev1.PodCondition{Status: corev1.ConditionTrue}, now)
 	tx.SetStatus(&bound)
-	message := fmt.Sprintf("Successfully assigned %s/%s to %s", p.Namespace, p.Name, node)
-	event.For(tx, p, eventSource, now).Normal("Scheduled", message)
 }
 
 // markGated writes which scheduling gates p is waiting for.
