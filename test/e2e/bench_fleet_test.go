@@ -262,6 +262,7 @@ func readLatencies(events *json.Decoder, start time.Time) (seen []time.Duration)
 
 // BenchmarkFiftyThousandPods creates a Deployment of 50 000 Pods on 5 000 simulated nodes. ready-s is the time from the
 // move of the branch until a watch shows that all Pods are Ready. server-cpu-s is the CPU time of the server for that.
+// peak-MiB includes the pages of the binary. joined-anon-MiB and peak-anon-MiB do not; the first is without any Pod.
 func BenchmarkFiftyThousandPods(b *testing.B) { benchmarkRollout(b, 5000, 50_000) }
 
 func BenchmarkTenThousandPods(b *testing.B) { benchmarkRollout(b, 1000, 10_000) }
@@ -270,10 +271,11 @@ func BenchmarkHundredThousandPods(b *testing.B) { benchmarkRollout(b, 5000, 100_
 
 func benchmarkRollout(b *testing.B, nodes, replicas int) {
 	var ready, used []time.Duration
-	var peak float64
+	var peak, joinedAnon, peakAnon float64
 	for b.Loop() {
 		c := newSimulatedFleet(b, nodes, 0)
 		time.Sleep(settleTime)
+		joinedAnon = max(joinedAnon, c.memory(b, "RssAnon"))
 		commit := c.prepareCommit(b, "web", map[string]string{"web.yaml": deployment("web", "hello:1.0", replicas)})
 		awaitReady := watch(b, c.api, deployments, func(d readyReplicas) bool {
 			return d.Status.ReadyReplicas == replicas
@@ -283,8 +285,11 @@ func benchmarkRollout(b *testing.B, nodes, replicas int) {
 		ready = append(ready, awaitReady().Sub(began))
 		used = append(used, c.cpuTime(b)-before)
 		peak = max(peak, c.memory(b, "VmHWM"))
+		peakAnon = max(peakAnon, c.peakAnonymousMemory(b))
 		c.shutDown(b)
 	}
+	b.ReportMetric(joinedAnon, "joined-anon-MiB")
+	b.ReportMetric(peakAnon, "peak-anon-MiB")
 	b.ReportMetric(median(ready).Seconds(), "ready-s")
 	b.ReportMetric(median(used).Seconds(), "server-cpu-s")
 	b.ReportMetric(peak, "peak-MiB")

@@ -27,7 +27,7 @@ func BenchmarkFourThousandObjects(b *testing.B) {
 	c.args = listenOnAllInterfaces
 	empty := c.head(b)
 	var active, next, plans []time.Duration
-	var peak, resident float64
+	var peak, peakAnon, resident float64
 	for round := 0; b.Loop(); round++ {
 		c.git(b, "reset", "-q", "--hard", empty)
 		check(b, os.RemoveAll(c.data))
@@ -39,6 +39,7 @@ func BenchmarkFourThousandObjects(b *testing.B) {
 		active = append(active, c.activate(b, "all of it", allApplications("1")))
 		c.converge(b, c.head(b))
 		peak = max(peak, c.memory(b, "VmHWM"))
+		peakAnon = max(peakAnon, c.peakAnonymousMemory(b))
 		time.Sleep(10 * time.Second)
 		resident = max(resident, c.memory(b, "VmRSS"))
 		for i := range nextCommits {
@@ -53,6 +54,7 @@ func BenchmarkFourThousandObjects(b *testing.B) {
 	}
 	b.ReportMetric(mean(active).Seconds(), "active-s")
 	b.ReportMetric(peak, "peak-MiB")
+	b.ReportMetric(peakAnon, "peak-anon-MiB")
 	b.ReportMetric(resident, "resident-MiB")
 	b.ReportMetric(milliseconds(median(next)), "next-ms")
 	b.ReportMetric(mean(plans).Seconds(), "plan-s")

@@ -166,6 +166,12 @@ func (c *cluster) memory(b *testing.B, line string) float64 {
 	return float64(kib) / 1024
 }
 
+// peakAnonymousMemory returns the server's peak without the pages of its binary, in MiB. Those are never given back.
+func (c *cluster) peakAnonymousMemory(b *testing.B) float64 {
+	b.Helper()
+	return c.memory(b, "VmHWM") - c.memory(b, "RssFile")
+}
+
 // cpuTime returns the CPU time that the server has used. Its process is c.proc, as nsenter execs the program.
 func (c *cluster) cpuTime(b *testing.B) time.Duration {
 	b.Helper()
