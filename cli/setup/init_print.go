@@ -24,9 +24,12 @@ import (
 )
 
 func (in *initializer) print(w io.Writer) error {
-	if in.sort == Empty {
+	switch {
+	case in.sort == Empty:
 		fmt.Fprintln(w, "There are no manifests yet, so here is an example: a web server on port 30080.")
-	} else {
+	case in.path == ".":
+		fmt.Fprintf(w, "This is %s.\n", in.sort)
+	default:
 		fmt.Fprintf(w, "This is %s. Use --path %s\n", in.sort, output.ShellWord(in.path))
 	}
 	if len(in.written) == 0 {
@@ -114,7 +117,7 @@ func (in *initializer) steps() (steps []string) {
 	}
 	backups := in.cluster().Spec.Backups
 	if backups != nil && backups.Repository == in.backups && path.IsAbs(in.backups) {
-		steps = append(steps, "Create "+in.backups+" on the server. Volumes wait until it exists.")
+		steps = append(steps, "Make sure that "+in.backups+" exists on the server. Volumes wait until it does.")
 	}
 	if in.hasNewKey {
 		isEncrypted = true
