@@ -91,7 +91,7 @@ func Connect(all []Exports, declared []string) []Imports {
 	for i, e := range all {
 		n.connectAuthServers(e, &imports[i])
 		n.connectMiddlewares(e, &imports[i])
-		if len(n.traefiks) == 1 && (e.needsTraefik || n.traefiks[0].hasBinding()) {
+		if len(n.traefiks) == 1 && (e.needsTraefik || n.traefiks[0].Binding != nil) {
 			imports[i].Traefik = n.traefiks[0]
 		}
 	}

@@ -179,7 +179,7 @@ func TestLabelsRelyOnTraefikOfAnotherProject(t *testing.T) {
 	})
 }
 
-func TestDefaultRuleIsFoundInDirectoryMountedByHostPath(t *testing.T) {
+func TestTraefiksSettingsAreFoundInDirectoryMountedByHostPath(t *testing.T) {
 	const settings = `entryPoints:
   websecure:
     address: :443
@@ -204,11 +204,10 @@ providers:
 	checkRoutes(t, map[string]routeCase{
 		"with the entry point's guard": {services: noRule, more: proxy("/srv/proxy/", ""),
 			want: "Host(`web-shop.org`) … middlewares:[{name:lan.file,namespace:proxy}]"},
-		"other routes do not change": {services: routedWeb(), more: proxy("/srv/proxy", ""),
-			want: "only routers without a rule", not: "lan.file"},
-		"manifests stay": {services: routedWeb(), more: proxy("/srv/proxy", ""), want: "name:beside"},
+		"a router with a rule": {services: routedWeb(), more: proxy("/srv/proxy", ""), want: "name:lan.file"},
+		"manifests stay":       {services: routedWeb(), more: proxy("/srv/proxy", ""), want: "name:beside"},
 		"a guard would be lost": {services: noRule, more: proxy("/srv/proxy", "    constraints: a\n"),
-			problem: "the router has no rule"},
+			problem: "constraints"},
 		"another directory": {services: noRule, more: proxy("/srv/other", ""), problem: "the router has no rule"},
 	})
 }

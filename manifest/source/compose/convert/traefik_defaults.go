@@ -1,12 +1,9 @@
 package convert
 
 import (
-	"context"
 	"regexp"
-	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 )
 
@@ -18,11 +15,7 @@ type TraefikDefaults struct {
 	DefaultRule      string // a template
 	// Binding is set if an entry point guards its sites or keeps them private. Every router then depends on it.
 	Binding map[string]EntryPoint `json:",omitempty"`
-	// RuleBinding is like Binding, but only for the routers that use DefaultRule. See readOwnDirectory.
-	RuleBinding map[string]EntryPoint `json:",omitempty"`
 }
-
-func (t *TraefikDefaults) hasBinding() bool { return t.Binding != nil || t.RuleBinding != nil }
 
 // defaults returns the settings of the project's own Traefik, or else of the tree's only one. Call it only if a label
 // would be refused without them: the project is then rendered a second time.
@@ -54,37 +47,6 @@ func (t *traefikSetup) setDefaultRule(l traefikLabel) {
 	if !encrypted.HasPlaceholder(l.value) && !t.hasCredential(l) {
 		t.DefaultRule = strings.ReplaceAll(l.value, `\"`, `"`)
 	}
-}
-
-// readOwnDirectory looks for the default rule in the project's directory, if Traefik mounts that by its path on the
-// host. Only routers without a rule follow the entry points there: an upgrade must not change the routes of the others.
-func (t *traefikSetup) readOwnDirectory(ctx context.Context, s *service, mounted []traefikFile) error {
-	const usual = "/etc/traefik/traefik"
-	static, err := t.ownFiles(ctx, s, usual+".yml", usual+".yaml", usual+".toml")
-	settings := settingsOf(s, static)
-	if err != nil || !settings.has("providers.docker.defaultrule") {
-		return err
-	}
-	dynamic, err := t.ownFiles(ctx, s, settings["providers.file.directory"].value,
-		settings["providers.file.filename"].value)
-	if err != nil {
-		return err
-	}
-	files := slices.Concat(mounted, static, dynamic)
-	settings = settingsOf(s, files)
-	own := &traefikSetup{report: &report{project: t.project}, isOnly: true}
-	own.readSettings(s, settings)
-	if len(own.problems) > 0 {
-		return nil // a guard would be lost
-	}
-	t.DefaultRule, t.RuleBinding = own.DefaultRule, own.Binding
-	if t.fileMiddlewares == nil && t.isOnly {
-		own.readFileProvider(s, settings, files)
-		t.fileMiddlewares = own.fileMiddlewares
-	}
-	t.note(object.CodeSubstituted, s.key.Child("volumes"), "the project's directory is mounted by its path on the "+
-		"host, so only routers without a rule follow Traefik's settings in it: write a relative path")
-	return nil
 }
 
 var (

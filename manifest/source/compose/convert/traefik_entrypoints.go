@@ -73,12 +73,8 @@ func (t *traefikSetup) restrict(
 	}
 }
 
-// binding returns the entry points that a router must follow, or nil.
-func (r *routeBuilder) binding(router *traefikSection) map[string]EntryPoint {
-	_, hasRule := router.options["rule"]
-	if !hasRule && r.defaults().RuleBinding != nil {
-		return r.defaults().RuleBinding
-	}
+// binding returns the entry points that all routers must follow, or nil.
+func (r *routeBuilder) binding() map[string]EntryPoint {
 	if r.imports.Traefik == nil {
 		return r.traefik.Binding
 	}
@@ -96,7 +92,7 @@ func defaultEntryPoints(all map[string]EntryPoint) []string {
 
 // setEntryPoints records a router's public entry points, and reports whether it may be served.
 func (r *routeBuilder) setEntryPoints(site *site, router *traefikSection) bool {
-	l, binding := router.options["entrypoints"], r.binding(router)
+	l, binding := router.options["entrypoints"], r.binding()
 	names := l.list()
 	if len(names) == 0 {
 		names = defaultEntryPoints(binding)

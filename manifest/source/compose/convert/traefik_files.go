@@ -59,7 +59,21 @@ func (t *traefikSetup) filesOf(ctx context.Context, s *service) (files []traefik
 			files = append(files, mount)
 		}
 	}
-	return files, nil
+	return t.withOwnFiles(ctx, s, files)
+}
+
+// withOwnFiles adds Traefik's settings and its file provider's files, as far as ownFiles finds them.
+func (t *traefikSetup) withOwnFiles(ctx context.Context, s *service, files []traefikFile) ([]traefikFile, error) {
+	const usual = "/etc/traefik/traefik"
+	static, err := t.ownFiles(ctx, s, usual+".yml", usual+".yaml", usual+".toml")
+	if err != nil {
+		return nil, err
+	}
+	files = append(files, static...)
+	settings := settingsOf(s, files)
+	directory, filename := settings["providers.file.directory"], settings["providers.file.filename"]
+	dynamic, err := t.ownFiles(ctx, s, directory.value, filename.value)
+	return append(files, dynamic...), err
 }
 
 // ownFiles returns the files at targets in the container, if they come from a mount of the project's directory by its

@@ -78,11 +78,6 @@ func skipTraefik(ctx context.Context, r *report, cluster object.ClusterSpec, imp
 			continue
 		}
 		t.readFileProvider(s, settings, files)
-		if t.DefaultRule == "" {
-			if err := t.readOwnDirectory(ctx, s, files); err != nil {
-				return nil, err
-			}
-		}
 		advice := "if its own configuration puts a middleware on an entry point, add that to each router"
 		if t.Binding != nil {
 			advice = "they apply the middlewares of its entry points, and serve only the public ones"
