@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -52,11 +53,25 @@ func ExpireSuccessors(tx *state.Txn, node string, now time.Time) (next time.Dura
 			}
 			continue
 		}
-		changed := *pod
-		changed.Annotations = maps.Clone(pod.Annotations)
-		delete(changed.Annotations, object.SuccessorNodeAnnotation)
-		delete(changed.Annotations, object.SuccessorExpiryAnnotation)
-		tx.Update(&changed)
+		ClearSuccessorNode(tx, pod)
 	}
 	return next
+}
+
+// ClearSuccessorNode undoes SetSuccessorNode.
+func ClearSuccessorNode(tx *state.Txn, pod *corev1.Pod) {
+	changed := *pod
+	changed.Annotations = maps.Clone(pod.Annotations)
+	delete(changed.Annotations, object.SuccessorNodeAnnotation)
+	delete(changed.Annotations, object.SuccessorExpiryAnnotation)
+	tx.Update(&changed)
+}
+
+// DeclaredPod returns the Pod that the template of an existing one would give without an autoscaler. The Pod's
+// controller must exist.
+func DeclaredPod(r state.Reader, pod *corev1.Pod) *corev1.Pod {
+	creator, _ := tables.Owners(r, pod)
+	declared := FromTemplate(tables.TemplateOf(r, creator, pod), creator)
+	admission.AdmitPod(r, declared)
+	return declared
 }

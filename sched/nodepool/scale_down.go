@@ -79,13 +79,20 @@ type shrinker struct {
 	trial   *sched.Trial // nil until a machine gets that far
 	budgets *podcontrol.Budgets
 	sizes   map[*pool]int // without the machines that were found unneeded
+	// successors holds the next Pod of each template.
+	successors map[string]*corev1.Pod
 	// isBusy is set while Pods are about to move or to get machines. Only empty machines are drained then.
 	isBusy bool
 }
 
 // scaleDown drains the machines that have been unneeded for long enough, and deletes those that are drained.
 func (p *pass) scaleDown() {
-	s := &shrinker{pass: p, budgets: podcontrol.NewBudgets(p), sizes: map[*pool]int{}}
+	s := &shrinker{
+		pass:       p,
+		budgets:    podcontrol.NewBudgets(p),
+		sizes:      map[*pool]int{},
+		successors: map[string]*corev1.Pod{},
+	}
 	for _, pool := range p.pools {
 		s.sizes[pool] = len(pool.in(object.MachineRunning, object.MachineDraining))
 		s.isBusy = s.isBusy || len(pool.upcoming()) > 0
@@ -129,7 +136,13 @@ func (s *shrinker) whyNeeded(o *occupancy) string {
 	if s.trial.IsNeeded(o.node.Name) || !isDraining && awaitsSuccessor(s, o.node.Name) {
 		return "it has the room for Pods that wait, or that leave other machines"
 	}
-	destinations, unplaced := s.trial.Remove(o.node.Name, o.pods)
+	leaving := slices.Clone(o.pods)
+	if o.pool.max() > 0 { // a retired pool must empty even if a recommendation fits nowhere
+		for i, pod := range leaving {
+			leaving[i] = s.withSuccessorSize(pod)
+		}
+	}
+	destinations, unplaced := s.trial.Remove(o.node.Name, leaving)
 	if unplaced != nil {
 		return "Pod " + state.KeyOf(unplaced).String() + " fits on no other node"
 	}

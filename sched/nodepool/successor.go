@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -32,7 +33,11 @@ func CanGrowFor(tx *state.Txn, pod *corev1.Pod, now time.Time) bool {
 func successorsWithoutNode(r state.Reader) (successors []*corev1.Pod) {
 	for pod := range state.ListBy(r, tables.PodsBySuccessorNode, object.SuccessorNeedsMachine) {
 		_, workload := tables.Owners(r, pod)
-		if autoscaler := admission.AutoscalerOf(r, workload); autoscaler != nil && podcontrol.Active(pod) {
+		autoscaler := admission.AutoscalerOf(r, workload)
+		if autoscaler == nil || !podcontrol.Active(pod) {
+			continue
+		}
+		if mode := autoscaler.Mode(); mode != vpaapi.ModeInitial && mode != vpaapi.ModeInPlace { // these never evict
 			sized, _ := admission.Recommended(r, autoscaler, workload, pod)
 			successors = append(successors, sched.SuccessorOf(sized))
 		}
@@ -46,4 +51,28 @@ func awaitsSuccessor(r state.Reader, node string) bool {
 		return true
 	}
 	return len(successorsWithoutNode(r)) > 0
+}
+
+// withSuccessorSize returns a shallow copy of a Pod, with the size that its successor would get. The two differ if an
+// autoscaler has yet to update the Pod, or has been removed.
+func (s *shrinker) withSuccessorSize(pod *corev1.Pod) *corev1.Pod {
+	creator, _ := tables.Owners(s, pod)
+	if creator == nil {
+		return pod
+	}
+	key := string(creator.GetUID()) + object.PodRevisionHash(pod)
+	if s.successors[key] == nil {
+		s.successors[key] = podcontrol.DeclaredPod(s, pod)
+		admission.ApplyRecommendation(s, s.successors[key])
+	}
+	sized := *pod
+	sized.Spec.Containers = slices.Clone(pod.Spec.Containers)
+	for i, c := range sized.Spec.Containers {
+		for _, next := range s.successors[key].Spec.Containers {
+			if next.Name == c.Name {
+				sized.Spec.Containers[i].Resources = next.Resources
+			}
+		}
+	}
+	return &sized
 }

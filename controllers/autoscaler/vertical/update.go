@@ -89,6 +89,9 @@ func (u *updater) updatePod(pod *corev1.Pod) {
 	}
 	wanted, hasFailed := u.wantedFor(pod), resizeHasFailed(pod, u.now) && !u.isHeld()
 	if !hasFailed && (podspec.ResizeMessage(pod) != "" || !u.isDue(pod, wanted)) {
+		if pod.Annotations[object.SuccessorNodeAnnotation] == object.SuccessorNeedsMachine && !u.isHeld() {
+			podcontrol.ClearSuccessorNode(u.tx, pod) // the request keeps every pool from shrinking
+		}
 		return
 	}
 	mode := u.a.Mode()
@@ -135,7 +138,7 @@ func (u *updater) wantedFor(pod *corev1.Pod) *corev1.Pod {
 	key := string(metav1.GetControllerOfNoCopy(pod).UID) + object.PodRevisionHash(pod)
 	if u.wanted[key] == nil {
 		var limitedBy string
-		u.wanted[key], limitedBy = admission.Recommended(u.tx, u.a, u.workload, declaredPod(u.tx, pod))
+		u.wanted[key], limitedBy = admission.Recommended(u.tx, u.a, u.workload, podcontrol.DeclaredPod(u.tx, pod))
 		if limitedBy != "" {
 			u.block(obstaclef("Limited", "%s does not allow the whole recommendation: raise it", limitedBy))
 		}
@@ -150,14 +153,6 @@ func (u *updater) wantedFor(pod *corev1.Pod) *corev1.Pod {
 		}
 	}
 	return &wanted
-}
-
-// declaredPod returns the Pod that the template of an existing one would give without an autoscaler.
-func declaredPod(r state.Reader, pod *corev1.Pod) *corev1.Pod {
-	creator, _ := tables.Owners(r, pod)
-	declared := podcontrol.FromTemplate(tables.TemplateOf(r, creator, pod), creator)
-	admission.AdmitPod(r, declared)
-	return declared
 }
 
 // fitsOnNode reports whether a Pod's node has room for it to grow to sized.
