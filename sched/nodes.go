@@ -80,12 +80,19 @@ func (s *nodeSet) setAllPresent(infos []*podInfo, present bool) {
 type nodeInfo struct {
 	object           *corev1.Node
 	ready            bool
+	vacated          bool // a Trial has closed it
 	free             [numResources]int64
 	extended         map[corev1.ResourceName]int64 // free amounts of all other resources
 	nonZeroRequested [2]float64                    // the sum of its Pods' nonZeroRequests
 	inverseCapacity  [2]float64                    // 1/allocatable; 0 if nothing is allocatable
 	ports            []hostPort
 	pods             []*podInfo
+}
+
+// isLeaving reports whether the node's machine is about to be deleted.
+func (n *nodeInfo) isLeaving() bool {
+	return n.vacated ||
+		slices.ContainsFunc(n.object.Spec.Taints, func(t corev1.Taint) bool { return t.Key == object.ScaleDownTaint })
 }
 
 func newNodeInfo(n *corev1.Node) nodeInfo {

@@ -77,6 +77,9 @@ type spreadKey struct {
 	class           string
 	key, keys       string
 	affinity, taint bool // whether nodeAffinityPolicy and nodeTaintsPolicy are Honor
+	// skipLeaving is set for required spreading over hosts. Otherwise a drained node would be the emptiest domain, and
+	// its own Pods could go nowhere. A zone still counts, so that scaling down never gives one up.
+	skipLeaving bool
 }
 
 // spreadTopology returns the domains of a constraint. It skips the nodes that lack one of the keys, and the nodes that
@@ -90,12 +93,14 @@ func (x *topologyCounts) spreadTopology(p *corev1.Pod, c *corev1.TopologySpreadC
 		affinity: ptr.Deref(c.NodeAffinityPolicy, honor) == honor,
 		taint:    ptr.Deref(c.NodeTaintsPolicy, ignore) == honor,
 	}
+	id.skipLeaving = c.TopologyKey == corev1.LabelHostname && c.WhenUnsatisfiable == corev1.DoNotSchedule
 	if known := x.spreadTopologies[id]; known != nil {
 		return known
 	}
 	required := nodeaffinity.GetRequiredNodeAffinity(p)
 	x.spreadTopologies[id] = x.newTopology(func(n *corev1.Node) (string, bool) {
 		excluded := !hasLabels(n, keys) ||
+			id.skipLeaving && x.nodes[x.byName[n.Name]].isLeaving() ||
 			id.affinity && !matchesNode(required, n) ||
 			id.taint && x.nodes[x.byName[n.Name]].filterTaints(p) != ""
 		return n.Labels[c.TopologyKey], !excluded

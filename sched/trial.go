@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -102,6 +103,8 @@ const closedSlots = 1 << 40
 func (t *Trial) setVacated(node string, leaving []*corev1.Pod, vacated bool) {
 	i := t.v.byName[node]
 	n := &t.v.nodes[i]
+	n.vacated = vacated
+	maps.DeleteFunc(t.v.counts.spreadTopologies, func(id spreadKey, _ *topology) bool { return id.skipLeaving })
 	if vacated {
 		n.free[pods] -= closedSlots
 	} else {

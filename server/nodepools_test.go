@@ -403,3 +403,30 @@ func TestNodePoolDrainsOnePodOfAWorkloadAtATime(t *testing.T) {
 		}
 	})
 }
+
+func TestNodePoolShrinksUnderPodsThatMustSpreadOverHosts(t *testing.T) {
+	for minDomains, wantMachines := range map[int]int{1: 0, 2: 1} {
+		t.Run(fmt.Sprint("minDomains ", minDomains), func(t *testing.T) {
+			withPools(t, func(t *testing.T, p *poolCluster) {
+				p.growTo(2)
+				files := poolFiles(workers, 3)
+				files["api.yaml"] = fmt.Appendf(nil, `{apiVersion: apps/v1, kind: Deployment, metadata: {name: api},
+  spec: {replicas: 3, selector: {matchLabels: {app: api}}, template: {metadata: {labels: {app: api}}, spec: {
+  topologySpreadConstraints: [{maxSkew: 2, minDomains: %d, topologyKey: kubernetes.io/hostname,
+  whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {app: api}}}],
+  containers: [{name: app, image: "app:1"}]}}}}`, minDomains)
+				p.push(files)
+				p.await("the commit converges", converged(6))
+				maps.Copy(files, poolFiles(workers, 1))
+				p.push(files)
+				p.awaitMachines(wantMachines)
+				time.Sleep(2 * time.Minute)
+				p.await("every Pod runs", converged(4))
+				created, left := p.cloud.count("create"), p.cloud.names()
+				if created != 2 || len(left) != wantMachines {
+					t.Errorf("%d machines were created and %v are left, want 2 and %d", created, left, wantMachines)
+				}
+			})
+		})
+	}
+}
