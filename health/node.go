@@ -135,7 +135,8 @@ func judgeNodePool(in *inputs, pool *object.NodePool) verdict {
 // stalledPools returns the pools that cannot add a machine that Pods need.
 func stalledPools(in *inputs) (refs []Ref) {
 	for _, pool := range nodePools(in) {
-		if pool.Status.Failure != nil || pool.Status.Reason == object.PoolAtMaximum {
+		reason := pool.Status.Reason
+		if pool.Status.Failure != nil || reason == object.PoolAtMaximum || reason == object.PoolDaemonsTooLarge {
 			refs = append(refs, RefOf(pool))
 		}
 	}

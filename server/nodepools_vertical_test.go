@@ -1,12 +1,15 @@
 package server
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -90,4 +93,27 @@ func TestNodePoolKeepsAMachineForTheSizeOfASuccessor(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestP16NodePoolBlamesTheAutoscalerOfADaemonSet(t *testing.T) {
+	withPools(t, func(t *testing.T, p *poolCluster) {
+		push := func(replicas int, cpu string) {
+			files := poolFiles(workers, replicas)
+			files["api.yaml"] = []byte(`{apiVersion: apps/v1, kind: DaemonSet, metadata: {name: api}, spec: {
+  selector: {matchLabels: {app: api}}, template: {metadata: {labels: {app: api}},
+  spec: {containers: [{name: app, image: "app:1", resources: {requests: {cpu: 100m}}}]}}}}`)
+			autoscaler := apiAutoscaler("Recreate", cpu)
+			files["autoscaler.yaml"] = bytes.Replace(autoscaler, []byte("Deployment"), []byte("DaemonSet"), 1)
+			p.push(files)
+		}
+		push(1, "1500m")
+		time.Sleep(2 * time.Minute)
+		push(2, "1500m")
+		if f := p.awaitFinding(object.PoolDaemonsTooLarge); !strings.Contains(f.Cause, "maxAllowed") {
+			t.Errorf("the finding is %q", f.Cause)
+		}
+		push(2, "500m")
+		p.awaitMachines(1)
+		p.awaitHealthy()
+	})
 }

@@ -91,6 +91,7 @@ const (
 	PoolProviderFailing = "ProviderFailing"
 	PoolJoinTimeout     = "JoinTimeout"
 	PoolAtMaximum       = "AtMaximum"
+	PoolDaemonsTooLarge = "DaemonsTooLarge"
 	PoolMachinesMissing = "MachinesMissing"
 	PoolForeignMachines = "ForeignMachines"
 	PoolAboveMaximum    = "AboveMaximum"

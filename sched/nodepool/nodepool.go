@@ -49,6 +49,7 @@ type pool struct {
 	*object.NodePool
 	machines []*object.Machine
 	tooSmall bool // a machine beyond the maximum would place Pods
+	crowded  bool // a new machine would place Pods if the Pods of DaemonSets had their declared size
 }
 
 // Reconcile brings NodePools, Machines and their Nodes up to date. provider is nil if the leader has none.

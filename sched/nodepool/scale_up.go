@@ -36,6 +36,7 @@ func (p *pass) scaleUp() {
 		isFull := p.size(pool) >= pool.max()
 		isWanted := (isFull || pool.Status.Failure != nil) && pool.max() > 0 && e.helps(pool)
 		pool.tooSmall = isFull && isWanted
+		pool.crowded = pool.max() > 0 && e.isCrowded(pool)
 		if isIdle && !isWanted && p.size(pool) >= int(pool.Spec.Min) {
 			pool.Status.Failure = nil
 		}
@@ -115,6 +116,20 @@ func (e *estimate) grow(pool *pool, room int) {
 // helps reports whether one more machine of a pool would place a Pod.
 func (e *estimate) helps(pool *pool) bool {
 	return e.unplaced > 0 && e.try(e.newNodes(pool, 1)) < e.unplaced
+}
+
+// isCrowded reports whether only the autoscalers of DaemonSets keep a new machine from placing a Pod.
+func (e *estimate) isCrowded(pool *pool) bool {
+	isScaled := slices.ContainsFunc(e.daemons, func(d daemon) bool { return d.pod != d.declared })
+	if !isScaled || e.unplaced == 0 || e.helps(pool) {
+		return false
+	}
+	unscaled := *e
+	unscaled.daemons = slices.Clone(e.daemons)
+	for i, d := range e.daemons {
+		unscaled.daemons[i].pod = d.declared
+	}
+	return unscaled.helps(pool)
 }
 
 func (e *estimate) add(pool *pool, n int) {

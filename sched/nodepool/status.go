@@ -48,7 +48,10 @@ func (p *pass) problem(pool *pool) (reason, message string) {
 	missing, foreign := pool.in(object.MachineMissing), pool.in(object.MachineForeign)
 	switch {
 	case pool.tooSmall:
-		return object.PoolAtMaximum, fmt.Sprintf("Pods need more than its %d machines: raise max", pool.max())
+		return object.PoolAtMaximum, "Pods need more than its " + display.Plural(pool.max(), "machine") + ": raise max"
+	case pool.crowded:
+		return object.PoolDaemonsTooLarge, "the VerticalPodAutoscaler of a DaemonSet leaves Pods too little room " +
+			"on a new machine: lower its maxAllowed"
 	case len(missing) > 0:
 		const advice = ": start the agent, or delete the machine at the provider"
 		return object.PoolMachinesMissing, "no node has reported back for " + names(missing) + advice
@@ -58,8 +61,8 @@ func (p *pass) problem(pool *pool) (reason, message string) {
 		return object.PoolForeignMachines, "a cluster of this name created " + names(foreign) + advice
 	}
 	if kept := pool.kept(); len(kept) > pool.max() {
-		return object.PoolAboveMaximum, fmt.Sprintf("it may have %d machines, but %d are still needed",
-			pool.max(), len(kept))
+		return object.PoolAboveMaximum, fmt.Sprintf("it may have %s, but %d are still needed",
+			display.Plural(pool.max(), "machine"), len(kept))
 	}
 	return "", ""
 }

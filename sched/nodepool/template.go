@@ -85,17 +85,19 @@ func (pool *pool) newNode(name string) *corev1.Node {
 type daemon struct {
 	set       *appsv1.DaemonSet
 	pod       *corev1.Pod
+	declared  *corev1.Pod // the same as pod, unless an autoscaler sets the size
 	placement podcontrol.Placement
 }
 
 func listDaemons(r state.Reader) (all []daemon) {
 	for set := range state.List[*appsv1.DaemonSet](r, "") {
-		pod := podcontrol.SamplePod(r, set)
+		declared := podcontrol.SamplePod(r, set)
+		declared.Labels = set.Spec.Template.Labels
+		pod := declared
 		if autoscaler := admission.AutoscalerOf(r, set); autoscaler != nil {
-			pod, _ = admission.Recommended(r, autoscaler, set, pod)
+			pod, _ = admission.Recommended(r, autoscaler, set, declared)
 		}
-		pod.Labels = set.Spec.Template.Labels
-		all = append(all, daemon{set: set, pod: pod, placement: podcontrol.PlacementOf(&pod.Spec)})
+		all = append(all, daemon{set: set, pod: pod, declared: declared, placement: podcontrol.PlacementOf(&pod.Spec)})
 	}
 	return all
 }
