@@ -35,6 +35,7 @@ if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	need restic restic
 	need ssh openssh-client
 	need rsync rsync
+	need haproxy haproxy
 	need curl curl
 	need openssl openssl
 	need sqlite3 sqlite3

@@ -89,6 +89,8 @@ type Config struct {
 	// are known and at each change. A Secret that does not exist has nil data. Nodes without a router get no Secrets.
 	// The function must not block.
 	Secrets func(changed map[ingress.Secret]map[string][]byte)
+	// ShutDownRouter, if not nil, returns once load balancers no longer send clients to the node's router.
+	ShutDownRouter func(context.Context)
 	// Traffic, if not nil, returns the requests that the node's router has finished since the previous call.
 	Traffic func(context.Context) []usage.Traffic
 }

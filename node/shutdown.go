@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +36,10 @@ func (s *Shutdown) StopPods(ctx context.Context) {
 	}
 	start := time.Now()
 	a.cfg.Log.Info("the node is shutting down: stopping its Pods", "pods", len(a.allWorkers()))
+	var router sync.WaitGroup // meanwhile, it forwards requests to other nodes
+	if a.cfg.ShutDownRouter != nil {
+		router.Go(func() { a.cfg.ShutDownRouter(ctx) })
+	}
 	a.deps.admission.shutdown.Store(true)
 	a.mu.Lock()
 	a.state.Shutdown = true
@@ -51,6 +56,7 @@ func (s *Shutdown) StopPods(ctx context.Context) {
 	}
 	stopPodsForShutdown(ctx, ordinary)
 	stopPodsForShutdown(ctx, critical)
+	router.Wait()
 	a.cfg.Log.Info("ready for node shutdown", "took", time.Since(start).Round(time.Second))
 }
 

@@ -218,6 +218,7 @@ func peerOf(node *corev1.Node) (peer nodeproto.Peer, ok bool) {
 		peer.Networks = strings.Join(networks, " ")
 	}
 	peer.Name = node.Name
+	peer.Draining = object.NodeDraining(node)
 	peer.Zone = node.Labels[corev1.LabelTopologyZone]
 	peer.PodCIDR = node.Spec.PodCIDR
 	return peer, peer.Address != ""

@@ -87,6 +87,8 @@ type Peer struct {
 	Networks string `json:"networks,omitempty"`
 	Router   bool   `json:"router,omitempty"` // the node runs an HTTP router once a Host exists
 	Zone     string `json:"zone,omitempty"`   // the node's label topology.kubernetes.io/zone
+
+	Draining bool `json:"draining,omitempty"` // see object.NodeDraining
 }
 
 // Challenge is an ACME HTTP-01 challenge: a CA uses it to check that a host name resolves to this cluster (RFC 8555,

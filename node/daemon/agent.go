@@ -178,6 +178,7 @@ func (n *Node) nodeConfig(host Host, client *nodeproto.Client, address string) n
 		Runtime:          host.Runtime,
 		Routers:          host.Routers,
 		Secrets:          host.Secrets,
+		ShutDownRouter:   host.ShutDownRouter,
 		Traffic:          host.Traffic,
 		Ping:             host.Ping,
 

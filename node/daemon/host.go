@@ -37,8 +37,10 @@ type Host struct {
 	Tasks   []func(context.Context) error // background tasks that run as long as the agent does
 	// Secrets receives the Secrets that the HTTP router needs; see node.Config.
 	Secrets func(changed map[ingress.Secret]map[string][]byte)
-	Metrics prometheus.Gatherer // metrics of the background tasks; may be nil
-	Close   func()
+	// ShutDownRouter is passed to node.Config.
+	ShutDownRouter func(context.Context)
+	Metrics        prometheus.Gatherer // metrics of the background tasks; may be nil
+	Close          func()
 	// PortUsers is passed to node.Config.
 	PortUsers func(context.Context, ...*corev1.Pod) (hostport.Users, error)
 	Networks  func() []string                       // as in node.Config
@@ -159,6 +161,7 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 	)
 	host.Tasks = append(host.Tasks, firewallProbe.Run, balancers.Run, loopbackRouter.Run, httpRouter.Run)
 	host.Secrets = httpRouter.Secrets
+	host.ShutDownRouter = httpRouter.Shutdown
 	host.Traffic = httpRouter.TakeTraffic
 	host.Metrics = httpRouter
 }

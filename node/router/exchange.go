@@ -60,14 +60,18 @@ type exchange struct {
 // handle serves a request that arrived at a port. It does not recover from panics, because http.ErrAbortHandler must
 // close the connection.
 func (r *Router) handle(port int32, w http.ResponseWriter, in *http.Request) {
-	if r.draining.Load() {
-		w.Header().Set("Connection", "close") // the client's next request goes to the router that has taken over
+	t := r.table.Load()
+	if r.draining.Load() || t.settings.NodeDraining {
+		w.Header().Set("Connection", "close") // the client's next request goes to another router
 	}
 	if in.ProtoMajor == 1 && in.ContentLength != 0 {
 		// net/http reads the body of a rejected request, too. An error means that the connection is closed.
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(r.listeners.clientBodyTimeout))
 	}
-	t := r.table.Load()
+	if in.URL.Path == readyPath {
+		r.serveReady(t, w, in)
+		return
+	}
 	x := &exchange{
 		ResponseWriter: w,
 		router:         r,

@@ -132,11 +132,12 @@ func (s *listenerSet) serve(port int32, useTLS bool) error {
 	}
 	pl := &portListener{listener: listener.(*net.TCPListener), server: s.newServer(port, useTLS), useTLS: useTLS}
 	s.listening[port] = pl
+	accepter := proxyListener{TCPListener: pl.listener, router: s.router}
 	s.running.Go(func() {
 		if useTLS {
-			_ = pl.server.ServeTLS(listener, "", "") // it returns when the port is closed
+			_ = pl.server.ServeTLS(accepter, "", "") // it returns when the port is closed
 		} else {
-			_ = pl.server.Serve(listener)
+			_ = pl.server.Serve(accepter)
 		}
 	})
 	return nil

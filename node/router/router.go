@@ -44,7 +44,8 @@ type Config struct {
 type Router struct {
 	Config
 	table              atomic.Pointer[routingTable]
-	draining           atomic.Bool // another router has taken over: each connection closes after its next response
+	draining           atomic.Bool  // another router has taken over: each connection closes after its next response
+	checkedAt          atomic.Int64 // the Unix time of a load balancer's last health check
 	listeners          *listenerSet
 	metrics            *metrics
 	traffic            trafficCounter
@@ -244,6 +245,8 @@ func (r *Router) Status() Status {
 		Draining:    r.draining.Load(),
 		Connections: r.listeners.connections(),
 		Problems:    r.listeners.problems(),
+
+		HasLoadBalancer: r.hasLoadBalancer(),
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -56,9 +56,11 @@ type Settings struct {
 	AccessLog bool `json:"accessLog,omitempty"`
 	// LogQueries adds the query string to the access log. Query strings may contain passwords or tokens.
 	LogQueries bool `json:"logQueries,omitempty"`
-	// TrustedProxies may identify the original client with X-Forwarded-For and similar headers. These headers are
-	// dropped from all other senders.
+	// TrustedProxies may identify the original client with the PROXY protocol, or with X-Forwarded-For and similar
+	// headers. These headers are dropped from all other senders.
 	TrustedProxies []netip.Prefix `json:"trustedProxies,omitempty"`
+	// NodeDraining makes the health checks of load balancers fail. Requests are still served.
+	NodeDraining bool `json:"nodeDraining,omitempty"`
 }
 
 // Status is the state of a router.
@@ -69,6 +71,8 @@ type Status struct {
 	Draining    bool     `json:"leaving,omitempty"`  // another router has taken over
 	Connections int64    `json:"open"`               // open client connections
 	Problems    []string `json:"problems,omitempty"` // sorted; each says what is not served, and why
+
+	HasLoadBalancer bool `json:"hasLoadBalancer,omitempty"` // a trusted proxy has checked the router's health lately
 }
 
 // State is the merged content of all updates. It is not safe for concurrent use.

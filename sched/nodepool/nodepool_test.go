@@ -372,6 +372,22 @@ func TestScaleDownKeepsMachines(t *testing.T) {
 	}
 }
 
+func TestScaleDownGivesLoadBalancersTimeToNotice(t *testing.T) {
+	w := newWorld(t, poolOf("small", 4, 10))
+	statetest.Update(w, w.store, func(tx *state.Txn) {
+		state.Edit(tx, state.Key{Name: "c"}, func(c *object.Cluster) {
+			c.Spec.Router = &object.RouterSpec{TrustedProxies: []string{"192.0.2.0/24"}}
+		})
+	})
+	w.addMachines(first)
+	w.after(0)
+	w.after(object.DefaultScaleDownAfter)
+	w.after(object.LoadBalancerDelay - time.Second)
+	w.wantPhase(first, object.MachineDraining)
+	w.after(time.Second)
+	w.wantPhase(first, object.MachineDeleting)
+}
+
 func (w *world) editNode(name string, edit func(*corev1.Node)) {
 	statetest.Update(w, w.store, func(tx *state.Txn) {
 		node, _ := state.Get[*corev1.Node](tx, state.Key{Name: name})

@@ -197,6 +197,10 @@ func (s *shrinker) continueDrain(o occupancy) {
 			return
 		}
 	}
+	mayHaveLoadBalancer := s.cluster.Spec.Router != nil && len(s.cluster.Spec.Router.TrustedProxies) > 0
+	if mayHaveLoadBalancer && s.since(o.machine.Status.Since) < object.LoadBalancerDelay {
+		return
+	}
 	s.tx.Require(o.node)
 	s.setPhase(o.machine, object.MachineDeleting, o.machine.Status.Message)
 }

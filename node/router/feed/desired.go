@@ -12,10 +12,14 @@ import (
 )
 
 // desiredState is the state that routers should have. It is not safe for concurrent use.
-type desiredState struct{ *router.State }
+type desiredState struct {
+	*router.State
+	node           string
+	isShuttingDown bool
+}
 
-func newDesiredState() desiredState {
-	d := desiredState{router.NewState()}
+func newDesiredState(node string) desiredState {
+	d := desiredState{State: router.NewState(), node: node}
 	d.Challenges = map[string]string{} // with nil, a full update would leave a router's challenges as they are
 	return d
 }
@@ -41,7 +45,9 @@ func (d *desiredState) sync(n *nodeproto.Network, changed nodeproto.NetworkChang
 	if hostsChanged {
 		d.PruneSecrets()
 	}
-	if settings := settingsOf(&n.Routers); !reflect.DeepEqual(settings, d.Settings) {
+	settings := settingsOf(&n.Routers)
+	settings.NodeDraining = d.isShuttingDown || n.Peers[d.node].Draining
+	if !reflect.DeepEqual(settings, d.Settings) {
 		d.Settings = settings
 		u.Settings = &settings
 	}

@@ -106,7 +106,7 @@ func New(cfg Config) *Feed {
 		jobs:      make(chan updateJob),
 		checkNow:  wakeup.New(),
 		updateNow: wakeup.New(),
-		desired:   newDesiredState(),
+		desired:   newDesiredState(cfg.Node),
 		routers:   map[int]*routerClient{},
 	}
 }
@@ -127,7 +127,7 @@ func (f *Feed) Apply(ctx context.Context, n *nodeproto.Network, changed nodeprot
 	f.needsRouter = len(n.Hosts)+len(n.Challenges) > 0 && n.Peers[f.Node].Router
 	needed := f.needsRouter
 	f.applied = true
-	job := updateJob{Update: f.desired.sync(n, changed), done: make(chan error, 1)}
+	update := f.desired.sync(n, changed)
 	f.needsFullUpdate = f.needsFullUpdate || !needed && !wasNeeded
 	f.mu.Unlock()
 	if needed != wasNeeded {
@@ -136,6 +136,12 @@ func (f *Feed) Apply(ctx context.Context, n *nodeproto.Network, changed nodeprot
 	if !needed && !wasNeeded {
 		return nil
 	}
+	return f.submit(ctx, update)
+}
+
+// submit passes an update to sendUpdates, and waits for the outcome.
+func (f *Feed) submit(ctx context.Context, update router.Update) error {
+	job := updateJob{Update: update, done: make(chan error, 1)}
 	timedOut := errors.New("the HTTP router on this node is not responding")
 	ctx, cancel := context.WithTimeoutCause(ctx, f.timing.update, timedOut)
 	defer cancel()

@@ -311,6 +311,38 @@ func TestRouterRunsWhileHostsExist(t *testing.T) {
 }
 
 // A freshly started agent may check the router processes before it knows what there is to route.
+func TestRouterIsNotReadyWhileItsNodeDrainsOrShutsDown(t *testing.T) {
+	m := newFakeProcesses(t)
+	f, stop := startFeed(t, m)
+	port := int32(testport.Reserve(t).Port())
+	n := newNetwork(port, startTextBackend(t, "one"))
+	apply := func(isDraining bool) {
+		n.Peers["n1"] = nodeproto.Peer{Name: "n1", Router: true, Draining: isDraining}
+		if err := f.Apply(t.Context(), n, nodeproto.NetworkChange{Full: true}); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the host is served", respondsWith(port, "one"))
+	}
+	wantReady := func(when string, want bool) {
+		t.Helper()
+		if got := getPath(port, "/.well-known/mainstay/ready"); strings.HasPrefix(got, "ready") != want {
+			t.Errorf("%s: %q", when, got)
+		}
+	}
+	apply(true)
+	wantReady("during a drain", false)
+	apply(false)
+	wantReady("after the drain", true)
+	f.Shutdown(t.Context())
+	wantReady("at a shutdown", false)
+	apply(false)
+	wantReady("after another update", false)
+	stop()
+	f, _ = startFeed(t, m)
+	apply(false)
+	wantReady("with the next agent", true)
+}
+
 func TestRouterIsKeptUntilFirstApply(t *testing.T) {
 	m := newFakeProcesses(t)
 	if err := m.StartRouter(t.Context(), 1); err != nil {
