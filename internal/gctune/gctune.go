@@ -28,11 +28,12 @@ const (
 	// gcPercentIdle is for a heap above largeHeap with a low allocation rate. It saves 80 MB of 550 with 2 000 nodes
 	// and 20 000 Pods. On a small heap it would save next to nothing.
 	gcPercentIdle = 25
-	// gcPercentBusy is for a heap above largeHeap with a high allocation rate. When 50 000 Pods start, it takes 12 to
-	// 14 % less CPU time than a percentage of 100. If the heap would exceed maxBusyHeap, the percentage is reduced, but
-	// never below gcPercent. The cap keeps a server with 5 000 nodes and 150 000 Pods below 1.5 GB.
-	gcPercentBusy = 200
-	maxBusyHeap   = 1150 << 20
+	// gcPercentBusy is for a heap above minBusyHeap with a high allocation rate. If the heap would exceed maxBusyHeap,
+	// the percentage is reduced, but never below gcPercent. Below minBusyHeap, collections are cheap, and the higher
+	// percentage would raise the peak by a tenth when 10 000 Pods start.
+	gcPercentBusy = 100
+	minBusyHeap   = 256 << 20
+	maxBusyHeap   = 900 << 20
 	largeHeap     = 128 << 20
 	// busyAllocRate is the allocation rate, in bytes per second averaged over busyWindow, above which a heap counts as
 	// busy. A cluster of 2 000 nodes with 200 Pod changes a second allocates at half this rate, even during a snapshot.
@@ -88,7 +89,7 @@ func (t *tuner) observe(stats heapStats) (changed bool) {
 	t.percent = gcPercent
 	if stats.live > largeHeap && stats.at.Sub(t.busyAt) >= idleAfter {
 		t.percent = gcPercentIdle
-	} else if stats.live > largeHeap {
+	} else if stats.live > minBusyHeap {
 		headroom := (maxBusyHeap - int64(stats.live)) * 100 / int64(stats.live)
 		t.percent = int(min(max(headroom, gcPercent), gcPercentBusy))
 	}

@@ -14,8 +14,9 @@ func TestGCPercentFollowsHeapSizeAndAllocationRate(t *testing.T) {
 		"small and idle":             {live: 100 * mib, allocated: 0, want: gcPercent},
 		"small and busy":             {live: 100 * mib, allocated: 200 * mib, want: gcPercent},
 		"large and idle":             {live: 200 * mib, allocated: 40 * mib, want: gcPercentIdle},
-		"large and busy":             {live: 200 * mib, allocated: 200 * mib, want: gcPercentBusy},
-		"very large and busy":        {live: 700 * mib, allocated: 200 * mib, want: 64}, // 450 MiB of room
+		"medium and busy":            {live: 200 * mib, allocated: 200 * mib, want: gcPercent},
+		"large and busy":             {live: 300 * mib, allocated: 200 * mib, want: gcPercentBusy},
+		"very large and busy":        {live: 500 * mib, allocated: 200 * mib, want: 80}, // 400 MiB of room
 		"huge and busy":              {live: 1000 * mib, allocated: 200 * mib, want: gcPercent},
 		"huge and idle":              {live: 2000 * mib, allocated: 40 * mib, want: gcPercentIdle},
 		"above maxBusyHeap and busy": {live: 2000 * mib, allocated: 200 * mib, want: gcPercent},
@@ -38,7 +39,7 @@ func TestGCPercentFollowsHeapSizeAndAllocationRate(t *testing.T) {
 // A burst makes the heap busy immediately, but the heap counts as idle only after a delay.
 func TestGCPercentRisesImmediatelyAndFallsLater(t *testing.T) {
 	const mib = 1 << 20
-	now := heapStats{at: time.Now(), live: 200 * mib}
+	now := heapStats{at: time.Now(), live: 300 * mib}
 	g := tuner{readings: []heapStats{now}, percent: gcPercent}
 	after := func(allocated uint64) (changed bool) {
 		now.at = now.at.Add(time.Second)
