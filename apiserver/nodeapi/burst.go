@@ -19,6 +19,9 @@ const (
 	burstGap = 300 * time.Millisecond
 	// maxBurstWait is how long a poll waits for the end of a burst. An engine needs as long to start a dozen Pods.
 	maxBurstWait = 2 * time.Second
+	// Beyond burstNodes nodes, both times grow with the cluster. So do the scheduler's pauses, and the cost of a
+	// response to all nodes.
+	burstNodes = 2000
 )
 
 // burstDetector notices when thousands of Pods are being scheduled or deleted. The scheduler spreads Pods, so each of
@@ -27,8 +30,8 @@ const (
 type burstDetector struct {
 	changes *rate.Limiter
 
-	mu  sync.Mutex
-	end time.Time // when the burst ends unless more changes come; guarded by mu
+	mu   sync.Mutex
+	last time.Time // when a change last exceeded the rate; guarded by mu
 }
 
 func newBurstDetector() *burstDetector {
@@ -42,22 +45,24 @@ func (b *burstDetector) observe() {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.end = time.Now().Add(burstGap)
+	b.last = time.Now()
 }
 
-// wait returns when there is no burst, after maxBurstWait, or when ctx is done.
-func (b *burstDetector) wait(ctx context.Context) {
-	deadline := time.Now().Add(maxBurstWait)
+// wait returns when there is no burst, after maxBurstWait, or when ctx is done. nodes is the size of the cluster.
+func (b *burstDetector) wait(ctx context.Context, nodes int) {
+	scaled := func(d time.Duration) time.Duration { return d * time.Duration(max(nodes, burstNodes)) / burstNodes }
+	deadline := time.Now().Add(scaled(maxBurstWait))
 	for {
-		delay := min(b.remaining(), time.Until(deadline))
+		end := b.lastChange().Add(scaled(burstGap))
+		delay := min(time.Until(end), time.Until(deadline))
 		if delay <= 0 || !backoff.Sleep(ctx, delay) {
 			return
 		}
 	}
 }
 
-func (b *burstDetector) remaining() time.Duration {
+func (b *burstDetector) lastChange() time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return time.Until(b.end)
+	return b.last
 }

@@ -213,7 +213,7 @@ func (h *Handler) waitForPods(
 	var resp *nodeproto.PodsResponse
 	err := h.longPoll(ctx, req.After, req.Wait.Duration, func(ctx context.Context) (bool, <-chan struct{}) {
 		if resp != nil { // a change has woken the poll
-			h.burst.wait(ctx)
+			h.burst.wait(ctx, state.Len[*corev1.Node](h.Store.View()))
 		}
 		woken := h.polls.wait(req.Node)
 		view := h.Store.View()
