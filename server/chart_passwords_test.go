@@ -232,7 +232,7 @@ func TestChecksumChangesWithTheRealConfiguration(t *testing.T) {
 
 func TestP8PlanShowsNoChangeOfGeneratedValueThatStays(t *testing.T) {
 	const chart = `{{ $password := randAlphaNum 16 }}
-{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {a: {{ $password }}, b: {{ htpasswd "a" $password }} }}
+{apiVersion: v1, kind: Secret, metadata: {name: db}, stringData: {a: {{ $password }}, b: x{{ sha1sum $password }} }}
 ---
 {apiVersion: v1, kind: ConfigMap, metadata: {name: db}, data: {url: "//{{ $password }}@{{ .Values.host }}"}}
 ---
