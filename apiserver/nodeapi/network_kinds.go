@@ -11,9 +11,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/netpolicy"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -221,5 +223,10 @@ func peerOf(node *corev1.Node) (peer nodeproto.Peer, ok bool) {
 	peer.Draining = object.NodeDraining(node)
 	peer.Zone = node.Labels[corev1.LabelTopologyZone]
 	peer.PodCIDR = node.Spec.PodCIDR
+	member := encryption.MemberOf(node)
+	peer.Down = member.Down
+	if !volumes.IsOutOfService(node) { // whoever has the machine now must not keep its tunnels
+		peer.WireGuard = member.Status
+	}
 	return peer, peer.Address != ""
 }

@@ -14,13 +14,13 @@ import (
 )
 
 // peerKind returns the networkKind for nodes. It also follows the Cluster, whose spec selects the nodes that run a
-// router.
+// router, and has the network's settings.
 func peerKind() networkKind {
 	kind := networkKindOf(nodeproto.KindPeer, peerDiffers, addPeer)
 	nodeFeed := kind.follow
 	kind.follow = func(store *state.Store, from *state.Snapshot) networkFeed {
 		allPeers := func(c state.Change[*object.Cluster]) (refs []nodeproto.NetworkRef) {
-			if reflect.DeepEqual(routerSpec(c.Old), routerSpec(c.New)) {
+			if reflect.DeepEqual(routerSpec(c.Old), routerSpec(c.New)) && c.Old.Network() == c.New.Network() {
 				return nil
 			}
 			for node := range state.List[*corev1.Node](store.View(), "") {
@@ -55,7 +55,7 @@ func (v *networkView) routers() nodeproto.RouterSettings {
 func peerDiffers(old, cur *corev1.Node) bool {
 	before, _ := peerOf(old)
 	after, _ := peerOf(cur)
-	return before != after || old != nil && cur != nil && !maps.Equal(old.Labels, cur.Labels)
+	return !reflect.DeepEqual(before, after) || old != nil && cur != nil && !maps.Equal(old.Labels, cur.Labels)
 }
 
 func addPeer(r state.Reader, node *corev1.Node, resp *nodeproto.NetworkResponse) bool {

@@ -135,10 +135,11 @@ func (v *networkView) encodeSince(store string, known state.Version) ([]byte, er
 // empty returns a response without objects.
 func (v *networkView) empty(store string) nodeproto.NetworkResponse {
 	return nodeproto.NetworkResponse{
-		Store:   store,
-		Version: uint64(v.snap.Version),
-		Ranges:  v.ranges(),
-		Routers: v.routers(),
+		Store:    store,
+		Version:  uint64(v.snap.Version),
+		Ranges:   v.ranges(),
+		Settings: replica.Cluster(v.snap).Network(),
+		Routers:  v.routers(),
 	}
 }
 

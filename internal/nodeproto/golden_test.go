@@ -40,6 +40,7 @@ var goldenMessages = []string{
 	"testdata/messages9.json",
 	"testdata/messages10.json",
 	"testdata/messages11.json",
+	"testdata/messages12.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -223,6 +224,7 @@ func exampleMessages() map[string]any {
 			Store:          "s",
 			Version:        8,
 			Ranges:         Ranges{Pods: "10.244.0.0/16", Services: "10.96.0.0/16"},
+			Settings:       object.NetworkSpec{Encryption: object.EncryptionWireGuard, IPv6: true},
 			Routers:        RouterSettings{AccessLog: true, LogQueries: true, TrustedProxies: []string{"192.0.2.0/24"}},
 			Full:           true,
 			Peers:          []Peer{{Name: "n2", PodCIDR: "10.244.1.0/24", Address: "192.0.2.2"}},

@@ -14,8 +14,9 @@ func (n *Network) Merge(resp *NetworkResponse) NetworkChange {
 	if resp.Full {
 		*n = *NewNetwork()
 	}
-	changed := NetworkChange{Full: n.Ranges != resp.Ranges}
+	changed := NetworkChange{Full: n.Ranges != resp.Ranges || n.Settings != resp.Settings}
 	n.Ranges = resp.Ranges
+	n.Settings = resp.Settings
 	changed.Peers = !reflect.DeepEqual(n.Routers, resp.Routers) // only routers care, and changes are rare
 	n.Routers = resp.Routers
 	for _, gone := range resp.Gone {
@@ -40,6 +41,7 @@ func (n *Network) Response(store string, version uint64) NetworkResponse {
 		Store:    store,
 		Version:  version,
 		Ranges:   n.Ranges,
+		Settings: n.Settings,
 		Routers:  n.Routers,
 		Full:     true,
 		Peers:    slices.Collect(maps.Values(n.Peers)),

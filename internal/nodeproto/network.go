@@ -12,6 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
 )
 
 // PathNetwork is the endpoint of the long poll for the cluster's network. The response is the same for every node, so
@@ -28,10 +30,11 @@ type NetworkRequest struct {
 
 // NetworkResponse holds the objects that are new, changed or deleted. Nothing in it is secret.
 type NetworkResponse struct {
-	Store   string         `json:"store"`
-	Version uint64         `json:"version"`
-	Ranges  Ranges         `json:"ranges"`
-	Routers RouterSettings `json:"routers,omitzero"`
+	Store    string             `json:"store"`
+	Version  uint64             `json:"version"`
+	Ranges   Ranges             `json:"ranges"`
+	Settings object.NetworkSpec `json:"settings,omitzero"`
+	Routers  RouterSettings     `json:"routers,omitzero"`
 	// Full means that this is the complete network: the agent discards its cached objects first.
 	Full           bool                        `json:"whole,omitempty"`
 	Peers          []Peer                      `json:"peers,omitempty"`
@@ -89,6 +92,9 @@ type Peer struct {
 	Zone     string `json:"zone,omitempty"`   // the node's label topology.kubernetes.io/zone
 
 	Draining bool `json:"draining,omitempty"` // see object.NodeDraining
+
+	WireGuard *encryption.Status `json:"wireGuard,omitempty"`
+	Down      bool               `json:"down,omitempty"` // see encryption.Member
 }
 
 // Challenge is an ACME HTTP-01 challenge: a CA uses it to check that a host name resolves to this cluster (RFC 8555,
@@ -144,6 +150,7 @@ type PolicyPort struct {
 // objects in it are immutable.
 type Network struct {
 	Ranges   Ranges
+	Settings object.NetworkSpec // a change of these is a Full change
 	Routers  RouterSettings
 	Peers    map[string]Peer
 	Services map[types.NamespacedName]*corev1.Service
@@ -208,4 +215,18 @@ func (n *Network) EndpointSlicesOf(service types.NamespacedName) []*discoveryv1.
 		out = append(out, byName[name])
 	}
 	return out
+}
+
+// IsEncrypted reports whether traffic between nodes must go through WireGuard. That begins some time after Settings ask
+// for it, once all nodes have their tunnels.
+func (n *Network) IsEncrypted() bool {
+	if !n.Settings.IsEncrypted() {
+		return false
+	}
+	for _, p := range n.Peers {
+		if p.WireGuard.IsEnforced() {
+			return true
+		}
+	}
+	return false
 }

@@ -24,6 +24,8 @@ type ClusterSpec struct {
 	ID          string `json:"id,omitempty"`
 	PodCIDR     string `json:"podCIDR,omitempty"`     // default 10.244.0.0/16; each node takes a /24
 	ServiceCIDR string `json:"serviceCIDR,omitempty"` // default 10.96.0.0/16
+	// Network configures the network between nodes. Read it with Cluster.Network.
+	Network *NetworkSpec `json:"network,omitempty"`
 	// EvictAfter is how long a Pod stays on a node that is not Ready or unreachable, unless the Pod's own tolerations
 	// say otherwise. The default is 5m.
 	EvictAfter *metav1.Duration `json:"evictAfter,omitempty"`
@@ -100,6 +102,31 @@ type SecretsSpec struct {
 	RequireEncryption bool `json:"requireEncryption,omitempty"`
 }
 
+// NetworkSpec configures the network between nodes, and to the outside.
+type NetworkSpec struct {
+	Encryption string `json:"encryption,omitempty"` // EncryptionWireGuard; the default is EncryptionNone
+	// IPv6 lets IPv6 clients reach published ports and Services, and Pods reach IPv6 addresses. It is not the default,
+	// because a firewall may protect only IPv4.
+	IPv6 bool `json:"ipv6,omitempty"`
+}
+
+// The values of NetworkSpec.Encryption.
+const (
+	EncryptionNone      = "none"
+	EncryptionWireGuard = "wireguard"
+)
+
+// IsEncrypted reports whether traffic between nodes should go through WireGuard.
+func (s NetworkSpec) IsEncrypted() bool { return s.Encryption == EncryptionWireGuard }
+
+// Network returns the settings of the network. c may be nil.
+func (c *Cluster) Network() NetworkSpec {
+	if c == nil || c.Spec.Network == nil {
+		return NetworkSpec{}
+	}
+	return *c.Spec.Network
+}
+
 // LoadBalancerSpec configures how Services of type LoadBalancer are reached.
 type LoadBalancerSpec struct {
 	// Addresses is the pool for Services: single addresses, ranges such as 192.0.2.10-192.0.2.20, and CIDRs.
@@ -146,6 +173,7 @@ func clusterRequiredLevel(obj Object) int {
 		level  int // the highest first
 		isUsed bool
 	}{
+		{networkLevel, spec.Network != nil},
 		{ClusterIDLevel, spec.ID != "" || status.ID != ""},
 		{RecoveryLevel, spec.Backups != nil && spec.Backups.Prune != nil},
 		{loadFieldsLevel, usesLoadFields},

@@ -51,6 +51,7 @@ const (
 
 	rollbackFieldLevel = 6 // added spec.rollbackOnFailure of the Cluster
 	loadFieldsLevel    = 6 // added spec.skip, spec.namespaces and related fields of the Cluster
+	networkLevel       = 7 // added spec.network of the Cluster
 
 	// SecretsLevel added encrypted and external Secrets, admission policies and commit signers.
 	SecretsLevel = 6

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -96,6 +97,7 @@ func validateCluster(c *object.Cluster) field.ErrorList {
 		errs = append(errs, rollbackConflict())
 	}
 	errs = append(errs, validateBalancer(spec.Child("loadBalancer", "addresses"), c, pods, services)...)
+	errs = append(errs, validateEncryption(spec.Child("network", "encryption"), c.Network().Encryption)...)
 	errs = append(errs, validatePullRequests(spec.Child("pullRequests"), c.Spec.PullRequests)...)
 	if c.Spec.Router != nil {
 		errs = append(errs, validateProxies(spec.Child("router", "trustedProxies"), c.Spec.Router.TrustedProxies)...)
@@ -123,6 +125,14 @@ func reviewFormerNames(k object.Kind, raw map[string]any) field.ErrorList {
 func rollbackConflict() *field.Error {
 	const detail = "conflicts with spec.rollbackOnFailure, which replaces this field: remove takeBackFailures"
 	return field.Forbidden(field.NewPath("spec", "takeBackFailures"), detail)
+}
+
+func validateEncryption(at *field.Path, encryption string) field.ErrorList {
+	supported := []string{object.EncryptionWireGuard, object.EncryptionNone}
+	if encryption == "" || slices.Contains(supported, encryption) {
+		return nil
+	}
+	return field.ErrorList{field.NotSupported(at, encryption, supported)}
 }
 
 func validateProxies(at *field.Path, ranges []string) (errs field.ErrorList) {

@@ -28,8 +28,8 @@ const (
 	// catchUpTimeout limits catchUp. Meanwhile the node's rules stay as they are, and so do its DNS names.
 	catchUpTimeout = 5 * time.Second
 	// fieldsVersion is incremented when objects of the network get new fields. Older agents omit such fields from the
-	// file. 1: rate limits and CORS of Ingresses. 2: middlewares and conditions.
-	fieldsVersion = 2
+	// file. 1: rate limits and CORS of Ingresses. 2: middlewares and conditions. 3: the network's settings.
+	fieldsVersion = 3
 )
 
 // savedNetwork is what the file holds.
