@@ -130,12 +130,14 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	first, ok := a.initialRelist(ctx)
-	if !ok {
-		return nil
-	}
 	g, ctx := errgroup.WithContext(ctx)
 	a.group = g
+	// Events come first: the runtime must inspect again whatever it has inspected before it followed them.
+	g.Go(func() error { return a.deps.relister.watchEvents(ctx, a.dispatchContainerExit) })
+	first, ok := a.initialRelist(ctx)
+	if !ok {
+		return g.Wait()
+	}
 	a.dispatchRelist(ctx, first)
 	a.deps.checkpoint.forgetPods(func(uid types.UID) bool {
 		return !slices.ContainsFunc(first.Pods, func(p runtime.Pod) bool { return p.Pod.UID == uid })
@@ -148,7 +150,6 @@ func Run(ctx context.Context, cfg Config) error {
 		func(ctx context.Context) error {
 			return a.deps.relister.run(ctx, func(l relistResult) { a.dispatchRelist(ctx, l) })
 		},
-		func(ctx context.Context) error { return a.deps.relister.watchEvents(ctx, a.dispatchContainerExit) },
 		a.deps.routes.Run,
 		a.deps.files.Run,
 		a.deps.statusManager.run,

@@ -10,13 +10,15 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // fallbackDelay is how long Fallback waits at its start, so that it knows from the engine's events which containers
-// somebody has stopped. It is also the delay after a restart that was not possible.
+// somebody has stopped, and does not slow down an agent that restarts immediately. It is also the delay after a restart
+// that was not possible.
 const fallbackDelay = time.Second
 
 // Fallback restarts the containers of Pods with the option restartInPlace while the agent is down (P5). It creates and
@@ -37,6 +39,9 @@ func (f Fallback) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return relister.watchEvents(ctx, func(runtime.Event, uint64) {}) })
 	g.Go(func() error {
+		if !backoff.Sleep(ctx, fallbackDelay) {
+			return nil
+		}
 		return relister.run(ctx, func(relist relistResult) {
 			select {
 			case relists <- relist:
@@ -54,8 +59,7 @@ func (f Fallback) Run(ctx context.Context) error {
 // follow acts on each relist that shows its earlier restarts.
 func (f Fallback) follow(ctx context.Context, relister *relister, relists <-chan relistResult) {
 	observed := map[types.UID]*observedState{}
-	begin := time.Now().Add(fallbackDelay)
-	wakeAt := begin
+	var wakeAt time.Time
 	var fence uint64
 	for {
 		select {
@@ -64,7 +68,7 @@ func (f Fallback) follow(ctx context.Context, relister *relister, relists <-chan
 		case <-timerAt(wakeAt):
 			wakeAt, fence = time.Time{}, relister.request()
 		case relist := <-relists:
-			if relist.Err != nil || relist.Number < fence || time.Now().Before(begin) {
+			if relist.Err != nil || relist.Number < fence {
 				continue
 			}
 			wakeAt = f.restartDue(ctx, relist.Pods, observed)
