@@ -14,6 +14,10 @@ import (
 // followed, such an inspection is never reused. An inspection of an exited container is valid until its next start.
 const cacheTTL = 30 * time.Second
 
+// sandboxCacheTTL replaces cacheTTL for sandboxes. They have no limits to restore, and one that restarts without an
+// event loses its address, which each list reads anyway.
+const sandboxCacheTTL = 5 * time.Minute
+
 // inspectCache caches the engine's responses. Any entry may be dropped at any time.
 type inspectCache struct {
 	mu           sync.Mutex             // guards the fields below
@@ -63,7 +67,7 @@ func (c *inspectCache) pod(id string, decode func() *corev1.Pod) *corev1.Pod {
 }
 
 // details returns the cached inspection of a container, and whether it is still valid.
-func (c *inspectCache) details(id string, listed runtime.State, now time.Time) (runtime.Container, bool) {
+func (c *inspectCache) details(id string, listed runtime.State, ttl time.Duration) (runtime.Container, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entries[id]
@@ -80,7 +84,7 @@ func (c *inspectCache) details(id string, listed runtime.State, now time.Time) (
 	case runtime.Created: // a failed start causes no event
 		return runtime.Container{}, false
 	default:
-		return e.details, c.listeners > 0 && now.Sub(e.inspectedAt) < cacheTTL
+		return e.details, c.listeners > 0 && time.Since(e.inspectedAt) < ttl
 	}
 }
 

@@ -44,7 +44,7 @@ func TestInspectCacheInvalidation(t *testing.T) {
 			for _, do := range tc.steps {
 				do(m)
 			}
-			if _, got := m.details("a", tc.listed, time.Now().Add(tc.later)); got != tc.want {
+			if _, got := m.details("a", tc.listed, cacheTTL-tc.later); got != tc.want {
 				t.Errorf("still valid: %v, want %v", got, tc.want)
 			}
 		})

@@ -166,7 +166,11 @@ func (pl *podLister) describeInstance(
 func (pl *podLister) inspectCached(
 	ctx context.Context, c *container.Summary, id identity, p *corev1.Pod,
 ) (runtime.Container, error) {
-	if d, ok := pl.engine.cache.details(c.ID, stateOf(string(c.State)), time.Now()); ok {
+	ttl := cacheTTL
+	if id.container == sandboxName {
+		ttl = sandboxCacheTTL
+	}
+	if d, ok := pl.engine.cache.details(c.ID, stateOf(string(c.State)), ttl); ok {
 		return d, nil
 	}
 	if stateOf(string(c.State)) == runtime.Created && pl.engine.cache.isStarting(c.ID) {

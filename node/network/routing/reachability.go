@@ -116,6 +116,10 @@ func (f *Follower) runPingLoop(ctx context.Context) error {
 	states := map[string]*pingState{}
 	for ctx.Err() == nil {
 		hosts := f.syncPingTargets(states)
+		if len(hosts) == 0 {
+			f.peersChanged.Wait(ctx)
+			continue
+		}
 		wait := max(pingInterval, time.Duration(len(hosts))*pingIntervalPerNode)
 		replied, err := f.cfg.Ping(ctx, hosts, wait)
 		if ctx.Err() != nil {

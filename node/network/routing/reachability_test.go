@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -177,5 +178,26 @@ func TestReachabilityIgnoresPingErrors(t *testing.T) {
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		r.want(t)
+	})
+}
+
+func TestPingsBeginWithSecondNode(t *testing.T) {
+	var rounds atomic.Int32
+	ping := func(ctx context.Context, _ []netip.Addr, wait time.Duration) (map[netip.Addr]bool, error) {
+		rounds.Add(1)
+		backoff.Sleep(ctx, wait)
+		return nil, nil
+	}
+	withFollowerConfig(t, Config{Ping: ping}, func(t *testing.T, s *fakeServer, _ *Follower, _ *fakeRouter) {
+		s.send(fullResponse(5))
+		time.Sleep(time.Second)
+		if rounds.Load() != 0 {
+			t.Errorf("%d rounds without another node, want none", rounds.Load())
+		}
+		s.send(nodeproto.NetworkResponse{Store: "s", Version: 6, Peers: []nodeproto.Peer{{Name: "n2", Address: host2}}})
+		time.Sleep(pingInterval / 2)
+		if rounds.Load() != 1 {
+			t.Errorf("%d rounds after a node has joined, want 1", rounds.Load())
+		}
 	})
 }

@@ -77,6 +77,7 @@ type Follower struct {
 	local        *localPods
 	reachability *reachability
 	wake         wakeup.Signal // local or reachability has changed, or a wait has begun
+	peersChanged wakeup.Signal // wakes the ping loop of a node that was alone
 
 	unsaved wakeup.Signal // received differs from the saved file
 	marker  unsavedMarker
@@ -104,6 +105,7 @@ func New(cfg Config) *Follower {
 		reachability: newReachability(wake),
 		failing:      map[string]string{},
 		wake:         wake,
+		peersChanged: wakeup.New(),
 		unsaved:      wakeup.New(),
 		marker:       unsavedMarker{dir: cfg.DataDir},
 		view:         nodeproto.NewNetwork(),
@@ -235,6 +237,9 @@ func (f *Follower) merge(resp *nodeproto.NetworkResponse) nodeproto.NetworkChang
 	f.version = resp.Version
 	f.mu.Unlock()
 	f.updateView(change)
+	if change.Full || change.Peers {
+		f.peersChanged.Send()
+	}
 	if change.Full && !wakeup.IsClosed(f.known) {
 		close(f.known)
 	}

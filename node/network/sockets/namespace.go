@@ -13,8 +13,9 @@ import (
 
 // From linux/inet_diag.h.
 const (
-	requestSize   = 56 // of inet_diag_req_v2
-	statesOffset  = 4
+	getTCPSockets = 18 // TCPDIAG_GETSOCK; unlike SOCK_DIAG_BY_FAMILY, it lists IPv4 and IPv6 in one pass
+	requestSize   = 60 // of inet_diag_req
+	statesOffset  = 52
 	responseSize  = 72 // of inet_diag_msg, which attributes follow
 	portOffset    = 4
 	addressOffset = 8
@@ -30,23 +31,21 @@ func ListeningIn(ns *os.File) (all []netip.AddrPort, err error) {
 		return nil, fmt.Errorf("open sock_diag: %w", err)
 	}
 	defer conn.Close()
-	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		request := [requestSize]byte{family, unix.IPPROTO_TCP}
-		binary.NativeEndian.PutUint32(request[statesOffset:], 1<<unix.BPF_TCP_LISTEN)
-		responses, err := conn.Execute(netlink.Message{
-			Header: netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request | netlink.Dump},
-			Data:   request[:],
-		})
+	var request [requestSize]byte
+	binary.NativeEndian.PutUint32(request[statesOffset:], 1<<unix.BPF_TCP_LISTEN)
+	responses, err := conn.Execute(netlink.Message{
+		Header: netlink.Header{Type: getTCPSockets, Flags: netlink.Request | netlink.Dump},
+		Data:   request[:],
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list listening sockets: %w", err)
+	}
+	for _, response := range responses {
+		socket, err := parseDiagResponse(response.Data)
 		if err != nil {
-			return nil, fmt.Errorf("list listening sockets: %w", err)
+			return nil, fmt.Errorf("decode a listening socket: %w", err)
 		}
-		for _, response := range responses {
-			socket, err := parseDiagResponse(response.Data)
-			if err != nil {
-				return nil, fmt.Errorf("decode a listening socket: %w", err)
-			}
-			all = append(all, socket)
-		}
+		all = append(all, socket)
 	}
 	return all, nil
 }
