@@ -88,6 +88,13 @@ func (u *upstream) mustResolve(t testing.TB, q question) (lines []string, cached
 	return formatRecords(m.Answer), cached
 }
 
+func TestUpstreamMayBeIPv6(t *testing.T) {
+	fake := startFakeUpstream(t, "::1", 0, respondWith(dns.RcodeSuccess, exampleRecord))
+	if lines, _ := upstreamOf(t, fake.port, "::1").mustResolve(t, exampleQuestion); len(lines) != 1 {
+		t.Errorf("got %q, want one record", lines)
+	}
+}
+
 func TestUpstreamFailsOver(t *testing.T) {
 	for name, first := range map[string]dns.HandlerFunc{
 		"SERVFAIL":    respondWith(dns.RcodeServerFailure),

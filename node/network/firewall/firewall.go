@@ -58,6 +58,8 @@ type Monitor struct {
 	peers    []peer   // guarded by mu
 	localErr error    // what this host's firewall blocks; guarded by mu
 	peerErr  error    // which nodes' Pods cannot be reached; guarded by mu
+
+	familyErr error // which nodes have an address of the other IP family; guarded by mu
 }
 
 // podCIDRs holds the ranges of this node's and of all nodes' Pods.
@@ -83,7 +85,7 @@ func (m *Monitor) Apply(_ context.Context, n *nodeproto.Network, changed nodepro
 			return err
 		}
 	}
-	return joinErrors(m.localErr, m.peerErr)
+	return joinErrors(m.familyErr, joinErrors(m.localErr, m.peerErr))
 }
 
 // joinErrors joins two errors, either of which may be nil, in one line.
@@ -129,6 +131,7 @@ func (m *Monitor) updateTargets(n *nodeproto.Network) error {
 			m.peers = append(m.peers, peer{p.Name, address, gatewayOf(pods)})
 		}
 	}
+	m.peers, m.familyErr = splitByFamily(n, m.config.Node, m.peers)
 	var err error
 	if cidrs.cluster, err = netip.ParsePrefix(n.Ranges.Pods); err != nil {
 		return fmt.Errorf("cluster Pod CIDR: %w", err)

@@ -55,7 +55,7 @@ func TestPingReturnsReachableHosts(t *testing.T) {
 	other := open(t)
 	all := hosts("127.0.0.1", "127.0.0.2", "192.0.2.1", "::1") // there is no route to the third
 	for range 2 {
-		want := map[netip.Addr]bool{all[0]: true, all[1]: true}
+		want := map[netip.Addr]bool{all[0]: true, all[1]: true, all[3]: true}
 		got, err := p.Ping(t.Context(), all, 100*time.Millisecond)
 		check(t, err)
 		// Replies that miss a round count in the next one.

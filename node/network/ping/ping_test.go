@@ -1,9 +1,13 @@
 package ping
 
-import "testing"
+import (
+	"testing"
+
+	"golang.org/x/net/ipv4"
+)
 
 func TestPingerRecognizesOwnReplies(t *testing.T) {
-	p := &Pinger{id: 0x1234}
+	p := &socket{echo: ipv4.ICMPTypeEcho, id: 0x1234}
 	for name, tc := range map[string]struct {
 		packet []byte // type, code, checksum, id, sequence number
 		want   bool

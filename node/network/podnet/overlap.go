@@ -78,8 +78,11 @@ func (h hostNetworks) checkOverlap(node string, pods netip.Prefix) error {
 }
 
 // neighbourLink returns the index of the link whose subnet contains an address, or 0 if the address is not directly
-// reachable.
+// reachable. An IPv6 address is no next hop for Pods: its link may have no IPv4 address to masquerade to.
 func (h hostNetworks) neighbourLink(address netip.Addr) (link int) {
+	if address.Is6() {
+		return 0
+	}
 	longest := -1
 	for _, a := range h.addresses {
 		if a.usesARP && a.prefix.Contains(address) && a.prefix.Bits() > longest {

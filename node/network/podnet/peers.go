@@ -67,6 +67,9 @@ func planRoutes(
 		if peer.Name == p.self.Name || !peer.Pods.IsValid() || !peer.Address.IsValid() {
 			continue
 		}
+		if p.self.Address.IsValid() && peer.Address.Is4() != p.self.Address.Is4() {
+			continue // node/network/firewall reports that there is no route between the IP families
+		}
 		if err := checkPeerOverlap(podCIDR, p.routes, peer); err != nil {
 			errs = append(errs, err)
 			continue
@@ -114,7 +117,7 @@ func checkPeerOverlap(podCIDR netip.Prefix, planned []peerRoute, peer Peer) erro
 func (p routePlan) neighbours() map[netip.Addr]bool {
 	addresses := map[netip.Addr]bool{}
 	for _, route := range p.routes {
-		if route.link != 0 && route.Address.Is4() {
+		if route.link != 0 {
 			addresses[route.Address] = true
 		}
 	}

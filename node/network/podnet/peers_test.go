@@ -43,7 +43,6 @@ func TestPlanChoosesThePathByPeer(t *testing.T) {
 		"of the narrower subnet":    {peer("n", "10.244.2.0/24", "10.9.7.2"), eth1},
 		"elsewhere":                 {peer("n", "10.244.2.0/24", "192.0.2.1"), 0},
 		"at the other end of a VPN": {peer("n", "10.244.2.0/24", "10.8.0.2"), 0},
-		"IPv6":                      {peer("n", "fd00:2::/64", "2001:db8::2"), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := planRoutes(self.Pods, []Peer{tc.peer, self}, testHostNetworks, nil)
@@ -135,5 +134,25 @@ func TestPlanKeepsExistingRoutes(t *testing.T) {
 	got, err := planRoutes(netip.MustParsePrefix("10.244.1.0/24"), []Peer{n}, testHostNetworks, routed)
 	if err == nil || len(got.routes) != 1 {
 		t.Errorf("open %+v, error %v; want the peer open and an error", got.routes, err)
+	}
+}
+
+// A node routes to the nodes of its own IP family. For IPv6, that is always by the tunnel.
+func TestPlanSkipsTheOtherFamily(t *testing.T) {
+	peers := []Peer{
+		peer("a4", "10.244.1.0/24", "10.9.0.1"),
+		peer("b4", "10.244.2.0/24", "10.9.0.2"),
+		peer("a6", "10.244.3.0/24", "fd09::1"),
+		peer("b6", "10.244.4.0/24", "fd09::2"),
+	}
+	host := hostNetworks{addresses: []hostPrefix{
+		{link: eth0, prefix: netip.MustParsePrefix("10.9.0.1/16"), usesARP: true},
+		{link: eth0, prefix: netip.MustParsePrefix("fd09::1/64"), usesARP: true},
+	}}
+	for self, want := range map[Peer]peerRoute{peers[0]: {Peer: peers[1], link: eth0}, peers[2]: {Peer: peers[3]}} {
+		got, err := planRoutes(self.Pods, peers, host, nil)
+		if err != nil || len(got.routes) != 1 || got.routes[0] != want {
+			t.Errorf("%s has the routes %+v and the error %v, want only %+v", self.Name, got.routes, err, want)
+		}
 	}
 }

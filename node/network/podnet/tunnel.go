@@ -143,6 +143,9 @@ func (n *Network) ensureDevice(self netip.Addr, mtu int) (netlink.Link, error) {
 	attrs.HardwareAddr = macForIP(self)
 	attrs.MTU = mtu
 	wanted := &netlink.Vxlan{LinkAttrs: attrs, VxlanId: n.names.vni, Port: tunnelPort}
+	if self.Is6() {
+		wanted.SrcAddr = self.AsSlice() // a device without one has an IPv4 socket
+	}
 	link, err := n.handle.LinkByName(attrs.Name)
 	if err == nil && !isSameTunnel(link, wanted) {
 		if err := n.handle.LinkDel(link); err != nil && !isLinkNotFound(err) {
@@ -165,7 +168,8 @@ func (n *Network) ensureDevice(self netip.Addr, mtu int) (netlink.Link, error) {
 // isSameTunnel reports whether an existing device can be kept. Its other attributes can be changed while it is in use.
 func isSameTunnel(link netlink.Link, wanted *netlink.Vxlan) bool {
 	present, ok := link.(*netlink.Vxlan)
-	return ok && present.VxlanId == wanted.VxlanId && present.Port == wanted.Port && !present.Learning
+	return ok && present.VxlanId == wanted.VxlanId && present.Port == wanted.Port && !present.Learning &&
+		present.SrcAddr.Equal(wanted.SrcAddr)
 }
 
 // syncLinkAttrs sets the attributes of a device that differ from the wanted ones, and adds the gateway address.
