@@ -50,7 +50,7 @@ func reconcileAPI(tx *state.Txn, _ state.Key, _ time.Time) (time.Duration, error
 // serverEndpoints returns the addresses that Pods use to connect to the reachable servers, sorted.
 func serverEndpoints(r state.Reader) (all []netip.AddrPort) {
 	for s := range state.List[*object.Server](r, "") {
-		if addr, err := netip.ParseAddrPort(s.Spec.Endpoint); err == nil && addr.Addr().Is4() && !Unreachable(s) {
+		if addr, err := netip.ParseAddrPort(s.Spec.Endpoint); err == nil && !Unreachable(s) {
 			all = append(all, addr)
 		}
 	}
@@ -78,17 +78,29 @@ func httpsPorts(servers []netip.AddrPort) []corev1.ServicePort {
 	}}
 }
 
-// serverSlices returns one slice for each port on which servers listen, since all endpoints of a slice share their
-// port. Nearly always there is only one.
-func serverSlices(service state.Key, servers []netip.AddrPort) (all []*discoveryv1.EndpointSlice) {
+// serverSlices returns one slice for each IP family and port on which servers listen, since all endpoints of a slice
+// share both. Nearly always there is only one. Nodes relay Pods' connections to IPv6 endpoints.
+func serverSlices(service state.Key, servers []netip.AddrPort) []*discoveryv1.EndpointSlice {
+	isIPv4 := func(server netip.AddrPort) bool { return server.Addr().Is4() }
+	isIPv6 := func(server netip.AddrPort) bool { return server.Addr().Is6() }
+	ipv4 := slicesByPort(service, service.Name, slices.DeleteFunc(slices.Clone(servers), isIPv6))
+	ipv6 := slicesByPort(service, service.Name+"-ipv6", slices.DeleteFunc(slices.Clone(servers), isIPv4))
+	for _, slice := range ipv6 {
+		slice.AddressType = discoveryv1.AddressTypeIPv6
+	}
+	return append(ipv4, ipv6...)
+}
+
+// slicesByPort returns one slice for each port. The first has the given name.
+func slicesByPort(service state.Key, firstName string, servers []netip.AddrPort) (all []*discoveryv1.EndpointSlice) {
 	byPort := map[uint16][]discoveryv1.Endpoint{}
 	for _, server := range servers {
 		byPort[server.Port()] = append(byPort[server.Port()], readyEndpoint(server.Addr()))
 	}
 	for i, number := range slices.Sorted(maps.Keys(byPort)) {
-		name := service.Name
+		name := firstName
 		if i > 0 {
-			name = fmt.Sprintf("%s-%d", service.Name, number)
+			name = fmt.Sprintf("%s-%d", firstName, number)
 		}
 		port := endpointPort(portName, corev1.ProtocolTCP, int32(number))
 		all = append(all, newSlice(service, name, byPort[number], port))

@@ -61,7 +61,7 @@ func TestAPIServiceRoutesToAllServers(t *testing.T) {
 	if p := svc.Spec.Ports[0]; p.Port != 443 || p.TargetPort.IntVal != 7443 {
 		t.Errorf("its port is %+v", p)
 	}
-	want := map[string][]string{"kubernetes": {"192.0.2.1", "192.0.2.2"}}
+	want := map[string][]string{"kubernetes": {"192.0.2.1", "192.0.2.2"}, "kubernetes-ipv6": {"2001:db8::1"}}
 	if diff := cmp.Diff(want, apiAddresses(store.View())); diff != "" {
 		t.Errorf("addresses (-want +got):\n%s", diff)
 	}

@@ -42,7 +42,7 @@ func uiEndpoints(r state.Reader, publicURL string) (all []netip.AddrPort) {
 		if err != nil || !addr.Addr().IsLoopback() {
 			addr, err = netip.ParseAddrPort(s.Spec.Endpoint)
 		}
-		if err == nil && addr.Addr().Is4() && s.Spec.UIURL == publicURL && !Unreachable(s) {
+		if err == nil && s.Spec.UIURL == publicURL && !Unreachable(s) {
 			all = append(all, addr)
 		}
 	}

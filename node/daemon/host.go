@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
+	"github.com/mainstay-cluster/mainstay/node/network/apirelay"
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
 	"github.com/mainstay-cluster/mainstay/node/network/firewall"
 	"github.com/mainstay-cluster/mainstay/node/network/loopback"
@@ -111,6 +112,7 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 		Bridge:  rt.PodInterface(),
 		Log:     n.Log,
 	})
+	apiRelay := apirelay.New(apirelay.Config{Node: n.Name, Servers: n.Servers})
 	standby := dns.NewStandby(cluster, n.Name, n.Log)
 	servicesTable, standbyTable := newTable(proxy.TableName(cluster)), newTable(standby.Table())
 	tables := &tableGuard{
@@ -123,12 +125,12 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 	host := Host{
 		Routers: []routing.Router{
 			{Name: "pods", Apply: podRouter(rt)},
-			{Name: "services", Apply: services, Drifted: servicesTable.damaged},
+			{Name: "services", Apply: apiRelay.Redirect(services), Drifted: servicesTable.damaged},
 			{Name: "policies", Apply: policies.Apply},
 			{Name: "names", Apply: dnsServer.Apply},
 			{Name: "names of others", Apply: standby.Apply, Drifted: standbyTable.damaged},
 		},
-		Tasks: []func(context.Context) error{dnsServer.Run, tables.run},
+		Tasks: []func(context.Context) error{dnsServer.Run, tables.run, apiRelay.Run},
 	}
 	if n.Drill == nil {
 		n.addExternalNetwork(&host, cluster, rt)

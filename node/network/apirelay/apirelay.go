@@ -1,0 +1,169 @@
+// Package apirelay makes the Service default/kubernetes work where the way to the servers is IPv6. Pods and Services
+// have IPv4 addresses, and the kernel does not translate between the families. So the Service leads to a port at the
+// node's gateway, whose connections are relayed. TLS stays between the Pod and the server. On other nodes, the package
+// does nothing. Start at Relay.Redirect.
+package apirelay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
+)
+
+const (
+	// defaultPort is the relay's port, unless another process uses it. NetworkPolicies see this port.
+	defaultPort = 7446
+	// dialTimeout is how long a server has before the next one is tried. It allows for one lost packet.
+	dialTimeout = 2 * time.Second
+	// acceptRetryDelay is the pause after a failure such as a lack of file descriptors.
+	acceptRetryDelay = 100 * time.Millisecond
+)
+
+// Config configures a Relay.
+type Config struct {
+	Node    string   // this node's name
+	Servers []string // host:port at which the agent reaches servers; used if no server has an IPv6 endpoint
+}
+
+// Relay relays connections from the node's Pods to the servers. Its methods are safe for concurrent use.
+type Relay struct {
+	config Config
+	opened wakeup.Signal // there is a new listener
+
+	mu       sync.Mutex   // guards the fields below
+	listener net.Listener // nil while no relay is needed
+	pods     netip.Prefix // the range that listener serves
+	servers  []string
+}
+
+// New returns a Relay that does nothing before Run and Redirect.
+func New(config Config) *Relay { return &Relay{config: config, opened: wakeup.New()} }
+
+// listen makes the relay serve a range of Pods, and returns its address.
+func (r *Relay) listen(ctx context.Context, pods netip.Prefix, servers []string) (netip.AddrPort, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.servers = servers
+	if r.listener == nil || r.pods != pods {
+		listener, err := listenAt(ctx, pods.Masked().Addr().Next())
+		if err != nil {
+			return netip.AddrPort{}, fmt.Errorf("relay Pods' connections to the API: %w", err)
+		}
+		r.replaceListener(listener)
+		r.pods = pods
+		r.opened.Send()
+	}
+	return r.listener.Addr().(*net.TCPAddr).AddrPort(), nil
+}
+
+// closeListener stops accepting connections. Established ones go on.
+func (r *Relay) closeListener() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.replaceListener(nil)
+}
+
+// replaceListener closes the present listener. The caller holds mu.
+func (r *Relay) replaceListener(listener net.Listener) {
+	if r.listener != nil {
+		_ = r.listener.Close()
+	}
+	r.listener = listener
+}
+
+func listenAt(ctx context.Context, gateway netip.Addr) (net.Listener, error) {
+	config := net.ListenConfig{Control: allowMissingAddress}
+	listener, err := config.Listen(ctx, "tcp4", netip.AddrPortFrom(gateway, defaultPort).String())
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return config.Listen(ctx, "tcp4", netip.AddrPortFrom(gateway, 0).String())
+	}
+	return listener, err
+}
+
+// allowMissingAddress lets a socket listen before the Pod network has been set up.
+func allowMissingAddress(_, _ string, c syscall.RawConn) error {
+	var sockoptErr error
+	err := c.Control(func(fd uintptr) {
+		sockoptErr = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_FREEBIND, 1)
+	})
+	return errors.Join(err, sockoptErr)
+}
+
+// Run relays connections until ctx is done.
+func (r *Relay) Run(ctx context.Context) error {
+	var relaying sync.WaitGroup
+	defer relaying.Wait()
+	defer r.closeListener()
+	for r.opened.Wait(ctx) {
+		r.mu.Lock()
+		listener, pods := r.listener, r.pods
+		r.mu.Unlock()
+		if listener != nil {
+			relaying.Go(func() { r.accept(ctx, listener, pods) })
+		}
+	}
+	return nil
+}
+
+// accept relays the connections from a range of Pods. It returns once the listener and all of them are closed.
+func (r *Relay) accept(ctx context.Context, listener net.Listener, pods netip.Prefix) {
+	var relaying sync.WaitGroup
+	defer relaying.Wait()
+	for {
+		conn, err := listener.Accept()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil:
+			backoff.Sleep(ctx, acceptRetryDelay)
+		case pods.Contains(conn.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()):
+			relaying.Go(func() { r.relay(ctx, conn) })
+		default:
+			_ = conn.Close()
+		}
+	}
+}
+
+// relay connects a client to a server, until one of them closes or ctx is done. TLS needs no half-closed connections.
+func (r *Relay) relay(ctx context.Context, client net.Conn) {
+	defer client.Close()
+	server := r.dial(ctx)
+	if server == nil {
+		return
+	}
+	closeBoth := func() { client.Close(); server.Close() }
+	defer context.AfterFunc(ctx, closeBoth)()
+	copyStream := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from) // either side learns of an error by the closed connection
+		closeBoth()
+	}
+	var upstream sync.WaitGroup
+	upstream.Go(func() { copyStream(server, client) })
+	copyStream(client, server)
+	upstream.Wait()
+}
+
+// dial tries the servers in random order. It returns nil if none accepts a connection.
+func (r *Relay) dial(ctx context.Context) net.Conn {
+	r.mu.Lock()
+	servers := slices.Clone(r.servers)
+	r.mu.Unlock()
+	dialer := net.Dialer{Timeout: dialTimeout}
+	for _, i := range rand.Perm(len(servers)) {
+		if conn, err := dialer.DialContext(ctx, "tcp", servers[i]); err == nil {
+			return conn
+		}
+	}
+	return nil
+}
