@@ -128,10 +128,13 @@ func inPodCIDR(node *corev1.Node) func(netip.Addr) bool {
 	return func(ip netip.Addr) bool { return err == nil && cidr.Contains(ip) }
 }
 
-// isAddressOf returns a function that reports whether an address is the node's own.
+// isAddressOf returns a function that reports whether an address is the node's own. One of them is its gateway: the
+// first address in its Pod range.
 func isAddressOf(node *corev1.Node) func(netip.Addr) bool {
+	pods, _ := netip.ParsePrefix(node.Spec.PodCIDR) // without a range, the gateway is zero
+	gateway := pods.Masked().Addr().Next()
 	return func(ip netip.Addr) bool {
-		return slices.ContainsFunc(node.Status.Addresses, func(a corev1.NodeAddress) bool {
+		return ip == gateway || slices.ContainsFunc(node.Status.Addresses, func(a corev1.NodeAddress) bool {
 			nodeIP, err := netip.ParseAddr(a.Address)
 			return err == nil && nodeIP == ip
 		})

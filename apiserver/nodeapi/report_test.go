@@ -29,3 +29,16 @@ func TestFinishedJobPodStaysFinished(t *testing.T) {
 		}
 	}
 }
+
+func TestPodOnTheHostNetworkHasAnAddressOfItsNode(t *testing.T) {
+	node := &corev1.Node{Spec: corev1.NodeSpec{PodCIDR: "10.244.3.0/24"}}
+	node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "2001:db8::3"}}
+	pod := &corev1.Pod{Spec: corev1.PodSpec{HostNetwork: true}}
+	for address, want := range map[string]bool{"10.244.3.1": true, "10.244.3.2": false, "10.244.4.1": false} {
+		status := corev1.PodStatus{PodIP: address}
+		dropForeignAddresses(&status, pod, node)
+		if isKept := status.PodIP != ""; isKept != want {
+			t.Errorf("%s is kept: %t, want %t", address, isKept, want)
+		}
+	}
+}

@@ -131,7 +131,7 @@ func (pl *podLister) addContainer(
 
 func (pl *podLister) sandboxIP(p *corev1.Pod, attachedIP netip.Addr) netip.Addr {
 	if p.Spec.HostNetwork {
-		return pl.nodeIP
+		return pl.network.hostNetworkIP(pl.nodeIP)
 	}
 	return attachedIP
 }

@@ -118,6 +118,17 @@ func (pn *podNetwork) nameservers() ([]netip.Addr, error) {
 	return servers, nil
 }
 
+// hostNetworkIP returns the address of Pods on the host's network. Services need an IPv4 address, so on a node with an
+// IPv6 address that is the node's own address in its Pod range.
+func (pn *podNetwork) hostNetworkIP(nodeIP netip.Addr) netip.Addr {
+	pn.mu.Lock()
+	defer pn.mu.Unlock()
+	if nodeIP.Is6() && pn.isConfigured {
+		return pn.settings.PodCIDR.Masked().Addr().Next()
+	}
+	return nodeIP
+}
+
 // sandboxAddresses returns the addresses of the sandboxes that are connected to the network, by container ID. Addresses
 // from the node's former Pod ranges are skipped.
 func (pn *podNetwork) sandboxAddresses() (map[string]netip.Addr, error) {

@@ -120,6 +120,9 @@ func podResolvConf(p *corev1.Pod, cluster []netip.Addr, host resolvConf) resolvC
 				r.nameservers[i] = cluster[0].String() // a Pod cannot reach the host's loopback, but the node's DNS can
 			}
 		}
+		if !p.Spec.HostNetwork && isAllIPv6(r.nameservers) {
+			r.nameservers = []string{cluster[0].String()} // the Pod may have no IPv6
+		}
 	}
 	if config := p.Spec.DNSConfig; config != nil {
 		r.nameservers = append(r.nameservers, config.Nameservers...)
@@ -127,6 +130,12 @@ func podResolvConf(p *corev1.Pod, cluster []netip.Addr, host resolvConf) resolvC
 		r.options = mergeOptions(r.options, config.Options)
 	}
 	return r.truncated()
+}
+
+// isAllIPv6 reports whether there are nameservers, and all have IPv6 addresses.
+func isAllIPv6(nameservers []string) bool {
+	isIPv4 := func(server string) bool { return !strings.Contains(server, ":") }
+	return len(nameservers) > 0 && !slices.ContainsFunc(nameservers, isIPv4)
 }
 
 // mergeOptions adds options, each replacing any option with the same name.

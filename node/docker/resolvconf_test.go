@@ -97,3 +97,17 @@ func TestResolvConfSearchesAreTruncated(t *testing.T) {
 		t.Errorf("%d searches with %d characters", len(got), n)
 	}
 }
+
+func TestDefaultPolicyAvoidsIPv6Nameservers(t *testing.T) {
+	for host, want := range map[string]string{
+		"nameserver 2001:db8::53\n":                       "nameserver 10.244.3.1\n",
+		"nameserver 2001:db8::53\nnameserver 192.0.2.1\n": "nameserver 2001:db8::53\nnameserver 192.0.2.1\n",
+	} {
+		p := pod("p")
+		p.Spec.DNSPolicy = corev1.DNSDefault
+		servers := []netip.Addr{netip.MustParseAddr("10.244.3.1")}
+		if got := podResolvConf(p, servers, parseResolvConf(host)).String(); got != want {
+			t.Errorf("for the host's %q: got %q, want %q", host, got, want)
+		}
+	}
+}

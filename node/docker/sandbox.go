@@ -99,7 +99,7 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		Running: true,
 		Held:    true,
 		Created: cmp.Or(describeContainer(*c).Created, id.created),
-		IP:      sm.nodeIP,
+		IP:      sm.network.hostNetworkIP(sm.nodeIP),
 	}
 	if p.Spec.HostNetwork {
 		return s, nil
