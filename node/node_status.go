@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"net"
 	"net/netip"
 	"os"
 	goruntime "runtime"
@@ -242,16 +241,6 @@ func readIDFile(path string) string {
 		return ""
 	}
 	return strings.TrimSpace(string(raw))
-}
-
-// HostIP returns the source address of this host's default route. It sends no packets.
-func HostIP() netip.Addr {
-	conn, err := net.Dial("udp4", "192.0.2.1:9")
-	if err != nil {
-		return netip.AddrFrom4([4]byte{127, 0, 0, 1}) // without a network, this is the cluster's only node
-	}
-	defer conn.Close()
-	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 }
 
 // hostIPs returns the configured address, or else HostIP.

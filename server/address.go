@@ -19,7 +19,8 @@ func advertiseAddress(configured string, listener net.Listener) (string, error) 
 	if configured != "" {
 		host, port, err := net.SplitHostPort(configured)
 		if err != nil || host == "" || port == "" {
-			return "", errors.New("--advertise must be the HOST:PORT at which others reach this server")
+			return "", errors.New("--advertise must be the HOST:PORT at which others reach this server, " +
+				"with an IPv6 address in brackets")
 		}
 		return configured, nil
 	}
@@ -41,12 +42,17 @@ func advertiseAddressForIP(ip netip.Addr, listen string) string {
 }
 
 // nodeIP returns the IP address of the node that runs in the server's process. In order of preference, it uses the
-// configured address, the local address at which others reach the server, or the address of the default route.
+// configured address, the local address at which others reach the server, or the address of the default route. A
+// host with both families uses IPv4.
 func nodeIP(ctx context.Context, cfg Config) netip.Addr {
 	if cfg.NodeIP.IsValid() {
 		return cfg.NodeIP
 	}
-	if ip, ok := findLocalIP(ctx, localAddresses(), cfg.Advertise, cfg.Listen); ok {
+	localIPv4 := slices.DeleteFunc(localAddresses(), netip.Addr.Is6)
+	if ip, ok := findLocalIP(ctx, localIPv4, cfg.Advertise, cfg.Listen); ok {
+		return ip
+	}
+	if ip, ok := findLocalIP(ctx, localAddresses(), cfg.Advertise, cfg.Listen); ok && !node.HasIPv4() {
 		return ip
 	}
 	return node.HostIP()
@@ -57,7 +63,7 @@ func nodeIP(ctx context.Context, cfg Config) netip.Addr {
 func findLocalIP(ctx context.Context, local []netip.Addr, hostPorts ...string) (netip.Addr, bool) {
 	for _, hostPort := range hostPorts {
 		host, _, _ := net.SplitHostPort(hostPort)
-		found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip4", host) // none for an empty or unknown host
+		found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host) // none for an empty or unknown host
 		for _, ip := range found {
 			if isNodeIP(ip.Unmap(), local) {
 				return ip.Unmap(), true
@@ -69,7 +75,7 @@ func findLocalIP(ctx context.Context, local []netip.Addr, hostPorts ...string) (
 
 // isNodeIP reports whether ip is one of the local addresses and is usable by other nodes.
 func isNodeIP(ip netip.Addr, local []netip.Addr) bool {
-	return ip.Is4() && !ip.IsLoopback() && slices.Contains(local, ip)
+	return node.IsUsableAddress(ip) && slices.Contains(local, ip)
 }
 
 // localAddresses returns the addresses of this host.

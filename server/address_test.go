@@ -8,7 +8,7 @@ import (
 func TestNodeIPFollowsAdvertiseAndListen(t *testing.T) {
 	t.Parallel()
 	var own []netip.Addr
-	for _, ip := range []string{"127.0.0.1", "192.0.2.1", "198.51.100.1", "2001:db8::1"} {
+	for _, ip := range []string{"127.0.0.1", "192.0.2.1", "198.51.100.1", "2001:db8::1", "fe80::1"} {
 		own = append(own, netip.MustParseAddr(ip))
 	}
 	const none = "invalid IP"
@@ -16,7 +16,8 @@ func TestNodeIPFollowsAdvertiseAndListen(t *testing.T) {
 		{"", "127.0.0.1:7443", none},
 		{"", "0.0.0.0:7443", none},
 		{"", ":7443", none},
-		{"", "[2001:db8::1]:7443", none},
+		{"", "[2001:db8::1]:7443", "2001:db8::1"},
+		{"", "[fe80::1]:7443", none},
 		{"", "198.51.100.1:7443", "198.51.100.1"},
 		{"198.51.100.1:7443", "0.0.0.0:7443", "198.51.100.1"},
 		{"203.0.113.9:443", "0.0.0.0:7443", none},

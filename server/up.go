@@ -24,7 +24,7 @@ func Up(ctx context.Context, cfg Config) error {
 		return err
 	}
 	if cfg.NodeIP.IsValid() && !isNodeIP(cfg.NodeIP, localAddresses()) {
-		return errors.New("--node-ip must be an IPv4 address of this host other than loopback")
+		return errors.New("--node-ip must be an address of this host, and neither loopback nor link-local")
 	}
 	cfg.Advertise = cmp.Or(cfg.Advertise, advertiseAddressForIP(cfg.NodeIP, cfg.Listen))
 	return daemon.RunWithGracefulShutdown(ctx, func(ctx context.Context, shutdown *node.Shutdown) error {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -91,11 +92,14 @@ func parseNodeIP(text string) (netip.Addr, error) {
 	if text == "" {
 		return netip.Addr{}, nil
 	}
-	address, err := netip.ParseAddr(text)
+	address, err := netip.ParseAddr(strings.Trim(text, "[]"))
 	if err != nil {
 		return netip.Addr{}, errors.New("--node-ip must be an IP address of this host")
 	}
-	return address, nil
+	if address.Zone() != "" || address.Is6() && address.IsLinkLocalUnicast() {
+		return netip.Addr{}, errors.New("--node-ip must not be a link-local IPv6 address")
+	}
+	return address.Unmap(), nil
 }
 
 // addRegistryConfig adds --registry-config, for commands that pull images.

@@ -154,7 +154,8 @@ func joinHint(role string, servers []health.Member) string {
 	if unreachable {
 		address = "HOST:7443"
 	}
-	text := "# to join, run on the new host:  mainstay " + joinCommands[role] + " " + address + " --token TOKEN"
+	text := "# to join, run on the new host:  mainstay " + joinCommands[role] + " " + output.ShellWord(address) +
+		" --token TOKEN"
 	if unreachable {
 		return "# this server is not reachable from other hosts: first restart it with --listen 0.0.0.0:7443\n" + text
 	}

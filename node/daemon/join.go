@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
 	"net/netip"
 	"os"
@@ -185,18 +184,13 @@ func (j *joiner) saveMembership(membership nodeproto.Membership) (*pki.NodeCerti
 }
 
 // sourceAddressTo returns the local address from which this host reaches the servers. Other hosts cannot use a loopback
-// address, so in that case it returns the address of the default route. It sends no packets.
+// address, so in that case it returns the address of the default route. A host with both families uses IPv4.
 func sourceAddressTo(servers []string) netip.Addr {
-	for _, server := range servers {
-		conn, err := net.Dial("udp", server)
-		if err != nil {
-			continue
-		}
-		from := conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
-		conn.Close()
-		if !from.IsLoopback() {
-			return from
-		}
+	if from, ok := node.SourceAddress("udp4", servers...); ok {
+		return from
+	}
+	if from, ok := node.SourceAddress("udp", servers...); ok && !node.HasIPv4() {
+		return from
 	}
 	return node.HostIP()
 }

@@ -32,7 +32,11 @@ func URL(address string) string { return "https://" + address + strings.TrimSuff
 // CA's certificates; Git saves its path in the clone's configuration. The command also sets GIT_SSL_CAINFO, because an
 // existing value of that variable would override http.sslCAInfo.
 func CloneCommand(caFile, address string) string {
-	return fmt.Sprintf("GIT_SSL_CAINFO=%[1]s git clone -c http.sslCAInfo=%[1]s %[2]s", caFile, URL(address))
+	url := URL(address)
+	if strings.Contains(url, "[") { // shells read the brackets of an IPv6 address as a pattern
+		url = "'" + url + "'"
+	}
+	return fmt.Sprintf("GIT_SSL_CAINFO=%[1]s git clone -c http.sslCAInfo=%[1]s %[2]s", caFile, url)
 }
 
 // Config configures a Host. All fields are required except Branch.
