@@ -201,6 +201,24 @@ func TestP14EventsAboutTheClusterAreHiddenInBothGroups(t *testing.T) {
 	}
 }
 
+func TestP14HiddenEventsAreNotCountedAsRemaining(t *testing.T) {
+	event := func(name, apiVersion, reason string) object.Object {
+		return &corev1.Event{
+			ObjectMeta:     metav1.ObjectMeta{Namespace: "default", Name: name},
+			InvolvedObject: corev1.ObjectReference{APIVersion: apiVersion},
+			Reason:         reason,
+			Message:        "text",
+		}
+	}
+	g := newTestAPI(t, activeCluster(""), readerOf("events.k8s.io", "events"), bind("bob", "reader", "default"),
+		event("a", "v1", "Started"), event("b", "v1", "Started"),
+		event("of-cluster", object.GroupVersion.String(), "Started"), event("output", "v1", object.ReasonLastLines))
+	_, out := g.call("bob", "GET /apis/events.k8s.io/v1/namespaces/default/events?limit=1", "")
+	if !strings.Contains(out, `"remainingItemCount":1`) {
+		t.Errorf("got %s, want one remaining Event", out)
+	}
+}
+
 // Generic clients, such as controller-runtime's, only send what discovery lists.
 func TestReviewsInDiscoveryAreServed(t *testing.T) {
 	s := serve(t, apiserver.Config{}, activeCluster(""), oneRule("all", "*", "*"), bind("ada", "all", ""))

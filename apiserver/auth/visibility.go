@@ -59,27 +59,34 @@ func VisibilityFor(r *http.Request, kind object.Kind, access Access) VisibilityF
 	return f
 }
 
-// Apply returns the part of obj that the caller may see. It returns nil if the caller must not know that obj exists.
-func (f *VisibilityFilter) Apply(obj object.Object) object.Object {
+// Shows reports whether the caller may know that obj exists. It is much cheaper than Apply.
+func (f *VisibilityFilter) Shows(obj object.Object) bool {
 	switch o := obj.(type) {
 	case nil:
-		return nil
-	case *corev1.Secret:
-		if f.Unredacted && f.covers(o) {
-			return o
-		}
+		return false
 	case *object.Source:
-		if !f.authz.Allows(f.accessToDeclared(o)) {
-			return nil
-		}
+		return f.authz.Allows(f.accessToDeclared(o))
 	case *corev1.Event:
 		// Events about the Cluster are in the namespace default, but they quote the repository and its forge.
 		if o.InvolvedObject.APIVersion == object.GroupVersion.String() && !f.authz.Allows(ListClusters) {
-			return nil
+			return false
 		}
+		return f.authz.RedactOutput(o) != nil
 	case *eventsv1.Event:
-		if f.Apply(catalog.ToCoreEvent(o)) == nil {
-			return nil
+		return f.Shows(catalog.ToCoreEvent(o))
+	}
+	return true
+}
+
+// Apply returns the part of obj that the caller may see. It returns nil if the caller must not know that obj exists.
+func (f *VisibilityFilter) Apply(obj object.Object) object.Object {
+	if !f.Shows(obj) {
+		return nil
+	}
+	switch o := obj.(type) {
+	case *corev1.Secret:
+		if f.Unredacted && f.covers(o) {
+			return o
 		}
 	case *object.Backup:
 		if !f.authz.Allows(ListClusters) { // only the Cluster says where backups are stored

@@ -143,16 +143,19 @@ func (l listResponse) selectPage(
 		if after != nil && state.KeyOf(obj).Compare(*after) <= 0 {
 			continue
 		}
+		isFull := l.opts.Limit > 0 && int64(len(objs)) == l.opts.Limit
+		if isFull && l.selectsAll() {
+			if l.inNamespace(obj) && l.visibility.Shows(obj) {
+				remaining++
+			}
+			continue
+		}
 		obj = l.selectVisible(obj)
 		if obj == nil {
 			continue
 		}
-		if l.opts.Limit > 0 && int64(len(objs)) == l.opts.Limit {
-			remaining++
-			if !l.selectsAll() {
-				return objs, remaining
-			}
-			continue
+		if isFull {
+			return objs, 1
 		}
 		objs = append(objs, obj)
 	}

@@ -80,7 +80,7 @@ func (s Selector) Matches(obj object.Object) bool {
 // selectVisible returns the part of obj that the caller may see, or nil if obj is hidden or does not match the
 // selector. obj may be nil.
 func (s *Selector) selectVisible(obj object.Object) object.Object {
-	if obj == nil || s.namespace != "" && obj.GetNamespace() != s.namespace {
+	if obj == nil || !s.inNamespace(obj) {
 		return nil
 	}
 	obj = s.visibility.Apply(obj)
@@ -88,6 +88,10 @@ func (s *Selector) selectVisible(obj object.Object) object.Object {
 		return nil
 	}
 	return obj
+}
+
+func (s *Selector) inNamespace(obj object.Object) bool {
+	return s.namespace == "" || obj.GetNamespace() == s.namespace
 }
 
 // selectsAll reports whether the selector selects every object of the namespace.
