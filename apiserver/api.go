@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -99,6 +100,9 @@ type Config struct {
 	Health *health.Monitor
 	// CAFingerprint returns the fingerprint of the cluster's CA. If nil, agents are sent no fingerprint.
 	CAFingerprint func() string
+	// PublicHost returns the name or address by which others see the host of an agent that connects from an address.
+	// If nil, it is that address.
+	PublicHost func(from netip.Addr) string
 	// SignIn says how users sign in to the web UI.
 	SignIn uiapi.SignInConfig
 	// Metrics registers the API's metrics. If nil, they are not exported.
@@ -193,6 +197,7 @@ func (a *API) addNodeHandlers(cfg Config, forwarder *forward.Forwarder) {
 		RecordHeartbeat: cfg.RecordHeartbeat,
 		LastHeartbeat:   cfg.LastHeartbeat,
 		CAFingerprint:   cfg.CAFingerprint,
+		PublicHost:      cfg.PublicHost,
 		BackupPassword:  cfg.BackupPassword,
 	})
 }

@@ -37,6 +37,7 @@ func Expect(b *object.Baseline, commit Commit, now time.Time) {
 	x.addConnections()
 	x.addClaims()
 	x.addHosts()
+	x.addEncryption()
 	x.addUnfinished()
 
 	subjects := slices.SortedFunc(maps.Keys(x.expected), Ref.Compare)

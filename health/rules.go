@@ -40,6 +40,7 @@ var rules = []rule{
 	{kindCluster, always(clusterPart(partIdentity)), judgeRefusedNode},
 	{kindCluster, always(clusterPart(partRepository)), judgeRepository},
 	{kindCluster, always(clusterPart(partCA)), judgeAuthority},
+	partRule(encryptionOf, judgeEncryption),
 	objectRule(judgeRevision),
 	objectRule(judgeGitToken),
 	{kindUserToken, wholeObject, judgeUserTokens},

@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/files"
@@ -77,6 +78,8 @@ type Config struct {
 	Shutdown *Shutdown
 	Routers  []routing.Router // apply the cluster's network on this node
 	Ping     routing.Ping     // see routing.Config
+	// Encryption reports the state of the node's WireGuard tunnels. If nil, the node cannot have any.
+	Encryption Encryption
 	// PortUsers returns who uses the ports of this host, and remembers those who block the Pods' host ports. If nil,
 	// no port conflicts are reported.
 	PortUsers func(context.Context, ...*corev1.Pod) (hostport.Users, error)
@@ -93,6 +96,12 @@ type Config struct {
 	ShutDownRouter func(context.Context)
 	// Traffic, if not nil, returns the requests that the node's router has finished since the previous call.
 	Traffic func(context.Context) []usage.Traffic
+}
+
+// Encryption is the node's end of the WireGuard tunnels.
+type Encryption interface {
+	Status() *encryption.Status // nil while encryption is off
+	Changed() <-chan struct{}   // signalled when the result of Status has changed
 }
 
 // agent owns the workers.

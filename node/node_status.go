@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -44,6 +45,7 @@ type nodeState struct {
 	RoutingError    string              // what is wrong with the cluster's network here; "" if nothing is
 	PrePull         prePullStatus
 	Ports           portState
+	Encryption      *encryption.Status // nil while encryption is off
 }
 
 // newNode returns the Node that the agent registers.
@@ -63,6 +65,9 @@ func newNode(cfg *Config, ips []string, state nodeState, now time.Time) *corev1.
 // nodeStatus returns the node's status. All conditions get now as their timestamps; preserveConditionTimes restores the
 // timestamps of unchanged conditions.
 func nodeStatus(cfg *Config, ips []string, state nodeState, now time.Time) corev1.NodeStatus {
+	if cfg.Encryption != nil {
+		state.Encryption = cfg.Encryption.Status()
+	}
 	s := corev1.NodeStatus{
 		Capacity:    capacity(state.Info),
 		Allocatable: allocatable(state.Info, state.Reserved),
@@ -208,6 +213,9 @@ func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
 	}
 	if len(state.Ports.lasting) > 0 {
 		all = append(all, state.Ports.lasting.Condition())
+	}
+	if state.Encryption != nil {
+		all = append(all, state.Encryption.Condition())
 	}
 	for i := range all {
 		all[i].LastHeartbeatTime = now

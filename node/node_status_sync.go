@@ -21,6 +21,10 @@ func (a *agent) requestNodeStatusSync() { a.statusDirty.Send() }
 func (a *agent) runNodeStatusSync(ctx context.Context) error {
 	ticker := time.NewTicker(nodeStatusInterval)
 	defer ticker.Stop()
+	var tunnelsChanged <-chan struct{}
+	if a.cfg.Encryption != nil {
+		tunnelsChanged = a.cfg.Encryption.Changed()
+	}
 	for {
 		u := routine
 		select {
@@ -29,6 +33,9 @@ func (a *agent) runNodeStatusSync(ctx context.Context) error {
 		case <-ticker.C:
 		case <-a.statusDirty:
 			u = urgent
+		case <-tunnelsChanged:
+			a.reportNodeStatus(urgent)
+			continue
 		}
 		a.syncNodeStatus(ctx, u)
 	}

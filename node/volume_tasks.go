@@ -7,6 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
@@ -17,6 +18,9 @@ func declaredFeatures(cfg *Config) []string {
 	features := append(agentfeature.Supported(), podspec.InPlaceImages, ingress.FeatureMiddlewares)
 	if cfg.Tasks != nil {
 		features = append(features, cfg.Tasks.Features()...)
+	}
+	if cfg.Encryption != nil {
+		features = append(features, encryption.Feature)
 	}
 	slices.Sort(features)
 	return features

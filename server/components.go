@@ -89,6 +89,7 @@ type server struct {
 
 	listenIP     netip.Addr      // the address that the API listens on
 	localAddress string          // host:port at which this machine reaches the API
+	advertise    string          // host:port at which others reach the API
 	podEndpoint  string          // host:port at which Pods reach the API; "" if servePods is needed
 	openHost     daemon.OpenHost // as in daemon.Config
 }
@@ -186,6 +187,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 		oidc:               oidcAuth,
 		listenIP:           listener.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap(),
 		localAddress:       reachableAddress(listener),
+		advertise:          advertise,
 		podEndpoint:        podEndpoint(advertise, listener),
 		openHost:           cfg.hooks.openHost,
 	}
@@ -346,6 +348,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) apiserver.Config {
 		Binary:          s.gate.ServeBinary,
 		Renew:           s.gate.Renew,
 		CAFingerprint:   s.ca.BundleHash,
+		PublicHost:      s.publicHost,
 		BackupPassword:  s.backupPassword,
 		SignIn:          s.signInConfig(),
 		Servers:         s.peers.Requests(),

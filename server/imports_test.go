@@ -35,7 +35,8 @@ func allowedImports(t *testing.T) map[string]string {
 	return allowed
 }
 
-const netlinkUsers = "node/network/podnet node/network/proxy node/network/nft node/network/announce"
+const netlinkUsers = "node/network/podnet node/network/proxy node/network/nft node/network/announce " +
+	"node/network/wireguard"
 
 // foreign confines a library to one package, so that replacing it is one package's change.
 var foreign = map[string]string{

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
-	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -55,22 +54,6 @@ func (s *server) serve(ctx context.Context, listener net.Listener) error {
 	g.Go(func() error { return port.Run(ctx) })
 	g.Go(func() error { return serve.HTTP(ctx, web, port, s.log) })
 	return g.Wait()
-}
-
-// agentTransport returns an HTTP transport that reaches agents at https://<node name>. It connects to the address that
-// the node reported, and checks that the agent's certificate has the node's name.
-func (s *server) agentTransport() http.RoundTripper {
-	return &http.Transport{DialTLSContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-		node, _, err := net.SplitHostPort(address)
-		if err != nil {
-			return nil, fmt.Errorf("connect to an agent: %w", err)
-		}
-		agentAddress, err := agentproxy.AgentAddress(s.store.View(), node)
-		if err != nil {
-			return nil, err
-		}
-		return s.self.DialNode(ctx, node, agentAddress)
-	}}
 }
 
 // ready returns nil if this server has the cluster's current state, or an error that says why not. During log replay,

@@ -47,6 +47,7 @@ type Config struct {
 	RecordHeartbeat func(node string)
 	LastHeartbeat   func(node string) (at time.Time, ok bool)
 	CAFingerprint   func() string
+	PublicHost      func(from netip.Addr) string
 	BackupPassword  PasswordFunc
 }
 
@@ -164,6 +165,8 @@ func (h *Handler) dispatch(w http.ResponseWriter, r *http.Request, id auth.Ident
 		})
 	case "network":
 		return h.serveNetwork(w, r, id)
+	case "address":
+		return respond.HandleJSON(w, r, func(context.Context, struct{}) (any, error) { return h.addressOf(r) })
 	case "events":
 		return respond.HandleJSON(w, r, func(ctx context.Context, req nodeproto.Events) (any, error) {
 			return nil, h.recordEvents(ctx, id, req)
@@ -186,6 +189,18 @@ func (h *Handler) dispatch(w http.ResponseWriter, r *http.Request, id auth.Ident
 		return h.serveRenew(w, r, id)
 	}
 	return respond.NotFound(r.URL.Path)
+}
+
+// addressOf tells an agent by which address others see its host.
+func (h *Handler) addressOf(r *http.Request) (nodeproto.AddressResponse, error) {
+	from, err := netip.ParseAddrPort(r.RemoteAddr)
+	if err != nil {
+		return nodeproto.AddressResponse{}, fmt.Errorf("read the request's source address: %w", err)
+	}
+	if h.PublicHost == nil {
+		return nodeproto.AddressResponse{Host: from.Addr().String()}, nil
+	}
+	return nodeproto.AddressResponse{Host: h.PublicHost(from.Addr())}, nil
 }
 
 // checkMachine returns an error if another machine has replaced this one under the node's name.

@@ -245,7 +245,9 @@ func (in *initializer) createFiles() error {
 	const text = "# yaml-language-server: $schema=" + schemaURL + "\n" +
 		"# The cluster's settings. Its name cannot be changed once it has started.\n" +
 		"apiVersion: %s\nkind: Cluster\nmetadata:\n  name: %q\n" +
-		"spec:\n  rollbackOnFailure: true\n"
+		"spec:\n  rollbackOnFailure: true\n" +
+		"  # Recommended for several machines: encrypts the traffic between them, on UDP port 7445.\n" +
+		"  # network: {encryption: wireguard}\n"
 	err := in.create(source.ClusterFile, fmt.Sprintf(text, object.GroupVersion, in.clusterName()))
 	if err == nil && in.sort == Empty {
 		err = in.create("web.yaml", exampleManifest)

@@ -11,7 +11,7 @@ import (
 func managementCommands() []*cobra.Command {
 	return []*cobra.Command{
 		upCommand(), serverCommand(), agentCommand(), tokenCommand(), caCommand(), snapshotCommand(), resetCommand(),
-		userCommand(), alertsCommand(), routerCommand(), fallbackDNSCommand(),
+		userCommand(), alertsCommand(), routerCommand(), fallbackDNSCommand(), wireGuardCommand(),
 	}
 }
 

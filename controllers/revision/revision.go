@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -55,7 +56,8 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 		engine.Each(func(e *corev1.Event) (state.Key, bool) { return activeKey, e.Reason == reasonUnhealthy }),
 		engine.Each(func(node *corev1.Node) (state.Key, bool) {
 			pulls := node.Annotations[object.PullAnnotation] != "" // A declared Pod may wait for the pull.
-			return activeKey, pulls || isDrained(node)
+			hasTunnels := object.NodeCondition(node, encryption.Condition).Reason != ""
+			return activeKey, pulls || hasTunnels || isDrained(node)
 		}),
 	}
 	for _, kind := range object.Workloads() {

@@ -5,4 +5,7 @@ const (
 	SessionConnect = "connect"
 	// ConnectProtocol is the protocol that such a session upgrades to: the raw bytes of one TCP connection.
 	ConnectProtocol = "mainstay-tcp"
+	// PathRelay is the path prefix on an agent that connects a server to another agent: PathRelay{address}. It uses
+	// ConnectProtocol too.
+	PathRelay = "/mainstay/v1/relay/"
 )

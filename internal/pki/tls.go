@@ -161,8 +161,13 @@ func (c credentials) ToServers() *tls.Config {
 	return config
 }
 
-// DialNode connects to the agent at address, and checks that it has the certificate of node. It offers only HTTP/1.1.
+// DialNode connects to the agent at address, with the settings of ToNode.
 func (c credentials) DialNode(ctx context.Context, node, address string) (net.Conn, error) {
+	return (&tls.Dialer{Config: c.ToNode(node)}).DialContext(ctx, "tcp", address)
+}
+
+// ToNode is like ClientTLS, but only connects to the agent of one node. It offers only HTTP/1.1.
+func (c credentials) ToNode(node string) *tls.Config {
 	config := c.ClientTLS()
 	config.ServerName = NodeHost(node)
 	config.NextProtos = []string{"http/1.1"}
@@ -172,7 +177,7 @@ func (c credentials) DialNode(ctx context.Context, node, address string) (net.Co
 		}
 		return nil
 	}
-	return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
+	return config
 }
 
 // PeerNode returns the node whose certificate the other end of a connection has presented, or "". state may be nil.

@@ -78,7 +78,8 @@ type Node struct {
 	// Drill is set in a recovery drill. The node then serves no other host, and never writes to the backup target.
 	Drill *podnet.Isolation
 
-	knownServers []string // server addresses that were saved before the agent restarted
+	knownServers []string          // server addresses that were saved before the agent restarted
+	client       *nodeproto.Client // set by Run
 }
 
 // Run runs this host as a node of the cluster of cfg.Servers until ctx is done. If the host is not a node yet, it
@@ -137,6 +138,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer listener.Close()
 	client := nodeproto.New(n.Servers, n.Identity.ToServers)
 	client.SetServers(n.knownServers)
+	n.client = client
 	g, ctx := errgroup.WithContext(ctx)
 	for _, task := range host.Tasks {
 		g.Go(func() error { return task(ctx) })
@@ -155,9 +157,13 @@ func (n *Node) Run(ctx context.Context) error {
 		Log:       n.Log,
 	})
 	config.DeletedLogs = logarchive.Open(dir, n.Limits.deletedLogsSize(), n.Log)
-	g.Go(func() error {
-		return n.serve(ctx, listener, newHandler(&config, n.metricsHandler(host, client)))
-	})
+	handler := newHandler(&config, n.metricsHandler(host, client))
+	serve := func(l net.Listener) { g.Go(func() error { return n.serve(ctx, l, handler) }) }
+	serve(listener)
+	if host.Encryption != nil {
+		port := listener.Addr().(*net.TCPAddr).AddrPort().Port()
+		config.Routers = append(config.Routers, n.gatewayRouter(port, serve))
+	}
 	g.Go(func() error { return n.renewCertificate(ctx, client) })
 	g.Go(func() error { return node.Run(ctx, config) })
 	return g.Wait()
@@ -181,6 +187,7 @@ func (n *Node) nodeConfig(host Host, client *nodeproto.Client, address string) n
 		ShutDownRouter:   host.ShutDownRouter,
 		Traffic:          host.Traffic,
 		Ping:             host.Ping,
+		Encryption:       host.Encryption,
 
 		PortUsers: host.PortUsers,
 		Networks:  host.Networks,

@@ -15,8 +15,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
+	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
 	"github.com/mainstay-cluster/mainstay/node/network/proxy"
+	"github.com/mainstay-cluster/mainstay/node/network/wireguard"
 )
 
 // Leftovers identifies the resources that a cluster created on this host.
@@ -47,6 +49,7 @@ func (l Leftovers) Remove(ctx context.Context) error {
 	err = errors.Join(
 		dns.StopFallback(ctx, l.Cluster), // first, because it restarts containers
 		rt.Cleanup(ctx),
+		wireguard.Cleanup(podnet.WireGuardDevice(l.Cluster), wireGuardDir(filepath.Join(l.DataDir, "node"))),
 		os.RemoveAll(filepath.Join(l.DataDir, "node", logarchive.Dir)),
 		l.cleanUpVolumes(ctx, rt),
 		proxy.Cleanup(ctx, l.Cluster),

@@ -3,8 +3,11 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"os"
+	"reflect"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -15,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
+	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
 	"github.com/mainstay-cluster/mainstay/node/network/apirelay"
@@ -35,7 +39,9 @@ type Host struct {
 	Runtime runtime.Runtime
 	Routers []routing.Router
 	Ping    routing.Ping
-	Tasks   []func(context.Context) error // background tasks that run as long as the agent does
+	// Encryption is passed to node.Config.
+	Encryption node.Encryption
+	Tasks      []func(context.Context) error // background tasks that run as long as the agent does
 	// Secrets receives the Secrets that the HTTP router needs; see node.Config.
 	Secrets func(changed map[ingress.Secret]map[string][]byte)
 	// ShutDownRouter is passed to node.Config.
@@ -134,6 +140,7 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 	}
 	if n.Drill == nil {
 		n.addExternalNetwork(&host, cluster, rt)
+		n.addEncryption(&host, cluster, dir, rt)
 	}
 	return host
 }
@@ -192,27 +199,41 @@ func pingOnce(ctx context.Context, hosts []netip.Addr, wait time.Duration) (map[
 // podRouter returns the router that sets the routes to other nodes' Pods, and the names that Pods' addresses follow.
 // The runtime rechecks the routes periodically.
 func podRouter(rt *docker.Runtime) applyFunc {
+	var applied []podnet.Peer
 	return func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 		if changed.Full || len(changed.Services) > 0 {
 			rt.SetServices(n.Services)
 		}
-		if !changed.Full && !changed.Peers {
+		mayChangeEndpoints := len(changed.Services) > 0 && n.IsEncrypted()
+		if !changed.Full && !changed.Peers && !mayChangeEndpoints {
 			return nil
 		}
-		var peers []podnet.Peer
-		for _, p := range n.Peers {
-			pods, err := netip.ParsePrefix(p.PodCIDR)
-			if err != nil {
-				return fmt.Errorf("pod range of node %s: %w", p.Name, err)
-			}
-			address, err := netip.ParseAddr(p.Address)
-			if err != nil {
-				return fmt.Errorf("address of node %s: %w", p.Name, err)
-			}
-			peers = append(peers, podnet.Peer{Name: p.Name, Pods: pods, Address: address})
+		peers, err := podPeers(n)
+		if err != nil || !changed.Full && reflect.DeepEqual(peers, applied) {
+			return err
 		}
+		applied = peers
 		return rt.SetPeers(ctx, peers)
 	}
+}
+
+// podPeers returns all nodes, sorted by name.
+func podPeers(n *nodeproto.Network) (peers []podnet.Peer, err error) {
+	for _, name := range slices.Sorted(maps.Keys(n.Peers)) {
+		pods, err := netip.ParsePrefix(n.Peers[name].PodCIDR)
+		if err != nil {
+			return nil, fmt.Errorf("pod range of node %s: %w", name, err)
+		}
+		address, err := netip.ParseAddr(n.Peers[name].Address)
+		if err != nil {
+			return nil, fmt.Errorf("address of node %s: %w", name, err)
+		}
+		peers = append(peers, podnet.Peer{Name: name, Pods: pods, Address: address})
+	}
+	if n.IsEncrypted() {
+		encryptPeers(peers, n)
+	}
+	return peers, nil
 }
 
 // applyFunc is the type of routing.Router's Apply.

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
 	"github.com/mainstay-cluster/mainstay/internal/serve"
 	"github.com/mainstay-cluster/mainstay/node"
+	"github.com/mainstay-cluster/mainstay/node/session"
 )
 
 // agentPort is where servers and monitoring find an agent, unless another process uses it.
@@ -54,6 +55,8 @@ func newHandler(config *node.Config, metrics http.Handler) http.Handler {
 	handler.Handle("GET "+nodeproto.PathLogs, logs)
 	handler.Handle("GET "+podlog.AgentPath, logs)
 	handler.Handle(nodeproto.PathSessions, serve.RequireGroups(config.Sessions, pki.GroupServers))
+	relay := serve.RequireGroups(http.HandlerFunc(session.ServeRelay), pki.GroupServers)
+	handler.Handle("POST "+nodeproto.PathRelay+"{address}", relay)
 	handler.Handle("POST "+nodeproto.PathTransfers, config.Tasks)
 	for _, path := range nodeproto.MetricsPaths() {
 		handler.Handle("GET "+path, metrics)

@@ -34,7 +34,7 @@ func (pn *podNetwork) SetPeers(ctx context.Context, peers []podnet.Peer) error {
 	pn.peers = peers
 	pn.hasPeers = true
 	pn.mu.Unlock()
-	return pn.connectPeers(ctx)
+	return pn.ConnectPeers(ctx)
 }
 
 // Plug connects a network namespace that belongs to no Pod to the Pod network, and returns the namespace's address. See
@@ -50,8 +50,8 @@ func (pn *podNetwork) Plug(ctx context.Context, key, netns string) (netip.Addr, 
 // PodInterface returns the name of the network interface through which this node reaches its own Pods.
 func (pn *podNetwork) PodInterface() string { return pn.current().Name() }
 
-// connectPeers passes the peers to the network, once both Configure and SetPeers have been called.
-func (pn *podNetwork) connectPeers(ctx context.Context) error {
+// ConnectPeers passes the peers to the network, once both Configure and SetPeers have been called.
+func (pn *podNetwork) ConnectPeers(ctx context.Context) error {
 	pn.mu.Lock()
 	network := pn.podnet
 	peers := pn.peers

@@ -190,7 +190,7 @@ func (rm *routerManager) installBinary(ctx context.Context) (string, error) {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return path, err
 	}
-	return path, copyFile(path, rm.binary)
+	return path, host.CopyProgram(path, rm.binary)
 }
 
 // libraryDirs are where Linux distributions keep the dynamic loader and the C library.
@@ -230,28 +230,6 @@ func (rm *routerManager) pruneBinaries(ctx context.Context, dir, needed string) 
 		}
 	}
 	return err
-}
-
-// copyFile copies a program. The copy appears only when it is complete.
-func copyFile(to, from string) error {
-	source, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer source.Close()
-	part, err := os.CreateTemp(filepath.Dir(to), "part-")
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(part, source)
-	err = errors.Join(err, part.Chmod(0o555), part.Sync(), part.Close())
-	if err == nil {
-		err = os.Rename(part.Name(), to)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(part.Name()))
-	}
-	return nil
 }
 
 // RemoveRouter stops a router, which finishes open requests first, and removes it.

@@ -235,7 +235,7 @@ func (r *Runtime) Configure(ctx context.Context, network runtime.Network) error 
 		return err
 	}
 	r.podNetwork.listed.Store(nil)
-	return errors.Join(r.RepairNetwork(ctx), r.connectPeers(ctx))
+	return errors.Join(r.RepairNetwork(ctx), r.ConnectPeers(ctx))
 }
 
 // RepairNetwork implements runtime.Runtime. It runs a few external programs and takes about a tenth of a second.

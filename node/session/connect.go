@@ -29,12 +29,28 @@ func serveConnect(w http.ResponseWriter, req request) error {
 	if err != nil {
 		return err
 	}
-	dialer := net.Dialer{Timeout: connectTimeout}
-	pod, err := dialer.DialContext(req.Context(), "tcp", address.String())
-	if err != nil {
-		return apierrors.NewServiceUnavailable(fmt.Sprintf("pod %s cannot be reached: %v", req.pod.Name, err))
+	return connect(w, req.Request, "pod "+req.pod.Name, address)
+}
+
+// ServeRelay serves nodeproto.PathRelay, whose address is the path value "address". Only servers may use it.
+func ServeRelay(w http.ResponseWriter, r *http.Request) {
+	address, err := netip.ParseAddrPort(r.PathValue("address"))
+	if err == nil {
+		err = connect(w, r, "the agent", address)
 	}
-	defer pod.Close()
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadGateway)
+	}
+}
+
+// connect upgrades a request to a TCP connection with an address. name says who is there.
+func connect(w http.ResponseWriter, req *http.Request, name string, address netip.AddrPort) error {
+	dialer := net.Dialer{Timeout: connectTimeout}
+	target, err := dialer.DialContext(req.Context(), "tcp", address.String())
+	if err != nil {
+		return apierrors.NewServiceUnavailable(fmt.Sprintf("%s cannot be reached: %v", name, err))
+	}
+	defer target.Close()
 	server, buffers, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return err
@@ -46,13 +62,13 @@ func serveConnect(w http.ResponseWriter, req request) error {
 		"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+nodeproto.ConnectProtocol+"\r\n\r\n")
 	var output sync.WaitGroup
 	output.Go(func() {
-		_, _ = io.Copy(server, pod)
+		_, _ = io.Copy(server, target)
 		if half, ok := server.(interface{ CloseWrite() error }); ok {
 			_ = half.CloseWrite()
 		}
 	})
-	_, _ = io.Copy(pod, buffers.Reader)
-	_ = pod.Close()
+	_, _ = io.Copy(target, buffers.Reader)
+	_ = target.Close()
 	_ = server.Close()
 	output.Wait()
 	return nil

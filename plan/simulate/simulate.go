@@ -193,7 +193,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	report.UnpulledImages = plan.WithoutEncryptedImages(unpulledImages(before, after), desired)
 	report.BlockedBudgets = blockedBudgets(before, after)
 	report.Notes = slices.Concat(report.Notes, portNotes(before, after), addressNotes(before, after))
-	report.Notes = append(report.Notes, adoptionNotes(before, after)...)
+	report.Notes = slices.Concat(report.Notes, adoptionNotes(before, after), encryptionNotes(before, after))
 	return nil
 }
 

@@ -33,6 +33,7 @@ const (
 type fleet struct {
 	*cluster
 	address string // of the server
+	listen  string // where the server listens, if not at address
 	network *testhost.Network
 	nodes   []*fleetNode
 	probers uint16 // number of probers started outside the cluster
@@ -90,15 +91,21 @@ func (f *fleet) addNode(t testing.TB, engine ...string) *fleetNode {
 // addNodeAt is like addNode, for an agent that keeps its data in the given directory; "" for the usual one.
 func (f *fleet) addNodeAt(t testing.TB, data string, engine ...string) *fleetNode {
 	t.Helper()
-	host := f.network.BareHost(t)
-	host.StartEngine(t, engine...)
-	loadImages(t, host)
-	m := &fleetNode{cluster: f.newHostCluster(t, host), name: fmt.Sprintf("n%d", len(f.nodes)+1), engine: engine}
-	m.bin = f.bin
+	c := f.newHostCluster(t, f.network.BareHost(t))
 	if data != "" {
-		m.data = data
+		c.data = data
 	}
-	m.before = readHostState(t, host)
+	return f.addNodeOn(t, c, engine...)
+}
+
+// addNodeOn is like addNode, for a host whose network is set up.
+func (f *fleet) addNodeOn(t testing.TB, c *cluster, engine ...string) *fleetNode {
+	t.Helper()
+	c.host.StartEngine(t, engine...)
+	loadImages(t, c.host)
+	m := &fleetNode{cluster: c, name: fmt.Sprintf("n%d", len(f.nodes)+1), engine: engine}
+	m.bin = f.bin
+	m.before = readHostState(t, c.host)
 	t.Cleanup(func() { m.stop(t) })
 	f.nodes = append(f.nodes, m)
 	f.join(t, m)
@@ -163,7 +170,11 @@ func (f *fleet) newHostCluster(t testing.TB, host *testhost.Host) *cluster {
 // startServer starts the server and waits until it responds.
 func (f *fleet) startServer(t testing.TB) {
 	t.Helper()
-	f.launch(t, "server", "--repo", f.repo, "--data-dir", f.data, "--listen", f.address, "--advertise", f.address)
+	listen := f.address
+	if f.listen != "" {
+		listen = f.listen
+	}
+	f.launch(t, "server", "--repo", f.repo, "--data-dir", f.data, "--listen", listen, "--advertise", f.address)
 	f.awaitAPI(t)
 }
 
@@ -188,7 +199,7 @@ func (f *fleet) startAgent(t testing.TB, m *fleetNode, args ...string) {
 		"--docker-host", m.host.DockerHost(),
 		"--node-name", m.name,
 	}
-	m.launch(t, append(usual, args...)...)
+	m.launch(t, slices.Concat(usual, m.args, args)...)
 }
 
 // statusOf returns the STATUS column of a node.

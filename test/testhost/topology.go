@@ -83,12 +83,6 @@ func (n *Network) Renumber(t testing.TB, h *Host) {
 	h.runLine(t, "ip addr add "+h.IP.String()+"/24 dev eth0")
 }
 
-// Switch returns the network's switch as a host, so that a test can capture what passes its bridge.
-func (n *Network) Switch() (h *Host, bridge string) {
-	name := n.site.netns("sw")
-	return &Host{Name: name, NetNS: "/run/netns/" + name}, switchBridge
-}
-
 // runLine runs a command whose arguments are separated by spaces.
 func (h *Host) runLine(t testing.TB, command string) {
 	t.Helper()

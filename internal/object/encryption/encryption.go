@@ -15,6 +15,8 @@ import (
 const (
 	// Feature is in the status.declaredFeatures of a node that can run WireGuard.
 	Feature = "WireGuard"
+	// Remedy says what to do about a node that lacks Feature.
+	Remedy = "upgrade its agent, or run `modprobe wireguard` and restart the agent"
 	// Condition is the Node condition whose message is a Status, as JSON. A node has it only while the cluster's
 	// settings ask for encryption.
 	Condition corev1.NodeConditionType = "WireGuard"
@@ -40,7 +42,8 @@ type Status struct {
 	Port      uint16 `json:"port,omitempty"`
 	// Addresses are those at which other nodes may reach Port, the most likely first.
 	Addresses []netip.Addr `json:"addresses,omitempty"`
-	MTU       int          `json:"mtu,omitempty"` // of the node's own link
+	BehindNAT bool         `json:"behindNAT,omitempty"` // servers see it at an address that is not its own
+	MTU       int          `json:"mtu,omitempty"`       // of the node's own link
 	// NoHandshake lists the nodes to which there is no direct tunnel, sorted.
 	NoHandshake []string `json:"noHandshake,omitempty"`
 	Error       string   `json:"error,omitempty"` // why the device does not work

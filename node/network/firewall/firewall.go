@@ -118,6 +118,9 @@ func (m *Monitor) updateTargets(n *nodeproto.Network) error {
 	var cidrs podCIDRs
 	m.peers = nil
 	ready := readyGateways(n)
+	if n.IsEncrypted() {
+		clear(ready) // the tunnels report which nodes they do not reach
+	}
 	for _, p := range n.Peers {
 		pods, err := netip.ParsePrefix(p.PodCIDR)
 		if err != nil {

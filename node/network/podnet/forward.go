@@ -29,6 +29,11 @@ func forwardRules(names hostNames) [][]string {
 	}
 }
 
+// relayRules match the traffic between two other nodes that have no direct WireGuard tunnel.
+func relayRules(names hostNames) [][]string {
+	return [][]string{{"-i", names.wireGuard, "-o", names.wireGuard}}
+}
+
 // withComment completes a rule, with a comment that identifies it as the cluster's.
 func withComment(rule []string, names hostNames) []string {
 	return append(slices.Clone(rule), "-m", "comment", "--comment", ruleComment(names), "-j", "ACCEPT")
@@ -38,12 +43,12 @@ func ruleComment(names hostNames) string { return "mainstay " + names.gateway }
 
 // ensureForwardRules makes Docker's firewall accept the cluster's traffic. It does nothing if the chain DOCKER-USER
 // does not exist, because Docker then drops no forwarded packets. See DESIGN.md.
-func ensureForwardRules(ctx context.Context, names hostNames) error {
+func ensureForwardRules(ctx context.Context, names hostNames, matches [][]string) error {
 	rules, present, err := listDockerChain(ctx)
 	if err != nil || !present {
 		return err
 	}
-	for _, rule := range forwardRules(names) {
+	for _, rule := range matches {
 		if containsRule(rules, rule, ruleComment(names)) {
 			continue
 		}
@@ -55,12 +60,12 @@ func ensureForwardRules(ctx context.Context, names hostNames) error {
 }
 
 // removeForwardRules removes what ensureForwardRules added.
-func removeForwardRules(ctx context.Context, names hostNames) error {
+func removeForwardRules(ctx context.Context, names hostNames, matches [][]string) error {
 	rules, present, err := listDockerChain(ctx)
 	if err != nil || !present {
 		return err
 	}
-	for _, rule := range forwardRules(names) {
+	for _, rule := range matches {
 		if !containsRule(rules, rule, ruleComment(names)) {
 			continue
 		}

@@ -46,7 +46,7 @@ func (n *Network) owns(link netlink.Link) bool {
 	if _, _, isPodLink := n.parseAlias(link.Attrs().Alias); isPodLink {
 		return true
 	}
-	return name == n.names.gateway || name == n.names.tunnel ||
+	return name == n.names.gateway || name == n.names.tunnel || name == n.names.wireGuard ||
 		link.Type() == "veth" && strings.HasPrefix(name, n.names.vethPrefix)
 }
 

@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
+
+	"github.com/mainstay-cluster/mainstay/node/network/nft"
 )
 
 // gatewayPrefix begins the name of every cluster's gateway interface.
@@ -17,6 +19,9 @@ type hostNames struct {
 	gateway    string // the device with the gateway's address, and the nftables table
 	vethPrefix string // prefix of the host's ends of Pods' links
 	tunnel     string // the VXLAN device
+	wireGuard  string // the WireGuard device
+
+	encryptionTable string // in nftables
 	// vni is the cluster's VXLAN network identifier and the metric of its routes. Our routes are recognized by protocol
 	// and metric.
 	vni int
@@ -31,9 +36,18 @@ func namesForCluster(cluster string) hostNames {
 		gateway:    gatewayPrefix + digest(cluster, 8),
 		vethPrefix: "mv" + digest(cluster, 4),
 		tunnel:     "mx-" + digest(cluster, 8),
+		wireGuard:  "mw-" + digest(cluster, 8),
 		vni:        max(1, int(number)), // 0 is the default metric, which other routes have
+
+		encryptionTable: nft.TableName(cluster, "wireguard"),
 	}
 }
+
+// routingTable returns the number of the cluster's own routing table.
+func (n hostNames) routingTable() int { return routeProtocol<<24 | n.vni }
+
+// mark returns the cluster's value for the bits of markMask. It is never 0.
+func (n hostNames) mark() uint32 { return uint32(1+n.vni%(markMask>>24)) << 24 }
 
 // hostVeth returns the name of the host's end of a sandbox's link. It has 15 bytes, the kernel's limit.
 func (n hostNames) hostVeth(key string) string { return n.vethPrefix + digest(key, 9) }

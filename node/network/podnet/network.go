@@ -9,6 +9,7 @@
 package podnet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,6 +51,11 @@ type HostPort struct {
 	Protocol corev1.Protocol // TCP or UDP
 }
 
+// Compare orders ports by their number on the host, and their protocol.
+func (p HostPort) Compare(other HostPort) int {
+	return cmp.Or(cmp.Compare(p.HostPort, other.HostPort), cmp.Compare(p.Protocol, other.Protocol))
+}
+
 // Network is one cluster's network on this host. All methods are safe for concurrent use.
 type Network struct {
 	names  hostNames
@@ -69,6 +75,12 @@ type Network struct {
 	peersMu    sync.Mutex // guards the fields below, and is held while routes to other nodes are changed
 	peersKnown bool       // SetPeers was called; until then, routes from before a restart are left alone
 	peers      []Peer
+	// mayBeEncrypted is false once the rules for encryption are known to be gone.
+	mayBeEncrypted bool
+	encryption     struct { // as last written
+		table       encryptionTable
+		fingerprint string
+	}
 }
 
 // netlinkTimeout is ample for the kernel, yet short enough for a waiting Pod.
@@ -91,6 +103,7 @@ func Open(config Config) (*Network, error) {
 	names := namesForCluster(config.Cluster)
 	n := &Network{names: names, config: config, handle: handle, upTimeout: linkUpTimeout}
 	n.services = map[netip.Addr]string{}
+	n.mayBeEncrypted = true
 	n.nat = &natTable{
 		names:  names,
 		config: config,
@@ -319,7 +332,7 @@ func (n *Network) Sync(ctx context.Context, sandboxes []Sandbox) error {
 		n.learnServices(sandboxes),
 		n.nat.sync(ctx, sandboxes),
 		n.resyncPeers(ctx),
-		ensureForwardRules(ctx, n.names),
+		ensureForwardRules(ctx, n.names, forwardRules(n.names)),
 	)
 }
 
@@ -349,5 +362,9 @@ func (n *Network) Cleanup(ctx context.Context) error {
 	n.mu.Lock()
 	n.ipam = nil
 	n.mu.Unlock()
-	return errors.Join(append(errs, n.nat.deleteTable(ctx), removeForwardRules(ctx, n.names))...)
+	n.peersMu.Lock()
+	errs = append(errs, n.removeEncryption(ctx))
+	n.peersMu.Unlock()
+	errs = append(errs, n.nat.deleteTable(ctx), removeForwardRules(ctx, n.names, forwardRules(n.names)))
+	return errors.Join(errs...)
 }

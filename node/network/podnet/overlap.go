@@ -83,14 +83,17 @@ func (h hostNetworks) neighbourLink(address netip.Addr) (link int) {
 	if address.Is6() {
 		return 0
 	}
-	longest := -1
+	return h.neighbourPrefix(address).link
+}
+
+// neighbourPrefix returns the host's address in the narrowest subnet that contains another address, or zero.
+func (h hostNetworks) neighbourPrefix(address netip.Addr) (found hostPrefix) {
 	for _, a := range h.addresses {
-		if a.usesARP && a.prefix.Contains(address) && a.prefix.Bits() > longest {
-			link = a.link
-			longest = a.prefix.Bits()
+		if a.usesARP && a.prefix.Contains(address) && a.prefix.Bits() > found.prefix.Bits() {
+			found = a
 		}
 	}
-	return link
+	return found
 }
 
 // hasAddress reports whether address is assigned to the host.

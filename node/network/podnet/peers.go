@@ -17,6 +17,13 @@ type Peer struct {
 	Name    string
 	Pods    netip.Prefix // the node's Pod CIDR
 	Address netip.Addr   // the node's InternalIP
+
+	// Encrypted, if set for this node itself, sends the traffic to all peers through the WireGuardDevice.
+	Encrypted bool
+	// SharesAddress means that the tunnel cannot route Address, because it is ambiguous.
+	SharesAddress bool
+	// Endpoints are the ports at which Services reach Pods on the node's host network. Only encryption needs them.
+	Endpoints []HostPort
 }
 
 // SetPeers makes the Pods of these nodes reachable, and removes the routes to nodes that are not listed any more. This
@@ -51,6 +58,8 @@ type peerRoute struct {
 type routePlan struct {
 	self   Peer // this node; zero if it is not among the peers
 	routes []peerRoute
+	// encryptedSource is the result of the function of that name, or zero without encryption.
+	encryptedSource netip.Addr
 }
 
 // planRoutes decides how to reach each peer. podCIDR is this node's range. Peers whose ranges overlap another range are
@@ -61,6 +70,9 @@ func planRoutes(
 ) (routePlan, error) {
 	var errs []error
 	p := routePlan{self: findSelf(podCIDR, peers, hostNets)}
+	if p.self.Encrypted {
+		p.encryptedSource = encryptedSource(podCIDR, p.self, hostNets)
+	}
 	sorted := slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
 	for _, peer := range sorted {
 		peer.Pods = peer.Pods.Masked()
@@ -80,7 +92,11 @@ func planRoutes(
 				continue
 			}
 		}
-		p.routes = append(p.routes, peerRoute{Peer: peer, link: hostNets.neighbourLink(peer.Address)})
+		route := peerRoute{Peer: peer, link: hostNets.neighbourLink(peer.Address)}
+		if p.self.Encrypted && p.encryptedSource != p.self.Address {
+			route.link = 0
+		}
+		p.routes = append(p.routes, route)
 	}
 	return p, errors.Join(errs...)
 }
@@ -112,18 +128,6 @@ func checkPeerOverlap(podCIDR netip.Prefix, planned []peerRoute, peer Peer) erro
 	return nil
 }
 
-// neighbours returns the addresses of the peers that are reached without the tunnel. They have a route back to this
-// node's Pods, so packets to them need no masquerading.
-func (p routePlan) neighbours() map[netip.Addr]bool {
-	addresses := map[netip.Addr]bool{}
-	for _, route := range p.routes {
-		if route.link != 0 {
-			addresses[route.Address] = true
-		}
-	}
-	return addresses
-}
-
 // tunnelled returns the peers behind the tunnel.
 func (p routePlan) tunnelled() []Peer {
 	var peers []Peer
@@ -149,11 +153,15 @@ func (n *Network) applyPeers(ctx context.Context) error {
 		return err
 	}
 	p, planErr := planRoutes(n.config.PodCIDR, n.peers, hostNets, routed)
+	if p.self.Encrypted {
+		return errors.Join(planErr, n.applyEncrypted(ctx, p, hostNets, routed))
+	}
+	errs := []error{planErr, n.removeEncryption(ctx)}
 	device, err := n.ensureTunnel(p, hostNets)
 	if err != nil {
-		return errors.Join(planErr, err)
+		return errors.Join(append(errs, err)...)
 	}
-	errs := []error{planErr, n.nat.setMasqueradeExemptions(ctx, p.neighbours())}
+	errs = append(errs, n.nat.setSources(ctx, n.sourceElements(p, hostNets)))
 	if err := n.ensureRoutes(p, device, routed); err != nil {
 		return errors.Join(append(errs, err)...)
 	}
@@ -165,14 +173,24 @@ type nextHop struct {
 	link   int
 	via    netip.Addr
 	onlink bool
+	source netip.Addr // zero lets the kernel choose
 }
 
-// nextHop returns the next hop to the peer's Pods. tunnel is the index of the tunnel's device.
-func (p peerRoute) nextHop(tunnel int) nextHop {
-	if p.link != 0 {
-		return nextHop{link: p.link, via: p.Address}
+// nextHop returns the next hop to a peer's Pods. tunnel is the index of the VXLAN or WireGuard device.
+func (p routePlan) nextHop(peer peerRoute, tunnel int) nextHop {
+	if peer.link == 0 {
+		return nextHop{link: tunnel, via: gateway(peer.Pods), onlink: true}
 	}
-	return nextHop{link: tunnel, via: gateway(p.Pods), onlink: true}
+	if !p.self.Encrypted {
+		return nextHop{link: peer.link, via: peer.Address}
+	}
+	// Encryption changes the path of packets, but not their addresses.
+	return nextHop{
+		link:   tunnel,
+		via:    peer.Address,
+		onlink: true,
+		source: p.encryptedSource,
+	}
 }
 
 func nextHopOf(r netlink.Route) nextHop {
@@ -180,11 +198,15 @@ func nextHopOf(r netlink.Route) nextHop {
 	if via, ok := netip.AddrFromSlice(r.Gw); ok {
 		h.via = via.Unmap()
 	}
+	if source, ok := netip.AddrFromSlice(r.Src); ok {
+		h.source = source.Unmap()
+	}
 	return h
 }
 
 func (h nextHop) route(to netip.Prefix) netlink.Route {
 	r := netlink.Route{Dst: ipNet(to), LinkIndex: h.link, Gw: h.via.AsSlice()}
+	r.Src = h.source.AsSlice()
 	if h.onlink {
 		r.Flags = int(netlink.FLAG_ONLINK)
 	}
@@ -198,7 +220,7 @@ func (n *Network) ensureRoutes(p routePlan, tunnel int, present map[netip.Prefix
 	wanted := map[netip.Prefix]bool{}
 	for _, peer := range p.routes {
 		wanted[peer.Pods] = true
-		hop := peer.nextHop(tunnel)
+		hop := p.nextHop(peer, tunnel)
 		if route, ok := present[peer.Pods]; ok && nextHopOf(route) == hop && route.Type == syscall.RTN_UNICAST {
 			continue
 		}

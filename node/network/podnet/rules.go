@@ -15,8 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/nft"
 )
 
-// natTable manages the cluster's own nftables table. Its maps forward host ports to Pods, and its set names the nodes
-// that are reached without masquerading. Only the maps and the set change; the chains are constant.
+// natTable manages the cluster's own nftables table. Its maps forward host ports to Pods, and choose the source
+// address of packets to other nodes. Only elements change; the chains are constant.
 type natTable struct {
 	names  hostNames
 	config Config
@@ -33,30 +33,38 @@ type natTable struct {
 const (
 	// hairpinMark is the bit of a connection's mark that identifies hairpin traffic: a Pod connecting to itself.
 	hairpinMark    = "0x00010000"
-	setNodes       = "nodes"       // addresses of other nodes that have a route to this node's Pods
 	mapHostPorts   = "hostports"   // protocol . port → address . port
 	mapHostIPPorts = "hostipports" // host's address . protocol . port → address . port
 	// frontendsSuffix is the name suffix of two sets with the same keys as these maps. Rules use them to match without
 	// forwarding.
 	frontendsSuffix = "-frontends"
+	tableComment    = "Mainstay's Pod network"
+	// clampMSS keeps TCP segments within a tunnel's MTU, since ICMP messages may be lost.
+	clampMSS = "tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu"
 )
 
 // ensureChains adds everything except the elements. It flushes the chains first, so that it also repairs them.
 func (t *natTable) ensureChains(tx *knftables.Transaction) {
-	tx.Add(&knftables.Table{Comment: knftables.PtrTo("Mainstay's Pod network")})
+	tx.Add(&knftables.Table{Comment: knftables.PtrTo(tableComment)})
 	tx.Add(&knftables.Map{Name: mapHostPorts, Type: "inet_proto . inet_service : ipv4_addr . inet_service"})
 	tx.Add(&knftables.Map{
 		Name: mapHostIPPorts,
 		Type: "ipv4_addr . inet_proto . inet_service : ipv4_addr . inet_service",
 	})
 	addFrontends(tx)
-	tx.Add(&knftables.Set{Name: setNodes, Type: "ipv4_addr"})
+	addSourceSets(tx)
 	tx.Add(&knftables.Chain{Name: "hostports"})
 	tx.Flush(&knftables.Chain{Name: "hostports"})
 	bases := baseChains
 	if t.config.Isolation != nil {
 		bases = slices.Concat(baseChains, isolationChains)
 	}
+	addBaseChains(tx, bases)
+	addRules(tx, t.chains())
+}
+
+// addBaseChains adds chains, and empties those that exist.
+func addBaseChains(tx *knftables.Transaction, bases []baseChain) {
 	for _, base := range bases {
 		tx.Add(&knftables.Chain{
 			Name:     base.name,
@@ -66,7 +74,10 @@ func (t *natTable) ensureChains(tx *knftables.Transaction) {
 		})
 		tx.Flush(&knftables.Chain{Name: base.name})
 	}
-	for name, lines := range t.chains() {
+}
+
+func addRules(tx *knftables.Transaction, chains map[string][]string) {
+	for name, lines := range chains {
 		for _, line := range lines {
 			tx.Add(&knftables.Rule{Chain: name, Rule: line})
 		}
@@ -83,6 +94,7 @@ type baseChain struct {
 var baseChains = []baseChain{
 	{"prerouting", knftables.NATType, knftables.PreroutingHook, knftables.DNATPriority},
 	{"output", knftables.NATType, knftables.OutputHook, knftables.DNATPriority},
+	{"sources", knftables.NATType, knftables.PostroutingHook, knftables.SNATPriority + "-1"},
 	{"postrouting", knftables.NATType, knftables.PostroutingHook, knftables.SNATPriority},
 	{"forward", knftables.FilterType, knftables.ForwardHook, knftables.ManglePriority},
 	{"protect", knftables.FilterType, knftables.PreroutingHook, knftables.RawPriority},
@@ -114,11 +126,11 @@ func (t *natTable) chains() map[string][]string {
 			"dnat ip to meta l4proto . th dport map @" + mapHostPorts,
 		},
 		"forward": {
-			// The tunnel's MTU is smaller than the link's. Clamp the TCP MSS, since ICMP messages may be lost.
-			"oifname " + t.names.tunnel + " tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu",
+			"oifname " + t.names.tunnel + " " + clampMSS,
 			// A Pod reaches itself through a host port or a Service.
 			"iifname " + podLinks + " " + hairpin + "ct mark set ct mark or " + hairpinMark,
 		},
+		"sources": t.sourceRules(),
 		"postrouting": {
 			// Replies must come back through the host if the client is the host's loopback address or the Pod itself.
 			"oifname " + podLinks + " ip saddr 127.0.0.0/8 " + snatToGateway,
@@ -139,31 +151,6 @@ func (t *natTable) chains() map[string][]string {
 		t.addIsolationRules(chains)
 	}
 	return chains
-}
-
-// setMasqueradeExemptions sets the nodes to which packets of Pods go without masquerading.
-func (t *natTable) setMasqueradeExemptions(ctx context.Context, wanted map[netip.Addr]bool) error {
-	return t.update(ctx, func(client knftables.Interface, tx *knftables.Transaction, _ hostPortState) error {
-		listed, err := client.ListElements(ctx, "set", setNodes)
-		if knftables.IsNotFound(err) {
-			t.ensureChains(tx)
-		} else if err != nil {
-			return fmt.Errorf("list nftables set %s of table %s: %w", setNodes, t.names.gateway, err)
-		}
-		present := map[string]bool{}
-		for _, e := range listed {
-			present[e.Key[0]] = true
-			if address, err := netip.ParseAddr(e.Key[0]); err != nil || !wanted[address] {
-				tx.Delete(&knftables.Element{Set: setNodes, Key: e.Key})
-			}
-		}
-		for address := range wanted {
-			if !present[address.String()] {
-				tx.Add(&knftables.Element{Set: setNodes, Key: []string{address.String()}})
-			}
-		}
-		return nil
-	})
 }
 
 // update runs a transaction with the operations that change adds. It first drops the host ports of dead sandboxes, so

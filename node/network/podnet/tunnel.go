@@ -190,13 +190,17 @@ func (n *Network) syncLinkAttrs(link netlink.Link, wanted netlink.LinkAttrs) err
 			return err
 		}
 	}
-	// Packets that the host sends through the tunnel or masquerades get the device's address, so that replies come back
-	// through the tunnel too.
+	return n.addGatewayAddress(link)
+}
+
+// addGatewayAddress gives a tunnel's device the gateway's address. Packets that the host sends through the tunnel or
+// masquerades get that address, so that replies come back through the tunnel too.
+func (n *Network) addGatewayAddress(link netlink.Link) error {
 	address := &netlink.Addr{IPNet: ipNet(singleIPPrefix(gateway(n.config.PodCIDR)))}
 	if err := n.handle.AddrAdd(link, address); err != nil && !errors.Is(err, os.ErrExist) {
 		return fmt.Errorf("add address %s: %w", address, err)
 	}
-	return nil
+	return n.removeStaleGatewayAddresses(link)
 }
 
 // tunnelMTU returns the MTU of the link with the node's address, minus the tunnel's overhead.

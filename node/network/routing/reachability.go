@@ -150,8 +150,13 @@ func recordRound(states map[string]*pingState, replied map[netip.Addr]bool) map[
 func (f *Follower) syncPingTargets(states map[string]*pingState) (hosts []netip.Addr) {
 	f.mu.Lock()
 	peers := make(map[string]netip.Addr, len(f.received.Peers))
+	isEncrypted := f.received.IsEncrypted()
 	for name, peer := range f.received.Peers {
-		if address, err := netip.ParseAddr(peer.Address); err == nil && name != f.cfg.Node {
+		address, err := netip.ParseAddr(peer.Address)
+		if pods, podsErr := netip.ParsePrefix(peer.PodCIDR); isEncrypted { // only the tunnel counts
+			address, err = pods.Addr().Next(), podsErr
+		}
+		if err == nil && name != f.cfg.Node {
 			peers[name] = address
 			hosts = append(hosts, address)
 		}

@@ -1,0 +1,160 @@
+package podnet
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+
+	"github.com/vishvananda/netlink"
+)
+
+const (
+	// markMask covers the bits of a packet's and a connection's mark that send it to a node's address through
+	// WireGuard. Their value depends on the cluster.
+	markMask = 0x7f000000
+	// markedRulePriority comes before the rules of VPNs such as wg-quick and Tailscale.
+	markedRulePriority = 109
+	// fallbackRulePriority comes after the main table. A host that has only IPv6 has no other route to IPv4 nodes.
+	fallbackRulePriority = 32809
+)
+
+// WireGuardDevice returns the name of the device through which a cluster's encrypted traffic is routed. Its owner
+// creates it and calls SetPeers again. Cleanup deletes it.
+func WireGuardDevice(cluster string) string { return namesForCluster(cluster).wireGuard }
+
+// encryptedSource returns the address by which other nodes see this host's own packets in the tunnel. That is the
+// node's address if they can route it.
+func encryptedSource(podCIDR netip.Prefix, self Peer, hostNets hostNetworks) netip.Addr {
+	if self.Address.Is4() && !self.SharesAddress && hostNets.hasAddress(self.Address) {
+		return self.Address
+	}
+	return gateway(podCIDR)
+}
+
+// applyEncrypted routes all peers through the WireGuard device. Without the device, nothing is sent to them.
+func (n *Network) applyEncrypted(
+	ctx context.Context, p routePlan, hostNets hostNetworks, routed map[netip.Prefix]netlink.Route,
+) error {
+	n.mayBeEncrypted = true
+	errs := []error{n.syncEncryptionTable(ctx, p), n.nat.setSources(ctx, n.sourceElements(p, hostNets))}
+	device, err := n.prepareWireGuard()
+	if err != nil || device == 0 {
+		p.routes = nil
+	} else {
+		errs = append(errs, n.ensureRules(), ensureForwardRules(ctx, n.names, relayRules(n.names)))
+	}
+	return errors.Join(append(errs,
+		err,
+		n.ensureRoutes(p, device, routed),
+		n.ensureNodeRoutes(p, device),
+		n.pruneTunnel(p, 0),
+	)...)
+}
+
+// prepareWireGuard makes the device ready for routes and returns its index, or 0 if it is missing or down.
+func (n *Network) prepareWireGuard() (index int, err error) {
+	link, err := n.handle.LinkByName(n.names.wireGuard)
+	if isLinkNotFound(err) || err == nil && link.Attrs().Flags&net.FlagUp == 0 {
+		return 0, nil
+	}
+	if err == nil {
+		err = n.addGatewayAddress(link)
+	}
+	if err == nil {
+		// Reverse path filtering must see the mark, or it would drop packets from nodes' addresses.
+		_, err = swapSysctl("/proc/sys/net/ipv4/conf/"+n.names.wireGuard+"/src_valid_mark", "0", "1")
+	}
+	if err != nil {
+		return 0, fmt.Errorf("set up %s: %w", n.names.wireGuard, err)
+	}
+	return link.Attrs().Index, nil
+}
+
+// nodeAddresses returns the addresses of other nodes that can be reached through WireGuard.
+func (n *Network) nodeAddresses(p routePlan) map[netip.Addr]bool {
+	addresses := map[netip.Addr]bool{}
+	for _, route := range p.routes {
+		address := route.Address
+		if address.Is4() && address != p.self.Address && !n.config.ClusterCIDR.Contains(address) {
+			addresses[address] = true
+		}
+	}
+	return addresses
+}
+
+// ensureNodeRoutes fills the routing table that leads marked packets to other nodes' own addresses.
+func (n *Network) ensureNodeRoutes(p routePlan, device int) error {
+	present, err := dump(func() ([]netlink.Route, error) {
+		filter := &netlink.Route{Table: n.names.routingTable()}
+		return n.handle.RouteListFiltered(netlink.FAMILY_V4, filter, netlink.RT_FILTER_TABLE)
+	})
+	if err != nil {
+		return fmt.Errorf("list the routes to other nodes: %w", err)
+	}
+	var errs []error
+	hop := nextHop{link: device, source: p.encryptedSource}
+	missing := n.nodeAddresses(p)
+	for _, route := range present {
+		prefix, _ := prefixOf(route.Dst)
+		if !missing[prefix.Addr()] {
+			errs = append(errs, n.removeRoute(prefix, route))
+		} else if nextHopOf(route) == hop {
+			delete(missing, prefix.Addr())
+		}
+	}
+	for address := range missing {
+		route := n.markRoute(hop.route(singleIPPrefix(address)))
+		route.Table = n.names.routingTable()
+		if err := n.handle.RouteReplace(route); err != nil {
+			errs = append(errs, fmt.Errorf("route %s to %s: %w", address, n.names.wireGuard, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// routingRules returns the rules that lead to the table of ensureNodeRoutes.
+func (n *Network) routingRules() []*netlink.Rule {
+	rule := func(priority int) *netlink.Rule {
+		r := netlink.NewRule()
+		r.Family = netlink.FAMILY_V4
+		r.Priority = priority
+		r.Table = n.names.routingTable()
+		r.Protocol = routeProtocol
+		return r
+	}
+	marked := rule(markedRulePriority)
+	marked.Mark = n.names.mark()
+	marked.Mask = new(uint32(markMask))
+	return []*netlink.Rule{marked, rule(fallbackRulePriority)}
+}
+
+func (n *Network) ensureRules() error {
+	for _, rule := range n.routingRules() {
+		if err := n.handle.RuleAdd(rule); err != nil && !errors.Is(err, os.ErrExist) {
+			return fmt.Errorf("add routing rule %d: %w", rule.Priority, err)
+		}
+	}
+	return nil
+}
+
+// removeEncryption removes what applyEncrypted has added. The routes go with the device.
+func (n *Network) removeEncryption(ctx context.Context) error {
+	if !n.mayBeEncrypted {
+		return nil
+	}
+	var errs []error
+	for _, rule := range n.routingRules() {
+		err := n.handle.RuleDel(rule)
+		// A kernel without policy routing has no rules.
+		if err != nil && !errors.Is(err, syscall.ENOENT) && !errors.Is(err, errors.ErrUnsupported) {
+			errs = append(errs, fmt.Errorf("delete routing rule %d: %w", rule.Priority, err))
+		}
+	}
+	err := errors.Join(append(errs, n.removeEncryptionTable(ctx))...)
+	n.mayBeEncrypted = err != nil
+	return err
+}
