@@ -100,6 +100,7 @@ type Config struct {
 
 // Encryption is the node's end of the WireGuard tunnels.
 type Encryption interface {
+	IsSupported() bool
 	Status() *encryption.Status // nil while encryption is off
 	Changed() <-chan struct{}   // signalled when the result of Status has changed
 }

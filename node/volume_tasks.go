@@ -19,7 +19,7 @@ func declaredFeatures(cfg *Config) []string {
 	if cfg.Tasks != nil {
 		features = append(features, cfg.Tasks.Features()...)
 	}
-	if cfg.Encryption != nil {
+	if cfg.Encryption != nil && cfg.Encryption.IsSupported() {
 		features = append(features, encryption.Feature)
 	}
 	slices.Sort(features)

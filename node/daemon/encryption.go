@@ -25,11 +25,8 @@ func wireGuardDir(dir string) string {
 	return filepath.Join(absolute, wireguard.Dir)
 }
 
-// addEncryption adds the node's WireGuard tunnels, if the host can have any.
+// addEncryption adds the node's WireGuard tunnels.
 func (n *Node) addEncryption(host *Host, cluster, dir string, rt *docker.Runtime) {
-	if !wireguard.IsSupported() {
-		return
-	}
 	tunnels := wireguard.New(wireguard.Config{
 		Node:            n.Name,
 		NodeIP:          n.NodeIP,

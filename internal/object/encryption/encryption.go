@@ -16,7 +16,7 @@ const (
 	// Feature is in the status.declaredFeatures of a node that can run WireGuard.
 	Feature = "WireGuard"
 	// Remedy says what to do about a node that lacks Feature.
-	Remedy = "upgrade its agent, or run `modprobe wireguard` and restart the agent"
+	Remedy = "upgrade its agent, or run `modprobe wireguard`"
 	// Condition is the Node condition whose message is a Status, as JSON. A node has it only while the cluster's
 	// settings ask for encryption.
 	Condition corev1.NodeConditionType = "WireGuard"

@@ -48,6 +48,7 @@ func (s *unreachableCounts) probeTCP(ctx context.Context, noReply []peer, probe 
 	}
 	slices.Sort(unreachable)
 	return fmt.Errorf("cannot reach %s by ping or TCP: use --node-ip to give each node an address "+
-		"that the other nodes can reach, or allow ICMP between nodes",
+		"that the other nodes can reach, or allow ICMP between nodes; "+
+		"behind NAT, set spec.network.encryption: wireguard",
 		strings.Join(unreachable[:min(len(unreachable), maxPeersInMessage)], ", "))
 }

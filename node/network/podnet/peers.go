@@ -79,7 +79,8 @@ func planRoutes(
 		if peer.Name == p.self.Name || !peer.Pods.IsValid() || !peer.Address.IsValid() {
 			continue
 		}
-		if p.self.Address.IsValid() && peer.Address.Is4() != p.self.Address.Is4() {
+		isOtherFamily := p.self.Address.IsValid() && peer.Address.Is4() != p.self.Address.Is4()
+		if isOtherFamily && !p.self.Encrypted {
 			continue // node/network/firewall reports that there is no route between the IP families
 		}
 		if err := checkPeerOverlap(podCIDR, p.routes, peer); err != nil {

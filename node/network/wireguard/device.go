@@ -18,8 +18,8 @@ import (
 const portRange = 10
 
 // IsSupported reports whether this host can run WireGuard. It loads no kernel module.
-func IsSupported() bool {
-	for _, path := range []string{"/dev/net/tun", "/sys/module/wireguard"} {
+func (*Tunnels) IsSupported() bool {
+	for _, path := range []string{tunPath, "/sys/module/wireguard"} {
 		if _, err := os.Stat(path); err == nil {
 			return true
 		}

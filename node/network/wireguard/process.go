@@ -17,6 +17,7 @@ import (
 )
 
 const (
+	tunPath = "/dev/net/tun"
 	// socketDir is where wgctrl and the wg command look for devices in user space.
 	socketDir = "/var/run/wireguard"
 	// programName is the name of the process, and of its copy of this binary. The original cannot be overwritten while
@@ -42,6 +43,9 @@ func (p Process) removeSocket() error { return os.RemoveAll(p.socket()) }
 
 // start starts the process, and returns when its device can be configured.
 func (p Process) start(ctx context.Context) error {
+	if _, err := os.Stat(tunPath); err != nil {
+		return err
+	}
 	program := filepath.Join(p.Dir, programName)
 	if err := host.CopyProgram(program, "/proc/self/exe"); err != nil {
 		return fmt.Errorf("copy the binary: %w", err)

@@ -34,6 +34,10 @@ const (
 	// checkInterval is how often the device is checked, plus intervalPerPeer for each peer.
 	checkInterval   = time.Second
 	intervalPerPeer = time.Millisecond
+	// scanInterval is how often the host's own addresses are listed.
+	scanInterval = 10 * time.Second
+	// failureThreshold is how many attempts in a row must fail before that is reported.
+	failureThreshold = 3
 	// addressInterval is how often the node asks for its public address.
 	addressInterval = time.Minute
 	// maxContactAge is how recently a server must have responded for a rotation to begin.
@@ -67,10 +71,13 @@ type Tunnels struct {
 	problem error              // guarded by mu
 
 	// The remaining fields belong to runSyncLoop.
-	device   device
-	keys     keyStore
-	sessions sessions
-	unrouted bool // the device needs Config.Route
+	device    device
+	keys      keyStore
+	sessions  sessions
+	unrouted  bool // the device needs Config.Route
+	failures  int  // attempts in a row
+	local     localAddresses
+	scannedAt time.Time // when local was read
 }
 
 // New returns Tunnels that change nothing before Run and Apply.
@@ -179,8 +186,8 @@ func (t *Tunnels) runSyncLoop(ctx context.Context) error {
 			return nil
 		}
 		t.publish(status, problem)
-		if status.Error != "" {
-			backoff.Sleep(ctx, attemptTime) // starting a process is expensive
+		if t.failures >= failureThreshold {
+			backoff.Sleep(ctx, scanInterval) // starting a process is expensive
 		}
 		due = time.After(checkInterval + time.Duration(len(v.peers))*intervalPerPeer)
 	}
@@ -212,10 +219,16 @@ func (t *Tunnels) sync(ctx context.Context, v *view, now time.Time) (status *enc
 		status.Error = ""
 	}
 	err := t.configure(ctx, v, status, now)
-	if err != nil {
+	t.failures++
+	if err == nil {
+		t.failures = 0
+	}
+	switch {
+	case t.failures >= failureThreshold:
 		status.Error = err.Error()
-	} else if t.sessions.isCutOff(v, now) {
-		err = fmt.Errorf("no WireGuard handshake with any other node: allow UDP port %d between the nodes", status.Port)
+		problem = err
+	case t.sessions.isCutOff(v, now):
+		problem = fmt.Errorf("no handshake with any other node: allow UDP port %d between the nodes", status.Port)
 	}
 	if status.Phase == encryption.Started && (v.mesh.IsEnforced() || v.mesh.IsComplete()) {
 		status.Phase = encryption.Enforced
@@ -223,7 +236,7 @@ func (t *Tunnels) sync(ctx context.Context, v *view, now time.Time) (status *enc
 	if !v.mesh.IsEnforced() {
 		return status, nil // the plain routes still work
 	}
-	return status, err
+	return status, problem
 }
 
 // configure brings the device in line with the view, and records the result in status.
@@ -239,25 +252,35 @@ func (t *Tunnels) configure(ctx context.Context, v *view, status *encryption.Sta
 		clear(t.sessions)
 		return t.device.remove()
 	}
-	local, err := scanLinks(t.config.NodeIP)
+	if err := t.scanIfDue(now); err != nil {
+		return err
+	}
+	state, err := t.ensureDevice(ctx, v.mtu(t.local.mtu), keys.private)
 	if err != nil {
 		return err
 	}
-	state, err := t.ensureDevice(ctx, v.mtu(local.mtu), keys.private)
-	if err != nil {
-		return err
-	}
-	t.describeEndpoint(status, local, state.ListenPort)
+	t.describeEndpoint(status, state.ListenPort)
 	if state.PrivateKey == (wgtypes.Key{}) {
 		clear(t.sessions)
 		return nil
 	}
-	if changes := t.sessions.reconcile(v, local, state.Peers, now); len(changes) > 0 {
+	if changes := t.sessions.reconcile(v, t.local, state.Peers, now); len(changes) > 0 {
 		err = t.device.configure(wgtypes.Config{Peers: changes})
 	}
 	status.NoHandshake = t.sessions.noHandshake(v, status, now)
 	if status.Phase == encryption.Starting && t.sessions.areKnown(v, now) {
 		status.Phase = encryption.Started
+	}
+	return err
+}
+
+func (t *Tunnels) scanIfDue(now time.Time) error {
+	if now.Sub(t.scannedAt) < scanInterval {
+		return nil
+	}
+	local, err := scanLinks(t.config.NodeIP)
+	if err == nil {
+		t.local, t.scannedAt = local, now
 	}
 	return err
 }
@@ -284,14 +307,14 @@ func (t *Tunnels) ensureDevice(ctx context.Context, mtu int, key wgtypes.Key) (*
 }
 
 // describeEndpoint records how other nodes reach this one.
-func (t *Tunnels) describeEndpoint(status *encryption.Status, local localAddresses, port int) {
+func (t *Tunnels) describeEndpoint(status *encryption.Status, port int) {
 	t.mu.Lock()
 	public := t.public
 	t.mu.Unlock()
 	status.Port = uint16(port)
-	status.MTU = local.mtu
+	status.MTU = t.local.mtu
 	if public != nil || status.Addresses == nil { // otherwise the saved addresses are better
-		status.Addresses, status.BehindNAT = local.advertised(public)
+		status.Addresses, status.BehindNAT = t.local.advertised(public)
 	}
 }
 
