@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"bytes"
-	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -141,5 +140,4 @@ func TestClusterSpansNATAndIPv6(t *testing.T) {
 		f.converge(t, f.head(t))
 	})
 	checkUntouched(t, containers, f.containersOn(t, f.nodes...))
-	fmt.Fprint(t.Output(), f.mainstay(t, "describe", "node", "n2"))
 }

@@ -18,7 +18,7 @@ type Peer struct {
 	Pods    netip.Prefix // the node's Pod CIDR
 	Address netip.Addr   // the node's InternalIP
 
-	// Encrypted, if set for this node itself, sends the traffic to all peers through the WireGuardDevice.
+	// Encrypted, if set for any peer, sends the traffic to all peers through the WireGuardDevice.
 	Encrypted bool
 	// SharesAddress means that the tunnel cannot route Address, because it is ambiguous.
 	SharesAddress bool
@@ -56,8 +56,9 @@ type peerRoute struct {
 
 // routePlan is the result of planRoutes.
 type routePlan struct {
-	self   Peer // this node; zero if it is not among the peers
-	routes []peerRoute
+	self      Peer // this node; zero if it is not among the peers
+	routes    []peerRoute
+	encrypted bool // see Peer.Encrypted
 	// encryptedSource is the result of the function of that name, or zero without encryption.
 	encryptedSource netip.Addr
 }
@@ -70,7 +71,8 @@ func planRoutes(
 ) (routePlan, error) {
 	var errs []error
 	p := routePlan{self: findSelf(podCIDR, peers, hostNets)}
-	if p.self.Encrypted {
+	p.encrypted = slices.ContainsFunc(peers, func(peer Peer) bool { return peer.Encrypted })
+	if p.encrypted {
 		p.encryptedSource = encryptedSource(podCIDR, p.self, hostNets)
 	}
 	sorted := slices.SortedFunc(slices.Values(peers), func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
@@ -80,7 +82,7 @@ func planRoutes(
 			continue
 		}
 		isOtherFamily := p.self.Address.IsValid() && peer.Address.Is4() != p.self.Address.Is4()
-		if isOtherFamily && !p.self.Encrypted {
+		if isOtherFamily && !p.encrypted {
 			continue // node/network/firewall reports that there is no route between the IP families
 		}
 		if err := checkPeerOverlap(podCIDR, p.routes, peer); err != nil {
@@ -94,7 +96,7 @@ func planRoutes(
 			}
 		}
 		route := peerRoute{Peer: peer, link: hostNets.neighbourLink(peer.Address)}
-		if p.self.Encrypted && p.encryptedSource != p.self.Address {
+		if p.encrypted && p.encryptedSource != p.self.Address {
 			route.link = 0
 		}
 		p.routes = append(p.routes, route)
@@ -154,7 +156,7 @@ func (n *Network) applyPeers(ctx context.Context) error {
 		return err
 	}
 	p, planErr := planRoutes(n.config.PodCIDR, n.peers, hostNets, routed)
-	if p.self.Encrypted {
+	if p.encrypted {
 		return errors.Join(planErr, n.applyEncrypted(ctx, p, hostNets, routed))
 	}
 	errs := []error{planErr, n.removeEncryption(ctx)}
@@ -182,7 +184,7 @@ func (p routePlan) nextHop(peer peerRoute, tunnel int) nextHop {
 	if peer.link == 0 {
 		return nextHop{link: tunnel, via: gateway(peer.Pods), onlink: true}
 	}
-	if !p.self.Encrypted {
+	if !p.encrypted {
 		return nextHop{link: peer.link, via: peer.Address}
 	}
 	// Encryption changes the path of packets, but not their addresses.

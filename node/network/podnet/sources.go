@@ -56,7 +56,7 @@ func (n *Network) sourceElements(p routePlan, hostNets hostNetworks) map[nft.Ele
 
 // sourceFor returns the source address of this host's packets to another node. It is zero if there is no route.
 func (n *Network) sourceFor(p routePlan, route peerRoute, hostNets hostNetworks) netip.Addr {
-	if p.self.Encrypted {
+	if p.encrypted {
 		return p.encryptedSource
 	}
 	if route.link != 0 {

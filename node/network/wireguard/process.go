@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"golang.zx2c4.com/wireguard/conn"
 	wgdevice "golang.zx2c4.com/wireguard/device"
 	"golang.zx2c4.com/wireguard/tun"
 
@@ -60,7 +59,7 @@ func (p Process) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("create a TUN device: %w", err)
 	}
-	device := wgdevice.NewDevice(tunDevice, conn.NewDefaultBind(), wgdevice.NewLogger(wgdevice.LogLevelSilent, ""))
+	device := wgdevice.NewDevice(tunDevice, newDualStackBind(), wgdevice.NewLogger(wgdevice.LogLevelSilent, ""))
 	defer device.Close()
 	listener, err := p.listen()
 	if err != nil {

@@ -42,7 +42,8 @@ type peer struct {
 }
 
 func newView(self string, n *nodeproto.Network) *view {
-	v := &view{self: self, isAlone: len(n.Peers) <= 1, cluster: clusterRanges(n)}
+	_, isListed := n.Peers[self] // a new node may hear of the others first
+	v := &view{self: self, isAlone: isListed && len(n.Peers) == 1, cluster: clusterRanges(n)}
 	members := map[string]encryption.Member{}
 	addresses := NodeAddresses(n)
 	seen := map[wgtypes.Key]bool{}

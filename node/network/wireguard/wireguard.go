@@ -301,7 +301,7 @@ func (t *Tunnels) ensureDevice(ctx context.Context, mtu int, key wgtypes.Key) (*
 	if key == (wgtypes.Key{}) || key.PublicKey() == state.PublicKey {
 		return state, nil
 	}
-	t.config.Log.Info("using a WireGuard key", "publicKey", key.PublicKey(), "implementation", state.Type)
+	t.config.Log.Info("WireGuard key set", "publicKey", key.PublicKey().String(), "device", state.Type.String())
 	state.PrivateKey = key
 	return state, t.device.configure(wgtypes.Config{PrivateKey: &key})
 }
