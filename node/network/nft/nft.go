@@ -36,7 +36,7 @@ const (
 	maxDumpAttempts = 5
 )
 
-// RulesFingerprint returns a fingerprint of an IPv4 table's rules. It changes whenever somebody edits a rule. A missing
+// RulesFingerprint returns a fingerprint of a table's rules. It changes whenever somebody edits a rule. A missing
 // table has the same fingerprint as an empty one.
 func RulesFingerprint(table string) (string, error) {
 	all, err := dumpRules(table)
@@ -53,20 +53,20 @@ func IsEmpty(fingerprint string) bool {
 	return fingerprint == hex.EncodeToString(empty[:])
 }
 
-// HasRules reports whether an IPv4 table exists and has rules.
+// HasRules reports whether a table exists and has rules.
 func HasRules(table string) (bool, error) {
 	all, err := dumpRules(table)
 	return len(all) > 0, err
 }
 
-// CountRules returns the number of rules in an IPv4 table. A missing table has none.
+// CountRules returns the number of rules in a table. A missing table has none.
 func CountRules(table string) (int, error) {
 	all, err := dumpRules(table)
 	return len(all), err
 }
 
 func dumpRules(table string) ([][]byte, error) {
-	all, err := dump(unix.NFT_MSG_GETRULE, nl.NewRtAttr(unix.NFTA_RULE_TABLE, nl.ZeroTerminated(table)))
+	all, err := dump(table, unix.NFT_MSG_GETRULE, nl.NewRtAttr(unix.NFTA_RULE_TABLE, nl.ZeroTerminated(table)))
 	if err != nil {
 		return nil, fmt.Errorf("list rules of nftables table %s: %w", table, err)
 	}
@@ -79,14 +79,14 @@ type Element struct {
 	Verdict         bool // the value is a verdict
 }
 
-// ElementsDigest returns a digest of the elements of a map or set in an IPv4 table. A missing map or set has the empty
+// ElementsDigest returns a digest of the elements of a map or set in a table. A missing map or set has the empty
 // digest.
 func ElementsDigest(table, set string) (digest Digest, err error) {
 	err = visitElements(table, set, func(key, value []byte, _ bool) { digest.add(key, value) })
 	return digest, err
 }
 
-// ListElements returns the elements of a map or set in an IPv4 table. A missing map or set has none.
+// ListElements returns the elements of a map or set in a table. A missing map or set has none.
 func ListElements(table, set string) (all []Element, err error) {
 	err = visitElements(table, set, func(key, value []byte, verdict bool) {
 		all = append(all, Element{set, string(key), string(value), verdict})
@@ -95,7 +95,7 @@ func ListElements(table, set string) (all []Element, err error) {
 }
 
 func visitElements(table, set string, visit func(key, value []byte, verdict bool)) error {
-	messages, err := dump(unix.NFT_MSG_GETSETELEM,
+	messages, err := dump(table, unix.NFT_MSG_GETSETELEM,
 		nl.NewRtAttr(unix.NFTA_SET_ELEM_LIST_TABLE, nl.ZeroTerminated(table)),
 		nl.NewRtAttr(unix.NFTA_SET_ELEM_LIST_SET, nl.ZeroTerminated(set)))
 	if err != nil {
@@ -163,10 +163,11 @@ func attributes(raw []byte) iter.Seq2[uint16, []byte] {
 }
 
 // dump lists nftables objects. There are none if their table does not exist.
-func dump(kind int, filters ...*nl.RtAttr) ([][]byte, error) {
+func dump(table string, kind int, filters ...*nl.RtAttr) ([][]byte, error) {
+	_, family := familyOf(table)
 	for attempt := 1; ; attempt++ {
 		request := nl.NewNetlinkRequest(unix.NFNL_SUBSYS_NFTABLES<<8|kind, unix.NLM_F_DUMP)
-		request.AddData(&nl.Nfgenmsg{NfgenFamily: unix.AF_INET, Version: nl.NFNETLINK_V0})
+		request.AddData(&nl.Nfgenmsg{NfgenFamily: family, Version: nl.NFNETLINK_V0})
 		for _, attribute := range filters {
 			request.AddData(attribute)
 		}

@@ -62,16 +62,18 @@ func event(kind uint16, family byte, table string) []byte {
 	return append(header, body...)
 }
 
-func TestWatcherReportsIPv4Deletions(t *testing.T) {
+func TestWatcherReportsDeletions(t *testing.T) {
 	datagram := slices.Concat(
 		event(unix.NFT_MSG_DELRULE, unix.NFPROTO_IPV4, "rules"),
 		event(unix.NFT_MSG_NEWRULE, unix.NFPROTO_IPV4, "added"),
 		event(unix.NFT_MSG_DELTABLE, unix.NFPROTO_IPV6, "ipv6"),
 		event(unix.NFT_MSG_DELSETELEM, unix.NFPROTO_IPV4, "elements"),
+		event(unix.NFT_MSG_DELTABLE, unix.NFPROTO_INET, "inet"),
 	)
 	var got []Deletion
 	reportDeletions(datagram, func(d Deletion) { got = append(got, d) })
-	if want := []Deletion{{Table: "rules"}, {Table: "elements", ElementsOnly: true}}; !slices.Equal(got, want) {
+	want := []Deletion{{Table: "rules"}, {Table: "elements", ElementsOnly: true}, {Table: "inet"}}
+	if !slices.Equal(got, want) {
 		t.Errorf("deletions = %v, want %v", got, want)
 	}
 }

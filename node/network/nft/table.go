@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"strings"
 
+	"golang.org/x/sys/unix"
 	"sigs.k8s.io/knftables"
 )
 
@@ -13,9 +15,22 @@ func TableName(cluster, purpose string) string {
 	return fmt.Sprintf("ms-%.4x-%s", sha256.Sum256([]byte(cluster)), purpose)
 }
 
-// Open returns the client for an IPv4 table, which need not exist.
+// IPv6Suffix marks the name of a table that has the family inet, and so also sees IPv6. All others have the family ip.
+// It may be followed by a number.
+const IPv6Suffix = "-ipv6"
+
+// familyOf returns a table's family, by its name and by its number.
+func familyOf(table string) (knftables.Family, uint8) {
+	if strings.Contains(table, IPv6Suffix) {
+		return knftables.InetFamily, unix.NFPROTO_INET
+	}
+	return knftables.IPv4Family, unix.NFPROTO_IPV4
+}
+
+// Open returns the client for a table, which need not exist.
 func Open(table string, options ...knftables.Option) (knftables.Interface, error) {
-	client, err := knftables.New(knftables.IPv4Family, table, options...)
+	family, _ := familyOf(table)
+	client, err := knftables.New(family, table, options...)
 	if err != nil {
 		return nil, fmt.Errorf("nftables (Debian package nftables): %w", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Deletion reports that something in an IPv4 table was deleted, by this or any other process.
+// Deletion reports that something in a table of the family ip or inet was deleted, by this or any other process.
 type Deletion struct {
 	Table        string // "" if the kernel has dropped events, so that any table may have changed
 	ElementsOnly bool   // only elements of a set or map were deleted
@@ -64,7 +64,7 @@ func reportDeletions(datagram []byte, onDelete func(Deletion)) {
 		onDelete(Deletion{})
 	}
 	for _, m := range messages {
-		if len(m.Data) < genmsgBytes || m.Data[0] != unix.NFPROTO_IPV4 {
+		if len(m.Data) < genmsgBytes || m.Data[0] != unix.NFPROTO_IPV4 && m.Data[0] != unix.NFPROTO_INET {
 			continue
 		}
 		switch kind := m.Header.Type & 0xff; kind {
