@@ -111,7 +111,12 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 		}.config()
 	}
 	dnsServer := dns.New(dnsConfig)
-	policies := policy.New(policy.Config{Cluster: cluster, Node: n.Name, Log: n.Log})
+	policies := policy.New(policy.Config{
+		Cluster: cluster,
+		Node:    n.Name,
+		Log:     n.Log,
+		IPv6:    rt,
+	})
 	services := servicesRouter(proxy.Config{
 		Cluster: cluster,
 		Node:    n.Name,
@@ -121,11 +126,12 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 	apiRelay := apirelay.New(apirelay.Config{Node: n.Name, Servers: n.Servers})
 	standby := dns.NewStandby(cluster, n.Name, n.Log)
 	servicesTable, standbyTable := newTable(proxy.TableName(cluster)), newTable(standby.Table())
+	ipv6Table := newTable(rt.IPv6Table())
 	tables := &tableGuard{
 		policies:   policies,
 		pods:       newTable(rt.PodInterface()), // the table is named after the interface
 		repairPods: rt.RepairNetwork,
-		others:     []table{servicesTable, standbyTable},
+		others:     []table{servicesTable, standbyTable, ipv6Table},
 		log:        n.Log,
 	}
 	host := Host{
@@ -133,6 +139,7 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 			{Name: "pods", Apply: podRouter(rt)},
 			{Name: "services", Apply: apiRelay.Redirect(services), Drifted: servicesTable.damaged},
 			{Name: "policies", Apply: policies.Apply},
+			{Name: "IPv6", Apply: policies.ApplyIPv6, Drifted: ipv6Table.damaged},
 			{Name: "names", Apply: dnsServer.Apply},
 			{Name: "names of others", Apply: standby.Apply, Drifted: standbyTable.damaged},
 		},

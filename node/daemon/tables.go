@@ -80,7 +80,7 @@ func (g *tableGuard) watch(ctx context.Context, watcher *nft.Watcher) error {
 // allows no extra traffic.
 func (g *tableGuard) record(d nft.Deletion) bool {
 	name := strings.TrimSuffix(d.Table, "-2")
-	affected := name == "" || name == g.policies.Name()
+	affected := name == "" || strings.HasPrefix(name, g.policies.Name())
 	if d.ElementsOnly {
 		return affected
 	}

@@ -15,6 +15,7 @@ import (
 type podNetwork struct {
 	cluster   string
 	isolation *podnet.Isolation
+	ipv6      *podnet.IPv6Switch
 	serviceNames
 	// listed is the last result of Pods. It is nil if a sandbox or the network has been set up since.
 	listed atomic.Pointer[[]runtime.Pod]
@@ -25,6 +26,13 @@ type podNetwork struct {
 	isConfigured bool
 	peers        []podnet.Peer // last argument of SetPeers
 	hasPeers     bool          // SetPeers was called
+}
+
+// newPodNetwork returns a network that cannot connect Pods yet.
+func newPodNetwork(config Config) (pn *podNetwork, err error) {
+	pn = &podNetwork{cluster: config.Cluster, isolation: config.Isolation, ipv6: &podnet.IPv6Switch{}}
+	pn.podnet, err = podnet.Open(podnet.Config{Cluster: pn.cluster, Isolation: pn.isolation, IPv6: pn.ipv6})
+	return pn, err
 }
 
 // SetPeers makes the Pods of exactly these nodes reachable from here; the list includes this node. If Configure has not
@@ -75,6 +83,7 @@ func (pn *podNetwork) openNetwork(network runtime.Network) error {
 		PodCIDR:     network.PodCIDR,
 		ClusterCIDR: network.ClusterCIDR,
 		Isolation:   pn.isolation,
+		IPv6:        pn.ipv6,
 	})
 	if err != nil {
 		return err

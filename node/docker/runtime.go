@@ -98,14 +98,14 @@ func New(config Config) (*Runtime, error) {
 	if err != nil {
 		return nil, err
 	}
-	network, err := podnet.Open(podnet.Config{Cluster: config.Cluster})
+	network, err := newPodNetwork(config)
 	if err != nil {
 		return nil, err
 	}
 	r := &Runtime{
 		engine:      engine,
 		pause:       &sandboxImage{pauseImage: pause, engine: engine},
-		podNetwork:  &podNetwork{cluster: config.Cluster, isolation: config.Isolation, podnet: network},
+		podNetwork:  network,
 		executor:    &executor{engine: engine, agentID: rand.Text()},
 		logReader:   &logReader{engine: engine},
 		recordStore: &recordStore{engine: engine},

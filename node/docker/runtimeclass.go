@@ -92,14 +92,14 @@ func (cm *containerManager) useHandler(
 		config.Labels[labelOwnKernel] = "true"
 	}
 	if h.ownsNetwork {
-		return cm.sandboxes.restoreAddress(ctx, sandbox)
+		return cm.sandboxes.restoreAddress(ctx, p, sandbox)
 	}
 	return nil
 }
 
 // restoreAddress gives a sandbox its address and route back. gVisor removes them when a container starts, and leaves
 // the next container without a network.
-func (sm *sandboxManager) restoreAddress(ctx context.Context, sandbox string) error {
+func (sm *sandboxManager) restoreAddress(ctx context.Context, p *corev1.Pod, sandbox string) error {
 	c, err := sm.engine.inspect(ctx, sandbox)
 	if err != nil {
 		return err
@@ -110,5 +110,5 @@ func (sm *sandboxManager) restoreAddress(ctx context.Context, sandbox string) er
 	}
 	defer ns.Close()
 	path := "/proc/self/fd/" + strconv.Itoa(int(ns.Fd()))
-	return sm.network.current().Reconfigure(podnet.Sandbox{Key: c.ID, NetNS: path})
+	return sm.network.current().Reconfigure(podnet.Sandbox{Key: c.ID, NetNS: path, NoIPv6: disablesIPv6(p)})
 }

@@ -116,6 +116,7 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		NetNS:     "/proc/self/fd/" + strconv.Itoa(int(ns.Fd())),
 		HostPorts: hostPorts(p),
 		DockerDNS: options.DockerDNS,
+		NoIPv6:    disablesIPv6(p),
 	})
 	return s, err
 }

@@ -45,7 +45,7 @@ func (n *Network) applyEncrypted(
 	if err != nil || device == 0 {
 		p.routes = nil
 	} else {
-		errs = append(errs, n.ensureRules(), ensureForwardRules(ctx, n.names, relayRules(n.names)))
+		errs = append(errs, n.ensureRules(), ensureForwardRules(ctx, iptables, n.names, relayRules(n.names)))
 	}
 	return errors.Join(append(errs,
 		err,

@@ -163,7 +163,7 @@ func (n *Network) removeEncryptionTable(ctx context.Context) error {
 	if err != nil || !exists {
 		return err
 	}
-	if err := removeForwardRules(ctx, n.names, relayRules(n.names)); err != nil {
+	if err := removeForwardRules(ctx, iptables, n.names, relayRules(n.names)); err != nil {
 		return err
 	}
 	return nft.Remove(ctx, n.names.encryptionTable)

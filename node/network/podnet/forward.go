@@ -12,6 +12,9 @@ import (
 
 const (
 	dockerChain = "DOCKER-USER"
+	// These programs change the rules for IPv4 and for IPv6.
+	iptables  = "iptables"
+	ip6tables = "ip6tables"
 	// iptablesTimeout is how long to wait for the iptables lock.
 	iptablesTimeout = 5 * time.Second
 )
@@ -43,8 +46,8 @@ func ruleComment(names hostNames) string { return "mainstay " + names.gateway }
 
 // ensureForwardRules makes Docker's firewall accept the cluster's traffic. It does nothing if the chain DOCKER-USER
 // does not exist, because Docker then drops no forwarded packets. See DESIGN.md.
-func ensureForwardRules(ctx context.Context, names hostNames, matches [][]string) error {
-	rules, present, err := listDockerChain(ctx)
+func ensureForwardRules(ctx context.Context, program string, names hostNames, matches [][]string) error {
+	rules, present, err := listDockerChain(ctx, program)
 	if err != nil || !present {
 		return err
 	}
@@ -52,7 +55,8 @@ func ensureForwardRules(ctx context.Context, names hostNames, matches [][]string
 		if containsRule(rules, rule, ruleComment(names)) {
 			continue
 		}
-		if _, err := iptables(ctx, append([]string{"-I", dockerChain}, withComment(rule, names)...)...); err != nil {
+		args := append([]string{"-I", dockerChain}, withComment(rule, names)...)
+		if _, err := runIptables(ctx, program, args...); err != nil {
 			return fmt.Errorf("cannot allow forwarding for %s: %w", names.gateway, err)
 		}
 	}
@@ -60,8 +64,8 @@ func ensureForwardRules(ctx context.Context, names hostNames, matches [][]string
 }
 
 // removeForwardRules removes what ensureForwardRules added.
-func removeForwardRules(ctx context.Context, names hostNames, matches [][]string) error {
-	rules, present, err := listDockerChain(ctx)
+func removeForwardRules(ctx context.Context, program string, names hostNames, matches [][]string) error {
+	rules, present, err := listDockerChain(ctx, program)
 	if err != nil || !present {
 		return err
 	}
@@ -69,7 +73,8 @@ func removeForwardRules(ctx context.Context, names hostNames, matches [][]string
 		if !containsRule(rules, rule, ruleComment(names)) {
 			continue
 		}
-		if _, err := iptables(ctx, append([]string{"-D", dockerChain}, withComment(rule, names)...)...); err != nil {
+		args := append([]string{"-D", dockerChain}, withComment(rule, names)...)
+		if _, err := runIptables(ctx, program, args...); err != nil {
 			return fmt.Errorf("remove the rule of %s in %s: %w", names.gateway, dockerChain, err)
 		}
 	}
@@ -77,11 +82,11 @@ func removeForwardRules(ctx context.Context, names hostNames, matches [][]string
 }
 
 // listDockerChain returns the chain's rules as `iptables -S` prints them. present is false if there is no such chain.
-func listDockerChain(ctx context.Context) (rules string, present bool, err error) {
-	if _, err := exec.LookPath("iptables"); err != nil {
+func listDockerChain(ctx context.Context, program string) (rules string, present bool, err error) {
+	if _, err := exec.LookPath(program); err != nil {
 		return "", false, nil // without iptables, Docker cannot have set FORWARD to DROP
 	}
-	rules, err = iptables(ctx, "-S", dockerChain)
+	rules, err = runIptables(ctx, program, "-S", dockerChain)
 	if exitErr := new(exec.ExitError); errors.As(err, &exitErr) && exitErr.ExitCode() == 1 {
 		return "", false, nil
 	}
@@ -98,14 +103,14 @@ func containsRule(rules string, rule []string, label string) bool {
 	return false
 }
 
-func iptables(ctx context.Context, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, iptablesTimeout+time.Minute, errors.New("iptables timed out"))
+func runIptables(ctx context.Context, program string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, iptablesTimeout+time.Minute, errors.New(program+" timed out"))
 	defer cancel()
 	wait := []string{"-w", fmt.Sprint(int(iptablesTimeout.Seconds()))}
-	out, err := exec.CommandContext(ctx, "iptables", append(wait, args...)...).Output()
+	out, err := exec.CommandContext(ctx, program, append(wait, args...)...).Output()
 	if exitErr := new(exec.ExitError); errors.As(err, &exitErr) {
 		reason := strings.TrimSpace(string(exitErr.Stderr))
-		return "", fmt.Errorf("iptables %s: %w: %s", strings.Join(args, " "), err, reason)
+		return "", fmt.Errorf("%s %s: %w: %s", program, strings.Join(args, " "), err, reason)
 	}
 	return string(out), err
 }

@@ -2,9 +2,7 @@ package podnet
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 
 	"sigs.k8s.io/knftables"
 )
@@ -39,14 +37,9 @@ func (t *natTable) addIsolationRules(chains map[string][]string) {
 }
 
 // isolate makes sure that the isolation, if there is one, applies to a new link before any container can use it.
-func (n *Network) isolate(ctx context.Context, link string) error {
+func (n *Network) isolate(ctx context.Context) error {
 	if n.config.Isolation == nil {
 		return nil
-	}
-	// The rules do not cover the host's link-local IPv6 address.
-	_, err := swapSysctl("/proc/sys/net/ipv6/conf/"+link+"/disable_ipv6", "0", "1")
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
 	}
 	return n.nat.sync(ctx, nil)
 }

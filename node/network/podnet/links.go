@@ -85,8 +85,11 @@ func (n *Network) createVeth(ctx context.Context, s Sandbox, address netip.Addr)
 	if err := n.handle.LinkAdd(link); err != nil {
 		return fmt.Errorf("create link %s: %w", attrs.Name, err)
 	}
+	n.config.IPv6.mu.RLock()
+	defer n.config.IPv6.mu.RUnlock()
 	for _, step := range []func() error{
-		func() error { return n.isolate(ctx, attrs.Name) },
+		func() error { return closeIPv6(attrs.Name) },
+		func() error { return n.isolate(ctx) },
 		func() error { return n.setUpPodVeth(ns, address) },
 		func() error { return n.setUpHostVeth(link, address) },
 		func() error { return n.forwardDockerDNS(ctx, s, ns) },
@@ -97,6 +100,7 @@ func (n *Network) createVeth(ctx context.Context, s Sandbox, address netip.Addr)
 			return errors.Join(fmt.Errorf("set up link %s: %w", attrs.Name, err), n.handle.LinkDel(link))
 		}
 	}
+	n.offerIPv6(s, link, address)
 	n.mu.Lock()
 	n.ipam.markAttached(address)
 	n.mu.Unlock()
@@ -140,7 +144,10 @@ func (n *Network) Reconfigure(s Sandbox) error {
 		return fmt.Errorf("open network namespace %s: %w", s.NetNS, err)
 	}
 	defer ns.Close()
-	return n.setUpPodVeth(ns, address)
+	if err := n.setUpPodVeth(ns, address); err != nil {
+		return err
+	}
+	return n.restoreIPv6(s, address)
 }
 
 // setUpPodVeth sets up the sandbox's end of the link. All packets go to the host, which routes them. The gateway's MAC

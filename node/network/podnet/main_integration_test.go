@@ -112,7 +112,7 @@ func serve(t testing.TB, ns, address string) {
 	var listener net.Listener
 	in(t, ns, func() {
 		var err error
-		listener, err = net.Listen("tcp4", address)
+		listener, err = net.Listen("tcp", address)
 		check(t, err)
 	})
 	t.Cleanup(func() { listener.Close() })
@@ -138,7 +138,7 @@ func sourceSeenBy(t testing.TB, ns, address string) (seen string) {
 func sourceSeenWithin(t testing.TB, patience time.Duration, ns, address string) (seen string) {
 	t.Helper()
 	in(t, ns, func() {
-		conn, err := net.DialTimeout("tcp4", address, patience)
+		conn, err := net.DialTimeout("tcp", address, patience)
 		if err != nil {
 			t.Logf("dial: %v", err)
 			return

@@ -13,6 +13,9 @@ import (
 // gatewayPrefix begins the name of every cluster's gateway interface.
 const gatewayPrefix = "ms-"
 
+// vethPrefix begins the name of the host's end of every Pod's link, in all clusters.
+const vethPrefix = "mv"
+
 // hostNames holds the names of a cluster's devices and tables on a host. They are derived from the cluster ID alone, so
 // that two clusters can share a host and a restarted agent finds its devices and tables again.
 type hostNames struct {
@@ -34,7 +37,7 @@ func namesForCluster(cluster string) hostNames {
 	}
 	return hostNames{
 		gateway:    gatewayPrefix + digest(cluster, 8),
-		vethPrefix: "mv" + digest(cluster, 4),
+		vethPrefix: vethPrefix + digest(cluster, 4),
 		tunnel:     "mx-" + digest(cluster, 8),
 		wireGuard:  "mw-" + digest(cluster, 8),
 		vni:        max(1, int(number)), // 0 is the default metric, which other routes have

@@ -32,6 +32,8 @@ type Config struct {
 	ClusterCIDR netip.Prefix
 	// Isolation is nil, except in a recovery drill.
 	Isolation *Isolation
+	// IPv6 lets the Networks of one cluster share their setting. It may be nil.
+	IPv6 *IPv6Switch
 }
 
 // Sandbox is a network namespace to connect.
@@ -41,6 +43,7 @@ type Sandbox struct {
 	NetNS     string     // path of the namespace
 	HostPorts []HostPort // ports of the host that are forwarded to the sandbox
 	DockerDNS bool       // the node's DNS also responds at 127.0.0.11
+	NoIPv6    bool       // the sandbox gets no IPv6, even if that is enabled
 }
 
 // HostPort forwards a port of the host to the Pod.
@@ -63,7 +66,8 @@ type Network struct {
 	handle *netlink.Handle // bound to the network namespace that Open was called in
 	nat    *natTable
 
-	upTimeout time.Duration // linkUpTimeout, except in tests
+	upTimeout time.Duration  // linkUpTimeout, except in tests
+	ipv6Table ipv6TableState // used only by EnableIPv6
 
 	mu       sync.Mutex            // guards the fields below, and is held while the gateway is created
 	ipam     *ipAllocator          // nil until the first Attach
@@ -91,6 +95,9 @@ const netlinkTimeout = 5 * time.Second
 func Open(config Config) (*Network, error) {
 	if !config.ClusterCIDR.IsValid() {
 		config.ClusterCIDR = config.PodCIDR
+	}
+	if config.IPv6 == nil {
+		config.IPv6 = &IPv6Switch{}
 	}
 	handle, err := netlink.NewHandle()
 	if err != nil {
@@ -332,7 +339,7 @@ func (n *Network) Sync(ctx context.Context, sandboxes []Sandbox) error {
 		n.learnServices(sandboxes),
 		n.nat.sync(ctx, sandboxes),
 		n.resyncPeers(ctx),
-		ensureForwardRules(ctx, n.names, forwardRules(n.names)),
+		ensureForwardRules(ctx, iptables, n.names, forwardRules(n.names)),
 	)
 }
 
@@ -358,13 +365,13 @@ func (n *Network) learnServices(sandboxes []Sandbox) error {
 
 // Cleanup removes every link, route and rule of the network, and so disconnects all Pods.
 func (n *Network) Cleanup(ctx context.Context) error {
-	errs := []error{n.removeRoutes(), n.removeLinks()}
+	errs := []error{n.removeRoutes(), n.removeLinks(), n.cleanUpIPv6(ctx)}
 	n.mu.Lock()
 	n.ipam = nil
 	n.mu.Unlock()
 	n.peersMu.Lock()
 	errs = append(errs, n.removeEncryption(ctx))
 	n.peersMu.Unlock()
-	errs = append(errs, n.nat.deleteTable(ctx), removeForwardRules(ctx, n.names, forwardRules(n.names)))
+	errs = append(errs, n.nat.deleteTable(ctx), removeForwardRules(ctx, iptables, n.names, forwardRules(n.names)))
 	return errors.Join(errs...)
 }

@@ -237,7 +237,7 @@ func (n *Network) ensureRoutes(p routePlan, tunnel int, present map[netip.Prefix
 		errs = append(errs, n.handle.RouteReplace(n.unreachableRoute()))
 	}
 	for prefix, route := range present {
-		isSandbox := route.Scope == netlink.SCOPE_LINK // such a route disappears with its link
+		isSandbox := route.Scope == netlink.SCOPE_LINK || prefix.Addr().Is6() // such a route disappears with its link
 		if wanted[prefix] || prefix == podCIDR || isSandbox {
 			continue
 		}

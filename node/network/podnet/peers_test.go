@@ -149,9 +149,10 @@ func TestPlanSkipsTheOtherFamily(t *testing.T) {
 		{link: eth0, prefix: netip.MustParsePrefix("10.9.0.1/16"), usesARP: true},
 		{link: eth0, prefix: netip.MustParsePrefix("fd09::1/64"), usesARP: true},
 	}}
-	for self, want := range map[Peer]peerRoute{peers[0]: {Peer: peers[1], link: eth0}, peers[2]: {Peer: peers[3]}} {
+	for i, want := range map[int]peerRoute{0: {Peer: peers[1], link: eth0}, 2: {Peer: peers[3]}} {
+		self := peers[i]
 		got, err := planRoutes(self.Pods, peers, host, nil)
-		if err != nil || len(got.routes) != 1 || got.routes[0] != want {
+		if err != nil || len(got.routes) != 1 || got.routes[0].Name != want.Name || got.routes[0].link != want.link {
 			t.Errorf("%s has the routes %+v and the error %v, want only %+v", self.Name, got.routes, err, want)
 		}
 	}

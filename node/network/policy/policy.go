@@ -6,6 +6,7 @@ package policy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -24,12 +25,14 @@ type Config struct {
 	Cluster string // the cluster ID; it is part of the table's name, so that two clusters can share a host
 	Node    string // this node's name; the Peer with that name has the node's Pod CIDR
 	Log     *slog.Logger
+	IPv6    PodIPv6 // needed only by ApplyIPv6
 }
 
 // Enforcer keeps the table in sync with a Network. Its methods are safe for concurrent use.
 type Enforcer struct {
 	config Config
-	name   string // the first of the table's two names
+	name   string    // the first of the table's two names
+	ipv6   *Enforcer // keeps the table of IPv6; nil in that Enforcer itself
 
 	mu              sync.Mutex                              // guards the fields below; held during checks and writes
 	desired         *ruleset                                // what the table should hold; nil before the first Apply
@@ -48,7 +51,12 @@ type Enforcer struct {
 
 // New returns an Enforcer. It changes nothing before the first Apply.
 func New(config Config) *Enforcer {
-	name := nft.TableName(config.Cluster, "policy")
+	e := newTableEnforcer(config, nft.TableName(config.Cluster, "policy"))
+	e.ipv6 = newTableEnforcer(config, e.name+nft.IPv6Suffix)
+	return e
+}
+
+func newTableEnforcer(config Config, name string) *Enforcer {
 	return &Enforcer{
 		config:     config,
 		name:       name,
@@ -85,7 +93,8 @@ func (e *Enforcer) Table() string {
 	return e.table
 }
 
-// Name returns the table's base name. Unlike the result of Table, it never has the suffix "-2".
+// Name returns the table's base name. Unlike the result of Table, it never has the suffix "-2". The
+// name of the table of IPv6 begins with it.
 func (e *Enforcer) Name() string { return e.name }
 
 // Apply syncs the table with n. During a change, no packet passes that both the old and the new policies forbid; see
@@ -109,9 +118,13 @@ func (e *Enforcer) Apply(ctx context.Context, n *nodeproto.Network, changed node
 	return e.syncTable(ctx, e.render(n))
 }
 
-// Repair checks the table, and rebuilds it as of the last Apply if necessary. It needs no Network, so it need not wait
-// for the other parts of the node's network.
+// Repair checks the tables, and rebuilds them as of the last Apply if necessary. It needs no Network, so it need not
+// wait for the other parts of the node's network.
 func (e *Enforcer) Repair(ctx context.Context) error {
+	return errors.Join(e.repairTable(ctx), e.ipv6.repairTable(ctx))
+}
+
+func (e *Enforcer) repairTable(ctx context.Context) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.applied != nil {
@@ -210,12 +223,12 @@ func (e *Enforcer) detectDrift() error {
 	return nil
 }
 
-// Cleanup removes the table and with it all restrictions. A missing table is not an error.
+// Cleanup removes the tables and with them all restrictions. A missing table is not an error.
 func (e *Enforcer) Cleanup(ctx context.Context) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.applied = nil
-	return e.syncTable(ctx, &ruleset{})
+	return errors.Join(e.syncTable(ctx, &ruleset{}), e.ipv6.retire(ctx))
 }
 
 // fingerprint returns a digest of the table's rules and of the Pods in its verdict maps. It changes whenever somebody

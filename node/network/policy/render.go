@@ -28,11 +28,12 @@ type direction struct {
 	name        string
 	peerAddress string // the other side's address in a packet
 	rules       func(*nodeproto.Policy) *[]nodeproto.PolicyRule
+	isIPv6      bool
 }
 
 var directions = []direction{
-	{egress, "ip daddr", func(p *nodeproto.Policy) *[]nodeproto.PolicyRule { return p.Egress }},
-	{ingress, "ip saddr", func(p *nodeproto.Policy) *[]nodeproto.PolicyRule { return p.Ingress }},
+	{egress, "ip daddr", func(p *nodeproto.Policy) *[]nodeproto.PolicyRule { return p.Egress }, false},
+	{ingress, "ip saddr", func(p *nodeproto.Policy) *[]nodeproto.PolicyRule { return p.Ingress }, false},
 }
 
 // renderedPolicy is what one policy adds to the table.
@@ -50,13 +51,33 @@ func (e *Enforcer) render(n *nodeproto.Network) *ruleset {
 	if podCIDR, err := netip.ParsePrefix(n.Peers[e.config.Node].PodCIDR); err == nil {
 		e.podCIDR = podCIDR.Masked()
 	}
+	if e.ipv6 == nil {
+		return e.addPolicies(newIPv6Ruleset(), n, e.renderIPv6Policy)
+	}
+	want := e.addPolicies(newRuleset(), n, renderPolicy)
+	if len(want.chains) == 0 {
+		return want
+	}
+	for _, d := range directions {
+		for pod := range want.sets[d.name].elements {
+			want.sets[setHairpins].elements[pod+" . "+pod] = ""
+		}
+	}
+	want.sets[setPods].elements = podRanges(n.Peers)
+	want.sets[setDNS].elements = gatewayAddresses(n.Peers)
+	return want
+}
+
+// addPolicies adds the policies of this node's Pods to want. If there are none, it returns the empty ruleset.
+func (e *Enforcer) addPolicies(
+	want *ruleset, n *nodeproto.Network, render func(*nodeproto.Policy, netip.Prefix) renderedPolicy,
+) *ruleset {
 	maps.DeleteFunc(e.rendered, func(key types.NamespacedName, _ renderedPolicy) bool { return n.Policies[key] == nil })
-	want := newRuleset()
 	policyChains := map[string]map[string][]string{egress: {}, ingress: {}} // direction → Pod → chains of its policies
 	for _, key := range slices.SortedFunc(maps.Keys(n.Policies), compareNames) {
 		p := e.rendered[key]
 		if p.policy != n.Policies[key] || p.podCIDR != e.podCIDR {
-			p = renderPolicy(n.Policies[key], e.podCIDR)
+			p = render(n.Policies[key], e.podCIDR)
 			e.rendered[key] = p
 		}
 		if len(p.pods) == 0 {
@@ -73,11 +94,9 @@ func (e *Enforcer) render(n *nodeproto.Network) *ruleset {
 	for direction, byPod := range policyChains {
 		want.addPodChains(direction, byPod)
 	}
-	if len(want.sets[setHairpins].elements) == 0 {
+	if len(policyChains[egress]) == 0 && len(policyChains[ingress]) == 0 {
 		return &ruleset{}
 	}
-	want.sets[setPods].elements = podRanges(n.Peers)
-	want.sets[setDNS].elements = gatewayAddresses(n.Peers)
 	return want
 }
 
@@ -96,40 +115,45 @@ func (r *ruleset) addPodChains(direction string, byPod map[string][]string) {
 			r.chains[name] = chain{rules: append(rules, "drop")}
 		}
 		r.sets[direction].elements[pod] = "jump " + name
-		r.sets[setHairpins].elements[pod+" . "+pod] = ""
 	}
 }
 
-// renderPolicy renders a policy for its Pods in podCIDR. If podCIDR is unknown, it renders the policy for all its Pods,
-// since extra rules do no harm.
+// renderPolicy renders a policy for its Pods in podCIDR.
 func renderPolicy(p *nodeproto.Policy, podCIDR netip.Prefix) renderedPolicy {
-	out := renderedPolicy{
-		policy:           p,
-		podCIDR:          podCIDR,
-		chains:           map[string]chain{},
-		sets:             map[string]*set{},
-		chainByDirection: map[string]string{},
-	}
-	for _, text := range p.Pods {
-		address, err := netip.ParseAddr(text)
-		if err == nil && address.Is4() && (!podCIDR.IsValid() || podCIDR.Contains(address)) {
-			out.pods = append(out.pods, text)
-		}
-	}
+	out := renderedPolicy{policy: p, podCIDR: podCIDR, pods: podsIn(p, podCIDR)}
 	if len(out.pods) == 0 {
 		return out
 	}
-	name := p.Namespace + "/" + p.Name
 	for _, d := range directions {
-		rules := d.rules(p)
-		if rules == nil {
-			continue
+		if rules := d.rules(p); rules != nil {
+			out.addChain(d, *rules)
 		}
-		policyChain := d.name + "-" + digest(name)
-		out.chainByDirection[d.name] = policyChain
-		out.chains[policyChain] = chain{comment: name, rules: out.renderRules(d, policyChain, *rules)}
 	}
 	return out
+}
+
+// podsIn returns a policy's Pods in podCIDR. If podCIDR is unknown, it returns all, since extra rules do no harm.
+func podsIn(p *nodeproto.Policy, podCIDR netip.Prefix) (pods []string) {
+	for _, text := range p.Pods {
+		address, err := netip.ParseAddr(text)
+		if err == nil && address.Is4() && (!podCIDR.IsValid() || podCIDR.Contains(address)) {
+			pods = append(pods, text)
+		}
+	}
+	return pods
+}
+
+// addChain adds the policy's chain for one direction.
+func (p *renderedPolicy) addChain(d direction, rules []nodeproto.PolicyRule) {
+	if p.chains == nil {
+		p.chains = map[string]chain{}
+		p.sets = map[string]*set{}
+		p.chainByDirection = map[string]string{}
+	}
+	name := p.policy.Namespace + "/" + p.policy.Name
+	policyChain := d.name + "-" + digest(name)
+	p.chainByDirection[d.name] = policyChain
+	p.chains[policyChain] = chain{comment: name, rules: p.renderRules(d, policyChain, rules)}
 }
 
 // digest returns a short hash of s, long enough that no two names in a cluster share one.

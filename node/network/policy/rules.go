@@ -46,22 +46,24 @@ func (p *renderedPolicy) renderPeers(d direction, name string, rule nodeproto.Po
 		out = append(out, d.peerAddress+" @"+name+"-peers")
 	}
 	for _, block := range rule.Blocks {
-		if expression, ok := renderBlock(d.peerAddress, block); ok {
+		if expression, ok := renderBlock(d, block); ok {
 			out = append(out, expression)
 		}
 	}
 	return out
 }
 
-func renderBlock(peerAddress string, b nodeproto.PolicyBlock) (expression string, ok bool) {
+// renderBlock returns false for a block of the other IP family.
+func renderBlock(d direction, b nodeproto.PolicyBlock) (expression string, ok bool) {
+	peerAddress := d.peerAddress
 	cidr, err := netip.ParsePrefix(b.CIDR)
-	if err != nil || !cidr.Addr().Is4() {
+	if err != nil || cidr.Addr().Is6() != d.isIPv6 {
 		return "", false
 	}
 	if cidr.Bits() > 0 { // nftables does not accept a range of all addresses
 		expression = peerAddress + " " + cidr.Masked().String()
 	}
-	if b.NoPods {
+	if b.NoPods && !d.isIPv6 {
 		expression += " " + peerAddress + " != @" + setPods
 	}
 	for _, text := range b.Except {
@@ -69,7 +71,7 @@ func renderBlock(peerAddress string, b nodeproto.PolicyBlock) (expression string
 		if err != nil {
 			return "", false
 		}
-		if except.Addr().Is4() {
+		if except.Addr().Is6() == d.isIPv6 {
 			expression += " " + peerAddress + " != " + except.Masked().String()
 		}
 	}

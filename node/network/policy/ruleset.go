@@ -31,12 +31,14 @@ type set struct {
 
 func (s *set) isMap() bool { return strings.Contains(s.nftType, " : ") }
 
+// established accepts replies: policies decide only who may open a connection.
+const established = "ct state established,related accept"
+
 // newRuleset returns what the table holds apart from policies.
 func newRuleset() *ruleset {
 	const (
-		established = "ct state established,related accept"
-		hairpins    = "ip saddr . ip daddr @" + setHairpins + " accept"
-		toDNS       = "ip daddr @" + setDNS + " meta l4proto { tcp, udp } th dport 53 accept"
+		hairpins = "ip saddr . ip daddr @" + setHairpins + " accept"
+		toDNS    = "ip daddr @" + setDNS + " meta l4proto { tcp, udp } th dport 53 accept"
 	)
 	return &ruleset{
 		chains: map[string]chain{

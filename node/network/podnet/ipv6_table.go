@@ -1,0 +1,137 @@
+package podnet
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"sigs.k8s.io/knftables"
+
+	"github.com/mainstay-cluster/mainstay/node/network/nft"
+)
+
+// IPv6Table returns the name of the nftables table that exists while IPv6 is enabled.
+func (n *Network) IPv6Table() string { return n.names.gateway + nft.IPv6Suffix }
+
+// ipv6TableState is what this process last wrote to the table.
+type ipv6TableState struct {
+	fingerprint   string
+	othersForward bool
+}
+
+var ipv6Chains = []baseChain{
+	{"protect", knftables.FilterType, knftables.PreroutingHook, knftables.RawPriority},
+	{"unroutable", knftables.FilterType, knftables.PreroutingHook, knftables.FilterPriority},
+	{"forward", knftables.FilterType, knftables.ForwardHook, knftables.FilterPriority},
+	{"postrouting", knftables.NATType, knftables.PostroutingHook, knftables.SNATPriority},
+}
+
+// ipv6Rules returns the rules of each chain, apart from notARouter.
+func (n *Network) ipv6Rules() map[string][]string {
+	podLinks := n.names.vethPrefix + "*"
+	pods := ipv6Prefix(n.config.Cluster).String()
+	return map[string][]string{
+		// NetworkPolicies know a Pod by its address, so it may use no other.
+		"protect": {
+			"iifname " + podLinks + " ip6 saddr != " + pods + " drop",
+			"iifname " + podLinks + " meta nfproto ipv6 fib saddr . iif oif missing drop",
+		},
+		// The kernel sends only a few errors a second for a missing route, and clients would wait before they try the
+		// other family. So this also applies to IPv4, on a node that has only IPv6.
+		"unroutable": {
+			"iifname != " + podLinks + " accept",
+			"ct state != new accept",
+			"fib daddr type local accept",
+			"meta l4proto tcp fib daddr . mark oif missing reject with tcp reset",
+		},
+		"forward": {
+			"meta nfproto ipv4 accept",
+			// Ingress policies do not cover IPv6, so only replies may reach a Pod.
+			"oifname " + podLinks + " ct state established,related accept",
+			"oifname " + podLinks + " drop",
+			"iifname " + podLinks + " ct state invalid drop", // it would not be masqueraded
+		},
+		"postrouting": {"ip6 saddr " + pods + " masquerade"},
+	}
+}
+
+// setBridges has the element "bridge . bridge" for each bridge that has recently carried IPv6. The kernel fills it.
+const setBridges = "bridges"
+
+// notARouter ends the chain "forward" on a host that forwards only for our sake.
+var notARouter = []string{
+	`iifname ` + vethPrefix + `* meta iifkind "veth" accept`, // the Pods of all clusters on this host
+	`oifname ` + vethPrefix + `* meta oifkind "veth" accept`,
+	// With br_netfilter, the hook also sees packets that stay on a bridge. A rule cannot compare two links, except by
+	// a set of pairs.
+	`meta iifkind "bridge" update @` + setBridges + ` { iif . iif } iif . oif @` + setBridges + ` accept`,
+	"drop",
+}
+
+// ensureIPv6Table writes the table, unless it is as this process last wrote it.
+func (n *Network) ensureIPv6Table(ctx context.Context) (err error) {
+	state := ipv6TableState{othersForward: othersForwardIPv6()}
+	state.fingerprint, err = nft.RulesFingerprint(n.IPv6Table())
+	if err != nil || state == n.ipv6Table && !nft.IsEmpty(state.fingerprint) {
+		return err
+	}
+	rules := n.ipv6Rules()
+	if !state.othersForward {
+		rules["forward"] = append(rules["forward"], notARouter...)
+	}
+	if err := writeIPv6Table(ctx, n.IPv6Table(), rules); err != nil {
+		return err
+	}
+	state.fingerprint, err = nft.RulesFingerprint(n.IPv6Table())
+	n.ipv6Table = state
+	return err
+}
+
+func writeIPv6Table(ctx context.Context, table string, rules map[string][]string) error {
+	client, err := nft.Open(table)
+	if err != nil {
+		return err
+	}
+	tx := client.NewTransaction()
+	tx.Add(&knftables.Table{Comment: knftables.PtrTo("Mainstay's IPv6 for Pods")})
+	tx.Add(&knftables.Set{
+		Name:    setBridges,
+		Type:    "iface_index . iface_index",
+		Flags:   []knftables.SetFlag{knftables.DynamicFlag, knftables.TimeoutFlag},
+		Timeout: new(time.Minute),
+	})
+	for _, base := range ipv6Chains {
+		tx.Add(&knftables.Chain{
+			Name:     base.name,
+			Type:     &base.kind,
+			Hook:     &base.hook,
+			Priority: &base.priority,
+		})
+		tx.Flush(&knftables.Chain{Name: base.name})
+		for _, rule := range rules[base.name] {
+			tx.Add(&knftables.Rule{Chain: base.name, Rule: rule})
+		}
+	}
+	if err := client.Run(ctx, tx); err != nil {
+		return fmt.Errorf("write nftables table %s: %w", table, err)
+	}
+	return nil
+}
+
+// podForwardRules are the forwardRules of IPv6, which has no Services.
+func podForwardRules(names hostNames) [][]string {
+	return [][]string{{"-i", names.vethPrefix + "+"}, {"-o", names.vethPrefix + "+"}}
+}
+
+func (n *Network) hasIPv6Table() (bool, error) { return nft.HasRules(n.IPv6Table()) }
+
+// removeIPv6 restores the host. The table goes last, since it keeps the host from forwarding for others.
+func (n *Network) removeIPv6(ctx context.Context) error {
+	if err := disableIPv6Forwarding(); err != nil {
+		return err
+	}
+	if err := removeForwardRules(ctx, ip6tables, n.names, podForwardRules(n.names)); err != nil {
+		return err
+	}
+	return nft.Remove(ctx, n.IPv6Table())
+}
