@@ -34,6 +34,7 @@ var rules = []rule{
 
 	objectRule(judgeNode),
 	partRule(resticOf, judgeRestic),
+	partRule(ipv6Of, judgeIPv6),
 	objectRule(judgeNodePool),
 
 	{kindCluster, always(clusterPart(partStartup)), judgeStartup},

@@ -46,14 +46,14 @@ func newIPv6Fleet(t *testing.T) *fleet {
 }
 
 // joinHost makes a host a node.
-func (f *fleet) joinHost(t *testing.T, c *cluster, name string, args ...string) *fleetNode {
+func (f *fleet) joinHost(t *testing.T, c *cluster, name string) *fleetNode {
 	t.Helper()
 	startEngine(t, c.host)
 	m := &fleetNode{cluster: c, name: name, before: readHostState(t, c.host)}
 	t.Cleanup(func() { m.stop(t) })
 	f.nodes = append(f.nodes, m)
 	token := strings.TrimSpace(f.mainstay(t, "token", "create", "--role", "agent", "--once", "--data-dir", f.data))
-	f.startAgent(t, m, append(args, "--token", token)...)
+	f.startAgent(t, m, "--token", token)
 	return m
 }
 
@@ -122,6 +122,9 @@ func TestClusterRunsOnIPv6OnlyHosts(t *testing.T) {
 	f.awaitOutput(t, []string{f.bin, "get", "pod", "on-host", "-o", "yaml"}, "hostIP", n2)
 	f.awaitOutput(t, []string{f.bin, "get", "service", "on-host"}, n2)
 	f.awaitOutput(t, []string{f.bin, "get", "ingress", "web", "-o", "yaml"}, "ip:", n2)
+	if out, _ := f.try("health"); !strings.Contains(out, "spec.network.ipv6: true") {
+		t.Errorf("health does not say that Pods reach nothing outside:\n%s", out)
+	}
 
 	ipv4 := f.newHostCluster(t, f.network.BareHost(t))
 	ipv4.host.AddIPv6(t) // only to reach the server
