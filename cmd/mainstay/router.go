@@ -3,6 +3,7 @@
 package main
 
 import (
+	"net/netip"
 	"os"
 	"runtime"
 
@@ -24,6 +25,11 @@ func routerCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			runtime.MemProfileRate = 0 // as in the agent
 			cfg.Log = logs.logger(os.Stderr)
+			cfg.OnRelayOpen = func() {
+				if err := router.DropRawSockets(); err != nil {
+					cfg.Log.Warn("cannot give up the capability NET_RAW", "err", err)
+				}
+			}
 			return router.Run(cmd.Context(), cfg)
 		},
 	}
@@ -31,6 +37,7 @@ func routerCommand() *cobra.Command {
 	f.StringVar(&cfg.Dir, "dir", "", "directory that the agent shares with its routers")
 	f.IntVar(&cfg.Number, "number", 1, "generation of this router; it takes over from routers with lower numbers")
 	f.StringVar(&cfg.Program, "program", "", "identifier of this binary")
+	f.TextVar(&cfg.Relay, "relay", netip.AddrPort{}, "address of the relay for IPv6 clients")
 	logs.addFlag(f)
 	return cmd
 }

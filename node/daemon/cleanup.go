@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
+	"github.com/mainstay-cluster/mainstay/node/network/edge"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
 	"github.com/mainstay-cluster/mainstay/node/network/proxy"
@@ -54,6 +55,7 @@ func (l Leftovers) Remove(ctx context.Context) error {
 		l.cleanUpVolumes(ctx, rt),
 		proxy.Cleanup(ctx, l.Cluster),
 		announce.Cleanup(l.Cluster),
+		edge.Cleanup(l.Cluster),
 		policy.New(policy.Config{Cluster: l.Cluster, Log: l.Log}).Cleanup(ctx),
 		dns.NewStandby(l.Cluster, "", l.Log).Cleanup(ctx),
 	)

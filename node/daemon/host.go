@@ -23,12 +23,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
 	"github.com/mainstay-cluster/mainstay/node/network/apirelay"
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
+	"github.com/mainstay-cluster/mainstay/node/network/edge"
 	"github.com/mainstay-cluster/mainstay/node/network/firewall"
-	"github.com/mainstay-cluster/mainstay/node/network/loopback"
 	"github.com/mainstay-cluster/mainstay/node/network/ping"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
 	"github.com/mainstay-cluster/mainstay/node/network/proxy"
+	"github.com/mainstay-cluster/mainstay/node/network/relay"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/router/feed"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -162,18 +163,22 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 		Log:      n.Log,
 	})
 	balancers := announce.New(announce.Config{Cluster: cluster, Node: n.Name, Log: n.Log})
-	loopbackRouter := loopback.New()
+	loopbackRouter := relay.NewLoopback(n.Log)
 	httpRouter := feed.New(feed.Config{
 		Node:      n.Name,
 		Dir:       rt.RouterDir(),
+		Relay:     relay.AddressFor(cluster),
 		Processes: rt,
 		Log:       n.Log,
 	})
+	ipv6Ports := edge.New(edge.Config{Cluster: cluster, Node: n.Name, SetPorts: httpRouter.SetRelayPorts})
+	rt.ObservePods(ipv6Ports.SetPods)
 	host.Routers = append(host.Routers,
 		routing.Router{Name: "firewall", Apply: firewallProbe.Apply},
 		routing.Router{Name: "addresses", Apply: balancers.Apply},
 		routing.Router{Name: "loopback", Apply: loopbackRouter.Apply},
 		routing.Router{Name: "http", Apply: httpRouter.Apply},
+		routing.Router{Name: "IPv6 ports", Apply: ipv6Ports.Apply, Drifted: ipv6Ports.Changed()},
 	)
 	host.Tasks = append(host.Tasks, firewallProbe.Run, balancers.Run, loopbackRouter.Run, httpRouter.Run)
 	host.Secrets = httpRouter.Secrets

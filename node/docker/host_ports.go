@@ -66,7 +66,7 @@ func publishedPorts(containers []container.Summary) (users hostport.Users) {
 
 // checkHostPortsFree returns a *runtime.WaitError if forwarding a Pod's host ports would take one from another user.
 func (sm *sandboxManager) checkHostPortsFree(ctx context.Context, p *corev1.Pod) error {
-	if len(hostPorts(p)) == 0 {
+	if !hostport.IsUsedBy(p) {
 		return nil
 	}
 	users, err := sm.PortUsers(ctx, p)

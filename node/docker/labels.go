@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -141,7 +142,7 @@ func containerOf(p *corev1.Pod, name string) *corev1.Container {
 	return nil
 }
 
-// hostPorts returns the host ports that the Pod's containers declare. SCTP is not forwarded.
+// hostPorts returns the IPv4 host ports that the Pod's containers declare. SCTP is not forwarded.
 func hostPorts(p *corev1.Pod) []podnet.HostPort {
 	if p.Spec.HostNetwork {
 		return nil
@@ -149,7 +150,7 @@ func hostPorts(p *corev1.Pod) []podnet.HostPort {
 	var ports []podnet.HostPort
 	for c := range podspec.Containers(&p.Spec) {
 		for _, port := range c.Ports {
-			if port.HostPort > 0 && port.Protocol != corev1.ProtocolSCTP {
+			if hostport.AcceptsIPv4(p, port) {
 				ports = append(ports, podnet.HostPort{
 					HostIP:   parseAddr(port.HostIP),
 					HostPort: uint16(port.HostPort),

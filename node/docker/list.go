@@ -65,7 +65,11 @@ func (pl *podLister) Pods(ctx context.Context) ([]runtime.Pod, error) {
 		sorted = append(sorted, *p)
 	}
 	slices.SortFunc(sorted, func(a, b runtime.Pod) int { return cmp.Compare(a.Pod.UID, b.Pod.UID) })
-	pl.network.listed.Store(new(slices.Clone(sorted)))
+	listed := slices.Clone(sorted)
+	pl.network.listed.Store(&listed)
+	if pl.network.observer != nil {
+		pl.network.observer(listed)
+	}
 	return sorted, nil
 }
 

@@ -18,7 +18,8 @@ type podNetwork struct {
 	ipv6      *podnet.IPv6Switch
 	serviceNames
 	// listed is the last result of Pods. It is nil if a sandbox or the network has been set up since.
-	listed atomic.Pointer[[]runtime.Pod]
+	listed   atomic.Pointer[[]runtime.Pod]
+	observer func([]runtime.Pod) // see ObservePods; may be nil
 
 	mu           sync.Mutex      // guards the fields below
 	podnet       *podnet.Network // cannot connect Pods before Configure
@@ -44,6 +45,9 @@ func (pn *podNetwork) SetPeers(ctx context.Context, peers []podnet.Peer) error {
 	pn.mu.Unlock()
 	return pn.ConnectPeers(ctx)
 }
+
+// ObservePods makes Pods pass each result to observe, which must not block or modify it. It must be called before Pods.
+func (pn *podNetwork) ObservePods(observe func([]runtime.Pod)) { pn.observer = observe }
 
 // Plug connects a network namespace that belongs to no Pod to the Pod network, and returns the namespace's address. See
 // podnet.Sandbox for the key. The connection ends with the namespace.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,6 +28,7 @@ import (
 const (
 	labelRouter        = "mainstay.dev/router" // the router's number
 	labelRouterProgram = "mainstay.dev/router-program"
+	labelRouterRelay   = "mainstay.dev/router-relay" // see runtime.Router
 )
 
 const (
@@ -74,10 +76,12 @@ func (rm *routerManager) Routers(ctx context.Context) (routers []runtime.Router,
 	for _, c := range list {
 		if number, err := strconv.Atoi(c.Labels[labelRouter]); err == nil {
 			program := c.Labels[labelRouterProgram]
+			relay, _ := netip.ParseAddrPort(c.Labels[labelRouterRelay]) // zero without the label
 			routers = append(routers, runtime.Router{
 				Number:  number,
 				Program: program,
 				Running: stateOf(string(c.State)) == runtime.Running && !rm.hasLost(program),
+				Relay:   relay,
 			})
 		}
 	}
@@ -92,7 +96,7 @@ func (rm *routerManager) hasLost(program string) bool {
 }
 
 // StartRouter starts a router with a copy of this binary. The engine restarts it after a crash or a reboot.
-func (rm *routerManager) StartRouter(ctx context.Context, number int) error {
+func (rm *routerManager) StartRouter(ctx context.Context, number int, relay netip.AddrPort) error {
 	program, err := rm.installBinary(ctx)
 	if err != nil {
 		return fmt.Errorf("copy the router binary: %w", err)
@@ -112,6 +116,9 @@ func (rm *routerManager) StartRouter(ctx context.Context, number int) error {
 		return fmt.Errorf("read the router binary: %w", err)
 	}
 	config, hostConfig := rm.routerConfig(number, program)
+	if relay.IsValid() {
+		addRelay(config, hostConfig, relay)
+	}
 	config.Image = image
 	hostConfig.Mounts = append(hostConfig.Mounts, libraries...)
 	id, _, err := rm.engine.create(ctx, "ms_router_"+rm.engine.cluster+"_"+strconv.Itoa(number), config, hostConfig)
@@ -170,6 +177,13 @@ func (rm *routerManager) routerConfig(number int, program string) (*container.Co
 		},
 	}
 	return config, hostConfig
+}
+
+// addRelay gives a router the relay for IPv6 clients. The router gives up the capability once its sockets are open.
+func addRelay(config *container.Config, hostConfig *container.HostConfig, relay netip.AddrPort) {
+	config.Entrypoint = append(config.Entrypoint, "--relay", relay.String())
+	config.Labels[labelRouterRelay] = relay.String()
+	hostConfig.CapAdd = append(hostConfig.CapAdd, "NET_RAW")
 }
 
 // installBinary copies the router's executable to a place that upgrades do not touch, and returns the path. Copies that

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -25,7 +26,7 @@ func TestRouterIsNoPodAndOutlivesAgent(t *testing.T) {
 	f.Runtime = r
 	program, err := f.Program()
 	check(t, err)
-	check(t, f.StartRouter(t.Context(), 1))
+	check(t, f.StartRouter(t.Context(), 1, netip.AddrPort{}))
 	want := "router --dir /router --number 1 --program " + program
 	called := filepath.Join(f.RouterDir(), "called")
 	for limit := time.Now().Add(hangGuard); ; time.Sleep(10 * time.Millisecond) {
@@ -42,12 +43,12 @@ func TestRouterIsNoPodAndOutlivesAgent(t *testing.T) {
 		t.Errorf("the router counts as Pods %v, %v", pods, err)
 	}
 	routers, err := f.reopen(t).Routers(t.Context())
-	if got := fmt.Sprint(routers, err); got != fmt.Sprintf("[{1 %s true}] <nil>", program) {
+	if got := fmt.Sprint(routers, err); got != fmt.Sprintf("[{1 %s true invalid AddrPort}] <nil>", program) {
 		t.Errorf("routers are %s", got)
 	}
 
 	check(t, f.RemoveRouter(t.Context(), 1))
-	check(t, f.StartRouter(t.Context(), 2))
+	check(t, f.StartRouter(t.Context(), 2, netip.AddrPort{}))
 	check(t, f.Cleanup(t.Context()))
 	if routers, err = f.Routers(t.Context()); err != nil || len(routers) > 0 {
 		t.Errorf("after a cleanup: %v, %v", routers, err)

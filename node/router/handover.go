@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
+	"github.com/mainstay-cluster/mainstay/node/network/relay"
 )
 
 // handoverTimeout bounds how long another router may take to hand over, or to take over.
@@ -23,7 +24,7 @@ const handoverTimeout = 10 * time.Second
 // handoverState is the state that a router passes to its successor along with its sockets. It never touches the disk,
 // because it contains the private keys of all certificates.
 type handoverState struct {
-	Ports        []int32 `json:"ports"`             // the port of each socket, in order
+	Ports        []int32 `json:"ports"`             // the port of each socket, in order; the relay's follow
 	ForeignPorts []int32 `json:"foreign,omitempty"` // ports that other processes use
 	Config       Update  `json:"known"`
 }
@@ -47,8 +48,7 @@ func (r *Router) takeOver(ctx context.Context) (taken bool, err error) {
 			continue // that router has exited
 		}
 		if number > r.Number {
-			r.draining.Store(true)
-			r.listeners.stopAccepting()
+			r.startDraining()
 			return true, conn.Close()
 		}
 		err = r.receiveHandover(conn)
@@ -79,10 +79,13 @@ func (r *Router) receiveHandover(conn *net.UnixConn) error {
 	if err := json.NewDecoder(conn).Decode(&state); err != nil {
 		return errors.New("cannot decode the previous router's state") // err may quote Secrets
 	}
-	if len(state.Ports) != len(files) {
+	if len(state.Ports) > len(files) {
 		return fmt.Errorf("received %d sockets for %d ports", len(files), len(state.Ports))
 	}
-	for i, f := range files {
+	if err := r.relay.inherit(files[len(state.Ports):]); err != nil {
+		return fmt.Errorf("cannot use the inherited sockets of the relay: %w", err)
+	}
+	for i, f := range files[:len(state.Ports)] {
 		listener, err := net.FileListener(f)
 		if err != nil {
 			return fmt.Errorf("cannot use the inherited socket for port %d: %w", state.Ports[i], err)
@@ -139,13 +142,15 @@ func (r *Router) handOver(conn *net.UnixConn) error {
 		return nil
 	}
 	ports, files, err := r.listeners.dupSockets()
+	relayFiles, relayErr := r.relay.dupSockets()
+	files = append(files, relayFiles...)
 	foreign := r.listeners.foreignPorts()
 	defer func() {
 		for _, f := range files {
 			f.Close()
 		}
 	}()
-	if err != nil {
+	if err := errors.Join(err, relayErr); err != nil {
 		return err
 	}
 	if err := unixsock.SendFiles(conn, files); err != nil {
@@ -163,10 +168,16 @@ func (r *Router) handOver(conn *net.UnixConn) error {
 	if _, err := io.ReadFull(conn, make([]byte, 1)); err != nil {
 		return fmt.Errorf("wait for the new router to start serving: %w", err)
 	}
-	r.draining.Store(true)
-	r.listeners.stopAccepting()
+	r.startDraining()
 	r.Log.Info("handed over to the new router; draining connections")
 	return nil
+}
+
+// startDraining leaves new connections to another router.
+func (r *Router) startDraining() {
+	r.draining.Store(true)
+	r.listeners.stopAccepting()
+	r.relay.stopAccepting()
 }
 
 // dupSockets returns copies of the open sockets, with their ports.
@@ -174,7 +185,7 @@ func (s *listenerSet) dupSockets() (ports []int32, files []*os.File, err error) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for port, pl := range s.listening {
-		if len(files) == unixsock.MaxFiles {
+		if len(files) == unixsock.MaxFiles-relay.SocketCount {
 			break // the successor opens further ports itself
 		}
 		f, err := pl.listener.File()

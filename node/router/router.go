@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/node/network/relay"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
@@ -38,6 +39,10 @@ type Config struct {
 	Address   netip.Addr // where to listen; zero: on all addresses of the node
 	AccessLog io.Writer  // receives the access log
 	Log       *slog.Logger
+
+	Relay netip.AddrPort // where the relay for IPv6 clients listens; zero: there is none
+	// OnRelayOpen is called when the relay no longer needs CAP_NET_RAW. It may be nil.
+	OnRelayOpen func()
 }
 
 // Router is a reverse proxy, configured through Updates. Its methods are safe for concurrent use.
@@ -47,6 +52,7 @@ type Router struct {
 	draining           atomic.Bool  // another router has taken over: each connection closes after its next response
 	checkedAt          atomic.Int64 // the Unix time of a load balancer's last health check
 	listeners          *listenerSet
+	relay              *ipv6Relay
 	metrics            *metrics
 	traffic            trafficCounter
 	accessLog          *accessLog
@@ -82,6 +88,7 @@ type routingTable struct {
 func New(cfg Config) *Router {
 	r := &Router{
 		Config:             cfg,
+		relay:              &ipv6Relay{Relay: relay.New(cfg.Log), config: cfg},
 		metrics:            newMetrics(),
 		accessLog:          newAccessLog(cfg.AccessLog),
 		mirrors:            newMirrorSender(),
@@ -118,7 +125,7 @@ func (r *Router) run(ctx context.Context) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, loop := range []func(context.Context) error{
-		r.serveControl, r.serveHandovers, r.saveLoop, r.listeners.run, r.accessLog.run,
+		r.serveControl, r.serveHandovers, r.saveLoop, r.listeners.run, r.relay.run, r.accessLog.run,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}
@@ -135,6 +142,9 @@ func (r *Router) Apply(u *Update) Status {
 	stale := r.config.merge(u)
 	r.rebuild(stale)
 	wanted := r.wantedPorts()
+	if u.RelayPorts != nil {
+		r.relay.SetPorts(u.RelayPorts)
+	}
 	r.version++
 	r.mu.Unlock()
 	r.listeners.setPorts(wanted)
@@ -228,6 +238,9 @@ func (r *Router) usersFor(auth *ingress.BasicAuth) *basicAuthUsers {
 // wantedPorts returns the ports to serve, with true for ports that use TLS. The caller holds mu.
 func (r *Router) wantedPorts() map[int32]bool {
 	wanted := map[int32]bool{}
+	if r.config.Settings.RelayOnly {
+		return wanted
+	}
 	for _, s := range r.vhosts {
 		wanted[s.Port] = wanted[s.Port] || s.TLS != nil
 	}
@@ -243,16 +256,19 @@ func (r *Router) Status() Status {
 		Number:      r.Number,
 		Program:     r.Program,
 		Draining:    r.draining.Load(),
-		Connections: r.listeners.connections(),
-		Problems:    r.listeners.problems(),
+		Connections: r.listeners.connections() + int64(r.relay.Connections()),
+		Problems:    append(r.listeners.problems(), r.relay.problems()...),
 
 		HasLoadBalancer: r.hasLoadBalancer(),
+		HasRelay:        r.Relay.IsValid(),
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s.Version = r.version
 	for _, vhost := range r.vhosts {
-		s.Problems = append(s.Problems, vhost.problems...)
+		if !r.config.Settings.RelayOnly {
+			s.Problems = append(s.Problems, vhost.problems...)
+		}
 	}
 	slices.Sort(s.Problems)
 	s.Problems = slices.Compact(s.Problems)

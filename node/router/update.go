@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/node/network/relay"
 )
 
 // Update is a change to a router's configuration.
@@ -22,6 +23,8 @@ type Update struct {
 	// A key of the form HOST/TOKEN applies to only one host.
 	Challenges map[string]string `json:"challenges,omitzero"`
 	Settings   *Settings         `json:"settings,omitempty"` // nil: unchanged
+	// RelayPorts, if not nil, replaces the ports of the relay for IPv6 clients.
+	RelayPorts []relay.Port `json:"relayPorts,omitzero"`
 }
 
 // ServiceName names a Service.
@@ -61,6 +64,8 @@ type Settings struct {
 	TrustedProxies []netip.Prefix `json:"trustedProxies,omitempty"`
 	// NodeDraining makes the health checks of load balancers fail. Requests are still served.
 	NodeDraining bool `json:"nodeDraining,omitempty"`
+	// RelayOnly means that the node serves no HTTP: the router runs only for its relay.
+	RelayOnly bool `json:"relayOnly,omitempty"`
 }
 
 // Status is the state of a router.
@@ -73,6 +78,7 @@ type Status struct {
 	Problems    []string `json:"problems,omitempty"` // sorted; each says what is not served, and why
 
 	HasLoadBalancer bool `json:"hasLoadBalancer,omitempty"` // a trusted proxy has checked the router's health lately
+	HasRelay        bool `json:"hasRelay,omitempty"`        // see Config.Relay
 }
 
 // State is the merged content of all updates. It is not safe for concurrent use.
@@ -82,6 +88,7 @@ type State struct {
 	Secrets    map[ingress.Secret]map[string][]byte // only those received; nil data: there is no such Secret
 	Challenges map[string]string                    // the responses to ACME challenges, by token
 	Settings   Settings
+	RelayPorts []relay.Port // nil while they are unknown
 }
 
 // NewState returns an empty State.
@@ -125,6 +132,9 @@ func (c *State) merge(u *Update) (stale map[string]bool) {
 	if u.Settings != nil {
 		c.Settings = *u.Settings
 	}
+	if u.RelayPorts != nil {
+		c.RelayPorts = u.RelayPorts
+	}
 	c.mergeSecrets(u, stale)
 	return stale
 }
@@ -167,6 +177,7 @@ func (c *State) FullUpdate() Update {
 		Services:   slices.Collect(maps.Values(c.Services)),
 		Challenges: c.Challenges,
 		Settings:   &settings,
+		RelayPorts: c.RelayPorts,
 	}
 	for _, host := range c.Hosts {
 		u.Hosts = append(u.Hosts, *host)

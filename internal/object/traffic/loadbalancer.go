@@ -54,6 +54,20 @@ func IsWithheld(svc *corev1.Service) bool {
 	return IsInternalBalancer(svc) && len(svc.Spec.LoadBalancerSourceRanges) == 0
 }
 
+// IPv6SourceRanges returns the IPv6 clients that may connect to a LoadBalancer. There are none if it has only IPv4
+// source ranges.
+func IPv6SourceRanges(svc *corev1.Service) (ranges []netip.Prefix) {
+	if len(svc.Spec.LoadBalancerSourceRanges) == 0 {
+		return []netip.Prefix{netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
+	}
+	for _, text := range svc.Spec.LoadBalancerSourceRanges {
+		if p, err := netip.ParsePrefix(strings.TrimSpace(text)); err == nil && p.Addr().Is6() {
+			ranges = append(ranges, p.Masked())
+		}
+	}
+	return ranges
+}
+
 // FormatPort formats a Service's port in the usual notation, such as 80/TCP.
 func FormatPort(p *corev1.ServicePort) string {
 	return strconv.Itoa(int(p.Port)) + "/" + string(cmp.Or(p.Protocol, corev1.ProtocolTCP))

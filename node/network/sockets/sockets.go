@@ -17,7 +17,7 @@ import (
 	"strings"
 )
 
-// Socket is where a process listens for IPv4.
+// Socket is where a process listens.
 type Socket struct {
 	Address  netip.Addr // 0.0.0.0: all addresses of the host
 	Protocol string     // "tcp" or "udp"
@@ -39,7 +39,18 @@ const (
 
 // Listening returns all listening TCP sockets and unconnected UDP sockets of this network namespace. A socket on the
 // IPv6 wildcard address is included, since it usually accepts IPv4 as well.
-func Listening() (all []Socket, err error) {
+func Listening() ([]Socket, error) {
+	all, err := readProcTables()
+	return slices.DeleteFunc(all, func(s Socket) bool { return s.Address.Is6() }), err
+}
+
+// ListeningAtIPv6Addresses returns the sockets that Listening omits: those that are bound to a single IPv6 address.
+func ListeningAtIPv6Addresses() ([]Socket, error) {
+	all, err := readProcTables()
+	return slices.DeleteFunc(all, func(s Socket) bool { return s.Address.Is4() }), err
+}
+
+func readProcTables() (all []Socket, err error) {
 	for _, table := range []struct{ file, protocol, state string }{
 		{"tcp", "tcp", stateListen},
 		{"tcp6", "tcp", stateListen},
@@ -86,8 +97,8 @@ func readProcTable(path, protocol, state string) (all []Socket, err error) {
 	return all, lines.Err()
 }
 
-// parseProcAddress reads an address as the kernel prints it: as hexadecimal 32-bit words in host byte order. ok is
-// false for an address that accepts no IPv4.
+// parseProcAddress reads an address as the kernel prints it: as hexadecimal 32-bit words in host byte order. It returns
+// the IPv6 wildcard as 0.0.0.0.
 func parseProcAddress(text string) (addrPort netip.AddrPort, ok bool) {
 	address, port, _ := strings.Cut(text, ":")
 	number, err := strconv.ParseUint(port, 16, 16)
@@ -106,7 +117,7 @@ func parseProcAddress(text string) (addrPort netip.AddrPort, ok bool) {
 	if ip == netip.IPv6Unspecified() {
 		ip = netip.IPv4Unspecified()
 	}
-	return netip.AddrPortFrom(ip, uint16(number)), ip.Is4()
+	return netip.AddrPortFrom(ip, uint16(number)), ip.IsValid()
 }
 
 // Addresses returns the IPv4 addresses of this host, except those of loopback.

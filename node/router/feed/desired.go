@@ -47,6 +47,7 @@ func (d *desiredState) sync(n *nodeproto.Network, changed nodeproto.NetworkChang
 	}
 	settings := settingsOf(&n.Routers)
 	settings.NodeDraining = d.isShuttingDown || n.Peers[d.node].Draining
+	settings.RelayOnly = !n.Peers[d.node].Router
 	if !reflect.DeepEqual(settings, d.Settings) {
 		d.Settings = settings
 		u.Settings = &settings

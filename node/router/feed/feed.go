@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/network/relay"
 	"github.com/mainstay-cluster/mainstay/node/router"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
@@ -35,8 +37,8 @@ const (
 // Processes runs routers on this node. Routers outlive the agent, and are restarted after a crash.
 type Processes interface {
 	Routers(ctx context.Context) ([]runtime.Router, error)
-	// StartRouter starts a router from this agent's own binary.
-	StartRouter(ctx context.Context, number int) error
+	// StartRouter starts a router from this agent's own binary. relay is its router.Config.Relay.
+	StartRouter(ctx context.Context, number int, relay netip.AddrPort) error
 	// RemoveRouter stops a router once it has finished its open requests.
 	RemoveRouter(ctx context.Context, number int) error
 	// Program identifies this agent's binary by its content.
@@ -57,7 +59,8 @@ type timing struct {
 // Config configures a Feed.
 type Config struct {
 	Node      string
-	Dir       string // where routers have their sockets
+	Dir       string         // where routers have their sockets
+	Relay     netip.AddrPort // where their relay listens, if the cluster accepts IPv6 clients
 	Processes Processes
 	Log       *slog.Logger
 }
@@ -75,6 +78,7 @@ type Feed struct {
 	desired         desiredState    // guarded by mu
 	applied         bool            // Apply has been called, so needsRouter is valid; guarded by mu
 	needsRouter     bool            // this node should have a router; guarded by mu
+	needsRelay      bool            // the router should have a relay; guarded by mu
 	needsFullUpdate bool            // routers have missed an update and need a full one; guarded by mu
 	unsentSecrets   []router.Secret // not sent to the routers yet; guarded by mu
 	statuses        []router.Status // from the routers' last responses; guarded by mu
@@ -124,19 +128,37 @@ func (f *Feed) Run(ctx context.Context) error {
 func (f *Feed) Apply(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	f.mu.Lock()
 	wasNeeded := f.needsRouter
-	f.needsRouter = len(n.Hosts)+len(n.Challenges) > 0 && n.Peers[f.Node].Router
+	relayChanged := f.needsRelay != n.Settings.IPv6
+	f.needsRelay = n.Settings.IPv6
+	f.needsRouter = servesHTTP(n, f.Node) || f.needsRelay
 	needed := f.needsRouter
 	f.applied = true
 	update := f.desired.sync(n, changed)
 	f.needsFullUpdate = f.needsFullUpdate || !needed && !wasNeeded
 	f.mu.Unlock()
-	if needed != wasNeeded {
+	if needed != wasNeeded || relayChanged {
 		f.checkNow.Send()
 	}
 	if !needed && !wasNeeded {
 		return nil
 	}
 	return f.submit(ctx, update)
+}
+
+func servesHTTP(n *nodeproto.Network, node string) bool {
+	return len(n.Hosts)+len(n.Challenges) > 0 && n.Peers[node].Router
+}
+
+// SetRelayPorts replaces the ports of the relay for IPv6 clients. Until the first call, routers keep those they have.
+func (f *Feed) SetRelayPorts(ctx context.Context, ports []relay.Port) {
+	ports = append([]relay.Port{}, ports...) // nil would mean no change
+	f.mu.Lock()
+	f.desired.RelayPorts = ports
+	applied := f.applied
+	f.mu.Unlock()
+	if applied { // otherwise the first Apply sends them
+		_ = f.submit(ctx, router.Update{RelayPorts: ports}) // Apply reports problems, and repeats a missed update
+	}
 }
 
 // submit passes an update to sendUpdates, and waits for the outcome.
@@ -262,14 +284,16 @@ func (f *Feed) recordStatuses(statuses []router.Status, errs []error, needed boo
 	f.mu.Lock()
 	f.statuses = alive
 	conflicts := f.portConflicts
+	needsRelay := f.needsRelay
 	f.mu.Unlock()
-	if !needed || len(alive) > 0 {
+	isRunning := len(alive) > 0 && (!needsRelay || alive[len(alive)-1].HasRelay)
+	if !needed || isRunning {
 		f.unreachableSince = time.Time{}
 	}
 	if !needed {
 		return nil
 	}
-	if len(alive) == 0 {
+	if !isRunning {
 		f.checkNow.Send()
 		return f.unreachableError(errs)
 	}

@@ -84,7 +84,7 @@ func (m *fakeProcesses) Routers(context.Context) (all []runtime.Router, err erro
 	return all, nil
 }
 
-func (m *fakeProcesses) StartRouter(_ context.Context, number int) error {
+func (m *fakeProcesses) StartRouter(_ context.Context, number int, relay netip.AddrPort) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -95,11 +95,17 @@ func (m *fakeProcesses) StartRouter(_ context.Context, number int) error {
 			Number:    number,
 			Program:   m.program,
 			Address:   netip.MustParseAddr("127.0.0.1"),
+			Relay:     relay,
 			AccessLog: io.Discard,
 			Log:       slog.New(slog.DiscardHandler),
 		})
 	})
-	m.present[number] = &runtime.Router{Number: number, Program: m.program, Running: true}
+	m.present[number] = &runtime.Router{
+		Number:  number,
+		Program: m.program,
+		Running: true,
+		Relay:   relay,
+	}
 	m.stops[number] = func() {
 		cancel()
 		if err := g.Wait(); err != nil {
@@ -132,6 +138,7 @@ func (m *fakeProcesses) numbers() (all []int) {
 // startFeed runs a Feed until the test ends or stop is called.
 func startFeed(t *testing.T, m *fakeProcesses) (f *Feed, stop func()) {
 	f = New(Config{Node: "n1", Dir: m.dir, Processes: m, Log: slog.New(slog.DiscardHandler)})
+	f.Relay = testRelay
 	f.timing = timing{update: testTimeout, start: testTimeout, listen: testTimeout, check: 50 * time.Millisecond}
 	return f, runFeed(t, f)
 }
@@ -345,7 +352,7 @@ func TestRouterIsNotReadyWhileItsNodeDrainsOrShutsDown(t *testing.T) {
 
 func TestRouterIsKeptUntilFirstApply(t *testing.T) {
 	m := newFakeProcesses(t)
-	if err := m.StartRouter(t.Context(), 1); err != nil {
+	if err := m.StartRouter(t.Context(), 1, netip.AddrPort{}); err != nil {
 		t.Fatal(err)
 	}
 	f := New(Config{Node: "n1", Dir: m.dir, Processes: m, Log: slog.New(slog.DiscardHandler)})
@@ -437,7 +444,7 @@ func TestRoutersAreStartedReplacedAndRemoved(t *testing.T) {
 		"the new one cannot be reached": {[]runtime.Router{old, own}, nil, true, "0 []"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			start, remove := planProcesses(tc.present, tc.states, "own", tc.serves)
+			start, remove := planProcesses(tc.present, tc.states, own, tc.serves)
 			if got := fmt.Sprint(start, remove); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}

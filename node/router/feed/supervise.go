@@ -55,6 +55,10 @@ func (f *Feed) reconcileProcesses(ctx context.Context) error {
 	applied := f.applied
 	needed := f.needsRouter
 	statuses := f.statuses
+	var wanted runtime.Router
+	if f.needsRelay {
+		wanted.Relay = f.Relay
+	}
 	f.mu.Unlock()
 	if !applied || !needed && len(processes) == 0 { // leave running routers alone until the first Apply
 		return nil
@@ -62,11 +66,11 @@ func (f *Feed) reconcileProcesses(ctx context.Context) error {
 	if err := f.recordPortConflicts(ctx); err != nil {
 		return fmt.Errorf("list host ports: %w", err)
 	}
-	program, err := f.Processes.Program()
+	wanted.Program, err = f.Processes.Program()
 	if err != nil {
 		return fmt.Errorf("copy the binary for the HTTP router: %w", err)
 	}
-	start, remove := planProcesses(processes, statuses, program, needed)
+	start, remove := planProcesses(processes, statuses, wanted, needed)
 	for _, number := range remove {
 		if err := f.Processes.RemoveRouter(ctx, number); err != nil {
 			return fmt.Errorf("remove HTTP router %d: %w", number, err)
@@ -76,8 +80,8 @@ func (f *Feed) reconcileProcesses(ctx context.Context) error {
 	if start == 0 {
 		return nil
 	}
-	f.Log.Info("starting an HTTP router", "number", start, "program", program)
-	if err := f.Processes.StartRouter(ctx, start); err != nil {
+	f.Log.Info("starting an HTTP router", "number", start, "program", wanted.Program)
+	if err := f.Processes.StartRouter(ctx, start, wanted.Relay); err != nil {
 		return fmt.Errorf("start an HTTP router: %w", err)
 	}
 	f.waitUntilListening(ctx, start)
@@ -94,7 +98,7 @@ func (f *Feed) recordPortConflicts(ctx context.Context) error {
 	defer f.mu.Unlock()
 	f.portConflicts = nil
 	for _, host := range f.desired.Hosts {
-		if pod := pods[host.Port]; pod != "" {
+		if pod := pods[host.Port]; pod != "" && !f.desired.Settings.RelayOnly {
 			conflict := fmt.Sprintf("port %d is not served: it is a hostPort of Pod %s", host.Port, pod)
 			f.portConflicts = append(f.portConflicts, conflict)
 		}
@@ -124,10 +128,10 @@ func (f *Feed) waitUntilListening(ctx context.Context, number int) {
 }
 
 // planProcesses returns the number of the router to start (0 for none) and the numbers of the routers to remove. A
-// router that runs another version of the binary is replaced. The old router is removed when its last connection has
-// closed.
+// router that differs from wanted in its program or its relay is replaced. The old router is removed when its last
+// connection has closed.
 func planProcesses(
-	present []runtime.Router, statuses []router.Status, program string, needed bool,
+	present []runtime.Router, statuses []router.Status, wanted runtime.Router, needed bool,
 ) (start int, remove []int) {
 	newest := runtime.Router{}
 	for _, p := range present {
@@ -142,7 +146,7 @@ func planProcesses(
 			remove = append(remove, p.Number)
 		}
 	}
-	if needed && (!newest.Running || newest.Program != program) {
+	if needed && (!newest.Running || newest.Program != wanted.Program || newest.Relay != wanted.Relay) {
 		start = newest.Number + 1
 	}
 	return start, remove

@@ -1,10 +1,11 @@
-package loopback
+package relay
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"strings"
@@ -80,11 +81,11 @@ func eventually(t *testing.T, what string, check func() error) {
 	}
 }
 
-func TestRelayServesNodePortsOnLoopback(t *testing.T) {
+func TestLoopbackServesNodePorts(t *testing.T) {
 	name := types.NamespacedName{Namespace: "default", Name: "web"}
 	nodePort := int32(testport.Reserve(t).Port())
 	n := nodeproto.NewNetwork()
-	r := New()
+	r := NewLoopback(slog.New(slog.DiscardHandler))
 	routeTo := func(address string) {
 		t.Helper()
 		svc := &corev1.Service{Spec: corev1.ServiceSpec{ClusterIP: address}}
@@ -132,7 +133,7 @@ func TestRelayServesNodePortsOnLoopback(t *testing.T) {
 	}
 }
 
-func TestRelaySkipsNonTCPPorts(t *testing.T) {
+func TestLoopbackSkipsNonTCPPorts(t *testing.T) {
 	svc := &corev1.Service{Spec: corev1.ServiceSpec{ClusterIP: "10.96.0.7", Ports: []corev1.ServicePort{
 		{Port: 80, NodePort: 30080, Protocol: corev1.ProtocolTCP},
 		{Port: 81},

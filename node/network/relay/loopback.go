@@ -1,0 +1,133 @@
+package relay
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"net/netip"
+	"sync"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
+)
+
+// Loopback listens at 127.0.0.1 on the node ports of Services, for the node's own processes. Forwarding these
+// connections in the kernel would require route_localnet on all links. That setting would expose every loopback
+// listener to other hosts. Apply and Run may be called concurrently.
+type Loopback struct {
+	relay *Relay
+	wake  wakeup.Signal // triggers an update of the listeners
+
+	mu       sync.Mutex
+	services map[types.NamespacedName]map[uint16]netip.AddrPort // the target of each node port; guarded by mu
+}
+
+// NewLoopback returns a Loopback that does nothing until Run.
+func NewLoopback(log *slog.Logger) *Loopback {
+	return &Loopback{
+		relay:    New(log),
+		wake:     wakeup.New(),
+		services: map[types.NamespacedName]map[uint16]netip.AddrPort{},
+	}
+}
+
+// Apply records the node ports of changed Services; see routing.Router. It never fails.
+func (l *Loopback) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	names := changed.Services
+	if changed.Full {
+		clear(l.services)
+		for name := range n.Services {
+			names = append(names, name)
+		}
+	}
+	for _, name := range names {
+		delete(l.services, name)
+		if ports := nodePortTargets(n.Services[name]); len(ports) > 0 {
+			l.services[name] = ports
+		}
+	}
+	l.wake.Send()
+	return nil
+}
+
+// nodePortTargets maps each TCP node port of a Service to its ClusterIP and port. svc may be nil.
+func nodePortTargets(svc *corev1.Service) map[uint16]netip.AddrPort {
+	if svc == nil {
+		return nil
+	}
+	address, err := netip.ParseAddr(svc.Spec.ClusterIP)
+	if err != nil {
+		return nil // headless, or not allocated yet
+	}
+	ports := map[uint16]netip.AddrPort{}
+	for _, p := range svc.Spec.Ports {
+		if p.NodePort != 0 && (p.Protocol == corev1.ProtocolTCP || p.Protocol == "") {
+			ports[uint16(p.NodePort)] = netip.AddrPortFrom(address, uint16(p.Port))
+		}
+	}
+	return ports
+}
+
+// targets returns the target of each port.
+func (l *Loopback) targets() map[uint16]netip.AddrPort {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := map[uint16]netip.AddrPort{}
+	for _, ports := range l.services {
+		maps.Copy(all, ports)
+	}
+	return all
+}
+
+// loopbackPorts returns ports that admit every client, since only the node's own processes can connect.
+func loopbackPorts(targets map[uint16]netip.AddrPort) (ports []Port) {
+	anyone := Clients{{Prefix: netip.PrefixFrom(netip.IPv4Unspecified(), 0)}}
+	for number, target := range targets {
+		ports = append(ports, Port{
+			Frontend: Frontend{Protocol: corev1.ProtocolTCP, Number: number},
+			Clients:  anyone,
+			Targets:  []Target{{Address: target, Clients: anyone}},
+		})
+	}
+	return ports
+}
+
+// Run listens on the ports until ctx is done. It skips ports that other processes use, and retries them after each
+// Apply.
+func (l *Loopback) Run(ctx context.Context) error {
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	listeners := map[uint16]net.Listener{}
+	defer func() {
+		for _, listener := range listeners {
+			listener.Close()
+		}
+	}()
+	for l.wake.Wait(ctx) {
+		targets := l.targets()
+		l.relay.SetPorts(loopbackPorts(targets))
+		for port, listener := range listeners {
+			if _, wanted := targets[port]; !wanted {
+				listener.Close()
+				delete(listeners, port)
+			}
+		}
+		for port := range targets {
+			if listeners[port] != nil {
+				continue
+			}
+			address := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: int(port)}
+			if listener, err := net.ListenTCP("tcp4", address); err == nil {
+				listeners[port] = listener
+				serving.Go(func() { l.relay.serveTCP(ctx, listener) })
+			}
+		}
+	}
+	return nil
+}
