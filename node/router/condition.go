@@ -39,7 +39,7 @@ func compileCondition(c *ingress.Condition) (condition, error) {
 		return func(_ *exchange, path string) bool { return strings.HasPrefix(path, c.Value) }, nil
 	case ingress.ClientIn:
 		clients, err := netip.ParsePrefix(c.Value)
-		return func(x *exchange, _ string) bool { return clients.Contains(x.client) }, err
+		return func(x *exchange, _ string) bool { return prefixContains(clients, x.client) }, err
 	}
 	return compileComparison(c)
 }

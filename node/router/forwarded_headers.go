@@ -13,7 +13,7 @@ import (
 // clientAddress returns the client's address, and whether the request came through a trusted proxy.
 func (t *routingTable) clientAddress(in *http.Request) (client netip.Addr, proxied bool) {
 	from, _ := netip.ParseAddrPort(in.RemoteAddr)
-	client = from.Addr().Unmap()
+	client = canonical(from.Addr())
 	if !prefixesContain(t.settings.TrustedProxies, client) {
 		return client, false
 	}
@@ -23,7 +23,7 @@ func (t *routingTable) clientAddress(in *http.Request) (client netip.Addr, proxi
 		if err != nil {
 			break
 		}
-		client = address.Unmap()
+		client = address
 		if !prefixesContain(t.settings.TrustedProxies, client) {
 			break
 		}
@@ -34,10 +34,17 @@ func (t *routingTable) clientAddress(in *http.Request) (client netip.Addr, proxi
 // parseHop parses an entry of X-Forwarded-For, to which some proxies add the port.
 func parseHop(text string) (netip.Addr, error) {
 	if withPort, err := netip.ParseAddrPort(text); err == nil {
-		return withPort.Addr(), nil
+		return canonical(withPort.Addr()), nil
 	}
-	return netip.ParseAddr(text)
+	if strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") {
+		text = text[1 : len(text)-1]
+	}
+	address, err := netip.ParseAddr(text)
+	return canonical(address), err
 }
+
+// canonical returns an address in the form that ranges match: IPv4 is not mapped to IPv6, and there is no zone.
+func canonical(address netip.Addr) netip.Addr { return address.Unmap().WithZone("") }
 
 // trustedHeader returns the first value in a header set by a trusted proxy. The first value comes from the hop nearest
 // to the client. It returns "" if the request did not come from a trusted proxy.
@@ -108,7 +115,8 @@ func (x *exchange) setForwardedHeaders(out *http.Request) {
 		return
 	}
 	hops := x.in.Header["X-Forwarded-For"]
-	values[0] = strings.Join(slices.Concat(hops, []string{hostname(x.in.RemoteAddr)}), ", ")
+	proxy, _ := parseHop(x.in.RemoteAddr) // clientAddress has parsed it
+	values[0] = strings.Join(slices.Concat(hops, []string{proxy.String()}), ", ")
 	if len(hops) == 0 {
 		values[4] = cmp.Or(x.in.Header.Get("X-Real-Ip"), client)
 	}

@@ -125,5 +125,13 @@ func (x *exchange) checkPassword(users *basicAuthUsers, realm string) bool {
 }
 
 func prefixesContain(ranges []netip.Prefix, address netip.Addr) bool {
-	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(address) })
+	return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return prefixContains(p, address) })
+}
+
+// prefixContains is like p.Contains, but a range such as ::ffff:10.0.0.0/104 contains the IPv4 addresses that it maps.
+func prefixContains(p netip.Prefix, address netip.Addr) bool {
+	if address.Is4() && p.Addr().Is4In6() && p.Masked().Addr().Is4In6() {
+		address = netip.AddrFrom16(address.As16())
+	}
+	return p.Contains(address)
 }

@@ -51,7 +51,7 @@ func (l proxyListener) Accept() (net.Conn, error) {
 	}
 	var peer netip.Addr
 	if address, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
-		peer = address.AddrPort().Addr().Unmap()
+		peer = canonical(address.AddrPort().Addr())
 	}
 	if !prefixesContain(l.router.table.Load().settings.TrustedProxies, peer) {
 		return conn, nil

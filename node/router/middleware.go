@@ -11,6 +11,7 @@ import (
 	"unique"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/node/network/relay"
 )
 
 // middleware is a compiled ingress.Middleware.
@@ -123,8 +124,8 @@ func (x *exchange) clientAt(hop ingress.ClientHop) netip.Addr {
 	entries := strings.Split(strings.Join(x.in.Header["X-Forwarded-For"], ","), ",")
 	for i, text := range slices.Backward(entries) {
 		address, _ := parseHop(strings.TrimSpace(text)) // an invalid entry gives the zero address
-		if len(entries)-i == hop.Depth || hop.Depth == 0 && !prefixesContain(hop.Skip, address.Unmap()) {
-			return address.Unmap()
+		if len(entries)-i == hop.Depth || hop.Depth == 0 && !prefixesContain(hop.Skip, address) {
+			return address
 		}
 	}
 	return netip.Addr{}
@@ -147,14 +148,14 @@ func (x *exchange) logIn(m *middleware) bool {
 func (x *exchange) withinQuota(r *route, m *middleware) bool {
 	q, origin := m.Quota, r.Origin
 	origin.Name += " " + m.Name
-	key := clientKey{origin: unique.Make(origin), address: x.clientAt(q.Client)}
+	key := clientKey{origin: unique.Make(origin), address: relay.CountedAs(x.clientAt(q.Client))}
 	switch {
 	case q.ByHeader != "":
 		key.address = hashAsAddress(x.requestHeader(q.ByHeader))
 	case q.ByHost:
 		key.address = hashAsAddress(x.hostname)
 	case !key.address.IsValid():
-		key.address = x.client
+		key.address = relay.CountedAs(x.client)
 	}
 	limiter := x.router.rateLimiter
 	if q.Concurrent == 0 {

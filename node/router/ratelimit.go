@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/node/network/relay"
 )
 
 // maxClients is the size of each of the two generations of clients whose request rates are tracked. Both together
@@ -124,7 +125,7 @@ func (x *exchange) passesRateLimits(routes []*route) bool {
 		if limits == nil || counted || prefixesContain(limits.Exempt, x.client) {
 			continue
 		}
-		key := clientKey{origin: unique.Make(r.Origin), address: x.client}
+		key := clientKey{origin: unique.Make(r.Origin), address: relay.CountedAs(x.client)}
 		if !x.router.rateLimiter.acquire(key, limits, x.start) {
 			return false
 		}

@@ -56,6 +56,16 @@ func TestRenewalsAreJittered(t *testing.T) {
 	}, names...)
 }
 
+func TestHostWithOnlyAAAARecordGetsCertificate(t *testing.T) {
+	withFakeEnv(t, func(w *fakeEnv) {
+		w.set(func() { w.dns["web.example.com"] = "2001:db8::1" })
+		w.runLeader(time.Hour)
+		if status := w.certificate("web").Status; len(status.Chain) == 0 {
+			t.Errorf("there is none: %s", status.Message)
+		}
+	}, "web")
+}
+
 func TestValidationFailureBacksOffUntilDNSChanges(t *testing.T) {
 	withFakeEnv(t, func(w *fakeEnv) {
 		begin := time.Now()
