@@ -127,6 +127,9 @@ func (c *Cluster) Network() NetworkSpec {
 	return *c.Spec.Network
 }
 
+// AcceptsIPv6 reports whether IPv6 clients may reach published ports.
+func (s *ClusterSpec) AcceptsIPv6() bool { return s.Network != nil && s.Network.IPv6 }
+
 // LoadBalancerSpec configures how Services of type LoadBalancer are reached.
 type LoadBalancerSpec struct {
 	// Addresses is the pool for Services: single addresses, ranges such as 192.0.2.10-192.0.2.20, and CIDRs.

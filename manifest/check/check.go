@@ -35,6 +35,7 @@ func Checks() []Check {
 		IfComplete(checkAutoscalers),
 		IfComplete(checkAdmission),
 		IfComplete(checkAlerts),
+		IfComplete(forEach(checkHostIPs)),
 		Notes(storageNotes),
 		Notes(dataSourceNotes),
 		Notes(backupStopNotes),

@@ -2,13 +2,40 @@ package check
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
+
+// checkHostIPs rejects host ports at an IPv6 address, unless the cluster accepts IPv6 clients.
+func checkHostIPs(c *manifest.Compilation, d decode.Located) {
+	spec, at := object.PodSpec(d.Object)
+	if spec == nil || c.Settings.AcceptsIPv6() {
+		return
+	}
+	rejectIPv6HostIPs(c, d, at+".initContainers", spec.InitContainers)
+	rejectIPv6HostIPs(c, d, at+".containers", spec.Containers)
+}
+
+func rejectIPv6HostIPs(c *manifest.Compilation, d decode.Located, at string, containers []corev1.Container) {
+	const text = "is an IPv6 address: set spec.network.ipv6 in %s, or use an IPv4 address"
+	for i := range containers {
+		for j, port := range containers[i].Ports {
+			address, _ := netip.ParseAddr(port.HostIP) // zero if there is none
+			if port.HostPort != 0 && address.Is6() && !address.IsUnspecified() {
+				field := fmt.Sprintf("%s[%d].ports[%d].hostIP", at, i, j)
+				c.Reject(d.FieldProblem(object.CodeInvalidValue, field, text, source.ClusterFile))
+			}
+		}
+	}
+}
 
 // portUser is an object that opens a port on nodes.
 type portUser struct {

@@ -106,12 +106,16 @@ FOWNER FSETID IPC_LOCK IPC_OWNER KILL LEASE LINUX_IMMUTABLE MAC_ADMIN MAC_OVERRI
 NET_BROADCAST NET_RAW PERFMON SETFCAP SETGID SETPCAP SETUID SYSLOG SYS_ADMIN SYS_BOOT SYS_CHROOT SYS_MODULE SYS_NICE
 SYS_PACCT SYS_PTRACE SYS_RAWIO SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG WAKE_ALARM`)
 
-// strictHostIPs rejects IPv6 host addresses, because the cluster uses only IPv4.
+// strictHostIPs rejects the IPv6 host addresses at which no port can be published.
 func strictHostIPs(at *field.Path, ports []corev1.ContainerPort) (errs field.ErrorList) {
 	for i, port := range ports {
 		ip, err := netip.ParseAddr(port.HostIP)
-		if err == nil && port.HostPort != 0 && !ip.Is4() && !ip.IsUnspecified() {
-			errs = append(errs, field.Invalid(at.Index(i).Child("hostIP"), port.HostIP, "must be an IPv4 address"))
+		if err != nil || port.HostPort == 0 || !ip.Is6() {
+			continue
+		}
+		if ip.Is4In6() || ip.Zone() != "" || ip.IsLinkLocalUnicast() || ip.IsMulticast() {
+			const detail = "must not be a link-local, multicast or IPv4-mapped IPv6 address"
+			errs = append(errs, field.Invalid(at.Index(i).Child("hostIP"), port.HostIP, detail))
 		}
 	}
 	return errs

@@ -33,11 +33,18 @@ type networkBuilder struct {
 	*output
 	all  serviceList
 	used map[string]network // by title
+	ipv6 bool               // the cluster accepts IPv6 clients
 }
 
 // addNetworks converts networks, names and ports.
 func (c *converter) addNetworks() {
-	b := &networkBuilder{c.report, c.output, c.all, map[string]network{}}
+	b := &networkBuilder{
+		report: c.report,
+		output: c.output,
+		all:    c.all,
+		used:   map[string]network{},
+		ipv6:   c.cluster.AcceptsIPv6(),
+	}
 	for _, s := range c.all {
 		b.connect(s)
 	}
@@ -67,7 +74,7 @@ func (b *networkBuilder) connect(s *service) {
 	resolver := resolverBuilder{b.report, s}
 	resolver.setResolver()
 	resolver.setExtraHosts()
-	b.addServicePolicy(s, networks, portBuilder{b.report, b.output, s}.addPorts(networks))
+	b.addServicePolicy(s, networks, portBuilder{b.report, b.output, s, b.ipv6}.addPorts(networks))
 }
 
 // networksOf returns the networks of a service that has its own Pod, in the order in which names are looked up.

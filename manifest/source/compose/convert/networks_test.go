@@ -178,9 +178,14 @@ func portsOfWeb(set load.Set) string {
 	for _, p := range networkObjects[*appsv1.Deployment](set)["shop/web"].Spec.Template.Spec.Containers[0].Ports {
 		all = append(all, fmt.Sprintf("%s:%d:%d/%s", p.HostIP, p.HostPort, p.ContainerPort, p.Protocol))
 	}
-	if svc := networkObjects[*corev1.Service](set)["shop/web-ports"]; svc != nil {
+	for _, name := range []string{"shop/web-ports", "shop/web-ports-ipv4", "shop/web-ports-ipv6"} {
+		svc := networkObjects[*corev1.Service](set)[name]
+		if svc == nil {
+			continue
+		}
+		clients := strings.Join(svc.Spec.LoadBalancerSourceRanges, ",")
 		for _, p := range svc.Spec.Ports {
-			all = append(all, fmt.Sprintf("nodes:%d:%d/%s", p.Port, p.TargetPort.IntVal, p.Protocol))
+			all = append(all, fmt.Sprintf("nodes%s:%d:%d/%s", clients, p.Port, p.TargetPort.IntVal, p.Protocol))
 		}
 	}
 	return strings.Join(all, " ")
@@ -204,6 +209,46 @@ func TestPortsArePublished(t *testing.T) {
 		if got := portsOfWeb(loadNetworks(t, networkProject(keys))); got != want {
 			t.Errorf("%s: %q, want %q", keys, got, want)
 		}
+	}
+}
+
+// loadWithIPv6 loads networkProject in a cluster that accepts IPv6 clients.
+func loadWithIPv6(t *testing.T, keys string) load.Set {
+	t.Helper()
+	files := networkProject(keys)
+	files["mainstay.yaml"] = "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: test}\n" +
+		"spec: {network: {ipv6: true}}\n"
+	return loadNetworks(t, files)
+}
+
+func TestPortsKeepTheirAddressFamily(t *testing.T) {
+	for keys, want := range map[string]string{
+		"ports: ['80:80']":                                 ":80:80/TCP",
+		"ports: ['0.0.0.0:80:80']":                         "0.0.0.0:80:80/TCP",
+		"ports: ['[::]:80:80']":                            ":::80:80/TCP",
+		"ports: ['[::1]:8080:80']":                         "::1:8080:80/TCP",
+		"ports: ['0.0.0.0:80:80', '[::]:80:80']":           ":80:80/TCP",
+		"ports: ['[::]:80:80', '80:80']":                   ":80:80/TCP",
+		"scale: 2, ports: ['0.0.0.0:80:80', '[::]:80:80']": "nodes:80:80/TCP",
+		"scale: 2, ports: ['0.0.0.0:1:1', '[::]:2:2']":     "nodes0.0.0.0/0:1:1/TCP nodes::/0:2:2/TCP",
+	} {
+		if got := portsOfWeb(loadWithIPv6(t, keys)); got != want {
+			t.Errorf("%s: %q, want %q", keys, got, want)
+		}
+	}
+}
+
+func TestPortOnIPv6LoopbackStaysPrivate(t *testing.T) {
+	set := loadWithIPv6(t, "ports: ['[::1]:8080:80']")
+	if p := networkObjects[*networkingv1.NetworkPolicy](set)["shop/service-web"]; p != nil {
+		t.Errorf("a policy opens it: %+v", p.Spec.Ingress)
+	}
+}
+
+func TestP9PortOnIPv6AddressNamesTheSetting(t *testing.T) {
+	notes := loadNetworks(t, networkProject("ports: ['[::1]:8080:80']")).Notes
+	if !strings.Contains(fmt.Sprint(notes), "is not published: set spec.network.ipv6 in mainstay.yaml") {
+		t.Errorf("the notes are %v", notes)
 	}
 }
 

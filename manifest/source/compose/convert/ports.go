@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -25,6 +26,9 @@ const (
 	// firstDynamicPort and dynamicPorts are IANA's range for ports that nobody has asked for by number.
 	firstDynamicPort, dynamicPorts = 49152, 16384
 )
+
+// The host addresses that stand for all addresses of one family. With "", a port is open for both.
+const allIPv4, allIPv6 = "0.0.0.0", "::"
 
 // portSpec renames the type, which has a field of its own name.
 type portSpec = corev1.ContainerPort
@@ -41,6 +45,7 @@ type portBuilder struct {
 	*report
 	*output
 	*service
+	ipv6 bool // the cluster accepts IPv6 clients
 }
 
 // addPorts converts ports and expose. It returns the ports of the container that any Pod may reach.
@@ -79,10 +84,37 @@ func (b portBuilder) publishedPorts() (ports []publishedPort) {
 			}
 		}
 	}
+	ports = mergeFamilies(ports)
 	slices.SortStableFunc(ports, func(a, b publishedPort) int {
 		return cmp.Or(cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.ContainerPort, b.ContainerPort))
 	})
 	return ports
+}
+
+// mergeFamilies replaces the entries that together open a port for IPv4 and IPv6 by one.
+func mergeFamilies(ports []publishedPort) (merged []publishedPort) {
+	has := map[portSpec]bool{}
+	for _, p := range ports {
+		has[p.portSpec] = true
+	}
+	seen := map[portSpec]bool{}
+	for _, p := range ports {
+		isForBoth := has[p.at("")] || has[p.at(allIPv4)] && has[p.at(allIPv6)]
+		if isForBoth && (p.HostIP == allIPv4 || p.HostIP == allIPv6) {
+			p.HostIP = ""
+		}
+		if !seen[p.portSpec] {
+			seen[p.portSpec] = true
+			merged = append(merged, p)
+		}
+	}
+	return merged
+}
+
+// at returns the same port at another host address.
+func (p publishedPort) at(hostIP string) portSpec {
+	p.HostIP = hostIP
+	return p.portSpec
 }
 
 // parsePort sets all of p but its HostPort. If ok is false, it has reported why the port is not published.
@@ -96,11 +128,11 @@ func (b portBuilder) parsePort(p publishedPort, config types.ServicePortConfig) 
 		b.refuse(object.CodeUnsupportedValue, key, "only tcp and udp can be published: use network_mode: host")
 	case err != nil:
 		b.refuse(object.CodeInvalidValue, key, "the host's address must be an IP address")
-	case !address.Is4():
-		b.note(object.CodeNoEffect, key, "is not published, because the cluster uses only IPv4")
-	case address.IsUnspecified():
+	case !address.Is4() && !b.ipv6:
+		b.note(object.CodeNoEffect, key, "is not published: set spec.network.ipv6 in %s", source.ClusterFile)
+	case config.HostIP == "" || address.IsUnspecified() && !b.ipv6:
 		return p, true
-	case p.isBalanced:
+	case p.isBalanced && !address.IsUnspecified():
 		const text = "a port on one address leads to one container: remove the address, or use one replica"
 		b.refuse(object.CodeUnsupportedValue, key, text)
 	default:
@@ -154,17 +186,37 @@ func (b portBuilder) dynamicPort(p publishedPort) int32 {
 	return firstDynamicPort + (int32(hash.Sum32()%dynamicPorts)+p.ContainerPort)%dynamicPorts
 }
 
-// publish turns ports into host ports, or into a LoadBalancer on the nodes.
+// publish turns ports into host ports, or into LoadBalancers on the nodes.
 func (b portBuilder) publish(ports []publishedPort) {
-	svc := &corev1.Service{ObjectMeta: b.ownedBy(b.service, objectName(b.name+"-ports"))}
-	origins := map[string]project.Key{}
+	balanced := map[string][]publishedPort{} // by host address
 	for _, p := range ports {
-		if !p.isBalanced {
-			b.origins[fmt.Sprintf("ports[%d]", len(b.container.Ports))] = p.key
-			b.container.Ports = append(b.container.Ports, p.portSpec)
+		if p.isBalanced {
+			balanced[p.HostIP] = append(balanced[p.HostIP], p)
 			continue
 		}
-		origins[fmt.Sprintf("spec.ports[%d]", len(svc.Spec.Ports))] = p.key
+		b.origins[fmt.Sprintf("ports[%d]", len(b.container.Ports))] = p.key
+		b.container.Ports = append(b.container.Ports, p.portSpec)
+	}
+	if len(balanced) == 0 {
+		return
+	}
+	b.addBalancer("-ports", balanced[""])
+	b.addBalancer("-ports-ipv4", balanced[allIPv4], allIPv4+"/0")
+	b.addBalancer("-ports-ipv6", balanced[allIPv6], allIPv6+"/0")
+	const text = "several containers share these ports, so they are open on the addresses of all nodes, " +
+		"but not on 127.0.0.1"
+	b.note(object.CodeSubstituted, b.key.Child("ports"), text)
+}
+
+// addBalancer adds a LoadBalancer for ports, if there are any. suffix ends its name.
+func (b portBuilder) addBalancer(suffix string, ports []publishedPort, sourceRanges ...string) {
+	if len(ports) == 0 {
+		return
+	}
+	svc := &corev1.Service{ObjectMeta: b.ownedBy(b.service, objectName(b.name+suffix))}
+	origins := map[string]project.Key{"": b.key.Child("ports")}
+	for i, p := range ports {
+		origins[fmt.Sprintf("spec.ports[%d]", i)] = p.key
 		svc.Spec.Ports = append(svc.Spec.Ports, corev1.ServicePort{
 			Name:       fmt.Sprintf("%s-%d", strings.ToLower(string(p.Protocol)), p.HostPort),
 			Protocol:   p.Protocol,
@@ -172,16 +224,10 @@ func (b portBuilder) publish(ports []publishedPort) {
 			TargetPort: intstr.FromInt32(p.ContainerPort),
 		})
 	}
-	if len(svc.Spec.Ports) == 0 {
-		return
-	}
 	svc.Spec.Type, svc.Spec.Selector = corev1.ServiceTypeLoadBalancer, b.selector(b.service)
 	svc.Spec.LoadBalancerClass, svc.Spec.AllocateLoadBalancerNodePorts = new(traffic.BalancerOnNodes), new(false)
-	origins[""] = b.key.Child("ports")
+	svc.Spec.LoadBalancerSourceRanges = sourceRanges
 	b.add(svc, origins[""]).Origins = origins
-	const text = "several containers share these ports, so they are open on the addresses of all nodes, " +
-		"but not on 127.0.0.1"
-	b.note(object.CodeSubstituted, origins[""], text)
 }
 
 // addExposedPorts lists the single ports of expose in the container. As in Compose, that is only a description.
@@ -210,7 +256,7 @@ func addExposedPorts(s *service) {
 func openPorts(ports []publishedPort) (open []networkingv1.NetworkPolicyPort) {
 	var end int32
 	for _, p := range ports {
-		if strings.HasPrefix(p.HostIP, "127.") {
+		if address, err := netip.ParseAddr(p.HostIP); err == nil && address.IsLoopback() {
 			continue
 		}
 		number, last := p.ContainerPort, len(open)-1
