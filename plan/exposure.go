@@ -16,8 +16,13 @@ import (
 )
 
 // ExposureNotes returns a note for each route whose hosts go offline because its Gateway is internal, and for each new
-// or changed route that is public because such a Gateway is deferred.
-func ExposureNotes(desired []Desired, deferrals []upgrade.Deferral, r state.Reader) (notes []object.Problem) {
+// or changed route that is public because such a Gateway is deferred. If the commit turns IPv6 on, the notes
+// also list the ports that this opens.
+func ExposureNotes(desired []Desired, deferrals []upgrade.Deferral, r state.Reader) []object.Problem {
+	return append(gatewayNotes(desired, deferrals, r), ipv6Notes(desired, r)...)
+}
+
+func gatewayNotes(desired []Desired, deferrals []upgrade.Deferral, r state.Reader) (notes []object.Problem) {
 	staysPublic := upgrade.KeptPublic(deferrals)
 	mayBeChanged := func(d *Desired) bool { // a comparison with encrypted values would confirm a guess (P11)
 		source, ok := state.Get[*object.Source](r, sourceKeyOf(d))
@@ -56,13 +61,17 @@ func routeNotes(desired []Desired, parent *Desired, selects func(*Desired) bool,
 		if isHidden || len(names) == 0 || slices.Contains(names, ingress.AnyHost) {
 			names = []string{"its hosts"}
 		}
-		notes = append(notes, object.Problem{
-			Path:    d.Path,
-			Line:    d.Line,
-			Object:  upgrade.Title(d.Object),
-			Code:    object.CodeSuspiciousValue,
-			Message: strings.Join(names, ", ") + " " + text,
-		})
+		notes = append(notes, exposureNote(d, strings.Join(names, ", ")+" "+text))
 	}
 	return notes
+}
+
+func exposureNote(d *Desired, message string) object.Problem {
+	return object.Problem{
+		Path:    d.Path,
+		Line:    d.Line,
+		Object:  upgrade.Title(d.Object),
+		Code:    object.CodeSuspiciousValue,
+		Message: message,
+	}
 }
