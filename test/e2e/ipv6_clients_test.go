@@ -59,6 +59,9 @@ func TestP17IPv6ClientsReachPortsOnlyWithTheSetting(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
+	if err := getOn(conn); err != nil { // the Pod would close a connection that sends no first request
+		t.Fatal(err)
+	}
 	node.kill(t)
 	f.awaitPorts(t, address, published...) // P5
 	f.startAgent(t, node)
@@ -108,9 +111,13 @@ func getOn(conn net.Conn) error {
 	_ = conn.SetDeadline(time.Now().Add(patience / 4))
 	_, _ = io.WriteString(conn, "GET / HTTP/1.1\r\nHost: web\r\n\r\n") // an error shows in the response
 	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err == nil && response.StatusCode != http.StatusOK {
+	if err != nil {
+		return err
+	}
+	if response.StatusCode != http.StatusOK {
 		return errors.New(response.Status)
 	}
+	_, err = io.Copy(io.Discard, response.Body)
 	return err
 }
 
