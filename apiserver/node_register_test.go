@@ -251,19 +251,22 @@ func TestRegistrationAdoptsPodsOfUnknownNode(t *testing.T) {
 		cluster("home", ""),
 		pod("a", "unbound", ""),
 		pod("a", "elsewhere", "n2"),
+		pod("a", "pinned", "n1"),
 	)
 	req := registration("n1",
 		runningPod("old", "n1", "u1", "10.244.7.2"),
 		runningPod("unbound", "n1", "u2", "10.244.7.3"),
 		runningPod("elsewhere", "n1", "u3", ""),
 		runningPod("of-the-nodes-old-name", "n0", "u4", ""),
+		runningPod("pinned", "n1", "u5", ""),
 	)
 	got, err := s.agent("n1").Register(t.Context(), req)
-	if err != nil || got.Adopted != 3 || got.PodCIDR != "10.244.7.0/24" {
-		t.Fatalf("%+v, %v, want 3 adopted Pods and their range", got, err)
+	if err != nil || got.Adopted != 4 || got.PodCIDR != "10.244.7.0/24" {
+		t.Fatalf("%+v, %v, want 4 adopted Pods and their range", got, err)
 	}
 	view := s.store.View()
-	for name, uid := range map[string]types.UID{"old": "u1", "unbound": "u2", "of-the-nodes-old-name": "u4"} {
+	adopted := map[string]types.UID{"old": "u1", "unbound": "u2", "of-the-nodes-old-name": "u4", "pinned": "u5"}
+	for name, uid := range adopted {
 		p, ok := state.Get[*corev1.Pod](view, state.Key{Namespace: "a", Name: name})
 		if !ok || p.UID != uid || p.Spec.NodeName != "n1" {
 			t.Errorf("%s was not adopted: %+v", name, p)

@@ -306,7 +306,7 @@ func adoptPods(tx *state.Txn, cluster *object.Cluster, node *corev1.Node, req no
 			continue
 		}
 		if existing, ok := state.Get[*corev1.Pod](tx, state.KeyOf(pod)); ok {
-			if existing.Spec.NodeName != "" {
+			if !isPlaceholderFor(existing, pod, req.Node.Name) {
 				continue // it is known, and runs here or elsewhere
 			}
 			tx.Delete(existing)
@@ -322,6 +322,13 @@ func adoptPods(tx *state.Txn, cluster *object.Cluster, node *corev1.Node, req no
 		n++
 	}
 	return n
+}
+
+// isPlaceholderFor reports whether a stored Pod was created only because the one that runs on a node was unknown. A
+// declared Pod may name that node itself.
+func isPlaceholderFor(stored, running *corev1.Pod, node string) bool {
+	neverRan := stored.UID != running.UID && len(stored.Status.ContainerStatuses) == 0
+	return stored.Spec.NodeName == "" || stored.Spec.NodeName == node && neverRan
 }
 
 // deleteReplacements deletes the Pods of ReplicaSets that wait for the claims of an adopted Pod. Otherwise they could
