@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bytes"
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -72,7 +73,7 @@ func (f *scatteredFleet) checkWorks(t *testing.T, l *ledger) {
 	}
 	for _, p := range f.pods(t, "-l", "app=web") {
 		f.awaitOutput(t, []string{f.bin, "logs", p.Name}, "is listening")
-		f.awaitOutput(t, []string{f.bin, "exec", p.Name, "--", "/app", "check"})
+		f.mainstay(t, "exec", p.Name, "--", "/app", "check")
 	}
 	l.checkComplete(t)
 	f.awaitHealthy(t)
@@ -130,8 +131,8 @@ func TestClusterSpansNATAndIPv6(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(f.repo, "mainstay.yaml"), []byte(aCluster), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		plan, _ := f.try("plan", f.repo)
-		if err := findLine(plan, "NAT hides n2, n3"); err != nil {
+		_, differences := f.try("plan", f.repo) // the error has the notes
+		if err := findLine(fmt.Sprint(differences), "NAT hides n2, n3"); err != nil {
 			t.Error(err)
 		}
 		f.commit(t, "plain text", map[string]string{"mainstay.yaml": aCluster})

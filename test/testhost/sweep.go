@@ -83,8 +83,23 @@ func (s *site) remove() error {
 		unmount(s.dir),
 		s.removeCgroups(),
 		s.removeNamespaces(),
+		removeDeadWireGuardSockets(),
 		os.RemoveAll(s.dir),
 	)
+}
+
+// removeDeadWireGuardSockets removes what the killed WireGuard processes of nodes have left in a shared directory.
+func removeDeadWireGuardSockets() (err error) {
+	paths, _ := filepath.Glob("/var/run/wireguard/mw-*.sock") // the pattern is valid
+	for _, path := range paths {
+		conn, dialErr := net.Dial("unix", path)
+		if dialErr == nil {
+			conn.Close()
+		} else if errors.Is(dialErr, syscall.ECONNREFUSED) {
+			err = errors.Join(err, os.RemoveAll(path))
+		}
+	}
+	return err
 }
 
 // killProcesses kills the site's processes and waits until they are gone.
