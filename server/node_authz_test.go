@@ -228,6 +228,7 @@ func TestEndpointsAcceptOnlyTheirCertificates(t *testing.T) {
 	}
 	logs := nodeproto.PathLogs + victim.Namespace + "/" + victim.Name + "/app?uid=" + string(victim.UID)
 	shell := nodeproto.PathSessions + string(victim.UID) + "/exec?container=app&command=true&output=1"
+	relay := nodeproto.PathRelay + agent
 	server := s.token(t, join.TokenRequest{Role: object.RoleServer})
 	for _, tc := range []struct {
 		who, method, at, body string
@@ -248,6 +249,8 @@ func TestEndpointsAcceptOnlyTheirCertificates(t *testing.T) {
 		{"a viewer, past the server", "GET", agent + logs, "", agentTLS(viewer.ClientTLS()), 403},
 		{"a node, of another's shell", "GET", agent + shell, "", agentTLS(compromised.ClientTLS()), 403},
 		{"a viewer, past the server", "GET", agent + shell, "", agentTLS(viewer.ClientTLS()), 403},
+		{"a node, of another's network", "POST", agent + relay, "", agentTLS(compromised.ClientTLS()), 403},
+		{"a viewer, past the server", "POST", agent + relay, "", agentTLS(viewer.ClientTLS()), 403},
 		{"nobody, of an agent's metrics", "GET", agent + "/metrics", "", agentTLS(nobody.Clone()), 401},
 		{"a viewer, of an agent's metrics", "GET", agent + "/metrics", "", agentTLS(viewer.ClientTLS()), 200},
 		{"anybody, of an agent's health", "GET", agent + "/healthz", "", agentTLS(nobody.Clone()), 200},
