@@ -361,7 +361,8 @@ func TestP5TunnelsSurviveFaultsAndNeverFallBack(t *testing.T) {
 			f.awaitHealthy(t)
 		})
 	}
-	f.nodes[2].checkCleanup(t)
+	first.host.Run(t, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0") // as before it joined
+	first.checkCleanup(t)
 }
 
 // rotateKey makes a node's key a month old, and waits until it has been replaced.
