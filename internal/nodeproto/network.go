@@ -95,6 +95,8 @@ type Peer struct {
 
 	WireGuard *encryption.Status `json:"wireGuard,omitempty"`
 	Down      bool               `json:"down,omitempty"` // see encryption.Member
+	// MissingSince is set by an agent that keeps a peer which a rebuilt server does not know yet.
+	MissingSince time.Time `json:"missingSince,omitzero"`
 }
 
 // Challenge is an ACME HTTP-01 challenge: a CA uses it to check that a host name resolves to this cluster (RFC 8555,
@@ -228,5 +230,5 @@ func (n *Network) IsEncrypted() bool {
 			return true
 		}
 	}
-	return false
+	return len(n.Peers) <= 1 // there is no tunnel to wait for
 }

@@ -64,6 +64,9 @@ func encryptPeers(peers []podnet.Peer, n *nodeproto.Network) {
 		p.Encrypted = true
 		p.SharesAddress = !routable[p.Name].IsValid()
 		p.Endpoints = endpoints[p.Name]
+		if status := n.Peers[p.Name].WireGuard; status != nil {
+			p.BehindNAT = status.BehindNAT
+		}
 	}
 }
 

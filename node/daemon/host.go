@@ -137,7 +137,7 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 	}
 	host := Host{
 		Routers: []routing.Router{
-			{Name: "pods", Apply: podRouter(rt)},
+			{Name: "pods", Apply: podRouter(n.Name, rt)},
 			{Name: "services", Apply: apiRelay.Redirect(services), Drifted: servicesTable.damaged},
 			{Name: "policies", Apply: policies.Apply},
 			{Name: "IPv6", Apply: policies.ApplyIPv6, Drifted: ipv6Table.damaged},
@@ -210,11 +210,14 @@ func pingOnce(ctx context.Context, hosts []netip.Addr, wait time.Duration) (map[
 
 // podRouter returns the router that sets the routes to other nodes' Pods, and the names that Pods' addresses follow.
 // The runtime rechecks the routes periodically.
-func podRouter(rt *docker.Runtime) applyFunc {
+func podRouter(node string, rt *docker.Runtime) applyFunc {
 	var applied []podnet.Peer
 	return func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 		if changed.Full || len(changed.Services) > 0 {
 			rt.SetServices(n.Services)
+		}
+		if _, isListed := n.Peers[node]; !isListed && !n.IsEncrypted() {
+			return nil // a new node may hear of the others first, and VXLAN needs its own address
 		}
 		mayChangeEndpoints := len(changed.Services) > 0 && n.IsEncrypted()
 		if !changed.Full && !changed.Peers && !mayChangeEndpoints {

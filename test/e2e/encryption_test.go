@@ -48,6 +48,14 @@ spec:
 	return fmt.Sprintf(manifest, "pod", node, false, 100+node) + fmt.Sprintf(manifest, "host", node, true, 200+node)
 }
 
+// localService leads to the Pod on the third node. Only clients inside the cluster can use it through other nodes.
+const localService = `---
+apiVersion: v1
+kind: Service
+metadata: {name: local}
+spec: {type: NodePort, externalTrafficPolicy: Local, selector: {app: pod-3}, ports: [{port: 7000, nodePort: 30300}]}
+`
+
 // talker is a network namespace in which the test opens sockets.
 type talker struct {
 	name     string
@@ -202,7 +210,7 @@ func newTalkingFleet(t testing.TB) (*fleet, []talkPath) {
 		host.Run(t, "ip", "route", "add", remote.host.IP.String(), "dev", "eth0")
 	}
 	f.addNodeOn(t, remote)
-	f.deploy(t, map[string]string{"talkers.yaml": talkers(1) + talkers(2) + talkers(3)})
+	f.deploy(t, map[string]string{"talkers.yaml": talkers(1) + talkers(2) + talkers(3) + localService})
 	var pods, hosts []*talker
 	for i, m := range f.nodes {
 		m.host.Run(t, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=1")
@@ -223,7 +231,7 @@ func newTalkingFleet(t testing.TB) (*fleet, []talkPath) {
 			}
 		}
 	}
-	return f, paths
+	return f, append(paths, talkPath{pods[0], pods[2], f.nodes[1].host.IP.String() + ":30300"})
 }
 
 // awaitEncryption waits until all nodes have switched their routes.
@@ -361,8 +369,39 @@ func TestP5TunnelsSurviveFaultsAndNeverFallBack(t *testing.T) {
 			f.awaitHealthy(t)
 		})
 	}
-	first.host.Run(t, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0") // as before it joined
-	first.checkCleanup(t)
+	for _, c := range all { // they would not survive without address translation
+		c.client.Close()
+		c.server.Close()
+	}
+	if readable := f.readablePackets(t, func() { f.flushAndSend(t, first, paths) }); len(readable) > 0 {
+		t.Errorf("after nftables is flushed, these packets are not encrypted: %v", readable)
+	}
+	last := f.nodes[2]
+	last.host.Run(t, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0") // as before it joined
+	last.checkCleanup(t)
+}
+
+// flushAndSend sends datagrams from a Pod of a node that has no nftables rules, to another node's address.
+func (f *fleet) flushAndSend(t *testing.T, m *fleetNode, paths []talkPath) {
+	hasRule := func() error { return findLine(m.host.Run(t, "ip", "rule"), "from 10.244.") }
+	m.host.Run(t, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0")
+	m.eventually(t, "the agent notices the looser filter", hasRule)
+	m.kill(t)
+	saved := filepath.Join(m.host.Dir, "ruleset")
+	m.host.Run(t, "sh", "-c", `iptables-save >"$0" && nft flush ruleset`, saved)
+	paths[0].from.do(t, func() {
+		conn, err := net.Dial("udp4", netip.AddrPortFrom(f.nodes[1].host.IP, talkPort).String())
+		if err == nil {
+			_, err = conn.Write([]byte(plantedText))
+			conn.Close()
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	})
+	m.host.Run(t, "iptables-restore", saved)
+	f.startAgent(t, m)
+	m.awaitOutput(t, []string{"nft", "list", "tables"}, "wireguard")
 }
 
 // rotateKey makes a node's key a month old, and waits until it has been replaced.

@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/vishvananda/netlink"
@@ -16,6 +18,8 @@ const (
 	// markMask covers the bits of a packet's and a connection's mark that send it to a node's address through
 	// WireGuard. Their value depends on the cluster.
 	markMask = 0x7f000000
+	// plainMark is on a Pod's packet to a node that need not be encrypted, such as its reply from a host port.
+	plainMark = markMask
 	// markedRulePriority comes before the rules of VPNs such as wg-quick and Tailscale.
 	markedRulePriority = 109
 	// fallbackRulePriority comes after the main table. A host that has only IPv6 has no other route to IPv4 nodes.
@@ -45,7 +49,7 @@ func (n *Network) applyEncrypted(
 	if err != nil || device == 0 {
 		p.routes = nil
 	} else {
-		errs = append(errs, n.ensureRules(), ensureForwardRules(ctx, iptables, n.names, relayRules(n.names)))
+		errs = append(errs, n.ensureRules(hostNets), ensureForwardRules(ctx, iptables, n.names, relayRules(n.names)))
 	}
 	return errors.Join(append(errs,
 		err,
@@ -116,7 +120,8 @@ func (n *Network) ensureNodeRoutes(p routePlan, device int) error {
 	return errors.Join(errs...)
 }
 
-// routingRules returns the rules that lead to the table of ensureNodeRoutes.
+// routingRules returns the rules that lead to the table of ensureNodeRoutes. The last one is for Pods' packets
+// while nftables has been flushed, and nothing marks them.
 func (n *Network) routingRules() []*netlink.Rule {
 	rule := func(priority int) *netlink.Rule {
 		r := netlink.NewRule()
@@ -129,14 +134,46 @@ func (n *Network) routingRules() []*netlink.Rule {
 	marked := rule(markedRulePriority)
 	marked.Mark = n.names.mark()
 	marked.Mask = new(uint32(markMask))
-	return []*netlink.Rule{marked, rule(fallbackRulePriority)}
+	unmarked := rule(markedRulePriority + 1)
+	unmarked.Mask = marked.Mask
+	if n.config.PodCIDR.IsValid() { // otherwise it is only deleted, for which the priority is enough
+		unmarked.Src = ipNet(n.config.PodCIDR.Masked())
+	}
+	return []*netlink.Rule{marked, rule(fallbackRulePriority), unmarked}
 }
 
-func (n *Network) ensureRules() error {
-	for _, rule := range n.routingRules() {
+func (n *Network) ensureRules(hostNets hostNetworks) error {
+	rules := n.routingRules()
+	// The filter would consult the last rule, and drop another host's packets to a host port.
+	if slices.ContainsFunc(hostNets.addresses, hasStrictReversePathFilter) {
+		last := len(rules) - 1
+		if err := n.deleteRule(rules[last]); err != nil {
+			return err
+		}
+		rules = rules[:last]
+	}
+	for _, rule := range rules {
 		if err := n.handle.RuleAdd(rule); err != nil && !errors.Is(err, os.ErrExist) {
 			return fmt.Errorf("add routing rule %d: %w", rule.Priority, err)
 		}
+	}
+	return nil
+}
+
+// hasStrictReversePathFilter reports whether the link with an address has rp_filter 1. The larger setting applies.
+func hasStrictReversePathFilter(a hostPrefix) bool {
+	setting := func(link string) string {
+		value, _ := os.ReadFile("/proc/sys/net/ipv4/conf/" + link + "/rp_filter")
+		return strings.TrimSpace(string(value))
+	}
+	return max(setting("all"), setting(a.name)) == "1"
+}
+
+// deleteRule deletes a rule, if the kernel has it. A kernel without policy routing has none.
+func (n *Network) deleteRule(rule *netlink.Rule) error {
+	err := n.handle.RuleDel(rule)
+	if err != nil && !errors.Is(err, syscall.ENOENT) && !errors.Is(err, errors.ErrUnsupported) {
+		return fmt.Errorf("delete routing rule %d: %w", rule.Priority, err)
 	}
 	return nil
 }
@@ -148,11 +185,7 @@ func (n *Network) removeEncryption(ctx context.Context) error {
 	}
 	var errs []error
 	for _, rule := range n.routingRules() {
-		err := n.handle.RuleDel(rule)
-		// A kernel without policy routing has no rules.
-		if err != nil && !errors.Is(err, syscall.ENOENT) && !errors.Is(err, errors.ErrUnsupported) {
-			errs = append(errs, fmt.Errorf("delete routing rule %d: %w", rule.Priority, err))
-		}
+		errs = append(errs, n.deleteRule(rule))
 	}
 	err := errors.Join(append(errs, n.removeEncryptionTable(ctx))...)
 	n.mayBeEncrypted = err != nil

@@ -60,11 +60,12 @@ func (n *Network) renderEncryption(p routePlan) encryptionTable {
 		slices.Sort(list)
 		elements[name] = slices.Compact(list)
 	}
-	return encryptionTable{chains: encryptionRules(n.names, p.encryptedSource), elements: elements}
+	return encryptionTable{chains: n.encryptionRules(p.encryptedSource), elements: elements}
 }
 
 // encryptionRules returns the rules of each chain. source is the result of encryptedSource.
-func encryptionRules(names hostNames, source netip.Addr) map[string][]string {
+func (n *Network) encryptionRules(source netip.Addr) map[string][]string {
+	names := n.names
 	const (
 		fromPod = "ip saddr @" + setPods + " "
 		toPod   = "ip daddr @" + setPods + " "
@@ -78,6 +79,7 @@ func encryptionRules(names hostNames, source netip.Addr) map[string][]string {
 		fromPod + toNode + "ct direction original " + markConnection,
 		fromPod + toNode + "ct status and dnat == 0 " + markConnection,
 		toNode + "ct direction original ct mark and 0x4000 == 0x4000 " + markConnection,
+		fromPod + toNode + fmt.Sprintf("meta mark set meta mark or %#x", plainMark),
 		"ct " + hasMark + "meta mark set meta " + setMark,
 	}
 	device := names.wireGuard
@@ -96,6 +98,7 @@ func encryptionRules(names hostNames, source netip.Addr) map[string][]string {
 			"oifname { lo, " + device + " } accept",
 			"oifname " + podLinks + " accept",
 			toPod + "drop",
+			fromPod + "ip daddr " + n.config.ClusterCIDR.Masked().String() + " drop", // even to an unknown node
 			fromPod + toNode + "drop",
 			toNode + "meta " + hasMark + "drop",
 		},

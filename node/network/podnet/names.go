@@ -49,8 +49,8 @@ func namesForCluster(cluster string) hostNames {
 // routingTable returns the number of the cluster's own routing table.
 func (n hostNames) routingTable() int { return routeProtocol<<24 | n.vni }
 
-// mark returns the cluster's value for the bits of markMask. It is never 0.
-func (n hostNames) mark() uint32 { return uint32(1+n.vni%(markMask>>24)) << 24 }
+// mark returns the cluster's value for the bits of markMask. It is neither 0 nor plainMark.
+func (n hostNames) mark() uint32 { return uint32(1+n.vni%(markMask>>24-1)) << 24 }
 
 // hostVeth returns the name of the host's end of a sandbox's link. It has 15 bytes, the kernel's limit.
 func (n hostNames) hostVeth(key string) string { return n.vethPrefix + digest(key, 9) }

@@ -22,6 +22,7 @@ type Peer struct {
 	Encrypted bool
 	// SharesAddress means that the tunnel cannot route Address, because it is ambiguous.
 	SharesAddress bool
+	BehindNAT     bool // only encryption needs it
 	// Endpoints are the ports at which Services reach Pods on the node's host network. Only encryption needs them.
 	Endpoints []HostPort
 }

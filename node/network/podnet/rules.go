@@ -127,6 +127,9 @@ func (t *natTable) chains() map[string][]string {
 		},
 		"forward": {
 			"oifname " + t.names.tunnel + " " + clampMSS,
+			// The reply would not come back here, as when a Pod uses another node's node port.
+			"iifname != " + podLinks + " oifname != " + podLinks + " ip saddr " + allPods +
+				" ct state new ct mark and 0x4000 == 0x4000 ct mark set ct mark or 0x8000",
 			// A Pod reaches itself through a host port or a Service.
 			"iifname " + podLinks + " " + hairpin + "ct mark set ct mark or " + hairpinMark,
 		},

@@ -31,6 +31,7 @@ func (t *natTable) sourceRules() []string {
 	return []string{
 		"ip saddr " + t.config.PodCIDR.Masked().String() + " ip daddr != @" + setNodes + " " + byNode,
 		masqueradedService + byNode,
+		"oifname " + t.names.wireGuard + " fib saddr type local ip daddr != @" + setNodes + " " + byNode,
 		masqueradedService + toPods + "snat ip to rt ip nexthop map @" + mapSources,
 		masqueradedService + toPods + tunnels + "snat to " + gateway(t.config.PodCIDR).String(),
 	}
@@ -56,6 +57,9 @@ func (n *Network) sourceElements(p routePlan, hostNets hostNetworks) map[nft.Ele
 
 // sourceFor returns the source address of this host's packets to another node. It is zero if there is no route.
 func (n *Network) sourceFor(p routePlan, route peerRoute, hostNets hostNetworks) netip.Addr {
+	if p.encrypted && p.self.BehindNAT && route.link == 0 {
+		return gateway(n.config.PodCIDR) // the other host's firewall would not know the node's private address
+	}
 	if p.encrypted {
 		return p.encryptedSource
 	}

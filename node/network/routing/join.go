@@ -67,13 +67,13 @@ func addAddresses(addresses map[types.UID]string, slice *discoveryv1.EndpointSli
 // policies have changed in that way.
 func (f *Follower) correctPolicies() bool {
 	hadMoves := len(f.moves) > 0
-	f.view.Policies = f.received.Policies
+	f.view.Policies = f.policies
 	f.moves = movedAddresses(f.memberAddresses(f.received), f.memberAddresses(f.view))
 	if len(f.moves) == 0 {
 		return hadMoves
 	}
-	f.view.Policies = maps.Clone(f.received.Policies)
-	for key, p := range f.received.Policies {
+	f.view.Policies = maps.Clone(f.policies)
+	for key, p := range f.policies {
 		moved := *p
 		moved.Pods = f.moves.apply(p.Pods)
 		moved.Ingress, moved.Egress = f.moves.applyToRules(p.Ingress), f.moves.applyToRules(p.Egress)

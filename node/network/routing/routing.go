@@ -83,9 +83,10 @@ type Follower struct {
 	marker  unsavedMarker
 
 	// The remaining fields are used only by runSyncLoop.
-	view    *nodeproto.Network            // received, with local corrections; routers get this
-	moves   addressMoves                  // the corrections in the policies of view
-	members map[types.NamespacedName]bool // the Services with endpoints and an dockeropts.NamesAnnotation
+	view     *nodeproto.Network                         // received, with local corrections; routers get this
+	policies map[types.NamespacedName]*nodeproto.Policy // the result of withGateways
+	moves    addressMoves                               // the corrections in the policies of view
+	members  map[types.NamespacedName]bool              // the Services with endpoints and an dockeropts.NamesAnnotation
 }
 
 // New returns a Follower that does nothing until Run.
@@ -212,7 +213,7 @@ func (f *Follower) nextChange(ctx context.Context, check <-chan time.Time) (chan
 			}
 		case <-check:
 			f.local.pruneRemoved(time.Now())
-			return nodeproto.NetworkChange{}, true
+			return f.expirePeers(), true
 		}
 		if change.Any() {
 			return change, true
@@ -232,7 +233,14 @@ func (f *Follower) receive(resp *nodeproto.NetworkResponse) nodeproto.NetworkCha
 // merge applies a server's response to the known network.
 func (f *Follower) merge(resp *nodeproto.NetworkResponse) nodeproto.NetworkChange {
 	f.mu.Lock()
+	missing := missingPeers(f.received, resp, resp.Store != f.store)
 	change := f.received.Merge(resp)
+	for _, p := range missing {
+		f.received.Peers[p.Name] = p
+	}
+	if change.Full || change.Peers {
+		dropMissingPeers(f.received, time.Now())
+	}
 	f.store = resp.Store
 	f.version = resp.Version
 	f.mu.Unlock()
@@ -257,6 +265,9 @@ func (f *Follower) updateView(change nodeproto.NetworkChange) {
 		view.Slices = f.view.Slices
 	}
 	f.view = &view
+	if change.Full || change.Peers || change.Policies {
+		f.policies = withGateways(f.received)
+	}
 	for _, service := range change.Services {
 		f.updateServiceView(service)
 	}

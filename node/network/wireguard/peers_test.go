@@ -249,8 +249,16 @@ func TestMTUFitsTheSmallestLink(t *testing.T) {
 	} {
 		l := newLab(2)
 		l.network.Peers["n2"].WireGuard.MTU = tc.peer
-		if got := newView("n1", l.network).mtu(tc.own); got != tc.want {
+		if got := newView("n1", l.network).mtu(localAddresses{ownLinks.subnets, tc.own}); got != tc.want {
 			t.Errorf("MTU %d for %+v", got, tc)
 		}
+	}
+}
+
+func TestMTUIsSafeOnceAPathLeavesTheSubnet(t *testing.T) {
+	l := newLab(3)
+	l.network.Peers["n3"].WireGuard.Addresses = []netip.Addr{netip.MustParseAddr("198.51.100.3")}
+	if got := newView("n1", l.network).mtu(ownLinks); got != 1280 {
+		t.Errorf("MTU %d, want 1280", got)
 	}
 }

@@ -15,10 +15,11 @@ import (
 
 const (
 	// overhead is what WireGuard adds to a packet: IPv6 40, UDP 8, and 32 bytes of its own.
-	overhead = 80
-	// Paths across the internet have at most maxLinkMTU, whatever the links at their ends have.
+	overhead   = 80
 	maxLinkMTU = 1500
 	minLinkMTU = 1000
+	// routedPathMTU fits paths through PPPoE, mobile networks and other tunnels, which often lose ICMP and fragments.
+	routedPathMTU = 1280 + overhead
 )
 
 // view is what the tunnels need of the cluster's network. It is immutable.
@@ -113,10 +114,14 @@ func (v *view) publishedKey() string {
 }
 
 // mtu returns the MTU of the device. It fits the smallest link of any node, since that one may be a relay.
-func (v *view) mtu(ownLink int) int {
-	smallest := cmp.Or(ownLink, maxLinkMTU)
+func (v *view) mtu(local localAddresses) int {
+	smallest := cmp.Or(local.mtu, maxLinkMTU)
 	for _, p := range v.peers {
 		smallest = min(smallest, cmp.Or(p.MTU, maxLinkMTU))
+		isNeighbour := len(p.Addresses) > 0 && contains(local.subnets, p.Addresses[0])
+		if p.BehindNAT || !isNeighbour {
+			smallest = min(smallest, routedPathMTU)
+		}
 	}
 	return min(max(smallest, minLinkMTU), maxLinkMTU) - overhead
 }

@@ -255,7 +255,7 @@ func (t *Tunnels) configure(ctx context.Context, v *view, status *encryption.Sta
 	if err := t.scanIfDue(now); err != nil {
 		return err
 	}
-	state, err := t.ensureDevice(ctx, v.mtu(t.local.mtu), keys.private)
+	state, err := t.ensureDevice(ctx, v.mtu(t.local), keys.private)
 	if err != nil {
 		return err
 	}
