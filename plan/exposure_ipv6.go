@@ -32,7 +32,9 @@ func ipv6Notes(desired []Desired, r state.Reader) (notes []object.Problem) {
 			ports = ipv6ServicePorts(svc, cluster)
 		}
 		if len(ports) > 0 {
-			text := "will accept IPv6 clients at " + listPorts(d, ports) + ": check the nodes' firewalls for IPv6"
+			text := "will accept IPv6 clients at " + listPorts(d, ports) +
+				": check the nodes' firewalls for IPv6, and that the Pods do not trust private addresses, " +
+				"by which they see these clients"
 			notes = append(notes, exposureNote(d, text))
 		}
 	}

@@ -5,15 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/joinclient"
 	"github.com/mainstay-cluster/mainstay/internal/jointoken"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -45,7 +48,7 @@ func loadOrJoin(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("read the cluster's id: %w", err)
 	}
 	if !cfg.NodeIP.IsValid() {
-		cfg.NodeIP = sourceAddressTo(cfg.Servers)
+		cfg.NodeIP = awaitSourceAddress(ctx, cfg.Servers)
 	}
 	savedServers, _ := os.ReadFile(filepath.Join(cfg.DataDir, serversFile)) // the file is optional
 	return &Node{
@@ -181,6 +184,30 @@ func (j *joiner) saveMembership(membership nodeproto.Membership) (*pki.NodeCerti
 	j.cfg.Log.Info("joined",
 		"cluster", membership.Cluster, "node", cert.Name(), "servers", membership.Servers, "expires", cert.Expires())
 	return cert, nil
+}
+
+const (
+	// addressTimeout is how long a starting agent waits for the host's address. DHCP and IPv6's check for duplicates
+	// take a few seconds after a boot. Pods must start even without a network (P5).
+	addressTimeout      = 15 * time.Second
+	addressPollInterval = 200 * time.Millisecond
+)
+
+// awaitSourceAddress is like sourceAddressTo, but waits while the host has only its loopback address, unless a server
+// is there.
+func awaitSourceAddress(ctx context.Context, servers []string) netip.Addr {
+	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
+	defer cancel()
+	address := sourceAddressTo(servers)
+	for address.IsLoopback() && !slices.ContainsFunc(servers, isLoopback) && backoff.Sleep(ctx, addressPollInterval) {
+		address = sourceAddressTo(servers)
+	}
+	return address
+}
+
+func isLoopback(hostPort string) bool {
+	host, _, _ := net.SplitHostPort(hostPort)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // sourceAddressTo returns the local address from which this host reaches the servers. Other hosts cannot use a loopback

@@ -89,7 +89,7 @@ func (e *Edge) Apply(ctx context.Context, n *nodeproto.Network, changed nodeprot
 		return nil
 	}
 	e.setPorts(ctx, portsOf(n, e.config.Node, pods)) // first, so that a new port has its restrictions
-	err := e.table.divert(ctx, e.ports)
+	err := e.table.divert(ctx, e.ports, e.restrictedPods(n))
 	if !hasPods {
 		err = errors.Join(err, errors.New("host ports are not served, because the engine has not listed the Pods"))
 	}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os/exec"
 	"strings"
 	"sync"
@@ -21,6 +22,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/relay"
 	"github.com/mainstay-cluster/mainstay/node/router"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
@@ -301,6 +303,55 @@ func TestLargeDatagramsAreRelayed(t *testing.T) {
 			t.Errorf("%d bytes: the reply has %d: %.80s", size, len(got), got)
 		}
 	}
+}
+
+func TestLargeRepliesAdaptToANarrowPath(t *testing.T) {
+	l := newLab(t)
+	l.apply()
+	far := testhost.NewNetNS(t)
+	testhost.InNetNS(t, l.client, func() {
+		veth := &netlink.Veth{LinkAttrs: netlink.NewLinkAttrs(), PeerName: "eth0", PeerNamespace: netlink.NsFd(far)}
+		veth.Name, veth.MTU = "narrow", 1280
+		l.check(netlink.LinkAdd(veth))
+		l.run("ip link set narrow up")
+		l.run("ip addr add fd01::1/64 dev narrow nodad")
+		l.run("sysctl -qw net.ipv6.conf.all.forwarding=1")
+	})
+	testhost.InNetNS(t, far, func() {
+		l.run("ip link set eth0 up")
+		l.run("ip addr add fd01::7/64 dev eth0 nodad")
+		l.run("ip route add fd00::/64 via fd01::1")
+	})
+	l.run("ip route add fd01::/64 via " + clientIP)
+	l.client = far
+	conn, err := l.dial(udpPort)
+	l.check(err)
+	question := []byte("?" + strings.Repeat("x", 1300))
+	for deadline := time.Now().Add(hangTimeout); time.Now().Before(deadline); { // the first reply is lost
+		_, err := conn.Write(question)
+		l.check(errors.Join(err, conn.SetReadDeadline(time.Now().Add(time.Second))))
+		if _, err := conn.Read(make([]byte, 1<<16)); err == nil {
+			return
+		}
+	}
+	t.Error("no reply arrives")
+}
+
+func TestPodWithAnEgressPolicyCannotUseTheRelay(t *testing.T) {
+	l := newLab(t)
+	const pod = "10.244.1.7"
+	l.network.Peers["n1"] = nodeproto.Peer{Name: "n1", PodCIDR: "10.244.1.0/24"}
+	address := podnet.IPv6Address("test", netip.MustParseAddr(pod)).String()
+	testhost.InNetNS(t, l.client, func() {
+		l.run("ip addr add " + address + " dev eth0 nodad")
+		l.run("ip route add " + nodeIP + " dev eth0 src " + address)
+	})
+	l.run("ip route add " + address + " dev outer")
+	l.apply()
+	l.expect(fromPod, balancerPort)
+	l.network.Policies[web] = &nodeproto.Policy{Pods: []string{pod}, Egress: &[]nodeproto.PolicyRule{}}
+	l.apply()
+	l.expect(refused, balancerPort)
 }
 
 func TestP12ProcessThatListensLaterGetsItsPort(t *testing.T) {

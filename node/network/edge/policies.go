@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/relay"
 )
 
@@ -88,4 +89,19 @@ func parseBlock(block nodeproto.PolicyBlock) (r relay.Range, ok bool) {
 		r.Except = append(r.Except, except)
 	}
 	return r, r.Prefix.Addr().Is6()
+}
+
+// restrictedPods returns the sorted IPv6 addresses of this node's Pods that have an egress policy. They must not use
+// the relay: their policy would see the node's address, and not the Pod behind the port.
+func (e *Edge) restrictedPods(n *nodeproto.Network) (addresses []string) {
+	local, _ := netip.ParsePrefix(n.Peers[e.config.Node].PodCIDR)
+	for _, p := range n.Policies {
+		for _, text := range p.Pods {
+			if pod, _ := netip.ParseAddr(text); p.Egress != nil && local.Contains(pod) {
+				addresses = append(addresses, podnet.IPv6Address(e.config.Cluster, pod).String())
+			}
+		}
+	}
+	slices.Sort(addresses)
+	return slices.Compact(addresses)
 }

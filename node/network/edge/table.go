@@ -34,12 +34,15 @@ func newTable(cluster string) *table {
 }
 
 // rulesFor returns the rules that divert these ports. The node's own connections pass them too, on the device lo.
-func (t *table) rulesFor(ports []relay.Port) []string {
+func (t *table) rulesFor(ports []relay.Port, excluded []string) []string {
 	rules := []string{
 		"fib daddr type != local return",
 		"ip6 daddr fe80::/10 return",
 		"ip6 saddr fe80::/10 return",
 		"socket wildcard <= 1 return", // a process on this node has a socket for the packet
+	}
+	if len(excluded) > 0 {
+		rules = append(rules, "ip6 saddr { "+strings.Join(excluded, ", ")+" } return")
 	}
 	numbers := map[relay.Frontend][]string{} // by address and protocol
 	var groups []relay.Frontend
@@ -65,9 +68,10 @@ func (t *table) divertRule(group relay.Frontend, numbers []string) string {
 	return rule
 }
 
-// divert makes the table divert exactly these ports. It writes nothing if the rules are in place.
-func (t *table) divert(ctx context.Context, ports []relay.Port) error {
-	rules := t.rulesFor(ports)
+// divert makes the table divert exactly these ports, for all clients but the excluded addresses. It writes nothing if
+// the rules are in place.
+func (t *table) divert(ctx context.Context, ports []relay.Port, excluded []string) error {
+	rules := t.rulesFor(ports, excluded)
 	if slices.Equal(rules, t.written) && t.isIntact(ctx) {
 		return nil
 	}

@@ -98,7 +98,7 @@ func relayConn(ctx context.Context, client *net.TCPConn, target netip.AddrPort) 
 	}
 	defer client.Close()
 	defer server.Close()
-	defer context.AfterFunc(ctx, func() { client.Close(); server.Close() })()
+	defer context.AfterFunc(ctx, func() { reset(client); reset(server) })()
 	var upstream sync.WaitGroup
 	upstream.Go(func() { copyStream(server, client) })
 	copyStream(client, server)
@@ -108,8 +108,8 @@ func relayConn(ctx context.Context, client *net.TCPConn, target netip.AddrPort) 
 // copyStream copies one direction of a connection, and propagates its close.
 func copyStream(to, from *net.TCPConn) {
 	if _, err := io.Copy(to, from); err != nil {
-		to.Close() // the other direction would wait forever
-		from.Close()
+		reset(to) // a normal close would make a truncated stream look complete
+		reset(from)
 		return
 	}
 	_ = to.CloseWrite() // an error means that the connection is closed

@@ -2,11 +2,13 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
 	"net/netip"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -112,6 +114,36 @@ func TestConnectionsOverTheLimitAreReset(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestResetIsPassedOn(t *testing.T) {
+	frontend, backend := testport.Listen(t), testport.Listen(t)
+	accept := func(l net.Listener) *net.TCPConn {
+		conn, err := l.(*net.TCPListener).AcceptTCP()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return conn
+	}
+	client, err := net.Dial("tcp4", frontend.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	accepted := accept(frontend)
+	var relaying sync.WaitGroup
+	defer relaying.Wait()
+	relaying.Go(func() { relayConn(t.Context(), accepted, addressOf(backend.Addr())) })
+	server := accept(backend)
+	_, writeErr := server.Write([]byte("?"))
+	_, readErr := client.Read(make([]byte, 1)) // so the relay is past its dial
+	if err := errors.Join(writeErr, readErr); err != nil {
+		t.Error(err)
+	}
+	reset(server)
+	if _, err := io.ReadAll(client); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the client's read ends with %v, want a reset", err)
+	}
 }
 
 func udpPort(targets ...Target) []Port {

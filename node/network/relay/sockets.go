@@ -97,6 +97,7 @@ func makeSendOnly(fd int) error {
 	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
 	return errors.Join(
 		unix.SetsockoptInt(fd, unix.SOL_IPV6, unix.IPV6_CHECKSUM, udpChecksumOffset),
+		unix.SetsockoptInt(fd, unix.SOL_IPV6, unix.IPV6_RECVERR, 1), // or the kernel would ignore "packet too big"
 		unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll),
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_LOCK_FILTER, 1),
 	)
@@ -167,6 +168,10 @@ func (s *Sockets) reply(key flowKey, datagram []byte) error {
 	binary.BigEndian.PutUint16(datagram[len(header):], uint16(len(datagram)))
 	clear(datagram[udpChecksumOffset:udpHeaderBytes]) // the kernel fills it in
 	source := unix.PktInfo6(&unix.Inet6Pktinfo{Addr: key.to.Addr().As16()})
-	_, _, err := s.replies.WriteMsgIP(datagram, source, &net.IPAddr{IP: key.client.Addr().AsSlice()})
+	client := &net.IPAddr{IP: key.client.Addr().AsSlice()}
+	_, _, err := s.replies.WriteMsgIP(datagram, source, client)
+	if err != nil { // it may be the ICMP error of an earlier datagram, even to another client
+		_, _, err = s.replies.WriteMsgIP(datagram, source, client)
+	}
 	return err
 }
