@@ -97,7 +97,8 @@ func planRoutes(
 			}
 		}
 		route := peerRoute{Peer: peer, link: hostNets.neighbourLink(peer.Address)}
-		if p.encrypted && p.encryptedSource != p.self.Address {
+		// The peer may be this host under an earlier name, or be in another home network.
+		if p.encrypted && (p.encryptedSource != p.self.Address || hostNets.hasAddress(peer.Address)) {
 			route.link = 0
 		}
 		p.routes = append(p.routes, route)

@@ -157,3 +157,13 @@ func TestPlanSkipsTheOtherFamily(t *testing.T) {
 		}
 	}
 }
+
+func TestEncryptedPeerAtTheHostsOwnAddressIsNoNeighbour(t *testing.T) {
+	self := peer("self", "10.244.1.0/24", "10.9.0.1")
+	self.Encrypted = true
+	former := peer("former", "10.244.2.0/24", "10.9.0.1")
+	got, err := planRoutes(self.Pods, []Peer{former, self}, testHostNetworks, nil)
+	if err != nil || len(got.routes) != 1 || got.nextHop(got.routes[0], tun0).via != gateway(former.Pods) {
+		t.Errorf("routes %v (%v), want one by the gateway: the kernel refuses a local next hop", got.routes, err)
+	}
+}

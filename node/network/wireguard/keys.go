@@ -1,6 +1,7 @@
 package wireguard
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -33,7 +34,7 @@ type keys struct {
 
 // advance takes the next step of a rotation. published is the public key that servers give to other nodes. A new key is
 // used only once it is published, so that all nodes change at the same moment. It is created if there is no key, or if
-// the key is old and mayRotate says so.
+// the key is old and mayRotate says so. After an error, as on a full disk, the keys that are not zero can be used.
 func (s keyStore) advance(published string, now time.Time, mayRotate func() bool) (keys, error) {
 	current, created, err := s.read(keyFile)
 	if err != nil {
@@ -50,10 +51,12 @@ func (s keyStore) advance(published string, now time.Time, mayRotate func() bool
 	case next != none:
 	case current == none || now.Sub(created) >= lifetime(current) && mayRotate():
 		next, err = s.createNext()
-	default:
-		next = current
 	}
-	return keys{private: current, announced: next.PublicKey()}, err
+	result := keys{private: current}
+	if announced := cmp.Or(next, current); announced != (wgtypes.Key{}) {
+		result.announced = announced.PublicKey()
+	}
+	return result, err
 }
 
 func lifetime(key wgtypes.Key) time.Duration {

@@ -67,3 +67,14 @@ func TestDamagedKeyIsReplaced(t *testing.T) {
 		t.Error("the lost key is still announced")
 	}
 }
+
+func TestOldKeyStaysInUseIfNoNewOneCanBeWritten(t *testing.T) {
+	s, old := storeInUse(t)
+	if err := os.MkdirAll(filepath.Join(s.dir, nextKeyFile+".tmp", "obstacle"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	got, err := s.advance(old.announced.String(), time.Now().Add(maxKeyAge), always)
+	if err == nil || got != old {
+		t.Errorf("error %v, want one, and the old key", err)
+	}
+}

@@ -95,10 +95,13 @@ func changeOf(key wgtypes.Key, state wgtypes.Peer, ranges []netip.Prefix) wgtype
 // noHandshake returns the peers to report as lacking a tunnel. Those that are down, or still have time, keep their
 // place in the previous report: a node whose agent is down keeps the paths that followed from that.
 func (all sessions) noHandshake(v *view, previous *encryption.Status, now time.Time) (names []string) {
+	// The other end of a relayed path must learn that a relay is of no use to this one, even if that relay is down.
+	usesRelay := slices.ContainsFunc(v.peers, func(p peer) bool { return !p.Down && !v.mesh.IsDirect(v.self, p.name) })
 	for _, p := range v.peers {
 		s := all[p.name]
 		keepsPlace := previous.Lacks(p.name) && (p.Down || !s.works)
-		if keepsPlace || s.hasFailed(now) {
+		isLostRelay := usesRelay && p.Down && s.isOverdue(now)
+		if keepsPlace || isLostRelay || s.hasFailed(now) {
 			names = append(names, p.name)
 		}
 	}

@@ -262,3 +262,15 @@ func TestMTUIsSafeOnceAPathLeavesTheSubnet(t *testing.T) {
 		t.Errorf("MTU %d, want 1280", got)
 	}
 }
+
+func TestNodeThatUsesARelayReportsOneThatIsDownAndOutOfReach(t *testing.T) {
+	l := newLab(4)
+	l.edit("n3", func(p *nodeproto.Peer) { p.Down = true })
+	l.network.Peers["n2"].WireGuard.NoHandshake = []string{"n1"}
+	l.after(0)
+	l.handshake("n4")
+	l.after(handshakeTimeout)
+	if diff := cmp.Diff([]string{"n2", "n3"}, l.status.NoHandshake); diff != "" {
+		t.Error(diff)
+	}
+}

@@ -29,8 +29,9 @@ type session struct {
 	sent         int64
 	waitingSince time.Time // when unanswered data was first seen; zero if there is none
 	works        bool
-	isDead       bool      // it has left data unanswered for replyTimeout
-	failingSince time.Time // counts only while the peer is up
+	isDead       bool // it has left data unanswered for replyTimeout
+	failingSince time.Time
+	lastDown     time.Time // when the peer was last seen to be down
 
 	attempts    int // how many endpoints have been tried since it last worked
 	lastAttempt time.Time
@@ -52,15 +53,21 @@ func (s *session) observe(p peer, state wgtypes.Peer, now time.Time) {
 	s.works = now.Sub(state.LastHandshakeTime) < maxHandshakeAge && !s.isDead
 	if s.works {
 		s.attempts = 0
-	}
-	if s.works || p.Down {
 		s.failingSince = now
+	}
+	if p.Down {
+		s.lastDown = now
 	}
 }
 
-// hasFailed reports whether the peer has had enough time for a handshake. s is nil before the first attempt.
-func (s *session) hasFailed(now time.Time) bool {
+// isOverdue reports whether the peer has had enough time for a handshake. s is nil before the first attempt.
+func (s *session) isOverdue(now time.Time) bool {
 	return s != nil && now.Sub(s.failingSince) >= handshakeTimeout
+}
+
+// hasFailed is like isOverdue, but counts only the time since the peer is up.
+func (s *session) hasFailed(now time.Time) bool {
+	return s.isOverdue(now) && now.Sub(s.lastDown) >= handshakeTimeout
 }
 
 // nextEndpoint returns the endpoint to try now, or zero to keep the present one. One that works is never replaced,
