@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -109,6 +110,6 @@ func (m *fleetNode) startWireGuard(b *testing.B) (name string) {
 	if len(sockets) != 1 {
 		b.Fatalf("sockets %v, want one", sockets)
 	}
-	b.Cleanup(func() { m.host.Run(b, "rm", sockets[0]) })
+	b.Cleanup(func() { os.Remove(sockets[0]) })
 	return strings.TrimSuffix(filepath.Base(sockets[0]), ".sock")
 }
