@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,6 +16,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 
+const scatteredCluster = aCluster + "spec: {network: {encryption: wireguard, ipv6: true}}\n"
+
 // scatteredFleet has a server that is no node, and four nodes: n1 has IPv4 and IPv6, n2 and n3 have the same address
 // behind NAT routers of their own, and n4 has only IPv6.
 type scatteredFleet struct {
@@ -26,7 +27,7 @@ type scatteredFleet struct {
 }
 
 func newScatteredFleet(t *testing.T) *scatteredFleet {
-	f := &scatteredFleet{fleet: prepareServer(t, map[string]string{"mainstay.yaml": encryptedCluster})}
+	f := &scatteredFleet{fleet: prepareServer(t, map[string]string{"mainstay.yaml": scatteredCluster})}
 	f.server = []netip.Addr{f.host.IP, f.host.AddIPv6(t)}
 	f.listen = serverPort
 	f.startServer(t)
@@ -128,14 +129,12 @@ func TestClusterSpansNATAndIPv6(t *testing.T) {
 	}
 
 	step("encryption is turned off and on", func(t *testing.T) {
-		if err := os.WriteFile(filepath.Join(f.repo, "mainstay.yaml"), []byte(aCluster), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		f.write(t, map[string]string{"mainstay.yaml": strings.Replace(scatteredCluster, "wireguard", "none", 1)})
 		_, differences := f.try("plan", f.repo) // the error has the notes
 		if err := findLine(fmt.Sprint(differences), "NAT hides n2, n3"); err != nil {
 			t.Error(err)
 		}
-		f.commit(t, "plain text", map[string]string{"mainstay.yaml": aCluster})
+		f.commit(t, "plain text", nil)
 		f.awaitEncryption(t, false)
 		f.git(t, "revert", "--no-edit", "HEAD")
 		f.converge(t, f.head(t))
