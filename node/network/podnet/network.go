@@ -1,11 +1,12 @@
 // Package podnet gives Pods addresses that are reachable from every node and Pod of the cluster. It connects each
 // sandbox's network namespace with a veth pair, routes between Pods and to other nodes' Pods, masquerades traffic that
-// leaves the cluster, and forwards host ports.
+// leaves the cluster, and forwards host ports. If the cluster asks for it, it routes traffic between nodes into the
+// WireGuard device, and gives Pods IPv6 for outgoing connections.
 //
 // All state is in the kernel: a restarted agent reads from the links which sandboxes are connected, and an address is
-// free once the kernel has removed its link. The package touches only its own links, routes and nftables table, and
-// labelled rules in the chain that Docker reserves for its users. It knows nothing of Services and policies. DESIGN.md
-// gives the reasons. Start at Network.Attach and Network.SetPeers.
+// free once the kernel has removed its link. The package touches only its own links, routes and nftables tables, and
+// labelled rules in the chain that Docker reserves for its users. It reads no Service and no policy. DESIGN.md gives
+// the reasons. Start at Network.Attach and Network.SetPeers.
 package podnet
 
 import (
