@@ -94,10 +94,10 @@ func (t *natTable) addHostPorts(ctx context.Context, s Sandbox, address netip.Ad
 	if len(s.HostPorts) == 0 {
 		return nil
 	}
-	err := t.update(ctx, func(_ knftables.Interface, tx *knftables.Transaction, state hostPortState) error {
+	err := t.update(ctx, func(tx *knftables.Transaction, mappings portMappingSet) error {
 		t.ensureChains(tx)
 		for _, e := range portMappings(s, address) {
-			switch present := state.ports[e.withoutValue()]; present.value {
+			switch present := mappings[e.withoutValue()]; present.value {
 			case "":
 				e.add(tx)
 			case e.value:
@@ -117,12 +117,14 @@ func (t *natTable) addHostPorts(ctx context.Context, s Sandbox, address netip.Ad
 // sync corrects drift in the table, including the host ports of these sandboxes. It skips sandboxes that are no longer
 // connected. If there is no drift, sync writes nothing.
 func (t *natTable) sync(ctx context.Context, sandboxes []Sandbox) error {
-	byKey := map[string]Sandbox{}
+	withPorts := map[string]Sandbox{}
 	for _, s := range sandboxes {
-		byKey[s.Key] = s
+		if len(s.HostPorts) > 0 {
+			withPorts[s.Key] = s
+		}
 	}
-	err := t.update(ctx, func(client knftables.Interface, tx *knftables.Transaction, state hostPortState) error {
-		intact, err := t.chainsIntact(ctx, client)
+	err := t.update(ctx, func(tx *knftables.Transaction, mappings portMappingSet) error {
+		intact, err := t.chainsIntact()
 		if err != nil {
 			return err
 		}
@@ -130,17 +132,16 @@ func (t *natTable) sync(ctx context.Context, sandboxes []Sandbox) error {
 		if repair {
 			t.ensureChains(tx)
 		}
-		for address, key := range state.owners {
-			for _, e := range portMappings(byKey[key], address) {
-				if _, present := state.ports[e.withoutValue()]; !present {
-					state.ports[e.withoutValue()] = e
-					e.add(tx)
-				} else if repair {
-					tx.Add(e.frontendElement())
-				}
+		wanted, err := t.wantedMappings(withPorts)
+		for _, e := range wanted {
+			if _, present := mappings[e.withoutValue()]; !present {
+				mappings[e.withoutValue()] = e
+				e.add(tx)
+			} else if repair {
+				tx.Add(e.frontendElement())
 			}
 		}
-		return nil
+		return err
 	})
 	if err == nil {
 		t.chainsCurrent.Store(true)
@@ -148,20 +149,39 @@ func (t *natTable) sync(ctx context.Context, sandboxes []Sandbox) error {
 	return err
 }
 
-// deleteStaleMappings removes the elements of sandboxes that are gone, from the table and from state. It returns the
+// wantedMappings returns the mappings of the sandboxes that are connected. The sandboxes are indexed by their keys.
+func (t *natTable) wantedMappings(sandboxes map[string]Sandbox) (wanted []portMapping, err error) {
+	if len(sandboxes) == 0 {
+		return nil, nil
+	}
+	owners, err := t.owners()
+	for address, key := range owners {
+		wanted = append(wanted, portMappings(sandboxes[key], address)...)
+	}
+	return wanted, err
+}
+
+// deleteStaleMappings removes the elements of sandboxes that are gone, from the table and from present. It returns the
 // addresses to which they forwarded.
-func deleteStaleMappings(tx *knftables.Transaction, state hostPortState) map[netip.Addr]bool {
+func (t *natTable) deleteStaleMappings(tx *knftables.Transaction, present portMappingSet) (map[netip.Addr]bool, error) {
+	if len(present) == 0 {
+		return nil, nil
+	}
+	owners, err := t.owners() // must come after present was listed: a sandbox gets its address before its ports
+	if err != nil {
+		return nil, err
+	}
 	stale := map[netip.Addr]bool{}
-	for id, e := range state.ports {
-		owner, inUse := state.owners[e.target()]
+	for id, e := range present {
+		owner, inUse := owners[e.target()]
 		reassigned := owner != "" && e.sandbox != "" && owner != e.sandbox
 		if !inUse || reassigned {
 			e.remove(tx)
-			delete(state.ports, id)
+			delete(present, id)
 			stale[e.target()] = true
 		}
 	}
-	return stale
+	return stale, nil
 }
 
 // hostPortTargets returns the addresses to which ports are forwarded.
@@ -177,10 +197,17 @@ func (t *natTable) hostPortTargets(ctx context.Context) (addresses []netip.Addr,
 	return addresses, err
 }
 
-// listMappings returns the elements of the table's maps, indexed by withoutValue. A missing table has none.
-func (t *natTable) listMappings(ctx context.Context, client knftables.Interface) (map[portMapping]portMapping, error) {
-	present := map[portMapping]portMapping{}
+// listMappings returns the elements of the table's maps. A missing table has none.
+func (t *natTable) listMappings(ctx context.Context, client knftables.Interface) (portMappingSet, error) {
+	present := portMappingSet{}
 	for _, name := range []string{mapHostPorts, mapHostIPPorts} {
+		elements, err := nft.ListElements(t.names.gateway, name)
+		if err != nil {
+			return nil, err
+		}
+		if len(elements) == 0 {
+			continue // the client runs the nft command, which is needed only for the comments
+		}
 		listed, err := client.ListElements(ctx, "map", name)
 		if knftables.IsNotFound(err) {
 			continue

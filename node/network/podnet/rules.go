@@ -2,8 +2,6 @@ package podnet
 
 import (
 	"context"
-	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -167,13 +165,10 @@ func (t *natTable) update(ctx context.Context, change tableEdit) error {
 }
 
 // tableEdit adds operations to a transaction.
-type tableEdit func(client knftables.Interface, tx *knftables.Transaction, state hostPortState) error
+type tableEdit func(tx *knftables.Transaction, present portMappingSet) error
 
-// hostPortState is the state of the host ports before a change.
-type hostPortState struct {
-	ports  map[portMapping]portMapping // see listMappings
-	owners map[netip.Addr]string       // see Network.addressOwners
-}
+// portMappingSet holds the forwarded ports, indexed by portMapping.withoutValue.
+type portMappingSet map[portMapping]portMapping
 
 // runTransaction does the part of update that needs the lock. It returns the addresses whose ports it has dropped.
 func (t *natTable) runTransaction(ctx context.Context, change tableEdit) (dropped map[netip.Addr]bool, err error) {
@@ -185,46 +180,35 @@ func (t *natTable) runTransaction(ctx context.Context, change tableEdit) (droppe
 			return nil, err
 		}
 	}
-	client := t.client
-	present, err := t.listMappings(ctx, client)
+	present, err := t.listMappings(ctx, t.client)
 	if err != nil {
 		return nil, err
 	}
-	owners, err := t.owners() // must come after listMappings: a sandbox gets its address before its ports
+	tx := t.client.NewTransaction()
+	dropped, err = t.deleteStaleMappings(tx, present)
 	if err != nil {
 		return nil, err
 	}
-	tx := client.NewTransaction()
-	state := hostPortState{ports: present, owners: owners}
-	dropped = deleteStaleMappings(tx, state)
-	if err := change(client, tx, state); err != nil || tx.NumOperations() == 0 {
+	if err := change(tx, present); err != nil || tx.NumOperations() == 0 {
 		return nil, err
 	}
-	return dropped, client.Run(ctx, tx)
+	return dropped, t.client.Run(ctx, tx)
 }
 
 // pruneHostPorts drops the ports of sandboxes that are gone.
 func (t *natTable) pruneHostPorts(ctx context.Context) error {
-	noChange := func(knftables.Interface, *knftables.Transaction, hostPortState) error { return nil }
+	noChange := func(*knftables.Transaction, portMappingSet) error { return nil }
 	return t.update(ctx, noChange)
 }
 
 // chainsIntact reports whether every chain has the right number of rules.
-func (t *natTable) chainsIntact(ctx context.Context, client knftables.Interface) (bool, error) {
-	listed, err := client.ListRules(ctx, "")
-	if knftables.IsNotFound(err) {
-		return false, nil
-	}
+func (t *natTable) chainsIntact() (bool, error) {
+	counts, err := nft.CountRulesByChain(t.names.gateway)
 	if err != nil {
-		return false, fmt.Errorf("list rules of nftables table %s: %w", t.names.gateway, err)
+		return false, err
 	}
-	count := map[string]int{}
-	for _, rule := range listed {
-		count[rule.Chain]++
-	}
-	chains := t.chains()
-	for _, name := range slices.Sorted(maps.Keys(chains)) {
-		if count[name] != len(chains[name]) {
+	for name, rules := range t.chains() {
+		if counts[name] != len(rules) {
 			return false, nil
 		}
 	}

@@ -90,7 +90,7 @@ func (t *natTable) setSources(ctx context.Context, wanted map[nft.Element]bool) 
 	if len(stale) == 0 && len(missing) == 0 {
 		return nil
 	}
-	err := t.update(ctx, func(_ knftables.Interface, tx *knftables.Transaction, _ hostPortState) error {
+	err := t.update(ctx, func(tx *knftables.Transaction, _ portMappingSet) error {
 		tx.Add(&knftables.Table{Comment: knftables.PtrTo(tableComment)})
 		addSourceSets(tx)
 		for _, e := range stale {
