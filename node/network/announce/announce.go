@@ -169,6 +169,10 @@ func (a *Announcer) syncAddresses(
 	if len(claims)+len(host.held) == 0 {
 		return resyncPeriod, host.removeDevice()
 	}
+	host.networks, err = listLocalNetworks()
+	if err != nil {
+		return resyncPeriod, err
+	}
 	resyncDue := now.Sub(a.lastResync) >= resyncPeriod
 	if resyncDue {
 		a.lastResync = now

@@ -85,15 +85,11 @@ type hostState struct {
 	device   string
 	link     netlink.Link // the device, nil if it does not exist
 	held     map[netip.Addr]bool
-	networks []localNetwork
+	networks []localNetwork // not set by readHostState, since most nodes have nothing to announce
 }
 
-func readHostState(device string) (*hostState, error) {
-	h := &hostState{device: device, held: map[netip.Addr]bool{}}
-	var err error
-	if h.networks, err = listLocalNetworks(); err != nil {
-		return nil, err
-	}
+func readHostState(device string) (h *hostState, err error) {
+	h = &hostState{device: device, held: map[netip.Addr]bool{}}
 	h.link, err = netlink.LinkByName(device)
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
 		h.link = nil

@@ -84,6 +84,8 @@ type Feed struct {
 	statuses        []router.Status // from the routers' last responses; guarded by mu
 	portConflicts   []string        // a message for each port that a Pod occupies; guarded by mu
 
+	foundNoRouter bool // the last check neither found nor needed a router; used only by supervise
+
 	// The remaining fields are used only by sendUpdates.
 	routers          map[int]*routerClient
 	unreachableSince time.Time // set while a router is needed but none responds

@@ -45,6 +45,7 @@ type fakeProcesses struct {
 	program string                  // guarded by mu
 	present map[int]*runtime.Router // guarded by mu
 	stops   map[int]func()          // guarded by mu
+	lists   int                     // calls of Routers; guarded by mu
 }
 
 func newFakeProcesses(t *testing.T) *fakeProcesses {
@@ -78,6 +79,7 @@ func (m *fakeProcesses) HostPorts(context.Context) (map[int32]string, error) {
 func (m *fakeProcesses) Routers(context.Context) (all []runtime.Router, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.lists++
 	for _, r := range m.present {
 		all = append(all, *r)
 	}
@@ -361,6 +363,19 @@ func TestRouterIsKeptUntilFirstApply(t *testing.T) {
 	}
 	if got := m.numbers(); !slices.Equal(got, []int{1}) {
 		t.Errorf("routers %v are left, want the one that ran", got)
+	}
+}
+
+func TestNodeWithoutRouterListsProcessesOnce(t *testing.T) {
+	m := newFakeProcesses(t)
+	f := New(Config{Node: "n1", Dir: m.dir, Processes: m, Log: slog.New(slog.DiscardHandler)})
+	for range 3 {
+		if err := f.reconcileProcesses(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if m.lists != 1 {
+		t.Errorf("the processes were listed %d times, want once", m.lists)
 	}
 }
 

@@ -38,6 +38,12 @@ func (f *Feed) supervise(ctx context.Context) error {
 }
 
 func (f *Feed) reconcileProcesses(ctx context.Context) error {
+	f.mu.Lock()
+	isUnused := f.foundNoRouter && !f.needsRouter
+	f.mu.Unlock()
+	if isUnused {
+		return nil // only this function starts routers
+	}
 	numbers, err := router.ListNumbers(f.Dir) // list sockets first, or a new router's socket could look stale
 	if err != nil {
 		return fmt.Errorf("list HTTP routers: %w", err)
@@ -60,7 +66,8 @@ func (f *Feed) reconcileProcesses(ctx context.Context) error {
 		wanted.Relay = f.Relay
 	}
 	f.mu.Unlock()
-	if !applied || !needed && len(processes) == 0 { // leave running routers alone until the first Apply
+	f.foundNoRouter = !needed && len(processes) == 0
+	if !applied || f.foundNoRouter { // leave running routers alone until the first Apply
 		return nil
 	}
 	if err := f.recordPortConflicts(ctx); err != nil {
