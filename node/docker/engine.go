@@ -31,6 +31,8 @@ type engine struct {
 	freezes  runtime.FreezeGate
 	settings atomic.Pointer[engineSettings] // nil until Info has succeeded
 
+	foreignPorts foreignPortsCache
+
 	mu      sync.Mutex
 	client  *client.Client // guarded by mu
 	version string         // API version that the engine last reported; guarded by mu

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -18,7 +17,7 @@ import (
 // sockets belong to the engine, and without its userland proxy there may be none. Those who block a host port of
 // the Pods are recorded as its holders.
 func (sm *sandboxManager) PortUsers(ctx context.Context, pods ...*corev1.Pod) (hostport.Users, error) {
-	foreign, err := sm.engine.listForeign(ctx, container.ListOptions{})
+	published, err := sm.engine.listForeignPorts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +25,7 @@ func (sm *sandboxManager) PortUsers(ctx context.Context, pods ...*corev1.Pod) (h
 	if err != nil {
 		return nil, err
 	}
-	users := append(publishedPorts(foreign), sm.network.nameClusterDNS(programs)...)
+	users := append(published, sm.network.nameClusterDNS(programs)...)
 	var blocking hostport.Users
 	for _, p := range pods {
 		blocking = append(blocking, users.Blocking(p)...)
@@ -50,25 +49,12 @@ func (pn *podNetwork) nameClusterDNS(users hostport.Users) hostport.Users {
 	return users
 }
 
-func publishedPorts(containers []container.Summary) (users hostport.Users) {
-	for _, c := range containers {
-		for _, p := range c.Ports {
-			address := parseAddr(p.IP)
-			if p.PublicPort == 0 || !address.Is4() {
-				continue
-			}
-			port := fmt.Sprintf("%d/%s", p.PublicPort, strings.ToUpper(p.Type))
-			users = append(users, hostport.User{Address: address, Port: port, Name: "container " + foreignName(c)})
-		}
-	}
-	return users
-}
-
 // checkHostPortsFree returns a *runtime.WaitError if forwarding a Pod's host ports would take one from another user.
 func (sm *sandboxManager) checkHostPortsFree(ctx context.Context, p *corev1.Pod) error {
 	if !hostport.IsUsedBy(p) {
 		return nil
 	}
+	sm.engine.foreignPorts.invalidate(time.Now()) // the event of a new container may still be on its way
 	users, err := sm.PortUsers(ctx, p)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"os"
 	"sync"
 	"time"
 
@@ -35,6 +36,7 @@ type cacheEntry struct {
 	signaled    bool // the engine has sent it a signal
 	pod         *corev1.Pod
 	cgroup      string            // the container's cgroup directory; "" if not known yet
+	netNS       os.FileInfo       // a sandbox's network namespace; nil if not known yet
 	valid       bool              // details may be used
 	listed      runtime.State     // the state in the list when details were read
 	details     runtime.Container // result of the last inspection
@@ -102,6 +104,22 @@ func (c *inspectCache) setCgroup(id, group string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.entry(id).cgroup = group
+}
+
+// netNS returns the network namespace of a sandbox, or nil if setNetNS was not called.
+func (c *inspectCache) netNS(id string) os.FileInfo {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[id]; e != nil {
+		return e.netNS
+	}
+	return nil
+}
+
+func (c *inspectCache) setNetNS(id string, ns os.FileInfo) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entry(id).netNS = ns
 }
 
 // markSignaled records that the engine has sent a container a signal. Only an event tells; an inspection does not.
@@ -188,6 +206,12 @@ func (c *inspectCache) followEvents() func() {
 		defer c.mu.Unlock()
 		c.listeners--
 	}
+}
+
+func (c *inspectCache) followsEvents() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.listeners > 0
 }
 
 // markInherited records a container that only inherited its labels, and reports whether the container was not recorded

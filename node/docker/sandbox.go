@@ -332,11 +332,12 @@ func (sm *sandboxManager) sandboxConfig(p *corev1.Pod) (*container.Config, *cont
 
 // Listening implements runtime.Runtime.
 func (sm *sandboxManager) Listening(s runtime.Sandbox) ([]netip.AddrPort, error) {
-	ns, err := host.OpenNetNS(s.ID, s.PID)
+	ns, identity, err := host.ReopenNetNS(s.ID, s.PID, sm.engine.cache.netNS(s.ID))
 	if err != nil {
 		return nil, err
 	}
 	defer ns.Close()
+	sm.engine.cache.setNetNS(s.ID, identity)
 	return sockets.ListeningIn(ns)
 }
 

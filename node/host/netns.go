@@ -21,19 +21,30 @@ const dialTimeout = 5 * time.Second
 // sandbox, or if the process is in the agent's own namespace. Only a sandbox's namespace may be connected to the Pod
 // network.
 func OpenNetNS(id string, pid int) (*os.File, error) {
-	path := "/proc/" + strconv.Itoa(pid) + "/ns/net"
-	ns, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	// The check comes after opening: a pid may be reused, but an open file keeps its namespace.
-	if err := checkNetNS(ns, id, pid); err != nil {
-		return nil, errors.Join(fmt.Errorf("network namespace %s: %w", path, err), ns.Close())
-	}
-	return ns, nil
+	ns, _, err := ReopenNetNS(id, pid, nil)
+	return ns, err
 }
 
-func checkNetNS(ns *os.File, id string, pid int) error {
+// ReopenNetNS is like OpenNetNS, and also returns the identity of the namespace. It skips the checks if that equals
+// checked, which is nil or the result of an earlier call for this sandbox. The checks cost more than the opening.
+func ReopenNetNS(id string, pid int, checked os.FileInfo) (ns *os.File, identity os.FileInfo, err error) {
+	path := "/proc/" + strconv.Itoa(pid) + "/ns/net"
+	ns, err = os.Open(path)
+	if err != nil {
+		return nil, nil, err
+	}
+	// The checks come after opening: a pid may be reused, but an open file keeps its namespace.
+	identity, err = ns.Stat()
+	if err == nil && !os.SameFile(identity, checked) {
+		err = checkNetNS(identity, id, pid)
+	}
+	if err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("network namespace %s: %w", path, err), ns.Close())
+	}
+	return ns, identity, nil
+}
+
+func checkNetNS(ns os.FileInfo, id string, pid int) error {
 	if !inContainer(pid, id) {
 		return fmt.Errorf("process %d no longer belongs to container %s", pid, id)
 	}
@@ -41,11 +52,7 @@ func checkNetNS(ns *os.File, id string, pid int) error {
 	if err != nil {
 		return err
 	}
-	opened, err := ns.Stat()
-	if err != nil {
-		return err
-	}
-	if os.SameFile(own, opened) {
+	if os.SameFile(own, ns) {
 		return errors.New("it is the host's namespace")
 	}
 	return nil

@@ -20,3 +20,16 @@ func TestOpenNetNSRejectsForeignNamespace(t *testing.T) {
 		}
 	}
 }
+
+func TestReopenNetNSChecksOnlyAnUnknownNamespace(t *testing.T) {
+	const id = "4f5e6d7c8b9a" // this process is in no such container, so the checks fail
+	for path, wantChecks := range map[string]bool{"/proc/self/ns/net": false, "/proc/self/ns/pid": true} {
+		checked, err := os.Stat(path)
+		check(t, err)
+		ns, _, err := ReopenNetNS(id, os.Getpid(), checked)
+		if wantChecks != (err != nil) {
+			t.Errorf("after %s was checked: error %v, want one: %v", path, err, wantChecks)
+		}
+		ns.Close()
+	}
+}
