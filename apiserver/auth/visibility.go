@@ -176,6 +176,12 @@ func withoutDetails(revision *object.Revision) *object.Revision {
 	return &r
 }
 
+// IsAudited reports whether objects of the kind must be passed to AuditSecrets before they are sent.
+func (f *VisibilityFilter) IsAudited() bool {
+	kind := f.kind.GroupKind()
+	return kind == object.KindFor[*corev1.Secret]().GroupKind() || kind == object.KindFor[*object.Source]().GroupKind()
+}
+
 // AuditSecrets records in the audit log which Secrets objs reveal. It skips a Secret that was requested by name,
 // because Authorize has already recorded that read.
 func (f *VisibilityFilter) AuditSecrets(objs ...object.Object) {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
@@ -93,29 +92,9 @@ func (e encoder) bookmark(version string, annotations map[string]string) ([]byte
 	}
 	table := e.table(nil, metav1.ListMeta{ResourceVersion: version})
 	// client-go's reflectors for Tables look for the annotations in the metadata of a row.
-	table.Rows = []metav1.TableRow{{
-		Cells:  make([]any, len(table.ColumnDefinitions)),
-		Object: runtime.RawExtension{Object: metadataOf(obj)},
-	}}
+	emptyRow := metav1.TableRow{Cells: make([]any, len(table.ColumnDefinitions))}
+	table.Rows = []tableRow{{TableRow: emptyRow, Object: metadataOf(obj)}}
 	return json.Marshal(table)
-}
-
-// table returns a Table of visible objects.
-func (e encoder) table(objs []object.Object, meta metav1.ListMeta) *metav1.Table {
-	table := e.tableOf(e.kind, objs)
-	table.TypeMeta = metav1.TypeMeta{Kind: "Table", APIVersion: metaGroup + "/v1"}
-	table.ListMeta = meta
-	for i := range table.Rows {
-		switch e.include {
-		case metav1.IncludeObject:
-			table.Rows[i].Object = runtime.RawExtension{Object: objs[i]}
-		case metav1.IncludeNone:
-			table.Rows[i].Object = runtime.RawExtension{}
-		default:
-			table.Rows[i].Object = runtime.RawExtension{Object: metadataOf(objs[i])}
-		}
-	}
-	return table
 }
 
 func metadataOf(obj object.Object) *metav1.PartialObjectMetadata {

@@ -113,9 +113,13 @@ func (h *Handler) list(w http.ResponseWriter, q readRequest, l listResponse) err
 	if err != nil {
 		return h.expiredListError(versioned.version, after)
 	}
+	meta := metav1.ListMeta{ResourceVersion: replica.FormatVersion(versioned.version)}
+	isPaged := l.opts.Limit > 0 || after != nil
+	if !isPaged && !l.visibility.IsAudited() { // nothing needs to be known before the first object is sent
+		return l.write(w, l.selectEach(all), meta)
+	}
 	objs, remaining := l.selectPage(all, after)
 	l.visibility.AuditSecrets(objs...)
-	meta := metav1.ListMeta{ResourceVersion: replica.FormatVersion(versioned.version)}
 	if remaining > 0 {
 		last := objs[len(objs)-1]
 		token := continueToken{Version: versioned.version, Namespace: last.GetNamespace(), Name: last.GetName()}
@@ -127,10 +131,19 @@ func (h *Handler) list(w http.ResponseWriter, q readRequest, l listResponse) err
 			meta.RemainingItemCount = &remaining
 		}
 	}
-	if l.format == asTable {
-		return l.writeTable(w, objs, meta)
+	return l.write(w, slices.Values(objs), meta)
+}
+
+// selectEach yields the matching objects.
+func (l listResponse) selectEach(all iter.Seq[object.Object]) iter.Seq[object.Object] {
+	return func(yield func(object.Object) bool) {
+		for obj := range all {
+			visible := l.selectVisible(obj)
+			if visible != nil && !yield(visible) {
+				return
+			}
+		}
 	}
-	return l.write(w, objs, meta)
 }
 
 // selectPage returns the matching objects that follow the key after, up to the limit. remaining is the number of
@@ -163,10 +176,13 @@ func (l listResponse) selectPage(
 }
 
 // write streams the list.
-func (l listResponse) write(w http.ResponseWriter, objs []object.Object, meta metav1.ListMeta) error {
+func (l listResponse) write(w http.ResponseWriter, objs iter.Seq[object.Object], meta metav1.ListMeta) error {
+	if l.format == asTable {
+		return l.writeTable(w, objs, meta)
+	}
 	gv, kind := l.kind.GroupVersion().String(), l.kind.ListName()
 	if l.format == asMetadata {
 		gv, kind = metaGroup+"/v1", "PartialObjectMetadataList"
 	}
-	return respond.List(w, metav1.TypeMeta{Kind: kind, APIVersion: gv}, meta, slices.Values(objs), l.encodeObject)
+	return respond.List(w, metav1.TypeMeta{Kind: kind, APIVersion: gv}, meta, objs, l.encodeObject)
 }

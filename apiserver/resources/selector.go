@@ -65,7 +65,7 @@ func NewSelector(k object.Kind, namespace string, byLabel labels.Selector, byFie
 
 // Matches reports whether an object is selected. It must be given the visible object, so that selectors cannot be used
 // to guess hidden values.
-func (s Selector) Matches(obj object.Object) bool {
+func (s *Selector) Matches(obj object.Object) bool {
 	if s.namespace != "" && obj.GetNamespace() != s.namespace || !s.labels.Matches(labels.Set(obj.GetLabels())) {
 		return false
 	}

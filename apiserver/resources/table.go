@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"net/http"
-	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -17,8 +17,43 @@ import (
 // is sent while the next is encoded.
 const tableBatchSize = 128
 
+// table has the same JSON as a metav1.Table. That type wraps the object of a row in a RawExtension, whose JSON the
+// encoder parses again. Encoding then takes more than twice as long.
+type table struct {
+	*metav1.Table
+	Rows []tableRow `json:"rows"`
+}
+
+type tableRow struct {
+	metav1.TableRow
+	Object object.Object `json:"object"`
+}
+
+// table returns a Table of visible objects.
+func (e encoder) table(objs []object.Object, meta metav1.ListMeta) table {
+	printed := e.tableOf(e.kind, objs)
+	printed.TypeMeta = metav1.TypeMeta{Kind: "Table", APIVersion: metaGroup + "/v1"}
+	printed.ListMeta = meta
+	rows := make([]tableRow, len(printed.Rows))
+	for i := range rows {
+		rows[i] = tableRow{TableRow: printed.Rows[i], Object: e.includedPart(objs[i])}
+	}
+	return table{Table: printed, Rows: rows}
+}
+
+// includedPart returns what the row of an object contains besides its cells, or nil.
+func (e encoder) includedPart(obj object.Object) object.Object {
+	switch e.include {
+	case metav1.IncludeObject:
+		return obj
+	case metav1.IncludeNone:
+		return nil
+	}
+	return metadataOf(obj)
+}
+
 // writeTable streams a Table of visible objects.
-func (e encoder) writeTable(w http.ResponseWriter, objs []object.Object, meta metav1.ListMeta) error {
+func (e encoder) writeTable(w http.ResponseWriter, objs iter.Seq[object.Object], meta metav1.ListMeta) error {
 	empty, err := json.Marshal(e.table(nil, meta))
 	if err != nil {
 		return fmt.Errorf("encode table: %w", err)
@@ -29,7 +64,7 @@ func (e encoder) writeTable(w http.ResponseWriter, objs []object.Object, meta me
 		return err
 	}
 	separator := byte(' ')
-	for batch := range slices.Chunk(objs, tableBatchSize) {
+	for batch := range batches(objs) {
 		rows, err := json.Marshal(e.table(batch, meta).Rows)
 		if err != nil {
 			return fmt.Errorf("encode table: %w", err)
@@ -41,4 +76,24 @@ func (e encoder) writeTable(w http.ResponseWriter, objs []object.Object, meta me
 	}
 	_, err = w.Write([]byte(end + "\n"))
 	return err
+}
+
+// batches yields the objects tableBatchSize at a time. It reuses the slice.
+func batches(objs iter.Seq[object.Object]) iter.Seq[[]object.Object] {
+	return func(yield func([]object.Object) bool) {
+		var batch []object.Object
+		for obj := range objs {
+			batch = append(batch, obj)
+			if len(batch) < tableBatchSize {
+				continue
+			}
+			if !yield(batch) {
+				return
+			}
+			batch = batch[:0]
+		}
+		if len(batch) > 0 {
+			yield(batch)
+		}
+	}
 }
