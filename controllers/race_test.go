@@ -65,7 +65,7 @@ func newRace(t *testing.T, spec object.ClusterSpec) *race {
 			statefulset.Controller(), daemonset.Controller(), disruption.Controller(),
 			declared.DriftController(kube.Default),
 		},
-		garbagecollector.Controllers(), volume.Controllers(), nodelifecycle.Controllers(nil),
+		garbagecollector.Controllers(), volume.Controllers(), nodelifecycle.Controllers(nil, sched.PlaceSuccessors),
 	) {
 		r.others = append(r.others, engine.NewSerialRunner(r.store, []engine.Controller{c}))
 	}

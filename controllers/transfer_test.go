@@ -57,7 +57,9 @@ func newVolumeRepo(t *testing.T, spec object.ClusterSpec) *repo {
 		node.Status.DeclaredFeatures = []string{object.FeatureRestic, object.FeatureVolumeTasks}
 		statetest.Put(t, r.store, node)
 	}
-	r.settler = engine.NewSerialRunner(r.store, slices.Concat(volume.Controllers(), nodelifecycle.Controllers(nil),
+	r.settler = engine.NewSerialRunner(r.store, slices.Concat(
+		volume.Controllers(),
+		nodelifecycle.Controllers(nil, sched.PlaceSuccessors),
 		[]engine.Controller{
 			deployment.Controller(), replicaset.Controller(), statefulset.Controller(), prepull.Controller(),
 			revision.Controller(gitsync.RollBack), volumetask.Controller(sched.FindNodes),

@@ -85,7 +85,8 @@ type binder struct {
 	tx            *state.Txn
 	now           time.Time
 	budgets       *podcontrol.Budgets
-	requiredNodes []bool // by node index: whether tx already requires the node
+	requiredNodes []bool  // by node index: whether tx already requires the node
+	expecting     []int32 // see nodesExpectingPods
 	result        Result
 	// isBurst omits the Events about success. Thousands of them would push all other Events out of the store.
 	isBurst bool
@@ -100,6 +101,7 @@ func bindPods(tx *state.Txn, v *clusterView, pods []*corev1.Pod, now time.Time) 
 		now:           now,
 		budgets:       podcontrol.NewBudgets(tx),
 		requiredNodes: make([]bool, len(v.nodes)),
+		expecting:     v.nodesExpectingPods(),
 		isBurst:       len(pods) >= maxPodsPerTxn,
 	}
 	for _, p := range pods {
@@ -130,6 +132,7 @@ func (b *binder) schedulePod(p *corev1.Pod) {
 		b.result.waitsForForecast = true
 		return
 	}
+	i = int(b.avoidPull(in, int32(i)))
 	node := b.requireNode(int32(i))
 	b.reserve(i, in)
 	if in.volumes != nil {

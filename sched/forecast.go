@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 const (
@@ -73,16 +73,8 @@ type predictedBinding struct {
 	taken        bool // the transaction in progress has used this binding
 }
 
-// podGroup identifies Pods that are interchangeable. Their names differ between a simulation and the cluster.
-type podGroup struct{ namespace, name string }
-
-func podGroupOf(p *corev1.Pod) podGroup {
-	_, inStatefulSet := p.Labels[appsv1.StatefulSetPodNameLabel]
-	if p.GenerateName == "" || inStatefulSet {
-		return podGroup{p.Namespace, p.Name}
-	}
-	return podGroup{p.Namespace, p.GenerateName}
-}
+// podGroup is a result of podcontrol.GroupOf. The names of its Pods differ between a simulation and the cluster.
+type podGroup = state.Key
 
 func newForecastTracker(f Forecast, now time.Time) *forecastTracker {
 	if len(f.Bindings) == 0 {
@@ -97,7 +89,7 @@ func newForecastTracker(f Forecast, now time.Time) *forecastTracker {
 	}
 	for _, b := range f.Bindings {
 		t.bindings = append(t.bindings, &predictedBinding{
-			group:        podGroupOf(b.Pod),
+			group:        podcontrol.GroupOf(b.Pod),
 			node:         b.Node,
 			requirements: requirementsOf(b.Pod),
 		})
@@ -106,7 +98,7 @@ func newForecastTracker(f Forecast, now time.Time) *forecastTracker {
 		t.victims[p.Victim.UID] = true
 	}
 	for _, p := range f.Unplaced {
-		t.unplaced[podGroupOf(p)] = true
+		t.unplaced[podcontrol.GroupOf(p)] = true
 	}
 	return t
 }
@@ -141,7 +133,7 @@ func (t *forecastTracker) chooseNode(s *nodeSet, p *corev1.Pod, in *incomingPod,
 	if t == nil {
 		return best
 	}
-	group := podGroupOf(p)
+	group := podcontrol.GroupOf(p)
 	var first *predictedBinding
 	for index, b := range t.bindings {
 		if b.taken || b.group != group {
@@ -217,7 +209,7 @@ func (t *forecastTracker) defersPreemption(p *corev1.Pod, victims []*podInfo, no
 	if t == nil {
 		return false
 	}
-	group := podGroupOf(p)
+	group := podcontrol.GroupOf(p)
 	return slices.ContainsFunc(victims, func(pi *podInfo) bool { return !t.victims[pi.pod.UID] }) &&
 		slices.ContainsFunc(t.bindings, func(b *predictedBinding) bool { return !b.taken && b.group == group }) &&
 		t.shouldWait(group, now)

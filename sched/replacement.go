@@ -5,13 +5,17 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// SuccessorOf returns a Pod like p that does not exist yet, and has no node.
+// SuccessorOf returns a Pod like p that does not exist yet, and has no node. It is nominated for the node that pulls
+// its images, if there is one. Otherwise every change in the cluster could move the pull to another node.
 func SuccessorOf(p *corev1.Pod) *corev1.Pod {
 	successor := &corev1.Pod{ObjectMeta: p.ObjectMeta, Spec: p.Spec}
 	successor.UID, successor.Spec.NodeName = "", ""
+	successor.Status.NominatedNodeName = p.Annotations[object.SuccessorNodeAnnotation]
 	return successor
 }
 
@@ -20,22 +24,90 @@ func SuccessorOf(p *corev1.Pod) *corev1.Pod {
 func ReplacementNode(r state.Reader) func(changed *corev1.Pod) string {
 	v := newUncachedView(r)
 	return func(changed *corev1.Pod) string {
-		p := SuccessorOf(changed)
-		v.applyNominations(p)
-		v.applyReservations(p)
-		if i, bound := v.byName[changed.Spec.NodeName]; bound {
-			isStored := func(pi *podInfo) bool { return pi.pod.UID == changed.UID }
-			if j := slices.IndexFunc(v.nodes[i].pods, isStored); j >= 0 {
-				v.setReserved(v.nodes[i].pods[j], false)
-				defer v.setReserved(v.nodes[i].pods[j], true)
-			}
+		if stored := v.findBound(changed); stored != nil {
+			v.setReserved(stored, false)
+			defer v.setReserved(stored, true)
 		}
-		in := v.newIncomingPod(p)
-		in.class = v.restrict(in.class, futureVolumesOf(v.current, p, nil).filter)
-		in.interPod = v.counts.interPodRulesOf(in)
-		if best := v.scorer.bestNode(in); best >= 0 {
+		if best := v.scorer.bestNode(v.incomingSuccessor(changed)); best >= 0 {
 			return v.nodes[best].object.Name
 		}
 		return ""
 	}
+}
+
+// PlaceSuccessors is like ReplacementNode for Pods that leave together: each successor takes its room from the next.
+func PlaceSuccessors(r state.Reader) func(leaving *corev1.Pod) string {
+	v := newUncachedView(r)
+	return func(leaving *corev1.Pod) string {
+		if stored := v.findBound(leaving); stored != nil {
+			v.setReserved(stored, false)
+		}
+		in := v.incomingSuccessor(leaving)
+		best := v.scorer.bestNode(in)
+		if best < 0 {
+			return ""
+		}
+		v.reserve(best, in)
+		return v.nodes[best].object.Name
+	}
+}
+
+// findBound returns the entry of a Pod that has a node, or nil.
+func (v *clusterView) findBound(p *corev1.Pod) *podInfo {
+	i, bound := v.byName[p.Spec.NodeName]
+	if !bound {
+		return nil
+	}
+	for _, pi := range v.nodes[i].pods {
+		if pi.pod.UID == p.UID {
+			return pi
+		}
+	}
+	return nil
+}
+
+// incomingSuccessor is like preFilter for the successor of a Pod.
+func (v *clusterView) incomingSuccessor(predecessor *corev1.Pod) *incomingPod {
+	p := SuccessorOf(predecessor)
+	v.applyNominations(p)
+	v.applyReservations(p)
+	in := v.newIncomingPod(p)
+	in.class = v.restrict(in.class, futureVolumesOf(v.current, p, nil).filter)
+	in.interPod = v.counts.interPodRulesOf(in)
+	return in
+}
+
+// nodesExpectingPods returns the indexes of the nodes that have the images for the successors of evicted Pods.
+func (s *nodeSet) nodesExpectingPods() (expecting []int32) {
+	for i := range s.nodes {
+		if s.nodes[i].object.Annotations[object.ExpectedPodsAnnotation] != "" {
+			expecting = append(expecting, int32(i))
+		}
+	}
+	return expecting
+}
+
+// avoidPull returns the index of the node for the incoming Pod, given the chosen one. The two differ only if the Pod
+// succeeds an evicted Pod, the chosen node lacks its images, and a node that has pulled them for it still has room.
+func (b *binder) avoidPull(in *incomingPod, chosen int32) int32 {
+	var expecting []int32
+	for _, i := range b.expecting {
+		if podcontrol.IsExpected(b.tx, in.pod, b.nodes[i].object.Name) {
+			expecting = append(expecting, i)
+		}
+	}
+	if len(expecting) == 0 {
+		return chosen
+	}
+	mustPull := len(podcontrol.ImagesToPull(b.tx, b.nodes[chosen].object, object.PodImages(&in.pod.Spec))) > 0
+	feasible := slices.IndexFunc(expecting, func(i int32) bool { return b.isFeasible(i, in) })
+	if mustPull && feasible >= 0 {
+		chosen = expecting[feasible]
+	}
+	fulfilled := expecting[0]
+	if slices.Contains(expecting, chosen) {
+		fulfilled = chosen
+	}
+	podcontrol.StopExpecting(b.tx, in.pod, b.requireNode(fulfilled).Name)
+	return chosen
 }

@@ -114,7 +114,7 @@ func start(t *testing.T, set *appsv1.DaemonSet, others ...object.Object) *cluste
 	c := &cluster{t: t, store: statetest.New(t, append(declared(set), others...)...)}
 	c.settler = engine.NewSerialRunner(c.store, slices.Concat(
 		[]engine.Controller{Controller(), prepull.Controller(), revision.Controller(nil)},
-		nodelifecycle.Controllers(nil),
+		nodelifecycle.Controllers(nil, sched.PlaceSuccessors),
 		garbagecollector.Controllers(),
 	))
 	c.converge()

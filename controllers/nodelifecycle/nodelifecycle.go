@@ -34,8 +34,8 @@ const (
 
 // Controllers returns the controllers of this package. heartbeats belongs to the current Raft term; if it is nil, as in
 // a simulation, no node is ever marked unreachable.
-func Controllers(heartbeats *Heartbeats) []engine.Controller {
-	l := &lifecycle{heartbeats: heartbeats}
+func Controllers(heartbeats *Heartbeats, placeSuccessors PlaceSuccessorsFunc) []engine.Controller {
+	l := &lifecycle{heartbeats: heartbeats, placeSuccessors: placeSuccessors}
 	return []engine.Controller{
 		{
 			Name:      "nodes",
@@ -47,9 +47,13 @@ func Controllers(heartbeats *Heartbeats) []engine.Controller {
 	}
 }
 
+// PlaceSuccessorsFunc is the type of sched.PlaceSuccessors.
+type PlaceSuccessorsFunc func(r state.Reader) func(leaving *corev1.Pod) string
+
 type lifecycle struct {
-	heartbeats *Heartbeats
-	disruption disruptionCache
+	heartbeats      *Heartbeats
+	placeSuccessors PlaceSuccessorsFunc
+	disruption      disruptionCache
 }
 
 // reconcileNode derives a node's conditions from its heartbeats, and its taints from its conditions.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -68,7 +69,7 @@ func startTerm(t *testing.T, store *state.Store, nodes ...string) *term {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	ended := make(chan error, 2)
 	metrics := engine.NewMetrics(prometheus.NewRegistry())
-	for _, c := range Controllers(m.heartbeats) {
+	for _, c := range Controllers(m.heartbeats, sched.PlaceSuccessors) {
 		go func() { ended <- c.Run(ctx, store, slog.New(slog.DiscardHandler), metrics) }()
 	}
 	m.end = func() {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -21,7 +22,7 @@ import (
 )
 
 const (
-	// burst is the maximum number of Pods that one transaction evicts.
+	// burst is the maximum number of Pods that one transaction evicts, or prepares to evict.
 	burst = 250
 	// rateDivisor limits the rate of evictions from NotReady nodes: each second, evictions begin on at most
 	// 1/rateDivisor of all nodes, or on one node in smaller clusters.
@@ -87,6 +88,7 @@ func (l *lifecycle) evict(tx *state.Txn, _ state.Key, now time.Time) (time.Durat
 		evictAfter: evictAfter(tx),
 		budgets:    podcontrol.NewBudgets(tx),
 		allowed:    allowed,
+		placer:     sync.OnceValue(func() func(*corev1.Pod) string { return l.placeSuccessors(tx) }),
 	}
 	defer p.budgets.Require(tx)
 	limiter := evictionRateLimiter{
@@ -102,7 +104,7 @@ func (l *lifecycle) evict(tx *state.Txn, _ state.Key, now time.Time) (time.Durat
 			p.notBefore, p.delay = limiter.next(notReadySince(node))
 		}
 		p.evictFromNode(node)
-		if p.evicted >= burst {
+		if p.changed >= burst {
 			return engine.Soon, nil
 		}
 	}
@@ -152,8 +154,10 @@ type evictionPass struct {
 	now        time.Time
 	evictAfter time.Duration
 	budgets    *podcontrol.Budgets
-	evicted    int           // number of Pods evicted so far
+	changed    int           // number of Pods evicted or annotated so far
 	again      time.Duration // delay until the next Pod's deadline; 0 if there is none
+	// placer returns the function that finds the node for a Pod's successor. The first call reads all Pods.
+	placer func() func(*corev1.Pod) string
 
 	// These fields apply only to NotReady nodes:
 	allowed   bool          // evictions are not paused
@@ -178,7 +182,7 @@ func (p *evictionPass) evictFromNode(node *corev1.Node) {
 				blocked = append(blocked, fmt.Sprintf("%s (%s)", pod.Name, budget))
 			}
 		}
-		if p.evicted >= burst {
+		if p.changed >= burst {
 			return
 		}
 	}
@@ -233,12 +237,34 @@ func (p *evictionPass) evictForTaint(
 		p.deferUntil(p.now.Add(spareInterval))
 		return ""
 	}
-	if budget := p.budgets.TryEvict(pod); budget != "" {
+	if budget := p.budgets.DryRun().TryEvict(pod); budget != "" {
 		return budget
 	}
+	if !p.prepareSuccessor(node, pod) {
+		return ""
+	}
+	p.budgets.TryEvict(pod) // the dry run has succeeded
 	const message = "node %s has the taint %s, which the %s does not tolerate"
 	p.terminate(pod, wording.For(pod).Sprintf(message, node.Name, taint.ToString(), wording.Pod))
 	return ""
+}
+
+// prepareSuccessor gets a Pod's images onto the node of its successor. It reports whether the Pod may be evicted now.
+func (p *evictionPass) prepareSuccessor(node *corev1.Node, pod *corev1.Pod) bool {
+	if !object.NodeReady(node) || !podcontrol.Healthy(pod) || podcontrol.IsPinned(p.tx, pod) {
+		return true
+	}
+	destination := p.placer()(pod)
+	writes := p.tx.Writes()
+	if podcontrol.PrePullForSuccessor(p.tx, pod, destination, p.now) == "" {
+		podcontrol.ExpectSuccessor(p.tx, pod, destination, p.now)
+		return true
+	}
+	if p.tx.Writes() > writes {
+		p.changed++
+	}
+	p.deferUntil(p.now.Add(podcontrol.SuccessorRenewalInterval))
+	return false
 }
 
 // deferUntil reports whether a deadline is in the future. If so, it schedules another pass no later than the deadline.
@@ -257,7 +283,7 @@ func (p *evictionPass) terminate(pod *corev1.Pod, why string) {
 
 // recordEviction counts the Pod as evicted and emits an Event with the reason.
 func (p *evictionPass) recordEviction(pod *corev1.Pod, why string) {
-	p.evicted++
+	p.changed++
 	message := fmt.Sprintf("Marking for deletion %s: %s", wording.Name(pod), why)
 	event.For(p.tx, pod, component, p.now).Warning(reasonEvicted, message)
 }

@@ -37,7 +37,7 @@ func (p *evictionPass) markMayStillRun(node *corev1.Node, pod *corev1.Pod) {
 	if !podcontrol.DeleteBecause(p.tx, pod, cause, p.now) {
 		return
 	}
-	p.evicted++
+	p.changed++
 	event.For(p.tx, pod, component, p.now).Warning(reasonMayStillRun, "Not replaced yet: "+message)
 }
 

@@ -9,17 +9,22 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// successorTimeout is how long a node prepares for a successor. An autoscaler that still waits then asks again, so one
-// that has lost interest need not clean up.
-const successorTimeout = 30 * time.Minute
+const (
+	// successorTimeout is how long a node prepares for a successor after the last request. So a controller that has
+	// lost interest need not clean up.
+	successorTimeout = 5 * time.Minute
+	// SuccessorRenewalInterval is how often a controller that still waits must repeat its request.
+	SuccessorRenewalInterval = successorTimeout / 4
+)
 
 // PrePullForSuccessor asks a node to pull the images of a healthy Pod whose successor will run there. It describes the
-// images that are still missing. If it returns "", the Pod may be evicted.
+// images that are still missing. If it returns "", the Pod may be evicted: call ExpectSuccessor when it is.
 func PrePullForSuccessor(tx *state.Txn, pod *corev1.Pod, node string, now time.Time) (missing string) {
 	if !Healthy(pod) {
 		return ""
@@ -31,9 +36,10 @@ func PrePullForSuccessor(tx *state.Txn, pod *corev1.Pod, node string, now time.T
 	return missing
 }
 
-// SetSuccessorNode sets a Pod's object.SuccessorNodeAnnotation.
+// SetSuccessorNode sets a Pod's object.SuccessorNodeAnnotation, or renews it once half of its time has passed.
 func SetSuccessorNode(tx *state.Txn, pod *corev1.Pod, node string, now time.Time) {
-	if pod.Annotations[object.SuccessorNodeAnnotation] == node {
+	isRecent := successorExpiry(pod).Sub(now) > successorTimeout/2
+	if pod.Annotations[object.SuccessorNodeAnnotation] == node && isRecent {
 		return
 	}
 	expiry := now.Add(successorTimeout).UTC().Format(time.RFC3339)
@@ -43,19 +49,22 @@ func SetSuccessorNode(tx *state.Txn, pod *corev1.Pod, node string, now time.Time
 	})
 }
 
-// ExpireSuccessors removes the expired annotations that name a node. It returns when the next one expires, or 0.
+// ExpireSuccessors removes what has expired of a node's successors. It returns when the next one expires, or 0.
 func ExpireSuccessors(tx *state.Txn, node string, now time.Time) (next time.Duration) {
 	for _, pod := range slices.Collect(state.ListBy(tx, tables.PodsBySuccessorNode, node)) {
-		expiry, _ := time.Parse(time.RFC3339, pod.Annotations[object.SuccessorExpiryAnnotation]) // zero has expired
-		if left := expiry.Sub(now); left > 0 {
-			if next == 0 || left < next {
-				next = left
-			}
-			continue
+		if left := successorExpiry(pod).Sub(now); left > 0 {
+			next = engine.Sooner(next, left)
+		} else {
+			ClearSuccessorNode(tx, pod)
 		}
-		ClearSuccessorNode(tx, pod)
 	}
-	return next
+	return engine.Sooner(next, expireExpectedPods(tx, node, now))
+}
+
+// successorExpiry returns the zero time if the annotation is missing or invalid.
+func successorExpiry(pod *corev1.Pod) time.Time {
+	expiry, _ := time.Parse(time.RFC3339, pod.Annotations[object.SuccessorExpiryAnnotation])
+	return expiry
 }
 
 // ClearSuccessorNode undoes SetSuccessorNode.

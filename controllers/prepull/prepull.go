@@ -1,7 +1,7 @@
 // Package prepull asks nodes to pull images before their Pods are replaced. That applies to rollouts, to standalone
-// Pods whose spec has changed in Git, to Pods whose volumes are transferred, and to Pods that autoscalers evict. That
-// way no healthy Pod has to stop before its successor can start. Workloads that wait for others get their images in the
-// meantime. The package stops no Pods itself. Start at Controller.
+// Pods whose spec has changed in Git, to Pods whose volumes are transferred, and to Pods that drains and autoscalers
+// evict. That way no healthy Pod has to stop before its successor can start. Workloads that wait for others get their
+// images in the meantime. The package stops no Pods itself. Start at Controller.
 package prepull
 
 import (

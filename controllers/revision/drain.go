@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -90,6 +91,10 @@ func (c *progressCheck) evictionState(pod *corev1.Pod, due time.Time) string {
 	}
 	if budget := podcontrol.NewBudgets(c).TryEvict(pod); budget != "" {
 		return "cannot be evicted without violating PodDisruptionBudget " + budget
+	}
+	successorNode := map[string]bool{pod.Annotations[object.SuccessorNodeAnnotation]: true}
+	if missing := podcontrol.MissingImages(c, successorNode, object.PodImages(&pod.Spec)); missing != "" {
+		return "keeps running, because " + conceal.Message(c, missing, pod)
 	}
 	return "is about to be evicted"
 }

@@ -104,7 +104,8 @@ func (w *world) rebuild() {
 }
 
 func (w *world) changeLeader() {
-	controllers := slices.Concat(volume.Controllers(), nodelifecycle.Controllers(nil), []engine.Controller{
+	lifecycle := nodelifecycle.Controllers(nil, sched.PlaceSuccessors)
+	controllers := slices.Concat(volume.Controllers(), lifecycle, []engine.Controller{
 		statefulset.Controller(), deployment.Controller(), replicaset.Controller(),
 		volumetask.Controller(sched.FindNodes),
 	})

@@ -58,13 +58,17 @@ func ReplacementImages(pod *corev1.Pod) (images []string, replaced bool) {
 	return images, replaced
 }
 
-// Annotations of a healthy Pod that an autoscaler is about to evict.
+// Annotations of a healthy Pod that a drain or an autoscaler is about to evict.
 const (
 	// SuccessorNodeAnnotation names the node that pre-pulls the Pod's images, or is SuccessorNeedsMachine.
 	SuccessorNodeAnnotation = "mainstay.dev/successor-node"
 	// SuccessorExpiryAnnotation is when both annotations are removed, in RFC 3339.
 	SuccessorExpiryAnnotation = "mainstay.dev/successor-expiry"
 )
+
+// ExpectedPodsAnnotation on a Node lists the successors of evicted Pods that have yet to be scheduled, and whose images
+// the node has. Package podcontrol defines the format.
+const ExpectedPodsAnnotation = "mainstay.dev/expected-pods"
 
 // SuccessorNeedsMachine asks the node pools for a machine. No node can have this name.
 const SuccessorNeedsMachine = "(new machine)"

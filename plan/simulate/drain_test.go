@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
+	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -25,7 +26,7 @@ func TestPlanShowsWhereDrainedPodsGo(t *testing.T) {
 	s := clusterWith(t, nodes("n1", "n2"), deploy("web", "web:1", 4), budget)
 	cluster := liveCluster()
 	cluster.Controllers = append(cluster.Controllers, disruption.Controller())
-	cluster.Controllers = append(cluster.Controllers, nodelifecycle.Controllers(nil)...)
+	cluster.Controllers = append(cluster.Controllers, nodelifecycle.Controllers(nil, sched.PlaceSuccessors)...)
 	declared := desired(t, deploy("web", "web:1", 4), budget, drain)
 	got, err := simulate.Run(t.Context(), s.View(), cluster, declared, simulate.Commit{})
 	if err != nil {

@@ -28,7 +28,7 @@ func TestDeclaredVolumeNameSurvivesMove(t *testing.T) {
 		"spec: {taints: [{key: repair, effect: NoExecute}]}}"
 	withMoves := liveCluster()
 	withMoves.Controllers = append(withMoves.Controllers, volumetask.Controller(sched.FindNodes))
-	withMoves.Controllers = append(withMoves.Controllers, nodelifecycle.Controllers(nil)...)
+	withMoves.Controllers = append(withMoves.Controllers, nodelifecycle.Controllers(nil, sched.PlaceSuccessors)...)
 	drained := desired(t, append(claimsAndUsers("a=V", "", first), drain)...)
 	if err := simulate.ApplyAndConverge(t.Context(), s, withMoves, drained); err != nil {
 		t.Fatal(err)

@@ -118,7 +118,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 		builtinservices.Controllers(),
 		ingress.Controllers(),
 		gateway.Controllers(),
-		nodelifecycle.Controllers(nodeHeartbeats),
+		nodelifecycle.Controllers(nodeHeartbeats, sched.PlaceSuccessors),
 		volume.Controllers(),
 		garbagecollector.Controllers(),
 	)

@@ -269,12 +269,14 @@ func restartsContainer(pod, sized *corev1.Pod) bool {
 // evict evicts a Pod once its images are where its successor will run. sized must fit somewhere.
 func (u *updater) evict(pod, sized *corev1.Pod) {
 	u.disrupted = true
-	if missing := podcontrol.PrePullForSuccessor(u.tx, pod, u.nodeFor(sized), u.now); missing != "" {
+	node := u.nodeFor(sized)
+	if missing := podcontrol.PrePullForSuccessor(u.tx, pod, node, u.now); missing != "" {
 		u.block(obstacle{object.AwaitingImages, object.AwaitingImagesMessage(missing)})
 		return
 	}
 	u.budgets.TryEvict(pod) // mayDisrupt has checked that it succeeds
 	u.emit(pod, "EvictedByVPA", "evicts the Pod", sized)
+	podcontrol.ExpectSuccessor(u.tx, pod, node, u.now)
 	podcontrol.Delete(u.tx, pod, u.now)
 }
 

@@ -1,0 +1,103 @@
+package podcontrol
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// GroupOf identifies the Pods that are interchangeable with a Pod, including its successor.
+func GroupOf(pod *corev1.Pod) state.Key {
+	_, inStatefulSet := pod.Labels[appsv1.StatefulSetPodNameLabel]
+	if pod.GenerateName == "" || inStatefulSet {
+		return state.KeyOf(pod)
+	}
+	return state.Key{Namespace: pod.Namespace, Name: pod.GenerateName}
+}
+
+// expectedPod is an entry of object.ExpectedPodsAnnotation. The node holds it, because the evicted Pod may be gone
+// before its successor is created.
+type expectedPod struct {
+	Group  string      `json:"group"` // a hash, since readers of Nodes need not be allowed to read Pods
+	Expiry metav1.Time `json:"expiry"`
+}
+
+func groupHash(pod *corev1.Pod) string {
+	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(GroupOf(pod).String())))
+}
+
+// ExpectSuccessor records that a node has the images for the successor of a healthy Pod that is being evicted. The
+// scheduler prefers that node to one that would have to pull them.
+func ExpectSuccessor(tx *state.Txn, pod *corev1.Pod, nodeName string, now time.Time) {
+	node, ok := state.Get[*corev1.Node](tx, state.Key{Name: nodeName})
+	if !ok || !CanPrePull(node) || !Healthy(pod) {
+		return
+	}
+	grace := time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second
+	entry := expectedPod{Group: groupHash(pod), Expiry: metav1.NewTime(now.Add(grace + successorTimeout))}
+	setExpectedPods(tx, nodeName, append(expectedPods(tx, nodeName), entry))
+}
+
+// IsExpected reports whether a node expects a Pod as the successor of an evicted one.
+func IsExpected(r state.Reader, pod *corev1.Pod, node string) bool {
+	return indexOfExpected(expectedPods(r, node), pod) >= 0
+}
+
+// StopExpecting undoes one call of ExpectSuccessor, once the successor has a node.
+func StopExpecting(tx *state.Txn, successor *corev1.Pod, node string) {
+	expected := expectedPods(tx, node)
+	if i := indexOfExpected(expected, successor); i >= 0 {
+		setExpectedPods(tx, node, slices.Delete(expected, i, i+1))
+	}
+}
+
+func indexOfExpected(expected []expectedPod, pod *corev1.Pod) int {
+	group := groupHash(pod)
+	return slices.IndexFunc(expected, func(e expectedPod) bool { return e.Group == group })
+}
+
+// expireExpectedPods forgets the successors that have not come. It returns when the next one expires, or 0.
+func expireExpectedPods(tx *state.Txn, node string, now time.Time) (next time.Duration) {
+	all := expectedPods(tx, node)
+	var remaining []expectedPod
+	for _, e := range all {
+		if e.Expiry.After(now) {
+			remaining = append(remaining, e)
+			next = engine.Sooner(next, e.Expiry.Sub(now))
+		}
+	}
+	if len(remaining) < len(all) {
+		setExpectedPods(tx, node, remaining)
+	}
+	return next
+}
+
+func expectedPods(r state.Reader, nodeName string) (expected []expectedPod) {
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: nodeName})
+	if ok && node.Annotations[object.ExpectedPodsAnnotation] != "" {
+		_ = json.Unmarshal([]byte(node.Annotations[object.ExpectedPodsAnnotation]), &expected) // it is only a hint
+	}
+	return expected
+}
+
+func setExpectedPods(tx *state.Txn, nodeName string, expected []expectedPod) {
+	state.Edit(tx, state.Key{Name: nodeName}, func(node *corev1.Node) {
+		if len(expected) == 0 {
+			delete(node.Annotations, object.ExpectedPodsAnnotation)
+			return
+		}
+		text, _ := json.Marshal(expected) // it holds only text and times
+		metav1.SetMetaDataAnnotation(&node.ObjectMeta, object.ExpectedPodsAnnotation, string(text))
+	})
+}
