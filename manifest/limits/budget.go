@@ -40,6 +40,7 @@ func (e *ExceededError) Error() string { return e.Path + ": " + e.Message }
 // account holds what a load has spent.
 type account struct {
 	budget      Budget
+	began       time.Time
 	bytes, time atomic.Int64
 	cancel      context.CancelCauseFunc
 }
@@ -53,7 +54,14 @@ type (
 // a budget have no effect.
 func WithBudget(ctx context.Context, budget Budget) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	return context.WithValue(ctx, accountKey{}, &account{budget: budget, cancel: cancel}), func() { cancel(nil) }
+	a := &account{budget: budget, began: time.Now(), cancel: cancel}
+	return context.WithValue(ctx, accountKey{}, a), func() { cancel(nil) }
+}
+
+// HasJustBegun reports whether a load has lasted less than a hundredth of its budget of CPU time.
+func HasJustBegun(ctx context.Context) bool {
+	a := accountOf(ctx)
+	return a != nil && time.Since(a.began) < a.budget.Time/100
 }
 
 // At returns a context whose charges are reported at a place if they exceed the budget.

@@ -57,6 +57,15 @@ func metered[T any](ctx context.Context, work func(context.Context) (T, error)) 
 	return work(ctx)
 }
 
+// meterPart is like child.MeterCaller for one file or unit, each of which has limits of its own. It charges nothing at
+// the beginning of a load. Metering locks the goroutine to its thread, which would slow most loads by a tenth.
+func meterPart(ctx context.Context) (stop func()) {
+	if limits.HasJustBegun(ctx) {
+		return func() {}
+	}
+	return child.MeterCaller(ctx)
+}
+
 // renderCharged reads and renders a unit. It charges each document before emit gets it, whatever size the unit reports.
 func renderCharged(
 	ctx context.Context, unit source.Unit, p *yamltree.Problems, emit func(source.Document),

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -119,7 +118,7 @@ func (l *Loader) cached(id string) *decode.Manifest {
 // decodeFile decodes the content of one file. It never panics: unreadable content is reported as a problem.
 // The manifest is incomplete if ctx is done.
 func decodeFile(ctx context.Context, name string, data []byte) (m *decode.Manifest) {
-	defer child.MeterCaller(ctx)()
+	defer meterPart(ctx)()
 	d := newDecoder()
 	var file *encrypted.File
 	defer func() {

@@ -80,14 +80,13 @@ func (p *pass) render(
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
+	defer meterPart(ctx)()
 	d := newDecoder()
-	out, err := metered(ctx, func(ctx context.Context) (source.Output, error) {
-		return renderCharged(ctx, unit, &d.Problems, func(doc source.Document) {
-			if edit != nil {
-				doc.Value = edit(doc)
-			}
-			d.Decode(doc)
-		})
+	out, err := renderCharged(ctx, unit, &d.Problems, func(doc source.Document) {
+		if edit != nil {
+			doc.Value = edit(doc)
+		}
+		d.Decode(doc)
 	})
 	problems, err := splitError(err)
 	out.Problems = append(out.Problems, problems...)
