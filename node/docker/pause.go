@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/filters"
@@ -97,7 +98,25 @@ func tarArchive(files []tarFile) ([]byte, error) {
 type sandboxImage struct {
 	pauseImage
 	engine  *engine
-	loading sync.RWMutex // held while the image is loaded
+	loading sync.RWMutex           // held while the image is loaded
+	knownID atomic.Pointer[string] // nil until use has looked it up
+}
+
+// use calls create with the ID of the sandbox image. It looks the ID up only the first time, and after create has not
+// found the image.
+func (si *sandboxImage) use(ctx context.Context, create func(id string) error) error {
+	if known := si.knownID.Load(); known != nil {
+		if err := create(*known); !cerrdefs.IsNotFound(err) {
+			return err
+		}
+		si.knownID.Store(nil)
+	}
+	id, err := si.ensure(ctx)
+	if err != nil {
+		return err
+	}
+	si.knownID.Store(&id)
+	return create(id)
 }
 
 // ensure returns the ID of the sandbox image, and loads the image if the engine lacks it. Lookups wait during a load,

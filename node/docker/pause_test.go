@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/docker/docker/api/types/container"
 )
 
 // startPause runs the sandbox program as a process of this host.
@@ -103,5 +105,36 @@ func TestSandboxImageIsLoadedOnce(t *testing.T) {
 	racing.Wait()
 	if loads.Load() != 1 {
 		t.Errorf("the image was loaded %d times", loads.Load())
+	}
+}
+
+func TestSandboxImageIsLookedUpAgainOnlyIfItIsGone(t *testing.T) {
+	var isPresent atomic.Bool
+	var lookups atomic.Int32
+	r := stubEngine(t, "1.41", http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		switch {
+		case req.URL.Path == "/images/load":
+			isPresent.Store(true)
+		case !isPresent.Load():
+			http.NotFound(w, req)
+		case req.URL.Path == "/containers/create":
+			respondJSON(w, map[string]string{"Id": "sandbox"})
+		default:
+			lookups.Add(1)
+			respondJSON(w, map[string]string{"Id": "sha256:1"})
+		}
+	}))
+	create := func(id string) error {
+		_, _, err := r.engine.create(t.Context(), "sandbox", &container.Config{Image: id}, &container.HostConfig{})
+		return err
+	}
+	for round := range int32(2) {
+		isPresent.Store(false) // as after `docker image prune --all`
+		for range 3 {
+			check(t, r.pause.use(t.Context(), create))
+		}
+		if lookups.Load() != round+1 {
+			t.Errorf("the image was found %d times after %d removals", lookups.Load(), round+1)
+		}
 	}
 }

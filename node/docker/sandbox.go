@@ -274,17 +274,19 @@ func (sm *sandboxManager) createSandbox(ctx context.Context, p *corev1.Pod) (str
 	if err != nil {
 		return "", err
 	}
-	// Use the ID rather than the name: engines with containerd's image store resolve the name of each container's image
-	// whenever they list containers. Those lookups take longer than the rest of the listing.
-	if config.Image, err = sm.pause.ensure(ctx); err != nil {
-		return "", err
-	}
 	done, err := sm.gpus.reserve(ctx, p, config.Labels)
 	defer done()
 	if err != nil {
 		return "", err
 	}
-	id, _, err := sm.engine.create(ctx, containerName(p, sandboxName, 0), config, hostConfig)
+	var id string
+	// Use the ID rather than the name: engines with containerd's image store resolve the name of each container's image
+	// whenever they list containers. Those lookups take longer than the rest of the listing.
+	err = sm.pause.use(ctx, func(imageID string) (err error) {
+		config.Image = imageID
+		id, _, err = sm.engine.create(ctx, containerName(p, sandboxName, 0), config, hostConfig)
+		return err
+	})
 	return id, err
 }
 
