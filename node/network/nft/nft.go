@@ -65,20 +65,6 @@ func CountRules(table string) (int, error) {
 	return len(all), err
 }
 
-// CountRulesByChain returns the number of rules in each chain of a table. It omits empty chains.
-func CountRulesByChain(table string) (map[string]int, error) {
-	all, err := dumpRules(table)
-	counts := map[string]int{}
-	for _, m := range all {
-		for kind, value := range attributes(m[genmsgBytes:]) {
-			if kind == unix.NFTA_RULE_CHAIN {
-				counts[unix.ByteSliceToString(value)]++
-			}
-		}
-	}
-	return counts, err
-}
-
 func dumpRules(table string) ([][]byte, error) {
 	all, err := dump(table, unix.NFT_MSG_GETRULE, nl.NewRtAttr(unix.NFTA_RULE_TABLE, nl.ZeroTerminated(table)))
 	if err != nil {

@@ -123,30 +123,31 @@ func (t *natTable) sync(ctx context.Context, sandboxes []Sandbox) error {
 			withPorts[s.Key] = s
 		}
 	}
-	err := t.update(ctx, func(tx *knftables.Transaction, mappings portMappingSet) error {
+	return t.update(ctx, func(tx *knftables.Transaction, mappings portMappingSet) error {
 		intact, err := t.chainsIntact()
 		if err != nil {
 			return err
 		}
-		repair := !intact || !t.chainsCurrent.Load()
-		if repair {
+		if !intact {
 			t.ensureChains(tx)
 		}
 		wanted, err := t.wantedMappings(withPorts)
 		for _, e := range wanted {
-			if _, present := mappings[e.withoutValue()]; !present {
+			present, exists := mappings[e.withoutValue()]
+			isOfAnotherSandbox := present.sandbox != "" && present.sandbox != e.sandbox
+			isEdited := exists && present.value != e.value && !isOfAnotherSandbox
+			if isEdited {
+				present.remove(tx)
+			}
+			if isEdited || !exists {
 				mappings[e.withoutValue()] = e
 				e.add(tx)
-			} else if repair {
+			} else if !intact {
 				tx.Add(e.frontendElement())
 			}
 		}
 		return err
 	})
-	if err == nil {
-		t.chainsCurrent.Store(true)
-	}
-	return err
 }
 
 // wantedMappings returns the mappings of the sandboxes that are connected. The sandboxes are indexed by their keys.

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/vishvananda/netlink"
 	"sigs.k8s.io/knftables"
@@ -21,11 +20,12 @@ type natTable struct {
 	handle *netlink.Handle
 	owners func() (map[netip.Addr]string, error) // see Network.addressOwners
 
-	chainsCurrent atomic.Bool // this binary wrote the chains, not an older version
 	// changing is held from reading the table until the change is applied, because deleting an element twice is an
 	// error.
-	changing sync.Mutex
-	client   knftables.Interface // guarded by changing; kept because opening one runs nft
+	changing    sync.Mutex
+	client      knftables.Interface // guarded by changing; kept because opening one runs nft
+	fingerprint string              // of the rules as this process last wrote them; guarded by changing
+	isRewriting bool                // the current transaction writes the rules; guarded by changing
 }
 
 const (
@@ -43,6 +43,7 @@ const (
 
 // ensureChains adds everything except the elements. It flushes the chains first, so that it also repairs them.
 func (t *natTable) ensureChains(tx *knftables.Transaction) {
+	t.isRewriting = true
 	tx.Add(&knftables.Table{Comment: knftables.PtrTo(tableComment)})
 	tx.Add(&knftables.Map{Name: mapHostPorts, Type: "inet_proto . inet_service : ipv4_addr . inet_service"})
 	tx.Add(&knftables.Map{
@@ -185,6 +186,7 @@ func (t *natTable) runTransaction(ctx context.Context, change tableEdit) (droppe
 		return nil, err
 	}
 	tx := t.client.NewTransaction()
+	t.isRewriting = false
 	dropped, err = t.deleteStaleMappings(tx, present)
 	if err != nil {
 		return nil, err
@@ -192,7 +194,11 @@ func (t *natTable) runTransaction(ctx context.Context, change tableEdit) (droppe
 	if err := change(tx, present); err != nil || tx.NumOperations() == 0 {
 		return nil, err
 	}
-	return dropped, t.client.Run(ctx, tx)
+	err = t.client.Run(ctx, tx)
+	if err == nil && t.isRewriting {
+		t.fingerprint, _ = nft.RulesFingerprint(t.names.gateway) // after an error, the next sync writes them again
+	}
+	return dropped, err
 }
 
 // pruneHostPorts drops the ports of sandboxes that are gone.
@@ -201,22 +207,13 @@ func (t *natTable) pruneHostPorts(ctx context.Context) error {
 	return t.update(ctx, noChange)
 }
 
-// chainsIntact reports whether every chain has the right number of rules.
+// chainsIntact reports whether the rules are as this process last wrote them. The caller holds changing.
 func (t *natTable) chainsIntact() (bool, error) {
-	counts, err := nft.CountRulesByChain(t.names.gateway)
-	if err != nil {
-		return false, err
-	}
-	for name, rules := range t.chains() {
-		if counts[name] != len(rules) {
-			return false, nil
-		}
-	}
-	return true, nil
+	current, err := nft.RulesFingerprint(t.names.gateway)
+	return current == t.fingerprint && !nft.IsEmpty(current), err
 }
 
 // deleteTable removes the table. A missing one is not an error.
 func (t *natTable) deleteTable(ctx context.Context) error {
-	t.chainsCurrent.Store(false)
 	return nft.Remove(ctx, t.names.gateway)
 }

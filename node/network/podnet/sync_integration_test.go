@@ -19,14 +19,17 @@ func TestSyncCorrectsDrift(t *testing.T) {
 	n := open(t, "repair")
 	port := HostPort{HostPort: 8080, Port: 80}
 	web, address := attachSandbox(t, n, "web", port)
-	client, _ := attachSandbox(t, n, "client")
+	client, clientAddress := attachSandbox(t, n, "client")
 	serve(t, web.ns, ":80")
+	output, ports := " ip "+n.Name()+" output ", " element ip "+n.Name()+" hostports { tcp . 8080 "
 	wanted := []Sandbox{{Key: "web", HostPorts: []HostPort{port}}, {Key: "client"}}
 
 	for _, tc := range []struct{ name, damage string }{
 		{"table removed", "nft delete table ip " + n.Name()},
 		{"chain flushed", "nft flush chain ip " + n.Name() + " prerouting"},
 		{"host ports flushed", "nft flush map ip " + n.Name() + " " + mapHostPorts},
+		{"rule replaced", "nft flush chain" + output + "; add rule" + output + "counter"},
+		{"host port redirected", "nft delete" + ports + "} ; add" + ports + ": " + clientAddress.String() + " . 80 }"},
 		{"Docker's chain wiped", "iptables -F DOCKER-USER"},
 		{"gateway down", "ip link set " + n.Name() + " down"},
 		{"gateway without an address", "ip addr flush dev " + n.Name()},
