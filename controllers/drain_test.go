@@ -173,3 +173,84 @@ spec: {minAvailable: 1, selector: {}}}`
 		r.mustRunOn("b:1", "n3")
 	})
 }
+
+func TestP6DrainDuringARolloutWaitsForTheNewImage(t *testing.T) {
+	recreate := func(m string) string { return strings.Replace(m, "spec: {", "spec: {strategy: {type: Recreate}, ", 1) }
+	for _, old := range []string{recreate(namedWorkload("Deployment", "a")), namedWorkload("StatefulSet", "a")} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newDrainRepo(t, old)
+			r.finishPull("n2", "a:1")
+			r.commit(strings.Replace(old, "a:1", "a:2", 1), drainN1)
+			r.mustRunOn("a:1", "n1")
+			r.mustPull("n2", "a:2")
+			r.finishPull("n2", "a:2")
+			r.mustRunOn("a:2", "n2")
+		})
+	}
+}
+
+func TestP6DrainWaitsForAnImageThatIsNeverPulled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := strings.Replace(namedWorkload("Deployment", "a"), "name: main", "name: main, imagePullPolicy: Never", 1)
+		r := newDrainRepo(t, a)
+		r.commit(a, drainN1)
+		r.mustHavePhase(object.RevisionActive, "image a:1 is not yet on node n2")
+		r.mustPull("n2")
+		r.finishPull("n2", "a:1")
+		r.mustRunOn("a:1", "n2")
+	})
+}
+
+func TestP6DrainWaitsForThePodThatFollowsAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const affinity = `affinity: {podAffinity: {requiredDuringSchedulingIgnoredDuringExecution:
+[{topologyKey: name, labelSelector: {matchLabels: {app: z}}}]}}, containers:`
+		a := strings.Replace(namedWorkload("Deployment", "a"), "containers:", affinity, 1)
+		z := namedWorkload("Deployment", "z")
+		r := newDrainRepo(t, a, z)
+		r.commit(a, z, drainN1)
+		r.mustRunOn("a:1", "n1")
+		r.mustPull("n2", "a:1", "z:1")
+	})
+}
+
+func TestP6DrainGoesOnWaitingWhileANodeIsDown(t *testing.T) {
+	for _, node := range []string{"n1", "n2"} {
+		synctest.Test(t, func(t *testing.T) {
+			a := namedWorkload("Deployment", "a")
+			r := newDrainRepo(t, a)
+			r.commit(a, drainN1, cordon("n3"))
+			before := r.running("a:1")
+			r.setNodeStatus(node, func(s *corev1.NodeStatus) { s.Conditions[0].Status = corev1.ConditionFalse })
+			if node == "n1" {
+				before.Status.Conditions = nil
+				statetest.Update(t, r.store, func(tx *state.Txn) { tx.SetStatus(before) })
+			}
+			r.sleep(time.Minute)
+			if r.running("a:1").UID != before.UID {
+				t.Errorf("the Pod was replaced while %s was down", node)
+			}
+		})
+	}
+}
+
+// After a rebuild, a Pod is adopted before its claim is bound again.
+func TestP6DrainWaitsUntilAClaimIsBound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newDrainRepo(t)
+		adopted := &corev1.Pod{}
+		adopted.Namespace, adopted.Name = "default", "db"
+		adopted.Spec = corev1.PodSpec{
+			NodeName:   "n1",
+			Containers: []corev1.Container{{Name: "main", Image: "db:1"}},
+			Volumes:    []corev1.Volume{{Name: "data"}},
+		}
+		adopted.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}
+		adopted.Status.Phase = corev1.PodPending
+		statetest.Put(t, r.store, adopted)
+		r.run()
+		r.finishPull("n2", "db:1")
+		r.commit(drainN1)
+		r.mustRunOn("db:1", "n1")
+	})
+}

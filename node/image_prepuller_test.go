@@ -156,11 +156,11 @@ func TestPrePullRepeatsForRemovedImage(t *testing.T) {
 
 func TestPrePulledImagesAreAlwaysReported(t *testing.T) {
 	var all []corev1.ContainerImage
-	for i := range 2 * maxImages {
+	for i := range 2 * object.MaxListedImages {
 		all = append(all, corev1.ContainerImage{Names: []string{fmt.Sprint("i", i)}, SizeBytes: int64(1000 - i)})
 	}
 	var got []string
-	for _, i := range reportedImages(all, []string{"i3", "i99", "library/i98"})[maxImages-1:] {
+	for _, i := range reportedImages(all, []string{"i3", "i99", "library/i98"})[object.MaxListedImages-1:] {
 		got = append(got, strings.Join(i.Names, "+"))
 	}
 	if diff := cmp.Diff([]string{"i49", "i99", "library/i98"}, got); diff != "" {

@@ -22,9 +22,6 @@ import (
 const (
 	// maxPods is how many Pods a node accepts. Same value as in Kubernetes.
 	maxPods = 110
-	// maxImages is how many images a node reports in addition to the pre-pulled ones, largest first. Same value as in
-	// Kubernetes.
-	maxImages = 50
 	// Mainstay's own conditions on the Node.
 	conditionLiveRestore = "LiveRestore"
 	conditionEngine      = "EngineResponsive"
@@ -116,7 +113,7 @@ func capacity(info runtime.Info) corev1.ResourceList {
 func reportedImages(all []corev1.ContainerImage, pulled []string) []corev1.ContainerImage {
 	all = slices.Clone(all)
 	slices.SortStableFunc(all, func(a, b corev1.ContainerImage) int { return cmp.Compare(b.SizeBytes, a.SizeBytes) })
-	reported := all[:min(len(all), maxImages)]
+	reported := all[:min(len(all), object.MaxListedImages)]
 	for _, name := range pulled {
 		hasName := func(i corev1.ContainerImage) bool { return slices.Contains(i.Names, name) }
 		if slices.ContainsFunc(reported, hasName) {

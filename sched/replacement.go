@@ -99,7 +99,8 @@ func (b *binder) avoidPull(in *incomingPod, chosen int32) int32 {
 	if len(expecting) == 0 {
 		return chosen
 	}
-	mustPull := len(podcontrol.ImagesToPull(b.tx, b.nodes[chosen].object, object.PodImages(&in.pod.Spec))) > 0
+	node := b.nodes[chosen].object
+	mustPull := len(podcontrol.ImagesToPull(b.tx, node, podcontrol.RequiredImages(node, &in.pod.Spec))) > 0
 	feasible := slices.IndexFunc(expecting, func(i int32) bool { return b.isFeasible(i, in) })
 	if mustPull && feasible >= 0 {
 		chosen = expecting[feasible]

@@ -76,6 +76,9 @@ func prePullSecrets(view state.Reader, name, image string) (keys []state.Key, er
 	}
 	for pod := range state.ListBy(view, tables.PodsBySuccessorNode, name) {
 		keys = append(keys, pullSecretsOf(view, pod.Namespace, &pod.Spec, image)...)
+		if spec := replacementSpec(view, pod); spec != nil {
+			keys = append(keys, pullSecretsOf(view, pod.Namespace, spec, image)...)
+		}
 	}
 	return keys, nil
 }

@@ -168,7 +168,7 @@ type evictionPass struct {
 // evictFromNode evicts the Pods of one node.
 func (p *evictionPass) evictFromNode(node *corev1.Node) {
 	var blocked []string
-	for pod := range state.ListBy(p.tx, tables.PodsByNode, node.Name) {
+	for _, pod := range inPlacementOrder(state.ListBy(p.tx, tables.PodsByNode, node.Name)) {
 		deadline, taint, mustEvict := evictionDeadline(pod, node.Spec.Taints, p.evictAfter)
 		terminating := pod.DeletionTimestamp != nil
 		switch {
@@ -240,31 +240,13 @@ func (p *evictionPass) evictForTaint(
 	if budget := p.budgets.DryRun().TryEvict(pod); budget != "" {
 		return budget
 	}
-	if !p.prepareSuccessor(node, pod) {
+	if !p.prepareSuccessor(pod) {
 		return ""
 	}
 	p.budgets.TryEvict(pod) // the dry run has succeeded
 	const message = "node %s has the taint %s, which the %s does not tolerate"
 	p.terminate(pod, wording.For(pod).Sprintf(message, node.Name, taint.ToString(), wording.Pod))
 	return ""
-}
-
-// prepareSuccessor gets a Pod's images onto the node of its successor. It reports whether the Pod may be evicted now.
-func (p *evictionPass) prepareSuccessor(node *corev1.Node, pod *corev1.Pod) bool {
-	if !object.NodeReady(node) || !podcontrol.Healthy(pod) || podcontrol.IsPinned(p.tx, pod) {
-		return true
-	}
-	destination := p.placer()(pod)
-	writes := p.tx.Writes()
-	if podcontrol.PrePullForSuccessor(p.tx, pod, destination, p.now) == "" {
-		podcontrol.ExpectSuccessor(p.tx, pod, destination, p.now)
-		return true
-	}
-	if p.tx.Writes() > writes {
-		p.changed++
-	}
-	p.deferUntil(p.now.Add(podcontrol.SuccessorRenewalInterval))
-	return false
 }
 
 // deferUntil reports whether a deadline is in the future. If so, it schedules another pass no later than the deadline.

@@ -37,11 +37,11 @@ func groupHash(pod *corev1.Pod) string {
 	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(GroupOf(pod).String())))
 }
 
-// ExpectSuccessor records that a node has the images for the successor of a healthy Pod that is being evicted. The
+// ExpectSuccessor records that a node has the images for the successor of a Pod that is being evicted. The
 // scheduler prefers that node to one that would have to pull them.
 func ExpectSuccessor(tx *state.Txn, pod *corev1.Pod, nodeName string, now time.Time) {
 	node, ok := state.Get[*corev1.Node](tx, state.Key{Name: nodeName})
-	if !ok || !CanPrePull(node) || !Healthy(pod) {
+	if !ok || !CanPrePull(node) || !NeedsPrePull(pod) {
 		return
 	}
 	grace := time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -23,17 +24,73 @@ const (
 	SuccessorRenewalInterval = successorTimeout / 4
 )
 
-// PrePullForSuccessor asks a node to pull the images of a healthy Pod whose successor will run there. It describes the
-// images that are still missing. If it returns "", the Pod may be evicted: call ExpectSuccessor when it is.
+// NeedsPrePull reports whether a Pod may be evicted only once the next node has its images. One that is already waiting
+// goes on waiting if it becomes unhealthy, as when its agent restarts: its successor could not start either.
+func NeedsPrePull(pod *corev1.Pod) bool {
+	return Healthy(pod) || Active(pod) && pod.Annotations[object.SuccessorNodeAnnotation] != ""
+}
+
+// PrePullForSuccessor asks a node to pull the images of a Pod's successor. It describes the images that are still
+// missing. If it returns "", the Pod may be evicted: call ExpectSuccessor when it is.
 func PrePullForSuccessor(tx *state.Txn, pod *corev1.Pod, node string, now time.Time) (missing string) {
-	if !Healthy(pod) {
+	if !NeedsPrePull(pod) {
 		return ""
 	}
-	missing = MissingImages(tx, map[string]bool{node: true}, object.PodImages(&pod.Spec))
+	missing = MissingSuccessorImages(tx, pod, node)
 	if missing != "" {
 		SetSuccessorNode(tx, pod, node, now)
 	}
 	return missing
+}
+
+// MissingSuccessorImages describes the images that a node lacks for a Pod's successor; "" if there are none.
+func MissingSuccessorImages(r state.Reader, pod *corev1.Pod, nodeName string) string {
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: nodeName})
+	if !ok {
+		return ""
+	}
+	var images []string
+	for _, spec := range SuccessorSpecs(r, pod) {
+		images = append(images, RequiredImages(node, spec)...)
+	}
+	slices.Sort(images)
+	return MissingImages(r, map[string]bool{nodeName: true}, slices.Compact(images))
+}
+
+// RequiredImages returns the images that a Pod needs on a node. It omits those that are never pulled if the node has
+// too many images to list them all.
+func RequiredImages(node *corev1.Node, spec *corev1.PodSpec) []string {
+	if len(node.Status.Images) >= object.MaxListedImages {
+		return object.PodImages(spec)
+	}
+	return append(object.PodImages(spec), object.NeverPulledImages(spec)...)
+}
+
+// SuccessorSpecs returns the specs that the successor of an evicted Pod may have. During a rollout, that depends on how
+// far the rollout has come by then.
+func SuccessorSpecs(r state.Reader, pod *corev1.Pod) []*corev1.PodSpec {
+	_, top := tables.Owners(r, pod)
+	if _, isReplaced := object.ReplacementImages(pod); isReplaced {
+		if declared := tables.DeclaredPod(r, pod); declared != nil {
+			return []*corev1.PodSpec{&declared.Spec}
+		}
+	}
+	if top == nil || keepsTemplate(top, pod) {
+		return []*corev1.PodSpec{&pod.Spec}
+	}
+	return []*corev1.PodSpec{&pod.Spec, &object.KindOf(top).Workload.Template(top).Spec}
+}
+
+// keepsTemplate reports whether a workload replaces an evicted Pod from the same template, even if it has a newer one.
+func keepsTemplate(workload object.Object, pod *corev1.Pod) bool {
+	switch w := workload.(type) {
+	case *appsv1.Deployment:
+		return w.Spec.Paused || w.Spec.Strategy.Type != appsv1.RecreateDeploymentStrategyType
+	case *appsv1.StatefulSet:
+		_, ordinal, _ := object.SplitOrdinal(pod.Name)
+		return ordinal-object.FirstOrdinal(w) < int(object.Partition(w))
+	}
+	return object.IsJobPod(pod)
 }
 
 // SetSuccessorNode sets a Pod's object.SuccessorNodeAnnotation, or renews it once half of its time has passed.

@@ -48,6 +48,7 @@ func nodesForRollout(r state.Reader, workload object.Object, add func(state.Key)
 		if key := (state.Key{Name: pod.Spec.NodeName}); mayNeedPull(r, key, images) {
 			add(key)
 		}
+		nodesForSuccessor(r, pod, add)
 	}
 }
 
@@ -81,7 +82,9 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, now time.Time) (time.Durat
 	}
 	images := heldImages(tx, node)
 	for pod := range state.ListBy(tx, tables.PodsBySuccessorNode, node.Name) {
-		images = append(images, object.PodImages(&pod.Spec)...)
+		for _, spec := range podcontrol.SuccessorSpecs(tx, pod) {
+			images = append(images, object.PodImages(spec)...)
+		}
 	}
 	for pod := range state.ListBy(tx, tables.PodsByNode, node.Name) {
 		if replacements, replaced := object.ReplacementImages(pod); replaced && podcontrol.Healthy(pod) {

@@ -21,7 +21,7 @@ func isDrained(node *corev1.Node) bool {
 }
 
 // pendingEvictions returns the Pods that have yet to leave a drained node. Their workloads are available until they do.
-func (c *progressCheck) pendingEvictions() (pending []pendingWorkload) {
+func (c *progressCheck) pendingEvictions() (awaitingImages, others []pendingWorkload) {
 	for node := range state.List[*corev1.Node](c, "") {
 		if !isDrained(node) {
 			continue
@@ -29,12 +29,16 @@ func (c *progressCheck) pendingEvictions() (pending []pendingWorkload) {
 		for pod := range state.ListBy(c, tables.PodsByNode, node.Name) {
 			// A node that is down cannot confirm that a Pod has stopped. The Pod's workload says whether that matters.
 			gone := podstatus.PodFinished(pod) || pod.DeletionTimestamp != nil && !object.NodeReady(node)
-			if due, evicted := c.evictionTime(pod, node); evicted && !gone {
-				pending = append(pending, c.pendingEviction(pod, due))
+			switch due, evicted := c.evictionTime(pod, node); {
+			case gone || !evicted:
+			case podcontrol.Active(pod) && pod.Annotations[object.SuccessorNodeAnnotation] != "":
+				awaitingImages = append(awaitingImages, c.pendingEviction(pod, due))
+			default:
+				others = append(others, c.pendingEviction(pod, due))
 			}
 		}
 	}
-	return pending
+	return awaitingImages, others
 }
 
 // evictionTime returns when a Pod is due to leave a drained node. evicted is false if it may stay.
@@ -59,10 +63,7 @@ func (c *progressCheck) evictionTime(pod *corev1.Pod, node *corev1.Node) (due ti
 }
 
 func (c *progressCheck) pendingEviction(pod *corev1.Pod, due time.Time) pendingWorkload {
-	w := pendingWorkload{object: pod}
-	if _, top := tables.Owners(c, pod); top != nil {
-		w.object = top
-	}
+	w := pendingWorkload{object: workloadOf(c, pod)}
 	w.message = func() string {
 		const format = "node %s is being drained: %s %s"
 		return fmt.Sprintf(format, pod.Spec.NodeName, wording.Name(pod), c.evictionState(pod, due))
@@ -79,6 +80,14 @@ func (c *progressCheck) pendingEviction(pod *corev1.Pod, due time.Time) pendingW
 	return w
 }
 
+// workloadOf returns the Pod itself if it has no owner.
+func workloadOf(r state.Reader, pod *corev1.Pod) object.Object {
+	if _, top := tables.Owners(r, pod); top != nil {
+		return top
+	}
+	return pod
+}
+
 // evictionState says why a Pod is still on a drained node.
 func (c *progressCheck) evictionState(pod *corev1.Pod, due time.Time) string {
 	switch {
@@ -92,9 +101,9 @@ func (c *progressCheck) evictionState(pod *corev1.Pod, due time.Time) string {
 	if budget := podcontrol.NewBudgets(c).TryEvict(pod); budget != "" {
 		return "cannot be evicted without violating PodDisruptionBudget " + budget
 	}
-	successorNode := map[string]bool{pod.Annotations[object.SuccessorNodeAnnotation]: true}
-	if missing := podcontrol.MissingImages(c, successorNode, object.PodImages(&pod.Spec)); missing != "" {
-		return "keeps running, because " + conceal.Message(c, missing, pod)
+	missing := podcontrol.MissingSuccessorImages(c, pod, pod.Annotations[object.SuccessorNodeAnnotation])
+	if missing != "" {
+		return "keeps running, because " + conceal.Message(c, missing, pod, workloadOf(c, pod))
 	}
 	return "is about to be evicted"
 }

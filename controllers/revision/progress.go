@@ -55,7 +55,8 @@ func (c *progressCheck) pending() []pendingWorkload {
 		}
 		return ignore
 	})
-	pending = slices.Concat(c.pendingTransfers(), pending, c.pendingEvictions())
+	awaitingImages, evictions := c.pendingEvictions()
+	pending = slices.Concat(c.pendingTransfers(), awaitingImages, pending, evictions)
 	if len(pending) == 0 {
 		pending = c.unstartedMoves()
 	}

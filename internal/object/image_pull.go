@@ -92,6 +92,19 @@ func PodImages(spec *corev1.PodSpec) []string {
 	return slices.Compact(images)
 }
 
+// NeverPulledImages lists the images that must already be on the node of a Pod of this spec.
+func NeverPulledImages(spec *corev1.PodSpec) (images []string) {
+	for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
+		if c.ImagePullPolicy == corev1.PullNever {
+			images = append(images, c.Image)
+		}
+	}
+	return images
+}
+
+// MaxListedImages is how many images a Node lists besides the pre-pulled ones, largest first. The value is Kubernetes'.
+const MaxListedImages = 50
+
 // MountedVolumes yields the volumes of a Pod that a container mounts, with their index. As the kubelet does, nodes
 // ignore unmounted volumes.
 func MountedVolumes(spec *corev1.PodSpec) iter.Seq2[int, *corev1.Volume] {
