@@ -27,6 +27,8 @@ func servePullSecrets(t *testing.T) *server {
 	objects := shop()
 	for _, obj := range objects {
 		switch o := obj.(type) {
+		case *object.Cluster:
+			o.Status.Level = object.Level
 		case *corev1.Node:
 			o.Annotations[object.PullAnnotation] = "job:2,web:2"
 		case *appsv1.Deployment:
@@ -50,8 +52,11 @@ func servePullSecrets(t *testing.T) *server {
 	}
 	job.Annotations = map[string]string{object.SuccessorNodeAnnotation: "n2"}
 	n2 := shopNode(metav1.ObjectMeta{Name: "n2"})
-	metav1.SetMetaDataAnnotation(&n2.ObjectMeta, object.PullAnnotation, "job:1")
-	objects = append(objects, job, declared, n2)
+	metav1.SetMetaDataAnnotation(&n2.ObjectMeta, object.PullAnnotation, "db:1,job:1")
+	move := &object.VolumeTask{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "data"}}
+	move.Spec = object.VolumeTaskSpec{Type: object.TaskMove, Node: "n2", Pod: &corev1.PodTemplateSpec{}}
+	move.Spec.Pod.Spec = corev1.PodSpec{ImagePullSecrets: refs("new"), Containers: []corev1.Container{{Image: "db:1"}}}
+	objects = append(objects, job, declared, n2, move)
 	for _, name := range []string{"old", "new", "job"} {
 		objects = append(objects, shopSecret(metav1.ObjectMeta{Namespace: "shop", Name: name}))
 	}
@@ -79,6 +84,7 @@ func TestP11PullSecretsAreForTheNodeThatPulls(t *testing.T) {
 		"in advance, but no server wants that":  {"n1", "shop/web:1", nil, "forbidden"},
 		"in advance, but only n1 is to pull it": {"n2", "web:2", nil, "forbidden"},
 		"in advance for a Pod that moves":       {"n2", "job:1", nil, "old"},
+		"in advance for a volume that moves":    {"n2", "db:1", nil, "new"},
 		"for an unknown node":                   {"n3", "web:2", nil, "forbidden"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -175,8 +175,11 @@ spec: {minAvailable: 1, selector: {}}}`
 }
 
 func TestP6DrainDuringARolloutWaitsForTheNewImage(t *testing.T) {
-	recreate := func(m string) string { return strings.Replace(m, "spec: {", "spec: {strategy: {type: Recreate}, ", 1) }
-	for _, old := range []string{recreate(namedWorkload("Deployment", "a")), namedWorkload("StatefulSet", "a")} {
+	for _, old := range []string{
+		strings.Replace(namedWorkload("Deployment", "a"), "spec: {", "spec: {strategy: {type: Recreate}, ", 1),
+		strings.Replace(namedWorkload("StatefulSet", "a"), "spec: {", "spec: {updateStrategy: {type: OnDelete}, ", 1),
+		namedWorkload("StatefulSet", "a"),
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newDrainRepo(t, old)
 			r.finishPull("n2", "a:1")
@@ -252,5 +255,18 @@ func TestP6DrainWaitsUntilAClaimIsBound(t *testing.T) {
 		r.finishPull("n2", "db:1")
 		r.commit(drainN1)
 		r.mustRunOn("db:1", "n1")
+	})
+}
+
+func TestP6DrainWaitsForAPodWithAnEphemeralVolume(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const volume = `volumes: [{name: v, ephemeral: {volumeClaimTemplate: {spec: {accessModes: [ReadWriteOnce],
+resources: {requests: {storage: 1Mi}}}}}}], containers:`
+		a := strings.Replace(namedWorkload("Deployment", "a"), "containers:", volume, 1)
+		r := newDrainRepo(t, a)
+		r.commit(a, drainN1)
+		r.mustRunOn("a:1", "n1")
+		r.finishPull("n2", "a:1")
+		r.mustRunOn("a:1", "n2")
 	})
 }

@@ -69,6 +69,8 @@ func (v *clusterView) findBound(p *corev1.Pod) *podInfo {
 // incomingSuccessor is like preFilter for the successor of a Pod.
 func (v *clusterView) incomingSuccessor(predecessor *corev1.Pod) *incomingPod {
 	p := SuccessorOf(predecessor)
+	isEphemeral := func(v corev1.Volume) bool { return v.Ephemeral != nil } // The successor gets new claims for these.
+	p.Spec.Volumes = slices.DeleteFunc(slices.Clone(p.Spec.Volumes), isEphemeral)
 	v.applyNominations(p)
 	v.applyReservations(p)
 	in := v.newIncomingPod(p)

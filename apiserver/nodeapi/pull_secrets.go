@@ -80,6 +80,11 @@ func prePullSecrets(view state.Reader, name, image string) (keys []state.Key, er
 			keys = append(keys, pullSecretsOf(view, pod.Namespace, spec, image)...)
 		}
 	}
+	for task := range state.ListBy(view, tables.TasksByNode, name) {
+		if task.Spec.Node == name && task.Spec.Pod != nil {
+			keys = append(keys, pullSecretsOf(view, task.Namespace, &task.Spec.Pod.Spec, image)...)
+		}
+	}
 	return keys, nil
 }
 

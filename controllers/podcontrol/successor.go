@@ -88,7 +88,8 @@ func keepsTemplate(workload object.Object, pod *corev1.Pod) bool {
 		return w.Spec.Paused || w.Spec.Strategy.Type != appsv1.RecreateDeploymentStrategyType
 	case *appsv1.StatefulSet:
 		_, ordinal, _ := object.SplitOrdinal(pod.Name)
-		return ordinal-object.FirstOrdinal(w) < int(object.Partition(w))
+		isRolling := w.Spec.UpdateStrategy.Type != appsv1.OnDeleteStatefulSetStrategyType
+		return isRolling && ordinal-object.FirstOrdinal(w) < int(object.Partition(w))
 	}
 	return object.IsJobPod(pod)
 }
