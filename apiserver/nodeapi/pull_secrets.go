@@ -91,6 +91,9 @@ func prePullSecrets(view state.Reader, name, image string) (keys []state.Key, er
 // replacementSpec returns the spec that Git declares for this Pod's replacement: the template of its workload or, for a
 // Pod without an owner, its own manifest. It returns nil if Git declares neither.
 func replacementSpec(view state.Reader, pod *corev1.Pod) *corev1.PodSpec {
+	if d := tables.DeploymentOfOrphan(view, pod); d != nil {
+		return &d.Spec.Template.Spec
+	}
 	if metav1.GetControllerOfNoCopy(pod) == nil {
 		return declaredSpec(view, pod)
 	}

@@ -22,3 +22,14 @@ func (r *deploymentSync) missingImages() string {
 	}
 	return podcontrol.AwaitedBySuccessors(r.tx, healthy, object.PodImages(&r.d.Spec.Template.Spec))
 }
+
+// missingImagesOfOrphans is like missingImages for the Pods that nodes report after a rebuild.
+func (r *deploymentSync) missingImagesOfOrphans() string {
+	nodes := map[string]bool{}
+	for pod := range state.ListBy(r.tx, tables.OrphanPods, r.d.Namespace) {
+		if createdBy(r.d, pod) && podcontrol.Healthy(pod) {
+			nodes[pod.Spec.NodeName] = true
+		}
+	}
+	return podcontrol.MissingImages(r.tx, nodes, object.PodImages(&r.d.Spec.Template.Spec))
+}

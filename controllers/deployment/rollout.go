@@ -1,6 +1,7 @@
 package deployment
 
 import (
+	"cmp"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -58,7 +59,7 @@ func (r *deploymentSync) scaleDownOldBy(minSize func(*appsv1.ReplicaSet) int32, 
 
 // rolloutRecreate stops all old Pods, waits until none is running, and then starts the new ones.
 func (r *deploymentSync) rolloutRecreate() {
-	r.awaitedImages = r.missingImages()
+	r.awaitedImages = cmp.Or(r.missingImages(), r.missingImagesOfOrphans())
 	if r.awaitedImages != "" {
 		return
 	}

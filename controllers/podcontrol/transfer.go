@@ -66,6 +66,9 @@ func addClaimUsers[T object.Object](r state.Reader, task *object.VolumeTask, add
 func addWorkloads[T object.Object](r state.Reader, pods iter.Seq[*corev1.Pod], add func(state.Key)) {
 	for pod := range pods {
 		_, top := tables.Owners(r, pod)
+		if d := tables.DeploymentOfOrphan(r, pod); d != nil {
+			top = d
+		}
 		if workload, ok := top.(T); ok {
 			add(state.KeyOf(workload))
 		}

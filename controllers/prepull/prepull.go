@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -25,6 +26,7 @@ func Controller() engine.Controller {
 		engine.Each(engine.Self[*corev1.Node]),
 		engine.EachMany(nodesForSuccessor),
 		engine.Each(destinationOf),
+		engine.EachMany(nodesOfOrphans),
 	}
 	for _, kind := range object.Workloads() {
 		triggers = append(triggers, engine.EachKind(kind, nodesForRollout), engine.EachKind(kind, nodeForHeld))
@@ -49,6 +51,15 @@ func nodesForRollout(r state.Reader, workload object.Object, add func(state.Key)
 			add(key)
 		}
 		nodesForSuccessor(r, pod, add)
+	}
+}
+
+// nodesOfOrphans adds the nodes that run a Deployment's Pods from before a rebuild.
+func nodesOfOrphans(r state.Reader, d *appsv1.Deployment, add func(state.Key)) {
+	for pod := range state.ListBy(r, tables.OrphanPods, d.Namespace) {
+		if strings.HasPrefix(pod.GenerateName, d.Name+"-") {
+			add(state.Key{Name: pod.Spec.NodeName})
+		}
 	}
 }
 
@@ -112,6 +123,9 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, now time.Time) (time.Durat
 func successorImages(r state.Reader, pod *corev1.Pod) []string {
 	if !podcontrol.Healthy(pod) {
 		return nil
+	}
+	if d := tables.DeploymentOfOrphan(r, pod); d != nil {
+		return object.PodImages(&d.Spec.Template.Spec)
 	}
 	owner, top := tables.Owners(r, pod)
 	if top == nil || object.IsJobPod(pod) { // No rollout replaces the Pod of a Job.

@@ -2,7 +2,9 @@ package tables
 
 import (
 	"iter"
+	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -92,4 +94,15 @@ func HasNamespace(r state.Reader, name string) bool {
 	}
 	_, ok := state.Get[*corev1.Namespace](r, state.Key{Name: name})
 	return ok
+}
+
+// DeploymentOfOrphan returns the Deployment that created a Pod without a controller, or nil. After a rebuild, the Pods
+// of older templates have no ReplicaSet.
+func DeploymentOfOrphan(r state.Reader, pod *corev1.Pod) *appsv1.Deployment {
+	name, hasHash := strings.CutSuffix(pod.GenerateName, "-"+pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]+"-")
+	if !hasHash || metav1.GetControllerOfNoCopy(pod) != nil {
+		return nil
+	}
+	d, _ := state.Get[*appsv1.Deployment](r, state.Key{Namespace: pod.Namespace, Name: name})
+	return d
 }
