@@ -13,7 +13,8 @@ import (
 
 func TestP6RebuildKeepsPodWhoseNewImageIsMissing(t *testing.T) {
 	recreated := func(image string) string {
-		return strings.Replace(webManifest("Deployment", image, ""), "spec: {", "spec: {strategy: {type: Recreate}, ", 1)
+		rolling := webManifest("Deployment", image, "")
+		return strings.Replace(rolling, "spec: {", "spec: {strategy: {type: Recreate}, ", 1)
 	}
 	before := newRepo(t, object.ClusterSpec{})
 	before.commit(recreated("web:1"))
