@@ -67,6 +67,7 @@ func TestTableGuardRepairsPoliciesFirst(t *testing.T) {
 		"flush ruleset",
 		"flush ruleset; add table inet filter; add chain inet filter input",
 		"flush map ip POLICIES ingress; delete table ip pods; delete table ip services-2",
+		"add table ip POLICIES { flags dormant; }; delete table ip pods; delete table ip services-2",
 	} {
 		run("add table ip pods; add table ip services-2")
 		run(strings.ReplaceAll(damage, "POLICIES", policies.Table()))
@@ -76,7 +77,8 @@ func TestTableGuardRepairsPoliciesFirst(t *testing.T) {
 			case <-time.After(5 * time.Minute):
 				t.Fatalf("after %s, a table is not repaired", damage)
 			}
-			if rules := run("list ruleset"); !strings.Contains(rules, "10.244.7.2 : ") {
+			rules := run("list ruleset")
+			if !strings.Contains(rules, "10.244.7.2 : ") || strings.Contains(rules, "dormant") {
 				t.Fatalf("after %s, another table comes before the policies:\n%s", damage, rules)
 			}
 		}

@@ -396,9 +396,11 @@ func TestDeletedRulesAreRestored(t *testing.T) {
 	if after := l.run("nft --handle list ruleset"); after != before {
 		t.Errorf("rules that were in place were written again:\n%s", after)
 	}
-	l.run("nft flush ruleset")
-	l.check(l.edge.Apply(t.Context(), l.network, nodeproto.NetworkChange{}))
-	l.expect(fromPod, publicPorts...)
+	for _, damage := range []string{"flush ruleset", "add table ip6 " + l.edge.table.name + " { flags dormant ; }"} {
+		l.run("nft " + damage)
+		l.check(l.edge.Apply(t.Context(), l.network, nodeproto.NetworkChange{}))
+		l.expect(fromPod, publicPorts...)
+	}
 }
 
 func TestP5ConnectionsSurviveNewAgentAndRouter(t *testing.T) {

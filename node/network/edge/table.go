@@ -30,7 +30,7 @@ type table struct {
 }
 
 func newTable(cluster string) *table {
-	return &table{name: nft.TableName(cluster, "edge"), relay: relay.AddressFor(cluster)}
+	return &table{name: nft.TableName(cluster, nft.EdgePurpose), relay: relay.AddressFor(cluster)}
 }
 
 // rulesFor returns the rules that divert these ports. The node's own connections pass them too, on the device lo.
@@ -72,7 +72,7 @@ func (t *table) divertRule(group relay.Frontend, numbers []string) string {
 // the rules are in place.
 func (t *table) divert(ctx context.Context, ports []relay.Port, excluded []string) error {
 	rules := t.rulesFor(ports, excluded)
-	if slices.Equal(rules, t.written) && t.isIntact(ctx) {
+	if slices.Equal(rules, t.written) && t.isIntact() {
 		return nil
 	}
 	t.written = nil
@@ -83,14 +83,14 @@ func (t *table) divert(ctx context.Context, ports []relay.Port, excluded []strin
 	return nil
 }
 
-func (t *table) isIntact(ctx context.Context) bool {
-	listed, err := t.client.ListRules(ctx, chainDivert)
-	return err == nil && len(listed) == len(t.written)
+func (t *table) isIntact() bool {
+	count, err := nft.CountRules(t.name)
+	return err == nil && count == len(t.written)
 }
 
 func (t *table) write(ctx context.Context, rules []string) error {
 	if t.client == nil {
-		client, err := knftables.New(knftables.IPv6Family, t.name, knftables.UseNetlink)
+		client, err := nft.Open(t.name)
 		if err != nil {
 			return err
 		}

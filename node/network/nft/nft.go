@@ -37,9 +37,9 @@ const (
 )
 
 // RulesFingerprint returns a fingerprint of a table's rules. It changes whenever somebody edits a rule. A missing
-// table has the same fingerprint as an empty one.
+// or dormant table has the same fingerprint as an empty one.
 func RulesFingerprint(table string) (string, error) {
-	all, err := dumpRules(table)
+	all, err := activeRules(table)
 	hash := sha256.New()
 	for _, m := range all {
 		hash.Write(m[genmsgBytes:])
@@ -59,10 +59,33 @@ func HasRules(table string) (bool, error) {
 	return len(all) > 0, err
 }
 
-// CountRules returns the number of rules in a table. A missing table has none.
+// CountRules returns the number of rules in a table. A missing or dormant table has none.
 func CountRules(table string) (int, error) {
-	all, err := dumpRules(table)
+	all, err := activeRules(table)
 	return len(all), err
+}
+
+// activeRules is like dumpRules, but returns no rules if the table is dormant, because no packet reaches them. Adding
+// the table again without flags wakes it up.
+func activeRules(table string) ([][]byte, error) {
+	tables, err := dump(table, unix.NFT_MSG_GETTABLE)
+	if err != nil {
+		return nil, fmt.Errorf("list nftables tables: %w", err)
+	}
+	if slices.ContainsFunc(tables, func(m []byte) bool { return tableOf(m) == table && isDormant(m) }) {
+		return nil, nil
+	}
+	return dumpRules(table)
+}
+
+// isDormant reports whether a message about a table has the flag that disables all its chains.
+func isDormant(message []byte) bool {
+	for kind, flags := range attributes(message[genmsgBytes:]) {
+		if kind == unix.NFTA_TABLE_FLAGS {
+			return binary.BigEndian.Uint32(flags)&unix.NFT_TABLE_F_DORMANT != 0
+		}
+	}
+	return false
 }
 
 func dumpRules(table string) ([][]byte, error) {

@@ -15,14 +15,21 @@ func TableName(cluster, purpose string) string {
 	return fmt.Sprintf("ms-%.4x-%s", sha256.Sum256([]byte(cluster)), purpose)
 }
 
-// IPv6Suffix marks the name of a table that has the family inet, and so also sees IPv6. All others have the family ip.
-// It may be followed by a number.
-const IPv6Suffix = "-ipv6"
+// A table's name determines its family. The default is ip.
+const (
+	// IPv6Suffix marks a table of the family inet, which also sees IPv6. It may be followed by a number.
+	IPv6Suffix = "-ipv6"
+	// EdgePurpose is the purpose of the only table of the family ip6.
+	EdgePurpose = "edge"
+)
 
 // familyOf returns a table's family, by its name and by its number.
 func familyOf(table string) (knftables.Family, uint8) {
-	if strings.Contains(table, IPv6Suffix) {
+	switch {
+	case strings.Contains(table, IPv6Suffix):
 		return knftables.InetFamily, unix.NFPROTO_INET
+	case strings.HasSuffix(table, EdgePurpose):
+		return knftables.IPv6Family, unix.NFPROTO_IPV6
 	}
 	return knftables.IPv4Family, unix.NFPROTO_IPV4
 }

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Deletion reports that something in a table of the family ip or inet was deleted, by this or any other process.
+// Deletion reports that something in a table of the family ip or inet was deleted, by this or any other process. Making
+// a table dormant counts, too.
 type Deletion struct {
 	Table        string // "" if the kernel has dropped events, so that any table may have changed
 	ElementsOnly bool   // only elements of a set or map were deleted
@@ -70,6 +71,10 @@ func reportDeletions(datagram []byte, onDelete func(Deletion)) {
 		switch kind := m.Header.Type & 0xff; kind {
 		case unix.NFT_MSG_DELTABLE, unix.NFT_MSG_DELCHAIN, unix.NFT_MSG_DELRULE, unix.NFT_MSG_DELSETELEM:
 			onDelete(Deletion{Table: tableOf(m.Data), ElementsOnly: kind == unix.NFT_MSG_DELSETELEM})
+		case unix.NFT_MSG_NEWTABLE:
+			if isDormant(m.Data) {
+				onDelete(Deletion{Table: tableOf(m.Data)})
+			}
 		}
 	}
 }

@@ -26,6 +26,7 @@ func TestSyncCorrectsDrift(t *testing.T) {
 
 	for _, tc := range []struct{ name, damage string }{
 		{"table removed", "nft delete table ip " + n.Name()},
+		{"table dormant", "nft add table ip " + n.Name() + " { flags dormant ; }"},
 		{"chain flushed", "nft flush chain ip " + n.Name() + " prerouting"},
 		{"host ports flushed", "nft flush map ip " + n.Name() + " " + mapHostPorts},
 		{"rule replaced", "nft flush chain" + output + "; add rule" + output + "counter"},

@@ -181,6 +181,7 @@ func TestApplyCorrectsDrift(t *testing.T) {
 	for name, damage := range map[string]string{
 		"everything flushed": "nft flush ruleset",
 		"table removed":      "nft delete table ip TABLE",
+		"table dormant":      "nft add table ip TABLE { flags dormant ; }",
 		"chain flushed":      "nft flush chain ip TABLE ingress",
 		"map flushed":        "nft flush map ip TABLE egress",
 	} {

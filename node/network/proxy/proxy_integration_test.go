@@ -336,6 +336,7 @@ func TestProxyCorrectsDrift(t *testing.T) {
 		"delete element" + table + " services { " + clusterIP + " . tcp . 80 }",
 		"flush ruleset",
 		"flush table" + table,
+		"add table" + table + " { flags dormant; }",
 		"flush chain" + table + " translate",
 		"flush table" + table + "; delete table" + table + "; add table" + table +
 			"; add map" + table + " services { type ipv4_addr : verdict; }",
