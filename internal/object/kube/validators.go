@@ -190,6 +190,11 @@ func validateBudgetUpdate(b, old *policy.PodDisruptionBudget) field.ErrorList {
 // this check, because agents and servers write these fields.
 func validateNodeCreate(n *core.Node) field.ErrorList {
 	errs := corevalidation.ValidateNode(n)
+	for _, err := range errs { // Kubernetes reports taints at a path that does not exist.
+		if rest, ok := strings.CutPrefix(err.Field, "metadata.taints"); ok {
+			err.Field = "spec.taints" + rest
+		}
+	}
 	errs = append(errs, validateReservedKeys(field.NewPath("metadata"), n.Labels, n.Annotations)...)
 	for _, label := range agentLabels {
 		if _, declared := n.Labels[label]; declared {
