@@ -60,7 +60,7 @@ const (
 
 // manifestKey finds apiVersion and kind in a file that cannot be parsed.
 var manifestKey = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(?m)^(apiVersion|kind) *:|^[{ ]*"(apiVersion|kind)" *:`)
+	return regexp.MustCompile(`(?m)^((--- +)?\{\s*)?(apiVersion|kind) *:|^[{ ]*"(apiVersion|kind)" *:`)
 })
 
 // contentOf takes a file of a Listing.

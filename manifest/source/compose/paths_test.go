@@ -211,6 +211,19 @@ func TestFilesOfOtherProgramsAreSkippedBesideProjects(t *testing.T) {
 	})
 }
 
+func TestP9BrokenManifestIsRejectedBesideProjects(t *testing.T) {
+	broken := func(text string) loadCase {
+		return loadCase{files: files{"a/compose.yaml": web, "n1.yaml": text}, problem: "n1.yaml:"}
+	}
+	checkLoads(t, map[string]loadCase{
+		"block style":      broken("apiVersion: v1\nkind: Node\nmetadata: {name: n1"),
+		"JSON":             broken(`{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}`),
+		"one line":         broken("{apiVersion: v1, kind: Node, metadata: {name: n1}"),
+		"after a marker":   broken("--- {kind: Node, apiVersion: v1, metadata: {name: n1}"),
+		"on several lines": broken("{\n  apiVersion: v1,\n  kind: Node,\n  metadata: {name: n1\n}"),
+	})
+}
+
 func TestServiceMayExtendAnEmptyOne(t *testing.T) {
 	project := files{
 		"a/compose.yaml": webWith("extends: {file: gpu.yaml, service: none}"),
