@@ -194,6 +194,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	report.BlockedBudgets = blockedBudgets(before, after)
 	report.Notes = slices.Concat(report.Notes, portNotes(before, after), addressNotes(before, after))
 	report.Notes = slices.Concat(report.Notes, adoptionNotes(before, after), encryptionNotes(before, after))
+	report.Notes = append(report.Notes, drainNotes(before, after, f.now)...)
 	return nil
 }
 
