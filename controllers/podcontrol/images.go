@@ -42,8 +42,8 @@ func MissingImages(r state.Reader, nodes map[string]bool, images []string) strin
 		if !ok {
 			continue
 		}
-		failure := PullError(node)
 		for _, image := range ImagesToPull(r, node, images) {
+			failure := PullError(node, image)
 			missing = append(missing, fmt.Sprintf("image %s is not yet on node %s%s", image, name, failure))
 		}
 	}
@@ -67,12 +67,13 @@ func Healthy(pod *corev1.Pod) bool {
 	return podstatus.PodReady(pod) && Active(pod) && pod.Spec.NodeName != ""
 }
 
-// PullError returns why the node could not pre-pull an image, as " (reason)", or "" if there was no error.
-func PullError(node *corev1.Node) string {
-	if c := object.NodeCondition(node, object.PullCondition); c.Status == corev1.ConditionFalse {
-		return " (" + c.Message + ")"
+// PullError returns the node's pull errors, as " (reason)", if it could not pre-pull one of the images. Otherwise it
+// returns "".
+func PullError(node *corev1.Node, images ...string) string {
+	if !object.FailsToPull(node, images) {
+		return ""
 	}
-	return ""
+	return " (" + object.NodeCondition(node, object.PullCondition).Message + ")"
 }
 
 func hasImage(node *corev1.Node, image string) bool {

@@ -35,3 +35,20 @@ func TestImagesToPull(t *testing.T) {
 		t.Errorf("absent (-want +got):\n%s", diff)
 	}
 }
+
+func TestMissingImagesDoesNotBlameAnotherImagesFailure(t *testing.T) {
+	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
+	node.Status.Conditions = []corev1.NodeCondition{
+		{Type: object.PullCondition, Status: corev1.ConditionFalse, Message: "pull image db:9: not found"},
+		{Type: object.FailedPullsCondition, Status: corev1.ConditionTrue, Message: "db:9"},
+	}
+	snap := statetest.New(t, node).View()
+	for image, want := range map[string]string{
+		"db:9":  "image db:9 is not yet on node n1 (pull image db:9: not found)",
+		"web:2": "image web:2 is not yet on node n1",
+	} {
+		if got := MissingImages(snap, map[string]bool{"n1": true}, []string{image}); got != want {
+			t.Errorf("MissingImages(%s) = %q, want %q", image, got, want)
+		}
+	}
+}

@@ -200,7 +200,7 @@ func replacementMessage(r state.Reader, pod *corev1.Pod) string {
 		return "the old Pod is about to be stopped"
 	}
 	return fmt.Sprintf("the old Pod keeps running because image %s is not yet on node %s%s",
-		strings.Join(missing, ", "), node.Name, podcontrol.PullError(node))
+		strings.Join(missing, ", "), node.Name, podcontrol.PullError(node, missing...))
 }
 
 // blocksRollout reports whether a Pod of a workload is not ready but should be, or keeps its successor from starting.
