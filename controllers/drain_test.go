@@ -270,3 +270,37 @@ resources: {requests: {storage: 1Mi}}}}}}], containers:`
 		r.mustRunOn("a:1", "n2")
 	})
 }
+
+// withPodSpec adds entries of a YAML flow mapping to the Pod spec of a namedWorkload.
+func withPodSpec(workload, entries string) string {
+	return strings.Replace(workload, "spec: {containers:", "spec: {"+entries+", containers:", 1)
+}
+
+const toleratesForAMinute = "tolerations: [{key: repair, effect: NoExecute, tolerationSeconds: 60}]"
+
+func TestP15PodWithTolerationSecondsLeavesADrainedNode(t *testing.T) {
+	const prefersN1 = `affinity: {nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100,
+preference: {matchFields: [{key: metadata.name, operator: In, values: [n1]}]}}]}}`
+	synctest.Test(t, func(t *testing.T) {
+		a := withPodSpec(namedWorkload("Deployment", "a"), toleratesForAMinute+", "+prefersN1)
+		r := newDrainRepo(t, a)
+		r.commit(a, drainN1)
+		r.sleep(2 * time.Minute)
+		r.mustHavePhase(object.RevisionActive, "image a:1 is not yet on node n2")
+		r.finishPull("n2", "a:1")
+		r.mustRunOn("a:1", "n2")
+		r.mustHavePhase(object.RevisionConverged)
+	})
+}
+
+func TestP15RevisionNamesPodsThatReturnToADrainedNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := withPodSpec(namedWorkload("Deployment", "a"), toleratesForAMinute)
+		r := newDrainRepo(t, a)
+		r.finishPull("n1", "a:1")
+		r.commit(a, drainN1, cordon("n2"), cordon("n3"))
+		r.sleep(90 * time.Second)
+		r.mustRunOn("a:1", "n1")
+		r.mustHavePhase(object.RevisionConverged, "on a drained node, and evicted again", "default/a")
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 	"k8s.io/klog/v2"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -87,6 +88,9 @@ func (s *nodeSet) newClass(p *corev1.Pod) *equivalenceClass {
 			continue
 		}
 		c.allowed = append(c.allowed, int32(i))
+		if _, evicted := podcontrol.DrainTime(p, n.object); evicted { // once its tolerationSeconds have passed
+			c.scores[i] -= drainPenalty
+		}
 		affinity := 0.0
 		if preferred != nil {
 			affinity = float64(preferred.Score(n.object))
@@ -98,13 +102,13 @@ func (s *nodeSet) newClass(p *corev1.Pod) *equivalenceClass {
 	return c
 }
 
-// normalizeScores fills in the scores of the allowed nodes. As in kube-scheduler, the highest affinity and the largest
+// normalizeScores adds to the scores of the allowed nodes. As in kube-scheduler, the highest affinity and the largest
 // number of taints set the scale.
 func (c *equivalenceClass) normalizeScores(affinities, taints []float64) {
 	maxAffinity := maxOrZero(affinities)
 	maxTaints := maxOrZero(taints)
 	for pos, i := range c.allowed {
-		c.scores[i] = weightTaints * 100
+		c.scores[i] += weightTaints * 100
 		if maxTaints > 0 {
 			c.scores[i] -= weightTaints * 100 * taints[pos] / maxTaints
 		}

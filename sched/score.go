@@ -16,6 +16,9 @@ const (
 	weightMostAllocated  = 2 // less free cpu and memory; with bin packing, replaces the two weights above
 )
 
+// drainPenalty exceeds all partial scores together, so a node that would evict the Pod again is the last resort.
+const drainPenalty = 10_000
+
 // scorer ranks the nodes for one incoming Pod at a time.
 type scorer struct {
 	nodeSet

@@ -30,7 +30,9 @@ func (c *progressCheck) pendingEvictions() (awaitingImages, others []pendingWork
 			// A node that is down cannot confirm that a Pod has stopped. The Pod's workload says whether that matters.
 			gone := podstatus.PodFinished(pod) || pod.DeletionTimestamp != nil && !object.NodeReady(node)
 			switch due, evicted := c.evictionTime(pod, node); {
-			case gone || !evicted:
+			case gone:
+			case !evicted:
+				c.noteIfReturned(pod, node)
 			case podcontrol.Active(pod) && pod.Annotations[object.SuccessorNodeAnnotation] != "":
 				awaitingImages = append(awaitingImages, c.pendingEviction(pod, due))
 			default:
@@ -53,13 +55,20 @@ func (c *progressCheck) evictionTime(pod *corev1.Pod, node *corev1.Node) (due ti
 			added = taint.TimeAdded.Time
 		}
 		if tolerated > 0 && pod.CreationTimestamp.After(added) {
-			continue // Its toleration let it be scheduled here, and would let its successor, too.
+			continue // No other node had room for it, so its successor would be scheduled here, too.
 		}
 		if end := added.Add(tolerated); !evicted || end.Before(due) {
 			due, evicted = end, true
 		}
 	}
 	return due, evicted
+}
+
+// noteIfReturned records a Pod that was scheduled onto a drained node, and will be evicted from it again.
+func (c *progressCheck) noteIfReturned(pod *corev1.Pod, node *corev1.Node) {
+	if _, evicted := podcontrol.DrainTime(pod, node); evicted {
+		c.returned = append(c.returned, object.BaselineID(workloadOf(c, pod)))
+	}
 }
 
 func (c *progressCheck) pendingEviction(pod *corev1.Pod, due time.Time) pendingWorkload {

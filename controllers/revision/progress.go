@@ -30,9 +30,10 @@ type progressCheck struct {
 	budgets     *budgetProgress
 	health      *health.Comparison
 
-	unmoved []string      // the claims whose volumes should leave their nodes, and cannot
-	ignored []string      // the unaffected objects that are down
-	again   time.Duration // delay until the next check; 0 means wait for a change
+	unmoved  []string      // the claims whose volumes should leave their nodes, and cannot
+	returned []string      // the workloads with new Pods on drained nodes
+	ignored  []string      // the unaffected objects that are down
+	again    time.Duration // delay until the next check; 0 means wait for a change
 }
 
 func newProgressCheck(r state.Reader, rev *object.Revision, now time.Time) *progressCheck {
@@ -92,6 +93,11 @@ func (c *progressCheck) ignoredMessage() string {
 	}
 	if len(c.unmoved) > 0 {
 		parts = append(parts, "volumes that cannot leave their nodes: "+display.FirstFew(c.unmoved))
+	}
+	if len(c.returned) > 0 {
+		slices.Sort(c.returned)
+		parts = append(parts, "on a drained node, and evicted again when their tolerationSeconds have passed: "+
+			display.FirstFew(slices.Compact(c.returned)))
 	}
 	if n := c.baseline.Unchecked; n > 0 {
 		parts = append(parts, fmt.Sprintf("%d of the affected Services, hosts and connections were not checked, "+
