@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
@@ -70,13 +69,13 @@ func prePullSecrets(view state.Reader, name, image string) (keys []state.Key, er
 		return nil, respond.Forbidden("no server has asked node " + name + " to pull image " + image)
 	}
 	for pod := range state.ListBy(view, tables.PodsByNode, name) {
-		if spec := replacementSpec(view, pod); spec != nil {
+		if spec := tables.ReplacementSpec(view, pod); spec != nil {
 			keys = append(keys, pullSecretsOf(view, pod.Namespace, spec, image)...)
 		}
 	}
 	for pod := range state.ListBy(view, tables.PodsBySuccessorNode, name) {
 		keys = append(keys, pullSecretsOf(view, pod.Namespace, &pod.Spec, image)...)
-		if spec := replacementSpec(view, pod); spec != nil {
+		if spec := tables.ReplacementSpec(view, pod); spec != nil {
 			keys = append(keys, pullSecretsOf(view, pod.Namespace, spec, image)...)
 		}
 	}
@@ -86,30 +85,4 @@ func prePullSecrets(view state.Reader, name, image string) (keys []state.Key, er
 		}
 	}
 	return keys, nil
-}
-
-// replacementSpec returns the spec that Git declares for this Pod's replacement: the template of its workload or, for a
-// Pod without an owner, its own manifest. It returns nil if Git declares neither.
-func replacementSpec(view state.Reader, pod *corev1.Pod) *corev1.PodSpec {
-	if d := tables.DeploymentOfOrphan(view, pod); d != nil {
-		return &d.Spec.Template.Spec
-	}
-	if metav1.GetControllerOfNoCopy(pod) == nil {
-		return declaredSpec(view, pod)
-	}
-	_, top := tables.Owners(view, pod)
-	if top == nil {
-		return nil
-	}
-	spec, _ := object.PodSpec(top)
-	return spec
-}
-
-// declaredSpec returns the spec that the repository declares for a Pod. The stored Pod keeps its old spec until it is
-// replaced.
-func declaredSpec(view state.Reader, pod *corev1.Pod) *corev1.PodSpec {
-	if declared := tables.DeclaredPod(view, pod); declared != nil {
-		return &declared.Spec
-	}
-	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // mountedTokenTTL is the lifetime of the automounted service account token. As in Kubernetes, it is long: many
@@ -100,4 +101,12 @@ func issueTokens(
 		tokens.Projected = append(tokens.Projected, token)
 	}
 	return tokens, nil
+}
+
+// declaredSpec returns the spec that the repository declares for a standalone Pod, or nil.
+func declaredSpec(view state.Reader, pod *corev1.Pod) *corev1.PodSpec {
+	if declared := tables.DeclaredPod(view, pod); declared != nil {
+		return &declared.Spec
+	}
+	return nil
 }

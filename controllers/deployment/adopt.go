@@ -49,6 +49,5 @@ func (r *deploymentSync) hasOrphanedPods() bool {
 // createdBy reports whether one of the Deployment's ReplicaSets created the Pod. The selector is not enough,
 // because other workloads may select the same labels.
 func createdBy(d *appsv1.Deployment, pod *corev1.Pod) bool {
-	replicaSetName := d.Name + "-" + pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]
-	return pod.GenerateName == replicaSetName+"-" && podcontrol.Selects(d.Spec.Selector, pod.Labels)
+	return object.DeploymentName(pod) == d.Name && podcontrol.Selects(d.Spec.Selector, pod.Labels)
 }

@@ -81,11 +81,7 @@ func createdByOtherWorkload(r state.Reader, workload object.Object, pod *corev1.
 // DeploymentOf returns the Deployment that a Pod was created for, according to the Pod's generateName. It returns false
 // unless that Deployment exists and selects the Pod.
 func DeploymentOf(r state.Reader, pod *corev1.Pod) (*appsv1.Deployment, bool) {
-	suffix := "-" + pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey] + "-"
-	name, ok := strings.CutSuffix(pod.GenerateName, suffix)
-	if !ok {
-		return nil, false
-	}
-	d, ok := state.Get[*appsv1.Deployment](r, state.Key{Namespace: pod.Namespace, Name: name})
+	key := state.Key{Namespace: pod.Namespace, Name: object.DeploymentName(pod)}
+	d, ok := state.Get[*appsv1.Deployment](r, key)
 	return d, ok && Selects(d.Spec.Selector, pod.Labels)
 }

@@ -69,16 +69,17 @@ func RequiredImages(node *corev1.Node, spec *corev1.PodSpec) []string {
 // SuccessorSpecs returns the specs that the successor of an evicted Pod may have. During a rollout, that depends on how
 // far the rollout has come by then.
 func SuccessorSpecs(r state.Reader, pod *corev1.Pod) []*corev1.PodSpec {
+	_, isReplaced := object.ReplacementImages(pod)
+	isUnchanged := tables.IsDeclared(r, pod) && !isReplaced
+	declared := tables.ReplacementSpec(r, pod)
 	_, top := tables.Owners(r, pod)
-	if _, isReplaced := object.ReplacementImages(pod); isReplaced {
-		if declared := tables.DeclaredPod(r, pod); declared != nil {
-			return []*corev1.PodSpec{&declared.Spec}
-		}
-	}
-	if top == nil || keepsTemplate(top, pod) {
+	switch {
+	case declared == nil || isUnchanged || keepsTemplate(top, pod):
 		return []*corev1.PodSpec{&pod.Spec}
+	case top == nil: // Nothing can create the Pod again as it is.
+		return []*corev1.PodSpec{declared}
 	}
-	return []*corev1.PodSpec{&pod.Spec, &object.KindOf(top).Workload.Template(top).Spec}
+	return []*corev1.PodSpec{&pod.Spec, declared}
 }
 
 // keepsTemplate reports whether a workload replaces an evicted Pod from the same template, even if it has a newer one.

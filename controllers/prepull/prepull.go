@@ -98,10 +98,15 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, now time.Time) (time.Durat
 		}
 	}
 	for pod := range state.ListBy(tx, tables.PodsByNode, node.Name) {
-		if replacements, replaced := object.ReplacementImages(pod); replaced && podcontrol.Healthy(pod) {
+		if !podcontrol.Healthy(pod) {
+			continue
+		}
+		if replacements, replaced := object.ReplacementImages(pod); replaced {
 			images = append(images, replacements...)
 		}
-		images = append(images, successorImages(tx, pod)...)
+		if awaitsRollout(tx, pod) {
+			images = append(images, object.PodImages(tables.ReplacementSpec(tx, pod))...)
+		}
 	}
 	for task := range state.ListBy(tx, tables.TasksByNode, node.Name) {
 		if destination, ok := destinationOf(task); ok && destination == key {
@@ -119,23 +124,17 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, now time.Time) (time.Durat
 	return again, nil
 }
 
-// successorImages returns the images of the new template if a rollout will replace the Pod, and the Pod is healthy.
-func successorImages(r state.Reader, pod *corev1.Pod) []string {
-	if !podcontrol.Healthy(pod) {
-		return nil
-	}
-	if d := tables.DeploymentOfOrphan(r, pod); d != nil {
-		return object.PodImages(&d.Spec.Template.Spec)
+// awaitsRollout reports whether a rollout will replace the Pod.
+func awaitsRollout(r state.Reader, pod *corev1.Pod) bool {
+	if tables.DeploymentOfOrphan(r, pod) != nil {
+		return true
 	}
 	owner, top := tables.Owners(r, pod)
 	if top == nil || object.IsJobPod(pod) { // No rollout replaces the Pod of a Job.
-		return nil
+		return false
 	}
 	workload := object.KindOf(top).Workload
 	newest, current := workload.Template(top), object.KindOf(owner).Workload.Template(owner)
 	unchanged := object.IsUpToDate(top, owner, pod) && podcontrol.SameTemplate(current, newest)
-	if unchanged || workload.Rollout(top).Paused {
-		return nil
-	}
-	return object.PodImages(&newest.Spec)
+	return !unchanged && !workload.Rollout(top).Paused
 }

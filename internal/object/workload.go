@@ -2,6 +2,7 @@ package object
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -200,6 +201,15 @@ func Owners(pod *corev1.Pod, find func(ref *metav1.OwnerReference) Object) (owne
 		return owner, nil
 	}
 	return owner, top
+}
+
+// DeploymentName returns the name of the Deployment that a Pod was created for, according to its generateName, or "".
+func DeploymentName(pod *corev1.Pod) string {
+	hash := pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]
+	if name, ok := strings.CutSuffix(pod.GenerateName, "-"+hash+"-"); ok {
+		return name
+	}
+	return ""
 }
 
 // PodAnnotations returns the annotations of a Pod, or of a workload's Pods. It returns nil for other objects.

@@ -2,7 +2,6 @@ package tables
 
 import (
 	"iter"
-	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -99,10 +98,25 @@ func HasNamespace(r state.Reader, name string) bool {
 // DeploymentOfOrphan returns the Deployment that created a Pod without a controller, or nil. After a rebuild, the Pods
 // of older templates have no ReplicaSet.
 func DeploymentOfOrphan(r state.Reader, pod *corev1.Pod) *appsv1.Deployment {
-	name, hasHash := strings.CutSuffix(pod.GenerateName, "-"+pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]+"-")
-	if !hasHash || metav1.GetControllerOfNoCopy(pod) != nil {
+	name := object.DeploymentName(pod)
+	if name == "" || metav1.GetControllerOfNoCopy(pod) != nil {
 		return nil
 	}
 	d, _ := state.Get[*appsv1.Deployment](r, state.Key{Namespace: pod.Namespace, Name: name})
 	return d
+}
+
+// ReplacementSpec returns the spec that Git declares for a Pod's replacement: the template of its workload or, for a
+// standalone Pod, its own manifest. It returns nil if Git declares neither.
+func ReplacementSpec(r state.Reader, pod *corev1.Pod) *corev1.PodSpec {
+	if d := DeploymentOfOrphan(r, pod); d != nil {
+		return &d.Spec.Template.Spec
+	}
+	if _, top := Owners(r, pod); top != nil {
+		return &object.KindOf(top).Workload.Template(top).Spec
+	}
+	if declared := DeclaredPod(r, pod); declared != nil {
+		return &declared.Spec
+	}
+	return nil
 }
