@@ -84,6 +84,7 @@ type controllerRunner struct {
 	Controller
 	store     *state.Store
 	changes   []nextChanges // one reader per trigger
+	drained   state.Version // the readers have seen all changes up to this version
 	pending   map[state.Key]bool
 	requeueAt map[state.Key]time.Time // when the controller wants to reconcile a key again
 }
@@ -104,6 +105,7 @@ func (s *controllerRunner) relist() {
 // watchFrom forgets the pending keys and follows the changes after snap.
 func (s *controllerRunner) watchFrom(snap *state.Snapshot) {
 	s.changes = nil
+	s.drained = snap.Version
 	s.pending = map[state.Key]bool{}
 	for _, trigger := range s.Triggers {
 		s.changes = append(s.changes, trigger.watch(s.store, snap.Version))
@@ -125,10 +127,16 @@ func (s *controllerRunner) addDueKeys(now time.Time) {
 func (s *controllerRunner) drainChanges() error {
 	canceled, cancel := context.WithCancel(context.Background())
 	cancel()
+	published, err := s.store.Wait(canceled, s.drained+1)
+	if err != nil {
+		return nil // Nothing has changed, as in most rounds.
+	}
+	s.drained = published.Version
+	add := s.add // allocated once
 	for _, next := range s.changes {
 		err := error(nil)
 		for err == nil {
-			_, err = next(canceled, s.add)
+			_, err = next(canceled, add)
 		}
 		if errors.Is(err, state.ErrCompacted) {
 			s.relist()
@@ -143,7 +151,7 @@ func (s *controllerRunner) drainChanges() error {
 
 // reconcilePending reconciles the pending keys in sorted order. It reports whether there were any.
 func (s *controllerRunner) reconcilePending(ctx context.Context, now time.Time) (bool, error) {
-	if err := s.drainChanges(); err != nil {
+	if err := s.drainChanges(); err != nil || len(s.pending) == 0 {
 		return false, err
 	}
 	keys := slices.SortedFunc(maps.Keys(s.pending), state.Key.Compare)
@@ -164,5 +172,5 @@ func (s *controllerRunner) reconcilePending(ctx context.Context, now time.Time) 
 			s.add(key)
 		}
 	}
-	return len(keys) > 0, nil
+	return true, nil
 }
