@@ -52,6 +52,18 @@ func EachManyIgnoreStatus[T object.Object](keys KeysOf[T]) Trigger {
 	return Trigger{list: listOf(keys), watch: watchOf(keys, visitUnlessStatus)}
 }
 
+// EachIf is like Each, but ignores an update unless matters returns true for it.
+func EachIf[T object.Object](matters func(old, updated T) bool, keyOf func(T) (state.Key, bool)) Trigger {
+	keys := keysOf(keyOf)
+	visitIfItMatters := func(c state.Change[T], visit func(T)) {
+		isUpdate := notNil(c.Old) && notNil(c.New)
+		if !isUpdate || matters(c.Old, c.New) {
+			visitBoth(c, visit)
+		}
+	}
+	return Trigger{list: listOf(keys), watch: watchOf(keys, visitIfItMatters)}
+}
+
 // EachMany is like Each for any number of keys per object.
 func EachMany[T object.Object](keys KeysOf[T]) Trigger {
 	return Trigger{list: listOf(keys), watch: watchOf(keys, visitBoth)}

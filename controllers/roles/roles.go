@@ -24,12 +24,16 @@ func Controller() engine.Controller {
 	return engine.Controller{
 		Name: "roles",
 		Triggers: []engine.Trigger{
-			engine.Each(engine.FixedKey[*object.Cluster](all)), // for its format level
+			engine.EachIf(levelDiffers, engine.FixedKey[*object.Cluster](all)),
 			engine.Each(engine.FixedKey[*rbacv1.ClusterRole](all)),
+			engine.Each(engine.FixedKey[*rbacv1.ClusterRoleBinding](all)),
 		},
 		Reconcile: reconcile,
 	}
 }
+
+// levelDiffers keeps the roles from being aggregated again for every commit, which would delay its rollout.
+func levelDiffers(old, updated *object.Cluster) bool { return old.Status.Level != updated.Status.Level }
 
 func reconcile(tx *state.Txn, _ state.Key, _ time.Time) (time.Duration, error) {
 	if tables.Level(tx) < object.KindFor[*rbacv1.ClusterRole]().Since {

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 func cluster(t *testing.T, level int) *state.Store {
@@ -77,4 +78,30 @@ func TestClusterRolesInAggregationCycleDropOldRules(t *testing.T) {
 	if settle(t, s); mentions(s, "a", "secrets") || mentions(s, "b", "secrets") {
 		t.Error("a rule that no role declares is kept")
 	}
+}
+
+func TestRolesAreReconciledForANewLevelButNotForEveryCommit(t *testing.T) {
+	s := cluster(t, 3)
+	runs := 0
+	counted := roles.Controller()
+	counted.Reconcile = func(*state.Txn, state.Key, time.Time) (time.Duration, error) {
+		runs++
+		return 0, nil
+	}
+	runner := engine.NewSerialRunner(s, []engine.Controller{counted})
+	mustRun := func(want int, change func(*object.Cluster)) {
+		t.Helper()
+		runs = 0
+		statetest.Update(t, s, func(tx *state.Txn) {
+			changed := tables.Cluster(tx).DeepCopyObject().(*object.Cluster)
+			change(changed)
+			tx.SetStatus(changed)
+		})
+		if err := runner.RunUntilIdle(t.Context(), time.Unix(0, 0)); err != nil || runs != want {
+			t.Errorf("%d runs, error %v; want %d", runs, err, want)
+		}
+	}
+	mustRun(1, func(*object.Cluster) {})
+	mustRun(0, func(c *object.Cluster) { c.Status.Revision = "next" })
+	mustRun(1, func(c *object.Cluster) { c.Status.Level = object.Level })
 }
