@@ -19,7 +19,7 @@ type expectations map[Ref]object.Expectation
 
 // expectations returns those of the active revision, unless it has converged.
 func (in *inputs) expectations() expectations {
-	return oncePerRound(in, func() expectations { return expectationsOf(activeRevision(in.view)) })
+	return oncePerRound(in, func() expectations { return expectationsOf(activeRevision(in.view), in.baselines) })
 }
 
 // expected returns the zero value for a subject that the commit does not affect.
@@ -41,12 +41,13 @@ func (in *inputs) expectedOf(pod *corev1.Pod) (e object.Expectation, ok bool) {
 	return e, ok
 }
 
-func expectationsOf(rev *object.Revision) expectations {
+func expectationsOf(rev *object.Revision, baselines *object.BaselineCache) expectations {
 	if rev == nil || rev.Status.Phase == object.RevisionConverged {
 		return nil
 	}
-	all := expectations{}
-	for _, e := range rev.Baseline().Expected {
+	expected := baselines.Get(rev).Expected
+	all := make(expectations, len(expected))
+	for _, e := range expected {
 		all[Ref(e.Subject)] = e
 	}
 	return all

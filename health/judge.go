@@ -36,6 +36,8 @@ type inputs struct {
 	backends map[Ref][]backend // those of all routes, by Service
 	onDemand func(Ref)         // computes a missing result; nil in a Monitor, which has them all
 
+	baselines *object.BaselineCache // lasts for many rounds; nil unless in a Monitor
+
 	// watched lists what else the check has read. The check is repeated when any of it changes.
 	watched []Ref
 }

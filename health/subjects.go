@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -16,6 +17,8 @@ type subjects struct {
 	backends map[Ref][]backend
 	timers   map[Ref]time.Time // when to repeat a check although nothing has changed
 	nextDue  time.Time         // no timer is earlier; zero if there is none
+
+	baselines object.BaselineCache
 }
 
 type entry struct {
@@ -69,7 +72,7 @@ func (s *subjects) check(view state.Reader, changes *changeSet, now time.Time) (
 	for ref := range changes.read {
 		s.addWatchers(pending, ref)
 	}
-	in := &inputs{view: view, now: now, checks: s.checks}
+	in := &inputs{view: view, now: now, checks: s.checks, baselines: &s.baselines}
 	in.routes, in.backends = s.routes, s.backends
 	for stage := range stages {
 		var results []Ref // those that have changed

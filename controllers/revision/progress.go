@@ -36,8 +36,8 @@ type progressCheck struct {
 	again    time.Duration // delay until the next check; 0 means wait for a change
 }
 
-func newProgressCheck(r state.Reader, rev *object.Revision, now time.Time) *progressCheck {
-	c := &progressCheck{Reader: r, now: now, baseline: rev.Baseline(), canRollBack: rev.CanRollBack()}
+func newProgressCheck(r state.Reader, rev *object.Revision, baseline object.Baseline, now time.Time) *progressCheck {
+	c := &progressCheck{Reader: r, now: now, baseline: baseline, canRollBack: rev.CanRollBack()}
 	c.budgets = &budgetProgress{Reader: r, namespaces: map[string]map[state.Key]time.Time{}}
 	if at := rev.Status.ActivatedAt; at != nil {
 		c.activatedAt = at.Time

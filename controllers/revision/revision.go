@@ -67,17 +67,20 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 			}
 		}))
 	}
+	var baselines object.BaselineCache // A revision is checked up to 40 times a second until it converges.
 	return engine.Controller{
 		Name:     "revision",
 		Triggers: triggers,
 		Busy:     true,
 		Reconcile: func(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error) {
-			return reconcile(tx, now, rollBack), nil
+			return reconcile(tx, now, &baselines, rollBack), nil
 		},
 	}
 }
 
-func reconcile(tx *state.Txn, now time.Time, rollBack RollbackFunc) (again time.Duration) {
+func reconcile(
+	tx *state.Txn, now time.Time, baselines *object.BaselineCache, rollBack RollbackFunc,
+) (again time.Duration) {
 	cluster := tables.Cluster(tx)
 	rev := &object.Revision{}
 	if cluster != nil {
@@ -90,7 +93,7 @@ func reconcile(tx *state.Txn, now time.Time, rollBack RollbackFunc) (again time.
 		return 0
 	}
 	updated := rev.DeepCopy()
-	check := newProgressCheck(tx, rev, now)
+	check := newProgressCheck(tx, rev, baselines.Get(rev), now)
 	pending := check.pending()
 	check.updatePhase(&updated.Status, pending, metav1.NewTime(now.Truncate(time.Second)))
 	if updated.Status.Phase != object.RevisionConverged {

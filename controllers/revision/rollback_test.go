@@ -66,7 +66,7 @@ func reconcileFailed(
 	statetest.Put(t, s, rev, &object.LastGood{ObjectMeta: named(changed, "any")})
 	var again time.Duration
 	statetest.Update(t, s, func(tx *state.Txn) {
-		again = reconcile(tx, time.Unix(1000, 0), func(tx *state.Txn, failed *object.Revision, _ time.Time) {
+		again = reconcile(tx, time.Unix(1000, 0), nil, func(tx *state.Txn, failed *object.Revision, _ time.Time) {
 			rolledBack = true
 			tx.SetStatus(failed)
 		})
@@ -201,7 +201,7 @@ func TestRollbackLeavesSupersededRevisionAlone(t *testing.T) {
 	once := sync.OnceFunc(func() { statetest.Update(t, s, activate) })
 	statetest.Update(t, s, func(tx *state.Txn) {
 		once() // tx does not see it
-		reconcile(tx, time.Unix(1000, 0), nil)
+		reconcile(tx, time.Unix(1000, 0), nil, nil)
 	})
 	got, _ := state.Get[*object.Revision](s.View(), state.KeyOf(one))
 	if got.Status.Phase != object.RevisionSuperseded {

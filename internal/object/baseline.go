@@ -60,6 +60,26 @@ func (r *Revision) Baseline() Baseline {
 	return b
 }
 
+// BaselineCache remembers the baseline that it has decoded last. The zero value is ready to use. It is not safe for
+// concurrent use.
+// +k8s:deepcopy-gen=false
+type BaselineCache struct {
+	encoded  string
+	baseline Baseline
+}
+
+// Get is like Revision.Baseline, but the result is shared and must not be modified. c may be nil.
+func (c *BaselineCache) Get(r *Revision) Baseline {
+	if c == nil {
+		return r.Baseline()
+	}
+	if encoded := r.Annotations[baselineAnnotation]; encoded != c.encoded {
+		c.encoded = encoded
+		c.baseline = r.Baseline()
+	}
+	return c.baseline
+}
+
 // SetBaseline records the baseline. r must be a deep copy.
 func (r *Revision) SetBaseline(b Baseline) {
 	if reflect.ValueOf(b).IsZero() {
