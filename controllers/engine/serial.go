@@ -51,28 +51,35 @@ func (s *SerialRunner) RunUntilIdle(ctx context.Context, now time.Time) error {
 	for _, runner := range s.runners {
 		runner.addDueKeys(now)
 	}
+	noWait, cancel := context.WithCancel(context.Background())
+	cancel()
 	for range maxRounds {
 		busy := false
 		for _, runner := range s.runners {
-			worked, err := runner.reconcilePending(ctx, now)
-			if err != nil {
+			if err := runner.drainChanges(noWait); err != nil {
 				return err
 			}
-			busy = busy || worked
+			if len(runner.pending) == 0 {
+				continue
+			}
+			busy = true
+			if err := runner.reconcilePending(ctx, now); err != nil {
+				return err
+			}
 		}
 		if !busy {
 			return nil
 		}
 	}
-	busy := strings.Join(busyNames(s.runners), ", ")
+	busy := strings.Join(busyNames(noWait, s.runners), ", ")
 	return fmt.Errorf("controllers are not idle after %d rounds; still busy: %s", maxRounds, busy)
 }
 
 // busyNames returns the names of the controllers that still have keys to reconcile, or whose changes cannot be read.
-func busyNames(all []*controllerRunner) []string {
+func busyNames(noWait context.Context, all []*controllerRunner) []string {
 	var names []string
 	for _, s := range all {
-		if err := s.drainChanges(); err != nil || len(s.pending) > 0 {
+		if err := s.drainChanges(noWait); err != nil || len(s.pending) > 0 {
 			names = append(names, s.Name)
 		}
 	}
@@ -123,11 +130,9 @@ func (s *controllerRunner) addDueKeys(now time.Time) {
 	}
 }
 
-// drainChanges adds the keys of all changes so far. Its context is canceled, so it does not wait for more.
-func (s *controllerRunner) drainChanges() error {
-	canceled, cancel := context.WithCancel(context.Background())
-	cancel()
-	published, err := s.store.Wait(canceled, s.drained+1)
+// drainChanges adds the keys of all changes so far. noWait must be canceled, so that it does not wait for more.
+func (s *controllerRunner) drainChanges(noWait context.Context) error {
+	published, err := s.store.Wait(noWait, s.drained+1)
 	if err != nil {
 		return nil // Nothing has changed, as in most rounds.
 	}
@@ -136,7 +141,7 @@ func (s *controllerRunner) drainChanges() error {
 	for _, next := range s.changes {
 		err := error(nil)
 		for err == nil {
-			_, err = next(canceled, add)
+			_, err = next(noWait, add)
 		}
 		if errors.Is(err, state.ErrCompacted) {
 			s.relist()
@@ -149,11 +154,8 @@ func (s *controllerRunner) drainChanges() error {
 	return nil
 }
 
-// reconcilePending reconciles the pending keys in sorted order. It reports whether there were any.
-func (s *controllerRunner) reconcilePending(ctx context.Context, now time.Time) (bool, error) {
-	if err := s.drainChanges(); err != nil || len(s.pending) == 0 {
-		return false, err
-	}
+// reconcilePending reconciles the pending keys in sorted order.
+func (s *controllerRunner) reconcilePending(ctx context.Context, now time.Time) error {
 	keys := slices.SortedFunc(maps.Keys(s.pending), state.Key.Compare)
 	clear(s.pending)
 	for _, key := range keys {
@@ -162,7 +164,7 @@ func (s *controllerRunner) reconcilePending(ctx context.Context, now time.Time) 
 			again, err = s.Reconcile(tx, key, now)
 			return err
 		}); err != nil {
-			return false, fmt.Errorf("%s %s: %w", s.Name, key, err)
+			return fmt.Errorf("%s %s: %w", s.Name, key, err)
 		}
 		delete(s.requeueAt, key)
 		switch {
@@ -172,5 +174,5 @@ func (s *controllerRunner) reconcilePending(ctx context.Context, now time.Time) 
 			s.add(key)
 		}
 	}
-	return true, nil
+	return nil
 }

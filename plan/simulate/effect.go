@@ -19,9 +19,9 @@ const (
 
 // Effect returns a function that reports what a commit does to Pods and volumes, as Run does. p is the plan computed
 // from desired and snap. For deletes, see Commit.Deletes. If there is too much to simulate, the report says so in
-// Pods.Unfinished.
+// Pods.Unfinished. Only the returned function calls cluster, so that the activation does not wait for it.
 func Effect(
-	snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p *plan.Plan, deletes []string,
+	snap *state.Snapshot, cluster func() Cluster, desired []plan.Desired, p *plan.Plan, deletes []string,
 ) func(context.Context) (plan.Report, error) {
 	deletes = undeclaredClaims(deletes, desired)
 	commit := Commit{Deletes: deletes, Transfers: p.TransferTrailers()}
@@ -39,7 +39,7 @@ func Effect(
 	return func(ctx context.Context) (report plan.Report, err error) {
 		limited, cancel := context.WithTimeout(ctx, maxEffectTime)
 		defer cancel()
-		err = runOnFork(limited, snap, cluster, func(ctx context.Context, f *fork) error {
+		err = runOnFork(limited, snap, cluster(), func(ctx context.Context, f *fork) error {
 			if controllersRunning(snap) {
 				f.resume()
 			}

@@ -15,7 +15,7 @@ func effectOn(t *testing.T, s *state.Store, manifests ...string) plan.PodReport 
 	t.Helper()
 	wanted := desired(t, manifests...)
 	p, problems := plan.Compute(wanted, liveCluster().Rules, s.View())
-	report, err := simulate.Effect(s.View(), liveCluster(), wanted, &p, nil)(t.Context())
+	report, err := simulate.Effect(s.View(), liveCluster, wanted, &p, nil)(t.Context())
 	if err != nil || len(problems) > 0 {
 		t.Fatal(err, problems)
 	}

@@ -74,7 +74,7 @@ func TestPlanListsVolumesDeletedByTrailer(t *testing.T) {
 		}
 		wanted := desired(t, tc.manifests...)
 		p, _ := plan.Compute(wanted, liveCluster().Rules, s.View())
-		effect, err := simulate.Effect(s.View(), liveCluster(), wanted, &p, tc.deletes)(t.Context())
+		effect, err := simulate.Effect(s.View(), liveCluster, wanted, &p, tc.deletes)(t.Context())
 		recorded := string(plan.RecordEffect(&effect))
 		if err != nil || strings.Count(recorded, "The data of claim default/a") != tc.want {
 			t.Errorf("%s: the effect is recorded as %s, %v", name, recorded, err)
@@ -110,7 +110,8 @@ func TestPlanNamesPodUsingDeletedVolume(t *testing.T) {
 	}
 	huge := desired(t, deploy("web", "web:1", 2001))
 	p, _ := plan.Compute(huge, cluster.Rules, s.View())
-	effect, err := simulate.Effect(s.View(), cluster, huge, &p, deletes.Deletes)(t.Context())
+	sameCluster := func() simulate.Cluster { return cluster }
+	effect, err := simulate.Effect(s.View(), sameCluster, huge, &p, deletes.Deletes)(t.Context())
 	if err != nil || len(effect.Volumes) != 1 || !effect.Volumes[0].Deleted {
 		t.Errorf("without a simulation: volumes %+v, %v; want one that is deleted", effect.Volumes, err)
 	}

@@ -16,7 +16,8 @@ import (
 func (r *Runner) simulateEffect(
 	before *state.Snapshot, desired []plan.Desired, p *plan.Plan, deletes []string,
 ) gitsync.Simulation {
-	effect := simulate.Effect(before, MeasuredSimulation(r.Usage), desired, p, deletes)
+	cluster := func() simulate.Cluster { return MeasuredSimulation(r.Usage) }
+	effect := simulate.Effect(before, cluster, desired, p, deletes)
 	start := time.Now().Add(simulate.MaxForecastTime)
 	return func(ctx context.Context) (plan.Report, error) {
 		if !backoff.Sleep(ctx, time.Until(start)) {
