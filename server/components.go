@@ -269,6 +269,7 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 		Forge:       &forge.Access{TokenFile: s.cfg.ForgeToken, Trusted: s.cfg.ForgeURL},
 		Pulls:       s.pullRequestTrigger,
 		Webhooks:    s.webhooks,
+		Activations: make(chan struct{}, 1),
 		HadNodes:    identity.HadNodes,
 		QuietPeriod: leader.DefaultQuietPeriod,
 	}

@@ -141,6 +141,7 @@ func (s *server) run(parent context.Context, listener net.Listener, extra ...par
 	serve := func(ctx context.Context) error { return s.serve(ctx, listener) }
 	serveAdmin := func(ctx context.Context) error { return s.admin.Run(ctx, socket) }
 	runLeader := func(ctx context.Context) error { return s.raft.RunLeader(ctx, s.lead) }
+	tuneGC := func(ctx context.Context) error { return gctune.Adapt(ctx, s.runner.Activations) }
 	parts := []part{
 		serve,                          // serves the API, agents and other servers on one port
 		serveAdmin,                     // the admin socket, for commands on this host
@@ -156,7 +157,7 @@ func (s *server) run(parent context.Context, listener net.Listener, extra ...par
 		s.observer.Run,                 // adds the quorum, the servers and the Git host to its health
 		s.alerts.WatchQuorum,           // sends an alert if there is no leader to send it
 		s.compactFeeds,                 // drops old changes from the store's feeds
-		gctune.Adapt,                   // tunes the garbage collector
+		tuneGC,                         // tunes the garbage collector
 		runLeader,                      // repository, scheduler and controllers, while this server is the leader
 		s.runner.Prefetch,              // keeps the repository's copy current, while this server is a follower
 	}

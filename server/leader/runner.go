@@ -158,6 +158,8 @@ type Runner struct {
 	Pulls    <-chan struct{}   // triggers a check of pull requests; may be nil
 	Webhooks []*notify.Webhook // called when a commit's rollout ends
 
+	Activations chan struct{} // is signaled when a commit is about to be activated, unless it is full; may be nil
+
 	OnlyNode    bool          // this process runs a node; expect no others unless Git declares them
 	HadNodes    bool          // the CA predates this process, so nodes may have joined already
 	QuietPeriod time.Duration // DefaultQuietPeriod, or less in tests
@@ -221,6 +223,10 @@ func (r *Runner) beginTerm(ctx context.Context) (*object.Cluster, error) {
 func (r *Runner) startGitSync(ctx context.Context, g *errgroup.Group) {
 	git := r.Git
 	git.OnActivate = func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan) {
+		select {
+		case r.Activations <- struct{}{}:
+		default:
+		}
 		if forecast := simulate.Forecaster(before, SimulationConfig(), desired, p); forecast != nil {
 			r.commits.Announce(forecast)
 		}
