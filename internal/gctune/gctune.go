@@ -25,9 +25,11 @@ const (
 	// gcPercent lets garbage grow to half of the live heap. With Go's default of 100, loading 4 000 objects is no
 	// faster, and peak memory is 10 % higher.
 	gcPercent = 50
-	// gcPercentIdle is for a heap above largeHeap with a low allocation rate. It saves 80 MB of 550 with 2 000 nodes
-	// and 20 000 Pods. On a small heap it would save next to nothing.
-	gcPercentIdle = 25
+	// gcPercentIdle is for a heap above largeHeap with a low allocation rate. On a small heap it would save next to
+	// nothing. It is raised, up to gcPercent, to allow minIdleHeadroom of garbage. Otherwise a server with 2 000 nodes
+	// collects every second, which delays watches.
+	gcPercentIdle   = 25
+	minIdleHeadroom = 80 << 20
 	// gcPercentBusy is for a heap above minBusyHeap with a high allocation rate. If the heap would exceed maxBusyHeap,
 	// the percentage is reduced, but never below gcPercent. Below minBusyHeap, collections are cheap, and the higher
 	// percentage would raise the peak by a tenth when 10 000 Pods start.
@@ -72,6 +74,7 @@ func readHeap() heapStats {
 type tuner struct {
 	readings []heapStats // readings of the last busyWindow, the newest last
 	busyAt   time.Time   // when the heap was last busy
+	isIdle   bool        // the heap is large, and has not been busy for a while
 	percent  int         // allowed garbage, as a percentage of the live heap
 }
 
@@ -87,8 +90,9 @@ func (t *tuner) observe(stats heapStats) (changed bool) {
 	}
 	before := t.percent
 	t.percent = gcPercent
-	if stats.live > largeHeap && stats.at.Sub(t.busyAt) >= idleAfter {
-		t.percent = gcPercentIdle
+	t.isIdle = stats.live > largeHeap && stats.at.Sub(t.busyAt) >= idleAfter
+	if t.isIdle {
+		t.percent = min(max(int(minIdleHeadroom*100/stats.live), gcPercentIdle), gcPercent)
 	} else if stats.live > minBusyHeap {
 		headroom := (maxBusyHeap - int64(stats.live)) * 100 / int64(stats.live)
 		t.percent = int(min(max(headroom, gcPercent), gcPercentBusy))
@@ -127,16 +131,18 @@ func Adapt(ctx context.Context, urgent <-chan struct{}) error {
 			backoff.Sleep(ctx, urgentDuration)
 			setGCPercent(t.percent)
 		case <-ticker.C:
-			if t.observe(readHeap()) {
-				applyPercent(t.percent)
-			}
+			t.adjust()
 		}
 	}
 }
 
-func applyPercent(percent int) {
-	setGCPercent(percent)
-	if percent == gcPercentIdle { // the runtime would keep more than a tenth of the heap for minutes
+// adjust reads the heap, and applies the percentage that suits it.
+func (t *tuner) adjust() {
+	wasIdle := t.isIdle
+	if t.observe(readHeap()) {
+		setGCPercent(t.percent)
+	}
+	if t.isIdle && !wasIdle { // the runtime would keep more than a tenth of the heap for minutes
 		debug.FreeOSMemory()
 	}
 }

@@ -13,7 +13,8 @@ func TestGCPercentFollowsHeapSizeAndAllocationRate(t *testing.T) {
 	}{
 		"small and idle":             {live: 100 * mib, allocated: 0, want: gcPercent},
 		"small and busy":             {live: 100 * mib, allocated: 200 * mib, want: gcPercent},
-		"large and idle":             {live: 200 * mib, allocated: 40 * mib, want: gcPercentIdle},
+		"medium and idle":            {live: 200 * mib, allocated: 40 * mib, want: 40}, // 80 MiB of room
+		"large and idle":             {live: 400 * mib, allocated: 40 * mib, want: gcPercentIdle},
 		"medium and busy":            {live: 200 * mib, allocated: 200 * mib, want: gcPercent},
 		"large and busy":             {live: 300 * mib, allocated: 200 * mib, want: gcPercentBusy},
 		"very large and busy":        {live: 500 * mib, allocated: 200 * mib, want: 80}, // 400 MiB of room
@@ -39,7 +40,7 @@ func TestGCPercentFollowsHeapSizeAndAllocationRate(t *testing.T) {
 // A burst makes the heap busy immediately, but the heap counts as idle only after a delay.
 func TestGCPercentRisesImmediatelyAndFallsLater(t *testing.T) {
 	const mib = 1 << 20
-	now := heapStats{at: time.Now(), live: 300 * mib}
+	now := heapStats{at: time.Now(), live: 400 * mib}
 	g := tuner{readings: []heapStats{now}, percent: gcPercent}
 	after := func(allocated uint64) (changed bool) {
 		now.at = now.at.Add(time.Second)
