@@ -39,7 +39,8 @@ import (
 //	   spec.interrupted of JobResults
 //	7  spec.id, status.id, status.derivedID, status.refusedNode and status.undeclaredWorkloads of the Cluster,
 //	   spec.keys of Sources, and the templates of problems
-const Level = 7
+//	8  what protects a host and its data from Mainstay's own actions
+const Level = 8
 
 const (
 	volumesLevel    = 3 // added volumes and StatefulSets
@@ -57,6 +58,8 @@ const (
 	SecretsLevel = 6
 	// HealthLevel added alerts, and the records that health checks need.
 	HealthLevel = 6
+	// SafeguardsLevel added the records and rules that keep Mainstay's own actions from doing harm.
+	SafeguardsLevel = 8
 )
 
 var kinds = []Kind{
