@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/plan"
 )
 
 // maxPlanBytes limits the content of uploaded files, in bytes: the 32 MiB that a commit may have, plus room for ignore
@@ -35,6 +36,8 @@ type PlanRequest struct {
 	Transfers []string `json:"transfers,omitempty"`
 	// Unrelated is the active revision if it shares no history with the planned commit. Otherwise it is "".
 	Unrelated string `json:"unrelated,omitempty"`
+	// Intent is what the client has found in its clone about the planned commit.
+	Intent plan.Intent `json:"intent,omitzero"`
 	// ChangedSecrets lists the Secrets that differ from the active commit, by namespace/name, each with the keys whose
 	// values differ. The client computes this from its own clone: the server never compares values.
 	ChangedSecrets map[string][]string `json:"changedSecrets,omitempty"`

@@ -20,7 +20,7 @@ func (f *follower) checkClusterKey(ctx context.Context, tree load.Tree, c *loade
 	if err != nil {
 		return err
 	}
-	c.problems = append(f.openClusterKey(file), file.Check(ClusterKeyOf(f.store.View()), c.message)...)
+	c.problems = append(f.openClusterKey(file), file.Check(tables.Cluster(f.store.View()), c.message)...)
 	c.clusterKey = file.Fingerprint
 	return nil
 }

@@ -8,8 +8,6 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/go-git/go-git/v5/plumbing/storer"
-
-	"github.com/mainstay-cluster/mainstay/plan"
 )
 
 // maxTextBytes limits the stored length of a commit's author, of its subject, and of an error message.
@@ -25,8 +23,6 @@ type commit struct {
 	tree        plumbing.Hash
 	parents     []plumbing.Hash
 	message     string
-	// deletes names the claims whose data the commit message asks to delete immediately, as namespace/name.
-	deletes []string
 }
 
 func readCommit(objects storer.EncodedObjectStorer, tip head) (commit, error) {
@@ -44,7 +40,6 @@ func readCommit(objects storer.EncodedObjectStorer, tip head) (commit, error) {
 		tree:        c.TreeHash,
 		parents:     c.ParentHashes,
 		message:     c.Message,
-		deletes:     plan.DeletedVolumes(c.Message),
 	}, nil
 }
 

@@ -5,6 +5,7 @@
 package gitsync
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/url"
@@ -62,6 +63,9 @@ type Config struct {
 	// Rewrite replaces the objects of a valid commit before they are planned. It is nil, except in a recovery drill.
 	Rewrite func([]plan.Desired) ([]plan.Desired, error)
 
+	// OnInSync is called when two polls in a row have found the same head, and that head is active. elapsed is the time
+	// between them.
+	OnInSync func(ctx context.Context, elapsed time.Duration) error
 	// OnActivate is called just before a commit is stored, with the commit's objects and plan. It is called again if
 	// the transaction conflicts. It must not block, and may be nil.
 	OnActivate func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan)

@@ -35,6 +35,7 @@ type DryRunResult struct {
 	Hold       *plan.Hold // if not nil, the commit would be held
 	RolledBack bool       // the commit was rolled back earlier, and would not be retried
 	Desired    []plan.Desired
+	Intent     plan.Intent
 	Deletes    []string        // the claims whose data the commit message would delete, as namespace/name
 	Transfers  []string        // the lines of the commit message that would restore or rename volumes
 	NewCluster *object.Cluster // the new Cluster, if the store has none
@@ -69,7 +70,7 @@ func (p Proposal) DryRun(
 	}
 	loaded.desired = plan.KeepUnrendered(loaded.desired, PlanRules, store.View())
 	plan.MaskEncrypted(loaded.desired, PlanRules, store.View())
-	outcome := DryRunResult{Notes: loaded.notes, Desired: loaded.desired}
+	outcome := DryRunResult{Notes: loaded.notes, Desired: loaded.desired, Intent: loaded.intent}
 	_, err = store.Update(ctx, func(tx *state.Txn) error {
 		if tables.Cluster(tx) == nil {
 			outcome.NewCluster = p.NewCluster(object.DeriveClusterID(rootCommit(loaded.commit), f.Path),

@@ -89,6 +89,7 @@ type follower struct {
 	rejectedBy   *verify.Signers // the keys that did not trust syncedHead, or nil
 	failures     int             // number of consecutive failures
 	failingSince time.Time       // when the first of those failures occurred
+	inSyncAt     time.Time       // of the last poll; zero if it did not find the active commit
 	loggedError  string          // the last error logged; "" after a success
 
 	cancelledLoads int // consecutive loads that a newer head has cancelled
@@ -190,6 +191,7 @@ func (f *follower) run(ctx context.Context) error {
 func (f *follower) syncOnce(ctx context.Context) time.Duration {
 	f.recallClusterKey(ctx)
 	tip, err := f.repository.head(ctx, f.branch())
+	f.reportInSync(ctx, tip)
 	switch {
 	case err != nil:
 		return f.handleFailure(ctx, "look", err)

@@ -158,6 +158,9 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 	if tables.Level(tx) >= object.SecretsLevel {
 		rev.Spec.Signer = c.signer
 	}
+	if tables.Level(tx) >= object.SafeguardsLevel {
+		rev.Spec.Tree = c.tree.String()
+	}
 	if tables.Level(tx) >= object.RemoteLevel && status.Phase != object.RevisionRejected {
 		rev.Spec.Inputs = c.inputs
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/storer"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -24,7 +25,7 @@ type verification struct {
 	signer       *object.Signer   // nil unless the head is trusted
 	lastVerified string           // the commit from which the next head must descend
 	rejectedBy   *verify.Signers  // the keys that were tried, if the head is not trusted
-	ignored      []object.Problem // a note if the trailers of an unsigned merge were ignored
+	ignored      []object.Problem // notes on the trailers that are ignored
 }
 
 // errNameTaken keeps a forged commit from taking over another commit's Revision, and thereby its trust.
@@ -76,7 +77,7 @@ func (f *follower) verifyCommit(ctx context.Context, c *loadedCommit) error {
 	untrusted := errors.As(err, new(*verify.UntrustedError))
 	switch {
 	case untrusted && isActive:
-		c.message, c.deletes = "", nil
+		c.message = ""
 		return nil
 	case untrusted:
 		c.rejectedBy = signers
@@ -93,7 +94,7 @@ func (f *follower) verifyCommit(ctx context.Context, c *loadedCommit) error {
 	if isActive {
 		return nil
 	}
-	return c.checkReplay(ctx)
+	return f.checkReplay(ctx, c)
 }
 
 // lastVerifiedCommit returns the commit from which a head must descend, or "" in a new cluster. Until a head has been
@@ -109,16 +110,18 @@ func lastVerifiedCommit(r state.Reader) string {
 }
 
 // checkReplay rejects a trusted commit that neither descends from the last verified commit nor names it in a trailer.
-func (c *loadedCommit) checkReplay(ctx context.Context) error {
-	if last := c.lastVerified; last != "" && !slices.Contains(plan.ReplacedCommits(c.message), last) {
+func (f *follower) checkReplay(ctx context.Context, c *loadedCommit) error {
+	replaced := intent.OwnValues(plan.ReplaceHistory, c.message, f.scopeOf(c.branch))
+	if last := c.lastVerified; last != "" && !slices.Contains(replaced, last) {
 		descends, err := verify.Descends(ctx, c.objects, c.hash, plumbing.NewHash(last))
 		if err != nil {
 			return err
 		}
 		if !descends {
+			line := f.printedScope(c.branch).Line(plan.ReplaceHistory, last)
 			c.rejectAsUntrusted(fmt.Sprintf("the commit does not descend from the last verified commit %s, so it may "+
 				"be a replay: if the force push or change of branch is intended, push a signed commit with the line "+
-				"\"%s: %s\" in its message", RevisionName(last), plan.ReplaceHistory, last))
+				"%q in its message", RevisionName(last), line))
 			return nil
 		}
 	}
@@ -128,7 +131,7 @@ func (c *loadedCommit) checkReplay(ctx context.Context) error {
 
 func (c *loadedCommit) rejectAsUntrusted(message string) {
 	c.problems = []object.Problem{{Message: message, Code: object.CodeUntrustedCommit}}
-	c.message, c.deletes = "", nil
+	c.message = ""
 }
 
 // ignoreTrailers drops the message of a merge that no trusted key has signed, and adds a note if that has an effect.
@@ -140,7 +143,7 @@ func (c *loadedCommit) ignoreTrailers() {
 				"repeat them in a signed commit",
 		}}
 	}
-	c.message, c.deletes = "", nil
+	c.message = ""
 }
 
 // recordVerification stores the commit from which the next head must descend. A leader without signers clears it when

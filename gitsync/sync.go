@@ -62,6 +62,8 @@ func Desired(set load.Set) []plan.Desired {
 type loadedCommit struct {
 	commit
 	verification
+	intent      plan.Intent
+	deletes     []string // the claims whose data the message asks to delete, as namespace/name
 	desired     []plan.Desired
 	problems    []object.Problem
 	notes       []object.Problem
@@ -120,6 +122,7 @@ func (f *follower) loadManifests(ctx context.Context, c *loadedCommit) error {
 	if err := f.verifyCommit(ctx, c); err != nil || len(c.problems) > 0 {
 		return err
 	}
+	f.readIntent(ctx, c)
 	f.addConfirmation(c)
 	start, parsed := time.Now(), f.loader.Stats().Parsed
 	defer func() {
@@ -233,7 +236,9 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 		p, result.problems = plan.Compute(c.desired, PlanRules, tx)
 	}
 	if len(result.problems) == 0 {
-		result.problems = requestTransfers(tx, &c, &p)
+		p.SetIntent(tx, c.intent)
+		c.notes = append(p.KeepNotes(), c.notes...)
+		result.problems = f.requestTransfers(tx, &c, &p)
 	}
 	result.transfers = p.TransferTrailers()
 	result.notes = c.notes

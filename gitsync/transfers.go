@@ -7,7 +7,9 @@ import (
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -15,28 +17,29 @@ import (
 
 // requestTransfers adds the restores and renames of a commit message to the commit's plan. It returns the problems of
 // invalid lines, and adds a note for each line that has no effect. Call it before the commit's new Revision is stored.
-func requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan) []object.Problem {
+func (f *follower) requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan) []object.Problem {
 	lines := slices.DeleteFunc(plan.TransferTrailers(c.message), func(line string) bool {
 		return plan.WasApplied(r, line, c.hash.String())
 	})
 	if !isNewCommit(r, *c) {
 		for _, line := range lines {
-			c.notes = append([]object.Problem{plan.IgnoredTrailer(line, "it may have been applied before")}, c.notes...)
+			c.notes = slices.Insert(c.notes, 0, plan.IgnoredTrailer(r, line, "it may have been applied before"))
 		}
 		return p.RequestTransfers(r, c.desired, nil, nil)
 	}
-	c.notes = append(skippedTransfers(r, c), c.notes...) // A Revision keeps only the first notes.
+	skipped := skippedTransfers(r, c, f.scopeOf(c.branch))
+	c.notes = append(skipped, c.notes...) // A Revision keeps only the first notes.
 	return p.RequestTransfers(r, c.desired, lines, c.deletes)
 }
 
 // skippedTransfers returns a note for each of the volumeTrailers in the commits that a head has brought along: earlier
 // commits of its push, the heads of merged branches, and commits that were rejected or held.
-func skippedTransfers(r state.Reader, c *loadedCommit) (notes []object.Problem) {
+func skippedTransfers(r state.Reader, c *loadedCommit, own trailer.Scope) (notes []object.Problem) {
 	active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)})
 	if !ok {
 		return nil
 	}
-	known := volumeTrailers(c.message)
+	known := volumeTrailers(c.message, own)
 	corrects := len(plan.TransferTrailers(c.message)) > 0
 	queue := slices.Clone(c.parents)
 	for i := 0; i < min(len(queue), maxSkipped); i++ {
@@ -53,22 +56,26 @@ func skippedTransfers(r state.Reader, c *loadedCommit) (notes []object.Problem) 
 		if corrects && seen && revision.Status.Phase == object.RevisionRejected {
 			continue
 		}
-		for _, line := range volumeTrailers(earlier.Message) {
+		if seen && intent.IsHeldForScope(revision) {
+			continue // Its lines may be for another cluster, so no note must suggest them for this one.
+		}
+		for _, line := range volumeTrailers(earlier.Message, own) {
 			if !slices.Contains(known, line) && !plan.WasApplied(r, line, earlier.Hash.String()) {
 				known = append(known, line)
 				why := "commit " + shortHash(earlier.Hash) + " was never the active one"
-				notes = append(notes, plan.IgnoredTrailer(line, why))
+				notes = append(notes, plan.IgnoredTrailer(r, line, why))
 			}
 		}
 	}
 	return notes
 }
 
-// volumeTrailers returns the trailers of a commit message that act on volumes.
-func volumeTrailers(message string) []string {
-	lines := plan.TransferTrailers(message)
-	for _, claim := range plan.DeletedVolumes(message) {
-		lines = append(lines, plan.DeleteVolume+": "+claim)
+// volumeTrailers returns the trailers of a commit message that act on a cluster's volumes, without their scope.
+func volumeTrailers(message string, own trailer.Scope) (lines []string) {
+	for _, m := range plan.Mentions(message) {
+		if line, scope := trailer.CutScope(m.String()); plan.AffectsData(m) && scope.Matches(own) {
+			lines = append(lines, line)
+		}
 	}
 	return lines
 }

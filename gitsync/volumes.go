@@ -37,7 +37,7 @@ func deleteVolumes(tx *state.Txn, c loadedCommit, now time.Time) (deleted, kept 
 	allowed, kept := allowedDeletes(tx, c)
 	for _, claim := range allowed {
 		namespace, name, _ := strings.Cut(claim, "/")
-		if volumes.DeleteData(tx, state.Key{Namespace: namespace, Name: name}, now) {
+		if volumes.DeleteData(tx, state.Key{Namespace: namespace, Name: name}, c.hash.String(), now) {
 			deleted = append(deleted, claim)
 		} else {
 			kept = append(kept, claim)

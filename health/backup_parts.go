@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -59,10 +60,11 @@ func judgeShrunkBackup(in *inputs, subject Ref, b *object.Backup) verdict {
 	if shrunk == nil || last == nil {
 		return verdict{}
 	}
-	const format = `the backup of %s has shrunk from %s to %s. To go back, commit the line "Restore-Volume: %s@%s"`
+	const format = `the backup of %s has shrunk from %s to %s. To go back, commit the line %q`
+	line := trailerLine(in.view, trailer.RestoreVolume, state.KeyOf(b).String()+"@"+shrunk.Before.ID)
 	before := volumes.FormatBackupSize(shrunk.Before.Bytes, shrunk.Before.DumpBytes)
 	after := volumes.FormatBackupSize(last.Bytes, last.DumpBytes)
-	text := fmt.Sprintf(format, ownerOfBackup(in, b), before, after, state.KeyOf(b), shrunk.Before.ID)
+	text := fmt.Sprintf(format, ownerOfBackup(in, b), before, after, line)
 	return untilConfirmed(in.now, newAdvisory(subject, reasonBackupShrunk, text, ""), b, shrunk.Noticed.Time)
 }
 

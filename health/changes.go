@@ -29,7 +29,7 @@ var (
 	// otherKinds are read by the checks of other subjects.
 	otherKinds = []string{
 		kindEvent, kindSecret, kindSource, kindBudget, kindPolicy,
-		"EndpointSlice", "PersistentVolume", "JobResult", kindHostCertificate, "Authority",
+		"EndpointSlice", "JobResult", kindHostCertificate, "Authority",
 	}
 )
 

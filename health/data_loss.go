@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -41,7 +42,7 @@ func judgeDataLoss(in *inputs, subject Ref, claim *corev1.PersistentVolumeClaim)
 		v.Steps = append(v.Steps, Step{
 			Ref:     subject,
 			Text:    display.OneLine(fmt.Sprintf("%s %s", wording.Name(claim), describeLoss(&loss))),
-			Command: fmt.Sprintf(`git commit --allow-empty -m "Accept the loss" -m "Accept-Data-Loss: %s"`, key),
+			Command: commitCommand(in.view, "Accept the loss", trailer.AcceptDataLoss, key.String()),
 		})
 		if step, ok := lostWrites(in, key, volume, &loss); ok {
 			v.Steps = append(v.Steps, step)
@@ -66,7 +67,10 @@ func describeLoss(loss *object.DataLoss) string {
 
 // lostWrites says where the writes of a loss may still be, and how to get them back.
 func lostWrites(in *inputs, claim state.Key, volume *corev1.PersistentVolume, loss *object.DataLoss) (Step, bool) {
-	const undo = `: to switch to it, commit the line "Restore-Volume: %s@%s"`
+	undo := func(source string) string {
+		line := trailerLine(in.view, trailer.RestoreVolume, claim.String()+"@"+source)
+		return fmt.Sprintf(": to switch to it, commit the line %q", line)
+	}
 	step := Step{Ref: Ref{Kind: "PersistentVolume", Name: loss.Volume}}
 	other := volumes.VolumeWithLostWrites(in.view, volume, loss)
 	switch {
@@ -77,11 +81,11 @@ func lostWrites(in *inputs, claim state.Key, volume *corev1.PersistentVolume, lo
 		if !volumes.IsReachable(in.view, other) {
 			step.Text += ", if it returns"
 		} else {
-			step.Text += fmt.Sprintf(undo, claim, other.Name)
+			step.Text += undo(other.Name)
 		}
 	case loss.Cause == object.LossLaterBackup:
 		step.Ref = Ref{Kind: kindBackup, Namespace: claim.Namespace, Name: claim.Name}
-		step.Text = fmt.Sprintf("backup %s is of that volume"+undo, loss.Backup, claim, loss.Backup)
+		step.Text = "backup " + loss.Backup + " is of that volume" + undo(loss.Backup)
 	case loss.Volume != "":
 		step.Text = fmt.Sprintf("volume %s on node %s may still have them, if it returns", loss.Volume, loss.Node)
 	}

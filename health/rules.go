@@ -23,6 +23,7 @@ var rules = []rule{
 
 	objectRule(judgeClaim),
 	partRule(dataOf, judgeDataLoss),
+	objectRule(judgeExpiry),
 	objectRule(judgeVolumeTask),
 	backupRule("earlier backups", judgeVanishedBackups),
 	backupRule("backup size", judgeShrunkBackup),

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -68,9 +69,11 @@ func lostClaim(view state.Reader, c *corev1.PersistentVolumeClaim, volume *corev
 		return claimCheck(c, Down, ReasonVolumeMissing, "has lost its volume "+c.Spec.VolumeName)
 	}
 	check := claimCheck(c, Down, ReasonVolumeMissing, "has lost its data")
-	remedy := fmt.Sprintf(`discard it with the line "Delete-Volume: %s"`, state.KeyOf(c))
+	name := state.KeyOf(c).String()
+	remedy := fmt.Sprintf("discard it with the line %q", trailerLine(view, trailer.DeleteVolume, name))
 	if volumes.IsLocal(volume) && volumes.BackupSkipped(view, c) == "" {
-		remedy = fmt.Sprintf(`go back to the last backup with the line "Restore-Volume: %s@latest"`, state.KeyOf(c))
+		line := trailerLine(view, trailer.RestoreVolume, name+"@latest")
+		remedy = fmt.Sprintf("go back to the last backup with the line %q", line)
 	}
 	const format = "volume %s is gone from node %s: mount its disk, copy it back, or %s in a commit message"
 	text := fmt.Sprintf(format, volume.Name, provision.VolumeNode(volume), remedy)

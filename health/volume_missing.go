@@ -7,6 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
 
 // MissingVolume is a volume whose data is not on its node any more.
@@ -18,8 +19,9 @@ type MissingVolume struct {
 	HasFailed bool `json:"-"` // the PersistentVolume exists, and its claim still needs it
 }
 
-func (v MissingVolume) String() string {
-	remedy := "copy volume " + v.Volume + " back, or discard it with Delete-Volume: " + v.Claim
+// Describe says what is missing, and what to do.
+func (v MissingVolume) Describe(scope trailer.Scope) string {
+	remedy := "copy volume " + v.Volume + " back, or discard it with " + scope.Line(trailer.DeleteVolume, v.Claim)
 	if v.Volume == "" {
 		remedy = "copy its volume back, or change the claim's Pod to get an empty volume"
 	}

@@ -49,6 +49,9 @@ func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	if newVolumes {
 		volumes.ReserveReported(tx)
 	}
+	for _, volume := range p.kept {
+		volumes.Keep(tx, volume.Name)
+	}
 	p.startTransfers(tx, commit.Hash, now)
 }
 

@@ -3,9 +3,9 @@ package plan
 import (
 	"fmt"
 	"regexp"
-	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
 
 // confirmationsAnnotation holds the Confirmations of the pull requests that were planned against a Revision's commit.
@@ -62,7 +62,13 @@ func namesPull(message string, pull int) bool {
 	return regexp.MustCompile(fmt.Sprintf(`(#|!|\bPR )%d\b`, pull)).MatchString(message)
 }
 
-// AddTo returns a commit message with the trailers at its end.
+// AddTo returns a commit message with the trailers at its end. They lose their scope, because this cluster has
+// recorded them.
 func (c Confirmation) AddTo(message string) string {
-	return message + "\n\n" + strings.Join(c.Trailers, "\n")
+	message += "\n"
+	for _, scoped := range c.Trailers {
+		line, _ := trailer.CutScope(scoped)
+		message += "\n" + line
+	}
+	return message
 }

@@ -44,6 +44,7 @@ type Hold struct {
 	Mounts     []string `json:"mounts,omitempty"`     // Compose services in which files would be hidden
 	Paths      []string `json:"paths,omitempty"`      // the paths of those files, as namespace/service:path
 	Upgrade    bool     `json:"upgrade,omitempty"`    // the commit would apply an upgrade that could not be deferred
+	Unscoped   []string `json:"unscoped,omitempty"`   // trailers that act on data, but do not name this cluster
 	Confirm    string   `json:"confirm"`              // the trailers that confirm the commit, one on each line
 	// Requested is set only in the JSON of `mainstay plan`, if the commit's message requests deletions. CI pipelines
 	// stop if a plan has a Hold, and they must also stop for requested deletions. If Confirm is "", the cluster would
@@ -64,6 +65,7 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 		Protected:  p.protectedDeletions(r),
 		Passwords:  p.changedPasswords(r),
 		Upgrade:    upgrade.Current(r).Incomplete,
+		Unscoped:   p.unscopedLines(r),
 	}
 	h.Mounts, h.Paths = p.hiddenPaths(r)
 	for _, name := range h.Namespaces {
@@ -83,7 +85,7 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	switch {
 	case h.Unrelated != "":
 		trailers = append(trailers, ReplaceHistory+": "+h.Unrelated)
-	case exceeded && enabled || len(h.Protected) > 0:
+	case exceeded && enabled && !p.isHarmlessRevert(r) || len(h.Protected) > 0:
 		trailers = append(trailers, fmt.Sprintf("%s: %d", DeleteObjects, h.Deleted))
 	}
 	if len(h.Passwords) > 0 {
@@ -95,6 +97,10 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	if h.Upgrade {
 		trailers = append(trailers, upgrade.AcceptAll)
 	}
+	trailers = append(trailers, h.Unscoped...)
+	for i, line := range trailers {
+		trailers[i] = p.Scope(r).Qualify(line)
+	}
 	h.Confirm = strings.Join(trailers, "\n")
 	if h.Confirm == "" {
 		return nil
@@ -105,9 +111,9 @@ func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 // Trailers returns each trailer of Confirm.
 func (h *Hold) Trailers() []string {
 	trailers, rest := []string{}, h.Confirm
-	for _, key := range []string{ChangePassword, ReplaceMounts, upgrade.Trailer} {
-		if first, values, ok := strings.Cut(rest, "\n"+key); ok {
-			trailers, rest = append(trailers, first), key+values
+	for _, start := range append([]string{ChangePassword, ReplaceMounts, upgrade.Trailer}, h.Unscoped...) {
+		if first, values, ok := strings.Cut(rest, "\n"+start); ok {
+			trailers, rest = append(trailers, first), start+values
 		}
 	}
 	return append(trailers, rest)
@@ -116,7 +122,8 @@ func (h *Hold) Trailers() []string {
 // allowsDeletions reports whether the commit's deletions need no confirmation.
 func (h *Hold) allowsDeletions() bool {
 	firstKey, _, _ := strings.Cut(h.Confirm, ":")
-	return firstKey == ChangePassword || firstKey == ReplaceMounts || firstKey == upgrade.Trailer
+	return firstKey == ChangePassword || firstKey == ReplaceMounts || firstKey == upgrade.Trailer ||
+		firstKey == DeleteVolume || slices.Contains(transferKeys, firstKey)
 }
 
 // ExceedsDeleteLimit reports whether the number of deleted objects, out of total, requires confirmation.
@@ -232,6 +239,10 @@ func (h *Hold) Reason() string {
 	if h.Upgrade {
 		reasons = append(reasons, "it would also apply the changes of an upgrade, which could not be deferred")
 	}
+	if len(h.Unscoped) > 0 {
+		reasons = append(reasons, "other clusters may read this commit too, and "+quoteTrailer(h.Unscoped[0])+
+			" does not single out this one (if it is for another cluster, push a commit without it)")
+	}
 	return strings.Join(reasons, "; ")
 }
 
@@ -272,7 +283,7 @@ func (h *Hold) ConfirmedBy(message string) bool {
 	if !namesAll(ChangePassword, message, h.Passwords) || !namesAll(ReplaceMounts, message, h.Mounts) {
 		return false
 	}
-	if h.Upgrade && !upgrade.AcceptsAll(message) {
+	if len(h.Unscoped) > 0 || h.Upgrade && !upgrade.AcceptsAll(message) {
 		return false
 	}
 	if h.allowsDeletions() {
@@ -282,7 +293,7 @@ func (h *Hold) ConfirmedBy(message string) bool {
 		return AllowedDeletions(message) >= h.Deleted
 	}
 	namesActive := func(commit string) bool { return strings.HasPrefix(commit, h.Unrelated) }
-	return slices.ContainsFunc(ReplacedCommits(message), namesActive)
+	return slices.ContainsFunc(trailer.Values(ReplaceHistory, message), namesActive)
 }
 
 // namesAll reports whether a message's trailers with a key list all names.
@@ -295,9 +306,6 @@ func namesAll(key, message string, names []string) bool {
 	}
 	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(listed, name) })
 }
-
-// ReplacedCommits returns the values of a commit message's ReplaceHistory trailers.
-func ReplacedCommits(message string) []string { return trailer.Values(ReplaceHistory, message) }
 
 // AllowedDeletions returns how many deletions a commit message allows, or 0 if the message has no DeleteObjects
 // trailer.

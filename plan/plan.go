@@ -4,6 +4,7 @@
 package plan
 
 import (
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -89,8 +90,10 @@ type Plan struct {
 
 	desired   []Desired
 	transfers []transferRequest // see RequestTransfers
-	progress  state.Reader      // see UseProgressOf; nil for the state that the plan is applied to
+	intent    Intent
+	kept      []*corev1.PersistentVolume // the volumes whose deletion is cancelled
+	progress  state.Reader               // see UseProgressOf; nil for the state that the plan is applied to
 }
 
 // Empty reports whether applying the plan writes nothing.
-func (p *Plan) Empty() bool { return len(p.Changes)+len(p.transfers) == 0 }
+func (p *Plan) Empty() bool { return len(p.Changes)+len(p.transfers)+len(p.kept) == 0 }

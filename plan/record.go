@@ -155,6 +155,9 @@ func RecordEffect(report *Report) []byte {
 		entry := Entry{Warning: v.warning(), Destructive: v.Deleted}
 		r.add(scopeOf(claims, v.Namespace), func() Entry { return entry })
 	}
+	for _, pending := range report.PendingDeletions {
+		r.warn(wildcardScope, "The data of %s", pending)
+	}
 	for i := range report.Transfers {
 		r.addTransfer(&report.Transfers[i], claims)
 	}

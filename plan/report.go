@@ -1,14 +1,14 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"strings"
-
-	"cmp"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
 
 // Describe lists what a plan does to declared objects, and which fields change. It omits Namespaces that every
@@ -65,6 +65,12 @@ type Report struct {
 	Charts  []ChartChange  `json:"charts,omitempty"`
 	Pods    PodReport      `json:"pods"`
 	Volumes []VolumeChange `json:"volumes,omitempty"` // volumes that lose their claim
+	// PendingDeletions were requested by earlier commits. Those that this commit sets off are in Volumes, too.
+	PendingDeletions []PendingDeletion `json:"pendingDeletions,omitempty"`
+	// KeptClaims are the claims, as namespace/name, whose deletion the commit cancels.
+	KeptClaims []string `json:"keptClaims,omitempty"`
+	// Scope is how a trailer names the cluster.
+	Scope trailer.Scope `json:"scope,omitzero"`
 	// Transfers are the claims that get another volume, or need one in vain, ordered by namespace and name.
 	Transfers []Transfer `json:"transfers,omitempty"`
 	// Renames are the RenameVolume lines that the commit may lack: new claims look like old ones under other names.
@@ -270,5 +276,6 @@ type Unschedulable struct {
 // Empty reports whether the commit would change nothing. Objects that are not compared do not count.
 func (r *Report) Empty() bool {
 	return len(r.Problems) == 0 && len(r.Objects) == 0 && len(r.Pods.Workloads) == 0 &&
-		len(r.Charts) == 0 && len(r.Volumes) == 0 && len(r.Transfers) == 0 && r.Stopped == 0
+		len(r.Charts) == 0 && len(r.Volumes) == 0 && len(r.Transfers) == 0 && r.Stopped == 0 &&
+		len(r.KeptClaims) == 0 && (r.Held == nil || len(r.Held.Unscoped) == 0)
 }

@@ -15,12 +15,19 @@ var confirmationKeys = []string{
 
 // Mentions returns everything in a text that looks like one of Mainstay's trailers.
 func Mentions(text string) []trailer.Mention {
-	return trailer.Mentions(slices.Concat([]string{DeleteVolume}, transferKeys, confirmationKeys), text)
+	keys := slices.Concat([]string{DeleteVolume, trailer.KeepVolume}, transferKeys, confirmationKeys)
+	return trailer.Mentions(keys, text)
 }
 
-// AffectsData reports whether a mention acts on a claim's data, whatever the commit's files do.
+// AffectsData reports whether a mention may delete or replace a claim's data, whatever the commit's files do.
 func AffectsData(m trailer.Mention) bool {
-	return m.IsTrailer && !slices.Contains(confirmationKeys, m.Key)
+	return m.IsTrailer && (m.Key == DeleteVolume || slices.Contains(transferKeys, m.Key))
+}
+
+// Destroys reports whether a trailer does harm in a cluster that it is not meant for. ReplaceHistory and
+// ReplaceClusterKey do not, because their values identify what they replace.
+func Destroys(m trailer.Mention) bool {
+	return AffectsData(m) || m.Key == DeleteObjects || m.Key == ChangePassword || m.Key == ReplaceMounts
 }
 
 // MessageNotes returns a note for each line of a commit message that looks like a trailer, but is not read as one.
@@ -35,10 +42,15 @@ func MessageNotes(message string) (notes []object.Problem) {
 		default:
 			continue
 		}
-		notes = append(notes, object.Problem{
-			Code:    object.CodeNoEffect,
-			Message: quoteTrailer(m.String()) + " in the commit message has no effect, because " + why,
-		})
+		notes = append(notes, NoEffect(m, why))
 	}
 	return notes
+}
+
+// NoEffect returns the note on a line of a commit message that is ignored.
+func NoEffect(m trailer.Mention, why string) object.Problem {
+	return object.Problem{
+		Code:    object.CodeNoEffect,
+		Message: quoteTrailer(m.String()) + " in the commit message has no effect, because " + why,
+	}
 }

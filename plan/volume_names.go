@@ -57,12 +57,13 @@ func (p *Plan) requestNamedVolumes(q *requestChecker) (problems []object.Problem
 		request.spec, err = q.rename(request.transferTrailer, claim)
 		if err != nil {
 			const text = "%s cannot get the data of %s, which had its name: %s; " +
-				"to start empty, give it another name, or commit the line \"%s: %[2]s\""
+				"to start empty, give it another name, or commit the line %q"
+			line := p.Scope(q.r).Line(DeleteVolume, from)
 			problems = append(problems, object.Problem{
 				Path:    c.desired.Path,
 				Line:    c.desired.Line,
 				Code:    object.CodeConflict,
-				Message: fmt.Sprintf(text, q.title(c.Key), from, err, DeleteVolume),
+				Message: fmt.Sprintf(text, q.title(c.Key), from, err, line),
 			})
 			continue
 		}

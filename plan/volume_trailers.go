@@ -17,14 +17,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // Keys of the commit message trailers that choose the data of a claim. Like DeleteVolume, they take effect only once:
 // see MayDeleteData.
 const (
-	RestoreVolume  = "Restore-Volume"   // NAMESPACE/CLAIM@WHEN
-	RenameVolume   = "Rename-Volume"    // OLD-NAMESPACE/OLD-CLAIM NEW-NAMESPACE/NEW-CLAIM
-	AcceptDataLoss = "Accept-Data-Loss" // NAMESPACE/CLAIM, or "all"
+	RestoreVolume  = trailer.RestoreVolume  // NAMESPACE/CLAIM@WHEN
+	RenameVolume   = "Rename-Volume"        // OLD-NAMESPACE/OLD-CLAIM NEW-NAMESPACE/NEW-CLAIM
+	AcceptDataLoss = trailer.AcceptDataLoss // NAMESPACE/CLAIM, or "all"
 )
 
 // transferKeys are the keys of TransferTrailers.
@@ -154,7 +155,8 @@ func parseWhen(text string) *metav1.Time {
 }
 
 // IgnoredTrailer returns the note on a line of TransferTrailers that has no effect.
-func IgnoredTrailer(line, why string) object.Problem {
+func IgnoredTrailer(r state.Reader, line, why string) object.Problem {
+	line = trailer.For(tables.Cluster(r)).Qualify(line)
 	return object.Problem{
 		Code:    object.CodeRecommendation,
 		Message: quoteTrailer(line) + " has no effect, because " + why + ": to apply it, repeat it in a new commit",

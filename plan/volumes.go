@@ -10,7 +10,7 @@ import (
 
 // DeleteVolume is the key of the commit message trailer that deletes a claim's data immediately: "Delete-Volume:
 // NAMESPACE/CLAIM".
-const DeleteVolume = "Delete-Volume"
+const DeleteVolume = trailer.DeleteVolume
 
 // DeletedVolumes returns the claims, as namespace/name, whose data a commit message asks to delete.
 func DeletedVolumes(message string) (claims []string) {
@@ -58,6 +58,16 @@ func (v *VolumeChange) warning() string {
 		return fmt.Sprintf("%s %s (%s) is deleted", deleted, v.Name(), v.SizeText())
 	}
 	return fmt.Sprintf("%s %s (%s) is released; its data is retained", released, v.Name(), v.SizeText())
+}
+
+// PendingDeletion is data that an earlier commit has asked to delete, and that still exists.
+type PendingDeletion struct {
+	Claim  string `json:"claim"`  // as commit messages name it
+	Cancel string `json:"cancel"` // the trailer that keeps the data
+}
+
+func (d PendingDeletion) String() string {
+	return fmt.Sprintf("%s is deleted once nothing uses it; to keep it, commit the line %q", d.Claim, d.Cancel)
 }
 
 // OversizedClaim is a claim whose volume is larger than the disk that holds it.

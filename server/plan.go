@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/server/leader"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // plan returns what the uploaded manifests would do to this cluster. It runs the same code as a commit, but on a fork
@@ -39,11 +40,13 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	if len(problems) > 0 {
 		return plan.Report{Problems: problems}, nil
 	}
-	notes := slices.Concat(plan.ExposureNotes(desired, set.Deferrals, view), upgrade.Notes(set.Deferrals))
+	notes := plan.ExposureNotes(desired, set.Deferrals, view)
+	notes = append(notes, upgrade.Notes(set.Deferrals, tables.Cluster(view))...)
 	plan.MaskSecrets(desired, req.ChangedSecrets, view)
 	desired = plan.KeepUnrendered(desired, gitsync.PlanRules, view)
 	plan.MaskEncrypted(desired, gitsync.PlanRules, view)
 	commit := simulate.Commit{Deletes: req.Deletes, Transfers: req.Transfers, Unrelated: req.Unrelated}
+	commit.Intent = req.Intent
 	report, err := simulate.Run(ctx, view, leader.MeasuredSimulation(&s.usage), desired, commit)
 	// A client cannot compute the notes of the server's policies.
 	report.Notes = slices.Concat(report.Notes, notes, gitsync.Violations(set.Notes))

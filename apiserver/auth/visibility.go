@@ -94,6 +94,12 @@ func (f *VisibilityFilter) Apply(obj object.Object) object.Object {
 			hidden.Status.Repository = ""
 			obj = &hidden
 		}
+	case *object.Cluster:
+		if len(o.Status.ExpiredClaims) > 0 && !f.authz.Allows(ListEverything) { // they are in any namespace
+			hidden := *o
+			hidden.Status.ExpiredClaims = nil
+			obj = &hidden
+		}
 	case *object.Machine:
 		if o.Status.Message != "" && !f.authz.Allows(ListEverything) { // it may name a Pod of any namespace
 			hidden := *o

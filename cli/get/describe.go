@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
 
 // describeOptions are the flags of `describe`, which selects objects as `get` does.
@@ -208,7 +209,8 @@ func describeText(ctx context.Context, c *client.Client, ref lookup.Ref) (string
 		now:    time.Now(),
 	}
 	if backup, ok := obj.(*object.Backup); ok {
-		return d.backup(backup)
+		cluster, _ := client.Cluster(client.WithOptionalReads(ctx), c, nil) // not every user may read it
+		return d.backup(backup, trailer.For(&cluster))
 	}
 	if err := utiljson.Unmarshal(raw, &d.data); err != nil {
 		return "", fmt.Errorf("read %s %s: %w", ref.Kind.Kind, ref.Name, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
@@ -162,7 +163,7 @@ func describeDeletions(s *describeWriter, r *object.Revision) {
 }
 
 // backup describes a Backup, with the line that restores it.
-func (d *description) backup(b *object.Backup) (string, error) {
+func (d *description) backup(b *object.Backup, scope trailer.Scope) (string, error) {
 	d.row("Name", "%s", b.Name)
 	d.row("Namespace", "%s", b.Namespace)
 	d.row("Repository", "%s", output.OrDash(b.Status.Repository))
@@ -190,7 +191,8 @@ func (d *description) backup(b *object.Backup) (string, error) {
 	err := d.table("Snapshots", rows)
 	if last := b.LastGood(); last != nil && !b.IsOfCluster() {
 		fmt.Fprintln(d, "To restore the last backup, put this line into a commit message:")
-		fmt.Fprintf(d, "  Restore-Volume: %s/%s@%s\n", b.Namespace, b.Name, output.OneLine(last.ID))
+		line := scope.Line(trailer.RestoreVolume, b.Namespace+"/"+b.Name+"@"+last.ID)
+		fmt.Fprintf(d, "  %s\n", output.OneLine(line))
 	}
 	return d.String(), err
 }

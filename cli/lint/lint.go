@@ -98,7 +98,7 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	loader.Minimum, loader.Survey = minimum, true
 	set, problems, err := loader.Load(cmd.Context(), tree)
 	if err == nil && len(problems) == 0 {
-		problems, err = clusterkey.CheckTree(cmd.Context(), tree, "", "")
+		problems, err = clusterkey.CheckTree(cmd.Context(), tree, nil, "")
 	}
 	if err != nil {
 		return err

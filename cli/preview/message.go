@@ -91,7 +91,7 @@ func (in planInput) newMessage(target *planTarget) string {
 // applyTrailers updates a report with the confirmations and deletion requests in the commit message of in.head. objects
 // are the objects that the planned tree declares.
 func (in planInput) applyTrailers(ctx context.Context, report *plan.Report, target *planTarget, objects []load.Object) {
-	report.Notes = append(report.Notes, plan.MessageNotes(in.newMessage(target))...)
+	report.Notes = slices.Concat(report.Notes, in.reading.Notes, plan.MessageNotes(in.newMessage(target)))
 	if in.head == nil || len(report.Problems) > 0 {
 		return
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
@@ -106,6 +107,7 @@ type planInput struct {
 	head      *gitobject.Commit // the planned commit, or the HEAD of repo; nil if there is none
 	isCommit  bool              // head is planned, not a worktree or a directory
 	unrelated string            // the active revision, if it has no common ancestor with head
+	reading   intent.Reading    // of head
 	fetcher   *fetch.User
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -121,7 +122,7 @@ func TestPlanShowsDeleteVolumeTrailer(t *testing.T) {
 	}
 	markDeleted(volumes, plan.DeletedVolumes("Remove the shop\n\nDelete-Volume: shop/old\nDelete-Volume: shop/files\n"))
 	var out strings.Builder
-	if err := printVolumes(&out, volumes); err != nil {
+	if err := printVolumes(&out, volumes, trailer.Scope{}); err != nil {
 		t.Fatal(err)
 	}
 	const want = `

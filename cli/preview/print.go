@@ -20,10 +20,12 @@ func Print(w io.Writer, r *plan.Report) error {
 	case r.Empty() && r.Counts.NotCompared > 0:
 		fmt.Fprintf(w, "%s unchanged%s.\n", display.Plural(r.Counts.Untouched, "object"), movedText(r.Counts))
 		printUnknownSecrets(w, r.Counts.NotCompared)
+		printPendingDeletions(w, r)
 		return nil
 	case r.Empty():
 		untouched := display.Plural(r.Counts.Untouched, "object") + " unchanged" + movedText(r.Counts)
 		_, err := fmt.Fprintf(w, "%s No changes: %s.\n", output.Green.Paint(w, "✓"), untouched)
+		printPendingDeletions(w, r)
 		return err
 	}
 	changes := plan.Fold(r.Objects)
@@ -53,10 +55,11 @@ func Print(w io.Writer, r *plan.Report) error {
 	printTransfers(w, r)
 	printWarnings(w, "Host paths", output.Red, r.HostPaths)
 	printWarnings(w, "Volumes larger than their disk", output.Yellow, r.Oversized)
-	if err := printVolumes(w, r.Volumes); err != nil {
+	if err := printVolumes(w, r.Volumes, r.Scope); err != nil {
 		return err
 	}
 	printRenames(w, r.Renames, r.Words().Claim)
+	printPendingDeletions(w, r)
 	printRequestedDeletions(w, r)
 	if r.Held == nil {
 		return nil

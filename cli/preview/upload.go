@@ -22,7 +22,7 @@ import (
 // requestPlan validates the manifests and has the server plan them. Validation is local because the server receives
 // only names and contents, and so cannot see symbolic links, for example.
 func requestPlan(ctx context.Context, c *client.Client, input planInput, target *planTarget) (*plan.Report, error) {
-	input = input.withConfirmation(target)
+	input = input.withIntent(ctx, target).withConfirmation(target)
 	input.fetcher.Pins, input.fetcher.Verify = target.unlockedInputs(), true
 	loader := load.Loader{Fetcher: input.fetcher, OwnURLs: []string{target.cluster.Status.Repo}}
 	deferrals, notes := upgrade.Accept(upgrade.DeferralsOf(target.active()), upgrade.Accepted(input.newMessage(target)))
@@ -30,7 +30,7 @@ func requestPlan(ctx context.Context, c *client.Client, input planInput, target 
 	set, problems, err := loader.Load(ctx, load.WithDeferrals(tree, deferrals))
 	set.Notes = append(notes, set.Notes...)
 	if err == nil && len(problems) == 0 {
-		problems, err = clusterkey.CheckTree(ctx, input.tree, target.cluster.Status.ClusterKey, input.message())
+		problems, err = clusterkey.CheckTree(ctx, input.tree, &target.cluster, input.message())
 	}
 	report := &plan.Report{Problems: remote.OnePerHost(problems)}
 	if err == nil && len(problems) == 0 {
@@ -67,6 +67,7 @@ type planRequest struct {
 	Secrets   map[string][]string `json:"changedSecrets,omitempty"`
 	Transfers []string            `json:"transfers,omitempty"`
 	Accepted  []string            `json:"acceptUpgrade,omitempty"`
+	Intent    plan.Intent         `json:"intent,omitzero"`
 	filetree.Modes
 }
 
@@ -97,8 +98,10 @@ func upload(
 		Secrets:   secrets.keys,
 		Transfers: plan.TransferTrailers(message),
 		Accepted:  upgrade.Accepted(message),
+		Intent:    input.reading.Intent,
 		Modes:     filetree.ModesOf(set.Sources),
 	}
+	body.Intent.RevertsActive = body.Intent.RevertsActive && input.isCommitted(ctx, set.Objects)
 	report := &plan.Report{}
 	if err := c.Get(ctx, client.Request{Method: http.MethodPost, Path: planPath, Body: body}, report); err != nil {
 		return nil, err

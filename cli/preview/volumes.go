@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -43,7 +44,7 @@ func printTransfers(w io.Writer, r *plan.Report) {
 
 // printVolumes prints the volumes that lose their claim, and the commit message lines that would delete their data
 // immediately.
-func printVolumes(w io.Writer, volumes []plan.VolumeChange) error {
+func printVolumes(w io.Writer, volumes []plan.VolumeChange, scope trailer.Scope) error {
 	if len(volumes) == 0 {
 		return nil
 	}
@@ -69,9 +70,17 @@ func printVolumes(w io.Writer, volumes []plan.VolumeChange) error {
 	}
 	fmt.Fprint(w, "\nReverting the commit restores this data. To delete it immediately, add to the commit message:\n\n")
 	for _, claim := range kept {
-		fmt.Fprintf(w, "%s: %s\n", plan.DeleteVolume, claim)
+		fmt.Fprintln(w, output.OneLine(scope.Line(plan.DeleteVolume, claim)))
 	}
 	return nil
+}
+
+// printPendingDeletions prints what becomes of the deletions that were decided before the commit.
+func printPendingDeletions(w io.Writer, r *plan.Report) {
+	printWarnings(w, "Pending deletions of earlier commits", output.Red, r.PendingDeletions)
+	if len(r.KeptClaims) > 0 {
+		fmt.Fprintf(w, "\nThe commit cancels the deletion of %s.\n", output.OneLine(strings.Join(r.KeptClaims, ", ")))
+	}
 }
 
 // printRenames prints the commit message lines that would give new claims the data of old ones.

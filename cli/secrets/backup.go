@@ -92,7 +92,7 @@ func (w *Workspace) openClusterKey(ctx context.Context, path string) (*clusterke
 		return nil, err
 	}
 	opened, problems := file.Open(key)
-	problems = append(problems, file.Check("", "")...)
+	problems = append(problems, file.Check(nil, "")...)
 	switch {
 	case opened != nil:
 		return opened, nil

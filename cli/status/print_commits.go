@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 )
 
@@ -20,10 +21,10 @@ func (p *printer) commits(s Status) [][]output.Cell {
 		return nil
 	}
 	return append(output.Labeled("Branch", p.branch(s.Repository)...),
-		output.Labeled("Active", p.activeCommit(s.Revision)...)...)
+		output.Labeled("Active", p.activeCommit(s.Revision, s.scope)...)...)
 }
 
-func (p *printer) activeCommit(c *history.Commit) []output.Cell {
+func (p *printer) activeCommit(c *history.Commit, scope trailer.Scope) []output.Cell {
 	if c == nil {
 		return output.PlainCells("none yet")
 	}
@@ -32,7 +33,7 @@ func (p *printer) activeCommit(c *history.Commit) []output.Cell {
 		cells = append(cells, output.Red.Cell("it "+output.OneLine(c.Requested.String())))
 	}
 	const violated = "it stays active, but the next commit must fix its policy violations"
-	return slices.Concat(cells, noteCells(violated, c.Violations), noteCells(upgrade.Advice, c.Deferred))
+	return slices.Concat(cells, noteCells(violated, c.Violations), noteCells(upgrade.Advice(scope), c.Deferred))
 }
 
 // noteCells returns a heading and the first few notes, or nothing if there are no notes.

@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
 
 // statusOptions are the flags of `status`.
@@ -157,6 +158,7 @@ func (in *statusInput) status(now time.Time) Status {
 	cl := in.cluster.Status
 	s := Status{
 		Cluster: in.cluster.Name,
+		scope:   trailer.For(&in.cluster),
 		Repository: Repository{
 			URL:     cl.Repo,
 			Branch:  cl.Branch,

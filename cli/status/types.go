@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
 
 // Status is the output of `status -o json`, which is stable.
@@ -55,6 +56,8 @@ type Status struct {
 	Hidden []string `json:"hidden,omitempty"`
 
 	find composeview.Finder // for the names of Compose's services and volumes
+
+	scope trailer.Scope // of the printed trailers
 }
 
 // Repository is what the cluster knows about its repository.

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -26,6 +27,8 @@ type VolumeSummary struct {
 	PendingDeletion []DeletingVolume       `json:"unwanted,omitempty"`
 	Oversized       []plan.OversizedClaim  `json:"oversized,omitempty"` // claims whose volume is larger than its disk
 	Missing         []health.MissingVolume `json:"missing,omitempty"`   // claims whose data is gone
+
+	scope trailer.Scope // of the printed trailers
 }
 
 // missingVolumeReason names a claim whose data is missing, or returns "".
@@ -63,6 +66,7 @@ func (in *statusInput) volumeSummary() *VolumeSummary {
 	if len(in.volumes) == 0 && len(s.Missing) == 0 {
 		return nil
 	}
+	s.scope = trailer.For(&in.cluster)
 	for _, v := range in.volumes {
 		node := provision.VolumeNode(v)
 		s.recordIssues(v, in)
@@ -111,7 +115,7 @@ func volumeCells(s *VolumeSummary) []output.Cell {
 	}
 	cells := output.PlainCells(text)
 	for _, v := range s.Missing {
-		cells = append(cells, output.Red.Cell(output.OneLine(v.String())))
+		cells = append(cells, output.Red.Cell(output.OneLine(v.Describe(s.scope))))
 	}
 	released := func(v ReleasedVolume) output.Cell { return output.Plain(v.String()) }
 	cells = append(cells, cellsOf(s.Released, shownVolumes, "mainstay get pv", released)...)

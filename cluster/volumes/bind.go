@@ -28,7 +28,7 @@ func Bind(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.Per
 		owned.Status.Phase = corev1.VolumeReleased // so that the phase transition time is updated
 	}
 	owned.Spec.ClaimRef = claimRefTo(claim)
-	delete(owned.Annotations, provision.KeptUntilAnnotation)
+	ClearDeadline(owned)
 	class, ok := Class(tx, provision.VolumeClass(volume))
 	if ok && provision.IsProvisionedVolume(volume) && volume.Spec.CSI.VolumeAttributes == nil { // restored from a node
 		owned.Spec.CSI.VolumeAttributes, owned.Spec.MountOptions = class.Parameters, class.MountOptions

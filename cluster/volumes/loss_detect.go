@@ -26,6 +26,7 @@ func DetectDataLosses(tx *state.Txn, now time.Time) {
 	}
 	rebuiltAt, isRebuilding := rebuildTime(tx)
 	for _, claim := range claims {
+		detectExpiredData(tx, claim)
 		stored := BoundVolume(tx, claim)
 		if stored == nil || !IsLocal(stored) || claim.Annotations[provision.EphemeralAnnotation] == "true" {
 			continue

@@ -46,7 +46,7 @@ func withDeletionTimestamp[T object.Object](o T, now time.Time) T {
 
 // DeleteData marks a claim and its data to be deleted as soon as no Pod uses them. It returns false if there is no such
 // data, or if the repository still declares the claim.
-func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
+func DeleteData(tx *state.Txn, key state.Key, commit string, now time.Time) bool {
 	if IsDeclared(tx, key) { // even if the claim is missing, because it will be recreated
 		return false
 	}
@@ -58,12 +58,12 @@ func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
 	}
 	found := false
 	for _, volume := range slices.Collect(state.ListBy(tx, tables.VolumesByClaim, key.String())) {
-		found = Expire(tx, volume, provision.DeletionRequested, now) || found
+		found = requestDeletion(tx, volume, commit, now) || found
 		for _, name := range lineage.Replaced(volume) { // a copy from before a rename
 			old, ok := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: name})
 			if ok && IsSealed(old) && !isClaimed(tx, old) && object.HistoryOf(old) == object.HistoryOf(volume) &&
 				old.Spec.ClaimRef != nil && claimKey(old) != key {
-				Expire(tx, old, provision.DeletionRequested, now)
+				requestDeletion(tx, old, commit, now)
 			}
 		}
 	}
@@ -71,22 +71,20 @@ func DeleteData(tx *state.Txn, key state.Key, now time.Time) bool {
 	return found
 }
 
+func requestDeletion(tx *state.Txn, volume *corev1.PersistentVolume, commit string, now time.Time) bool {
+	marked := volume.DeepCopy()
+	annotate(marked, deletedByAnnotation, commit)
+	return Expire(tx, marked, provision.DeletionRequested, now)
+}
+
 // CancelDeletions cancels the deletions that DeleteData has requested since a given time, because their commits are
 // being rolled back. It skips volumes whose deletion has begun. Times are whole seconds; a request from the same second
 // is cancelled too, since it is safer to keep too much.
 func CancelDeletions(tx *state.Txn, since time.Time) {
 	for _, volume := range slices.Collect(state.List[*corev1.PersistentVolume](tx, "")) {
-		deadline, ok := KeptUntil(volume)
-		requested := ok && volume.Annotations[provision.PendingDeletionAnnotation] == provision.DeletionRequested
-		if !requested || deadline.Before(since) || isBeingDeleted(volume) {
-			continue
-		}
-		updated := volume.DeepCopy()
-		delete(updated.Annotations, provision.PendingDeletionAnnotation)
-		delete(updated.Annotations, provision.KeptUntilAnnotation)
-		tx.Update(updated)
-		if volume.Spec.ClaimRef != nil {
-			ClearDiscarded(tx, claimKey(volume))
+		deadline, _ := KeptUntil(volume)
+		if IsDeletionPending(volume) && !deadline.Before(since) {
+			Keep(tx, volume.Name)
 		}
 	}
 }
@@ -114,11 +112,9 @@ func Expire(tx *state.Txn, volume *corev1.PersistentVolume, reason string, now t
 // it. It drops the retention deadline and any pending deletion, because the claim may have come back since.
 func ResetClaim(tx *state.Txn, volume *corev1.PersistentVolume) {
 	updated := volume.DeepCopy()
-	for _, annotation := range []string{
-		provision.KeptUntilAnnotation, provision.PendingDeletionAnnotation, provision.EraseAnnotation,
-	} {
-		delete(updated.Annotations, annotation)
-	}
+	ClearDeadline(updated)
+	delete(updated.Annotations, provision.PendingDeletionAnnotation)
+	delete(updated.Annotations, provision.EraseAnnotation)
 	if updated.Spec.ClaimRef != nil {
 		updated.Spec.ClaimRef.UID = ""
 	}

@@ -107,7 +107,7 @@ func TestDeleteDataRequiresUndeclaredProvisionedVolume(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newStore(t, append(tc.objects, testVolume("disk", tc.volume...))...)
 			statetest.Update(t, s, func(tx *state.Txn) {
-				if got := volumes.DeleteData(tx, dataKey, now); got != tc.want {
+				if got := volumes.DeleteData(tx, dataKey, "", now); got != tc.want {
 					t.Errorf("deleted = %v, want %v", got, tc.want)
 				}
 			})
@@ -132,7 +132,7 @@ func TestDeleteDataRequiresUndeclaredProvisionedVolume(t *testing.T) {
 func TestDeletedDataIsNeverRebound(t *testing.T) {
 	s := newStore(t, testClaim("data", withVolumeName("disk")), testVolume("disk"))
 	statetest.Update(t, s, func(tx *state.Txn) {
-		if !volumes.DeleteData(tx, dataKey, now) {
+		if !volumes.DeleteData(tx, dataKey, "", now) {
 			t.Fatal("there is no data to delete")
 		}
 	})

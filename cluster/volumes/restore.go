@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -192,21 +193,24 @@ func RestoreAdvice(r state.Reader, task *object.VolumeTask) string {
 		task.Status.Error == "" && (task.Spec.Node != "" || task.Spec.Waiting == "") {
 		return ""
 	}
-	const another = "To choose a backup, commit the line \"Restore-Volume: %s@WHEN\". "
+	scope := trailer.For(tables.Cluster(r))
+	restore := func(when string) string { return scope.Line(trailer.RestoreVolume, key.String()+"@"+when) }
+	discard := scope.Line(trailer.DeleteVolume, key)
+	const another = "To choose a backup, commit the line %q. "
 	switch source, volume := sourceOf(claim), BoundVolume(r, claim); {
 	case task.Spec.Commit != "" && task.Status.NotFound:
-		return fmt.Sprintf(another+"Any other commit cancels the restore", key)
+		return fmt.Sprintf(another+"Any other commit cancels the restore", restore("WHEN"))
 	case task.Spec.Commit != "" && volume != nil:
-		return fmt.Sprintf("To cancel the restore, commit the line \"Restore-Volume: %s@%s\"", key, volume.Name)
+		return fmt.Sprintf("To cancel the restore, commit the line %q", restore(volume.Name))
 	case source.HasData() && (!IsOwnRestore(task) || task.Status.NotFound):
 		return fmt.Sprintf("The claim needs the data of %s %s. To do without, remove its %s",
 			source.Kind, source, source.Field)
 	case claim.Spec.VolumeName == "" && task.Spec.Commit == "":
 		return wording.For(claim).Sprintf(another+"To do without, give the %s the annotation %s: \"false\"",
-			key, wording.Claim, object.BackupAnnotation)
+			restore("WHEN"), wording.Claim, object.BackupAnnotation)
 	case IsDeclared(r, key):
-		return wording.For(claim).Sprintf(another+"To do without, remove the %s with the line "+
-			"\"Delete-Volume: %[1]s\", and add it again", key, wording.Claim)
+		return wording.For(claim).Sprintf(another+"To do without, remove the %s with the line %q, and add it again",
+			restore("WHEN"), wording.Claim, discard)
 	}
-	return fmt.Sprintf(another+"To do without, commit the line \"Delete-Volume: %[1]s\"", key)
+	return fmt.Sprintf(another+"To do without, commit the line %q", restore("WHEN"), discard)
 }

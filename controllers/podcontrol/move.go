@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -75,8 +76,8 @@ func MoveOf(r state.Reader, claim *corev1.PersistentVolumeClaim) Move {
 		}
 	}
 	if move.Reason != "" && upgrade.Deferred(r, upgrade.VolumeMoves)(node) {
-		const text = `the node's taint is older than the upgrade: commit the line "%s: %s"`
-		move.Obstacle = fmt.Sprintf(text, upgrade.Trailer, upgrade.Title(node))
+		const text = `the node's taint is older than the upgrade: commit the line %q`
+		move.Obstacle = fmt.Sprintf(text, trailer.For(tables.Cluster(r)).Line(upgrade.Trailer, upgrade.Title(node)))
 	}
 	if move.Reason != "" && move.Obstacle == "" {
 		move.Obstacle = volumes.WhyNotMovable(r, claim)

@@ -1,6 +1,6 @@
 // Package volume binds claims that need not wait for a Pod, retains the data of released volumes, and instructs nodes
 // to delete that data when its retention period ends. No other package requests that deletion. The scheduler binds all
-// other claims, with the same functions of cluster/volumes. Start at Controllers.
+// other claims, with the same functions of cluster/volumes. Start at Controllers and Expirer.
 package volume
 
 import (
@@ -22,10 +22,6 @@ import (
 
 const (
 	workers = 4
-	// minRetention is the shortest time for which data is kept. If a removed claim is declared again while its Pod is
-	// still terminating, the claim is deleted with the Pod and recreated a moment later. The data must survive that
-	// gap.
-	minRetention = time.Minute
 	// recheckInterval is how often a postponed deletion checks whether the volume's claim may still return.
 	recheckInterval = 10 * time.Second
 )
@@ -60,11 +56,20 @@ func volumeController() engine.Controller {
 			engine.OnDelete(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
 				eachClaim(pod, func(claim state.Key) { addVolumesOfClaim(r, claim, add) })
 			}),
+			engine.Any[*object.Cluster](addReleasedVolumes), // spec.keepVolumes may have changed
 			engine.OnDelete(func(r state.Reader, node *corev1.Node, add func(state.Key)) {
 				engine.AddKeys(state.ListBy(r, tables.VolumesToErase, node.Name), add)
 			}),
 		},
 		Reconcile: reconcileVolume,
+	}
+}
+
+func addReleasedVolumes(r state.Reader, add func(state.Key)) {
+	for volume := range state.List[*corev1.PersistentVolume](r, "") {
+		if volume.Status.Phase == corev1.VolumeReleased {
+			add(state.KeyOf(volume))
+		}
 	}
 }
 
@@ -75,8 +80,7 @@ func eachClaim(pod *corev1.Pod, visit func(state.Key)) {
 	}
 }
 
-// reconcileVolume writes the phase of a volume. It keeps the data of a released volume for the configured period, then
-// requests its deletion.
+// reconcileVolume writes the phase of a volume. It keeps the data of a released volume.
 func reconcileVolume(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	volume, ok := state.Get[*corev1.PersistentVolume](tx, key)
 	if !ok {
@@ -87,14 +91,14 @@ func reconcileVolume(tx *state.Txn, key state.Key, now time.Time) (time.Duration
 	case volume.Annotations[provision.EraseAnnotation] == "true":
 		deleteIfErased(tx, volume)
 	case claim != nil && claim.Spec.VolumeName == volume.Name:
-		// The claim controller completes the binding if necessary.
+		volumes.RecordFormat(tx, claim, volume) // The claim controller completes the binding if necessary.
 	case volume.DeletionTimestamp != nil: // removed from Git, and no longer in use
 		tx.Delete(volume)
 	case volume.Spec.ClaimRef == nil, !provision.IsProvisionedVolume(volume) && volume.Spec.ClaimRef.UID == "":
 		volumes.SetPhase(tx, volume, corev1.VolumeAvailable, now)
 	case claim != nil && willBind(tx, volume, claim), volumes.ReturnsToFormerClaim(tx, volume):
 	default:
-		return releaseVolume(tx, volume, claim == nil, now), nil
+		return releaseVolume(tx, volume, now), nil
 	}
 	return 0, nil
 }
@@ -108,38 +112,41 @@ func willBind(r state.Reader, volume *corev1.PersistentVolume, claim *corev1.Per
 	return reserved != nil && reserved.Name == volume.Name
 }
 
-// releaseVolume marks a volume as Released and returns when to check it again. The data is deleted once the retention
-// period is over and no Pod uses it. Deletion also waits while the active revision may be rolled back, because a
-// rollback could restore the claim, and while the volume has writes that its claim has lost.
-// Even if claimGone is true, Pods may still be using the volume.
-func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, claimGone bool, now time.Time) time.Duration {
-	until, hasDeadline := volumes.KeptUntil(volume)
-	retained := volume.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimDelete
+// releaseVolume marks a volume as Released, sets its retention deadline, and returns when to check it again. It deletes
+// only data whose deletion was requested. Expirer deletes the rest.
+func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, now time.Time) (recheck time.Duration) {
+	_, hasDeadline := volumes.KeptUntil(volume)
 	// If this store has never seen the claim, as after a rebuild, there is no evidence that anyone removed it.
 	unseen := volume.Spec.ClaimRef.UID == "" && !isReplaced(tx, volume)
-	if !provision.IsProvisionedVolume(volume) || (retained || unseen) && !hasDeadline {
-		volumes.SetPhase(tx, volume, corev1.VolumeReleased, now)
-		return 0
-	}
 	changed := volume.DeepCopy()
-	if !hasDeadline {
-		until = now.Add(retentionPeriod(tx))
-		volumes.SetKeptUntil(changed, until)
-	}
-	remaining := until.Sub(now)
-	ref := volume.Spec.ClaimRef
-	inUse := claimGone && len(volumes.PodsUsing(tx, state.Key{Namespace: ref.Namespace, Name: ref.Name})) > 0
 	switch {
-	case remaining > 0 || inUse:
-	case neededForRollback(tx, volume), volumes.HasLostWrites(tx, volume), claimGone && neededByStatefulSet(tx, volume):
-		remaining = recheckInterval
+	case volumes.IsKeptForever(tx, tables.Cluster(tx), volume):
+		volumes.ClearDeadline(changed)
+	case volume.Annotations[provision.PendingDeletionAnnotation] == "":
+		if !hasDeadline && !unseen {
+			volumes.SetKeptUntil(changed, now.Add(volumes.RetentionPeriod(tx)))
+		}
+	case isInUse(tx, volume):
+	case neededForRollback(tx, volume):
+		recheck = recheckInterval
 	default:
-		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, provision.EraseAnnotation, "true")
-		volumes.DiscardExpired(tx, volume)
+		erase(tx, changed)
 	}
 	tx.Update(changed)
 	volumes.SetPhase(tx, changed, corev1.VolumeReleased, now)
-	return max(remaining, 0)
+	return recheck
+}
+
+// isInUse reports whether Pods still use a volume whose claim is gone.
+func isInUse(r state.Reader, volume *corev1.PersistentVolume) bool {
+	claim := state.Key{Namespace: volume.Spec.ClaimRef.Namespace, Name: volume.Spec.ClaimRef.Name}
+	return volumes.ClaimOf(r, volume) == nil && len(volumes.PodsUsing(r, claim)) > 0
+}
+
+// erase changes a volume so that its nodes delete the data. The caller stores it.
+func erase(tx *state.Txn, volume *corev1.PersistentVolume) {
+	volumes.DiscardExpired(tx, volume)
+	metav1.SetMetaDataAnnotation(&volume.ObjectMeta, provision.EraseAnnotation, "true")
 }
 
 // isReplaced reports whether a claim is bound to a volume that has replaced this one.
@@ -164,7 +171,7 @@ func neededForRollback(r state.Reader, volume *corev1.PersistentVolume) bool {
 func neededByStatefulSet(r state.Reader, volume *corev1.PersistentVolume) bool {
 	claim := volume.Spec.ClaimRef
 	prefix, ordinal, ok := object.SplitOrdinal(claim.Name)
-	if !ok || volume.Annotations[provision.PendingDeletionAnnotation] != "" {
+	if !ok || volumes.ClaimOf(r, volume) != nil {
 		return false
 	}
 	for set := range state.List[*appsv1.StatefulSet](r, claim.Namespace) {
@@ -181,15 +188,6 @@ func neededByStatefulSet(r state.Reader, volume *corev1.PersistentVolume) bool {
 		}
 	}
 	return false
-}
-
-// retentionPeriod returns the configured retention period for released volumes, but at least minRetention.
-func retentionPeriod(r state.Reader) time.Duration {
-	period := provision.DefaultKeepVolumes
-	if cluster := tables.Cluster(r); cluster != nil && cluster.Spec.KeepVolumes != nil {
-		period = cluster.Spec.KeepVolumes.Duration
-	}
-	return max(period, minRetention)
 }
 
 // deleteIfErased deletes a volume once no node has its data. Nodes that have left the cluster are ignored: if such a

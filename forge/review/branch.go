@@ -8,6 +8,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/storer"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -36,7 +37,7 @@ func (r *reviewer) planBranch(
 		ctx, cancel := context.WithTimeoutCause(ctx, planTimeout, errPlanTimeout)
 		defer cancel()
 		head := merge.Result{Commit: t.commit, Objects: objects}
-		result, err := r.plan(ctx, cluster.Status.Path, head, "", t.audience)
+		result, err := r.plan(ctx, cluster.Status.Path, head, intent.Reading{}, t.audience)
 		r.branchPlans[t.audience] = &branchPlan{Report: result.report, isUnknown: err != nil}
 	}
 	return r.branchPlans[t.audience]

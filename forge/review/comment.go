@@ -27,6 +27,7 @@ func (r *Review) Comment(limits CommentLimits) string {
 	b.line("### " + icon + " " + reason)
 	claims := r.Report.Words().Claim + "s"
 	b.list("⚠️ DELETES THE DATA of these "+claims+"; a revert does not restore it", codeItems(r.Report.DeletedData()))
+	b.list("⚠️ Pending deletions of earlier commits", bullets(r.Report.PendingDeletions, pendingDeletionText))
 	r.writeMentions(b)
 	b.list("Conflicts to resolve", bullets(r.Conflicts, conflictText))
 	b.list("Problems to fix", bullets(r.Report.Problems, r.problemText))
@@ -208,6 +209,10 @@ func releasedVolumeText(v plan.VolumeChange) string {
 		place = " on " + codeSpan(v.Node)
 	}
 	return fmt.Sprintf("%s (%s%s): %s", codeSpan(v.Name()), codeSpan(v.SizeText()), place, volumeRetention(&v))
+}
+
+func pendingDeletionText(d plan.PendingDeletion) string {
+	return codeSpan(d.Claim) + ": to keep its data, commit the line " + messageSpan(d.Cancel)
 }
 
 func volumeRetention(v *plan.VolumeChange) string {

@@ -54,8 +54,11 @@ func mentionsDigest(mentions []Mention) string {
 	return fmt.Sprintf(" %.8x", sha256.Sum256(fmt.Appendf(nil, "%#v", mentions)))
 }
 
-// findMentions sets Mentions. It omits the trailers of the newest commit, because the plan shows their effect.
-func (r *Review) findMentions(ctx context.Context, objects storer.EncodedObjectStorer, t target) error {
+// findMentions sets Mentions. It omits the trailers of the newest commit, because the plan shows their effect, and
+// the lines for other clusters.
+func (r *Review) findMentions(
+	ctx context.Context, objects storer.EncodedObjectStorer, t target, own trailer.Scope,
+) error {
 	commits, err := merge.AddedCommits(ctx, objects, t.commit, t.pull.Commit)
 	if err != nil {
 		return err
@@ -71,7 +74,10 @@ func (r *Review) findMentions(ctx context.Context, objects storer.EncodedObjectS
 	for _, line := range plan.Mentions(commitMessage(objects, t.pull.Commit)) {
 		planned[line.String()] = line.IsTrailer
 	}
-	r.Mentions = slices.DeleteFunc(mentions, func(m Mention) bool { return planned[m.Line.String()] })
+	r.Mentions = slices.DeleteFunc(mentions, func(m Mention) bool {
+		_, scope := trailer.CutScope(m.Line.Value)
+		return planned[m.Line.String()] || !scope.Matches(own)
+	})
 	return nil
 }
 

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
@@ -21,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 const (
@@ -84,8 +87,9 @@ func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target
 func (r *reviewer) reviewMerge(
 	ctx context.Context, cluster *object.Cluster, merged merge.Result, t target, out *Review,
 ) error {
-	message := commitMessage(merged.Objects, t.pull.Commit)
-	result, err := r.plan(ctx, cluster.Status.Path, merged, message, t.audience)
+	reading := r.readIntent(ctx, merged, t.pull.Commit)
+	message := reading.Message
+	result, err := r.plan(ctx, cluster.Status.Path, merged, reading, t.audience)
 	out.Report, out.manifests = result.report, result.manifests
 	out.Report.Stopped = plan.StoppedWorkloads(cluster, message)
 	out.applyTrailers(message, cluster.Status.ClusterKey)
@@ -100,7 +104,7 @@ func (r *reviewer) reviewMerge(
 		out.links.active = readSnapshot(merged.Objects, plumbing.NewHash(active.Spec.Commit))
 	}
 	out.baseTree, out.mergedTree = out.links.base.treeHash(), out.links.merged.treeHash()
-	return cmp.Or(err, out.findMentions(ctx, merged.Objects, t))
+	return cmp.Or(err, out.findMentions(ctx, merged.Objects, t, intent.TargetOf(cluster, nil).Cluster))
 }
 
 // skipReason returns why a pull request cannot be planned, or "" if the pull request did not cause err.
@@ -134,7 +138,7 @@ type planResult struct {
 //
 // A panic must not crash the leader, because the next leader would review the same pull request.
 func (r *reviewer) plan(
-	ctx context.Context, dir string, merged merge.Result, message string, audience gitsync.Audience,
+	ctx context.Context, dir string, merged merge.Result, reading intent.Reading, audience gitsync.Audience,
 ) (result planResult, err error) {
 	defer func() {
 		if reason := recover(); reason != nil { // reason may contain a secret, so log only its type
@@ -155,6 +159,7 @@ func (r *reviewer) plan(
 	if err != nil {
 		return planResult{}, err
 	}
+	message := reading.Message
 	inputs := gitsync.ProposalInputs(r.store.View(), audience, r.loader.Network())
 	snap := r.store.View()
 	withInputs := gitsync.OnFollowedBranch(remote.WithFetcher(tree, inputs), snap)
@@ -163,7 +168,7 @@ func (r *reviewer) plan(
 		return planResult{}, errUnavailableInput
 	}
 	if err == nil && len(problems) == 0 {
-		problems, err = clusterkey.CheckTree(ctx, tree, gitsync.ClusterKeyOf(r.store.View()), message)
+		problems, err = clusterkey.CheckTree(ctx, tree, tables.Cluster(snap), message)
 	}
 	secrets := plan.PlainSecrets(desired, snap)
 	defer redactSecrets(&result.report, secrets)
@@ -177,8 +182,10 @@ func (r *reviewer) plan(
 	plan.MaskEncrypted(desired, r.Cluster.Rules, snap)
 	commit := simulate.Commit{Hash: merged.Commit.String(), Deletes: plan.DeletedVolumes(message)}
 	commit.Transfers = plan.TransferTrailers(message)
+	commit.Intent = reading.Intent
 	report, err := simulate.Run(ctx, snap, r.Cluster, desired, commit)
-	report.Notes = append(set.Notes, upgrade.Notes(set.Deferrals)...)
+	deferred := upgrade.Notes(set.Deferrals, tables.Cluster(snap))
+	report.Notes = slices.Concat(reading.Notes, set.Notes, deferred)
 	return planResult{report: report, manifests: newManifests(&report, desired, secrets)}, err
 }
 

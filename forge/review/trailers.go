@@ -1,12 +1,17 @@
 package review
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/go-git/go-git/v5/plumbing/storer"
 
+	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/intent"
+	"github.com/mainstay-cluster/mainstay/gitsync/merge"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -20,6 +25,17 @@ func commitMessage(objects storer.EncodedObjectStorer, hash plumbing.Hash) strin
 	return commit.Message
 }
 
+// readIntent returns what a merge asks of this cluster if it has the message of its pull request's newest commit.
+func (r *reviewer) readIntent(ctx context.Context, merged merge.Result, head plumbing.Hash) intent.Reading {
+	return intent.Read(intent.Commit{
+		Hash:    head,
+		Tree:    plumbing.NewHash(readSnapshot(merged.Objects, merged.Commit).treeHash()),
+		Message: commitMessage(merged.Objects, head),
+		Objects: merged.Objects,
+		History: intent.LocalHistory(ctx, merged.Objects),
+	}, gitsync.TargetOf(r.store.View()))
+}
+
 // applyTrailers applies the message of the pull request's newest commit. It sorts the lines that affect the result into
 // Confirmations and Trailers. clusterKey is the fingerprint of the cluster's key, or "".
 func (r *Review) applyTrailers(message, clusterKey string) {
@@ -28,7 +44,7 @@ func (r *Review) applyTrailers(message, clusterKey string) {
 		r.Report.Held = nil
 	}
 	if clusterkey.Confirms(message, clusterKey) {
-		r.Confirmations = append(r.Confirmations, clusterkey.Trailer+": "+clusterKey)
+		r.Confirmations = append(r.Confirmations, r.Report.Scope.Line(clusterkey.Trailer, clusterKey))
 	}
 	if n := r.Report.Stopped; n > 0 {
 		r.Trailers = append(r.Trailers, fmt.Sprintf("%s: %d", plan.DeleteObjects, n))
@@ -42,6 +58,12 @@ func (r *Review) applyTrailers(message, clusterKey string) {
 				r.Trailers = append(r.Trailers, plan.DeleteVolume+": "+v.Name())
 			}
 		}
+	}
+	for _, claim := range r.Report.KeptClaims { // a squash would drop the line, or the message of a revert
+		r.Trailers = append(r.Trailers, trailer.KeepVolume+": "+claim)
+	}
+	for i, line := range r.Trailers {
+		r.Trailers[i] = r.Report.Scope.Qualify(line)
 	}
 }
 

@@ -140,6 +140,9 @@ func transferSummary(transfers []plan.Transfer, claim string) (parts []string, s
 }
 
 func heldVerdict(h *plan.Hold) string {
+	if len(h.Unscoped) > 0 {
+		return "Would be held: a trailer must name its cluster"
+	}
 	text := "Would be held: deletes " + pluralize(h.Deleted, "object")
 	if len(h.Protected) > 0 {
 		text += fmt.Sprintf(" (%d protected)", len(h.Protected))

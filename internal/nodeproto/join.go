@@ -27,6 +27,8 @@ type JoiningServer struct {
 	Address string `json:"address"`         // host:port at which agents and the other servers reach it
 	Version string `json:"version"`         // the server's Mainstay version
 	Level   int    `json:"level,omitempty"` // the newest storage format level that it can read
+	// Recipients are the public keys of its --key-file. Servers below object.SafeguardsLevel send none.
+	Recipients []string `json:"recipients,omitempty"`
 }
 
 // Membership describes the cluster to a host that has joined it.

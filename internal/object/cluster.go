@@ -31,8 +31,8 @@ type ClusterSpec struct {
 	EvictAfter *metav1.Duration `json:"evictAfter,omitempty"`
 	// StorageClasses maps the class names used in manifests to this cluster's classes, such as gp2 to local.
 	StorageClasses map[string]string `json:"storageClasses,omitempty"`
-	// KeepVolumes is how long the data of a released volume is kept. The default is 720h; see
-	// DefaultKeepVolumes.
+	// KeepVolumes is how long the data of a released volume is kept. The default is 720h, but the data of
+	// Compose projects expires only if this is set.
 	KeepVolumes *metav1.Duration `json:"keepVolumes,omitempty"`
 	// Forge identifies the Git host. It is needed only if the host cannot be detected from the repository's URL.
 	Forge *ForgeSpec `json:"forge,omitempty"`
@@ -230,8 +230,25 @@ type ClusterStatus struct {
 	// UndeclaredWorkloads is how many running workloads a recovering cluster waits for permission to stop. It needs
 	// RecoveryLevel; read it with UndeclaredWorkloads.
 	UndeclaredWorkloads int `json:"undeclaredWorkloads,omitempty"`
+	// ExpiredClaims are the removed claims whose data has expired, oldest first. A claim leaves the list when it
+	// returns. They need SafeguardsLevel.
+	ExpiredClaims []ExpiredClaim `json:"expiredClaims,omitempty"`
+	// ExposedKeys are the keys in use whose private key has been in a commit. They need SafeguardsLevel.
+	ExposedKeys []ExposedKey `json:"exposedKeys,omitempty"`
 
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
+}
+
+// ExpiredClaim is a removed claim whose data was deleted at the end of its retention period.
+type ExpiredClaim struct {
+	Claim string      `json:"claim"` // namespace/name
+	At    metav1.Time `json:"at"`
+}
+
+// ExposedKey is an age key that everybody who reads the repository has.
+type ExposedKey struct {
+	Recipient string `json:"recipient"` // the public key
+	Commit    string `json:"commit"`    // the full hash of the first head that had the private key
 }
 
 // The conditions of a Cluster.

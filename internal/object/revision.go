@@ -33,6 +33,8 @@ type RevisionSpec struct {
 	Branch     string      `json:"branch"`
 	Sequence   int64       `json:"sequence"`            // the order in which the cluster saw the commits, from 1
 	MayDelete  int32       `json:"mayDelete,omitempty"` // how many deletions the commit message allows
+	// Tree is the hash of the commit's files, by which a revert is recognized. It needs SafeguardsLevel.
+	Tree string `json:"tree,omitempty"`
 	// Signer is set if the servers verified the commit with --signers. It needs SecretsLevel.
 	Signer *Signer `json:"signer,omitempty"`
 	// Inputs are the remote inputs of a commit that was activated. They need RemoteLevel.

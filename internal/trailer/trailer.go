@@ -9,8 +9,14 @@ import (
 	"strings"
 )
 
-// ReplaceClusterKey is the key of the trailer that confirms a new cluster key. Package plan has the other keys.
-const ReplaceClusterKey = "Replace-Cluster-Key"
+// The keys of the trailers that packages below plan print. Package plan has the other keys.
+const (
+	ReplaceClusterKey = "Replace-Cluster-Key"
+	DeleteVolume      = "Delete-Volume"
+	KeepVolume        = "Keep-Volume"
+	RestoreVolume     = "Restore-Volume"
+	AcceptDataLoss    = "Accept-Data-Loss"
+)
 
 var (
 	// footer matches the lines other than trailers that Git and its hosts append to a message.

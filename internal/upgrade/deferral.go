@@ -135,16 +135,19 @@ func describe(deferrals []Deferral) (notes []object.Problem) {
 }
 
 // Notes returns a note that says how to accept the changes, and one for each deferral.
-func Notes(deferrals []Deferral) []object.Problem {
+func Notes(deferrals []Deferral, cluster *object.Cluster) []object.Problem {
 	if len(deferrals) == 0 {
 		return nil
 	}
-	return append([]object.Problem{{Code: object.CodeDeferred, Message: Advice}}, describe(deferrals)...)
+	advice := Advice(trailer.For(cluster))
+	return append([]object.Problem{{Code: object.CodeDeferred, Message: advice}}, describe(deferrals)...)
 }
 
 // Advice introduces a list of deferrals.
-const Advice = `these objects keep their behavior from before the upgrade until you change them, ` +
-	`rebuild the cluster, or commit the line "` + AcceptAll + `"`
+func Advice(scope trailer.Scope) string {
+	return `these objects keep their behavior from before the upgrade until you change them, ` +
+		`rebuild the cluster, or commit the line "` + scope.Qualify(AcceptAll) + `"`
+}
 
 func (d *Deferral) effects() (effects []string) {
 	if len(d.Waivers) > 0 {

@@ -100,13 +100,17 @@ func (f *File) parse(text []byte) error {
 	return nil
 }
 
-// Check returns the problem that can be found without decrypting, if there is one. known is the fingerprint that the
-// cluster has recorded, or "". message is the commit's message.
-func (f File) Check(known, message string) []object.Problem {
+// Check returns the problem that can be found without decrypting, if there is one. cluster may be nil.
+// message is the commit's message.
+func (f File) Check(cluster *object.Cluster, message string) []object.Problem {
 	if f.invalid != nil {
 		return f.problem(object.CodeInvalidFile,
 			"is not a valid cluster key (%v): restore it from Git's history", f.invalid)
 	}
+	if cluster == nil {
+		return nil
+	}
+	known := cluster.Status.ClusterKey
 	if known == "" || known == f.Fingerprint || Confirms(message, known) {
 		return nil
 	}
@@ -115,14 +119,16 @@ func (f File) Check(known, message string) []object.Problem {
 		change = "removes"
 	}
 	return f.problem(object.CodeInvalidUpdate, "this commit %s the cluster key: "+
-		"restore the file from Git's history, or confirm the change with the line `%s: %s` in the commit message",
-		change, Trailer, known)
+		"restore the file from Git's history, or confirm the change with the line `%s` in the commit message",
+		change, trailer.For(cluster).Line(Trailer, known))
 }
 
 // CheckTree is Read followed by Check.
-func CheckTree(ctx context.Context, tree filetree.Tree, known, message string) ([]object.Problem, error) {
+func CheckTree(
+	ctx context.Context, tree filetree.Tree, cluster *object.Cluster, message string,
+) ([]object.Problem, error) {
 	f, err := Read(ctx, tree)
-	return f.Check(known, message), err
+	return f.Check(cluster, message), err
 }
 
 // Confirms reports whether a commit message confirms replacing or removing the cluster key with this fingerprint.

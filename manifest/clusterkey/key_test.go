@@ -132,7 +132,8 @@ func TestCheck(t *testing.T) {
 		"too large":          {Path, make([]byte, maxFileBytes+1), "", "", "at most"},
 	} {
 		tree := filetree.Files(map[string][]byte{tc.path: tc.text}, "")
-		problems := must(CheckTree(t.Context(), tree, tc.known, tc.message))
+		cluster := &object.Cluster{Status: object.ClusterStatus{ClusterKey: tc.known}}
+		problems := must(CheckTree(t.Context(), tree, cluster, tc.message))
 		if (len(problems) == 0) != (tc.want == "") || !strings.Contains(fmt.Sprint(problems), tc.want) {
 			t.Errorf("%s: problems %v, want %q", name, problems, tc.want)
 		}

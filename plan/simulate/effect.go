@@ -24,9 +24,14 @@ func Effect(
 	snap *state.Snapshot, cluster func() Cluster, desired []plan.Desired, p *plan.Plan, deletes []string,
 ) func(context.Context) (plan.Report, error) {
 	deletes = undeclaredClaims(deletes, desired)
-	commit := Commit{Deletes: deletes, Transfers: p.TransferTrailers()}
+	commit := Commit{Deletes: deletes, Transfers: p.TransferTrailers(), Intent: p.Intent()}
+	pending := pendingDeletions(snap, p)
 	skipped := func(reason string) func(context.Context) (plan.Report, error) {
-		return func(context.Context) (plan.Report, error) { return reportWithoutSimulation(snap, deletes, reason), nil }
+		return func(context.Context) (plan.Report, error) {
+			report := reportWithoutSimulation(snap, deletes, reason)
+			report.PendingDeletions = pending
+			return report, nil
+		}
 	}
 	switch n := p.Counts; {
 	case n.Created+n.Changed+n.Replaced+n.Deleted+len(commit.Transfers) == 0:
@@ -47,8 +52,9 @@ func Effect(
 		})
 		if err != nil && limited.Err() != nil && ctx.Err() == nil {
 			reason := fmt.Sprintf("the simulation took longer than %s", maxEffectTime)
-			return reportWithoutSimulation(snap, deletes, reason), nil
+			return skipped(reason)(ctx)
 		}
+		report.PendingDeletions = pending
 		return report, err
 	}
 }

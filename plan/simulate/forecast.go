@@ -34,7 +34,7 @@ func Forecaster(snap *state.Snapshot, cluster Cluster, desired []plan.Desired, p
 		estimateWork(p) > maxForecastWork || state.Len[*corev1.Pod](snap) > maxForecastPods {
 		return nil
 	}
-	commit := Commit{Transfers: p.TransferTrailers()}
+	commit := Commit{Transfers: p.TransferTrailers(), Intent: p.Intent()}
 	return func(ctx context.Context) sched.Forecast {
 		ctx, cancel := context.WithTimeout(ctx, MaxForecastTime)
 		defer cancel()

@@ -2,7 +2,6 @@ package simulate
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -11,8 +10,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // likeness tells whether a new claim may be an old one under another name. The first rule is the strongest.
@@ -44,7 +45,7 @@ func likelyRenames(before, after state.Reader, deletes []string) (lines []string
 			}
 			from := cmp.Or(composeName(before, old), old.String())
 			to := cmp.Or(composeName(after, matches[0]), matches[0].String())
-			lines = append(lines, fmt.Sprintf("%s: %s %s", plan.RenameVolume, from, to))
+			lines = append(lines, trailer.For(tables.Cluster(before)).Line(plan.RenameVolume, from+" "+to))
 			gone = filter(gone, func(key state.Key) bool { return key != old })
 			fresh = filter(fresh, func(key state.Key) bool { return key != matches[0] })
 		}

@@ -44,11 +44,13 @@ type Commit struct {
 	Deletes               []string // the claims whose data the commit message asks to delete, as namespace/name
 	Transfers             []string // the plan.TransferTrailers of the commit message
 	Unrelated             string   // the active revision, if it has no common ancestor with the commit
+	Intent                plan.Intent
 }
 
 func (c Commit) plan(r state.Reader, rules plan.Rules, desired []plan.Desired) (plan.Plan, []object.Problem) {
 	p, problems := plan.Compute(desired, rules, r)
 	if len(problems) == 0 {
+		p.SetIntent(r, c.Intent)
 		problems = p.RequestTransfers(r, desired, c.Transfers, c.Deletes)
 	}
 	return p, problems
@@ -74,6 +76,9 @@ func Run(
 	report.Counts, report.Objects = p.Counts, plan.Describe(p)
 	report.Charts = plan.ChartChanges(p)
 	report.Held = plan.HoldOf(&p, snap, commit.Unrelated)
+	report.Scope, report.Notes = p.Scope(snap), p.KeepNotes()
+	report.KeptClaims = p.KeptClaims()
+	report.PendingDeletions = pendingDeletions(snap, &p)
 	if p.Empty() {
 		report.Pods.Kept = state.Len[*corev1.Pod](snap)
 		report.Volumes = releasedVolumes(snap, snap, undeclaredClaims(commit.Deletes, desired))
@@ -194,7 +199,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	report.BlockedBudgets = blockedBudgets(before, after)
 	report.Notes = slices.Concat(report.Notes, portNotes(before, after), addressNotes(before, after))
 	report.Notes = slices.Concat(report.Notes, adoptionNotes(before, after), encryptionNotes(before, after))
-	report.Notes = append(report.Notes, drainNotes(before, after, f.now)...)
+	report.Notes = slices.Concat(report.Notes, drainNotes(before, after, f.now), expiredClaimNotes(before, after))
 	return nil
 }
 

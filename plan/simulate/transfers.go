@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -82,7 +83,7 @@ func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeT
 		return t, false
 	}
 	if task.Spec.Commit != "" && t.Released != "" {
-		t.Undo = plan.RestoreVolume + ": " + t.Name() + "@" + t.Released
+		t.Undo = trailer.For(tables.Cluster(after)).Line(plan.RestoreVolume, t.Name()+"@"+t.Released)
 	}
 	source := task.Spec.Restore
 	if source == nil {

@@ -3,12 +3,15 @@ package simulate
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -46,13 +49,43 @@ func releasedVolumes(before, after state.Reader, deletes []string) (released []p
 			change.UsedBy = stillUsedBy(before, after, volume)
 		}
 		change.Deleted = deleted ||
-			change.Provisioned && (!exists || current.Annotations[provision.EraseAnnotation] == "true")
+			change.Provisioned && (!exists || volumes.IsDeletionPending(current) ||
+				current.Annotations[provision.EraseAnnotation] == "true")
 		released = append(released, change)
 	}
 	slices.SortStableFunc(released, func(a, b plan.VolumeChange) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Claim, b.Claim))
 	})
 	return released
+}
+
+// pendingDeletions lists the deletions that earlier commits have requested, and that a plan does not cancel.
+func pendingDeletions(r state.Reader, p *plan.Plan) (all []plan.PendingDeletion) {
+	skipped := p.KeptClaims()
+	for volume := range state.List[*corev1.PersistentVolume](r, "") {
+		if !volumes.IsDeletionPending(volume) {
+			continue
+		}
+		key := state.Key{Namespace: volume.Spec.ClaimRef.Namespace, Name: volume.Spec.ClaimRef.Name}
+		if !slices.Contains(skipped, key.String()) {
+			skipped = append(skipped, key.String())
+			name := cmp.Or(composeName(r, key), key.String())
+			all = append(all, plan.PendingDeletion{Claim: name, Cancel: p.Scope(r).Line(trailer.KeepVolume, key)})
+		}
+	}
+	return all
+}
+
+// expiredClaimNotes returns a note for each claim that returns after its data has expired.
+func expiredClaimNotes(before, after state.Reader) (notes []object.Problem) {
+	for _, key := range newClaims(before, after) {
+		if at, ok := volumes.ExpiredAt(before, key); ok && hasLostData(after, volumeOf(after, key)) {
+			name := cmp.Or(composeName(after, key), key.String())
+			message := name + " starts empty, because its data expired on " + at.UTC().Format(time.DateOnly)
+			notes = append(notes, object.Problem{Code: object.CodeSuspiciousValue, Message: message})
+		}
+	}
+	return notes
 }
 
 // stillUsedBy returns a Pod that uses a volume both before and after the commit, or "" if there is none.

@@ -120,6 +120,9 @@ func (t *pendingPush) printPrediction(ctx context.Context, v gitsync.DryRunResul
 	} else {
 		t.out.printf("Warning: %s.", reason)
 	}
+	for _, pending := range report.PendingDeletions {
+		t.out.printf("Warning: the data of %s.", pending)
+	}
 	t.printPrivileges(report.Privileges())
 }
 

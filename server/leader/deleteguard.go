@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -33,8 +34,9 @@ func (r *Runner) guardMassDeletion(ctx context.Context) error {
 			return nil
 		}
 		const format = "reconciliation is paused: commit %s would stop %s. Push a commit that declares the missing " +
-			"workloads. Or, to confirm the deletion, push an empty commit with this line in its message: %s: %d"
-		message := fmt.Sprintf(format, rev.Name, orphans, plan.DeleteObjects, len(orphans.orphaned))
+			"workloads. Or, to confirm the deletion, push an empty commit with this line in its message: %s"
+		line := trailer.For(cluster).Line(plan.DeleteObjects, len(orphans.orphaned))
+		message := fmt.Sprintf(format, rev.Name, orphans, line)
 		r.Log.Info(message)
 		ask := func(tx *state.Txn) { setRecovering(tx, awaitingNodes(message), len(orphans.orphaned)) }
 		if err := r.updateConditions(ctx, ask); err != nil {

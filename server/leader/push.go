@@ -41,6 +41,6 @@ func (r *Runner) ValidatePush(ctx context.Context, pushed gitsync.Proposal) (git
 
 // PredictPush simulates what applying a validated commit would do to the cluster's Pods and data.
 func (r *Runner) PredictPush(ctx context.Context, v gitsync.DryRunResult) (plan.Report, error) {
-	commit := simulate.Commit{Deletes: v.Deletes, Transfers: v.Transfers}
+	commit := simulate.Commit{Deletes: v.Deletes, Transfers: v.Transfers, Intent: v.Intent}
 	return simulate.Run(ctx, r.Store.View(), MeasuredSimulation(r.Usage), v.Desired, commit)
 }

@@ -231,6 +231,7 @@ func (r *Runner) startGitSync(ctx context.Context, g *errgroup.Group) {
 			r.commits.Announce(forecast)
 		}
 	}
+	git.OnInSync = (&volume.Expirer{Store: r.Store}).Advance
 	git.Simulator = r.simulateEffect
 	git.ClusterLock = r.clusterLock
 	git.ClusterKeys = r.Issuers.Keys

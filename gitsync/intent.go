@@ -1,0 +1,80 @@
+package gitsync
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/go-git/go-git/v5/plumbing"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/gitsync/intent"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// TargetOf returns the cluster of a store as the reader of commits.
+func TargetOf(r state.Reader) intent.Target {
+	cluster := cmp.Or(tables.Cluster(r), &object.Cluster{})
+	target := intent.TargetOf(cluster, slices.Collect(state.List[*object.Revision](r, "")))
+	all := slices.Collect(state.List[*corev1.PersistentVolume](r, ""))
+	target.HasNothingToKeep = !slices.ContainsFunc(all, volumes.CanBeKept)
+	return target
+}
+
+// scopeOf returns the scope of this cluster once it follows a branch.
+func (f *follower) scopeOf(branch string) trailer.Scope {
+	cluster := cmp.Or(tables.Cluster(f.store.View()), &object.Cluster{})
+	return intent.ScopeOf(cluster.Name, branch, f.Path)
+}
+
+// printedScope is like scopeOf, for the lines that are printed. The stored branch may be an earlier one.
+func (f *follower) printedScope(branch string) trailer.Scope {
+	scope := trailer.For(tables.Cluster(f.store.View()))
+	scope.Branch = branch
+	return scope
+}
+
+// readIntent reduces the message of a verified commit to what it asks of this cluster.
+func (f *follower) readIntent(ctx context.Context, c *loadedCommit) {
+	view := f.store.View()
+	target := TargetOf(view)
+	target.Cluster = f.scopeOf(c.branch)
+	commit := intent.Commit{
+		Hash:    c.hash,
+		Tree:    c.tree,
+		Message: c.message,
+		Objects: c.objects,
+		History: intent.LocalHistory(ctx, c.objects),
+	}
+	if remote, ok := f.repository.(*remoteRepository); ok {
+		commit.History = remote.history(ctx)
+	}
+	isNew := isNewCommit(view, *c)
+	if isNew {
+		commit.Branches = func() (map[string]plumbing.Hash, error) { return f.branches(ctx) }
+	}
+	reading := intent.Read(commit, target)
+	c.message, c.intent = reading.Message, reading.Intent
+	c.intent.Scope = cmp.Or(c.intent.Scope, f.printedScope(c.branch))
+	c.deletes = plan.DeletedVolumes(c.message)
+	c.ignored = append(c.ignored, reading.Notes...)
+	if !isNew {
+		c.intent.Ambiguous, c.intent.OtherRenames = nil, nil // they would have no effect
+	}
+}
+
+func (f *follower) branches(ctx context.Context) (map[string]plumbing.Hash, error) {
+	refs, err := f.repository.listRefs(ctx)
+	heads := map[string]plumbing.Hash{}
+	for name, hash := range refs {
+		if name.IsBranch() {
+			heads[name.Short()] = hash
+		}
+	}
+	return heads, err
+}

@@ -1,0 +1,40 @@
+package health
+
+import (
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+const reasonVolumeExpiring = "VolumeExpiring"
+
+// judgeExpiry warns before the data of a released volume is deleted (P13).
+func judgeExpiry(in *inputs, volume *corev1.PersistentVolume) verdict {
+	_, isWarning := volumes.WarnedFor(volume)
+	if !isWarning || !volumes.CanBeKept(volume) {
+		return verdict{}
+	}
+	deadline, _ := volumes.KeptUntil(volume)
+	claim := volume.Spec.ClaimRef.Namespace + "/" + volume.Spec.ClaimRef.Name
+	data := "the data of the removed volume " + claim
+	if volumes.Replacement(in.view, volume) != nil {
+		data = "an earlier copy of volume " + claim
+	}
+	text := fmt.Sprintf("%s will be deleted soon, on %s at the earliest", data, formatDate(deadline))
+	command := commitCommand(in.view, "Keep the data", trailer.KeepVolume, claim)
+	return newAdvisory(RefOf(volume), reasonVolumeExpiring, text, command)
+}
+
+// commitCommand returns the command that commits nothing but a trailer for this cluster.
+func commitCommand(view state.Reader, subject, key, value string) string {
+	return fmt.Sprintf("git commit --allow-empty -m %q -m %q", subject, trailerLine(view, key, value))
+}
+
+func trailerLine(view state.Reader, key, value string) string {
+	return trailer.For(tables.Cluster(view)).Line(key, value)
+}
