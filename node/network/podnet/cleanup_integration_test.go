@@ -23,6 +23,7 @@ func TestCleanupRestoresHost(t *testing.T) {
 		"bridge fdb append 02:00:00:00:00:09 dev theirs dst 10.9.1.99",
 		"nft add table ip theirs",
 		"iptables -N DOCKER-USER",
+		"iptables -A FORWARD -j DOCKER-USER",
 		"iptables -A DOCKER-USER -s 192.0.2.1 -j DROP",
 	} {
 		a.run(t, theirs)
@@ -66,6 +67,8 @@ func (m *labHost) snapshot(t *testing.T) string {
 	in(t, m.ns, func() {
 		for _, name := range []string{
 			"ip_forward",
+			"conf/default/forwarding",
+			"conf/eth0/forwarding",
 			"conf/all/route_localnet",
 			"conf/eth0/route_localnet",
 			"conf/all/rp_filter",

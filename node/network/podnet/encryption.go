@@ -49,7 +49,7 @@ func (n *Network) applyEncrypted(
 	if err != nil || device == 0 {
 		p.routes = nil
 	} else {
-		errs = append(errs, n.ensureRules(hostNets), ensureForwardRules(ctx, iptables, n.names, relayRules(n.names)))
+		errs = append(errs, n.ensureRules(hostNets))
 	}
 	return errors.Join(append(errs,
 		err,

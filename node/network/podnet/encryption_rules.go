@@ -160,13 +160,10 @@ func (n *Network) encryptionFingerprint() (string, error) {
 	return fingerprint, nil
 }
 
-// removeEncryptionTable also removes the relay's rule in Docker's chain. It runs no program if there is no table.
+// removeEncryptionTable runs no program if there is no table.
 func (n *Network) removeEncryptionTable(ctx context.Context) error {
 	exists, err := nft.HasRules(n.names.encryptionTable)
 	if err != nil || !exists {
-		return err
-	}
-	if err := removeForwardRules(ctx, iptables, n.names, relayRules(n.names)); err != nil {
 		return err
 	}
 	return nft.Remove(ctx, n.names.encryptionTable)

@@ -2,115 +2,126 @@ package podnet
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
-	"time"
+
+	"github.com/mainstay-cluster/mainstay/node/network/iptables"
 )
 
-const (
-	dockerChain = "DOCKER-USER"
-	// These programs change the rules for IPv4 and for IPv6.
-	iptables  = "iptables"
-	ip6tables = "ip6tables"
-	// iptablesTimeout is how long to wait for the iptables lock.
-	iptablesTimeout = 5 * time.Second
-)
+// serviceMark is the bit of connections that node/network/proxy has translated for a Service; see DESIGN.md.
+const serviceMark = "0x4000"
 
-// serviceMark matches connections that node/network/proxy has translated for a Service; see DESIGN.md.
-const serviceMark = "0x4000/0x4000"
-
-// forwardRules match the traffic to accept: traffic from and to this node's Pods, and Service connections that this
-// node forwards from another host to a Pod elsewhere.
-func forwardRules(names hostNames) [][]string {
-	return [][]string{
-		{"-i", names.vethPrefix + "+"},
-		{"-o", names.vethPrefix + "+"},
-		{"-m", "connmark", "--mark", serviceMark},
-	}
-}
-
-// relayRules match the traffic between two other nodes that have no direct WireGuard tunnel.
-func relayRules(names hostNames) [][]string {
-	return [][]string{{"-i", names.wireGuard, "-o", names.wireGuard}}
-}
-
-// withComment completes a rule, with a comment that identifies it as the cluster's.
-func withComment(rule []string, names hostNames) []string {
-	return append(slices.Clone(rule), "-m", "comment", "--comment", ruleComment(names), "-j", "ACCEPT")
-}
-
-func ruleComment(names hostNames) string { return "mainstay " + names.gateway }
-
-// ensureForwardRules makes Docker's firewall accept the cluster's traffic. It does nothing if the chain DOCKER-USER
-// does not exist, because Docker then drops no forwarded packets. See DESIGN.md.
-func ensureForwardRules(ctx context.Context, program string, names hostNames, matches [][]string) error {
-	rules, present, err := listDockerChain(ctx, program)
-	if err != nil || !present {
-		return err
-	}
-	for _, rule := range matches {
-		if containsRule(rules, rule, ruleComment(names)) {
-			continue
-		}
-		args := append([]string{"-I", dockerChain}, withComment(rule, names)...)
-		if _, err := runIptables(ctx, program, args...); err != nil {
-			return fmt.Errorf("cannot allow forwarding for %s: %w", names.gateway, err)
-		}
-	}
-	return nil
+// ensureForwardRules exempts the cluster's traffic from the policy of FORWARD, which Docker sets to DROP. The rules of
+// the host's owner come first. See DESIGN.md.
+func (n *Network) ensureForwardRules(ctx context.Context, program iptables.Program) error {
+	return n.editFilterTable(ctx, program, planForwardRules)
 }
 
 // removeForwardRules removes what ensureForwardRules added.
-func removeForwardRules(ctx context.Context, program string, names hostNames, matches [][]string) error {
-	rules, present, err := listDockerChain(ctx, program)
-	if err != nil || !present {
-		return err
+func (n *Network) removeForwardRules(ctx context.Context, program iptables.Program) error {
+	return n.editFilterTable(ctx, program, planForwardCleanup)
+}
+
+func (n *Network) editFilterTable(
+	ctx context.Context, program iptables.Program, plan func(iptables.Table, hostNames) []string,
+) error {
+	table, err := program.List(ctx)
+	if err == nil {
+		err = program.Apply(ctx, plan(table, n.names))
 	}
-	for _, rule := range matches {
-		if !containsRule(rules, rule, ruleComment(names)) {
-			continue
-		}
-		args := append([]string{"-D", dockerChain}, withComment(rule, names)...)
-		if _, err := runIptables(ctx, program, args...); err != nil {
-			return fmt.Errorf("remove the rule of %s in %s: %w", names.gateway, dockerChain, err)
-		}
+	if err != nil {
+		return fmt.Errorf("update chain %s: %w", n.names.forwardChain, err)
 	}
 	return nil
 }
 
-// listDockerChain returns the chain's rules as `iptables -S` prints them. present is false if there is no such chain.
-func listDockerChain(ctx context.Context, program string) (rules string, present bool, err error) {
-	if _, err := exec.LookPath(program); err != nil {
-		return "", false, nil // without iptables, Docker cannot have set FORWARD to DROP
+// planForwardRules returns the commands that put the cluster's chain in place. There are none while FORWARD does not
+// call DOCKER-USER: then Docker drops nothing, or the owner's rules would be skipped.
+func planForwardRules(table iptables.Table, names hostNames) (commands []string) {
+	if table[iptables.Forward].Index(iptables.DockerUser) < 0 {
+		return nil
 	}
-	rules, err = runIptables(ctx, program, "-S", dockerChain)
-	if exitErr := new(exec.ExitError); errors.As(err, &exitErr) && exitErr.ExitCode() == 1 {
-		return "", false, nil
-	}
-	return rules, err == nil, err
-}
-
-func containsRule(rules string, rule []string, label string) bool {
-	want := " " + strings.Join(rule, " ") + " "
-	for line := range strings.Lines(rules) {
-		if strings.Contains(line, want) && strings.Contains(line, label) {
-			return true
+	rules := forwardRules(names)
+	hasText := func(r iptables.Rule, text string) bool { return r.Text == text }
+	if !slices.EqualFunc(table[names.forwardChain].Rules, rules, hasText) {
+		commands = append(commands, ":"+names.forwardChain+" - [0:0]") // creates or empties it
+		for _, rule := range rules {
+			commands = append(commands, "-A "+names.forwardChain+" "+rule)
 		}
 	}
-	return false
+	return slices.Concat(commands, placeJump(table, names), deleteOldRules(table, names))
 }
 
-func runIptables(ctx context.Context, program string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, iptablesTimeout+time.Minute, errors.New(program+" timed out"))
-	defer cancel()
-	wait := []string{"-w", fmt.Sprint(int(iptablesTimeout.Seconds()))}
-	out, err := exec.CommandContext(ctx, program, append(wait, args...)...).Output()
-	if exitErr := new(exec.ExitError); errors.As(err, &exitErr) {
-		reason := strings.TrimSpace(string(exitErr.Stderr))
-		return "", fmt.Errorf("%s %s: %w: %s", program, strings.Join(args, " "), err, reason)
+func planForwardCleanup(table iptables.Table, names hostNames) []string {
+	commands := append(deleteOldRules(table, names), deleteJumps(table, names)...)
+	if table.Has(names.forwardChain) {
+		commands = append(commands, "-F "+names.forwardChain, "-X "+names.forwardChain)
 	}
-	return string(out), err
+	return commands
+}
+
+// forwardRules returns the rules of the cluster's chain, as iptables lists them.
+func forwardRules(names hostNames) []string {
+	hasMark := func(bit string) string { return "-m connmark --mark " + bit + "/" + bit }
+	return []string{
+		hasMark(unpublishedMark) + " -m conntrack --ctstate NEW -j RETURN",
+		"-i " + names.vethPrefix + "+ -j ACCEPT",
+		"-o " + names.vethPrefix + "+ -j ACCEPT",
+		hasMark(serviceMark) + " -j ACCEPT",                               // from another host to a Pod elsewhere
+		"-i " + names.wireGuard + " -o " + names.wireGuard + " -j ACCEPT", // between nodes without a direct tunnel
+	}
+}
+
+// placeJump returns the commands that make FORWARD call the cluster's chain right before its default applies.
+func placeJump(table iptables.Table, names hostNames) []string {
+	forward := table[iptables.Forward]
+	end := forward.Index(iptables.DockerUser) + 1
+	for end < len(forward.Rules) && !isDefault(table, forward.Rules[end]) {
+		end++
+	}
+	at := forward.Index(names.forwardChain)
+	if at >= 0 && at < end && !slices.ContainsFunc(forward.Rules[at:end], mayDrop) {
+		return nil
+	}
+	isJump := func(r iptables.Rule) bool { return r.Target == names.forwardChain }
+	before := slices.DeleteFunc(slices.Clone(forward.Rules[:end]), isJump)
+	insert := fmt.Sprintf("-I %s %d -j %s", iptables.Forward, len(before)+1, names.forwardChain)
+	return append(deleteJumps(table, names), insert)
+}
+
+// isDefault reports whether a rule acts as a policy: it drops whatever is left, or logs that as blocked.
+func isDefault(table iptables.Table, r iptables.Rule) bool {
+	if len(r.Matches) > 0 {
+		return false
+	}
+	switch r.Target {
+	case iptables.Drop, iptables.Reject, "ufw-after-logging-forward", "ufw6-after-logging-forward":
+		return true
+	}
+	return table.Trace(r.Target, iptables.Packet{}) != nil
+}
+
+// mayDrop is false for the chains of all clusters, so that they do not compete for the last place.
+func mayDrop(r iptables.Rule) bool {
+	return r.Target != iptables.Accept && !strings.HasPrefix(r.Target, forwardChainPrefix)
+}
+
+func deleteJumps(table iptables.Table, names hostNames) []string {
+	return deleteRules(table, iptables.Forward, func(r iptables.Rule) bool { return r.Target == names.forwardChain })
+}
+
+// deleteOldRules deletes what earlier releases put above the owner's rules. A saved rule set can bring them back.
+func deleteOldRules(table iptables.Table, names hostNames) []string {
+	isOld := func(r iptables.Rule) bool { return r.Comment == "mainstay "+names.gateway }
+	return deleteRules(table, iptables.DockerUser, isOld)
+}
+
+func deleteRules(table iptables.Table, chain string, isOurs func(iptables.Rule) bool) (commands []string) {
+	for _, r := range table[chain].Rules {
+		if isOurs(r) {
+			commands = append(commands, "-D "+chain+" "+r.Text)
+		}
+	}
+	return commands
 }

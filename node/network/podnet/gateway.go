@@ -11,14 +11,8 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-const (
-	// noPrefixRoute keeps the kernel from routing the whole range to the gateway's device, which has no ports.
-	noPrefixRoute = 0x200 // IFA_F_NOPREFIXROUTE of linux/if_addr.h
-	ipForward     = "/proc/sys/net/ipv4/ip_forward"
-	// forwardingWasOff is added to the alias of the gateway's device if the host had IP forwarding disabled. Cleanup
-	// then turns forwarding off again.
-	forwardingWasOff = " ip_forward=0"
-)
+// noPrefixRoute keeps the kernel from routing the whole range to the gateway's device, which has no ports.
+const noPrefixRoute = 0x200 // IFA_F_NOPREFIXROUTE of linux/if_addr.h
 
 var errNoPodCIDR = errors.New("no Pod CIDR is configured")
 
@@ -26,9 +20,8 @@ var errNoPodCIDR = errors.New("no Pod CIDR is configured")
 // traffic from the host.
 func gateway(pods netip.Prefix) netip.Addr { return pods.Masked().Addr().Next() }
 
-// ensureGateway gives the host the gateway's address, turns on forwarding, and rejects packets to unused addresses of
-// the Pod CIDR. The address is on a bridge without ports, since every kernel has bridges. No packet ever passes through
-// the bridge.
+// ensureGateway gives the host the gateway's address, and rejects packets to unused addresses of the Pod CIDR. The
+// address is on a bridge without ports, since every kernel has bridges. No packet ever passes through the bridge.
 func (n *Network) ensureGateway() error {
 	if !n.config.PodCIDR.IsValid() {
 		return errNoPodCIDR
@@ -53,7 +46,7 @@ func (n *Network) ensureGateway() error {
 	if err := n.handle.AddrAdd(device, address); err != nil && !errors.Is(err, os.ErrExist) {
 		return fmt.Errorf("device %s: add address %s: %w", n.names.gateway, address, err)
 	}
-	return errors.Join(n.removeStaleGatewayAddresses(device), n.ensureUnreachableRoute(), n.enableForwarding(device))
+	return errors.Join(n.removeStaleGatewayAddresses(device), n.ensureUnreachableRoute())
 }
 
 // removeStaleGatewayAddresses removes the gateway address of the node's previous Pod CIDR. That CIDR may now belong to
@@ -118,18 +111,6 @@ func familyOf(address netip.Addr) int {
 		return netlink.FAMILY_V4
 	}
 	return netlink.FAMILY_V6
-}
-
-// enableForwarding turns on forwarding. If forwarding was off, it records that fact in the device's alias.
-func (n *Network) enableForwarding(device netlink.Link) error {
-	changed, err := swapSysctl(ipForward, "0", "1")
-	if err != nil || !changed {
-		return err
-	}
-	if err := n.handle.LinkSetAlias(device, n.names.gateway+forwardingWasOff); err != nil {
-		return fmt.Errorf("set alias of device %s: %w", n.names.gateway, err)
-	}
-	return nil
 }
 
 // swapSysctl sets a kernel parameter to newValue, but only if its current value is oldValue.

@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"github.com/mainstay-cluster/mainstay/node/host"
+	"github.com/mainstay-cluster/mainstay/node/network/iptables"
 )
 
 // ipv6PrefixBits leaves room for an IPv4 address.
@@ -75,7 +76,7 @@ func (n *Network) EnableIPv6(ctx context.Context, visit VisitSandbox) error {
 	if err := enableIPv6Forwarding(); err != nil {
 		return err
 	}
-	rulesErr := ensureForwardRules(ctx, ip6tables, n.names, podForwardRules(n.names))
+	rulesErr := n.ensureForwardRules(ctx, iptables.IPv6)
 	n.config.IPv6.set(true)
 	links, err := n.listPodLinks()
 	errs := []error{rulesErr, err}

@@ -7,6 +7,7 @@ import (
 
 	"sigs.k8s.io/knftables"
 
+	"github.com/mainstay-cluster/mainstay/node/network/iptables"
 	"github.com/mainstay-cluster/mainstay/node/network/nft"
 )
 
@@ -55,10 +56,19 @@ func (n *Network) ipv6Rules() map[string][]string {
 	}
 }
 
-// setBridges has the element "bridge . bridge" for each bridge that has recently carried IPv6. The kernel fills it.
+// setBridges has the element "bridge . bridge" for each bridge that has recently carried packets. The kernel fills it.
 const setBridges = "bridges"
 
-// notARouter ends the chain "forward" on a host that forwards only for our sake.
+func addBridgeSet(tx *knftables.Transaction) {
+	tx.Add(&knftables.Set{
+		Name:    setBridges,
+		Type:    "iface_index . iface_index",
+		Flags:   []knftables.SetFlag{knftables.DynamicFlag, knftables.TimeoutFlag},
+		Timeout: new(time.Minute),
+	})
+}
+
+// notARouter ends a chain of the forward hook on a host that forwards only for our sake.
 var notARouter = []string{
 	`iifname ` + vethPrefix + `* meta iifkind "veth" accept`, // the Pods of all clusters on this host
 	`oifname ` + vethPrefix + `* meta oifkind "veth" accept`,
@@ -94,12 +104,7 @@ func writeIPv6Table(ctx context.Context, table string, rules map[string][]string
 	}
 	tx := client.NewTransaction()
 	tx.Add(&knftables.Table{Comment: knftables.PtrTo("Mainstay's IPv6 for Pods")})
-	tx.Add(&knftables.Set{
-		Name:    setBridges,
-		Type:    "iface_index . iface_index",
-		Flags:   []knftables.SetFlag{knftables.DynamicFlag, knftables.TimeoutFlag},
-		Timeout: new(time.Minute),
-	})
+	addBridgeSet(tx)
 	for _, base := range ipv6Chains {
 		tx.Add(&knftables.Chain{
 			Name:     base.name,
@@ -118,11 +123,6 @@ func writeIPv6Table(ctx context.Context, table string, rules map[string][]string
 	return nil
 }
 
-// podForwardRules are the forwardRules of IPv6, which has no Services.
-func podForwardRules(names hostNames) [][]string {
-	return [][]string{{"-i", names.vethPrefix + "+"}, {"-o", names.vethPrefix + "+"}}
-}
-
 func (n *Network) hasIPv6Table() (bool, error) { return nft.HasRules(n.IPv6Table()) }
 
 // removeIPv6 restores the host. The table goes last, since it keeps the host from forwarding for others.
@@ -130,7 +130,7 @@ func (n *Network) removeIPv6(ctx context.Context) error {
 	if err := disableIPv6Forwarding(); err != nil {
 		return err
 	}
-	if err := removeForwardRules(ctx, ip6tables, n.names, podForwardRules(n.names)); err != nil {
+	if err := n.removeForwardRules(ctx, iptables.IPv6); err != nil {
 		return err
 	}
 	return nft.Remove(ctx, n.IPv6Table())

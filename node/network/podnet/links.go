@@ -247,10 +247,7 @@ func (n *Network) removeLinks() error {
 		if !n.owns(link) {
 			continue
 		}
-		if link.Attrs().Alias == n.names.gateway+forwardingWasOff {
-			_, err := swapSysctl(ipForward, "1", "0")
-			errs = append(errs, err)
-		}
+		errs = append(errs, n.restoreForwarding(link))
 		if err := n.handle.LinkDel(link); err != nil && !isLinkNotFound(err) {
 			errs = append(errs, fmt.Errorf("remove %s: %w", link.Attrs().Name, err))
 		}

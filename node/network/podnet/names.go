@@ -16,6 +16,12 @@ const gatewayPrefix = "ms-"
 // vethPrefix begins the name of the host's end of every Pod's link, in all clusters.
 const vethPrefix = "mv"
 
+// wireGuardPrefix begins the name of every cluster's WireGuard device.
+const wireGuardPrefix = "mw-"
+
+// forwardChainPrefix begins the name of every cluster's chain in iptables.
+const forwardChainPrefix = "MAINSTAY-"
+
 // hostNames holds the names of a cluster's devices and tables on a host. They are derived from the cluster ID alone, so
 // that two clusters can share a host and a restarted agent finds its devices and tables again.
 type hostNames struct {
@@ -25,6 +31,7 @@ type hostNames struct {
 	wireGuard  string // the WireGuard device
 
 	encryptionTable string // in nftables
+	forwardChain    string // in iptables
 	// vni is the cluster's VXLAN network identifier and the metric of its routes. Our routes are recognized by protocol
 	// and metric.
 	vni int
@@ -39,10 +46,11 @@ func namesForCluster(cluster string) hostNames {
 		gateway:    gatewayPrefix + digest(cluster, 8),
 		vethPrefix: vethPrefix + digest(cluster, 4),
 		tunnel:     "mx-" + digest(cluster, 8),
-		wireGuard:  "mw-" + digest(cluster, 8),
+		wireGuard:  wireGuardPrefix + digest(cluster, 8),
 		vni:        max(1, int(number)), // 0 is the default metric, which other routes have
 
 		encryptionTable: nft.TableName(cluster, "wireguard"),
+		forwardChain:    forwardChainPrefix + digest(cluster, 8),
 	}
 }
 

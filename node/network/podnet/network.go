@@ -5,8 +5,8 @@
 //
 // All state is in the kernel: a restarted agent reads from the links which sandboxes are connected, and an address is
 // free once the kernel has removed its link. The package touches only its own links, routes and nftables tables, and
-// labelled rules in the chain that Docker reserves for its users. It reads no Service and no policy. DESIGN.md gives
-// the reasons. Start at Network.Attach and Network.SetPeers.
+// its own chain in iptables. It reads no Service and no policy. DESIGN.md gives the reasons.
+// Start at Network.Attach and Network.SetPeers.
 package podnet
 
 import (
@@ -22,6 +22,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/node/network/iptables"
 )
 
 // Config configures a Network.
@@ -31,6 +33,8 @@ type Config struct {
 	PodCIDR netip.Prefix
 	// ClusterCIDR covers the Pods of all nodes. Traffic to it is not masqueraded. Defaults to PodCIDR.
 	ClusterCIDR netip.Prefix
+	// ServiceCIDR is the range of ClusterIPs, or zero if it is unknown.
+	ServiceCIDR netip.Prefix
 	// Isolation is nil, except in a recovery drill.
 	Isolation *Isolation
 	// IPv6 lets the Networks of one cluster share their setting. It may be nil.
@@ -336,11 +340,15 @@ func (n *Network) Sync(ctx context.Context, sandboxes []Sandbox) error {
 	if err := n.syncLinks(); err != nil {
 		return err
 	}
+	err := n.nat.sync(ctx, sandboxes)
+	if err == nil {
+		err = n.enableForwarding()
+	}
 	return errors.Join(
+		err,
 		n.learnServices(sandboxes),
-		n.nat.sync(ctx, sandboxes),
 		n.resyncPeers(ctx),
-		ensureForwardRules(ctx, iptables, n.names, forwardRules(n.names)),
+		n.ensureForwardRules(ctx, iptables.IPv4),
 	)
 }
 
@@ -373,6 +381,6 @@ func (n *Network) Cleanup(ctx context.Context) error {
 	n.peersMu.Lock()
 	errs = append(errs, n.removeEncryption(ctx))
 	n.peersMu.Unlock()
-	errs = append(errs, n.nat.deleteTable(ctx), removeForwardRules(ctx, iptables, n.names, forwardRules(n.names)))
+	errs = append(errs, n.nat.deleteTable(ctx), n.removeForwardRules(ctx, iptables.IPv4))
 	return errors.Join(errs...)
 }

@@ -97,13 +97,16 @@ func (h hostNetworks) neighbourPrefix(address netip.Addr) (found hostPrefix) {
 }
 
 // hasAddress reports whether address is assigned to the host.
-func (h hostNetworks) hasAddress(address netip.Addr) bool {
+func (h hostNetworks) hasAddress(address netip.Addr) bool { return h.subnetOf(address).IsValid() }
+
+// subnetOf returns an address of the host with its length, or zero if the host does not have it.
+func (h hostNetworks) subnetOf(address netip.Addr) netip.Prefix {
 	for _, a := range h.addresses {
 		if a.prefix.Addr() == address {
-			return true
+			return a.prefix
 		}
 	}
-	return false
+	return netip.Prefix{}
 }
 
 // scanHost lists the host's addresses and routes that do not belong to the network.

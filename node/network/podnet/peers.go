@@ -62,6 +62,8 @@ type routePlan struct {
 	encrypted bool // see Peer.Encrypted
 	// encryptedSource is the result of the function of that name, or zero without encryption.
 	encryptedSource netip.Addr
+	// subnet is the node's address with its length. Neighbours accept only that address, but its link may have several.
+	subnet netip.Prefix
 }
 
 // planRoutes decides how to reach each peer. podCIDR is this node's range. Peers whose ranges overlap another range are
@@ -73,6 +75,7 @@ func planRoutes(
 	var errs []error
 	p := routePlan{self: findSelf(podCIDR, peers, hostNets)}
 	p.encrypted = slices.ContainsFunc(peers, func(peer Peer) bool { return peer.Encrypted })
+	p.subnet = hostNets.subnetOf(p.self.Address)
 	if p.encrypted {
 		p.encryptedSource = encryptedSource(podCIDR, p.self, hostNets)
 	}
@@ -185,6 +188,9 @@ type nextHop struct {
 func (p routePlan) nextHop(peer peerRoute, tunnel int) nextHop {
 	if peer.link == 0 {
 		return nextHop{link: tunnel, via: gateway(peer.Pods), onlink: true}
+	}
+	if !p.encrypted && p.subnet.Contains(peer.Address) {
+		return nextHop{link: peer.link, via: peer.Address, source: p.subnet.Addr()}
 	}
 	if !p.encrypted {
 		return nextHop{link: peer.link, via: peer.Address}

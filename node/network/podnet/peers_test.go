@@ -47,6 +47,7 @@ func TestPlanChoosesThePathByPeer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, err := planRoutes(self.Pods, []Peer{tc.peer, self}, testHostNetworks, nil)
 			want := routePlan{self: self, routes: []peerRoute{{Peer: tc.peer, link: tc.want}}}
+			want.subnet = netip.MustParsePrefix("10.9.0.1/16")
 			unexported := cmp.AllowUnexported(routePlan{}, peerRoute{})
 			diff := cmp.Diff(want, got, unexported, cmp.Comparer(samePrefix), cmp.Comparer(sameAddr))
 			if diff != "" || err != nil {

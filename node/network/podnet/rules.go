@@ -26,6 +26,8 @@ type natTable struct {
 	client      knftables.Interface // guarded by changing; kept because opening one runs nft
 	fingerprint string              // of the rules as this process last wrote them; guarded by changing
 	isRewriting bool                // the current transaction writes the rules; guarded by changing
+
+	othersForward bool // as of the last time that the rules were written; guarded by changing
 }
 
 const (
@@ -44,6 +46,8 @@ const (
 // ensureChains adds everything except the elements. It flushes the chains first, so that it also repairs them.
 func (t *natTable) ensureChains(tx *knftables.Transaction) {
 	t.isRewriting = true
+	t.fingerprint = "" // the transaction may fail
+	t.othersForward = othersForwardIPv4()
 	tx.Add(&knftables.Table{Comment: knftables.PtrTo(tableComment)})
 	tx.Add(&knftables.Map{Name: mapHostPorts, Type: "inet_proto . inet_service : ipv4_addr . inet_service"})
 	tx.Add(&knftables.Map{
@@ -52,6 +56,7 @@ func (t *natTable) ensureChains(tx *knftables.Transaction) {
 	})
 	addFrontends(tx)
 	addSourceSets(tx)
+	addBridgeSet(tx)
 	tx.Add(&knftables.Chain{Name: "hostports"})
 	tx.Flush(&knftables.Chain{Name: "hostports"})
 	bases := baseChains
@@ -96,6 +101,7 @@ var baseChains = []baseChain{
 	{"sources", knftables.NATType, knftables.PostroutingHook, knftables.SNATPriority + "-1"},
 	{"postrouting", knftables.NATType, knftables.PostroutingHook, knftables.SNATPriority},
 	{"forward", knftables.FilterType, knftables.ForwardHook, knftables.ManglePriority},
+	{"transit", knftables.FilterType, knftables.ForwardHook, knftables.ManglePriority},
 	{"protect", knftables.FilterType, knftables.PreroutingHook, knftables.RawPriority},
 	{"invalid", knftables.FilterType, knftables.PreroutingHook, knftables.ManglePriority},
 }
@@ -132,6 +138,7 @@ func (t *natTable) chains() map[string][]string {
 			// A Pod reaches itself through a host port or a Service.
 			"iifname " + podLinks + " " + hairpin + "ct mark set ct mark or " + hairpinMark,
 		},
+		"transit": t.transitRules(),
 		"sources": t.sourceRules(),
 		"postrouting": {
 			// Replies must come back through the host if the client is the host's loopback address or the Pod itself.
@@ -210,7 +217,7 @@ func (t *natTable) pruneHostPorts(ctx context.Context) error {
 // chainsIntact reports whether the rules are as this process last wrote them. The caller holds changing.
 func (t *natTable) chainsIntact() (bool, error) {
 	current, err := nft.RulesFingerprint(t.names.gateway)
-	return current == t.fingerprint && !nft.IsEmpty(current), err
+	return current == t.fingerprint && !nft.IsEmpty(current) && t.othersForward == othersForwardIPv4(), err
 }
 
 // deleteTable removes the table. A missing one is not an error.

@@ -63,6 +63,9 @@ func (n *Network) sourceFor(p routePlan, route peerRoute, hostNets hostNetworks)
 	if p.encrypted {
 		return p.encryptedSource
 	}
+	if route.link != 0 && p.subnet.Contains(route.Address) {
+		return p.subnet.Addr()
+	}
 	if route.link != 0 {
 		return hostNets.neighbourPrefix(route.Address).prefix.Addr()
 	}

@@ -51,7 +51,7 @@ func TestTraffic(t *testing.T) {
 		"Pod to its loopback":             {web.ns, "127.0.0.1:80", "127.0.0.1"},
 		"Pod to host":                     {client.ns, host + ":9000", clientIP.String()},
 		"Pod outwards":                    {client.ns, outside.IP.String() + ":9002", host},
-		"outside to Pod, with a route":    {outside.NetNS, webIP.String() + ":80", outside.IP.String()},
+		"outside to Pod, with a route":    {outside.NetNS, webIP.String() + ":80", ""},
 		"outside to host port":            {outside.NetNS, host + ":8080", outside.IP.String()},
 		"outside to host port of one IP":  {outside.NetNS, host + ":8081", outside.IP.String()},
 		"host to host port":               {"", host + ":8080", host},

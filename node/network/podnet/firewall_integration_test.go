@@ -1,0 +1,152 @@
+//go:build integration
+
+package podnet
+
+import (
+	"errors"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/node/network/iptables"
+)
+
+// onBothBackends runs a test with iptables-legacy and with iptables-nft.
+func onBothBackends(t *testing.T, test func(*testing.T)) {
+	for _, backend := range []string{"legacy", "nft"} {
+		t.Run(backend, func(t *testing.T) {
+			program, err := exec.LookPath("xtables-" + backend + "-multi")
+			check(t, err)
+			dir := t.TempDir()
+			for _, name := range []string{"iptables", "iptables-restore", "ip6tables", "ip6tables-restore"} {
+				check(t, os.Symlink(program, filepath.Join(dir, name)))
+			}
+			t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+			test(t)
+		})
+	}
+}
+
+func (m *labHost) editFirewall(t *testing.T, commands ...string) {
+	t.Helper()
+	in(t, m.ns, func() { check(t, iptables.IPv4.Apply(t.Context(), commands)) })
+	check(t, m.sync())
+}
+
+func wantOpen(t *testing.T, from sandbox, to string) {
+	t.Helper()
+	if sourceSeenBy(t, from.ns, to) == "" {
+		t.Errorf("%s is closed", to)
+	}
+}
+
+func wantClosed(t *testing.T, from sandbox, to string) {
+	t.Helper()
+	if sourceSeenWithin(t, noReplyTimeout, from.ns, to) != "" {
+		t.Errorf("%s is open", to)
+	}
+}
+
+func TestP18OwnersFirewallRulesComeFirst(t *testing.T) {
+	const closePort = " -i eth0 -p tcp -m conntrack --ctorigdstport 8080 -j REJECT --reject-with tcp-reset"
+	const inDockerUser = "-I DOCKER-USER" + closePort
+	names := namesForCluster("lab")
+	old := "-I DOCKER-USER -o " + names.vethPrefix + `+ -m comment --comment "mainstay ` + names.gateway + `" -j ACCEPT`
+	cases := map[string][]string{
+		"later rule":          {inDockerUser},
+		"reload":              {"-F FORWARD", "-F DOCKER-USER", "-A FORWARD -j DOCKER-USER", inDockerUser},
+		"upgrade":             {"-D FORWARD -j " + names.forwardChain, inDockerUser, old, old},
+		"Docker comes last":   {"-D FORWARD -j DOCKER-USER", "-A FORWARD -j DOCKER-USER", inDockerUser},
+		"appended to FORWARD": {"-A FORWARD" + closePort},
+		"final REJECT":        {"-A FORWARD" + closePort, "-N end", "-A end -j REJECT", "-A FORWARD -j end"},
+		"RETURN": {
+			"-I DOCKER-USER -p tcp -j REJECT --reject-with tcp-reset",
+			"-I DOCKER-USER -m conntrack --ctorigdstport 8081 -j RETURN",
+		},
+	}
+	onBothBackends(t, func(t *testing.T) {
+		for name, commands := range cases {
+			t.Run(name, func(t *testing.T) {
+				l := newLab(t)
+				a := l.host(t, 1)
+				a.dropForwarded(t)
+				ports := []HostPort{{HostPort: 8080, Port: 80}, {HostPort: 8081, Port: 80}}
+				web, _ := a.attachSandbox(t, "web", ports...)
+				serve(t, web.ns, ":80")
+				a.editFirewall(t, commands...)
+				wantOpen(t, l.sandbox, "10.9.1.1:8081")
+				wantClosed(t, l.sandbox, "10.9.1.1:8080")
+				if again := planForwardRules(iptables.Parse(a.run(t, "iptables -S")), names); len(again) > 0 {
+					t.Errorf("each sync runs %q", again)
+				}
+				in(t, a.ns, func() { check(t, a.Cleanup(t.Context())) })
+				if left := a.run(t, "iptables -S"); strings.Contains(strings.ToLower(left), "mainstay") {
+					t.Errorf("the cleanup leaves:\n%s", left)
+				}
+			})
+		}
+	})
+}
+
+func TestP18OwnersIPv6RulesComeFirst(t *testing.T) {
+	onBothBackends(t, func(t *testing.T) {
+		s := newIPv6Site(t)
+		s.run(t, "ip6tables -N DOCKER-USER")
+		s.run(t, "ip6tables -A FORWARD -j DOCKER-USER")
+		s.run(t, "ip6tables -P FORWARD DROP")
+		s.run(t, "ip6tables -A DOCKER-USER -o eth0 -j DROP")
+		s.enable(t)
+		pod, _ := s.addPod(t, Sandbox{Key: "a"})
+		wantClosed(t, pod, s.outside)
+		s.run(t, "ip6tables -I DOCKER-USER -p tcp -j RETURN")
+		wantOpen(t, pod, s.outside)
+	})
+}
+
+func TestP18PodAddressesAreClosedToOtherHosts(t *testing.T) {
+	l, a, b, c := threeHosts(t)
+	a.run(t, "sysctl -qw net.ipv4.ip_forward=1")
+	a.dropForwarded(t)
+	b.run(t, "ip addr add 10.9.1.102/24 dev eth0") // the kernel does not choose a second address by itself
+	b.self.Address = netip.MustParseAddr("10.9.1.102")
+	check(t, errors.Join(a.setPeers(a, b, c), b.setPeers(a, b, c)))
+	db, address := a.attachSandbox(t, "db")
+	serve(t, db.ns, ":5432")
+	target := address.String() + ":5432"
+	l.run(t, "ip route add 10.244.0.0/16 via 10.9.1.1")
+	wantOpen(t, b.sandbox, target)
+	wantOpen(t, c.sandbox, target)
+	wantClosed(t, l.sandbox, target)
+	a.editFirewall(t, "-I DOCKER-USER -s 10.9.1.254 -d 10.244.0.0/16 -j ACCEPT")
+	wantOpen(t, l.sandbox, target)
+}
+
+func TestP18HostDoesNotBecomeARouter(t *testing.T) {
+	l := newLab(t)
+	a := l.host(t, 1)
+	private := newSandbox(t)
+	a.run(t, "ip link add eth1 up type veth peer name eth0 netns "+strconv.Itoa(private.process.Process.Pid))
+	a.run(t, "ip addr add 10.9.3.1/24 dev eth1")
+	private.run(t, "ip addr add 10.9.3.2/24 dev eth0")
+	private.run(t, "ip link set eth0 up")
+	private.run(t, "ip route add default via 10.9.3.1")
+	l.run(t, "ip route add default via 10.9.1.1")
+	serve(t, private.ns, ":80")
+	a.run(t, "sysctl -qw net.ipv4.ip_forward=0")
+	check(t, a.sync())
+	web, address := a.attachSandbox(t, "web", HostPort{HostPort: 8080, Port: 80})
+	serve(t, web.ns, ":80")
+
+	wantOpen(t, l.sandbox, "10.9.1.1:8080")
+	wantOpen(t, web, "10.9.3.2:80")
+	wantClosed(t, l.sandbox, "10.9.3.2:80")
+	wantClosed(t, l.sandbox, address.String()+":80")
+
+	a.run(t, "sysctl -qw net.ipv4.ip_forward=1")
+	check(t, a.sync())
+	wantOpen(t, l.sandbox, "10.9.3.2:80")
+}
