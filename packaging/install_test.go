@@ -171,7 +171,7 @@ func debianPackage(t *testing.T, first string) {
 	busybox, err := exec.LookPath("busybox")
 	check(t, err)
 	run(t, "cp", busybox, root+"/bin/busybox")
-	for _, applet := range []string{"sh", "rm"} {
+	for _, applet := range []string{"sh", "rm", "rmdir"} {
 		check(t, os.Symlink("busybox", root+"/bin/"+applet))
 	}
 	const systemctl = "#!/bin/sh\necho \"$@\" >>/calls\ntest \"$1\" = daemon-reload\n"
@@ -212,7 +212,7 @@ func debianPackage(t *testing.T, first string) {
 			left = append(left, files(t, filepath.Join(root, dir))...)
 		}
 	}
-	if diff := cmp.Diff([]string{"/node/pods/1/volumes/data"}, left); diff != "" {
+	if diff := cmp.Diff([]string{"/mainstay/up.yaml", "/node/pods/1/volumes/data"}, left); diff != "" {
 		t.Errorf("left after purging (-want +got):\n%s", diff)
 	}
 }

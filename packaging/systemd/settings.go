@@ -64,12 +64,22 @@ func (h Host) mergeSettings(s Service) (merged settings, err error) {
 	return merged, nil
 }
 
-// writeSettings writes files that only root can read, because both may hold credentials.
+// createdHeader is the first line of the settings that Mainstay has created. debian/postrm deletes no others.
+const createdHeader = "# Created by --install. Purging the package deletes this file."
+
 func (h Host) writeSettings(s Service, merged settings) error {
-	if err := writeFile(h.path(s.environmentFile()), bytes.NewReader(merged.environment), 0o600); err != nil {
+	if err := writeSettingsFile(h.path(s.environmentFile()), merged.environment); err != nil {
 		return err
 	}
-	return writeFile(h.path(s.FlagsFile()), bytes.NewReader(merged.flags), 0o600)
+	return writeSettingsFile(h.path(s.FlagsFile()), merged.flags)
+}
+
+// writeSettingsFile writes a file that only root can read, because it may hold credentials.
+func writeSettingsFile(path string, text []byte) error {
+	if !exists(path) {
+		text = append([]byte(createdHeader+"\n"), text...)
+	}
+	return writeFile(path, bytes.NewReader(text), 0o600)
 }
 
 func readOptional(path string) ([]byte, error) {

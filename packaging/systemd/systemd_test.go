@@ -78,8 +78,9 @@ func TestInstallCopiesTheBinaryAndStartsTheService(t *testing.T) {
 		h.wantFile(t, localUnits+"/mainstay-agent.service", 0o644, "ExecStart=/usr/local/bin/mainstay agent --config")
 		h.wantFile(t, localUnits+"/mainstay-agent.service", 0o644, DataDirVariable+"="+AgentDataDir+"\n")
 		h.wantFile(t, localUnits+"/docker.service.d/10-mainstay.conf", 0o644, "TimeoutStopSec")
-		h.wantFile(t, "/etc/mainstay/agent.yaml", 0o600, "node-name: \"no\"\nserver:\n    - a:1\n    - b:1\n")
-		h.wantFile(t, "/etc/mainstay/agent.env", 0o600, "MAINSTAY_TOKEN=\"a\\\"\\$b\\`\\\\\"\n")
+		h.wantFile(t, "/etc/mainstay/agent.yaml", 0o600,
+			createdHeader+"\nnode-name: \"no\"\nserver:\n    - a:1\n    - b:1\n")
+		h.wantFile(t, "/etc/mainstay/agent.env", 0o600, createdHeader+"\nMAINSTAY_TOKEN=\"a\\\"\\$b\\`\\\\\"\n")
 		want := []string{"daemon-reload", "enable mainstay-agent", "restart mainstay-agent"}
 		if !slices.Equal(h.commands, want) {
 			t.Errorf("systemctl ran %q, want %q", h.commands, want)
