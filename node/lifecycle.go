@@ -101,11 +101,17 @@ func (w *podWorker) drainConnections(ctx context.Context, grace time.Duration) {
 	w.routes.Drain(ctx, w.ref.UID)
 }
 
-// killPod stops all containers within one grace period: app containers together, then sidecars one by one in reverse
-// order.
+// killPod drains connections and stops all containers, within one grace period.
 func (w *podWorker) killPod(ctx context.Context, pod *corev1.Pod, toKill []containerToKill, grace time.Duration) error {
 	deadline := time.Now().Add(grace)
 	w.drainConnections(ctx, grace)
+	return w.killContainers(ctx, pod, toKill, deadline)
+}
+
+// killContainers stops app containers together, then sidecars one by one in reverse order.
+func (w *podWorker) killContainers(
+	ctx context.Context, pod *corev1.Pod, toKill []containerToKill, deadline time.Time,
+) error {
 	var wg sync.WaitGroup
 	errs := make([]error, len(toKill))
 	for i, k := range toKill {

@@ -46,18 +46,24 @@ func (s *Shutdown) StopPods(ctx context.Context) {
 	a.mu.Unlock()
 	a.reportNodeStatus(urgent)
 	a.releaseWorkers()
+	for _, group := range shutdownOrder(a.allWorkers()) {
+		stopPodsForShutdown(ctx, group)
+	}
+	router.Wait()
+	a.cfg.Log.Info("ready for node shutdown", "took", time.Since(start).Round(time.Second))
+}
+
+// shutdownOrder returns the groups of Pods that stop together: the ordinary ones, and then the critical ones.
+func shutdownOrder(workers []*podWorker) [][]*podWorker {
 	var ordinary, critical []*podWorker
-	for _, w := range a.allWorkers() {
+	for _, w := range workers {
 		if eviction.IsCritical(w.snapshot()) {
 			critical = append(critical, w)
 		} else {
 			ordinary = append(ordinary, w)
 		}
 	}
-	stopPodsForShutdown(ctx, ordinary)
-	stopPodsForShutdown(ctx, critical)
-	router.Wait()
-	a.cfg.Log.Info("ready for node shutdown", "took", time.Since(start).Round(time.Second))
+	return [][]*podWorker{ordinary, critical}
 }
 
 // stopPodsForShutdown stops the workers' Pods together. It waits until they have stopped, or until a timeout expires.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"testing"
@@ -112,6 +113,27 @@ func TestShutdownReturnsIfEngineHangs(t *testing.T) {
 		c.shutdown.StopPods(c.t.Context())
 		if took := time.Since(begun); took > 2*time.Minute {
 			t.Errorf("the shutdown took %s", took)
+		}
+	})
+}
+
+func TestP13PodsStopGracefullyWithoutAgent(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.engine.Behave(always(runtimetest.Behaviour{IgnoresTerm: true}))
+		c.server.bind(aPod("db", withGracePeriod(300), func(p *corev1.Pod) {
+			p.Spec.Containers[0].Lifecycle = &corev1.Lifecycle{PreStop: execHook("flush")}
+		}))
+		c.settle()
+		c.stop()
+		var hook string
+		c.engine.OnExec(func(_ runtime.Container, command []string) (int, []byte, error) {
+			hook = command[0]
+			return 0, nil, nil
+		})
+		begun := time.Now()
+		err := StopPodsWithoutAgent(c.t.Context(), c.engine, slog.New(slog.DiscardHandler))
+		if took := time.Since(begun); err != nil || hook != "flush" || took < 5*time.Minute {
+			t.Errorf("stopped after %s with the hook %q: %v", took, hook, err)
 		}
 	})
 }

@@ -130,6 +130,7 @@ func deleteDrill(ctx context.Context, cfg Config) (err error) {
 		DockerHost:    cfg.DockerHost,
 		Log:           cfg.Log,
 		DeleteVolumes: true,
+		IsDrill:       true,
 	}
 	if leftovers.Cluster != "" { // otherwise the node has never started
 		err = leftovers.Remove(ctx)

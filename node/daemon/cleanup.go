@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
@@ -30,6 +31,8 @@ type Leftovers struct {
 	Log        *slog.Logger
 	// DeleteVolumes makes Remove delete persistent volumes, too.
 	DeleteVolumes bool
+	// IsDrill says that the Pods work on copies, and so need no time to save their data.
+	IsDrill bool
 }
 
 // Remove removes the cluster's containers, networks, firewall rules and DNS server from this host, and nothing else. It
@@ -47,8 +50,12 @@ func (l Leftovers) Remove(ctx context.Context) error {
 	}
 	defer rt.Close()
 	restic.Cleanup()
+	if err := l.stopPods(ctx, rt); err != nil {
+		return fmt.Errorf("stop the Pods of cluster %s: %w", l.Cluster, err)
+	}
 	err = errors.Join(
-		dns.StopFallback(ctx, l.Cluster), // first, because it restarts containers
+		dns.StopFallback(ctx, l.Cluster), // only now, because Pods resolve names while they stop
+		l.stopPods(ctx, rt),              // the fallback restarts a container that its hook has ended
 		rt.Cleanup(ctx),
 		wireguard.Cleanup(podnet.WireGuardDevice(l.Cluster), wireGuardDir(filepath.Join(l.DataDir, "node"))),
 		os.RemoveAll(filepath.Join(l.DataDir, "node", logarchive.Dir)),
@@ -64,6 +71,13 @@ func (l Leftovers) Remove(ctx context.Context) error {
 	}
 	l.Log.Info("removed the cluster's resources from this host", "cluster", l.Cluster)
 	return nil
+}
+
+func (l Leftovers) stopPods(ctx context.Context, rt *docker.Runtime) error {
+	if l.IsDrill {
+		return nil
+	}
+	return node.StopPodsWithoutAgent(ctx, rt, l.Log)
 }
 
 // cleanUpVolumes deletes the cluster's volumes, or logs which ones are kept and where.
