@@ -58,6 +58,7 @@ func (e *engine) inspect(ctx context.Context, id string) (container.InspectRespo
 func (e *engine) create(
 	ctx context.Context, name string, config *container.Config, hostConfig *container.HostConfig,
 ) (id string, adopted *container.InspectResponse, err error) {
+	config = hidePrivateLabels(*config)
 	createCtx, cancel := withTimeout(ctx, changeTimeout, "create container "+name)
 	defer cancel()
 	created, err := e.cli().ContainerCreate(createCtx, config, hostConfig, nil, nil, name)
@@ -74,6 +75,7 @@ func (e *engine) create(
 	if err != nil {
 		return "", nil, fmt.Errorf("create container %s: %w", name, causeOr(createCtx, err))
 	}
+	e.cache.setSpec(created.ID, storedSpecIn(config)) // an inspection would block while the container starts
 	return created.ID, nil, nil
 }
 

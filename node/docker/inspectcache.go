@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -34,7 +33,7 @@ type cacheEntry struct {
 	generation  int  // number of events so far
 	starting    int  // number of running calls that start the container
 	signaled    bool // the engine has sent it a signal
-	pod         *corev1.Pod
+	spec        storedSpec
 	cgroup      string            // the container's cgroup directory; "" if not known yet
 	netNS       os.FileInfo       // a sandbox's network namespace; nil if not known yet
 	valid       bool              // details may be used
@@ -57,15 +56,17 @@ func (c *inspectCache) entry(id string) *cacheEntry {
 	return e
 }
 
-// pod returns the container's Pod. It is decoded only once, because labels never change.
-func (c *inspectCache) pod(id string, decode func() *corev1.Pod) *corev1.Pod {
+// spec returns what setSpec has stored, or the zero value.
+func (c *inspectCache) spec(id string) storedSpec {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.entry(id)
-	if e.pod == nil {
-		e.pod = decode()
-	}
-	return e.pod
+	return c.entry(id).spec
+}
+
+func (c *inspectCache) setSpec(id string, spec storedSpec) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entry(id).spec = spec
 }
 
 // details returns the cached inspection of a container, and whether it is still valid.
@@ -257,7 +258,7 @@ func (c *inspectCache) hasPod(uid types.UID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range c.entries {
-		if e.pod != nil && e.pod.UID == uid {
+		if e.spec.pod != nil && e.spec.pod.UID == uid {
 			return true
 		}
 	}

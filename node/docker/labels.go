@@ -18,8 +18,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// Labels of every container that this package creates. They identify the container, and together they are enough to
-// recognize the whole Pod without any other state.
+// Labels of every container that this package creates. They identify the container. With its private labels, they are
+// enough to recognize the whole Pod without any other state.
 const (
 	labelCluster   = "mainstay.dev/cluster"
 	labelNamespace = "mainstay.dev/namespace"
@@ -28,9 +28,7 @@ const (
 	labelOwner     = "mainstay.dev/owner" // Kind/name of the controller
 	labelContainer = "mainstay.dev/container"
 	labelAttempt   = "mainstay.dev/attempt"
-	labelSpecHash  = "mainstay.dev/spec-hash"
-	labelCreated   = "mainstay.dev/created"  // RFC 3339 with nanoseconds: the engine lists only whole seconds
-	labelManifest  = "mainstay.dev/manifest" // the Pod's metadata and spec as JSON
+	labelCreated   = "mainstay.dev/created" // RFC 3339 with nanoseconds: the engine lists only whole seconds
 )
 
 // sandboxName takes the place of a container's name in the labels of a sandbox. No container of a Pod can have this
@@ -42,7 +40,6 @@ type identity struct {
 	uid       types.UID
 	container string // sandboxName for the sandbox
 	attempt   int
-	specHash  string
 	created   time.Time
 }
 
@@ -92,7 +89,6 @@ func (e *engine) identify(labels map[string]string) (identity, bool) {
 		uid:       types.UID(labels[labelUID]),
 		container: labels[labelContainer],
 		attempt:   attempt,
-		specHash:  labels[labelSpecHash],
 		created:   created,
 	}, err == nil
 }

@@ -42,11 +42,15 @@ func (pl *podLister) Pods(ctx context.Context) ([]runtime.Pod, error) {
 		return nil, err
 	}
 	pods := map[types.UID]*runtime.Pod{}
+	specs, err := pl.engine.storedSpecs(ctx, list)
+	if err != nil {
+		return nil, err
+	}
 	ids := make(map[string]bool, len(list))
 	for i := range list {
 		ids[list[i].ID] = true
 		pl.images.history.markUsed(list[i].ImageID)
-		if err := pl.addContainer(ctx, pods, &list[i], addresses); err != nil {
+		if err := pl.addContainer(ctx, pods, &list[i], specs[list[i].ID], addresses); err != nil {
 			return nil, err
 		}
 	}
@@ -59,7 +63,7 @@ func (pl *podLister) Pods(ctx context.Context) ([]runtime.Pod, error) {
 		slices.SortFunc(p.Containers, func(a, b runtime.Container) int {
 			return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.Attempt, b.Attempt))
 		})
-		p.Pod = withCurrentImages(p, pl.engine.cache, list)
+		p.Pod = withCurrentImages(p, specs)
 		p.Pod = withCurrentSizes(p)
 		pl.engine.cache.setSandbox(p.Pod.UID, p.Sandbox.ID)
 		sorted = append(sorted, *p)
@@ -89,20 +93,21 @@ func (pl *podLister) addLeftovers(pods map[types.UID]*runtime.Pod) error {
 
 // addContainer adds a listed container to its Pod in pods.
 func (pl *podLister) addContainer(
-	ctx context.Context, pods map[types.UID]*runtime.Pod, c *container.Summary, addresses map[string]netip.Addr,
+	ctx context.Context, pods map[types.UID]*runtime.Pod, c *container.Summary, stored storedSpec,
+	addresses map[string]netip.Addr,
 ) error {
 	id, ours := pl.engine.identify(c.Labels)
-	if !ours {
+	manifest := stored.pod
+	if !ours || manifest == nil {
 		return nil
 	}
-	manifest := pl.engine.cache.pod(c.ID, func() *corev1.Pod { return decodePod(c.Labels) })
 	p := pods[id.uid]
 	if p == nil {
 		p = &runtime.Pod{Pod: manifest}
 		pods[id.uid] = p
 	}
 	if id.container != sandboxName {
-		found, err := pl.describeInstance(ctx, id, c, manifest)
+		found, err := pl.describeInstance(ctx, id, c, stored)
 		if err == nil && found.ID != "" {
 			p.Containers = append(p.Containers, found)
 		}
@@ -142,9 +147,9 @@ func (pl *podLister) sandboxIP(p *corev1.Pod, attachedIP netip.Addr) netip.Addr 
 
 // describeInstance describes one listed container of a Pod. The result has no ID if the container is gone by now.
 func (pl *podLister) describeInstance(
-	ctx context.Context, id identity, c *container.Summary, p *corev1.Pod,
+	ctx context.Context, id identity, c *container.Summary, stored storedSpec,
 ) (runtime.Container, error) {
-	details, err := pl.inspectCached(ctx, c, id, p)
+	details, err := pl.inspectCached(ctx, c, id, stored.pod)
 	if cerrdefs.IsNotFound(err) {
 		return runtime.Container{}, nil
 	}
@@ -156,11 +161,11 @@ func (pl *podLister) describeInstance(
 	if !details.Restarted {
 		details.Attempt, details.Created = id.attempt, id.created
 	}
-	details.SpecHash = cmp.Or(details.SpecHash, id.specHash)
+	details.SpecHash = cmp.Or(details.SpecHash, stored.hash)
 	details.ImageID = c.ImageID
 	details.Image = c.Image
 	details.Signaled = pl.engine.cache.wasSignaled(c.ID)
-	if spec := containerOf(p, id.container); spec != nil {
+	if spec := containerOf(stored.pod, id.container); spec != nil {
 		details.Image = spec.Image
 	}
 	return details, nil

@@ -165,9 +165,7 @@ func imageHealthCheck(h *container.HealthConfig) *runtime.HealthCheck {
 
 // describeOptions sets the fields of d that applyOptions and applyImageOptions have stored in a container.
 func describeOptions(d *runtime.Container, config *container.Config) {
-	if h := config.Healthcheck; h != nil && len(h.Test) > 1 && h.Test[0] == noHealthCheck {
-		d.HiddenEnv = h.Test[1:]
-	}
+	_, d.HiddenEnv = labelsAndHiddenEnv(config)
 	d.Retries, _ = strconv.Atoi(config.Labels[labelRetries])
 	if text := config.Labels[labelHealthCheck]; text != "" && json.Unmarshal([]byte(text), &d.HealthCheck) != nil {
 		d.HealthCheck = nil

@@ -95,8 +95,13 @@ func (r *rescuer) strays(ctx context.Context) (all []strayVolume, _ error) {
 	if err != nil {
 		return nil, err
 	}
+	list = slices.DeleteFunc(list, func(c container.Summary) bool { return len(c.Mounts) == 0 })
+	specs, err := r.engine.storedSpecs(ctx, list)
+	if err != nil {
+		return nil, err
+	}
 	for i := range list {
-		all = append(all, r.straysOf(&list[i])...)
+		all = append(all, r.straysOf(&list[i], specs[list[i].ID].pod)...)
 	}
 	for i := range all { // lists of containers omit the paths of volumes
 		v, err := r.engine.inspectVolume(ctx, all[i].Name)
@@ -118,16 +123,15 @@ func (r *rescuer) strays(ctx context.Context) (all []strayVolume, _ error) {
 	return all, nil
 }
 
-func (r *rescuer) straysOf(c *container.Summary) (found []strayVolume) {
+func (r *rescuer) straysOf(c *container.Summary, p *corev1.Pod) (found []strayVolume) {
 	owner, ours := r.engine.identify(c.Labels)
 	state := stateOf(string(c.State))
 	anonymous := slices.DeleteFunc(slices.Clone(c.Mounts), func(m container.MountPoint) bool {
 		return m.Type != mount.TypeVolume || strings.HasPrefix(m.Name, engineVolumeName(""))
 	})
-	if !ours || state == runtime.Created || len(anonymous) == 0 {
+	if !ours || p == nil || state == runtime.Created || len(anonymous) == 0 {
 		return nil
 	}
-	p := decodePod(c.Labels)
 	containers := slices.Concat(p.Spec.Containers, p.Spec.InitContainers)
 	rank := slices.IndexFunc(containers, func(c corev1.Container) bool { return c.Name == owner.container })
 	if rank < 0 {

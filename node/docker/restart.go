@@ -130,7 +130,7 @@ func (cm *containerManager) RestartExited(ctx context.Context, id string, attemp
 	if err != nil || c.State.Running {
 		return err
 	}
-	pod := decodePod(c.Config.Labels)
+	pod := storedSpecIn(c.Config).pod
 	spec := containerOf(pod, c.Config.Labels[labelContainer])
 	if spec == nil {
 		return fmt.Errorf("container %s has damaged labels", id)

@@ -205,6 +205,7 @@ func (sm *sandboxManager) replaceSandbox(
 	if err != nil {
 		return nil, err
 	}
+	defer sm.engine.cache.markStarting(id)()
 	if err := sm.engine.startContainerByID(ctx, id); err != nil {
 		return nil, err
 	}
