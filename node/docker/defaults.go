@@ -65,7 +65,7 @@ func (d *containerDefaults) useSlice(ctx context.Context, root string, engine *s
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout) // this is never retried
 	defer cancel()
-	if err := host.CreateSlice(ctx, root, engine.NCPU); err != nil {
+	if err := host.CreateSlice(ctx, root); err != nil {
 		return fmt.Errorf("create %s: %w", host.PodSlice, err)
 	}
 	d.mu.Lock()

@@ -19,6 +19,8 @@ const (
 	quotaPeriod  = 100_000 // µs
 	minQuota     = 1_000   // µs
 	milli        = 1000
+	// engineShares is the CPU weight that the engine gives a container by default.
+	engineShares = 1024
 	// unlimited is more memory than any host has.
 	unlimited = 1 << 60
 )
@@ -26,7 +28,7 @@ const (
 // dockerResources translates requests and limits. Without a request, the limit is used in its place. The CPU period is
 // always set, because the engine then rejects `docker update --cpus`. No later update could undo that command.
 func dockerResources(r corev1.ResourceRequirements) container.Resources {
-	out := container.Resources{CPUShares: minShares, CPUPeriod: quotaPeriod}
+	out := container.Resources{CPUShares: engineShares, CPUPeriod: quotaPeriod}
 	if cpu, ok := r.Limits[corev1.ResourceCPU]; ok && !cpu.IsZero() { // as in Kubernetes, zero is no limit
 		out.CPUQuota = max(minQuota, cpu.MilliValue()*quotaPeriod/milli)
 		out.CPUShares = cpuShares(cpu.MilliValue())
@@ -41,7 +43,12 @@ func dockerResources(r corev1.ResourceRequirements) container.Resources {
 	return out
 }
 
+// cpuShares returns the weight for a request. Kubernetes gives the lowest weight to a container without one, which
+// would starve it beside any busy neighbor.
 func cpuShares(milliCPU int64) int64 {
+	if milliCPU == 0 {
+		return engineShares
+	}
 	return min(maxShares, max(minShares, milliCPU*sharesPerCPU/milli))
 }
 
@@ -49,7 +56,7 @@ func cpuShares(milliCPU int64) int64 {
 // "unchanged", so a missing limit is given as an explicit value. labels holds the container's labels.
 func limitsUpdate(r corev1.ResourceRequirements, labels map[string]string) container.UpdateConfig {
 	out := dockerResources(r)
-	limitOptionsOf(labels).apply(&out, r)
+	limitOptionsOf(labels).apply(&out)
 	out.PidsLimit = ptr.To(pidsLimitOf(labels))
 	if out.CPUQuota == 0 {
 		out.CPUQuota = -1
@@ -102,6 +109,9 @@ func (cm *containerManager) restoreLimits(ctx context.Context, id string, c *cor
 	updateCtx, cancel := withTimeout(ctx, changeTimeout, "update container "+id)
 	defer cancel()
 	update := limitsUpdate(c.Resources, before.Config.Labels)
+	if before.HostConfig.Memory == 0 && update.Memory == unlimited { // programs size their caches by a limit
+		update.Memory, update.MemorySwap = 0, 0
+	}
 	if _, err := cm.engine.cli().ContainerUpdate(updateCtx, id, update); err != nil {
 		return ignoreNotFound(causeOr(updateCtx, err))
 	}

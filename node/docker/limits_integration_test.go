@@ -68,3 +68,32 @@ func TestLimitDriftIsCorrected(t *testing.T) {
 		}
 	}
 }
+
+func TestP18EarlierContainerGetsDockersWeightAndScore(t *testing.T) {
+	f := sharedFixture(t)
+	p := pod("starved", "sleep", "600")
+	f.started.Store(p.UID, true)
+	s, err := f.EnsureSandbox(t.Context(), p)
+	check(t, err)
+	spec := &p.Spec.Containers[0]
+	cfg := runtime.ContainerConfig{Pod: p, Container: spec, Command: spec.Command}
+	config, hostConfig, err := f.containerConfig(s, cfg, nil)
+	check(t, err)
+	hostConfig.CPUShares, hostConfig.OomScoreAdj = minShares, 1000
+	id, _, err := f.engine.create(t.Context(), containerName(p, spec.Name, 0), config, hostConfig)
+	check(t, err)
+	check(t, f.engine.startContainerByID(t.Context(), id))
+	if !f.container(t, p).Drifted {
+		t.Error("the agent would not correct the weight")
+	}
+	check(t, f.RestoreLimits(t.Context(), id, spec))
+	after, err := f.engine.inspect(t.Context(), id)
+	check(t, err)
+	if r := after.HostConfig; r.CPUShares != engineShares || r.Memory != 0 {
+		t.Errorf("the weight is %d, and the memory limit %d", r.CPUShares, r.Memory)
+	}
+	_, score, err := f.Exec(t.Context(), id, []string{"cat", "/proc/1/oom_score_adj"})
+	if err != nil || string(score) != "0\n" {
+		t.Errorf("OOM score = %q, %v", score, err)
+	}
+}

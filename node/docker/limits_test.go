@@ -20,12 +20,12 @@ func resourceList(cpu, memory string) corev1.ResourceList {
 	return out
 }
 
-func TestResourcesMatchKubernetes(t *testing.T) {
+func TestDockerResources(t *testing.T) {
 	for name, tc := range map[string]struct {
 		requests, limits corev1.ResourceList
 		want             container.Resources
 	}{
-		"none": {want: container.Resources{CPUShares: 2, CPUPeriod: 100_000}},
+		"none": {want: container.Resources{CPUShares: 1024, CPUPeriod: 100_000}},
 		"request": {requests: resourceList("250m", "1Gi"), want: container.Resources{
 			CPUShares: 256,
 			CPUPeriod: 100_000,
@@ -42,12 +42,17 @@ func TestResourcesMatchKubernetes(t *testing.T) {
 			CPUPeriod: 100_000,
 			CPUQuota:  200_000,
 		}},
+		"zero request": {requests: resourceList("0", ""), limits: resourceList("2", ""), want: container.Resources{
+			CPUShares: 1024,
+			CPUPeriod: 100_000,
+			CPUQuota:  200_000,
+		}},
 		"tiny": {requests: resourceList("1m", ""), limits: resourceList("1m", ""), want: container.Resources{
 			CPUShares: 2,
 			CPUPeriod: 100_000,
 			CPUQuota:  1000,
 		}},
-		"zero": {limits: resourceList("0", "0"), want: container.Resources{CPUShares: 2, CPUPeriod: 100_000}},
+		"zero": {limits: resourceList("0", "0"), want: container.Resources{CPUShares: 1024, CPUPeriod: 100_000}},
 		"more than the maximum": {requests: resourceList("1000", ""), want: container.Resources{
 			CPUShares: 262144,
 			CPUPeriod: 100_000,

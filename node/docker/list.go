@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -25,6 +26,7 @@ type podLister struct {
 	volumes *volume.Manager
 	images  *imageManager
 	logs    *logReader
+	oom     host.OOMScorer
 	nodeIP  netip.Addr
 	root    string        // see Config.Root
 	replay  time.Duration // see Config.EventReplay
@@ -195,6 +197,7 @@ func (pl *podLister) inspectCached(
 	if spec != nil {
 		describeLimits(&d, &inspected, spec)
 		pl.applyCgroupLimits(&inspected, spec)
+		pl.lowerOOMScore(&inspected, p, spec)
 	}
 	config := inspected.Config
 	if d.Message != "" && config != nil && programExpanded(spec, config.Entrypoint, config.Cmd) {
@@ -270,6 +273,21 @@ func (pl *podLister) applyCgroupLimits(c *container.InspectResponse, spec *corev
 	}
 	if err := host.ApplyCgroupLimits(pl.root, host.FindCgroup(pl.root, c.ID, c.State.Pid), spec); err != nil {
 		pl.engine.log.Warn("cannot set some limits of a container", "container", c.Name, "err", err)
+	}
+}
+
+// lowerOOMScore corrects the positive score that an earlier release gave a container. The engine cannot update it, and
+// the kernel would kill that container before any newer one.
+func (pl *podLister) lowerOOMScore(c *container.InspectResponse, p *corev1.Pod, spec *corev1.Container) {
+	if !c.State.Running || c.HostConfig.OomScoreAdj <= 0 {
+		return
+	}
+	options, err := dockeropts.ContainerOptionsOf(p.Annotations, spec.Name)
+	if err != nil || options.OOMScoreAdj != nil {
+		return
+	}
+	if group, err := host.ProcessCgroup(c.ID, c.State.Pid); err == nil { // otherwise it has exited
+		host.ReplaceOOMScore(group, c.HostConfig.OomScoreAdj, pl.oom.Score(p, spec))
 	}
 }
 

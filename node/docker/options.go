@@ -28,8 +28,6 @@ const (
 	// they hold the hidden variables. There they last as long as the environment and are as private, whereas labels are
 	// in every list and event.
 	noHealthCheck = "NONE"
-	// engineShares is the CPU weight that the engine gives a container by default.
-	engineShares = 1024
 )
 
 // applyOptions applies the options that need nothing but the container's configuration.
@@ -66,7 +64,7 @@ func (d *containerDefaults) applyOptions(
 	hostConfig.MemorySwappiness = o.MemorySwappiness
 	if limits := newLimitOptions(o); limits != (limitOptions{}) {
 		config.Labels[labelLimits] = jsonLabel(limits)
-		limits.apply(&hostConfig.Resources, cfg.Container.Resources)
+		limits.apply(&hostConfig.Resources)
 	}
 }
 
@@ -194,7 +192,6 @@ func shmSize(p *corev1.Pod) (size int64) {
 // limitOptions are the options that `docker update` can change. A label holds them, so that drift correction and
 // resizing keep them.
 type limitOptions struct {
-	Plain       bool   `json:"plain,omitempty"`
 	Swap        int64  `json:"swap,omitempty"`
 	Reservation int64  `json:"reservation,omitempty"`
 	Shares      int64  `json:"shares,omitempty"`
@@ -202,7 +199,7 @@ type limitOptions struct {
 }
 
 func newLimitOptions(o *dockeropts.ContainerOptions) limitOptions {
-	return limitOptions{o.Plain, o.MemorySwap, o.MemoryReservation, o.CPUShares, o.CPUSet}
+	return limitOptions{o.MemorySwap, o.MemoryReservation, o.CPUShares, o.CPUSet}
 }
 
 func limitOptionsOf(labels map[string]string) (l limitOptions) {
@@ -212,11 +209,8 @@ func limitOptionsOf(labels map[string]string) (l limitOptions) {
 	return l
 }
 
-// apply changes out, which dockerResources has returned for r.
-func (l limitOptions) apply(out *container.Resources, r corev1.ResourceRequirements) {
-	if l.Plain && r.Requests.Cpu().IsZero() && r.Limits.Cpu().IsZero() {
-		out.CPUShares = engineShares
-	}
+// apply changes a result of dockerResources.
+func (l limitOptions) apply(out *container.Resources) {
 	out.CPUShares = cmp.Or(l.Shares, out.CPUShares)
 	out.CpusetCpus = l.CPUSet
 	out.MemoryReservation = l.Reservation

@@ -164,6 +164,7 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 		logs:    r.logReader,
 		nodeIP:  config.NodeIP,
 		root:    config.Root,
+		oom:     defaults.oom,
 		replay:  config.EventReplay,
 	}
 	r.sandboxManager = &sandboxManager{

@@ -3,6 +3,7 @@ package host
 import (
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -12,24 +13,23 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
-// OOM scores, with Kubernetes' values. When the host runs out of memory, the kernel kills high scores first.
+// OOM scores. When the host runs out of memory, the kernel kills high scores first.
 const (
 	SandboxOOMScore    = -998
 	GuaranteedOOMScore = -997
-	bestEffortOOMScore = 1000
+	// oomScale is the score that stands for all memory of the host.
+	oomScale = 1000
 )
 
 // nodeCritical is the PriorityClass of Pods that are killed last, whatever their resources.
 const nodeCritical = "system-node-critical"
 
 // oomScore returns a container's OOM score on a host with the given bytes of memory. Guaranteed Pods are killed last
-// and BestEffort Pods first. In between, the score falls with the share of the host's memory that is requested.
+// and those without a request have Docker's 0. In between, the requested memory does not count against a container.
+// The order is that of Kubernetes. Its scores are higher, so that every Pod would die before a leaking host process.
 func oomScore(p *corev1.Pod, c *corev1.Container, hostMemory int64) int {
-	switch class := qos.ComputePodQOS(p); {
-	case class == corev1.PodQOSGuaranteed || p.Spec.PriorityClassName == nodeCritical:
+	if qos.ComputePodQOS(p) == corev1.PodQOSGuaranteed || p.Spec.PriorityClassName == nodeCritical {
 		return GuaranteedOOMScore
-	case class == corev1.PodQOSBestEffort:
-		return bestEffortOOMScore
 	}
 	request := c.Resources.Requests.Memory().Value()
 	if podstatus.IsSidecar(c) { // a sidecar must not be killed before every app container
@@ -38,9 +38,21 @@ func oomScore(p *corev1.Pod, c *corev1.Container, hostMemory int64) int {
 		})
 		request = max(request, smallest.Resources.Requests.Memory().Value())
 	}
-	perMille := int(min(request, hostMemory) * bestEffortOOMScore / hostMemory)
-	// Even a Guaranteed container that uses all memory must rank below the result.
-	return min(max(bestEffortOOMScore-perMille, bestEffortOOMScore+GuaranteedOOMScore), bestEffortOOMScore-1)
+	if request == 0 {
+		return 0
+	}
+	perMille := int(min(request, hostMemory) * oomScale / hostMemory)
+	return max(-perMille, GuaranteedOOMScore)
+}
+
+// ReplaceOOMScore changes the score of those processes of a cgroup that have the old one.
+func ReplaceOOMScore(group string, old, score int) {
+	for pid := range CgroupProcesses(group) {
+		path := "/proc/" + strconv.Itoa(pid) + "/oom_score_adj"
+		if readInt(path) == int64(old) {
+			_ = os.WriteFile(path, []byte(strconv.Itoa(score)), 0) // the process may have exited
+		}
+	}
 }
 
 // OOMScorer holds the facts about the host that OOM scores depend on.

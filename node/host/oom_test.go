@@ -37,7 +37,7 @@ func randomPod(random *rand.Rand) *corev1.Pod {
 	return p
 }
 
-func TestOOMScoresMatchKubelet(t *testing.T) {
+func TestP18OOMScoresHaveKubeletsOrderBelowDockersScore(t *testing.T) {
 	const hostMemory = 8 << 30
 	random := rand.New(rand.NewPCG(1, 2))
 	scores := map[int]bool{}
@@ -45,13 +45,18 @@ func TestOOMScoresMatchKubelet(t *testing.T) {
 		p := randomPod(random)
 		for c := range podspec.Containers(&p.Spec) {
 			got, want := oomScore(p, c, hostMemory), kubeletqos.GetContainerOOMScoreAdjust(p, c, hostMemory)
+			if want == 999 { // the kubelet's score for a negligible request
+				want = 0
+			} else if want > 0 {
+				want -= oomScale
+			}
 			if got != want {
 				t.Fatalf("score of %s = %d, want %d, in %+v", c.Name, got, want, p.Spec)
 			}
 			scores[got] = true
 		}
 	}
-	for _, score := range []int{-997, 3, 915, 999, 1000} {
+	for _, score := range []int{-997, -85, 0} {
 		if !scores[score] {
 			t.Errorf("no Pod had the score %d", score)
 		}

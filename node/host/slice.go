@@ -14,17 +14,16 @@ const (
 	// There, each service has the same CPU weight as a container that requests more than two cores.
 	PodSlice     = "mainstay.slice"
 	runtimeUnits = "run/systemd/system"
-	// weightPerCPU is systemd's default weight. So under full load, the system gets about one core.
-	weightPerCPU = 100
-	maxWeight    = 10_000
+	// sliceWeight is systemd's default. So under full load, the host's services get as much CPU time as the Pods.
+	sliceWeight = 100
 )
 
 // CreateSlice writes the unit file of PodSlice. The file lasts until the next boot. CreateSlice does not reload
 // systemd, because a reload would take GPUs away from running containers.
-func CreateSlice(ctx context.Context, root string, cpus int) error {
+func CreateSlice(ctx context.Context, root string) error {
 	// With default dependencies, systemd would stop all containers as soon as a shutdown begins.
 	unit := fmt.Sprintf("[Unit]\nDescription=Mainstay's Pods\nDefaultDependencies=no\n\n[Slice]\nCPUWeight=%d\n",
-		min(maxWeight, weightPerCPU*max(1, cpus)))
+		sliceWeight)
 	path := filepath.Join(root, runtimeUnits, PodSlice)
 	if current, _ := os.ReadFile(path); string(current) != unit {
 		if err := os.WriteFile(path, []byte(unit), 0o644); err != nil {

@@ -14,11 +14,11 @@ func TestSliceRequiresNoDefaultDependencies(t *testing.T) {
 		script := "#!/bin/sh\necho DefaultDependencies=" + answer
 		check(t, os.WriteFile(filepath.Join(root, "systemctl"), []byte(script), 0o700))
 		t.Setenv("PATH", root)
-		if err := CreateSlice(t.Context(), root, 8); (err == nil) != usable {
+		if err := CreateSlice(t.Context(), root); (err == nil) != usable {
 			t.Errorf("DefaultDependencies=%s: error = %v", answer, err)
 		}
 		unit, err := os.ReadFile(filepath.Join(root, runtimeUnits, PodSlice))
-		if err != nil || !strings.Contains(string(unit), "CPUWeight=800\n") {
+		if err != nil || !strings.Contains(string(unit), "CPUWeight=100\n") {
 			t.Errorf("unit = %q, %v", unit, err)
 		}
 	}
