@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/docker/docker/api/types/container"
 
-	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -96,22 +94,13 @@ func (cm *containerManager) WaitDebug(ctx context.Context, id string) (int, erro
 }
 
 // CleanUpSessions implements runtime.Sessions.
-func (ex *executor) CleanUpSessions(ctx context.Context, ids []string) error {
+func (ex *executor) CleanUpSessions(ctx context.Context) error {
 	list, err := ex.engine.list(ctx, labelDebug)
 	errs := []error{err}
 	for _, c := range list {
 		if isDebug(c) {
 			errs = append(errs, ex.engine.forceRemove(ctx, c.ID))
 		}
-	}
-	for _, id := range ids {
-		group, err := ex.cgroupOf(ctx, id)
-		if err != nil {
-			continue // the container has exited
-		}
-		matches := func(p *host.Process) bool { return strings.HasPrefix(p.Getenv(sessionEnv), id+".") }
-		find := func(all map[int]host.Process) map[int]host.Process { return host.Descendants(all, 0, matches) }
-		errs = append(errs, host.KillAll(group, find))
 	}
 	return errors.Join(errs...)
 }

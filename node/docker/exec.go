@@ -33,7 +33,7 @@ const (
 	probeEnv = "MAINSTAY_PROBE="
 )
 
-// executor runs probes, hooks and sessions in containers, and kills the processes that they leave behind.
+// executor runs probes, hooks and sessions in containers, and kills the processes that probes leave behind.
 type executor struct {
 	engine  *engine
 	agentID string       // random, and unique for this executor

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -17,28 +15,22 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
-	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-const (
-	// sessionEnv is like probeEnv, for the processes of a user's session.
-	sessionEnv = "MAINSTAY_SESSION="
-	// detachKeys is a sequence that nobody types. The engine's default begins with ctrl-p, which shells need.
-	detachKeys = "ctrl-@,ctrl-_,ctrl-@,ctrl-^"
-)
+// detachKeys is a sequence that nobody types. The engine's default begins with ctrl-p, which shells need.
+const detachKeys = "ctrl-@,ctrl-_,ctrl-@,ctrl-^"
 
 // ExecSession implements runtime.Sessions.
 func (ex *executor) ExecSession(ctx context.Context, id string, command []string, s runtime.Streams) (int, error) {
 	if err := ex.engine.freezes.AwaitThaw(ctx, id); err != nil {
 		return 0, err
 	}
-	mark := strings.Join([]string{id, ex.agentID, strconv.FormatInt(ex.count.Add(1), 10)}, ".")
 	createCtx, cancel := withTimeout(ctx, changeTimeout, "create exec")
 	defer cancel()
 	created, err := ex.engine.cli().ContainerExecCreate(createCtx, id, container.ExecOptions{
 		Cmd:          command,
-		Env:          sessionEnviron(mark, s),
+		Env:          sessionEnviron(s),
 		Tty:          s.TTY,
 		AttachStdin:  s.Stdin != nil,
 		AttachStdout: true,
@@ -50,30 +42,24 @@ func (ex *executor) ExecSession(ctx context.Context, id string, command []string
 	}
 	enter := sync.OnceFunc(s.Enter)
 	result, err := ex.runSession(ctx, created.ID, s, enter)
-	ctx = context.WithoutCancel(ctx)
 	if err != nil {
-		result = ex.awaitStart(ctx, created.ID)
+		result = ex.awaitStart(context.WithoutCancel(ctx), created.ID)
 	}
 	if !result.Running && result.Pid == 0 && result.ExitCode != 0 { // the engine has written the reason to the output
 		return 0, runtime.ErrNotStarted
 	}
 	enter()
-	result.ExecID = created.ID
-	matches := func(p *host.Process) bool { return p.Getenv(sessionEnv) == mark }
-	if err := ex.killExec(ctx, id, matches, result); err != nil {
-		ex.engine.log.Warn("cannot kill a session's processes; they may still be running", "container", id, "err", err)
-	}
 	if err != nil {
 		return 0, fmt.Errorf("exec in container %s: %w", id, err)
 	}
 	return result.ExitCode, nil
 }
 
-func sessionEnviron(mark string, s runtime.Streams) []string {
+func sessionEnviron(s runtime.Streams) []string {
 	if s.TTY {
-		return []string{sessionEnv + mark, "TERM=xterm"}
+		return []string{"TERM=xterm"}
 	}
-	return []string{sessionEnv + mark}
+	return nil
 }
 
 // runSession starts a command and serves its streams until it has exited or ctx ends. If it sees the command's
@@ -105,12 +91,12 @@ func (ex *executor) runSession(
 }
 
 // awaitStart waits briefly for the process of an abandoned command. The engine starts the process even if the client
-// has gone, and the process can be killed only once it exists.
+// has gone, and then the container counts as entered.
 func (ex *executor) awaitStart(ctx context.Context, execID string) container.ExecInspect {
 	ctx, cancel := context.WithTimeout(ctx, shortTimeout)
 	defer cancel()
 	started := func(e container.ExecInspect) bool { return e.Pid != 0 || !e.Running }
-	last, _ := ex.awaitExec(ctx, execID, started) // without a pid, the processes are still found by their mark
+	last, _ := ex.awaitExec(ctx, execID, started) // in doubt, the process exists
 	return last
 }
 

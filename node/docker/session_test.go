@@ -14,7 +14,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -25,7 +24,7 @@ func TestSessions(t *testing.T) {
 	id := f.run(t, p).ID
 	t.Run("attach", func(t *testing.T) { f.testAttach(t, id) }) // first: it waits until the container is ready
 	t.Run("exec", func(t *testing.T) { f.testExec(t, id) })
-	t.Run("no process is left", func(t *testing.T) { f.testAbandonedExec(t, id) })
+	t.Run("work outlives its session", func(t *testing.T) { f.testAbandonedExec(t, id) })
 	t.Run("dial", func(t *testing.T) {
 		conn, err := f.DialPod(t.Context(), p.UID, 8080)
 		check(t, err)
@@ -114,16 +113,21 @@ func (f *fixture) testExec(t *testing.T, id string) {
 	})
 }
 
+// P18: a command and its background job finish after the client has gone and the agent has restarted, also if they
+// write more output than a pipe holds.
 func (f *fixture) testAbandonedExec(t *testing.T, id string) {
-	runUntilOutput(t, "", "started", func(ctx context.Context, s runtime.Streams) error {
-		_, err := f.ExecSession(ctx, id, []string{"sh", "-c", "setsid sleep 1000 & echo started; sleep 1001"}, s)
-		return err
-	})
-	group, err := f.cgroupOf(t.Context(), id)
-	check(t, err)
-	for pid, p := range host.CgroupProcesses(group) {
-		if p.Getenv(sessionEnv) != "" {
-			t.Errorf("process %d of a session still runs", pid)
+	const script = `work() { until [ -e $0.go ]; do sleep .05; done; seq 100000 && touch $0.$1; }
+work background & echo started; work foreground; wait`
+	const await = `touch $0.go; until [ -e $0.background -a -e $0.foreground ]; do sleep .05; done`
+	for prefix, hasTerminal := range map[string]bool{"/pipe": false, "/terminal": true} {
+		runUntilOutput(t, "", "started", func(ctx context.Context, s runtime.Streams) error {
+			s.TTY = hasTerminal
+			_, err := f.ExecSession(ctx, id, []string{"sh", "-c", script, prefix}, s)
+			return err
+		})
+		check(t, f.reopen(t).CleanUpSessions(t.Context()))
+		if _, _, err := f.Probe(t.Context(), id, []string{"sh", "-c", await, prefix}, hangGuard); err != nil {
+			t.Errorf("%s: the work did not finish: %v", prefix, err)
 		}
 	}
 }
@@ -147,7 +151,7 @@ func (f *fixture) testDebug(t *testing.T, p *corev1.Pod, target string) {
 	if listed := f.listedPod(t, f.Runtime, p).Containers; len(listed) != 1 {
 		t.Errorf("the Pod has %d containers, want only its own", len(listed))
 	}
-	check(t, f.reopen(t).CleanUpSessions(t.Context(), []string{target}))
+	check(t, f.reopen(t).CleanUpSessions(t.Context()))
 	if _, err := f.engine.inspect(t.Context(), id); err == nil {
 		t.Error("the debug container is left after a restart")
 	}

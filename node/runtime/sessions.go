@@ -19,8 +19,8 @@ var (
 
 // Sessions gives users access to running Pods. Unlike the rest of Runtime, these methods are not idempotent.
 type Sessions interface {
-	// ExecSession runs a command in a running container and returns its exit code. When the command or ctx ends, all
-	// processes that the command has started are killed.
+	// ExecSession runs a command in a running container and returns its exit code. When ctx ends, the streams are
+	// closed. As with `docker exec`, no process is killed.
 	ExecSession(ctx context.Context, id string, command []string, streams Streams) (exitCode int, err error)
 
 	// Attach connects streams to a container's main process, until its output or ctx ends.
@@ -36,9 +36,8 @@ type Sessions interface {
 	// WaitDebug blocks until a debug container has exited, and returns its exit code.
 	WaitDebug(ctx context.Context, id string) (exitCode int, err error)
 
-	// CleanUpSessions removes what a killed agent has left behind: all debug containers, and the processes of sessions
-	// in the given containers. No session may be open.
-	CleanUpSessions(ctx context.Context, ids []string) error
+	// CleanUpSessions removes the debug containers that a killed agent has left behind. No session may be open.
+	CleanUpSessions(ctx context.Context) error
 }
 
 // Streams are the input and output of a session. Streams that the client has not asked for are nil.

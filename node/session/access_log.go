@@ -67,15 +67,6 @@ func (v *accessLog) all() []access {
 	return v.list
 }
 
-// containerIDs returns the IDs of the containers that have been accessed.
-func (v *accessLog) containerIDs() (ids []string) {
-	for _, old := range v.all() {
-		ids = append(ids, old.ID)
-	}
-	slices.Sort(ids)
-	return slices.Compact(ids)
-}
-
 // add records an access, and drops the accesses for which expired returns true. It does nothing if the access is a
 // duplicate.
 func (v *accessLog) add(next access, expired func(access) bool) (added bool, err error) {

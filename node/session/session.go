@@ -64,8 +64,8 @@ func New(rt runtime.Runtime, dir string, log *slog.Logger) *Manager {
 // Run accepts sessions until ctx is done. Then it closes them, and removes the debug containers. It may be called only
 // once.
 func (m *Manager) Run(ctx context.Context, agent Agent) error {
-	if err := m.rt.CleanUpSessions(ctx, m.accesses.containerIDs()); err != nil && ctx.Err() == nil {
-		m.log.Warn("cannot clean up earlier sessions; their processes or debug containers may remain", "err", err)
+	if err := m.rt.CleanUpSessions(ctx); err != nil && ctx.Err() == nil {
+		m.log.Warn("cannot clean up earlier sessions; their debug containers may remain", "err", err)
 	}
 	m.mu.Lock()
 	m.agent, m.runCtx = agent, ctx

@@ -152,7 +152,7 @@ func (f *Fake) WaitDebug(ctx context.Context, id string) (int, error) {
 }
 
 // CleanUpSessions implements runtime.Sessions. It is not recorded as a call, since every agent starts with it.
-func (f *Fake) CleanUpSessions(context.Context, []string) error {
+func (f *Fake) CleanUpSessions(context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, pod := range f.pods {
