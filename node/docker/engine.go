@@ -28,6 +28,7 @@ type engine struct {
 	cluster  string
 	log      *slog.Logger
 	cache    *inspectCache
+	tracker  *tracker
 	freezes  runtime.FreezeGate
 	settings atomic.Pointer[engineSettings] // nil until Info has succeeded
 
@@ -106,6 +107,7 @@ func newEngine(config Config) (*engine, error) {
 		cluster: config.Cluster,
 		log:     config.Log,
 		cache:   newInspectCache(),
+		tracker: loadTracker(config.DataDir, config.Cluster),
 		client:  cli,
 	}, err
 }

@@ -11,11 +11,15 @@ import (
 	"github.com/docker/docker/api/types/container"
 )
 
-// list returns this cluster's containers that have all the given labels.
+// list returns this cluster's containers that have all the given labels, also those with stateUnlisted.
 func (e *engine) list(ctx context.Context, labels ...string) ([]container.Summary, error) {
-	ctx, endCall := beginCall(ctx, readTimeout, "list containers")
-	list, err := e.cli().ContainerList(ctx, container.ListOptions{All: true, Filters: e.labelFilter(labels...)})
-	return slices.DeleteFunc(list, e.hasInheritedLabels), endCall(err)
+	listCtx, endCall := beginCall(ctx, readTimeout, "list containers")
+	list, err := e.cli().ContainerList(listCtx, container.ListOptions{All: true, Filters: e.labelFilter(labels...)})
+	if err := endCall(err); err != nil {
+		return nil, err
+	}
+	unlisted, err := e.findUnlisted(ctx, list, labels...)
+	return append(slices.DeleteFunc(list, e.hasInheritedLabels), unlisted...), err
 }
 
 // hasInheritedLabels reports whether a container merely inherited its labels: `docker commit` stores them in an image,
@@ -124,7 +128,10 @@ func (e *engine) stop(ctx context.Context, id string, grace time.Duration) error
 	ctx, cancel := withTimeout(ctx, grace+changeTimeout, "stop container "+id)
 	defer cancel()
 	err := e.cli().ContainerStop(ctx, id, container.StopOptions{Timeout: &seconds})
-	if err == nil || cerrdefs.IsNotFound(err) || cerrdefs.IsNotModified(err) {
+	if cerrdefs.IsNotFound(err) {
+		return e.stopUnlisted(ctx, id, grace)
+	}
+	if err == nil || cerrdefs.IsNotModified(err) {
 		e.cache.invalidate(id)
 		return nil
 	}
@@ -151,5 +158,12 @@ func (e *engine) remove(ctx context.Context, id string, options container.Remove
 		e.log.Warn("anonymous volumes are kept: their data could not be saved", "container", id)
 	}
 	ctx, endCall := beginCall(ctx, changeTimeout, "remove container "+id)
-	return endCall(ignoreNotFound(e.cli().ContainerRemove(ctx, id, options)))
+	err := e.cli().ContainerRemove(ctx, id, options)
+	if cerrdefs.IsNotFound(err) {
+		err = e.stopUnlisted(ctx, id, 0)
+	}
+	if err == nil {
+		e.tracker.forget(id)
+	}
+	return endCall(err)
 }

@@ -73,6 +73,9 @@ func (e *engine) storedSpecOf(ctx context.Context, c *container.Summary) (stored
 	if cached := e.cache.spec(c.ID); cached.pod != nil {
 		return cached, nil
 	}
+	if c.State == stateUnlisted {
+		return storedSpec{pod: decodePod(c.Labels)}, nil
+	}
 	inspected, err := e.inspect(ctx, c.ID)
 	if err != nil {
 		return storedSpec{}, err

@@ -39,6 +39,7 @@ func (pl *podLister) Pods(ctx context.Context) ([]runtime.Pod, error) {
 	if err != nil {
 		return nil, err
 	}
+	pl.engine.track(ctx, list)
 	addresses, err := pl.network.sandboxAddresses()
 	if err != nil {
 		return nil, err
@@ -121,7 +122,7 @@ func (pl *podLister) addContainer(
 		Running: stateOf(string(c.State)) == runtime.Running,
 		Created: id.created,
 	}
-	s.Held = s.Running || stateOf(string(c.State)) == runtime.Paused || addresses[c.ID].IsValid()
+	s.Held = s.Running || c.State == container.StatePaused || c.State == stateUnlisted || addresses[c.ID].IsValid()
 	s.IP = pl.sandboxIP(manifest, addresses[c.ID])
 	// A sandbox without a network does not count as running, because no container may start in it.
 	s.Running = s.Running && (manifest.Spec.HostNetwork || s.IP.IsValid())
@@ -177,6 +178,9 @@ func (pl *podLister) describeInstance(
 func (pl *podLister) inspectCached(
 	ctx context.Context, c *container.Summary, id identity, p *corev1.Pod,
 ) (runtime.Container, error) {
+	if c.State == stateUnlisted {
+		return describeUnlisted(id), nil
+	}
 	ttl := cacheTTL
 	if id.container == sandboxName {
 		ttl = sandboxCacheTTL

@@ -73,6 +73,9 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		return runtime.Sandbox{}, err
 	}
 	if !usable {
+		if err := sm.leaveUnlistedSandbox(ctx, p.UID); err != nil {
+			return runtime.Sandbox{}, err
+		}
 		if err := sm.engine.checkComposeStopped(ctx, p); err != nil {
 			return runtime.Sandbox{}, err
 		}
