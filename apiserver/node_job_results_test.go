@@ -79,6 +79,7 @@ func TestJobLogTailIsRedacted(t *testing.T) {
 		"in a URL":         {lines: "db://u:p%40ss+word@db", want: "db://u:(hidden)@db"},
 		"in base64":        {lines: "cEBzcyB3b3Jk", want: "(hidden)"},
 		"a line of a key":  {lines: "bad key: second-line", want: "bad key: (hidden)"},
+		"a part of a line": {lines: "bad key: second", want: "bad key: (hidden)"},
 		"cut by the agent": {lines: "ss word" + strings.Repeat(".", 2037) + "\nend", want: "end"},
 		"changed since":    {lines: "login " + password, rotated: true, want: "(not shown"},
 	} {

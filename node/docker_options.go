@@ -10,7 +10,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
-	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -29,9 +28,6 @@ const (
 	minCheckDelay = 250 * time.Millisecond
 	// checkDelayDivisor bounds how late a container becomes ready: by that fraction of the time that it took to start.
 	checkDelayDivisor = 8
-	// minConcealed is the length from which hidden values are replaced in a probe's output. Shorter ones would match
-	// other words, and give themselves away.
-	minConcealed = 4
 )
 
 // optionsOf returns a container's options. If they cannot be read, startContainer says so and starts nothing.
@@ -65,17 +61,6 @@ func (t probeTarget) expand(command []string) []string {
 
 func (t probeTarget) isImageCheck(command []string) bool {
 	return t.ImageCheck != nil && slices.Equal(command, t.ImageCheck.Command)
-}
-
-// conceal removes the values of hidden variables from a command's output.
-func (t probeTarget) conceal(output []byte) []byte {
-	var values []string
-	for _, pair := range t.HiddenEnv {
-		if value := valueOf(pair); len(value) >= minConcealed {
-			values = append(values, value)
-		}
-	}
-	return []byte(redact.Values(string(output), values...))
 }
 
 func valueOf(pair string) string {

@@ -65,6 +65,7 @@ func (m *probeManager) start(
 		startupPassed: o.healthOf(inst).Started,
 		publish:       m.publish,
 	}
+	p.mountedSecrets = func() []*corev1.Secret { return m.files.SecretsOf(p.pod) }
 	m.probers.Go(func() { p.run(ctx, livenessCtx) })
 }
 

@@ -36,15 +36,16 @@ type probeResult struct {
 
 // prober runs the probes of one container instance: startup first, then readiness and liveness at the same time.
 type prober struct {
-	rt            runtime.Runtime
-	execSlots     chan struct{} // one token per running command
-	recorder      *eventRecorder
-	pod           *corev1.Pod
-	target        probeTarget
-	started       time.Time         // when the container instance started
-	startupPassed bool              // the startup probe succeeded before the agent restarted
-	triedLiveness bool              // belongs to the readiness probe's goroutine
-	publish       func(probeResult) // may be called from any goroutine
+	rt             runtime.Runtime
+	execSlots      chan struct{} // one token per running command
+	recorder       *eventRecorder
+	pod            *corev1.Pod
+	target         probeTarget
+	mountedSecrets func() []*corev1.Secret // may be nil
+	started        time.Time               // when the container instance started
+	startupPassed  bool                    // the startup probe succeeded before the agent restarted
+	triedLiveness  bool                    // belongs to the readiness probe's goroutine
+	publish        func(probeResult)       // may be called from any goroutine
 }
 
 // run probes until ctx is done, the startup probe has failed, or nothing is left to probe. The startup and liveness
@@ -200,7 +201,10 @@ func (p *prober) execProbe(ctx context.Context, command []string, timeout time.D
 	defer cancel()
 	err := runExecProbe(ctx, p.rt, func() (int, []byte, error) {
 		code, output, err := p.rt.Probe(ctx, p.target.ID, p.target.expand(command), timeout)
-		return code, p.target.conceal(output), err
+		if code != 0 { // otherwise nobody reads it
+			output = p.redactOutput(output)
+		}
+		return code, output, err
 	})
 	if errors.Is(err, runtime.ErrProbeTimeout) && !errors.As(err, new(probeUnknown)) {
 		return errTimeout

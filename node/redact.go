@@ -17,6 +17,8 @@ const (
 	// minRedacted is the length from which a value is removed from messages. Secrets also hold ports and words such
 	// as "true".
 	minRedacted = 6
+	// minHidden replaces minRedacted for hidden variables in the output of a probe.
+	minHidden = 4
 	// maxRedacted limits the texts that are kept for a Pod whose Secrets keep changing. The oldest are dropped.
 	maxRedacted = 4096
 	// maxValueBytes limits the work for a large file. The rest of it is not searched for.
@@ -45,17 +47,50 @@ func (r *redactor) addSecret(pod *corev1.Pod, secret *corev1.Secret) {
 // addEnv remembers those variables of a container that may come from a Secret. Any other may be encrypted in Git, so
 // it is hidden where the engine repeats it with its name.
 func (r *redactor) addEnv(pod *corev1.Pod, c *corev1.Container, env []string) {
-	importsSecret := slices.ContainsFunc(c.EnvFrom, func(e corev1.EnvFromSource) bool { return e.SecretRef != nil })
 	for _, pair := range env {
 		name, value, _ := strings.Cut(pair, "=")
-		i := slices.IndexFunc(c.Env, func(e corev1.EnvVar) bool { return e.Name == name })
-		hasKeyRef := i >= 0 && c.Env[i].ValueFrom != nil && c.Env[i].ValueFrom.SecretKeyRef != nil
-		if hasKeyRef || i < 0 && importsSecret {
+		isDeclared := slices.ContainsFunc(c.Env, func(e corev1.EnvVar) bool { return e.Name == name })
+		if mayComeFromSecret(c, name) {
 			r.add(pod, value)
-		} else if i >= 0 || strings.ContainsRune(value, 0) { // not the many variables of Services
+		} else if isDeclared || strings.ContainsRune(value, 0) { // not the many variables of Services
 			r.add(pod, pair)
 		}
 	}
+}
+
+func mayComeFromSecret(c *corev1.Container, variable string) bool {
+	i := slices.IndexFunc(c.Env, func(e corev1.EnvVar) bool { return e.Name == variable })
+	if i < 0 {
+		return slices.ContainsFunc(c.EnvFrom, func(e corev1.EnvFromSource) bool { return e.SecretRef != nil })
+	}
+	return c.Env[i].ValueFrom != nil && c.Env[i].ValueFrom.SecretKeyRef != nil
+}
+
+// redactOutput removes secret values, and their parts, from what a probe's command has printed. It takes the variables
+// from the container, because their Secrets may have changed since, or were sent to an earlier agent.
+func (p *prober) redactOutput(output []byte) []byte {
+	var values []string
+	for _, pair := range p.target.Env {
+		if name, value, _ := strings.Cut(pair, "="); mayComeFromSecret(p.target.Container, name) {
+			values = append(values, value)
+		}
+	}
+	var mounted []*corev1.Secret
+	if p.mountedSecrets != nil {
+		mounted = p.mountedSecrets()
+	}
+	for _, secret := range mounted {
+		for _, value := range secret.Data {
+			values = append(values, string(value[:min(len(value), maxValueBytes)]))
+		}
+	}
+	values = slices.DeleteFunc(values, func(v string) bool { return len(v) < minRedacted || isPartOfName(p.pod, v) })
+	for _, pair := range p.target.HiddenEnv {
+		if value := valueOf(pair); len(value) >= minHidden {
+			values = append(values, value)
+		}
+	}
+	return []byte(redact.Parts(string(output), values...))
 }
 
 func (r *redactor) add(pod *corev1.Pod, value string) {

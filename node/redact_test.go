@@ -70,3 +70,17 @@ func TestP11ProbeEventRepeatsNoSecret(t *testing.T) {
 		wantRedacted(t, c)
 	})
 }
+
+func TestP11ProbeEventRepeatsNoPartOfASecret(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.server.config = secretWith("postgres://app:canary@db")
+		c.engine.OnExec(func(runtime.Container, []string) (int, []byte, error) {
+			return 1, []byte("cannot use canary"), nil
+		})
+		c.server.bind(aPod("web", secretEnv, withReadinessProbe))
+		c.advance(time.Minute)
+		c.restart()
+		c.advance(time.Minute)
+		wantRedacted(t, c)
+	})
+}

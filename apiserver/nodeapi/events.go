@@ -13,7 +13,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
-	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -79,7 +78,7 @@ func writeEvent(tx *state.Txn, e *corev1.Event) {
 	e = e.DeepCopy()
 	pod, exists := state.Get[*corev1.Pod](tx, state.Key{Namespace: e.Namespace, Name: e.InvolvedObject.Name})
 	if exists {
-		e.Message = conceal.Message(tx, e.Message, pod)
+		e.Message = redactEvent(tx, e, pod)
 	}
 	e.Labels = eventLabels(tx, e, pod)
 	if len(e.Message) > maxEventMessageBytes {

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
-	"github.com/mainstay-cluster/mainstay/internal/redact"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -33,10 +33,23 @@ func redactStatus(r state.Reader, pod *corev1.Pod, status *corev1.PodStatus) {
 				s.Waiting.Message = conceal.Message(r, s.Waiting.Message, pod)
 			}
 			if s.Terminated != nil {
-				s.Terminated.Message = conceal.Message(r, s.Terminated.Message, pod)
+				message, output := object.SplitMessage(s.Terminated)
+				s.Terminated.Message = conceal.Message(r, message+conceal.Output(r, output, pod), pod)
 			}
 		}
 	}
+}
+
+// redactEvent returns the message of an Event without the values that are encrypted in its Pod. The node has removed
+// those of Secrets.
+func redactEvent(r state.Reader, e *corev1.Event, pod *corev1.Pod) string {
+	message := e.Message
+	title, result := object.SplitProbeEvent(message)
+	isOutput := result != "" && object.EventWithoutOutput(e.Reason, message) == title
+	if isOutput {
+		message = title + ": " + conceal.Output(r, result, pod)
+	}
+	return conceal.Message(r, message, pod)
 }
 
 // redactLogTail redacts the values of Secrets in the termination messages of a declared Job's Pod. These messages hold
@@ -54,7 +67,7 @@ func redactLogTail(r state.Reader, pod *corev1.Pod, status *corev1.PodStatus) {
 			case versions != versionsAtStart:
 				term.Message = logTailOmitted
 			case len(values) > 0:
-				term.Message = redact.Values(dropTruncatedLine(term.Message), values...)
+				term.Message = conceal.Output(r, dropTruncatedLine(term.Message), pod, values...)
 			}
 		}
 	}

@@ -29,6 +29,22 @@ func Message(r state.Reader, message string, about ...object.Object) string {
 	return replacerOf(values).Replace(message)
 }
 
+// Output is like Message for what a Pod's container has printed. It also hides the given secrets, and parts of values.
+func Output(r state.Reader, output string, pod *corev1.Pod, secrets ...[]byte) string {
+	if output == "" {
+		return ""
+	}
+	sources := Sources{View: r}
+	values := withoutNameParts(pod, sources.valuesUsedBy(pod))
+	for _, secret := range secrets {
+		values = append(values, string(secret))
+	}
+	if len(values) == 0 {
+		return output
+	}
+	return redact.Parts(output, values...)
+}
+
 // Path returns the path of a rule of a route, unless it comes from an encrypted value. ok is false if it is hidden.
 func Path(r state.Reader, route object.Object, path string) (shown string, ok bool) {
 	sources := Sources{View: r}

@@ -71,11 +71,7 @@ func (*Secret) Type() string { return "string" }
 func Values[T string | []byte](text string, values ...T) string {
 	var forms []string
 	for _, value := range values {
-		forms = append(forms, base64.RawStdEncoding.EncodeToString([]byte(value)))
-		for line := range strings.Lines(string(value)) {
-			line = strings.TrimSpace(line)
-			forms = append(forms, line, url.QueryEscape(line), url.PathEscape(line))
-		}
+		forms = append(forms, formsOf(string(value))...)
 	}
 	slices.SortFunc(forms, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // longest match first
 	var pairs []string
@@ -85,4 +81,14 @@ func Values[T string | []byte](text string, values ...T) string {
 		}
 	}
 	return strings.NewReplacer(pairs...).Replace(text)
+}
+
+// formsOf returns how a value may appear in a text. Some forms may be empty.
+func formsOf(value string) []string {
+	forms := []string{base64.RawStdEncoding.EncodeToString([]byte(value))}
+	for line := range strings.Lines(value) {
+		line = strings.TrimSpace(line)
+		forms = append(forms, line, url.QueryEscape(line), url.PathEscape(line))
+	}
+	return forms
 }
