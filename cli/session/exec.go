@@ -40,8 +40,8 @@ func ExecCommand() *cobra.Command {
 		Long: `Run a command in a container of a Pod, and exit with its exit code. This requires permission for
 pods/exec, except for root on a server. The audit log records every session.
 
-The Pod and container are selected as in "mainstay logs". When the command exits, all processes that
-it started are killed. "mainstay describe pod" shows who has run a command in a container, until the
+The Pod and container are selected as in "mainstay logs". If the connection is lost, the command
+keeps running. "mainstay describe pod" shows who has run a command in a container, until the
 container is replaced.`,
 		Example: `  # Run a command in a Pod
   mainstay exec web-7d4b9c-x2x5p -- ls /data
