@@ -73,7 +73,8 @@ func (ga *gpuAllocator) reserve(ctx context.Context, p *corev1.Pod, labels map[s
 	free, _ := host.FindGPUs(ga.root)
 	total := len(free)
 	for _, c := range holders {
-		if c.Labels[labelUID] != string(p.UID) && stateOf(string(c.State)) != runtime.Exited {
+		mayRun := stateOf(string(c.State)) != runtime.Exited || c.State == stateUnlisted
+		if mayRun && c.Labels[labelUID] != string(p.UID) {
 			taken := gpusIn(c.Labels)
 			free = slices.DeleteFunc(free, func(uuid string) bool { return slices.Contains(taken, uuid) })
 		}
