@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -56,4 +57,40 @@ func TestInitSaysRunsOnlyOfWhatWillWork(t *testing.T) {
 		"caddy Project cannot run the proxy caddy finds no containers",
 		"wiki Project waits for files ./wiki.yml; /root/pages",
 		"edge Project built in traefik; no route for nas")
+}
+
+func TestP11InitFindsEveryFileOfVariables(t *testing.T) {
+	for name, tc := range map[string]struct{ project, envFile, file, ignored, other string }{
+		"at the root":           {file: ".env"},
+		"ignored at the root":   {file: ".env", ignored: ".env"},
+		"with a suffix":         {project: "shop/", envFile: ".env.production", file: "shop/.env.production"},
+		"with any name":         {project: "shop/", envFile: "../config/vars", file: "config/vars"},
+		"in an ignored folder":  {envFile: "private/db.env", file: "private/db.env", ignored: "private/"},
+		"beside kustomizations": {project: "shop/", file: "shop/.env", other: "web/kustomization.yaml"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			files := map[string]string{
+				".gitignore":                tc.ignored,
+				tc.project + "compose.yaml": "services: {db: {image: db, env_file: [" + tc.envFile + "]}}\n",
+				tc.file:                     "DB_PASSWORD=sesame\n",
+			}
+			if tc.other != "" {
+				files[tc.other], files["web/a.yaml"] = "resources: [a.yaml]\n", configMap("a", "b")
+			}
+			inDirectory(t, files)
+			if _, err := git.PlainInit(".", false); err != nil {
+				t.Fatal(err)
+			}
+			got := strings.Join(strings.Fields(run(t, "init").out), " ")
+			wantParts(t, got, "secret variables in "+tc.file+",")
+			if tc.ignored != "" {
+				wantParts(t, got, "git add --force "+tc.file)
+			}
+			run(t, "key", "create", "--file", filepath.Join(t.TempDir(), "key"))
+			result := run(t, "secret", "encrypt", "--keys", "PASS", tc.file)
+			if !strings.Contains(textOfFile(t, tc.file), "DB_PASSWORD=ENC[") {
+				t.Errorf("the advice does not work: %+v", result)
+			}
+		})
+	}
 }

@@ -113,6 +113,9 @@ func (w *Workspace) encryptFile(path, keys string) ([]byte, error) {
 		return nil, nil
 	}
 	format := formatOf(path)
+	if keys != "" && sops.FormatOf(path) == sops.Binary { // an env_file may have any name
+		format = sops.Dotenv
+	}
 	objects := manifestsIn(format, plain)
 	if err := errors.Join(checkEncryptable(path, plain), checkSecrets(objects)); err != nil {
 		return nil, inFile(path, err)

@@ -86,11 +86,12 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 			r.charts = append(r.charts, path.Dir(file.Path))
 		}
 	}
-	own, projects := cmp.Or(repository.Subdir(), "."), map[string]bool{}
+	own := cmp.Or(repository.Subdir(), ".")
 	for _, file := range files {
-		if dir := path.Dir(file.Path); compose.IsFileName(file.Path) && isWithin(dir, own) && !projects[dir] {
-			projects[dir] = true
-			r.scanEnvFiles(ctx, repository, dir)
+		if compose.IsFileName(file.Path) && isWithin(path.Dir(file.Path), own) {
+			if err := r.scanEnvFiles(ctx, repository, file.Path); err != nil {
+				return nil, err
+			}
 		}
 		if file.Mode != filetree.ModeFile || !source.IsManifest(file.Path) {
 			continue

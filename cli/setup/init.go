@@ -123,9 +123,7 @@ func (in *initializer) run(cmd *cobra.Command, dir string) error {
 		return err
 	}
 	in.dir = onDisk(in.path)
-	if in.sort == Compose {
-		in.envFiles = found.EnvFiles
-	}
+	in.envFiles = found.EnvFiles
 	if err := in.askIfNew(cmd); err != nil {
 		return err
 	}

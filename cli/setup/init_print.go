@@ -106,7 +106,8 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "Fetch the charts and other remote inputs, and look at them too:\n"+
 			"mainstay lock "+dir+" && mainstay init "+dir)
 	}
-	isEncrypted := len(in.envFiles.Encrypted) > 0
+	env := in.deployedEnvFiles()
+	isEncrypted := len(env.Encrypted) > 0
 	for _, d := range in.set.Survey.Objects {
 		isEncrypted = isEncrypted || d.HasPlaceholders() && d.File.IsEncrypted(d.Place().Path)
 	}
@@ -127,7 +128,7 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "Give the servers the age key of the SOPS files, with --key-file.",
 			"Optionally, let Git merge branches that change the same SOPS file:\nmainstay secret merge --install")
 	}
-	toEncrypt := len(secrets) + len(in.set.Survey.Unopened) + len(in.envFiles.Ignored) + len(in.envFiles.Plain)
+	toEncrypt := len(secrets) + len(in.set.Survey.Unopened) + len(env.Ignored) + len(env.Plain)
 	if in.hasProblem(object.CodeMissingKey) || toEncrypt > 0 && !isEncrypted {
 		steps = append(steps, "Create the key for Secrets and generated passwords, unless you have one:\n"+
 			"mainstay key create")
@@ -142,8 +143,9 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "Save the keys of the Sealed Secrets controller, and encrypt them before you commit:\n"+
 			"kubectl get secret -A -l "+sealed.KeyLabel+" -o yaml >"+keys+" && mainstay secret encrypt "+keys)
 	}
+	steps = append(steps, in.envFileSteps(env)...)
 	if in.sort == Compose {
-		steps = slices.Concat(steps, in.envFileSteps(), in.problemSteps(), in.projectSteps())
+		steps = slices.Concat(steps, in.problemSteps(), in.projectSteps())
 	}
 	steps = slices.Concat(steps, in.guardSteps(), in.decisions)
 	if _, err := os.Stat(filepath.Join(in.dir, "kustomization.yaml")); err != nil && in.sort == Flux {
@@ -212,9 +214,9 @@ func (in *initializer) missingSecrets() (secrets []string) {
 }
 
 // envFileSteps says how the variables get into Git.
-func (in *initializer) envFileSteps() (steps []string) {
-	ignored := in.onDisk(in.envFiles.Ignored)
-	if files := slices.Concat(ignored, in.onDisk(in.envFiles.Plain)); len(files) > 0 {
+func (in *initializer) envFileSteps(env EnvFiles) (steps []string) {
+	ignored := in.onDisk(env.Ignored)
+	if files := slices.Concat(ignored, in.onDisk(env.Plain)); len(files) > 0 {
 		steps = append(steps, fmt.Sprintf("Encrypt the secret variables in %s, and check that you have missed none. "+
 			"Images, ports, paths and hosts must stay readable. Compose itself needs a plain copy:\n"+
 			"mainstay secret encrypt --keys 'PASS|SECRET|TOKEN|KEY' %s", display.ListSome(files, 3, ", "),

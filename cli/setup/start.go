@@ -38,7 +38,7 @@ func (in *initializer) startStep(isEncrypted bool) string {
 			up += " --branch " + output.ShellWord(branch)
 		}
 		if key != "" {
-			text = "Commit and push. Copy the key to the server, and start the cluster there, as root:"
+			text = "Commit and push. Copy the key to the server, outside Git, and start the cluster there, as root:"
 			key = filepath.Base(key)
 		}
 	}

@@ -40,11 +40,15 @@ type envFile struct {
 	name, format string
 	into         variables
 	outer        variables // they take precedence in the file's own interpolation
+	hasLabels    bool      // it is a label_file
 	plainPath    string    // see Variable.PlainFile
 }
 
 // readEnvFile adds the variables of a file to f.into. The error may be a *source.PathError.
 func (r *reader) readEnvFile(ctx context.Context, f envFile) error {
+	if !f.hasLabels {
+		r.VariableFiles = append(r.VariableFiles, f.name)
+	}
 	content, file, err := r.readAs(ctx, f.name, encrypted.Env)
 	if err != nil {
 		return err
@@ -186,7 +190,7 @@ func (r *reader) addEnvFiles(ctx context.Context, name string, service *node) {
 		r.readServiceEnvFile(ctx, f, key.Child("env_file", i), item)
 	}
 	for i, item := range service.get("label_file").list() {
-		err := r.readEnvFile(ctx, envFile{name: item.text(), into: labels})
+		err := r.readEnvFile(ctx, envFile{name: item.text(), into: labels, hasLabels: true})
 		r.checkFile(err, key.Child("label_file", i), item, item.text())
 	}
 	r.addDefaults(service, "environment", environment)

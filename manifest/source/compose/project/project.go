@@ -41,7 +41,9 @@ type Project struct {
 	Files     []string // its Compose files, relative to the repository's root; the main file is first
 	// Included are those of Files that belong to the project as a whole, rather than through extends.
 	Included []string
-	Notes    []source.Note
+	// VariableFiles are the paths of the env files that it refers to, even if they are missing or ignored by Git.
+	VariableFiles []string
+	Notes         []source.Note
 	// Encrypted are the SOPS files that have been read, and Placeholders stand for their values.
 	Encrypted    []source.EncryptedFile
 	Placeholders encrypted.Placeholders

@@ -60,7 +60,7 @@ type reader struct {
 }
 
 // Read reads the project whose main file has this path in the repository. The error may be source.Problems. The project
-// then has only its Name, Dir, Root, Files and Included, as far as they are known.
+// then has only its Name, Dir, Root, Files, Included and VariableFiles, as far as they are known.
 func Read(ctx context.Context, repository *source.Repository, file string) (*Project, error) {
 	silenceLog()
 	p := &Project{Project: &types.Project{}, Root: repository.DisplayPath(file), Repository: repository}
@@ -112,6 +112,7 @@ func (r *reader) newScope(ctx context.Context, dir string, vars variables) scope
 	switch {
 	case entry.Mode == filetree.ModeIgnored:
 		s.isIgnored = true
+		r.VariableFiles = append(r.VariableFiles, name)
 		r.note(object.CodeSkipped, at.place, "is ignored by Git, so its variables do not count: "+s.commitRemedy())
 	case !isNotExist(err) && entry.Mode != filetree.ModeDir:
 		own := variables{}
