@@ -9,14 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/go-git/go-git/v5/plumbing"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
-
-	"github.com/go-git/go-git/v5/plumbing"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
+	"github.com/mainstay-cluster/mainstay/manifest/keyscan"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -91,6 +91,9 @@ type follower struct {
 	failingSince time.Time       // when the first of those failures occurred
 	inSyncAt     time.Time       // of the last poll; zero if it did not find the active commit
 	loggedError  string          // the last error logged; "" after a success
+
+	keyScanner  keyscan.Scanner
+	scannedHead plumbing.Hash
 
 	cancelledLoads int // consecutive loads that a newer head has cancelled
 }
@@ -237,7 +240,7 @@ func (f *follower) handleSuccess(ctx context.Context, tip head) time.Duration {
 	}
 	f.failures = 0
 	f.loggedError = ""
-	if err := f.clearError(ctx, tip); err != nil {
+	if err := errors.Join(f.clearError(ctx, tip), f.scanForKeys(ctx, tip)); err != nil {
 		f.log.Debug("record the head", "err", err)
 		return writeRetryDelay
 	}

@@ -42,6 +42,7 @@ var rules = []rule{
 	{kindCluster, always(clusterPart(partIdentity)), judgeRefusedNode},
 	{kindCluster, always(clusterPart(partRepository)), judgeRepository},
 	{kindCluster, always(clusterPart(partCA)), judgeAuthority},
+	{kindCluster, always(clusterPart(partKey)), judgeExposedKeys},
 	partRule(encryptionOf, judgeEncryption),
 	objectRule(judgeRevision),
 	objectRule(judgeGitToken),

@@ -103,6 +103,7 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	if err != nil {
 		return err
 	}
+	notes = append(worktree.ExposedKeys(cmd.Context(), tree, path), notes...)
 	problems = remote.OnePerHost(problems)
 	report := Report{Problems: append([]object.Problem{}, problems...), Notes: append(notes, set.Notes...)}
 	if len(problems) == 0 {

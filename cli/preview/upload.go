@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
@@ -44,6 +45,7 @@ func requestPlan(ctx context.Context, c *client.Client, input planInput, target 
 	}
 	isKnown := func(note object.Problem) bool { return slices.Contains(set.Notes, note) }
 	report.Notes = append(slices.DeleteFunc(report.Notes, isKnown), set.Notes...) // the server has policies of its own
+	report.Notes = append(worktree.ExposedKeys(ctx, input.tree, input.root), report.Notes...)
 	input.applyTrailers(ctx, report, target, set.Objects)
 	if input.isCommit {
 		report.Commit = input.head.Hash.String()

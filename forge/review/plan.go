@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
+	"github.com/mainstay-cluster/mainstay/manifest/keyscan"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -185,7 +186,7 @@ func (r *reviewer) plan(
 	commit.Intent = reading.Intent
 	report, err := simulate.Run(ctx, snap, r.Cluster, desired, commit)
 	deferred := upgrade.Notes(set.Deferrals, tables.Cluster(snap))
-	report.Notes = slices.Concat(reading.Notes, set.Notes, deferred)
+	report.Notes = slices.Concat(keyscan.Notes(ctx, tree), reading.Notes, set.Notes, deferred)
 	return planResult{report: report, manifests: newManifests(&report, desired, secrets)}, err
 }
 

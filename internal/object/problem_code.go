@@ -53,7 +53,7 @@ const (
 	CodeInvalidCertificate ProblemCode = "InvalidCertificate" // clients will reject the certificate
 	CodeReadOnlyAPI        ProblemCode = "ReadOnlyAPI"        // a workload expects to write to the API
 	CodeDeferred           ProblemCode = "Deferred"           // what an upgrade would change waits for a commit
-	CodeExposedKey         ProblemCode = "ExposedKey"         // a file holds the private key of the recipient in Subject
+	CodeExposedKey         ProblemCode = "ExposedKey"         // a file holds the private key of Subject, a recipient
 	CodeRecommendation     ProblemCode = "Recommendation"     // a setting or a step that is advisable
 )
 
