@@ -23,6 +23,7 @@ const (
 	reasonNoQuorum          = "NoQuorum"
 	reasonServerUnreachable = "ServerUnreachable"
 	reasonServerCannotWrite = "ServerCannotWrite"
+	reasonServerLacksKey    = "ServerLacksKey"
 	reasonForgeFailing      = "ForgeFailing"
 )
 
@@ -31,6 +32,7 @@ type Server struct {
 	Name        string
 	Node        string // see NodeOfServer
 	Unreachable bool
+	LacksKey    bool
 	DiskProblem string // why it cannot write, or ""
 }
 
@@ -57,6 +59,11 @@ func NodeOfServer(view state.Reader, name string) string {
 func JudgeServers(servers []Server) (checks []Check) {
 	for _, s := range servers {
 		subject := Ref{Kind: kindServer, Name: s.Name}
+		if s.LacksKey && s.DiskProblem == "" {
+			text := "server " + s.Name + " does not have the cluster's key, so it cannot deploy or back up, " +
+				"and may store Secrets in plain text: restart it with --key-file"
+			checks = append(checks, newAdvisory(subject, reasonServerLacksKey, text, "mainstay server list").Check)
+		}
 		reason, text := reasonServerCannotWrite, withDetail("server "+s.Name+" cannot write", s.DiskProblem)
 		if s.Unreachable {
 			reason, text = reasonServerUnreachable, fmt.Sprintf("server %s is unreachable", s.Name)

@@ -310,10 +310,11 @@ func (s *server) addMembership() {
 		UIURL:    s.cfg.UIURL,
 	})
 	s.gate = join.NewGate(join.Config{
-		Store: s.store,
-		CA:    s.ca,
-		Clock: time.Now,
-		Log:   s.log,
+		HasClusterKey: s.peers.HasClusterKey,
+		Store:         s.store,
+		CA:            s.ca,
+		Clock:         time.Now,
+		Log:           s.log,
 	})
 	s.trust = trust.New(s.peers, trust.Parts{
 		CA:      s.ca,

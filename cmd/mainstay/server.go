@@ -42,8 +42,8 @@ to <data-dir>/admin.sock, which only root and the server's user can access.`,
   mainstay token create --role agent
   mainstay token create --role server
 
-  # Add a server to the cluster
-  mainstay server --join control.example.com:7443 --token mainstay1.…
+  # Add a server to the cluster, with the cluster's key if it has one
+  mainstay server --join control.example.com:7443 --token mainstay1.… --key-file mainstay.key
 
   # List the servers, and permanently remove one
   mainstay server list

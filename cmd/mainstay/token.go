@@ -156,6 +156,10 @@ func joinHint(role string, servers []health.Member) string {
 	}
 	text := "# to join, run on the new host:  mainstay " + joinCommands[role] + " " + output.ShellWord(address) +
 		" --token TOKEN"
+	isEncrypted := slices.ContainsFunc(servers, func(s health.Member) bool { return len(s.EncryptedFor) > 0 })
+	if role == object.RoleServer && isEncrypted {
+		text += " --key-file KEY"
+	}
 	if unreachable {
 		return "# this server is not reachable from other hosts: first restart it with --listen 0.0.0.0:7443\n" + text
 	}

@@ -50,10 +50,11 @@ func (cfg Config) joinServers(
 	}
 	cfg.Log.Info("joining", "server", name, "at", cfg.Join, "advertise", cfg.Advertise)
 	membership, err := cfg.requestJoin(ctx, token, &nodeproto.JoiningServer{
-		Name:    name,
-		Address: cfg.Advertise,
-		Version: cfg.Version,
-		Level:   cfg.Schema.Level(),
+		Name:       name,
+		Address:    cfg.Advertise,
+		Version:    cfg.Version,
+		Level:      cfg.Schema.Level(),
+		Recipients: cfg.Key.Recipients(),
 	})
 	if err != nil {
 		return self, nil, err

@@ -146,15 +146,19 @@ func (o *Observer) observeServers(ctx context.Context) {
 	reported := o.monitor.Observed(sourceServers) // possibly by the previous leader
 	silentSince := map[string]time.Time{}
 	var servers []health.Server
+	keys := peers.KeyRuleOf(o.peers.Store.View(), probed)
 	for _, s := range probed {
 		server := health.Server{Name: s.ID, DiskProblem: s.DiskProblem}
+		server.LacksKey = s.Reachable && !keys.Allows(s.Recipients)
 		if !s.Reachable && s.ID != o.peers.ID {
 			since, known := o.silentSince[s.ID]
 			if !known {
 				since = time.Now()
 			}
 			silentSince[s.ID] = since
-			wasReported := slices.ContainsFunc(reported, func(c health.Check) bool { return c.Subject.Name == s.ID })
+			wasReported := slices.ContainsFunc(reported, func(c health.Check) bool {
+				return c.Subject.Name == s.ID && c.State == health.Down
+			})
 			server.Node = health.NodeOfServer(o.peers.Store.View(), s.ID)
 			server.Unreachable = wasReported || time.Since(since) >= unreachableAfter
 		}

@@ -30,12 +30,14 @@ type Gate struct {
 	limiter *rateLimiter
 }
 
-// Config configures a Gate. All fields are required.
+// Config configures a Gate.
 type Config struct {
 	Store *state.Store
 	CA    *pki.CA
 	Clock func() time.Time
 	Log   *slog.Logger
+	// HasClusterKey checks the public keys of a server that joins. Only this field may be nil.
+	HasClusterKey func(ctx context.Context, recipients []string) (bool, error)
 }
 
 // NewGate creates a Gate.

@@ -30,6 +30,9 @@ func (g *Gate) joinServer(
 	if cluster == nil {
 		return nodeproto.Membership{}, errClusterUnknown
 	}
+	if err := g.checkKey(ctx, token, joining); err != nil {
+		return nodeproto.Membership{}, err
+	}
 	certificates, key, err := g.CA.Export()
 	if err != nil {
 		return nodeproto.Membership{}, err
@@ -55,6 +58,22 @@ func checkServer(s *nodeproto.JoiningServer) error {
 		return fmt.Errorf("%q is not a valid server address: pass --advertise HOST:PORT", s.Address)
 	}
 	return nil
+}
+
+// checkKey refuses a server that would store Secrets in plain text, and could not lead. That does not use up its token.
+func (g *Gate) checkKey(ctx context.Context, token jointoken.Token, joining *nodeproto.JoiningServer) error {
+	if g.HasClusterKey == nil || joining.Level < object.SafeguardsLevel { // an older server does not name its keys
+		return nil
+	}
+	if _, err := g.validToken(g.Store.View(), token, object.RoleServer, ""); err != nil {
+		return err
+	}
+	hasKey, err := g.HasClusterKey(ctx, joining.Recipients)
+	if err != nil || hasKey {
+		return err
+	}
+	return withStatus(http.StatusConflict, fmt.Errorf("the cluster is encrypted, and server %s does not have its key: "+
+		"copy the key file from another server, and pass it with --key-file", joining.Name))
 }
 
 // admitServer counts a use of the token and records the new server as Pending. A server that never became a member may

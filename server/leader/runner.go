@@ -188,6 +188,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		g.Go(func() error { return r.Members.RaiseLevel(ctx) })
 		g.Go(func() error { return r.keepHealthCondition(ctx) })
 		g.Go(func() error { return r.markUnreachableServers(ctx) })
+		g.Go(func() error { return r.stepDownWithoutKey(ctx) })
 		r.startNotifiers(ctx, g)
 		r.startPullRequestReviews(ctx, g)
 		if cluster.Status.Revision != "" && !isBootstrapping(cluster) {
