@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -11,8 +12,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // clusterAtHead starts a cluster whose active commit is the HEAD of the local repository.
@@ -166,4 +169,20 @@ func TestDeletedDataIsReported(t *testing.T) {
 			t.Errorf("%s: %+v", command, got)
 		}
 	}
+}
+
+func TestP13PlanReadsAndPrintsTheClusterOfTrailers(t *testing.T) {
+	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b"), ".staging/mainstay.yaml": ""})
+	c := clusterAtHead(t)
+	scope := trailer.Scope{Name: tables.Cluster(c.store.View()).Name}
+	own := scope.Line(plan.DeleteVolume, "shop/a")
+	commitMessage(t, repo, "Tidy up\n\n"+own+"\nDelete-Volume: shop/b (cluster other)\nDelete-Volume: shop/c\n")
+	c.plan.PendingDeletions = []plan.PendingDeletion{{Claim: "shop/d", Cancel: "Keep-Volume: shop/d"}}
+	wantParts(t, c.run(t, "plan").out, "No changes", "Keep-Volume: shop/d")
+	sent := c.planRequest(t)
+	if got := fmt.Sprint(sent.Deletes, sent.Intent.Ambiguous); got != "[shop/a] [Delete-Volume: shop/c]" {
+		t.Errorf("deleted and ambiguous = %s", got)
+	}
+	c.plan.Scope, c.plan.Volumes = scope, []plan.VolumeChange{{Namespace: "shop", Claim: "e", Provisioned: true}}
+	wantParts(t, c.run(t, "plan").out, "Delete-Volume: shop/e (cluster "+scope.Name+")")
 }

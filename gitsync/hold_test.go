@@ -137,7 +137,7 @@ func TestHeldCommitIsAppliedOnceConfirmed(t *testing.T) {
 	r.remove("apps")
 	rev := c.awaitNotApplied(r.commit("no apps"))
 	s := rev.Status
-	if s.Phase != object.RevisionHeld || s.Confirm != "Delete-Objects: 20" || s.Deleted != 20 ||
+	if s.Phase != object.RevisionHeld || s.Confirm != "Delete-Objects: 20 (cluster home@main)" || s.Deleted != 20 ||
 		s.ProblemsTotal != 20 ||
 		s.Message != "it would delete 20 of 21 objects" {
 		t.Errorf("status = %+v", s)

@@ -65,7 +65,7 @@ func TestRestoreVolumeTrailerIsRecordedOnVolume(t *testing.T) {
 	r, store := withClaim(t)
 	first := r.commit("begin")
 	r.git("checkout", "-q", "-b", "later")
-	asked := r.commit(restoreRequest)
+	asked := r.commit(restoreRequest + " (cluster home@main)")
 	r.git("checkout", "-q", "-")
 	c := follow(t, store, gitsync.Config{Repo: r.dir})
 	c.awaitActive(first)
@@ -96,7 +96,8 @@ func TestP9RestoreVolumeTrailerIsNeverIgnoredSilently(t *testing.T) {
 	head := r.commit("go on")
 	r.git("checkout", "-q", "-")
 	r.git("merge", "-q", "--ff-only", "push")
-	if view := c.awaitActive(head); transferOf(view) != nil || !hasNote(view, head, `data@v1" has no effect`) {
+	view := c.awaitActive(head)
+	if transferOf(view) != nil || !hasNote(view, head, `data@v1 (cluster home@main)" has no effect`) {
 		t.Errorf("task %v, notes %v; want only a note", transferOf(view), revision(view, head).Notes())
 	}
 }

@@ -39,7 +39,7 @@ func (tc mountChange) run(t *testing.T) {
 		c.git.commit(projectFiles(project(tc.after), ""), "change\n\n"+tc.message)
 		c.settle()
 		if tc.held != "" {
-			head, confirm := c.head(), "Replace-Mounts: "+tc.held
+			head, confirm := c.head(), "Replace-Mounts: "+tc.held+" (cluster lives@main)"
 			namesPath := strings.Contains(head.Message, tc.path)
 			if head.Phase != object.RevisionHeld || head.Confirm != confirm || !namesPath {
 				t.Fatalf("the commit is %s (%s; %s), want it held for %s",
@@ -147,7 +147,7 @@ func TestP13FolderThatMovesToDirectoryIsHeld(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runProject(t, commits[0], func(t *testing.T, c *projectCluster) {
 				c.push(commits[1], "")
-				if head := c.head(); head.Confirm != "Replace-Mounts: shop/web" {
+				if head := c.head(); head.Confirm != "Replace-Mounts: shop/web (cluster lives@main)" {
 					t.Errorf("the commit is %s: %s", head.Phase, head.Message)
 				}
 			})

@@ -20,7 +20,7 @@ func (in planInput) withIntent(ctx context.Context, target *planTarget) planInpu
 		Message:  in.head.Message,
 		Objects:  in.repo.Storer,
 		History:  intent.LocalHistory(ctx, in.repo.Storer),
-		Branches: in.branches,
+		Branches: func() (map[string]plumbing.Hash, error) { return in.branches(target.cluster.Status.Branch) },
 	}, intent.TargetOf(&target.cluster, target.revisions))
 	if in.newMessage(target) == "" {
 		in.reading.Ambiguous, in.reading.OtherRenames = nil, nil
@@ -32,8 +32,9 @@ func (in planInput) withIntent(ctx context.Context, target *planTarget) planInpu
 	return in
 }
 
-// branches returns the branches that the cluster sees: those of the clone's remotes, or else its own.
-func (in planInput) branches() (map[string]plumbing.Hash, error) {
+// branches returns the branches that the cluster sees: those of the clone's remotes, or else its own. Its own
+// count only if they include the followed one.
+func (in planInput) branches(followed string) (map[string]plumbing.Hash, error) {
 	refs, err := in.repo.References()
 	if err != nil {
 		return nil, err
@@ -50,7 +51,7 @@ func (in planInput) branches() (map[string]plumbing.Hash, error) {
 		}
 		return nil
 	})
-	if len(remote) > 0 {
+	if len(remote) > 0 || local[followed].IsZero() {
 		return remote, err
 	}
 	return local, err

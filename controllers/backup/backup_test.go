@@ -365,6 +365,9 @@ func TestBackupOutlivesItsClaimAndItsVolume(t *testing.T) {
 	w.after(0, "")
 	w.expect("discarded", fmt.Sprint(w.status().Discarded), "false")
 	w.after(provision.DefaultKeepVolumes, "")
+	for range 2 { // the warning begins, and ends
+		statetest.Update(t, w.store, func(tx *state.Txn) { volume.Expire(tx, provision.DefaultKeepVolumes, w.now) })
+	}
 	w.expect("discarded", fmt.Sprint(w.status().Discarded), "true")
 	w.deleteVolume()
 	w.after(0, "")

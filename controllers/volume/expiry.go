@@ -87,7 +87,7 @@ func isNeeded(r state.Reader, volume *corev1.PersistentVolume) bool {
 func isAwaited(r state.Reader, volume *corev1.PersistentVolume) bool {
 	key := state.Key{Namespace: volume.Spec.ClaimRef.Namespace, Name: volume.Spec.ClaimRef.Name}
 	claim, exists := state.Get[*corev1.PersistentVolumeClaim](r, key)
-	if exists && volumes.BoundVolume(r, claim) == nil || !exists && volumes.IsDeclared(r, key) {
+	if exists && claim.Status.Phase != corev1.ClaimBound || !exists && volumes.IsDeclared(r, key) {
 		return true
 	}
 	for task := range state.List[*object.VolumeTask](r, "") {

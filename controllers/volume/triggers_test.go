@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	appsv1 "k8s.io/api/apps/v1"
@@ -68,7 +67,6 @@ func TestClaimAndVolumeTriggers(t *testing.T) {
 		c.OwnerReferences = []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: "db", UID: "db"}}
 	}
 	// keptFor counts from now, which is in 2030. The clock of synctest begins in 2000.
-	expired := keptFor(-40 * 365 * 24 * time.Hour)
 	inUse := func(v *corev1.PersistentVolume) { v.Status.Phase = corev1.VolumeBound }
 	free := func(v *corev1.PersistentVolume) { v.Spec.ClaimRef, v.Spec.StorageClassName = nil, "disks" }
 	nfs, disks := aClass("nfs", provision.DockerVolumes), aClass("disks", provision.NoProvisioner)
@@ -110,12 +108,12 @@ func TestClaimAndVolumeTriggers(t *testing.T) {
 			[]object.Object{aClaim(owned, boundTo("disk")), aVolume(), set}, drop(set),
 			"Bound disk 2Gi, Bound", "gone, Released",
 		},
-		"the last Pod of expired data ends": {
-			[]object.Object{aVolume(expired), podWithClaim()}, finishPod(podWithClaim()),
+		"the last Pod of deleted data ends": {
+			[]object.Object{aVolume(requested), podWithClaim()}, finishPod(podWithClaim()),
 			"gone, Released", "gone, Released erase",
 		},
-		"the last Pod of expired data is gone": {
-			[]object.Object{aVolume(expired), podWithClaim()}, drop(podWithClaim()),
+		"the last Pod of deleted data is gone": {
+			[]object.Object{aVolume(requested), podWithClaim()}, drop(podWithClaim()),
 			"gone, Released", "gone, Released erase",
 		},
 		"the node with the data is gone": {

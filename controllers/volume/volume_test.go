@@ -36,6 +36,7 @@ func newStore(t *testing.T, objects ...object.Object) *state.Store {
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
 	cluster.Spec.KeepVolumes = &metav1.Duration{Duration: 48 * time.Hour}
 	cluster.Status.Revision = "newest"
+	cluster.Status.Level = object.Level
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
 	return statetest.Run(t, state.New(statetest.Schema(), time.Now), append(objects, cluster, node)...)
 }
@@ -144,7 +145,7 @@ func TestVolumeLifecycle(t *testing.T) {
 		"its time is over":         {volume: []changeVolume{keptFor(0)}, want: "Released 0s erase"},
 		"a Pod may still use it":   {[]changeVolume{keptFor(0)}, []object.Object{podWithClaim()}, "Released 0s"},
 		"retained":                 {volume: []changeVolume{retained}, want: "Released"},
-		"retained, then deleted":   {volume: []changeVolume{retained, keptFor(0)}, want: "Released 0s erase"},
+		"retained, then deleted":   {volume: []changeVolume{retained, requested}, want: "Released 0s erase"},
 		"declared, and left":       {volume: []changeVolume{declared}, want: "Released"},
 		"declared, for a claim":    {volume: []changeVolume{declared, unseen}, want: "Available"},
 		"no longer declared":       {volume: []changeVolume{declared, terminating}, want: "gone"},
@@ -156,6 +157,11 @@ func TestVolumeLifecycle(t *testing.T) {
 			volume: []changeVolume{keptFor(0)},
 			others: []object.Object{activeRevision(object.RevisionConverged, "earlier")},
 			want:   "Released 0s erase",
+		},
+		"its commit may be rolled back": {
+			volume: []changeVolume{keptFor(0)},
+			others: []object.Object{activeRevision(object.RevisionActive, "earlier")},
+			want:   "Released 0s",
 		},
 		"it was ephemeral": {
 			volume: []changeVolume{keptFor(0), ephemeral},
@@ -170,16 +176,12 @@ func TestVolumeLifecycle(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStore(t, append(tc.others, aVolume(tc.volume...))...)
-			var again time.Duration
-			statetest.Update(t, s, func(tx *state.Txn) { again, _ = reconcileVolume(tx, state.Key{Name: "disk"}, now) })
+			finishWarning(t, s)
 			got := "gone"
 			if volume, ok := state.Get[*corev1.PersistentVolume](s.View(), state.Key{Name: "disk"}); ok {
 				got = string(volume.Status.Phase)
 				if until, ok := volumes.KeptUntil(volume); ok {
 					got += " " + until.Sub(now).String()
-					if again != until.Sub(now) {
-						t.Errorf("the controller checks again after %s, want %s", again, until.Sub(now))
-					}
 				}
 				if volume.Annotations[provision.EraseAnnotation] == "true" {
 					got += " erase"
@@ -194,7 +196,7 @@ func TestVolumeLifecycle(t *testing.T) {
 
 // The claim may come back without a new commit, and must find its data.
 func TestVolumeIsKeptWhileRollbackIsPossible(t *testing.T) {
-	s := newStore(t, aVolume(keptFor(0)), activeRevision(object.RevisionActive, "earlier"))
+	s := newStore(t, aVolume(requested), activeRevision(object.RevisionActive, "earlier"))
 	var again time.Duration
 	statetest.Update(t, s, func(tx *state.Txn) { again, _ = reconcileVolume(tx, state.Key{Name: "disk"}, now) })
 	volume, _ := state.Get[*corev1.PersistentVolume](s.View(), state.Key{Name: "disk"})
@@ -214,7 +216,7 @@ func TestVolumeIsKeptForStatefulSetPod(t *testing.T) {
 	for claim, kept := range map[string]bool{"data-db-2": true, "data-db-3": false, "logs-db-2": false} {
 		ofClaim := func(v *corev1.PersistentVolume) { v.Spec.ClaimRef.Name = claim }
 		s := newStore(t, aVolume(keptFor(0), ofClaim), set)
-		statetest.Update(t, s, func(tx *state.Txn) { _, _ = reconcileVolume(tx, state.Key{Name: "disk"}, now) })
+		finishWarning(t, s)
 		volume, _ := state.Get[*corev1.PersistentVolume](s.View(), state.Key{Name: "disk"})
 		if got := volume.Annotations[provision.EraseAnnotation] == ""; got != kept {
 			t.Errorf("data of %s is kept: %v, want %v", claim, got, kept)

@@ -23,7 +23,7 @@ import (
 func releasedVolumes(before, after state.Reader, deletes []string) (released []plan.VolumeChange) {
 	for volume := range state.List[*corev1.PersistentVolume](before, "") {
 		claim := volumes.ClaimOf(before, volume)
-		deleted := isDeleted(volume, deletes)
+		deleted := isDeleted(volume, deletes) || setsOffDeletion(before, after, volume)
 		if !deleted && (!isBoundTo(claim, volume) || claim.Annotations[provision.EphemeralAnnotation] == "true") {
 			continue
 		}
@@ -49,14 +49,23 @@ func releasedVolumes(before, after state.Reader, deletes []string) (released []p
 			change.UsedBy = stillUsedBy(before, after, volume)
 		}
 		change.Deleted = deleted ||
-			change.Provisioned && (!exists || volumes.IsDeletionPending(current) ||
-				current.Annotations[provision.EraseAnnotation] == "true")
+			change.Provisioned && (!exists || current.Annotations[provision.EraseAnnotation] == "true")
 		released = append(released, change)
 	}
 	slices.SortStableFunc(released, func(a, b plan.VolumeChange) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Claim, b.Claim))
 	})
 	return released
+}
+
+// setsOffDeletion reports whether the commit stops the last Pod of a volume whose deletion is pending.
+func setsOffDeletion(before, after state.Reader, volume *corev1.PersistentVolume) bool {
+	if !volumes.IsDeletionPending(volume) || volume.Status.Phase != corev1.VolumeBound {
+		return false
+	}
+	current, exists := state.Get[*corev1.PersistentVolume](after, state.KeyOf(volume))
+	isCancelled := exists && current.Annotations[provision.PendingDeletionAnnotation] == ""
+	return !isCancelled && stillUsedBy(before, before, volume) != "" && stillUsedBy(before, after, volume) == ""
 }
 
 // pendingDeletions lists the deletions that earlier commits have requested, and that a plan does not cancel.

@@ -24,6 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	volumecontroller "github.com/mainstay-cluster/mainstay/controllers/volume"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -116,6 +117,8 @@ func (e *volumeSim) settle() {
 		}
 		statetest.Update(e.t, e.store, func(tx *state.Txn) { sched.Bind(tx, e.now) })
 		statetest.Update(e.t, e.store, e.runNodes)
+		// Warnings pass immediately, so the deadline decides.
+		statetest.Update(e.t, e.store, func(tx *state.Txn) { volumecontroller.Expire(tx, 7*day, e.now) })
 	}
 }
 
