@@ -36,6 +36,7 @@ func Checks() []Check {
 		IfComplete(checkAdmission),
 		IfComplete(checkAlerts),
 		IfComplete(forEach(checkHostIPs)),
+		IfComplete(checkRouterPorts),
 		Notes(storageNotes),
 		Notes(dataSourceNotes),
 		Notes(backupStopNotes),

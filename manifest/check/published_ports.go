@@ -44,8 +44,8 @@ type portUser struct {
 	node string // the node that its project names, or ""
 }
 
-// publishedPortNotes returns notes on the published ports of Compose services that another workload or the router also
-// needs. They do not reject the commit, because the cluster may have enough nodes.
+// publishedPortNotes returns notes on the published ports of Compose services that another workload also needs.
+// They do not reject the commit, because the cluster may have enough nodes.
 func publishedPortNotes(c *manifest.Compilation) []object.Problem {
 	publishes := func(d decode.Located) bool { return len(d.Facts.Ports) > 0 && ComposeServiceOf(d) != "" }
 	if !slices.ContainsFunc(c.All, publishes) {
@@ -53,18 +53,12 @@ func publishedPortNotes(c *manifest.Compilation) []object.Problem {
 	}
 	var found manifest.NoteGroups
 	users := map[string][]portUser{}
-	routes := routedPorts(c)
 	for _, d := range c.All {
 		if d.ID.Kind == "Service" {
 			continue // see loadBalancerNotes
 		}
 		for _, port := range d.Facts.Ports {
 			user := portUser{d, port, projectNode(c, d.ID.Namespace)}
-			if route, ok := routes[port.Port]; ok && publishes(d) {
-				const text = "port %s is published, so the built-in router cannot serve %s on this service's node: " +
-					"publish another port, or give this service a host name with x-mainstay.host"
-				user.note(&found, "", text, port.Port, ServiceTitle(route))
-			}
 			if i := slices.IndexFunc(users[port.Port], user.conflictsWith); i >= 0 {
 				const text = "port %s is also published by %s, and only one of them can run on a node: " +
 					"publish another port"
@@ -75,18 +69,6 @@ func publishedPortNotes(c *manifest.Compilation) []object.Problem {
 		}
 	}
 	return found.Notes()
-}
-
-// routedPorts returns, for each port of the built-in router, the first object that needs it.
-func routedPorts(c *manifest.Compilation) map[string]decode.Located {
-	routes := map[string]decode.Located{}
-	classes := c.IngressClasses()
-	for _, d := range slices.Backward(c.All) {
-		for _, port := range listenerPorts(d.Object, classes) {
-			routes[fmt.Sprintf("%d/TCP", port)] = d
-		}
-	}
-	return routes
 }
 
 // note adds a note at the user's port. The ports of a range share one.

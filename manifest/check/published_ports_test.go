@@ -38,3 +38,29 @@ spec: {containers: [{name: app, image: "app:1", ports: [{containerPort: 80, host
 		}
 	}
 }
+
+func TestP18RouterKeepsItsPort(t *testing.T) {
+	const (
+		settings = "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: test}, spec: {%s}}"
+		onA      = "router: {nodeSelector: {kubernetes.io/hostname: a}}"
+		rejected = "port 80/TCP is published, so the built-in router cannot serve service app of project blog"
+	)
+	for _, tc := range []struct{ spec, service, project, want string }{
+		{"", "ports: ['80:8080']", "", rejected},
+		{"", "ports: ['80:8080'], x-mainstay: {host: wiki.lan}", "", "list its port under expose"},
+		{"", "ports: ['81:80', '80:80/udp', '127.0.0.1:80:80']", "", ""},
+		{onA, "ports: ['80:8080']", "", rejected},
+		{onA, "ports: ['80:8080']", "x-mainstay: {node: a}", rejected},
+		{onA, "ports: ['80:8080']", "x-mainstay: {node: b}", ""},
+	} {
+		_, problems := loadtest.Load(t, map[string]string{
+			"mainstay.yaml":     fmt.Sprintf(settings, tc.spec),
+			"blog/compose.yaml": "services: {app: {image: app, expose: [80], x-mainstay: {host: blog.lan}}}",
+			"wiki/compose.yaml": "services: {app: {image: app, " + tc.service + "}}\n" + tc.project,
+		})
+		got := strings.Join(problems, "\n")
+		if (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
+			t.Errorf("%+v: %s", tc, got)
+		}
+	}
+}

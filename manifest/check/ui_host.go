@@ -12,8 +12,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest"
 )
 
-// UIHost reports objects that name the web UI's host. Routers would ignore their rules.
+// UIHost reports objects that name the web UI's host, whose rules routers would ignore, or that take its ports.
 func UIHost(c *manifest.Compilation, host string) {
+	ports := map[string]string{"80/TCP": "the web UI", "443/TCP": "the web UI"}
+	for port := range routedPorts(c) {
+		delete(ports, port) // checkRouterPorts covers it
+	}
+	reserveRouterPorts(c, ports)
 	for _, d := range c.All {
 		for _, field := range fieldsNamingHost(d.Object, host) {
 			c.Reject(d.FieldProblem(object.CodeUnsupportedValue, field,
