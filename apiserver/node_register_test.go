@@ -237,6 +237,7 @@ func TestRegistrationIsForTheRightClusterAndNode(t *testing.T) {
 	want := nodeproto.RegisterResponse{
 		PodCIDR:     "10.244.0.0/24",
 		ClusterCIDR: "10.244.0.0/16",
+		ServiceCIDR: "10.96.0.0/16",
 		DNS:         "10.96.0.10",
 		Version:     uint64(s.store.View().Version),
 	}

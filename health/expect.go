@@ -34,6 +34,7 @@ func Expect(b *object.Baseline, commit Commit, now time.Time) {
 		affected := x.addWorkloads(namespace)
 		x.addServices(namespace, affected)
 	}
+	x.addRivalledHosts()
 	x.addConnections()
 	x.addClaims()
 	x.addHosts()

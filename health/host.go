@@ -40,6 +40,7 @@ const (
 type route struct {
 	services        []Ref
 	backends        []backend
+	ports           []int32 // of the routers
 	certificates    []ingress.Secret
 	middlewares     bool   // see ingress.Rule.NeedsMiddlewares
 	internalGateway string // namespace/name of the Gateway that is not served, if no other one serves the route
@@ -97,6 +98,7 @@ func addUnservedRoutes(view state.Reader, routes map[Ref]*route) {
 }
 
 func (r *route) add(host *ingress.Host, backends []ingress.Backend) {
+	r.ports = appendNew(r.ports, host.Port)
 	for _, b := range backends {
 		service := Ref{Kind: kindService, Namespace: b.Namespace, Name: b.Service}
 		if b.Service != "" && b.Weight > 0 {
@@ -120,7 +122,7 @@ func judgeHost(in *inputs, subject Ref) verdict {
 		return verdict{}
 	}
 	name := hostText(subject)
-	if v, isDown := withoutRouter(in, subject); isDown {
+	if v, isDown := withoutRouter(in, subject, r); isDown {
 		return v
 	}
 	var unready []Check
@@ -176,29 +178,6 @@ func hostText(subject Ref) string {
 	return strings.Replace(subject.Host, "**", "*", 1)
 }
 
-// routers says whether any node can serve requests.
-type routers struct {
-	ready   *corev1.Node // one that is Ready, or nil
-	unready *corev1.Node // one that is not, or nil
-}
-
-// withoutRouter returns the verdict for a host if no node can serve it.
-func withoutRouter(in *inputs, subject Ref) (v verdict, isDown bool) {
-	found := oncePerRound(in, func() *routers { return findRouter(in.view) })
-	if found.ready != nil {
-		in.watch(RefOf(found.ready))
-		return verdict{}, false
-	}
-	in.watch(Ref{Kind: kindNode})
-	v = newVerdict(subject, Down, reasonNoRouter, hostText(subject)+" is down", "mainstay get nodes --show-labels")
-	step := Step{Ref: Ref{Kind: kindNode}, Text: "no node runs a router: check spec.router in mainstay.yaml"}
-	if node := found.unready; node != nil {
-		step.Text, v.DependsOn = "no node with a router is Ready", []Ref{RefOf(node)}
-	}
-	v.Steps = append(v.Steps, step)
-	return v, true
-}
-
 // withOldRouter returns the verdict for a host whose Pods are ready. A router without middlewares responds with 503.
 func withOldRouter(in *inputs, subject Ref, r *route) verdict {
 	if !r.middlewares {
@@ -214,18 +193,6 @@ func withOldRouter(in *inputs, subject Ref, r *route) verdict {
 		}
 	}
 	return verdict{}
-}
-
-func findRouter(view state.Reader) *routers {
-	found := &routers{}
-	for node := range hosts.Routers(view) {
-		if object.NodeReady(node) {
-			found.ready = node
-			break
-		}
-		found.unready = cmp.Or(found.unready, node)
-	}
-	return found
 }
 
 // judgeCertificate checks the best certificate of a host name. A host that names no Secret is self-signed on purpose.

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -36,6 +37,7 @@ var pressures = []nodeProblem{
 var nodeProblems = slices.Concat(pressures, []nodeProblem{
 	{corev1.NodeNetworkUnavailable, corev1.ConditionTrue, "has no working Pod network", false},
 	{traffic.PortsInUse, corev1.ConditionTrue, "has port conflicts", false},
+	{hostport.RouterUnavailable, corev1.ConditionTrue, "does not serve HTTP", false},
 	{"EngineResponsive", corev1.ConditionFalse, "has a slow container engine", true},
 	{"ConntrackPressure", corev1.ConditionTrue, "has a nearly full conntrack table", true},
 })

@@ -1,6 +1,10 @@
 package health
 
-import "github.com/mainstay-cluster/mainstay/internal/object"
+import (
+	"github.com/mainstay-cluster/mainstay/internal/hostnet"
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
 
 // rule says how one sort of subject is checked. The check is repeated when the subject's object changes, when anything
 // that it watches changes, and at its verdict's recheckAt.
@@ -36,6 +40,8 @@ var rules = []rule{
 	objectRule(judgeNode),
 	partRule(resticOf, judgeRestic),
 	partRule(ipv6Of, judgeIPv6),
+	nodeAdvisoryRule("firewall", hostport.FirewallBlocks),
+	nodeAdvisoryRule("networks", hostnet.OverlapCondition),
 	objectRule(judgeNodePool),
 
 	{kindCluster, always(clusterPart(partStartup)), judgeStartup},

@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/hostnet"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -83,6 +84,8 @@ type Config struct {
 	// PortUsers returns who uses the ports of this host, and remembers those who block the Pods' host ports. If nil,
 	// no port conflicts are reported.
 	PortUsers func(context.Context, ...*corev1.Pod) (hostport.Users, error)
+	// ScanHost returns the networks that the cluster's ranges must not overlap. If nil, there are none.
+	ScanHost func() (hostnet.Host, error)
 	// Networks returns the local networks in which this host can announce addresses of LoadBalancers. If nil, the host
 	// announces no addresses.
 	Networks func() []string
@@ -118,6 +121,9 @@ type agent struct {
 	storeID        string // ID of the servers' store that the node is registered with; belongs to pollPods
 	// imagesListed is closed once the images are known; belongs to watchImages.
 	imagesListed chan struct{}
+	// rangesAccepted is closed by acceptRanges. Until then, the host's network stays untouched.
+	rangesAccepted chan struct{}
+	acceptRanges   func()
 
 	mu                 sync.Mutex
 	workers            map[types.UID]*podWorker // guarded by mu
@@ -148,6 +154,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if !ok {
 		return g.Wait()
 	}
+	a.acceptRangesOf(first.Pods)
 	a.dispatchRelist(ctx, first)
 	a.deps.checkpoint.forgetPods(func(uid types.UID) bool {
 		return !slices.ContainsFunc(first.Pods, func(p runtime.Pod) bool { return p.Pod.UID == uid })
@@ -160,7 +167,7 @@ func Run(ctx context.Context, cfg Config) error {
 		func(ctx context.Context) error {
 			return a.deps.relister.run(ctx, func(l relistResult) { a.dispatchRelist(ctx, l) })
 		},
-		a.deps.routes.Run,
+		a.runRouting,
 		a.deps.files.Run,
 		a.deps.statusManager.run,
 		a.deps.recorder.run,
@@ -203,6 +210,7 @@ func newAgent(cfg Config) (*agent, error) {
 		reregister:     wakeup.New(),
 		statusDirty:    wakeup.New(),
 		imagesListed:   make(chan struct{}),
+		rangesAccepted: make(chan struct{}),
 		prePuller:      newPrePuller(deps),
 		volumes:        newVolumeManager(deps),
 		jobRecords:     newJobRecordStore(deps),
@@ -213,6 +221,7 @@ func newAgent(cfg Config) (*agent, error) {
 		tombstones:     map[types.UID]uint64{},
 		orphansCleaned: map[types.UID]bool{},
 	}
+	a.acceptRanges = sync.OnceFunc(func() { close(a.rangesAccepted) })
 	routers := cfg.Routers
 	if cfg.Secrets != nil {
 		routers = append(slices.Clone(routers), a.hostSecretsRouter())

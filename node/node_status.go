@@ -42,6 +42,8 @@ type nodeState struct {
 	RoutingError    string              // what is wrong with the cluster's network here; "" if nothing is
 	PrePull         prePullStatus
 	Ports           portState
+	Overlap         rangeOverlap
+	Routing         []corev1.NodeCondition
 	Encryption      *encryption.Status // nil while encryption is off
 }
 
@@ -149,7 +151,7 @@ func readyAndEngineConditions(state nodeState) (ready, engine corev1.NodeConditi
 	case !state.NetworkReady:
 		ready.Status = corev1.ConditionFalse
 		ready.Reason = "NetworkNotReady"
-		ready.Message = cmp.Or(state.NetworkError, "the Pod address range is not configured")
+		ready.Message = cmp.Or(state.NetworkError, state.Overlap.message, "the Pod address range is not configured")
 	}
 	engine = corev1.NodeCondition{Type: conditionEngine, Status: corev1.ConditionTrue, Reason: "EngineAnswers"}
 	if state.EngineError != "" {
@@ -208,6 +210,7 @@ func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
 			Message: traffic.PortList(state.Ports.conflicts).Encode(),
 		})
 	}
+	all = slices.Concat(all, state.Routing, state.Overlap.conditions())
 	if len(state.Ports.lasting) > 0 {
 		all = append(all, state.Ports.lasting.Condition())
 	}

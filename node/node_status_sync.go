@@ -71,6 +71,7 @@ func (a *agent) reportNodeStatus(u urgency) {
 	defer a.mu.Unlock()
 	a.state.PrePull = a.prePuller.status()
 	a.state.RoutingError = a.deps.routes.Problem()
+	a.state.Routing = a.deps.routes.Conditions()
 	s := nodeStatus(&a.cfg, a.deps.hostIPs, a.state, time.Now())
 	preserveConditionTimes(&s, &a.lastNodeStatus)
 	if !apiequality.Semantic.DeepEqual(s, a.lastNodeStatus) {

@@ -19,21 +19,11 @@ const networkFile = "network.json"
 
 // configureNetwork applies the Pod range that a server has assigned, and saves it for a restart without servers.
 func (a *agent) configureNetwork(ctx context.Context, resp nodeproto.RegisterResponse) error {
-	var network runtime.Network
-	var err error
-	if network.PodCIDR, err = netip.ParsePrefix(resp.PodCIDR); err != nil {
-		return fmt.Errorf("pod range of node %s: %w", a.cfg.Name, err)
+	network, err := networkOf(resp)
+	if err != nil || !a.checkRanges(network) {
+		return err
 	}
-	if resp.ClusterCIDR != "" {
-		if network.ClusterCIDR, err = netip.ParsePrefix(resp.ClusterCIDR); err != nil {
-			return fmt.Errorf("pod range of the cluster: %w", err)
-		}
-	}
-	if resp.DNS != "" {
-		if network.DNS, err = netip.ParseAddr(resp.DNS); err != nil {
-			return fmt.Errorf("nameserver of the cluster: %w", err)
-		}
-	}
+	a.acceptRanges()
 	a.mu.Lock()
 	known := a.network == network
 	a.mu.Unlock()
@@ -48,6 +38,28 @@ func (a *agent) configureNetwork(ctx context.Context, resp nodeproto.RegisterRes
 		a.cfg.Log.Warn("cannot save the Pod range for a restart without servers", "err", err)
 	}
 	return nil
+}
+
+func networkOf(resp nodeproto.RegisterResponse) (network runtime.Network, err error) {
+	if network.PodCIDR, err = netip.ParsePrefix(resp.PodCIDR); err != nil {
+		return network, fmt.Errorf("pod range of the node: %w", err)
+	}
+	if resp.ClusterCIDR != "" {
+		if network.ClusterCIDR, err = netip.ParsePrefix(resp.ClusterCIDR); err != nil {
+			return network, fmt.Errorf("pod range of the cluster: %w", err)
+		}
+	}
+	if resp.DNS != "" {
+		if network.DNS, err = netip.ParseAddr(resp.DNS); err != nil {
+			return network, fmt.Errorf("nameserver of the cluster: %w", err)
+		}
+	}
+	if resp.ServiceCIDR != "" {
+		if network.ServiceCIDR, err = netip.ParsePrefix(resp.ServiceCIDR); err != nil {
+			return network, fmt.Errorf("service range of the cluster: %w", err)
+		}
+	}
+	return network, nil
 }
 
 // saveNetwork saves the Pod range for restoreNetwork.
@@ -83,6 +95,9 @@ func (a *agent) applyNetwork(ctx context.Context, network runtime.Network) {
 	defer a.mu.Unlock()
 	previous := a.state.NetworkError
 	a.network = network
+	if a.state.NetworkReady != (err == nil) {
+		a.requestNodeStatusSync()
+	}
 	a.state.NetworkReady = err == nil
 	a.state.NetworkError = ""
 	if err != nil {
@@ -108,10 +123,13 @@ func (a *agent) runNetworkRepair(ctx context.Context) error {
 		network, state := a.network, a.state
 		a.mu.Unlock()
 		switch {
+		case state.Overlap.isRefused():
+			a.reregister.Send() // the host or the ranges may have changed
 		case state.NetworkError != "":
 			a.applyNetwork(ctx, network)
 		case state.NetworkReady && state.EngineError == "":
 			a.repairNetwork(ctx)
+			a.checkRanges(network)
 		}
 	}
 	return nil
@@ -135,6 +153,7 @@ func (a *agent) restoreNetwork(ctx context.Context) {
 	var network runtime.Network
 	err := atomicfile.ReadJSON(filepath.Join(a.cfg.DataDir, networkFile), &network)
 	if err == nil {
+		a.acceptRanges()
 		a.applyNetwork(ctx, network)
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // register tells a server about this node and its Pods, and returns the store version that includes them.
@@ -32,7 +33,9 @@ func (a *agent) register(ctx context.Context) (version uint64, err error) {
 	state := a.state
 	state.PrePull = a.prePuller.status()
 	state.RoutingError = a.deps.routes.Problem()
-	state.NetworkReady = state.NetworkError == "" // the Pod range in the response is applied before any Pod starts
+	state.Routing = a.deps.routes.Conditions()
+	// The Pod range in the response is applied before any Pod starts.
+	state.NetworkReady = state.NetworkError == "" && !state.Overlap.isRefused()
 	r.Node = newNode(&a.cfg, a.deps.hostIPs, state, time.Now())
 	if a.network.PodCIDR.IsValid() {
 		r.Node.Spec.PodCIDR = a.network.PodCIDR.String()
@@ -48,6 +51,9 @@ func (a *agent) register(ctx context.Context) (version uint64, err error) {
 	a.updateServers(resp.Servers)
 	if err := a.configureNetwork(ctx, resp); err != nil {
 		return 0, err
+	}
+	if !wakeup.IsClosed(a.rangesAccepted) {
+		return resp.Version, nil // checkRanges has logged why
 	}
 	a.cfg.Log.Info("node registered",
 		"node", a.cfg.Name, "podCIDR", resp.PodCIDR, "pods", len(r.Pods), "adopted", resp.Adopted)

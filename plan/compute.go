@@ -162,6 +162,9 @@ func (c *planner) merged(declared object.Object, change *Change) object.Object {
 	}
 	dropAggregatedRules(merged, declared)
 	preserveClaimBinding(c.reader, merged, change.Before)
+	if c.isRollback {
+		copyRanges(merged, change.Before) // the nodes may have refused the earlier ones
+	}
 	c.rules.Default(merged)
 	if pod, ok := merged.(*corev1.Pod); ok {
 		delete(pod.Annotations, object.ReplaceAnnotation) // Apply sets it again if the Pod must still be replaced
@@ -172,7 +175,7 @@ func (c *planner) merged(declared object.Object, change *Change) object.Object {
 
 // validateUpdate adds the problems of an update. A placeholder causes none, because its value may be the old one.
 func (c *planner) validateUpdate(d *Desired, change *Change) {
-	errs := c.rules.ValidateUpdate(change.After, change.Before)
+	errs := c.rules.ValidateUpdate(change.After, updateBase(c.reader, change))
 	if d.withOldValues != nil {
 		change.mayBeRejected = slices.ContainsFunc(errs, func(err *field.Error) bool {
 			return err.Type == field.ErrorTypeForbidden

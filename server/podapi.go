@@ -1,7 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -21,10 +23,26 @@ func (l localNode) servePods(ctx context.Context, node string) error {
 	if l.podEndpoint != "" {
 		return nil
 	}
-	pods, err := l.awaitPodCIDR(ctx, node)
-	if err != nil {
-		return err
+	pods, err := l.awaitPodCIDR(ctx, node, netip.Prefix{})
+	for err == nil {
+		current := pods
+		g, ctx := errgroup.WithContext(ctx)
+		g.Go(func() error { return l.servePodsIn(ctx, current) })
+		g.Go(func() (err error) {
+			pods, err = l.awaitPodCIDR(ctx, node, current)
+			return cmp.Or(err, errNewPodCIDR)
+		})
+		err = g.Wait()
+		if errors.Is(err, errNewPodCIDR) {
+			err = nil
+		}
 	}
+	return err
+}
+
+var errNewPodCIDR = errors.New("the node has another Pod range")
+
+func (l localNode) servePodsIn(ctx context.Context, pods netip.Prefix) error {
 	_, port, err := net.SplitHostPort(l.localAddress)
 	if err != nil {
 		return fmt.Errorf("parse the API's address: %w", err)
@@ -45,14 +63,14 @@ func (l localNode) servePods(ctx context.Context, node string) error {
 	return g.Wait()
 }
 
-// awaitPodCIDR waits until the node has a range of Pod addresses.
-func (l localNode) awaitPodCIDR(ctx context.Context, node string) (netip.Prefix, error) {
+// awaitPodCIDR waits until the node has a range of Pod addresses other than previous.
+func (l localNode) awaitPodCIDR(ctx context.Context, node string, previous netip.Prefix) (netip.Prefix, error) {
 	var pods netip.Prefix
 	err := l.store.Await(ctx, func(r state.Reader) bool {
 		if n, ok := state.Get[*corev1.Node](r, state.Key{Name: node}); ok {
 			pods, _ = netip.ParsePrefix(n.Spec.PodCIDR) // invalid until the node has a range
 		}
-		return pods.IsValid()
+		return pods.IsValid() && pods != previous
 	})
 	return pods, err
 }

@@ -100,10 +100,15 @@ func (s *server) addServiceNamesToCertificate(ctx context.Context) error {
 		"kubernetes.default.svc",
 		"kubernetes.default.svc.cluster.local",
 	}
-	services, err := kube.ServiceRange(tables.Cluster(s.store.View()))
-	if err == nil { // the controllers report an invalid range
-		hosts = append(hosts, services.Addr().Next().String())
-	}
 	s.self.AddHosts(hosts...)
-	return nil
+	// A commit can replace the range if the nodes refuse it.
+	var named netip.Prefix
+	return s.store.Await(ctx, func(r state.Reader) bool {
+		services, err := kube.ServiceRange(tables.Cluster(r))
+		if err == nil && services != named { // the controllers report an invalid range
+			s.self.AddHosts(services.Addr().Next().String())
+			named = services
+		}
+		return false
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -147,4 +148,11 @@ func nextPrefix(p netip.Prefix) netip.Prefix {
 		}
 	}
 	return netip.Prefix{}
+}
+
+// hasPodCIDR reports whether a node keeps its Pod range. A commit can replace a range that the node has refused.
+func hasPodCIDR(node *corev1.Node, cluster *object.Cluster) bool {
+	own, err := netip.ParsePrefix(node.Spec.PodCIDR)
+	all, _ := netip.ParsePrefix(kube.PodCIDR(cluster)) // validated
+	return err == nil && all.Overlaps(own)
 }

@@ -65,7 +65,7 @@ type admissionResult struct {
 // log.
 func (h *Handler) admitNode(ctx context.Context, req nodeproto.Registration) (nodeproto.RegisterResponse, error) {
 	node, known := state.Get[*corev1.Node](h.Store.View(), state.Key{Name: req.Node.Name})
-	if known && node.Spec.PodCIDR != "" {
+	if known && hasPodCIDR(node, replica.Cluster(h.Store.View())) {
 		return h.admitKnownNode(ctx, req)
 	}
 	next := pendingRegistration{req: req, done: make(chan admissionResult, 1)}
@@ -171,7 +171,7 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 	out := commonRegistrationResponse(tx, cluster)
 	before, known := state.Get[*corev1.Node](tx, state.Key{Name: name})
 	node := tables.WithPoolSettings(tx, nodeFrom(before, req))
-	if node.Spec.PodCIDR == "" {
+	if !hasPodCIDR(node, cluster) {
 		reclaimPodCIDR(tx, cluster, req)
 		cidr, err := allocatePodCIDR(tx, out.ClusterCIDR, req)
 		if err != nil {
@@ -207,6 +207,7 @@ func commonRegistrationResponse(r state.Reader, cluster *object.Cluster) nodepro
 		Servers:     tables.ServerAddresses(r),
 	}
 	if services, err := kube.ServiceRange(cluster); err == nil {
+		out.ServiceCIDR = services.String()
 		out.DNS = object.DNSServiceAddress(services).String()
 	}
 	return out

@@ -246,7 +246,7 @@ func (in *initializer) createFiles() error {
 		"spec:\n  rollbackOnFailure: true\n" +
 		"  # Recommended for several machines: encrypts the traffic between them, on UDP port 7445.\n" +
 		"  # network: {encryption: wireguard}\n"
-	err := in.create(source.ClusterFile, fmt.Sprintf(text, object.GroupVersion, in.clusterName()))
+	err := in.create(source.ClusterFile, fmt.Sprintf(text, object.GroupVersion, in.clusterName())+freeRanges())
 	if err == nil && in.sort == Empty {
 		err = in.create("web.yaml", exampleManifest)
 	}

@@ -46,7 +46,7 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 	}
 	taken := allocationsOf(state.List[*corev1.Service](tx, ""))
 	for _, svc := range slices.Collect(state.List[*corev1.Service](tx, "")) {
-		if svc.DeletionTimestamp != nil || fullyAllocated(svc) {
+		if svc.DeletionTimestamp != nil || fullyAllocated(svc) && !isOutside(svc, cidr) {
 			continue
 		}
 		if tx.Writes() >= burst {
@@ -57,9 +57,18 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 	return 0, nil
 }
 
+// isOutside reports whether a Service has its address from a serviceCIDR that a commit has replaced.
+func isOutside(svc *corev1.Service, cidr netip.Prefix) bool {
+	address, err := netip.ParseAddr(svc.Spec.ClusterIP)
+	return err == nil && !cidr.Contains(address)
+}
+
 // allocate allocates what svc lacks. If nothing is free, it emits an Event and leaves that field empty.
 func allocate(tx *state.Txn, svc *corev1.Service, cidr netip.Prefix, taken *allocations, now time.Time) {
 	svc = svc.DeepCopy()
+	if isOutside(svc, cidr) {
+		svc.Spec.ClusterIP = ""
+	}
 	var problem error
 	if svc.Spec.Type == corev1.ServiceTypeExternalName {
 		svc.Spec.ClusterIP = ""

@@ -12,6 +12,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
+// These conditions of a Node are either True or absent.
+const (
+	// RouterUnavailable has a traffic.PortList as its message: why the HTTP router does not serve each port.
+	RouterUnavailable = "RouterUnavailable"
+	// FirewallBlocks says which of the cluster's traffic the host's firewall drops, and how to allow it.
+	FirewallBlocks = "FirewallBlocksTraffic"
+)
+
 const (
 	// conditionListening carries a node's Users to the servers. Its message is a traffic.PortList, such as
 	// "0.0.0.0:22/TCP (sshd), 127.0.0.1:25/TCP (exim4)".

@@ -112,6 +112,9 @@ func OfService(svc *corev1.Service) (frontends []Frontend) {
 	return frontends
 }
 
+// TCP returns the name of a TCP port, such as 80/TCP.
+func TCP(port int32) string { return format(port, corev1.ProtocolTCP) }
+
 func format(port int32, protocol corev1.Protocol) string {
 	return traffic.FormatPort(&corev1.ServicePort{Port: port, Protocol: protocol})
 }

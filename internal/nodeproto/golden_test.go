@@ -121,6 +121,7 @@ func exampleMessages() map[string]any {
 		"Registered": &RegisterResponse{
 			PodCIDR:     "10.244.0.0/24",
 			ClusterCIDR: "10.244.0.0/16",
+			ServiceCIDR: "10.96.0.0/16",
 			DNS:         "10.96.0.10",
 			Adopted:     1,
 			Store:       "s",

@@ -52,6 +52,7 @@ type RegisterResponse struct {
 	PodCIDR string `json:"podCIDR"` // the node's own Pod CIDR
 	// ClusterCIDR is the range of all nodes' Pods. If ClusterCIDR is empty, the agent uses PodCIDR instead.
 	ClusterCIDR string `json:"clusterCIDR,omitempty"`
+	ServiceCIDR string `json:"serviceCIDR,omitempty"` // older servers omit it
 	// DNS is the address of the fallback nameserver, for when the node's own DNS server does not respond. It may be
 	// empty.
 	DNS     string `json:"dns,omitempty"`

@@ -191,6 +191,7 @@ func (n *Node) nodeConfig(host Host, client *nodeproto.Client, address string) n
 
 		PortUsers: host.PortUsers,
 		Networks:  host.Networks,
+		ScanHost:  host.ScanHost,
 		Eviction:  n.Eviction,
 		Reserved:  n.Limits.reserved(),
 		Shutdown:  n.Shutdown,

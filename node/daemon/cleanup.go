@@ -60,6 +60,7 @@ func (l Leftovers) Remove(ctx context.Context) error {
 		wireguard.Cleanup(podnet.WireGuardDevice(l.Cluster), wireGuardDir(filepath.Join(l.DataDir, "node"))),
 		os.RemoveAll(filepath.Join(l.DataDir, "node", logarchive.Dir)),
 		l.cleanUpVolumes(ctx, rt),
+		node.ForgetRanges(filepath.Join(l.DataDir, "node")),
 		proxy.Cleanup(ctx, l.Cluster),
 		announce.Cleanup(l.Cluster),
 		edge.Cleanup(l.Cluster),

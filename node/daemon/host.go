@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/hostnet"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -53,6 +54,7 @@ type Host struct {
 	PortUsers func(context.Context, ...*corev1.Pod) (hostport.Users, error)
 	Networks  func() []string                       // as in node.Config
 	Traffic   func(context.Context) []usage.Traffic // as in node.Config
+	ScanHost  func() (hostnet.Host, error)          // as in node.Config
 	HasRestic func() bool                           // as in volumetask.Config
 }
 
@@ -90,6 +92,7 @@ func (n *Node) openLocalHost(cluster, dir string) (Host, error) {
 	host.Runtime = rt
 	host.HasRestic = restic.Available
 	host.PortUsers = rt.PortUsers
+	host.ScanHost = hostnet.Scan
 	host.Networks = announce.Networks
 	host.Close = func() { closePing(); rt.Close(); unlock() }
 	return host, nil
@@ -174,10 +177,10 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 	ipv6Ports := edge.New(edge.Config{Cluster: cluster, Node: n.Name, SetPorts: httpRouter.SetRelayPorts})
 	rt.ObservePods(ipv6Ports.SetPods)
 	host.Routers = append(host.Routers,
-		routing.Router{Name: "firewall", Apply: firewallProbe.Apply},
+		routing.Router{Name: "firewall", Apply: firewallProbe.Apply, Condition: firewallProbe.Condition},
 		routing.Router{Name: "addresses", Apply: balancers.Apply},
 		routing.Router{Name: "loopback", Apply: loopbackRouter.Apply},
-		routing.Router{Name: "http", Apply: httpRouter.Apply},
+		routing.Router{Name: "http", Apply: httpRouter.Apply, Condition: httpRouter.Condition},
 		routing.Router{Name: "IPv6 ports", Apply: ipv6Ports.Apply, Drifted: ipv6Ports.Changed()},
 	)
 	host.Tasks = append(host.Tasks, firewallProbe.Run, balancers.Run, loopbackRouter.Run, httpRouter.Run)

@@ -294,21 +294,3 @@ func (pl *podLister) lowerOOMScore(c *container.InspectResponse, p *corev1.Pod, 
 		host.ReplaceOOMScore(group, c.HostConfig.OomScoreAdj, pl.oom.Score(p, spec))
 	}
 }
-
-// HostPorts returns the TCP host ports that are forwarded to Pods, with the Pods' names.
-func (pl *podLister) HostPorts(ctx context.Context) (map[int32]string, error) {
-	pods, err := pl.Pods(ctx)
-	taken := map[int32]string{}
-	for _, p := range pods {
-		if !p.Sandbox.Running {
-			continue
-		}
-		for _, port := range hostPorts(p.Pod) {
-			isWildcard := !port.HostIP.IsValid() || port.HostIP.IsUnspecified()
-			if isWildcard && port.Protocol != corev1.ProtocolUDP {
-				taken[int32(port.HostPort)] = podName(p.Pod)
-			}
-		}
-	}
-	return taken, err
-}

@@ -86,6 +86,7 @@ func (pn *podNetwork) openNetwork(network runtime.Network) error {
 		Cluster:     pn.cluster,
 		PodCIDR:     network.PodCIDR,
 		ClusterCIDR: network.ClusterCIDR,
+		ServiceCIDR: network.ServiceCIDR,
 		Isolation:   pn.isolation,
 		IPv6:        pn.ipv6,
 	})

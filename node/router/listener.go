@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"log"
 	"maps"
@@ -257,8 +256,9 @@ func (s *listenerSet) run(ctx context.Context) error {
 	return nil
 }
 
-// problems reports which ports are not served, and why.
-func (s *listenerSet) problems() (all []string) {
+// closedPorts reports which ports are not served, and why.
+func (s *listenerSet) closedPorts() map[int32]string {
+	all := map[int32]string{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for port, err := range s.listenErrors {
@@ -266,7 +266,7 @@ func (s *listenerSet) problems() (all []string) {
 		if errors.Is(err, syscall.EADDRINUSE) {
 			reason = "another process on this node is using it"
 		}
-		all = append(all, fmt.Sprintf("port %d is not served: %s", port, reason))
+		all[port] = reason
 	}
 	return all
 }

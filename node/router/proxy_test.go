@@ -329,8 +329,8 @@ func TestListenerLeavesPortInUseAlone(t *testing.T) {
 		Hosts:    []ingress.Host{host, taken},
 		Services: []Service{serviceAt("web", startTextBackend(t, "ok"))},
 	})
-	want := fmt.Sprintf("[port %d is not served: another process on this node is using it]", taken.Port)
-	if got := fmt.Sprint(state.Problems); got != want {
+	want := fmt.Sprintf("map[%d:another process on this node is using it]", taken.Port)
+	if got := fmt.Sprint(state.ClosedPorts); got != want {
 		t.Errorf("problems are %s, want %s", got, want)
 	}
 	if got := s.get("a/").summary(); got != "200 ok" {
@@ -356,9 +356,9 @@ func TestListenerLeavesPortInUseAlone(t *testing.T) {
 	s.listeners.mu.Lock()
 	s.listeners.portGracePeriod = 0
 	s.listeners.mu.Unlock()
-	for limit := time.Now().Add(testTimeout); len(s.Status().Problems) > 0; time.Sleep(10 * time.Millisecond) {
+	for limit := time.Now().Add(testTimeout); len(s.Status().ClosedPorts) > 0; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(limit) {
-			t.Fatalf("when the port is free: %v", s.Status().Problems)
+			t.Fatalf("when the port is free: %v", s.Status().ClosedPorts)
 		}
 	}
 }

@@ -257,7 +257,8 @@ func (r *Router) Status() Status {
 		Program:     r.Program,
 		Draining:    r.draining.Load(),
 		Connections: r.listeners.connections() + int64(r.relay.Connections()),
-		Problems:    append(r.listeners.problems(), r.relay.problems()...),
+		Problems:    r.relay.problems(),
+		ClosedPorts: r.listeners.closedPorts(),
 
 		HasLoadBalancer: r.hasLoadBalancer(),
 		HasRelay:        r.Relay.IsValid(),

@@ -77,6 +77,8 @@ type Status struct {
 	Connections int64    `json:"open"`               // open client connections
 	Problems    []string `json:"problems,omitempty"` // sorted; each says what is not served, and why
 
+	ClosedPorts map[int32]string `json:"closedPorts,omitempty"` // why it does not listen on a wanted port
+
 	HasLoadBalancer bool `json:"hasLoadBalancer,omitempty"` // a trusted proxy has checked the router's health lately
 	HasRelay        bool `json:"hasRelay,omitempty"`        // see Config.Relay
 }

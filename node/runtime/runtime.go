@@ -167,7 +167,8 @@ type Network struct {
 	PodCIDR netip.Prefix // the range of this node's Pods; its first address is their gateway, the node itself
 	// ClusterCIDR is the range of all nodes' Pods: packets to them keep their source address. It defaults to PodCIDR.
 	ClusterCIDR netip.Prefix
-	DNS         netip.Addr // the nameserver for Pods while the gateway does not respond; zero for none
+	ServiceCIDR netip.Prefix // zero if the server is too old to say
+	DNS         netip.Addr   // the nameserver for Pods while the gateway does not respond; zero for none
 }
 
 // Info describes an engine and its host.

@@ -1,7 +1,7 @@
 // Package firewall detects whether a firewall blocks traffic from the node's Pods to the nameserver, to each other or
 // to Pods of other nodes. It sends packets from links like those of Pods, so it need not understand any firewall's
-// rules. It identifies the firewall only to name the command that solves the problem. It changes no rules. Start at
-// Monitor.Run.
+// rules. For traffic from other hosts, which it cannot send, it reads the rules of iptables, and only warns. It changes
+// no rules. Start at Monitor.Run.
 package firewall
 
 import (
@@ -60,6 +60,11 @@ type Monitor struct {
 	peerErr  error    // which nodes' Pods cannot be reached; guarded by mu
 
 	familyErr error // which nodes have an address of the other IP family; guarded by mu
+
+	served     servedPorts // guarded by mu
+	servedAt   time.Time   // when that was computed; guarded by mu
+	hasChanged bool        // the network has changed since; guarded by mu
+	dropped    string      // the result of traceRules; guarded by mu
 }
 
 // podCIDRs holds the ranges of this node's and of all nodes' Pods.
@@ -84,6 +89,11 @@ func (m *Monitor) Apply(_ context.Context, n *nodeproto.Network, changed nodepro
 		if err := m.updateTargets(n); err != nil {
 			return err
 		}
+	}
+	m.hasChanged = m.hasChanged || changed.Any()
+	if m.hasChanged && time.Since(m.servedAt) >= probeInterval/2 { // this reads every endpoint of the cluster
+		m.served, m.servedAt = servedPortsOf(n, m.config.Node), time.Now()
+		m.hasChanged = false
 	}
 	return joinErrors(m.familyErr, joinErrors(m.localErr, m.peerErr))
 }
@@ -191,6 +201,7 @@ func (p *prober) probeOnce(ctx context.Context) time.Duration {
 		p.config.Log.Debug("cannot probe the host's firewall", "err", err)
 		return probeRetryDelay
 	}
+	p.traceRules(ctx, cidrs.cluster)
 	if blocked == (blockedTraffic{}) {
 		p.failures = 0
 		p.setProblem(&p.localErr, nil)

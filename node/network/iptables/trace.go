@@ -27,8 +27,9 @@ type Packet struct {
 
 // Block is what drops a packet.
 type Block struct {
-	Chains []string // from the built-in chain to the one that drops
-	Rule   string   // the rule or the policy, as `iptables -S` lists it
+	Chains   []string // from the built-in chain to the one that drops
+	Rule     string   // the rule or the policy, as `iptables -S` lists it
+	IsPolicy bool
 }
 
 // Trace returns what drops a packet that enters a built-in chain. It returns nil if the packet may pass, which includes
@@ -39,7 +40,7 @@ func (t Table) Trace(chain string, p Packet) *Block {
 	case o.mayPass || o.mayReturn && t[chain].Policy != Drop:
 		return nil
 	case o.mayReturn:
-		return &Block{Chains: []string{chain}, Rule: "-P " + chain + " " + Drop}
+		return &Block{Chains: []string{chain}, Rule: "-P " + chain + " " + Drop, IsPolicy: true}
 	}
 	return o.block
 }

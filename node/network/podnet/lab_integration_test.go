@@ -91,8 +91,12 @@ func (m *labHost) open(t testing.TB) {
 	t.Helper()
 	in(t, m.ns, func() {
 		var err error
-		clusterCIDR := netip.MustParsePrefix("10.244.0.0/16")
-		m.Network, err = Open(Config{Cluster: "lab", PodCIDR: m.self.Pods, ClusterCIDR: clusterCIDR})
+		m.Network, err = Open(Config{
+			Cluster:     "lab",
+			PodCIDR:     m.self.Pods,
+			ClusterCIDR: netip.MustParsePrefix("10.244.0.0/16"),
+			ServiceCIDR: netip.MustParsePrefix("10.96.0.0/16"),
+		})
 		check(t, err)
 		check(t, m.Network.Sync(t.Context(), nil))
 	})

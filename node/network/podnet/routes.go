@@ -8,11 +8,12 @@ import (
 	"syscall"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/mainstay-cluster/mainstay/internal/hostnet"
 )
 
-// routeProtocol marks the network's routes. `ip route` shows it as "proto 109". Other programs use numbers from 192
-// upwards.
-const routeProtocol = 0x6d
+// routeProtocol marks the network's routes.
+const routeProtocol = hostnet.RouteProtocol
 
 // maxDumpAttempts bounds how often a list is read again because it changed while the kernel was sending it.
 const maxDumpAttempts = 10

@@ -32,8 +32,29 @@ func ensureServiceRoute(services netip.Prefix, bridge string) error {
 		Mask: net.CIDRMask(services.Bits(), services.Addr().BitLen()),
 	}
 	route := &netlink.Route{LinkIndex: link.Attrs().Index, Dst: dst, Scope: netlink.SCOPE_LINK}
-	if err := netlink.RouteAdd(route); err != nil && !errors.Is(err, unix.EEXIST) {
+	err = netlink.RouteAdd(route)
+	if err == nil {
+		return removeOtherServiceRoutes(link, dst)
+	}
+	if !errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("route %s to %s: %w", services, bridge, err)
+	}
+	return nil
+}
+
+// removeOtherServiceRoutes removes the route of the Service CIDR that the cluster had before a rebuild.
+func removeOtherServiceRoutes(bridge netlink.Link, wanted *net.IPNet) error {
+	routes, err := netlink.RouteList(bridge, netlink.FAMILY_V4)
+	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
+		return fmt.Errorf("list routes: %w", err)
+	}
+	for _, r := range routes {
+		if r.Protocol != unix.RTPROT_BOOT || r.Dst.String() == wanted.String() {
+			continue
+		}
+		if err := netlink.RouteDel(&r); err != nil {
+			return fmt.Errorf("remove route %s: %w", r.Dst, err)
+		}
 	}
 	return nil
 }

@@ -43,6 +43,9 @@ type Router struct {
 	// Drifted, if not nil, is signalled when something that Apply programmed may have been removed. Apply is then
 	// called without a change, as for the periodic check.
 	Drifted <-chan struct{}
+	// Condition, if not nil, is called after each Apply. It returns a problem that leaves the Pod network working, or a
+	// condition without a message.
+	Condition func() corev1.NodeCondition
 }
 
 // Config configures a Follower.
@@ -54,7 +57,7 @@ type Config struct {
 	Ping    Ping   // finds the nodes that cannot be reached from here; nil: all count as reachable
 	Log     *slog.Logger
 	Metrics *prometheus.Registry // may be nil
-	// OnProblemChange is called when the result of Problem has changed. It may be nil.
+	// OnProblemChange is called when the result of Problem or Conditions has changed. It may be nil.
 	OnProblemChange func()
 }
 
@@ -73,6 +76,8 @@ type Follower struct {
 	lastContact time.Time          // when a server last responded; guarded by mu
 	waiters     []*waiter          // guarded by mu
 	failing     map[string]string  // last error of each router that failed, by its name; guarded by mu
+
+	conditions map[string]corev1.NodeCondition // by router; guarded by mu
 
 	local        *localPods
 	reachability *reachability
@@ -105,6 +110,7 @@ func New(cfg Config) *Follower {
 		local:        newLocalPods(wake),
 		reachability: newReachability(wake),
 		failing:      map[string]string{},
+		conditions:   map[string]corev1.NodeCondition{},
 		wake:         wake,
 		peersChanged: wakeup.New(),
 		unsaved:      wakeup.New(),
@@ -343,6 +349,7 @@ func (f *Follower) applyOne(ctx context.Context, r Router, change nodeproto.Netw
 	}
 	f.metrics.observeApply(r.Name, time.Since(start), err)
 	f.recordResult(r.Name, err)
+	f.recordCondition(r)
 }
 
 // recordResult records the outcome of a router's Apply, and logs the outcome if it has changed.

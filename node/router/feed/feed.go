@@ -43,9 +43,6 @@ type Processes interface {
 	RemoveRouter(ctx context.Context, number int) error
 	// Program identifies this agent's binary by its content.
 	Program() (string, error)
-	// HostPorts returns the names of the Pods that use host ports of this node, by port. Requests to these ports
-	// never reach a router.
-	HostPorts(ctx context.Context) (map[int32]string, error)
 }
 
 // timing holds a Feed's timeouts and intervals, so that tests can override them.
@@ -82,7 +79,7 @@ type Feed struct {
 	needsFullUpdate bool            // routers have missed an update and need a full one; guarded by mu
 	unsentSecrets   []router.Secret // not sent to the routers yet; guarded by mu
 	statuses        []router.Status // from the routers' last responses; guarded by mu
-	portConflicts   []string        // a message for each port that a Pod occupies; guarded by mu
+	isOverdue       bool            // no router has responded for longer than a start takes; guarded by mu
 
 	foundNoRouter bool // the last check neither found nor needed a router; used only by supervise
 
@@ -285,7 +282,7 @@ func (f *Feed) recordStatuses(statuses []router.Status, errs []error, needed boo
 	}
 	f.mu.Lock()
 	f.statuses = alive
-	conflicts := f.portConflicts
+	f.isOverdue = needed && len(alive) == 0 && f.hasWaitedForStart()
 	needsRelay := f.needsRelay
 	f.mu.Unlock()
 	isRunning := len(alive) > 0 && (!needsRelay || alive[len(alive)-1].HasRelay)
@@ -300,11 +297,10 @@ func (f *Feed) recordStatuses(statuses []router.Status, errs []error, needed boo
 		return f.unreachableError(errs)
 	}
 	newest := alive[len(alive)-1]
-	problems := slices.Concat(conflicts, newest.Problems)
-	if newest.Draining || len(problems) == 0 {
+	if newest.Draining || len(newest.Problems) == 0 {
 		return nil
 	}
-	return errors.New(strings.Join(problems, "; "))
+	return errors.New(strings.Join(newest.Problems, "; "))
 }
 
 // unreachableError returns an error if no router has responded for too long.
@@ -312,8 +308,12 @@ func (f *Feed) unreachableError(errs []error) error {
 	if f.unreachableSince.IsZero() {
 		f.unreachableSince = time.Now()
 	}
-	if time.Since(f.unreachableSince) < f.timing.start {
+	if !f.hasWaitedForStart() {
 		return nil
 	}
 	return errors.Join(append(errs, errors.New("the HTTP router on this node is not running"))...)
+}
+
+func (f *Feed) hasWaitedForStart() bool {
+	return !f.unreachableSince.IsZero() && time.Since(f.unreachableSince) >= f.timing.start
 }

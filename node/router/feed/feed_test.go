@@ -41,7 +41,6 @@ type fakeProcesses struct {
 	dir string
 
 	mu      sync.Mutex
-	pods    map[int32]string        // with host ports; guarded by mu
 	program string                  // guarded by mu
 	present map[int]*runtime.Router // guarded by mu
 	stops   map[int]func()          // guarded by mu
@@ -68,12 +67,6 @@ func (m *fakeProcesses) Program() (string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.program, nil
-}
-
-func (m *fakeProcesses) HostPorts(context.Context) (map[int32]string, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.pods, nil
 }
 
 func (m *fakeProcesses) Routers(context.Context) (all []runtime.Router, err error) {
@@ -295,17 +288,6 @@ func TestRouterRunsWhileHostsExist(t *testing.T) {
 	if err != nil || len(families) == 0 || !strings.HasPrefix(families[0].GetName(), "mainstay_http_") {
 		t.Errorf("metrics are %v, %v", families, err)
 	}
-
-	m.mu.Lock()
-	m.pods = map[int32]string{port: "default/db"}
-	m.mu.Unlock()
-	eventually(t, "a Pod's port is reported", func() string {
-		err := f.Apply(t.Context(), n, nodeproto.NetworkChange{})
-		if err == nil || !strings.HasSuffix(err.Error(), "it is a hostPort of Pod default/db") {
-			return fmt.Sprint(err)
-		}
-		return ""
-	})
 
 	clear(n.Hosts)
 	if err := f.Apply(t.Context(), n, nodeproto.NetworkChange{Hosts: []string{ingress.Key("a", port)}}); err != nil {

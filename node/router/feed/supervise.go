@@ -70,9 +70,6 @@ func (f *Feed) reconcileProcesses(ctx context.Context) error {
 	if !applied || f.foundNoRouter { // leave running routers alone until the first Apply
 		return nil
 	}
-	if err := f.recordPortConflicts(ctx); err != nil {
-		return fmt.Errorf("list host ports: %w", err)
-	}
 	wanted.Program, err = f.Processes.Program()
 	if err != nil {
 		return fmt.Errorf("copy the binary for the HTTP router: %w", err)
@@ -92,26 +89,6 @@ func (f *Feed) reconcileProcesses(ctx context.Context) error {
 		return fmt.Errorf("start an HTTP router: %w", err)
 	}
 	f.waitUntilListening(ctx, start)
-	return nil
-}
-
-// recordPortConflicts records which ports of Hosts are occupied by host ports of Pods on this node.
-func (f *Feed) recordPortConflicts(ctx context.Context) error {
-	pods, err := f.Processes.HostPorts(ctx)
-	if err != nil {
-		return err
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.portConflicts = nil
-	for _, host := range f.desired.Hosts {
-		if pod := pods[host.Port]; pod != "" && !f.desired.Settings.RelayOnly {
-			conflict := fmt.Sprintf("port %d is not served: it is a hostPort of Pod %s", host.Port, pod)
-			f.portConflicts = append(f.portConflicts, conflict)
-		}
-	}
-	slices.Sort(f.portConflicts)
-	f.portConflicts = slices.Compact(f.portConflicts)
 	return nil
 }
 
