@@ -35,6 +35,7 @@ if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	need restic restic
 	need ssh openssh-client
 	need rsync rsync
+	need ufw ufw
 	need haproxy haproxy
 	need curl curl
 	need openssl openssl

@@ -27,6 +27,8 @@ type cluster struct {
 	args []string  // additional flags for `mainstay up`
 	env  []string  // additional environment variables for it
 	proc *exec.Cmd // runs `mainstay up`; nil while it does not run
+
+	hasOwnDisk bool // so it can run with the default settings for eviction
 }
 
 // newCluster creates a host with the images hello:1.0 and hello:2.0, and a repository with files. It does not start
@@ -140,8 +142,10 @@ func (c *cluster) launch(t testing.TB, args ...string) {
 	// Not t.Context() itself: it is cancelled before the cleanups run, and those stop the program properly.
 	c.proc = c.host.Command(context.WithoutCancel(t.Context()), c.bin, args...)
 	// All test hosts share this machine's disk and memory. No test may depend on how much of them others have left.
-	c.proc.Env = append(c.proc.Environ(), "MAINSTAY_EVICTION_HARD=", "MAINSTAY_IMAGE_GC_HIGH_THRESHOLD=100")
-	c.proc.Env = append(c.proc.Env, c.env...)
+	if !c.hasOwnDisk {
+		c.proc.Env = append(c.proc.Environ(), "MAINSTAY_EVICTION_HARD=", "MAINSTAY_IMAGE_GC_HIGH_THRESHOLD=100")
+	}
+	c.proc.Env = append(c.proc.Environ(), c.env...)
 	c.proc.Stdout, c.proc.Stderr = log, log
 	if err := c.proc.Start(); err != nil {
 		t.Fatal(err)

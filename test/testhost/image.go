@@ -18,6 +18,13 @@ func (h *Host) BusyboxImage(t testing.TB, names ...string) {
 	h.importImage(t, busybox(t), names, "ENV PATH=/bin", `CMD ["sh"]`)
 }
 
+// ScriptImage is like BusyboxImage, but runs a shell script.
+func (h *Host) ScriptImage(t testing.TB, script string, names ...string) {
+	t.Helper()
+	files := append(busybox(t), file{name: "script", content: []byte(script)})
+	h.importImage(t, files, names, "ENV PATH=/bin", `CMD ["sh", "/script"]`)
+}
+
 // SQLiteImage is like BusyboxImage, and adds this machine's sqlite3.
 func (h *Host) SQLiteImage(t testing.TB, names ...string) {
 	t.Helper()
