@@ -41,6 +41,7 @@ var goldenMessages = []string{
 	"testdata/messages10.json",
 	"testdata/messages11.json",
 	"testdata/messages12.json",
+	"testdata/messages13.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
