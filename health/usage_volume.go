@@ -43,6 +43,8 @@ func JudgeVolumeUsage(
 	byInodes := spaceState(used.Inodes, 0, maxFullInodes, previous.State)
 	var check Check
 	switch {
+	case used.Aborted:
+		check = claimCheck(c, Down, reasonVolumeReadOnly, "is read-only, because a write to its node's disk has failed")
 	case byBytes == Down:
 		check = claimCheck(c, Down, reasonVolumeFull, "is full")
 	case byInodes == Down:
@@ -97,6 +99,10 @@ func percentUsed(s usage.Space) int {
 
 // spaceRemedy returns the steps that say how a claim gets more space.
 func spaceRemedy(in *inputs, c *corev1.PersistentVolumeClaim, used usage.Volume) []Step {
+	if used.Aborted {
+		const text = "the node repairs it as soon as that disk has room, and reports in an Event if it cannot"
+		return []Step{{Ref: RefOf(c), Text: text}}
+	}
 	if used.Shared {
 		return []Step{{Ref: RefOf(c), Text: "it has no size limit of its own: free some space on its disk or share"}}
 	}

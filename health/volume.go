@@ -24,6 +24,7 @@ const (
 	ReasonVolumeOversized  = "VolumeOversized"
 	reasonVolumeResizing   = "Resizing"
 	reasonVolumeNearlyFull = "VolumeNearlyFull"
+	reasonVolumeReadOnly   = "VolumeReadOnly"
 	reasonVolumeFull       = "VolumeFull"
 )
 

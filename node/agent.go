@@ -182,6 +182,7 @@ func Run(ctx context.Context, cfg Config) error {
 		a.enforceLocalStorageLimits,
 		a.runMemoryEviction,
 		a.runDiskEviction,
+		a.runVolumeRepair,
 		a.deps.checkpoint.run,
 		a.reportUsage,
 		a.runNetworkRepair,

@@ -70,6 +70,8 @@ type Volume struct {
 	Inodes Space  `json:"inodes"` // zero if the file system has no such limit
 	// Shared is set if the volume has no size limit of its own. The numbers then describe the whole file system.
 	Shared bool `json:"shared,omitempty"`
+	// Aborted is set if the volume's file system has stopped accepting writes after an error.
+	Aborted bool `json:"aborted,omitempty"`
 }
 
 // Space is an amount of bytes or inodes. A file system may reserve a part that is neither used nor available.

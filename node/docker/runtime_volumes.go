@@ -36,6 +36,14 @@ func (r *Runtime) GrowVolume(ctx context.Context, name string, size resource.Qua
 	return r.volumes.Grow(ctx, name, size)
 }
 
+// RepairableVolumes implements runtime.Runtime.
+func (r *Runtime) RepairableVolumes() []corev1.PersistentVolume { return r.volumes.Repairable() }
+
+// RepairVolume implements runtime.Runtime.
+func (r *Runtime) RepairVolume(ctx context.Context, name string) error {
+	return r.volumes.Repair(ctx, name)
+}
+
 // EraseVolume implements runtime.Runtime.
 func (r *Runtime) EraseVolume(ctx context.Context, name string) error {
 	return r.volumes.Erase(ctx, name)

@@ -24,6 +24,12 @@ type Volumes interface {
 	// it is in use, the capacity is unchanged, and the next container start enlarges it.
 	GrowVolume(ctx context.Context, name string, size resource.Quantity) (resource.Quantity, error)
 
+	// RepairableVolumes returns the volumes that a failed write has made read-only, and whose disk has room again.
+	RepairableVolumes() []corev1.PersistentVolume
+
+	// RepairVolume makes such a volume writable again. No container may run with it.
+	RepairVolume(ctx context.Context, name string) error
+
 	// EraseVolume deletes a volume and its data permanently. The error is ErrVolumeInUse if a container uses it. It
 	// does nothing if there is no such volume.
 	EraseVolume(ctx context.Context, name string) error

@@ -245,14 +245,17 @@ func extendFile(image string, size int64) error {
 
 // hasFailedWrites reports whether ext4 has logged an error or a warning since a volume's image was mounted. It logs one
 // for each write that fails, as it does when the node's disk is full. Linux before 5.9 does not count warnings.
-func hasFailedWrites(dir string) bool {
+func hasFailedWrites(dir string) bool { return hasCounted(dir, "errors_count", "warning_count") }
+
+// hasCounted reports whether one of ext4's counters for a mounted image is above zero.
+func hasCounted(dir string, counters ...string) bool {
 	point := filepath.Join(dir, mountDir)
 	var stat unix.Stat_t
 	if !host.IsMountPoint(point) || unix.Stat(point, &stat) != nil {
 		return false
 	}
 	device, _ := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(stat.Dev), unix.Minor(stat.Dev)))
-	for _, counter := range []string{"errors_count", "warning_count"} {
+	for _, counter := range counters {
 		count, err := os.ReadFile(filepath.Join("/sys/fs/ext4", filepath.Base(device), counter))
 		if err == nil && strings.TrimSpace(string(count)) != "0" {
 			return true

@@ -46,7 +46,9 @@ func (s *Store) Usage(name string) (usage.Volume, error) {
 		used.Shared = !exists(filepath.Join(dir, projectFile))
 		return used, err
 	case host.IsMountPoint(point):
-		return UsageAt(point)
+		used, err := UsageAt(point)
+		used.Aborted = isAborted(dir)
+		return used, err
 	default:
 		b, err := readSuperblock(image)
 		if err != nil {

@@ -75,8 +75,9 @@ type Fake struct {
 
 	freezes       runtime.FreezeGate
 	data          fakeData
-	offlineResize bool          // see RefuseOnlineResize
-	headStart     time.Duration // see WithHeadStart
+	aborted       []corev1.PersistentVolume // see AbortVolume
+	offlineResize bool                      // see RefuseOnlineResize
+	headStart     time.Duration             // see WithHeadStart
 }
 
 type fakePod struct {

@@ -114,6 +114,31 @@ func (f *Fake) GrowVolume(ctx context.Context, name string, size resource.Quanti
 	return size, nil
 }
 
+// AbortVolume makes a volume need a repair.
+func (f *Fake) AbortVolume(pv corev1.PersistentVolume) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.aborted = append(f.aborted, pv)
+}
+
+// RepairableVolumes implements runtime.Runtime.
+func (f *Fake) RepairableVolumes() []corev1.PersistentVolume {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.aborted)
+}
+
+// RepairVolume implements runtime.Runtime.
+func (f *Fake) RepairVolume(ctx context.Context, name string) error {
+	if err := f.recordCall(ctx, Call{Method: "RepairVolume", Volume: name}); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.aborted = slices.DeleteFunc(f.aborted, func(pv corev1.PersistentVolume) bool { return pv.Name == name })
+	return nil
+}
+
 // EraseVolume implements runtime.Runtime.
 func (f *Fake) EraseVolume(ctx context.Context, name string) error {
 	if err := f.recordCall(ctx, Call{Method: "EraseVolume", Volume: name}); err != nil {
