@@ -171,7 +171,8 @@ func TestOnlyNodePullsImagesOfHeldWorkload(t *testing.T) {
 		pulls := corev1.NodeCondition{Type: object.PullCondition, Status: corev1.ConditionTrue}
 		n1.Status.Conditions = append(n1.Status.Conditions, pulls)
 		statetest.Update(t, r.store, func(tx *state.Txn) { tx.SetStatus(n1) })
-		r.settler = engine.NewSerialRunner(r.store, []engine.Controller{deployment.Controller(), prepull.Controller()})
+		r.settler = engine.NewSerialRunner(r.store,
+			[]engine.Controller{deployment.Controller(nil), prepull.Controller()})
 		r.run()
 		r.commit(dependent("Deployment", "db", "db:1", ""), app, fmt.Sprintf(project, tc.annotations))
 		if got := node().Annotations[object.PullAnnotation]; got != tc.want {

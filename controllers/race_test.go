@@ -61,8 +61,8 @@ func newRace(t *testing.T, spec object.ClusterSpec) *race {
 	r.revisions = engine.NewSerialRunner(r.store, []engine.Controller{revision.Controller(gitsync.RollBack)})
 	for _, c := range slices.Concat(
 		[]engine.Controller{
-			deployment.Controller(), replicaset.Controller(), replicaset.ReplicationController(),
-			statefulset.Controller(), daemonset.Controller(), disruption.Controller(),
+			deployment.Controller(sched.PlaceSuccessors), replicaset.Controller(), replicaset.ReplicationController(),
+			statefulset.Controller(sched.PlaceSuccessors), daemonset.Controller(), disruption.Controller(),
 			declared.DriftController(kube.Default),
 		},
 		garbagecollector.Controllers(), volume.Controllers(), nodelifecycle.Controllers(nil, sched.PlaceSuccessors),

@@ -31,10 +31,10 @@ import (
 // allControllers returns the controllers that a leader runs, except those that need heartbeats or servers.
 func allControllers() []engine.Controller {
 	return append(garbagecollector.Controllers(),
-		deployment.Controller(),
+		deployment.Controller(nil),
 		prepull.Controller(),
 		replicaset.Controller(),
-		statefulset.Controller(),
+		statefulset.Controller(nil),
 		endpoints.Controller(),
 		service.Controller(),
 		declared.DriftController(func(object.Object) {}),
@@ -153,7 +153,7 @@ func TestDeploymentRevertAfterRebuildKeepsOldPods(t *testing.T) {
 	first.activate("one", web)
 	first.converge()
 
-	rebuilt := newSim(t, deployment.Controller(), replicaset.Controller())
+	rebuilt := newSim(t, deployment.Controller(nil), replicaset.Controller())
 	rebuilt.stuck = func(pod *corev1.Pod) bool { return pod.Spec.Containers[0].Image == "app:2" }
 	rebuilt.put(asReported(first.pods())...)
 	broken := web.DeepCopy()

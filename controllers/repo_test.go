@@ -64,8 +64,8 @@ func (r *repo) startControllers(more ...engine.Controller) {
 	r.settler = engine.NewSerialRunner(r.store, append(slices.Concat(garbagecollector.Controllers(), more),
 		declared.DriftController(kube.Default), declared.JobResultController(), revision.Controller(gitsync.RollBack),
 		declared.ReleaseController(),
-		deployment.Controller(), replicaset.Controller(), replicaset.ReplicationController(),
-		statefulset.Controller(), daemonset.Controller(), job.Controller(), job.TTLController(),
+		deployment.Controller(nil), replicaset.Controller(), replicaset.ReplicationController(),
+		statefulset.Controller(nil), daemonset.Controller(), job.Controller(), job.TTLController(),
 	))
 }
 

@@ -44,7 +44,7 @@ func statefulSetOf(replicas int32) *appsv1.StatefulSet {
 }
 
 func newSetSim(t *testing.T, set *appsv1.StatefulSet) *sim {
-	s := newSim(t, statefulset.Controller(), prepull.Controller())
+	s := newSim(t, statefulset.Controller(nil), prepull.Controller())
 	s.now = storeTime // The controller compares a Pod's creation time with s.now.
 	s.put(currentCluster(), set)
 	return s

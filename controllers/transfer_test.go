@@ -61,7 +61,8 @@ func newVolumeRepo(t *testing.T, spec object.ClusterSpec) *repo {
 		volume.Controllers(),
 		nodelifecycle.Controllers(nil, sched.PlaceSuccessors),
 		[]engine.Controller{
-			deployment.Controller(), replicaset.Controller(), statefulset.Controller(), prepull.Controller(),
+			deployment.Controller(sched.PlaceSuccessors), replicaset.Controller(),
+			statefulset.Controller(sched.PlaceSuccessors), prepull.Controller(),
 			revision.Controller(gitsync.RollBack), volumetask.Controller(sched.FindNodes),
 		}))
 	return r

@@ -27,20 +27,17 @@ type nodeProblem struct {
 	advisory  bool
 }
 
-// pressures make a node evict Pods, and reject new ones.
-var pressures = []nodeProblem{
+var nodeProblems = []nodeProblem{
 	{corev1.NodeMemoryPressure, corev1.ConditionTrue, "is low on memory", false},
 	{corev1.NodeDiskPressure, corev1.ConditionTrue, "is low on disk space", false},
 	{corev1.NodePIDPressure, corev1.ConditionTrue, "is low on process IDs", false},
-}
-
-var nodeProblems = slices.Concat(pressures, []nodeProblem{
 	{corev1.NodeNetworkUnavailable, corev1.ConditionTrue, "has no working Pod network", false},
 	{traffic.PortsInUse, corev1.ConditionTrue, "has port conflicts", false},
 	{hostport.RouterUnavailable, corev1.ConditionTrue, "does not serve HTTP", false},
 	{"EngineResponsive", corev1.ConditionFalse, "has a slow container engine", true},
 	{"ConntrackPressure", corev1.ConditionTrue, "has a nearly full conntrack table", true},
-})
+	{object.DiskFilling, corev1.ConditionTrue, "has a disk that is filling up", true},
+}
 
 // judgeNode checks a node.
 func judgeNode(in *inputs, node *corev1.Node) verdict {
@@ -56,6 +53,9 @@ func judgeNode(in *inputs, node *corev1.Node) verdict {
 		step.Command, step.Commit = "mainstay blame node/"+node.Name, commitOf(in.view, node)
 	case reasonNodeNotReady:
 		v.Claims = claimsOn(in, node)
+		if object.NodeUnreachable(node) {
+			step.Text += ". If the host is up, its containers still run: start its agent, or let it reach the servers"
+		}
 	}
 	return v
 }
@@ -98,12 +98,10 @@ func (p nodeProblem) symptom(node *corev1.Node, s State, reason string) *Symptom
 	}
 }
 
-// pressureOf returns a resource that a node is low on, or nil.
-func pressureOf(node *corev1.Node) *nodeProblem { return firstProblem(node, pressures) }
-
 func firstProblem(node *corev1.Node, problems []nodeProblem) *nodeProblem {
 	for i := range problems {
-		if object.NodeCondition(node, problems[i].condition).Status == problems[i].status {
+		c := object.NodeCondition(node, problems[i].condition)
+		if c.Status == problems[i].status && c.Reason != object.ReasonShortageEnded {
 			return &problems[i]
 		}
 	}

@@ -144,9 +144,9 @@ func volumeNode(view state.Reader, ref Ref) string {
 	return provision.VolumeNode(volume)
 }
 
-// rejects reports whether a node takes no new Pod because it is down, under pressure, cordoned or drained.
+// rejects reports whether a node takes no new Pod because it is down, cordoned or drained.
 func rejects(node *corev1.Node, pod *corev1.Pod) bool {
-	if !object.NodeReady(node) || node.Spec.Unschedulable || pressureOf(node) != nil {
+	if !object.NodeReady(node) || node.Spec.Unschedulable {
 		return true
 	}
 	return slices.ContainsFunc(node.Spec.Taints, func(taint corev1.Taint) bool {

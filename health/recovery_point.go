@@ -96,8 +96,8 @@ func describeClaims(node *Check, visible Filter) string {
 	if len(names) == 0 {
 		return ""
 	}
-	const format = "node %s has failed with the data of %s. To give up what is not backed up, " +
-		"power it off and commit Node %[1]s with the taint %[3]s:NoExecute"
+	const format = "node %s holds the data of %s. Only if the host is lost, power it off and commit Node %[1]s " +
+		"with the taint %[3]s:NoExecute, which gives up what is not backed up"
 	return fmt.Sprintf(format, node.Subject.Name, display.FirstFew(names), corev1.TaintNodeOutOfService)
 }
 

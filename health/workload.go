@@ -57,6 +57,10 @@ func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdi
 		v.Steps[0].Commit = commitOf(in.view, obj)
 	}
 	v.plannedStopEnd = plannedStopEnd(in, &pods)
+	nodeDeadline := r.WaitingSince.Add(schedulingGrace)
+	if r.LacksNode && in.now.Before(nodeDeadline) {
+		v.recheckAt = earliest(v.recheckAt, nodeDeadline)
+	}
 	switch {
 	case pods.health.state == Down:
 		v.Reason, v.Since = pods.health.reason, pods.health.since
@@ -66,6 +70,9 @@ func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdi
 	case !isRollout && in.now.Before(v.plannedStopEnd):
 		v.Reason, v.recheckAt = reasonStoppedForTask, earliest(v.recheckAt, v.plannedStopEnd)
 		return pods.task.explain(v)
+	case r.LacksNode && !in.now.Before(nodeDeadline):
+		v.Reason, v.Since = reasonUnschedulable, r.WaitingSince
+		v.Steps[0].Text = withDetail(v.Steps[0].Text, r.WaitingFor)
 	case r.WaitingFor != "" && cannotPrePull(in, obj):
 		v.Reason = reasonCannotPull
 		v.Steps[0].Text = withDetail(v.Steps[0].Text, r.WaitingFor)

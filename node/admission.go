@@ -1,43 +1,59 @@
 package node
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/kubectl/pkg/util/qos"
 
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 )
 
-// admissionGate blocks new Pods from the first eviction for node pressure until that pressure clears. Taints are not
-// enough: Pods that set nodeName or tolerate the taint would come back immediately, only to be evicted again. The zero
-// value is open. It is safe for concurrent use.
+// admissionGate blocks new Pods after an eviction for node pressure, until there is room again. Otherwise the evicted
+// Pod would come back immediately, only to be evicted again. The zero value is open. It is safe for concurrent use.
 type admissionGate struct {
 	shutdown atomic.Bool // the node is shutting down, which blocks all new Pods
 
 	mu     sync.Mutex
-	closed []corev1.NodeConditionType // guarded by mu
+	closed []recentEviction // guarded by mu
 }
 
-// close closes the gate for a condition.
-func (g *admissionGate) close(condition corev1.NodeConditionType) {
+// recentEviction is a reason for the gate to be closed.
+type recentEviction struct {
+	shortage eviction.Shortage
+	freed    uint64                        // how much the evicted Pod used
+	spared   map[types.NamespacedName]bool // the workloads that kept running; their rollouts go on
+}
+
+// workloadOf returns the same key for a Pod and its successors, also those from a newer template.
+func workloadOf(pod *corev1.Pod) types.NamespacedName {
+	name := cmp.Or(pod.GenerateName, pod.Name)
+	hash := pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]
+	return types.NamespacedName{Namespace: pod.Namespace, Name: strings.TrimSuffix(name, hash+"-")}
+}
+
+// close closes the gate. An eviction replaces the previous one for the same signal.
+func (g *admissionGate) close(e recentEviction) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !slices.Contains(g.closed, condition) {
-		g.closed = append(g.closed, condition)
-	}
+	isReplaced := func(old recentEviction) bool { return old.shortage.Signal == e.shortage.Signal }
+	g.closed = append(slices.DeleteFunc(g.closed, isReplaced), e)
 }
 
-// open opens the gate for the conditions that have cleared, and reports whether any condition has cleared.
-func (g *admissionGate) open(cleared func(corev1.NodeConditionType) bool) bool {
+// open forgets the evictions whose shortage is over, and reports whether there were any.
+func (g *admissionGate) open(isOver func(recentEviction) bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	before := len(g.closed)
-	g.closed = slices.DeleteFunc(g.closed, cleared)
+	g.closed = slices.DeleteFunc(g.closed, isOver)
 	return len(g.closed) < before
 }
 
@@ -49,9 +65,10 @@ func (g *admissionGate) blockReason(pod *corev1.Pod) string {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, condition := range g.closed {
-		if !admittedUnderPressure(pod, condition) {
-			const format = "The node has the condition %s. The %s will start when it clears."
+	for _, e := range g.closed {
+		condition := e.shortage.Signal.Condition()
+		if !e.spared[workloadOf(pod)] && !admittedUnderPressure(pod, condition) {
+			const format = "The node has the condition %s. The %s will start when there is room."
 			return wording.For(pod).Sprintf(format, condition, wording.Pod)
 		}
 	}

@@ -46,7 +46,7 @@ func inCluster(t *testing.T, test func(c *cluster)) {
 			server:   newServer(),
 			engine:   runtimetest.NewFake(image1, image2),
 			dir:      dir,
-			eviction: eviction.Defaults(),
+			eviction: kubeletSettings(),
 		}
 		c.setExitCodes(nil)
 		c.start()

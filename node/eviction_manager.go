@@ -8,6 +8,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -56,7 +57,12 @@ func (a *agent) observePressure(available runtime.Availability, now time.Time) {
 	if a.cfg.Eviction.NeedsCleanup(available) {
 		a.evictions.disk.Send()
 	}
-	if a.deps.admission.open(func(c corev1.NodeConditionType) bool { return s.pressureMessage(c, now) == "" }) {
+	isOver := func(e recentEviction) bool {
+		return e.shortage.HasRoomFor(e.freed, available) || s.pressureMessage(e.shortage.Signal.Condition(), now) == ""
+	}
+	opened := a.deps.admission.open(isOver)
+	withdrawn := a.deps.moveRequests.withdraw(s.HasEnded)
+	if opened || withdrawn {
 		for _, w := range a.workers {
 			w.wake.Send()
 		}
@@ -114,7 +120,7 @@ func (a *agent) measureShortages(ctx context.Context, include func(eviction.Shor
 }
 
 // evictOnePod evicts at most one Pod for a shortage that include selects, and reports whether it evicted a Pod. It
-// returns when the Pod has stopped.
+// returns when the Pod has stopped. At a default threshold, it only asks the servers to move a Pod.
 func (a *agent) evictOnePod(
 	ctx context.Context,
 	include func(eviction.Shortage) bool,
@@ -140,14 +146,22 @@ func (a *agent) evictOnePod(
 	candidates = slices.DeleteFunc(candidates, terminated)
 	shortages := a.measureShortages(ctx, include)
 	for _, shortage := range shortages {
+		if shortage.IsDefault() {
+			continue
+		}
 		if decision, ok := a.cfg.Eviction.ChoosePod(shortage, candidates); ok {
 			a.evictPod(ctx, shortage, decision)
 			return true
 		}
 	}
+	for _, shortage := range shortages {
+		if shortage.IsDefault() && a.requestMove(shortage, candidates) {
+			return false
+		}
+	}
 	if len(shortages) > 0 {
 		a.deps.recorder.nodeEvent(corev1.EventTypeWarning, "EvictionWouldNotHelp", fmt.Sprintf(
-			"The node is low on %s, but evicting Pods would not free enough to help",
+			"The node is low on %s, but evicting the Pods that can leave would not free enough to help",
 			shortages[0].Signal.Resource()))
 	}
 	return false
@@ -159,7 +173,11 @@ func (a *agent) evictPod(ctx context.Context, shortage eviction.Shortage, decisi
 	if w == nil {
 		return
 	}
-	a.deps.admission.close(shortage.Signal.Condition())
+	a.deps.admission.close(recentEviction{
+		shortage: shortage,
+		freed:    decision.Frees,
+		spared:   a.workloadsBesides(decision.Pod),
+	})
 	a.reportNodeStatus(urgent) // servers must learn of the pressure before they replace the Pod
 	a.deps.recorder.nodeEvent(corev1.EventTypeWarning, "EvictionThresholdMet",
 		fmt.Sprintf("Attempting to reclaim %s", shortage.Signal.Resource()))
@@ -176,6 +194,18 @@ func (a *agent) evictPod(ctx context.Context, shortage eviction.Shortage, decisi
 			return
 		}
 	}
+}
+
+// workloadsBesides returns the workloads that run on the node, except that of a Pod.
+func (a *agent) workloadsBesides(pod *corev1.Pod) map[types.NamespacedName]bool {
+	others := map[types.NamespacedName]bool{}
+	for _, w := range a.allWorkers() {
+		if other := w.snapshot(); other.Status.Phase == corev1.PodRunning {
+			others[workloadOf(other)] = true
+		}
+	}
+	delete(others, workloadOf(pod))
+	return others
 }
 
 // podStopped reports whether a Pod has terminated, and neither its containers nor its sandbox are still running.

@@ -171,7 +171,7 @@ func TestEvictionNeedsNoServer(t *testing.T) {
 
 func TestAdmissionBlocksPodsAfterEviction(t *testing.T) {
 	inCluster(t, func(c *cluster) {
-		c.startPodUsing("hog", 300)
+		c.startPodUsing("hog", 3000) // more than is available after its eviction
 		c.shortageUntil(littleMemory, "EndSandbox", 1)
 		c.advance(time.Minute)
 		tolerant := func(p *corev1.Pod) { p.Spec.Tolerations = []corev1.Toleration{{Operator: "Exists"}} }

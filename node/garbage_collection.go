@@ -13,6 +13,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
+// rollbackWindow is how long an image is kept after its last use, unless the disk is really low. A rollback or a revert
+// may need it, and its registry may no longer have it.
+const rollbackWindow = 24 * time.Hour
+
 // garbageCollect frees space on a disk that is filling up, without disturbing any Pod. First it removes dead
 // containers, then unused images. Under disk pressure, the logs of deleted Pods go before both.
 func (a *agent) garbageCollect(ctx context.Context) error {
@@ -83,6 +87,9 @@ func (a *agent) removeUnusedImages(ctx context.Context) error {
 		info, err := a.engineInfo(ctx)
 		if err != nil || !a.cfg.Eviction.NeedsMoreImageGC(info.Available) {
 			return err
+		}
+		if time.Since(image.Used) < rollbackWindow && !a.cfg.Eviction.IsImageDiskLow(info.Available) {
+			return nil
 		}
 		switch err := a.cfg.Runtime.RemoveUnusedImage(ctx, image); {
 		case err == nil:

@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -20,7 +21,7 @@ const (
 )
 
 // pressureCondition is a condition that says whether the node is running out of something. The standard Kubernetes
-// conditions keep new Pods off the node.
+// conditions make new Pods prefer other nodes.
 type pressureCondition struct {
 	condition   corev1.NodeConditionType
 	trueReason  string // the reason if there is pressure
@@ -91,12 +92,24 @@ func (s pressureState) conditions(available runtime.Availability, now time.Time)
 		switch why := s.pressureMessage(p.condition, now); {
 		case !p.measured(available):
 			c.Reason = "NotMeasured"
+		case why != "" && p.condition != conditionConntrack && s.HasEnded(p.condition):
+			c.Status = corev1.ConditionTrue
+			c.Reason = object.ReasonShortageEnded
+			c.Message = "the shortage has ended, and the condition clears after the transition period"
 		case why != "":
 			c.Status = corev1.ConditionTrue
 			c.Reason = p.trueReason
 			c.Message = why
 		}
 		all = append(all, c)
+	}
+	if why := s.pressureMessage(object.DiskFilling, now); why != "" {
+		all = append(all, corev1.NodeCondition{
+			Type:    object.DiskFilling,
+			Status:  corev1.ConditionTrue,
+			Reason:  "DiskFilling",
+			Message: why,
+		})
 	}
 	return all
 }

@@ -27,9 +27,9 @@ func roomWith(change func(*runtime.Availability)) runtime.Availability {
 	return r
 }
 
-// newPressureState returns the pressure state of a node with the default thresholds that has not been measured yet.
+// newPressureState returns the pressure state of a node with the kubelet's thresholds that has not been measured yet.
 func newPressureState() pressureState {
-	return pressureState{Monitor: eviction.Monitor{Settings: eviction.Defaults()}}
+	return pressureState{Monitor: eviction.Monitor{Settings: kubeletSettings()}}
 }
 
 func TestPressures(t *testing.T) {
@@ -136,4 +136,13 @@ func TestPressureIsReportedAndCleared(t *testing.T) {
 			t.Errorf("DiskPressure = %s long after", got)
 		}
 	})
+}
+
+// kubeletSettings returns the settings of a user who has passed the kubelet's thresholds as a flag.
+func kubeletSettings() eviction.Settings {
+	s := eviction.Defaults()
+	for signal, amount := range s.Hard {
+		s.Hard[signal] = eviction.Amount{Number: amount.Number, Percent: amount.Percent}
+	}
+	return s
 }

@@ -150,6 +150,11 @@ func setConditions(s *corev1.PodStatus, d desiredState, o *observedState) {
 		ready,
 		{Type: corev1.PodScheduled, Status: corev1.ConditionTrue}, // implied: the Pod is on this node
 	}
+	if o.MoveReason != "" {
+		request := corev1.PodCondition{Type: podstatus.MoveRequested, Status: corev1.ConditionTrue}
+		request.Reason, request.Message = "NodePressure", o.MoveReason
+		own = append(own, request)
+	}
 	if isServedByCompose(d, o) {
 		own = append(own, corev1.PodCondition{Type: dockeropts.ServedByCompose, Status: corev1.ConditionTrue})
 	}
@@ -175,7 +180,8 @@ func agentOwnsCondition(t corev1.PodConditionType) bool {
 	switch t {
 	case corev1.PodScheduled, corev1.PodReadyToStartContainers, corev1.PodInitialized,
 		corev1.ContainersReady, corev1.PodReady, corev1.PodResizePending, corev1.PodResizeInProgress,
-		session.Modified, listening.Type, podspec.ExposedPortCondition, dockeropts.ServedByCompose:
+		session.Modified, listening.Type, podspec.ExposedPortCondition, dockeropts.ServedByCompose,
+		podstatus.MoveRequested:
 		return true
 	default:
 		return false

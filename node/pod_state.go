@@ -138,6 +138,7 @@ type observedState struct {
 	Config           *nodeproto.ConfigResponse      // last fetched ConfigMaps and Secrets, or nil
 	LastStatus       corev1.PodStatus               // the last status reported; initially the server's
 	Eviction         evictionRequest                // why this node evicted the Pod; zero if it did not
+	MoveReason       string                         // why the servers should move the Pod; "" if they need not
 	AdmissionBlocked string                         // why the Pod must not start yet; "" if it may
 	RejectAt         time.Time                      // when a host port conflict rejects the Pod, or zero
 	ShuttingDown     bool                           // the Pod must stop now for a node shutdown

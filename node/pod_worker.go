@@ -48,6 +48,7 @@ type workerDeps struct {
 	allocating    sync.Mutex          // held while a worker allocates resources for a resize, or host ports
 
 	deletedLogs     *logarchive.Archive
+	moveRequests    moveRequests
 	hasDiskPressure func() bool
 }
 

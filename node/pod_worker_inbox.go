@@ -110,6 +110,7 @@ func (w *podWorker) processUpdates(now time.Time) {
 	if in.shutdown {
 		w.handleShutdown()
 	}
+	o.MoveReason = w.moveRequests.reason(w.ref.UID)
 	w.checkCopyStop()
 	w.checkAdmission()
 	w.recordHold()

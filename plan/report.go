@@ -202,7 +202,7 @@ type PodReport struct {
 	Replaced            int        `json:"replaced"`
 	Created             int        `json:"created"`
 	Deleted             int        `json:"deleted"`
-	Unschedulable       int        `json:"unschedulable"`        // replaced and created Pods that fit on no node
+	Unschedulable       int        `json:"unschedulable"`        // new Pods that would fit on no node
 	ServicesWithoutPods []string   `json:"deserted,omitempty"`   // Services that lose their last Pod, as namespace/name
 	Unfinished          string     `json:"unfinished,omitempty"` // why the simulation did not finish, or ""
 	Workloads           []Workload `json:"workloads"`            // workloads whose Pods change, in sorted order

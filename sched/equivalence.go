@@ -1,6 +1,9 @@
 package sched
 
 import (
+	"slices"
+	"strings"
+
 	corev1 "k8s.io/api/core/v1"
 	schedulinghelper "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
@@ -45,15 +48,9 @@ func (v *clusterView) classOf(p *corev1.Pod) *equivalenceClass {
 // keys, so it encodes them.
 func classKey(p *corev1.Pod) string {
 	affinity := nodeAffinity(p)
-	qos := "-"
-	if isBestEffort(p) { // see toleratesByQOS
-		qos = "B"
-	}
-	for _, feature := range agentfeature.Required(p.Annotations) {
-		qos = feature + "," + qos
-	}
+	features := strings.Join(agentfeature.Required(p.Annotations), ",") + ";"
 	if len(p.Spec.NodeSelector) == 0 && affinity == nil && len(p.Spec.Tolerations) == 0 {
-		return qos
+		return features
 	}
 	spec := corev1.PodSpec{NodeSelector: p.Spec.NodeSelector, Tolerations: p.Spec.Tolerations}
 	if affinity != nil {
@@ -63,7 +60,7 @@ func classKey(p *corev1.Pod) string {
 	if err != nil {
 		panic("sched: a stored Pod cannot be encoded: " + err.Error())
 	}
-	return qos + string(encoded)
+	return features + string(encoded)
 }
 
 func nodeAffinity(p *corev1.Pod) *corev1.NodeAffinity {
@@ -88,9 +85,7 @@ func (s *nodeSet) newClass(p *corev1.Pod) *equivalenceClass {
 			continue
 		}
 		c.allowed = append(c.allowed, int32(i))
-		if _, evicted := podcontrol.DrainTime(p, n.object); evicted { // once its tolerationSeconds have passed
-			c.scores[i] -= drainPenalty
-		}
+		c.scores[i] -= penaltyOf(p, n.object)
 		affinity := 0.0
 		if preferred != nil {
 			affinity = float64(preferred.Score(n.object))
@@ -101,6 +96,20 @@ func (s *nodeSet) newClass(p *corev1.Pod) *equivalenceClass {
 	c.normalizeScores(affinities, taints)
 	return c
 }
+
+// penaltyOf returns more than 0 for a node that a Pod should use only if no other has room.
+func penaltyOf(p *corev1.Pod, node *corev1.Node) float64 {
+	if _, evicted := podcontrol.DrainTime(p, node); evicted { // once its tolerationSeconds have passed
+		return drainPenalty
+	}
+	repels := func(taint corev1.Taint) bool { return object.IsPressureTaint(taint) && !tolerates(p, &taint) }
+	if slices.ContainsFunc(node.Spec.Taints, repels) {
+		return pressurePenalty
+	}
+	return 0
+}
+
+func isLastResort(p *corev1.Pod, node *corev1.Node) bool { return penaltyOf(p, node) > 0 }
 
 // normalizeScores adds to the scores of the allowed nodes. As in kube-scheduler, the highest affinity and the largest
 // number of taints set the scale.
@@ -173,7 +182,8 @@ func (n *nodeInfo) filterTaints(p *corev1.Pod) string {
 	}
 	for i := range n.object.Spec.Taints {
 		taint := &n.object.Spec.Taints[i]
-		if taint.Effect != corev1.TaintEffectPreferNoSchedule && !tolerates(p, taint) {
+		isSoft := taint.Effect == corev1.TaintEffectPreferNoSchedule || object.IsPressureTaint(*taint)
+		if !isSoft && !tolerates(p, taint) {
 			return reasonTaint
 		}
 	}
@@ -193,29 +203,5 @@ func (n *nodeInfo) countPreferNoSchedule(p *corev1.Pod) float64 {
 }
 
 func tolerates(p *corev1.Pod, taint *corev1.Taint) bool {
-	return toleratesByQOS(p, taint) ||
-		schedulinghelper.TolerationsTolerateTaint(klog.Background(), p.Spec.Tolerations, taint, false)
-}
-
-// toleratesByQOS reports whether a Pod tolerates a taint implicitly. As in Kubernetes, a node under memory pressure
-// rejects only BestEffort Pods.
-func toleratesByQOS(p *corev1.Pod, taint *corev1.Taint) bool {
-	return taint.Key == corev1.TaintNodeMemoryPressure && taint.Effect == corev1.TaintEffectNoSchedule &&
-		!isBestEffort(p)
-}
-
-// isBestEffort reports whether no container of a Pod has a request or a limit for cpu or memory.
-func isBestEffort(p *corev1.Pod) bool {
-	hasCPUOrMemory := func(list corev1.ResourceList) bool {
-		cpu, memory := list[corev1.ResourceCPU], list[corev1.ResourceMemory]
-		return cpu.Sign() > 0 || memory.Sign() > 0
-	}
-	for _, containers := range [][]corev1.Container{p.Spec.Containers, p.Spec.InitContainers} {
-		for i := range containers {
-			if r := &containers[i].Resources; hasCPUOrMemory(r.Requests) || hasCPUOrMemory(r.Limits) {
-				return false
-			}
-		}
-	}
-	return true
+	return schedulinghelper.TolerationsTolerateTaint(klog.Background(), p.Spec.Tolerations, taint, false)
 }

@@ -77,7 +77,9 @@ func (v *clusterView) incomingFor(p *corev1.Pod, request *volumes.NodeRequest, m
 			}
 		}
 		disk, known := node.Status.Capacity[provision.VolumesDisk]
-		if slices.Contains(request.Exclude, node.Name) || known && disk.Value() < minDisk {
+		isTooSmall := known && disk.Value() < minDisk
+		isFull := object.NodeCondition(node, corev1.NodeDiskPressure).Status == corev1.ConditionTrue
+		if slices.Contains(request.Exclude, node.Name) || isTooSmall || isFull {
 			return reasonExcluded
 		}
 		return claims.filter(node)

@@ -31,8 +31,7 @@ func splitRequiredNode(p *corev1.Pod) (name string, rest *corev1.Pod) {
 		return "", p
 	}
 	rest = &corev1.Pod{Spec: corev1.PodSpec{NodeSelector: p.Spec.NodeSelector, Tolerations: p.Spec.Tolerations}}
-	rest.Spec.Containers, rest.Spec.InitContainers = p.Spec.Containers, p.Spec.InitContainers // for the QoS class
-	rest.Annotations = p.Annotations                                                          // for Docker options
+	rest.Annotations = p.Annotations // for Docker options
 	if !unconditional {
 		rest.Spec.Affinity = &corev1.Affinity{NodeAffinity: &corev1.NodeAffinity{
 			RequiredDuringSchedulingIgnoredDuringExecution: &corev1.NodeSelector{NodeSelectorTerms: terms},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -35,23 +36,6 @@ func ReplacementNode(r state.Reader) func(changed *corev1.Pod) string {
 	}
 }
 
-// PlaceSuccessors is like ReplacementNode for Pods that leave together: each successor takes its room from the next.
-func PlaceSuccessors(r state.Reader) func(leaving *corev1.Pod) string {
-	v := newUncachedView(r)
-	return func(leaving *corev1.Pod) string {
-		if stored := v.findBound(leaving); stored != nil {
-			v.setReserved(stored, false)
-		}
-		in := v.incomingSuccessor(leaving)
-		best := v.scorer.bestNode(in)
-		if best < 0 {
-			return ""
-		}
-		v.reserve(best, in)
-		return v.nodes[best].object.Name
-	}
-}
-
 // findBound returns the entry of a Pod that has a node, or nil.
 func (v *clusterView) findBound(p *corev1.Pod) *podInfo {
 	i, bound := v.byName[p.Spec.NodeName]
@@ -74,9 +58,20 @@ func (v *clusterView) incomingSuccessor(predecessor *corev1.Pod) *incomingPod {
 	v.applyNominations(p)
 	v.applyReservations(p)
 	in := v.newIncomingPod(p)
-	in.class = v.restrict(in.class, futureVolumesOf(v.current, p, nil).filter)
+	in.class = v.restrict(in.class, futureVolumesOf(v.current, p, deletedClaims(v.current, p)).filter)
 	in.interPod = v.counts.interPodRulesOf(in)
 	return in
+}
+
+// deletedClaims returns the claims of a Pod that are deleted once it stops. Its successor gets new volumes for them.
+func deletedClaims(r state.Reader, p *corev1.Pod) (deleted []state.Key) {
+	for _, name := range provision.Claims(p) {
+		key := state.Key{Namespace: p.Namespace, Name: name}
+		if claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key); ok && claim.DeletionTimestamp != nil {
+			deleted = append(deleted, key)
+		}
+	}
+	return deleted
 }
 
 // nodesExpectingPods returns the indexes of the nodes that have the images for the successors of evicted Pods.

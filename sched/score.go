@@ -16,8 +16,11 @@ const (
 	weightMostAllocated  = 2 // less free cpu and memory; with bin packing, replaces the two weights above
 )
 
-// drainPenalty exceeds all partial scores together, so a node that would evict the Pod again is the last resort.
-const drainPenalty = 10_000
+// These exceed all partial scores together, so such a node is the last resort.
+const (
+	pressurePenalty = 10_000 // the node is low on memory, disk space or process IDs
+	drainPenalty    = 20_000 // the node would evict the Pod again
+)
 
 // scorer ranks the nodes for one incoming Pod at a time.
 type scorer struct {

@@ -34,6 +34,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/internal/restic/restictest"
 	"github.com/mainstay-cluster/mainstay/node"
+	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
@@ -200,6 +201,7 @@ func (c *lifeCluster) startAgent(name string) {
 		Runtime: n.engine,
 		Log:     c.log(name),
 
+		Eviction: eviction.Defaults(),
 		Shutdown: &n.shutdown,
 	}
 	cfg.Tasks = volumetask.New(volumetask.Config{

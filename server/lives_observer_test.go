@@ -33,8 +33,9 @@ type observer struct {
 	writes     map[string]string      // what each of these volumes must hold
 	writers    map[types.UID][]string // the keys of data that each Pod has used
 	lastBackup time.Time
-	generated  string // the chart's password, as a variable of the environment
-	goingDown  string // the node that shuts down, if any
+	generated  string          // the chart's password, as a variable of the environment
+	goingDown  string          // the node that shuts down, if any
+	mayLeave   map[string]bool // the nodes in trouble whose Pods another node can take
 }
 
 type nodeVolume struct{ node, name string }
@@ -48,6 +49,7 @@ type container struct {
 func newObserver(t *testing.T, cluster *lifeCluster) *observer {
 	o := &observer{t: t, cluster: cluster, mayRestart: map[string]bool{}, data: map[string]nodeVolume{}}
 	o.writes, o.writers = map[string]string{}, map[types.UID][]string{}
+	o.mayLeave = map[string]bool{}
 	for name, n := range cluster.nodes {
 		n.engine.Behave(func(c runtime.ContainerConfig) runtimetest.Behaviour {
 			o.starting(name, c)
@@ -174,8 +176,9 @@ func (o *observer) stopping(pod types.UID) {
 	}
 	switch {
 	case healthy[i].node == o.goingDown:
+	case o.mayLeave[healthy[i].node] && len(o.writers[pod]) == 0 && app != "logs": // neither data nor a daemon
 	case !o.mayRestart[app]:
-		o.t.Errorf("%s: a healthy Pod of %s is stopped, although no commit has changed it", now, app)
+		o.t.Errorf("%s: a healthy Pod of %s is stopped, although no commit has changed it (P4, P18)", now, app)
 	case app == "web" && left < o.minWeb:
 		o.t.Errorf("%s: a healthy Pod of web is stopped, although only %d of %d are left", now, left, o.minWeb)
 	}

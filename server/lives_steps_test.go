@@ -39,6 +39,8 @@ func (l *life) pickStep() lifeStep {
 		{2, (*life).killContainer},
 		{1, (*life).restartServer},
 		{1, (*life).restartAgent},
+		{2, (*life).loseAgent},
+		{2, (*life).runLow},
 		{2, (*life).reboot},
 		{2, (*life).rebuild},
 	} {

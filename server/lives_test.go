@@ -42,6 +42,7 @@ func TestRandomLives(t *testing.T) {
 					l.randomStep()
 				}
 				l.finish()
+				l.sufferOnDatabaseNode()
 				l.retireNode()
 			})
 		})
@@ -176,6 +177,7 @@ func (l *life) check() {
 	l.checkNothingIsDeferred()
 	l.checkNoLeak()
 	l.checkHealth()
+	l.checkNothingIsDisconnected()
 	l.observer.checkDataIsKept()
 	if !l.t.Failed() {
 		return

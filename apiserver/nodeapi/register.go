@@ -229,7 +229,7 @@ func updatePods(tx *state.Txn, req nodeproto.Registration, before, node *corev1.
 	}
 	for pod := range state.ListBy(tx, tables.PodsByNode, req.Node.Name) {
 		switch reported := onNode[pod.UID]; {
-		case !podstatus.PodReady(pod):
+		case !podstatus.PodReady(pod) && !podstatus.MayBeServing(pod):
 		case reported == nil:
 			why := "node " + req.Node.Name + " registered without this Pod and has not started it yet"
 			tx.SetStatus(podstatus.MarkNotReady(pod, "NotOnNode", why, time.Now()))

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -97,6 +98,7 @@ func reportPod(tx *state.Txn, node *corev1.Node, s nodeproto.PodStatus) {
 	changed.Status = s.Status
 	dropForeignAddresses(&changed.Status, pod, node)
 	redactStatus(tx, pod, &changed.Status)
+	dropMayStillRun(&changed.Status)
 	keepServerConditions(&changed.Status, &pod.Status)
 	tx.SetStatus(&changed)
 }
@@ -138,6 +140,14 @@ func isAddressOf(node *corev1.Node) func(netip.Addr) bool {
 			nodeIP, err := netip.ParseAddr(a.Address)
 			return err == nil && nodeIP == ip
 		})
+	}
+}
+
+// dropMayStillRun removes a condition that any report disproves. Agents repeat the conditions that they do not own.
+func dropMayStillRun(status *corev1.PodStatus) {
+	matches := func(c corev1.PodCondition) bool { return c.Type == podproblem.MayStillRun }
+	if slices.ContainsFunc(status.Conditions, matches) {
+		status.Conditions = slices.DeleteFunc(slices.Clone(status.Conditions), matches)
 	}
 }
 

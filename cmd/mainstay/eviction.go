@@ -15,13 +15,15 @@ import (
 func addEvictionFlags(f *pflag.FlagSet, s *eviction.Settings) {
 	*s = eviction.Defaults()
 	f.Var(newSignalList(&s.Hard, eviction.ParseThresholds), "eviction-hard",
-		"`LIST` of thresholds that trigger immediate Pod eviction; replaces the whole default, and \"\" disables it")
+		"`LIST` of thresholds at which Pods are evicted, even if they can run nowhere else; "+
+			"replaces the defaults, which are capped and only move Pods; \"\" disables them")
 	f.Var(newSignalList(&s.Soft, eviction.ParseThresholds), "eviction-soft",
 		"`LIST` of thresholds that trigger Pod eviction after a grace period, such as memory.available<1Gi")
 	f.Var(newSignalList(&s.SoftGrace, eviction.ParsePeriods), "eviction-soft-grace-period",
 		"`LIST` of grace periods for the soft thresholds, such as memory.available=90s")
 	f.IntVar(&s.MaxPodGrace, "eviction-max-pod-grace-period", s.MaxPodGrace,
-		"maximum termination grace period in `SECONDS` for soft evictions; if negative, the Pod's own is used")
+		"maximum termination grace period in `SECONDS` for soft evictions and for Pods with persistent data; "+
+			"if negative, the Pod's own is used; at 0, only Pods with persistent data get theirs")
 	f.DurationVar(&s.Transition, "eviction-pressure-transition-period", s.Transition,
 		"time to wait before clearing a node pressure condition")
 	f.IntVar(&s.ImagesHigh, "image-gc-high-threshold", s.ImagesHigh,

@@ -6,9 +6,7 @@ import (
 	"slices"
 	"time"
 
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -22,9 +20,6 @@ import (
 // the daemon Pod has run there.
 const notReadyGracePeriod = time.Minute
 
-// criticalPriority is the priority at or above which an agent starts a Pod even under node pressure.
-const criticalPriority = 2_000_000_000
-
 // nodePods holds a DaemonSet's Pods on one Ready node. A node has two Pods only during a surge.
 type nodePods struct {
 	node        *corev1.Node
@@ -36,12 +31,12 @@ type nodePods struct {
 // primaryPod returns the Pod that represents the node in the status, or nil. During a surge this is the outdated Pod.
 func (s *nodePods) primaryPod() *corev1.Pod { return cmp.Or(s.outdated, s.newest) }
 
-// classifyNodes sorts the nodes into r.eligible, r.tainted, r.notReady and r.deferred, and deletes the Pods on nodes
+// classifyNodes sorts the nodes into r.eligible, r.tainted and r.notReady, and deletes the Pods on nodes
 // that must not run them.
 func (r *daemonSetSync) classifyNodes() {
 	byNode := r.podsByNode()
 	sample := podcontrol.SamplePod(r.Tx, r.set)
-	r.critical = ptr.Deref(sample.Spec.Priority, 0) >= criticalPriority
+
 	allowed := podcontrol.PlacementOf(&sample.Spec)
 	r.eligible = make([]nodePods, 0, r.set.Status.DesiredNumberScheduled)
 	for node := range state.List[*corev1.Node](r.Tx, "") {
@@ -72,11 +67,7 @@ func (r *daemonSetSync) classifyNode(node *corev1.Node, eligibility podcontrol.E
 			r.recordNotReady(node)
 		}
 	case eligibility == podcontrol.NodeEligible:
-		if s := r.dedupePods(node, pods); r.defersUpdate(&s) {
-			r.deferred = append(r.deferred, node.Name)
-		} else {
-			r.eligible = append(r.eligible, s)
-		}
+		r.eligible = append(r.eligible, r.dedupePods(node, pods))
 	case eligibility == podcontrol.NodeTainted:
 		if s := r.dedupePods(node, r.deleteUnscheduled(pods)); s.primaryPod() != nil {
 			r.tainted = append(r.tainted, s)
@@ -85,17 +76,6 @@ func (r *daemonSetSync) classifyNode(node *corev1.Node, eligibility podcontrol.E
 	default:
 		r.deletePods(pods)
 	}
-}
-
-// defersUpdate reports whether a rolling update must leave a healthy Pod alone, because its node may refuse to start
-// the successor. Memory pressure does not count: daemon Pods are admitted despite it.
-func (r *daemonSetSync) defersUpdate(s *nodePods) bool {
-	isRollingUpdate := r.set.Spec.UpdateStrategy.Type != appsv1.OnDeleteDaemonSetStrategyType
-	if !isRollingUpdate || r.critical || s.newest != nil || s.outdated == nil || !podcontrol.Healthy(s.outdated) {
-		return false
-	}
-	return object.NodeCondition(s.node, corev1.NodeDiskPressure).Status == corev1.ConditionTrue ||
-		object.NodeCondition(s.node, corev1.NodePIDPressure).Status == corev1.ConditionTrue
 }
 
 // recordNotReady records a node that would get a Pod if it were Ready.

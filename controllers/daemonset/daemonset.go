@@ -42,13 +42,10 @@ type daemonSetSync struct {
 	set     *appsv1.DaemonSet // as it was read, except that applyHold may substitute the previous template
 	history *podcontrol.History
 
-	critical bool // new Pods start even on a node under pressure
-
 	// The nodes that the template allows, sorted by name:
 	eligible []nodePods // nodes that should run a Pod of the newest template
 	tainted  []nodePods // nodes whose taints keep new Pods away
 	notReady []string   // nodes that would be eligible if they were Ready
-	deferred []string   // nodes that keep an outdated Pod while they are under pressure
 
 	recentlyNotReady int32 // nodes in notReady that still count as desired
 	misscheduled     int32 // Ready nodes that have a Pod but would not get a new one

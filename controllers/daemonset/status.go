@@ -82,7 +82,7 @@ func (r *daemonSetSync) progressingCondition(after *appsv1.DaemonSet) appsv1.Dae
 		Type:               object.DaemonSetProgressing,
 		Status:             progress.Status(),
 		Reason:             progress.Reason,
-		Message:            cmp.Or(r.HeldReason, r.WaitReason, r.notReadyMessage(), r.deferredMessage()),
+		Message:            cmp.Or(r.HeldReason, r.WaitReason, r.notReadyMessage()),
 		LastTransitionTime: progress.Since,
 	}
 }
@@ -97,14 +97,6 @@ func (r *daemonSetSync) notReadyMessage() string {
 	}
 	nodes := display.FirstNames(r.notReady, maxNamesInMessage)
 	return "nodes " + nodes + " are not Ready; they will be updated when they recover"
-}
-
-// deferredMessage names the nodes whose update is deferred, or returns "" if there are none.
-func (r *daemonSetSync) deferredMessage() string {
-	if len(r.deferred) == 0 {
-		return ""
-	}
-	return "update deferred until disk or PID pressure clears on " + display.FirstNames(r.deferred, maxNamesInMessage)
 }
 
 // revisionCondition returns the condition that names the newest ControllerRevision.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -219,38 +218,17 @@ func (c *cluster) stepOn(node string) {
 	}
 }
 
-func TestDaemonSetDefersUpdateUnderPressure(t *testing.T) {
-	critical := func(spec *appsv1.DaemonSetSpec) { spec.Template.Spec.PriorityClassName = "system-node-critical" }
-	for name, tc := range map[string]struct {
-		pressure corev1.NodeConditionType
-		set      *appsv1.DaemonSet
-		want     string
-	}{
-		"disk":             {corev1.NodeDiskPressure, daemonSet(), "n1:1 n2:2"},
-		"PIDs, with surge": {corev1.NodePIDPressure, daemonSet(rolling("0", "1")), "n1:1 n2:2"},
-		"memory":           {corev1.NodeMemoryPressure, daemonSet(), "n1:2 n2:2"},
-		"a critical Pod":   {corev1.NodeDiskPressure, daemonSet(critical), "n1:2 n2:2"},
-		"a broken Pod":     {corev1.NodeDiskPressure, daemonSet(image(broken)), "n1:2 n2:2"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := start(t, tc.set, nodes(2)...)
-				c.changeNode("n1", func(node *corev1.Node) {
-					pressure := corev1.NodeCondition{Type: tc.pressure, Status: corev1.ConditionTrue}
-					node.Status.Conditions = append(node.Status.Conditions, pressure)
-				})
-				c.commit(image("2"))
-				c.expect(tc.want)
-				c.expectRevision(object.RevisionConverged, "")
-				message := object.DaemonSetCondition(c.set(), object.DaemonSetProgressing).Message
-				if strings.Contains(message, "n1") != strings.Contains(tc.want, "n1:1") {
-					t.Errorf("the condition says %q", message)
-				}
-				c.changeNode("n1", func(node *corev1.Node) { node.Status.Conditions[1].Status = corev1.ConditionFalse })
-				c.expect("n1:2 n2:2")
-			})
+func TestDaemonSetUpdatesUnderPressure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, daemonSet(), nodes(2)...)
+		c.changeNode("n1", func(node *corev1.Node) {
+			pressure := corev1.NodeCondition{Type: corev1.NodeDiskPressure, Status: corev1.ConditionTrue}
+			node.Status.Conditions = append(node.Status.Conditions, pressure)
 		})
-	}
+		c.commit(image("2"))
+		c.expect("n1:2 n2:2")
+		c.expectRevision(object.RevisionConverged, "")
+	})
 }
 
 func TestDaemonSetRaisedMinReadySecondsRespectsMaxUnavailable(t *testing.T) {

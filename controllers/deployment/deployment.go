@@ -20,18 +20,20 @@ import (
 const workers = 8
 
 // Controller returns the Deployment controller.
-func Controller() engine.Controller {
+func Controller(newPlacer podcontrol.NewPlacerFunc) engine.Controller {
 	return podcontrol.Ordered[*appsv1.Deployment](engine.Controller{
 		Name:    "deployment",
 		Workers: workers,
-		Triggers: []engine.Trigger{
+		Triggers: append(podcontrol.RoomTriggers[*appsv1.Deployment](),
 			engine.Each(engine.Self[*appsv1.Deployment]),
 			engine.EachMany(podcontrol.OwnersOf[*appsv1.Deployment, *appsv1.ReplicaSet]),
 			engine.EachMany(podcontrol.RestoresConfigChanges),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.Deployment]),
 			podcontrol.VolumeTaskTrigger[*appsv1.Deployment](),
+		),
+		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+			return reconcile(tx, key, now, newPlacer)
 		},
-		Reconcile: reconcile,
 	})
 }
 
@@ -45,12 +47,14 @@ type deploymentSync struct {
 	status        *appsv1.DeploymentStatus // the status to write, except for its conditions
 	conditions    conditions
 	pods          podCounter
+	newPlacer     podcontrol.NewPlacerFunc
 	scaleEvents   []string // messages about what was scaled, for one Event
-	awaitedImages string   // which images or copies of volumes the new Pods still lack; "" if none
+	awaited       string   // what the new Pods still lack: images, copies of volumes or a node; "" if nothing
+	awaitedReason string   // Unschedulable if they lack a node
 	heldReason    string   // what the rollout waits for; "" if none
 }
 
-func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+func reconcile(tx *state.Txn, key state.Key, now time.Time, newPlacer podcontrol.NewPlacerFunc) (time.Duration, error) {
 	d, ok := state.Get[*appsv1.Deployment](tx, key)
 	if !ok || d.DeletionTimestamp != nil {
 		return 0, nil
@@ -59,10 +63,11 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 		return engine.Soon, nil
 	}
 	r := &deploymentSync{
-		tx:     tx,
-		now:    now.Truncate(time.Second),
-		d:      d,
-		status: d.Status.DeepCopy(),
+		tx:        tx,
+		now:       now.Truncate(time.Second),
+		d:         d,
+		status:    d.Status.DeepCopy(),
+		newPlacer: newPlacer,
 	}
 	r.conditions = conditions{spec: &d.Spec, now: r.now, list: r.status.Conditions}
 	r.pods = podCounter{reader: tx, now: r.now}

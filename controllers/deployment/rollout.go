@@ -5,6 +5,11 @@ import (
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // rolloutRolling performs one step of a rolling update: it scales up the current ReplicaSet and then scales down the
@@ -28,15 +33,18 @@ func (r *deploymentSync) rolloutRolling() {
 // are Ready but not yet available. It removes available Pods last, and only as far as maxUnavailable allows.
 func (r *deploymentSync) scaleDownOld() {
 	if !slices.ContainsFunc(r.oldReplicaSets(), func(rs *appsv1.ReplicaSet) bool { return replicas(rs) > 0 }) {
-		r.awaitedImages = r.missingImages()
+		r.awaited = r.missingImages()
 		return // This saves counting the Pods, which may be thousands.
 	}
 	minAvailable := r.desired() - r.maxUnavailable()
 	total, _ := r.totalReplicas()
 	unavailable := replicas(r.newRS) - r.pods.available(r.newRS)
 	budget := r.scaleDownOldBy(r.pods.healthy, total-minAvailable-unavailable)
-	r.awaitedImages = r.missingImages()
-	if r.awaitedImages != "" {
+	r.awaited = r.missingImages()
+	if minAvailable <= 0 {
+		r.awaitNode()
+	}
+	if r.awaited != "" {
 		minAvailable = r.desired() // Old Pods may be stopped only if new ones have already replaced them.
 	} else {
 		budget = r.scaleDownOldBy(r.pods.available, budget)
@@ -59,8 +67,9 @@ func (r *deploymentSync) scaleDownOldBy(minSize func(*appsv1.ReplicaSet) int32, 
 
 // rolloutRecreate stops all old Pods, waits until none is running, and then starts the new ones.
 func (r *deploymentSync) rolloutRecreate() {
-	r.awaitedImages = cmp.Or(r.missingImages(), r.missingImagesOfOrphans())
-	if r.awaitedImages != "" {
+	r.awaited = cmp.Or(r.missingImages(), r.missingImagesOfOrphans())
+	r.awaitNode()
+	if r.awaited != "" {
 		return
 	}
 	running := false
@@ -78,6 +87,26 @@ func (r *deploymentSync) rolloutRecreate() {
 	}
 	if r.isComplete() {
 		r.cleanUpHistory()
+	}
+}
+
+// awaitNode makes the rollout wait if old Pods may work, and no node could run a new one in their place.
+func (r *deploymentSync) awaitNode() {
+	hasSuccessor := r.newRS != nil && r.pods.healthy(r.newRS) > 0
+	if r.awaited != "" || r.desired() == 0 || hasSuccessor {
+		return
+	}
+	for _, rs := range r.oldReplicaSets() {
+		for pod := range state.ListBy(r.tx, tables.PodsByOwner, string(rs.UID)) {
+			if replicas(rs) == 0 || !podcontrol.MayWork(pod) {
+				continue
+			}
+			r.awaited = r.newPlacer.RolloutObstacle(r.tx, r.d, pod, r.now)
+			if r.awaited != "" {
+				r.awaitedReason = corev1.PodReasonUnschedulable
+			}
+			return // All new Pods are alike.
+		}
 	}
 }
 

@@ -117,7 +117,7 @@ func (r *deploymentSync) syncProgressingCondition() {
 	case r.conditions.timedOut(before):
 		r.conditions.setProgressing(corev1.ConditionFalse, reasonTimedOut, subject+" has timed out progressing.")
 	}
-	r.reportAwaitedImages()
+	r.reportAwaited()
 }
 
 // restartProgressDeadline restarts the progress deadline when a new rollout begins without creating a ReplicaSet. Such
@@ -133,15 +133,16 @@ func (r *deploymentSync) restartProgressDeadline() {
 	}
 }
 
-// reportAwaitedImages puts the images that the rollout waits for into the Progressing condition, and beside it.
-func (r *deploymentSync) reportAwaitedImages() {
+// reportAwaited puts what the rollout waits for into the Progressing condition, and beside it.
+func (r *deploymentSync) reportAwaited() {
 	c := r.conditions.get(appsv1.DeploymentProgressing)
-	if c == nil || r.awaitedImages == "" {
+	if c == nil || r.awaited == "" {
+		r.conditions.remove(object.AwaitingImages)
 		return
 	}
-	c.Message = object.AwaitingImagesMessage(r.awaitedImages)
-	r.conditions.set(object.AwaitingImages, corev1.ConditionTrue, "", "")
-	r.conditions.get(object.AwaitingImages).Message = r.awaitedImages
+	c.Message = object.AwaitingImagesMessage(r.awaited)
+	r.conditions.set(object.AwaitingImages, corev1.ConditionTrue, r.awaitedReason, "")
+	r.conditions.get(object.AwaitingImages).Message = r.awaited
 }
 
 // hasProgressed reports whether the rollout has advanced since the status was last written.

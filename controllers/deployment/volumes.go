@@ -22,7 +22,7 @@ func (r *deploymentSync) oldPodsHoldVolume() bool {
 // deleteOldOrphans deletes orphaned Pods of older templates, which nodes report after a cluster rebuild. These Pods
 // have no ReplicaSet to scale down, and the garbage collector would keep them until the new Pods are available.
 func (r *deploymentSync) deleteOldOrphans() {
-	if r.newRS == nil || r.awaitedImages != "" {
+	if r.newRS == nil || r.awaited != "" {
 		return
 	}
 	const hash = appsv1.DefaultDeploymentUniqueLabelKey

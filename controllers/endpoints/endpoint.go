@@ -26,6 +26,7 @@ func shouldBeEndpoint(pod *corev1.Pod) bool {
 // groupByPorts groups the Pods by the numbers to which the Service's target ports resolve. It keeps their order.
 func groupByPorts(svc *corev1.Service, pods []*corev1.Pod) []portGroup {
 	var groups []portGroup
+	hasReadyPod := slices.ContainsFunc(pods, isReady)
 	for _, pod := range pods {
 		ports := portsOf(svc, pod)
 		i := slices.IndexFunc(groups, func(g portGroup) bool { return slices.EqualFunc(g.ports, ports, samePort) })
@@ -33,9 +34,25 @@ func groupByPorts(svc *corev1.Service, pods []*corev1.Pod) []portGroup {
 			i = len(groups)
 			groups = append(groups, portGroup{ports: ports})
 		}
-		groups[i].endpoints = append(groups[i].endpoints, endpointOf(svc, pod))
+		endpoint := endpointOf(svc, pod)
+		if !hasReadyPod && podstatus.MayBeServing(pod) {
+			keepAsLastResort(&endpoint.Conditions)
+		}
+		groups[i].endpoints = append(groups[i].endpoints, endpoint)
 	}
 	return groups
+}
+
+func isReady(pod *corev1.Pod) bool { return podstatus.PodReady(pod) && pod.DeletionTimestamp == nil }
+
+// keepAsLastResort keeps connections going to a Pod whose agent is unreachable (P18). The endpoint is never both ready
+// and serving, because health would take that as proof that the Service works.
+func keepAsLastResort(c *discoveryv1.EndpointConditions) {
+	if *c.Terminating {
+		c.Serving = new(true)
+	} else {
+		c.Ready = new(true)
+	}
 }
 
 // samePort compares the fields of a port that may differ between Pods.
@@ -71,7 +88,7 @@ func endpointOf(svc *corev1.Service, pod *corev1.Pod) discoveryv1.Endpoint {
 	e := discoveryv1.Endpoint{
 		Addresses: []string{pod.Status.PodIP},
 		Conditions: discoveryv1.EndpointConditions{
-			Ready:       new(publish || podstatus.PodReady(pod) && !terminating),
+			Ready:       new(publish || isReady(pod)),
 			Serving:     new(publish || podstatus.PodReady(pod)),
 			Terminating: &terminating,
 		},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -34,7 +35,7 @@ const (
 
 // Controllers returns the controllers of this package. heartbeats belongs to the current Raft term; if it is nil, as in
 // a simulation, no node is ever marked unreachable.
-func Controllers(heartbeats *Heartbeats, placeSuccessors PlaceSuccessorsFunc) []engine.Controller {
+func Controllers(heartbeats *Heartbeats, placeSuccessors podcontrol.NewPlacerFunc) []engine.Controller {
 	l := &lifecycle{heartbeats: heartbeats, placeSuccessors: placeSuccessors}
 	return []engine.Controller{
 		{
@@ -47,12 +48,9 @@ func Controllers(heartbeats *Heartbeats, placeSuccessors PlaceSuccessorsFunc) []
 	}
 }
 
-// PlaceSuccessorsFunc is the type of sched.PlaceSuccessors.
-type PlaceSuccessorsFunc func(r state.Reader) func(leaving *corev1.Pod) string
-
 type lifecycle struct {
 	heartbeats      *Heartbeats
-	placeSuccessors PlaceSuccessorsFunc
+	placeSuccessors podcontrol.NewPlacerFunc
 	disruption      disruptionCache
 }
 
@@ -146,7 +144,7 @@ func markUnreachable(status *corev1.NodeStatus, since, now time.Time) {
 	}
 }
 
-// markPodsNotReady marks the Pods of an unreachable node as not Ready, so that they receive no more traffic.
+// markPodsNotReady marks the Pods of an unreachable node as not Ready, so that other Pods get their traffic.
 func markPodsNotReady(tx *state.Txn, node *corev1.Node, now time.Time) {
 	for pod := range state.ListBy(tx, tables.PodsByNode, node.Name) {
 		if podstatus.PodReady(pod) {

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
@@ -30,7 +31,7 @@ func joined(name string) *corev1.Node {
 			{Type: corev1.NodeReady, Status: corev1.ConditionTrue},
 			{Type: corev1.NodeMemoryPressure, Status: corev1.ConditionFalse},
 			{Type: object.PullCondition, Status: corev1.ConditionTrue},
-		}},
+		}, Allocatable: corev1.ResourceList{corev1.ResourcePods: resource.MustParse("110")}},
 	}
 }
 

@@ -73,9 +73,10 @@ func (l *lifecycle) mostUnreachable(r state.Reader, now time.Time) bool {
 
 // nodeCounts counts the nodes that matter for evictions.
 type nodeCounts struct {
-	joined   int
-	notReady int            // NotReady nodes with Pods that could be evicted
-	tainted  []*corev1.Node // nodes with a NoExecute taint, sorted by name
+	joined        int
+	notReady      int            // NotReady nodes with Pods that could be evicted
+	tainted       []*corev1.Node // nodes with a NoExecute taint, sorted by name
+	underPressure []*corev1.Node // Ready nodes that are low on a resource
 }
 
 func countNodes(r state.Reader) (c nodeCounts) {
@@ -86,6 +87,9 @@ func countNodes(r state.Reader) (c nodeCounts) {
 		c.joined++
 		if !object.NodeReady(node) && hasPods(r, node.Name) {
 			c.notReady++
+		}
+		if object.HasPressureTaint(node) && object.NodeReady(node) {
+			c.underPressure = append(c.underPressure, node)
 		}
 		if hasNoExecute(node) {
 			c.tainted = append(c.tainted, node)

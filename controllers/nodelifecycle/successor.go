@@ -23,7 +23,18 @@ func (p *evictionPass) prepareSuccessor(pod *corev1.Pod) bool {
 		return false
 	}
 	// A Pod that is already waiting goes on waiting if its next node fails, and no other has room.
-	destination := cmp.Or(p.placer()(pod), pod.Annotations[object.SuccessorNodeAnnotation])
+	return p.prePull(pod, cmp.Or(p.nextNode(pod), pod.Annotations[object.SuccessorNodeAnnotation]))
+}
+
+// nextNode returns the node for a Pod like this one, or "".
+func (p *evictionPass) nextNode(pod *corev1.Pod) string {
+	next := &corev1.Pod{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec}
+	next.Spec.NodeName = ""
+	return p.place(pod, next).Node
+}
+
+// prePull gets a Pod's images onto a node. It reports whether they are there.
+func (p *evictionPass) prePull(pod *corev1.Pod, destination string) bool {
 	writes := p.tx.Writes()
 	if podcontrol.PrePullForSuccessor(p.tx, pod, destination, p.now) == "" {
 		podcontrol.ExpectSuccessor(p.tx, pod, destination, p.now)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -16,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -36,7 +36,7 @@ const (
 	reasonEvicted      = "TaintManagerEviction"
 	reasonDrainBlocked = "DrainWaits" // budgets keep Pods on a drained node
 	reasonMayStillRun  = "MayStillRun"
-	reasonNodeNotReady = "NodeNotReady"
+	reasonNodeNotReady = podstatus.ReasonNodeNotReady
 	reasonPaused       = "TooManyNodesNotReady"
 	reasonResumed      = "EnoughNodesReady"
 )
@@ -63,9 +63,10 @@ func (l *lifecycle) taintEvictionController() engine.Controller {
 	}
 }
 
-// addIfNodeTainted adds the key for Pods on nodes with a NoExecute taint.
+// addIfNodeTainted adds the key for Pods on nodes with a NoExecute taint, or under pressure.
 func addIfNodeTainted(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
-	if node, ok := state.Get[*corev1.Node](r, state.Key{Name: pod.Spec.NodeName}); ok && hasNoExecute(node) {
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: pod.Spec.NodeName})
+	if ok && (hasNoExecute(node) || object.HasPressureTaint(node)) {
 		add(evictionsKey)
 	}
 }
@@ -88,7 +89,7 @@ func (l *lifecycle) evict(tx *state.Txn, _ state.Key, now time.Time) (time.Durat
 		evictAfter: evictAfter(tx),
 		budgets:    podcontrol.NewBudgets(tx),
 		allowed:    allowed,
-		placer:     sync.OnceValue(func() func(*corev1.Pod) string { return l.placeSuccessors(tx) }),
+		place:      l.placeSuccessors(tx, now),
 	}
 	defer p.budgets.Require(tx)
 	limiter := evictionRateLimiter{
@@ -107,6 +108,9 @@ func (l *lifecycle) evict(tx *state.Txn, _ state.Key, now time.Time) (time.Durat
 		if p.changed >= burst {
 			return engine.Soon, nil
 		}
+	}
+	for _, node := range counts.underPressure {
+		p.relievePressure(node)
 	}
 	return p.again, nil
 }
@@ -156,8 +160,7 @@ type evictionPass struct {
 	budgets    *podcontrol.Budgets
 	changed    int           // number of Pods evicted or annotated so far
 	again      time.Duration // delay until the next Pod's deadline; 0 if there is none
-	// placer returns the function that finds the node for a Pod's successor. The first call reads all Pods.
-	placer func() func(*corev1.Pod) string
+	place      podcontrol.Placer
 
 	// These fields apply only to NotReady nodes:
 	allowed   bool          // evictions are not paused
@@ -176,7 +179,7 @@ func (p *evictionPass) evictFromNode(node *corev1.Node) {
 			p.evictFromOutOfService(node, pod, deadline)
 		case !mustEvict || terminating && !object.NodeUnreachable(node):
 		case podcontrol.IsReadinessTaint(taint):
-			p.evictFromNotReady(node, pod, deadline)
+			p.evictFromNotReady(node, pod, taint, deadline)
 		default:
 			if budget := p.evictForTaint(node, pod, taint, deadline); budget != "" {
 				blocked = append(blocked, fmt.Sprintf("%s (%s)", pod.Name, budget))
@@ -207,7 +210,7 @@ func (p *evictionPass) reportBlockedDrain(node *corev1.Node, blocked []string) {
 }
 
 // evictFromNotReady evicts a Pod from a NotReady node.
-func (p *evictionPass) evictFromNotReady(node *corev1.Node, pod *corev1.Pod, deadline time.Time) {
+func (p *evictionPass) evictFromNotReady(node *corev1.Node, pod *corev1.Pod, taint *corev1.Taint, deadline time.Time) {
 	deadline = deadline.Add(p.delay)
 	if deadline.Before(p.notBefore) {
 		deadline = p.notBefore
@@ -215,6 +218,7 @@ func (p *evictionPass) evictFromNotReady(node *corev1.Node, pod *corev1.Pod, dea
 	switch {
 	case !p.allowed: // The end of the pause updates the Cluster, which triggers another pass.
 	case p.deferUntil(deadline):
+	case !isEvictionRequested(node, pod, taint) && p.keepIrreplaceable(node, pod):
 	case object.NodeUnreachable(node):
 		p.evictFromUnreachable(node, pod)
 	default:

@@ -12,18 +12,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// pressureTaints keep new Pods away from nodes that are short of a resource. Existing Pods stay.
-var pressureTaints = map[string]corev1.NodeConditionType{
-	corev1.TaintNodeMemoryPressure: corev1.NodeMemoryPressure,
-	corev1.TaintNodeDiskPressure:   corev1.NodeDiskPressure,
-	corev1.TaintNodePIDPressure:    corev1.NodePIDPressure,
-}
-
 // withPressureTaints replaces the pressure taints in a list with the ones that the node's conditions require.
 func withPressureTaints(node *corev1.Node, all []corev1.Taint) []corev1.Taint {
-	out := slices.DeleteFunc(all, func(t corev1.Taint) bool { return pressureTaints[t.Key] != "" })
-	for _, key := range slices.Sorted(maps.Keys(pressureTaints)) {
-		if object.NodeCondition(node, pressureTaints[key]).Status == corev1.ConditionTrue {
+	out := slices.DeleteFunc(all, object.IsPressureTaint)
+	for _, key := range slices.Sorted(maps.Keys(object.PressureTaints)) {
+		if object.NodeCondition(node, object.PressureTaints[key]).Status == corev1.ConditionTrue {
 			out = append(out, corev1.Taint{Key: key, Effect: corev1.TaintEffectNoSchedule})
 		}
 	}

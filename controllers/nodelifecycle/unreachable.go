@@ -27,18 +27,33 @@ func (p *evictionPass) evictFromUnreachable(node *corev1.Node, pod *corev1.Pod) 
 
 // markMayStillRun marks a Pod as terminating. A condition and a single Event explain why it is not replaced yet.
 func (p *evictionPass) markMayStillRun(node *corev1.Node, pod *corev1.Pod) {
-	if podstatus.PodCondition(pod, podproblem.MayStillRun).Status == corev1.ConditionTrue {
+	if pod.DeletionTimestamp != nil && mayStillRun(pod) {
 		return
 	}
+	cause := mayStillRunCondition(node, pod)
+	if podcontrol.DeleteBecause(p.tx, pod, cause, p.now) {
+		p.reportNotReplaced(pod, cause)
+	}
+}
+
+func mayStillRun(pod *corev1.Pod) bool {
+	return podstatus.PodCondition(pod, podproblem.MayStillRun).Status == corev1.ConditionTrue
+}
+
+func mayStillRunCondition(node *corev1.Node, pod *corev1.Pod) corev1.PodCondition {
 	const format = "the %s may still be running on node %s, which is unreachable, so it is not replaced until " +
 		"the node recovers; if the node is permanently down, add the taint %s=:NoExecute to the Node in Git"
-	message := wording.For(pod).Sprintf(format, wording.Pod, node.Name, corev1.TaintNodeOutOfService)
-	cause := corev1.PodCondition{Type: podproblem.MayStillRun, Reason: reasonNodeNotReady, Message: message}
-	if !podcontrol.DeleteBecause(p.tx, pod, cause, p.now) {
-		return
+	return corev1.PodCondition{
+		Type:    podproblem.MayStillRun,
+		Status:  corev1.ConditionTrue,
+		Reason:  reasonNodeNotReady,
+		Message: wording.For(pod).Sprintf(format, wording.Pod, node.Name, corev1.TaintNodeOutOfService),
 	}
+}
+
+func (p *evictionPass) reportNotReplaced(pod *corev1.Pod, cause corev1.PodCondition) {
 	p.changed++
-	event.For(p.tx, pod, component, p.now).Warning(reasonMayStillRun, "Not replaced yet: "+message)
+	event.For(p.tx, pod, component, p.now).Warning(reasonMayStillRun, "Not replaced yet: "+cause.Message)
 }
 
 // evictFromOutOfService deletes a Pod of a node that is out of service. The taint in Git asserts that the Pod is no

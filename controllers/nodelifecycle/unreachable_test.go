@@ -56,7 +56,6 @@ func TestEvictionWaitsForPodThatMustNotRunTwice(t *testing.T) {
 		"of a StatefulSet":       {func(pod *corev1.Pod) []object.Object { ownedBySet(pod); return nil }, true},
 		"a volume of one writer": {using("", corev1.ReadWriteOnce), true},
 		"a shared volume":        {using("", corev1.ReadWriteOnce, corev1.ReadWriteMany), false},
-		"a volume on that node":  {using(names[0], corev1.ReadWriteOnce), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -69,13 +68,14 @@ func TestEvictionWaitsForPodThatMustNotRunTwice(t *testing.T) {
 				defer m.end()
 				m.alive[names[0]] = false
 				m.advance(time.Hour)
-				if held := len(terminating(m.store)) == 1; held != tc.held || !held && m.pods() > 0 {
+				if held := m.pods() == 1; held != tc.held || len(terminating(m.store)) > 0 {
 					t.Fatalf("the Pod waits for its node: %t, want %t; %d Pods", held, tc.held, m.pods())
 				}
 				if !tc.held {
 					return
 				}
-				why := podproblem.DiagnosePod(terminating(m.store)[0]).Summary()
+				pod, _ = state.Get[*corev1.Pod](m.store.View(), state.KeyOf(pod))
+				why := podproblem.DiagnosePod(pod).Summary()
 				if !strings.Contains(why, names[0]) || !strings.Contains(why, corev1.TaintNodeOutOfService) {
 					t.Errorf("the Pod's problem is %q, want the node and what to do", why)
 				}

@@ -19,12 +19,13 @@ type Pass struct {
 	Now             time.Time
 	MinReadySeconds int32
 
-	Created    []string      // names of the Pods created, for one Event
-	Deleted    []string      // names of the Pods deleted, for one Event
-	WaitReason string        // why the rollout is waiting, if the statuses of running Pods do not show it; else ""
-	Awaited    string        // the images or volumes that new Pods lack; else ""
-	HeldReason string        // which Job the template in Git waits for; "" if none
-	Again      time.Duration // delay until the next reconcile; 0 means wait for a change
+	Created       []string      // names of the Pods created, for one Event
+	Deleted       []string      // names of the Pods deleted, for one Event
+	WaitReason    string        // why the rollout is waiting, if the statuses of running Pods do not show it; else ""
+	Awaited       string        // the images or volumes that new Pods lack; else ""
+	AwaitedReason string        // Unschedulable if new Pods lack a node, and Awaited says why; else ""
+	HeldReason    string        // which Job the template in Git waits for; "" if none
+	Again         time.Duration // delay until the next reconcile; 0 means wait for a change
 
 	proven ProvenTemplates
 }

@@ -20,11 +20,7 @@ func IsReadinessTaint(taint *corev1.Taint) bool {
 func TolerationTime(
 	pod *corev1.Pod, taint *corev1.Taint, evictAfter time.Duration,
 ) (tolerated time.Duration, forever bool) {
-	for i := range pod.Spec.Tolerations {
-		t := &pod.Spec.Tolerations[i]
-		if !t.ToleratesTaint(klog.Background(), taint, false) {
-			continue
-		}
+	if t := TolerationOf(pod, taint); t != nil {
 		if t.TolerationSeconds == nil {
 			return 0, true
 		}
@@ -34,6 +30,16 @@ func TolerationTime(
 		return evictAfter, false
 	}
 	return 0, false
+}
+
+// TolerationOf returns a Pod's first toleration of a taint, or nil.
+func TolerationOf(pod *corev1.Pod, taint *corev1.Taint) *corev1.Toleration {
+	for i := range pod.Spec.Tolerations {
+		if t := &pod.Spec.Tolerations[i]; t.ToleratesTaint(klog.Background(), taint, false) {
+			return t
+		}
+	}
+	return nil
 }
 
 // TolerationEnd returns when the TolerationTime ends. It counts from the Pod's creation if the taint is older, because

@@ -108,7 +108,7 @@ func (r *statefulSetSync) rollingUpdate() {
 		case podcontrol.Healthy(pod) && mayStop && downAbove < maxUnavailable && unavailable <= maxUnavailable &&
 			r.canReplace(pod):
 			r.deleteAt(r.pods, i)
-		case podcontrol.Healthy(pod):
+		case podcontrol.Healthy(pod), !r.hasNodeForSuccessor(pod):
 			downAbove = maxUnavailable
 		case downAbove < maxUnavailable || !r.ordered() || r.Stuck(pod):
 			r.deleteAt(r.pods, i)
@@ -137,7 +137,17 @@ func (r *statefulSetSync) canReplace(pod *corev1.Pod) bool {
 	if missing != "" {
 		r.Awaited, r.WaitReason = missing, object.AwaitingImagesMessage(missing)
 	}
-	return missing == ""
+	return missing == "" && r.hasNodeForSuccessor(pod)
+}
+
+// hasNodeForSuccessor returns false if a Pod may work, and no node could run its successor.
+func (r *statefulSetSync) hasNodeForSuccessor(pod *corev1.Pod) bool {
+	obstacle := r.newPlacer.RolloutObstacle(r.Tx, r.set, pod, r.Now)
+	if obstacle != "" {
+		r.Awaited, r.AwaitedReason = obstacle, corev1.PodReasonUnschedulable
+		r.WaitReason = object.AwaitingImagesMessage(obstacle)
+	}
+	return obstacle == ""
 }
 
 // maxUnavailable returns how many Pods may be down during an update. As in Kubernetes, a percentage is rounded down,

@@ -22,18 +22,20 @@ import (
 const workers = 8
 
 // Controller returns the StatefulSet controller.
-func Controller() engine.Controller {
+func Controller(newPlacer podcontrol.NewPlacerFunc) engine.Controller {
 	return podcontrol.Ordered[*appsv1.StatefulSet](engine.Controller{
 		Name:    "statefulset",
 		Workers: workers,
-		Triggers: []engine.Trigger{
+		Triggers: append(podcontrol.RoomTriggers[*appsv1.StatefulSet](),
 			engine.EachIgnoreStatus(engine.Self[*appsv1.StatefulSet]),
 			engine.Each(statefulSetForPod),
 			engine.EachMany(statefulSetsForClaim),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.StatefulSet]),
 			podcontrol.VolumeTaskTrigger[*appsv1.StatefulSet](),
+		),
+		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+			return reconcile(tx, key, now, newPlacer)
 		},
-		Reconcile: reconcile,
 	})
 }
 
@@ -47,6 +49,8 @@ func statefulSetForPod(pod *corev1.Pod) (state.Key, bool) {
 // statefulSetSync reconciles one StatefulSet in one transaction.
 type statefulSetSync struct {
 	podcontrol.Pass
+	newPlacer podcontrol.NewPlacerFunc
+
 	set    *appsv1.StatefulSet       // as it was read, except that applyHold may substitute the previous template
 	status *appsv1.StatefulSetStatus // the status to write
 
@@ -58,7 +62,7 @@ type statefulSetSync struct {
 	condemned []*corev1.Pod // the Pods that a scale-down removes, highest ordinal first
 }
 
-func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+func reconcile(tx *state.Txn, key state.Key, now time.Time, newPlacer podcontrol.NewPlacerFunc) (time.Duration, error) {
 	set, ok := state.Get[*appsv1.StatefulSet](tx, key)
 	if !ok || set.DeletionTimestamp != nil {
 		return 0, nil
@@ -67,9 +71,10 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 		return engine.Soon, nil
 	}
 	r := &statefulSetSync{
-		Pass:   podcontrol.Pass{Tx: tx, Now: now, MinReadySeconds: set.Spec.MinReadySeconds},
-		set:    set,
-		status: set.Status.DeepCopy(),
+		Pass:      podcontrol.Pass{Tx: tx, Now: now, MinReadySeconds: set.Spec.MinReadySeconds},
+		set:       set,
+		status:    set.Status.DeepCopy(),
+		newPlacer: newPlacer,
 	}
 	if idle, err := r.applyHold(); idle || err != nil {
 		return 0, err

@@ -97,6 +97,7 @@ func (r *statefulSetSync) syncProgressingCondition() {
 		r.status.Conditions = append(r.status.Conditions, appsv1.StatefulSetCondition{
 			Type:               object.AwaitingImages,
 			Status:             corev1.ConditionTrue,
+			Reason:             r.AwaitedReason,
 			Message:            r.Awaited,
 			LastTransitionTime: progress.Since,
 		})

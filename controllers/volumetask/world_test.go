@@ -106,7 +106,8 @@ func (w *world) rebuild() {
 func (w *world) changeLeader() {
 	lifecycle := nodelifecycle.Controllers(nil, sched.PlaceSuccessors)
 	controllers := slices.Concat(volume.Controllers(), lifecycle, []engine.Controller{
-		statefulset.Controller(), deployment.Controller(), replicaset.Controller(),
+		statefulset.Controller(sched.PlaceSuccessors),
+		deployment.Controller(sched.PlaceSuccessors), replicaset.Controller(),
 		volumetask.Controller(sched.FindNodes),
 	})
 	w.runners = nil

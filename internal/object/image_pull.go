@@ -35,6 +35,7 @@ func FailsToPull(node *corev1.Node, images []string) bool {
 
 // AwaitingImages is a condition of a Deployment, StatefulSet or DaemonSet whose old Pods wait for images. Its message
 // has only what is missing, and why. The reason of Progressing cannot say this, because it describes the deadline.
+// With the reason Unschedulable, they wait for a node that can run their successors.
 const AwaitingImages = "AwaitingImages"
 
 // AwaitingImagesMessage returns the message of the Progressing condition that goes with AwaitingImages.

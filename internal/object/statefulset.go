@@ -39,6 +39,8 @@ func statefulSetRollout(obj Object) Rollout {
 	for _, c := range s.Status.Conditions {
 		if c.Type == AwaitingImages {
 			r.WaitingFor = c.Message
+			r.WaitingSince = c.LastTransitionTime.Time
+			r.LacksNode = c.Reason == corev1.PodReasonUnschedulable
 		}
 		if c.Type != StatefulSetProgressing {
 			continue

@@ -37,21 +37,23 @@ func (w *Workload) CreatesPods() bool { return w.ChildKind == core.WithKind("Pod
 // Rollout is the progress of a workload, in numbers of Pods.
 // +k8s:deepcopy-gen=false
 type Rollout struct {
-	Desired    int32
-	Pods       int32
-	Updated    *int32 // Pods of the newest template; nil for a kind that does not roll out changes
-	Ready      int32
-	Available  int32         // Ready for at least MinReady
-	MinReady   time.Duration // how long a Pod must be Ready before it counts as available
-	Observed   bool          // the controller has seen the newest spec
-	Paused     bool
-	Held       bool   // its status has ReasonHeld: its new Pods wait for another workload
-	Timed      bool   // its controller enforces the deadline: a rollout is in progress, or has failed
-	Done       bool   // nothing is left to do for the newest spec
-	Completed  bool   // the newest template has rolled out, but Pods may have failed since; false if it is not known
-	Failed     string // why the controller has given up; "" while it is still trying
-	WaitingFor string // which images are missing on which nodes; "" if none is
-	Message    string // why it is not done, according to its own status; "" if the status gives no reason
+	Desired      int32
+	Pods         int32
+	Updated      *int32 // Pods of the newest template; nil for a kind that does not roll out changes
+	Ready        int32
+	Available    int32         // Ready for at least MinReady
+	MinReady     time.Duration // how long a Pod must be Ready before it counts as available
+	Observed     bool          // the controller has seen the newest spec
+	Paused       bool
+	Held         bool      // its status has ReasonHeld: its new Pods wait for another workload
+	Timed        bool      // its controller enforces the deadline: a rollout is in progress, or has failed
+	Done         bool      // nothing is left to do for the newest spec
+	Completed    bool      // the newest template has rolled out, but Pods may have failed since; false if unknown
+	Failed       string    // why the controller has given up; "" while it is still trying
+	WaitingFor   string    // what the successors of its old Pods lack, such as images; "" if nothing
+	LacksNode    bool      // what they lack is a node to run on
+	WaitingSince time.Time // since when they lack something
+	Message      string    // why it is not done, according to its own status; "" if the status gives no reason
 }
 
 // Settled reports whether nothing is left to do, and the workload is not down. A paused Deployment is Done even if
@@ -105,7 +107,10 @@ func deploymentRollout(obj Object) Rollout {
 	progressing := deploymentCondition(d, appsv1.DeploymentProgressing)
 	r.Timed = !r.Paused && progressing.Reason != "" && progressing.Reason != ReasonRolledOut
 	r.Completed = r.Observed && progressing.Reason == ReasonRolledOut && *r.Updated == r.Pods
-	r.WaitingFor = cmp.Or(deploymentCondition(d, AwaitingImages).Message, legacyAwaitedImages(progressing.Message))
+	awaiting := deploymentCondition(d, AwaitingImages)
+	r.WaitingFor = cmp.Or(awaiting.Message, legacyAwaitedImages(progressing.Message))
+	r.WaitingSince = awaiting.LastUpdateTime.Time
+	r.LacksNode = awaiting.Reason == corev1.PodReasonUnschedulable
 	r.Message = r.WaitingFor
 	if progressing.Reason == ReasonHeld {
 		r.Held, r.Message = !r.Paused, progressing.Message

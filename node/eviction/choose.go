@@ -73,6 +73,7 @@ type Decision struct {
 	Pod     *corev1.Pod
 	Message string        // the Pod's status message, in the kubelet's words
 	Grace   time.Duration // grace period; if zero, the Pod is stopped immediately
+	Frees   uint64        // how much of the scarce resource the Pod uses
 }
 
 // rankedCandidate is a candidate with its usage minus its request. The difference may be negative.
@@ -103,6 +104,7 @@ func (s Settings) ChoosePod(shortage Shortage, candidates []Candidate) (v Decisi
 		Pod:     first.Pod,
 		Message: evictionMessage(shortage, first.Candidate),
 		Grace:   s.gracePeriod(shortage, first.Pod),
+		Frees:   uint64(first.usage(shortage)),
 	}, true
 }
 
@@ -119,16 +121,22 @@ func evictedBefore(a, b rankedCandidate) int {
 	)
 }
 
-// gracePeriod returns how long an evicted Pod has to stop.
+// gracePeriod returns how long an evicted Pod has to stop. One with persistent data gets the time to save it, unless
+// the user has set a limit.
 func (s Settings) gracePeriod(shortage Shortage, pod *corev1.Pod) time.Duration {
-	if !shortage.Soft {
-		return 0
-	}
 	seconds := ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)
-	if s.MaxPodGrace >= 0 {
+	hasData := slices.ContainsFunc(pod.Spec.Volumes, isPersistent)
+	switch {
+	case !hasData && (!shortage.Soft || s.MaxPodGrace == 0):
+		return 0
+	case s.MaxPodGrace > 0:
 		seconds = min(seconds, int64(s.MaxPodGrace))
 	}
 	return time.Duration(seconds) * time.Second
+}
+
+func isPersistent(v corev1.Volume) bool {
+	return v.PersistentVolumeClaim != nil || v.HostPath != nil || v.NFS != nil
 }
 
 // evictionMessage returns the message for the Pod's status. It names the containers that use more than they request.

@@ -56,7 +56,7 @@ func actionableNames(w Monitor) (names []string) {
 	return names
 }
 
-func TestDefaultThresholds(t *testing.T) {
+func TestHardThresholds(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(*runtime.Availability)
 		want   []Signal
@@ -82,7 +82,7 @@ func TestDefaultThresholds(t *testing.T) {
 		},
 	} {
 		var got []Signal
-		for _, s := range (Monitor{Settings: Defaults()}).Observe(room(tc.change), t0).Actionable() {
+		for _, s := range (Monitor{Settings: kubeletSettings()}).Observe(room(tc.change), t0).Actionable() {
 			got = append(got, s.Signal)
 		}
 		if !slices.Equal(got, tc.want) {
@@ -92,7 +92,7 @@ func TestDefaultThresholds(t *testing.T) {
 }
 
 func TestSoftThresholdNeedsWholeGracePeriod(t *testing.T) {
-	s := Defaults()
+	s := kubeletSettings()
 	s.Soft = Thresholds{Memory: {Number: gibi}}
 	s.SoftGrace = Periods{Memory: time.Minute}
 	const soft, hard = "memory.available soft=true", "memory.available soft=false"
@@ -121,7 +121,7 @@ func TestSoftThresholdNeedsWholeGracePeriod(t *testing.T) {
 
 func TestConditionLastsForTransitionPeriod(t *testing.T) {
 	for _, period := range []time.Duration{0, time.Minute} {
-		s := Defaults()
+		s := kubeletSettings()
 		s.Transition = period
 		w := Monitor{Settings: s}.Observe(memory(0), t0)
 		if _, under := w.Pressure(corev1.NodeMemoryPressure, t0.Add(time.Second)); !under {
@@ -142,18 +142,18 @@ func TestCleanupRunsFromHighToLowThreshold(t *testing.T) {
 			r.ImageFS.Space.Free, r.NodeFS[0].Space.Free = images*gibi, node*gibi
 		})
 	}
-	late := Defaults()
+	late := kubeletSettings()
 	late.ImagesHigh = 100
 	for name, tc := range map[string]struct {
 		settings      Settings
 		room          runtime.Availability
 		starts, keeps bool
 	}{
-		"at low":                 {Defaults(), free(20, 50), false, false},
-		"between":                {Defaults(), free(16, 50), false, true},
-		"at high":                {Defaults(), free(15, 50), true, true},
-		"only the other is full": {Defaults(), free(50, 1), true, false},
-		"not measured":           {Defaults(), runtime.Availability{}, false, false},
+		"at low":                 {kubeletSettings(), free(20, 50), false, false},
+		"between":                {kubeletSettings(), free(16, 50), false, true},
+		"at high":                {kubeletSettings(), free(15, 50), true, true},
+		"only the other is full": {kubeletSettings(), free(50, 1), true, false},
+		"not measured":           {kubeletSettings(), runtime.Availability{}, false, false},
 		"turned off":             {late, free(15, 50), false, false},
 		"before an eviction":     {late, free(14, 50), true, true},
 		"no settings":            {Settings{}, free(0, 0), false, false},
@@ -190,10 +190,10 @@ func candidateUsing(name string, priority int32, request, used int64) Candidate 
 
 // evictionOrder returns the Pods that are evicted one after the other, if the shortage never ends.
 func evictionOrder(change func(*runtime.Availability), pods ...Candidate) (names []string) {
-	short := Monitor{Settings: Defaults()}.Observe(room(change), t0).Actionable()[0]
+	short := Monitor{Settings: kubeletSettings()}.Observe(room(change), t0).Actionable()[0]
 	pods = slices.Clone(pods)
 	for {
-		v, ok := Defaults().ChoosePod(short, pods)
+		v, ok := kubeletSettings().ChoosePod(short, pods)
 		if !ok {
 			return names
 		}
@@ -256,7 +256,7 @@ func TestEvictionMustHelp(t *testing.T) {
 }
 
 func TestMessageMatchesKubelet(t *testing.T) {
-	short := Monitor{Settings: Defaults()}.Observe(memory(60*mebi), t0).Actionable()[0]
+	short := Monitor{Settings: kubeletSettings()}.Observe(memory(60*mebi), t0).Actionable()[0]
 	const node = "The node was low on resource: memory. Threshold quantity: 100Mi, available: 60Mi. "
 	for request, want := range map[int64]string{
 		300: node,
@@ -311,7 +311,7 @@ func TestThresholdsAreParsed(t *testing.T) {
 }
 
 func TestSettingsValidation(t *testing.T) {
-	if err := Defaults().Validate(); err != nil {
+	if err := kubeletSettings().Validate(); err != nil {
 		t.Errorf("the defaults: %v", err)
 	}
 	for want, change := range map[string]func(*Settings){
@@ -322,10 +322,19 @@ func TestSettingsValidation(t *testing.T) {
 		"from 1 to 100":                 func(s *Settings) { s.ImagesHigh = 101 },
 		"less than --image-gc-high":     func(s *Settings) { s.ImagesLow = s.ImagesHigh },
 	} {
-		s := Defaults()
+		s := kubeletSettings()
 		change(&s)
 		if err := s.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error = %v, want %q", err, want)
 		}
 	}
+}
+
+// kubeletSettings returns the settings of a user who has passed the kubelet's thresholds as a flag.
+func kubeletSettings() Settings {
+	s := Defaults()
+	for signal, amount := range s.Hard {
+		s.Hard[signal] = Amount{Number: amount.Number, Percent: amount.Percent}
+	}
+	return s
 }

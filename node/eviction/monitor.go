@@ -9,8 +9,15 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
+
+// moveDelay is how long a default threshold must be met before a Pod is moved. Most spikes are over by then.
+const moveDelay = 30 * time.Second
+
+// earlyWarning is the free space below which a disk counts as filling up.
+var earlyWarning = Amount{Percent: 15, Max: 100 << 30}
 
 // Shortage is a threshold that is met.
 type Shortage struct {
@@ -25,6 +32,9 @@ type Shortage struct {
 	onImages bool   // that disk holds images and writable layers
 }
 
+// IsDefault reports whether the user has not set the threshold. Then no Pod is stopped unless it can move (P18).
+func (s Shortage) IsDefault() bool { return s.amount.IsDefault }
+
 // sameThreshold reports whether two shortages are about the same threshold and the same disk.
 func (s Shortage) sameThreshold(other Shortage) bool {
 	return s.Signal == other.Signal && s.Soft == other.Soft && s.device == other.device
@@ -33,6 +43,9 @@ func (s Shortage) sameThreshold(other Shortage) bool {
 // Describe returns the message for the node's condition. It contains no measurement, so it does not change while the
 // shortage lasts.
 func (s Shortage) Describe() string {
+	if s.Threshold == s.amount.Max {
+		s.amount = Amount{Number: s.Threshold}
+	}
 	amount := strings.NewReplacer("%", " %", "Ki", " KiB", "Mi", " MiB", "Gi", " GiB", "Ti", " TiB").
 		Replace(s.amount.format(s.Signal))
 	const remedy = ": remove images (docker image prune) or files, or enlarge the disk"
@@ -59,6 +72,9 @@ func thresholdsMet(thresholds Thresholds, available runtime.Availability) (all [
 	for _, signal := range signals {
 		amount := thresholds[signal]
 		for _, r := range signal.readings(available) {
+			if signal == Memory && amount.IsDefault {
+				r.Free += available.SpareMemory
+			}
 			if threshold := amount.resolve(r.Total); r.Total > 0 && r.Free < threshold {
 				all = append(all, Shortage{
 					Signal:    signal,
@@ -83,9 +99,20 @@ func (s Settings) NeedsCleanup(available runtime.Availability) bool {
 
 // NeedsMoreImageGC reports whether a cleanup that has begun should remove another image.
 func (s Settings) NeedsMoreImageGC(available runtime.Availability) bool {
-	onImages := func(shortage Shortage) bool { return shortage.onImages }
-	return s.imageGCEnabled() && usedPercent(available) > float64(s.ImagesLow) ||
-		slices.ContainsFunc(s.shortages(available), onImages)
+	return s.imageGCEnabled() && usedPercent(available) > float64(s.ImagesLow) || s.IsImageDiskLow(available)
+}
+
+// IsImageDiskLow reports whether a threshold is met on the disk with the images.
+func (s Settings) IsImageDiskLow(available runtime.Availability) bool {
+	return slices.ContainsFunc(s.shortages(available), func(shortage Shortage) bool { return shortage.onImages })
+}
+
+// earlyWarnings returns the disks that are filling up. Users who set thresholds have chosen when to be warned.
+func (s Settings) earlyWarnings(available runtime.Availability) []Shortage {
+	if !s.Hard[NodeFS].IsDefault {
+		return nil
+	}
+	return thresholdsMet(Thresholds{NodeFS: earlyWarning, ImageFS: earlyWarning}, available)
 }
 
 func (s Settings) imageGCEnabled() bool { return s.ImagesHigh > 0 && s.ImagesHigh < hundredPercent }
@@ -124,12 +151,18 @@ func (m Monitor) Observe(available runtime.Availability, now time.Time) Monitor 
 		}
 		next.seen[s.Signal.Condition()] = lastShortage{Shortage: next.current[i], at: now}
 	}
+	if filling := m.Settings.earlyWarnings(available); len(filling) > 0 {
+		next.seen[object.DiskFilling] = lastShortage{Shortage: filling[0], at: now}
+	}
 	return next
 }
 
 // Actionable returns the shortages that call for an eviction as of the newest measurement, the most urgent first.
 func (m Monitor) Actionable() []Shortage {
 	return slices.DeleteFunc(slices.Clone(m.current), func(s Shortage) bool {
+		if s.IsDefault() {
+			return m.at.Sub(s.Since) < moveDelay
+		}
 		return s.Soft && m.at.Sub(s.Since) < m.Settings.SoftGrace[s.Signal]
 	})
 }
@@ -139,4 +172,16 @@ func (m Monitor) Actionable() []Shortage {
 func (m Monitor) Pressure(condition corev1.NodeConditionType, now time.Time) (s Shortage, ok bool) {
 	last, seen := m.seen[condition]
 	return last.Shortage, seen && (last.at.Equal(m.at) || now.Sub(last.at) < m.Settings.Transition)
+}
+
+// HasEnded reports whether the newest measurement shows no shortage for a condition.
+func (m Monitor) HasEnded(condition corev1.NodeConditionType) bool {
+	return !m.seen[condition].at.Equal(m.at)
+}
+
+// HasRoomFor reports whether the shortage is over, and would stay so if an amount were used again.
+func (s Shortage) HasRoomFor(amount uint64, available runtime.Availability) bool {
+	return slices.ContainsFunc(s.Signal.readings(available), func(r reading) bool {
+		return r.device == s.device && r.Free >= s.Threshold+amount
+	})
 }

@@ -1,9 +1,10 @@
 // Package eviction decides when a node is low on memory, disk space or process IDs, and which Pod to evict. It
-// follows the kubelet, but never chooses a Pod whose eviction would not help. Everything here is pure: package node
-// measures and acts. Start at Monitor and ChoosePod.
+// follows the kubelet, but never chooses a Pod whose eviction would not help. At a default threshold, a Pod is only
+// moved to another node. Everything here is pure: package node measures and acts. Start at Monitor and ChoosePod.
 package eviction
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -35,17 +36,17 @@ type Settings struct {
 	MinImageAge           time.Duration // images that were pulled more recently are kept
 }
 
-// Defaults returns the kubelet's defaults. It adds a threshold for process IDs, because the kubelet has no default for
-// them.
+// Defaults returns the kubelet's defaults, and one for process IDs. The percentages are capped, because a large disk
+// that is 85 % full has plenty of room.
 func Defaults() Settings {
 	return Settings{
 		Hard: Thresholds{
-			Memory:        {Number: 100 << 20},
-			NodeFS:        {Percent: 10},
-			NodeFSInodes:  {Percent: 5},
-			ImageFS:       {Percent: 15},
-			ImageFSInodes: {Percent: 5},
-			PIDs:          {Percent: 10},
+			Memory:        {Number: 100 << 20, IsDefault: true},
+			NodeFS:        {Percent: 10, Max: 2 << 30, IsDefault: true},
+			NodeFSInodes:  {Percent: 5, Max: 100_000, IsDefault: true},
+			ImageFS:       {Percent: 15, Max: 3 << 30, IsDefault: true},
+			ImageFSInodes: {Percent: 5, Max: 100_000, IsDefault: true},
+			PIDs:          {Percent: 10, Max: 4000, IsDefault: true},
 		},
 		Transition:  5 * time.Minute,
 		ImagesHigh:  85,
@@ -94,13 +95,16 @@ func (s Settings) DiskReserve(disk runtime.Disk) (space, inodes uint64) {
 
 // Amount is a number of bytes, inodes or process IDs, or a percentage of the total.
 type Amount struct {
-	Number  uint64
-	Percent float64
+	Number    uint64
+	Percent   float64
+	Max       uint64 // caps the percentage, unless it is 0
+	IsDefault bool   // the user has not set it
 }
 
 // resolve returns the amount as a number, given the total.
 func (a Amount) resolve(total uint64) uint64 {
-	return a.Number + uint64(float64(total)*a.Percent/hundredPercent)
+	number := a.Number + uint64(float64(total)*a.Percent/hundredPercent)
+	return min(number, cmp.Or(a.Max, number))
 }
 
 // format returns the amount as it is written in a flag.

@@ -12,12 +12,14 @@ import (
 // cannot be read is zero, meaning not measured.
 func Available(images runtime.Disk, node []runtime.Disk) runtime.Availability {
 	pidMax, threadsMax := readString(kernelDir+"pid_max"), readString(kernelDir+"threads-max")
+	meminfo := readString("/proc/meminfo")
 	return runtime.Availability{
-		Memory:    parseMeminfo(readString("/proc/meminfo")),
-		ImageFS:   images,
-		NodeFS:    node,
-		PIDs:      availablePIDs(readString("/proc/loadavg"), pidMax, threadsMax),
-		Conntrack: Conntrack(),
+		Memory:      parseMeminfo(meminfo),
+		SpareMemory: spareMemory(meminfo, readString("/proc/spl/kstat/zfs/arcstats")),
+		ImageFS:     images,
+		NodeFS:      node,
+		PIDs:        availablePIDs(readString("/proc/loadavg"), pidMax, threadsMax),
+		Conntrack:   Conntrack(),
 	}
 }
 
@@ -47,16 +49,33 @@ func readString(path string) string {
 	return string(raw)
 }
 
-// parseMeminfo parses /proc/meminfo. MemAvailable is how much memory programs could get without swapping.
-func parseMeminfo(meminfo string) runtime.Share {
-	const kibi = 1 << 10
+const (
+	kibi = 1 << 10
+	// The columns that hold the values.
+	meminfoColumn  = 1 // "SwapFree: 1024 kB"
+	arcstatsColumn = 2 // "size 4 1048576"
+)
+
+// parseTable returns the number in a column of each line, by the line's first word.
+func parseTable(text string, column int) map[string]uint64 {
 	values := map[string]uint64{}
-	for line := range strings.Lines(meminfo) {
-		name, rest, _ := strings.Cut(line, ":")
-		if fields := strings.Fields(rest); len(fields) > 0 {
-			values[name] = parseUint(fields[0])
+	for line := range strings.Lines(text) {
+		if fields := strings.Fields(strings.Replace(line, ":", " ", 1)); len(fields) > column {
+			values[fields[0]] = parseUint(fields[column])
 		}
 	}
+	return values
+}
+
+// spareMemory returns what MemAvailable omits: free swap, and what ZFS caches above its minimum.
+func spareMemory(meminfo, arcstats string) uint64 {
+	arc := parseTable(arcstats, arcstatsColumn)
+	return parseTable(meminfo, meminfoColumn)["SwapFree"]*kibi + arc["size"] - min(arc["size"], arc["c_min"])
+}
+
+// parseMeminfo parses /proc/meminfo. MemAvailable is how much memory programs could get without swapping.
+func parseMeminfo(meminfo string) runtime.Share {
+	values := parseTable(meminfo, meminfoColumn)
 	if _, known := values["MemAvailable"]; !known {
 		return runtime.Share{}
 	}

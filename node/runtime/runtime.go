@@ -186,11 +186,13 @@ type Info struct {
 
 // Availability describes the host's free resources. A zero Share was not measured, or is unlimited.
 type Availability struct {
-	Memory    Share  // bytes
-	ImageFS   Disk   // holds images and containers' writable layers
-	NodeFS    []Disk // hold logs and emptyDir volumes; ImageFS may be among them
-	PIDs      Share  // process and thread IDs
-	Conntrack Share  // entries in the conntrack table
+	Memory Share // bytes
+	// SpareMemory is what the kernel can free besides Memory.Free, in bytes: by swapping, and from the cache of ZFS.
+	SpareMemory uint64
+	ImageFS     Disk   // holds images and containers' writable layers
+	NodeFS      []Disk // hold logs and emptyDir volumes; ImageFS may be among them
+	PIDs        Share  // process and thread IDs
+	Conntrack   Share  // entries in the conntrack table
 }
 
 // Share is the free and the total amount of a resource.

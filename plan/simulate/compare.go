@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -26,6 +27,7 @@ type podCounts struct {
 	removed       int
 	nodes         map[string]int // new Pods by node
 	unschedulable map[string]int // new Pods by reason
+	obstacle      string         // why old Pods stay: no node could run their successors
 }
 
 // comparePods reports what happened to every Pod between two snapshots. Pods are matched by UID.
@@ -62,7 +64,23 @@ func comparePods(before, after *state.Snapshot) plan.PodReport {
 			counts.nodes[pod.Spec.NodeName]++
 		}
 	}
+	addObstacles[*appsv1.Deployment](byOwner, before, after)
+	addObstacles[*appsv1.StatefulSet](byOwner, before, after)
 	return reportOf(byOwner)
+}
+
+// addObstacles records the rollouts that cannot begin because no node could run their new Pods.
+func addObstacles[T object.Object](byOwner map[owner]*podCounts, before, after *state.Snapshot) {
+	for workload := range state.ListBy(after, tables.RolloutsWithoutNode[T](), "") {
+		kind := object.KindOf(workload)
+		old, existed := state.Get[T](before, state.KeyOf(workload))
+		if existed && old.GetGeneration() == workload.GetGeneration() && kind.Workload.Rollout(old).LacksNode {
+			continue // an earlier commit has caused it
+		}
+		if counts := byOwner[owner{workload.GetNamespace(), kind.Kind, workload.GetName()}]; counts != nil {
+			counts.obstacle = kind.Workload.Rollout(workload).WaitingFor
+		}
+	}
 }
 
 // unschedulableReason returns the scheduler's reason for not placing a Pod.
@@ -102,7 +120,7 @@ func reportOf(byOwner map[owner]*podCounts) plan.PodReport {
 		for _, u := range w.Unschedulable {
 			report.Unschedulable += u.Pods
 		}
-		if w.Replaced+w.Created+w.Deleted > 0 {
+		if w.Replaced+w.Created+w.Deleted > 0 || len(w.Unschedulable) > 0 {
 			report.Workloads = append(report.Workloads, w)
 		}
 	}
@@ -119,6 +137,9 @@ func (c *podCounts) workload() plan.Workload {
 	for _, reason := range slices.Sorted(maps.Keys(c.unschedulable)) {
 		w.Unschedulable = append(w.Unschedulable, plan.Unschedulable{Reason: reason, Pods: c.unschedulable[reason]})
 		added += c.unschedulable[reason]
+	}
+	if c.obstacle != "" && len(w.Unschedulable) == 0 {
+		w.Unschedulable = []plan.Unschedulable{{Reason: c.obstacle, Pods: 1}} // only the first one was tried
 	}
 	w.Replaced = min(added, c.removed)
 	w.Created, w.Deleted = added-w.Replaced, c.removed-w.Replaced

@@ -144,11 +144,15 @@ func predictedOutcome(report plan.Report) outcome {
 	pods := report.Pods
 	out := outcome{Kept: pods.Kept, Gone: pods.Replaced + pods.Deleted, New: map[string]int{}}
 	for _, w := range pods.Workloads {
+		pending := w.Created + w.Replaced // a rollout that lacks a node creates no Pod
 		for _, n := range w.Nodes {
+			pending -= n.Pods
 			out.New[w.Name+" on "+n.Node] += n.Pods
 		}
 		for _, u := range w.Unschedulable {
-			out.New[w.Name+" on "] += u.Pods
+			if pending > 0 {
+				out.New[w.Name+" on "] += u.Pods
+			}
 		}
 	}
 	for _, v := range report.Volumes {

@@ -31,6 +31,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
+	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -39,7 +40,8 @@ import (
 func liveCluster() simulate.Cluster {
 	return simulate.Cluster{
 		Controllers: append([]engine.Controller{
-			deployment.Controller(), prepull.Controller(), replicaset.Controller(), statefulset.Controller(),
+			deployment.Controller(sched.PlaceSuccessors), prepull.Controller(), replicaset.Controller(),
+			statefulset.Controller(sched.PlaceSuccessors),
 			service.Controller(), loadbalancer.Controller(), endpoints.Controller(),
 			declared.DriftController(kube.Default), declared.PodReplacementController(), revision.Controller(nil),
 		}, slices.Concat(volume.Controllers(), garbagecollector.Controllers())...),

@@ -70,6 +70,17 @@ func HeldWorkloads[T object.Object]() state.Index[T] {
 	})
 }
 
+// RolloutsWithoutNode finds, by the key "", the workloads of type T whose old Pods stay because no node could run the
+// new ones.
+func RolloutsWithoutNode[T object.Object]() state.Index[T] {
+	return state.NewIndex("lacksNode", func(workload T) []string {
+		if !object.KindOf(workload).Workload.Rollout(workload).LacksNode {
+			return nil
+		}
+		return []string{""}
+	})
+}
+
 // InventoryOf returns the Inventory that lists a workload or a Pod, or nil if there is none.
 func InventoryOf(r state.Reader, id WorkloadID) *object.Inventory {
 	for inventory := range state.ListBy(r, inventoriesByMember, id.String()) {

@@ -239,6 +239,8 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, OrderedSources)
 	state.AddIndex(s, InventoriesByParent)
 	state.AddIndex(s, inventoriesByMember)
+	state.AddIndex(s, RolloutsWithoutNode[*appsv1.Deployment]())
+	state.AddIndex(s, RolloutsWithoutNode[*appsv1.StatefulSet]())
 	state.AddIndex(s, HeldWorkloads[*appsv1.Deployment]())
 	state.AddIndex(s, HeldWorkloads[*appsv1.StatefulSet]())
 	state.AddIndex(s, HeldWorkloads[*appsv1.DaemonSet]())

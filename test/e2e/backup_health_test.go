@@ -79,7 +79,7 @@ func TestP15HealthFollowsBackups(t *testing.T) {
 	f.awaitLineOf(t, "health", "Healthy")
 
 	node.kill(t)
-	f.awaitLineOf(t, "health", "node n1 has failed with the data of "+claim+" (backed up", "out-of-service")
+	f.awaitLineOf(t, "health", "node n1 holds the data of "+claim+" (backed up", "out-of-service")
 }
 
 // awaitLineOf waits until a command prints a line with all of the parts, whatever its exit code.

@@ -49,8 +49,8 @@ const (
 // CrashLoop is the waiting reason of a container whose restarts are being backed off.
 const CrashLoop = "CrashLoopBackOff"
 
-// MayStillRun is True for a terminating Pod on an unreachable node, if the Pod must be gone before its replacement can
-// start. The message says what to do. The node's next report removes the condition.
+// MayStillRun is True for a Pod on an unreachable node that is overdue for replacement, but cannot be replaced. The
+// message says what to do. The node's next report removes the condition.
 const MayStillRun corev1.PodConditionType = "MayStillRun"
 
 // DiagnosePod finds out why a Pod is not Ready. It reports the first container with the most severe problem.

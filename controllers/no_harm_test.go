@@ -1,0 +1,117 @@
+package controllers_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// stopFirst returns a workload whose only Pod stops before its successor starts. fields are added to its container.
+func stopFirst(kind, name, tag, fields string) string {
+	text := strings.Replace(namedWorkload(kind, name), `:1"`, ":"+tag+`", `+fields, 1)
+	if kind == "Deployment" {
+		text = strings.Replace(text, "spec: {selector", "spec: {strategy: {type: Recreate}, selector", 1)
+	}
+	return text
+}
+
+func TestP18RolloutKeepsThePodUntilANodeCanRunItsSuccessor(t *testing.T) {
+	for _, kind := range []string{"Deployment", "StatefulSet"} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newVolumeRepo(t, object.ClusterSpec{})
+			r.commit(stopFirst(kind, "a", "1", ""))
+			r.commit(stopFirst(kind, "a", "2", "resources: {requests: {memory: 64Gi}}"))
+			r.mustHavePhase(object.RevisionActive, "Insufficient memory")
+			r.sleep(object.ProgressDeadline + time.Minute)
+			r.mustHavePhase(object.RevisionFailed, "Insufficient memory")
+			r.mustRunOn("a:1", "n1")
+			r.setNodeStatus("n2", func(s *corev1.NodeStatus) {
+				s.Allocatable[corev1.ResourceMemory] = resource.MustParse("64Gi")
+			})
+			r.mustRunOn("a:2", "n2")
+		})
+	}
+}
+
+func TestP16RevertEndsTheWaitForANodeWithoutARestart(t *testing.T) {
+	for _, kind := range []string{"Deployment", "StatefulSet"} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newVolumeRepo(t, object.ClusterSpec{})
+			r.commit(stopFirst(kind, "a", "1", ""))
+			first := r.running("a:1").UID
+			r.commit(stopFirst(kind, "a", "2", ""), cordon("n1"), cordon("n2"))
+			r.commit(stopFirst(kind, "a", "1", ""), cordon("n1"), cordon("n2"))
+			r.mustHavePhase(object.RevisionConverged)
+			if r.running("a:1").UID != first {
+				t.Errorf("the Pod of the %s was replaced", kind)
+			}
+		})
+	}
+}
+
+func TestP16RolloutsSwapTheirPorts(t *testing.T) {
+	const first, second = "ports: [{containerPort: 1, hostPort: 81}]", "ports: [{containerPort: 1, hostPort: 82}]"
+	synctest.Test(t, func(t *testing.T) {
+		r := newVolumeRepo(t, object.ClusterSpec{})
+		r.commit(stopFirst("Deployment", "a", "1", first), stopFirst("StatefulSet", "b", "1", second), cordon("n2"))
+		r.commit(stopFirst("Deployment", "a", "2", second), stopFirst("StatefulSet", "b", "2", first), cordon("n2"))
+		r.mustRunOn("a:2", "n1")
+		r.mustRunOn("b:2", "n1")
+	})
+}
+
+// runLow reports what an agent does if its node is low on memory, and it would like to be rid of all its Pods.
+func (r *repo) runLow(node string) {
+	statetest.Update(r.t, r.store, func(tx *state.Txn) {
+		for pod := range state.ListBy(r.store.View(), tables.PodsByNode, node) {
+			pod = pod.DeepCopy()
+			request := corev1.PodCondition{Type: podstatus.MoveRequested, Status: corev1.ConditionTrue}
+			pod.Status.Conditions = append(pod.Status.Conditions, request)
+			tx.SetStatus(pod)
+		}
+	})
+	r.setNodeStatus(node, func(s *corev1.NodeStatus) {
+		s.Conditions = append(s.Conditions, corev1.NodeCondition{Type: corev1.NodeMemoryPressure, Status: "True"})
+	})
+}
+
+func TestP18PressureMovesOnlyWhatAnotherNodeIsReadyFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := []string{
+			namedWorkload("Deployment", "a"),
+			stopFirst("Deployment", "published", "1", "ports: [{containerPort: 1, hostPort: 81}]"),
+			dataClaim, dbManifest("Deployment", "db:1", ""),
+		}
+		r := newDrainRepo(t, all...)
+		r.runLow("n1")
+		r.runLow("n2")
+		for _, image := range []string{"published:1", "db:1"} {
+			r.finishPull("n3", image)
+		}
+		r.finishPull("n2", "a:1")
+		first, db := r.running("a:1").UID, r.running("db:1").UID
+		r.commit(append(all, cordon("n3"))...)
+		r.commit(all...)
+		r.mustPull("n3", "a:1")
+		if r.running("a:1").UID != first {
+			t.Fatal("the Pod was evicted before a node without pressure had its image")
+		}
+		r.finishPull("n3", "a:1")
+		r.sleep(time.Minute)
+		r.mustRunOn("a:1", "n3")
+		r.mustRunOn("published:1", "n1")
+		if r.running("db:1").UID != db {
+			t.Error("the Pod with a volume was evicted")
+		}
+	})
+}
