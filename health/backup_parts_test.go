@@ -66,7 +66,7 @@ func TestP15VanishedAndShrunkBackupsAreReportedForAWeek(t *testing.T) {
 		const accept = ". To accept it, run `mainstay backup now shop/data`"
 		s.expect(Degraded,
 			"the backup of claim shop/data has shrunk from 1 GiB to 0 B. "+
-				`To go back, commit the line "Restore-Volume: shop/data@c"`+accept,
+				`To go back, commit the line "Restore-Volume: shop/data@c (cluster prod)"`+accept,
 			"backups of claim shop/data have vanished from the target (a, b): find out what has deleted them"+accept)
 		time.Sleep(object.BackupNoticePeriod)
 		s.expect(Healthy)

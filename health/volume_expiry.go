@@ -19,11 +19,14 @@ func judgeExpiry(in *inputs, volume *corev1.PersistentVolume) verdict {
 	if !isWarning || !volumes.CanBeKept(volume) {
 		return verdict{}
 	}
+	if volumes.NewestCopy(in.view, volume).Status.Phase == corev1.VolumeBound {
+		return verdict{} // The data has moved, and is in use.
+	}
 	deadline, _ := volumes.KeptUntil(volume)
 	claim := volume.Spec.ClaimRef.Namespace + "/" + volume.Spec.ClaimRef.Name
 	data := "the data of the removed volume " + claim
 	if volumes.Replacement(in.view, volume) != nil {
-		data = "an earlier copy of volume " + claim
+		data = "the replaced data of volume " + claim
 	}
 	text := fmt.Sprintf("%s will be deleted soon, on %s at the earliest", data, formatDate(deadline))
 	command := commitCommand(in.view, "Keep the data", trailer.KeepVolume, claim)

@@ -46,7 +46,8 @@ func TestHoldWhenDirectorySwitchesBetweenGitAndData(t *testing.T) {
 		case (hold != nil) != isHeld:
 			t.Errorf("%q: hold %+v, want one: %t", change, hold, isHeld)
 		case hold == nil:
-		case hold.Confirm != confirm, !hold.ConfirmedBy(confirm), hold.ConfirmedBy("Delete-Objects: 9"),
+		case hold.Confirm != confirm+" (cluster home)",
+			!hold.ConfirmedBy(confirm), hold.ConfirmedBy("Delete-Objects: 9"),
 			!strings.HasPrefix(hold.Reason(), "it would hide the files that are now in default/web:/a,"):
 			t.Errorf("%q: %s; %s", change, hold.Reason(), hold.Confirm)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -73,7 +74,7 @@ func TestHoldOnLargeDeletion(t *testing.T) {
 			got := ""
 			s := storeWithSources(t, new(true), tc.declared)
 			if hold := plan.HoldOf(tc.plan, s.View(), tc.unrelated); hold != nil {
-				got = hold.Confirm
+				got, _ = trailer.CutScope(hold.Confirm)
 			}
 			if got != tc.want {
 				t.Errorf("confirmed by %q, want %q", got, tc.want)

@@ -64,7 +64,8 @@ func TestProtectedObjectDeletionIsAlwaysHeld(t *testing.T) {
 			case (hold != nil) != held:
 				t.Errorf("%s: hold %+v, want one: %t", metadata, hold, held)
 			case hold == nil:
-			case hold.Confirm != confirm, !hold.ConfirmedBy(confirm), hold.ConfirmedBy("remove it"),
+			case hold.Confirm != confirm+" (cluster home)",
+				!hold.ConfirmedBy(confirm), hold.ConfirmedBy("remove it"),
 				!strings.Contains(hold.Reason(), "protected ConfigMap shop/c ("):
 				t.Errorf("%s: %s; %s", metadata, hold.Reason(), hold.Confirm)
 			}

@@ -136,6 +136,9 @@ func (p *printer) heldCommit(c *history.Commit) {
 		return
 	}
 	p.commitHeading("Held", c)
+	if len(c.Problems) == 0 && c.Confirm != "" { // no list of deletions says why
+		fmt.Fprintf(p.w, "  %s\n", output.OneLine(c.Message))
+	}
 	p.err = cmp.Or(p.err, history.PrintHeld(p.w, *c))
 }
 

@@ -325,7 +325,7 @@ func TestP13LostVolumeIsReleased(t *testing.T) {
 func TestP16FailingRestoreNamesWayForward(t *testing.T) {
 	for want, steps := range map[string][]step{
 		`the annotation mainstay.dev/backup: "false"`:   {declared, settled, targetDown},
-		`commit the line "Delete-Volume: default/data"`: {bound, outOfService, settled, targetDown},
+		`"Delete-Volume: default/data (cluster test)"`:  {bound, outOfService, settled, targetDown},
 		`remove the claim with the line "Delete-Volume`: {declared, bound, outOfService, settled, targetDown},
 		"remove its dataSource":                         {fromBackup, settled, notFound, notFound},
 	} {

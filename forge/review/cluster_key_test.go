@@ -19,7 +19,7 @@ func TestReviewPointsOutRemovalOfClusterKey(t *testing.T) {
 			tx.SetStatus(cluster)
 		})
 		defer s.startAndPoll()()
-		const line = "Replace-Cluster-Key: 0123"
+		const line = "Replace-Cluster-Key: 0123 (cluster home@main)"
 		pushed := s.pushPull("refs/pull/2/head", "web.yaml", web("web:2"))
 		s.awaitPolls()
 		if got := s.forge.Recorded().Comments[2]; !strings.Contains(got, "removes the cluster key") {

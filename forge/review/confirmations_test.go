@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	confirmLine                = "Delete-Objects: 12"
+	confirmLine                = "Delete-Objects: 12 (cluster home@main)"
 	trustedKey  verifytest.Key = "ada@example.com"
 )
 
@@ -158,6 +158,7 @@ func TestConfirmationCoversOnlyTheReviewedMerge(t *testing.T) {
 			s.expectPhase(s.merged("squash", "Remove the maps (#7)"), object.RevisionActive)
 			s.forge.Close(7)
 			s.land(s.change("main", "maps.yaml", configMaps("a", 12), "Revert"))
+			s.land(s.change("main", "", "", "Go on")) // a revert of the active commit needs no confirmation
 			return s.change("main", "maps.yaml", "", "Remove the maps (#7)")
 		},
 	} {

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/volumetask"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/sched"
@@ -195,8 +196,9 @@ func TestPlanSuggestsRenameVolume(t *testing.T) {
 			r := newRepository(t, tc.before...)
 			lines := r.plan("", tc.after...).Renames
 			var got []string
-			for _, line := range lines {
-				got = append(got, strings.TrimPrefix(line, "Rename-Volume: "))
+			for i, line := range lines {
+				lines[i], _ = trailer.CutScope(line)
+				got = append(got, strings.TrimPrefix(lines[i], "Rename-Volume: "))
 			}
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Fatalf("renames (-want +got):\n%s", diff)
@@ -220,11 +222,12 @@ func TestPlanSuggestsRenameVolumeAgainAfterRevert(t *testing.T) {
 			t.Errorf("the revert suggests %q", lines)
 		}
 		r.commit("Revert", before)
-		want := []string{"Rename-Volume: p/a q/a"}
+		const rename = "Rename-Volume: p/a q/a"
+		want := []string{rename + " (cluster test)"}
 		if diff := cmp.Diff(want, r.plan("", after).Renames); diff != "" {
 			t.Errorf("renames (-want +got):\n%s", diff)
 		}
-		if lines := r.plan(want[0], after).Renames; len(lines) > 0 {
+		if lines := r.plan(rename, after).Renames; len(lines) > 0 {
 			t.Errorf("with the line, the plan suggests %q", lines)
 		}
 	})
