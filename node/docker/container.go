@@ -9,7 +9,6 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/mount"
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
@@ -99,7 +98,7 @@ func (cm *containerManager) start(ctx context.Context, id string, cfg runtime.Co
 	if err := cm.engine.startContainerByID(ctx, id); err != nil {
 		return startError(cfg, err)
 	}
-	cm.limitHugePages(ctx, id, cfg.Container)
+	cm.limitHugePages(ctx, id, cfg)
 	return nil
 }
 
@@ -159,12 +158,12 @@ func (cm *containerManager) containerConfig(
 
 // limitHugePages limits a container's huge pages right after its start. On hosts without huge pages it does nothing,
 // and the next relist applies the other cgroup limits.
-func (cm *containerManager) limitHugePages(ctx context.Context, id string, spec *corev1.Container) {
+func (cm *containerManager) limitHugePages(ctx context.Context, id string, cfg runtime.ContainerConfig) {
 	if len(host.HugePagePools(cm.root)) == 0 {
 		return
 	}
 	if started, err := cm.engine.inspect(ctx, id); err == nil { // otherwise the next relist retries
-		cm.lister.applyCgroupLimits(&started, spec)
+		cm.lister.applyCgroupLimits(&started, cfg.Pod, cfg.Container)
 	}
 }
 

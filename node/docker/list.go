@@ -200,7 +200,7 @@ func (pl *podLister) inspectCached(
 	spec := containerOf(p, id.container)
 	if spec != nil {
 		describeLimits(&d, &inspected, spec)
-		pl.applyCgroupLimits(&inspected, spec)
+		pl.applyCgroupLimits(&inspected, p, spec)
 		pl.lowerOOMScore(&inspected, p, spec)
 	}
 	config := inspected.Config
@@ -271,11 +271,15 @@ func parseAddr(s string) netip.Addr {
 }
 
 // applyCgroupLimits runs whenever a container is inspected, and so also restores settings that systemd has reset.
-func (pl *podLister) applyCgroupLimits(c *container.InspectResponse, spec *corev1.Container) {
+func (pl *podLister) applyCgroupLimits(c *container.InspectResponse, p *corev1.Pod, spec *corev1.Container) {
 	if !c.State.Running {
 		return
 	}
-	if err := host.ApplyCgroupLimits(pl.root, host.FindCgroup(pl.root, c.ID, c.State.Pid), spec); err != nil {
+	kill := host.KillContainer
+	if options, _ := dockeropts.ContainerOptionsOf(p.Annotations, spec.Name); options.Plain {
+		kill = host.KillProcess
+	}
+	if err := host.ApplyCgroupLimits(pl.root, host.FindCgroup(pl.root, c.ID, c.State.Pid), spec, kill); err != nil {
 		pl.engine.log.Warn("cannot set some limits of a container", "container", c.Name, "err", err)
 	}
 }

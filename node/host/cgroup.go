@@ -44,10 +44,18 @@ func FindCgroup(root, id string, pid int) (group Cgroup) {
 	return group
 }
 
+// OOMKill says what the kernel kills when a container is out of memory. Cgroup v1 always kills one process.
+type OOMKill int
+
+// The values of memory.oom.group.
+const (
+	KillProcess   OOMKill = 0 // as under Docker
+	KillContainer OOMKill = 1 // as under Kubernetes
+)
+
 // ApplyCgroupLimits writes the settings that the engine's API lacks directly to a container's cgroup.
-func ApplyCgroupLimits(root string, group Cgroup, spec *corev1.Container) error {
-	// Make an OOM kill of one process kill the whole container. Cgroup v1 does not support this.
-	errs := []error{writeCgroupFile(group.unified, "memory.oom.group", 1)}
+func ApplyCgroupLimits(root string, group Cgroup, spec *corev1.Container, kill OOMKill) error {
+	errs := []error{writeCgroupFile(group.unified, "memory.oom.group", int64(kill))}
 	for size := range HugePagePools(root) {
 		prefix, limit := hugeTLBPrefix(size), hugePageLimit(spec, size)
 		// Beyond the limit on reservations, mmap fails. Beyond the limit on use, the process gets SIGBUS. That signal

@@ -56,7 +56,7 @@ func TestCgroupLimitsAreApplied(t *testing.T) {
 			root := fileTree(t, files)
 			limits := corev1.ResourceList{"hugepages-2Mi": resource.MustParse("4Mi")}
 			spec := &corev1.Container{Resources: corev1.ResourceRequirements{Limits: limits}}
-			check(t, ApplyCgroupLimits(root, FindCgroup(root, "abc", 7), spec))
+			check(t, ApplyCgroupLimits(root, FindCgroup(root, "abc", 7), spec, KillContainer))
 			for file, want := range tc.want {
 				got, err := os.ReadFile(filepath.Join(root, cgroupRoot, tc.dir, file))
 				if err != nil || string(got) != want {
