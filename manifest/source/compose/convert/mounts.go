@@ -116,7 +116,8 @@ func (m *mounter) inheritedMounts(ctx context.Context, key project.Key, entry st
 		m.refuse(object.CodeUnsupportedValue, key, "names no service of this project: list the volumes under volumes")
 		return nil
 	}
-	m.note(object.CodeNoEffect, key, "does not share the VOLUMEs of an image: list those under the service's volumes")
+	m.note(object.CodeNoEffect, key,
+		"does not share the VOLUMEs of an image, secrets or configs: list those in the service itself")
 	mounts := slices.Clone(m.mountsOf(ctx, from))
 	for i := range mounts {
 		mounts[i].key, mounts[i].options.Fill = key, false

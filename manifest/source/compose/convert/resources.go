@@ -18,7 +18,6 @@ import (
 const (
 	defaultCPUPeriod = 100_000 // µs, as in the kernel
 	sharesPerCPU     = 1024
-	minCPUShares     = 2
 )
 
 // setResources converts limits and reservations. Compose starts whatever it is told to, so nothing becomes a request
@@ -40,8 +39,8 @@ func (b containerBuilder) setResources() {
 	}
 	b.options.MemoryReservation = int64(cmp.Or(reserved.MemoryBytes, b.MemReservation))
 	b.options.CPUShares, b.options.CPUSet = b.CPUShares, b.CPUSet
-	if b.CPUShares == 0 && reserved.NanoCPUs > 0 {
-		b.options.CPUShares = max(minCPUShares, int64(reserved.NanoCPUs*sharesPerCPU))
+	if b.CPUShares == 0 && reserved.NanoCPUs > 1 { // a smaller one would rank the service below its neighbors
+		b.options.CPUShares = int64(reserved.NanoCPUs * sharesPerCPU)
 	}
 	b.options.PidsLimit = cmp.Or(limits.Pids, b.PidsLimit)
 	if b.written.Get("mem_swappiness") != nil && b.MemSwappiness >= 0 {

@@ -70,7 +70,7 @@ services:
       resources:
         limits: {cpus: "1", memory: 1g, pids: 9}
         reservations:
-          cpus: "0.5"
+          cpus: "1.25"
           memory: 1m
           devices:
           - {capabilities: [gpu], count: 2, driver: nvidia, options: {a: b}}
