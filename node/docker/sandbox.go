@@ -229,45 +229,6 @@ func (sm *sandboxManager) inspectStarted(ctx context.Context, id string) (*conta
 	return &started, nil
 }
 
-// leaveOldSandbox detaches a dead or lost sandbox. First it kills the containers that run in its network namespace, and
-// removes the containers that were created for it but never started. A Pod that is new to this runtime has nothing to
-// clean up.
-func (sm *sandboxManager) leaveOldSandbox(ctx context.Context, p *corev1.Pod, old *container.InspectResponse) error {
-	if old == nil && !sm.engine.cache.hasPod(p.UID) {
-		return nil
-	}
-	// An engine that shuts down stops the sandbox first. The engine still serves open connections, but accepts no new
-	// ones. Replacing the sandbox then would cut the containers' grace period short, or start a sandbox that outlives
-	// the engine.
-	if err := sm.engine.reconnect(ctx); err != nil {
-		return err
-	}
-	list, err := sm.engine.list(ctx, labelUID+"="+string(p.UID))
-	if err != nil {
-		return err
-	}
-	for _, c := range list {
-		if id, ours := sm.engine.identify(c.Labels); !ours || id.container == sandboxName {
-			continue
-		}
-		switch stateOf(string(c.State)) {
-		case runtime.Created:
-			err = sm.rescuer.rescueAndRemove(ctx, c.ID)
-		case runtime.Running, runtime.Paused:
-			err = sm.engine.stop(ctx, c.ID, 0)
-		default:
-			continue
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if old == nil {
-		return nil
-	}
-	return sm.network.current().Detach(ctx, old.ID)
-}
-
 // createSandbox creates the sandbox container, or adopts a sandbox that an earlier call left behind, and returns its
 // ID.
 func (sm *sandboxManager) createSandbox(ctx context.Context, p *corev1.Pod) (string, error) {

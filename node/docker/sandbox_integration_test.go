@@ -110,3 +110,17 @@ func TestSandboxListsSocketsOfItsContainers(t *testing.T) {
 		t.Errorf("sockets = %v, %v, want 0.0.0.0:8080", got, err)
 	}
 }
+
+func TestP13ContainerOfDeadSandboxStopsGracefully(t *testing.T) {
+	f := sharedFixture(t)
+	p := pod("orphan", "sh", "-c", "trap 'sleep 2; exit 7' TERM; touch /ready; sleep 600 & wait")
+	await := []string{"sh", "-c", "until [ -e /ready ]; do sleep .05; done"}
+	_, _, err := f.Probe(t.Context(), f.run(t, p).ID, await, hangGuard)
+	check(t, err)
+	check(t, f.engine.stop(t.Context(), f.listedPod(t, f.Runtime, p).Sandbox.ID, 0))
+	_, err = f.EnsureSandbox(t.Context(), p)
+	check(t, err)
+	if code := f.container(t, p).ExitCode; code != 7 {
+		t.Errorf("exit code = %d, want that of its signal handler", code)
+	}
+}

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/docker/docker/api/types/container"
 	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/host"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // removeParallel is how many containers of one Pod are removed at the same time. Removing one is mostly waiting for the
@@ -98,4 +102,43 @@ func (sm *sandboxManager) removePod(ctx context.Context, uid types.UID) error {
 	}
 	sm.engine.cache.setSandbox(uid, "")
 	return sm.volumes.RemovePod(uid)
+}
+
+// maxGraceWithoutSandbox leaves EnsureSandbox enough of its time to start the new sandbox.
+const maxGraceWithoutSandbox = time.Minute
+
+// leaveOldSandbox detaches a dead or lost sandbox. First it stops the containers that run in its network namespace, and
+// removes the containers that were created for it but never started. A Pod that is new to this runtime has nothing to
+// clean up.
+func (sm *sandboxManager) leaveOldSandbox(ctx context.Context, p *corev1.Pod, old *container.InspectResponse) error {
+	if old == nil && !sm.engine.cache.hasPod(p.UID) {
+		return nil
+	}
+	// An engine that shuts down stops the sandbox first. The engine still serves open connections, but accepts no new
+	// ones. Replacing the sandbox then would cut the containers' grace period short, or start a sandbox that outlives
+	// the engine.
+	if err := sm.engine.reconnect(ctx); err != nil {
+		return err
+	}
+	list, err := sm.engine.list(ctx, labelUID+"="+string(p.UID))
+	if err != nil {
+		return err
+	}
+	grace := min(object.Seconds(int64(graceSeconds(p))), maxGraceWithoutSandbox)
+	var apps errgroup.Group
+	for _, c := range list {
+		if id, ours := sm.engine.identify(c.Labels); !ours || id.container == sandboxName {
+			continue
+		}
+		switch stateOf(string(c.State)) {
+		case runtime.Created:
+			apps.Go(func() error { return sm.rescuer.rescueAndRemove(ctx, c.ID) })
+		case runtime.Running, runtime.Paused:
+			apps.Go(func() error { return sm.engine.stop(ctx, c.ID, grace) })
+		}
+	}
+	if err := apps.Wait(); err != nil || old == nil {
+		return err
+	}
+	return sm.network.current().Detach(ctx, old.ID)
 }

@@ -45,7 +45,7 @@ type Runtime interface {
 
 	// EnsureSandbox returns the running sandbox of p. If necessary, it creates the sandbox, starts it and connects it
 	// to the network. It replaces a sandbox that has died: containers that are still running in the old sandbox's
-	// network namespace are killed, and stay listed as exited.
+	// network namespace are stopped, and stay listed as exited.
 	EnsureSandbox(ctx context.Context, p *corev1.Pod) (Sandbox, error)
 
 	// DisconnectSandbox stops a sandbox, and cuts the containers that still run in its network namespace off from the
