@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // newBackupsAPI returns an API in which the claim shop/data has a backup, and is being moved.
@@ -70,5 +71,18 @@ func TestP14BackupMetricsNeedPermission(t *testing.T) {
 		if !slices.Contains(g.samples("reader"), sample) || slices.Contains(g.samples("monitor"), sample) {
 			t.Errorf("only the reader should get %s, and gets %q", sample, g.samples("reader"))
 		}
+	}
+}
+
+func TestP14ClusterRevealsNoExpiredClaims(t *testing.T) {
+	g := newHealthAPI(t, oneRule("settings", "get list", "clusters"), bind("reader", "settings", ""))
+	statetest.Update(t, g.Store, func(tx *state.Txn) {
+		tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) {
+			s.Level, s.ExpiredClaims = object.Level, []object.ExpiredClaim{{Claim: "bank/hidden"}}
+		})
+	})
+	_, body := g.call("reader", "GET /apis/mainstay.dev/v1alpha1/clusters", "")
+	if !strings.Contains(body, `"home"`) || strings.Contains(body, "hidden") {
+		t.Errorf("a user who may not list all claims gets: %s", body)
 	}
 }
