@@ -53,7 +53,7 @@ func (c tracedCluster) commit(hash, manifest string) {
 	time.Sleep(time.Minute)
 	controllers := []engine.Controller{
 		deployment.Controller(nil), replicaset.Controller(), replicaset.ReplicationController(),
-		statefulset.Controller(nil), daemonset.Controller(), cronjob.Controller(), job.Controller(),
+		statefulset.Controller(nil), daemonset.Controller(nil), cronjob.Controller(), job.Controller(),
 	}
 	if err := engine.RunUntilIdle(c.Context(), c.store, controllers, time.Now()); err != nil {
 		c.Fatal(err)

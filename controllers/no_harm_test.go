@@ -43,6 +43,18 @@ func TestP18RolloutKeepsThePodUntilANodeCanRunItsSuccessor(t *testing.T) {
 	}
 }
 
+func TestP18DaemonSetKeepsAPodWhoseSuccessorDoesNotFit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newVolumeRepo(t, object.ClusterSpec{})
+		r.commit(stopFirst("DaemonSet", "a", "1", ""))
+		r.commit(stopFirst("DaemonSet", "a", "2", "resources: {requests: {memory: 64Gi}}"))
+		r.mustHavePhase(object.RevisionActive, "Insufficient memory")
+		if got := len(r.healthy()); got != 2 {
+			t.Errorf("%d healthy Pods, want one on each node", got)
+		}
+	})
+}
+
 func TestP16RevertEndsTheWaitForANodeWithoutARestart(t *testing.T) {
 	for _, kind := range []string{"Deployment", "StatefulSet"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -62,7 +62,7 @@ func newRace(t *testing.T, spec object.ClusterSpec) *race {
 	for _, c := range slices.Concat(
 		[]engine.Controller{
 			deployment.Controller(sched.PlaceSuccessors), replicaset.Controller(), replicaset.ReplicationController(),
-			statefulset.Controller(sched.PlaceSuccessors), daemonset.Controller(), disruption.Controller(),
+			statefulset.Controller(sched.PlaceSuccessors), daemonset.Controller(nil), disruption.Controller(),
 			declared.DriftController(kube.Default),
 		},
 		garbagecollector.Controllers(), volume.Controllers(), nodelifecycle.Controllers(nil, sched.PlaceSuccessors),

@@ -65,7 +65,7 @@ func (r *repo) startControllers(more ...engine.Controller) {
 		declared.DriftController(kube.Default), declared.JobResultController(), revision.Controller(gitsync.RollBack),
 		declared.ReleaseController(),
 		deployment.Controller(nil), replicaset.Controller(), replicaset.ReplicationController(),
-		statefulset.Controller(nil), daemonset.Controller(), job.Controller(), job.TTLController(),
+		statefulset.Controller(nil), daemonset.Controller(nil), job.Controller(), job.TTLController(),
 	))
 }
 

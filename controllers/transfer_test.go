@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/controllers/daemonset"
 	"github.com/mainstay-cluster/mainstay/controllers/deployment"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
@@ -63,6 +64,7 @@ func newVolumeRepo(t *testing.T, spec object.ClusterSpec) *repo {
 		[]engine.Controller{
 			deployment.Controller(sched.PlaceSuccessors), replicaset.Controller(),
 			statefulset.Controller(sched.PlaceSuccessors), prepull.Controller(),
+			daemonset.Controller(sched.PlaceSuccessors),
 			revision.Controller(gitsync.RollBack), volumetask.Controller(sched.FindNodes),
 		}))
 	return r

@@ -31,7 +31,7 @@ func TestDaemonSetFollowsRuntimeClass(t *testing.T) {
 	kube.Default(set)
 
 	c := newCluster(t, object.Level, sandbox, node("runsc"), node("kata"))
-	c.settler = engine.NewSerialRunner(c.store, append(classes.Controllers(), daemonset.Controller()))
+	c.settler = engine.NewSerialRunner(c.store, append(classes.Controllers(), daemonset.Controller(nil)))
 	c.change(func(tx *state.Txn) { tx.Create(set) })
 	c.expect("at first", "[with-runsc]", object.PinnedNode)
 	edit(c, sandbox, func(class *nodev1.RuntimeClass) { class.Handler = "kata" })

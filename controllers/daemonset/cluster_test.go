@@ -113,7 +113,7 @@ func declared(set *appsv1.DaemonSet) []object.Object {
 func start(t *testing.T, set *appsv1.DaemonSet, others ...object.Object) *cluster {
 	c := &cluster{t: t, store: statetest.New(t, append(declared(set), others...)...)}
 	c.settler = engine.NewSerialRunner(c.store, slices.Concat(
-		[]engine.Controller{Controller(), prepull.Controller(), revision.Controller(nil)},
+		[]engine.Controller{Controller(sched.PlaceSuccessors), prepull.Controller(), revision.Controller(nil)},
 		nodelifecycle.Controllers(nil, sched.PlaceSuccessors),
 		garbagecollector.Controllers(),
 	))

@@ -20,19 +20,21 @@ const workers = 4
 
 // Controller returns the DaemonSet controller. A reconcile reads all nodes, so it relies on the engine to merge changes
 // during the cooldown of a large DaemonSet.
-func Controller() engine.Controller {
+func Controller(newPlacer podcontrol.NewPlacerFunc) engine.Controller {
 	return podcontrol.Ordered[*appsv1.DaemonSet](engine.Controller{
 		Name:    "daemonset",
 		Workers: workers,
-		Triggers: []engine.Trigger{
+		Triggers: append(podcontrol.RoomTriggers[*appsv1.DaemonSet](),
 			engine.EachIgnoreStatus(engine.Self[*appsv1.DaemonSet]),
 			engine.EachMany(podcontrol.OwnersOf[*appsv1.DaemonSet, *corev1.Pod]),
 			// Any DaemonSet may gain or lose a node, or be waiting for that node to pull images.
 			engine.Any[*corev1.Node](engine.All[*appsv1.DaemonSet]),
 			podcontrol.VolumeTaskTrigger[*appsv1.DaemonSet](),
 			engine.Any[*nodev1.RuntimeClass](engine.All[*appsv1.DaemonSet]),
+		),
+		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+			return reconcile(tx, key, now, newPlacer)
 		},
-		Reconcile: reconcile,
 	})
 }
 
@@ -53,7 +55,7 @@ type daemonSetSync struct {
 	failed []string // descriptions of the failed Pods that were replaced, for one Event
 }
 
-func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
+func reconcile(tx *state.Txn, key state.Key, now time.Time, newPlacer podcontrol.NewPlacerFunc) (time.Duration, error) {
 	set, ok := state.Get[*appsv1.DaemonSet](tx, key)
 	if !ok || set.DeletionTimestamp != nil {
 		return 0, nil
@@ -62,7 +64,12 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 		return engine.Soon, nil
 	}
 	r := &daemonSetSync{set: set}
-	r.Pass = podcontrol.Pass{Tx: tx, Now: now, MinReadySeconds: set.Spec.MinReadySeconds}
+	r.Pass = podcontrol.Pass{
+		Tx:              tx,
+		Now:             now,
+		MinReadySeconds: set.Spec.MinReadySeconds,
+		NewPlacer:       newPlacer,
+	}
 	if idle, err := r.applyHold(); idle || err != nil {
 		return 0, err
 	}

@@ -211,7 +211,7 @@ func TestDaemonSetStartsInBursts(t *testing.T) {
 func BenchmarkDaemonSet(b *testing.B) {
 	const size = 5000
 	store := statetest.New(b, append(declared(daemonSet()), nodes(size)...)...)
-	if err := engine.RunUntilIdle(b.Context(), store, []engine.Controller{Controller()}, time.Now()); err != nil {
+	if err := engine.RunUntilIdle(b.Context(), store, []engine.Controller{Controller(nil)}, time.Now()); err != nil {
 		b.Fatal(err)
 	}
 	b.Run(fmt.Sprint("bind ", size), func(b *testing.B) {

@@ -27,6 +27,7 @@ func (r *daemonSetSync) updateStatus() {
 		reported.Status.Conditions = append(reported.Status.Conditions, appsv1.DaemonSetCondition{
 			Type:               object.AwaitingImages,
 			Status:             corev1.ConditionTrue,
+			Reason:             r.AwaitedReason,
 			Message:            r.Awaited,
 			LastTransitionTime: progressing.LastTransitionTime,
 		})

@@ -2,6 +2,7 @@ package daemonset
 
 import (
 	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
@@ -93,7 +94,10 @@ func (r *daemonSetSync) updateWithoutSurge() {
 		case s.outdated == nil || serving && budget <= 0 || podcontrol.Healthy(s.outdated) && budget < 0:
 		case podcontrol.Healthy(s.outdated) && len(podcontrol.ImagesToPull(r.Tx, s.node, images)) > 0:
 			pulling[s.node.Name] = true // The prepull controller asks the node to pull the images.
-		case !r.BurstReached():
+		case r.BurstReached():
+		case podcontrol.Healthy(s.outdated) && r.AwaitsNode(s.outdated, r.successorOn(s)):
+			budget = -1 // No other healthy Pod is stopped, but broken ones are still replaced.
+		default:
 			r.deleteNodePod(s, s.outdated)
 			if serving {
 				budget--
@@ -104,6 +108,13 @@ func (r *daemonSetSync) updateWithoutSurge() {
 		r.Awaited = podcontrol.MissingImages(r.Tx, pulling, images)
 		r.WaitReason = object.AwaitingImagesMessage(r.Awaited)
 	}
+}
+
+// successorOn returns the Pod that would replace a node's outdated one.
+func (r *daemonSetSync) successorOn(s *nodePods) *corev1.Pod {
+	next := podcontrol.NextPod(r.Tx, r.set, s.outdated.Name)
+	pinToNode(&next.Spec, s.node.Name)
+	return next
 }
 
 // deleteMisscheduled deletes the outdated Pods of nodes that cannot get a replacement. It waits until the new template

@@ -101,7 +101,7 @@ func (r *deploymentSync) awaitNode() {
 			if replicas(rs) == 0 || !podcontrol.MayWork(pod) {
 				continue
 			}
-			r.awaited = r.newPlacer.RolloutObstacle(r.tx, r.d, pod, r.now)
+			r.awaited = r.newPlacer.RolloutObstacle(r.tx, pod, podcontrol.NextPod(r.tx, r.d, pod.Name), r.now)
 			if r.awaited != "" {
 				r.awaitedReason = corev1.PodReasonUnschedulable
 			}

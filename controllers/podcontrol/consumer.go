@@ -65,7 +65,7 @@ func consumerOf(r state.Reader, pod *corev1.Pod) Consumer {
 	_, isDaemon := top.(*appsv1.DaemonSet) // Each of its Pods has one node, but the volume can be on any of them.
 	c.Outdated = isOutdated(r, top, owner, pod)
 	if c.Outdated || isDaemon {
-		c.Next = nextPod(r, top, pod.Name)
+		c.Next = NextPod(r, top, pod.Name)
 		c.Next.OwnerReferences = pod.OwnerReferences
 	} else {
 		c.Next.Spec.NodeName = object.KindOf(owner).Workload.Template(owner).Spec.NodeName
@@ -96,8 +96,8 @@ func isOutdated(r state.Reader, top, owner object.Object, pod *corev1.Pod) bool 
 	return mayLag && !SameTemplate(tables.TemplateOf(r, owner, pod), workload.Template(top))
 }
 
-// nextPod returns the Pod of this name that a workload would create now.
-func nextPod(r state.Reader, workload object.Object, name string) *corev1.Pod {
+// NextPod returns the Pod of this name that a workload would create now.
+func NextPod(r state.Reader, workload object.Object, name string) *corev1.Pod {
 	pod := FromTemplate(object.KindOf(workload).Workload.Template(workload), workload)
 	pod.Name = name
 	if set, ok := workload.(*appsv1.StatefulSet); ok {
@@ -141,7 +141,7 @@ func workloadConsumers(r state.Reader, claim state.Key) (consumers []Consumer) {
 				continue
 			}
 			if name, ok := podNameFor(workload, claim.Name); ok {
-				consumers = append(consumers, Consumer{Next: nextPod(r, workload, name)})
+				consumers = append(consumers, Consumer{Next: NextPod(r, workload, name)})
 			}
 		}
 	}

@@ -49,11 +49,11 @@ func MayWork(pod *corev1.Pod) bool { return Healthy(pod) || Active(pod) && podst
 
 // RolloutObstacle says why no node could run the Pod that a workload would create in place of an old one. It returns ""
 // if the rollout may stop the old Pod. If f is nil, there is room for everything.
-func (f NewPlacerFunc) RolloutObstacle(tx *state.Txn, workload object.Object, old *corev1.Pod, now time.Time) string {
+func (f NewPlacerFunc) RolloutObstacle(tx *state.Txn, old, next *corev1.Pod, now time.Time) string {
 	if f == nil || !MayWork(old) {
 		return ""
 	}
-	return f(tx, now)(old, nextPod(tx, workload, old.Name)).Obstacle
+	return f(tx, now)(old, next).Obstacle
 }
 
 // RoomTriggers wake the workloads of type T whose rollouts lack a node, when one may have become available.

@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -18,6 +19,7 @@ type Pass struct {
 	Tx              *state.Txn
 	Now             time.Time
 	MinReadySeconds int32
+	NewPlacer       NewPlacerFunc
 
 	Created       []string      // names of the Pods created, for one Event
 	Deleted       []string      // names of the Pods deleted, for one Event
@@ -36,6 +38,16 @@ func (p *Pass) RequeueAfter(wait time.Duration) {
 		// Simulations treat Soon as "now", and their clock never advances.
 		p.Again = engine.Sooner(p.Again, max(wait, 2*engine.Soon))
 	}
+}
+
+// AwaitsNode reports whether an old Pod must stay because no node could run its successor, and records why.
+func (p *Pass) AwaitsNode(old, next *corev1.Pod) bool {
+	obstacle := p.NewPlacer.RolloutObstacle(p.Tx, old, next, p.Now)
+	if obstacle != "" {
+		p.Awaited, p.AwaitedReason = obstacle, corev1.PodReasonUnschedulable
+		p.WaitReason = object.AwaitingImagesMessage(obstacle)
+	}
+	return obstacle != ""
 }
 
 // BurstReached reports whether this transaction has reached Burst. If so, it schedules the next one immediately.

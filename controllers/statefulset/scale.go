@@ -140,14 +140,8 @@ func (r *statefulSetSync) canReplace(pod *corev1.Pod) bool {
 	return missing == "" && r.hasNodeForSuccessor(pod)
 }
 
-// hasNodeForSuccessor returns false if a Pod may work, and no node could run its successor.
 func (r *statefulSetSync) hasNodeForSuccessor(pod *corev1.Pod) bool {
-	obstacle := r.newPlacer.RolloutObstacle(r.Tx, r.set, pod, r.Now)
-	if obstacle != "" {
-		r.Awaited, r.AwaitedReason = obstacle, corev1.PodReasonUnschedulable
-		r.WaitReason = object.AwaitingImagesMessage(obstacle)
-	}
-	return obstacle == ""
+	return !r.AwaitsNode(pod, podcontrol.NextPod(r.Tx, r.set, pod.Name))
 }
 
 // maxUnavailable returns how many Pods may be down during an update. As in Kubernetes, a percentage is rounded down,

@@ -49,8 +49,6 @@ func statefulSetForPod(pod *corev1.Pod) (state.Key, bool) {
 // statefulSetSync reconciles one StatefulSet in one transaction.
 type statefulSetSync struct {
 	podcontrol.Pass
-	newPlacer podcontrol.NewPlacerFunc
-
 	set    *appsv1.StatefulSet       // as it was read, except that applyHold may substitute the previous template
 	status *appsv1.StatefulSetStatus // the status to write
 
@@ -71,10 +69,14 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time, newPlacer podcontrol
 		return engine.Soon, nil
 	}
 	r := &statefulSetSync{
-		Pass:      podcontrol.Pass{Tx: tx, Now: now, MinReadySeconds: set.Spec.MinReadySeconds},
-		set:       set,
-		status:    set.Status.DeepCopy(),
-		newPlacer: newPlacer,
+		Pass: podcontrol.Pass{
+			Tx:              tx,
+			Now:             now,
+			MinReadySeconds: set.Spec.MinReadySeconds,
+			NewPlacer:       newPlacer,
+		},
+		set:    set,
+		status: set.Status.DeepCopy(),
 	}
 	if idle, err := r.applyHold(); idle || err != nil {
 		return 0, err

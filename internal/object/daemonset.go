@@ -58,8 +58,11 @@ func daemonSetRollout(obj Object) Rollout {
 	r.Completed = r.Observed && progressing.Reason == ReasonComplete
 	r.Done = r.Done && !r.Held
 	r.Message = progressing.Message
+	awaiting := DaemonSetCondition(d, AwaitingImages)
+	r.WaitingSince = awaiting.LastTransitionTime.Time
+	r.LacksNode = awaiting.Reason == corev1.PodReasonUnschedulable
 	// It may also wait for a node, or for a back-off to end.
-	r.WaitingFor = cmp.Or(DaemonSetCondition(d, AwaitingImages).Message, legacyAwaitedImages(r.Message), r.Message)
+	r.WaitingFor = cmp.Or(awaiting.Message, legacyAwaitedImages(r.Message), r.Message)
 	if progressing.Reason == ReasonTimedOut {
 		r.Failed = NoProgressFor(ProgressDeadline)
 	}

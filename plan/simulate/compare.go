@@ -66,6 +66,7 @@ func comparePods(before, after *state.Snapshot) plan.PodReport {
 	}
 	addObstacles[*appsv1.Deployment](byOwner, before, after)
 	addObstacles[*appsv1.StatefulSet](byOwner, before, after)
+	addObstacles[*appsv1.DaemonSet](byOwner, before, after)
 	return reportOf(byOwner)
 }
 

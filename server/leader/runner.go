@@ -96,7 +96,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 			prepull.Controller(),
 			replicaset.Controller(),
 			replicaset.ReplicationController(),
-			daemonset.Controller(),
+			daemonset.Controller(nodepool.PlaceSuccessors),
 			statefulset.Controller(nodepool.PlaceSuccessors),
 			job.Controller(),
 			service.Controller(),

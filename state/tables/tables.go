@@ -241,6 +241,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, inventoriesByMember)
 	state.AddIndex(s, RolloutsWithoutNode[*appsv1.Deployment]())
 	state.AddIndex(s, RolloutsWithoutNode[*appsv1.StatefulSet]())
+	state.AddIndex(s, RolloutsWithoutNode[*appsv1.DaemonSet]())
 	state.AddIndex(s, HeldWorkloads[*appsv1.Deployment]())
 	state.AddIndex(s, HeldWorkloads[*appsv1.StatefulSet]())
 	state.AddIndex(s, HeldWorkloads[*appsv1.DaemonSet]())

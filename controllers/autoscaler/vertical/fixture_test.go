@@ -84,7 +84,7 @@ func newCluster(t *testing.T, objects ...object.Object) *cluster {
 	statetest.Put(t, c.store, objects...)
 	c.runner = engine.NewSerialRunner(c.store, append(classes.Controllers(),
 		deployment.Controller(sched.PlaceSuccessors), replicaset.Controller(),
-		statefulset.Controller(sched.PlaceSuccessors), daemonset.Controller(),
+		statefulset.Controller(sched.PlaceSuccessors), daemonset.Controller(nil),
 		job.Controller(), prepull.Controller(), PendingController(scheduler)))
 	c.changeLeader()
 	return c
