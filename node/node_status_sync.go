@@ -80,6 +80,14 @@ func (a *agent) reportNodeStatus(u urgency) {
 	a.lastNodeStatus = s
 }
 
+// resendNodeStatus queues the newest status after a registration. An older one may still be queued, and would overwrite
+// what was registered.
+func (a *agent) resendNodeStatus() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.deps.statusManager.setNodeStatus(new(a.lastNodeStatus), routine)
+}
+
 // reportEngineUnresponsive reports that the engine is not responding. The node cannot register without its engine, but
 // a server may know the node from an earlier run. The result is whether a server accepted the report.
 func (a *agent) reportEngineUnresponsive(ctx context.Context, cause error) bool {

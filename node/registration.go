@@ -47,6 +47,7 @@ func (a *agent) register(ctx context.Context) (version uint64, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("register node %s: %w", a.cfg.Name, err)
 	}
+	a.resendNodeStatus()
 	a.storeID = resp.Store
 	a.updateServers(resp.Servers)
 	if err := a.configureNetwork(ctx, resp); err != nil {
