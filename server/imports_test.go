@@ -36,7 +36,7 @@ func allowedImports(t *testing.T) map[string]string {
 }
 
 const netlinkUsers = "node/network/podnet node/network/proxy node/network/nft node/network/announce " +
-	"node/network/wireguard node/network/edge"
+	"node/network/wireguard node/network/edge node/network/firewall internal/hostnet"
 
 // foreign confines a library to one package, so that replacing it is one package's change.
 var foreign = map[string]string{

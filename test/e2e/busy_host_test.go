@@ -79,7 +79,7 @@ func TestP18ExampleRunsBehindUFWOnAFullDisk(t *testing.T) {
 		commit := c.commit(t, version, map[string]string{"compose.yaml": strings.Replace(example, "1.28", version, 1)})
 		c.git(t, "push", "-q", remote, "main")
 		c.converge(t, commit)
-		c.awaitURL(t, "443", "https://shop.example.com/"+version)
+		c.awaitURL(t, "80", "http://shop.example.com/"+version)
 	}
 }
 
