@@ -1,6 +1,7 @@
 package controllers_test
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
+	"github.com/mainstay-cluster/mainstay/controllers/endpoints"
+	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -126,4 +129,22 @@ func TestP18PressureMovesOnlyWhatAnotherNodeIsReadyFor(t *testing.T) {
 			t.Error("the Pod with a volume was evicted")
 		}
 	})
+}
+
+func TestP15CommitWaitsUntilARouterHasThePortOfItsNewHost(t *testing.T) {
+	r := newRepo(t, object.ClusterSpec{RollbackOnFailure: new(true)})
+	r.onStart = r.runProgram
+	r.startControllers(endpoints.Controller())
+	listen := func(users ...hostport.User) {
+		r.setNodeStatus("n1", func(s *corev1.NodeStatus) {
+			s.Conditions = append(nodeThatIsReady("n1").Status.Conditions, hostport.Users(users).Condition())
+		})
+	}
+	listen(hostport.User{Address: netip.IPv4Unspecified(), Port: "80/TCP", Name: "nginx"})
+	r.editSite()
+	r.advanceClock(time.Hour)
+	r.mustHavePhase(object.RevisionActive, "shop.example.com", "nginx uses it")
+	listen()
+	r.advanceClock(time.Minute)
+	r.mustHavePhase(object.RevisionConverged)
 }

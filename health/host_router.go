@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -20,9 +21,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
+const reasonRouterLacksPort = "RouterLacksPort"
+
 // routers says whether any node serves a port.
 type routers struct {
 	isServed  bool
+	isClosed  bool // a Ready node should serve it, but its router does not have the port
 	watched   []Ref
 	cause     Step // why none does
 	dependsOn []Ref
@@ -42,6 +46,9 @@ func withoutRouter(in *inputs, subject Ref, r *route) (v verdict, isDown bool) {
 		if !found.isServed {
 			const command = "mainstay get nodes --show-labels"
 			v = newVerdict(subject, Down, reasonNoRouter, hostText(subject)+" is down", command)
+			if found.isClosed {
+				v.Reason = reasonRouterLacksPort
+			}
 			v.Steps, v.DependsOn = append(v.Steps, found.cause), found.dependsOn
 			return v, true
 		}
@@ -60,6 +67,7 @@ func findRouter(view state.Reader, port int32) *routers {
 		if found.isServed {
 			return found
 		}
+		found.isClosed = true
 		first = cmp.Or(first, found)
 	}
 	return cmp.Or(first, unready, noRouter("no node runs a router: check spec.router in mainstay.yaml"))
@@ -78,6 +86,11 @@ func routerOn(view state.Reader, node *corev1.Node, port int32) *routers {
 		}
 	}
 	name := hostport.TCP(port)
+	// The agent lists this before there is a host, so a commit need not wait for the router to find out.
+	if user := hostport.Reported(node).At(hostport.NodeIP(node), name); traffic.IsPortConflict(user) {
+		const text = "the router cannot listen on port %s, because %s uses it: stop that, or give it another port"
+		return noRouter(fmt.Sprintf(text, name, display.Printable(user)), RefOf(node))
+	}
 	unserved := traffic.DecodePortList(object.NodeCondition(node, hostport.RouterUnavailable).Message)
 	if unserved[name] != "" || traffic.IsPortConflict(traffic.UsedPorts(node)[name]) {
 		return noRouter("no router serves port "+name, RefOf(node))
@@ -153,4 +166,25 @@ func (x *expecter) addRivalledHosts() {
 			}
 		}
 	}
+}
+
+// UnservedHost returns a host that the commit has given a new Service, and whose port no router has.
+func (c *Comparison) UnservedHost() (host Ref, found bool) {
+	s := c.snapshot
+	added := map[Ref]bool{}
+	for _, e := range c.baseline.Expected {
+		if e.New && s.hasRoute(Ref(e.Subject)) {
+			added[Ref(e.Subject)] = true
+		}
+	}
+	if len(added) == 0 {
+		return Ref{}, false
+	}
+	isAdded := func(b backend) bool { return added[b.service] }
+	for _, host := range slices.SortedFunc(maps.Keys(s.routes), Ref.Compare) {
+		if slices.ContainsFunc(s.routes[host].backends, isAdded) && s.checkOf(host).Reason == reasonRouterLacksPort {
+			return host, true
+		}
+	}
+	return Ref{}, false
 }

@@ -41,9 +41,20 @@ func (c *progressCheck) withRegressions(pending []pendingWorkload) []pendingWork
 		}
 	}
 	if len(pending) == 0 {
-		pending = awaited
+		pending = append(awaited, c.unservedHost()...)
 	}
 	return append(failed, pending...)
+}
+
+// unservedHost makes the revision wait until a router has the port of a new host. There is no deadline, because a
+// rollback would not free the port, and the owner may be about to stop an old proxy.
+func (c *progressCheck) unservedHost() []pendingWorkload {
+	host, found := c.health.UnservedHost()
+	if !found {
+		return nil
+	}
+	c.requeueAfter(recheckInterval)
+	return []pendingWorkload{*pendingf("%s", c.health.Explain(host).Cause)}
 }
 
 // isStarting reports whether the revision waits for something that has no problem so far.

@@ -64,3 +64,14 @@ func Reported(node *corev1.Node) (users Users) {
 	}
 	return users
 }
+
+// NodeIP returns a node's address, or zero if it has none.
+func NodeIP(node *corev1.Node) netip.Addr {
+	for _, a := range node.Status.Addresses {
+		address, err := netip.ParseAddr(a.Address)
+		if a.Type == corev1.NodeInternalIP && err == nil {
+			return address
+		}
+	}
+	return netip.Addr{}
+}

@@ -3,7 +3,6 @@ package simulate
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -95,7 +94,7 @@ func newServicePorts(before, after state.Reader) map[hostport.Frontend]state.Key
 func serviceConflicts(
 	ports map[hostport.Frontend]state.Key, node *corev1.Node, users hostport.Users,
 ) (conflicts []portConflict) {
-	address := internalIP(node)
+	address := hostport.NodeIP(node)
 	for _, u := range users {
 		atExternalIP := ports[hostport.Frontend{Address: address, Port: u.Port}]
 		service := cmp.Or(atExternalIP, ports[hostport.Frontend{Port: u.Port}])
@@ -105,15 +104,4 @@ func serviceConflicts(
 		}
 	}
 	return conflicts
-}
-
-// internalIP returns a node's address, or zero if it has none.
-func internalIP(node *corev1.Node) netip.Addr {
-	for _, a := range node.Status.Addresses {
-		address, err := netip.ParseAddr(a.Address)
-		if a.Type == corev1.NodeInternalIP && err == nil {
-			return address
-		}
-	}
-	return netip.Addr{}
 }
