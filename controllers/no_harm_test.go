@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/endpoints"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -102,7 +103,9 @@ func (r *repo) runLow(node string) {
 
 func TestP18PressureMovesOnlyWhatAnotherNodeIsReadyFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		inPlace := "metadata: {annotations: {" + dockeropts.PodOptionKey("restartInPlace") + `: "true"}, labels`
 		all := []string{
+			strings.Replace(namedWorkload("Deployment", "compose"), "metadata: {labels", inPlace, 1),
 			namedWorkload("Deployment", "a"),
 			stopFirst("Deployment", "published", "1", "ports: [{containerPort: 1, hostPort: 81}]"),
 			dataClaim, dbManifest("Deployment", "db:1", ""),
@@ -110,7 +113,7 @@ func TestP18PressureMovesOnlyWhatAnotherNodeIsReadyFor(t *testing.T) {
 		r := newDrainRepo(t, all...)
 		r.runLow("n1")
 		r.runLow("n2")
-		for _, image := range []string{"published:1", "db:1"} {
+		for _, image := range []string{"published:1", "db:1", "compose:1"} {
 			r.finishPull("n3", image)
 		}
 		r.finishPull("n2", "a:1")
@@ -125,9 +128,20 @@ func TestP18PressureMovesOnlyWhatAnotherNodeIsReadyFor(t *testing.T) {
 		r.sleep(time.Minute)
 		r.mustRunOn("a:1", "n3")
 		r.mustRunOn("published:1", "n1")
+		r.mustRunOn("compose:1", "n1")
 		if r.running("db:1").UID != db {
 			t.Error("the Pod with a volume was evicted")
 		}
+	})
+}
+
+func TestP6NodeUnderPressureTakesTheReplacementThatItHasPulled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newDrainRepo(t, stopFirst("Deployment", "a", "1", ""))
+		r.runLow("n1")
+		r.commit(stopFirst("Deployment", "a", "2", ""))
+		r.finishPull("n1", "a:2")
+		r.mustRunOn("a:2", "n1")
 	})
 }
 

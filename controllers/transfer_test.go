@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/volumetask"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -55,7 +56,9 @@ func newVolumeRepo(t *testing.T, spec object.ClusterSpec) *repo {
 		node := nodeThatIsReady(name)
 		node.Labels = map[string]string{"name": name}
 		node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("9")}
-		node.Status.DeclaredFeatures = []string{object.FeatureRestic, object.FeatureVolumeTasks}
+		node.Status.DeclaredFeatures = []string{
+			object.FeatureRestic, object.FeatureVolumeTasks, dockeropts.FeatureDockerOptions,
+		}
 		statetest.Put(t, r.store, node)
 	}
 	r.settler = engine.NewSerialRunner(r.store, slices.Concat(

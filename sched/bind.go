@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -86,7 +87,8 @@ type binder struct {
 	now           time.Time
 	budgets       *podcontrol.Budgets
 	requiredNodes []bool  // by node index: whether tx already requires the node
-	expecting     []int32 // see nodesExpectingPods
+	expecting     []int32 // see expectsPods
+	underPressure []int32 // see stayUnderPressure
 	result        Result
 	// isBurst omits the Events about success. Thousands of them would push all other Events out of the store.
 	isBurst bool
@@ -101,7 +103,8 @@ func bindPods(tx *state.Txn, v *clusterView, pods []*corev1.Pod, now time.Time) 
 		now:           now,
 		budgets:       podcontrol.NewBudgets(tx),
 		requiredNodes: make([]bool, len(v.nodes)),
-		expecting:     v.nodesExpectingPods(),
+		expecting:     v.indexesOf(expectsPods),
+		underPressure: v.indexesOf(object.HasPressureTaint),
 		isBurst:       len(pods) >= maxPodsPerTxn,
 	}
 	for _, p := range pods {

@@ -48,9 +48,12 @@ func (v *clusterView) classOf(p *corev1.Pod) *equivalenceClass {
 // keys, so it encodes them.
 func classKey(p *corev1.Pod) string {
 	affinity := nodeAffinity(p)
-	features := strings.Join(agentfeature.Required(p.Annotations), ",") + ";"
+	prefix := strings.Join(agentfeature.Required(p.Annotations), ",") + ";"
+	if podcontrol.UsesHost(p) { // see penaltyOf
+		prefix += "host;"
+	}
 	if len(p.Spec.NodeSelector) == 0 && affinity == nil && len(p.Spec.Tolerations) == 0 {
-		return features
+		return prefix
 	}
 	spec := corev1.PodSpec{NodeSelector: p.Spec.NodeSelector, Tolerations: p.Spec.Tolerations}
 	if affinity != nil {
@@ -60,7 +63,7 @@ func classKey(p *corev1.Pod) string {
 	if err != nil {
 		panic("sched: a stored Pod cannot be encoded: " + err.Error())
 	}
-	return features + string(encoded)
+	return prefix + string(encoded)
 }
 
 func nodeAffinity(p *corev1.Pod) *corev1.NodeAffinity {
@@ -103,7 +106,7 @@ func penaltyOf(p *corev1.Pod, node *corev1.Node) float64 {
 		return drainPenalty
 	}
 	repels := func(taint corev1.Taint) bool { return object.IsPressureTaint(taint) && !tolerates(p, &taint) }
-	if slices.ContainsFunc(node.Spec.Taints, repels) {
+	if slices.ContainsFunc(node.Spec.Taints, repels) && !podcontrol.UsesHost(p) { // its clients or files would stay
 		return pressurePenalty
 	}
 	return 0

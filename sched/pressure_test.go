@@ -10,6 +10,7 @@ import (
 )
 
 func TestP18NodeUnderPressureIsTheLastResort(t *testing.T) {
+	onHost := func(p *corev1.Pod) { p.Spec.HostNetwork = true }
 	for key := range object.PressureTaints {
 		low := aNode("a-low", taint(key, corev1.TaintEffectNoSchedule))
 		for name, tc := range map[string]struct {
@@ -19,6 +20,7 @@ func TestP18NodeUnderPressureIsTheLastResort(t *testing.T) {
 		}{
 			"the only node": {[]object.Object{low}, aPod("p"), "a-low"},
 			"another node":  {[]object.Object{low, aNode("b")}, aPod("p", withRequests("cpu", "1m")), "b"},
+			"host network":  {[]object.Object{low, aNode("b")}, aPod("p", onHost), "a-low"},
 			"tolerated":     {[]object.Object{low, aNode("b")}, aPod("p", toleratesKey(key)), "a-low"},
 		} {
 			view := newUncachedView(statetest.New(t, tc.nodes...).View())

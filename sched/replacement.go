@@ -74,18 +74,23 @@ func deletedClaims(r state.Reader, p *corev1.Pod) (deleted []state.Key) {
 	return deleted
 }
 
-// nodesExpectingPods returns the indexes of the nodes that have the images for the successors of evicted Pods.
-func (s *nodeSet) nodesExpectingPods() (expecting []int32) {
-	for i := range s.nodes {
-		if s.nodes[i].object.Annotations[object.ExpectedPodsAnnotation] != "" {
-			expecting = append(expecting, int32(i))
-		}
-	}
-	return expecting
+// expectsPods reports whether a node has the images for the successors of evicted Pods.
+func expectsPods(node *corev1.Node) bool {
+	return node.Annotations[object.ExpectedPodsAnnotation] != ""
 }
 
-// avoidPull returns the index of the node for the incoming Pod, given the chosen one. The two differ only if the Pod
-// succeeds an evicted Pod, the chosen node lacks its images, and a node that has pulled them for it still has room.
+// indexesOf returns the indexes of the nodes that match.
+func (s *nodeSet) indexesOf(matches func(*corev1.Node) bool) (found []int32) {
+	for i := range s.nodes {
+		if matches(s.nodes[i].object) {
+			found = append(found, int32(i))
+		}
+	}
+	return found
+}
+
+// avoidPull returns the index of the node for the incoming Pod, given the chosen one. The two differ only if the chosen
+// node lacks the Pod's images, and a node that has pulled them for it still has room.
 func (b *binder) avoidPull(in *incomingPod, chosen int32) int32 {
 	var expecting []int32
 	for _, i := range b.expecting {
@@ -94,12 +99,10 @@ func (b *binder) avoidPull(in *incomingPod, chosen int32) int32 {
 		}
 	}
 	if len(expecting) == 0 {
-		return chosen
+		return b.stayUnderPressure(in, chosen)
 	}
-	node := b.nodes[chosen].object
-	mustPull := len(podcontrol.ImagesToPull(b.tx, node, podcontrol.RequiredImages(node, &in.pod.Spec))) > 0
 	feasible := slices.IndexFunc(expecting, func(i int32) bool { return b.isFeasible(i, in) })
-	if mustPull && feasible >= 0 {
+	if feasible >= 0 && b.mustPull(chosen, in) {
 		chosen = expecting[feasible]
 	}
 	fulfilled := expecting[0]
@@ -108,4 +111,20 @@ func (b *binder) avoidPull(in *incomingPod, chosen int32) int32 {
 	}
 	podcontrol.StopExpecting(b.tx, in.pod, b.requireNode(fulfilled).Name)
 	return chosen
+}
+
+// stayUnderPressure returns a node under pressure that has the Pod's images, if the chosen node lacks them. A rollout
+// pulls them on the node of the old Pod, and the pull may fail anywhere else (P6).
+func (b *binder) stayUnderPressure(in *incomingPod, chosen int32) int32 {
+	for _, i := range b.underPressure {
+		if b.isFeasible(i, in) && !b.mustPull(i, in) && b.mustPull(chosen, in) {
+			return i
+		}
+	}
+	return chosen
+}
+
+func (b *binder) mustPull(i int32, in *incomingPod) bool {
+	node := b.nodes[i].object
+	return len(podcontrol.ImagesToPull(b.tx, node, podcontrol.RequiredImages(node, &in.pod.Spec))) > 0
 }

@@ -199,7 +199,7 @@ func TestDaemonSetStartsInBursts(t *testing.T) {
 	store := statetest.New(t, append(declared(daemonSet()), nodes(podcontrol.Burst+1)...)...)
 	for _, want := range []int{podcontrol.Burst, podcontrol.Burst + 1} {
 		var again time.Duration
-		statetest.Update(t, store, func(tx *state.Txn) { again, _ = reconcile(tx, key, time.Now()) })
+		statetest.Update(t, store, func(tx *state.Txn) { again, _ = reconcile(tx, key, time.Now(), nil) })
 		got := state.Len[*corev1.Pod](store.View())
 		if got != want || (again == engine.Soon) != (want == podcontrol.Burst) {
 			t.Errorf("%d Pods and the next reconcile in %s, want %d Pods", got, again, want)
@@ -231,7 +231,7 @@ func BenchmarkDaemonSet(b *testing.B) {
 	b.Run(fmt.Sprint("reconcile ", size), func(b *testing.B) {
 		for b.Loop() {
 			statetest.Update(b, store, func(tx *state.Txn) {
-				if _, err := reconcile(tx, key, time.Now()); err != nil {
+				if _, err := reconcile(tx, key, time.Now(), nil); err != nil {
 					b.Fatal(err)
 				}
 			})

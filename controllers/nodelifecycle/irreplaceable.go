@@ -24,7 +24,7 @@ func (p *evictionPass) keepIrreplaceable(node *corev1.Node, pod *corev1.Pod) boo
 		return false
 	}
 	mustStopFirst := object.NodeUnreachable(node) && podcontrol.MustNotRunTwice(p.tx, pod)
-	if !mustStopFirst && p.destinationOf(pod).Obstacle == "" {
+	if !mustStopFirst && p.prepareFailover(pod) {
 		return false
 	}
 	p.deferUntil(p.now.Add(recheckInterval)) // no trigger fires when another node gains room
@@ -38,6 +38,12 @@ func (p *evictionPass) keepIrreplaceable(node *corev1.Node, pod *corev1.Pod) boo
 		p.reportNotReplaced(pod, cause)
 	}
 	return true
+}
+
+// prepareFailover reports whether another node can take a Pod, and has its images.
+func (p *evictionPass) prepareFailover(pod *corev1.Pod) bool {
+	destination := p.destinationOf(pod)
+	return destination.Obstacle == "" && p.prePull(pod, destination.Node)
 }
 
 func (p *evictionPass) destinationOf(pod *corev1.Pod) podcontrol.Destination {

@@ -61,3 +61,23 @@ func TestPodLeavesFailedNodeIfItCanPreempt(t *testing.T) {
 		})
 	}
 }
+
+func TestP6PodStaysOnUnreachableNodeUntilAnotherHasItsImage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pod := readyPod("p", "n1")
+		pod.Spec.Containers = []corev1.Container{{Image: "app:1"}}
+		m := startTerm(t, statetest.New(t, homeCluster(), joined("n1"), joined("n2"), pod), "n2")
+		defer m.end()
+		m.advance(time.Hour)
+		if m.pods() != 1 {
+			t.Fatal("the Pod is evicted, although no other node has its image")
+		}
+		pulled := m.node("n2").DeepCopy()
+		pulled.Status.Images = []corev1.ContainerImage{{Names: []string{"app:1"}}}
+		statetest.Update(t, m.store, func(tx *state.Txn) { tx.SetStatus(pulled) })
+		synctest.Wait()
+		if m.pods() != 0 {
+			t.Error("the Pod stays after the pull")
+		}
+	})
+}

@@ -2,12 +2,12 @@ package nodelifecycle
 
 import (
 	"fmt"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -35,22 +35,14 @@ func (p *evictionPass) relievePressure(node *corev1.Node) {
 
 // isMovable reports whether a Pod would lose nothing on another node: no work in progress, no files, no clients.
 func (p *evictionPass) isMovable(pod *corev1.Pod) bool {
-	if !podcontrol.Healthy(pod) || object.IsJobPod(pod) || usesHost(pod) {
+	if !podcontrol.Healthy(pod) || object.IsJobPod(pod) || podcontrol.UsesHost(pod) {
 		return false
 	}
-	owner, _ := tables.Owners(p.tx, pod)
-	isRecreated := owner != nil || tables.IsDeclared(p.tx, pod)
-	return isRecreated && !hasUnboundClaim(p.tx, pod)
-}
-
-// usesHost reports whether a Pod uses its node's files or ports.
-func usesHost(pod *corev1.Pod) bool {
-	isPublished := func(port corev1.ContainerPort) bool { return port.HostPort != 0 }
-	publishes := func(c corev1.Container) bool { return slices.ContainsFunc(c.Ports, isPublished) }
-	isHostPath := func(v corev1.Volume) bool { return v.HostPath != nil }
-	return pod.Spec.HostNetwork ||
-		slices.ContainsFunc(pod.Spec.Containers, publishes) ||
-		slices.ContainsFunc(pod.Spec.Volumes, isHostPath)
+	_, workload := tables.Owners(p.tx, pod)
+	isRecreated := workload != nil || tables.IsDeclared(p.tx, pod)
+	hasReplicas := workload != nil && object.KindOf(workload).Workload.Rollout(workload).Desired > 1
+	keepsOwnFiles := dockeropts.RestartsInPlace(pod) && !hasReplicas // as under Compose, they outlast a restart
+	return isRecreated && !keepsOwnFiles && !hasUnboundClaim(p.tx, pod)
 }
 
 // move evicts a Pod if a node without pressure is ready for its successor, and reports whether it did.

@@ -1,6 +1,7 @@
 package podcontrol
 
 import (
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -71,4 +72,14 @@ func RoomTriggers[T object.Object]() []engine.Trigger {
 		engine.Any[*object.Cluster](addWaiting), // every commit changes it
 		engine.Any[T](addWaiting),               // the room may have appeared before the wait was recorded
 	}
+}
+
+// UsesHost reports whether a Pod uses its node's files or ports.
+func UsesHost(pod *corev1.Pod) bool {
+	isPublished := func(port corev1.ContainerPort) bool { return port.HostPort != 0 }
+	publishes := func(c corev1.Container) bool { return slices.ContainsFunc(c.Ports, isPublished) }
+	isHostPath := func(v corev1.Volume) bool { return v.HostPath != nil }
+	return pod.Spec.HostNetwork ||
+		slices.ContainsFunc(pod.Spec.Containers, publishes) ||
+		slices.ContainsFunc(pod.Spec.Volumes, isHostPath)
 }

@@ -27,7 +27,7 @@ const (
 // NeedsPrePull reports whether a Pod may be evicted only once the next node has its images. One that is already waiting
 // goes on waiting if it becomes unhealthy, as when its agent restarts: its successor could not start either.
 func NeedsPrePull(pod *corev1.Pod) bool {
-	return Healthy(pod) || Active(pod) && pod.Annotations[object.SuccessorNodeAnnotation] != ""
+	return MayWork(pod) || Active(pod) && pod.Annotations[object.SuccessorNodeAnnotation] != ""
 }
 
 // PrePullForSuccessor asks a node to pull the images of a Pod's successor. It describes the images that are still

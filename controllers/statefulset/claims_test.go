@@ -36,7 +36,7 @@ spec:
 	cluster.Status.Level = object.Level
 	store := statetest.New(t, cluster, set)
 	reconcile := func() *corev1.Pod {
-		err := engine.RunUntilIdle(t.Context(), store, []engine.Controller{Controller()}, time.Unix(0, 0))
+		err := engine.RunUntilIdle(t.Context(), store, []engine.Controller{Controller(nil)}, time.Unix(0, 0))
 		if err != nil {
 			t.Fatal(err)
 		}

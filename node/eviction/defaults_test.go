@@ -51,3 +51,15 @@ func TestP18PodWithDataGetsItsGracePeriod(t *testing.T) {
 		}
 	}
 }
+
+func TestEarlyWarningEndsOnceTheDiskHasAmpleRoom(t *testing.T) {
+	m := Monitor{Settings: Defaults()}
+	for i, free := range []uint64{14, 16, 17} {
+		disk := runtime.Disk{Space: runtime.Share{Free: free * gibi, Total: 100 * gibi}}
+		now := t0.Add(time.Duration(i) * time.Second)
+		m = m.Observe(runtime.Availability{ImageFS: disk}, now)
+		if _, warns := m.Pressure(object.DiskFilling, now); warns != (free < 17) {
+			t.Errorf("%d %% free: warning %t", free, warns)
+		}
+	}
+}

@@ -16,8 +16,12 @@ import (
 // moveDelay is how long a default threshold must be met before a Pod is moved. Most spikes are over by then.
 const moveDelay = 30 * time.Second
 
-// earlyWarning is the free space below which a disk counts as filling up.
-var earlyWarning = Amount{Percent: 15, Max: 100 << 30}
+// A disk counts as filling up when less than warnBelow is free. So that the warning does not flap, it ends only
+// after the transition period, or when warnUntil is free.
+var (
+	warnBelow = Amount{Percent: 15, Max: 100 << 30}
+	warnUntil = Amount{Percent: 17, Max: 110 << 30}
+)
 
 // Shortage is a threshold that is met.
 type Shortage struct {
@@ -107,12 +111,12 @@ func (s Settings) IsImageDiskLow(available runtime.Availability) bool {
 	return slices.ContainsFunc(s.shortages(available), func(shortage Shortage) bool { return shortage.onImages })
 }
 
-// earlyWarnings returns the disks that are filling up. Users who set thresholds have chosen when to be warned.
-func (s Settings) earlyWarnings(available runtime.Availability) []Shortage {
+// fillingDisks returns the disks that are filling up. Users who set thresholds have chosen when to be warned.
+func (s Settings) fillingDisks(limit Amount, available runtime.Availability) []Shortage {
 	if !s.Hard[NodeFS].IsDefault {
 		return nil
 	}
-	return thresholdsMet(Thresholds{NodeFS: earlyWarning, ImageFS: earlyWarning}, available)
+	return thresholdsMet(Thresholds{NodeFS: limit, ImageFS: limit}, available)
 }
 
 func (s Settings) imageGCEnabled() bool { return s.ImagesHigh > 0 && s.ImagesHigh < hundredPercent }
@@ -151,8 +155,10 @@ func (m Monitor) Observe(available runtime.Availability, now time.Time) Monitor 
 		}
 		next.seen[s.Signal.Condition()] = lastShortage{Shortage: next.current[i], at: now}
 	}
-	if filling := m.Settings.earlyWarnings(available); len(filling) > 0 {
+	if filling := m.Settings.fillingDisks(warnBelow, available); len(filling) > 0 {
 		next.seen[object.DiskFilling] = lastShortage{Shortage: filling[0], at: now}
+	} else if len(m.Settings.fillingDisks(warnUntil, available)) == 0 {
+		delete(next.seen, object.DiskFilling)
 	}
 	return next
 }
