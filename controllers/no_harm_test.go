@@ -137,12 +137,26 @@ func TestP18PressureMovesOnlyWhatAnotherNodeIsReadyFor(t *testing.T) {
 
 func TestP6NodeUnderPressureTakesTheReplacementThatItHasPulled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newDrainRepo(t, stopFirst("Deployment", "a", "1", ""))
+		a := namedWorkload("Deployment", "a")
+		r := newDrainRepo(t, a)
 		r.runLow("n1")
-		r.commit(stopFirst("Deployment", "a", "2", ""))
 		r.finishPull("n1", "a:2")
+		r.commit(strings.Replace(a, "a:1", "a:2", 1))
 		r.mustRunOn("a:2", "n1")
 	})
+}
+
+func TestP6SuccessorGoesToTheNodeThatHasPulledItsImage(t *testing.T) {
+	for _, kind := range []string{"Deployment", "StatefulSet"} {
+		synctest.Test(t, func(t *testing.T) {
+			neighbor := namedWorkload("Deployment", "b") // so the scheduler alone would choose n2
+			r := newDrainRepo(t, stopFirst(kind, "a", "1", ""), neighbor)
+			r.commit(stopFirst(kind, "a", "2", ""), neighbor)
+			r.finishPull("n1", "a:2")
+			r.mustRunOn("a:2", "n1")
+			r.mustExpectNoPods()
+		})
+	}
 }
 
 func TestP15CommitWaitsUntilARouterHasThePortOfItsNewHost(t *testing.T) {

@@ -57,7 +57,7 @@ func newVolumeRepo(t *testing.T, spec object.ClusterSpec) *repo {
 		node.Labels = map[string]string{"name": name}
 		node.Status.Allocatable = corev1.ResourceList{corev1.ResourcePods: resource.MustParse("9")}
 		node.Status.DeclaredFeatures = []string{
-			object.FeatureRestic, object.FeatureVolumeTasks, dockeropts.FeatureDockerOptions,
+			dockeropts.FeatureDockerOptions, object.FeatureRestic, object.FeatureVolumeTasks,
 		}
 		statetest.Put(t, r.store, node)
 	}

@@ -72,6 +72,9 @@ func (r *deploymentSync) rolloutRecreate() {
 	if r.awaited != "" {
 		return
 	}
+	if pod := r.workingOldPod(); pod != nil {
+		podcontrol.ExpectInPlace(r.tx, pod, &r.d.Spec.Template.Spec, r.now)
+	}
 	running := false
 	for _, rs := range r.oldReplicaSets() {
 		running = running || r.pods.anyRunning(rs) || replicas(rs) > 0
@@ -90,24 +93,31 @@ func (r *deploymentSync) rolloutRecreate() {
 	}
 }
 
-// awaitNode makes the rollout wait if old Pods may work, and no node could run a new one in their place.
+// awaitNode makes the rollout wait if old Pods may work, and no node could run a new one in their place. All new Pods
+// are alike, so it asks for only one.
 func (r *deploymentSync) awaitNode() {
 	hasSuccessor := r.newRS != nil && r.pods.healthy(r.newRS) > 0
 	if r.awaited != "" || r.desired() == 0 || hasSuccessor {
 		return
 	}
+	if pod := r.workingOldPod(); pod != nil {
+		r.awaited = r.newPlacer.RolloutObstacle(r.tx, pod, podcontrol.NextPod(r.tx, r.d, pod.Name), r.now)
+	}
+	if r.awaited != "" {
+		r.awaitedReason = corev1.PodReasonUnschedulable
+	}
+}
+
+// workingOldPod returns an old Pod that may work and is not being stopped yet, or nil.
+func (r *deploymentSync) workingOldPod() *corev1.Pod {
 	for _, rs := range r.oldReplicaSets() {
 		for pod := range state.ListBy(r.tx, tables.PodsByOwner, string(rs.UID)) {
-			if replicas(rs) == 0 || !podcontrol.MayWork(pod) {
-				continue
+			if replicas(rs) > 0 && podcontrol.MayWork(pod) {
+				return pod
 			}
-			r.awaited = r.newPlacer.RolloutObstacle(r.tx, pod, podcontrol.NextPod(r.tx, r.d, pod.Name), r.now)
-			if r.awaited != "" {
-				r.awaitedReason = corev1.PodReasonUnschedulable
-			}
-			return // All new Pods are alike.
 		}
 	}
+	return nil
 }
 
 // scaleReplicaSet scales rs to n replicas. It does nothing if rs already has that size.

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
@@ -33,8 +35,10 @@ type expectedPod struct {
 	Expiry metav1.Time `json:"expiry"`
 }
 
+// groupHash is the same for all ReplicaSets of a Deployment, because a successor may have a newer template.
 func groupHash(pod *corev1.Pod) string {
-	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(GroupOf(pod).String())))
+	group := strings.TrimSuffix(GroupOf(pod).String(), pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]+"-")
+	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(group)))
 }
 
 // ExpectSuccessor records that a node has the images for the successor of a Pod that is being evicted. The
@@ -47,6 +51,14 @@ func ExpectSuccessor(tx *state.Txn, pod *corev1.Pod, nodeName string, now time.T
 	grace := time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second
 	entry := expectedPod{Group: groupHash(pod), Expiry: metav1.NewTime(now.Add(grace + successorTimeout))}
 	setExpectedPods(tx, nodeName, append(expectedPods(tx, nodeName), entry))
+}
+
+// ExpectInPlace is like ExpectSuccessor for a Pod that a rollout stops first. Only its own node has pulled the new
+// images. It does nothing if there is no other node, or if the new template may prefer one.
+func ExpectInPlace(tx *state.Txn, pod *corev1.Pod, next *corev1.PodSpec, now time.Time) {
+	if state.Len[*corev1.Node](tx) > 1 && apiequality.Semantic.DeepEqual(pod.Spec.Affinity, next.Affinity) {
+		ExpectSuccessor(tx, pod, pod.Spec.NodeName, now)
+	}
 }
 
 // IsExpected reports whether a node expects a Pod as the successor of an evicted one.

@@ -100,14 +100,14 @@ func (r *statefulSetSync) rollingUpdate() {
 				r.deleteAt(r.pods, i)
 			}
 		case serving && mayStop && downAbove < maxUnavailable && unavailable < maxUnavailable && r.canReplace(pod):
-			r.deleteAt(r.pods, i)
+			r.replaceAt(i)
 			unavailable++
 			serving = false
 		case serving:
 			downAbove = maxUnavailable // No available Pod with a lower ordinal may be updated before this one.
 		case podcontrol.Healthy(pod) && mayStop && downAbove < maxUnavailable && unavailable <= maxUnavailable &&
 			r.canReplace(pod):
-			r.deleteAt(r.pods, i)
+			r.replaceAt(i)
 		case podcontrol.Healthy(pod), !r.hasNodeForSuccessor(pod):
 			downAbove = maxUnavailable
 		case downAbove < maxUnavailable || !r.ordered() || r.Stuck(pod):
@@ -116,6 +116,14 @@ func (r *statefulSetSync) rollingUpdate() {
 		if !serving {
 			downAbove++
 		}
+	}
+}
+
+// replaceAt deletes a healthy Pod, whose node has pulled the images of its successor.
+func (r *statefulSetSync) replaceAt(i int) {
+	if !r.BurstReached() {
+		podcontrol.ExpectInPlace(r.Tx, r.pods[i], &r.set.Spec.Template.Spec, r.Now)
+		r.deleteAt(r.pods, i)
 	}
 }
 
