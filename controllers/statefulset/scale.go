@@ -121,10 +121,8 @@ func (r *statefulSetSync) rollingUpdate() {
 
 // replaceAt deletes a healthy Pod, whose node has pulled the images of its successor.
 func (r *statefulSetSync) replaceAt(i int) {
-	if !r.BurstReached() {
-		podcontrol.ExpectInPlace(r.Tx, r.pods[i], &r.set.Spec.Template.Spec, r.Now)
-		r.deleteAt(r.pods, i)
-	}
+	podcontrol.ExpectInPlace(r.Tx, r.pods[i], &r.set.Spec.Template.Spec, r.Now)
+	r.deleteAt(r.pods, i)
 }
 
 // countUnavailable returns how many of the desired Pods are not available.
