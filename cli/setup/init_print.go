@@ -219,8 +219,8 @@ func (in *initializer) envFileSteps(env EnvFiles) (steps []string) {
 	if files := slices.Concat(ignored, in.onDisk(env.Plain)); len(files) > 0 {
 		steps = append(steps, fmt.Sprintf("Encrypt the secret variables in %s, and check that you have missed none. "+
 			"Images, ports, paths and hosts must stay readable. Compose itself needs a plain copy:\n"+
-			"mainstay secret encrypt --keys 'PASS|SECRET|TOKEN|KEY' %s", display.ListSome(files, 3, ", "),
-			output.ShellWord(files[0])))
+			"mainstay secret encrypt --keys '%s' %s", display.ListSome(files, 3, ", "),
+			secretKeysPattern(files), output.ShellWord(files[0])))
 	}
 	if len(ignored) > 0 {
 		steps = append(steps, fmt.Sprintf("Git ignores %s, so the cluster would lack those variables. "+
