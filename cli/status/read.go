@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -17,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // reader reads the parts of a statusInput that the user has permission to see.
@@ -176,20 +178,40 @@ func addLogTails(ctx context.Context, c *client.Client, workloads []Workload, fi
 			continue
 		}
 		g.Go(func() error {
-			query := url.Values{"container": {w.why.CrashedContainer}, "tailLines": {strconv.Itoa(logTailLines)}}
-			log, _ := c.GetRaw(ctx, client.Request{
-				Path:   client.Path(object.KindFor[*corev1.Pod](), w.Namespace, w.Pod) + "/log",
-				Query:  query,
-				Accept: "*/*",
-			})
-			for line := range strings.Lines(string(log)) {
+			for line := range strings.Lines(readLogTail(ctx, c, w)) {
 				line = output.OneLine(line)
 				if line != "" {
 					w.LogTail = append(w.LogTail, line)
 				}
 			}
+			w.LogTail = w.LogTail[max(0, len(w.LogTail)-logTailLines):]
 			return nil
 		})
 	}
 	_ = g.Wait() // the goroutines never return an error
+}
+
+// readLogTail returns the end of a crashed container's log. The Pod of a declared Job has it in its status, without
+// secret values (P11). The server redacts no log on request: whoever can make a service log a text could then guess a
+// secret byte by byte.
+func readLogTail(ctx context.Context, c *client.Client, w *Workload) string {
+	if _, isRedacted := w.why.Pod.Annotations[tables.SecretsAnnotation]; isRedacted {
+		return terminationOutput(w.why.Pod, w.why.CrashedContainer)
+	}
+	log, _ := c.GetRaw(ctx, client.Request{
+		Path:   client.Path(object.KindFor[*corev1.Pod](), w.Namespace, w.Pod) + "/log",
+		Query:  url.Values{"container": {w.why.CrashedContainer}, "tailLines": {strconv.Itoa(logTailLines)}},
+		Accept: "*/*",
+	})
+	return string(log)
+}
+
+func terminationOutput(pod *corev1.Pod, container string) (written string) {
+	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		terminated := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
+		if s.Name == container && terminated != nil {
+			_, written = object.SplitMessage(terminated)
+		}
+	}
+	return written
 }
