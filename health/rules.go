@@ -27,6 +27,7 @@ var rules = []rule{
 
 	objectRule(judgeClaim),
 	partRule(dataOf, judgeDataLoss),
+	partRule(deletionOf, judgePendingDeletion),
 	objectRule(judgeExpiry),
 	objectRule(judgeVolumeTask),
 	backupRule("earlier backups", judgeVanishedBackups),

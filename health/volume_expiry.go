@@ -11,7 +11,32 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-const reasonVolumeExpiring = "VolumeExpiring"
+const (
+	reasonVolumeExpiring  = "VolumeExpiring"
+	reasonDeletionPending = "DeletionPending"
+)
+
+func deletionOf(claim Ref) Ref {
+	claim.Part = "deletion of claim " + claim.Namespace + "/" + claim.Name
+	return claim
+}
+
+// judgePendingDeletion warns of data that is deleted whenever its Pod happens to stop (P13). A Pod that is terminating
+// does not count: that deletion is in progress.
+func judgePendingDeletion(in *inputs, subject Ref, claim *corev1.PersistentVolumeClaim) verdict {
+	volume := volumes.BoundVolume(in.view, claim)
+	if volume == nil || !volumes.IsDeletionPending(volume) {
+		return verdict{}
+	}
+	in.watch(Ref{Kind: kindClaim, Namespace: claim.Namespace, Name: claim.Name, Part: partPods})
+	if len(livePodsOfClaim(in.view, claim)) == 0 {
+		return verdict{}
+	}
+	name := state.KeyOf(claim).String()
+	text := fmt.Sprintf("the data of volume %s will be deleted once no Pod uses it, as a commit has requested", name)
+	command := commitCommand(in.view, "Keep the data", trailer.KeepVolume, name)
+	return newAdvisory(subject, reasonDeletionPending, text, command)
+}
 
 // judgeExpiry warns before the data of a released volume is deleted (P13).
 func judgeExpiry(in *inputs, volume *corev1.PersistentVolume) verdict {

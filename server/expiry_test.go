@@ -117,6 +117,7 @@ func TestP13PendingDeletionIsPlannedAndCanBeCancelled(t *testing.T) {
 		c.commit(files, "add")
 		data := c.volumeNames()
 		c.commit(files, "reset\n\nDelete-Volume: default/data-db-0")
+		c.wantReasons("DeletionPending")
 		pending := c.planOf(files).PendingDeletions
 		if len(pending) != 1 {
 			t.Fatalf("pending deletions = %v", pending)

@@ -19,6 +19,11 @@ func IsDeletionPending(volume *corev1.PersistentVolume) bool {
 	return CanBeKept(volume) && volume.Annotations[provision.PendingDeletionAnnotation] != ""
 }
 
+// IsLegacyDeletion reports whether a pending deletion was requested before trailers could name their cluster.
+func IsLegacyDeletion(volume *corev1.PersistentVolume) bool {
+	return IsDeletionPending(volume) && volume.Annotations[deletedByAnnotation] == ""
+}
+
 // CanBeKept reports whether a volume's data is to be deleted or to expire, and that can still be cancelled.
 func CanBeKept(volume *corev1.PersistentVolume) bool {
 	isEphemeral := volume.Annotations[provision.PendingDeletionAnnotation] == provision.DeletionWithPod

@@ -327,7 +327,7 @@ func TestDeletedDataIsDiscardedUntilTheNextBackup(t *testing.T) {
 	w := newWorld(t)
 	w.after(0, object.TaskBackup)
 	w.report(object.StepDone, copied) // of the data that is deleted
-	statetest.Update(t, w.store, func(tx *state.Txn) { volumes.DeleteData(tx, data, "", w.now) })
+	statetest.Update(t, w.store, func(tx *state.Txn) { volumes.DeleteData(tx, data, "c0ffee", w.now) })
 	w.after(0, "")
 	w.expect("discarded", fmt.Sprint(w.status().Discarded), "true")
 	w.deleteVolume()
@@ -341,7 +341,7 @@ func TestDeletedDataIsDiscardedUntilTheNextBackup(t *testing.T) {
 func TestP13RolledBackDeletionDiscardsNothing(t *testing.T) {
 	w := newWorld(t)
 	w.backUp()
-	statetest.Update(t, w.store, func(tx *state.Txn) { volumes.DeleteData(tx, data, "", w.now) })
+	statetest.Update(t, w.store, func(tx *state.Txn) { volumes.DeleteData(tx, data, "c0ffee", w.now) })
 	statetest.Update(t, w.store, func(tx *state.Txn) { volumes.CancelDeletions(tx, w.now) })
 	w.expect("discarded", fmt.Sprint(w.status().Discarded), "false")
 }

@@ -131,6 +131,9 @@ func reconcileClaim(tx *state.Txn, key state.Key, now time.Time) (time.Duration,
 func deleteClaim(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.Time) {
 	key := state.KeyOf(claim)
 	volume := volumes.BoundVolume(tx, claim)
+	if volume != nil && cancelLegacyDeletion(tx, volume, now) {
+		return
+	}
 	if claim.Annotations[provision.EphemeralAnnotation] == "true" && len(volumes.PodsUsing(tx, key)) == 0 &&
 		volume != nil && volume.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete {
 		volumes.Expire(tx, volume, provision.DeletionWithPod, now)

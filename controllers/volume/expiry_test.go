@@ -21,6 +21,7 @@ var disk = state.Key{Name: "disk"}
 func requested(v *corev1.PersistentVolume) {
 	keptFor(0)(v)
 	v.Annotations[provision.PendingDeletionAnnotation] = provision.DeletionRequested
+	v.Annotations["mainstay.dev/deleted-by"] = "c0ffee"
 }
 
 // advance reconciles the volume, counts a time in sync, and reports whether the data is being deleted.

@@ -83,7 +83,7 @@ func eachClaim(pod *corev1.Pod, visit func(state.Key)) {
 // reconcileVolume writes the phase of a volume. It keeps the data of a released volume.
 func reconcileVolume(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	volume, ok := state.Get[*corev1.PersistentVolume](tx, key)
-	if !ok {
+	if !ok || cancelLegacyDeletion(tx, volume, now) {
 		return 0, nil
 	}
 	claim := volumes.ClaimOf(tx, volume)

@@ -308,7 +308,7 @@ func TestVolumeInUseIsNotDeleted(t *testing.T) {
 		t.Fatalf("the claim of a Pod that may run is %v, want terminating", got)
 	}
 	statetest.Update(t, e.store, func(tx *state.Txn) {
-		if !volumes.DeleteData(tx, state.KeyOf(got), "", e.now) {
+		if !volumes.DeleteData(tx, state.KeyOf(got), "c0ffee", e.now) {
 			t.Error("there is no data to delete")
 		}
 	})
@@ -340,7 +340,7 @@ func TestStatefulSetGetsEmptyVolumeAfterDataDeletion(t *testing.T) {
 	e.commit(anchor, shop, queue)
 	before := e.volumeOf("data-queue-0")
 	statetest.Update(t, e.store, func(tx *state.Txn) {
-		if !volumes.DeleteData(tx, state.Key{Namespace: "shop", Name: "data-queue-0"}, "", e.now) {
+		if !volumes.DeleteData(tx, state.Key{Namespace: "shop", Name: "data-queue-0"}, "c0ffee", e.now) {
 			t.Fatal("there is no data to delete")
 		}
 	})
