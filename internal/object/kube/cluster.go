@@ -170,7 +170,7 @@ func validateClusterUpdate(c, old *object.Cluster) field.ErrorList {
 	errs := corevalidation.ValidateObjectMetaUpdate(&c.ObjectMeta, &old.ObjectMeta, field.NewPath("metadata"))
 	immutable := func(value, before, name string) {
 		if value != before {
-			detail := "field is immutable: keep " + before + ", or start a new cluster"
+			detail := "field is immutable: keep " + before + ", or rebuild the servers with `mainstay reset`"
 			errs = append(errs, field.Invalid(field.NewPath("spec", name), value, detail))
 		}
 	}
