@@ -175,7 +175,10 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 		Log:       n.Log,
 	})
 	ipv6Ports := edge.New(edge.Config{Cluster: cluster, Node: n.Name, SetPorts: httpRouter.SetRelayPorts})
-	rt.ObservePods(ipv6Ports.SetPods)
+	rt.ObservePods(func(pods []runtime.Pod) {
+		ipv6Ports.SetPods(pods)
+		firewallProbe.SetPods(pods)
+	})
 	host.Routers = append(host.Routers,
 		routing.Router{Name: "firewall", Apply: firewallProbe.Apply, Condition: firewallProbe.Condition},
 		routing.Router{Name: "addresses", Apply: balancers.Apply},

@@ -19,6 +19,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
@@ -61,10 +62,12 @@ type Monitor struct {
 
 	familyErr error // which nodes have an address of the other IP family; guarded by mu
 
-	served     servedPorts // guarded by mu
-	servedAt   time.Time   // when that was computed; guarded by mu
-	hasChanged bool        // the network has changed since; guarded by mu
-	dropped    string      // the result of traceRules; guarded by mu
+	served     servedPorts   // guarded by mu
+	servedAt   time.Time     // when that was computed; guarded by mu
+	hasChanged bool          // the network has changed since; guarded by mu
+	pods       []runtime.Pod // guarded by mu
+	dropped    []string      // what traceRules found blocked; guarded by mu
+	exposed    []string      // what it found open; guarded by mu
 }
 
 // podCIDRs holds the ranges of this node's and of all nodes' Pods.

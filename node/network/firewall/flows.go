@@ -27,6 +27,8 @@ const (
 	maxTracedPorts = 256
 	// clientPort stands for any port that the kernel gives to a client.
 	clientPort = 47113
+	// anyLink stands for the uplink of a host without a default route. Only rules for all links match it.
+	anyLink = "(any)"
 )
 
 // port is a port of the router or of a Pod.
@@ -43,14 +45,15 @@ func comparePorts(a, b port) int {
 
 // servedPorts are the ports that a node's firewall must let through.
 type servedPorts struct {
-	router  []port
-	pods    map[port]netip.Addr // one Pod for each port that a Service leads to
-	nodes   []peer              // some other nodes
-	hasIPv6 bool
+	router   []port
+	pods     map[port]netip.Addr // one Pod for each port that a Service leads to
+	nodes    []peer              // some other nodes
+	services []publishedPort
+	hasIPv6  bool
 }
 
 func servedPortsOf(n *nodeproto.Network, node string) servedPorts {
-	s := servedPorts{pods: map[port]netip.Addr{}, hasIPv6: n.Settings.IPv6}
+	s := servedPorts{pods: map[port]netip.Addr{}, services: servicePortsOf(n, node), hasIPv6: n.Settings.IPv6}
 	for _, host := range n.Hosts {
 		if p := (port{int(host.Port), "tcp"}); n.Peers[node].Router && !slices.Contains(s.router, p) {
 			s.router = append(s.router, p)
@@ -79,8 +82,7 @@ func (s *servedPorts) addEndpoints(slice *discoveryv1.EndpointSlice, own netip.P
 			continue
 		}
 		for _, p := range slice.Ports {
-			protocol := strings.ToLower(string(ptr.Deref(p.Protocol, corev1.ProtocolTCP)))
-			key := port{int(ptr.Deref(p.Port, 0)), protocol}
+			key := portOf(int(ptr.Deref(p.Port, 0)), ptr.Deref(p.Protocol, corev1.ProtocolTCP))
 			if known, ok := s.pods[key]; !ok || address.Less(known) {
 				s.pods[key] = address
 			}
@@ -106,7 +108,7 @@ type route struct {
 
 // visitorFlows returns the connections from the internet to the router.
 func (s servedPorts) visitorFlows(visitor netip.Addr, routeTo func(netip.Addr) route) (flows []flow) {
-	link := cmp.Or(routeTo(visitor).link, "(any)") // without a default route, only rules for all links count
+	link := cmp.Or(routeTo(visitor).link, anyLink)
 	for _, p := range s.router {
 		packet := newConnection(p, visitor, link)
 		packet.AnyClient = true

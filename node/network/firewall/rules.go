@@ -17,34 +17,58 @@ import (
 // maxPortsInMessage is how many ports a message names for one rule.
 const maxPortsInMessage = 5
 
-// Condition says which traffic the rules of iptables drop; see routing.Router.
+// Condition says which traffic the rules of iptables drop, and which ports they miss; see routing.Router.
 func (m *Monitor) Condition() corev1.NodeCondition {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return corev1.NodeCondition{Type: hostport.FirewallBlocks, Reason: "RuleDropsTraffic", Message: m.dropped}
+	reason := "RuleDropsTraffic"
+	if len(m.exposed) > 0 {
+		reason = "RuleMissesPort"
+	}
+	message := strings.Join(slices.Concat(m.exposed, m.dropped), "; ")
+	return corev1.NodeCondition{Type: hostport.FirewallBlocks, Reason: reason, Message: message}
 }
 
 // traceRules checks the traffic that no probe can imitate, because it arrives from other hosts.
 func (p *prober) traceRules(ctx context.Context, all netip.Prefix) {
 	p.mu.Lock()
-	served := p.served
+	served, pods := p.served, p.pods
 	p.mu.Unlock()
-	flows := append(served.visitorFlows(outsideIPv4, routeTo), served.podFlows(all, p.links.addresses[0], routeTo)...)
-	found := p.trace(ctx, iptables.IPv4, flows)
+	host := p.hostAddresses()
+	published := publishedFlows(append(hostPortsOf(pods), served.services...), host, routeTo)
+	visitors := served.visitorFlows(outsideIPv4, routeTo)
+	internal := served.podFlows(all, p.links.addresses[0], routeTo)
+	table := p.listRules(ctx, iptables.IPv4)
+	dropped := describeDrops(iptables.IPv4, table, slices.Concat(visitors, published, internal))
+	exposed := describeExposure(table, published, host)
 	if served.hasIPv6 {
-		found = appendNew(found, p.trace(ctx, iptables.IPv6, served.visitorFlows(outsideIPv6, routeTo))...)
+		visitors = served.visitorFlows(outsideIPv6, routeTo)
+		dropped = appendNew(dropped, describeDrops(iptables.IPv6, p.listRules(ctx, iptables.IPv6), visitors)...)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.dropped = strings.Join(found, "; ")
+	p.dropped, p.exposed = dropped, exposed
 }
 
-func (p *prober) trace(ctx context.Context, program iptables.Program, flows []flow) []string {
+func (p *prober) listRules(ctx context.Context, program iptables.Program) iptables.Table {
 	table, err := program.List(ctx)
 	if err != nil {
 		p.config.Log.Debug("cannot read the host's firewall rules", "err", err)
 	}
-	return describeDrops(program, table, flows)
+	return table
+}
+
+func (p *prober) hostAddresses() (host []hostAddress) {
+	list, err := netlink.AddrList(nil, netlink.FAMILY_V4)
+	if err != nil {
+		p.config.Log.Debug("cannot read the host's addresses", "err", err)
+	}
+	for _, a := range list {
+		link, _, _ := strings.Cut(a.Label, ":") // an alias is labelled like eth0:1
+		address, _ := netip.AddrFromSlice(a.IP)
+		host = append(host, hostAddress{link, address.Unmap()})
+	}
+	return host
 }
 
 func routeTo(address netip.Addr) route {
@@ -66,14 +90,17 @@ func describeDrops(program iptables.Program, table iptables.Table, flows []flow)
 	ports, commands := map[string][]string{}, map[string][]string{}
 	for _, f := range flows {
 		block := table.Trace(f.chain, f.packet)
-		if block == nil {
+		if block == nil || isClosedOnPurpose(table, f) {
 			continue
 		}
 		culprit, command := remedy(program, table, f, block)
 		problem := culprit + " blocks " + f.text
+		if len(ports[problem]) == maxPortsInMessage {
+			continue
+		}
 		problems = appendNew(problems, problem)
 		commands[problem] = appendNew(commands[problem], command)
-		if f.port.number != 0 && len(ports[problem]) < maxPortsInMessage {
+		if f.port.number != 0 {
 			ports[problem] = appendNew(ports[problem], f.port.String())
 		}
 	}
@@ -97,6 +124,8 @@ func remedy(program iptables.Program, table iptables.Table, f flow, block *iptab
 		return culprit, fmt.Sprintf("%s -I %s %s -j RETURN", program, iptables.DockerUser, f.match)
 	case f.ufwRule != "" && (isInUFW || hasUFW && block.IsPolicy):
 		return "ufw", "ufw " + f.ufwRule
+	case f.chain == iptables.Forward && !block.IsPolicy: // at the top, it would override DOCKER-USER
+		return culprit, fmt.Sprintf("%s -I %s %d %s -j ACCEPT", program, f.chain, block.Position, f.match)
 	}
 	return culprit, fmt.Sprintf("%s -I %s %s -j ACCEPT", program, f.chain, f.match)
 }

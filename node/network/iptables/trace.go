@@ -21,18 +21,21 @@ type Packet struct {
 	Protocol            string // "tcp" or "udp"
 	Port                int    // at the destination
 	State               string
+	// PublishedPort is the port that the client has connected to, or 0 if the destination is not translated.
+	PublishedPort int
 	// AnyClient lets the packet pass every rule that opens its Port by number, whichever clients that is for.
 	AnyClient bool
 }
 
 // Block is what drops a packet.
 type Block struct {
-	Chains   []string // from the built-in chain to the one that drops
+	Chains   []string // from the traced chain to the one that drops
 	Rule     string   // the rule or the policy, as `iptables -S` lists it
+	Position int      // of the rule in the first of Chains that leads to the drop, from 1; 0 for a policy
 	IsPolicy bool
 }
 
-// Trace returns what drops a packet that enters a built-in chain. It returns nil if the packet may pass, which includes
+// Trace returns what drops a packet that enters a chain. It returns nil if the packet may pass, which includes
 // that it depends on an unknown field or condition.
 func (t Table) Trace(chain string, p Packet) *Block {
 	o := t.walk([]string{chain}, p)
@@ -45,6 +48,32 @@ func (t Table) Trace(chain string, p Packet) *Block {
 	return o.block
 }
 
+// HasExplicitVerdict reports whether a packet may reach a verdict that names its port, destination or outgoing link.
+func (t Table) HasExplicitVerdict(chain string, p Packet) bool {
+	for _, rule := range t[chain].Rules {
+		applies := rule.appliesTo(p)
+		isVerdict := slices.Contains([]string{Accept, Return, Drop, Reject}, rule.Target)
+		switch {
+		case applies == no:
+		case isVerdict && slices.ContainsFunc(rule.Matches, Match.namesDestination):
+			return true
+		case t.HasExplicitVerdict(rule.Target, p):
+			return true
+		case applies == yes && (isVerdict || rule.IsGoto):
+			return false
+		}
+	}
+	return false
+}
+
+func (m Match) namesPort() bool {
+	return strings.HasPrefix(m.Option, "--dport") || m.Option == "--ctorigdstport"
+}
+
+func (m Match) namesDestination() bool {
+	return !m.Negated && (m.namesPort() || m.Option == "-d" || m.Option == "-o")
+}
+
 // outcome is what may happen to a packet in a chain. If it may neither pass nor return, block is set.
 type outcome struct {
 	mayPass   bool
@@ -54,7 +83,7 @@ type outcome struct {
 
 // walk follows a packet through the last chain of path. The kernel allows no loops.
 func (t Table) walk(path []string, p Packet) (result outcome) {
-	for _, rule := range t[path[len(path)-1]].Rules {
+	for i, rule := range t[path[len(path)-1]].Rules {
 		applies := rule.appliesTo(p)
 		if applies == no {
 			continue
@@ -66,7 +95,9 @@ func (t Table) walk(path []string, p Packet) (result outcome) {
 		leaves := rule.IsGoto || rule.Target == Return
 		result.mayReturn = result.mayReturn || leaves && o.mayReturn
 		if applies == yes && (leaves || !o.mayReturn) {
-			result.block = o.block
+			if result.block = o.block; o.block != nil {
+				o.block.Position = i + 1 // the outermost chain sets it last
+			}
 			return result
 		}
 	}
@@ -93,7 +124,7 @@ const (
 )
 
 func (r Rule) appliesTo(p Packet) answer {
-	namesPort := slices.ContainsFunc(r.Matches, func(m Match) bool { return strings.HasPrefix(m.Option, "--dport") })
+	namesPort := slices.ContainsFunc(r.Matches, Match.namesPort)
 	if p.AnyClient && namesPort && r.Target != Drop && r.Target != Reject {
 		p.In, p.Source = "", netip.Addr{}
 	}
@@ -122,10 +153,18 @@ func (m Match) holdsFor(p Packet) (holds, isKnown bool) {
 		return matchAddress(m.Value, p.Destination)
 	case "-p":
 		return m.Value == p.Protocol, p.Protocol != ""
-	case "--dport", "--dports", "--ctorigdstport":
+	case "--ctorigdstport":
+		return hasPort(m.Value, cmp.Or(p.PublishedPort, p.Port)), p.Port != 0
+	case "--dport", "--dports":
 		return hasPort(m.Value, p.Port), p.Port != 0
 	case "--state", "--ctstate":
-		return slices.Contains(strings.Split(m.Value, ","), p.State), p.State != ""
+		states := strings.Split(m.Value, ",")
+		matchesDNAT := p.PublishedPort != 0 && slices.Contains(states, "DNAT")
+		return matchesDNAT || slices.Contains(states, p.State), p.State != ""
+	case "--ctdir":
+		return m.Value == "ORIGINAL", p.State == New
+	case "--tcp-flags":
+		return true, p.State == New && m.Value == "FIN,SYN,RST,ACK SYN" // how --syn is listed
 	}
 	return false, false
 }

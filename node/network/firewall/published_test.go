@@ -1,0 +1,92 @@
+package firewall
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/node/network/iptables"
+)
+
+const (
+	match8080 = "-p tcp -m conntrack --ctstate DNAT --ctorigdstport 8080"
+	inUser    = "-A DOCKER-USER "
+)
+
+// publishedFindings returns what is reported about a Pod whose port 80 is published as 8080, and on loopback as 9090.
+func publishedFindings(rules string) string {
+	pod := netip.MustParseAddrPort("10.244.0.5:80")
+	routes := map[netip.Addr]route{pod.Addr(): {link: "mv1"}, outsideIPv4: {link: "eth0"}}
+	host := []hostAddress{{"docker0", netip.MustParseAddr("192.168.9.1")}}
+	ports := []publishedPort{
+		{port: port{8080, "tcp"}, target: pod},
+		{port: port{9090, "tcp"}, target: pod, hostIP: netip.MustParseAddr("127.0.0.1")},
+	}
+	flows := publishedFlows(ports, host, func(to netip.Addr) route { return routes[to] })
+	rules = "-P FORWARD DROP;-A FORWARD -j DOCKER-USER;-A FORWARD -o docker0 -j ACCEPT;" + rules +
+		";-A DOCKER-USER -j RETURN;-A FORWARD -o mv+ -j ACCEPT"
+	table := iptables.Parse(strings.ReplaceAll(rules, ";", "\n"))
+	found := slices.Concat(describeDrops(iptables.IPv4, table, flows), describeExposure(table, flows, host))
+	return strings.Join(found, "; ")
+}
+
+func TestP15BlockedPublishedPortIsReported(t *testing.T) {
+	for _, rule := range []string{
+		"-A FORWARD -i eth0 -j DROP",
+		"-A FORWARD -i eth0 -m conntrack --ctstate NEW -j DROP",
+	} {
+		want := "the rule `" + rule + "` blocks visitors of Pods at port 8080/tcp: " +
+			"run `iptables -I FORWARD 3 " + match8080 + " -j ACCEPT`"
+		for before, want := range map[string]string{
+			"": want,
+			"-A FORWARD -p tcp --dport 8080 -j ACCEPT": strings.Replace(want, " 3 ", " 4 ", 1),
+			"-A FORWARD " + match8080 + " -j ACCEPT":   "",
+			inUser + match8080 + " -j DROP":            "",
+		} {
+			if got := publishedFindings(before + ";" + rule); got != want {
+				t.Errorf("%s;%s:\ngot  %q\nwant %q", before, rule, got, want)
+			}
+		}
+	}
+}
+
+func TestP15PortThatEscapesRulesForDockerIsReported(t *testing.T) {
+	const match = "-i eth0 " + match8080 + " --ctdir ORIGINAL"
+	for _, networks := range []string{
+		"-o docker0",
+		"-o br-+",
+		"-d 172.16.0.0/12",
+		"-d 192.168.9.0/24 -p tcp --tcp-flags FIN,SYN,RST,ACK SYN",
+	} {
+		rule := inUser + "-i eth0 " + networks + " -m conntrack --ctstate NEW -j DROP"
+		open := "published port 8080/tcp is open, because the rule `" + rule + "` covers only Docker's networks: " +
+			"run `iptables -I DOCKER-USER 2 " + match + " -j DROP`, or use RETURN instead of DROP to keep a port open"
+		for after, want := range map[string]string{
+			"":                                         open,
+			match + " -j DROP":                         "",
+			match + " -j RETURN":                       "",
+			"-o mv+ -j ACCEPT":                         "",
+			"-d 10.244.0.0/16 -j RETURN":               "",
+			"-j a;-A a -o mv+ -j ACCEPT":               "",
+			"-i eth0 -j DROP":                          "",
+			"-s 10.244.0.0/16 -j RETURN":               open,
+			"! -o docker0 -j RETURN":                   open,
+			"-p tcp --dport 8080 -j DROP":              open,
+			"-j RETURN;" + inUser + match + " -j DROP": open,
+		} {
+			rules := inUser + "-s 192.0.2.2/32 -p tcp --dport 80 -j RETURN;" + rule + ";" + inUser + after
+			if got := publishedFindings(rules); got != want {
+				t.Errorf("%s:\ngot  %q\nwant %q", rules, got, want)
+			}
+		}
+	}
+}
+
+func TestRulesForOtherContainersExposeNothing(t *testing.T) {
+	for _, match := range []string{"-d 172.18.0.2/32", "-o docker0 -p tcp --dport 5432", "-i docker0"} {
+		if got := publishedFindings(inUser + match + " -j DROP"); got != "" {
+			t.Errorf("%s: got %q, want no finding", match, got)
+		}
+	}
+}
