@@ -84,9 +84,10 @@ func Local(t testing.TB) *Host {
 	return h
 }
 
-// Command is like exec.CommandContext, but the program runs in the host's network namespace.
+// Command is like exec.CommandContext, but the program runs in the host's network namespace. The names docker
+// and docker-compose mean the programs that belong to the host's engine.
 func (h *Host) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + h.NetNS, name}, args...)...)
+	return exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + h.NetNS, resolveProgram(name)}, args...)...)
 }
 
 // Run runs a program on the host and returns its output. It fails the test if the program fails.

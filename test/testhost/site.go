@@ -33,6 +33,7 @@ func newSite(t testing.TB) *site {
 		"ip":       "iproute2",
 		"iptables": "iptables",
 	})
+	requireEngine(t)
 	defer lockSites(t)()
 	sweep(t)
 	for number := range maxSites {
