@@ -241,7 +241,11 @@ func (s *Server) sendBackup(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	err = backup.Write(file, header, backup.CA{Cert: cert, Key: key}, view)
+	write := backup.WriteForEarlierClient
+	if r.URL.Query().Has(anyLevelParam) {
+		write = backup.Write
+	}
+	err = write(file, header, backup.CA{Cert: cert, Key: key}, view)
 	if err = errors.Join(err, file.Close()); err != nil {
 		s.Log.Warn("backup not saved", "err", err)
 		panic(http.ErrAbortHandler)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 
@@ -12,18 +13,24 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/backup"
 )
 
-// verifierParam is the query parameter with an additional recipient for a backup. Its key exists only in the client's
-// memory, and lets the client verify the file without the server's key.
-const verifierParam = "verifier"
+const (
+	// verifierParam is the query parameter with an additional recipient for a backup. Its key exists only in the
+	// client's memory, and lets the client verify the file without the server's key.
+	verifierParam = "verifier"
+	// anyLevelParam is the query parameter by which a client says that it accepts every storage format level.
+	anyLevelParam = "anyLevel"
+)
 
 // SaveSnapshot saves a backup of the whole cluster to a file that only its owner can read. The file is encrypted if the
-// server has a key. If SaveSnapshot fails, an existing file is left unchanged.
+// server has a key. If SaveSnapshot fails, an existing file is left unchanged. The server may be newer than the client,
+// so the result only describes the file.
 func (c Client) SaveSnapshot(ctx context.Context, path string) (*backup.Backup, error) {
 	verifier, err := agekey.GenerateTemporary()
 	if err != nil {
 		return nil, err
 	}
-	stream, err := c.open(ctx, http.MethodGet, "/snapshot?"+verifierParam+"="+verifier.Recipients()[0], nil)
+	query := url.Values{verifierParam: verifier.Recipients(), anyLevelParam: {"true"}}
+	stream, err := c.open(ctx, http.MethodGet, "/snapshot?"+query.Encode(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +47,7 @@ func (c Client) SaveSnapshot(ctx context.Context, path string) (*backup.Backup, 
 	if err := f.Sync(); err != nil {
 		return nil, fmt.Errorf("save the snapshot: %w", err)
 	}
-	saved, err := backup.ReadFile(f, verifier)
+	saved, err := backup.VerifyFile(f, verifier)
 	if err != nil {
 		return nil, fmt.Errorf("verify the saved snapshot: %w", err)
 	}

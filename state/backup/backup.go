@@ -24,7 +24,9 @@ import (
 //
 // The format is an unsigned varint, and the header is JSON. The header, certificate and key are each prefixed with
 // their size. The length (8 bytes, little endian) is the number of preceding bytes. The digest is the SHA-256 of all
-// preceding bytes. A newer format may change anything between the format number and the length.
+// preceding bytes. A newer format may change anything between the header and the length.
+//
+// For the clients of earlier releases, a placeholder follows the header: see WriteForEarlierClient.
 const (
 	magic  = "mainstay-backup\n"
 	format = 1
@@ -80,6 +82,11 @@ func Describe(snap *state.Snapshot, version string, now time.Time) (Header, erro
 // Write writes a backup to w. The backup contains the CA's key and all Secrets, so it gives full control of the
 // cluster.
 func Write(w io.Writer, h Header, ca CA, snap *state.Snapshot) error {
+	return write(w, h, "", ca, snap)
+}
+
+// write is like Write, and inserts afterHeader.
+func write(w io.Writer, h Header, afterHeader string, ca CA, snap *state.Snapshot) error {
 	head, err := json.Marshal(h)
 	if err != nil {
 		return fmt.Errorf("encode the header: %w", err)
@@ -88,9 +95,8 @@ func Write(w io.Writer, h Header, ca CA, snap *state.Snapshot) error {
 	digest := sha256.New()
 	out := &countingWriter{w: io.MultiWriter(buffered, digest)}
 	prefix := binary.AppendUvarint([]byte(magic), format)
-	for _, part := range [][]byte{head, ca.Cert, ca.Key} {
-		prefix = append(binary.AppendUvarint(prefix, uint64(len(part))), part...)
-	}
+	prefix = append(appendPart(prefix, head), afterHeader...)
+	prefix = appendPart(appendPart(prefix, ca.Cert), ca.Key)
 	if _, err := out.Write(prefix); err != nil {
 		return fmt.Errorf("write the backup: %w", err)
 	}
@@ -104,6 +110,10 @@ func Write(w io.Writer, h Header, ca CA, snap *state.Snapshot) error {
 		return fmt.Errorf("write the backup: %w", err)
 	}
 	return buffered.Flush()
+}
+
+func appendPart(to, part []byte) []byte {
+	return append(binary.AppendUvarint(to, uint64(len(part))), part...)
 }
 
 // countingWriter counts the bytes that are written through it.

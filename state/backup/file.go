@@ -3,6 +3,7 @@ package backup
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
@@ -24,7 +25,13 @@ func Open(path string, key *agekey.Key) (*Backup, error) {
 
 // ReadFile is like Read for a file, which may be encrypted with age. The error is ErrNotBackup if f is a directory or a
 // device, and matches agekey.ErrWrongKey if key cannot decrypt it.
-func ReadFile(f *os.File, key *agekey.Key) (*Backup, error) {
+func ReadFile(f *os.File, key *agekey.Key) (*Backup, error) { return readFile(f, key, Read) }
+
+// VerifyFile is like ReadFile, but only checks that the file is complete and intact. So it accepts the backups of newer
+// versions. The result has no CA and no snapshot.
+func VerifyFile(f *os.File, key *agekey.Key) (*Backup, error) { return readFile(f, key, verify) }
+
+func readFile(f *os.File, key *agekey.Key, read func(io.ReaderAt, int64) (*Backup, error)) (*Backup, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -39,7 +46,7 @@ func ReadFile(f *os.File, key *agekey.Key) (*Backup, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w (%w)", ErrCorrupt, err)
 	}
-	b, err := Read(plain, plain.Size())
+	b, err := read(plain, plain.Size())
 	if err != nil {
 		return nil, err
 	}
