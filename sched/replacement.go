@@ -126,5 +126,5 @@ func (b *binder) stayUnderPressure(in *incomingPod, chosen int32) int32 {
 
 func (b *binder) mustPull(i int32, in *incomingPod) bool {
 	node := b.nodes[i].object
-	return len(podcontrol.ImagesToPull(b.tx, node, podcontrol.RequiredImages(node, &in.pod.Spec))) > 0
+	return len(podcontrol.ImagesToPull(node, podcontrol.RequiredImages(node, &in.pod.Spec))) > 0
 }

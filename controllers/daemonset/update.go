@@ -92,7 +92,7 @@ func (r *daemonSetSync) updateWithoutSurge() {
 		serving := r.Available(s.outdated)
 		switch {
 		case s.outdated == nil || serving && budget <= 0 || podcontrol.Healthy(s.outdated) && budget < 0:
-		case podcontrol.Healthy(s.outdated) && len(podcontrol.ImagesToPull(r.Tx, s.node, images)) > 0:
+		case podcontrol.Healthy(s.outdated) && len(podcontrol.ImagesToPull(s.node, images)) > 0:
 			pulling[s.node.Name] = true // The prepull controller asks the node to pull the images.
 		case r.BurstReached():
 		case podcontrol.Healthy(s.outdated) && r.AwaitsNode(s.outdated, r.successorOn(s)):

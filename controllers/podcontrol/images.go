@@ -9,7 +9,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -22,13 +21,13 @@ func CanPrePull(node *corev1.Node) bool {
 }
 
 // ImagesToPull returns the images that the node still has to pull. It returns nil if the node's agent cannot pre-pull.
-func ImagesToPull(r state.Reader, node *corev1.Node, images []string) []string {
+//
+// Only the node's list counts. A running container proves nothing, because its image may have lost the tag since.
+func ImagesToPull(node *corev1.Node, images []string) []string {
 	if !CanPrePull(node) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(images), func(image string) bool {
-		return hasImage(node, image) || imageUsedOnNode(r, node, image)
-	})
+	return slices.DeleteFunc(slices.Clone(images), func(image string) bool { return hasImage(node, image) })
 }
 
 // maxImagesInMessage is the maximum number of entries that MissingImages lists.
@@ -42,7 +41,7 @@ func MissingImages(r state.Reader, nodes map[string]bool, images []string) strin
 		if !ok {
 			continue
 		}
-		for _, image := range ImagesToPull(r, node, images) {
+		for _, image := range ImagesToPull(node, images) {
 			failure := PullError(node, image)
 			missing = append(missing, fmt.Sprintf("image %s is not yet on node %s%s", image, name, failure))
 		}
@@ -87,44 +86,20 @@ func hasImage(node *corev1.Node, image string) bool {
 	return false
 }
 
-// imageUsedOnNode reports whether a container on the node was started from the image. If so, the image is present even
-// if the node's status does not list it.
-func imageUsedOnNode(r state.Reader, node *corev1.Node, image string) bool {
-	for pod := range state.ListBy(r, tables.PodsByNode, node.Name) {
-		if imageUsedByPod(pod, image) {
-			return true
-		}
-	}
-	return false
-}
-
-// imageUsedByPod reports whether a container of the Pod was started from the image.
-func imageUsedByPod(pod *corev1.Pod, image string) bool {
-	started := func(c corev1.ContainerStatus) bool {
-		return c.ImageID != "" && imageOf(pod, c.Name) == image && c.Name != podspec.OutdatedContainer(pod)
-	}
-	return slices.ContainsFunc(pod.Status.InitContainerStatuses, started) ||
-		slices.ContainsFunc(pod.Status.ContainerStatuses, started)
-}
-
-// imageOf returns the image of a container in the Pod's spec.
-func imageOf(pod *corev1.Pod, container string) string {
-	for c := range podspec.Containers(&pod.Spec) {
-		if c.Name == container {
-			return c.Image
-		}
-	}
-	return ""
-}
-
 // normalizeImage normalizes an image reference, so that all names of an image compare equal. It removes the prefixes
-// that Docker implies and adds the implied tag.
+// that Docker implies and adds the implied tag. It removes the tag before a digest, as the engine's list does.
 func normalizeImage(image string) string {
 	for _, implied := range []string{"index.docker.io/", "docker.io/", "library/"} {
 		image = strings.TrimPrefix(image, implied)
 	}
-	if !strings.Contains(image[strings.LastIndex(image, "/")+1:], ":") && !strings.Contains(image, "@") {
-		image += ":latest"
+	name, digest, hasDigest := strings.Cut(image, "@")
+	tagStart := strings.LastIndex(name, ":")
+	hasTag := tagStart > strings.LastIndex(name, "/")
+	switch {
+	case hasDigest && hasTag:
+		return name[:tagStart] + "@" + digest
+	case hasDigest || hasTag:
+		return image
 	}
-	return image
+	return image + ":latest"
 }

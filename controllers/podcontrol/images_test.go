@@ -17,21 +17,13 @@ func TestImagesToPull(t *testing.T) {
 		{Names: []string{"docker.io/library/web:latest", "web@sha256:1"}},
 		{Names: []string{"example.org:5000/db:1"}},
 	}
-	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "p"}}
-	pod.Spec.NodeName = "n1"
-	pod.Spec.InitContainers = []corev1.Container{{Name: "init", Image: "setup:1"}}
-	pod.Spec.Containers = []corev1.Container{{Name: "main", Image: "app:1"}, {Name: "waiting", Image: "side:1"}}
-	pod.Status.InitContainerStatuses = []corev1.ContainerStatus{{Name: "init", ImageID: "sha256:2"}}
-	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", ImageID: "sha256:3"}, {Name: "waiting"}}
-	snap := statetest.New(t, node, pod).View()
-
-	present := []string{"web", "library/web:latest", "web@sha256:1", "example.org:5000/db:1", "setup:1", "app:1"}
-	absent := []string{"web:2", "example.org:5000/db", "side:1"}
-	if got := ImagesToPull(snap, node, append(present, absent...)); got != nil {
+	present := []string{"web", "library/web:latest", "web@sha256:1", "web:1@sha256:1", "example.org:5000/db:1"}
+	absent := []string{"web:2", "web:latest@sha256:2", "example.org:5000/db", "example.org:5000/db@sha256:1"}
+	if got := ImagesToPull(node, append(present, absent...)); got != nil {
 		t.Errorf("absent %q, want none: the agent does not pull ahead", got)
 	}
 	node.Status.Conditions = []corev1.NodeCondition{{Type: object.PullCondition, Status: corev1.ConditionTrue}}
-	if diff := cmp.Diff(absent, ImagesToPull(snap, node, append(present, absent...))); diff != "" {
+	if diff := cmp.Diff(absent, ImagesToPull(node, append(present, absent...))); diff != "" {
 		t.Errorf("absent (-want +got):\n%s", diff)
 	}
 }

@@ -67,7 +67,7 @@ func nodesOfOrphans(r state.Reader, d *appsv1.Deployment, add func(state.Key)) {
 // is false for every node, and the check costs far less than a reconcile.
 func mayNeedPull(r state.Reader, key state.Key, images []string) bool {
 	node, ok := state.Get[*corev1.Node](r, key)
-	return ok && (node.Annotations[object.PullAnnotation] != "" || len(podcontrol.ImagesToPull(r, node, images)) > 0)
+	return ok && (node.Annotations[object.PullAnnotation] != "" || len(podcontrol.ImagesToPull(node, images)) > 0)
 }
 
 // nodesForSuccessor adds the nodes on which a Pod waits for its successor's images.
@@ -114,7 +114,7 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, now time.Time) (time.Durat
 		}
 	}
 	slices.Sort(images)
-	wanted := podcontrol.ImagesToPull(tx, node, slices.Compact(images))
+	wanted := podcontrol.ImagesToPull(node, slices.Compact(images))
 	updated := node.DeepCopy()
 	metav1.SetMetaDataAnnotation(&updated.ObjectMeta, object.PullAnnotation, strings.Join(wanted, ","))
 	if len(wanted) == 0 {

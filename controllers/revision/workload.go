@@ -195,7 +195,7 @@ func replacementMessage(r state.Reader, pod *corev1.Pod) string {
 	if !ok {
 		return "the old Pod is about to be stopped"
 	}
-	missing := podcontrol.ImagesToPull(r, node, images)
+	missing := podcontrol.ImagesToPull(node, images)
 	if len(missing) == 0 {
 		return "the old Pod is about to be stopped"
 	}

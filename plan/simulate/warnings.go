@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"iter"
 	"maps"
 	"slices"
 
@@ -30,14 +31,36 @@ func unpulledImages(before, after state.Reader) []string {
 			wanted[image] = true
 		}
 	}
+	if len(wanted) == 0 {
+		return nil
+	}
+	for pod := range state.List[*corev1.Pod](before, "") {
+		for image := range startedImages(pod) {
+			delete(wanted, image)
+		}
+	}
 	images := slices.Sorted(maps.Keys(wanted))
 	for node := range state.List[*corev1.Node](before, "") {
 		if len(images) == 0 {
 			break
 		}
-		images = podcontrol.ImagesToPull(before, node, images)
+		images = podcontrol.ImagesToPull(node, images)
 	}
 	return images
+}
+
+// startedImages yields the images from which a Pod's containers were started.
+func startedImages(pod *corev1.Pod) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for c := range podspec.Containers(&pod.Spec) {
+			hasStarted := func(s corev1.ContainerStatus) bool { return s.Name == c.Name && s.ImageID != "" }
+			started := slices.ContainsFunc(pod.Status.ContainerStatuses, hasStarted) ||
+				slices.ContainsFunc(pod.Status.InitContainerStatuses, hasStarted)
+			if started && c.Name != podspec.OutdatedContainer(pod) && !yield(c.Image) {
+				return
+			}
+		}
+	}
 }
 
 // blockedBudgets lists the PodDisruptionBudgets, as namespace/name, that would newly block all evictions, including new
