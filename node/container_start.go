@@ -190,6 +190,9 @@ func (w *podWorker) handleStartError(ctx context.Context, req startRequest, err 
 	return func(o *observedState) {
 		state := o.container(req.container.Name)
 		state.Image = pulledImage{} // the start may have failed because the image is gone
+		if errors.Is(err, runtime.ErrImageGone) {
+			state.Unrestartable = req.restarts
+		}
 		recordFailure(o, &state.Failure, failure, retryBackoff)
 	}, err
 }

@@ -122,6 +122,8 @@ type containerState struct {
 	Health        containerHealth
 	PostStartFor  int // Attempt+1 of the instance whose postStart hook is due; 0 if none
 	DisconnectFor int // Attempt+1 of the instance whose exit has made the agent stop the sandbox; 0 if none
+	// Unrestartable is the ID of a container that can be neither started again nor created again from its image.
+	Unrestartable string
 }
 
 // observedState is all that is known of one Pod on this node. It belongs to the Pod's worker.

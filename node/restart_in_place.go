@@ -27,7 +27,8 @@ func restartable(pod *corev1.Pod, o *observedState, c *corev1.Container) *contai
 		return nil
 	}
 	neverStarted := last.State == runtime.Created && !last.Restarted
-	if neverStarted || last.alive() {
+	needsNewImage := last.ID != "" && last.ID == o.container(c.Name).Unrestartable
+	if neverStarted || needsNewImage || last.alive() {
 		return nil
 	}
 	return last

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/mount"
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
@@ -73,8 +72,7 @@ func (cm *containerManager) startContainer(ctx context.Context, s runtime.Sandbo
 	if old != nil {
 		return cm.restartContainer(ctx, old, cfg)
 	}
-	name := containerName(cfg.Pod, cfg.Container.Name, cfg.Attempt)
-	id, adopted, err := cm.engine.create(ctx, name, config, hostConfig)
+	id, adopted, err := cm.engine.createFromImage(ctx, cfg, *config, hostConfig)
 	if err != nil {
 		return err
 	}
@@ -104,7 +102,7 @@ func (cm *containerManager) start(ctx context.Context, id string, cfg runtime.Co
 
 // containerConfig translates a container's spec into Docker's terms.
 func (cm *containerManager) containerConfig(
-	s runtime.Sandbox, cfg runtime.ContainerConfig, mounts []mount.Mount,
+	s runtime.Sandbox, cfg runtime.ContainerConfig, mounts containerMounts,
 ) (*container.Config, *container.HostConfig, error) {
 	c := cfg.Container
 	labels, err := cm.engine.containerLabels(cfg.Pod, c.Name, cfg.Attempt)
@@ -112,12 +110,8 @@ func (cm *containerManager) containerConfig(
 		return nil, nil, err
 	}
 	labels[labelSpecHash] = runtime.ContainerHash(c)
-	image := cfg.ImageID
-	if image == "" {
-		image = c.Image
-	}
 	config := &container.Config{
-		Image:       image,
+		Image:       imageOf(cfg),
 		Labels:      labels,
 		Entrypoint:  cfg.Command,
 		Cmd:         cfg.Args,
@@ -136,13 +130,13 @@ func (cm *containerManager) containerConfig(
 	hostConfig := &container.HostConfig{
 		NetworkMode:   container.NetworkMode(shared),
 		IpcMode:       container.IpcMode(shared),
-		Mounts:        mounts,
+		Mounts:        mounts.all,
 		RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyDisabled},
 		Resources:     dockerResources(c.Resources),
 		OomScoreAdj:   cm.defaults.oom.Score(cfg.Pod, c),
 	}
 	cm.defaults.apply(config, hostConfig)
-	applyRelabeling(hostConfig, cfg)
+	applyRelabeling(hostConfig, cfg, mounts.shared)
 	cm.defaults.applyOptions(cfg, config, hostConfig)
 	switch {
 	case cfg.Pod.Spec.HostPID:

@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"github.com/docker/docker/api/types/system"
 	"github.com/docker/docker/client"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -198,6 +199,13 @@ func (e *engine) info(ctx context.Context) (system.Info, error) {
 
 // engineSettings holds settings of the engine, as of the last call to Info.
 type engineSettings struct {
-	root      string // the engine's data directory
-	logDriver string // the default log driver
+	root               string // the engine's data directory
+	logDriver          string // the default log driver
+	hasContainerdStore bool   // images are in containerd's image store
+	hasSELinux         bool
+}
+
+// currentSettings returns the engine's settings, or the zero value if Info has not succeeded yet.
+func (e *engine) currentSettings() engineSettings {
+	return ptr.Deref(e.settings.Load(), engineSettings{})
 }

@@ -51,7 +51,7 @@ func TestEtcFilesOnFullDisk(t *testing.T) {
 	prepare := func(attempt int) (map[string]string, error) {
 		config := runtime.ContainerConfig{Pod: p, Container: &p.Spec.Containers[0], Attempt: attempt}
 		mounts, err := r.mounter.prepareMounts(t.Context(), sandbox, config)
-		return contents(t, mounts), err
+		return contents(t, mounts.all), err
 	}
 
 	podDir, err := r.volumes.PodDir(string(p.UID))

@@ -32,6 +32,8 @@ func newFixture(t testing.TB) *fixture {
 	f := &fixture{host: testhost.Local(t)}
 	f.host.BusyboxImage(t, busybox)
 	f.Runtime = f.reopen(t)
+	_, err := f.Info(t.Context()) // as the agent does before it starts anything
+	check(t, err)
 	check(t, f.Configure(t.Context(), runtime.Network{PodCIDR: netip.MustParsePrefix("10.244.3.0/24")}))
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), hangGuard)

@@ -94,11 +94,11 @@ func (f folderMount) giveToUser(ctx context.Context, checkout *volume.Checkout) 
 		user = fmt.Sprint(*id)
 	}
 	if user == "" {
-		image, err := f.engine.inspectImage(ctx, imageDirMounter{cfg: f.cfg}.image())
-		if err != nil || image.Config == nil {
+		image, err := f.engine.imageConfig(ctx, f.cfg)
+		if err != nil {
 			return err
 		}
-		user = image.Config.User
+		user = image.user
 	}
 	name, group, _ := strings.Cut(user, ":")
 	uid, gid := parseID(name), parseID(group)

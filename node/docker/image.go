@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -124,10 +125,28 @@ func (im *imageManager) pull(ctx context.Context, ref string, credentials regist
 	defer watch.timer.Stop()
 	messages, err := im.engine.cli().ImagePull(ctx, ref, image.PullOptions{RegistryAuth: encoded})
 	if err != nil {
-		return causeOr(ctx, err)
+		return causeOr(ctx, shortenPullError(err))
 	}
 	err = readProgress(messages, watch.observe)
-	return causeOr(ctx, errors.Join(err, messages.Close()))
+	return causeOr(ctx, errors.Join(shortenPullError(err), messages.Close()))
+}
+
+// pullErrorPreamble matches what engines put before the cause of a failed pull. It only repeats the image's name, and
+// would push the cause and our advice off the end of a status line.
+var pullErrorPreamble = regexp.MustCompile(
+	`^(Error response from daemon: )?(unknown: )?(failed to resolve reference "[^"]*": )?(failed to do request: )?`)
+
+// shortenedError is an engine's error without pullErrorPreamble.
+type shortenedError struct{ err error }
+
+func (e shortenedError) Error() string { return pullErrorPreamble.ReplaceAllString(e.err.Error(), "") }
+func (e shortenedError) Unwrap() error { return e.err }
+
+func shortenPullError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return shortenedError{err}
 }
 
 // Images implements runtime.Runtime. It sets no timeout of its own: engines with containerd's image store take one to

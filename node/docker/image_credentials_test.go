@@ -52,7 +52,8 @@ func (f *fixture) privateRegistry(t *testing.T, guard authCheck) privateRegistry
 	t.Cleanup(server.Close)
 	host := strings.TrimPrefix(server.URL, "http://")
 	ref := host + "/team/app:1"
-	f.push(t, busybox, ref)
+	f.host.BusyboxImage(t, ref) // the engine must lack this image afterwards, or it would download nothing
+	f.push(t, ref, ref)
 	filled.Store(true)
 	return privateRegistry{host: host, ref: ref}
 }
@@ -137,6 +138,41 @@ func TestImagePullUsesCredentials(t *testing.T) {
 				if err := pull(); err != nil {
 					t.Errorf("by an identity token of a helper: %v", err)
 				}
+			}
+		})
+	}
+}
+
+// Engines word a registry's errors differently, and the current one drops their codes.
+func TestImagePullTriesNextCredentialsAfterAnyRefusal(t *testing.T) {
+	f := sharedFixture(t)
+	for name, tc := range map[string]struct {
+		status        int
+		code, message string
+	}{
+		"expired token": {http.StatusForbidden, "DENIED", "Your token has expired"},
+		"rate limit":    {http.StatusTooManyRequests, "TOOMANYREQUESTS", "You have reached your pull rate limit"},
+		"hidden image":  {http.StatusNotFound, "NAME_UNKNOWN", "There is no such repository"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := f.privateRegistry(t, func(host string, w http.ResponseWriter, r *http.Request) bool {
+				if _, secret, _ := r.BasicAuth(); secret != "stale" {
+					return byPassword(host, w, r)
+				}
+				if tc.status == http.StatusTooManyRequests && r.Method == http.MethodHead {
+					return true // only downloads count
+				}
+				w.Header().Set("Content-Type", "application/json")
+				w.WriteHeader(tc.status)
+				fmt.Fprintf(w, `{"errors": [{"code": %q, "message": %q}]}`, tc.code, tc.message)
+				return false
+			})
+			secrets := func(context.Context) ([]corev1.Secret, error) {
+				stale := pullSecret(t, "stale", r.host+"/team", robot, "stale")
+				return []corev1.Secret{stale, pullSecret(t, "fresh", r.host, robot, password)}, nil
+			}
+			if _, err := f.EnsureImage(t.Context(), r.ref, corev1.PullAlways, secrets); err != nil {
+				t.Error(err)
 			}
 		})
 	}

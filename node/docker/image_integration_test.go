@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -36,7 +37,8 @@ func TestImagePullPolicies(t *testing.T) {
 
 	var failed *runtime.ImageError
 	_, err := f.EnsureImage(t.Context(), ref, corev1.PullIfNotPresent, nil)
-	if !errors.As(err, &failed) || !strings.Contains(err.Error(), "unknown") {
+	isShort := regexp.MustCompile(`^pull image \S+: (\S+: not found|.*name unknown.*)$`)
+	if !errors.As(err, &failed) || !isShort.MatchString(err.Error()) || strings.Contains(err.Error(), "daemon") {
 		t.Errorf("an image that the registry does not have: %v", err)
 	}
 	f.host.BusyboxImage(t, "one:1") // differs from busybox, because an image contains its creation time

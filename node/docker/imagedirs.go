@@ -70,13 +70,11 @@ func (d imageDirMounter) paths(ctx context.Context) ([]string, error) {
 	if paths, ok := d.imageDirs.Load(d.cfg.ImageID); ok {
 		return paths.([]string), nil
 	}
-	image, err := d.engine.inspectImage(ctx, d.image())
-	if err != nil || image.Config == nil {
-		return nil, err
+	image, err := d.engine.imageConfig(ctx, d.cfg)
+	if err == nil && d.cfg.ImageID != "" {
+		d.imageDirs.Store(d.cfg.ImageID, image.volumes)
 	}
-	paths := volumePaths(image.Config.Volumes)
-	d.imageDirs.Store(image.ID, paths)
-	return paths, nil
+	return image.volumes, err
 }
 
 // volumePaths returns the VOLUMEs in the configuration of an image or a container, outer ones first.
@@ -87,8 +85,6 @@ func volumePaths(volumes map[string]struct{}) (paths []string) {
 	slices.Sort(paths)
 	return slices.Compact(paths)
 }
-
-func (d imageDirMounter) image() string { return cmp.Or(d.cfg.ImageID, d.cfg.Container.Image) }
 
 // imageDir is a VOLUME of an image below a mount.
 type imageDir struct {

@@ -37,11 +37,16 @@ var systemContainerd = containerdPaths{
 // snapshotter is the type of the containerd plugins that store images and containers' writable layers.
 const snapshotter = "io.containerd.snapshotter.v1"
 
+// usesContainerdStore reports whether the engine keeps its images in containerd's image store.
+func usesContainerdStore(engine *system.Info) bool {
+	return slices.Contains(engine.DriverStatus, [2]string{"driver-type", snapshotter})
+}
+
 // containerdImageDir returns the directory where containerd keeps images for the engine, or "" if the engine does not
 // use containerd's image store. The engine does not report this directory. It is below the root of the host's
 // containerd. If the engine runs a containerd of its own, it is below the engine's directory instead.
 func containerdImageDir(engine *system.Info, standalone containerdPaths) string {
-	if !slices.Contains(engine.DriverStatus, [2]string{"driver-type", snapshotter}) {
+	if !usesContainerdStore(engine) {
 		return ""
 	}
 	roots := []string{standalone.configuredRoot(), filepath.Join(engine.DockerRootDir, "containerd", "daemon")}

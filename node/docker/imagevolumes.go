@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/versions"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -40,4 +41,20 @@ func (mt *mounter) pullImageVolumes(ctx context.Context, cfg runtime.ContainerCo
 		sources[v.Name] = imagePrefix + id
 	}
 	return nil
+}
+
+// separateImageMounts lets a container mount an image more than once. Docker Engine 28 names each mount's layer after
+// its source, and fails if two have the same name. So each further mount names the image by a shorter prefix of its ID.
+func separateImageMounts(mounts []mount.Mount) {
+	const shortestID = len("sha256:") + 12 // as long as the IDs that Docker prints
+	earlier := map[string]int{}
+	for i, m := range mounts {
+		if m.Type != mount.TypeImage {
+			continue
+		}
+		if length := len(m.Source) - earlier[m.Source]; length >= shortestID {
+			mounts[i].Source = m.Source[:length]
+		}
+		earlier[m.Source]++
+	}
 }

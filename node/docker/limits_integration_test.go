@@ -77,7 +77,7 @@ func TestP18EarlierContainerGetsDockersWeightAndScore(t *testing.T) {
 	check(t, err)
 	spec := &p.Spec.Containers[0]
 	cfg := runtime.ContainerConfig{Pod: p, Container: spec, Command: spec.Command}
-	config, hostConfig, err := f.containerConfig(s, cfg, nil)
+	config, hostConfig, err := f.containerConfig(s, cfg, containerMounts{})
 	check(t, err)
 	hostConfig.CPUShares, hostConfig.OomScoreAdj = minShares, 1000
 	id, _, err := f.engine.create(t.Context(), containerName(p, spec.Name, 0), config, hostConfig)

@@ -22,7 +22,7 @@ const (
 // The engine's default driver is kept only if it writes files. With any other driver, Pods might not start while a log
 // collector is down, and their logs might not be readable.
 func (lr *logReader) sandboxLogConfig() container.LogConfig {
-	if settings := lr.engine.settings.Load(); settings != nil && settings.logDriver == localLogs {
+	if lr.engine.currentSettings().logDriver == localLogs {
 		return container.LogConfig{Type: localLogs}
 	}
 	return container.LogConfig{Type: jsonLogs}

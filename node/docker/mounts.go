@@ -30,22 +30,41 @@ type mounter struct {
 	imageDirs     sync.Map // the paths of each image's VOLUMEs, by image ID
 }
 
+// containerMounts are the mounts of one container.
+type containerMounts struct {
+	all    []mount.Mount
+	shared []string // the targets of those that need SELinux's label for containers
+}
+
 // prepareMounts creates the directories and files that the container mounts, unless they exist, and returns the mounts.
 func (mt *mounter) prepareMounts(
 	ctx context.Context, s runtime.Sandbox, cfg runtime.ContainerConfig,
-) ([]mount.Mount, error) {
+) (mounts containerMounts, _ error) {
 	if err := mt.engine.checkComposeStopped(ctx, cfg.Pod); err != nil {
-		return nil, err
+		return mounts, err
 	}
 	dir, err := mt.volumes.PodDir(string(cfg.Pod.UID))
 	if err != nil {
-		return nil, err
+		return mounts, err
 	}
 	v := volume.ForPod(cfg.Pod, dir)
-	mounts, err := mt.volumeMounts(ctx, v, withOwnMounts(cfg))
-	if err != nil {
-		return nil, err
+	cfg = withOwnMounts(cfg)
+	if mounts.all, err = mt.volumeMounts(ctx, v, cfg); err != nil {
+		return mounts, err
 	}
+	if mounts.all, err = mt.addPodFiles(v, s, cfg, mounts.all); err != nil {
+		return mounts, err
+	}
+	if mt.engine.currentSettings().hasSELinux {
+		mounts.shared = mt.ownTargets(v, dir, cfg, mounts.all)
+	}
+	return mounts, mt.createMountPoints(ctx, v, cfg.Pod.UID, mounts.all)
+}
+
+// addPodFiles appends the mounts that a container gets without declaring them, such as /etc/hosts.
+func (mt *mounter) addPodFiles(
+	v volume.Pod, s runtime.Sandbox, cfg runtime.ContainerConfig, mounts []mount.Mount,
+) ([]mount.Mount, error) {
 	if cfg.MountServiceAccount {
 		mounts = append(mounts, mt.serviceAccountMount(cfg.Pod.UID))
 	}
@@ -68,16 +87,15 @@ func (mt *mounter) prepareMounts(
 		}
 	}
 	if cfg.Options.Plain {
-		return mounts, mt.createMountPoints(ctx, v, cfg.Pod.UID, mounts)
+		return mounts, nil
 	}
 	message, err := terminationMount(v, cfg)
 	if err != nil { // running without a termination message is better than not running
 		mt.engine.log.Warn("cannot create the termination message file; starting the container without it",
 			"pod", podName(cfg.Pod), "container", cfg.Container.Name, "err", err)
-	} else {
-		mounts = append(mounts, message)
+		return mounts, nil
 	}
-	return mounts, mt.createMountPoints(ctx, v, cfg.Pod.UID, mounts)
+	return append(mounts, message), nil
 }
 
 // volumeMounts returns the mounts of the Pod's volumes in a container.
@@ -103,6 +121,7 @@ func (mt *mounter) volumeMounts(
 		}
 		all = append(all, prepared)
 	}
+	separateImageMounts(all)
 	if err := mt.prepareFolders(ctx, v, cfg, all); err != nil {
 		return nil, err
 	}

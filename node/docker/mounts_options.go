@@ -159,18 +159,22 @@ func isCopy(pv *corev1.PersistentVolume) bool {
 }
 
 // withImageDir calls do with a copy of a directory of the container's image. The engine fills an anonymous volume when
-// it creates a container, so the helper container is never started.
+// it creates a container, so the helper container is never started. If a container is started again after its image
+// has gone, there is nothing to copy, and do is not called.
 func (mt *mounter) withImageDir(
 	ctx context.Context, cfg runtime.ContainerConfig, path string, do func(dir string) error,
 ) error {
 	helpers := mt.engineVolumes.helpers
 	config := &container.Config{
-		Image:      imageDirMounter{cfg: cfg}.image(),
+		Image:      imageOf(cfg),
 		Entrypoint: []string{"/never-started"},                       // the image may have no command
 		Labels:     map[string]string{labelUID: string(cfg.Pod.UID)}, // RemovePod removes what a crash has left
 	}
 	hostConfig := &container.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeVolume, Target: path}}}
 	id, err := helpers.createHelper(ctx, containerName(cfg.Pod, cfg.Container.Name, 0)+"_fill", config, hostConfig)
+	if isRestartWithoutImage(cfg, err) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -181,24 +185,4 @@ func (mt *mounter) withImageDir(
 		}
 	}
 	return errors.Join(err, helpers.discard(ctx, id))
-}
-
-// applyRelabeling turns the mounts that the engine must relabel into binds. Only their syntax has that option.
-func applyRelabeling(hostConfig *container.HostConfig, cfg runtime.ContainerConfig) {
-	options, _ := dockeropts.ContainerOptionsOf(cfg.Pod.Annotations,
-		cfg.Container.Name) // the mounts have been prepared
-	hostConfig.Mounts = slices.DeleteFunc(slices.Clone(hostConfig.Mounts), func(m mount.Mount) bool {
-		mode := options.Mounts[m.Target].Relabel
-		if mode == "" || m.Type != mount.TypeBind {
-			return false
-		}
-		if m.ReadOnly {
-			mode += ",ro"
-		}
-		if m.BindOptions != nil && m.BindOptions.Propagation != "" {
-			mode += "," + string(m.BindOptions.Propagation)
-		}
-		hostConfig.Binds = append(hostConfig.Binds, m.Source+":"+m.Target+":"+mode)
-		return true
-	})
 }

@@ -129,14 +129,14 @@ func (cm *containerManager) applyImageOptions(
 	if !dropsCommand && !usesHealthCheck {
 		return nil
 	}
-	image, err := cm.engine.inspectImage(ctx, config.Image)
-	if err != nil || image.Config == nil {
+	image, err := cm.engine.imageConfig(ctx, cfg)
+	if err != nil {
 		return err
 	}
 	if dropsCommand { // the engine ignores the image's command if an entrypoint is given
-		config.Entrypoint = image.Config.Entrypoint
+		config.Entrypoint = image.entrypoint
 	}
-	if check := imageHealthCheck(image.Config.Healthcheck); usesHealthCheck && check != nil {
+	if check := imageHealthCheck(image.healthCheck); usesHealthCheck && check != nil {
 		config.Labels[labelHealthCheck] = jsonLabel(check)
 	}
 	return nil

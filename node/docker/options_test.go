@@ -36,7 +36,7 @@ func TestPidsLimitCannotExceedTheNodes(t *testing.T) {
 	for option, want := range map[int64]int64{-1: 100, 50: 50, 200: 100} {
 		cfg := runtime.ContainerConfig{Pod: p, Container: &p.Spec.Containers[0]}
 		cfg.Options.PidsLimit = option
-		config, hostConfig, err := cm.containerConfig(runtime.Sandbox{}, cfg, nil)
+		config, hostConfig, err := cm.containerConfig(runtime.Sandbox{}, cfg, containerMounts{})
 		check(t, err)
 		if *hostConfig.PidsLimit != want || pidsLimitOf(config.Labels) != want {
 			t.Errorf("pidsLimit %d gives %d, want %d", option, *hostConfig.PidsLimit, want)

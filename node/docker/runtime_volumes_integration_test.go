@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/docker/docker/api/types/versions"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -272,15 +273,24 @@ func TestCleanupRemovesNFSVolumes(t *testing.T) {
 	}
 }
 
-// This engine cannot mount images. The error must say which version can.
-func TestImageVolumesNeedANewEngine(t *testing.T) {
+// An engine that cannot mount images must be refused with the version that can.
+func TestImageVolumeIsMountedTwice(t *testing.T) {
 	f := sharedFixture(t)
-	p := pod("image", "true")
+	p := pod("image", "ls", "/v/bin/busybox", "/w/busybox")
 	source := corev1.VolumeSource{Image: &corev1.ImageVolumeSource{Reference: busybox}}
-	withVolume(source, corev1.VolumeMount{})(&p.Spec, &p.Spec.Containers[0])
-	failed := new(runtime.MountError)
-	if err := f.start(t, p, 0); !errors.As(err, &failed) || !strings.Contains(err.Error(), "Docker Engine 28") {
-		t.Errorf("error = %v, want a MountError that names the engine's version", err)
+	c := &p.Spec.Containers[0]
+	withVolume(source, corev1.VolumeMount{})(&p.Spec, c)
+	c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{Name: "v", MountPath: "/w", SubPath: "bin"})
+
+	if versions.LessThan(f.engine.cli().ClientVersion(), minImageVolumeAPIVersion) {
+		failed := new(runtime.MountError)
+		if err := f.start(t, p, 0); !errors.As(err, &failed) || !strings.Contains(err.Error(), "Docker Engine 28") {
+			t.Errorf("error = %v, want a MountError that names the engine's version", err)
+		}
+		return
+	}
+	if got, want := f.output(t, p), "/v/bin/busybox\n/w/busybox\n"; got != want {
+		t.Errorf("output = %q, want %q", got, want)
 	}
 }
 

@@ -129,13 +129,11 @@ func (cm *containerManager) containerUser(ctx context.Context, cfg runtime.Conta
 	case cfg.Options.User != "":
 		user = cfg.Options.User
 	case gid != nil || nonRoot:
-		image, err := cm.engine.inspectImage(ctx, cfg.ImageID)
+		image, err := cm.engine.imageConfig(ctx, cfg)
 		if err != nil {
 			return "", err
 		}
-		if image.Config != nil {
-			user = image.Config.User
-		}
+		user = image.user
 	}
 	if nonRoot {
 		if err := checkNonRoot(user, cfg.Container.Image); err != nil {

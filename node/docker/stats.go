@@ -66,7 +66,12 @@ func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 	}
 	info.Capacity[corev1.ResourceEphemeralStorage] = *resource.NewQuantity(int64(images.Space.Total), resource.BinarySI)
 	info.Available = host.Available(images, sp.nodeDisks(engineDisk))
-	sp.engine.settings.Store(&engineSettings{root: engine.DockerRootDir, logDriver: engine.LoggingDriver})
+	sp.engine.settings.Store(&engineSettings{
+		root:               engine.DockerRootDir,
+		logDriver:          engine.LoggingDriver,
+		hasContainerdStore: usesContainerdStore(&engine),
+		hasSELinux:         usesSELinux(&engine),
+	})
 	for _, dir := range []string{sp.volumes.LocalDir(), sp.dataDir} { // LocalDir exists if there are volumes
 		if volumes, err := host.DiskAt(dir); err == nil && volumes.Space.Total >= 1<<30 {
 			rounded := volumes.Space.Total >> 30 << 30 // round down to whole GiB, which is easier to read

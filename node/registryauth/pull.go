@@ -57,6 +57,10 @@ func (n Node) Pull(ctx context.Context, image string, secrets Secrets, pull func
 	return attempts.explain(err)
 }
 
+// registryResponse begins any error that a registry has sent to an engine with containerd's image store. That engine
+// drops the error's code, and the rest of the text is the registry's own.
+const registryResponse = "error from registry"
+
 // Registries and engines share no error codes, so errors are classified by their text.
 var (
 	// denials mean that credentials are missing or not sufficient.
@@ -65,7 +69,7 @@ var (
 	// accountSpecific lists responses that depend on the account: registries say that a private image does not exist,
 	// and each account has limits of its own.
 	accountSpecific = []string{"manifest unknown", "name unknown", "not known to registry", "not found",
-		"toomanyrequests", "too many requests"}
+		"toomanyrequests", "too many requests", registryResponse}
 )
 
 // isRejected reports whether a pull may succeed with other credentials.

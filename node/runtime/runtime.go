@@ -147,6 +147,10 @@ var ErrProbeTimeout = errors.New("the command timed out")
 // ErrImageNeverPull is returned if imagePullPolicy is Never and the image is not on the node.
 var ErrImageNeverPull = errors.New("image is not present and its pull policy is Never")
 
+// ErrImageGone is returned by StartContainer if the container in ContainerConfig.Restarts must be replaced, but its
+// image no longer exists.
+var ErrImageGone = errors.New("the container's image no longer exists")
+
 // ConfigError is returned by StartContainer if the container's spec cannot be applied as it is written.
 type ConfigError struct{ Err error }
 
