@@ -24,6 +24,14 @@ func (in *statusInput) checklist(servers []health.Member, backups *BackupSummary
 	alerts := ptr.Deref(spec.Alerts, object.AlertsSpec{})
 	hasDecidedOnRollback := spec.RollbackOnFailure != nil || in.cluster.RollsBackOnFailure()
 	voters := health.QuorumOf(servers).Voters
+	var composePods, otherPods []*corev1.Pod
+	for _, pod := range in.pods {
+		if pod.Labels[object.ComposeProjectLabel] != "" {
+			composePods = append(composePods, pod)
+		} else {
+			otherPods = append(otherPods, pod)
+		}
+	}
 	for _, item := range []struct {
 		name      string
 		isMissing bool
@@ -35,8 +43,9 @@ func (in *statusInput) checklist(servers []health.Member, backups *BackupSummary
 		{"encryption at rest", slices.ContainsFunc(servers, isUnencrypted)},
 		{"three servers", len(in.nodes) >= minServers && voters > 0 && voters < minServers},
 		{"Docker's live-restore", slices.ContainsFunc(in.nodes, lacksLiveRestore)},
-		{"readiness probes", in.anyServicePod(lacksReadinessProbe)},
-		{"memory limits", in.anyServicePod(lacksMemoryLimit)},
+		{"readiness probes", anyLongRunning(otherPods, lacksReadinessProbe)},
+		{"healthchecks", anyLongRunning(composePods, lacksReadinessProbe)},
+		{"memory limits", anyLongRunning(in.pods, lacksMemoryLimit)},
 	} {
 		if item.isMissing {
 			missing = append(missing, item.name)
@@ -55,9 +64,9 @@ func lacksLiveRestore(node *corev1.Node) bool {
 	})
 }
 
-// anyServicePod reports whether a container of a long-running Pod matches.
-func (in *statusInput) anyServicePod(matches func(corev1.Container) bool) bool {
-	return slices.ContainsFunc(in.pods, func(pod *corev1.Pod) bool {
+// anyLongRunning reports whether a container of a long-running Pod matches.
+func anyLongRunning(pods []*corev1.Pod, matches func(corev1.Container) bool) bool {
+	return slices.ContainsFunc(pods, func(pod *corev1.Pod) bool {
 		return pod.Spec.RestartPolicy == corev1.RestartPolicyAlways && slices.ContainsFunc(pod.Spec.Containers, matches)
 	})
 }

@@ -49,6 +49,19 @@ func TestChecklistShrinksAsTheClusterIsSetUp(t *testing.T) {
 	}
 }
 
+func TestChecklistSpeaksOfHealthchecksForCompose(t *testing.T) {
+	pod := &corev1.Pod{}
+	pod.Labels = map[string]string{object.ComposeProjectLabel: "shop"}
+	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	pod.Spec.Containers = []corev1.Container{{Ports: []corev1.ContainerPort{{ContainerPort: 80}}}}
+	in := &statusInput{pods: []*corev1.Pod{pod}}
+	in.cluster.Name = "prod"
+	got := in.checklist(nil, nil)
+	if !slices.Contains(got, "healthchecks") || slices.Contains(got, "readiness probes") {
+		t.Errorf("the checklist is %q", got)
+	}
+}
+
 func TestChecklistIsShownOnlyWhileAllIsWell(t *testing.T) {
 	for _, isConverged := range []bool{true, false} {
 		var out strings.Builder
