@@ -30,6 +30,8 @@ var (
 		`runtime\.mainstay\.dev/`, // depends on the Docker Engine
 		// A corrected result: in a clone, plan now compares Secrets, and a count of 0 is omitted.
 		`^mainstay plan -o json \.counts\.notCompared`,
+		// A corrected result: the timeout expired before the progress deadline, so a stalled rollout exited with 2.
+		`^mainstay wait --timeout default`,
 	}, "|"))
 )
 
