@@ -8,7 +8,8 @@ TOOL := $(GO) tool -modfile=hack/tools/go.mod
 
 .PHONY: build install uninstall deb release publish test test-all integration e2e check lint vet-systems govulncheck bench fuzz mutate
 .PHONY: gate race e2e-gate chaos-gate chaos-all chaos-failpoints test-prerequisites lint-format lint-lines lint-vet
-.PHONY: lint-staticcheck integration-pure integration-commits integration-race
+.PHONY: lint-staticcheck integration-pure integration-commits integration-node integration-race stale current-engine
+.PHONY: e2e-data e2e-compose e2e-network e2e-rest e2e-manual installed-engine
 .PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
@@ -55,14 +56,29 @@ PACKAGES ?= $(shell echo $$(($$(nproc) + 1)))
 test: ## run the quick tests; they need only Go and Git
 	$(TEST) -p $(PACKAGES) ./...
 
-gate: ## run what must pass before a change lands, as root; installs what it needs
-	@$(STAGES) lint vet-systems build test race e2e-gate chaos-gate
+stale: ## find stale golden files, lists and generated pages
+	$(TEST) -p $(PACKAGES) $$(hack/stale-tests.sh)
+	$(TEST) -tags integration ./apiserver -run '^TestKubectlTranscripts$$'
 
-test-all: ## run the full test suite, as root; installs what it needs
-	@$(STAGES) e2e chaos-all integration
+# Debian unstable changes daily. That must not keep a change from landing, so the gate can do without its engine.
+GATE := lint vet-systems build test race e2e-gate chaos-gate
+NO_CURRENT_ENGINE := no current Docker Engine works here, so the installed one was tested: see make current-engine
+gate: ## run what must pass before a change lands, as root; installs what it needs
+	@if $(MAKE) --no-print-directory current-engine; then $(STAGES) $(GATE); \
+	else MAINSTAY_TEST_ENGINE=installed $(STAGES) -note '$(NO_CURRENT_ENGINE)' $(GATE); fi
+
+E2E_PARTS := e2e-data e2e-compose e2e-network e2e-rest e2e-manual upgrade-test
+INTEGRATION_PARTS := integration-pure integration-commits integration-node integration-race
+PARTS ?= $(E2E_PARTS) installed-engine chaos-all $(INTEGRATION_PARTS) browser-test
+test-all: ## run the full test suite, as root; installs what it needs. PARTS="e2e-data chaos-all" runs only those
+	@$(STAGES) current-engine $(PARTS)
 
 test-prerequisites:
 	@hack/prerequisites.sh test
+
+current-engine: export MAINSTAY_TEST_ENGINE := current
+current-engine: test-prerequisites ## get the Docker Engine and Compose of Debian unstable, and check that they work
+	$(TEST) -tags integration -count=1 ./test/testhost -run '^TestCurrentEngine'
 
 # The race detector needs cgo. With cgo, kustomize would import the package plugin, which makes linking far slower.
 # The detector would also sleep for a second whenever a process exits. Its reports need no debug information.
@@ -86,9 +102,7 @@ race: test-prerequisites ## run the quick tests of concurrent packages with the 
 		$(filter-out $(PURE:/...=%) ./manifest/load ./addon/sealed,$(CONCURRENT)) $(filter $(NOT_PURE),$(CONCURRENT))
 
 E2E := ./test/e2e ./test/gettingstarted ./test/compat
-# These mostly wait, so they start first.
-SLOW := ./node/docker ./server ./node/network/...
-integration: integration-pure integration-commits integration-race ## long random tests, real engines and the race detector
+integration: $(INTEGRATION_PARTS) ## long random tests, real engines and the race detector
 
 integration-pure: test-prerequisites
 	$(TEST) -tags integration $(PURE)
@@ -97,20 +111,59 @@ integration-commits:
 	$(TEST) ./server -run TestHealthyClusterRollsCommitsWithoutAnAlert -quick-commits 100
 	$(TEST) ./server -run TestGoodCommitsNeverFail -good-commits 200 -timeout 30m
 
+integration-node: test-prerequisites
+	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./node/docker ./node/...
+
+# The tests of server take longest, so they start first.
 integration-race: test-prerequisites
-	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 45m $(SLOW) $(NOT_PURE) \
-		$$($(GO) list -tags integration ./... | grep -vxF "$$($(GO) list $(PURE) $(E2E))")
+	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./server $(NOT_PURE) \
+		$$($(GO) list -tags integration ./... | grep -vxF "$$($(GO) list $(PURE) $(E2E) ./node/...)")
 
-e2e: test-prerequisites ## run the real binary on several hosts
-	$(TEST) -tags integration -count=1 -timeout 60m -p 1 $(E2E)
+e2e: $(E2E_PARTS) ## run the real binary on several hosts
 
-e2e-gate: test-prerequisites ## the same, but only the tests in test/e2e/gate.txt
-	$(TEST) -tags integration -count=1 -timeout 20m ./test/e2e -kills 6 \
-		-run "$$(awk '/^Test/ { sub(/\/|$$/, "$$&", $$1); print "^" $$1 }' test/e2e/gate.txt | paste -sd '|')"
+# Each part skips the tests of the parts above it, and e2e-rest runs all that remain. So every test is in one part.
+LAST_RELEASE := ce728bd3
+E2E_TEST = $(TEST) -tags integration -count=1 -timeout 40m
+UPGRADE_TESTS := ^TestP17
+MANUAL_TESTS := ^TestBinaryFromGoInstall
+DATA_TESTS := ^TestP13|Backup|Database|Volume
+COMPOSE_TESTS := Compose|Traefik|^TestP15|^TestP18
+NETWORK_TESTS := NAT|IPv6|Encryption|Tunnel|Ingress|LoadBalancer|NetworkPolic|Partition
+
+upgrade-test: test-prerequisites ## build earlier releases from Git's history, and upgrade real clusters of them
+	hack/build-releases.sh 05c2283 f03c61f7 $(LAST_RELEASE)
+	$(E2E_TEST) ./test/e2e -run '$(UPGRADE_TESTS)'
+
+e2e-manual: test-prerequisites
+	$(E2E_TEST) ./test/e2e -run '$(MANUAL_TESTS)'
+	$(E2E_TEST) -p 1 ./test/gettingstarted ./test/compat
+
+e2e-data: test-prerequisites
+	$(E2E_TEST) ./test/e2e -run '$(DATA_TESTS)' -skip '$(UPGRADE_TESTS)'
+
+e2e-compose: test-prerequisites
+	$(E2E_TEST) ./test/e2e -run '$(COMPOSE_TESTS)' -skip '$(UPGRADE_TESTS)|$(DATA_TESTS)'
+
+e2e-network: test-prerequisites
+	$(E2E_TEST) ./test/e2e -run '$(NETWORK_TESTS)' -skip '$(UPGRADE_TESTS)|$(DATA_TESTS)|$(COMPOSE_TESTS)'
+
+e2e-rest: test-prerequisites
+	$(E2E_TEST) ./test/e2e -kills 100 \
+		-skip '$(UPGRADE_TESTS)|$(MANUAL_TESTS)|$(DATA_TESTS)|$(COMPOSE_TESTS)|$(NETWORK_TESTS)'
+
+installed-engine: export MAINSTAY_TEST_ENGINE := installed
+installed-engine: test-prerequisites ## run the tests of node/docker, and one push, on this machine's version of Docker
+	$(E2E_TEST) ./node/docker
+	$(E2E_TEST) ./test/e2e -run '^(TestPushDeploysAndRollsOut|TestP5ServiceRestartsAfter|TestP6ServiceOutlives)'
+
+e2e-gate: test-prerequisites ## run the tests in test/e2e/gate.txt, and those of test/compat
+	hack/build-releases.sh $(LAST_RELEASE)
+	$(E2E_TEST) ./test/e2e ./test/compat \
+		-run "^TestCompat|$$(awk '/^Test/ { sub(/\/|$$/, "$$&", $$1); print "^" $$1 }' test/e2e/gate.txt | paste -sd '|')"
 
 check: lint test ## run the linters and the quick tests
 
-TAGS := integration,chaos,quota,browser,readers,sops,upgrade
+TAGS := integration,chaos,quota,browser,readers,sops
 lint: lint-format lint-lines lint-vet lint-staticcheck ## check gofmt and line lengths, and run vet and staticcheck
 
 lint-format:
@@ -155,17 +208,13 @@ mutate: ## apply mutations to PKG, one at a time, and list those that its tests 
 browser-test: ## test the web page in Chromium; PICTURES=DIR also writes screenshots
 	hack/prerequisites.sh browser-test
 	$(if $(PICTURES),mkdir -p $(PICTURES))
-	$(STATIC) $(GO) test -tags browser -count=1 -v ./apiserver/webui -run Browser -pictures '$(abspath $(PICTURES))'
+	$(TEST) -tags browser -count=1 ./apiserver/webui -run Browser -pictures '$(abspath $(PICTURES))'
 
 readers-test: ## build kubectl, Prometheus, k9s and other clients from their modules, and run them on a real cluster
 	hack/prerequisites.sh readers-test
 	hack/build-readers.sh $(BIN)/readers
 	MAINSTAY_TEST_KUBECTL=$(BIN)/readers/kubectl $(STATIC) $(GO) test -tags integration -count=1 ./apiserver -run Kubectl
 	$(STATIC) $(GO) test -tags integration,readers -count=1 -v -timeout 30m ./test/e2e -run TestReaders -readers $(BIN)/readers
-
-upgrade-test: test-prerequisites ## build earlier releases from Git's history, and upgrade real clusters of them
-	$(STATIC) hack/build-releases.sh $(BIN)/releases 05c2283 f03c61f7
-	$(TEST) -tags integration,upgrade -count=1 -timeout 20m ./test/e2e -run TestP17 -releases $(BIN)/releases
 
 SOPS ?= sops
 sops-test: ## exchange encrypted files with the real sops, version 3.13 or newer: SOPS=/path/to/sops

@@ -5,6 +5,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 which=${1:-.}
 export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath"
+# Earlier commits know only the installed engine, and a comparison needs the same one on both sides.
+export MAINSTAY_TEST_ENGINE=installed
 
 echo "# $(date -u +%F) commit $(git rev-parse --short HEAD 2>/dev/null || echo none), $(go version | cut -d' ' -f3-)"
 echo "# $(nproc) cores of $(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1), $(awk '/^MemTotal/ { printf "%.0f GiB", $2 / 1048576 }' /proc/meminfo), Linux $(uname -r)"

@@ -1,13 +1,18 @@
 #!/usr/bin/env bash
-# Builds earlier releases from this clone's history, unless DIR has them. Usage: hack/build-releases.sh DIR COMMIT...
+# Builds earlier releases from this clone's history into the user's cache, unless it has them. The upgrade tests find
+# them there. Usage: hack/build-releases.sh COMMIT...
 set -euo pipefail
-dir=$(realpath -m "${1:?usage: hack/build-releases.sh DIR COMMIT...}")
-shift
+dir=${XDG_CACHE_HOME:-$HOME/.cache}/mainstay/releases
 sources=$(mktemp -d)
 trap 'rm -rf "$sources"' EXIT
 for commit; do
 	[ ! -x "$dir/$commit" ] || continue
-	echo "building $commit" >&2
+	if ! git cat-file -e "$commit" 2>/dev/null; then
+		echo "error: this clone lacks the release $commit: run 'git fetch --unshallow'" >&2
+		exit 1
+	fi
+	echo "building the release $commit into $dir" >&2
 	git archive --prefix "$commit/" "$commit" | tar -x -C "$sources"
-	go -C "$sources/$commit" build -o "$dir/$commit" ./cmd/mainstay
+	CGO_ENABLED=0 go -C "$sources/$commit" build -trimpath -ldflags '-s -w' -o "$dir/$commit.new" ./cmd/mainstay
+	mv "$dir/$commit.new" "$dir/$commit"
 done

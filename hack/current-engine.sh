@@ -14,9 +14,9 @@ trap 'rm -rf "$work"' EXIT
 cd "$work"
 
 # The machine's own mirror has unstable too. Separate lists keep its packages out of later installations.
-debian_mirror() { apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p; }
+debian_mirror() { echo "${DEBIAN_MIRROR:-$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)}"; }
 [ -n "$(debian_mirror)" ] || apt-get update -qq
-[ -n "$(debian_mirror)" ] || fail "apt knows no Debian mirror"
+[ -n "$(debian_mirror)" ] || fail "apt knows no Debian mirror: install debian-archive-keyring, and set DEBIAN_MIRROR"
 echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(debian_mirror) sid main" >sid.list
 mkdir -p lists/partial cache engine
 touch status

@@ -72,6 +72,10 @@ if [ "$purpose" = test ] && ! command -v promtool >/dev/null; then
 	install_promtool /usr/local/bin
 fi
 
+if [[ $purpose = test || $purpose = readers-test ]] && [ "${MAINSTAY_TEST_ENGINE:-}" != installed ]; then
+	"$(dirname "$0")/current-engine.sh"
+fi
+
 # Only the demo uses the machine's own engine.
 [ "$purpose" = demo ] || exit 0
 responds() { docker version >/dev/null 2>&1; }

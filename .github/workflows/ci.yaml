@@ -14,9 +14,11 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+        with: {fetch-depth: 0} # the upgrade tests build earlier releases
       - uses: actions/setup-go@v6
         with: {go-version: "1.26"}
-      - run: sudo env "PATH=$PATH" .ci/run
+      - run: sudo apt-get install debian-archive-keyring
+      - run: sudo env "PATH=$PATH" "DEBIAN_MIRROR=${{ vars.DEBIAN_MIRROR }}" .ci/run
   without-root:
     name: make ${{ matrix.target }}
     runs-on: ubuntu-latest
@@ -33,9 +35,11 @@ jobs:
   test-all:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
+        with: {fetch-depth: 0}
       - uses: actions/setup-go@v6
         with: {go-version: "1.26"}
-      - run: sudo env "PATH=$PATH" make test-all
+      - run: sudo apt-get install debian-archive-keyring
+      - run: sudo env "PATH=$PATH" "DEBIAN_MIRROR=${{ vars.DEBIAN_MIRROR }}" make test-all

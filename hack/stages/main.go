@@ -1,13 +1,15 @@
 // Stages runs make targets one after the other, also after one has failed. It ends with a summary: the time of each
 // stage, the slowest tests, and every failure. It exits with 1 if a stage has failed.
 //
-//	stages TARGET...
+//	stages [-note TEXT] TARGET...
 //
+// The note is the last line of the summary.
 // Each target gets the variable TEST_LOGS, a directory for the output of `go test -json`.
 package main
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -25,11 +27,17 @@ type stage struct {
 }
 
 func main() {
-	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "usage: stages TARGET...")
+	note := flag.String("note", "", "a warning about the whole run")
+	flag.Parse()
+	if flag.NArg() == 0 {
+		fmt.Fprintln(os.Stderr, "usage: stages [-note TEXT] TARGET...")
 		os.Exit(2)
 	}
-	if !runAll(os.Stdout, os.Args[1:]) {
+	passed := runAll(os.Stdout, flag.Args())
+	if *note != "" {
+		fmt.Println("\nNote:", *note)
+	}
+	if !passed {
 		os.Exit(1)
 	}
 }

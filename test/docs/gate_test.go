@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-const promises = 17
+const promises = 18
 
 // go test is content if -run matches nothing, so a renamed test would leave the gate unnoticed.
 func TestGateNamesExistingTestsForEveryPromise(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var kills = flag.Int("kills", 100, "how often Mainstay is killed during activations")
+var kills = flag.Int("kills", 6, "how often Mainstay is killed during activations; make test-all asks for 100")
 
 // parts is the number of ConfigMaps in each commit. They make it larger than a log entry.
 const parts = 60

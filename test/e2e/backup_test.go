@@ -84,8 +84,11 @@ func withBackups(t testing.TB, server *fleet, startTarget func(*fleet) (string, 
 	return f
 }
 
+// directoryTarget must be called before the fleet is created. Cleanups run in reverse order, and a server that still
+// runs would write to the directory while it is being removed.
 func directoryTarget(t testing.TB) func(*fleet) (string, map[string][]byte) {
-	return func(*fleet) (string, map[string][]byte) { return t.TempDir(), nil }
+	dir := t.TempDir()
+	return func(*fleet) (string, map[string][]byte) { return dir, nil }
 }
 
 // moveAndLoseAllHosts returns a ledger on the new host, and the backup that was restored there.

@@ -1,4 +1,4 @@
-//go:build integration && upgrade
+//go:build integration
 
 package e2e
 

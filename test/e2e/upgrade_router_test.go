@@ -1,10 +1,9 @@
-//go:build integration && upgrade
+//go:build integration
 
 package e2e
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -36,11 +35,11 @@ func TestP17RouterOfReleaseHandsOverUnderLoad(t *testing.T) {
 		"outside.yaml": strings.Replace(ingressFor("web", host), "tls: [{", "tls: [{secretName: tls, ", 1),
 		"tls.yaml":     fmt.Sprintf(tlsSecretAndMount, certificate, key),
 	}
-	for _, release := range []string{"05c2283", "f03c61f7"} {
+	for _, release := range []string{"05c2283", "f03c61f7", lastRelease} {
 		t.Run(release, func(t *testing.T) {
 			c := newCluster(t, map[string]string{"web.yaml": deployment("web", "hello:1.0", 1)})
 			current := c.bin
-			c.bin = filepath.Join(*releasesDir, release)
+			c.bin = releaseBinary(t, release)
 			c.up(t)
 			c.converge(t, c.head(t))
 			c.converge(t, c.commit(t, "publish", site))

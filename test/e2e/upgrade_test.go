@@ -1,10 +1,9 @@
-//go:build integration && upgrade
+//go:build integration
 
 package e2e
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"net"
 	"os"
@@ -14,12 +13,25 @@ import (
 	"time"
 )
 
-var releasesDir = flag.String("releases", "", "the directory that hack/build-releases.sh has filled")
+// lastRelease is the commit of the newest release.
+const lastRelease = "ce728bd3"
+
+// releaseBinary returns the path of an earlier release's binary.
+func releaseBinary(t *testing.T, commit string) string {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	check(t, err)
+	path := filepath.Join(cache, "mainstay", "releases", commit)
+	if _, err := os.Stat(path); err != nil {
+		t.Fatalf("%v: run `hack/build-releases.sh %s`", err, commit)
+	}
+	return path
+}
 
 // prepareRelease is like prepareServer, for the binary of a release.
 func prepareRelease(t *testing.T, release string) *fleet {
 	f := prepareServer(t, defaultSettings())
-	f.bin = filepath.Join(*releasesDir, release)
+	f.bin = releaseBinary(t, release)
 	return f
 }
 
@@ -45,9 +57,10 @@ func (f *fleet) upgradeAgents(t *testing.T) {
 // P13, P17: a database runs through the upgrade, and the release's backup can be restored by old and new agents.
 func TestP17DatabaseOfLevel6IsUntouchedAndRestorable(t *testing.T) {
 	t.Parallel()
+	target := directoryTarget(t)
 	old := prepareRelease(t, "f03c61f7")
 	old.startServer(t)
-	f := withBackups(t, old, func(*fleet) (string, map[string][]byte) { return t.TempDir(), nil })
+	f := withBackups(t, old, target)
 	_, other := f.startDatabaseOnFirstOfTwo(t, backedUpDatabase)
 	l := openLedger(t, f.fleet, other)
 	l.checkComplete(t)
@@ -120,6 +133,9 @@ func TestP17ClusterOfLevel5ChangesOnlyWhenAccepted(t *testing.T) {
 	f.inRepository(t, "", "blame", "deployment/web", "-n", "shop", kubeconfig)
 	f.inRepository(t, "", "diff", deployed, deployed, kubeconfig)
 
+	checkEarlierClientSavesSnapshot(t, f, releaseBinary(t, "05c2283"))
+	checkEarlierClientSavesSnapshot(t, f, releaseBinary(t, "f03c61f7"))
+
 	f.converge(t, f.commit(t, "accept\n\nAccept-Upgrade: all", level5Files("baseline", "b")))
 	if out := f.mainstay(t, "get", "deployments", "-n", "shop", "-o", "name"); strings.Contains(out, "db") {
 		t.Errorf("the skipped hook still exists:\n%s", out)
@@ -130,7 +146,7 @@ func TestP17StoredObjectsOfLevel5ActOnlyWhenAccepted(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, map[string]string{"README": "shop"})
 	current := c.bin
-	c.bin = filepath.Join(*releasesDir, "05c2283")
+	c.bin = releaseBinary(t, "05c2283")
 	if err := os.CopyFS(c.repo, os.DirFS("../../server/testdata/level5/repo")); err != nil {
 		t.Fatal(err)
 	}

@@ -31,6 +31,28 @@ func start(t *testing.T, h *Host, image string) container {
 	return c
 }
 
+// The gate runs this first. If it fails, the gate uses the installed engine.
+func TestCurrentEngineRunsWithContainerdsStore(t *testing.T) {
+	const oldestMajor = 28
+	t.Setenv(engineEnv, "current")
+	h := New(t)
+	var info struct {
+		ServerVersion, Driver string
+	}
+	h.API(t, "GET", "/info", nil, &info)
+	var major int
+	if _, err := fmt.Sscanf(info.ServerVersion, "%d.", &major); err != nil || major < oldestMajor {
+		t.Errorf("the engine has version %s, want %d or newer", info.ServerVersion, oldestMajor)
+	}
+	if info.Driver != "overlayfs" {
+		t.Errorf("the engine uses the driver %s, want containerd's overlayfs", info.Driver)
+	}
+	h.BusyboxImage(t, "busybox:1")
+	project := filepath.Join(t.TempDir(), "compose.yaml")
+	must(t, os.WriteFile(project, []byte(`services: {hello: {image: "busybox:1", command: "true"}}`), 0o644))
+	h.Run(t, "docker-compose", "--host", h.DockerHost(), "--file", project, "run", "--no-TTY", "hello")
+}
+
 func TestHostsReachEachOtherAndTheTest(t *testing.T) {
 	network := NewNetwork(t)
 	a, b := network.BareHost(t), network.BareHost(t)
