@@ -152,3 +152,24 @@ func missedRule(table iptables.Table, p iptables.Packet, host []hostAddress) *ip
 	}
 	return nil
 }
+
+// describeSkippedNAT returns a sentence about the first published port for which the owner has a rule in the nat table.
+// Docker's ports pass such a rule. Ours are translated in a table of their own, so the rule cannot close them, and a
+// mark that it sets may be missing.
+func describeSkippedNAT(nat, filter iptables.Table, published []flow) []string {
+	for _, f := range published {
+		arriving := newConnection(f.port, f.packet.Source, f.packet.In)
+		for _, rule := range nat.RulesForPort(iptables.Prerouting, arriving) {
+			advice := fmt.Sprintf("close the port in %s instead", iptables.DockerUser)
+			switch {
+			case strings.HasSuffix(rule.Target, "MARK"):
+				advice = "move the rule to the mangle table"
+			case strings.HasSuffix(rule.Target, "LOG") || isClosedOnPurpose(filter, f):
+				continue
+			}
+			const format = "published port %s may skip the rule `%s` of the nat table: %s"
+			return []string{fmt.Sprintf(format, f.port, rule.Text, advice)}
+		}
+	}
+	return nil
+}

@@ -15,7 +15,7 @@ const (
 )
 
 // publishedFindings returns what is reported about a Pod whose port 80 is published as 8080, and on loopback as 9090.
-func publishedFindings(rules string) string {
+func publishedFindings(rules string, natRules ...string) string {
 	pod := netip.MustParseAddrPort("10.244.0.5:80")
 	routes := map[netip.Addr]route{pod.Addr(): {link: "mv1"}, outsideIPv4: {link: "eth0"}}
 	host := []hostAddress{{"docker0", netip.MustParseAddr("192.168.9.1")}}
@@ -28,6 +28,7 @@ func publishedFindings(rules string) string {
 		";-A DOCKER-USER -j RETURN;-A FORWARD -o mv+ -j ACCEPT"
 	table := iptables.Parse(strings.ReplaceAll(rules, ";", "\n"))
 	found := slices.Concat(describeDrops(iptables.IPv4, table, flows), describeExposure(table, flows, host))
+	found = append(found, describeSkippedNAT(iptables.Parse(strings.Join(natRules, "\n")), table, flows)...)
 	return strings.Join(found, "; ")
 }
 
@@ -87,6 +88,29 @@ func TestRulesForOtherContainersExposeNothing(t *testing.T) {
 	for _, match := range []string{"-d 172.18.0.2/32", "-o docker0 -p tcp --dport 5432", "-i docker0"} {
 		if got := publishedFindings(inUser + match + " -j DROP"); got != "" {
 			t.Errorf("%s: got %q, want no finding", match, got)
+		}
+	}
+}
+
+func TestP15RuleInTheNATTableIsReported(t *testing.T) {
+	const (
+		closes    = "-A PREROUTING ! -s 10.0.0.0/24 -i eth0 -p tcp -m tcp --dport 8080 -j RETURN"
+		marks     = "-A own -p tcp -m tcp --dport 8080 -j MARK --set-xmark 0x5/0xffffffff"
+		skips     = "published port 8080/tcp may skip the rule `"
+		wantClose = skips + closes + "` of the nat table: close the port in DOCKER-USER instead"
+		wantMove  = skips + marks + "` of the nat table: move the rule to the mangle table"
+	)
+	for name, tc := range map[string]struct{ nat, filter, want string }{
+		"closes":             {nat: closes, want: wantClose},
+		"closed as advised":  {nat: closes, filter: inUser + match8080 + " -j DROP"},
+		"marks":              {nat: "-A PREROUTING -j own\n" + marks, want: wantMove},
+		"only logs":          {nat: "-A PREROUTING -p tcp -m tcp --dport 8080 -j LOG"},
+		"another port":       {nat: "-A PREROUTING -p tcp -m tcp --dport 80 -j RETURN"},
+		"a port on loopback": {nat: "-A PREROUTING -p tcp -m tcp --dport 9090 -j RETURN"},
+		"Docker's":           {nat: "-A PREROUTING -j DOCKER\n-A DOCKER -p tcp -m tcp --dport 8080 -j DNAT"},
+	} {
+		if got := publishedFindings(tc.filter, tc.nat); got != tc.want {
+			t.Errorf("%s:\ngot  %q\nwant %q", name, got, tc.want)
 		}
 	}
 }

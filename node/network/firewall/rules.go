@@ -38,20 +38,24 @@ func (p *prober) traceRules(ctx context.Context, all netip.Prefix) {
 	published := publishedFlows(append(hostPortsOf(pods), served.services...), host, routeTo)
 	visitors := served.visitorFlows(outsideIPv4, routeTo)
 	internal := served.podFlows(all, p.links.addresses[0], routeTo)
-	table := p.listRules(ctx, iptables.IPv4)
+	table := p.listRules(ctx, iptables.IPv4.List)
 	dropped := describeDrops(iptables.IPv4, table, slices.Concat(visitors, published, internal))
 	exposed := describeExposure(table, published, host)
+	if len(published) > 0 {
+		exposed = append(exposed, describeSkippedNAT(p.listRules(ctx, iptables.IPv4.ListNAT), table, published)...)
+	}
 	if served.hasIPv6 {
 		visitors = served.visitorFlows(outsideIPv6, routeTo)
-		dropped = appendNew(dropped, describeDrops(iptables.IPv6, p.listRules(ctx, iptables.IPv6), visitors)...)
+		ipv6Table := p.listRules(ctx, iptables.IPv6.List)
+		dropped = appendNew(dropped, describeDrops(iptables.IPv6, ipv6Table, visitors)...)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dropped, p.exposed = dropped, exposed
 }
 
-func (p *prober) listRules(ctx context.Context, program iptables.Program) iptables.Table {
-	table, err := program.List(ctx)
+func (p *prober) listRules(ctx context.Context, list func(context.Context) (iptables.Table, error)) iptables.Table {
+	table, err := list(ctx)
 	if err != nil {
 		p.config.Log.Debug("cannot read the host's firewall rules", "err", err)
 	}

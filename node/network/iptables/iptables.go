@@ -31,8 +31,13 @@ const (
 )
 
 // List returns the filter table. It is empty on a host where the program is missing or has no such table.
-func (p Program) List(ctx context.Context) (Table, error) {
-	out, err := run(ctx, string(p), "", "-S")
+func (p Program) List(ctx context.Context) (Table, error) { return p.list(ctx, "-S") }
+
+// ListNAT is like List for the nat table.
+func (p Program) ListNAT(ctx context.Context) (Table, error) { return p.list(ctx, "-t", "nat", "-S") }
+
+func (p Program) list(ctx context.Context, options ...string) (Table, error) {
+	out, err := run(ctx, string(p), "", options...)
 	exit, hasExited := errors.AsType[*exec.ExitError](err)
 	hasNoTable := hasExited && (exit.ExitCode() == exitUnreadable || exit.ExitCode() == exitNoTable)
 	if hasNoTable || errors.Is(err, exec.ErrNotFound) {
@@ -50,14 +55,15 @@ func (p Program) Apply(ctx context.Context, commands []string) error {
 	return err
 }
 
-func run(ctx context.Context, program, input, option string) (string, error) {
+func run(ctx context.Context, program, input string, options ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, "-w", lockSeconds, option)
+	cmd := exec.CommandContext(ctx, program, append([]string{"-w", lockSeconds}, options...)...)
 	cmd.Stdin = strings.NewReader(input)
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return "", fmt.Errorf("%s %s: %w: %s", program, option, err, strings.TrimSpace(string(exit.Stderr)))
+		command := program + " " + strings.Join(options, " ")
+		return "", fmt.Errorf("%s: %w: %s", command, err, strings.TrimSpace(string(exit.Stderr)))
 	}
 	return string(out), err
 }

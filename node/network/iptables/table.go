@@ -10,6 +10,8 @@ import (
 const (
 	Input      = "INPUT"
 	Forward    = "FORWARD"
+	Prerouting = "PREROUTING"
+	Docker     = "DOCKER"
 	DockerUser = "DOCKER-USER"
 
 	Accept = "ACCEPT"
@@ -18,7 +20,7 @@ const (
 	Return = "RETURN"
 )
 
-// Table holds the chains of the filter table, by name.
+// Table holds the chains of a table, by name.
 type Table map[string]Chain
 
 // Chain is a list of rules. Only built-in chains have a Policy.

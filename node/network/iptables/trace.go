@@ -66,6 +66,22 @@ func (t Table) HasExplicitVerdict(chain string, p Packet) bool {
 	return false
 }
 
+// RulesForPort returns the rules that name a packet's port and may apply to it, in a chain and in those that it calls.
+// It skips Docker's chain. The rules are as `iptables -S` lists them.
+func (t Table) RulesForPort(chain string, p Packet) (found []Rule) {
+	for _, rule := range t[chain].Rules {
+		if rule.Target == Docker || rule.appliesTo(p) == no {
+			continue
+		}
+		if slices.ContainsFunc(rule.Matches, func(m Match) bool { return m.namesPort() && !m.Negated }) {
+			rule.Text = "-A " + chain + " " + rule.Text
+			found = append(found, rule)
+		}
+		found = append(found, t.RulesForPort(rule.Target, p)...)
+	}
+	return found
+}
+
 func (m Match) namesPort() bool {
 	return strings.HasPrefix(m.Option, "--dport") || m.Option == "--ctorigdstport"
 }

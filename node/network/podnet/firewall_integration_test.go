@@ -124,9 +124,16 @@ func TestP18PodAddressesAreClosedToOtherHosts(t *testing.T) {
 	l.run(t, "ip route add 10.96.0.0/16 via 10.9.1.1")
 	a.run(t, "iptables -t nat -A PREROUTING -d 10.96.0.20 -j DNAT --to "+address.String()) // as for a ClusterIP
 	wantClosed(t, l.sandbox, "10.96.0.20:5432")
-	a.editFirewall(t, "-I DOCKER-USER -s 10.9.1.254 -d 10.244.0.0/16 -j ACCEPT")
-	wantOpen(t, l.sandbox, target)
-	wantOpen(t, l.sandbox, "10.96.0.20:5432")
+	a.editFirewall(t, "-P FORWARD ACCEPT") // Docker leaves it so if the host has forwarded before
+	wantClosed(t, l.sandbox, target)
+	wantOpen(t, b.sandbox, target)
+
+	const allow = " -s 10.9.1.254 -d 10.244.0.0/16 -j ACCEPT"
+	for _, chain := range []string{"DOCKER-USER", "FORWARD"} {
+		a.editFirewall(t, "-F DOCKER-USER", "-A "+chain+allow)
+		wantOpen(t, l.sandbox, target)
+		wantOpen(t, l.sandbox, "10.96.0.20:5432")
+	}
 }
 
 func TestP18HostDoesNotBecomeARouter(t *testing.T) {

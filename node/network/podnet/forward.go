@@ -65,7 +65,7 @@ func planForwardCleanup(table iptables.Table, names hostNames) []string {
 func forwardRules(names hostNames) []string {
 	hasMark := func(bit string) string { return "-m connmark --mark " + bit + "/" + bit }
 	return []string{
-		hasMark(unpublishedMark) + " -m conntrack --ctstate NEW -j RETURN",
+		hasMark(unpublishedMark) + " -m conntrack --ctstate NEW -j DROP", // as Docker 28 does under any policy
 		"-i " + names.vethPrefix + "+ -j ACCEPT",
 		"-o " + names.vethPrefix + "+ -j ACCEPT",
 		hasMark(serviceMark) + " -j ACCEPT",                               // from another host to a Pod elsewhere
@@ -81,7 +81,7 @@ func placeJump(table iptables.Table, names hostNames) []string {
 		end++
 	}
 	at := forward.Index(names.forwardChain)
-	if at >= 0 && at < end && !slices.ContainsFunc(forward.Rules[at:end], mayDrop) {
+	if at >= 0 && at < end && !slices.ContainsFunc(forward.Rules[at:end], isOwnersRule) {
 		return nil
 	}
 	isJump := func(r iptables.Rule) bool { return r.Target == names.forwardChain }
@@ -102,10 +102,8 @@ func isDefault(table iptables.Table, r iptables.Rule) bool {
 	return table.Trace(r.Target, iptables.Packet{}) != nil
 }
 
-// mayDrop is false for the chains of all clusters, so that they do not compete for the last place.
-func mayDrop(r iptables.Rule) bool {
-	return r.Target != iptables.Accept && !strings.HasPrefix(r.Target, forwardChainPrefix)
-}
+// isOwnersRule is false for the chains of all clusters, so that they do not compete for the last place.
+func isOwnersRule(r iptables.Rule) bool { return !strings.HasPrefix(r.Target, forwardChainPrefix) }
 
 func deleteJumps(table iptables.Table, names hostNames) []string {
 	return deleteRules(table, iptables.Forward, func(r iptables.Rule) bool { return r.Target == names.forwardChain })
