@@ -52,15 +52,13 @@ func TestPlaceholderHasAValidStore(t *testing.T) {
 }
 
 func TestVerifyAcceptsWhatOnlyANewerVersionCanRead(t *testing.T) {
-	var newerLevel bytes.Buffer
-	if err := Write(&newerLevel, Header{Cluster: "prod"}, testCA, clusterAtLevel(t, object.Level+1)); err != nil {
-		t.Fatal(err)
-	}
-	newerFormat := backupBytes(t)
+	body := backupBytes(t)
+	body = body[:len(body)-trailerSize]
+	newerStore := bytes.Replace(body, []byte("mainstay-snapshot\n\x01"), []byte("mainstay-snapshot\n\x02"), 1)
+	newerFormat := bytes.Clone(body)
 	newerFormat[len(magic)] = format + 1
-	newerFormat = sealed(newerFormat[:len(newerFormat)-trailerSize])
 
-	for name, file := range map[string][]byte{"level": newerLevel.Bytes(), "format": newerFormat} {
+	for name, file := range map[string][]byte{"store": sealed(newerStore), "format": sealed(newerFormat)} {
 		if _, err := read(file); err == nil {
 			t.Errorf("a newer %s was read", name)
 		}
