@@ -298,6 +298,10 @@ func (f *fleet) checkSpoofingFails(t *testing.T, p talkPath) {
 	target := netip.MustParseAddrPort(p.to.address)
 	f.host.Run(t, "ip", "addr", "add", claimed, "dev", "lo")
 	f.host.Run(t, "ip", "route", "add", target.Addr().String(), "via", victim.IP.String())
+	// The owner opens the Pod to other hosts, so that only the source address can stop a packet.
+	rule := "DOCKER-USER -i eth0 -p udp -d " + target.Addr().String() + " -j ACCEPT"
+	victim.Run(t, "sh", "-c", "iptables -I "+rule)
+	defer victim.Run(t, "sh", "-c", "iptables -D "+rule)
 	var receiver *net.UDPConn
 	var err error
 	p.to.do(t, func() { receiver, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(target)) })
