@@ -26,7 +26,7 @@ func localImageProject(release string) map[string]string {
 	return map[string]string{"shop/compose.yaml": fmt.Sprintf(project, release)}
 }
 
-// buildLocalImage builds myapp:1.0. It has an empty VOLUME and a user, which the agent reads from the image.
+// buildLocalImage builds myapp:1.0. It has an empty VOLUME, which the agent reads from the image.
 func (c *cluster) buildLocalImage(t *testing.T, version string) {
 	t.Helper()
 	c.buildImage(t, "myapp:1.0", map[string]string{
@@ -35,10 +35,20 @@ func (c *cluster) buildLocalImage(t *testing.T, version string) {
 	})
 }
 
-func (c *cluster) awaitLocalImageVersion(t *testing.T, script, want string) {
+// mustDocker is like docker, but fails the test if the command fails.
+func (c *cluster) mustDocker(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := c.docker(t, args...)
+	if err != nil {
+		t.Fatalf("docker %v: %v\n%s", args, err, out)
+	}
+	return out
+}
+
+func (c *cluster) awaitLocalImageVersion(t *testing.T, want string) {
 	t.Helper()
 	c.eventually(t, "the service runs version "+want, func() error {
-		got, err := c.tryInService(t, "app", script+"; cat /version")
+		got, err := c.tryInService(t, "app", "cat /version")
 		if err == nil && got != want {
 			err = fmt.Errorf("it runs version %q", got)
 		}
@@ -54,29 +64,19 @@ func TestP5ServiceRestartsAfterItsImageIsGone(t *testing.T) {
 	c.buildLocalImage(t, "one")
 	c.up(t)
 	c.converge(t, c.commit(t, "shop", localImageProject("1")))
-	oldImage, err := c.docker(t, "image", "inspect", "--format", "{{.Id}}", "myapp:1.0")
-	check(t, err)
-	c.buildLocalImage(t, "two")
-	// The engine without containerd's store refuses this, because the image is running.
-	if _, err := c.docker(t, "image", "rm", "--force", oldImage); err != nil {
-		t.Log(err)
-	}
-
+	oldImage := c.mustDocker(t, "image", "inspect", "--format", "{{.Id}}", "myapp:1.0")
 	c.stop(t) // an agent remembers the images that it has seen
-	c.up(t)
-	_, _ = c.tryInService(t, "app", "touch /dev/crashed; killall sleep") // the exit may kill the command
-	c.awaitLocalImageVersion(t, "set -e; [ ! -e /dev/crashed ]", "one")
+	c.buildLocalImage(t, "two")
+	// BuildKit drops the old image by itself. The classic builder keeps it, and only a stopped container lets it go.
+	c.mustDocker(t, "stop", c.mustDocker(t, "ps", "--quiet", "--filter", "label=life=app"))
+	c.mustDocker(t, "image", "rm", "--force", oldImage)
 
-	sandbox, err := c.docker(t, "ps", "--quiet", "--filter", "name=ms_POD_app")
-	check(t, err)
-	_, err = c.docker(t, "rm", "--force", sandbox)
-	check(t, err)
-	c.eventually(t, "the service runs in a new sandbox", func() error {
-		_, err := c.tryInService(t, "app", "ip link show eth0")
-		return err
-	})
-	c.converge(t, c.commit(t, "update", localImageProject("2")))
-	c.awaitLocalImageVersion(t, "true", "two")
+	c.up(t)
+	c.awaitLocalImageVersion(t, "one")
+
+	// A container cannot move to a new sandbox, so it is created again, from the image that has the tag now.
+	c.mustDocker(t, "rm", "--force", c.mustDocker(t, "ps", "--quiet", "--filter", "name=ms_POD_app"))
+	c.awaitLocalImageVersion(t, "two")
 }
 
 // P6: a prune, or the owner, removes the tag of a running service.
@@ -85,22 +85,16 @@ func TestP6ServiceOutlivesTheTagOfItsImage(t *testing.T) {
 	c := newCluster(t, defaultSettings())
 	c.host.BusyboxImage(t, "busybox:1")
 	c.buildLocalImage(t, "one")
-	docker := func(args ...string) {
-		t.Helper()
-		if out, err := c.docker(t, args...); err != nil {
-			t.Fatalf("docker %v: %v\n%s", args, err, out)
-		}
-	}
 	c.up(t)
 	c.converge(t, c.commit(t, "shop", localImageProject("1")))
 	if testhost.UsesCurrentEngine() { // an older one removes the tags of any container
-		docker("tag", "myapp:1.0", "myapp:latest")
-		docker("system", "prune", "--all", "--force")
-		docker("image", "inspect", "myapp:1.0")
+		c.mustDocker(t, "tag", "myapp:1.0", "myapp:latest")
+		c.mustDocker(t, "system", "prune", "--all", "--force")
+		c.mustDocker(t, "image", "inspect", "myapp:1.0")
 	}
 
-	docker("tag", "myapp:1.0", "myapp:latest")
-	docker("image", "rm", "myapp:1.0")
+	c.mustDocker(t, "tag", "myapp:1.0", "myapp:latest")
+	c.mustDocker(t, "image", "rm", "myapp:1.0")
 	c.eventually(t, "the node has noticed", func() error {
 		if findLine(c.mainstay(t, "get", "nodes", "-o", "json"), "myapp:1.0") == nil {
 			return errors.New("it still lists the tag")
@@ -114,6 +108,6 @@ func TestP6ServiceOutlivesTheTagOfItsImage(t *testing.T) {
 		t.Errorf("containers were touched:\n%s", diff)
 	}
 
-	docker("tag", "myapp:latest", "myapp:1.0")
+	c.mustDocker(t, "tag", "myapp:latest", "myapp:1.0")
 	c.converge(t, update)
 }
