@@ -153,23 +153,19 @@ func missedRule(table iptables.Table, p iptables.Packet, host []hostAddress) *ip
 	return nil
 }
 
-// describeSkippedNAT returns a sentence about the first published port for which the owner has a rule in the nat table.
-// Docker's ports pass such a rule. Ours are translated in a table of their own, so the rule cannot close them, and a
-// mark that it sets may be missing.
-func describeSkippedNAT(nat, filter iptables.Table, published []flow) []string {
+// describeDiversions returns a sentence about the first published port that a rule of the nat table keeps visitors
+// from. That may be a mistake: under Docker, a port that such a rule skips is still served by a proxy.
+func describeDiversions(nat, filter iptables.Table, published []flow) []string {
 	for _, f := range published {
 		arriving := newConnection(f.port, f.packet.Source, f.packet.In)
-		for _, rule := range nat.RulesForPort(iptables.Prerouting, arriving) {
-			advice := fmt.Sprintf("close the port in %s instead", iptables.DockerUser)
-			switch {
-			case strings.HasSuffix(rule.Target, "MARK"):
-				advice = "move the rule to the mangle table"
-			case strings.HasSuffix(rule.Target, "LOG") || isClosedOnPurpose(filter, f):
-				continue
-			}
-			const format = "published port %s may skip the rule `%s` of the nat table: %s"
-			return []string{fmt.Sprintf(format, f.port, rule.Text, advice)}
+		arriving.IsForHost = true
+		rule := nat.Diversion(arriving)
+		if rule == "" || isClosedOnPurpose(filter, f) {
+			continue
 		}
+		const format = "the rule `%s` of the nat table blocks %s at port %s: " +
+			"exempt the port from that rule, or close it in %s if that is intended"
+		return []string{fmt.Sprintf(format, rule, f.text, f.port, iptables.DockerUser)}
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func publishedFindings(rules string, natRules ...string) string {
 		";-A DOCKER-USER -j RETURN;-A FORWARD -o mv+ -j ACCEPT"
 	table := iptables.Parse(strings.ReplaceAll(rules, ";", "\n"))
 	found := slices.Concat(describeDrops(iptables.IPv4, table, flows), describeExposure(table, flows, host))
-	found = append(found, describeSkippedNAT(iptables.Parse(strings.Join(natRules, "\n")), table, flows)...)
+	found = append(found, describeDiversions(iptables.Parse(strings.Join(natRules, "\n")), table, flows)...)
 	return strings.Join(found, "; ")
 }
 
@@ -94,23 +94,34 @@ func TestRulesForOtherContainersExposeNothing(t *testing.T) {
 
 func TestP15RuleInTheNATTableIsReported(t *testing.T) {
 	const (
+		docker    = "-A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER"
 		closes    = "-A PREROUTING ! -s 10.0.0.0/24 -i eth0 -p tcp -m tcp --dport 8080 -j RETURN"
-		marks     = "-A own -p tcp -m tcp --dport 8080 -j MARK --set-xmark 0x5/0xffffffff"
-		skips     = "published port 8080/tcp may skip the rule `"
-		wantClose = skips + closes + "` of the nat table: close the port in DOCKER-USER instead"
-		wantMove  = skips + marks + "` of the nat table: move the rule to the mangle table"
+		closesAll = "-A PREROUTING -i eth0 -m addrtype --dst-type LOCAL -j ACCEPT"
+		redirects = "-A own -p tcp -m tcp --dport 8080 -j REDIRECT --to-ports 81"
+		callsOwn  = "-A PREROUTING -j own"
 	)
-	for name, tc := range map[string]struct{ nat, filter, want string }{
-		"closes":             {nat: closes, want: wantClose},
-		"closed as advised":  {nat: closes, filter: inUser + match8080 + " -j DROP"},
-		"marks":              {nat: "-A PREROUTING -j own\n" + marks, want: wantMove},
-		"only logs":          {nat: "-A PREROUTING -p tcp -m tcp --dport 8080 -j LOG"},
-		"another port":       {nat: "-A PREROUTING -p tcp -m tcp --dport 80 -j RETURN"},
-		"a port on loopback": {nat: "-A PREROUTING -p tcp -m tcp --dport 9090 -j RETURN"},
-		"Docker's":           {nat: "-A PREROUTING -j DOCKER\n-A DOCKER -p tcp -m tcp --dport 8080 -j DNAT"},
+	for name, tc := range map[string]struct {
+		nat             []string
+		filter, culprit string
+	}{
+		"closes":             {nat: []string{closes, docker}, culprit: closes},
+		"closes every port":  {nat: []string{closesAll, docker}, culprit: closesAll},
+		"redirects":          {nat: []string{docker, callsOwn, redirects}, culprit: redirects},
+		"closed as advised":  {nat: []string{closes, docker}, filter: inUser + match8080 + " -j DROP"},
+		"after Docker":       {nat: []string{docker, closes}},
+		"leaves its chain":   {nat: []string{callsOwn, docker, "-A own -j RETURN", redirects}},
+		"marks":              {nat: []string{"-A PREROUTING -j MARK --set-xmark 0x5/0xffffffff", docker}},
+		"another port":       {nat: []string{"-A PREROUTING -p tcp -m tcp --dport 80 -j RETURN", docker}},
+		"a port on loopback": {nat: []string{"-A PREROUTING -p tcp -m tcp --dport 9090 -j RETURN", docker}},
+		"Docker's":           {nat: []string{docker, "-A DOCKER -p tcp -m tcp --dport 8080 -j DNAT"}},
 	} {
-		if got := publishedFindings(tc.filter, tc.nat); got != tc.want {
-			t.Errorf("%s:\ngot  %q\nwant %q", name, got, tc.want)
+		want := ""
+		if tc.culprit != "" {
+			want = "the rule `" + tc.culprit + "` of the nat table blocks visitors of Pods at port 8080/tcp: " +
+				"exempt the port from that rule, or close it in DOCKER-USER if that is intended"
+		}
+		if got := publishedFindings(tc.filter, tc.nat...); got != want {
+			t.Errorf("%s:\ngot  %q\nwant %q", name, got, want)
 		}
 	}
 }

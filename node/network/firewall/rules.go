@@ -42,7 +42,7 @@ func (p *prober) traceRules(ctx context.Context, all netip.Prefix) {
 	dropped := describeDrops(iptables.IPv4, table, slices.Concat(visitors, published, internal))
 	exposed := describeExposure(table, published, host)
 	if len(published) > 0 {
-		exposed = append(exposed, describeSkippedNAT(p.listRules(ctx, iptables.IPv4.ListNAT), table, published)...)
+		dropped = append(dropped, describeDiversions(p.listRules(ctx, iptables.IPv4.ListNAT), table, published)...)
 	}
 	if served.hasIPv6 {
 		visitors = served.visitorFlows(outsideIPv6, routeTo)

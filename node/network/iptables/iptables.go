@@ -1,5 +1,5 @@
-// Package iptables reads and edits the host's filter table, which belongs to Docker and to the host's owner. It runs
-// the same programs as they do, so it works with either backend. Start at Program.List.
+// Package iptables reads and edits the host's filter and nat tables, which belong to Docker and to the host's owner. It
+// runs the same programs as they do, so it works with either backend. Start at Program.List.
 package iptables
 
 import (
@@ -46,12 +46,22 @@ func (p Program) list(ctx context.Context, options ...string) (Table, error) {
 	return Parse(out), err
 }
 
-// Apply runs commands such as "-A FORWARD -j ACCEPT" in one transaction.
+// Apply runs commands such as "-A FORWARD -j ACCEPT" on the filter table, in one transaction.
 func (p Program) Apply(ctx context.Context, commands []string) error {
+	return p.apply(ctx, "filter", commands)
+}
+
+// ApplyNAT is like Apply for the nat table.
+func (p Program) ApplyNAT(ctx context.Context, commands []string) error {
+	return p.apply(ctx, "nat", commands)
+}
+
+func (p Program) apply(ctx context.Context, table string, commands []string) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	_, err := run(ctx, string(p)+"-restore", "*filter\n"+strings.Join(commands, "\n")+"\nCOMMIT\n", "--noflush")
+	input := "*" + table + "\n" + strings.Join(commands, "\n") + "\nCOMMIT\n"
+	_, err := run(ctx, string(p)+"-restore", input, "--noflush")
 	return err
 }
 

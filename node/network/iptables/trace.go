@@ -23,6 +23,7 @@ type Packet struct {
 	State               string
 	// PublishedPort is the port that the client has connected to, or 0 if the destination is not translated.
 	PublishedPort int
+	IsForHost     bool // the destination is one of the host's addresses
 	// AnyClient lets the packet pass every rule that opens its Port by number, whichever clients that is for.
 	AnyClient bool
 }
@@ -66,22 +67,6 @@ func (t Table) HasExplicitVerdict(chain string, p Packet) bool {
 	return false
 }
 
-// RulesForPort returns the rules that name a packet's port and may apply to it, in a chain and in those that it calls.
-// It skips Docker's chain. The rules are as `iptables -S` lists them.
-func (t Table) RulesForPort(chain string, p Packet) (found []Rule) {
-	for _, rule := range t[chain].Rules {
-		if rule.Target == Docker || rule.appliesTo(p) == no {
-			continue
-		}
-		if slices.ContainsFunc(rule.Matches, func(m Match) bool { return m.namesPort() && !m.Negated }) {
-			rule.Text = "-A " + chain + " " + rule.Text
-			found = append(found, rule)
-		}
-		found = append(found, t.RulesForPort(rule.Target, p)...)
-	}
-	return found
-}
-
 func (m Match) namesPort() bool {
 	return strings.HasPrefix(m.Option, "--dport") || m.Option == "--ctorigdstport"
 }
@@ -108,7 +93,7 @@ func (t Table) walk(path []string, p Packet) (result outcome) {
 		if o.mayPass {
 			return o
 		}
-		leaves := rule.IsGoto || rule.Target == Return
+		leaves := rule.leavesChain()
 		result.mayReturn = result.mayReturn || leaves && o.mayReturn
 		if applies == yes && (leaves || !o.mayReturn) {
 			if result.block = o.block; o.block != nil {
@@ -167,6 +152,8 @@ func (m Match) holdsFor(p Packet) (holds, isKnown bool) {
 		return matchAddress(m.Value, p.Source)
 	case "-d":
 		return matchAddress(m.Value, p.Destination)
+	case "--dst-type":
+		return m.Value == "LOCAL", p.IsForHost
 	case "-p":
 		return m.Value == p.Protocol, p.Protocol != ""
 	case "--ctorigdstport":

@@ -80,11 +80,69 @@ func TestP18OwnersFirewallRulesComeFirst(t *testing.T) {
 				a.editFirewall(t, commands...)
 				wantOpen(t, l.sandbox, "10.9.1.1:8081")
 				wantClosed(t, l.sandbox, "10.9.1.1:8080")
-				if again := planForwardRules(iptables.Parse(a.run(t, "iptables -S")), names); len(again) > 0 {
+				again := planForwardRules(iptables.Parse(a.run(t, "iptables -S")), names, forwardRules(names))
+				if len(again) > 0 {
 					t.Errorf("each sync runs %q", again)
 				}
 				in(t, a.ns, func() { check(t, a.Cleanup(t.Context())) })
 				if left := a.run(t, "iptables -S"); strings.Contains(strings.ToLower(left), "mainstay") {
+					t.Errorf("the cleanup leaves:\n%s", left)
+				}
+			})
+		}
+	})
+}
+
+func TestP18OwnersNATRulesComeFirst(t *testing.T) {
+	const docker = "-A PREROUTING -m addrtype --dst-type LOCAL -j DOCKER"
+	const port = " -i eth0 -p tcp --dport 8080"
+	names := namesForCluster("lab")
+	cases := map[string]struct{ nat, filter []string }{
+		"RETURN":            {nat: []string{"-I PREROUTING" + port + " -j RETURN"}},
+		"ACCEPT in a chain": {nat: []string{"-N own", "-A own" + port + " -j ACCEPT", "-I PREROUTING -j own"}},
+		"mark": {
+			nat: []string{"-I PREROUTING -p tcp --dport 8081 -j CONNMARK --set-mark 5"},
+			filter: []string{
+				"-I DOCKER-USER -i eth0 -m conntrack --ctstate NEW -m connmark ! --mark 5 -j DROP",
+			},
+		},
+	}
+	onBothBackends(t, func(t *testing.T) {
+		for name, tc := range cases {
+			t.Run(name, func(t *testing.T) {
+				l := newLab(t)
+				a := l.host(t, 1)
+				a.dropForwarded(t)
+				editNAT := func(commands ...string) {
+					in(t, a.ns, func() { check(t, iptables.IPv4.ApplyNAT(t.Context(), commands)) })
+					check(t, a.sync())
+				}
+				editNAT("-N DOCKER", docker)
+				// This is the chain of an earlier release. Of chains with one priority, the newest comes first.
+				in(t, a.ns, func() { check(t, a.Cleanup(t.Context())) })
+				a.run(t, "nft add table ip "+names.gateway+" ; add chain ip "+names.gateway+
+					" prerouting { type nat hook prerouting priority dstnat ; }")
+				ports := []HostPort{{HostPort: 8080, Port: 80}, {HostPort: 8081, Port: 80}}
+				web, _ := a.attachSandbox(t, "web", ports...)
+				serve(t, web.ns, ":80")
+
+				editNAT(tc.nat...)
+				a.editFirewall(t, tc.filter...)
+				wantOpen(t, l.sandbox, "10.9.1.1:8081")
+				wantClosed(t, l.sandbox, "10.9.1.1:8080")
+				wantOpen(t, web, "10.9.1.1:8080")
+
+				editNAT(strings.Replace(docker, "-A", "-D", 1), docker) // as when the engine restarts
+				wantOpen(t, l.sandbox, "10.9.1.1:8081")
+				wantClosed(t, l.sandbox, "10.9.1.1:8080")
+
+				a.editFirewall(t, "-F DOCKER-USER")
+				editNAT("-F PREROUTING")
+				wantOpen(t, l.sandbox, "10.9.1.1:8080")
+
+				editNAT(docker, "-I PREROUTING -j RETURN")
+				in(t, a.ns, func() { check(t, a.Cleanup(t.Context())) })
+				if left := a.run(t, "iptables -t nat -S"); strings.Contains(left, commentPrefix) {
 					t.Errorf("the cleanup leaves:\n%s", left)
 				}
 			})

@@ -12,37 +12,43 @@ import (
 // serviceMark is the bit of connections that node/network/proxy has translated for a Service; see DESIGN.md.
 const serviceMark = "0x4000"
 
+// commentPrefix starts the comment of our rules in the chains of others.
+const commentPrefix = "mainstay "
+
 // ensureForwardRules exempts the cluster's traffic from the policy of FORWARD, which Docker sets to DROP. The rules of
 // the host's owner come first. See DESIGN.md.
-func (n *Network) ensureForwardRules(ctx context.Context, program iptables.Program) error {
-	return n.editFilterTable(ctx, program, planForwardRules)
+func ensureForwardRules(ctx context.Context, program iptables.Program, names hostNames, rules []string) error {
+	return editFilterTable(ctx, program, names, func(table iptables.Table) []string {
+		return planForwardRules(table, names, rules)
+	})
 }
 
 // removeForwardRules removes what ensureForwardRules added.
-func (n *Network) removeForwardRules(ctx context.Context, program iptables.Program) error {
-	return n.editFilterTable(ctx, program, planForwardCleanup)
+func removeForwardRules(ctx context.Context, program iptables.Program, names hostNames) error {
+	return editFilterTable(ctx, program, names, func(table iptables.Table) []string {
+		return planForwardCleanup(table, names)
+	})
 }
 
-func (n *Network) editFilterTable(
-	ctx context.Context, program iptables.Program, plan func(iptables.Table, hostNames) []string,
+func editFilterTable(
+	ctx context.Context, program iptables.Program, names hostNames, plan func(iptables.Table) []string,
 ) error {
 	table, err := program.List(ctx)
 	if err == nil {
-		err = program.Apply(ctx, plan(table, n.names))
+		err = program.Apply(ctx, plan(table))
 	}
 	if err != nil {
-		return fmt.Errorf("update chain %s: %w", n.names.forwardChain, err)
+		return fmt.Errorf("update chain %s: %w", names.forwardChain, err)
 	}
 	return nil
 }
 
 // planForwardRules returns the commands that put the cluster's chain in place. There are none while FORWARD does not
 // call DOCKER-USER: then Docker drops nothing, or the owner's rules would be skipped.
-func planForwardRules(table iptables.Table, names hostNames) (commands []string) {
+func planForwardRules(table iptables.Table, names hostNames, rules []string) (commands []string) {
 	if table[iptables.Forward].Index(iptables.DockerUser) < 0 {
 		return nil
 	}
-	rules := forwardRules(names)
 	hasText := func(r iptables.Rule, text string) bool { return r.Text == text }
 	if !slices.EqualFunc(table[names.forwardChain].Rules, rules, hasText) {
 		commands = append(commands, ":"+names.forwardChain+" - [0:0]") // creates or empties it
@@ -61,17 +67,22 @@ func planForwardCleanup(table iptables.Table, names hostNames) []string {
 	return commands
 }
 
-// forwardRules returns the rules of the cluster's chain, as iptables lists them.
-func forwardRules(names hostNames) []string {
-	hasMark := func(bit string) string { return "-m connmark --mark " + bit + "/" + bit }
-	return []string{
+// forwardRules returns the rules of the cluster's chain, as iptables lists them. Traffic that is not from this node's
+// Pods also has to pass the rules in drops.
+func forwardRules(names hostNames, drops ...string) []string {
+	fromPods := []string{
 		hasMark(unpublishedMark) + " -m conntrack --ctstate NEW -j DROP", // as Docker 28 does under any policy
 		"-i " + names.vethPrefix + "+ -j ACCEPT",
+	}
+	fromOthers := []string{
 		"-o " + names.vethPrefix + "+ -j ACCEPT",
 		hasMark(serviceMark) + " -j ACCEPT",                               // from another host to a Pod elsewhere
 		"-i " + names.wireGuard + " -o " + names.wireGuard + " -j ACCEPT", // between nodes without a direct tunnel
 	}
+	return slices.Concat(fromPods, drops, fromOthers)
 }
+
+func hasMark(bit string) string { return "-m connmark --mark " + bit + "/" + bit }
 
 // placeJump returns the commands that make FORWARD call the cluster's chain right before its default applies.
 func placeJump(table iptables.Table, names hostNames) []string {
@@ -111,8 +122,12 @@ func deleteJumps(table iptables.Table, names hostNames) []string {
 
 // deleteOldRules deletes what earlier releases put above the owner's rules. A saved rule set can bring them back.
 func deleteOldRules(table iptables.Table, names hostNames) []string {
-	isOld := func(r iptables.Rule) bool { return r.Comment == "mainstay "+names.gateway }
-	return deleteRules(table, iptables.DockerUser, isOld)
+	return deleteRules(table, iptables.DockerUser, names.ownsRule)
+}
+
+// ownsRule reports whether a rule in a chain of others is this cluster's.
+func (names hostNames) ownsRule(r iptables.Rule) bool {
+	return r.Comment == commentPrefix+names.gateway
 }
 
 func deleteRules(table iptables.Table, chain string, isOurs func(iptables.Rule) bool) (commands []string) {

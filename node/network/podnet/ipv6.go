@@ -76,7 +76,7 @@ func (n *Network) EnableIPv6(ctx context.Context, visit VisitSandbox) error {
 	if err := enableIPv6Forwarding(); err != nil {
 		return err
 	}
-	rulesErr := n.ensureForwardRules(ctx, iptables.IPv6)
+	rulesErr := ensureForwardRules(ctx, iptables.IPv6, n.names, forwardRules(n.names))
 	n.config.IPv6.set(true)
 	links, err := n.listPodLinks()
 	errs := []error{rulesErr, err}

@@ -130,7 +130,7 @@ func (n *Network) removeIPv6(ctx context.Context) error {
 	if err := disableIPv6Forwarding(); err != nil {
 		return err
 	}
-	if err := n.removeForwardRules(ctx, iptables.IPv6); err != nil {
+	if err := removeForwardRules(ctx, iptables.IPv6, n.names); err != nil {
 		return err
 	}
 	return nft.Remove(ctx, n.IPv6Table())

@@ -22,8 +22,6 @@ import (
 
 	"github.com/vishvananda/netlink"
 	corev1 "k8s.io/api/core/v1"
-
-	"github.com/mainstay-cluster/mainstay/node/network/iptables"
 )
 
 // Config configures a Network.
@@ -348,7 +346,7 @@ func (n *Network) Sync(ctx context.Context, sandboxes []Sandbox) error {
 		err,
 		n.learnServices(sandboxes),
 		n.resyncPeers(ctx),
-		n.ensureForwardRules(ctx, iptables.IPv4),
+		syncIPv4Rules(ctx, n.names),
 	)
 }
 
@@ -381,6 +379,6 @@ func (n *Network) Cleanup(ctx context.Context) error {
 	n.peersMu.Lock()
 	errs = append(errs, n.removeEncryption(ctx))
 	n.peersMu.Unlock()
-	errs = append(errs, n.nat.deleteTable(ctx), n.removeForwardRules(ctx, iptables.IPv4))
+	errs = append(errs, n.nat.deleteTable(ctx), removeIPv4Rules(ctx, n.names))
 	return errors.Join(errs...)
 }

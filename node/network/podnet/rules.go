@@ -59,6 +59,10 @@ func (t *natTable) ensureChains(tx *knftables.Transaction) {
 	addBridgeSet(tx)
 	tx.Add(&knftables.Chain{Name: "hostports"})
 	tx.Flush(&knftables.Chain{Name: "hostports"})
+	// Earlier releases translated in this chain, before the owner's rules. Deleting a missing chain would fail.
+	tx.Add(&knftables.Chain{Name: "prerouting"})
+	tx.Flush(&knftables.Chain{Name: "prerouting"})
+	tx.Delete(&knftables.Chain{Name: "prerouting"})
 	bases := baseChains
 	if t.config.Isolation != nil {
 		bases = slices.Concat(baseChains, isolationChains)
@@ -96,7 +100,7 @@ type baseChain struct {
 }
 
 var baseChains = []baseChain{
-	{"prerouting", knftables.NATType, knftables.PreroutingHook, knftables.DNATPriority},
+	{"inbound", knftables.NATType, knftables.PreroutingHook, knftables.DNATPriority + "+1"}, // after the owner's rules
 	{"output", knftables.NATType, knftables.OutputHook, knftables.DNATPriority},
 	{"sources", knftables.NATType, knftables.PostroutingHook, knftables.SNATPriority + "-1"},
 	{"postrouting", knftables.NATType, knftables.PostroutingHook, knftables.SNATPriority},
@@ -122,8 +126,8 @@ func (t *natTable) chains() map[string][]string {
 	const invalid = "ct state invalid meta l4proto tcp "
 	chains := map[string][]string{
 		// A neighbour can send packets for 127.0.0.1 here, and the kernel would drop them only if untranslated.
-		"prerouting": {"ip daddr != 127.0.0.0/8 " + local},
-		"output":     {local},
+		"inbound": {"ip daddr != 127.0.0.0/8 " + local},
+		"output":  {local},
 		"hostports": {
 			// A Pod with host port 53 must not get the queries for the node's DNS.
 			"ip daddr " + gateway(t.config.PodCIDR).String() + " meta l4proto { tcp, udp } th dport 53 return",

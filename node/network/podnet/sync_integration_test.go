@@ -27,7 +27,7 @@ func TestSyncCorrectsDrift(t *testing.T) {
 	for _, tc := range []struct{ name, damage string }{
 		{"table removed", "nft delete table ip " + n.Name()},
 		{"table dormant", "nft add table ip " + n.Name() + " { flags dormant ; }"},
-		{"chain flushed", "nft flush chain ip " + n.Name() + " prerouting"},
+		{"chain flushed", "nft flush chain ip " + n.Name() + " inbound"},
 		{"host ports flushed", "nft flush map ip " + n.Name() + " " + mapHostPorts},
 		{"rule replaced", "nft flush chain" + output + "; add rule" + output + "counter"},
 		{"host port redirected", "nft delete" + ports + "} ; add" + ports + ": " + clientAddress.String() + " . 80 }"},

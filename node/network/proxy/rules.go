@@ -3,6 +3,7 @@ package proxy
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"sigs.k8s.io/knftables"
@@ -116,16 +117,22 @@ type baseChain struct {
 	rules    []string
 }
 
-var jumpTranslate = []string{"jump translate"}
+var (
+	jumpTranslate = []string{"jump translate"}
+	// translateForPods keeps the owner's rules in the nat table from redirecting what Pods send to a ClusterIP. All other
+	// connections pass those rules first, as they do for Docker's ports.
+	translateForPods = []string{fromPods + "fib daddr type != local jump translate"}
+	translateOrYield = slices.Concat(jumpTranslate, yieldPreroutingRules)
+)
 
 var baseChains = []baseChain{
-	{"nat-prerouting", knftables.NATType, knftables.PreroutingHook, knftables.DNATPriority, jumpTranslate},
+	{"nat-prerouting", knftables.NATType, knftables.PreroutingHook, knftables.DNATPriority, translateForPods},
 	{"nat-output", knftables.NATType, knftables.OutputHook, "-100", jumpTranslate},
-	// A packet in flight while the table changes may match nothing in the chains above. These chains repeat the lookup
-	// in the new content.
+	// A packet in flight while the table changes may match nothing in one chain. So each lookup is repeated in the next
+	// chain, which sees the new content.
 	{"nat-prerouting-again", knftables.NATType, knftables.PreroutingHook, knftables.DNATPriority + "+1", jumpTranslate},
 	{"nat-output-again", knftables.NATType, knftables.OutputHook, "-99", jumpTranslate},
-	{"nat-prerouting-last", knftables.NATType, knftables.PreroutingHook, priorityLast, yieldPreroutingRules},
+	{"nat-prerouting-last", knftables.NATType, knftables.PreroutingHook, priorityLast, translateOrYield},
 	{"nat-prerouting-last-again", knftables.NATType, knftables.PreroutingHook, priorityLastAgain, yieldPreroutingRules},
 	{"nat-output-last", knftables.NATType, knftables.OutputHook, "-98", yieldOutputRules},
 	{"nat-output-last-again", knftables.NATType, knftables.OutputHook, "-97", yieldOutputRules},
