@@ -27,7 +27,7 @@ const dockerDNSRules = `table ip mainstay-dns {
 `
 
 // forwardDockerDNS adds dockerDNSRules to a new sandbox that asks for them.
-func (n *Network) forwardDockerDNS(ctx context.Context, s Sandbox, ns netns.NsHandle) error {
+func (v *vethPairs) forwardDockerDNS(ctx context.Context, s Sandbox, ns netns.NsHandle) error {
 	if !s.DockerDNS {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (n *Network) forwardDockerDNS(ctx context.Context, s Sandbox, ns netns.NsHa
 			return err
 		}
 		nft := exec.CommandContext(ctx, "nft", "-f", "-")
-		nft.Stdin = strings.NewReader(fmt.Sprintf(dockerDNSRules, gateway(n.config.PodCIDR)))
+		nft.Stdin = strings.NewReader(fmt.Sprintf(dockerDNSRules, gateway(v.config.PodCIDR)))
 		if output, err := nft.CombinedOutput(); err != nil {
 			return fmt.Errorf("forward 127.0.0.11 in the sandbox: nft: %w: %s", err, output)
 		}

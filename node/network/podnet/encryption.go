@@ -39,51 +39,39 @@ func encryptedSource(podCIDR netip.Prefix, self Peer, hostNets hostNetworks) net
 	return gateway(podCIDR)
 }
 
-// applyEncrypted routes all peers through the WireGuard device. Without the device, nothing is sent to them.
-func (n *Network) applyEncrypted(
-	ctx context.Context, p routePlan, hostNets hostNetworks, routed map[netip.Prefix]netlink.Route,
-) error {
-	n.mayBeEncrypted = true
-	errs := []error{n.syncEncryptionTable(ctx, p), n.nat.setSources(ctx, n.sourceElements(p, hostNets))}
-	device, err := n.prepareWireGuard()
-	if err != nil || device == 0 {
-		p.routes = nil
-	} else {
-		errs = append(errs, n.ensureRules(hostNets))
-	}
-	return errors.Join(append(errs,
-		err,
-		n.ensureRoutes(p, device, routed),
-		n.ensureNodeRoutes(p, device),
-		n.pruneTunnel(p, 0),
-	)...)
+// encryptedRouting sends packets for other nodes into the WireGuard device.
+type encryptedRouting struct {
+	*kernel
+	mayBeEncrypted bool            // false once the rules are known to be gone
+	table          encryptionTable // as last written
+	fingerprint    string
 }
 
 // prepareWireGuard makes the device ready for routes and returns its index, or 0 if it is missing or down.
-func (n *Network) prepareWireGuard() (index int, err error) {
-	link, err := n.handle.LinkByName(n.names.wireGuard)
+func (e *encryptedRouting) prepareWireGuard() (index int, err error) {
+	link, err := e.handle.LinkByName(e.names.wireGuard)
 	if isLinkNotFound(err) || err == nil && link.Attrs().Flags&net.FlagUp == 0 {
 		return 0, nil
 	}
 	if err == nil {
-		err = n.addGatewayAddress(link)
+		err = e.addGatewayAddress(link)
 	}
 	if err == nil {
 		// Reverse path filtering must see the mark, or it would drop packets from nodes' addresses.
-		_, err = swapSysctl("/proc/sys/net/ipv4/conf/"+n.names.wireGuard+"/src_valid_mark", "0", "1")
+		_, err = swapSysctl("/proc/sys/net/ipv4/conf/"+e.names.wireGuard+"/src_valid_mark", "0", "1")
 	}
 	if err != nil {
-		return 0, fmt.Errorf("set up %s: %w", n.names.wireGuard, err)
+		return 0, fmt.Errorf("set up %s: %w", e.names.wireGuard, err)
 	}
 	return link.Attrs().Index, nil
 }
 
 // nodeAddresses returns the addresses of other nodes that can be reached through WireGuard.
-func (n *Network) nodeAddresses(p routePlan) map[netip.Addr]bool {
+func (e *encryptedRouting) nodeAddresses(p routePlan) map[netip.Addr]bool {
 	addresses := map[netip.Addr]bool{}
 	for _, route := range p.routes {
 		address := route.Address
-		if address.Is4() && address != p.self.Address && !n.config.ClusterCIDR.Contains(address) {
+		if address.Is4() && address != p.self.Address && !e.config.ClusterCIDR.Contains(address) {
 			addresses[address] = true
 		}
 	}
@@ -91,30 +79,30 @@ func (n *Network) nodeAddresses(p routePlan) map[netip.Addr]bool {
 }
 
 // ensureNodeRoutes fills the routing table that leads marked packets to other nodes' own addresses.
-func (n *Network) ensureNodeRoutes(p routePlan, device int) error {
+func (e *encryptedRouting) ensureNodeRoutes(p routePlan, device int) error {
 	present, err := dump(func() ([]netlink.Route, error) {
-		filter := &netlink.Route{Table: n.names.routingTable()}
-		return n.handle.RouteListFiltered(netlink.FAMILY_V4, filter, netlink.RT_FILTER_TABLE)
+		filter := &netlink.Route{Table: e.names.routingTable()}
+		return e.handle.RouteListFiltered(netlink.FAMILY_V4, filter, netlink.RT_FILTER_TABLE)
 	})
 	if err != nil {
 		return fmt.Errorf("list the routes to other nodes: %w", err)
 	}
 	var errs []error
 	hop := nextHop{link: device, source: p.encryptedSource}
-	missing := n.nodeAddresses(p)
+	missing := e.nodeAddresses(p)
 	for _, route := range present {
 		prefix, _ := prefixOf(route.Dst)
 		if !missing[prefix.Addr()] {
-			errs = append(errs, n.removeRoute(prefix, route))
+			errs = append(errs, e.removeRoute(prefix, route))
 		} else if nextHopOf(route) == hop {
 			delete(missing, prefix.Addr())
 		}
 	}
 	for address := range missing {
-		route := n.markRoute(hop.route(singleIPPrefix(address)))
-		route.Table = n.names.routingTable()
-		if err := n.handle.RouteReplace(route); err != nil {
-			errs = append(errs, fmt.Errorf("route %s to %s: %w", address, n.names.wireGuard, err))
+		route := e.markRoute(hop.route(singleIPPrefix(address)))
+		route.Table = e.names.routingTable()
+		if err := e.handle.RouteReplace(route); err != nil {
+			errs = append(errs, fmt.Errorf("route %s to %s: %w", address, e.names.wireGuard, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -122,38 +110,38 @@ func (n *Network) ensureNodeRoutes(p routePlan, device int) error {
 
 // routingRules returns the rules that lead to the table of ensureNodeRoutes. The last one is for Pods' packets
 // while nftables has been flushed, and nothing marks them.
-func (n *Network) routingRules() []*netlink.Rule {
+func (e *encryptedRouting) routingRules() []*netlink.Rule {
 	rule := func(priority int) *netlink.Rule {
 		r := netlink.NewRule()
 		r.Family = netlink.FAMILY_V4
 		r.Priority = priority
-		r.Table = n.names.routingTable()
+		r.Table = e.names.routingTable()
 		r.Protocol = routeProtocol
 		return r
 	}
 	marked := rule(markedRulePriority)
-	marked.Mark = n.names.mark()
+	marked.Mark = e.names.mark()
 	marked.Mask = new(uint32(markMask))
 	unmarked := rule(markedRulePriority + 1)
 	unmarked.Mask = marked.Mask
-	if n.config.PodCIDR.IsValid() { // otherwise it is only deleted, for which the priority is enough
-		unmarked.Src = ipNet(n.config.PodCIDR.Masked())
+	if e.config.PodCIDR.IsValid() { // otherwise it is only deleted, for which the priority is enough
+		unmarked.Src = ipNet(e.config.PodCIDR.Masked())
 	}
 	return []*netlink.Rule{marked, rule(fallbackRulePriority), unmarked}
 }
 
-func (n *Network) ensureRules(hostNets hostNetworks) error {
-	rules := n.routingRules()
+func (e *encryptedRouting) ensureRules(hostNets hostNetworks) error {
+	rules := e.routingRules()
 	// The filter would consult the last rule, and drop another host's packets to a host port.
 	if slices.ContainsFunc(hostNets.addresses, hasStrictReversePathFilter) {
 		last := len(rules) - 1
-		if err := n.deleteRule(rules[last]); err != nil {
+		if err := e.deleteRule(rules[last]); err != nil {
 			return err
 		}
 		rules = rules[:last]
 	}
 	for _, rule := range rules {
-		if err := n.handle.RuleAdd(rule); err != nil && !errors.Is(err, os.ErrExist) {
+		if err := e.handle.RuleAdd(rule); err != nil && !errors.Is(err, os.ErrExist) {
 			return fmt.Errorf("add routing rule %d: %w", rule.Priority, err)
 		}
 	}
@@ -170,8 +158,8 @@ func hasStrictReversePathFilter(a hostPrefix) bool {
 }
 
 // deleteRule deletes a rule, if the kernel has it. A kernel without policy routing has none.
-func (n *Network) deleteRule(rule *netlink.Rule) error {
-	err := n.handle.RuleDel(rule)
+func (e *encryptedRouting) deleteRule(rule *netlink.Rule) error {
+	err := e.handle.RuleDel(rule)
 	if err != nil && !errors.Is(err, syscall.ENOENT) && !errors.Is(err, errors.ErrUnsupported) {
 		return fmt.Errorf("delete routing rule %d: %w", rule.Priority, err)
 	}
@@ -179,15 +167,15 @@ func (n *Network) deleteRule(rule *netlink.Rule) error {
 }
 
 // removeEncryption removes what applyEncrypted has added. The routes go with the device.
-func (n *Network) removeEncryption(ctx context.Context) error {
-	if !n.mayBeEncrypted {
+func (e *encryptedRouting) removeEncryption(ctx context.Context) error {
+	if !e.mayBeEncrypted {
 		return nil
 	}
 	var errs []error
-	for _, rule := range n.routingRules() {
-		errs = append(errs, n.deleteRule(rule))
+	for _, rule := range e.routingRules() {
+		errs = append(errs, e.deleteRule(rule))
 	}
-	err := errors.Join(append(errs, n.removeEncryptionTable(ctx))...)
-	n.mayBeEncrypted = err != nil
+	err := errors.Join(append(errs, e.removeEncryptionTable(ctx))...)
+	e.mayBeEncrypted = err != nil
 	return err
 }

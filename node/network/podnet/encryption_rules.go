@@ -40,9 +40,9 @@ func (t encryptionTable) equal(other encryptionTable) bool {
 		maps.EqualFunc(t.elements, other.elements, slices.Equal)
 }
 
-func (n *Network) renderEncryption(p routePlan) encryptionTable {
-	nodes := n.nodeAddresses(p)
-	elements := map[string][]string{setPods: {n.config.PodCIDR.Masked().String()}}
+func (e *encryptedRouting) renderEncryption(p routePlan) encryptionTable {
+	nodes := e.nodeAddresses(p)
+	elements := map[string][]string{setPods: {e.config.PodCIDR.Masked().String()}}
 	for address := range nodes {
 		elements[setNodes] = append(elements[setNodes], address.String())
 	}
@@ -60,12 +60,12 @@ func (n *Network) renderEncryption(p routePlan) encryptionTable {
 		slices.Sort(list)
 		elements[name] = slices.Compact(list)
 	}
-	return encryptionTable{chains: n.encryptionRules(p.encryptedSource), elements: elements}
+	return encryptionTable{chains: e.encryptionRules(p.encryptedSource), elements: elements}
 }
 
 // encryptionRules returns the rules of each chain. source is the result of encryptedSource.
-func (n *Network) encryptionRules(source netip.Addr) map[string][]string {
-	names := n.names
+func (e *encryptedRouting) encryptionRules(source netip.Addr) map[string][]string {
+	names := e.names
 	const (
 		fromPod = "ip saddr @" + setPods + " "
 		toPod   = "ip daddr @" + setPods + " "
@@ -98,7 +98,7 @@ func (n *Network) encryptionRules(source netip.Addr) map[string][]string {
 			"oifname { lo, " + device + " } accept",
 			"oifname " + podLinks + " accept",
 			toPod + "drop",
-			fromPod + "ip daddr " + n.config.ClusterCIDR.Masked().String() + " drop", // even to an unknown node
+			fromPod + "ip daddr " + e.config.ClusterCIDR.Masked().String() + " drop", // even to an unknown node
 			fromPod + toNode + "drop",
 			toNode + "meta " + hasMark + "drop",
 		},
@@ -106,23 +106,23 @@ func (n *Network) encryptionRules(source netip.Addr) map[string][]string {
 }
 
 // syncEncryptionTable writes the table, unless it is as this process wrote it last.
-func (n *Network) syncEncryptionTable(ctx context.Context, p routePlan) error {
-	wanted := n.renderEncryption(p)
-	fingerprint, err := n.encryptionFingerprint()
-	if err == nil && fingerprint == n.encryption.fingerprint && wanted.equal(n.encryption.table) {
+func (e *encryptedRouting) syncEncryptionTable(ctx context.Context, p routePlan) error {
+	wanted := e.renderEncryption(p)
+	fingerprint, err := e.encryptionFingerprint()
+	if err == nil && fingerprint == e.fingerprint && wanted.equal(e.table) {
 		return nil
 	}
-	client, err := nft.Open(n.names.encryptionTable)
+	client, err := nft.Open(e.names.encryptionTable)
 	if err != nil {
 		return err
 	}
 	tx := client.NewTransaction()
 	wanted.write(tx)
 	if err := client.Run(ctx, tx); err != nil {
-		return fmt.Errorf("write nftables table %s: %w", n.names.encryptionTable, err)
+		return fmt.Errorf("write nftables table %s: %w", e.names.encryptionTable, err)
 	}
-	n.encryption.table = wanted
-	n.encryption.fingerprint, err = n.encryptionFingerprint()
+	e.table = wanted
+	e.fingerprint, err = e.encryptionFingerprint()
 	return err
 }
 
@@ -145,13 +145,13 @@ func (t encryptionTable) write(tx *knftables.Transaction) {
 }
 
 // encryptionFingerprint changes whenever somebody edits the table.
-func (n *Network) encryptionFingerprint() (string, error) {
-	fingerprint, err := nft.RulesFingerprint(n.names.encryptionTable)
+func (e *encryptedRouting) encryptionFingerprint() (string, error) {
+	fingerprint, err := nft.RulesFingerprint(e.names.encryptionTable)
 	if err != nil {
 		return "", err
 	}
 	for _, set := range []string{setPods, setNodes, setEndpoints} {
-		digest, err := nft.ElementsDigest(n.names.encryptionTable, set)
+		digest, err := nft.ElementsDigest(e.names.encryptionTable, set)
 		if err != nil {
 			return "", err
 		}
@@ -161,10 +161,10 @@ func (n *Network) encryptionFingerprint() (string, error) {
 }
 
 // removeEncryptionTable runs no program if there is no table.
-func (n *Network) removeEncryptionTable(ctx context.Context) error {
-	exists, err := nft.HasRules(n.names.encryptionTable)
+func (e *encryptedRouting) removeEncryptionTable(ctx context.Context) error {
+	exists, err := nft.HasRules(e.names.encryptionTable)
 	if err != nil || !exists {
 		return err
 	}
-	return nft.Remove(ctx, n.names.encryptionTable)
+	return nft.Remove(ctx, e.names.encryptionTable)
 }

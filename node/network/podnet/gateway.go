@@ -22,88 +22,80 @@ func gateway(pods netip.Prefix) netip.Addr { return pods.Masked().Addr().Next() 
 
 // ensureGateway gives the host the gateway's address, and rejects packets to unused addresses of the Pod CIDR. The
 // address is on a bridge without ports, since every kernel has bridges. No packet ever passes through the bridge.
-func (n *Network) ensureGateway() error {
-	if !n.config.PodCIDR.IsValid() {
-		return errNoPodCIDR
-	}
-	if n.ipam == nil { // nothing was attached yet
-		if err := n.checkOverlap(); err != nil {
-			return err
-		}
-	}
-	device, err := n.handle.LinkByName(n.names.gateway)
+func (k *kernel) ensureGateway() error {
+	device, err := k.handle.LinkByName(k.names.gateway)
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
-		device, err = n.createGateway()
+		device, err = k.createGateway()
 	}
 	if err == nil {
-		err = n.handle.LinkSetUp(device)
+		err = k.handle.LinkSetUp(device)
 	}
 	if err != nil {
-		return fmt.Errorf("device %s: %w", n.names.gateway, err)
+		return fmt.Errorf("device %s: %w", k.names.gateway, err)
 	}
-	prefix := netip.PrefixFrom(gateway(n.config.PodCIDR), n.config.PodCIDR.Bits())
+	prefix := netip.PrefixFrom(gateway(k.config.PodCIDR), k.config.PodCIDR.Bits())
 	address := &netlink.Addr{IPNet: ipNet(prefix), Flags: noPrefixRoute}
-	if err := n.handle.AddrAdd(device, address); err != nil && !errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("device %s: add address %s: %w", n.names.gateway, address, err)
+	if err := k.handle.AddrAdd(device, address); err != nil && !errors.Is(err, os.ErrExist) {
+		return fmt.Errorf("device %s: add address %s: %w", k.names.gateway, address, err)
 	}
-	return errors.Join(n.removeStaleGatewayAddresses(device), n.ensureUnreachableRoute())
+	return errors.Join(k.removeStaleGatewayAddresses(device), k.ensureUnreachableRoute())
 }
 
 // removeStaleGatewayAddresses removes the gateway address of the node's previous Pod CIDR. That CIDR may now belong to
 // another node.
-func (n *Network) removeStaleGatewayAddresses(device netlink.Link) error {
-	addresses, err := n.listAddresses(device)
+func (k *kernel) removeStaleGatewayAddresses(device netlink.Link) error {
+	addresses, err := k.listAddresses(device)
 	if err != nil {
-		return fmt.Errorf("list addresses of device %s: %w", n.names.gateway, err)
+		return fmt.Errorf("list addresses of device %s: %w", k.names.gateway, err)
 	}
 	for _, a := range addresses {
-		if ipEqual(a.IP, gateway(n.config.PodCIDR)) || a.IP.IsLinkLocalUnicast() {
+		if ipEqual(a.IP, gateway(k.config.PodCIDR)) || a.IP.IsLinkLocalUnicast() {
 			continue
 		}
-		if err := n.handle.AddrDel(device, &a); err != nil && !errors.Is(err, syscall.EADDRNOTAVAIL) {
-			return fmt.Errorf("device %s: remove address %s: %w", n.names.gateway, a.IPNet, err)
+		if err := k.handle.AddrDel(device, &a); err != nil && !errors.Is(err, syscall.EADDRNOTAVAIL) {
+			return fmt.Errorf("device %s: remove address %s: %w", k.names.gateway, a.IPNet, err)
 		}
 	}
 	return nil
 }
 
-func (n *Network) createGateway() (netlink.Link, error) {
+func (k *kernel) createGateway() (netlink.Link, error) {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name = n.names.gateway
-	attrs.HardwareAddr = macForIP(gateway(n.config.PodCIDR))
-	if err := n.handle.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); err != nil && !errors.Is(err, os.ErrExist) {
+	attrs.Name = k.names.gateway
+	attrs.HardwareAddr = macForIP(gateway(k.config.PodCIDR))
+	if err := k.handle.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, err
 	}
-	return n.handle.LinkByName(n.names.gateway)
+	return k.handle.LinkByName(k.names.gateway)
 }
 
 // listAddresses lists a device's addresses in the IP family of the Pod CIDR. If device is nil, it lists the addresses
 // of all devices.
-func (n *Network) listAddresses(device netlink.Link) ([]netlink.Addr, error) {
+func (k *kernel) listAddresses(device netlink.Link) ([]netlink.Addr, error) {
 	return dump(func() ([]netlink.Addr, error) {
-		return n.handle.AddrList(device, familyOf(n.config.PodCIDR.Addr()))
+		return k.handle.AddrList(device, familyOf(k.config.PodCIDR.Addr()))
 	})
 }
 
 // checkOverlap returns an error if the host has other addresses or routes in the Pod CIDR, since either those addresses
 // or the Pods would be unreachable. It skips the check if the gateway already exists, because other software may have
 // added its addresses later.
-func (n *Network) checkOverlap() error {
-	addresses, err := n.listAddresses(nil)
+func (k *kernel) checkOverlap() error {
+	addresses, err := k.listAddresses(nil)
 	if err != nil {
 		return fmt.Errorf("list the host's addresses: %w", err)
 	}
-	device, err := n.handle.LinkByName(n.names.gateway)
+	device, err := k.handle.LinkByName(k.names.gateway)
 	for _, a := range addresses {
-		if err == nil && a.LinkIndex == device.Attrs().Index && ipEqual(a.IP, gateway(n.config.PodCIDR)) {
+		if err == nil && a.LinkIndex == device.Attrs().Index && ipEqual(a.IP, gateway(k.config.PodCIDR)) {
 			return nil
 		}
 	}
-	hostNets, err := n.scanHost()
+	hostNets, err := k.scanHost()
 	if err != nil {
 		return err
 	}
-	return hostNets.checkOverlap("", n.config.PodCIDR)
+	return hostNets.checkOverlap("", k.config.PodCIDR)
 }
 
 func familyOf(address netip.Addr) int {
@@ -126,8 +118,8 @@ func swapSysctl(path, oldValue, newValue string) (changed bool, err error) {
 }
 
 // uplinkMTU returns the MTU of the link with the default route. Larger packets would be fragmented or lost.
-func (n *Network) uplinkMTU() int {
-	routes, err := n.listRoutes()
+func (k *kernel) uplinkMTU() int {
+	routes, err := k.listRoutes()
 	if err != nil {
 		return defaultMTU
 	}
@@ -135,7 +127,7 @@ func (n *Network) uplinkMTU() int {
 		if prefix, ok := prefixOf(r.Dst); ok && prefix.Bits() > 0 || r.LinkIndex == 0 {
 			continue
 		}
-		if link, err := n.handle.LinkByIndex(r.LinkIndex); err == nil {
+		if link, err := k.handle.LinkByIndex(r.LinkIndex); err == nil {
 			return link.Attrs().MTU
 		}
 	}

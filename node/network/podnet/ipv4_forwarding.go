@@ -50,27 +50,27 @@ func (t *natTable) transitRules() []string {
 
 // enableForwarding turns on forwarding for each link, if the host has it off. It leaves ip_forward alone, which so
 // keeps telling whether the host should forward for others. The transitRules must be in place.
-func (n *Network) enableForwarding() error {
+func (k *kernel) enableForwarding() error {
 	if othersForwardIPv4() {
 		return nil
 	}
-	alias := n.names.gateway + linksDidNotForward
-	device, err := n.handle.LinkByName(n.names.gateway)
+	alias := k.names.gateway + linksDidNotForward
+	device, err := k.handle.LinkByName(k.names.gateway)
 	if err == nil && device.Attrs().Alias != alias {
-		err = n.handle.LinkSetAlias(device, alias)
+		err = k.handle.LinkSetAlias(device, alias)
 	}
 	if err != nil {
-		return fmt.Errorf("set alias of device %s: %w", n.names.gateway, err)
+		return fmt.Errorf("set alias of device %s: %w", k.names.gateway, err)
 	}
 	return swapLinkForwarding("0", "1")
 }
 
 // restoreForwarding turns off what the alias of a link says that the network has turned on.
-func (n *Network) restoreForwarding(link netlink.Link) (err error) {
+func (k *kernel) restoreForwarding(link netlink.Link) (err error) {
 	switch alias := link.Attrs().Alias; {
-	case alias == n.names.gateway+forwardingWasOff:
+	case alias == k.names.gateway+forwardingWasOff:
 		_, err = swapSysctl(ipForward, "1", "0")
-	case alias == n.names.gateway+linksDidNotForward && !othersForwardIPv4():
+	case alias == k.names.gateway+linksDidNotForward && !othersForwardIPv4():
 		err = swapLinkForwarding("1", "0")
 	}
 	return err

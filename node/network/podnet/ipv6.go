@@ -60,42 +60,45 @@ func (s *IPv6Switch) set(isOn bool) {
 // VisitSandbox calls visit with the running sandbox that has this key. If there is none, it does nothing.
 type VisitSandbox func(ctx context.Context, key string, visit func(Sandbox) error) error
 
-// EnableIPv6 lets all sandboxes connect to IPv6 addresses outside, running ones too. Later calls correct drift. It does
-// nothing under Isolation, or if the kernel has no IPv6. Calls must not overlap with each other or with DisableIPv6.
-func (n *Network) EnableIPv6(ctx context.Context, visit VisitSandbox) error {
-	if n.config.Isolation != nil || !kernelHasIPv6() {
-		return n.DisableIPv6(ctx, visit)
+// podIPv6 lets sandboxes connect to IPv6 addresses.
+type podIPv6 struct {
+	*kernel
+	table ipv6TableState // used only by enable
+}
+
+func (v6 *podIPv6) enable(ctx context.Context, visit VisitSandbox) error {
+	if v6.config.Isolation != nil || !kernelHasIPv6() {
+		return v6.disable(ctx, visit)
 	}
 	// The table comes first: it keeps the host from forwarding for others.
-	if err := n.ensureIPv6Table(ctx); err != nil {
+	if err := v6.ensureIPv6Table(ctx); err != nil {
 		if ctx.Err() != nil { // an agent that stops leaves everything in place
 			return err
 		}
-		return errors.Join(err, n.DisableIPv6(ctx, visit))
+		return errors.Join(err, v6.disable(ctx, visit))
 	}
 	if err := enableIPv6Forwarding(); err != nil {
 		return err
 	}
-	rulesErr := ensureForwardRules(ctx, iptables.IPv6, n.names, forwardRules(n.names))
-	n.config.IPv6.set(true)
-	links, err := n.listPodLinks()
+	rulesErr := ensureForwardRules(ctx, iptables.IPv6, v6.names, forwardRules(v6.names))
+	v6.config.IPv6.set(true)
+	links, err := v6.listPodLinks()
 	errs := []error{rulesErr, err}
 	for _, l := range links {
 		if !l.hasIPv6 {
-			errs = append(errs, visit(ctx, l.key, func(s Sandbox) error { return n.connectIPv6(s, l) }))
+			errs = append(errs, visit(ctx, l.key, func(s Sandbox) error { return v6.connectIPv6(s, l) }))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// DisableIPv6 undoes EnableIPv6, also that of an earlier agent. It turns IPv6 off on the host's end of all links.
-func (n *Network) DisableIPv6(ctx context.Context, visit VisitSandbox) error {
-	n.config.IPv6.set(false)
-	links, err := n.listPodLinks()
+func (v6 *podIPv6) disable(ctx context.Context, visit VisitSandbox) error {
+	v6.config.IPv6.set(false)
+	links, err := v6.listPodLinks()
 	if err != nil {
 		return err
 	}
-	wasEnabled, err := n.hasIPv6Table()
+	wasEnabled, err := v6.hasIPv6Table()
 	errs := []error{err}
 	for _, l := range links {
 		wasEnabled = wasEnabled || l.hasIPv6
@@ -110,16 +113,16 @@ func (n *Network) DisableIPv6(ctx context.Context, visit VisitSandbox) error {
 	if err := errors.Join(errs...); err != nil {
 		return err // the table stays, so that the next call tries again
 	}
-	return n.removeIPv6(ctx)
+	return v6.removeIPv6(ctx)
 }
 
 // cleanUpIPv6 removes what EnableIPv6 has added to the host, apart from the links.
-func (n *Network) cleanUpIPv6(ctx context.Context) error {
-	wasEnabled, err := n.hasIPv6Table()
+func (v6 *podIPv6) cleanUpIPv6(ctx context.Context) error {
+	wasEnabled, err := v6.hasIPv6Table()
 	if err != nil || !wasEnabled {
 		return err
 	}
-	return n.removeIPv6(ctx)
+	return v6.removeIPv6(ctx)
 }
 
 // podLinkIPv6 is the link to a sandbox, with what IPv6 needs to know about it.
@@ -131,28 +134,28 @@ type podLinkIPv6 struct {
 	hasIPv6 bool // the host routes ipv6 to the link
 }
 
-func (n *Network) newPodLinkIPv6(link netlink.Link, key string, ipv4 netip.Addr) podLinkIPv6 {
+func (v6 *podIPv6) newPodLinkIPv6(link netlink.Link, key string, ipv4 netip.Addr) podLinkIPv6 {
 	return podLinkIPv6{
 		link: link,
 		key:  key,
 		ipv4: ipv4,
-		ipv6: IPv6Address(n.config.Cluster, ipv4),
+		ipv6: IPv6Address(v6.config.Cluster, ipv4),
 	}
 }
 
 // listPodLinks returns the links of all connected sandboxes.
-func (n *Network) listPodLinks() (all []podLinkIPv6, err error) {
-	links, err := n.listLinks()
+func (v6 *podIPv6) listPodLinks() (all []podLinkIPv6, err error) {
+	links, err := v6.listLinks()
 	if err != nil {
 		return nil, err
 	}
-	routes, err := n.ownRoutes()
+	routes, err := v6.ownRoutes()
 	if err != nil {
 		return nil, err
 	}
 	for _, link := range links {
-		if key, address, ok := n.parseAlias(link.Attrs().Alias); ok {
-			l := n.newPodLinkIPv6(link, key, address)
+		if key, address, ok := v6.parseAlias(link.Attrs().Alias); ok {
+			l := v6.newPodLinkIPv6(link, key, address)
 			l.hasIPv6 = routes[singleIPPrefix(l.ipv6)].LinkIndex == link.Attrs().Index
 			all = append(all, l)
 		}
@@ -172,38 +175,38 @@ func closeIPv6(link string) error {
 
 // offerIPv6 gives a sandbox IPv6 if that is on. The caller has read-locked the switch. A failure does not keep the
 // sandbox from starting: EnableIPv6 tries again, and reports it.
-func (n *Network) offerIPv6(s Sandbox, link netlink.Link, address netip.Addr) {
-	if n.config.IPv6.isOn {
-		_ = n.connectIPv6(s, n.newPodLinkIPv6(link, s.Key, address))
+func (v6 *podIPv6) offerIPv6(s Sandbox, link netlink.Link, address netip.Addr) {
+	if v6.config.IPv6.isOn {
+		_ = v6.connectIPv6(s, v6.newPodLinkIPv6(link, s.Key, address))
 	}
 }
 
 // restoreIPv6 is the part of Reconfigure for IPv6.
-func (n *Network) restoreIPv6(s Sandbox, address netip.Addr) error {
-	link, err := n.handle.LinkByName(n.names.hostVeth(s.Key))
+func (v6 *podIPv6) restoreIPv6(s Sandbox, address netip.Addr) error {
+	link, err := v6.handle.LinkByName(v6.names.hostVeth(s.Key))
 	if err != nil {
 		return err
 	}
-	n.config.IPv6.mu.RLock()
-	defer n.config.IPv6.mu.RUnlock()
-	n.offerIPv6(s, link, address)
+	v6.config.IPv6.mu.RLock()
+	defer v6.config.IPv6.mu.RUnlock()
+	v6.offerIPv6(s, link, address)
 	return nil
 }
 
 // connectIPv6 sets up both ends of a link. It adds the host's route last.
-func (n *Network) connectIPv6(s Sandbox, l podLinkIPv6) error {
+func (v6 *podIPv6) connectIPv6(s Sandbox, l podLinkIPv6) error {
 	if s.NoIPv6 {
 		return nil
 	}
 	name, index := l.link.Attrs().Name, l.link.Attrs().Index
-	route := n.markRoute(netlink.Route{Dst: ipNet(singleIPPrefix(l.ipv6)), LinkIndex: index})
+	route := v6.markRoute(netlink.Route{Dst: ipNet(singleIPPrefix(l.ipv6)), LinkIndex: index})
 	for _, step := range []func() error{
 		func() error { return writeSysctl(ipv6Sysctl(name, "accept_ra"), "0") },
 		func() error { return writeSysctl(ipv6Sysctl(name, "addr_gen_mode"), "1") }, // no link-local address
 		func() error { return writeSysctl(ipv6Sysctl(name, "disable_ipv6"), "0") },
-		func() error { return n.handle.NeighSet(permanentNeighbour(index, l.ipv6, macForIP(l.ipv4))) },
+		func() error { return v6.handle.NeighSet(permanentNeighbour(index, l.ipv6, macForIP(l.ipv4))) },
 		func() error { return inSandbox(s, l.addToSandbox) },
-		func() error { return n.handle.RouteReplace(route) },
+		func() error { return v6.handle.RouteReplace(route) },
 	} {
 		if err := step(); err != nil {
 			return fmt.Errorf("set up IPv6 on link %s: %w", name, err)

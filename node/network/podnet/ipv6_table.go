@@ -11,8 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/nft"
 )
 
-// IPv6Table returns the name of the nftables table that exists while IPv6 is enabled.
-func (n *Network) IPv6Table() string { return n.names.gateway + nft.IPv6Suffix }
+func (v6 *podIPv6) tableName() string { return v6.names.gateway + nft.IPv6Suffix }
 
 // ipv6TableState is what this process last wrote to the table.
 type ipv6TableState struct {
@@ -28,9 +27,9 @@ var ipv6Chains = []baseChain{
 }
 
 // ipv6Rules returns the rules of each chain, apart from notARouter.
-func (n *Network) ipv6Rules() map[string][]string {
-	podLinks := n.names.vethPrefix + "*"
-	pods := ipv6Prefix(n.config.Cluster).String()
+func (v6 *podIPv6) ipv6Rules() map[string][]string {
+	podLinks := v6.names.vethPrefix + "*"
+	pods := ipv6Prefix(v6.config.Cluster).String()
 	return map[string][]string{
 		// NetworkPolicies know a Pod by its address, so it may use no other.
 		"protect": {
@@ -79,21 +78,21 @@ var notARouter = []string{
 }
 
 // ensureIPv6Table writes the table, unless it is as this process last wrote it.
-func (n *Network) ensureIPv6Table(ctx context.Context) (err error) {
+func (v6 *podIPv6) ensureIPv6Table(ctx context.Context) (err error) {
 	state := ipv6TableState{othersForward: othersForwardIPv6()}
-	state.fingerprint, err = nft.RulesFingerprint(n.IPv6Table())
-	if err != nil || state == n.ipv6Table && !nft.IsEmpty(state.fingerprint) {
+	state.fingerprint, err = nft.RulesFingerprint(v6.tableName())
+	if err != nil || state == v6.table && !nft.IsEmpty(state.fingerprint) {
 		return err
 	}
-	rules := n.ipv6Rules()
+	rules := v6.ipv6Rules()
 	if !state.othersForward {
 		rules["forward"] = append(rules["forward"], notARouter...)
 	}
-	if err := writeIPv6Table(ctx, n.IPv6Table(), rules); err != nil {
+	if err := writeIPv6Table(ctx, v6.tableName(), rules); err != nil {
 		return err
 	}
-	state.fingerprint, err = nft.RulesFingerprint(n.IPv6Table())
-	n.ipv6Table = state
+	state.fingerprint, err = nft.RulesFingerprint(v6.tableName())
+	v6.table = state
 	return err
 }
 
@@ -123,15 +122,15 @@ func writeIPv6Table(ctx context.Context, table string, rules map[string][]string
 	return nil
 }
 
-func (n *Network) hasIPv6Table() (bool, error) { return nft.HasRules(n.IPv6Table()) }
+func (v6 *podIPv6) hasIPv6Table() (bool, error) { return nft.HasRules(v6.tableName()) }
 
 // removeIPv6 restores the host. The table goes last, since it keeps the host from forwarding for others.
-func (n *Network) removeIPv6(ctx context.Context) error {
+func (v6 *podIPv6) removeIPv6(ctx context.Context) error {
 	if err := disableIPv6Forwarding(); err != nil {
 		return err
 	}
-	if err := removeForwardRules(ctx, iptables.IPv6, n.names); err != nil {
+	if err := removeForwardRules(ctx, iptables.IPv6, v6.names); err != nil {
 		return err
 	}
-	return nft.Remove(ctx, n.IPv6Table())
+	return nft.Remove(ctx, v6.tableName())
 }

@@ -37,9 +37,9 @@ func (t *natTable) addIsolationRules(chains map[string][]string) {
 }
 
 // isolate makes sure that the isolation, if there is one, applies to a new link before any container can use it.
-func (n *Network) isolate(ctx context.Context) error {
-	if n.config.Isolation == nil {
+func (v *vethPairs) isolate(ctx context.Context) error {
+	if v.config.Isolation == nil {
 		return nil
 	}
-	return n.nat.sync(ctx, nil)
+	return v.nat.sync(ctx, nil)
 }

@@ -27,13 +27,13 @@ const (
 )
 
 // alias returns the alias of a link whose sandbox is completely connected. Addresses finds sandboxes by this alias.
-func (n *Network) alias(key string, address netip.Addr) string {
-	return n.names.gateway + " " + key + " " + address.String()
+func (k *kernel) alias(key string, address netip.Addr) string {
+	return k.names.gateway + " " + key + " " + address.String()
 }
 
-func (n *Network) parseAlias(alias string) (key string, address netip.Addr, ok bool) {
+func (k *kernel) parseAlias(alias string) (key string, address netip.Addr, ok bool) {
 	parts := strings.Split(alias, " ")
-	if len(parts) != aliasParts || parts[0] != n.names.gateway {
+	if len(parts) != aliasParts || parts[0] != k.names.gateway {
 		return "", netip.Addr{}, false
 	}
 	address, err := netip.ParseAddr(parts[2])
@@ -41,17 +41,17 @@ func (n *Network) parseAlias(alias string) (key string, address netip.Addr, ok b
 }
 
 // owns reports whether a link belongs to the network.
-func (n *Network) owns(link netlink.Link) bool {
+func (k *kernel) owns(link netlink.Link) bool {
 	name := link.Attrs().Name
-	if _, _, isPodLink := n.parseAlias(link.Attrs().Alias); isPodLink {
+	if _, _, isPodLink := k.parseAlias(link.Attrs().Alias); isPodLink {
 		return true
 	}
-	return name == n.names.gateway || name == n.names.tunnel || name == n.names.wireGuard ||
-		link.Type() == "veth" && strings.HasPrefix(name, n.names.vethPrefix)
+	return name == k.names.gateway || name == k.names.tunnel || name == k.names.wireGuard ||
+		link.Type() == "veth" && strings.HasPrefix(name, k.names.vethPrefix)
 }
 
-func (n *Network) listLinks() ([]netlink.Link, error) {
-	links, err := dump(n.handle.LinkList)
+func (k *kernel) listLinks() ([]netlink.Link, error) {
+	links, err := dump(k.handle.LinkList)
 	if err != nil {
 		return nil, fmt.Errorf("list links: %w", err)
 	}
@@ -64,17 +64,25 @@ func isLinkNotFound(err error) bool {
 	return errors.As(err, new(netlink.LinkNotFoundError)) || errors.Is(err, syscall.ENODEV)
 }
 
+// vethPairs connects sandboxes to the host.
+type vethPairs struct {
+	*kernel
+	nat       *natTable
+	ipv6      *podIPv6
+	upTimeout time.Duration // linkUpTimeout, except in tests
+}
+
 // createVeth creates the link into the sandbox's namespace and sets up both ends. It sets the alias last.
-func (n *Network) createVeth(ctx context.Context, s Sandbox, address netip.Addr) error {
+func (v *vethPairs) createVeth(ctx context.Context, s Sandbox, address netip.Addr) error {
 	ns, err := netns.GetFromPath(s.NetNS)
 	if err != nil {
 		return fmt.Errorf("open network namespace %s: %w", s.NetNS, err)
 	}
 	defer ns.Close()
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name = n.names.hostVeth(s.Key)
-	attrs.MTU = n.uplinkMTU()
-	attrs.HardwareAddr = macForIP(gateway(n.config.PodCIDR))
+	attrs.Name = v.names.hostVeth(s.Key)
+	attrs.MTU = v.uplinkMTU()
+	attrs.HardwareAddr = macForIP(gateway(v.config.PodCIDR))
 	attrs.Flags |= net.FlagUp
 	link := &netlink.Veth{
 		LinkAttrs:        attrs,
@@ -82,37 +90,34 @@ func (n *Network) createVeth(ctx context.Context, s Sandbox, address netip.Addr)
 		PeerHardwareAddr: macForIP(address),
 		PeerNamespace:    netlink.NsFd(ns),
 	}
-	if err := n.handle.LinkAdd(link); err != nil {
+	if err := v.handle.LinkAdd(link); err != nil {
 		return fmt.Errorf("create link %s: %w", attrs.Name, err)
 	}
-	n.config.IPv6.mu.RLock()
-	defer n.config.IPv6.mu.RUnlock()
+	v.config.IPv6.mu.RLock()
+	defer v.config.IPv6.mu.RUnlock()
 	for _, step := range []func() error{
 		func() error { return closeIPv6(attrs.Name) },
-		func() error { return n.isolate(ctx) },
-		func() error { return n.setUpPodVeth(ns, address) },
-		func() error { return n.setUpHostVeth(link, address) },
-		func() error { return n.forwardDockerDNS(ctx, s, ns) },
-		func() error { return n.waitForLinkUp(link) },
-		func() error { return n.handle.LinkSetAlias(link, n.alias(s.Key, address)) },
+		func() error { return v.isolate(ctx) },
+		func() error { return v.setUpPodVeth(ns, address) },
+		func() error { return v.setUpHostVeth(link, address) },
+		func() error { return v.forwardDockerDNS(ctx, s, ns) },
+		func() error { return v.waitForLinkUp(link) },
+		func() error { return v.handle.LinkSetAlias(link, v.alias(s.Key, address)) },
 	} {
 		if err := step(); err != nil {
-			return errors.Join(fmt.Errorf("set up link %s: %w", attrs.Name, err), n.handle.LinkDel(link))
+			return errors.Join(fmt.Errorf("set up link %s: %w", attrs.Name, err), v.handle.LinkDel(link))
 		}
 	}
-	n.offerIPv6(s, link, address)
-	n.mu.Lock()
-	n.ipam.markAttached(address)
-	n.mu.Unlock()
+	v.ipv6.offerIPv6(s, link, address)
 	return nil
 }
 
 // waitForLinkUp waits until the kernel sends packets over a new link. The kernel drops packets for a moment after the
 // sandbox's end has come up. If the first ARP request is dropped, the retry comes a second later and delays the
 // sandbox's first reply. Exceeding linkUpTimeout is not an error, since the link will work later.
-func (n *Network) waitForLinkUp(link netlink.Link) error {
-	for start := time.Now(); time.Since(start) < n.upTimeout; time.Sleep(linkUpPollInterval) {
-		current, err := n.handle.LinkByIndex(link.Attrs().Index)
+func (v *vethPairs) waitForLinkUp(link netlink.Link) error {
+	for start := time.Now(); time.Since(start) < v.upTimeout; time.Sleep(linkUpPollInterval) {
+		current, err := v.handle.LinkByIndex(link.Attrs().Index)
 		if err != nil || current.Attrs().OperState == netlink.OperUp {
 			return err
 		}
@@ -121,18 +126,17 @@ func (n *Network) waitForLinkUp(link netlink.Link) error {
 }
 
 // setUpHostVeth configures the host's end of a link, which is up already.
-func (n *Network) setUpHostVeth(link netlink.Link, address netip.Addr) error {
+func (v *vethPairs) setUpHostVeth(link netlink.Link, address netip.Addr) error {
 	// route_localnet makes host ports work at 127.0.0.1. The chain "protect" keeps Pods from using that setting to
 	// reach the host's loopback.
 	if _, err := swapSysctl("/proc/sys/net/ipv4/conf/"+link.Attrs().Name+"/route_localnet", "0", "1"); err != nil {
 		return err
 	}
-	return n.addPodRoute(link, address)
+	return v.addPodRoute(link, address)
 }
 
-// Reconfigure restores the address and the route inside a connected sandbox, after a process there has removed them.
-func (n *Network) Reconfigure(s Sandbox) error {
-	address, attached, err := n.attachedAddress(s.Key)
+func (v *vethPairs) reconfigure(s Sandbox) error {
+	address, attached, err := v.attachedAddress(s.Key)
 	if err != nil {
 		return err
 	}
@@ -144,15 +148,15 @@ func (n *Network) Reconfigure(s Sandbox) error {
 		return fmt.Errorf("open network namespace %s: %w", s.NetNS, err)
 	}
 	defer ns.Close()
-	if err := n.setUpPodVeth(ns, address); err != nil {
+	if err := v.setUpPodVeth(ns, address); err != nil {
 		return err
 	}
-	return n.restoreIPv6(s, address)
+	return v.ipv6.restoreIPv6(s, address)
 }
 
 // setUpPodVeth sets up the sandbox's end of the link. All packets go to the host, which routes them. The gateway's MAC
 // address is set permanently, so nothing depends on how the host replies to ARP.
-func (n *Network) setUpPodVeth(ns netns.NsHandle, address netip.Addr) error {
+func (v *vethPairs) setUpPodVeth(ns netns.NsHandle, address netip.Addr) error {
 	podHandle, err := netlink.NewHandleAt(ns)
 	if err != nil {
 		return fmt.Errorf("open netlink in the sandbox: %w", err)
@@ -166,7 +170,7 @@ func (n *Network) setUpPodVeth(ns netns.NsHandle, address netip.Addr) error {
 	if err != nil {
 		return fmt.Errorf("find %s: %w", podLink, err)
 	}
-	hop := gateway(n.config.PodCIDR)
+	hop := gateway(v.config.PodCIDR)
 	index := eth.Attrs().Index
 	for _, step := range []func() error{
 		func() error { return podHandle.LinkSetUp(lo) },
@@ -192,29 +196,23 @@ func (n *Network) setUpPodVeth(ns netns.NsHandle, address netip.Addr) error {
 	return nil
 }
 
-// syncLinks restores the gateway, and the links and routes to sandboxes.
-func (n *Network) syncLinks() error {
-	n.mu.Lock()
-	err := n.ensureGateway()
-	n.mu.Unlock()
+// syncLinks restores the links and routes to sandboxes.
+func (v *vethPairs) syncLinks() error {
+	links, err := v.listLinks()
 	if err != nil {
 		return err
 	}
-	links, err := n.listLinks()
-	if err != nil {
-		return err
-	}
-	routes, err := n.ownRoutes()
+	routes, err := v.ownRoutes()
 	if err != nil {
 		return err
 	}
 	for _, link := range links {
-		_, address, isPodLink := n.parseAlias(link.Attrs().Alias)
+		_, address, isPodLink := v.parseAlias(link.Attrs().Alias)
 		if !isPodLink {
 			continue
 		}
 		routedIndex := routes[singleIPPrefix(address)].LinkIndex
-		if err := n.syncHostVeth(link, address, routedIndex); err != nil && !isLinkNotFound(err) {
+		if err := v.syncHostVeth(link, address, routedIndex); err != nil && !isLinkNotFound(err) {
 			return fmt.Errorf("repair link %s: %w", link.Attrs().Name, err)
 		}
 	}
@@ -223,9 +221,9 @@ func (n *Network) syncLinks() error {
 
 // syncHostVeth makes sure that a sandbox's link is up and that packets for its address are routed to that link.
 // routedIndex is the index of the link that the address is currently routed to.
-func (n *Network) syncHostVeth(link netlink.Link, address netip.Addr, routedIndex int) error {
+func (v *vethPairs) syncHostVeth(link netlink.Link, address netip.Addr, routedIndex int) error {
 	if link.Attrs().Flags&net.FlagUp == 0 {
-		if err := n.handle.LinkSetUp(link); err != nil {
+		if err := v.handle.LinkSetUp(link); err != nil {
 			return err
 		}
 		routedIndex = 0
@@ -233,24 +231,54 @@ func (n *Network) syncHostVeth(link netlink.Link, address netip.Addr, routedInde
 	if routedIndex == link.Attrs().Index {
 		return nil
 	}
-	return n.setUpHostVeth(link, address)
+	return v.setUpHostVeth(link, address)
 }
 
 // removeLinks removes every link of the network. It turns off forwarding if the network had turned it on.
-func (n *Network) removeLinks() error {
-	links, err := n.listLinks()
+func (v *vethPairs) removeLinks() error {
+	links, err := v.listLinks()
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for _, link := range links {
-		if !n.owns(link) {
+		if !v.owns(link) {
 			continue
 		}
-		errs = append(errs, n.restoreForwarding(link))
-		if err := n.handle.LinkDel(link); err != nil && !isLinkNotFound(err) {
+		errs = append(errs, v.restoreForwarding(link))
+		if err := v.handle.LinkDel(link); err != nil && !isLinkNotFound(err) {
 			errs = append(errs, fmt.Errorf("remove %s: %w", link.Attrs().Name, err))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// attachedAddress returns the address of a connected sandbox. It removes the remains of an interrupted Attach.
+func (v *vethPairs) attachedAddress(key string) (netip.Addr, bool, error) {
+	old, err := v.handle.LinkByName(v.names.hostVeth(key))
+	if err != nil {
+		return netip.Addr{}, false, nil
+	}
+	if _, address, complete := v.parseAlias(old.Attrs().Alias); complete {
+		return address, true, nil
+	}
+	if err := v.handle.LinkDel(old); err != nil {
+		return netip.Addr{}, false, fmt.Errorf("delete the link of an interrupted attempt: %w", err)
+	}
+	return netip.Addr{}, false, nil
+}
+
+// linkAddresses returns the address of every connected sandbox, by its key.
+func (k *kernel) linkAddresses() (map[string]netip.Addr, error) {
+	links, err := k.listLinks()
+	if err != nil {
+		return nil, err
+	}
+	addresses := map[string]netip.Addr{}
+	for _, link := range links {
+		if key, address, ok := k.parseAlias(link.Attrs().Alias); ok {
+			addresses[key] = address
+		}
+	}
+	return addresses, nil
 }

@@ -14,9 +14,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -64,30 +62,21 @@ func (p HostPort) Compare(other HostPort) int {
 
 // Network is one cluster's network on this host. All methods are safe for concurrent use.
 type Network struct {
+	*kernel
+	nat   *natTable
+	pool  *addressPool
+	veths *vethPairs
+	peers *peerRouter
+	ipv6  *podIPv6
+
+	syncing sync.Mutex // held during Sync: two at a time would both insert a missing rule
+}
+
+// kernel reads and edits the links and routes of one cluster. It has no state of its own.
+type kernel struct {
 	names  hostNames
 	config Config
 	handle *netlink.Handle // bound to the network namespace that Open was called in
-	nat    *natTable
-
-	upTimeout time.Duration  // linkUpTimeout, except in tests
-	ipv6Table ipv6TableState // used only by EnableIPv6
-
-	mu       sync.Mutex            // guards the fields below, and is held while the gateway is created
-	ipam     *ipAllocator          // nil until the first Attach
-	services map[netip.Addr]string // the Sandbox.Service that last had each address
-
-	syncing       sync.Mutex // held during Sync: two at a time would both insert a missing rule
-	knowsServices bool       // guarded by syncing
-
-	peersMu    sync.Mutex // guards the fields below, and is held while routes to other nodes are changed
-	peersKnown bool       // SetPeers was called; until then, routes from before a restart are left alone
-	peers      []Peer
-	// mayBeEncrypted is false once the rules for encryption are known to be gone.
-	mayBeEncrypted bool
-	encryption     struct { // as last written
-		table       encryptionTable
-		fingerprint string
-	}
 }
 
 // netlinkTimeout is ample for the kernel, yet short enough for a waiting Pod.
@@ -110,16 +99,13 @@ func Open(config Config) (*Network, error) {
 		handle.Close()
 		return nil, fmt.Errorf("set up netlink: %w", err)
 	}
-	names := namesForCluster(config.Cluster)
-	n := &Network{names: names, config: config, handle: handle, upTimeout: linkUpTimeout}
-	n.services = map[netip.Addr]string{}
-	n.mayBeEncrypted = true
-	n.nat = &natTable{
-		names:  names,
-		config: config,
-		handle: handle,
-		owners: n.addressOwners,
-	}
+	k := &kernel{names: namesForCluster(config.Cluster), config: config, handle: handle}
+	n := &Network{kernel: k, nat: &natTable{kernel: k}, ipv6: &podIPv6{kernel: k}}
+	n.pool = &addressPool{kernel: k, nat: n.nat, services: map[netip.Addr]string{}}
+	n.nat.owners = n.pool.addressOwners
+	n.veths = &vethPairs{kernel: k, nat: n.nat, ipv6: n.ipv6, upTimeout: linkUpTimeout}
+	n.peers = &peerRouter{kernel: k, nat: n.nat, tunnel: vxlanTunnel{k}}
+	n.peers.encryption = encryptedRouting{kernel: k, mayBeEncrypted: true}
 	return n, nil
 }
 
@@ -133,7 +119,7 @@ func (n *Network) Name() string { return n.names.gateway }
 // its address. After an error the sandbox is not connected at all. The error is an *OverlapError if the host uses
 // addresses of the node's Pod CIDR for something else.
 func (n *Network) Attach(ctx context.Context, s Sandbox) (netip.Addr, error) {
-	address, attached, err := n.attachedAddress(s.Key)
+	address, attached, err := n.veths.attachedAddress(s.Key)
 	if err == nil && !attached {
 		address, err = n.attachNew(ctx, s)
 	} else if err == nil {
@@ -147,122 +133,18 @@ func (n *Network) Attach(ctx context.Context, s Sandbox) (netip.Addr, error) {
 
 // attachNew gives the sandbox an address. It creates the link last: a complete link means that everything else is done.
 func (n *Network) attachNew(ctx context.Context, s Sandbox) (netip.Addr, error) {
-	address, err := n.allocateAddress(ctx, s.Service)
+	address, err := n.pool.allocateAddress(ctx, s.Service)
 	if err != nil {
 		return netip.Addr{}, err
 	}
 	if err = n.nat.addHostPorts(ctx, s, address); err == nil {
-		if err = n.createVeth(ctx, s, address); err == nil {
+		if err = n.veths.createVeth(ctx, s, address); err == nil {
+			n.pool.markAttached(address)
 			return address, nil
 		}
 	}
-	n.releaseAddress(address)
+	n.pool.releaseAddress(address)
 	return netip.Addr{}, errors.Join(err, n.nat.pruneHostPorts(ctx))
-}
-
-// attachedAddress returns the address of a connected sandbox. It removes the remains of an interrupted Attach.
-func (n *Network) attachedAddress(key string) (netip.Addr, bool, error) {
-	old, err := n.handle.LinkByName(n.names.hostVeth(key))
-	if err != nil {
-		return netip.Addr{}, false, nil
-	}
-	if _, address, complete := n.parseAlias(old.Attrs().Alias); complete {
-		return address, true, nil
-	}
-	if err := n.handle.LinkDel(old); err != nil {
-		return netip.Addr{}, false, fmt.Errorf("delete the link of an interrupted attempt: %w", err)
-	}
-	return netip.Addr{}, false, nil
-}
-
-// allocateAddress creates the gateway if there is none, and picks a free address.
-func (n *Network) allocateAddress(ctx context.Context, service string) (netip.Addr, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if err := n.ensureGateway(); err != nil {
-		return netip.Addr{}, err
-	}
-	if n.ipam == nil || n.ipam.isInUseBy(service) { // the service's last sandbox may have died without a Detach
-		if err := n.refreshIPAM(ctx); err != nil {
-			return netip.Addr{}, err
-		}
-	}
-	address, ok := n.ipam.allocate(service)
-	if ok {
-		return address, nil
-	}
-	if err := n.resyncIPAM(ctx); err != nil {
-		return netip.Addr{}, err
-	}
-	if address, ok = n.ipam.allocate(service); !ok {
-		return netip.Addr{}, fmt.Errorf("no free address in %s", n.config.PodCIDR)
-	}
-	return address, nil
-}
-
-// ErrAddressInUse means that a service still has a sandbox.
-var ErrAddressInUse = errors.New("the address is still in use")
-
-// Inherit makes the addresses that a predecessor has freed those of a service, unless that has had one of its own. Both
-// are a Sandbox.Service. It fails with ErrAddressInUse until the predecessor has freed all.
-func (n *Network) Inherit(ctx context.Context, service, predecessor string) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	known := slices.Collect(maps.Values(n.services))
-	if slices.Contains(known, service) || !slices.Contains(known, predecessor) {
-		return nil
-	}
-	if err := n.refreshIPAM(ctx); err != nil {
-		return err
-	}
-	if n.ipam.isInUseBy(predecessor) {
-		return ErrAddressInUse
-	}
-	for address, owner := range n.services {
-		if owner == predecessor {
-			n.services[address] = service
-		}
-	}
-	return nil
-}
-
-// refreshIPAM is like resyncIPAM, but creates the allocator if there is none. The caller holds mu.
-func (n *Network) refreshIPAM(ctx context.Context) error {
-	isNew := n.ipam == nil
-	if isNew {
-		n.ipam = newIPAllocator(n.config.PodCIDR, n.services)
-	}
-	err := n.resyncIPAM(ctx)
-	if err != nil && isNew {
-		n.ipam = nil // the allocator does not know which addresses are in use
-	}
-	return err
-}
-
-// resyncIPAM frees the addresses of links that are gone. An address stays allocated while host ports are forwarded to
-// it, because the next Pod with that address would inherit the ports.
-func (n *Network) resyncIPAM(ctx context.Context) error {
-	used, err := n.Addresses()
-	if err != nil {
-		return err
-	}
-	targets, err := n.nat.hostPortTargets(ctx)
-	if err != nil {
-		return err
-	}
-	for _, address := range targets {
-		used[address.String()] = address
-	}
-	n.ipam.reset(used)
-	return nil
-}
-
-func (n *Network) releaseAddress(address netip.Addr) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.ipam != nil {
-		n.ipam.release(address)
-	}
 }
 
 // Detach disconnects a sandbox and frees its address and host ports. It is not an error if the sandbox is not
@@ -282,42 +164,43 @@ func (n *Network) Detach(ctx context.Context, key string) error {
 	if err := n.nat.pruneHostPorts(ctx); err != nil {
 		return fmt.Errorf("free the host ports of %s: %w", key, err)
 	}
-	n.releaseAddress(address)
+	n.pool.releaseAddress(address)
 	return nil
 }
 
-// addressOwners returns the key of the sandbox that has each address in use. The key is empty while the sandbox is
-// still being connected.
-func (n *Network) addressOwners() (map[netip.Addr]string, error) {
-	owners := map[netip.Addr]string{}
-	n.mu.Lock()
-	for address := range n.ipam.pending() {
-		owners[address] = ""
-	}
-	n.mu.Unlock()
-	// List the links after reading the pending set, so that an address that is attached in between appears in at least
-	// one of them.
-	addresses, err := n.Addresses()
-	for key, address := range addresses {
-		owners[address] = key
-	}
-	return owners, err
+// Inherit makes the addresses that a predecessor has freed those of a service, unless that has had one of its own. Both
+// are a Sandbox.Service. It fails with ErrAddressInUse until the predecessor has freed all.
+func (n *Network) Inherit(ctx context.Context, service, predecessor string) error {
+	return n.pool.inherit(ctx, service, predecessor)
 }
 
-// Addresses returns the address of every connected sandbox, by its key.
-func (n *Network) Addresses() (map[string]netip.Addr, error) {
-	links, err := n.listLinks()
-	if err != nil {
-		return nil, err
-	}
-	addresses := map[string]netip.Addr{}
-	for _, link := range links {
-		if key, address, ok := n.parseAlias(link.Attrs().Alias); ok {
-			addresses[key] = address
-		}
-	}
-	return addresses, nil
+// Reconfigure restores the address and the route inside a connected sandbox, after a process there has removed them.
+func (n *Network) Reconfigure(s Sandbox) error { return n.veths.reconfigure(s) }
+
+// SetPeers makes the Pods of these nodes reachable, and removes the routes to nodes that are not listed any more. This
+// node must be among the peers; it is recognized by its Pod CIDR, or else by having an address of this host. Peers
+// without a Pod CIDR or an address are skipped. The error names the peers that were not routed. It is an *OverlapError
+// if the host uses addresses of a peer's Pod CIDR for something else. Sync repairs the routes later.
+func (n *Network) SetPeers(ctx context.Context, peers []Peer) error {
+	return n.peers.setPeers(ctx, peers)
 }
+
+// EnableIPv6 lets all sandboxes connect to IPv6 addresses outside, running ones too. Later calls correct drift. It does
+// nothing under Isolation, or if the kernel has no IPv6. Calls must not overlap with each other or with DisableIPv6.
+func (n *Network) EnableIPv6(ctx context.Context, visit VisitSandbox) error {
+	return n.ipv6.enable(ctx, visit)
+}
+
+// DisableIPv6 undoes EnableIPv6, also that of an earlier agent. It turns IPv6 off on the host's end of all links.
+func (n *Network) DisableIPv6(ctx context.Context, visit VisitSandbox) error {
+	return n.ipv6.disable(ctx, visit)
+}
+
+// IPv6Table returns the name of the nftables table that exists while IPv6 is enabled.
+func (n *Network) IPv6Table() string { return n.ipv6.tableName() }
+
+// Addresses returns the address of every connected sandbox, by its key.
+func (n *Network) Addresses() (map[string]netip.Addr, error) { return n.linkAddresses() }
 
 // OutOfRange reports whether a sandbox is connected with an address outside the node's Pod CIDR. That happens when the
 // node has been given a new Pod CIDR.
@@ -335,7 +218,10 @@ func (n *Network) OutOfRange(key string) (bool, error) {
 func (n *Network) Sync(ctx context.Context, sandboxes []Sandbox) error {
 	n.syncing.Lock()
 	defer n.syncing.Unlock()
-	if err := n.syncLinks(); err != nil {
+	if err := n.pool.syncGateway(); err != nil {
+		return err
+	}
+	if err := n.veths.syncLinks(); err != nil {
 		return err
 	}
 	err := n.nat.sync(ctx, sandboxes)
@@ -344,41 +230,16 @@ func (n *Network) Sync(ctx context.Context, sandboxes []Sandbox) error {
 	}
 	return errors.Join(
 		err,
-		n.learnServices(sandboxes),
-		n.resyncPeers(ctx),
+		n.pool.learnServices(sandboxes),
+		n.peers.resyncPeers(ctx),
 		syncIPv4Rules(ctx, n.names),
 	)
 }
 
-// learnServices records which addresses an earlier agent has given to services. The caller holds syncing.
-func (n *Network) learnServices(sandboxes []Sandbox) error {
-	if n.knowsServices {
-		return nil
-	}
-	addresses, err := n.Addresses()
-	if err != nil {
-		return err
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, s := range sandboxes {
-		if address, ok := addresses[s.Key]; ok && s.Service != "" {
-			n.services[address] = s.Service
-		}
-	}
-	n.knowsServices = true
-	return nil
-}
-
 // Cleanup removes every link, route and rule of the network, and so disconnects all Pods.
 func (n *Network) Cleanup(ctx context.Context) error {
-	errs := []error{n.removeRoutes(), n.removeLinks(), n.cleanUpIPv6(ctx)}
-	n.mu.Lock()
-	n.ipam = nil
-	n.mu.Unlock()
-	n.peersMu.Lock()
-	errs = append(errs, n.removeEncryption(ctx))
-	n.peersMu.Unlock()
-	errs = append(errs, n.nat.deleteTable(ctx), removeIPv4Rules(ctx, n.names))
+	errs := []error{n.removeRoutes(), n.veths.removeLinks(), n.ipv6.cleanUpIPv6(ctx)}
+	n.pool.forget()
+	errs = append(errs, n.peers.cleanUp(ctx), n.nat.deleteTable(ctx), removeIPv4Rules(ctx, n.names))
 	return errors.Join(errs...)
 }

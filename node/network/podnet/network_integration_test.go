@@ -34,7 +34,7 @@ func TestAttachIsIdempotent(t *testing.T) {
 // The kernel drops packets for a link that is not up yet, and repeats a lost ARP request only after a second.
 func TestAttachWaitsForLinkUp(t *testing.T) {
 	n := open(t, "a")
-	n.upTimeout = dialTimeout
+	n.veths.upTimeout = dialTimeout
 	for i := range 20 {
 		key := strconv.Itoa(i)
 		attachSandbox(t, n, key)

@@ -110,27 +110,27 @@ func (h hostNetworks) subnetOf(address netip.Addr) netip.Prefix {
 }
 
 // scanHost lists the host's addresses and routes that do not belong to the network.
-func (n *Network) scanHost() (hostNetworks, error) {
-	links, err := n.listLinks()
+func (k *kernel) scanHost() (hostNetworks, error) {
+	links, err := k.listLinks()
 	if err != nil {
 		return hostNetworks{}, err
 	}
 	foreignLinks := map[int]netlink.Link{}
 	for _, link := range links {
-		if !n.owns(link) {
+		if !k.owns(link) {
 			foreignLinks[link.Attrs().Index] = link
 		}
 	}
-	var h hostNetworks
-	if h.addresses, err = n.addressesOf(foreignLinks); err != nil {
+	var found hostNetworks
+	if found.addresses, err = k.addressesOf(foreignLinks); err != nil {
 		return hostNetworks{}, err
 	}
-	h.routes, err = n.routesOf(foreignLinks)
-	return h, err
+	found.routes, err = k.routesOf(foreignLinks)
+	return found, err
 }
 
-func (n *Network) addressesOf(links map[int]netlink.Link) (prefixes []hostPrefix, err error) {
-	addresses, err := dump(func() ([]netlink.Addr, error) { return n.handle.AddrList(nil, netlink.FAMILY_ALL) })
+func (k *kernel) addressesOf(links map[int]netlink.Link) (prefixes []hostPrefix, err error) {
+	addresses, err := dump(func() ([]netlink.Addr, error) { return k.handle.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, fmt.Errorf("list the host's addresses: %w", err)
 	}
@@ -152,15 +152,15 @@ func (n *Network) addressesOf(links map[int]netlink.Link) (prefixes []hostPrefix
 	return prefixes, nil
 }
 
-func (n *Network) routesOf(links map[int]netlink.Link) (prefixes []hostPrefix, err error) {
-	routes, err := n.listRoutes()
+func (k *kernel) routesOf(links map[int]netlink.Link) (prefixes []hostPrefix, err error) {
+	routes, err := k.listRoutes()
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range routes {
 		prefix, ok := prefixOf(r.Dst)
 		link, isForeign := links[r.LinkIndex]
-		if n.ownsRoute(r) || r.LinkIndex != 0 && !isForeign {
+		if k.ownsRoute(r) || r.LinkIndex != 0 && !isForeign {
 			continue // it belongs to the network
 		}
 		if !ok || prefix.Bits() == 0 || prefix.Addr().IsLinkLocalUnicast() {

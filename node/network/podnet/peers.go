@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync"
 	"syscall"
 
 	"github.com/vishvananda/netlink"
@@ -27,26 +28,41 @@ type Peer struct {
 	Endpoints []HostPort
 }
 
-// SetPeers makes the Pods of these nodes reachable, and removes the routes to nodes that are not listed any more. This
-// node must be among the peers; it is recognized by its Pod CIDR, or else by having an address of this host. Peers
-// without a Pod CIDR or an address are skipped. The error names the peers that were not routed. It is an *OverlapError
-// if the host uses addresses of a peer's Pod CIDR for something else. Sync repairs the routes later.
-func (n *Network) SetPeers(ctx context.Context, peers []Peer) error {
-	n.peersMu.Lock()
-	defer n.peersMu.Unlock()
-	n.peersKnown = true
-	n.peers = slices.Clone(peers)
-	return n.applyPeers(ctx)
+// peerRouter routes packets to the Pods of other nodes. Safe for concurrent use.
+type peerRouter struct {
+	*kernel
+	nat    *natTable
+	tunnel vxlanTunnel
+
+	mu         sync.Mutex // guards the fields below, and is held while routes are changed
+	peersKnown bool       // setPeers was called; until then, routes from before a restart are left alone
+	peers      []Peer
+	encryption encryptedRouting
+}
+
+func (pr *peerRouter) setPeers(ctx context.Context, peers []Peer) error {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	pr.peersKnown = true
+	pr.peers = slices.Clone(peers)
+	return pr.applyPeers(ctx)
 }
 
 // resyncPeers repeats the last SetPeers, if there was one.
-func (n *Network) resyncPeers(ctx context.Context) error {
-	n.peersMu.Lock()
-	defer n.peersMu.Unlock()
-	if !n.peersKnown {
+func (pr *peerRouter) resyncPeers(ctx context.Context) error {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	if !pr.peersKnown {
 		return nil
 	}
-	return n.applyPeers(ctx)
+	return pr.applyPeers(ctx)
+}
+
+// cleanUp removes what encryption has added. The other routes go with their links.
+func (pr *peerRouter) cleanUp(ctx context.Context) error {
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	return pr.encryption.removeEncryption(ctx)
 }
 
 // peerRoute is the route to a peer's Pods.
@@ -148,32 +164,52 @@ func (p routePlan) tunnelled() []Peer {
 }
 
 // applyPeers updates routes and tunnel. It adds new entries before it removes stale ones.
-func (n *Network) applyPeers(ctx context.Context) error {
-	if !n.config.PodCIDR.IsValid() {
+func (pr *peerRouter) applyPeers(ctx context.Context) error {
+	if !pr.config.PodCIDR.IsValid() {
 		return errNoPodCIDR
 	}
-	hostNets, err := n.scanHost()
+	hostNets, err := pr.scanHost()
 	if err != nil {
 		return err
 	}
-	routed, err := n.ownRoutes()
+	routed, err := pr.ownRoutes()
 	if err != nil {
 		return err
 	}
-	p, planErr := planRoutes(n.config.PodCIDR, n.peers, hostNets, routed)
+	p, planErr := planRoutes(pr.config.PodCIDR, pr.peers, hostNets, routed)
 	if p.encrypted {
-		return errors.Join(planErr, n.applyEncrypted(ctx, p, hostNets, routed))
+		return errors.Join(planErr, pr.applyEncrypted(ctx, p, hostNets, routed))
 	}
-	errs := []error{planErr, n.removeEncryption(ctx)}
-	device, err := n.ensureTunnel(p, hostNets)
+	errs := []error{planErr, pr.encryption.removeEncryption(ctx)}
+	device, err := pr.tunnel.ensureTunnel(p, hostNets)
 	if err != nil {
 		return errors.Join(append(errs, err)...)
 	}
-	errs = append(errs, n.nat.setSources(ctx, n.sourceElements(p, hostNets)))
-	if err := n.ensureRoutes(p, device, routed); err != nil {
+	errs = append(errs, pr.nat.setSources(ctx, pr.sourceElements(p, hostNets)))
+	if err := pr.ensureRoutes(p, device, routed); err != nil {
 		return errors.Join(append(errs, err)...)
 	}
-	return errors.Join(append(errs, n.pruneTunnel(p, device))...)
+	return errors.Join(append(errs, pr.tunnel.pruneTunnel(p, device))...)
+}
+
+// applyEncrypted routes all peers through the WireGuard device. Without the device, nothing is sent to them.
+func (pr *peerRouter) applyEncrypted(
+	ctx context.Context, p routePlan, hostNets hostNetworks, routed map[netip.Prefix]netlink.Route,
+) error {
+	pr.encryption.mayBeEncrypted = true
+	errs := []error{pr.encryption.syncEncryptionTable(ctx, p), pr.nat.setSources(ctx, pr.sourceElements(p, hostNets))}
+	device, err := pr.encryption.prepareWireGuard()
+	if err != nil || device == 0 {
+		p.routes = nil
+	} else {
+		errs = append(errs, pr.encryption.ensureRules(hostNets))
+	}
+	return errors.Join(append(errs,
+		err,
+		pr.ensureRoutes(p, device, routed),
+		pr.encryption.ensureNodeRoutes(p, device),
+		pr.tunnel.pruneTunnel(p, 0),
+	)...)
 }
 
 // nextHop is the next hop of a route.
@@ -226,7 +262,7 @@ func (h nextHop) route(to netip.Prefix) netlink.Route {
 
 // ensureRoutes adds, changes and removes routes to other nodes' Pods. It replaces a changed route in one step, so that
 // the range is never without a route.
-func (n *Network) ensureRoutes(p routePlan, tunnel int, present map[netip.Prefix]netlink.Route) error {
+func (pr *peerRouter) ensureRoutes(p routePlan, tunnel int, present map[netip.Prefix]netlink.Route) error {
 	var errs []error
 	wanted := map[netip.Prefix]bool{}
 	for _, peer := range p.routes {
@@ -235,21 +271,21 @@ func (n *Network) ensureRoutes(p routePlan, tunnel int, present map[netip.Prefix
 		if route, ok := present[peer.Pods]; ok && nextHopOf(route) == hop && route.Type == syscall.RTN_UNICAST {
 			continue
 		}
-		if err := n.handle.RouteReplace(n.markRoute(hop.route(peer.Pods))); err != nil {
+		if err := pr.handle.RouteReplace(pr.markRoute(hop.route(peer.Pods))); err != nil {
 			err = fmt.Errorf("route to the Pods of node %s, %s via %s: %w", peer.Name, peer.Pods, hop.via, err)
 			errs = append(errs, err)
 		}
 	}
-	podCIDR := n.config.PodCIDR.Masked()
+	podCIDR := pr.config.PodCIDR.Masked()
 	if route, ok := present[podCIDR]; ok && route.Type != syscall.RTN_UNREACHABLE { // the CIDR was another node's
-		errs = append(errs, n.handle.RouteReplace(n.unreachableRoute()))
+		errs = append(errs, pr.handle.RouteReplace(pr.unreachableRoute()))
 	}
 	for prefix, route := range present {
 		isSandbox := route.Scope == netlink.SCOPE_LINK || prefix.Addr().Is6() // such a route disappears with its link
 		if wanted[prefix] || prefix == podCIDR || isSandbox {
 			continue
 		}
-		errs = append(errs, n.removeRoute(prefix, route))
+		errs = append(errs, pr.removeRoute(prefix, route))
 	}
 	return errors.Join(errs...)
 }

@@ -29,21 +29,21 @@ func dump[T any](list func() ([]T, error)) (all []T, err error) {
 }
 
 // markRoute marks a route as the network's own.
-func (n *Network) markRoute(r netlink.Route) *netlink.Route {
+func (k *kernel) markRoute(r netlink.Route) *netlink.Route {
 	r.Protocol = routeProtocol
-	r.Priority = n.names.vni
+	r.Priority = k.names.vni
 	return &r
 }
 
 // ownsRoute reports whether a route is the network's own.
-func (n *Network) ownsRoute(r netlink.Route) bool {
-	return r.Protocol == routeProtocol && r.Priority == n.names.vni
+func (k *kernel) ownsRoute(r netlink.Route) bool {
+	return r.Protocol == routeProtocol && r.Priority == k.names.vni
 }
 
 // listRoutes returns the main table's routes.
-func (n *Network) listRoutes() ([]netlink.Route, error) {
+func (k *kernel) listRoutes() ([]netlink.Route, error) {
 	routes, err := dump(func() ([]netlink.Route, error) {
-		return n.handle.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{}, 0)
+		return k.handle.RouteListFiltered(netlink.FAMILY_ALL, &netlink.Route{}, 0)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
@@ -52,14 +52,14 @@ func (n *Network) listRoutes() ([]netlink.Route, error) {
 }
 
 // ownRoutes returns the network's routes by destination.
-func (n *Network) ownRoutes() (map[netip.Prefix]netlink.Route, error) {
-	routes, err := n.listRoutes()
+func (k *kernel) ownRoutes() (map[netip.Prefix]netlink.Route, error) {
+	routes, err := k.listRoutes()
 	if err != nil {
 		return nil, err
 	}
 	own := map[netip.Prefix]netlink.Route{}
 	for _, r := range routes {
-		if prefix, ok := prefixOf(r.Dst); ok && n.ownsRoute(r) {
+		if prefix, ok := prefixOf(r.Dst); ok && k.ownsRoute(r) {
 			own[prefix] = r
 		}
 	}
@@ -67,14 +67,14 @@ func (n *Network) ownRoutes() (map[netip.Prefix]netlink.Route, error) {
 }
 
 // addPodRoute routes an address to its link. The host itself connects to the Pod from the gateway's address.
-func (n *Network) addPodRoute(link netlink.Link, address netip.Addr) error {
-	route := n.markRoute(netlink.Route{
+func (k *kernel) addPodRoute(link netlink.Link, address netip.Addr) error {
+	route := k.markRoute(netlink.Route{
 		Dst:       ipNet(singleIPPrefix(address)),
 		LinkIndex: link.Attrs().Index,
 		Scope:     netlink.SCOPE_LINK,
-		Src:       gateway(n.config.PodCIDR).AsSlice(),
+		Src:       gateway(k.config.PodCIDR).AsSlice(),
 	})
-	if err := n.handle.RouteReplace(route); err != nil {
+	if err := k.handle.RouteReplace(route); err != nil {
 		return fmt.Errorf("route %s to %s: %w", address, link.Attrs().Name, err)
 	}
 	return nil
@@ -82,27 +82,27 @@ func (n *Network) addPodRoute(link netlink.Link, address netip.Addr) error {
 
 // unreachableRoute returns the route for unused addresses of the Pod CIDR. The route rejects packets that would
 // otherwise take the default route.
-func (n *Network) unreachableRoute() *netlink.Route {
-	return n.markRoute(netlink.Route{Dst: ipNet(n.config.PodCIDR.Masked()), Type: syscall.RTN_UNREACHABLE})
+func (k *kernel) unreachableRoute() *netlink.Route {
+	return k.markRoute(netlink.Route{Dst: ipNet(k.config.PodCIDR.Masked()), Type: syscall.RTN_UNREACHABLE})
 }
 
 // ensureUnreachableRoute adds the route that unreachableRoute returns.
-func (n *Network) ensureUnreachableRoute() error {
-	if err := n.handle.RouteAdd(n.unreachableRoute()); err != nil && !errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("route %s: %w", n.config.PodCIDR.Masked(), err)
+func (k *kernel) ensureUnreachableRoute() error {
+	if err := k.handle.RouteAdd(k.unreachableRoute()); err != nil && !errors.Is(err, os.ErrExist) {
+		return fmt.Errorf("route %s: %w", k.config.PodCIDR.Masked(), err)
 	}
 	return nil
 }
 
 // removeRoutes removes every route of the network.
-func (n *Network) removeRoutes() error {
-	own, err := n.ownRoutes()
+func (k *kernel) removeRoutes() error {
+	own, err := k.ownRoutes()
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for prefix, route := range own {
-		if err := n.removeRoute(prefix, route); err != nil {
+		if err := k.removeRoute(prefix, route); err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -110,8 +110,8 @@ func (n *Network) removeRoutes() error {
 }
 
 // removeRoute removes a route. A missing one is not an error.
-func (n *Network) removeRoute(prefix netip.Prefix, route netlink.Route) error {
-	if err := n.handle.RouteDel(&route); err != nil && !errors.Is(err, syscall.ESRCH) {
+func (k *kernel) removeRoute(prefix netip.Prefix, route netlink.Route) error {
+	if err := k.handle.RouteDel(&route); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("remove route %s: %w", prefix, err)
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/vishvananda/netlink"
 	"sigs.k8s.io/knftables"
 
 	"github.com/mainstay-cluster/mainstay/node/network/nft"
@@ -15,10 +14,8 @@ import (
 // natTable manages the cluster's own nftables table. Its maps forward host ports to Pods, and choose the source
 // address of packets to other nodes. Only elements change; the chains are constant.
 type natTable struct {
-	names  hostNames
-	config Config
-	handle *netlink.Handle
-	owners func() (map[netip.Addr]string, error) // see Network.addressOwners
+	*kernel
+	owners func() (map[netip.Addr]string, error) // see addressPool.addressOwners
 
 	// changing is held from reading the table until the change is applied, because deleting an element twice is an
 	// error.

@@ -38,7 +38,7 @@ func (t *natTable) sourceRules() []string {
 }
 
 // sourceElements returns the elements of setNodes and mapSources.
-func (n *Network) sourceElements(p routePlan, hostNets hostNetworks) map[nft.Element]bool {
+func (pr *peerRouter) sourceElements(p routePlan, hostNets hostNetworks) map[nft.Element]bool {
 	elements := map[nft.Element]bool{}
 	for _, route := range p.routes {
 		if !route.Address.Is4() || route.Address == p.self.Address {
@@ -48,7 +48,7 @@ func (n *Network) sourceElements(p routePlan, hostNets hostNetworks) map[nft.Ele
 		if route.link != 0 {
 			elements[nft.Element{Set: setNodes, Key: key}] = true
 		}
-		if source := n.sourceFor(p, route, hostNets); source.Is4() {
+		if source := pr.sourceFor(p, route, hostNets); source.Is4() {
 			elements[nft.Element{Set: mapSources, Key: key, Value: nft.Field(source.AsSlice()...)}] = true
 		}
 	}
@@ -56,9 +56,9 @@ func (n *Network) sourceElements(p routePlan, hostNets hostNetworks) map[nft.Ele
 }
 
 // sourceFor returns the source address of this host's packets to another node. It is zero if there is no route.
-func (n *Network) sourceFor(p routePlan, route peerRoute, hostNets hostNetworks) netip.Addr {
+func (pr *peerRouter) sourceFor(p routePlan, route peerRoute, hostNets hostNetworks) netip.Addr {
 	if p.encrypted && p.self.BehindNAT && route.link == 0 {
-		return gateway(n.config.PodCIDR) // the other host's firewall would not know the node's private address
+		return gateway(pr.config.PodCIDR) // the other host's firewall would not know the node's private address
 	}
 	if p.encrypted {
 		return p.encryptedSource
@@ -69,7 +69,7 @@ func (n *Network) sourceFor(p routePlan, route peerRoute, hostNets hostNetworks)
 	if route.link != 0 {
 		return hostNets.neighbourPrefix(route.Address).prefix.Addr()
 	}
-	found, err := n.handle.RouteGet(route.Address.AsSlice())
+	found, err := pr.handle.RouteGet(route.Address.AsSlice())
 	if err != nil || len(found) == 0 {
 		return netip.Addr{}
 	}

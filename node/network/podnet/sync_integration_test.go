@@ -70,12 +70,12 @@ func TestSyncSkipsHostPortsOfDetachedSandbox(t *testing.T) {
 	_, address := attachSandbox(t, n, one.Key, one.HostPorts...)
 	restarted := open(t, "freed")
 	n.nat.owners = func() (map[netip.Addr]string, error) {
-		n.nat.owners = n.addressOwners
+		n.nat.owners = n.pool.addressOwners
 		check(t, restarted.Detach(t.Context(), one.Key))
 		if _, reused := attachSandbox(t, restarted, "two"); reused != address {
 			t.Fatalf("the second sandbox has the address %s, want %s", reused, address)
 		}
-		return n.addressOwners()
+		return n.pool.addressOwners()
 	}
 	run(t, "nft flush map ip "+n.Name()+" "+mapHostPorts) // so that Sync does not find the port forwarded
 	check(t, n.Sync(t.Context(), []Sandbox{one}))

@@ -19,9 +19,12 @@ const (
 	tunnelOverheadV6 = 70
 )
 
+// vxlanTunnel reaches the nodes that are on no link of the host.
+type vxlanTunnel struct{ *kernel }
+
 // ensureTunnel sets up the VXLAN device and returns its index. If no peer needs the tunnel, it does nothing and returns
 // 0.
-func (n *Network) ensureTunnel(p routePlan, hostNets hostNetworks) (device int, err error) {
+func (t vxlanTunnel) ensureTunnel(p routePlan, hostNets hostNetworks) (device int, err error) {
 	peers := p.tunnelled()
 	if len(peers) == 0 {
 		return 0, nil
@@ -30,12 +33,12 @@ func (n *Network) ensureTunnel(p routePlan, hostNets hostNetworks) (device int, 
 		return 0, errors.New("this node is not in the cluster's node list, " +
 			"so other nodes cannot route to it: check its address (--node-ip)")
 	}
-	link, err := n.ensureDevice(p.self.Address, n.tunnelMTU(p.self.Address, hostNets))
+	link, err := t.ensureDevice(p.self.Address, t.tunnelMTU(p.self.Address, hostNets))
 	if err != nil {
-		return 0, fmt.Errorf("set up tunnel %s to other nodes: %w", n.names.tunnel, err)
+		return 0, fmt.Errorf("set up tunnel %s to other nodes: %w", t.names.tunnel, err)
 	}
 	index := link.Attrs().Index
-	present, err := n.listNeighEntries(index)
+	present, err := t.listNeighEntries(index)
 	if err != nil {
 		return 0, err
 	}
@@ -44,9 +47,9 @@ func (n *Network) ensureTunnel(p routePlan, hostNets hostNetworks) (device int, 
 		if present[e] {
 			continue
 		}
-		if err := n.handle.NeighSet(e.neigh(index)); err != nil {
+		if err := t.handle.NeighSet(e.neigh(index)); err != nil {
 			errs = append(errs, fmt.Errorf("tunnel %s: add neighbour entry %s at %s: %w",
-				n.names.tunnel, e.ip, e.mac, err))
+				t.names.tunnel, e.ip, e.mac, err))
 		}
 	}
 	return index, errors.Join(errs...)
@@ -54,18 +57,18 @@ func (n *Network) ensureTunnel(p routePlan, hostNets hostNetworks) (device int, 
 
 // pruneTunnel removes the entries of peers that are no longer behind the tunnel, or the whole device if no peer needs
 // the tunnel. The routes to those peers must already be removed.
-func (n *Network) pruneTunnel(p routePlan, device int) error {
+func (t vxlanTunnel) pruneTunnel(p routePlan, device int) error {
 	if device == 0 {
-		link, err := n.handle.LinkByName(n.names.tunnel)
+		link, err := t.handle.LinkByName(t.names.tunnel)
 		if err == nil {
-			err = n.handle.LinkDel(link)
+			err = t.handle.LinkDel(link)
 		}
 		if err != nil && !isLinkNotFound(err) {
-			return fmt.Errorf("remove tunnel %s: %w", n.names.tunnel, err)
+			return fmt.Errorf("remove tunnel %s: %w", t.names.tunnel, err)
 		}
 		return nil
 	}
-	present, err := n.listNeighEntries(device)
+	present, err := t.listNeighEntries(device)
 	if err != nil {
 		return err
 	}
@@ -75,9 +78,9 @@ func (n *Network) pruneTunnel(p routePlan, device int) error {
 		if wanted[e] {
 			continue
 		}
-		if err := n.handle.NeighDel(e.neigh(device)); err != nil && !errors.Is(err, syscall.ENOENT) {
+		if err := t.handle.NeighDel(e.neigh(device)); err != nil && !errors.Is(err, syscall.ENOENT) {
 			errs = append(errs, fmt.Errorf("tunnel %s: delete neighbour entry %s at %s: %w",
-				n.names.tunnel, e.ip, e.mac, err))
+				t.names.tunnel, e.ip, e.mac, err))
 		}
 	}
 	return errors.Join(errs...)
@@ -119,12 +122,12 @@ func (e neighEntry) neigh(device int) *netlink.Neigh {
 }
 
 // listNeighEntries returns the device's permanent entries.
-func (n *Network) listNeighEntries(device int) (map[neighEntry]bool, error) {
+func (t vxlanTunnel) listNeighEntries(device int) (map[neighEntry]bool, error) {
 	present := map[neighEntry]bool{}
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6, syscall.AF_BRIDGE} {
-		entries, err := dump(func() ([]netlink.Neigh, error) { return n.handle.NeighList(device, family) })
+		entries, err := dump(func() ([]netlink.Neigh, error) { return t.handle.NeighList(device, family) })
 		if err != nil {
-			return nil, fmt.Errorf("list neighbour entries of %s: %w", n.names.tunnel, err)
+			return nil, fmt.Errorf("list neighbour entries of %s: %w", t.names.tunnel, err)
 		}
 		for _, e := range entries {
 			if ip, ok := netip.AddrFromSlice(e.IP); ok && e.State&netlink.NUD_PERMANENT != 0 {
@@ -137,32 +140,32 @@ func (n *Network) listNeighEntries(device int) (map[neighEntry]bool, error) {
 
 // ensureDevice creates or updates the VXLAN device, and returns it. self is this node's address. The device does not
 // learn addresses; all entries are permanent.
-func (n *Network) ensureDevice(self netip.Addr, mtu int) (netlink.Link, error) {
+func (t vxlanTunnel) ensureDevice(self netip.Addr, mtu int) (netlink.Link, error) {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name = n.names.tunnel
+	attrs.Name = t.names.tunnel
 	attrs.HardwareAddr = macForIP(self)
 	attrs.MTU = mtu
-	wanted := &netlink.Vxlan{LinkAttrs: attrs, VxlanId: n.names.vni, Port: tunnelPort}
+	wanted := &netlink.Vxlan{LinkAttrs: attrs, VxlanId: t.names.vni, Port: tunnelPort}
 	if self.Is6() {
 		wanted.SrcAddr = self.AsSlice() // a device without one has an IPv4 socket
 	}
-	link, err := n.handle.LinkByName(attrs.Name)
+	link, err := t.handle.LinkByName(attrs.Name)
 	if err == nil && !isSameTunnel(link, wanted) {
-		if err := n.handle.LinkDel(link); err != nil && !isLinkNotFound(err) {
+		if err := t.handle.LinkDel(link); err != nil && !isLinkNotFound(err) {
 			return nil, err
 		}
 		err = netlink.LinkNotFoundError{}
 	}
 	if isLinkNotFound(err) {
-		if err = n.handle.LinkAdd(wanted); err != nil {
+		if err = t.handle.LinkAdd(wanted); err != nil {
 			return nil, err
 		}
-		link, err = n.handle.LinkByName(attrs.Name)
+		link, err = t.handle.LinkByName(attrs.Name)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return link, n.syncLinkAttrs(link, attrs)
+	return link, t.syncLinkAttrs(link, attrs)
 }
 
 // isSameTunnel reports whether an existing device can be kept. Its other attributes can be changed while it is in use.
@@ -173,38 +176,38 @@ func isSameTunnel(link netlink.Link, wanted *netlink.Vxlan) bool {
 }
 
 // syncLinkAttrs sets the attributes of a device that differ from the wanted ones, and adds the gateway address.
-func (n *Network) syncLinkAttrs(link netlink.Link, wanted netlink.LinkAttrs) error {
+func (t vxlanTunnel) syncLinkAttrs(link netlink.Link, wanted netlink.LinkAttrs) error {
 	have := link.Attrs()
 	if have.HardwareAddr.String() != wanted.HardwareAddr.String() {
-		if err := n.handle.LinkSetHardwareAddr(link, wanted.HardwareAddr); err != nil {
+		if err := t.handle.LinkSetHardwareAddr(link, wanted.HardwareAddr); err != nil {
 			return err
 		}
 	}
 	if have.MTU != wanted.MTU {
-		if err := n.handle.LinkSetMTU(link, wanted.MTU); err != nil {
+		if err := t.handle.LinkSetMTU(link, wanted.MTU); err != nil {
 			return err
 		}
 	}
 	if have.Flags&net.FlagUp == 0 {
-		if err := n.handle.LinkSetUp(link); err != nil {
+		if err := t.handle.LinkSetUp(link); err != nil {
 			return err
 		}
 	}
-	return n.addGatewayAddress(link)
+	return t.addGatewayAddress(link)
 }
 
 // addGatewayAddress gives a tunnel's device the gateway's address. Packets that the host sends through the tunnel or
 // masquerades get that address, so that replies come back through the tunnel too.
-func (n *Network) addGatewayAddress(link netlink.Link) error {
-	address := &netlink.Addr{IPNet: ipNet(singleIPPrefix(gateway(n.config.PodCIDR)))}
-	if err := n.handle.AddrAdd(link, address); err != nil && !errors.Is(err, os.ErrExist) {
+func (k *kernel) addGatewayAddress(link netlink.Link) error {
+	address := &netlink.Addr{IPNet: ipNet(singleIPPrefix(gateway(k.config.PodCIDR)))}
+	if err := k.handle.AddrAdd(link, address); err != nil && !errors.Is(err, os.ErrExist) {
 		return fmt.Errorf("add address %s: %w", address, err)
 	}
-	return n.removeStaleGatewayAddresses(link)
+	return k.removeStaleGatewayAddresses(link)
 }
 
 // tunnelMTU returns the MTU of the link with the node's address, minus the tunnel's overhead.
-func (n *Network) tunnelMTU(self netip.Addr, hostNets hostNetworks) int {
+func (t vxlanTunnel) tunnelMTU(self netip.Addr, hostNets hostNetworks) int {
 	overhead := tunnelOverhead
 	if !self.Is4() {
 		overhead = tunnelOverheadV6
@@ -214,5 +217,5 @@ func (n *Network) tunnelMTU(self netip.Addr, hostNets hostNetworks) int {
 			return a.mtu - overhead
 		}
 	}
-	return n.uplinkMTU() - overhead
+	return t.uplinkMTU() - overhead
 }
