@@ -8,16 +8,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/node/network/relay"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
@@ -26,8 +26,6 @@ const (
 	defaultPort = 7446
 	// dialTimeout is how long a server has before the next one is tried. It allows for one lost packet.
 	dialTimeout = 2 * time.Second
-	// acceptRetryDelay is the pause after a failure such as a lack of file descriptors.
-	acceptRetryDelay = 100 * time.Millisecond
 )
 
 // Config configures a Relay.
@@ -116,54 +114,17 @@ func (r *Relay) Run(ctx context.Context) error {
 	return nil
 }
 
-// accept relays the connections from a range of Pods. It returns once the listener and all of them are closed.
+// accept relays the connections from a range of Pods. It tries the servers in random order.
 func (r *Relay) accept(ctx context.Context, listener net.Listener, pods netip.Prefix) {
-	var relaying sync.WaitGroup
-	defer relaying.Wait()
-	for {
-		conn, err := listener.Accept()
-		switch {
-		case errors.Is(err, net.ErrClosed):
-			return
-		case err != nil:
-			backoff.Sleep(ctx, acceptRetryDelay)
-		case pods.Contains(conn.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()):
-			relaying.Go(func() { r.relay(ctx, conn) })
-		default:
+	relay.Serve(ctx, listener.(*net.TCPListener), func(conn *net.TCPConn) {
+		if !pods.Contains(conn.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()) {
 			_ = conn.Close()
+			return
 		}
-	}
-}
-
-// relay connects a client to a server, until one of them closes or ctx is done. TLS needs no half-closed connections.
-func (r *Relay) relay(ctx context.Context, client net.Conn) {
-	defer client.Close()
-	server := r.dial(ctx)
-	if server == nil {
-		return
-	}
-	closeBoth := func() { client.Close(); server.Close() }
-	defer context.AfterFunc(ctx, closeBoth)()
-	copyStream := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from) // either side learns of an error by the closed connection
-		closeBoth()
-	}
-	var upstream sync.WaitGroup
-	upstream.Go(func() { copyStream(server, client) })
-	copyStream(client, server)
-	upstream.Wait()
-}
-
-// dial tries the servers in random order. It returns nil if none accepts a connection.
-func (r *Relay) dial(ctx context.Context) net.Conn {
-	r.mu.Lock()
-	servers := slices.Clone(r.servers)
-	r.mu.Unlock()
-	dialer := net.Dialer{Timeout: dialTimeout}
-	for _, i := range rand.Perm(len(servers)) {
-		if conn, err := dialer.DialContext(ctx, "tcp", servers[i]); err == nil {
-			return conn
-		}
-	}
-	return nil
+		r.mu.Lock()
+		servers := slices.Clone(r.servers)
+		r.mu.Unlock()
+		rand.Shuffle(len(servers), reflect.Swapper(servers))
+		relay.Connect(ctx, conn, dialTimeout, servers...)
+	})
 }

@@ -119,8 +119,8 @@ type baseChain struct {
 
 var (
 	jumpTranslate = []string{"jump translate"}
-	// translateForPods keeps the owner's rules in the nat table from redirecting what Pods send to a ClusterIP. All other
-	// connections pass those rules first, as they do for Docker's ports.
+	// translateForPods keeps the owner's rules in the nat table from redirecting what Pods send to a ClusterIP. All
+	// other connections pass those rules first, as they do for Docker's ports.
 	translateForPods = []string{fromPods + "fib daddr type != local jump translate"}
 	translateOrYield = slices.Concat(jumpTranslate, yieldPreroutingRules)
 )

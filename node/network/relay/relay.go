@@ -53,27 +53,33 @@ func (r *Relay) Connections() int { return r.connections.inUse() }
 
 // serveTCP relays connections until the listener is closed, and returns when all of them are closed.
 func (r *Relay) serveTCP(ctx context.Context, l *net.TCPListener) {
-	var relaying sync.WaitGroup
-	defer relaying.Wait()
-	for {
-		conn, err := l.AcceptTCP()
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
-		if err != nil {
-			backoff.Sleep(ctx, retryDelay)
-			continue
-		}
+	Serve(ctx, l, func(conn *net.TCPConn) {
 		client := addressOf(conn.RemoteAddr()).Addr()
 		target, ok := r.ports.Load().find(corev1.ProtocolTCP, addressOf(conn.LocalAddr())).choose(client)
 		if !ok || !r.connections.acquire(client) {
 			reset(conn)
-			continue
+			return
 		}
-		relaying.Go(func() {
-			defer r.connections.release(client)
-			relayConn(ctx, conn, target)
-		})
+		defer r.connections.release(client)
+		Connect(ctx, conn, dialTimeout, target.String())
+	})
+}
+
+// Serve calls handle for each connection, concurrently. It returns once the listener is closed, and all calls have
+// returned.
+func Serve(ctx context.Context, l *net.TCPListener, handle func(*net.TCPConn)) {
+	var relaying sync.WaitGroup
+	defer relaying.Wait()
+	for {
+		conn, err := l.AcceptTCP()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil:
+			backoff.Sleep(ctx, retryDelay)
+		default:
+			relaying.Go(func() { handle(conn) })
+		}
 	}
 }
 
@@ -88,14 +94,20 @@ func reset(conn *net.TCPConn) {
 	conn.Close()
 }
 
-// relayConn connects a client to a target, until both sides have closed or ctx is done.
-func relayConn(ctx context.Context, client *net.TCPConn, target netip.AddrPort) {
-	dialer := net.Dialer{Timeout: dialTimeout}
-	server, err := dialer.DialTCP(ctx, "tcp4", netip.AddrPort{}, target)
-	if err != nil {
-		reset(client)
-		return
+// Connect relays a client to the first target that accepts a connection within timeout, until both sides have closed or
+// ctx is done. It resets the client if there is none.
+func Connect(ctx context.Context, client *net.TCPConn, timeout time.Duration, targets ...string) {
+	dialer := net.Dialer{Timeout: timeout}
+	for _, target := range targets {
+		if server, err := dialer.DialContext(ctx, "tcp", target); err == nil {
+			splice(ctx, client, server.(*net.TCPConn))
+			return
+		}
 	}
+	reset(client)
+}
+
+func splice(ctx context.Context, client, server *net.TCPConn) {
 	defer client.Close()
 	defer server.Close()
 	defer context.AfterFunc(ctx, func() { reset(client); reset(server) })()

@@ -133,7 +133,7 @@ func TestResetIsPassedOn(t *testing.T) {
 	accepted := accept(frontend)
 	var relaying sync.WaitGroup
 	defer relaying.Wait()
-	relaying.Go(func() { relayConn(t.Context(), accepted, addressOf(backend.Addr())) })
+	relaying.Go(func() { Connect(t.Context(), accepted, dialTimeout, backend.Addr().String()) })
 	server := accept(backend)
 	_, writeErr := server.Write([]byte("?"))
 	_, readErr := client.Read(make([]byte, 1)) // so the relay is past its dial
