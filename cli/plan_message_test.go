@@ -119,7 +119,7 @@ func TestP8PlanAppliesTheConfirmationOfAPullRequest(t *testing.T) {
 	}
 	hash := base.Hash.String()
 	reviewed := revision(hash, 1, object.RevisionConverged)
-	plan.SetConfirmations(reviewed, []plan.Confirmation{{
+	trailer.SetConfirmations(reviewed, []trailer.Confirmation{{
 		Pull:        7,
 		Trailers:    []string{"Delete-Objects: 1"},
 		Tree:        base.TreeHash.String(),

@@ -66,7 +66,7 @@ func (r *repo) finishPull(node, image string) {
 func (r *repo) mustExpectNoPods() {
 	r.t.Helper()
 	for node := range state.List[*corev1.Node](r.store.View(), "") {
-		if expected := node.Annotations[object.ExpectedPodsAnnotation]; expected != "" {
+		if expected := node.Annotations[object.ExpectedPodsRecord.Key]; expected != "" {
 			r.t.Errorf("%s still expects %s", node.Name, expected)
 		}
 	}
@@ -153,7 +153,7 @@ func TestNodeStopsExpectingASuccessorThatNeverComes(t *testing.T) {
 		r.frozen = true // the successor has to wait until the Pod has stopped
 		r.commit(a, drainN1)
 		r.finishPull("n2", "a:1")
-		if r.node("n2").Annotations[object.ExpectedPodsAnnotation] == "" {
+		if r.node("n2").Annotations[object.ExpectedPodsRecord.Key] == "" {
 			t.Fatal("n2 does not expect the successor")
 		}
 		r.sleep(6 * time.Minute)

@@ -167,6 +167,18 @@ func TestRevisionFailsWithDeclaredPod(t *testing.T) {
 	s.expectRevision("after a Pod failed", "one", object.RevisionFailed, "Pod default/bare failed")
 }
 
+func TestP15RevisionWithAnUnreadableBaselineFails(t *testing.T) {
+	s := newSim(t, revision.Controller(nil))
+	s.activate("one", podOf("bare", "bare", "n1", true))
+	statetest.Update(t, s.store, func(tx *state.Txn) {
+		state.Edit(tx, state.Key{Name: "one"}, func(r *object.Revision) {
+			r.Annotations = map[string]string{object.BaselineRecord.Key: "{"}
+		})
+	})
+	s.settle()
+	s.expectRevision("without its baseline", "one", object.RevisionFailed, "mainstay.dev/baseline is unreadable")
+}
+
 func TestRevisionWaitsForMissingObjects(t *testing.T) {
 	s := newSim(t, revision.Controller(nil))
 	web := deploymentOf("web", 1, strategy("1", "0"))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -65,8 +66,8 @@ func (f *follower) addConfirmation(c *loadedCommit) {
 		return
 	}
 	previous, _ := state.Get[*object.Revision](view, state.Key{Name: RevisionName(cluster.Status.Head)})
-	head := plan.NewHead{Hash: c.hash.String(), Tree: c.tree.String(), Message: c.message}
-	confirmation, ok := plan.ConfirmationOf(head, previous, cluster.Status.Revision)
+	head := trailer.NewHead{Hash: c.hash.String(), Tree: c.tree.String(), Message: c.message}
+	confirmation, ok := trailer.ConfirmationOf(head, previous, cluster.Status.Revision)
 	if !ok || f.Signers != "" && !confirmation.Signed {
 		return
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing"
 
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -76,7 +76,8 @@ func (f *follower) checkUpgrade(ctx context.Context) (notes []object.Problem, er
 	active, ok := state.Get[*object.Revision](view, state.Key{Name: tables.LastGoodRevision(view)})
 	previous := upgrade.Current(view)
 	isChecked := previous.Level >= object.Level && previous.Version == f.Version && !previous.Incomplete
-	if !ok || isChecked || tables.Cluster(view).Status.Path != f.Path {
+	needsCheck := ok && !isChecked && previous.Err == nil // no comparison finds the rules that were deferred
+	if !needsCheck || tables.Cluster(view).Status.Path != f.Path {
 		return nil, nil
 	}
 	record := upgrade.Record{Level: object.Level, Version: f.Version}
@@ -111,9 +112,12 @@ func (f *follower) findDeferrals(
 	if err != nil {
 		return nil, err
 	}
-	tree = load.OnBranch(remote.WithFetcher(tree, c.fetcher), rev.Spec.Branch)
-	waiveAll := func(object.Problem) bool { return true }
-	set, problems, err := f.loader.LoadDecrypted(ctx, load.AsActivated(tree, record, waiveAll))
+	set, problems, err := f.loader.LoadWith(ctx, remote.WithFetcher(tree, c.fetcher), load.Options{
+		Decrypt:   true,
+		Branch:    rev.Spec.Branch,
+		Deferrals: record.Deferrals,
+		Accepted:  &load.Accepted{Level: record.Level, MayWaive: func(object.Problem) bool { return true }},
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -157,15 +161,24 @@ func Violations(problems []object.Problem) []object.Problem {
 	return slices.DeleteFunc(slices.Clone(problems), func(p object.Problem) bool { return !policy.IsViolation(p) })
 }
 
-// LoadFunc is a Loader's Load or LoadDecrypted.
-type LoadFunc func(context.Context, load.Tree) (load.Set, []object.Problem, error)
+// Next is a tree that may become the cluster's next commit.
+type Next struct {
+	Tree     load.Tree
+	Branch   string   // "" for the one that the cluster follows
+	Accepted []string // the deferrals that it accepts; the others apply
+	Decrypt  bool     // see load.Options
+}
 
-// LoadNext loads a tree as the cluster's next commit, which accepts some deferrals. The others apply.
+// LoadNext loads a tree as the cluster's next commit.
 func LoadNext(
-	ctx context.Context, loadTree LoadFunc, tree load.Tree, r state.Reader, accepted []string,
+	ctx context.Context, loader *load.Loader, next Next, r state.Reader,
 ) (set load.Set, desired []plan.Desired, problems []object.Problem, err error) {
-	deferrals, notes := upgrade.Accept(upgrade.Current(r).Deferrals, accepted)
-	set, problems, err = loadTree(ctx, load.WithDeferrals(tree, deferrals))
+	deferrals, notes := upgrade.Accept(upgrade.Current(r).Deferrals, next.Accepted)
+	options := load.Options{Decrypt: next.Decrypt, Branch: next.Branch, Deferrals: deferrals}
+	if cluster := tables.Cluster(r); cluster != nil && next.Branch == "" {
+		options.Branch = cluster.Status.Branch
+	}
+	set, problems, err = loader.LoadWith(ctx, next.Tree, options)
 	set.Notes = append(notes, set.Notes...)
 	if err != nil || len(problems) > 0 {
 		return set, nil, problems, err
@@ -173,12 +186,4 @@ func LoadNext(
 	desired = plan.KeepDeferred(Desired(set), set.Deferrals, PlanRules, r)
 	set.Notes = append(set.Notes, plan.ExposureNotes(desired, set.Deferrals, r)...)
 	return set, desired, nil, nil
-}
-
-// OnFollowedBranch is like load.OnBranch, for the branch that a cluster follows.
-func OnFollowedBranch(tree load.Tree, r state.Reader) load.Tree {
-	if cluster := tables.Cluster(r); cluster != nil {
-		return load.OnBranch(tree, cluster.Status.Branch)
-	}
-	return tree
 }

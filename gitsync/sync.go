@@ -7,9 +7,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -141,17 +141,12 @@ func (f *follower) loadManifests(ctx context.Context, c *loadedCommit) error {
 		return err
 	}
 	c.unrelated, c.skipped = f.compareWithActive(ctx, c.commit)
-	loadTree := f.loader.LoadDecrypted
-	if c.isProposal {
-		loadTree = f.loader.Load
-	}
 	view := f.store.View()
-	var accepted []string
+	next := Next{Tree: remote.WithFetcher(tree, c.fetcher), Branch: c.branch, Decrypt: !c.isProposal}
 	if isNewCommit(view, *c) {
-		accepted = upgrade.Accepted(c.message)
+		next.Accepted = upgrade.Accepted(c.message)
 	}
-	withInputs := load.OnBranch(remote.WithFetcher(tree, c.fetcher), c.branch)
-	set, desired, problems, err := LoadNext(ctx, loadTree, withInputs, view, accepted)
+	set, desired, problems, err := LoadNext(ctx, f.loader, next, view)
 	c.notes = append(c.ignored, set.Notes...)
 	if err != nil || len(problems) > 0 {
 		c.problems = problems

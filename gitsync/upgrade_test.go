@@ -1,6 +1,11 @@
 package gitsync_test
 
 import (
+	"bytes"
+	"compress/zlib"
+	"encoding/base64"
+	"errors"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -11,14 +16,15 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/writes"
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/server/dryrun"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 const (
@@ -248,6 +254,31 @@ func TestP17CommitIsHeldIfActiveCommitIsGone(t *testing.T) {
 	r.git("reflog", "expire", "--expire=now", "--all")
 	r.git("gc", "--prune=now")
 	expectHeldUntilAccepted(t, store, r)
+}
+
+func TestP17CommitIsHeldIfDeferralsAreUnreadable(t *testing.T) {
+	r := newRepo(t)
+	r.write("all.yaml", annotatedDeployment("db", "v1", ""))
+	store := activateWithOldVersion(t, r, nil)
+	update(t, store, func(tx *state.Txn) {
+		state.Edit(tx, state.Key{Name: tables.LastGoodRevision(tx)}, func(rev *object.Revision) {
+			rev.Annotations[upgrade.DeferralsRecord.Key] = "damaged"
+		})
+	})
+	expectHeldUntilAccepted(t, store, r)
+}
+
+func TestP17DeferralsOfLevel7StillOpen(t *testing.T) {
+	const level7 = `[{"object":"Gateway a/b","changes":[{"action":"update","object":"Gateway a/b",` +
+		`"fields":"metadata.annotations[gateway.mainstay.dev/public]"}]}]`
+	var compressed bytes.Buffer
+	w := zlib.NewWriter(&compressed)
+	_, err := io.WriteString(w, level7)
+	must(t, errors.Join(err, w.Close()))
+	deferrals, err := upgrade.DeferralsRecord.Decode(base64.StdEncoding.EncodeToString(compressed.Bytes()))
+	if err != nil || !upgrade.KeptPublic(deferrals)["Gateway a/b"] {
+		t.Errorf("deferrals %v, error %v", deferrals, err)
+	}
 }
 
 func TestP17CommitIsHeldIfUpgradeChangesPlainSecret(t *testing.T) {

@@ -47,8 +47,8 @@ func (f *follower) warmHead(ctx context.Context) {
 	err := f.withCommit(ctx, tip, func(c commit) error {
 		tree, err := load.Git(c.objects, c.hash, f.Path)
 		if err == nil {
-			tree = OnFollowedBranch(remote.WithFetcher(tree, storedInputs{view: snap}), snap)
-			_, _, _, err = LoadNext(ctx, f.Loader.LoadDecrypted, tree, snap, nil)
+			next := Next{Tree: remote.WithFetcher(tree, storedInputs{view: snap}), Decrypt: true}
+			_, _, _, err = LoadNext(ctx, f.Loader, next, snap)
 		}
 		return err
 	})

@@ -3,7 +3,7 @@
 # page. It finds them in the source, so a new test needs no entry anywhere.
 set -euo pipefail
 # Such a test can rewrite its file, or reads a page of the manual or a list.
-compares='[*](update|record|reassemble)[^A-Za-z]|Lookup[(]"update"[)]|[^A-Za-z]golden[(]|[.][.]/docs/|allowedImports'
+compares='[*](update|record|reassemble)[^A-Za-z]|Lookup[(]"update"[)]|[^A-Za-z]golden[(]|[.][.]/docs/'
 git grep -L '^//go:build integration' -- '*_test.go' | xargs awk -v compares="$compares" '
 	/^func / { test = /^func Test/ ? substr($2, 1, index($2, "(") - 1) : "" }
 	test != "" && ($0 ~ compares || FILENAME ~ /^test\/docs\//) {

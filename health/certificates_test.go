@@ -5,7 +5,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 )
 
 func TestP15CertificateThatCannotBeIssuedIsDegraded(t *testing.T) {

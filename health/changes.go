@@ -13,8 +13,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
+	"github.com/mainstay-cluster/mainstay/cluster/records"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -78,6 +79,7 @@ func (s *changeSet) addAll() {
 		s.addObject(pod)
 	}
 	s.addCluster()
+	s.addUnreadable()
 	s.routes = true
 }
 
@@ -96,6 +98,9 @@ func (s *changeSet) add(kind object.Kind, c state.Change[object.Object]) {
 	}
 	if (kind.Workload != nil || kind.Kind == kindPod) && ownerUID(obj) == "" && changesLabels(c) {
 		s.read[Ref{Namespace: obj.GetNamespace(), Part: partWorkloadsAndLabels}] = true
+	}
+	if records.Differ(kind.Kind, c.Old, c.New) {
+		s.subjects[recordsOf(kind.Kind, obj)] = true
 	}
 	s.addTransition(c)
 	if before, ok := c.Old.(*object.Cluster); kind.Kind == kindCluster {
@@ -187,6 +192,7 @@ func (s *changeSet) addObject(obj object.Object) {
 	case *object.UserToken:
 		s.subjects[Ref{Kind: kindUserToken, Name: o.Spec.User}] = true
 	case *object.Cluster, *object.Authority:
+		s.read[Ref{Kind: kindCluster, Part: partRecords}] = true
 		s.addCluster()
 	}
 }

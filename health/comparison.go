@@ -45,9 +45,9 @@ func expectationsOf(rev *object.Revision, baselines *object.BaselineCache) expec
 	if rev == nil || rev.Status.Phase == object.RevisionConverged {
 		return nil
 	}
-	expected := baselines.Get(rev).Expected
-	all := make(expectations, len(expected))
-	for _, e := range expected {
+	baseline, _ := baselines.Get(rev) // the revision fails if that is unreadable
+	all := make(expectations, len(baseline.Expected))
+	for _, e := range baseline.Expected {
 		all[Ref(e.Subject)] = e
 	}
 	return all

@@ -59,6 +59,8 @@ func describeLoss(loss *object.DataLoss) string {
 	switch loss.Cause {
 	case object.LossRestored:
 		return fmt.Sprintf("went back to backup %s, and has lost the writes after it, %s", loss.Backup, span)
+	case object.LossUnknown:
+		return "may have lost writes: the record of its losses is unreadable"
 	case object.LossEmpty:
 		return "started empty, and has lost any writes " + span
 	}

@@ -62,7 +62,7 @@ func (r Ref) String() string {
 		return r.Part + " of " + r.Host
 	case r.Host != "":
 		return r.Host
-	case r.Part == partConnections:
+	case r.Part == partConnections, r.Part == partRecords:
 		return r.Part + " of " + Ref{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name}.String()
 	case r.Part != "":
 		return r.Part

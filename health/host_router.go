@@ -91,8 +91,8 @@ func routerOn(view state.Reader, node *corev1.Node, port int32) *routers {
 		const text = "the router cannot listen on port %s, because %s uses it: stop that, or give it another port"
 		return noRouter(fmt.Sprintf(text, name, display.Printable(user)), RefOf(node))
 	}
-	unserved := traffic.DecodePortList(object.NodeCondition(node, hostport.RouterUnavailable).Message)
-	if unserved[name] != "" || traffic.IsPortConflict(traffic.UsedPorts(node)[name]) {
+	unserved, err := hostport.UnservedRecord.Decode(object.NodeCondition(node, hostport.RouterUnavailable).Message)
+	if err != nil || unserved[name] != "" || traffic.IsPortConflict(traffic.UsedPorts(node)[name]) {
 		return noRouter("no router serves port "+name, RefOf(node))
 	}
 	return &routers{isServed: true, watched: []Ref{RefOf(node)}}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/cluster/records"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -196,7 +197,8 @@ func (m *Monitor) readFeeds(changes *changeSet) bool {
 
 func (m *Monitor) openFeeds(after state.Version) {
 	m.feeds = nil
-	for _, kind := range checkedKinds(m.store.View(), slices.Concat(routeKinds, otherKinds)...) {
+	more := slices.AppendSeq(slices.Concat(routeKinds, otherKinds), maps.Keys(records.All))
+	for _, kind := range checkedKinds(m.store.View(), more...) {
 		m.feeds = append(m.feeds, feed{kind, state.ChangesOf(m.store, kind, after)})
 	}
 }

@@ -294,5 +294,5 @@ func updateDeadline(in *inputs, pod *corev1.Pod, h podHealth) time.Time {
 
 // hasPendingUpdate reports whether a Pod waits for new images or a resize, or still runs an old image.
 func hasPendingUpdate(pod *corev1.Pod) bool {
-	return podspec.NewImages(pod) != nil || podspec.OutdatedContainer(pod) != "" || podspec.ResizeMessage(pod) != ""
+	return podspec.NewImagesRecord.Has(pod) || podspec.OutdatedContainer(pod) != "" || podspec.ResizeMessage(pod) != ""
 }

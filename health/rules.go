@@ -75,6 +75,9 @@ var rulesByKind = func() map[string][]rule {
 
 // judge checks one subject.
 func judge(in *inputs, subject Ref) verdict {
+	if subject.Part == partRecords {
+		return judgeRecords(in, subject)
+	}
 	kind, whole := subject.Kind, subject
 	whole.Part = ""
 	if subject.Host != "" {

@@ -241,7 +241,7 @@ func TestBarePodMayRestartForANewImage(t *testing.T) {
 
 		time.Sleep(time.Hour)
 		s.declare(tool, "05148cb")
-		change(s, "tool", func(pod *corev1.Pod) { podspec.SetNewImages(pod, podspec.Images{"app": {}}) })
+		change(s, "tool", func(pod *corev1.Pod) { podspec.NewImagesRecord.Set(pod, podspec.Images{"app": {}}) })
 		s.expect(Progressing, "Pod tool is being updated") // while the image is pulled
 		change(s, "tool", func(pod *corev1.Pod) { pod.Annotations, pod.Spec.Containers[0].Image = nil, "app:2" })
 		s.expect(Progressing, "Pod tool is being updated")

@@ -193,7 +193,7 @@ func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
 		routed.Message = state.RoutingError
 	}
 	all := []corev1.NodeCondition{ready, engine, liveRestore, pulled, routed}
-	if images := strings.Join(state.PrePull.Failed, ","); images != "" {
+	if images := object.FailedPullsRecord.Encode(state.PrePull.Failed); images != "" {
 		all = append(all, corev1.NodeCondition{
 			Type:    object.FailedPullsCondition,
 			Status:  corev1.ConditionTrue,

@@ -2,7 +2,6 @@ package node
 
 import (
 	"slices"
-	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -32,7 +31,7 @@ func exposedPortConditions(pod *corev1.Pod, o *observedState) []corev1.PodCondit
 	if len(ports) == 0 {
 		return nil
 	}
-	number := strconv.Itoa(int(slices.Min(ports)))
+	number := podspec.ExposedPortRecord.Encode(uint64(slices.Min(ports)))
 	return []corev1.PodCondition{{Type: podspec.ExposedPortCondition, Status: corev1.ConditionTrue, Message: number}}
 }
 

@@ -129,7 +129,7 @@ func replacePod(tx *state.Txn, before, after *corev1.Pod, now time.Time) {
 		return
 	}
 	marked := before.DeepCopy()
-	delete(marked.Annotations, podspec.NewImagesAnnotation)
+	delete(marked.Annotations, podspec.NewImagesRecord.Key)
 	markForReplacement(marked, after)
 	tx.Update(marked)
 }

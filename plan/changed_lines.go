@@ -91,7 +91,7 @@ func (c *Change) lineInFile(field []string) string {
 		return ""
 	}
 	line := 1 + strings.Count(text[:commonPrefix(before.Data[key], text)], "\n")
-	paths, _ := object.DecodeAnnotation[map[string]string](after, dockeropts.ComposeFilesAnnotation)
+	paths := dockeropts.FilesRecord.OrZero(after)
 	return fmt.Sprintf(" (line %d of %s)", line, cmp.Or(paths[key], key))
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/cluster/reload"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
@@ -131,7 +132,7 @@ func (c *ComposeChange) showSettings(keys []FieldChange) {
 func (c *ComposeChange) addData(before, after object.Object, fields []FieldChange) {
 	if before == nil || after == nil {
 		obj := cmp.Or(after, before)
-		for _, key := range slices.Sorted(maps.Keys(dataOf(obj))) {
+		for _, key := range slices.Sorted(maps.Keys(reload.DataOf(obj))) {
 			c.Fields = append(c.Fields, presence(composeview.DataKeyOf(obj, "data."+key), after != nil))
 		}
 	}

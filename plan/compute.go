@@ -168,7 +168,7 @@ func (c *planner) merged(declared object.Object, change *Change) object.Object {
 	c.rules.Default(merged)
 	if pod, ok := merged.(*corev1.Pod); ok {
 		delete(pod.Annotations, object.ReplaceAnnotation) // Apply sets it again if the Pod must still be replaced
-		delete(pod.Annotations, podspec.NewImagesAnnotation)
+		delete(pod.Annotations, podspec.NewImagesRecord.Key)
 	}
 	return merged
 }

@@ -10,10 +10,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -35,12 +35,12 @@ func DeferChanges(
 		known[d.Object], known[placeOf(d.Path, d.Line)] = d, d
 	}
 	var withoutManifest []upgrade.Deferral
-	add := func(action Action, d *Desired, fields ...string) {
+	add := func(action Action, d *Desired, change upgrade.Change) {
 		if isInventory(d.Kind) {
 			return
 		}
-		change := upgrade.Change{Action: string(action), Object: upgrade.Title(d.Object), Source: sourceKeyOf(d)}
-		change.Fields = display.FirstFew(fields)
+		change.Action, change.Object = string(action), upgrade.Title(d.Object)
+		change.Source = sourceKeyOf(d)
 		if deferral := cmp.Or(known[change.Object], known[placeOf(d.Path, d.Line)]); deferral != nil {
 			deferral.Changes = append(deferral.Changes, change)
 			return
@@ -55,10 +55,10 @@ func DeferChanges(
 	for i, source := range SourcesOf(desired, r) {
 		switch d := &desired[i]; {
 		case source == nil && !slices.Contains(passiveKinds, d.Kind.Kind):
-			add(Create, d)
+			add(Create, d, upgrade.Change{})
 		case source != nil && !hasPlainSecretValues(d):
-			if fields, differs := compareWithRecord(d, source, rules); differs {
-				add(Update, d, fields...)
+			if change, differs := compareWithRecord(d, source, rules); differs {
+				add(Update, d, change)
 			}
 		case source != nil && changesSecretData(d, source, rules):
 			return nil, fmt.Errorf("%s:%d: it would change a Secret that has unencrypted values", d.Path, d.Line)
@@ -70,7 +70,7 @@ func DeferChanges(
 			continue
 		}
 		if recorded, ok := recordedDesired(source, rules); ok {
-			add(Delete, &recorded)
+			add(Delete, &recorded, upgrade.Change{})
 		}
 	}
 	return append(deferrals, withoutManifest...), nil
@@ -83,20 +83,21 @@ func changesSecretData(d *Desired, source *object.Source, rules Rules) bool {
 }
 
 // compareWithRecord names no fields of an object with encrypted values, because a path may contain one.
-func compareWithRecord(d *Desired, source *object.Source, rules Rules) (fields []string, differs bool) {
+func compareWithRecord(d *Desired, source *object.Source, rules Rules) (change upgrade.Change, differs bool) {
 	if bytes.Equal(d.Declared, source.Spec.Declared) {
-		return nil, false
+		return change, false
 	}
 	recorded, ok := recordedDesired(source, rules)
 	if !ok || apiequality.Semantic.DeepEqual(recorded.Object, d.Object) {
-		return nil, false
+		return change, false
 	}
+	var fields []string
 	if len(d.Encrypted) == 0 && len(recorded.Encrypted) == 0 {
-		for _, change := range Diff(recorded.Object, d.Object) {
-			fields = append(fields, change.Path)
+		for _, field := range Diff(recorded.Object, d.Object) {
+			fields = append(fields, field.Path)
 		}
 	}
-	return fields, true
+	return upgrade.Change{Fields: display.FirstFew(fields), Closes: upgrade.ClosedBy(recorded.Object, d.Object)}, true
 }
 
 // hasPlainSecretValues reports whether a deferral would miss a commit that changes the object's values.

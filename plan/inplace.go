@@ -81,7 +81,7 @@ func withImagesDeferred(before, after *corev1.Pod) *corev1.Pod {
 	}
 	waiting := podspec.WithImages(after, podspec.ChangedImages(&after.Spec, &before.Spec))
 	markForReplacement(waiting, after)
-	podspec.SetNewImages(waiting, images)
+	podspec.NewImagesRecord.Set(waiting, images)
 	return waiting
 }
 
@@ -109,5 +109,5 @@ func (c *Change) restartedContainers() []string {
 // encrypted in Git.
 func listsPendingImages(f FieldChange) bool {
 	return f.Path == "metadata.annotations["+object.ReplaceAnnotation+"]" ||
-		f.Path == "metadata.annotations["+podspec.NewImagesAnnotation+"]"
+		f.Path == "metadata.annotations["+podspec.NewImagesRecord.Key+"]"
 }

@@ -88,7 +88,7 @@ func TestP6PodKeepsImageUntilNewOneIsPulled(t *testing.T) {
 	pod := livePod(s)
 	pulled, _ := object.ReplacementImages(pod)
 	if pod.Spec.Containers[0].Image != "job:1" || pod.Spec.ActiveDeadlineSeconds == nil ||
-		strings.Join(pulled, ",") != "job:2" || podspec.NewImages(pod)["job"].Name != "job:2" {
+		strings.Join(pulled, ",") != "job:2" || podspec.NewImagesRecord.OrZero(pod)["job"].Name != "job:2" {
 		t.Fatalf("the Pod is %+v", pod)
 	}
 	activate(t, s, podWith("job:1", "activeDeadlineSeconds: 9"), commitA)
@@ -102,7 +102,7 @@ func TestPendingReplacementSurvivesNextCommit(t *testing.T) {
 	s := boundPod(t, podWith("job:1", ""), podspec.InPlaceImages)
 	activate(t, s, podWith("typo:2", "hostname: h"), commitB)
 	activate(t, s, podWith("job:2", "hostname: h"), commitB)
-	if _, replaced := object.ReplacementImages(livePod(s)); !replaced || podspec.NewImages(livePod(s)) != nil {
+	if _, replaced := object.ReplacementImages(livePod(s)); !replaced || podspec.NewImagesRecord.Has(livePod(s)) {
 		t.Errorf("the Pod would never get its hostname: %v", livePod(s).Annotations)
 	}
 }

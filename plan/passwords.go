@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/mainstay-cluster/mainstay/cluster/reload"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -127,7 +128,7 @@ func (c *passwordCheck) checkKept(workload object.Object) {
 		if !exists || d == nil || d.NotCompared {
 			continue
 		}
-		before, after := dataOf(live), dataOf(d.Object)
+		before, after := reload.DataOf(live), reload.DataOf(d.Object)
 		for _, entry := range d.Kept {
 			old, had := before[entry]
 			isUsed := ref.Key == "" || ref.Key == entry

@@ -3,9 +3,9 @@ package plan
 import (
 	"slices"
 
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 )
 
 // confirmationKeys are the keys of the trailers that only confirm what a commit's files do.

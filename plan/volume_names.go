@@ -104,7 +104,7 @@ func (q *requestChecker) predecessor(
 	claim state.Key, byName map[string][]*corev1.PersistentVolume,
 ) (from state.Key, ok bool) {
 	project := q.namespace(claim.Namespace)
-	dockerVolumes, _ := dockeropts.DockerVolumesOf(project) // validated
+	dockerVolumes, _ := dockeropts.DockerVolumesRecord.Get(project) // validated
 	wanted, node := dockerVolumes[claim.Name], project.Annotations[dockeropts.ProjectNodeAnnotation]
 	isOnNode := wanted.External || project.Annotations[dockeropts.AdoptAnnotation] == "true"
 	var last *corev1.PersistentVolume

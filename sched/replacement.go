@@ -76,7 +76,7 @@ func deletedClaims(r state.Reader, p *corev1.Pod) (deleted []state.Key) {
 
 // expectsPods reports whether a node has the images for the successors of evicted Pods.
 func expectsPods(node *corev1.Node) bool {
-	return node.Annotations[object.ExpectedPodsAnnotation] != ""
+	return object.ExpectedPodsRecord.Has(node)
 }
 
 // indexesOf returns the indexes of the nodes that match.

@@ -20,7 +20,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret"
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/notify"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
@@ -31,6 +30,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/operator"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/bootstrap"
 	"github.com/mainstay-cluster/mainstay/server/dryrun"
@@ -269,12 +269,11 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 		Forge:       &forge.Access{TokenFile: s.cfg.ForgeToken, Trusted: s.cfg.ForgeURL},
 		Pulls:       s.pullRequestTrigger,
 		Webhooks:    s.webhooks,
-		Activations: make(chan struct{}, 1),
 		HadNodes:    identity.HadNodes,
 		QuietPeriod: leader.DefaultQuietPeriod,
 	}
 	s.lead = s.runner.Run
-	s.runner.NodePools = nodepools.Config{
+	s.runner.NodePools = operator.Config{
 		Provider: s.cfg.NodeProvider,
 		NewToken: s.gate.CreateNodeToken,
 		CAPin:    s.ca.Pin,

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -19,20 +18,35 @@ import (
 
 const module = "github.com/mainstay-cluster/mainstay/"
 
-// allowedImports reads which of Mainstay's packages each package may import directly.
-func allowedImports(t *testing.T) map[string]string {
-	t.Helper()
-	text, err := os.ReadFile("testdata/imports.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	allowed := map[string]string{}
-	for line := range strings.Lines(strings.ReplaceAll(string(text), "\n ", " ")) {
-		if name, imports, ok := strings.Cut(line, ":"); ok && line[0] != '#' {
-			allowed[name] = strings.TrimSpace(imports)
-		}
-	}
-	return allowed
+// layers lists the top-level folders from the top down, as the architecture page shows them. A folder imports only
+// itself and the lines below its own.
+var layers = [][]string{
+	{"cmd", "examples", "hack", "test"},
+	{"cli", "server"},
+	{"apiserver"},
+	{"forge"},
+	{"gitsync"},
+	{"plan"},
+	{"sched"},
+	{"controllers"},
+	{"health", "manifest", "node"},
+	{"cluster"},
+	{"state"},
+	{"internal", "packaging"},
+}
+
+// prohibitions are the imports that the layers would allow, and that must not exist. Each covers the packages below it.
+var prohibitions = []struct{ importer, imported, why string }{
+	{"node", "state", "an agent knows only what servers send it"},
+	{"node", "cluster", "an agent knows only what servers send it"},
+	{"plan", "manifest", "a plan works on objects, whatever they were loaded from"},
+	{"manifest/source", "manifest/decode", "a source only yields documents"},
+}
+
+// onlyFor confines one of our packages to its users, and to the packages below them.
+var onlyFor = map[string][]string{
+	"node":          {"node", "server", "cmd"},
+	"state/raftlog": {"server", "cmd"},
 }
 
 const netlinkUsers = "node/network/podnet node/network/proxy node/network/nft node/network/announce " +
@@ -84,46 +98,75 @@ type listed struct {
 	GoFiles    []string
 }
 
-// ruleFor returns the rule of a package: its own, or else that of the pattern that matches it.
-func ruleFor(allowed map[string]string, name string) (rule string, known bool) {
-	if rule, known := allowed[name]; known {
-		return rule, true
-	}
-	for pattern, rule := range allowed {
-		if matched, _ := path.Match(pattern, name); matched {
-			return rule, true
-		}
-	}
-	return "", false
+func isWithin(name, dir string) bool { return strings.HasPrefix(name+"/", dir+"/") }
+
+func layerOf(name string) int {
+	return slices.IndexFunc(layers, func(layer []string) bool {
+		return slices.ContainsFunc(layer, func(dir string) bool { return isWithin(name, dir) })
+	})
 }
 
-func allows(rule, imported string) bool {
-	matches := func(pattern string) bool {
-		matched, _ := path.Match(pattern, imported)
-		return matched
+// whyNot says why one of our packages must not import another, or returns "".
+func whyNot(importer, imported string) string {
+	folder, _, _ := strings.Cut(importer, "/")
+	switch {
+	case layerOf(importer) < 0:
+		return "its folder is in no layer"
+	case !isWithin(imported, folder) && layerOf(imported) <= layerOf(importer):
+		return "that is not in a lower layer"
 	}
-	isForAll := imported == "internal/backoff" || imported == "internal/display"
-	return rule == "*" || isForAll || slices.ContainsFunc(strings.Fields(rule), matches)
+	for _, p := range prohibitions {
+		if isWithin(importer, p.importer) && isWithin(imported, p.imported) {
+			return p.why
+		}
+	}
+	for dir, users := range onlyFor {
+		isUser := slices.ContainsFunc(users, func(user string) bool { return isWithin(importer, user) })
+		if isWithin(imported, dir) && !isUser {
+			return "that is only for " + strings.Join(users, ", ")
+		}
+	}
+	return ""
 }
 
 func TestImportsPointDown(t *testing.T) {
-	allowed := allowedImports(t)
 	for _, p := range packages(t) {
 		name := strings.TrimPrefix(p.ImportPath, module)
-		rule, known := ruleFor(allowed, name)
-		if !known {
-			t.Errorf("package %s is not in testdata/imports.txt: say what it may import", name)
-			continue
-		}
 		for _, imported := range p.Imports {
 			own, isOwn := strings.CutPrefix(imported, module)
-			if isOwn && !allows(rule, own) {
-				t.Errorf("%s imports %s, which it may not", name, own)
+			if why := whyNot(name, own); isOwn && why != "" {
+				t.Errorf("%s must not import %s: %s", name, own, why)
 			}
 			if users, confined := usersOf(imported); confined && !slices.Contains(strings.Fields(users), name) {
 				t.Errorf("%s imports %s, which only %s may", name, imported, users)
 			}
 		}
+	}
+}
+
+func TestLayersRefuseUpwardImports(t *testing.T) {
+	for importer, imported := range map[string]string{
+		"controllers/job":       "plan",
+		"internal/object":       "state/tables",
+		"health":                "manifest/load",
+		"manifest/source/plain": "manifest/decode",
+		"gitsync":               "state/raftlog",
+		"newfolder":             "internal/object",
+	} {
+		if whyNot(importer, imported) == "" {
+			t.Errorf("%s may import %s", importer, imported)
+		}
+	}
+}
+
+func TestArchitecturePageShowsTheLayers(t *testing.T) {
+	page, err := os.ReadFile("../docs/development/architecture.md")
+	var want string
+	for _, layer := range layers {
+		want += strings.Join(layer, "  ") + "\n"
+	}
+	if err != nil || !strings.Contains(string(page), want) {
+		t.Errorf("the page lacks these lines (%v):\n%s", err, want)
 	}
 }
 

@@ -24,7 +24,6 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/controllers/alerts"
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"
 	"github.com/mainstay-cluster/mainstay/forge/notify"
@@ -38,6 +37,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 )
 
 var lifeNodes = []string{"n1", "n2"}

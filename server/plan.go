@@ -10,8 +10,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/gitsync"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -32,8 +32,8 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	// a correct guess of a Secret's value.
 	view := s.store.View()
 	inputs := gitsync.ProposalInputs(view, gitsync.Anyone, s.cfg.minimum.Network())
-	tree := gitsync.OnFollowedBranch(remote.WithFetcher(uploadedTree(req, dir), inputs), view)
-	set, desired, problems, err := gitsync.LoadNext(ctx, s.cfg.newLoader().Load, tree, view, req.AcceptUpgrade)
+	next := gitsync.Next{Tree: remote.WithFetcher(uploadedTree(req, dir), inputs), Accepted: req.AcceptUpgrade}
+	set, desired, problems, err := gitsync.LoadNext(ctx, s.cfg.newLoader(), next, view)
 	if err != nil {
 		return nil, err
 	}

@@ -61,8 +61,8 @@ func runProject(t *testing.T, compose string, test func(*testing.T, *projectClus
 
 func (c *projectCluster) behave(cfg runtime.ContainerConfig) runtimetest.Behaviour {
 	for _, volume := range cfg.Volumes {
-		if takeover, ok := dockeropts.TakeoverOf(&volume); ok {
-			c.takeover.Store(&takeover)
+		if takeover := dockeropts.TakeoverRecord.OrZero(&volume); takeover != nil {
+			c.takeover.Store(takeover)
 		}
 	}
 	image := cfg.Container.Image

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
@@ -28,6 +27,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 	"github.com/mainstay-cluster/mainstay/server/githost"
 	"github.com/mainstay-cluster/mainstay/server/oidc"
 	"github.com/mainstay-cluster/mainstay/state/raftlog"
@@ -141,7 +141,6 @@ func (s *server) run(parent context.Context, listener net.Listener, extra ...par
 	serve := func(ctx context.Context) error { return s.serve(ctx, listener) }
 	serveAdmin := func(ctx context.Context) error { return s.admin.Run(ctx, socket) }
 	runLeader := func(ctx context.Context) error { return s.raft.RunLeader(ctx, s.lead) }
-	tuneGC := func(ctx context.Context) error { return gctune.Adapt(ctx, s.runner.Activations) }
 	parts := []part{
 		serve,                          // serves the API, agents and other servers on one port
 		serveAdmin,                     // the admin socket, for commands on this host
@@ -157,7 +156,7 @@ func (s *server) run(parent context.Context, listener net.Listener, extra ...par
 		s.observer.Run,                 // adds the quorum, the servers and the Git host to its health
 		s.alerts.WatchQuorum,           // sends an alert if there is no leader to send it
 		s.compactFeeds,                 // drops old changes from the store's feeds
-		tuneGC,                         // tunes the garbage collector
+		gctune.Adapt,                   // tunes the garbage collector
 		runLeader,                      // repository, scheduler and controllers, while this server is the leader
 		s.runner.Prefetch,              // keeps the repository's copy current, while this server is a follower
 	}

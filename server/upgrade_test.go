@@ -9,9 +9,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 

@@ -221,20 +221,13 @@ func Redact(k object.Kind, obj object.Object) object.Object {
 		task := *o
 		task.Spec.Pod, task.Spec.NewVolume = nil, nil
 		return &task
-	case *batchv1.CronJob:
-		return withoutAnnotation(obj, runsAnnotation)
+	case *batchv1.CronJob: // so do the Jobs and Pods in these records, which only health and the web UI show
+		return withoutAnnotation(obj, object.RunsRecord.Key)
 	case *batchv1.Job:
-		return withoutAnnotation(obj, failedPodAnnotation)
+		return withoutAnnotation(obj, object.FailedPodRecord.Key)
 	}
 	return obj
 }
-
-// These annotations hold what object.SetRuns and object.SetFailedPod record. They describe Jobs and Pods, which need
-// permissions of their own, so only health reports and the web UI show their content.
-const (
-	runsAnnotation      = "mainstay.dev/runs"
-	failedPodAnnotation = "mainstay.dev/failed-pod"
-)
 
 func withoutAnnotation(obj object.Object, key string) object.Object {
 	if _, exists := obj.GetAnnotations()[key]; !exists {

@@ -128,8 +128,8 @@ func cleanStatus(s object.VolumeTaskStatus, secrets [][]byte, now time.Time) obj
 	s.Skipped = cleanText(redact.Values(s.Skipped, secrets...), maxTaskMessage)
 	s.DoneBytes, s.TotalBytes = max(s.DoneBytes, 0), max(s.TotalBytes, 0)
 	s.Consistency = cleanConsistency(s.Consistency)
-	if lineage.ParseLosses(s.DataLosses) == nil {
-		s.DataLosses = ""
+	if s.DataLosses != "" {
+		s.DataLosses = lineage.LossesRecord.Encode(lineage.ParseLosses(s.DataLosses))
 	}
 	if s.Snapshot != nil {
 		s.Snapshot = new(cleanSnapshot(*s.Snapshot))

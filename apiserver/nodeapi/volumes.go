@@ -57,14 +57,14 @@ func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[str
 	return found
 }
 
-// withTakeover returns the volume of a claim with its dockeropts.TakeoverAnnotation. project may be nil.
+// withTakeover returns the volume of a claim with its dockeropts.TakeoverRecord.Key. project may be nil.
 func withTakeover(volume *corev1.PersistentVolume, project *corev1.Namespace, claim string) corev1.PersistentVolume {
 	if project == nil || project.Labels[object.ComposeProjectLabel] == "" {
 		return *volume
 	}
-	byClaim, _ := dockeropts.DockerVolumesOf(project) // validated
+	byClaim, _ := dockeropts.DockerVolumesRecord.Get(project) // validated
 	annotated := *volume
-	object.EncodeAnnotation(&annotated, dockeropts.TakeoverAnnotation, dockeropts.Takeover{
+	dockeropts.TakeoverRecord.Set(&annotated, &dockeropts.Takeover{
 		DockerVolume: byClaim[claim],
 		Project:      project.Labels[object.ComposeProjectLabel],
 		Adopt:        project.Annotations[dockeropts.AdoptAnnotation] == "true",

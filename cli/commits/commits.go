@@ -155,7 +155,7 @@ func (r *Reader) Load(ctx context.Context, c *gitobject.Commit) (load.Set, []obj
 	if err != nil {
 		return load.Set{}, nil, err
 	}
-	return r.loader.Load(ctx, load.Lenient(remote.WithFetcher(tree, r.fetcher)))
+	return r.loader.LoadWith(ctx, remote.WithFetcher(tree, r.fetcher), load.Lenient())
 }
 
 // Objects returns the objects that a commit declares. It fails if a cluster would reject the commit.

@@ -16,8 +16,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
@@ -39,7 +39,7 @@ type Editor struct {
 func Open(ctx context.Context, root string, tree load.Tree, loader *load.Loader) (*Editor, []object.Problem, error) {
 	e := &Editor{root: root, tree: tree, loader: loader}
 	e.onDisk, e.edited = map[string][]byte{}, map[string][]byte{}
-	set, problems, err := e.loader.Load(ctx, load.Lenient(tree))
+	set, problems, err := e.loader.LoadWith(ctx, tree, load.Lenient())
 	if err != nil || len(problems) > 0 {
 		return nil, problems, err
 	}
@@ -156,7 +156,7 @@ func (e *Editor) try(ctx context.Context, c candidate, a assignment, wanted []as
 	}
 	edited := maps.Clone(e.edited)
 	edited[c.file] = after.text
-	set, problems, err := e.loader.Load(ctx, load.WithDeferrals(editedTree{e.tree, edited}, e.deferrals))
+	set, problems, err := e.loader.LoadWith(ctx, editedTree{e.tree, edited}, load.Options{Deferrals: e.deferrals})
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -50,8 +51,8 @@ func (in planInput) withConfirmation(target *planTarget) planInput {
 	}
 	status := &target.cluster.Status
 	previous := target.revision(func(r *object.Revision) bool { return r.Spec.Commit == status.Head })
-	head := plan.NewHead{Hash: in.head.Hash.String(), Tree: in.head.TreeHash.String(), Message: in.head.Message}
-	if confirmation, ok := plan.ConfirmationOf(head, previous, status.Revision); ok {
+	head := trailer.NewHead{Hash: in.head.Hash.String(), Tree: in.head.TreeHash.String(), Message: in.head.Message}
+	if confirmation, ok := trailer.ConfirmationOf(head, previous, status.Revision); ok {
 		confirmed := *in.head
 		confirmed.Message = confirmation.AddTo(confirmed.Message)
 		in.head = &confirmed

@@ -10,8 +10,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -26,9 +26,10 @@ func requestPlan(ctx context.Context, c *client.Client, input planInput, target 
 	input = input.withIntent(ctx, target).withConfirmation(target)
 	input.fetcher.Pins, input.fetcher.Verify = target.unlockedInputs(), true
 	loader := load.Loader{Fetcher: input.fetcher, OwnURLs: []string{target.cluster.Status.Repo}}
-	deferrals, notes := upgrade.Accept(upgrade.DeferralsOf(target.active()), upgrade.Accepted(input.newMessage(target)))
-	tree := load.OnBranch(input.tree, target.cluster.Status.Branch)
-	set, problems, err := loader.Load(ctx, load.WithDeferrals(tree, deferrals))
+	accepted := upgrade.Accepted(input.newMessage(target))
+	deferrals, notes := upgrade.Accept(upgrade.Of(target.active()).Deferrals, accepted)
+	options := load.Options{Branch: target.cluster.Status.Branch, Deferrals: deferrals}
+	set, problems, err := loader.LoadWith(ctx, input.tree, options)
 	set.Notes = append(notes, set.Notes...)
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, input.tree, &target.cluster, input.message())

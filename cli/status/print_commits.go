@@ -9,10 +9,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 )
 
 // commits returns the rows about the branch and the active commit.

@@ -1,7 +1,6 @@
 package admission
 
 import (
-	"encoding/json"
 	"fmt"
 	"iter"
 	"maps"
@@ -15,11 +14,12 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
-// recordAnnotation holds, as JSON, the fields that admission has added to a Pod. It distinguishes those fields from
+// AdditionsRecord holds the fields that admission has added to a Pod. It distinguishes those fields from
 // declared ones, even after a rebuild, when the Pods are known only from the nodes' reports.
-const recordAnnotation = "mainstay.dev/admitted"
+var AdditionsRecord = &record.Annotation[additions]{Key: "mainstay.dev/admitted"}
 
 // PriorityFields are what a Pod gets from its PriorityClass.
 type PriorityFields struct {
@@ -44,22 +44,10 @@ func (a additions) empty() bool {
 		len(a.Overhead)+len(a.NodeSelector)+len(a.Tolerations)+len(a.Resources) == 0
 }
 
-// recordedAdditions returns what admission has added to a Pod. A record that cannot be read counts as empty.
+// recordedAdditions returns what admission has added to a Pod.
 func recordedAdditions(pod *corev1.Pod) additions {
-	a := decodeRecord(pod)
+	a := AdditionsRecord.OrZero(pod)
 	a.AccountFields = a.AccountFields.fromRecord(pod)
-	return a
-}
-
-func decodeRecord(pod *corev1.Pod) additions {
-	text, admitted := pod.Annotations[recordAnnotation]
-	if !admitted {
-		return additions{}
-	}
-	var a additions
-	if json.Unmarshal([]byte(text), &a) != nil {
-		return additions{}
-	}
 	return a
 }
 
@@ -87,7 +75,7 @@ func (a additions) unsetIn(pod *corev1.Pod) additions {
 	return a
 }
 
-// addTo applies the additions to the Pod, and records them in recordAnnotation. It copies the Pod's maps and slices
+// addTo applies the additions to the Pod, and records them in AdditionsRecord. It copies the Pod's maps and slices
 // instead of modifying them.
 func (a additions) addTo(pod *corev1.Pod) {
 	a.AccountFields.fill(&pod.Spec)
@@ -97,18 +85,14 @@ func (a additions) addTo(pod *corev1.Pod) {
 	}
 	a.fill(&pod.Spec)
 	pod.Status.QOSClass = qos.ComputePodQOS(pod)
-	record, err := json.Marshal(a)
-	if err != nil {
-		panic(fmt.Sprintf("admission: the fields of a Pod cannot be encoded: %v", err))
-	}
-	annotations := map[string]string{recordAnnotation: string(record)}
+	annotations := map[string]string{AdditionsRecord.Key: AdditionsRecord.Encode(a)}
 	if a.Handler != "" {
 		annotations[object.RuntimeHandlerAnnotation] = a.Handler
 	}
 	pod.Annotations = with(pod.Annotations, annotations)
 }
 
-// fill applies the additions to spec, except for the ServiceAccount fields. It writes no recordAnnotation.
+// fill applies the additions to spec, except for the ServiceAccount fields. It writes no AdditionsRecord.
 func (a additions) fill(spec *corev1.PodSpec) {
 	spec.PriorityClassName = cmp.Or(a.PriorityClassName, spec.PriorityClassName)
 	spec.Priority = cmp.Or(a.Priority, spec.Priority)
@@ -119,7 +103,7 @@ func (a additions) fill(spec *corev1.PodSpec) {
 	a.combineResources(spec, with)
 }
 
-// removeFrom returns a shallow copy of the Pod without the additions and without recordAnnotation.
+// removeFrom returns a shallow copy of the Pod without the additions and without AdditionsRecord.
 func (a additions) removeFrom(pod *corev1.Pod) *corev1.Pod {
 	bare := *pod
 	spec := &bare.Spec
@@ -131,9 +115,8 @@ func (a additions) removeFrom(pod *corev1.Pod) *corev1.Pod {
 	spec.NodeSelector = without(spec.NodeSelector, a.NodeSelector)
 	spec.Tolerations = withoutTolerations(spec.Tolerations, a.Tolerations)
 	a.combineResources(spec, without)
-	if _, admitted := pod.Annotations[recordAnnotation]; admitted {
-		bare.Annotations = maps.Clone(pod.Annotations)
-		delete(bare.Annotations, recordAnnotation)
+	if AdditionsRecord.Has(pod) {
+		AdditionsRecord.Delete(&bare)
 		if a.Handler != "" {
 			delete(bare.Annotations, object.RuntimeHandlerAnnotation)
 		}

@@ -21,7 +21,7 @@ func AdmitPod(r state.Reader, pod *corev1.Pod) { policyFor(r, pod).Admit(pod) }
 func Undo(pod *corev1.Pod) *corev1.Pod {
 	pod = WithDeclaredSize(pod)
 	added := recordedAdditions(pod)
-	if _, admitted := pod.Annotations[recordAnnotation]; !admitted && added.empty() {
+	if !AdditionsRecord.Has(pod) && added.empty() {
 		return pod
 	}
 	return added.removeFrom(pod)

@@ -1,9 +1,6 @@
 package admission
 
 import (
-	"encoding/json"
-	"fmt"
-	"maps"
 	"slices"
 	"sort"
 
@@ -11,17 +8,18 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/kubectl/pkg/util/qos"
 
-	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/vpaapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// declaredSizeAnnotation is on a Pod that got its size from a VerticalPodAutoscaler when it was created. It holds the
-// resources that the containers would have had otherwise, as JSON.
-const declaredSizeAnnotation = "mainstay.dev/declared-resources"
+// SizeRecord is on a Pod that got its size from a VerticalPodAutoscaler when it was created. It holds the
+// resources that the containers would have had otherwise.
+var SizeRecord = &record.Annotation[map[string]corev1.ResourceRequirements]{Key: "mainstay.dev/declared-resources"}
 
 const (
 	mebibyte = 1 << 20
@@ -60,23 +58,19 @@ func ApplyRecommendation(r state.Reader, pod *corev1.Pod) {
 	for _, c := range pod.Spec.Containers {
 		declared[c.Name] = c.Resources
 	}
-	record, err := json.Marshal(declared)
-	if err != nil {
-		panic(fmt.Sprintf("admission: the resources of a Pod cannot be encoded: %v", err))
-	}
 	sized, _ := Recommended(r, a, workload, pod)
 	pod.Spec.Containers = sized.Spec.Containers
-	pod.Annotations = with(pod.Annotations, map[string]string{declaredSizeAnnotation: string(record)})
+	SizeRecord.Set(pod, declared)
 	pod.Status.QOSClass = qos.ComputePodQOS(pod)
 }
 
 // HasRecommendedSize reports whether ApplyRecommendation has changed a Pod.
-func HasRecommendedSize(pod *corev1.Pod) bool { return pod.Annotations[declaredSizeAnnotation] != "" }
+func HasRecommendedSize(pod *corev1.Pod) bool { return SizeRecord.Has(pod) }
 
 // WithDeclaredSize undoes ApplyRecommendation. It returns a shallow copy, or pod itself if there is nothing to undo.
 func WithDeclaredSize(pod *corev1.Pod) *corev1.Pod {
-	var declared map[string]corev1.ResourceRequirements
-	if !HasRecommendedSize(pod) || json.Unmarshal([]byte(pod.Annotations[declaredSizeAnnotation]), &declared) != nil {
+	declared := SizeRecord.OrZero(pod)
+	if declared == nil {
 		return pod
 	}
 	bare := withOwnContainers(pod)
@@ -84,8 +78,7 @@ func WithDeclaredSize(pod *corev1.Pod) *corev1.Pod {
 		c := &bare.Spec.Containers[i]
 		c.Resources = declared[c.Name]
 	}
-	bare.Annotations = maps.Clone(pod.Annotations)
-	delete(bare.Annotations, declaredSizeAnnotation)
+	SizeRecord.Delete(bare)
 	return bare
 }
 

@@ -51,6 +51,12 @@ func TestP11PodsOfEveryWorkloadAreHidden(t *testing.T) {
 	}
 }
 
+func TestP11UnreadableRecordHidesEveryText(t *testing.T) {
+	container := corev1.Container{Args: []string{"canary"}, Ports: []corev1.ContainerPort{{ContainerPort: 80}}}
+	wantHidden(t, &corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{container}}}, `{"spec":`)
+	wantHidden(t, &corev1.ConfigMap{Data: map[string]string{"a": "canary"}}, `{"data":`)
+}
+
 func TestP11DerivedObjectsAreHidden(t *testing.T) {
 	meta := func(name, record string) metav1.ObjectMeta {
 		m := metav1.ObjectMeta{Namespace: "default", Name: name, Labels: map[string]string{"a": "canary"}}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -50,8 +51,8 @@ func mapLeaves(node any, path []string, replace func(any) any) any {
 	return node
 }
 
-// rewrite returns a copy of obj in which the values at the paths are replaced. It skips the paths at which the new
-// value does not fit the field's type.
+// rewrite returns a copy of obj in which the values at the paths are replaced. It skips the fields whose type the
+// new value does not fit.
 func rewrite(obj object.Object, paths [][]string, replace func(any) any) object.Object {
 	if len(paths) == 0 {
 		return obj
@@ -69,10 +70,34 @@ func rewrite(obj object.Object, paths [][]string, replace func(any) any) object.
 	case json.Unmarshal(text, rewritten) == nil:
 		return rewritten
 	case len(paths) == 1:
-		return obj
+		return rewrite(obj, childPaths(tree, paths[0]), replace)
 	}
 	half := len(paths) / 2
 	return rewrite(rewrite(obj, paths[:half], replace), paths[half:], replace)
+}
+
+// childPaths returns the paths of the entries or items at a path.
+func childPaths(tree any, path []string) (paths [][]string) {
+	children := map[string]any{"": tree}
+	for _, step := range slices.Concat([]string{""}, path) {
+		children = childrenOf(children[step])
+	}
+	for _, step := range slices.Sorted(maps.Keys(children)) {
+		paths = append(paths, append(slices.Clip(path), step))
+	}
+	return paths
+}
+
+func childrenOf(node any) map[string]any {
+	items, isList := node.([]any)
+	children, _ := node.(map[string]any)
+	if isList {
+		children = map[string]any{}
+	}
+	for i, item := range items {
+		children[strconv.Itoa(i)] = item
+	}
+	return children
 }
 
 // hideFields hides the fields that can hold text. The others, such as replicas, are settings that clients calculate

@@ -1,7 +1,6 @@
 package conceal
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -20,12 +19,12 @@ func isRecord(f object.EncryptedField) bool {
 
 // Entries is like Fields, but includes the records of package plan, whose paths begin with "$".
 func Entries(annotation string) []object.EncryptedField {
-	if annotation == "" {
-		return nil // before nested is allocated
-	}
-	var nested any
-	if json.Unmarshal([]byte(annotation), &nested) != nil {
-		return nil
+	nested, err := object.EncryptedRecord.Decode(annotation)
+	if err != nil { // any value may be secret (P11)
+		nested = map[string]any{
+			"metadata": map[string]any{"annotations": ""},
+			"spec":     "", "data": "", "binaryData": "", "parameters": "",
+		}
 	}
 	return appendLeaves(nil, nil, nested)
 }

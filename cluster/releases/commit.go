@@ -26,7 +26,7 @@ func BeforeCommit(tx *state.Txn, progress state.Reader) {
 // Unfinished returns the Inventories that have a release that is not Installed.
 func Unfinished(r state.Reader) (inventories []*object.Inventory) {
 	for inventory := range state.List[*object.Inventory](r, "") {
-		if inventory.Annotations[statusAnnotation] != "" {
+		if StatusRecord.Has(inventory) {
 			inventories = append(inventories, inventory)
 		}
 	}

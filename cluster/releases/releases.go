@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -36,23 +37,19 @@ type Status struct {
 	Done []string `json:"done,omitempty"`
 }
 
-// statusAnnotation on an Inventory holds the Status of each release that is not Installed, by namespace/name.
-const statusAnnotation = "mainstay.dev/releases"
+// StatusRecord of an Inventory holds what Statuses returns.
+var StatusRecord = &record.Annotation[map[string]Status]{Key: "mainstay.dev/releases"}
 
 // Statuses returns the Status of each release that is not Installed, by namespace/name.
-func Statuses(inventory *object.Inventory) map[string]Status {
-	statuses, _ := object.DecodeAnnotation[map[string]Status](inventory, statusAnnotation)
-	return statuses
-}
+func Statuses(inventory *object.Inventory) map[string]Status { return StatusRecord.OrZero(inventory) }
 
 // withStatuses returns a copy of an Inventory with other Statuses.
 func withStatuses(inventory *object.Inventory, statuses map[string]Status) *object.Inventory {
 	changed := object.ShallowCopy(inventory).(*object.Inventory)
-	changed.Annotations = maps.Clone(changed.Annotations)
-	delete(changed.Annotations, statusAnnotation)
+	StatusRecord.Delete(changed)
 	maps.DeleteFunc(statuses, func(_ string, s Status) bool { return s.Phase == Installed })
 	if len(statuses) > 0 {
-		object.EncodeAnnotation(changed, statusAnnotation, statuses)
+		StatusRecord.Set(changed, statuses)
 	}
 	return changed
 }

@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -10,12 +9,13 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// bindingsAnnotation holds the bindings that a Node has reported, until their volumes are declared. Nodes may rejoin a
+// BindingsRecord holds the bindings that a Node has reported, until their volumes are declared. Nodes may rejoin a
 // rebuilt cluster before its first commit is active.
-const bindingsAnnotation = "mainstay.dev/bindings"
+var BindingsRecord = &record.Annotation[[]binding]{Key: "mainstay.dev/bindings"}
 
 // binding records which claim was bound to a declared volume. Git does not record bindings, so nodes store them.
 type binding struct {
@@ -69,10 +69,8 @@ func ReserveReported(tx *state.Txn) {
 // takeBindings removes the bindings of existing volumes from all nodes, and returns them.
 func takeBindings(tx *state.Txn) (ready []binding) {
 	for _, node := range slices.Collect(state.List[*corev1.Node](tx, "")) {
-		var all, pending []binding
-		if json.Unmarshal([]byte(node.Annotations[bindingsAnnotation]), &all) != nil {
-			continue // the node has no bindings
-		}
+		all := BindingsRecord.OrZero(node)
+		var pending []binding
 		for _, b := range all {
 			if _, exists := state.Get[*corev1.PersistentVolume](tx, state.Key{Name: b.Volume}); exists {
 				ready = append(ready, b)
@@ -89,9 +87,9 @@ func takeBindings(tx *state.Txn) (ready []binding) {
 
 func setBindings(tx *state.Txn, node *corev1.Node, bindings []binding) {
 	changed := node.DeepCopy()
-	delete(changed.Annotations, bindingsAnnotation)
-	if text, err := json.Marshal(bindings); err == nil && len(bindings) > 0 {
-		metav1.SetMetaDataAnnotation(&changed.ObjectMeta, bindingsAnnotation, string(text))
+	BindingsRecord.Delete(changed)
+	if len(bindings) > 0 {
+		BindingsRecord.Set(changed, bindings)
 	}
 	tx.Update(changed)
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lint"
 	"github.com/mainstay-cluster/mainstay/cli/version"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/dnsprovider"
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 	"github.com/mainstay-cluster/mainstay/server"
 )
 

@@ -54,10 +54,10 @@ func replacePod(tx *state.Txn, key state.Key, now time.Time) (time.Duration, err
 	if ok && podcontrol.Healthy(pod) && len(podcontrol.ImagesToPull(node, images)) > 0 {
 		return 0, nil // The prepull controller requests the images. The node's next report triggers a retry.
 	}
-	if next := podspec.NewImages(pod); next != nil && !podstatus.PodFinished(pod) {
+	if next := podspec.NewImagesRecord.OrZero(pod); next != nil && !podstatus.PodFinished(pod) {
 		updated := podspec.WithImages(pod, next)
 		delete(updated.Annotations, object.ReplaceAnnotation)
-		delete(updated.Annotations, podspec.NewImagesAnnotation)
+		delete(updated.Annotations, podspec.NewImagesRecord.Key)
 		tx.Update(updated)
 		return 0, nil
 	}

@@ -84,7 +84,7 @@ func TestDeclaredPodGetsNewImagesInPlace(t *testing.T) {
 		pod.Annotations = map[string]string{object.ReplaceAnnotation: "new:1"}
 		pod.Spec = corev1.PodSpec{NodeName: "n1", Containers: []corev1.Container{{Name: "c", Image: "old:1"}}}
 		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
-		podspec.SetNewImages(pod, podspec.Images{"c": {Name: "new:1"}})
+		podspec.NewImagesRecord.Set(pod, podspec.Images{"c": {Name: "new:1"}})
 		s := statetest.New(t, node, pod)
 		statetest.Update(t, s, func(tx *state.Txn) {
 			if _, err := replacePod(tx, state.KeyOf(pod), time.Unix(1000, 0)); err != nil {

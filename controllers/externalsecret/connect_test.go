@@ -10,9 +10,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 

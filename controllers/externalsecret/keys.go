@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 )
 

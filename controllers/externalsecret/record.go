@@ -8,13 +8,13 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/addon"
-	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/cluster/event"
+	"github.com/mainstay-cluster/mainstay/cluster/reload"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -96,7 +96,7 @@ func (t *task) writeSecret(tx *state.Txn, want *corev1.Secret, now time.Time) {
 	}
 	// The first value restarts nothing. New Pods have waited for it, and those of a rebuilt cluster already have it.
 	isFirst := t.secret == nil && (t.Status.RefreshTime == nil || t.Ready().ObservedGeneration != t.Generation)
-	if !isFirst && plan.RollOnSecretChange(tx, t.secret, want) {
+	if !isFirst && reload.OnSecretChange(tx, t.secret, want) {
 		message := "the values of Secret " + t.TargetName() + " have changed"
 		event.For(tx, t.ExternalSecret, component, now).Normal("Updated", message)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/jobbackoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
@@ -72,7 +73,7 @@ func (r *jobSync) classify(pod *corev1.Pod) {
 }
 
 func (r *jobSync) countSuccess(pod *corev1.Pod) {
-	r.backoff.Streak = failureCount{}
+	r.backoff.Streak = jobbackoff.Failures{}
 	if !r.indexed() {
 		r.job.Status.Succeeded++
 		return
@@ -95,14 +96,14 @@ func (r *jobSync) countFailure(pod *corev1.Pod) {
 	}
 	limit := r.job.Spec.BackoffLimitPerIndex
 	if limit == nil {
-		r.backoff.Streak.add(action, r.now)
+		r.backoff.Streak.Add(action, r.now)
 		return
 	}
 	index, ok := r.indexOf(pod)
 	if !ok || r.indexFinished(index) {
 		return
 	}
-	if r.backoff.addForIndex(index, pod, action, r.now) > *limit || action == batchv1.PodFailurePolicyActionFailIndex {
+	if r.backoff.AddForIndex(index, pod, action, r.now) > *limit || action == batchv1.PodFailurePolicyActionFailIndex {
 		r.failed.add(index)
 		delete(r.backoff.Indexes, index)
 	}

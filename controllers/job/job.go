@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/jobbackoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -64,7 +65,7 @@ type jobSync struct {
 
 	succeeded         indexSet
 	failed            indexSet
-	backoff           backoffState
+	backoff           jobbackoff.State
 	podFailureMessage string // why the Pod failure policy fails the Job; "" if it does not
 
 	interruption string // why the last Pod counted as failed in this sync was disrupted; "" if it was not
@@ -111,7 +112,7 @@ func newJobSync(tx *state.Txn, stored *batchv1.Job, now time.Time) *jobSync {
 		job:       stored.DeepCopy(),
 		succeeded: parseIndexes(stored.Status.CompletedIndexes, completions),
 		failed:    parseIndexes(ptr.Deref(stored.Status.FailedIndexes, ""), completions),
-		backoff:   readBackoff(stored),
+		backoff:   jobbackoff.Record.OrZero(stored),
 	}
 }
 
@@ -126,7 +127,7 @@ func (r *jobSync) save(stored *batchv1.Job) {
 			*status.Ready++
 		}
 	}
-	r.backoff.write(r.job)
+	r.backoff.StoreIn(r.job)
 	if r.tx.Writes() > 0 {
 		r.tx.Require(stored) // Conflict if a commit changes or replaces the Job concurrently.
 	}

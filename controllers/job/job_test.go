@@ -15,6 +15,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
+// These are Kubernetes' delays before a failed Pod is replaced.
+const (
+	initialDelay = 10 * time.Second
+	maxDelay     = 10 * time.Minute
+)
+
 func TestJobRunsToCompletion(t *testing.T) {
 	w := start(t, sized(5, 2))
 	w.wantStatus("2 active")

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/jobbackoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -61,8 +62,8 @@ func (r *jobSync) desiredActive() int {
 
 // backoffElapsed reports whether the delay after the given failures has passed. If not, it requeues the Job for when
 // the delay ends.
-func (r *jobSync) backoffElapsed(f failureCount) bool {
-	retryAt := f.retryAt()
+func (r *jobSync) backoffElapsed(f jobbackoff.Failures) bool {
+	retryAt := f.RetryAt()
 	if retryAt.After(r.now) {
 		r.requeueAt(retryAt)
 	}

@@ -2,7 +2,6 @@ package podcontrol
 
 import (
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,13 +27,6 @@ func GroupOf(pod *corev1.Pod) state.Key {
 	return state.Key{Namespace: pod.Namespace, Name: pod.GenerateName}
 }
 
-// expectedPod is an entry of object.ExpectedPodsAnnotation. The node holds it, because the evicted Pod may be gone
-// before its successor is created.
-type expectedPod struct {
-	Group  string      `json:"group"` // a hash, since readers of Nodes need not be allowed to read Pods
-	Expiry metav1.Time `json:"expiry"`
-}
-
 // groupHash is the same for all ReplicaSets of a Deployment, because a successor may have a newer template.
 func groupHash(pod *corev1.Pod) string {
 	group := strings.TrimSuffix(GroupOf(pod).String(), pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]+"-")
@@ -49,7 +41,7 @@ func ExpectSuccessor(tx *state.Txn, pod *corev1.Pod, nodeName string, now time.T
 		return
 	}
 	grace := time.Duration(ptr.Deref(pod.Spec.TerminationGracePeriodSeconds, 0)) * time.Second
-	entry := expectedPod{Group: groupHash(pod), Expiry: metav1.NewTime(now.Add(grace + successorTimeout))}
+	entry := object.ExpectedPod{Group: groupHash(pod), Expiry: metav1.NewTime(now.Add(grace + successorTimeout))}
 	setExpectedPods(tx, nodeName, append(expectedPods(tx, nodeName), entry))
 }
 
@@ -74,15 +66,15 @@ func StopExpecting(tx *state.Txn, successor *corev1.Pod, node string) {
 	}
 }
 
-func indexOfExpected(expected []expectedPod, pod *corev1.Pod) int {
+func indexOfExpected(expected []object.ExpectedPod, pod *corev1.Pod) int {
 	group := groupHash(pod)
-	return slices.IndexFunc(expected, func(e expectedPod) bool { return e.Group == group })
+	return slices.IndexFunc(expected, func(e object.ExpectedPod) bool { return e.Group == group })
 }
 
 // expireExpectedPods forgets the successors that have not come. It returns when the next one expires, or 0.
 func expireExpectedPods(tx *state.Txn, node string, now time.Time) (next time.Duration) {
 	all := expectedPods(tx, node)
-	var remaining []expectedPod
+	var remaining []object.ExpectedPod
 	for _, e := range all {
 		if e.Expiry.After(now) {
 			remaining = append(remaining, e)
@@ -95,21 +87,19 @@ func expireExpectedPods(tx *state.Txn, node string, now time.Time) (next time.Du
 	return next
 }
 
-func expectedPods(r state.Reader, nodeName string) (expected []expectedPod) {
+func expectedPods(r state.Reader, nodeName string) []object.ExpectedPod {
 	node, ok := state.Get[*corev1.Node](r, state.Key{Name: nodeName})
-	if ok && node.Annotations[object.ExpectedPodsAnnotation] != "" {
-		_ = json.Unmarshal([]byte(node.Annotations[object.ExpectedPodsAnnotation]), &expected) // it is only a hint
+	if !ok {
+		return nil
 	}
-	return expected
+	return object.ExpectedPodsRecord.OrZero(node)
 }
 
-func setExpectedPods(tx *state.Txn, nodeName string, expected []expectedPod) {
+func setExpectedPods(tx *state.Txn, nodeName string, expected []object.ExpectedPod) {
 	state.Edit(tx, state.Key{Name: nodeName}, func(node *corev1.Node) {
-		if len(expected) == 0 {
-			delete(node.Annotations, object.ExpectedPodsAnnotation)
-			return
+		object.ExpectedPodsRecord.Delete(node)
+		if len(expected) > 0 {
+			object.ExpectedPodsRecord.Set(node, expected)
 		}
-		text, _ := json.Marshal(expected) // it holds only text and times
-		metav1.SetMetaDataAnnotation(&node.ObjectMeta, object.ExpectedPodsAnnotation, string(text))
 	})
 }

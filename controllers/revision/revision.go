@@ -16,9 +16,9 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -93,7 +93,15 @@ func reconcile(
 		return 0
 	}
 	updated := rev.DeepCopy()
-	check := newProgressCheck(tx, rev, baselines.Get(rev), now)
+	baseline, err := baselines.Get(rev)
+	if err != nil {
+		updated.Status.Phase = object.RevisionFailed
+		updated.Status.Message = "cannot tell whether the commit works, so push another one: " + err.Error()
+		updated.Status.EndedAt = cmp.Or(rev.Status.EndedAt, new(metav1.NewTime(now.Truncate(time.Second))))
+		updateStatus(tx, cluster, updated)
+		return 0
+	}
+	check := newProgressCheck(tx, rev, baseline, now)
 	pending := check.pending()
 	check.updatePhase(&updated.Status, pending, metav1.NewTime(now.Truncate(time.Second)))
 	if updated.Status.Phase != object.RevisionConverged {

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 )
 
 const (

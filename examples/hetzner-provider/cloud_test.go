@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 )
 
 func main() {

@@ -8,7 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -23,7 +23,7 @@ func (in planInputs) baseKey() state.Key {
 // recordConfirmation stores the confirmations of a review for the merge, in place of the pull request's earlier ones.
 // If they cannot be stored, it moves them to the review's Trailers.
 func (r *reviewer) recordConfirmation(ctx context.Context, inputs planInputs, t task, review *Review) error {
-	confirmation := plan.Confirmation{
+	confirmation := trailer.Confirmation{
 		Pull:     t.Number,
 		Trailers: review.Confirmations,
 		Tree:     review.mergedTree,
@@ -35,8 +35,8 @@ func (r *reviewer) recordConfirmation(ctx context.Context, inputs planInputs, t 
 	isTrusted := review.Signed || !review.Verifies
 	counts := t.Number > 0 && len(review.Confirmations) > 0 && isTrusted && !review.Behind
 	var stored bool
-	err := r.editConfirmations(ctx, inputs, func(all []plan.Confirmation) []plan.Confirmation {
-		all = slices.DeleteFunc(all, func(c plan.Confirmation) bool { return c.Pull == t.Number })
+	err := r.editConfirmations(ctx, inputs, func(all []trailer.Confirmation) []trailer.Confirmation {
+		all = slices.DeleteFunc(all, func(c trailer.Confirmation) bool { return c.Pull == t.Number })
 		stored = counts && len(all) < maxConfirmations
 		if stored {
 			all = append(all, confirmation)
@@ -52,13 +52,13 @@ func (r *reviewer) recordConfirmation(ctx context.Context, inputs planInputs, t 
 
 // dropConfirmations deletes the confirmations of pull requests that were closed or retargeted, but not merged.
 func (r *reviewer) dropConfirmations(ctx context.Context, inputs planInputs, open []forge.Pull) error {
-	isWithdrawn := func(c plan.Confirmation) bool {
+	isWithdrawn := func(c trailer.Confirmation) bool {
 		return !slices.ContainsFunc(open, func(p forge.Pull) bool {
 			return p.Number == c.Pull && p.Target == inputs.branch
 		})
 	}
 	base, _ := state.Get[*object.Revision](r.store.View(), inputs.baseKey())
-	if !slices.ContainsFunc(plan.Confirmations(base), isWithdrawn) {
+	if !slices.ContainsFunc(trailer.Confirmations(base), isWithdrawn) {
 		return nil
 	}
 	// A merge also closes its pull request, and may have happened since the branch was polled.
@@ -66,18 +66,18 @@ func (r *reviewer) dropConfirmations(ctx context.Context, inputs planInputs, ope
 	if err != nil || head != inputs.commit {
 		return err
 	}
-	return r.editConfirmations(ctx, inputs, func(all []plan.Confirmation) []plan.Confirmation {
+	return r.editConfirmations(ctx, inputs, func(all []trailer.Confirmation) []trailer.Confirmation {
 		return slices.DeleteFunc(all, isWithdrawn)
 	})
 }
 
 // editConfirmations changes the confirmations in the Revision of the branch's head, if that exists.
 func (r *reviewer) editConfirmations(
-	ctx context.Context, inputs planInputs, edit func([]plan.Confirmation) []plan.Confirmation,
+	ctx context.Context, inputs planInputs, edit func([]trailer.Confirmation) []trailer.Confirmation,
 ) error {
 	err := r.store.Mutate(ctx, func(tx *state.Txn) {
 		state.Edit(tx, inputs.baseKey(), func(base *object.Revision) {
-			plan.SetConfirmations(base, edit(plan.Confirmations(base)))
+			trailer.SetConfirmations(base, edit(trailer.Confirmations(base)))
 		})
 	})
 	if err != nil {

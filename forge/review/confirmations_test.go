@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify/verifytest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -147,7 +147,7 @@ func TestConfirmationCoversOnlyTheReviewedMerge(t *testing.T) {
 		"closed": func(s liveFixture) string {
 			s.forge.Close(7)
 			main := s.git("rev-parse", "main")
-			s.await(func(r state.Reader) bool { return len(plan.Confirmations(revisionOf(r, main))) == 0 })
+			s.await(func(r state.Reader) bool { return len(trailer.Confirmations(revisionOf(r, main))) == 0 })
 			return s.merged("squash", "Oops")
 		},
 		"the line is withdrawn": func(s liveFixture) string {
@@ -208,7 +208,7 @@ func TestEmptyPullRequestConfirmsNothingUntilItIsMerged(t *testing.T) {
 func TestP13ConfirmationCarriesNoVolumeTrailer(t *testing.T) {
 	s := newLiveFixture(t, "")
 	s.propose("topic", s.confirmedRemoval(confirmLine+"\nDelete-Volume: default/data"))
-	got := plan.Confirmations(revisionOf(s.store.View(), s.git("rev-parse", "main")))
+	got := trailer.Confirmations(revisionOf(s.store.View(), s.git("rev-parse", "main")))
 	if len(got) != 1 || strings.Join(got[0].Trailers, "\n") != confirmLine {
 		t.Errorf("confirmations: %+v", got)
 	}
@@ -231,11 +231,13 @@ func TestConfirmationNeedsATrustedSignature(t *testing.T) {
 		s := newLiveFixture(t, verifytest.SignersFile(t, trustedKey))
 		removal := trustedKey.SignCommit(t, s.dir, s.change("main", "maps.yaml", "", "Remove the maps"))
 		main := state.Key{Name: gitsync.RevisionName(s.git("rev-parse", "main"))}
-		unsigned := plan.Confirmation{Pull: 7, Trailers: []string{confirmLine}, Active: main.Name}
+		unsigned := trailer.Confirmation{Pull: 7, Trailers: []string{confirmLine}, Active: main.Name}
 		unsigned.Tree = s.git("rev-parse", removal+"^{tree}")
 		s.propose("topic", removal)
 		statetest.Update(t, s.store, func(tx *state.Txn) {
-			state.Edit(tx, main, func(r *object.Revision) { plan.SetConfirmations(r, []plan.Confirmation{unsigned}) })
+			state.Edit(tx, main, func(r *object.Revision) {
+				trailer.SetConfirmations(r, []trailer.Confirmation{unsigned})
+			})
 		})
 		s.expectPhase(removal, object.RevisionHeld)
 	})

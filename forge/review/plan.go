@@ -12,11 +12,11 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/keyscan"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -163,8 +163,8 @@ func (r *reviewer) plan(
 	message := reading.Message
 	inputs := gitsync.ProposalInputs(r.store.View(), audience, r.loader.Network())
 	snap := r.store.View()
-	withInputs := gitsync.OnFollowedBranch(remote.WithFetcher(tree, inputs), snap)
-	set, desired, problems, err := gitsync.LoadNext(ctx, r.loader.Load, withInputs, snap, upgrade.Accepted(message))
+	next := gitsync.Next{Tree: remote.WithFetcher(tree, inputs), Accepted: upgrade.Accepted(message)}
+	set, desired, problems, err := gitsync.LoadNext(ctx, r.loader, next, snap)
 	if _, ok := gitsync.Unavailable(problems); ok {
 		return planResult{}, errUnavailableInput
 	}

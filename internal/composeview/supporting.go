@@ -31,7 +31,7 @@ func DataKeyOf(obj object.Object, field string) string {
 		return ""
 	}
 	key := m[1] + m[2]
-	if path := dockeropts.MountedFiles(obj.GetAnnotations())[key]; path != "" {
+	if path := dockeropts.FilesRecord.OrZero(obj)[key]; path != "" {
 		return path
 	}
 	switch name, word := obj.GetName(), hiddenWord.FindStringSubmatch(key); {

@@ -17,8 +17,6 @@ import (
 	"runtime/debug"
 	runtimemetrics "runtime/metrics"
 	"time"
-
-	"github.com/mainstay-cluster/mainstay/internal/backoff"
 )
 
 const (
@@ -100,25 +98,11 @@ func (t *tuner) observe(stats heapStats) (changed bool) {
 	return t.percent != before
 }
 
-// A small commit allocates 3 MiB in the 30 ms until its first container is requested. That is half of the garbage that
-// a small heap may hold, so every other commit would share two cores with a collection.
-const (
-	urgentHeadroom = 8 << 20
-	urgentDuration = 100 * time.Millisecond
-)
-
-// urgentPercent returns the percentage that allows urgentHeadroom more garbage.
-func (t *tuner) urgentPercent() int {
-	live := max(t.readings[len(t.readings)-1].live, urgentHeadroom) // it is 0 before the first collection
-	return t.percent + int(urgentHeadroom*100/live)
-}
-
 // pollInterval is how often the heap is read. A burst of thousands of Pods is over within seconds.
 const pollInterval = time.Second
 
-// Adapt adjusts the garbage collector to the size and the activity of the heap until ctx is done. A signal on urgent
-// postpones the next collection a little, because somebody is waiting for the work that follows. urgent may be nil.
-func Adapt(ctx context.Context, urgent <-chan struct{}) error {
+// Adapt adjusts the garbage collector to the size and the activity of the heap until ctx is done.
+func Adapt(ctx context.Context) error {
 	t := tuner{readings: []heapStats{readHeap()}, percent: gcPercent}
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
@@ -126,10 +110,6 @@ func Adapt(ctx context.Context, urgent <-chan struct{}) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-urgent:
-			setGCPercent(t.urgentPercent())
-			backoff.Sleep(ctx, urgentDuration)
-			setGCPercent(t.percent)
 		case <-ticker.C:
 			t.adjust()
 		}

@@ -64,13 +64,3 @@ func TestGCPercentRisesImmediatelyAndFallsLater(t *testing.T) {
 			busyWindow+idleAfter)
 	}
 }
-
-func TestUrgentWorkGetsAFixedAmountOfHeadroom(t *testing.T) {
-	const mib = 1 << 20
-	for live, want := range map[uint64]int{0: 150, 16 * mib: 100, 100 * mib: 58, 1000 * mib: gcPercent} {
-		g := tuner{readings: []heapStats{{live: live}}, percent: gcPercent}
-		if got := g.urgentPercent(); got != want {
-			t.Errorf("%d with %d MiB live, want %d", got, live/mib, want)
-		}
-	}
-}

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
@@ -26,6 +27,12 @@ const (
 	conditionListening = "PortsListening"
 	// maxReported keeps a Node small on a host that listens on a whole range of ports.
 	maxReported = 100
+)
+
+// The records in these conditions.
+var (
+	UnservedRecord  = &record.Condition[traffic.PortList]{Type: RouterUnavailable, Format: traffic.PortListFormat}
+	ListeningRecord = &record.Condition[traffic.PortList]{Type: conditionListening, Format: traffic.PortListFormat}
 )
 
 // Condition returns the Node condition that Reported reads. If there are many users, it prefers the lowest ports.
@@ -54,7 +61,7 @@ func comparePorts(a, b User) int {
 
 // Reported returns the users that a node's agent has reported. Older agents report none.
 func Reported(node *corev1.Node) (users Users) {
-	names := traffic.DecodePortList(object.NodeCondition(node, conditionListening).Message)
+	names := ListeningRecord.OrZero(object.NodeCondition(node, conditionListening).Message)
 	for _, key := range slices.Sorted(maps.Keys(names)) {
 		host, port, _ := strings.Cut(key, ":")
 		address, err := netip.ParseAddr(host)

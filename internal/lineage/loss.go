@@ -2,13 +2,14 @@ package lineage
 
 import (
 	"cmp"
-	"encoding/json"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 const (
@@ -18,12 +19,19 @@ const (
 	maxLossesBytes = maxLosses << 10
 )
 
-// ParseLosses parses the value of an object.DataLossAnnotation. It returns nil if that is invalid.
-func ParseLosses(text string) (losses []object.DataLoss) {
-	if text == "" || len(text) > maxLossesBytes || json.Unmarshal([]byte(text), &losses) != nil {
-		return nil
+// LossesRecord is the content of an object.DataLossAnnotation.
+var LossesRecord = &record.Annotation[[]object.DataLoss]{Key: object.DataLossAnnotation}
+
+// ParseLosses parses the value of an object.DataLossAnnotation. An unreadable one counts as a loss, so that a person
+// has to confirm it (P13).
+func ParseLosses(text string) []object.DataLoss {
+	if len(text) <= maxLossesBytes {
+		if losses, err := LossesRecord.Decode(text); err == nil {
+			return losses
+		}
 	}
-	return losses
+	id := fmt.Sprintf("unreadable-%.8x", sha256.Sum256([]byte(text)))
+	return []object.DataLoss{{ID: id, Cause: object.LossUnknown}}
 }
 
 // Losses returns the losses that a volume records, accepted or not, oldest first.
@@ -49,12 +57,9 @@ func AddLosses(volume *corev1.PersistentVolume, more ...object.DataLoss) (change
 	slices.SortFunc(all, func(a, b object.DataLoss) int {
 		return cmp.Or(a.Until.Compare(b.Until), cmp.Compare(a.ID, b.ID))
 	})
-	text, err := json.Marshal(all[max(len(all)-maxLosses, 0):])
-	if err != nil || string(text) == volume.Annotations[object.DataLossAnnotation] {
-		return false
-	}
-	metav1.SetMetaDataAnnotation(&volume.ObjectMeta, object.DataLossAnnotation, string(text))
-	return true
+	before := volume.Annotations[object.DataLossAnnotation]
+	LossesRecord.Set(volume, all[max(len(all)-maxLosses, 0):])
+	return volume.Annotations[object.DataLossAnnotation] != before
 }
 
 // AcceptLosses marks all losses of a volume as accepted, and reports whether that has changed it.

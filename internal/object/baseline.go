@@ -1,10 +1,13 @@
 package object
 
-import "reflect"
+import (
+	"reflect"
 
-// baselineAnnotation of a Revision holds its Baseline. It is an annotation, so that servers of every version preserve
-// it.
-const baselineAnnotation = "mainstay.dev/baseline"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
+)
+
+// BaselineRecord of a Revision holds its Baseline.
+var BaselineRecord = &record.Annotation[Baseline]{Key: "mainstay.dev/baseline"}
 
 // Baseline records what worked, and what did not, when a revision became active.
 // +k8s:deepcopy-gen=false
@@ -54,11 +57,8 @@ type Expectation struct {
 // BaselineID returns the name of an object in a Baseline, such as "Deployment shop/web".
 func BaselineID(o Object) string { return KindOf(o).Kind + " " + o.GetNamespace() + "/" + o.GetName() }
 
-// Baseline returns what SetBaseline has recorded.
-func (r *Revision) Baseline() Baseline {
-	b, _ := DecodeAnnotation[Baseline](r, baselineAnnotation)
-	return b
-}
+// Baseline returns what SetBaseline has recorded. An unreadable one is empty, so the next revision inherits no excuse.
+func (r *Revision) Baseline() Baseline { return BaselineRecord.OrZero(r) }
 
 // BaselineCache remembers the baseline that it has decoded last. The zero value is ready to use. It is not safe for
 // concurrent use.
@@ -66,25 +66,26 @@ func (r *Revision) Baseline() Baseline {
 type BaselineCache struct {
 	encoded  string
 	baseline Baseline
+	err      error
 }
 
-// Get is like Revision.Baseline, but the result is shared and must not be modified. c may be nil.
-func (c *BaselineCache) Get(r *Revision) Baseline {
+// Get is like BaselineRecord.Get, but the result is shared and must not be modified. c may be nil.
+func (c *BaselineCache) Get(r *Revision) (Baseline, error) {
 	if c == nil {
-		return r.Baseline()
+		return BaselineRecord.Get(r)
 	}
-	if encoded := r.Annotations[baselineAnnotation]; encoded != c.encoded {
+	if encoded := r.Annotations[BaselineRecord.Key]; encoded != c.encoded {
 		c.encoded = encoded
-		c.baseline = r.Baseline()
+		c.baseline, c.err = BaselineRecord.Decode(encoded)
 	}
-	return c.baseline
+	return c.baseline, c.err
 }
 
 // SetBaseline records the baseline. r must be a deep copy.
 func (r *Revision) SetBaseline(b Baseline) {
 	if reflect.ValueOf(b).IsZero() {
-		delete(r.Annotations, baselineAnnotation)
+		BaselineRecord.Delete(r)
 		return
 	}
-	EncodeAnnotation(r, baselineAnnotation, b)
+	BaselineRecord.Set(r, b)
 }

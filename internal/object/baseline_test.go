@@ -10,8 +10,8 @@ func TestBaselineCacheDecodesEachBaselineOnce(t *testing.T) {
 	for _, unaffected := range [][]string{{"Pod shop/a"}, {"Pod shop/b"}, nil} {
 		rev := &Revision{}
 		rev.SetBaseline(Baseline{Unaffected: unaffected})
-		if got := cache.Get(rev).Unaffected; !slices.Equal(got, unaffected) {
-			t.Errorf("unaffected = %q, want %q", got, unaffected)
+		if got, err := cache.Get(rev); err != nil || !slices.Equal(got.Unaffected, unaffected) {
+			t.Errorf("unaffected = %q, %v, want %q", got.Unaffected, err, unaffected)
 		}
 		if n := testing.AllocsPerRun(10, func() { cache.Get(rev) }); n > 0 {
 			t.Errorf("%v allocations for a baseline that has not changed", n)

@@ -160,7 +160,7 @@ func (r *Revision) WithoutOldOutput() *Revision {
 	if message := OldTextWithoutOutput(r.Status.Message); message != r.Status.Message {
 		edit().Status.Message = message
 	}
-	for listener, message := range r.notifications() {
+	for listener, message := range NotificationsRecord.OrZero(r) {
 		if short := OldTextWithoutOutput(message); short != message {
 			edit().SetLastNotification(listener, short)
 		}

@@ -4,13 +4,14 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
-const (
-	// runsAnnotation of a CronJob holds its CronRuns. It needs HealthLevel.
-	runsAnnotation = "mainstay.dev/runs"
-	// failedPodAnnotation of a failed Job holds a FailedPod. It needs HealthLevel.
-	failedPodAnnotation = "mainstay.dev/failed-pod"
+// These records of a CronJob and of a failed Job need HealthLevel.
+var (
+	RunsRecord      = &record.Annotation[CronRuns]{Key: "mainstay.dev/runs"}
+	FailedPodRecord = &record.Annotation[FailedPod]{Key: "mainstay.dev/failed-pod"}
 )
 
 // RunOutcome says how a run of a CronJob ended.
@@ -78,16 +79,18 @@ func (r *CronRuns) Add(run CronRun) {
 
 // RecordedRuns returns what SetRuns has recorded. ok is false if there is no record.
 func RecordedRuns(c *batchv1.CronJob) (runs CronRuns, ok bool) {
-	return DecodeAnnotation[CronRuns](c, runsAnnotation)
+	runs, err := RunsRecord.Get(c)
+	return runs, err == nil && RunsRecord.Has(c)
 }
 
 // SetRuns records the runs of a CronJob. c may be a shallow copy.
-func SetRuns(c *batchv1.CronJob, runs CronRuns) { EncodeAnnotation(c, runsAnnotation, runs) }
+func SetRuns(c *batchv1.CronJob, runs CronRuns) { RunsRecord.Set(c, runs) }
 
 // RecordedFailedPod returns what SetFailedPod has recorded. ok is false if there is no record.
 func RecordedFailedPod(j *batchv1.Job) (pod FailedPod, ok bool) {
-	return DecodeAnnotation[FailedPod](j, failedPodAnnotation)
+	pod, err := FailedPodRecord.Get(j)
+	return pod, err == nil && FailedPodRecord.Has(j)
 }
 
 // SetFailedPod records the Pod that made a Job fail, because the Pod may be deleted before the Job has finished.
-func SetFailedPod(j *batchv1.Job, pod FailedPod) { EncodeAnnotation(j, failedPodAnnotation, pod) }
+func SetFailedPod(j *batchv1.Job, pod FailedPod) { FailedPodRecord.Set(j, pod) }

@@ -7,6 +7,8 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 var daemonSetWorkload = &Workload{
@@ -26,6 +28,13 @@ const (
 	// status.updateRevision, which only StatefulSets have.
 	DaemonSetRevision appsv1.DaemonSetConditionType = "UpdateRevision"
 )
+
+// DaemonSetRevisionRecord is the message of DaemonSetRevision.
+var DaemonSetRevisionRecord = &record.Condition[string]{Type: string(DaemonSetRevision), Format: record.Format[string]{
+	Syntax: "NAME",
+	Print:  func(name string) string { return name },
+	Parse:  func(name string) (string, error) { return name, nil },
+}}
 
 // DaemonSetCondition returns the DaemonSet's condition of the given type, or the zero value if there is none.
 func DaemonSetCondition(d *appsv1.DaemonSet, condType appsv1.DaemonSetConditionType) appsv1.DaemonSetCondition {
@@ -73,8 +82,9 @@ func daemonSetRollout(obj Object) Rollout {
 // OnDelete.
 func hasNewestDaemonRevision(top, _ Object, pod *corev1.Pod) bool {
 	d := top.(*appsv1.DaemonSet)
+	newest := DaemonSetRevisionRecord.OrZero(DaemonSetCondition(d, DaemonSetRevision).Message)
 	return d.Spec.UpdateStrategy.Type == appsv1.OnDeleteDaemonSetStrategyType ||
-		PodRevisionHash(pod) == RevisionHash(DaemonSetCondition(d, DaemonSetRevision).Message)
+		PodRevisionHash(pod) == RevisionHash(newest)
 }
 
 // IsDaemonPod reports whether a DaemonSet controls the Pod.

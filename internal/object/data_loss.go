@@ -37,4 +37,5 @@ const (
 	LossEmpty       LossCause = "Empty"       // it got an empty volume
 	LossOtherVolume LossCause = "OtherVolume" // it has used another volume
 	LossLaterBackup LossCause = "LaterBackup" // there is a backup of a volume that has replaced this one
+	LossUnknown     LossCause = "Unknown"     // the record of its losses was unreadable
 )

@@ -3,6 +3,8 @@ package object
 import (
 	"crypto/sha256"
 	"fmt"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 // EncryptedField is a field of a declared object whose value is encrypted in Git.
@@ -23,8 +25,11 @@ func RenderedDigest(public any) string {
 	return fmt.Sprintf("rendered-%x", sum[:16])
 }
 
-// EncryptedAnnotation records the encrypted fields of a declaration. Package plan defines its format.
+// EncryptedAnnotation records the encrypted fields of a declaration.
 const EncryptedAnnotation = "mainstay.dev/encrypted"
+
+// EncryptedRecord holds these fields as nested objects, whose leaves are digests. Package plan writes it.
+var EncryptedRecord = &record.Annotation[any]{Key: EncryptedAnnotation}
 
 // sourceRequiredLevel returns the format level that a Source needs. An older server would not know which values are
 // encrypted, and would show them in plans.
@@ -35,7 +40,7 @@ func sourceRequiredLevel(obj Object) int {
 	if _, encrypted := obj.GetAnnotations()[EncryptedAnnotation]; encrypted {
 		return SecretsLevel
 	}
-	if source := obj.(*Source); source.Annotations[orderAnnotation] != "" && source.Run() == "" {
+	if source := obj.(*Source); OrderRecord.Has(source) && source.Run() == "" {
 		return ApplicationsLevel // an older server would take the workload for a Job
 	}
 	if len(obj.(*Source).Order().After) > 0 {

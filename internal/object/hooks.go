@@ -8,6 +8,8 @@ import (
 	"unicode"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 // BeforeAnnotation on a workload lists other workloads in its namespace, such as Deployment/web. Their new Pods wait
@@ -154,8 +156,8 @@ func HookDeletes(annotations map[string]string, result *JobResult) bool {
 		annotations[HelmHook] != "" && slices.Contains(SplitList(annotations[HelmDeletePolicy]), helm)
 }
 
-// orderAnnotation on a workload's Source holds its Order as JSON. It still applies after a Job has been deleted.
-const orderAnnotation = "mainstay.dev/order"
+// OrderRecord of a workload's Source holds its Order. It still applies after a Job has been deleted.
+var OrderRecord = &record.Annotation[Order]{Key: "mainstay.dev/order"}
 
 // SetJob records the run (see JobHash) and the Order of the Job that the Source declares.
 func (s *Source) SetJob(run string, order Order) {
@@ -165,18 +167,15 @@ func (s *Source) SetJob(run string, order Order) {
 
 // SetOrder records the Order of the workload that the Source declares, if it names other workloads or makes them wait.
 func (s *Source) SetOrder(order Order) {
-	delete(s.Annotations, orderAnnotation)
+	OrderRecord.Delete(s)
 	if len(order.Before)+len(order.After) == 0 && !order.Staged {
 		return
 	}
-	EncodeAnnotation(s, orderAnnotation, order)
+	OrderRecord.Set(s, order)
 }
 
 // Run returns the run that SetJob has recorded, or "" if the Source does not declare a Job.
 func (s *Source) Run() string { return s.Annotations[RunAnnotation] }
 
 // Order returns the Order that SetOrder has recorded.
-func (s *Source) Order() Order {
-	order, _ := DecodeAnnotation[Order](s, orderAnnotation)
-	return order
-}
+func (s *Source) Order() Order { return OrderRecord.OrZero(s) }

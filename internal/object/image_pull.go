@@ -6,6 +6,9 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 // PullAnnotation on a Node lists images, separated by commas, that the agent should pre-pull. This way, no Pod is
@@ -21,12 +24,19 @@ const PullCondition = "ImagesPulled"
 // cannot be pulled, separated by commas.
 const FailedPullsCondition = "ImagePullsFailed"
 
+// FailedPullsRecord is that list.
+var FailedPullsRecord = &record.Condition[[]string]{Type: FailedPullsCondition, Format: record.Format[[]string]{
+	Syntax: "IMAGE,...",
+	Print:  func(images []string) string { return strings.Join(images, ",") },
+	Parse:  func(text string) ([]string, error) { return SplitList(text), nil },
+}}
+
 // FailsToPull reports whether a node cannot pre-pull one of the images. An older agent does not say which ones fail.
 func FailsToPull(node *corev1.Node, images []string) bool {
 	if NodeCondition(node, PullCondition).Status != corev1.ConditionFalse {
 		return false
 	}
-	failed := SplitList(NodeCondition(node, FailedPullsCondition).Message)
+	failed := FailedPullsRecord.OrZero(NodeCondition(node, FailedPullsCondition).Message)
 	if len(failed) == 0 {
 		failed = WantedImages(node)
 	}
@@ -67,9 +77,17 @@ const (
 	SuccessorExpiryAnnotation = "mainstay.dev/successor-expiry"
 )
 
-// ExpectedPodsAnnotation on a Node lists the successors of evicted Pods that have yet to be scheduled, and whose images
+// ExpectedPodsRecord on a Node lists the successors of evicted Pods that have yet to be scheduled, and whose images
 // the node has. Package podcontrol defines the format.
-const ExpectedPodsAnnotation = "mainstay.dev/expected-pods"
+var ExpectedPodsRecord = &record.Annotation[[]ExpectedPod]{Key: "mainstay.dev/expected-pods"}
+
+// ExpectedPod is an entry of ExpectedPodsRecord. The node holds it, because the evicted Pod may be gone
+// before its successor is created.
+// +k8s:deepcopy-gen=false
+type ExpectedPod struct {
+	Group  string      `json:"group"` // a hash, since readers of Nodes need not be allowed to read Pods
+	Expiry metav1.Time `json:"expiry"`
+}
 
 // SuccessorNeedsMachine asks the node pools for a machine. No node can have this name.
 const SuccessorNeedsMachine = "(new machine)"

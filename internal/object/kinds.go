@@ -19,11 +19,11 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/mainstay-cluster/mainstay/addon"
-	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
-	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
-	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
-	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/vpaapi"
 )
 
 // Level is the newest storage format level that this binary reads. A release raises the level by one if it stores

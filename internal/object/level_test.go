@@ -1,26 +1,36 @@
 package object_test
 
 import (
+	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
+	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/cluster/records"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 var record = flag.Bool("record-level", false,
 	"write down what the newest format level stores; fails if that level is recorded already")
 
-// stored lists what servers store: every kind and, for Mainstay's own kinds, every field.
+// stored lists what servers store: every kind, the records on it and, for Mainstay's own kinds, every field.
 func stored() string {
 	var b strings.Builder
 	for _, k := range object.StoredKinds() {
 		fmt.Fprintf(&b, "%s since %d\n", k.GroupVersionKind, max(1, k.Since))
+		for _, r := range records.All[k.Kind] {
+			syntax, value := r.Layout()
+			fmt.Fprintf(&b, "  %s: %s\n", r, syntax)
+			recordFields(&b, "$", value)
+		}
 		if k.Group != object.GroupVersion.Group {
 			continue
 		}
@@ -38,7 +48,7 @@ func fields(b *strings.Builder, path string, t reflect.Type) {
 	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
 		t = t.Elem()
 	}
-	isOurs := strings.Contains(t.PkgPath(), "/internal/object") || strings.Contains(t.PkgPath(), "/addon")
+	isOurs := strings.Contains(t.PkgPath(), "/internal/object")
 	if t.Kind() != reflect.Struct || !isOurs {
 		fmt.Fprintf(b, "  %s %s\n", path, t)
 		return
@@ -48,6 +58,55 @@ func fields(b *strings.Builder, path string, t reflect.Type) {
 		if name != "-" {
 			fields(b, path+"."+name, t.Field(i).Type)
 		}
+	}
+}
+
+// recordFields is like fields for the value of a record. It names no type of ours, since only its layout is stored.
+func recordFields(b *strings.Builder, path string, t reflect.Type) {
+	isOurs := strings.Contains(t.PkgPath(), "/mainstay/")
+	switch {
+	case t.Kind() == reflect.Pointer:
+		recordFields(b, path, t.Elem())
+	case t.Kind() == reflect.Slice:
+		recordFields(b, path+"[]", t.Elem())
+	case t.Kind() == reflect.Map:
+		recordFields(b, path+".*", t.Elem())
+	case t.Kind() == reflect.Struct && isOurs:
+		for field := range t.Fields() {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			if field.Anonymous && name == "" {
+				recordFields(b, path, field.Type)
+			} else if name != "-" && field.IsExported() {
+				recordFields(b, path+"."+cmp.Or(name, field.Name), field.Type)
+			}
+		}
+	case isOurs:
+		fmt.Fprintf(b, "    %s %s\n", path, t.Kind())
+	default:
+		fmt.Fprintf(b, "    %s %s\n", path, t)
+	}
+}
+
+// The table must have every record, or its format would be neither recorded nor checked.
+func TestEveryRecordIsListed(t *testing.T) {
+	listed := map[string]bool{}
+	for _, all := range records.All {
+		for _, r := range all {
+			listed[r.String()] = true
+		}
+	}
+	declared := 0
+	err := filepath.WalkDir("../..", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
+			return err
+		}
+		source, err := os.ReadFile(name)
+		declared += bytes.Count(source, []byte("&record.Annotation["))
+		declared += bytes.Count(source, []byte("&record.Condition["))
+		return err
+	})
+	if err != nil || declared != len(listed) {
+		t.Errorf("%d records are declared, and records.All has %d: %v", declared, len(listed), err)
 	}
 }
 
@@ -67,7 +126,7 @@ func TestStoredKindsAndFieldsMatchTheirLevel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(string(want), stored()); diff != "" {
+	if diff := gocmp.Diff(string(want), stored()); diff != "" {
 		t.Errorf("servers now store something else. Raise object.Level, set Since of new kinds to it, write new "+
 			"fields only once the cluster has reached it, and record the level with -record-level. If this level was "+
 			"never released, delete its file and record it again:\n%s", diff)

@@ -2,34 +2,35 @@ package object
 
 import (
 	"fmt"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 // maxNotes keeps a Revision below the size limit of an object.
 const maxNotes = 100
 
-// notesAnnotation of a Revision holds its notes as JSON. It is an annotation, not a field, so that servers of every
-// version preserve it.
-const notesAnnotation = "mainstay.dev/notes"
-
-// violationsAnnotation of a Revision holds its violations in the same way.
-const violationsAnnotation = "mainstay.dev/violations"
+// These records of a Revision hold its notes and its violations.
+var (
+	NotesRecord      = &record.Annotation[[]Problem]{Key: "mainstay.dev/notes"}
+	ViolationsRecord = &record.Annotation[[]Problem]{Key: "mainstay.dev/violations"}
+)
 
 // SetNotes records remarks about a commit that do not cause it to be rejected, such as a file that is ignored.
-func (r *Revision) SetNotes(notes []Problem) { r.setProblems(notesAnnotation, notes) }
+func (r *Revision) SetNotes(notes []Problem) { r.setProblems(NotesRecord, notes) }
 
-// Notes returns what SetNotes has recorded. It returns nil if another version wrote the notes in an unknown format.
-func (r *Revision) Notes() []Problem { return r.problems(notesAnnotation) }
+// Notes returns what SetNotes has recorded.
+func (r *Revision) Notes() []Problem { return NotesRecord.OrZero(r) }
 
 // SetViolations records how a commit violates policies that did not apply yet when it was activated.
 func (r *Revision) SetViolations(violations []Problem) {
-	r.setProblems(violationsAnnotation, violations)
+	r.setProblems(ViolationsRecord, violations)
 }
 
 // Violations returns what SetViolations has recorded.
-func (r *Revision) Violations() []Problem { return r.problems(violationsAnnotation) }
+func (r *Revision) Violations() []Problem { return ViolationsRecord.OrZero(r) }
 
-func (r *Revision) setProblems(annotation string, notes []Problem) {
-	delete(r.Annotations, annotation)
+func (r *Revision) setProblems(list *record.Annotation[[]Problem], notes []Problem) {
+	list.Delete(r)
 	if len(notes) == 0 {
 		return
 	}
@@ -38,10 +39,5 @@ func (r *Revision) setProblems(annotation string, notes []Problem) {
 		omitted := Problem{Path: notes[maxNotes].Path, Code: CodeTruncated, Message: message}
 		notes = append(notes[:maxNotes:maxNotes], omitted)
 	}
-	EncodeAnnotation(r, annotation, notes)
-}
-
-func (r *Revision) problems(annotation string) []Problem {
-	notes, _ := DecodeAnnotation[[]Problem](r, annotation)
-	return notes
+	list.Set(r, notes)
 }

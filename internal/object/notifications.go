@@ -4,32 +4,28 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
-// notifiedAnnotation of a Revision records the last notification sent to each listener. It is an annotation, not a
-// field, so that servers of every version preserve it.
-const notifiedAnnotation = "mainstay.dev/told"
+// NotificationsRecord of a Revision holds the last notification sent to each listener.
+var NotificationsRecord = &record.Annotation[map[string]string]{Key: "mainstay.dev/told"}
 
 // LastNotification returns the last notification sent to a listener about the commit. known is false if there is no
 // entry for the listener.
 func (r *Revision) LastNotification(listener string) (message string, known bool) {
-	message, known = r.notifications()[listener]
+	message, known = NotificationsRecord.OrZero(r)[listener]
 	return message, known
 }
 
 // SetLastNotification records the last notification sent to a listener.
 func (r *Revision) SetLastNotification(listener, message string) {
-	sent := r.notifications()
+	sent := NotificationsRecord.OrZero(r)
 	if sent == nil {
 		sent = map[string]string{}
 	}
 	sent[listener] = message
-	EncodeAnnotation(r, notifiedAnnotation, sent)
-}
-
-func (r *Revision) notifications() map[string]string {
-	sent, _ := DecodeAnnotation[map[string]string](r, notifiedAnnotation)
-	return sent
+	NotificationsRecord.Set(r, sent)
 }
 
 // Successor returns the revision that replaced r, or nil if revisions has no such revision.

@@ -5,11 +5,11 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
-// requestedDeletionsAnnotation of a Revision holds its RequestedDeletions as JSON. It is an annotation, not a field, so
-// that servers of every version preserve it.
-const requestedDeletionsAnnotation = "mainstay.dev/orders"
+// DeletionsRecord of a Revision holds its RequestedDeletions.
+var DeletionsRecord = &record.Annotation[*RequestedDeletions]{Key: "mainstay.dev/orders"}
 
 // RequestedDeletions are the deletions that a commit message requests. They are not included in the Revision's object
 // counts.
@@ -27,22 +27,21 @@ const maxListedClaims = 100
 
 // SetRequestedDeletions records the deletions that the commit message requests.
 func (r *Revision) SetRequestedDeletions(d RequestedDeletions) {
-	delete(r.Annotations, requestedDeletionsAnnotation)
+	DeletionsRecord.Delete(r)
 	if d.ClaimCount+d.Workloads == 0 {
 		return
 	}
 	d.Claims = d.Claims[:min(len(d.Claims), maxListedClaims)]
-	EncodeAnnotation(r, requestedDeletionsAnnotation, d)
+	DeletionsRecord.Set(r, &d)
 }
 
 // RequestedDeletions returns what SetRequestedDeletions has recorded. It returns nil if no deletions were recorded, or
 // if the revision was rolled back.
 func (r *Revision) RequestedDeletions() *RequestedDeletions {
-	d, ok := DecodeAnnotation[RequestedDeletions](r, requestedDeletionsAnnotation)
-	if !ok || r.Status.RolledBack {
+	if r.Status.RolledBack {
 		return nil
 	}
-	return &d
+	return DeletionsRecord.OrZero(r)
 }
 
 // String describes the deletions as what the commit does, such as "DELETES THE DATA of claim shop/db".

@@ -10,11 +10,13 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
-// templatesAnnotation on a Source lists where its object's Pod templates came from, as JSON, oldest first. The
-// annotation is missing while the object has had only one template, which comes from Spec.Commit.
-const templatesAnnotation = "mainstay.dev/templates"
+// TemplatesRecord of a Source lists where its object's Pod templates came from, oldest first. It is missing while the
+// object has had only one template, which comes from Spec.Commit.
+var TemplatesRecord = &record.Annotation[[]TemplateOrigin]{Key: "mainstay.dev/templates"}
 
 // maxTemplates is twice the default revisionHistoryLimit.
 const maxTemplates = 20
@@ -38,14 +40,11 @@ func (s *Source) OriginOf(obj Object) TemplateOrigin {
 }
 
 // Templates returns the recorded origins, oldest first.
-func (s *Source) Templates() []TemplateOrigin {
-	all, _ := DecodeAnnotation[[]TemplateOrigin](s, templatesAnnotation)
-	return all
-}
+func (s *Source) Templates() []TemplateOrigin { return TemplatesRecord.OrZero(s) }
 
 // SetTemplates records the newest maxTemplates origins.
 func (s *Source) SetTemplates(all []TemplateOrigin) {
-	EncodeAnnotation(s, templatesAnnotation, all[max(0, len(all)-maxTemplates):])
+	TemplatesRecord.Set(s, all[max(0, len(all)-maxTemplates):])
 }
 
 // TemplateOriginOf returns the commit that set the template of an object. chain lists that object and then its owners,

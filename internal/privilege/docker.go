@@ -63,7 +63,7 @@ func takeoverGrants(namespace *corev1.Namespace) (grants []Grant) {
 			Quotes:  Path{"metadata", "labels", object.ComposeProjectLabel},
 		})
 	}
-	volumes, _ := dockeropts.DockerVolumesOf(namespace) // validated
+	volumes, _ := dockeropts.DockerVolumesRecord.Get(namespace) // validated
 	for _, claim := range slices.Sorted(maps.Keys(volumes)) {
 		if volume := volumes[claim]; adopts || volume.External {
 			grants = append(grants, Grant{

@@ -61,7 +61,7 @@ func storageUses(c *manifest.Compilation) (volumes, directories []storageUse) {
 	for _, d := range c.All {
 		switch o := d.Object.(type) {
 		case *corev1.Namespace:
-			byClaim, _ := dockeropts.DockerVolumesOf(o) // it has been validated
+			byClaim, _ := dockeropts.DockerVolumesRecord.Get(o) // it has been validated
 			for _, name := range slices.Sorted(maps.Keys(byClaim)) {
 				id := decode.Identity{Kind: "PersistentVolumeClaim", Namespace: o.Name, Name: name}
 				if claim, ok := c.ByID[id]; ok {

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/addon"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon"
 )
 
 // maxUnparsed limits the object names that are kept from the unparsed parts of a tree. If there are more, any

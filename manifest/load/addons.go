@@ -3,12 +3,12 @@ package load
 import (
 	"sync"
 
-	"github.com/mainstay-cluster/mainstay/addon/certmanager"
-	"github.com/mainstay-cluster/mainstay/addon/externalsecrets"
-	"github.com/mainstay-cluster/mainstay/addon/monitors"
-	"github.com/mainstay-cluster/mainstay/addon/sealed"
-	"github.com/mainstay-cluster/mainstay/addon/traefik"
-	"github.com/mainstay-cluster/mainstay/addon/vpa"
+	"github.com/mainstay-cluster/mainstay/manifest/addon/certmanager"
+	"github.com/mainstay-cluster/mainstay/manifest/addon/externalsecrets"
+	"github.com/mainstay-cluster/mainstay/manifest/addon/monitors"
+	"github.com/mainstay-cluster/mainstay/manifest/addon/sealed"
+	"github.com/mainstay-cluster/mainstay/manifest/addon/traefik"
+	"github.com/mainstay-cluster/mainstay/manifest/addon/vpa"
 	"github.com/mainstay-cluster/mainstay/manifest/check"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/resolve"

@@ -26,12 +26,12 @@ func chargeAliases(ctx context.Context, bytes int64) error {
 	return limits.Charge(ctx, aliasOverhead*bytes)
 }
 
-// withinBudget runs a load. If it exceeds the budget, that is the tree's only problem.
-func (l *Loader) withinBudget(ctx context.Context, tree Tree, d *decryption) (Set, []object.Problem, error) {
+// LoadWith is like Load with options. If a load exceeds the budget, that is the tree's only problem.
+func (l *Loader) LoadWith(ctx context.Context, tree Tree, options Options) (Set, []object.Problem, error) {
 	budget := cmp.Or(l.budget, limits.Budget{Bytes: limits.BudgetBytes, Time: limits.BudgetTime})
 	limited, cancel := limits.WithBudget(ctx, budget)
 	defer cancel()
-	set, problems, err := l.load(chargedAt(limited, source.Place{Path: path.Join(".", tree.Prefix())}), tree, d)
+	set, problems, err := l.load(chargedAt(limited, source.Place{Path: path.Join(".", tree.Prefix())}), tree, options)
 	exceeded, ok := errors.AsType[*limits.ExceededError](context.Cause(limited))
 	if !ok {
 		set.Notes = append(l.refusedInputs(ctx, set.Inputs), withoutDeferredNotes(set.Notes, set.Deferrals)...)

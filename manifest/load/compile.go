@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/addon/sealed"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
+	"github.com/mainstay-cluster/mainstay/manifest/addon/sealed"
 	"github.com/mainstay-cluster/mainstay/manifest/celrules"
 	"github.com/mainstay-cluster/mainstay/manifest/check"
 	"github.com/mainstay-cluster/mainstay/manifest/child"

@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mainstay-cluster/mainstay/addon/sealed"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
+	"github.com/mainstay-cluster/mainstay/manifest/addon/sealed"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
@@ -23,10 +23,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
-// LoadDecrypted is like Load, but its objects have the real values of encrypted fields. Only activation may use it: the
-// author of a pull request or a plan could otherwise have any ciphertext decrypted.
+// LoadDecrypted is Load with Options.Decrypt.
 func (l *Loader) LoadDecrypted(ctx context.Context, tree Tree) (Set, []object.Problem, error) {
-	return l.withinBudget(ctx, tree, l.newDecryption())
+	return l.LoadWith(ctx, tree, Options{Decrypt: true})
 }
 
 // finish is like Loader.finish, but first decrypts t, which is the result of the first pass.

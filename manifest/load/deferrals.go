@@ -12,8 +12,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
@@ -21,57 +21,39 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
-// WithDeferrals returns a tree in which deferrals apply to the manifests that have not changed. Set.Deferrals lists
-// them. The tree must not be wrapped again.
-func WithDeferrals(tree Tree, deferrals []upgrade.Deferral) Tree {
-	return AsActivated(tree, upgrade.Record{Deferrals: deferrals}, nil)
+// Options say what the cluster knows about a tree.
+type Options struct {
+	// Decrypt gives the objects the real values of encrypted fields. Only activation may set it: the author of a pull
+	// request or a plan could otherwise have any ciphertext decrypted.
+	Decrypt bool
+	// Branch is the one that the cluster follows. A source that names this branch means the tree itself.
+	Branch string
+	// Deferrals apply to the manifests that have not changed. Set.Deferrals lists those that remain.
+	Deferrals []upgrade.Deferral
+	// Accepted is set if some version has accepted the tree. Set.Deferrals then has an entry for every manifest.
+	Accepted *Accepted
 }
 
-// OnBranch returns a tree for a cluster that follows a branch. A source that names this branch means the tree itself.
-// The tree must not be wrapped again, except by WithDeferrals, AsActivated and Lenient.
-func OnBranch(tree Tree, branch string) Tree {
-	wrapped := asDeferring(tree)
-	wrapped.branch = branch
-	return wrapped
+// Accepted describes the version that has accepted a tree.
+type Accepted struct {
+	Level    int                       // its storage format level; newer rules are deferred
+	MayWaive func(object.Problem) bool // chooses the problems of objects that are waived
 }
 
-func asDeferring(tree Tree) deferringTree {
-	wrapped, ok := tree.(deferringTree)
-	if !ok {
-		wrapped.Tree = tree
-	}
-	return wrapped
-}
-
-// AsActivated returns a tree that the version of a record has accepted. The problems of its objects are waived if
-// mayWaive agrees, and newer rules are deferred. Set.Deferrals has an entry for every manifest, even an empty one.
-// The tree must not be wrapped again.
-func AsActivated(tree Tree, record upgrade.Record, mayWaive func(object.Problem) bool) Tree {
-	wrapped := asDeferring(tree)
-	wrapped.record, wrapped.mayWaive = record, mayWaive
-	return wrapped
-}
-
-// Lenient returns a tree that some earlier version may have accepted, with fewer checks. Its objects must be readable,
-// but may violate policies and the rules of their definitions.
-func Lenient(tree Tree) Tree {
-	return AsActivated(tree, upgrade.Record{Level: object.Level}, func(p object.Problem) bool {
+// Lenient returns the options for a tree that some earlier version may have accepted, with fewer checks. Its objects
+// must be readable, but may violate policies and the rules of their definitions.
+func Lenient() Options {
+	mayWaive := func(p object.Problem) bool {
 		kind, _, _ := strings.Cut(p.Object, " ")
 		isBuiltIn := slices.ContainsFunc(object.Kinds(), func(k object.Kind) bool { return k.Kind == kind })
 		return policy.IsViolation(p) || !isBuiltIn && p.Code == object.CodeInvalidValue
-	})
-}
-
-type deferringTree struct {
-	Tree
-	record   upgrade.Record
-	mayWaive func(object.Problem) bool // only set by AsActivated
-	branch   string                    // only set by OnBranch
+	}
+	return Options{Accepted: &Accepted{Level: object.Level, MayWaive: mayWaive}}
 }
 
 // deferrer applies the deferrals of one load. It decides in the first pass, so that plans and activations agree.
 type deferrer struct {
-	deferringTree
+	Options
 	previous   map[string]upgrade.Deferral  // by object
 	current    map[string]*upgrade.Deferral // by each title that problems use for the object
 	list       []*upgrade.Deferral
@@ -85,23 +67,21 @@ type usedWaiver struct {
 	upgrade.Waiver
 }
 
-// newDeferrer unwraps a tree.
-func newDeferrer(tree Tree) *deferrer {
-	wrapped := asDeferring(tree)
+func newDeferrer(options Options) *deferrer {
 	f := &deferrer{
-		deferringTree: wrapped,
-		previous:      map[string]upgrade.Deferral{},
-		current:       map[string]*upgrade.Deferral{},
-		used:          map[usedWaiver]bool{},
-		rules:         map[source.ID][]upgrade.Rule{},
+		Options:  options,
+		previous: map[string]upgrade.Deferral{},
+		current:  map[string]*upgrade.Deferral{},
+		used:     map[usedWaiver]bool{},
+		rules:    map[source.ID][]upgrade.Rule{},
 	}
-	for _, d := range wrapped.record.Deferrals {
+	for _, d := range options.Deferrals {
 		f.previous[d.Object] = d
 	}
 	return f
 }
 
-func (f *deferrer) isActivated() bool { return f.mayWaive != nil }
+func (f *deferrer) isActivated() bool { return f.Accepted != nil }
 
 // deferralOf returns the deferral of an object, or nil. A tree may have several manifests of one name.
 func (f *deferrer) deferralOf(manifests ...decode.Located) *upgrade.Deferral {
@@ -110,7 +90,7 @@ func (f *deferrer) deferralOf(manifests ...decode.Located) *upgrade.Deferral {
 	d, isKnown := f.previous[title]
 	switch {
 	case f.isActivated():
-		rules := append(upgrade.RulesAfter(f.record.Level, first.Object), d.Rules...)
+		rules := append(upgrade.RulesAfter(f.Accepted.Level, first.Object), d.Rules...)
 		d = upgrade.Deferral{Object: title, Digest: digestOf(manifests), Rules: rules}
 	case !isKnown || d.Digest != digestOf(manifests):
 		return nil
@@ -122,7 +102,7 @@ func (f *deferrer) deferralOf(manifests ...decode.Located) *upgrade.Deferral {
 
 // DeferralOf returns the deferral that applies to a manifest. It is empty if there is none.
 func DeferralOf(deferrals []upgrade.Deferral, o Object) upgrade.Deferral {
-	d := newDeferrer(WithDeferrals(nil, deferrals)).deferralOf(decode.Located{Declaration: o.Declaration})
+	d := newDeferrer(Options{Deferrals: deferrals}).deferralOf(decode.Located{Declaration: o.Declaration})
 	return *cmp.Or(d, &upgrade.Deferral{})
 }
 
@@ -165,7 +145,7 @@ func (f *deferrer) match(t manifest.Decoded) {
 			f.current[alias] = d
 		}
 	}
-	for _, d := range f.record.Deferrals {
+	for _, d := range f.Deferrals {
 		if d.Digest == "" && byTitle[d.Object] == nil && !f.isActivated() {
 			f.list = append(f.list, &d)
 		}
@@ -179,7 +159,7 @@ func (f *deferrer) waive(p object.Problem) bool {
 		return false
 	}
 	if !slices.Contains(d.Waivers, waiver) {
-		if !f.isActivated() || p.Code == object.CodeDecryptionFailed || !f.mayWaive(p) {
+		if !f.isActivated() || p.Code == object.CodeDecryptionFailed || !f.Accepted.MayWaive(p) {
 			return false
 		}
 		d.Waivers = append(d.Waivers, waiver)

@@ -6,16 +6,19 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
 
+func acceptedBy(level int) load.Options {
+	return load.Options{Accepted: &load.Accepted{Level: level, MayWaive: func(object.Problem) bool { return true }}}
+}
+
 func deferralsAfterLevel5(t *testing.T, files map[string]string) []upgrade.Deferral {
 	t.Helper()
-	tree := load.AsActivated(treeOf(files), upgrade.Record{Level: 5}, func(object.Problem) bool { return true })
-	set, problems, err := new(load.Loader).Load(t.Context(), tree)
+	set, problems, err := new(load.Loader).LoadWith(t.Context(), treeOf(files), acceptedBy(5))
 	if err != nil || len(problems) > 0 {
 		t.Fatal(problems, err)
 	}
@@ -30,7 +33,8 @@ func TestP17StoredReleaseIsRenderedOnlyOnceItChanges(t *testing.T) {
 	}
 	deferrals := deferralsAfterLevel5(t, release("old"))
 	for chart, isRendered := range map[string]bool{"old": false, "new": true} {
-		_, problems, err := new(load.Loader).Load(t.Context(), load.WithDeferrals(treeOf(release(chart)), deferrals))
+		options := load.Options{Deferrals: deferrals}
+		_, problems, err := new(load.Loader).LoadWith(t.Context(), treeOf(release(chart)), options)
 		if lacksSource := len(problems) > 0; err != nil || lacksSource != isRendered {
 			t.Errorf("chart %s: problems %v, error %v", chart, problems, err)
 		}
@@ -50,16 +54,14 @@ func TestP17ArgoSourceOnAnotherBranchFollowsCommitsUntilAccepted(t *testing.T) {
 		})
 	}
 	deferralsOf := func(revision string) []upgrade.Deferral {
-		waiveAll := func(object.Problem) bool { return true }
-		activated := load.AsActivated(tree(revision, "old"), upgrade.Record{Level: 6}, waiveAll)
-		set, _, _ := new(load.Loader).Load(t.Context(), activated)
+		set, _, _ := new(load.Loader).LoadWith(t.Context(), tree(revision, "old"), acceptedBy(6))
 		return slices.DeleteFunc(set.Deferrals, func(d upgrade.Deferral) bool { return d.IsEmpty() })
 	}
 	if deferrals := deferralsOf("HEAD"); len(deferrals) > 0 {
 		t.Errorf("nothing changes for HEAD, but the deferrals are %v", deferrals)
 	}
-	next := load.WithDeferrals(tree("production", "new"), deferralsOf("production"))
-	set, problems, err := new(load.Loader).Load(t.Context(), next)
+	options := load.Options{Deferrals: deferralsOf("production")}
+	set, problems, err := new(load.Loader).LoadWith(t.Context(), tree("production", "new"), options)
 	if got := shownBy(t)(set, problems, err); got != "new" || len(set.Deferrals) != 1 {
 		t.Errorf("got %q, and the deferrals %v", got, set.Deferrals)
 	}
@@ -87,7 +89,7 @@ func TestP17LenientTreeIgnoresPoliciesButNotMistakes(t *testing.T) {
 			"a.yaml": loadtest.ManifestOf("v1", "Namespace", metadata, ""),
 			"b.yaml": loadtest.ManifestOf("v1", "Pod", "name: a", spec),
 		})
-		_, problems, err := new(load.Loader).Load(t.Context(), load.Lenient(tree))
+		_, problems, err := new(load.Loader).LoadWith(t.Context(), tree, load.Lenient())
 		if err != nil || len(problems) != want {
 			t.Errorf("%s: problems %v, error %v", field, problems, err)
 		}
@@ -98,9 +100,9 @@ func TestWaiverActivatesNoPlaceholder(t *testing.T) {
 	ciphertext := "AQAA" + strings.Repeat("AAAA", 100) // it begins with the length of an RSA block
 	withoutKey := loadtest.ManifestOf("bitnami.com/v1alpha1", "SealedSecret", "name: db",
 		"spec: {encryptedData: {password: "+ciphertext+"}}")
-	tree := load.AsActivated(treeOf(map[string]string{"a.yaml": withoutKey}), upgrade.Record{Level: object.Level},
-		func(object.Problem) bool { return true })
-	_, problems, err := new(load.Loader).LoadDecrypted(t.Context(), tree)
+	options := acceptedBy(object.Level)
+	options.Decrypt = true
+	_, problems, err := new(load.Loader).LoadWith(t.Context(), treeOf(map[string]string{"a.yaml": withoutKey}), options)
 	if err != nil || len(problems) != 1 || problems[0].Code != object.CodeDecryptionFailed {
 		t.Errorf("problems %v, error %v", problems, err)
 	}

@@ -31,7 +31,7 @@ func WithBudget(budget limits.Budget) *Loader { return &Loader{budget: budget} }
 // Resolve returns the resolved objects of a tree, and the checks that Load would run on them.
 func (l *Loader) Resolve(ctx context.Context, tree Tree) (manifest.Objects, []check.Check, error) {
 	defer l.kustomize.Helm.Close()
-	p, err := l.read(ctx, tree, nil)
+	p, err := l.read(ctx, tree, Options{}, nil)
 	if err != nil {
 		return manifest.Objects{}, nil, err
 	}

@@ -12,11 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/addon/sealed"
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest"
+	"github.com/mainstay-cluster/mainstay/manifest/addon/sealed"
 	"github.com/mainstay-cluster/mainstay/manifest/celrules"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
@@ -49,7 +49,7 @@ type Set struct {
 	Sources []Entry
 	// Inputs are the remote inputs. They are also set if there are problems.
 	Inputs []remote.Input
-	// Deferrals are those that still apply: see WithDeferrals. They are also set if there are problems.
+	// Deferrals are those that still apply: see Options. They are also set if there are problems.
 	Deferrals []upgrade.Deferral
 	// Survey is nil unless Loader.Survey is set. It is also set if there are problems.
 	Survey *survey.Survey
@@ -71,7 +71,7 @@ type Loader struct {
 	Server *Server
 	// OwnURLs are the addresses that a client takes for Server.Repository.
 	OwnURLs []string
-	// LocalBranch is the branch that a client takes for the one that the cluster follows; see OnBranch.
+	// LocalBranch is the branch that a client takes for the one that the cluster follows; see Options.Branch.
 	LocalBranch string
 	// Minimum holds the policies that apply in addition to those of a tree. It may be nil.
 	Minimum *policy.Minimum
@@ -155,14 +155,18 @@ func Inputs(ctx context.Context, tree Tree) ([]Entry, error) {
 //
 // Load never decrypts. Objects have placeholders instead of encrypted values.
 func (l *Loader) Load(ctx context.Context, tree Tree) (Set, []object.Problem, error) {
-	return l.withinBudget(ctx, tree, nil)
+	return l.LoadWith(ctx, tree, Options{})
 }
 
-// load is Load without the budget. If d is not nil, it is LoadDecrypted.
-func (l *Loader) load(ctx context.Context, tree Tree, d *decryption) (set Set, problems []object.Problem, err error) {
+// load is LoadWith without the budget.
+func (l *Loader) load(ctx context.Context, tree Tree, options Options) (set Set, problems []object.Problem, err error) {
+	var d *decryption
+	if options.Decrypt {
+		d = l.newDecryption()
+	}
 	defer func() { problems, err = withRemoteFailure(tree, problems, err) }()
 	defer l.kustomize.Helm.Close()
-	p, err := l.read(ctx, tree, d)
+	p, err := l.read(ctx, tree, options, d)
 	if err != nil {
 		return Set{}, nil, err
 	}

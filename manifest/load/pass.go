@@ -77,12 +77,11 @@ func plainCredentials(_ context.Context, d indexed) map[string][]byte {
 }
 
 // read renders and decodes a tree with placeholders. It may decrypt credentials if d is not nil.
-func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, error) {
-	deferrer := newDeferrer(tree)
-	own, tree := deferrer.Tree, filetree.Locked(deferrer.Tree)
+func (l *Loader) read(ctx context.Context, tree Tree, options Options, d *decryption) (*pass, error) {
+	own, tree := tree, filetree.Locked(tree)
 	repository := source.NewRepository(tree, &l.dirs)
 	p := l.newPass(tree.Prefix(), source.Scope{Repository: repository, Dirs: &l.dirs, Program: l.Program})
-	p.deferrer = deferrer
+	p.deferrer = newDeferrer(options)
 	if d != nil {
 		p.credentials = d.credentials
 	}
@@ -100,7 +99,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, d *decryption) (*pass, err
 	if l.Server != nil && l.Server.Repository != "" {
 		p.scope.OwnURLs = append(p.scope.OwnURLs, l.Server.Repository)
 	}
-	p.scope.Branch, p.scope.LocalBranch = deferrer.branch, l.LocalBranch
+	p.scope.Branch, p.scope.LocalBranch = options.Branch, l.LocalBranch
 	p.scope.Remotes = remote.NewResolver(own, tree, l.Fetcher, &l.remotes)
 	p.resetRootLookups()
 	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {

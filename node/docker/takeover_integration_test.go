@@ -40,7 +40,7 @@ func (f *fixture) composeUp(t *testing.T, project, image, script string, binds .
 func takingOver(name string, takeover dockeropts.Takeover) corev1.PersistentVolume {
 	pv := localVolume(name, "1Gi", map[string]string{"size": "open"})
 	text, _ := json.Marshal(takeover)
-	pv.Annotations = map[string]string{dockeropts.TakeoverAnnotation: string(text)}
+	pv.Annotations = map[string]string{dockeropts.TakeoverRecord.Key: string(text)}
 	return pv
 }
 

@@ -122,13 +122,16 @@ func (m *Manager) takeOver(ctx context.Context, pv *corev1.PersistentVolume, con
 func (m *Manager) findToAdopt(
 	ctx context.Context, pv *corev1.PersistentVolume, container string, use claimUse, adopted storage.Adopted,
 ) (storage.Adopted, error) {
-	t, ok := dockeropts.TakeoverOf(pv)
+	t, err := dockeropts.TakeoverRecord.Get(pv)
+	if t == nil {
+		return nil, err
+	}
 	isLost := pv.Annotations[provision.ProvisionedAnnotation] == "true" && !m.local.Has(pv.Name)
 	isChosen := pv.Annotations[object.RestoredByAnnotation] != "" // A commit has asked for a backup, even if empty.
-	if !ok || isLost || isChosen || adopted[storage.Whole] != "" {
+	if isLost || isChosen || adopted[storage.Whole] != "" {
 		return nil, nil
 	}
-	if err := m.checkSubPaths(ctx, pv.Name, t, container, use); err != nil {
+	if err := m.checkSubPaths(ctx, pv.Name, *t, container, use); err != nil {
 		return nil, err
 	}
 	if inUse, err := m.isInUse(pv.Name); inUse || err != nil { // All Pods of a volume must see the same files.
@@ -138,7 +141,7 @@ func (m *Manager) findToAdopt(
 	for _, sub := range slices.Sorted(maps.Keys(use.paths)) {
 		hasData, err := m.hasOwnData(ctx, pv.Name, sub)
 		if err == nil && !hasData && adopted[sub] == "" {
-			found[sub], err = m.foreign.Find(ctx, t, container, use.paths[sub], use.gitFiles[use.paths[sub]])
+			found[sub], err = m.foreign.Find(ctx, *t, container, use.paths[sub], use.gitFiles[use.paths[sub]])
 		}
 		if err != nil && !(isMissingExternal(err) && m.isFreshRestore(pv.Name)) {
 			return nil, err
@@ -200,7 +203,7 @@ func (m *Manager) isFreshRestore(name string) bool {
 	}
 	a := record.Annotations
 	return a[object.RestoredFromAnnotation] != "" &&
-		a[dockeropts.TakeoverAnnotation]+a[object.ReplacesAnnotation]+a[object.RestoredByAnnotation] == ""
+		a[dockeropts.TakeoverRecord.Key]+a[object.ReplacesAnnotation]+a[object.RestoredByAnnotation] == ""
 }
 
 // adopt records Docker volumes in a volume, which it creates if necessary.

@@ -94,7 +94,7 @@ func (n takeoverNode) mount(
 ) (string, error) {
 	text, _ := json.Marshal(dockeropts.Takeover{DockerVolume: dockeropts.DockerVolume{Name: dockerVolume}, Adopt: true})
 	pv = pv.DeepCopy()
-	metav1.SetMetaDataAnnotation(&pv.ObjectMeta, dockeropts.TakeoverAnnotation, string(text))
+	metav1.SetMetaDataAnnotation(&pv.ObjectMeta, dockeropts.TakeoverRecord.Key, string(text))
 	c := &corev1.Container{Name: service, VolumeMounts: mounts}
 	cfg := runtime.ContainerConfig{Pod: &corev1.Pod{}, Container: c}
 	cfg.Volumes = map[string]corev1.PersistentVolume{"data": *pv}

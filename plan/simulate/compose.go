@@ -97,7 +97,7 @@ func adoptionNotes(before, after state.Reader) (notes []object.Problem) {
 
 // usedVolumes returns the names of a project's own volumes that a node has created.
 func usedVolumes(r state.Reader, project *corev1.Namespace) (names []string) {
-	dockerVolumes, _ := dockeropts.DockerVolumesOf(project) // validated
+	dockerVolumes, _ := dockeropts.DockerVolumesRecord.Get(project) // validated
 	for claim := range state.List[*corev1.PersistentVolumeClaim](r, project.Name) {
 		volume := volumes.BoundVolume(r, claim)
 		isCreated := volume != nil && volume.Annotations[provision.ProvisionedAnnotation] == "true"

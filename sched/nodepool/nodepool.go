@@ -1,5 +1,5 @@
 // Package nodepool decides which machines the node pools need. It asks the real scheduler what more or fewer nodes
-// would do, and records the result in the phases of Machines. It never calls a provider: package nodepools does
+// would do, and records the result in the phases of Machines. It never calls a provider: package operator does
 // what the phases say. Start at Reconcile.
 package nodepool
 

@@ -15,10 +15,10 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -212,7 +212,7 @@ func (r *rewriter) rewriteClaim(meta *metav1.ObjectMeta, spec *corev1.Persistent
 
 // rewriteProject frees a Compose project from its node, and from the volumes of the engine.
 func (r *rewriter) rewriteProject(namespace *corev1.Namespace) {
-	dockerVolumes, _ := dockeropts.DockerVolumesOf(namespace) // validated
+	dockerVolumes, _ := dockeropts.DockerVolumesRecord.Get(namespace) // validated
 	for _, volume := range dockerVolumes {
 		if volume.External {
 			r.noteValue("a local volume replaces the external volume %s", volume.Name)

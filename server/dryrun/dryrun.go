@@ -16,9 +16,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/provenance"
 	"github.com/mainstay-cluster/mainstay/apiserver/writes"
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -82,7 +82,7 @@ func Recorded(view *state.Snapshot) policy.RecordedFunc {
 func (r Runner) checkInIsolation(ctx context.Context, req writes.DryRunRequest) (writes.DryRunResult, error) {
 	loader := r.newLoader(req.View)
 	deferrals := upgrade.Current(req.View).Deferrals
-	set, problems, err := loader.Load(ctx, load.WithDeferrals(isolatedTree(req), deferrals))
+	set, problems, err := loader.LoadWith(ctx, isolatedTree(req), load.Options{Deferrals: deferrals})
 	if err != nil || len(problems) > 0 {
 		return writes.DryRunResult{Problems: problems}, err
 	}
@@ -223,13 +223,13 @@ func (r Runner) checkWithCluster(
 ) (problems []object.Problem, warnings []string, err error) {
 	files, custom, withheld := filesAfter(req)
 	loader := r.newLoader(req.View)
-	deferrals := upgrade.Current(req.View).Deferrals
-	_, problems, err = loader.Load(ctx, load.WithDeferrals(load.Files(files, ""), deferrals))
+	options := load.Options{Deferrals: upgrade.Current(req.View).Deferrals}
+	_, problems, err = loader.LoadWith(ctx, load.Files(files, ""), options)
 	if err != nil || len(problems) > 0 {
 		return problems, nil, err
 	}
 	maps.Copy(files, custom) // added late: a commit that changes a definition can also change its objects
-	desired, fixable, err := loadWhole(ctx, loader, load.WithDeferrals(load.Files(files, ""), deferrals), withheld)
+	desired, fixable, err := loadWhole(ctx, loader, load.Files(files, ""), options, withheld)
 	if err != nil {
 		return nil, nil, err
 	}

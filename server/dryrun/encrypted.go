@@ -22,15 +22,15 @@ func mustWithhold(kind object.Kind, source *object.Source) bool {
 
 // loadWhole returns the declarations of a tree together with the withheld ones, to which the tree may refer.
 func loadWhole(
-	ctx context.Context, loader *load.Loader, tree load.Tree, withheld []*object.Source,
+	ctx context.Context, loader *load.Loader, tree load.Tree, options load.Options, withheld []*object.Source,
 ) ([]plan.Desired, []object.Problem, error) {
 	loader.Part = false
-	set, problems, err := loader.Load(ctx, tree)
+	set, problems, err := loader.LoadWith(ctx, tree, options)
 	if len(problems) > 0 {
 		problems = slices.DeleteFunc(problems, func(p object.Problem) bool { return mayReferTo(p, withheld) })
 		if len(problems) == 0 {
 			loader.Part = true
-			set, problems, err = loader.Load(ctx, tree)
+			set, problems, err = loader.LoadWith(ctx, tree, options)
 		}
 	}
 	if err != nil || len(problems) > 0 {

@@ -5,9 +5,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/sched"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/operator"
 )
 
 // Metrics are created once per process, because the leader's loops start again in each term.
@@ -16,7 +16,7 @@ type Metrics struct {
 	sched  *sched.Metrics
 	engine *engine.Metrics
 	nodes  *nodelifecycle.Metrics
-	pools  *nodepools.Metrics
+	pools  *operator.Metrics
 }
 
 // NewMetrics registers the metrics of the leader's loops.
@@ -26,6 +26,6 @@ func NewMetrics(registry *prometheus.Registry) Metrics {
 		sched:  sched.NewMetrics(registry),
 		engine: engine.NewMetrics(registry),
 		nodes:  nodelifecycle.NewMetrics(registry),
-		pools:  nodepools.NewMetrics(registry),
+		pools:  operator.NewMetrics(registry),
 	}
 }

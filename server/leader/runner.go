@@ -38,7 +38,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/job"
 	"github.com/mainstay-cluster/mainstay/controllers/loadbalancer"
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools"
 	"github.com/mainstay-cluster/mainstay/controllers/prepull"
 	"github.com/mainstay-cluster/mainstay/controllers/quota"
 	"github.com/mainstay-cluster/mainstay/controllers/replicaset"
@@ -63,6 +62,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/operator"
 	"github.com/mainstay-cluster/mainstay/server/heartbeats"
 	"github.com/mainstay-cluster/mainstay/server/members"
 	"github.com/mainstay-cluster/mainstay/server/peers"
@@ -152,13 +152,11 @@ type Runner struct {
 	ExternalSecrets externalsecret.Config
 	Issuers         issuer.Config
 	ClusterBackup   clusterbackup.Config
-	NodePools       nodepools.Config
+	NodePools       operator.Config
 
 	Forge    *forge.Access     // its TokenFile may be ""
 	Pulls    <-chan struct{}   // triggers a check of pull requests; may be nil
 	Webhooks []*notify.Webhook // called when a commit's rollout ends
-
-	Activations chan struct{} // is signaled when a commit is about to be activated, unless it is full; may be nil
 
 	OnlyNode    bool          // this process runs a node; expect no others unless Git declares them
 	HadNodes    bool          // the CA predates this process, so nodes may have joined already
@@ -224,10 +222,6 @@ func (r *Runner) beginTerm(ctx context.Context) (*object.Cluster, error) {
 func (r *Runner) startGitSync(ctx context.Context, g *errgroup.Group) {
 	git := r.Git
 	git.OnActivate = func(before *state.Snapshot, desired []plan.Desired, p *plan.Plan) {
-		select {
-		case r.Activations <- struct{}{}:
-		default:
-		}
 		if forecast := simulate.Forecaster(before, SimulationConfig(), desired, p); forecast != nil {
 			r.commits.Announce(forecast)
 		}
@@ -267,7 +261,7 @@ func (r *Runner) operators() []engine.Operator {
 			vertical.Operator(r.Store, r.Usage, verticalScheduler()),
 			externalsecret.Operator(r.Store, r.ExternalSecrets, r.Log),
 			clusterbackup.Operator(r.Store, r.ClusterBackup, r.Log),
-			nodepools.Operator(r.Store, r.NodePools, r.Metrics.pools, r.Log),
+			operator.New(r.Store, r.NodePools, r.Metrics.pools, r.Log),
 		},
 	)
 }

@@ -1,19 +1,18 @@
 package tables
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// poolSettingsAnnotation of a Node holds the poolSettings that were last applied to it, as JSON.
-const poolSettingsAnnotation = "mainstay.dev/pool-settings"
+// PoolSettingsRecord of a Node holds the poolSettings that were last applied to it.
+var PoolSettingsRecord = &record.Annotation[poolSettings]{Key: "mainstay.dev/pool-settings"}
 
 // poolSettings is what a node gets from its pool and from the phase of its machine.
 type poolSettings struct {
@@ -60,8 +59,7 @@ func poolOfNode(r state.Reader, node string) *object.NodePoolSpec {
 
 // applyTo changes a node by a three-way merge. It leaves alone what a Node manifest has set.
 func (want poolSettings) applyTo(node *corev1.Node) *corev1.Node {
-	var last poolSettings
-	_ = json.Unmarshal([]byte(node.Annotations[poolSettingsAnnotation]), &last) // a new node has none
+	last := PoolSettingsRecord.OrZero(node)
 	labels := maps.Clone(want.Labels)
 	for key, value := range node.Labels {
 		if applied, ok := last.Labels[key]; !ok || applied != value {
@@ -81,7 +79,6 @@ func (want poolSettings) applyTo(node *corev1.Node) *corev1.Node {
 	if want.Cordoned != last.Cordoned {
 		node.Spec.Unschedulable = want.Cordoned
 	}
-	encoded, _ := json.Marshal(want) // strings always encode
-	metav1.SetMetaDataAnnotation(&node.ObjectMeta, poolSettingsAnnotation, string(encoded))
+	PoolSettingsRecord.Set(node, want)
 	return node
 }

@@ -91,6 +91,6 @@ func DockerVolumeOf(r state.Reader, claim state.Key) dockeropts.DockerVolume {
 	if !ok {
 		return dockeropts.DockerVolume{}
 	}
-	byClaim, _ := dockeropts.DockerVolumesOf(namespace) // validated
+	byClaim, _ := dockeropts.DockerVolumesRecord.Get(namespace) // validated
 	return byClaim[claim.Name]
 }

@@ -43,6 +43,10 @@ func (f *fleet) upgradeServer(t *testing.T) {
 	f.stop(t)
 	f.bin = binary(t, "github.com/mainstay-cluster/mainstay/cmd/mainstay")
 	f.startServer(t)
+	report, _ := f.try("health", "-o", "json") // it exits with 1 if there is any finding
+	if !strings.Contains(report, `"findings"`) || strings.Contains(report, "UnreadableRecord") {
+		t.Errorf("the new server must read all that the release has recorded, but its health is:\n%s", report)
+	}
 }
 
 func (f *fleet) upgradeAgents(t *testing.T) {

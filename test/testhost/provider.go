@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 )
 
 // firstMachine is the lowest number of a Provider's host. The lower ones are for Network.Host.

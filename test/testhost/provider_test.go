@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 )
 
 func TestProviderRemovesOnlyItsClustersMachine(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/addon/vpa/vpaapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/vpaapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/go-acme/lego/v4/challenge/dns01"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 )
 
 // fakeAWS responds in memory as the API references of Route 53 and STS describe.

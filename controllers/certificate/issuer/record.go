@@ -13,11 +13,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/cluster/event"
+	"github.com/mainstay-cluster/mainstay/cluster/reload"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -190,7 +190,7 @@ func (t *task) writeSecret(tx *state.Txn, key crypto.Signer, chain, root []byte)
 	} else {
 		secret.ResourceVersion = t.secret.ResourceVersion
 		tx.Update(secret)
-		plan.RollOnSecretChange(tx, t.secret, secret)
+		reload.OnSecretChange(tx, t.secret, secret)
 	}
 	t.setSecret(secret)
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 

@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 )
 
 const (

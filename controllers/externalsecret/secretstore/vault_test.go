@@ -16,9 +16,9 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
-	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 )
 
 func serve(t *testing.T, handler http.Handler) (url string) {

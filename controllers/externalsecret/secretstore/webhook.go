@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/addon/externalsecrets/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
 )
 
 // portsOf returns whether rules for these entry points are served with and without TLS. As in Traefik's chart and in

@@ -7,9 +7,9 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 
-	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
 )
 
 // traefikPrefix is the prefix of Traefik's annotations.

@@ -3,12 +3,13 @@
 package dockeropts
 
 import (
-	"encoding/json"
 	"path"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 // MountOptions are the Docker options of one volumeMount.
@@ -108,16 +109,12 @@ const (
 	// ComposeSourceAnnotation of a claim lists its directories relative to the project, such as "./data/a, ./data/b".
 	// For an anonymous volume, it is the path in the container.
 	ComposeSourceAnnotation = "compose.mainstay.dev/source"
-	// ComposeFilesAnnotation of a ConfigMap or Secret holds MountedFiles as JSON.
+	// ComposeFilesAnnotation of a ConfigMap or Secret holds its FilesRecord.
 	ComposeFilesAnnotation = "compose.mainstay.dev/files"
 )
 
 // ComposeDirectoryPrefix begins the name of each Pod's volume that has the data of a relative path.
 const ComposeDirectoryPrefix = "dir--"
 
-// MountedFiles returns the path of the file that each key of a ConfigMap or Secret holds, relative to its Compose
-// project. It returns nil for any other object.
-func MountedFiles(annotations map[string]string) (paths map[string]string) {
-	_ = json.Unmarshal([]byte(annotations[ComposeFilesAnnotation]), &paths)
-	return paths
-}
+// FilesRecord has the path of the file that each key of a ConfigMap or Secret holds, relative to its Compose project.
+var FilesRecord = &record.Annotation[map[string]string]{Key: ComposeFilesAnnotation}

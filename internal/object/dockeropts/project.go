@@ -1,13 +1,13 @@
 package dockeropts
 
 import (
-	"encoding/json"
 	"iter"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 // Annotations of the Namespace of a Compose project. They are not in the Pods, so changing one restarts nothing, and
@@ -38,13 +38,8 @@ type DockerVolume struct {
 	External bool   `json:"external,omitempty"` // it is always adopted, and must exist
 }
 
-// DockerVolumesOf returns the content of a Namespace's DockerVolumesAnnotation.
-func DockerVolumesOf(namespace *corev1.Namespace) (byClaim map[string]DockerVolume, err error) {
-	if text, ok := namespace.Annotations[DockerVolumesAnnotation]; ok {
-		err = json.Unmarshal([]byte(text), &byClaim)
-	}
-	return byClaim, err
-}
+// DockerVolumesRecord is the content of a Namespace's DockerVolumesAnnotation.
+var DockerVolumesRecord = &record.Annotation[map[string]DockerVolume]{Key: DockerVolumesAnnotation}
 
 // LacksNode reports whether a project must stay on one node, and does not name it.
 func LacksNode(namespace *corev1.Namespace) bool {
@@ -59,20 +54,14 @@ func NodeAdvice(node string) string {
 	return "add `x-mainstay: {node: " + node + "}` to its Compose file"
 }
 
-// TakeoverAnnotation holds a Takeover, as JSON. Servers add it to the volumes that they send with a project's Pods.
-const TakeoverAnnotation = "mainstay.dev/takeover"
+// TakeoverRecord is on the volumes that servers send with a project's Pods.
+var TakeoverRecord = &record.Annotation[*Takeover]{Key: "mainstay.dev/takeover"}
 
 // Takeover tells a node where Compose may have left the data of a volume, and whether to use it.
 type Takeover struct {
 	DockerVolume        // without a name, the data is what the service's old container has mounted at the same path
 	Project      string `json:"project"`
 	Adopt        bool   `json:"adopt,omitempty"`
-}
-
-// TakeoverOf returns the content of a volume's TakeoverAnnotation. ok is false if there is none.
-func TakeoverOf(volume *corev1.PersistentVolume) (t Takeover, ok bool) {
-	text, ok := volume.Annotations[TakeoverAnnotation]
-	return t, ok && json.Unmarshal([]byte(text), &t) == nil
 }
 
 // Reasons for which a container of a project waits.

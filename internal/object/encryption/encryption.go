@@ -3,13 +3,13 @@
 package encryption
 
 import (
-	"encoding/json"
 	"net/netip"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 const (
@@ -49,28 +49,31 @@ type Status struct {
 	Error       string   `json:"error,omitempty"` // why the device does not work
 }
 
-// StatusOf returns what a node has reported, or nil.
+// Record is the message of Condition.
+var Record = &record.Condition[*Status]{Type: string(Condition)}
+
+// StatusOf returns what a node has reported, or nil. An unreadable report never turns encryption off.
 func StatusOf(node *corev1.Node) *Status {
-	message := object.NodeCondition(node, Condition).Message
-	if message == "" {
-		return nil
+	c := object.NodeCondition(node, Condition)
+	s, err := Record.Decode(c.Message)
+	switch {
+	case err != nil && c.Status == corev1.ConditionTrue:
+		return &Status{Phase: Enforced, Error: err.Error()}
+	case err != nil:
+		return &Status{Phase: Starting, Error: err.Error()}
+	case s != nil:
+		slices.Sort(s.NoHandshake)
 	}
-	var s Status
-	if json.Unmarshal([]byte(message), &s) != nil {
-		return nil
-	}
-	slices.Sort(s.NoHandshake)
-	return &s
+	return s
 }
 
 // Condition returns the Node condition that holds s. It is True once plain text is no longer used.
 func (s *Status) Condition() corev1.NodeCondition {
-	message, _ := json.Marshal(s) // all its types can be encoded
 	c := corev1.NodeCondition{
 		Type:    Condition,
 		Status:  corev1.ConditionFalse,
 		Reason:  string(s.Phase),
-		Message: string(message),
+		Message: Record.Encode(s),
 	}
 	if s.IsEnforced() {
 		c.Status = corev1.ConditionTrue

@@ -75,7 +75,7 @@ func TestStatusSurvivesItsCondition(t *testing.T) {
 		t.Error(diff)
 	}
 	node.Status.Conditions[0].Message = "{"
-	if got := StatusOf(node); got != nil {
-		t.Errorf("a damaged message gives %v", got)
+	if got := StatusOf(node); !got.IsEnforced() || got.Error == "" {
+		t.Errorf("a damaged message must keep encryption on, but gives %v", got)
 	}
 }

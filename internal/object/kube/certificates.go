@@ -3,8 +3,8 @@ package kube
 import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/mainstay-cluster/mainstay/addon/certmanager/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 )
 
 func validateCertificates(at *field.Path, s *object.CertificatesSpec) (errs field.ErrorList) {

@@ -33,7 +33,7 @@ func strictNamespace(namespace *corev1.Namespace) field.ErrorList {
 	if ok && len(validation.IsDNS1123Subdomain(node)) > 0 {
 		invalid(dockeropts.ProjectNodeAnnotation, node, "must be the name of a node, as `mainstay get nodes` shows it")
 	}
-	volumes, err := dockeropts.DockerVolumesOf(namespace)
+	volumes, err := dockeropts.DockerVolumesRecord.Get(namespace)
 	if err != nil {
 		invalid(dockeropts.DockerVolumesAnnotation, "", `must be JSON such as {"data": {"name": "shop_data"}}`)
 	}

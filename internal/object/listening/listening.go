@@ -3,6 +3,8 @@
 package listening
 
 import (
+	"cmp"
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,10 +14,18 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
-// Type is the condition's type. Its message is a protocol between agents and servers: "0.0.0.0:80 [::1]:9000".
+// Type is the condition's type.
 const Type corev1.PodConditionType = "mainstay.dev/Listening"
+
+// Record is the condition's message, such as "0.0.0.0:80 [::1]:9000".
+var Record = &record.Condition[[]netip.AddrPort]{Type: string(Type), Format: record.Format[[]netip.AddrPort]{
+	Syntax: "ADDRESS:PORT ...",
+	Print:  format,
+	Parse:  parse,
+}}
 
 // maxSockets keeps the message at about a kilobyte.
 const maxSockets = 64
@@ -23,18 +33,15 @@ const maxSockets = 64
 // Condition returns the condition for a Pod's sockets, which may be in any order. It is False if there are none, and
 // Unknown if there are too many.
 func Condition(sockets []netip.AddrPort, since time.Time) corev1.PodCondition {
-	var words []string
-	for _, socket := range slices.Compact(slices.SortedFunc(slices.Values(sockets), netip.AddrPort.Compare)) {
-		words = append(words, socket.String())
-	}
+	sockets = slices.Compact(slices.SortedFunc(slices.Values(sockets), netip.AddrPort.Compare))
 	c := corev1.PodCondition{Type: Type, LastTransitionTime: metav1.NewTime(since.Truncate(time.Second))}
 	switch {
-	case len(words) == 0:
+	case len(sockets) == 0:
 		c.Status = corev1.ConditionFalse
-	case len(words) > maxSockets:
+	case len(sockets) > maxSockets:
 		c.Status, c.Reason = corev1.ConditionUnknown, "TooManySockets"
 	default:
-		c.Status, c.Message = corev1.ConditionTrue, strings.Join(words, " ")
+		c.Status, c.Message = corev1.ConditionTrue, Record.Encode(sockets)
 	}
 	return c
 }
@@ -44,15 +51,28 @@ func Condition(sockets []netip.AddrPort, since time.Time) corev1.PodCondition {
 // is false, the Pod may accept connections on any port.
 func Of(pod *corev1.Pod) (sockets []netip.AddrPort, since time.Time, known bool) {
 	c := podstatus.PodCondition(pod, Type)
-	if c.Status == corev1.ConditionUnknown {
+	sockets, err := Record.Decode(c.Message)
+	if err != nil || c.Status == corev1.ConditionUnknown {
 		return nil, time.Time{}, false
 	}
-	for word := range strings.FieldsSeq(c.Message) {
+	return sockets, c.LastTransitionTime.Time, true
+}
+
+func format(sockets []netip.AddrPort) string {
+	var words []string
+	for _, socket := range sockets {
+		words = append(words, socket.String())
+	}
+	return strings.Join(words, " ")
+}
+
+func parse(text string) (sockets []netip.AddrPort, err error) {
+	for word := range strings.FieldsSeq(text) {
 		socket, err := netip.ParseAddrPort(word)
 		if err != nil || len(sockets) == maxSockets {
-			return nil, time.Time{}, false
+			return nil, cmp.Or(err, errors.New("too many sockets"))
 		}
 		sockets = append(sockets, socket)
 	}
-	return sockets, c.LastTransitionTime.Time, true
+	return sockets, nil
 }

@@ -5,19 +5,18 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 // InPlaceImages is in a Node's status.declaredFeatures if its agent persists in-place image updates. An older agent
 // would revert to the Pod's original images whenever it starts without a server.
 const InPlaceImages = "InPlacePodImageUpdate"
 
-// InPlaceLevel is the minimum storage format level at which servers understand NewImagesAnnotation.
+// InPlaceLevel is the minimum storage format level at which servers understand NewImagesRecord.
 const InPlaceLevel = 6
 
-// NewImagesAnnotation accompanies ReplaceAnnotation if the Pod's images are updated in place. It holds the new images
-// as JSON, by container name.
-const NewImagesAnnotation = "mainstay.dev/new-images"
+// NewImagesRecord accompanies ReplaceAnnotation if the Pod's images are updated in place once its node has pulled them.
+var NewImagesRecord = &record.Annotation[Images]{Key: "mainstay.dev/new-images"}
 
 // Image is a container's image with its pull policy, whose default depends on the image's tag.
 type Image struct {
@@ -50,17 +49,6 @@ func WithImages(pod *corev1.Pod, images Images) *corev1.Pod {
 		}
 	}
 	return changed
-}
-
-// SetNewImages records the images that a Pod switches to once its node has pulled them.
-func SetNewImages(pod *corev1.Pod, images Images) {
-	object.EncodeAnnotation(pod, NewImagesAnnotation, images)
-}
-
-// NewImages returns what SetNewImages has recorded, or nil.
-func NewImages(pod *corev1.Pod) Images {
-	images, _ := object.DecodeAnnotation[Images](pod, NewImagesAnnotation)
-	return images
 }
 
 // OutdatedContainer returns the name of a container that is still running an image other than the one in the Pod's

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 // NamedPort returns the number of a named port. It looks only at containers that run as long as the Pod.
@@ -43,11 +44,15 @@ const (
 	ExposedPortCondition corev1.PodConditionType = "mainstay.dev/ExposedPort"
 )
 
+// ExposedPortRecord is the message of ExposedPortCondition.
+var ExposedPortRecord = &record.Condition[uint64]{Type: string(ExposedPortCondition), Format: record.Format[uint64]{
+	Syntax: "PORT",
+	Print:  func(port uint64) string { return strconv.FormatUint(port, 10) },
+	Parse:  func(text string) (uint64, error) { return strconv.ParseUint(text, 10, 16) },
+}}
+
 // ExposedPort returns the lowest TCP port that a Pod's first container lists, or that its image exposes.
 func ExposedPort(pod *corev1.Pod) (int32, bool) {
-	number, err := strconv.ParseUint(podstatus.PodCondition(pod, ExposedPortCondition).Message, 10, 16)
-	if err != nil {
-		return 0, false
-	}
-	return int32(number), true
+	number := ExposedPortRecord.OrZero(podstatus.PodCondition(pod, ExposedPortCondition).Message)
+	return int32(number), number != 0
 }

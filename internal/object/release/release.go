@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
 // ChecksumAnnotation on a Pod template changes with the template's release or application. So an upgrade runs a hook
@@ -21,19 +22,16 @@ const (
 	Upgrade Event = "upgrade"
 )
 
-// eventsAnnotation on an Inventory holds the Event of each Job that has one, by namespace/name. The loader sets it.
-const eventsAnnotation = "mainstay.dev/job-events"
+// EventsRecord of an Inventory holds what Events returns. The loader sets it.
+var EventsRecord = &record.Annotation[map[string]Event]{Key: "mainstay.dev/job-events"}
 
 // Events returns the Event of each Job of an application that has one, by namespace/name.
-func Events(inventory *object.Inventory) map[string]Event {
-	events, _ := object.DecodeAnnotation[map[string]Event](inventory, eventsAnnotation)
-	return events
-}
+func Events(inventory *object.Inventory) map[string]Event { return EventsRecord.OrZero(inventory) }
 
 // SetEvents records what Events returns.
 func SetEvents(inventory *object.Inventory, events map[string]Event) {
 	if len(events) > 0 {
-		object.EncodeAnnotation(inventory, eventsAnnotation, events)
+		EventsRecord.Set(inventory, events)
 	}
 }
 

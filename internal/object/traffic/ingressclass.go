@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/addon/traefik/traefikapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
 )
 
 // IngressRouter is the controller of the IngressClasses that Mainstay's own routers serve.

@@ -2,6 +2,7 @@ package traffic
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"net/netip"
 	"slices"
@@ -11,11 +12,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
 
-// balancerAnnotation of a Service holds its Balancer as JSON. The Service's status cannot be used for this: it lists
-// only nodes that are responding, but a node must keep serving when the servers have lost contact with it.
-const balancerAnnotation = "mainstay.dev/load-balancer"
+// BalancerRecord of a Service holds its Balancer. The Service's status cannot be used for this: it lists only
+// nodes that are responding, but a node must keep serving when the servers have lost contact with it.
+var BalancerRecord = &record.Annotation[Balancer]{Key: "mainstay.dev/load-balancer"}
 
 // Balancer is the allocation of a Service of type LoadBalancer: its own address, or ports on all nodes.
 type Balancer struct {
@@ -78,28 +80,24 @@ func BalancerOf(svc *corev1.Service) Balancer {
 	if svc.Spec.Type != corev1.ServiceTypeLoadBalancer {
 		return Balancer{}
 	}
-	b, _ := object.DecodeAnnotation[Balancer](svc, balancerAnnotation)
-	return b
+	return BalancerRecord.OrZero(svc)
 }
 
 // HasBalancerAllocation reports whether the Service has a recorded allocation, whatever its current type.
-func HasBalancerAllocation(svc *corev1.Service) bool {
-	return svc.Annotations[balancerAnnotation] != ""
-}
+func HasBalancerAllocation(svc *corev1.Service) bool { return BalancerRecord.Has(svc) }
 
 // SetBalancer records a Service's allocation. It copies the annotations first, because the map may be shared.
 func SetBalancer(svc *corev1.Service, b Balancer) {
-	svc.Annotations = maps.Clone(svc.Annotations)
-	delete(svc.Annotations, balancerAnnotation)
+	BalancerRecord.Delete(svc)
 	if b.Address != "" || len(b.Ports) > 0 {
-		object.EncodeAnnotation(svc, balancerAnnotation, b)
+		BalancerRecord.Set(svc, b)
 	}
 }
 
 // BalancerAnnotations returns only the annotations that BalancerOf reads, or nil if there are none.
 func BalancerAnnotations(svc *corev1.Service) map[string]string {
-	if text := svc.Annotations[balancerAnnotation]; text != "" {
-		return map[string]string{balancerAnnotation: text}
+	if text := svc.Annotations[BalancerRecord.Key]; text != "" {
+		return map[string]string{BalancerRecord.Key: text}
 	}
 	return nil
 }
@@ -108,9 +106,18 @@ func BalancerAnnotations(svc *corev1.Service) map[string]string {
 // on every node. Its message is no sentence, but a PortList.
 const PortsInUse corev1.NodeConditionType = "PortsInUse"
 
-// PortList maps ports to the programs that occupy them. Agents of all versions send it as the message of a Node
-// condition, so its encoding must not change.
+// PortsInUseRecord is that list.
+var PortsInUseRecord = &record.Condition[PortList]{Type: string(PortsInUse), Format: PortListFormat}
+
+// PortList maps ports to the programs that occupy them.
 type PortList map[string]string
+
+// PortListFormat is the format of a PortList in a condition.
+var PortListFormat = record.Format[PortList]{
+	Syntax: "PORT (PROGRAM), ...",
+	Print:  PortList.Encode,
+	Parse:  parsePortList,
+}
 
 // Encode returns a text such as "22/TCP (sshd), 25/TCP (exim4)".
 func (used PortList) Encode() string {
@@ -127,15 +134,16 @@ func (used PortList) Encode() string {
 	return strings.Join(parts, ", ")
 }
 
-// DecodePortList is the inverse of PortList.Encode.
-func DecodePortList(text string) PortList {
+func parsePortList(text string) (PortList, error) {
 	used := PortList{}
 	for entry := range strings.SplitSeq(text, ", ") {
-		if port, program, ok := strings.Cut(entry, " ("); ok {
-			used[port] = strings.TrimSuffix(program, ")")
+		port, program, ok := strings.Cut(entry, " (")
+		if !ok {
+			return nil, errors.New("a port has no program")
 		}
+		used[port] = strings.TrimSuffix(program, ")")
 	}
-	return used
+	return used, nil
 }
 
 // UsedPorts returns the list in a node's PortsInUse condition.
@@ -144,7 +152,7 @@ func UsedPorts(node *corev1.Node) PortList {
 	if condition.Status != corev1.ConditionTrue {
 		return PortList{}
 	}
-	return DecodePortList(condition.Message)
+	return PortsInUseRecord.OrZero(condition.Message)
 }
 
 // possibleRouterNames lists the names in UsedPorts that may be the HTTP router: its own name, and the placeholders for

@@ -138,7 +138,7 @@ func TestOtherBranchIsRemoteInput(t *testing.T) {
 			"app.yaml":    []byte(application("source: {" + url + ", path: base, targetRevision: " + c.revision + "}")),
 			"base/a.yaml": []byte(configMap("a", "")),
 		}, "")
-		set, _, err := l.Load(t.Context(), load.WithDeferrals(load.OnBranch(tree, c.followed), nil))
+		set, _, err := l.LoadWith(t.Context(), tree, load.Options{Branch: c.followed})
 		if err != nil {
 			t.Fatal(err)
 		}

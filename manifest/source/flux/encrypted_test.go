@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/upgrade"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 )
@@ -80,8 +79,8 @@ func expectValueOrRemedy(t *testing.T, tree files, name, secret, want, remedy st
 			t.Errorf("got %s, want one problem with %q, and no value (P11)", got, remedy)
 		}
 		waiveAll := func(object.Problem) bool { return true }
-		activated := load.AsActivated(treeOf(t, tree), upgrade.Record{Level: object.Level}, waiveAll)
-		if _, problems, err = l.LoadDecrypted(t.Context(), activated); err != nil || len(problems) > 0 {
+		options := load.Options{Decrypt: true, Accepted: &load.Accepted{Level: object.Level, MayWaive: waiveAll}}
+		if _, problems, err = l.LoadWith(t.Context(), treeOf(t, tree), options); err != nil || len(problems) > 0 {
 			t.Errorf("P17: an upgrade is left with %v, %v", problems, err)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/controllers/nodepools/provider"
+	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 

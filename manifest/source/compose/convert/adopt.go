@@ -2,7 +2,6 @@ package convert
 
 import (
 	"cmp"
-	"encoding/json"
 	"path"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -28,8 +27,8 @@ func (m *mounter) adoptVolume(claim, name string) dockeropts.DockerVolume {
 // recordDockerVolumes tells the nodes what adoptVolume has found.
 func (m *mounter) recordDockerVolumes() {
 	if len(m.dockerVolumes) > 0 {
-		text, _ := json.Marshal(m.dockerVolumes) // strings and booleans
-		m.annotateNamespace(dockeropts.DockerVolumesAnnotation, string(text), project.Key{"volumes"})
+		text := dockeropts.DockerVolumesRecord.Encode(m.dockerVolumes)
+		m.annotateNamespace(dockeropts.DockerVolumesAnnotation, text, project.Key{"volumes"})
 	}
 }
 

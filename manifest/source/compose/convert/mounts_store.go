@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"path"
@@ -155,8 +154,7 @@ func (s *fileStore) chunkMeta(name string, index int, labels map[string]string, 
 	}
 	meta := s.meta(name)
 	maps.Copy(meta.Labels, labels)
-	paths, _ := json.Marshal(c.paths)
-	meta.Annotations = map[string]string{dockeropts.ComposeFilesAnnotation: string(paths)}
+	meta.Annotations = map[string]string{dockeropts.ComposeFilesAnnotation: dockeropts.FilesRecord.Encode(c.paths)}
 	return meta
 }
 
