@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/uses"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -42,7 +43,7 @@ func mayName(template *corev1.PodTemplateSpec, names []string) bool {
 	if len(names) == 0 {
 		return false
 	}
-	for _, value := range settingsOf(template.Annotations, &template.Spec) {
+	for _, value := range uses.OfPod(template.Annotations, &template.Spec) {
 		isInValue := func(name string) bool { return strings.Contains(value, name) }
 		if len(names) > maxSearchedNames || slices.ContainsFunc(names, isInValue) {
 			return true

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"regexp"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // Projects holds the keys that a commit changes in Compose projects, by namespace.
@@ -53,10 +55,7 @@ func (p Projects) Compare(namespace, before, after string) {
 	p[namespace] = changedKeys{}
 	for _, section := range keysOfBoth(old, current) {
 		for _, key := range keysOfBoth(old[section], current[section]) {
-			was, wasSet := old[section][key]
-			is, isSet := current[section][key]
-			if was != is || wasSet != isSet {
-				change := FieldChange{Path: key, Old: keyText(old[section], key), New: keyText(current[section], key)}
+			if change, differs := compareKey(key, old[section], current[section]); differs {
 				p[namespace][section] = append(p[namespace][section], change)
 			}
 		}
@@ -67,13 +66,25 @@ func keysOfBoth[V any](a, b map[string]V) []string {
 	return sets.List(sets.KeySet(a).Union(sets.KeySet(b)))
 }
 
-func keyText(keys map[string]string, key string) string {
-	value, isSet := keys[key]
-	variable, isVariable := strings.CutPrefix(key, "environment.")
-	if isSet && (value == "" || isVariable && secretNamePattern.MatchString(variable)) {
-		return Redacted
+// compareKey returns the change of one key of a section. The value "" stands for a secret that is not kept.
+func compareKey(key string, before, after map[string]string) (change FieldChange, differs bool) {
+	was, wasSet := before[key]
+	is, isSet := after[key]
+	change.Path = key
+	if wasSet {
+		change.Old = cmp.Or(was, Redacted)
 	}
-	return value
+	if isSet {
+		change.New = cmp.Or(is, Redacted)
+	}
+	variable, isVariable := strings.CutPrefix(key, "environment.")
+	if !isVariable {
+		variable = ""
+	}
+	change.hideSetting(variable)
+	// An earlier release may have kept a secret that this one does not. If it changes, its Secret shows that.
+	isNoLongerKept := isSet && is == "" && redact.IsSecret(key, was)
+	return change, wasSet != isSet || was != is && !isNoLongerKept
 }
 
 // ofMain returns the changes of a part. Those of the other services in its Pods begin with their section.

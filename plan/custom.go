@@ -99,9 +99,10 @@ func childrenOf(p path, value any) map[string]untypedChild {
 	case map[string]any:
 		variable, _ := value["name"].(string) // as in a container's env
 		for name, item := range value {
-			child := p.entry(name)
-			child.redacted = p.redacted || secretNamePattern.MatchString(name) ||
-				name == "value" && secretNamePattern.MatchString(variable)
+			child := p.entry(name).named(name)
+			if name == "value" {
+				child = child.named(variable)
+			}
 			if p.text == "" {
 				child.text = name
 			}

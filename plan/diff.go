@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,15 +15,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// secretNamePattern matches the names of environment variables whose values should not be shown, even if the repository
-// has them in plain text.
-var secretNamePattern = regexp.MustCompile(
-	`(?i)(pass(word|wd|phrase)?|secret|token|credential|private|api_?key|access_?key)`)
-
 // Diff lists the fields in which two objects of one kind differ, ordered by path. It matches elements of lists by their
 // keys, so an inserted container does not show up as a change to the containers that follow. Status and the store's own
-// metadata are ignored. The values of Secrets, and of environment variables whose names suggest a secret, are never
-// shown.
+// metadata are ignored. The values of Secrets are never shown, nor is what redact.Setting hides.
 func Diff(before, after object.Object) []FieldChange { return diffObjects(path{}, before, after) }
 
 // DiffEncrypted is like Diff for objects with encrypted fields. It compares those by their ciphertexts, and shows
@@ -117,12 +110,9 @@ func (d *differ) diffPointers(p path, a, b reflect.Value) {
 }
 
 func (d *differ) addChange(p path, a, b reflect.Value) {
-	d.changes = append(d.changes, FieldChange{
-		Path:      p.text,
-		Old:       formatValue(p, a),
-		New:       formatValue(p, b),
-		Encrypted: p.isEncrypted(),
-	})
+	change := FieldChange{Path: p.text, Old: formatValue(p, a), New: formatValue(p, b), Encrypted: p.isEncrypted()}
+	change.hideSetting(p.setting)
+	d.changes = append(d.changes, change)
 }
 
 // dropAbsent returns v, or an invalid value if v is absent.
@@ -162,7 +152,11 @@ func (d *differ) diffMaps(p path, a, b reflect.Value) {
 		before := mapEntry(a, key)
 		after := mapEntry(b, key)
 		equal := func() bool { return before.IsValid() == after.IsValid() && semanticEqual(before, after) }
-		if entry := p.entry(name); entry.differs(equal) {
+		entry := p.entry(name)
+		if p.text == "data" && isVariableName(name) {
+			entry = entry.named(name)
+		}
+		if entry.differs(equal) {
 			d.addChange(entry, before, after)
 		}
 	}
@@ -202,8 +196,9 @@ func indexesOf(order []string) map[string]string {
 }
 
 func (d *differ) diffElements(p path, id string, a, b reflect.Value) {
-	name, isName := strings.CutPrefix(id, "name=")
-	p.isSecretEnv = isName && secretNamePattern.MatchString(name)
+	if name, isName := strings.CutPrefix(id, "name="); isName {
+		p.variable = name
+	}
 	d.diff(p, a, b, "")
 }
 

@@ -101,6 +101,15 @@ func TestDiffNamesFields(t *testing.T) {
 			change: func(d *appsv1.Deployment) { d.Labels["example.com/team"] = "" },
 			want:   []plan.FieldChange{{Path: "metadata.labels[example.com/team]", New: `""`}},
 		},
+		"the password in a URL is hidden": {
+			change: edit(func(s *corev1.PodSpec) { s.Containers[0].Args = []string{"postgres://app:hunter2@db"} }),
+			want:   []plan.FieldChange{{Path: container + ".args", New: `["postgres://app:(hidden)@db"]`}},
+		},
+		"a change of only that password is shown as a change": {
+			given:  edit(func(s *corev1.PodSpec) { s.Containers[0].Args = []string{"postgres://app:old@db"} }),
+			change: edit(func(s *corev1.PodSpec) { s.Containers[0].Args = []string{"postgres://app:new@db"} }),
+			want:   []plan.FieldChange{{Path: container + ".args", Old: plan.Redacted, New: plan.Redacted}},
+		},
 		"the value of a variable whose name suggests a secret is hidden": {
 			change: edit(func(s *corev1.PodSpec) {
 				s.Containers[0].Env = []corev1.EnvVar{

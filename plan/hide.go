@@ -25,28 +25,36 @@ func HideInManifest(manifest []byte, fields []object.EncryptedField) []byte {
 	return marshal(doc.root)
 }
 
-// HideBySecretName returns a manifest's JSON without the values that Diff hides because of their names, such as that of
-// the environment variable DB_PASSWORD.
+// HideBySecretName returns a manifest's JSON without the settings that Diff hides, such as the value of the environment
+// variable DB_PASSWORD.
 func HideBySecretName(manifest []byte) []byte {
 	root := jsontree.Decode(manifest)
-	hideBySecretName(root)
-	return marshal(root)
-}
-
-func hideBySecretName(node any) {
-	switch node := node.(type) {
-	case []any:
-		for _, item := range node {
-			hideBySecretName(item)
-		}
-	case map[string]any:
-		if name, _ := node["name"].(string); node["value"] != nil && secretNamePattern.MatchString(name) {
-			node["value"] = redact.HiddenField
-		}
-		for _, child := range node {
-			hideBySecretName(child)
+	data, _ := jsontree.At(root, "data").(map[string]any)
+	for key, value := range data {
+		if isVariableName(key) && redact.IsSecret(key, fmt.Sprint(value)) {
+			data[key] = redact.HiddenField
 		}
 	}
+	return marshal(hideSettings(root))
+}
+
+func hideSettings(node any) any {
+	switch node := node.(type) {
+	case string:
+		return redact.Passwords(node)
+	case []any:
+		for i, item := range node {
+			node[i] = hideSettings(item)
+		}
+	case map[string]any:
+		if name, _ := node["name"].(string); node["value"] != nil && redact.IsSecret(name, fmt.Sprint(node["value"])) {
+			node["value"] = redact.HiddenField
+		}
+		for key, child := range node {
+			node[key] = hideSettings(child)
+		}
+	}
+	return node
 }
 
 // Hide returns a copy of an object without the values of its encrypted fields. Fields whose ciphertext is not the one

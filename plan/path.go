@@ -1,12 +1,17 @@
 package plan
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/redact"
+)
 
 // path is the path of a value, such as spec.containers[name=web].image.
 type path struct {
 	text          string
 	redacted      bool       // values at this path must not be shown
-	isSecretEnv   bool       // an environment variable that holds a secret: its "value" field is redacted
+	variable      string     // the name of the item at this path, such as an environment variable
+	setting       string     // the name that suggests that the values at and below this path are secret, or ""
 	before, after *fieldTree // the encrypted fields at and below this path
 }
 
@@ -15,9 +20,22 @@ func (p path) field(name string) path {
 		return p
 	}
 	child := p.child(strings.TrimPrefix(p.text+"."+name, "."), name, name)
-	child.redacted = p.redacted || p.isSecretEnv && name == "value"
+	if name == "value" {
+		return child.named(p.variable)
+	}
 	return child
 }
+
+// named returns the path as that of a setting with this name.
+func (p path) named(name string) path {
+	if redact.IsSecret(name, "") {
+		p.setting = name
+	}
+	return p
+}
+
+// isVariableName reports whether a key of a ConfigMap is unlike the name of a file.
+func isVariableName(key string) bool { return !strings.Contains(key, ".") }
 
 // element returns the path of an item that is shown as key, and has the given indexes or keys before and after.
 func (p path) element(key, before, after string) path {
@@ -36,6 +54,7 @@ func (p path) child(text, before, after string) path {
 	return path{
 		text:     text,
 		redacted: p.redacted,
+		setting:  p.setting,
 		before:   p.before.at(before),
 		after:    p.after.at(after),
 	}

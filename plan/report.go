@@ -193,6 +193,19 @@ func (f *FieldChange) redact() {
 	}
 }
 
+// hideSetting hides what redact.Setting does. If that leaves no difference, it hides both values whole.
+func (f *FieldChange) hideSetting(name string) {
+	differs := f.Old != f.New
+	for _, value := range []*string{&f.Old, &f.New} {
+		if *value != "" {
+			*value = redact.Setting(name, *value)
+		}
+	}
+	if differs && f.Old == f.New {
+		f.redact()
+	}
+}
+
 // Redacted replaces a value that must not be shown.
 const Redacted = redact.Hidden
 

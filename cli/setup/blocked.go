@@ -50,7 +50,7 @@ func (in *initializer) guardsOf(matches func(exclusion) bool) (guards []string) 
 func (in *initializer) skipBlocked(ctx context.Context, found *Repository) error {
 	for {
 		in.skipsUnfetched = in.skipsUnfetched || in.hasProblem(object.CodeUnavailable)
-		r := in.newRound(found)
+		r := in.newRound(ctx, found)
 		r.excludeBlocked()
 		if len(r.excluded) == 0 {
 			return nil
@@ -120,10 +120,18 @@ type round struct {
 	items    []item
 	verdicts map[source.ID]*survey.Verdict
 	excluded []exclusion
+	// read returns a file as the loader sees it, by the path that problems show. What cannot be read declares nothing.
+	read func(file string) []byte
 }
 
-func (in *initializer) newRound(found *Repository) *round {
+func (in *initializer) newRound(ctx context.Context, found *Repository) *round {
 	r := &round{initializer: in, found: found, tree: in.set.Survey}
+	r.read = func(file string) (text []byte) {
+		if entry, err := found.files.Find(ctx, in.inRepository(file)); err == nil {
+			text, _ = found.files.Read(ctx, entry)
+		}
+		return text
+	}
 	r.verdicts = map[source.ID]*survey.Verdict{}
 	for _, v := range r.tree.Applications {
 		r.verdicts[v.ID] = v
@@ -306,7 +314,7 @@ func (r *round) excludeFile(name, reason string) {
 	if isOwn || slices.ContainsFunc(r.set.Sources, isInput) {
 		return
 	}
-	r.items = append(r.items, readItems([]string{name}, nil)...)
+	r.items = append(r.items, r.readItems([]string{name}, nil)...)
 	r.exclude(exclusion{file: name, reason: reason}, func(it item) bool { return it.path == name })
 }
 

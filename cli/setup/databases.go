@@ -1,12 +1,12 @@
 package setup
 
 import (
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
+	"github.com/mainstay-cluster/mainstay/internal/object/uses"
 	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
 
@@ -25,7 +25,7 @@ func (r *round) excludeClients(lost item) {
 	if !lost.isDatabaseService() || lost.app != nil && lost.app.IsProject() {
 		return
 	}
-	for _, d := range r.tree.Clients(lost.Namespace, []string{lost.Name}) {
+	for _, d := range r.tree.Clients(lost.Namespace, []string{lost.Name}, nil) {
 		i := slices.IndexFunc(r.items, func(it item) bool { return it.ID == d.Header().ID })
 		if !r.isExcluded(r.items[i]) {
 			r.excludeObject(r.items[i], "needs the database "+lost.ID.String())
@@ -36,9 +36,9 @@ func (r *round) excludeClients(lost item) {
 var databaseImage = regexp.MustCompile(`(^|/)(postgres|postgis|pgvector|mysql|mariadb|mongo|redis|valkey)([:@]|$)`)
 
 // databasesOf returns the host names of a project's databases, and those of all its services.
-func databasesOf(v *survey.Verdict) (databases, all []string) {
-	for _, document := range parseItems(v.Object.Place("").Path) {
-		services, _ := document.content["services"].(map[string]any)
+func (r *round) databasesOf(v *survey.Verdict) (databases, all []string) {
+	for _, document := range survey.Skim(r.read(v.Object.Place("").Path)) {
+		services, _ := document.Content["services"].(map[string]any)
 		for name := range services {
 			names := []string{name}
 			if container := textAt(services, name, "container_name"); container != "" {
@@ -56,23 +56,23 @@ func databasesOf(v *survey.Verdict) (databases, all []string) {
 
 // excludeProjectClients excludes the projects that connect to a database of a skipped one.
 func (r *round) excludeProjectClients(v *survey.Verdict) {
-	databases, _ := databasesOf(v)
-	for _, name := range databases {
-		const pattern = `(@|//)%[1]s(:\d+)?[/"]|(?i:host|server|addr)\w*"(,"value")?:"%[1]s(:\d+)?"`
-		address := regexp.MustCompile(fmt.Sprintf(pattern, regexp.QuoteMeta(name)))
-		for _, it := range r.items {
-			if it.app == nil || !it.app.IsProject() || !it.isWorkload || r.isExcluded(it) {
-				continue
-			}
-			text, _ := json.Marshal(it.content) // it was decoded from JSON
-			if address.Match(text) && !hasHost(it.app, name) {
+	databases, _ := r.databasesOf(v)
+	for _, it := range r.items {
+		isProjectWorkload := it.isWorkload && it.app != nil && it.app.IsProject()
+		if len(databases) == 0 || !isProjectWorkload || r.isExcluded(it) {
+			continue
+		}
+		addresses := uses.Addresses(uses.OfDocument(it.content))
+		for _, name := range databases {
+			isNamed := slices.ContainsFunc(addresses, func(a uses.Address) bool { return a.Host == name })
+			if isNamed && !r.hasHost(it.app, name) {
 				r.excludeApplication(it.app, "needs the database "+name+" of the project "+v.Name)
 			}
 		}
 	}
 }
 
-func hasHost(project *survey.Verdict, host string) bool {
-	_, own := databasesOf(project)
+func (r *round) hasHost(project *survey.Verdict, host string) bool {
+	_, own := r.databasesOf(project)
 	return slices.Contains(own, host)
 }

@@ -12,12 +12,12 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
+	"github.com/mainstay-cluster/mainstay/manifest/survey"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // Sort is a type of repository. Its text fits after "is".
@@ -43,6 +43,7 @@ type Repository struct {
 	// EnvFiles are those of the Compose projects at or below the tree's own directory.
 	EnvFiles EnvFiles
 
+	files     *source.Repository
 	dirs      map[string]bool
 	charts    []string
 	manifests []string
@@ -69,6 +70,7 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 		return nil, err
 	}
 	r := &Repository{
+		files:     repository,
 		dirs:      map[string]bool{},
 		declaring: map[string]Sort{},
 		targets:   map[string][]string{},
@@ -134,11 +136,8 @@ func (r *Repository) scan(name string, text []byte) {
 	} else if !bytes.Contains(text, []byte("GitRepository")) && !bytes.Contains(text, []byte("repoURL")) {
 		return
 	}
-	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
-		var document map[string]any
-		if decoder.Decode(&document) != nil {
-			return
-		}
+	for _, d := range survey.Skim(text) {
+		document := d.Content
 		isRoot := textAt(document, "metadata", "name") == "flux-system"
 		switch target := textAt(document, "spec", "path"); textAt(document, "kind") {
 		case "HelmRelease":
@@ -173,18 +172,15 @@ var workloadKind = regexp.MustCompile(`\bkind"?: *["']?(Deployment|StatefulSet|D
 
 // scanKustomization records the bases and the charts of a kustomization.
 func (r *Repository) scanKustomization(dir string, text []byte) {
-	var k struct {
-		Resources, Bases, Components []string
-		Charts                       []struct{ Name string } `yaml:"helmCharts"`
-		Globals                      map[string]string       `yaml:"helmGlobals"`
-	}
-	_ = yaml.Unmarshal(text, &k) // lint reports what is invalid
 	r.includes[dir] = nil
-	for _, name := range slices.Concat(k.Resources, k.Bases, k.Components) {
-		r.includes[dir] = append(r.includes[dir], path.Join(dir, name))
-	}
-	for _, chart := range k.Charts {
-		r.installed[path.Join(dir, cmp.Or(k.Globals["chartHome"], "charts"), chart.Name)] = true
+	for _, k := range survey.Skim(text) { // lint reports what is invalid
+		for _, entry := range resourcesOf(k) {
+			r.includes[dir] = append(r.includes[dir], path.Join(dir, entry.Text))
+		}
+		home := cmp.Or(textAt(k.Content, "helmGlobals", "chartHome"), "charts")
+		for _, chart := range yamltree.ListField(k.Value, "helmCharts") {
+			r.installed[path.Join(dir, home, yamltree.StringOf(chart.Get("name")))] = true
+		}
 	}
 }
 

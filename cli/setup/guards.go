@@ -1,15 +1,11 @@
 package setup
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
-
-	"go.yaml.in/yaml/v3"
 
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -66,10 +62,10 @@ func (r *round) listItems() (items []item) {
 	for _, v := range r.tree.Applications {
 		switch {
 		case v.Skipped != nil:
-		case v.IsProject() && runsTraefik(v):
+		case v.IsProject() && r.runsTraefik(v):
 			add(v.ID, v.Application, nil, v.Object.Place("")).guardsSites = true
 		case v.IsUnbuilt && !v.IsProject():
-			items = append(items, readItems(r.unreadFiles(v), v)...)
+			items = append(items, r.readItems(r.unreadFiles(v), v)...)
 		}
 	}
 	return items
@@ -78,19 +74,10 @@ func (r *round) listItems() (items []item) {
 var traefikImage = regexp.MustCompile(`(?im)\bimage["']?:[^#\n]*traefik([:@"'},_\s]|$)`)
 
 // runsTraefik reports whether a project has Traefik. It reads the text, because the project may be invalid.
-func runsTraefik(v *survey.Verdict) bool {
+func (r *round) runsTraefik(v *survey.Verdict) bool {
 	return slices.ContainsFunc(append([]string{v.Object.Place("").Path}, v.Object.MadeOf...), func(name string) bool {
-		text, _ := readPlainFile(name)
-		return traefikImage.Match(text)
+		return traefikImage.Match(r.read(name))
 	})
-}
-
-// readPlainFile is like os.ReadFile, but follows no link, since that may lead to a device.
-func readPlainFile(name string) ([]byte, error) {
-	if info, err := os.Lstat(name); err != nil || !info.Mode().IsRegular() {
-		return nil, err
-	}
-	return os.ReadFile(name)
 }
 
 // unreadFiles returns the files of an unbuilt application, except those from which others have built objects.
@@ -103,15 +90,14 @@ func (r *round) unreadFiles(v *survey.Verdict) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return isBuilt[name] })
 }
 
-var kindLine = regexp.MustCompile(`(?m)^kind: *["']?(\w+)`)
-
 // readItems returns the guards in the files of an application, which may be nil. A guard is listed for each
 // namespace that it may get.
-func readItems(names []string, v *survey.Verdict) (items []item) {
+func (r *round) readItems(names []string, v *survey.Verdict) (items []item) {
 	var found []item
 	var namespaces []string
 	for _, name := range names {
-		for _, it := range parseItems(name) {
+		for _, d := range survey.Skim(r.read(name)) {
+			it := item{ID: d.ID, content: d.Content, path: name, isUnread: true}
 			if namespace := textAt(it.content, "namespace"); source.IsKustomization(name) && namespace != "" {
 				namespaces = append(namespaces, namespace)
 			}
@@ -133,7 +119,7 @@ func readItems(names []string, v *survey.Verdict) (items []item) {
 		if !it.guardsSites && !it.isPolicy() && !it.guardsCluster() && it.Kind != "Namespace" && !hasParameters {
 			continue
 		}
-		if it.isPolicy() && it.isClusterWide() && mayBePatched(it.ID, names, v) {
+		if it.isPolicy() && it.isClusterWide() && r.mayBePatched(it.ID, names, v) {
 			it.content = nil
 		}
 		candidates := slices.Clone(namespaces)
@@ -146,37 +132,6 @@ func readItems(names []string, v *survey.Verdict) (items []item) {
 	}
 	return items
 }
-
-// parseItems returns the documents of a file. If it is invalid, any kind in it may be declared in any namespace in it.
-func parseItems(name string) (items []item) {
-	text, _ := readPlainFile(name) // what cannot be read declares nothing
-	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
-		var node yaml.Node
-		it := item{path: name, isUnread: true}
-		if decoder.Decode(&node) != nil || node.Decode(&it.content) != nil {
-			break
-		}
-		if group, _, hasGroup := strings.Cut(textAt(it.content, "apiVersion"), "/"); hasGroup {
-			it.Group = group
-		}
-		it.Kind = textAt(it.content, "kind")
-		it.Namespace, it.Name = textAt(it.content, "metadata", "namespace"), textAt(it.content, "metadata", "name")
-		items = append(items, it)
-	}
-	kinds := kindLine.FindAllSubmatch(text, -1)
-	if len(kinds) <= len(items) {
-		return items
-	}
-	for _, kind := range kinds {
-		for _, namespace := range namespaceLine.FindAllSubmatch(append(text, "\nnamespace: default"...), -1) {
-			id := source.ID{Kind: string(kind[1]), Namespace: string(namespace[1])}
-			items = append(items, item{ID: id, path: name, isUnread: true})
-		}
-	}
-	return items
-}
-
-var namespaceLine = regexp.MustCompile(`\bnamespace: *["']?([\w-]+)`)
 
 var ingressControllerName = regexp.MustCompile(`traefik|ingress`)
 

@@ -239,6 +239,12 @@ func (in *initializer) onDisk(names []string) (files []string) {
 	return files
 }
 
+// inRepository is the inverse of onDisk. Problems show paths in the same way.
+func (in *initializer) inRepository(file string) string {
+	rel, _ := filepath.Rel(in.dir, file)
+	return path.Join(in.path, filepath.ToSlash(rel))
+}
+
 // subjects returns what follows a prefix in the subjects of problems, sorted.
 func (in *initializer) subjects(prefix string) (names []string) {
 	for _, p := range in.problems {

@@ -199,15 +199,14 @@ func admissionTargets(spec map[string]any) (targets []target, isLimited bool) {
 
 // mayBePatched reports whether an application or one of its kustomizations names an object or its kind, so that the
 // object may differ from its file. v may be nil.
-func mayBePatched(id source.ID, names []string, v *survey.Verdict) bool {
+func (r *round) mayBePatched(id source.ID, names []string, v *survey.Verdict) bool {
 	var texts [][]byte
 	if v != nil && v.Object.Value.Get("spec") != nil {
 		texts = append(texts, v.Object.Value.Get("spec").AppendJSON(nil))
 	}
 	for _, name := range names {
 		if source.IsKustomization(name) {
-			text, _ := readPlainFile(name) // what cannot be read patches nothing
-			texts = append(texts, text)
+			texts = append(texts, r.read(name))
 		}
 	}
 	return slices.ContainsFunc(texts, func(text []byte) bool {
@@ -221,12 +220,12 @@ func (r *round) readPolicy(it item) map[string]any {
 	if it.app == nil || !it.isPolicy() || !it.isClusterWide() {
 		return nil
 	}
-	if mayBePatched(it.ID, r.onDisk(r.found.reachableFrom(r.directoriesOf(it.app))), it.app) {
+	if r.mayBePatched(it.ID, r.onDisk(r.found.reachableFrom(r.directoriesOf(it.app))), it.app) {
 		return nil
 	}
-	for _, written := range parseItems(it.path) {
+	for _, written := range survey.Skim(r.read(it.path)) {
 		if written.Kind == it.Kind && written.Name == it.Name {
-			return written.content
+			return written.Content
 		}
 	}
 	return nil

@@ -5,24 +5,22 @@ import (
 	"path/filepath"
 	"slices"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/survey"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // excludeResource excludes the entry of a kustomization that has a problem. If the problem is in no entry, it excludes
 // the kustomization, unless another one or --path needs it.
 func (r *round) excludeResource(p object.Problem) {
-	rel, _ := filepath.Rel(r.dir, p.Path) // problems show paths from the same directory
-	name := path.Join(r.path, filepath.ToSlash(rel))
+	name := r.inRepository(p.Path)
 	status, cause := survey.VerdictOn(p)
 	e := exclusion{reason: reasonOf(status, cause)}
 	isOwnFile := path.Base(name) == source.ClusterFile || source.IsKustomization(name)
 	mayBeListed := p.Object == "" && !isOwnFile && isWithin(name, r.path) // Flux lists the files of --path itself
 	var lost []string
-	switch entry, dir := resourceAt(p), path.Dir(name); {
+	switch entry, dir := r.resourceAt(p), path.Dir(name); {
 	case entry != "" && p.Code == object.CodeUnavailable:
 		e.url = entry
 	case entry != "" && !r.found.dirs[path.Join(dir, entry)]:
@@ -39,7 +37,7 @@ func (r *round) excludeResource(p object.Problem) {
 	}
 	above := r.found.kustomizationsAbove(lost) // they may set the namespace of a policy
 	lost = r.onDisk(lost)
-	guards := readItems(slices.Concat(lost, r.onDisk(above)), nil)
+	guards := r.readItems(slices.Concat(lost, r.onDisk(above)), nil)
 	r.items = append(r.items, guards...)
 	if r.exclude(e, func(it item) bool { return slices.Contains(lost, filepath.Clean(it.path)) }) {
 		r.lostGuards = append(r.lostGuards, guards...)
@@ -58,17 +56,24 @@ func (r *Repository) kustomizationsAbove(files []string) (above []string) {
 }
 
 // resourceAt returns the resource of a kustomization at which a problem points, or "".
-func resourceAt(p object.Problem) string {
+func (r *round) resourceAt(p object.Problem) string {
 	if !source.IsKustomization(p.Path) {
 		return ""
 	}
-	var k struct{ Resources, Bases, Components []yaml.Node }
-	text, _ := readPlainFile(p.Path)
-	_ = yaml.Unmarshal(text, &k) // what cannot be read has no entries
-	for _, entry := range slices.Concat(k.Resources, k.Bases, k.Components) {
-		if entry.Line == p.Line && entry.Column == p.Column {
-			return entry.Value
+	for _, k := range survey.Skim(r.read(p.Path)) {
+		for _, entry := range resourcesOf(k) {
+			if entry.Position == yamltree.PositionOf(p) {
+				return entry.Text
+			}
 		}
 	}
 	return ""
+}
+
+// resourcesOf returns the files and directories that a kustomization lists.
+func resourcesOf(k survey.Document) (entries []*yamltree.Value) {
+	for _, field := range []string{"resources", "bases", "components"} {
+		entries = append(entries, yamltree.ListField(k.Value, field)...)
+	}
+	return entries
 }

@@ -5,16 +5,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
-// These patterns guess which variables are secret. The result is only a suggestion.
 var (
+	// usualSecretName begins the suggested pattern, so that it also covers variables that are added later.
 	usualSecretName = regexp.MustCompile(`PASS|SECRET|TOKEN|KEY`)
-	otherSecretName = regexp.MustCompile(`(?i)pass|pwd|secret|token|key|(^|_)(pw|dsn|salt)(_|$)`)
-	// passwordInValue matches a URL, a DSN of Go's MySQL driver, and a connection string.
-	passwordInValue = regexp.MustCompile(`(?i)://[^/:\s]*:\S+@|:\S+@(tcp|unix)\(|(password|pwd|secret|token)=\S`)
-
-	assignment = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*=(.*)$`)
+	assignment      = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*=(.*)$`)
 )
 
 // secretKeysPattern returns the value of `secret encrypt --keys` for files of variables. It reads them from the disk,
@@ -36,7 +34,7 @@ func secretKeysPattern(files []string) string {
 func unusualSecrets(text string) (names []string) {
 	for _, match := range assignment.FindAllStringSubmatch(text, -1) {
 		name, value := match[1], match[2]
-		seemsSecret := otherSecretName.MatchString(name) || passwordInValue.MatchString(value)
+		seemsSecret := redact.Setting(name, value) != value
 		if seemsSecret && !usualSecretName.MatchString(name) {
 			names = append(names, name)
 		}

@@ -1,5 +1,5 @@
 // Package redact keeps secret values out of output. Secret holds a value that cannot be printed, and Values removes
-// values from a text that another program wrote.
+// values from a text that another program wrote. guess.go has every rule for what is secret although it is plain text.
 package redact
 
 import (

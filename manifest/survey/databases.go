@@ -1,12 +1,13 @@
 package survey
 
 import (
-	"cmp"
-	"regexp"
 	"slices"
-	"strings"
 
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/uses"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -33,7 +34,7 @@ func (s *Surveyor) addMissingDatabase(db source.ID, declaredBy *source.Applicati
 	for _, name := range names {
 		s.DatabaseSecrets = append(s.DatabaseSecrets, db.Namespace+"/"+name)
 	}
-	clients := s.Clients(db.Namespace, names)
+	clients := s.Clients(db.Namespace, names, names)
 	if len(clients) == 0 && declaredBy != nil { // its address may be encrypted
 		clients = slices.DeleteFunc(slices.Clone(s.Objects), func(d decode.Located) bool {
 			return d.Application != declaredBy || d.Header().Namespace != db.Namespace || !deploysPods(d)
@@ -51,20 +52,24 @@ func deploysPods(d decode.Located) bool {
 	return spec != nil || kind == "HelmRelease" || kind == "Application"
 }
 
-var hostName = regexp.MustCompile(`[\w.-]+`)
-
-// Clients returns the workloads, releases and ConfigMaps that mention one of these names of a namespace.
-func (s *Survey) Clients(namespace string, names []string) (clients []decode.Located) {
+// Clients returns the workloads, releases and ConfigMaps that have the address of one of these Services of a
+// namespace, or that name one of its Secrets.
+func (s *Survey) Clients(namespace string, services, secrets []string) (clients []decode.Located) {
+	isWanted := func(service types.NamespacedName) bool {
+		return service.Namespace == namespace && slices.Contains(services, service.Name)
+	}
 	for _, d := range s.Objects {
-		isMention := func(word string) bool {
-			name, domain, _ := strings.Cut(word, ".")
-			in, _, _ := strings.Cut(domain, ".")
-			return slices.Contains(names, name) && cmp.Or(in, d.Header().Namespace) == namespace
-		}
 		if !deploysPods(d) && d.ID.Kind != "ConfigMap" {
 			continue
 		}
-		if slices.ContainsFunc(hostName.FindAllString(string(d.Declared), -1), isMention) {
+		own, settings := d.Header().Namespace, uses.OfDocument(jsontree.Decode(d.Declared))
+		isClient := slices.ContainsFunc(uses.Addresses(settings), func(address uses.Address) bool {
+			return slices.ContainsFunc(address.Services(own), isWanted)
+		})
+		for _, value := range settings {
+			isClient = isClient || own == namespace && slices.Contains(secrets, value)
+		}
+		if isClient {
 			clients = append(clients, d)
 		}
 	}

@@ -120,8 +120,9 @@ func (k keyKeeper) isSecret(v *yamltree.Value, key project.Key) bool {
 	case strings.HasSuffix(name, ".rule"): // of a router, and so public
 		return encrypted.HasPlaceholder(v.Text) || slices.ContainsFunc(k.project.VariablesOf(key), isCredential)
 	}
-	isLogin := strings.HasSuffix(strings.ToLower(name), ".users") || secretVariableName().MatchString(name)
-	return isLogin || k.project.IsSecret(key) || key[0] == "volumes" && secretMountOption().MatchString(v.Text)
+	option := name[strings.LastIndex(name, ".")+1:]
+	isLogin := strings.EqualFold(option, "users") || redact.IsSecret(option, v.Text)
+	return isLogin || k.project.IsSecret(key) || key[0] == "volumes" && redact.HasMountPassword(v.Text)
 }
 
 // plain returns a value for encoding/json.

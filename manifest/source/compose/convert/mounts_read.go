@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -129,8 +130,8 @@ func (r *fileReader) readFile(ctx context.Context, key project.Key, e filetree.E
 		r.note(object.CodeSuspiciousValue, key, "the service gets %s still encrypted: to decrypt it, mount the file "+
 			"by itself", display.Printable(f.display))
 	}
-	hasSecretName := slices.ContainsFunc([]string{f.display, r.displayPath(e.Path)}, secretFileName().MatchString)
-	f.isSecret = f.isSecret || isEncrypted || hasSecretName || hasCredentials(f.data)
+	hasSecretName := slices.ContainsFunc([]string{f.display, r.displayPath(e.Path)}, redact.IsSecretFile)
+	f.isSecret = f.isSecret || isEncrypted || hasSecretName || redact.HasCredentials(f.data)
 	if target := string(f.data); err == nil && f.isLink && (path.IsAbs(target) || leaves(path.Dir(f.path), target)) {
 		return &source.PathError{Message: "is a symbolic link that leaves the mounted folder: mount its target instead"}
 	}

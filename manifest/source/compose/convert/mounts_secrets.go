@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
@@ -172,7 +173,7 @@ func (m *mounter) readFileObject(ctx context.Context, o fileObject) (project.Key
 	if o.Environment != "" {
 		key = o.key.Child("environment")
 	}
-	content.isSecret = m.project.IsSecret(key) || hasCredentials(content.data)
+	content.isSecret = m.project.IsSecret(key) || redact.HasCredentials(content.data)
 	return key, []file{content}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -162,7 +163,7 @@ func (m *mounter) countUsers(volume string) (n int) {
 func (m *mounter) shareMount(key project.Key, name string, options map[string]string) *mount {
 	at := key.Child("driver_opts", "o")
 	content := file{data: []byte(options["o"] + "\n"), display: at.String()}
-	content.isSecret = m.project.IsSecret(at) || secretMountOption().MatchString(options["o"])
+	content.isSecret = m.project.IsSecret(at) || redact.HasMountPassword(options["o"])
 	labels := map[string]string{dockeropts.ComposeVolumeLabel: labelValue(key[1])}
 	mounted := m.store.storeFiles(at, "volume."+name, labels, content).mount(name)
 	mounted.options.Share = &dockeropts.Share{Type: options["type"], Device: options["device"]}

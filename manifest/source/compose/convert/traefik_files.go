@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -285,10 +286,11 @@ func (r *routeBuilder) addFileOptions(t *traefikSection, m *fileMiddleware, step
 	case v.Type == yamltree.Object || len(steps) == 1 && v.Text == "": // as in compress: {}
 		l.value = "true"
 	}
+	isRequestHeader := strings.HasPrefix(option, "headers.customrequestheaders.")
 	switch {
 	case strings.Contains(l.value, "{{"):
 		r.refuse(object.CodeUnsupportedValue, l.key, "is a template, which is not evaluated: write the value itself")
-	case strings.HasPrefix(option, "headers.customrequestheaders.") && l.value != "" && isCredentialHeader(option):
+	case isRequestHeader && l.value != "" && redact.IsCredentialHeader(option):
 		r.refuse(object.CodeUnsupportedValue, l.key, "seems to be secret, but routes are readable: remove the header")
 	default:
 		t.options[option] = l

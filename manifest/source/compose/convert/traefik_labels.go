@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -215,6 +216,8 @@ func (r *routeBuilder) groupSections(sections []*traefikSection) (groups [][]*tr
 	}
 	return groups
 }
+
+func isCredential(v project.Variable) bool { return redact.IsCredentialVariable(v.Name) }
 
 // hasCredential reports whether a label uses a variable that is named like a credential.
 func (r *report) hasCredential(l traefikLabel) bool {

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
@@ -216,7 +217,8 @@ func (r *routeBuilder) setValue(v reflect.Value, l traefikLabel) {
 func (r *routeBuilder) setHeader(headers *map[string]string, name string, l traefikLabel) {
 	isAddress := slices.Contains(strings.Fields("host origin x-forwarded-host x-forwarded-port x-forwarded-proto "+
 		"x-forwarded-prefix x-script-name"), strings.ToLower(name))
-	isPublic := isAddress || !isCredentialHeader(name) && !slices.ContainsFunc(r.project.VariablesOf(l.key), mayBeToken)
+	mayBeSecret := redact.IsCredentialHeader(name) || slices.ContainsFunc(r.project.VariablesOf(l.key), mayBeToken)
+	isPublic := isAddress || !mayBeSecret
 	if strings.Contains(l.name(), ".customrequestheaders.") && !isPublic && r.project.IsSecret(l.key) {
 		r.refuse(object.CodeInvalidValue, l.key, "%s", variableInRoute)
 		return

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 )
 
@@ -28,7 +29,6 @@ var (
 	valueInTemplate = regexp.MustCompile(`\.Values((?:\.\w+)+)`)
 	keyInOutput     = regexp.MustCompile(`^\s*(?:- )?[\w./-]+:`)
 	word            = regexp.MustCompile(`[\pL\pN_]+`)
-	secretName      = regexp.MustCompile(`(?i)pass|secret|token|key$`)
 )
 
 // yamlLine returns the line of a syntax error, or 0.
@@ -170,7 +170,7 @@ func (r *renderer) conceal(message string) string {
 	writeChartNames(&all, r.chart)
 	public, hidden := all.String(), map[string]bool{}
 	walkScalars(r.values, nil, func(path []string, text string) {
-		if text != "" && (secretName.MatchString(path[len(path)-1]) || !strings.Contains(public, text)) {
+		if text != "" && (redact.IsSecret(path[len(path)-1], text) || !strings.Contains(public, text)) {
 			hidden[text] = true
 		}
 	})
