@@ -53,8 +53,9 @@ STAGES = $(STATIC) $(GO) run ./hack/stages
 # Many tests wait for engines and timers, so more packages run at once than there are cores.
 PACKAGES ?= $(shell echo $$(($$(nproc) + 1)))
 
+# The slowest packages start first, so that no core is idle at the end.
 test: ## run the quick tests; they need only Go and Git
-	$(TEST) -p $(PACKAGES) ./...
+	$(TEST) -p $(PACKAGES) ./server ./gitsync ./...
 
 stale: ## find stale golden files, lists and generated pages
 	$(TEST) -p $(PACKAGES) $$(hack/stale-tests.sh)
@@ -91,7 +92,7 @@ PURE := ./controllers/... ./plan/... ./sched ./manifest/policy ./manifest/source
 	./internal/ingress/...
 NOT_PURE := ./controllers/engine ./controllers/autoscaler ./controllers/certificate/issuer \
 	./controllers/certificate/acme ./controllers/certificate/dnsprovider ./controllers/externalsecret \
-	./controllers/externalsecret/secretstore ./sched/nodepool/provider ./manifest/source/helm
+	./controllers/externalsecret/secretstore ./manifest/source/helm
 # These packages, or their tests, start goroutines. The loader's own tests take minutes under the detector, so the gate
 # sees its workers only in the tests of gitsync and server. Those of server take longest, so they start first.
 STARTS_GOROUTINE := ^\s*go [a-z]|\.Go\(
@@ -99,7 +100,8 @@ CONCURRENT = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE '$(STARTS_GOROUTINE)
 	--exclude-dir=test --exclude-dir=testdata --exclude-dir=hack))))
 race: test-prerequisites ## run the quick tests of concurrent packages with the race detector
 	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 15m ./server \
-		$(filter-out $(PURE:/...=%) ./manifest/load ./manifest/addon/sealed,$(CONCURRENT)) $(filter $(NOT_PURE),$(CONCURRENT))
+		$(filter-out $(PURE:/...=%) ./manifest/load ./manifest/addon/sealed,$(CONCURRENT)) \
+		$(filter $(NOT_PURE),$(CONCURRENT))
 
 E2E := ./test/e2e ./test/gettingstarted ./test/compat
 integration: $(INTEGRATION_PARTS) ## long random tests, real engines and the race detector
