@@ -15,7 +15,8 @@ import (
 )
 
 func unreadable(record, of string) string {
-	return "the " + record + " of " + of + " is unreadable, so Mainstay lacks what it has recorded there: please report this"
+	return "the " + record + " of " + of + " is unreadable, so Mainstay lacks what it has recorded there: " +
+		"please report this"
 }
 
 func TestP15UnreadableRecordIsAFinding(t *testing.T) {

@@ -1,6 +1,6 @@
 // Package record reads and writes the typed facts that objects carry in an annotation, or in the message of a
-// condition. Kubernetes' kinds have no field for them, and older servers would drop a new field. Package cluster/records
-// lists them all. Start at Annotation.
+// condition. Kubernetes' kinds have no field for them, and older servers would drop a new field. Package
+// cluster/records lists them all. Start at Annotation.
 package record
 
 import (
