@@ -85,6 +85,61 @@ func TestDeploymentKeepsPodsUntilImageIsPulled(t *testing.T) {
 	}
 }
 
+// crashAll makes every Pod stop being Ready, on nodes that are Ready. It returns their UIDs.
+func (s *sim) crashAll() []string {
+	s.stuck = func(*corev1.Pod) bool { return true }
+	statetest.Update(s.t, s.store, func(tx *state.Txn) {
+		for node := range state.List[*corev1.Node](s.store.View(), "") {
+			node = node.DeepCopy()
+			ready := corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionTrue}
+			node.Status.Conditions = append(node.Status.Conditions, ready)
+			tx.SetStatus(node)
+		}
+		for _, pod := range s.pods() {
+			pod = pod.DeepCopy()
+			pod.Status.Conditions = nil
+			tx.SetStatus(pod)
+		}
+	})
+	return s.uids()
+}
+
+func TestP6PodThatCrashesDuringThePullIsKept(t *testing.T) {
+	deploymentWith := func(how appsv1.DeploymentStrategy) func(*testing.T) (*sim, func()) {
+		return func(t *testing.T) (*sim, func()) {
+			s := newSim(t, deployment.Controller(nil), prepull.Controller(), replicaset.Controller())
+			s.put(deploymentOf("web", 1, how))
+			return s, func() { s.changeTemplate("web", "app:2") }
+		}
+	}
+	for name, start := range map[string]func(*testing.T) (s *sim, update func()){
+		"recreate": deploymentWith(appsv1.DeploymentStrategy{Type: appsv1.RecreateDeploymentStrategyType}),
+		"no surge": deploymentWith(strategy("0", "1")),
+		"StatefulSet": func(t *testing.T) (*sim, func()) {
+			s := newSetSim(t, statefulSetOf(1))
+			return s, func() { s.changeSet(useImage("app:2")) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, update := start(t)
+			s.reportImages(corev1.ConditionTrue, "", "app:1")
+			s.finish()
+			update()
+			s.finish()
+			old := s.crashAll()
+			s.finish()
+			if !slices.Equal(s.uids(), old) || len(s.askedToPull()) == 0 {
+				t.Fatalf("nodes pull %v, and the Pods are %s", s.askedToPull(), s.describe())
+			}
+			s.reportImages(corev1.ConditionTrue, "", "app:1", "app:2")
+			s.finish()
+			if slices.Contains(s.uids(), old[0]) {
+				t.Errorf("the crashed Pod stays although the image is there: %s", s.describe())
+			}
+		})
+	}
+}
+
 func (s *sim) mustAllBeReady(uids []string) {
 	s.t.Helper()
 	ready := map[string]bool{}

@@ -33,13 +33,19 @@ func (r *daemonSetSync) rollingUpdate() {
 // available or the outdated Pod is unhealthy. Otherwise, if surge is now 0, it deletes the new Pod.
 func (r *daemonSetSync) finishSurge(s *nodePods, surge int) {
 	switch {
-	case r.Available(s.newest) || !podcontrol.Healthy(s.outdated):
+	case r.Available(s.newest) || !podcontrol.Healthy(s.outdated) && !r.awaitsImages(s):
 		if !r.BurstReached() {
 			r.deleteNodePod(s, s.outdated)
 		}
 	case surge == 0: // The strategy has changed, perhaps because the two Pods cannot share a node.
 		r.deleteNodePod(s, s.newest)
 	}
+}
+
+// awaitsImages reports whether a node must keep its outdated Pod until it has pulled the new images.
+func (r *daemonSetSync) awaitsImages(s *nodePods) bool {
+	missing := podcontrol.ImagesToPull(s.node, object.PodImages(&r.set.Spec.Template.Spec))
+	return len(missing) > 0 && podcontrol.AwaitsImages(r.Tx, s.outdated)
 }
 
 // deleteStuckPods deletes outdated Pods that will not recover. Under OnDelete nothing else could fix a broken template,
@@ -76,7 +82,7 @@ func (r *daemonSetSync) updateWithSurge(surge int) {
 }
 
 // updateWithoutSurge deletes outdated Pods, so that createMissingPods replaces them. An available Pod is deleted only
-// while fewer than maxUnavailable nodes lack an available Pod. A healthy Pod is deleted only after its node has pulled
+// while fewer than maxUnavailable nodes lack an available Pod. A running Pod is deleted only after its node has pulled
 // the new images. A healthy Pod that is waiting for minReadySeconds already counts against maxUnavailable.
 func (r *daemonSetSync) updateWithoutSurge() {
 	budget := r.maxUnavailable()
@@ -92,7 +98,7 @@ func (r *daemonSetSync) updateWithoutSurge() {
 		serving := r.Available(s.outdated)
 		switch {
 		case s.outdated == nil || serving && budget <= 0 || podcontrol.Healthy(s.outdated) && budget < 0:
-		case podcontrol.Healthy(s.outdated) && len(podcontrol.ImagesToPull(s.node, images)) > 0:
+		case r.awaitsImages(s):
 			pulling[s.node.Name] = true // The prepull controller asks the node to pull the images.
 		case r.BurstReached():
 		case podcontrol.Healthy(s.outdated) && r.AwaitsNode(s.outdated, r.successorOn(s)):

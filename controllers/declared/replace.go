@@ -51,7 +51,7 @@ func replacePod(tx *state.Txn, key state.Key, now time.Time) (time.Duration, err
 		return 0, nil
 	}
 	node, ok := state.Get[*corev1.Node](tx, state.Key{Name: pod.Spec.NodeName})
-	if ok && podcontrol.Healthy(pod) && len(podcontrol.ImagesToPull(node, images)) > 0 {
+	if ok && podcontrol.AwaitsImages(tx, pod) && len(podcontrol.ImagesToPull(node, images)) > 0 {
 		return 0, nil // The prepull controller requests the images. The node's next report triggers a retry.
 	}
 	if next := podspec.NewImagesRecord.OrZero(pod); next != nil && !podstatus.PodFinished(pod) {

@@ -1,6 +1,8 @@
 package deployment
 
 import (
+	"cmp"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
@@ -9,18 +11,22 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// missingImages describes the images of the new template that are missing on nodes with healthy old Pods, or a volume
+// missingImages describes the images of the new template that are missing on nodes with running old Pods, or a volume
 // that must first be copied to another node. It returns "" if nothing is missing.
 func (r *deploymentSync) missingImages() string {
 	var healthy []*corev1.Pod
+	others := map[string]bool{} // the nodes of those that may recover
 	for _, rs := range r.oldReplicaSets() {
 		for pod := range state.ListBy(r.tx, tables.PodsByOwner, string(rs.UID)) {
 			if podcontrol.Healthy(pod) {
 				healthy = append(healthy, pod)
+			} else if podcontrol.AwaitsImages(r.tx, pod) {
+				others[pod.Spec.NodeName] = true
 			}
 		}
 	}
-	return podcontrol.AwaitedBySuccessors(r.tx, healthy, object.PodImages(&r.d.Spec.Template.Spec))
+	images := object.PodImages(&r.d.Spec.Template.Spec)
+	return cmp.Or(podcontrol.AwaitedBySuccessors(r.tx, healthy, images), podcontrol.MissingImages(r.tx, others, images))
 }
 
 // missingImagesOfOrphans is like missingImages for the Pods that nodes report after a rebuild.

@@ -43,6 +43,11 @@ func (c podCounter) healthy(rs *appsv1.ReplicaSet) int32 {
 	return min(c.count(rs, podcontrol.Healthy), replicas(rs))
 }
 
+// awaitingImages is like healthy, but includes the Pods that may recover; see podcontrol.AwaitsImages.
+func (c podCounter) awaitingImages(rs *appsv1.ReplicaSet) int32 {
+	return min(c.count(rs, func(pod *corev1.Pod) bool { return podcontrol.AwaitsImages(c.reader, pod) }), replicas(rs))
+}
+
 // anyRunning reports whether a Pod of rs may still be running. Terminating Pods count, too.
 func (c podCounter) anyRunning(rs *appsv1.ReplicaSet) bool {
 	return c.count(rs, func(pod *corev1.Pod) bool { return !podstatus.PodFinished(pod) }) > 0

@@ -39,8 +39,12 @@ func (r *deploymentSync) scaleDownOld() {
 	minAvailable := r.desired() - r.maxUnavailable()
 	total, _ := r.totalReplicas()
 	unavailable := replicas(r.newRS) - r.pods.available(r.newRS)
-	budget := r.scaleDownOldBy(r.pods.healthy, total-minAvailable-unavailable)
 	r.awaited = r.missingImages()
+	kept := r.pods.healthy
+	if r.awaited != "" {
+		kept = r.pods.awaitingImages
+	}
+	budget := r.scaleDownOldBy(kept, total-minAvailable-unavailable)
 	if minAvailable <= 0 {
 		r.awaitNode()
 	}

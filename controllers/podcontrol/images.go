@@ -66,6 +66,16 @@ func Healthy(pod *corev1.Pod) bool {
 	return podstatus.PodReady(pod) && Active(pod) && pod.Spec.NodeName != ""
 }
 
+// AwaitsImages reports whether a rollout must keep a Pod until its node has the images of its successor (P6). That
+// includes a Pod that has crashed or is not Ready: it may recover, while its successor could not start yet.
+func AwaitsImages(r state.Reader, pod *corev1.Pod) bool {
+	if Healthy(pod) {
+		return true
+	}
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: pod.Spec.NodeName})
+	return ok && object.NodeReady(node) && Active(pod) && pod.Status.Phase == corev1.PodRunning
+}
+
 // PullError returns the node's pull errors, as " (reason)", if it could not pre-pull one of the images. Otherwise it
 // returns "".
 func PullError(node *corev1.Node, images ...string) string {

@@ -98,7 +98,7 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, now time.Time) (time.Durat
 		}
 	}
 	for pod := range state.ListBy(tx, tables.PodsByNode, node.Name) {
-		if !podcontrol.Healthy(pod) {
+		if !podcontrol.AwaitsImages(tx, pod) {
 			continue
 		}
 		if replacements, replaced := object.ReplacementImages(pod); replaced {

@@ -108,7 +108,7 @@ func (r *statefulSetSync) rollingUpdate() {
 		case podcontrol.Healthy(pod) && mayStop && downAbove < maxUnavailable && unavailable <= maxUnavailable &&
 			r.canReplace(pod):
 			r.replaceAt(i)
-		case podcontrol.Healthy(pod), !r.hasNodeForSuccessor(pod):
+		case podcontrol.Healthy(pod), r.awaitsImages(pod), !r.hasNodeForSuccessor(pod):
 			downAbove = maxUnavailable
 		case downAbove < maxUnavailable || !r.ordered() || r.Stuck(pod):
 			r.deleteAt(r.pods, i)
@@ -144,6 +144,19 @@ func (r *statefulSetSync) canReplace(pod *corev1.Pod) bool {
 		r.Awaited, r.WaitReason = missing, object.AwaitingImagesMessage(missing)
 	}
 	return missing == "" && r.hasNodeForSuccessor(pod)
+}
+
+// awaitsImages reports whether a Pod that is not healthy must stay until its node has pulled the new images.
+func (r *statefulSetSync) awaitsImages(pod *corev1.Pod) bool {
+	if !podcontrol.AwaitsImages(r.Tx, pod) {
+		return false
+	}
+	node := map[string]bool{pod.Spec.NodeName: true}
+	missing := podcontrol.MissingImages(r.Tx, node, object.PodImages(&r.set.Spec.Template.Spec))
+	if missing != "" {
+		r.Awaited, r.WaitReason = missing, object.AwaitingImagesMessage(missing)
+	}
+	return missing != ""
 }
 
 func (r *statefulSetSync) hasNodeForSuccessor(pod *corev1.Pod) bool {
