@@ -34,3 +34,25 @@ func TestPodWithOnlyFilesIsListed(t *testing.T) {
 		t.Errorf("%s: %v, want it gone", dir, err)
 	}
 }
+
+// An engine that has lost track of its containers for a while can bring back an earlier sandbox of a Pod.
+func TestSecondSandboxGivesUpTheHostPort(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t) // the listings of other tests would choose the first sandbox
+	p := pod("twice", "sleep", "600")
+	p.Spec.Containers[0].Ports = []corev1.ContainerPort{{ContainerPort: 80, HostPort: 18099}}
+	first, err := f.EnsureSandbox(t.Context(), p)
+	check(t, err)
+	f.host.API(t, "POST", "/containers/"+first.ID+"/rename?name=forgotten", nil, nil)
+	second, err := f.sandboxManager.createSandbox(t.Context(), p)
+	check(t, err)
+	f.host.API(t, "POST", "/containers/"+second+"/start", nil, nil)
+	f.sandboxManager.engine.cache.setSandbox(p.UID, second)
+
+	if _, err := f.EnsureSandbox(t.Context(), p); err == nil {
+		t.Fatal("the first sandbox does not hold the port, so this test shows nothing")
+	}
+	if got, err := f.EnsureSandbox(t.Context(), p); err != nil || got.ID != second {
+		t.Errorf("the next attempt returns %+v, %v", got, err)
+	}
+}

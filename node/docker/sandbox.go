@@ -121,7 +121,35 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		DockerDNS: options.DockerDNS,
 		NoIPv6:    disablesIPv6(p),
 	})
-	return s, err
+	if err != nil {
+		return s, errors.Join(err, sm.removeOtherSandboxes(ctx, p, c.ID))
+	}
+	return s, nil
+}
+
+// removeOtherSandboxes leaves a Pod only one sandbox. An engine that has lost track of its containers for a while can
+// bring back a second one, which may hold the Pod's host ports.
+func (sm *sandboxManager) removeOtherSandboxes(ctx context.Context, p *corev1.Pod, keptID string) error {
+	list, err := sm.engine.list(ctx, labelUID+"="+string(p.UID), labelContainer+"="+sandboxName)
+	if err != nil {
+		return err
+	}
+	for _, listed := range list {
+		if listed.ID == keptID {
+			continue
+		}
+		other, err := sm.engine.inspect(ctx, listed.ID)
+		if err == nil {
+			err = sm.leaveOldSandbox(ctx, p, &other)
+		}
+		if err == nil {
+			err = sm.engine.forceRemove(ctx, listed.ID)
+		}
+		if err != nil {
+			return fmt.Errorf("remove a second sandbox: %w", err)
+		}
+	}
+	return nil
 }
 
 // composeServiceOf returns a name that all Pods of a Compose service share, or "" for other Pods.
