@@ -4,23 +4,52 @@ import (
 	"bytes"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 )
 
 // These patterns guess which settings are secret, although they are not encrypted.
 var (
 	secretName = lazy(`(?i)pass|pwd|pswd|secret|token|credential|private|authorization|(api|access)_?key|` +
-		`([_-]key|(?-i:KEY)|pw)\d*($|[_.-])|(^|_)(dsn|salt)($|_)`)
+		`([_-]key|(?-i:KEY)|pw)\d*($|[_.-])|(^|_)(dsn|salt)($|_)|_(auth|cookie)$`)
 	// doubtfulName has the words that many harmless names have too.
 	doubtfulName = lazy(`(?i)key|salt|pepper|auth|cred|priv|cert|hash|seed|sign|crypt|licen[sc]e|cookie|session|` +
-		`hook|jwt|otp|psk|bearer|mnemonic|phrase|claim|topic|login|(^|[^a-z])(pin|pat|sk|pw|dsn|api|code|sid)\d*($|[^a-z])`)
-	switchValue = lazy(`(?i)^"?(true|false)"?$`)
-
-	// embeddedPassword has groups for the text around a password. One that begins with $ or { is a variable.
-	embeddedPassword = lazy(`(?i)(://[^\s/:@"]*:)[^\s/${"][^\s/"]*(@)|` + // a URL
-		`(\w:)[^\s/${"][^\s"]*(@(?:tcp|unix)\()|` + // a DSN of Go's MySQL driver
-		`((?:password|passwd|pwd|secret|token)=(?:\\?["'])?)[^\s;&,"'\\${][^\s;&"'\\]*`) // a flag or a connection string
+		`hook|jwt|otp|psk|bearer|mnemonic|phrase|claim|topic|login|` +
+		`(^|[^a-z])(pin|pat|sk|pw|dsn|api|code|sid)\d*($|[^a-z])`)
+	publicKeyName = lazy(`(?i)public_?key$`)
+	switchValue   = lazy(`(?i)^"?(true|false|yes|no)"?$`)
 )
+
+// Parts of the patterns below. A text may be JSON, so a quote may be escaped. A value that begins with $ or { refers to
+// a variable.
+const (
+	quote    = `(?:\\?["'])?`
+	password = `[^\s;&,"'\\${(-][^\s;&"'\\]*`
+	nextWord = `(?: +` + quote + `|", ?")` // of a command, or of a list of arguments
+	sameLine = `(?:[^\n\\]{0,200}?[ "])??` // what comes before a flag
+)
+
+// embeddedPasswords are the forms in which a text has a password. The first group comes before it, and the second after
+// it. The hints spare most texts the slow patterns.
+var embeddedPasswords = []struct {
+	hint    string
+	pattern func() *regexp.Regexp
+}{
+	{"@", lazy(`(://[^\s/:@"]*:)(?:[^\s/${"][^\s/"]*|[^\s\d${"][^\s"]*)(@)`)}, // a URL
+	{"@", lazy(`(rediss?://)[^\s/:${"]+(@)`)},
+	{"@", lazy(`(\w:)[^\s/${"][^\s"]*(@(?:tcp|unix)\()`)}, // Go's MySQL driver
+	{"@", lazy(`(oracle:\w+:\w+/)[^\s${"]+(@)`)},
+	{"='", lazy(`(?i)((?:password|pwd)=')[^'${][^'\n]*(')`)},
+	{"=", lazy(`(?i)((?:passw(?:or)?d|pwd|secret|token|(?:api|access|account)[_-]?key)=` + quote + `)` + password)},
+	{"pass", lazy(`(?i)((?:--password|requirepass)` + nextWord + `|<password>)[^\s;&,"'\\${(<-][^\s;&"'\\<]*`)},
+	{"pass", lazy(`(?i)(password` + quote + `\]? ?[:=] ` + quote + `|password\\?":\\?")` + password)}, // a file
+	{"_secret", lazy(`(?i)(_secret` + quote + ` ?[:=] ?` + quote + `)` + password)},
+	{"bearer ", lazy(`(Bearer )` + password)},
+	{"mysql", lazy(`(\bmysql\w*[ "]` + sameLine + `-p)` + password)},
+	{"redis-cli", lazy(`(redis-cli[ "]` + sameLine + `-a` + nextWord + `)` + password)},
+	{"sshpass", lazy(`(sshpass` + nextWord + `-p` + nextWord + `)` + password)},
+	{"curl", lazy(`(curl[ "]` + sameLine + `(?:-u|--user)` + nextWord + `[^\s:"]+:)` + password)},
+}
 
 // These patterns decide which objects a Compose project has, or whether it is rejected. So a change of one of them is a
 // change of what a manifest does.
@@ -48,7 +77,7 @@ func lazy(pattern string) func() *regexp.Regexp {
 
 // IsSecret reports whether a setting is named like a password, a token or a key. A boolean is never secret.
 func IsSecret(name, value string) bool {
-	return secretName().MatchString(name) && !switchValue().MatchString(value)
+	return secretName().MatchString(name) && !publicKeyName().MatchString(name) && !switchValue().MatchString(value)
 }
 
 // MayBeSecret reports whether a name has any word that a secret's name may have. It is for values that are hidden
@@ -57,9 +86,15 @@ func MayBeSecret(name string) bool {
 	return secretName().MatchString(name) || doubtfulName().MatchString(name)
 }
 
-// Passwords hides the passwords in the URLs, connection strings and flags of a text, which may be JSON.
+// Passwords hides the passwords in the URLs, connection strings, commands and files of a text, which may be JSON.
 func Passwords(text string) string {
-	return embeddedPassword().ReplaceAllString(text, "$1$3$5"+Hidden+"$2$4")
+	lower := strings.ToLower(text)
+	for _, form := range embeddedPasswords {
+		if strings.Contains(lower, form.hint) {
+			text = form.pattern().ReplaceAllString(text, "${1}"+Hidden+"${2}")
+		}
+	}
+	return text
 }
 
 // Setting returns the value of a setting as it may be shown. name is "" if the value has none.

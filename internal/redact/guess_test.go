@@ -55,6 +55,18 @@ func TestP11SettingHidesPasswords(t *testing.T) {
 			t.Errorf("%s is shown as %s", value, got)
 		}
 	}
+	for _, value := range []string{
+		`["--password","X"]`, `["redis-server","--requirepass","X"]`, "mysqladmin ping -uroot -pX", `["mysql","-pX"]`,
+		"redis-cli -h cache -a X ping", "sshpass -p X ssh", "curl -s -u admin:X http://web", "redis://X@cache",
+		"jdbc:oracle:thin:scott/X@db", "AccountName=a;AccountKey=X", "https://a.org/?api_key=X&b=1",
+		"postgres://app:a/b#X@db", "user=app password='my X' host=db", `"db:\n  password: X\n"`,
+		`"{\"client_secret\": \"X\"}"`, `{"password":"X"}`, "<password>X</password>", "Authorization: Bearer X",
+		"mail['smtp_password'] = 'X'",
+	} {
+		if got := Passwords(value); strings.Contains(got, "X") || !strings.Contains(got, Hidden) {
+			t.Errorf("%s is shown as %s", value, got)
+		}
+	}
 	for name, value := range map[string]string{"KEYCLOAK_REALM": "shop", "passhostheader": "true", "PWA_NAME": "shop"} {
 		if got := Setting(name, value); got != value {
 			t.Errorf("%s=%s is shown as %s", name, value, got)
