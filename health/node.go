@@ -34,7 +34,7 @@ var nodeProblems = []nodeProblem{
 	{corev1.NodeNetworkUnavailable, corev1.ConditionTrue, "has no working Pod network", false},
 	{traffic.PortsInUse, corev1.ConditionTrue, "has port conflicts", false},
 	{hostport.RouterUnavailable, corev1.ConditionTrue, "does not serve HTTP", false},
-	{"EngineResponsive", corev1.ConditionFalse, "has a slow container engine", true},
+	{"EngineResponsive", corev1.ConditionFalse, "has a slow or stopped container engine", true},
 	{"ConntrackPressure", corev1.ConditionTrue, "has a nearly full conntrack table", true},
 	{object.DiskFilling, corev1.ConditionTrue, "has a disk that is filling up", true},
 }

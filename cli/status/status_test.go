@@ -217,7 +217,7 @@ func TestStatusOfANodeWhoseEngineIsDown(t *testing.T) {
 		Status:  corev1.ConditionFalse,
 		Message: "docker info: no response",
 	})
-	const why = "has a slow container engine: docker info: no response"
+	const why = "has a slow or stopped container engine: docker info: no response"
 	got := (&statusInput{nodes: []*corev1.Node{n}}).status(testNow).Nodes
 	if got.Ready != 1 || len(got.NotReady) != 1 || got.NotReady[0].Reason != why {
 		t.Errorf("nodes: %+v", got)
