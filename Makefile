@@ -9,7 +9,7 @@ TOOL := $(GO) tool -modfile=hack/tools/go.mod
 .PHONY: build install uninstall deb release publish test test-all integration e2e check lint vet-systems govulncheck bench fuzz mutate
 .PHONY: gate race e2e-gate chaos-gate chaos-all chaos-failpoints test-prerequisites lint-format lint-lines lint-vet
 .PHONY: lint-staticcheck integration-pure integration-commits integration-node integration-race stale current-engine
-.PHONY: e2e-data e2e-compose e2e-network e2e-rest e2e-manual installed-engine
+.PHONY: e2e-data e2e-compose e2e-network e2e-rest e2e-manual installed-engine integration-server
 .PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
@@ -69,7 +69,7 @@ gate: ## run what must pass before a change lands, as root; installs what it nee
 	else MAINSTAY_TEST_ENGINE=installed $(STAGES) -note '$(NO_CURRENT_ENGINE)' $(GATE); fi
 
 E2E_PARTS := e2e-data e2e-compose e2e-network e2e-rest e2e-manual upgrade-test
-INTEGRATION_PARTS := integration-pure integration-commits integration-node integration-race
+INTEGRATION_PARTS := integration-pure integration-commits integration-node integration-server integration-race
 PARTS ?= $(E2E_PARTS) installed-engine chaos-all $(INTEGRATION_PARTS) browser-test
 test-all: ## run the full test suite, as root; installs what it needs. PARTS="e2e-data chaos-all" runs only those
 	@$(STAGES) current-engine $(PARTS)
@@ -116,10 +116,12 @@ integration-commits:
 integration-node: test-prerequisites
 	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./node/docker ./node/...
 
-# The tests of server take longest, so they start first.
+integration-server: test-prerequisites
+	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./server
+
 integration-race: test-prerequisites
-	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./server $(NOT_PURE) \
-		$$($(GO) list -tags integration ./... | grep -vxF "$$($(GO) list $(PURE) $(E2E) ./node/...)")
+	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m $(NOT_PURE) \
+		$$($(GO) list -tags integration ./... | grep -vxF "$$($(GO) list $(PURE) $(E2E) ./node/... ./server)")
 
 e2e: $(E2E_PARTS) ## run the real binary on several hosts
 
