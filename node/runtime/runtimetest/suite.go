@@ -69,18 +69,23 @@ func Run(t *testing.T, s Subject) {
 		"only a higher generation lifts a seal":          testSealVolume,
 		"an outdated mount keeps recorded losses":        testRecordDataLosses,
 		"a provisioned volume is never created empty":    testProvisionedVolumeIsNotCreated,
-		"starts and commands wait for a thaw":            testFreeze,
 		"a record is kept until it is dropped":           testRecords,
 		"Events end with their context":                  testEventsStop,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			errTimeout := fmt.Errorf("the test took over %s", s.Timeout)
-			ctx, cancel := context.WithTimeoutCause(t.Context(), s.Timeout, errTimeout)
-			t.Cleanup(cancel)
-			check(&suite{T: t, Subject: s, ctx: ctx})
+			check(newSuite(t, s))
 		})
 	}
+	// This runs alone, because Reopen thaws all containers, as a restarted agent must.
+	t.Run("starts and commands wait for a thaw", func(t *testing.T) { testFreeze(newSuite(t, s)) })
+}
+
+func newSuite(t *testing.T, s Subject) *suite {
+	errTimeout := fmt.Errorf("the test took over %s", s.Timeout)
+	ctx, cancel := context.WithTimeoutCause(t.Context(), s.Timeout, errTimeout)
+	t.Cleanup(cancel)
+	return &suite{T: t, Subject: s, ctx: ctx}
 }
 
 // suite is one running test.
