@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -203,9 +204,19 @@ type engineSettings struct {
 	logDriver          string // the default log driver
 	hasContainerdStore bool   // images are in containerd's image store
 	hasSELinux         bool
+	addressPool        netip.Prefix // the first of default-address-pools; zero if there is none
 }
 
 // currentSettings returns the engine's settings, or the zero value if Info has not succeeded yet.
 func (e *engine) currentSettings() engineSettings {
 	return ptr.Deref(e.settings.Load(), engineSettings{})
+}
+
+func (e *engine) addressPool() netip.Prefix { return e.currentSettings().addressPool }
+
+func firstAddressPool(engine *system.Info) (pool netip.Prefix) {
+	if len(engine.DefaultAddressPools) > 0 {
+		pool, _ = netip.ParsePrefix(engine.DefaultAddressPools[0].Base) // the engine has checked it
+	}
+	return pool
 }

@@ -13,9 +13,10 @@ import (
 
 // podNetwork holds the network of the node's Pods. The network is replaced when the node gets another address range.
 type podNetwork struct {
-	cluster   string
-	isolation *podnet.Isolation
-	ipv6      *podnet.IPv6Switch
+	cluster    string
+	isolation  *podnet.Isolation
+	ipv6       *podnet.IPv6Switch
+	dockerPool func() netip.Prefix
 	serviceNames
 	// listed is the last result of Pods. It is nil if a sandbox or the network has been set up since.
 	listed   atomic.Pointer[[]runtime.Pod]
@@ -30,8 +31,9 @@ type podNetwork struct {
 }
 
 // newPodNetwork returns a network that cannot connect Pods yet.
-func newPodNetwork(config Config) (pn *podNetwork, err error) {
+func newPodNetwork(config Config, engine *engine) (pn *podNetwork, err error) {
 	pn = &podNetwork{cluster: config.Cluster, isolation: config.Isolation, ipv6: &podnet.IPv6Switch{}}
+	pn.dockerPool = engine.addressPool
 	pn.podnet, err = podnet.Open(podnet.Config{Cluster: pn.cluster, Isolation: pn.isolation, IPv6: pn.ipv6})
 	return pn, err
 }
@@ -89,6 +91,7 @@ func (pn *podNetwork) openNetwork(network runtime.Network) error {
 		ServiceCIDR: network.ServiceCIDR,
 		Isolation:   pn.isolation,
 		IPv6:        pn.ipv6,
+		DockerPool:  pn.dockerPool,
 	})
 	if err != nil {
 		return err

@@ -98,7 +98,7 @@ func New(config Config) (*Runtime, error) {
 	if err != nil {
 		return nil, err
 	}
-	network, err := newPodNetwork(config)
+	network, err := newPodNetwork(config, engine)
 	if err != nil {
 		return nil, err
 	}

@@ -71,6 +71,7 @@ func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 		logDriver:          engine.LoggingDriver,
 		hasContainerdStore: usesContainerdStore(&engine),
 		hasSELinux:         usesSELinux(&engine),
+		addressPool:        firstAddressPool(&engine),
 	})
 	for _, dir := range []string{sp.volumes.LocalDir(), sp.dataDir} { // LocalDir exists if there are volumes
 		if volumes, err := host.DiskAt(dir); err == nil && volumes.Space.Total >= 1<<30 {

@@ -102,15 +102,21 @@ func publishedFlows(ports []publishedPort, host []hostAddress, routeTo func(neti
 	return flows
 }
 
-// isClosedOnPurpose reports whether DOCKER-USER closes a published port.
+// isClosedOnPurpose reports whether DOCKER-USER, or its translation for Pods, closes a published port.
 func isClosedOnPurpose(table iptables.Table, f flow) bool {
-	return f.packet.PublishedPort != 0 && table.Trace(iptables.DockerUser, f.packet) != nil
+	if f.packet.PublishedPort == 0 {
+		return false
+	}
+	block := table.Trace(iptables.Forward, f.packet)
+	isTranslated := block != nil && slices.ContainsFunc(block.Chains, iptables.IsTranslated)
+	return isTranslated || table.Trace(iptables.DockerUser, f.packet) != nil
 }
 
 // composeBridge stands for the network of a Compose project, which is gone once the project runs as Pods.
 var composeBridge = hostAddress{"br-000000000000", netip.MustParseAddr("172.18.0.1")}
 
-// describeExposure returns a sentence about the published ports that DOCKER-USER would close if they were Docker's.
+// describeExposure returns a sentence about the published ports that DOCKER-USER would close on some network of Docker.
+// Such a rule may be meant for another container, so it only warns.
 func describeExposure(table iptables.Table, published []flow, host []hostAddress) []string {
 	var first *iptables.Block
 	var ports, commands []string

@@ -84,6 +84,13 @@ func TestP15PortThatEscapesRulesForDockerIsReported(t *testing.T) {
 	}
 }
 
+func TestPortThatATranslatedRuleClosesIsNoFinding(t *testing.T) {
+	rules := inUser + "-i eth0 -o br-+ -j DROP;-A FORWARD -j MAINSTAY-1-USER;-A MAINSTAY-1-USER -i eth0 -j DROP"
+	if got := publishedFindings(rules); got != "" {
+		t.Errorf("got %q, want no finding", got)
+	}
+}
+
 func TestRulesForOtherContainersExposeNothing(t *testing.T) {
 	for _, match := range []string{"-d 172.18.0.2/32", "-o docker0 -p tcp --dport 5432", "-i docker0"} {
 		if got := publishedFindings(inUser + match + " -j DROP"); got != "" {

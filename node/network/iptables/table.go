@@ -13,6 +13,8 @@ const (
 	Prerouting = "PREROUTING"
 	Docker     = "DOCKER"
 	DockerUser = "DOCKER-USER"
+	// ClusterPrefix begins the names of every cluster's chains.
+	ClusterPrefix = "MAINSTAY-"
 
 	Accept = "ACCEPT"
 	Drop   = "DROP"

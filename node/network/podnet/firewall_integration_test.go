@@ -57,12 +57,20 @@ func TestP18OwnersFirewallRulesComeFirst(t *testing.T) {
 	names := namesForCluster("lab")
 	old := "-I DOCKER-USER -o " + names.vethPrefix + `+ -m comment --comment "mainstay ` + names.gateway + `" -j ACCEPT`
 	cases := map[string][]string{
-		"later rule":          {inDockerUser},
-		"reload":              {"-F FORWARD", "-F DOCKER-USER", "-A FORWARD -j DOCKER-USER", inDockerUser},
-		"upgrade":             {"-D FORWARD -j " + names.forwardChain, inDockerUser, old, old},
-		"Docker comes last":   {"-D FORWARD -j DOCKER-USER", "-A FORWARD -j DOCKER-USER", inDockerUser},
-		"appended to FORWARD": {"-A FORWARD" + closePort},
-		"final REJECT":        {"-A FORWARD" + closePort, "-N end", "-A end -j REJECT", "-A FORWARD -j end"},
+		"later rule":            {inDockerUser},
+		"reload":                {"-F FORWARD", "-F DOCKER-USER", "-A FORWARD -j DOCKER-USER", inDockerUser},
+		"upgrade":               {"-D FORWARD -j " + names.forwardChain, inDockerUser, old, old},
+		"Docker comes last":     {"-D FORWARD -j DOCKER-USER", "-A FORWARD -j DOCKER-USER", inDockerUser},
+		"appended to FORWARD":   {"-A FORWARD" + closePort},
+		"final REJECT":          {"-A FORWARD" + closePort, "-N end", "-A end -j REJECT", "-A FORWARD -j end"},
+		"for Compose's bridges": {"-I DOCKER-USER -o br-+" + closePort, "-A FORWARD -i eth0 -j ACCEPT"},
+		"for Compose's addresses": {
+			"-N own",
+			"-A own -m conntrack --ctorigdstport 8081 -j ACCEPT",
+			"-A own -p tcp -j REJECT --reject-with tcp-reset",
+			"-I DOCKER-USER -d 172.16.0.0/12 -j own",
+			"-D FORWARD -j DOCKER-USER", "-A FORWARD -j DOCKER-USER",
+		},
 		"RETURN": {
 			"-I DOCKER-USER -p tcp -j REJECT --reject-with tcp-reset",
 			"-I DOCKER-USER -m conntrack --ctorigdstport 8081 -j RETURN",
@@ -80,7 +88,8 @@ func TestP18OwnersFirewallRulesComeFirst(t *testing.T) {
 				a.editFirewall(t, commands...)
 				wantOpen(t, l.sandbox, "10.9.1.1:8081")
 				wantClosed(t, l.sandbox, "10.9.1.1:8080")
-				again := planForwardRules(iptables.Parse(a.run(t, "iptables -S")), names, forwardRules(names))
+				chains := forwardChains{names: names, pool: iptables.DefaultPool}
+				again := chains.plan(iptables.Parse(a.run(t, "iptables -S")))
 				if len(again) > 0 {
 					t.Errorf("each sync runs %q", again)
 				}
@@ -89,6 +98,26 @@ func TestP18OwnersFirewallRulesComeFirst(t *testing.T) {
 					t.Errorf("the cleanup leaves:\n%s", left)
 				}
 			})
+		}
+	})
+}
+
+func TestPortOpensWhenTheRuleForComposesNetworksIsDeleted(t *testing.T) {
+	onBothBackends(t, func(t *testing.T) {
+		l := newLab(t)
+		a := l.host(t, 1)
+		a.dropForwarded(t)
+		web, _ := a.attachSandbox(t, "web", HostPort{HostPort: 8080, Port: 80})
+		neighbour, _ := a.attachSandbox(t, "neighbour")
+		serve(t, web.ns, ":80")
+		before := a.run(t, "iptables -S")
+		a.editFirewall(t, "-N own", "-A own -j REJECT", "-I DOCKER-USER -o br-+ -j own")
+		wantClosed(t, l.sandbox, "10.9.1.1:8080")
+		wantOpen(t, neighbour, "10.9.1.1:8080")
+		a.editFirewall(t, "-D DOCKER-USER 1", "-F own", "-X own")
+		wantOpen(t, l.sandbox, "10.9.1.1:8080")
+		if after := a.run(t, "iptables -S"); after != before {
+			t.Errorf("the rules are\n%s\nwant\n%s", after, before)
 		}
 	})
 }

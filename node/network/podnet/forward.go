@@ -3,6 +3,8 @@ package podnet
 import (
 	"context"
 	"fmt"
+	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -15,15 +17,20 @@ const serviceMark = "0x4000"
 // commentPrefix starts the comment of our rules in the chains of others.
 const commentPrefix = "mainstay "
 
-// ensureForwardRules exempts the cluster's traffic from the policy of FORWARD, which Docker sets to DROP. The rules of
-// the host's owner come first. See DESIGN.md.
-func ensureForwardRules(ctx context.Context, program iptables.Program, names hostNames, rules []string) error {
-	return editFilterTable(ctx, program, names, func(table iptables.Table) []string {
-		return planForwardRules(table, names, rules)
-	})
+// forwardChains describes the cluster's chains in the filter table.
+type forwardChains struct {
+	names hostNames
+	drops []string     // what is not from this node's Pods has to pass these rules
+	pool  netip.Prefix // see iptables.Translation
 }
 
-// removeForwardRules removes what ensureForwardRules added.
+// ensure exempts the cluster's traffic from the policy of FORWARD, which Docker sets to DROP. The rules of the host's
+// owner come first. See DESIGN.md.
+func (f forwardChains) ensure(ctx context.Context, program iptables.Program) error {
+	return editFilterTable(ctx, program, f.names, f.plan)
+}
+
+// removeForwardRules removes what forwardChains.ensure added.
 func removeForwardRules(ctx context.Context, program iptables.Program, names hostNames) error {
 	return editFilterTable(ctx, program, names, func(table iptables.Table) []string {
 		return planForwardCleanup(table, names)
@@ -43,28 +50,59 @@ func editFilterTable(
 	return nil
 }
 
-// planForwardRules returns the commands that put the cluster's chain in place. There are none while FORWARD does not
-// call DOCKER-USER: then Docker drops nothing, or the owner's rules would be skipped.
-func planForwardRules(table iptables.Table, names hostNames, rules []string) (commands []string) {
+// plan returns the commands that put the chains in place. There are none while FORWARD does not call DOCKER-USER: then
+// Docker drops nothing, or the owner's rules would be skipped.
+func (f forwardChains) plan(table iptables.Table) []string {
 	if table[iptables.Forward].Index(iptables.DockerUser) < 0 {
 		return nil
 	}
+	chains := f.translatedChains(table)
+	chains[f.names.forwardChain] = forwardRules(f.names, f.drops...)
+	return slices.Concat(
+		writeChains(table, chains),
+		placeJump(table, f.names),
+		f.placeTranslatedJump(table, chains),
+		deleteOtherChains(table, f.names, chains),
+		deleteOldRules(table, f.names),
+	)
+}
+
+// writeChains returns the commands that give chains their rules, unless they have them.
+func writeChains(table iptables.Table, chains map[string][]string) []string {
+	var declarations, additions []string
 	hasText := func(r iptables.Rule, text string) bool { return r.Text == text }
-	if !slices.EqualFunc(table[names.forwardChain].Rules, rules, hasText) {
-		commands = append(commands, ":"+names.forwardChain+" - [0:0]") // creates or empties it
-		for _, rule := range rules {
-			commands = append(commands, "-A "+names.forwardChain+" "+rule)
+	for _, name := range slices.Sorted(maps.Keys(chains)) {
+		if slices.EqualFunc(table[name].Rules, chains[name], hasText) {
+			continue
+		}
+		declarations = append(declarations, ":"+name+" - [0:0]") // creates or empties it
+		for _, rule := range chains[name] {
+			additions = append(additions, "-A "+name+" "+rule)
 		}
 	}
-	return slices.Concat(commands, placeJump(table, names), deleteOldRules(table, names))
+	return append(declarations, additions...)
+}
+
+// deleteOtherChains returns the commands that delete the cluster's chains, except those in keep.
+func deleteOtherChains(table iptables.Table, names hostNames, keep map[string][]string) []string {
+	var flushes, deletions []string // the chains call each other
+	for _, name := range slices.Sorted(maps.Keys(table)) {
+		if strings.HasPrefix(name, names.forwardChain) && keep[name] == nil {
+			flushes = append(flushes, "-F "+name)
+			deletions = append(deletions, "-X "+name)
+		}
+	}
+	return append(flushes, deletions...)
 }
 
 func planForwardCleanup(table iptables.Table, names hostNames) []string {
-	commands := append(deleteOldRules(table, names), deleteJumps(table, names)...)
-	if table.Has(names.forwardChain) {
-		commands = append(commands, "-F "+names.forwardChain, "-X "+names.forwardChain)
-	}
-	return commands
+	jumps := deleteRules(table, iptables.Forward, names.ownsJump)
+	return slices.Concat(deleteOldRules(table, names), jumps, deleteOtherChains(table, names, nil))
+}
+
+// ownsJump reports whether a rule calls one of this cluster's chains.
+func (names hostNames) ownsJump(r iptables.Rule) bool {
+	return strings.HasPrefix(r.Target, names.forwardChain)
 }
 
 // forwardRules returns the rules of the cluster's chain, as iptables lists them. Traffic that is not from this node's
@@ -98,7 +136,7 @@ func placeJump(table iptables.Table, names hostNames) []string {
 	isJump := func(r iptables.Rule) bool { return r.Target == names.forwardChain }
 	before := slices.DeleteFunc(slices.Clone(forward.Rules[:end]), isJump)
 	insert := fmt.Sprintf("-I %s %d -j %s", iptables.Forward, len(before)+1, names.forwardChain)
-	return append(deleteJumps(table, names), insert)
+	return append(deleteRules(table, iptables.Forward, isJump), insert)
 }
 
 // isDefault reports whether a rule acts as a policy: it drops whatever is left, or logs that as blocked.
@@ -114,11 +152,7 @@ func isDefault(table iptables.Table, r iptables.Rule) bool {
 }
 
 // isOwnersRule is false for the chains of all clusters, so that they do not compete for the last place.
-func isOwnersRule(r iptables.Rule) bool { return !strings.HasPrefix(r.Target, forwardChainPrefix) }
-
-func deleteJumps(table iptables.Table, names hostNames) []string {
-	return deleteRules(table, iptables.Forward, func(r iptables.Rule) bool { return r.Target == names.forwardChain })
-}
+func isOwnersRule(r iptables.Rule) bool { return !strings.HasPrefix(r.Target, iptables.ClusterPrefix) }
 
 // deleteOldRules deletes what earlier releases put above the owner's rules. A saved rule set can bring them back.
 func deleteOldRules(table iptables.Table, names hostNames) []string {

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strconv"
 
+	"github.com/mainstay-cluster/mainstay/node/network/iptables"
 	"github.com/mainstay-cluster/mainstay/node/network/nft"
 )
 
@@ -18,9 +19,6 @@ const vethPrefix = "mv"
 
 // wireGuardPrefix begins the name of every cluster's WireGuard device.
 const wireGuardPrefix = "mw-"
-
-// forwardChainPrefix begins the name of every cluster's chain in iptables.
-const forwardChainPrefix = "MAINSTAY-"
 
 // hostNames holds the names of a cluster's devices and tables on a host. They are derived from the cluster ID alone, so
 // that two clusters can share a host and a restarted agent finds its devices and tables again.
@@ -50,7 +48,7 @@ func namesForCluster(cluster string) hostNames {
 		vni:        max(1, int(number)), // 0 is the default metric, which other routes have
 
 		encryptionTable: nft.TableName(cluster, "wireguard"),
-		forwardChain:    forwardChainPrefix + digest(cluster, 8),
+		forwardChain:    iptables.ClusterPrefix + digest(cluster, 8),
 	}
 }
 

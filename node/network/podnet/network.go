@@ -20,6 +20,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/node/network/iptables"
 )
 
 // Config configures a Network.
@@ -35,6 +37,15 @@ type Config struct {
 	Isolation *Isolation
 	// IPv6 lets the Networks of one cluster share their setting. It may be nil.
 	IPv6 *IPv6Switch
+	// DockerPool returns the engine's first default-address-pool, or zero if it has none. It may be nil.
+	DockerPool func() netip.Prefix
+}
+
+func (c Config) dockerPool() netip.Prefix {
+	if c.DockerPool == nil {
+		return iptables.DefaultPool
+	}
+	return cmp.Or(c.DockerPool(), iptables.DefaultPool)
 }
 
 // Sandbox is a network namespace to connect.
@@ -232,7 +243,7 @@ func (n *Network) Sync(ctx context.Context, sandboxes []Sandbox) error {
 		err,
 		n.pool.learnServices(sandboxes),
 		n.peers.resyncPeers(ctx),
-		syncIPv4Rules(ctx, n.names),
+		syncIPv4Rules(ctx, n.names, n.config.dockerPool()),
 	)
 }
 

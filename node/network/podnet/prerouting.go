@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -16,22 +17,24 @@ const passedLabel = `--label "101"`
 
 // syncIPv4Rules puts the cluster's rules in iptables. If the owner's rules in the nat table let connections skip
 // Docker's published ports, they close ours too. See DESIGN.md.
-func syncIPv4Rules(ctx context.Context, names hostNames) error {
+func syncIPv4Rules(ctx context.Context, names hostNames, pool netip.Prefix) error {
+	chains := forwardChains{names: names, pool: pool}
 	nat, err := iptables.IPv4.ListNAT(ctx)
 	if err != nil {
 		return err
 	}
 	if !nat.MaySkipDocker() {
-		if err := ensureForwardRules(ctx, iptables.IPv4, names, forwardRules(names)); err != nil {
+		if err := chains.ensure(ctx, iptables.IPv4); err != nil {
 			return err // the chain may still ask for the label
 		}
 		return iptables.IPv4.ApplyNAT(ctx, deleteLabelRules(nat, names))
 	}
 	if err := iptables.IPv4.ApplyNAT(ctx, placeLabelRule(nat, names)); err != nil {
 		err = fmt.Errorf("published ports ignore the rules of the nat table: %w", err)
-		return errors.Join(err, ensureForwardRules(ctx, iptables.IPv4, names, forwardRules(names)))
+		return errors.Join(err, chains.ensure(ctx, iptables.IPv4))
 	}
-	return ensureForwardRules(ctx, iptables.IPv4, names, forwardRules(names, dropsWithoutLabel(names)...))
+	chains.drops = dropsWithoutLabel(names)
+	return chains.ensure(ctx, iptables.IPv4)
 }
 
 // removeIPv4Rules removes what syncIPv4Rules added.
