@@ -48,6 +48,7 @@ func (s *fixture) gitUser(t *testing.T, running *server, dir, role string) *gitU
 	}
 	return &gitUser{dir: dir, address: at.String(), env: append(os.Environ(),
 		"GIT_SSL_CAINFO="+filepath.Join(s.data, kubeconfig.CAFile),
+		"GIT_CONFIG_PARAMETERS='"+githost.ClientSetting+"'",
 		"GIT_TERMINAL_PROMPT=0", "GIT_CONFIG_GLOBAL=/dev/null",
 		"GIT_AUTHOR_NAME=Ada", "GIT_AUTHOR_EMAIL=ada@example.com",
 		"GIT_COMMITTER_NAME=Ada", "GIT_COMMITTER_EMAIL=ada@example.com")}

@@ -28,6 +28,10 @@ const Path = "/cluster.git/"
 // URL returns the address of the repository on a server at host:port.
 func URL(address string) string { return "https://" + address + strings.TrimSuffix(Path, "/") }
 
+// ClientSetting makes Git avoid HTTP/2. With libcurl 7.84 to 8.4, a push of over 1 MiB can hang or fail when flow
+// control delays its last bytes.
+const ClientSetting = "http.version=HTTP/1.1"
+
 // CloneCommand returns the command that clones the repository from a server at host:port. caFile is a file with the
 // CA's certificates; Git saves its path in the clone's configuration. The command also sets GIT_SSL_CAINFO, because an
 // existing value of that variable would override http.sslCAInfo.
@@ -36,7 +40,7 @@ func CloneCommand(caFile, address string) string {
 	if strings.Contains(url, "[") { // shells read the brackets of an IPv6 address as a pattern
 		url = "'" + url + "'"
 	}
-	return fmt.Sprintf("GIT_SSL_CAINFO=%[1]s git clone -c http.sslCAInfo=%[1]s %[2]s", caFile, url)
+	return fmt.Sprintf("GIT_SSL_CAINFO=%[1]s git clone -c http.sslCAInfo=%[1]s -c %s %s", caFile, ClientSetting, url)
 }
 
 // Config configures a Host. All fields are required except Branch.
