@@ -2,6 +2,7 @@ package podcontrol
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -76,13 +77,32 @@ func AwaitsImages(r state.Reader, pod *corev1.Pod) bool {
 	return ok && object.NodeReady(node) && Active(pod) && pod.Status.Phase == corev1.PodRunning
 }
 
-// PullError returns the node's pull errors, as " (reason)", if it could not pre-pull one of the images. Otherwise it
-// returns "".
+// PullError returns why the node could not pre-pull some of the images, as " (reason)", or "". It omits the errors of
+// other images, which may belong to other namespaces (P14).
 func PullError(node *corev1.Node, images ...string) string {
 	if !object.FailsToPull(node, images) {
 		return ""
 	}
-	return " (" + object.NodeCondition(node, object.PullCondition).Message + ")"
+	var errors []string
+	for _, failure := range listedFailures(object.NodeCondition(node, object.PullCondition).Message) {
+		if slices.ContainsFunc(images, func(image string) bool { return strings.HasPrefix(failure, image+": ") }) {
+			errors = append(errors, pullErrorPrefix+failure)
+		}
+	}
+	if len(errors) == 0 {
+		return " (the pull has failed)" // the node lists only its first errors
+	}
+	return " (" + strings.Join(errors, "; ") + ")"
+}
+
+// pullErrorPrefix begins each error in the message of a PullCondition, in agents of all versions.
+const pullErrorPrefix = "pull image "
+
+var omittedErrors = regexp.MustCompile(`; and \d+ more$`)
+
+// listedFailures splits the message of a PullCondition into texts of the form "IMAGE: ERROR".
+func listedFailures(message string) []string {
+	return strings.Split("; "+omittedErrors.ReplaceAllString(message, ""), "; "+pullErrorPrefix)
 }
 
 func hasImage(node *corev1.Node, image string) bool {

@@ -28,16 +28,19 @@ func TestImagesToPull(t *testing.T) {
 	}
 }
 
-func TestMissingImagesDoesNotBlameAnotherImagesFailure(t *testing.T) {
+func TestP14MissingImagesDoesNotQuoteAnotherImagesFailure(t *testing.T) {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
+	const errors = "pull image db:9: not found; pull image mail:1: denied; log in; and 1 more"
 	node.Status.Conditions = []corev1.NodeCondition{
-		{Type: object.PullCondition, Status: corev1.ConditionFalse, Message: "pull image db:9: not found"},
-		{Type: object.FailedPullsCondition, Status: corev1.ConditionTrue, Message: "db:9"},
+		{Type: object.PullCondition, Status: corev1.ConditionFalse, Message: errors},
+		{Type: object.FailedPullsCondition, Status: corev1.ConditionTrue, Message: "db:9,mail:1,shop:3"},
 	}
 	snap := statetest.New(t, node).View()
 	for image, want := range map[string]string{
-		"db:9":  "image db:9 is not yet on node n1 (pull image db:9: not found)",
-		"web:2": "image web:2 is not yet on node n1",
+		"db:9":   "image db:9 is not yet on node n1 (pull image db:9: not found)",
+		"mail:1": "image mail:1 is not yet on node n1 (pull image mail:1: denied; log in)",
+		"shop:3": "image shop:3 is not yet on node n1 (the pull has failed)",
+		"web:2":  "image web:2 is not yet on node n1",
 	} {
 		if got := MissingImages(snap, map[string]bool{"n1": true}, []string{image}); got != want {
 			t.Errorf("MissingImages(%s) = %q, want %q", image, got, want)
