@@ -44,6 +44,8 @@ var embeddedPasswords = []struct {
 	{"pass", lazy(`(?i)((?:--password|requirepass)` + nextWord + `|<password>)[^\s;&,"'\\${(<-][^\s;&"'\\<]*`)},
 	{"pass", lazy(`(?i)(password` + quote + `\]? ?[:=] ` + quote + `|password\\?":\\?")` + password)}, // a file
 	{"_secret", lazy(`(?i)(_secret` + quote + ` ?[:=] ?` + quote + `)` + password)},
+	{"hook", lazy(`(://hooks\.[^\s/"]+/\w+/|/api/webhooks/|/webhookb2/)[^\s"'\\${]+`)}, // the path is the credential
+	{"/bot", lazy(`(/bot\d+:)[\w-]+`)},
 	{"bearer ", lazy(`(Bearer )` + password)},
 	{"mysql", lazy(`(\bmysql\w*[ "]` + sameLine + `-p)` + password)},
 	{"redis-cli", lazy(`(redis-cli[ "]` + sameLine + `-a` + nextWord + `)` + password)},

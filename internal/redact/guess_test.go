@@ -61,7 +61,8 @@ func TestP11SettingHidesPasswords(t *testing.T) {
 		"jdbc:oracle:thin:scott/X@db", "AccountName=a;AccountKey=X", "https://a.org/?api_key=X&b=1",
 		"postgres://app:a/b#X@db", "user=app password='my X' host=db", `"db:\n  password: X\n"`,
 		`"{\"client_secret\": \"X\"}"`, `{"password":"X"}`, "<password>X</password>", "Authorization: Bearer X",
-		"mail['smtp_password'] = 'X'",
+		"mail['smtp_password'] = 'X'", "https://hooks.example.org/services/T1/B2/X",
+		"https://example.org/api/webhooks/1/X", "https://example.org/bot1:X/sendMessage",
 	} {
 		if got := Passwords(value); strings.Contains(got, "X") || !strings.Contains(got, Hidden) {
 			t.Errorf("%s is shown as %s", value, got)
