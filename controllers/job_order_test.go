@@ -1,6 +1,7 @@
 package controllers_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,6 +45,29 @@ func TestJobHoldsNewPodsWhileOldOnesServe(t *testing.T) {
 			r.mustHavePhase(object.RevisionConverged)
 		})
 	}
+}
+
+func TestUnreadableOrderHoldsWorkloadsUntilTheNextCommit(t *testing.T) {
+	r := newRepo(t, object.ClusterSpec{})
+	r.commit(releaseOf("Deployment", "migrate:1", "web:1")...)
+	r.mustHaveStarted("migrate:1")
+	statetest.Update(t, r.store, func(tx *state.Txn) {
+		for _, source := range slices.Collect(state.List[*object.Source](tx, "default")) {
+			if object.OrderRecord.Has(source) {
+				damaged := source.DeepCopy()
+				damaged.Annotations[object.OrderRecord.Key] = "{"
+				tx.Update(damaged)
+			}
+		}
+	})
+	r.run()
+	r.mustHaveStarted()
+	r.mustHavePhase(object.RevisionActive, "the record of its order is unreadable")
+
+	r.commit(releaseOf("Deployment", "migrate:1", "web:1")...)
+	r.mustHavePhase(object.RevisionActive, "waits for Job migrate to succeed")
+	r.exit("migrate:1", 0, "")
+	r.mustHaveStarted("web:1")
 }
 
 func TestProgressDeadlineStartsAfterJob(t *testing.T) {

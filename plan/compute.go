@@ -16,6 +16,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
+	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -114,6 +116,7 @@ func (c *planner) planObject(d *Desired, source *object.Source, live object.Obje
 		keys = ""
 	}
 	isRecorded := unchanged && source.Spec.Keys == keys && source.Annotations[encryptedAnnotation] == d.annotation()
+	isRecorded = isRecorded && hasReadable(object.OrderRecord, source)
 	if !isRecorded || source.Spec.Path != d.Path || source.Spec.Line != d.Line {
 		change.Source = sourceOf(d, key)
 		change.Source.Spec.Keys = keys
@@ -126,6 +129,8 @@ func (c *planner) planObject(d *Desired, source *object.Source, live object.Obje
 	case !hasSource && createdByController(live):
 		c.rejectNameConflict(d, metav1.GetControllerOf(live))
 		return
+	case isInventory(d.Kind) && !hasReadable(release.EventsRecord, live):
+		replaceInventory(d, &change)
 	case unchanged, live.GetDeletionTimestamp() != nil: // an object that is being deleted is recreated from its Source
 	case isInventory(d.Kind):
 		replaceInventory(d, &change)
@@ -340,4 +345,10 @@ func sourceOf(d *Desired, key state.Key) *object.Source {
 	}
 	setEncrypted(source, d.annotation())
 	return source
+}
+
+// hasReadable reports whether a record is missing or intact. Any commit writes a damaged one again (P16).
+func hasReadable[T any](r *record.Annotation[T], obj object.Object) bool {
+	_, err := r.Get(obj)
+	return err == nil
 }

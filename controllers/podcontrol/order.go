@@ -23,6 +23,9 @@ func HeldReason(r state.Reader, workload object.Object) string {
 // findWait returns why a workload is held, or nil.
 func findWait(r state.Reader, workload object.Object) *wait {
 	s := &waitSearch{Reader: r, waiter: tables.IDOf(workload)}
+	if tables.HasUnreadableOrder(r, s.waiter) && tables.IsDeclared(r, workload) {
+		return &wait{id: s.waiter, until: untilRecorded}
+	}
 	if why := s.inNamespace(workload); why != nil {
 		return why
 	}

@@ -29,10 +29,14 @@ const (
 	untilSucceeded
 	untilRunAgain    // it is a Job that has failed
 	untilNodesReport // it is the Inventory of a new release
+	untilRecorded    // its order is unreadable
 )
 
 // text words the wait of a workload in a namespace.
 func (w *wait) text(r state.Reader, namespace string) string {
+	if w.until == untilRecorded {
+		return "waits because the record of its order is unreadable: push a commit, which writes it again"
+	}
 	if w.until == untilNodesReport {
 		return "waits for the nodes to report whether " + w.application.Title() + " was installed before"
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -26,7 +27,10 @@ var (
 )
 
 func orderKeys(source *object.Source) (keys []string) {
-	order := source.Order()
+	order, err := object.OrderRecord.Get(source)
+	if err != nil {
+		return []string{unreadableKey(source.Namespace)}
+	}
 	for _, target := range order.Before {
 		keys = append(keys, source.Namespace+"/"+target)
 	}
@@ -34,6 +38,21 @@ func orderKeys(source *object.Source) (keys []string) {
 		keys = append(keys, source.Namespace)
 	}
 	return keys
+}
+
+func unreadableKey(namespace string) string { return namespace + "/unreadable" }
+
+// HasUnreadableOrder reports whether a record that may delay or skip a workload cannot be decoded.
+func HasUnreadableOrder(r state.Reader, id WorkloadID) bool {
+	for range state.ListBy(r, OrderedSources, unreadableKey(id.Key.Namespace)) {
+		return true
+	}
+	inventory := InventoryOf(r, id)
+	if inventory == nil {
+		return false
+	}
+	_, err := release.EventsRecord.Get(inventory)
+	return err != nil
 }
 
 // WorkloadID identifies a workload of any kind.
