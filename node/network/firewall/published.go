@@ -159,6 +159,25 @@ func missedRule(table iptables.Table, p iptables.Packet, host []hostAddress) *ip
 	return nil
 }
 
+// describeMissedExceptions returns a sentence about the first published port that DOCKER-USER closes to everybody,
+// although it admits some clients to Compose's networks.
+func describeMissedExceptions(table iptables.Table, published []flow) []string {
+	for _, f := range published {
+		p := f.packet
+		p.Source = netip.Addr{}
+		block := table.Trace(iptables.DockerUser, p)
+		p.Out, p.Destination = composeBridge.link, composeBridge.address
+		isClosedByName := table.HasExplicitVerdict(iptables.DockerUser, f.packet)
+		if block == nil || isClosedByName || table.Trace(iptables.DockerUser, p) != nil {
+			continue
+		}
+		const format = "the rule `%s` blocks %s at port %s, because its exceptions name only Docker's networks: " +
+			"repeat them with `-o mv+`"
+		return []string{fmt.Sprintf(format, block.Rule, f.text, f.port)}
+	}
+	return nil
+}
+
 // describeDiversions returns a sentence about the first published port that a rule of the nat table keeps visitors
 // from. That may be a mistake: under Docker, a port that such a rule skips is still served by a proxy.
 func describeDiversions(nat, filter iptables.Table, published []flow) []string {

@@ -28,6 +28,7 @@ func publishedFindings(rules string, natRules ...string) string {
 		";-A DOCKER-USER -j RETURN;-A FORWARD -o mv+ -j ACCEPT"
 	table := iptables.Parse(strings.ReplaceAll(rules, ";", "\n"))
 	found := slices.Concat(describeDrops(iptables.IPv4, table, flows), describeExposure(table, flows, host))
+	found = append(found, describeMissedExceptions(table, flows)...)
 	found = append(found, describeDiversions(iptables.Parse(strings.Join(natRules, "\n")), table, flows)...)
 	return strings.Join(found, "; ")
 }
@@ -58,6 +59,7 @@ func TestP15PortThatEscapesRulesForDockerIsReported(t *testing.T) {
 		"-o docker0",
 		"-o br-+",
 		"-d 172.16.0.0/12",
+		"-m iprange --dst-range 172.17.0.0-172.20.0.0",
 		"-d 192.168.9.0/24 -p tcp --tcp-flags FIN,SYN,RST,ACK SYN",
 	} {
 		rule := inUser + "-i eth0 " + networks + " -m conntrack --ctstate NEW -j DROP"
@@ -88,6 +90,21 @@ func TestPortThatATranslatedRuleClosesIsNoFinding(t *testing.T) {
 	rules := inUser + "-i eth0 -o br-+ -j DROP;-A FORWARD -j MAINSTAY-1-USER;-A MAINSTAY-1-USER -i eth0 -j DROP"
 	if got := publishedFindings(rules); got != "" {
 		t.Errorf("got %q, want no finding", got)
+	}
+}
+
+func TestP15ExceptionThatMissesPodsIsReported(t *testing.T) {
+	const exception = inUser + "-s 192.0.2.2/32 -o br-+ -j ACCEPT;"
+	want := "the rule `" + inUser + "-i eth0 -j DROP` blocks visitors of Pods at port 8080/tcp, " +
+		"because its exceptions name only Docker's networks: repeat them with `-o mv+`"
+	for exceptions, want := range map[string]string{
+		"":        "",
+		exception: want,
+		exception + strings.Replace(exception, "br-+", "mv+", 1): "",
+	} {
+		if got := publishedFindings(exceptions + inUser + "-i eth0 -j DROP"); got != want {
+			t.Errorf("%s:\ngot  %q\nwant %q", exceptions, got, want)
+		}
 	}
 }
 

@@ -40,6 +40,7 @@ func (p *prober) traceRules(ctx context.Context, all netip.Prefix) {
 	internal := served.podFlows(all, p.links.addresses[0], routeTo)
 	table := p.listRules(ctx, iptables.IPv4.List)
 	dropped := describeDrops(iptables.IPv4, table, slices.Concat(visitors, published, internal))
+	dropped = append(dropped, describeMissedExceptions(table, published)...)
 	exposed := describeExposure(table, published, host)
 	if len(published) > 0 {
 		dropped = append(dropped, describeDiversions(p.listRules(ctx, iptables.IPv4.ListNAT), table, published)...)

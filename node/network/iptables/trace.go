@@ -72,7 +72,7 @@ func (m Match) namesPort() bool {
 }
 
 func (m Match) namesDestination() bool {
-	return !m.Negated && (m.namesPort() || m.Option == "-d" || m.Option == "-o")
+	return !m.Negated && (m.namesPort() || slices.Contains([]string{"-d", "--dst-range", "-o"}, m.Option))
 }
 
 // outcome is what may happen to a packet in a chain. If it may neither pass nor return, block is set.
@@ -152,6 +152,8 @@ func (m Match) holdsFor(p Packet) (holds, isKnown bool) {
 		return matchAddress(m.Value, p.Source)
 	case "-d":
 		return matchAddress(m.Value, p.Destination)
+	case "--dst-range":
+		return inRange(m.Value, p.Destination), p.Destination.IsValid()
 	case "--dst-type":
 		return m.Value == "LOCAL", p.IsForHost
 	case "-p":
@@ -180,6 +182,14 @@ func matchLink(pattern, link string) (holds, isKnown bool) {
 func matchAddress(cidr string, address netip.Addr) (holds, isKnown bool) {
 	prefix, err := netip.ParsePrefix(cidr)
 	return prefix.Contains(address), err == nil && address.IsValid()
+}
+
+// inRange reads a range such as "10.0.0.5-10.0.0.9".
+func inRange(text string, address netip.Addr) bool {
+	from, to, _ := strings.Cut(text, "-")
+	first, _ := netip.ParseAddr(from)
+	last, _ := netip.ParseAddr(cmp.Or(to, from))
+	return first.Compare(address) <= 0 && address.Compare(last) <= 0
 }
 
 // hasPort reads a list such as "80,8000:8010".

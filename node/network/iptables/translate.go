@@ -119,7 +119,11 @@ func (t Translation) withoutNetwork(rule Rule) (Rule, bool) {
 		if m.Negated {
 			return rule, false
 		}
-		rule.Text = strings.TrimSpace(strings.Replace(rule.Text+" ", m.Option+" "+m.Value+" ", "", 1))
+		condition := m.Option + " " + m.Value + " "
+		if withModule := "-m iprange " + condition; strings.Contains(rule.Text, withModule) {
+			condition = withModule // it is the module's only option
+		}
+		rule.Text = strings.TrimSpace(strings.Replace(rule.Text+" ", condition, "", 1))
 	}
 	return rule, true
 }
@@ -132,6 +136,17 @@ func (t Translation) coversCompose(m Match) bool {
 	case "-d":
 		prefix, err := netip.ParsePrefix(m.Value)
 		return err == nil && prefix.Contains(t.Pool.Addr()) && prefix.Bits() <= t.Pool.Bits()
+	case "--dst-range":
+		return t.Pool.IsValid() && inRange(m.Value, t.Pool.Addr()) && inRange(m.Value, lastAddress(t.Pool))
 	}
 	return false
+}
+
+func lastAddress(prefix netip.Prefix) netip.Addr {
+	bytes := prefix.Addr().AsSlice()
+	for bit := prefix.Bits(); bit < prefix.Addr().BitLen(); bit++ {
+		bytes[bit/8] |= 0x80 >> (bit % 8)
+	}
+	last, _ := netip.AddrFromSlice(bytes)
+	return last
 }

@@ -11,6 +11,8 @@ func TestP18RulesForComposesNetworksAreTranslated(t *testing.T) {
 	for name, tc := range map[string]struct{ rules, want string }{
 		"bridges":      {"U -i eth0 -o br-+ -j DROP", "0 -i eth0 -j DROP"},
 		"pool":         {"U -d 172.16.0.0/12 -p tcp -j DROP;U -j RETURN", "0 -p tcp -j DROP"},
+		"range":        {"U -m iprange --dst-range 172.16.0.0-172.31.255.255 -j DROP", "0 -j DROP"},
+		"short range":  {"U -m iprange --dst-range 172.16.0.0-172.30.255.255 -j DROP", ""},
 		"exception":    {"U -s 192.0.2.2/32 -j RETURN;U -o br+ -j DROP", "0 -s 192.0.2.2/32 -j RETURN;0 -j DROP"},
 		"accepted":     {"U -o br-+ -p udp -j ACCEPT;U -o br-+ -j DROP", "0 -p udp -g M;0 -j DROP"},
 		"negated":      {"U ! -o br-+ -j RETURN;U -i eth0 -j DROP", "0 -i eth0 -j DROP"},
