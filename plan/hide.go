@@ -46,6 +46,7 @@ func hideSettings(node any) any {
 		for i, item := range node {
 			node[i] = hideSettings(item)
 		}
+		return hideArguments(node)
 	case map[string]any:
 		if name, _ := node["name"].(string); node["value"] != nil && redact.IsSecret(name, fmt.Sprint(node["value"])) {
 			node["value"] = redact.HiddenField
@@ -55,6 +56,21 @@ func hideSettings(node any) any {
 		}
 	}
 	return node
+}
+
+// hideArguments hides the passwords that only an earlier argument of a command identifies.
+func hideArguments(list []any) any {
+	if len(list) < 2 {
+		return list
+	}
+	if _, isText := list[0].(string); !isText {
+		return list
+	}
+	var hidden []any
+	if json.Unmarshal([]byte(redact.Passwords(string(marshal(list)))), &hidden) != nil {
+		return []any{redact.Hidden}
+	}
+	return hidden
 }
 
 // Hide returns a copy of an object without the values of its encrypted fields. Fields whose ciphertext is not the one

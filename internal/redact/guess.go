@@ -27,6 +27,8 @@ const (
 	password = `[^\s;&,"'\\${(-][^\s;&"'\\]*`
 	nextWord = `(?: +` + quote + `|", ?")` // of a command, or of a list of arguments
 	sameLine = `(?:[^\n\\]{0,200}?[ "])??` // what comes before a flag
+
+	secretFlag = `--(?:\w+[_.-])*(?:pass(?:w(?:or)?d|phrase)?|pwd|secret|token|credentials|(?:api|access)[_-]?key)`
 )
 
 // embeddedPasswords are the forms in which a text has a password. The first group comes before it, and the second after
@@ -40,15 +42,20 @@ var embeddedPasswords = []struct {
 	{"@", lazy(`(\w:)[^\s/${"][^\s"]*(@(?:tcp|unix)\()`)}, // Go's MySQL driver
 	{"@", lazy(`(oracle:\w+:\w+/)[^\s${"]+(@)`)},
 	{"='", lazy(`(?i)((?:password|pwd)=')[^'${][^'\n]*(')`)},
-	{"=", lazy(`(?i)((?:passw(?:or)?d|pwd|secret|token|(?:api|access|account)[_-]?key)=` + quote + `)` + password)},
-	{"pass", lazy(`(?i)((?:--password|requirepass)` + nextWord + `|<password>)[^\s;&,"'\\${(<-][^\s;&"'\\<]*`)},
+	{"=", lazy(`(?i)((?:passw(?:or)?d|pwd|secret|token|credentials|(?:api|access|account)[_-]?key)=` +
+		quote + `)` + password)},
+	{"--", lazy(`(?i)(` + secretFlag + nextWord + `)` + password)},
+	{"pass", lazy(`(?i)(requirepass` + nextWord + `|<password>)[^\s;&,"'\\${(<-][^\s;&"'\\<]*`)},
+	{" '", lazy(`(?i)((?:password|identified by) ')[^'${(][^'\n]*(')`)},                               // SQL
 	{"pass", lazy(`(?i)(password` + quote + `\]? ?[:=] ` + quote + `|password\\?":\\?")` + password)}, // a file
 	{"_secret", lazy(`(?i)(_secret` + quote + ` ?[:=] ?` + quote + `)` + password)},
 	{"hook", lazy(`(://hooks\.[^\s/"]+/\w+/|/api/webhooks/|/webhookb2/)[^\s"'\\${]+`)}, // the path is the credential
 	{"/bot", lazy(`(/bot\d+:)[\w-]+`)},
 	{"bearer ", lazy(`(Bearer )` + password)},
+	{"authorization: ", lazy(`(?i)(authorization: (?:basic|token) )` + password)},
+	{"sqlcmd", lazy(`(sqlcmd[ "]` + sameLine + `-P` + nextWord + `)` + password)},
 	{"mysql", lazy(`(\bmysql\w*[ "]` + sameLine + `-p)` + password)},
-	{"redis-cli", lazy(`(redis-cli[ "]` + sameLine + `-a` + nextWord + `)` + password)},
+	{"redis-cli", lazy(`(redis-cli[ "]` + sameLine + `-a(?:` + nextWord + `)?)` + password)},
 	{"sshpass", lazy(`(sshpass` + nextWord + `-p` + nextWord + `)` + password)},
 	{"curl", lazy(`(curl[ "]` + sameLine + `(?:-u|--user)` + nextWord + `[^\s:"]+:)` + password)},
 }

@@ -39,17 +39,18 @@ func TestP11SettingHidesPasswords(t *testing.T) {
 		}
 	}
 	for value, want := range map[string]string{
-		"postgres://app:sun@shine@db/app":         "postgres://app:(hidden)@db/app",
-		`["redis://:sunshine@cache","a@b"]`:       `["redis://:(hidden)@cache","a@b"]`,
-		"app:sunshine@tcp(db)/app":                "app:(hidden)@tcp(db)/app",
-		"Server=db;Password=sunshine;Pooling=on":  "Server=db;Password=(hidden);Pooling=on",
-		`"--token=sunshine\nnext"`:                `"--token=(hidden)\nnext"`,
-		`"password=\"sunshine\""`:                 `"password=\"(hidden)\""`,
-		"postgres://app:$(DB_PASSWORD)@db/app":    "",
-		"--password=${DB_PASSWORD}":               "",
-		"https://example.org:8443/shop/a@b":       "",
-		"app:1@sha256:abc":                        "",
-		"ssh://git@example.org:2222/team/app.git": "",
+		"postgres://app:sun@shine@db/app":          "postgres://app:(hidden)@db/app",
+		`["redis://:sunshine@cache","a@b"]`:        `["redis://:(hidden)@cache","a@b"]`,
+		"app:sunshine@tcp(db)/app":                 "app:(hidden)@tcp(db)/app",
+		"Server=db;Password=sunshine;Pooling=on":   "Server=db;Password=(hidden);Pooling=on",
+		`"--token=sunshine\nnext"`:                 `"--token=(hidden)\nnext"`,
+		`"password=\"sunshine\""`:                  `"password=\"(hidden)\""`,
+		"postgres://app:$(DB_PASSWORD)@db/app":     "",
+		"--password=${DB_PASSWORD}":                "",
+		"https://example.org:8443/shop/a@b":        "",
+		"run --password-file /run/db --bypass all": "",
+		"app:1@sha256:abc":                         "",
+		"ssh://git@example.org:2222/team/app.git":  "",
 	} {
 		if got := Setting("URL", value); got != cmp.Or(want, value) {
 			t.Errorf("%s is shown as %s", value, got)
@@ -62,6 +63,8 @@ func TestP11SettingHidesPasswords(t *testing.T) {
 		"postgres://app:a/b#X@db", "user=app password='my X' host=db", `"db:\n  password: X\n"`,
 		`"{\"client_secret\": \"X\"}"`, `{"password":"X"}`, "<password>X</password>", "Authorization: Bearer X",
 		"mail['smtp_password'] = 'X'", "https://hooks.example.org/services/T1/B2/X",
+		"login --auth-token X", "redis-cli --pass X", "redis-cli -aX ping", `["run","--http_credentials","admin:X"]`,
+		"Authorization: Basic X", "sqlcmd -U sa -P X", "CREATE USER a WITH PASSWORD 'X'", "jms:/q?a.credentials=X&b=1",
 		"https://example.org/api/webhooks/1/X", "https://example.org/bot1:X/sendMessage",
 	} {
 		if got := Passwords(value); strings.Contains(got, "X") || !strings.Contains(got, Hidden) {
