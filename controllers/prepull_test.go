@@ -161,7 +161,7 @@ func TestDeploymentReportsFailedPull(t *testing.T) {
 	old := s.uids()
 	s.changeTemplate("web", "app:broken")
 	s.finish()
-	s.reportImages(corev1.ConditionFalse, "app:broken: manifest unknown", "app:1")
+	s.reportImages(corev1.ConditionFalse, "pull image app:broken: manifest unknown", "app:1")
 	s.finish()
 	s.mustAllBeReady(old)
 	if got := s.condition("web", appsv1.DeploymentProgressing).Message; !strings.Contains(got, "manifest unknown") {
