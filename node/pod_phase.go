@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -181,7 +182,7 @@ func agentOwnsCondition(t corev1.PodConditionType) bool {
 	case corev1.PodScheduled, corev1.PodReadyToStartContainers, corev1.PodInitialized,
 		corev1.ContainersReady, corev1.PodReady, corev1.PodResizePending, corev1.PodResizeInProgress,
 		session.Modified, listening.Type, podspec.ExposedPortCondition, dockeropts.ServedByCompose,
-		podstatus.MoveRequested:
+		podstatus.MoveRequested, lasting.Written:
 		return true
 	default:
 		return false

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 )
 
 // syncStatus derives the Pod's status from the observed state, and reports it if it has changed.
-func (w *podWorker) syncStatus() {
+func (w *podWorker) syncStatus(ctx context.Context) {
 	o := w.observed
 	if o.anyAwaitsRelist() {
 		return // the next relist provides the instance's ID
@@ -25,6 +26,7 @@ func (w *podWorker) syncStatus() {
 	w.redactStatus(&s)
 	// The sockets are not redacted. A Secret may hold "0.0.0.0", and a gap in the list would give that away.
 	w.sockets.addToStatus(&s, w.desired.Pod, o)
+	w.writes.addToStatus(ctx, &s, w.desired, o)
 	w.recordStartDuration(&s)
 	snapshot := *w.desired.Pod
 	snapshot.Status = s

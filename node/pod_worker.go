@@ -85,6 +85,7 @@ type podWorker struct {
 	startRecorded bool          // the Pod's start time has been recorded in the metrics
 	probes        probeManager
 	sockets       socketWatcher
+	writes        writeWatcher
 
 	beforeDeletion *corev1.Pod // the Pod with its last status before its deletion began; nil if that is unknown
 }
@@ -105,6 +106,7 @@ func newPodWorker(deps *workerDeps, pod *corev1.Pod) *podWorker {
 		observed:          newObservedState(),
 		volumes:           podVolumes{workerDeps: deps},
 		sockets:           socketWatcher{rt: deps.rt},
+		writes:            writeWatcher{rt: deps.rt},
 	}
 	w.images = imagePuller{workerDeps: deps, ref: w.ref}
 	w.probes = probeManager{workerDeps: deps, publish: w.postProbeResult, running: map[string]runningProbes{}}
@@ -155,7 +157,7 @@ func (w *podWorker) run(ctx context.Context) {
 		w.processUpdates(time.Now())
 		w.probes.sync(ctx, w.desired, w.observed)
 		w.syncFiles(ctx)
-		w.syncStatus()
+		w.syncStatus(ctx)
 		a := action{Verb: idle}
 		if !busy && w.mayAct() {
 			a = w.chooseAction()

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -25,6 +26,32 @@ func DiskAt(path string) (runtime.Disk, error) {
 
 // statBlock is the unit in which stat counts the space that a file takes.
 const statBlock = 512
+
+// HasChangedSince reports whether a file at or below a path has been written, created or removed since a time. It
+// ignores changes of owner and mode, which entrypoints make on every start.
+func HasChangedSince(ctx context.Context, path string, since time.Time) (changed bool, err error) {
+	root, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return false, err
+	}
+	err = filepath.WalkDir(root, func(_ string, entry fs.DirEntry, err error) error {
+		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+		holdsData := info.IsDir() || info.Mode().IsRegular()
+		isDisk := info.Mode().Type() == fs.ModeDevice // its time does not show writes
+		if isDisk || holdsData && !info.ModTime().Before(since) {
+			changed = true
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return changed, err
+}
 
 // DirUsage measures the files in a directory, and returns the device that they are on. It counts hard-linked files
 // once, and stays on the directory's file system.

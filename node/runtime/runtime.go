@@ -99,6 +99,10 @@ type Runtime interface {
 	// DiskUse measures a Pod's disk usage. It is expensive.
 	DiskUse(ctx context.Context, p *corev1.Pod) (DiskUse, error)
 
+	// HasWritten reports whether a file has changed since the given time, in the claims and host paths that a stopped
+	// container could write to. It may look at every file.
+	HasWritten(ctx context.Context, uid types.UID, id string, since time.Time) (bool, error)
+
 	// Exec runs a command in a running container and returns its exit code and the first 10 KiB of its output. If ctx
 	// ends first, the command and all processes that it has started are killed.
 	Exec(ctx context.Context, id string, command []string) (exitCode int, output []byte, err error)

@@ -93,6 +93,20 @@ func (f *Fake) DiskUse(ctx context.Context, p *corev1.Pod) (runtime.DiskUse, err
 	return f.diskUse[p.UID], nil
 }
 
+// WriteToVolumes changes a file in every volume.
+func (f *Fake) WriteToVolumes() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.lastWrite = time.Now()
+}
+
+// HasWritten implements runtime.Runtime.
+func (f *Fake) HasWritten(_ context.Context, _ types.UID, _ string, since time.Time) (bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.lastWrite.Before(since), nil
+}
+
 // Kill terminates a container as if its process had exited with exitCode. Use 137 for SIGKILL.
 func (f *Fake) Kill(id string, exitCode int) {
 	f.mu.Lock()

@@ -60,6 +60,7 @@ type Fake struct {
 	volumes   map[string]corev1.PersistentVolume
 	records   map[types.UID]string
 	diskUse   map[types.UID]runtime.DiskUse
+	lastWrite time.Time                               // to any volume
 	images    map[string]bool                         // images on the node, by ref
 	pulled    map[string]runtime.UnusedImage          // images that were pulled, by ref
 	files     map[types.UID]map[string][]runtime.File // by volume

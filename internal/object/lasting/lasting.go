@@ -1,0 +1,61 @@
+// Package lasting says which data that outlives a Pod its containers can write to, and whether they have. Start at
+// Volumes.
+package lasting
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+)
+
+// Written is a condition of a Pod with such data. While none of its containers runs, it is False if they have changed
+// no file there, and True if they may have. While they run, it is Unknown if an image has VOLUMEs that are kept, which
+// the Pod's spec does not show. Otherwise it is absent.
+const Written corev1.PodConditionType = "mainstay.dev/VolumesWritten"
+
+// IsReported reports whether a Pod's status has the condition Written.
+func IsReported(s *corev1.PodStatus) bool {
+	return slices.ContainsFunc(s.Conditions, func(c corev1.PodCondition) bool { return c.Type == Written })
+}
+
+// Volumes returns the claims, host paths and shares that a container mounts writable, as "volume NAME" or a path.
+func Volumes(spec *corev1.PodSpec, c *corev1.Container) (names []string) {
+	for _, m := range c.VolumeMounts {
+		if name := writableName(spec, m.Name); name != "" && !m.ReadOnly {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// ImageVolumes returns the claim that keeps the VOLUMEs of a container's image, or "". The image may have none.
+func ImageVolumes(template *corev1.PodTemplateSpec, container string) string {
+	options, _ := dockeropts.ContainerOptionsOf(template.Annotations, container) // the loader has validated them
+	return writableName(&template.Spec, options.ImageVolumes)
+}
+
+func writableName(spec *corev1.PodSpec, volume string) string {
+	i := slices.IndexFunc(spec.Volumes, func(v corev1.Volume) bool { return v.Name == volume })
+	if i < 0 {
+		return ""
+	}
+	switch v := &spec.Volumes[i]; {
+	case v.PersistentVolumeClaim != nil && !v.PersistentVolumeClaim.ReadOnly:
+		return "volume " + v.PersistentVolumeClaim.ClaimName
+	case v.NFS != nil && !v.NFS.ReadOnly:
+		return v.NFS.Server + ":" + v.NFS.Path
+	case v.HostPath != nil && !isSpecialFile(v.HostPath):
+		return v.HostPath.Path
+	}
+	return ""
+}
+
+// isSpecialFile reports whether a host path is a socket or a character device, which hold no data.
+func isSpecialFile(h *corev1.HostPathVolumeSource) bool {
+	kind := ptr.Deref(h.Type, "")
+	return kind == corev1.HostPathSocket || kind == corev1.HostPathCharDev || strings.HasSuffix(h.Path, ".sock")
+}

@@ -1,0 +1,39 @@
+package docker
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/docker/docker/api/types/mount"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/node/host"
+	"github.com/mainstay-cluster/mainstay/node/volume"
+)
+
+// HasWritten implements runtime.Runtime.
+func (sp *statsProvider) HasWritten(ctx context.Context, uid types.UID, id string, since time.Time) (bool, error) {
+	podDir, err := sp.volumes.PodDir(string(uid))
+	if err != nil {
+		return false, err
+	}
+	c, err := sp.engine.inspect(ctx, id)
+	if err != nil {
+		return false, err
+	}
+	for _, m := range c.Mounts {
+		isPodsOwn := strings.HasPrefix(m.Source, podDir) && !strings.HasPrefix(m.Source, volume.SubPathsDir(podDir))
+		if !m.RW || m.Type == mount.TypeTmpfs || isPodsOwn {
+			continue
+		}
+		if m.Type != mount.TypeBind {
+			return false, fmt.Errorf("only the engine mounts the volume at %s", m.Destination)
+		}
+		if changed, err := host.HasChangedSince(ctx, m.Source, since); changed || err != nil {
+			return changed, err
+		}
+	}
+	return false, nil
+}

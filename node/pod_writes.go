@@ -1,0 +1,112 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+)
+
+const (
+	// writeCheckTimeout bounds how long a check delays a container's restart. Larger volumes count as written.
+	writeCheckTimeout = 2 * time.Second
+	// writeCheckAge is how long after its start a Pod is checked. By then, its commit has a verdict.
+	writeCheckAge = time.Hour
+)
+
+// writeWatcher finds out whether a Pod's containers have written to lasting data. A release that crashes without
+// writing can be rolled back. It belongs to the Pod's worker.
+type writeWatcher struct {
+	rt runtime.Runtime
+
+	since   time.Time // no container has run before
+	checked time.Time // the last exit at the time of the last check
+	written bool      // stays true
+}
+
+// addToStatus adds the condition lasting.Written, if the Pod needs it.
+func (ww *writeWatcher) addToStatus(ctx context.Context, s *corev1.PodStatus, d desiredState, o *observedState) {
+	writers, hasImageVolumes := lastingWriters(d.Pod, o)
+	for _, inst := range writers {
+		start := inst.Created
+		if inst.Attempt > 0 {
+			start = o.StartTime // the earlier instances may be gone
+		}
+		if ww.since.IsZero() || inst.Attempt == 0 && start.Before(ww.since) {
+			ww.since = start
+		}
+	}
+	c := corev1.PodCondition{Type: lasting.Written, Status: corev1.ConditionUnknown}
+	switch {
+	case len(writers) == 0 || d.terminating():
+		return
+	case !o.anyAlive():
+		c.Status = conditionStatus(ww.hasWritten(ctx, d.Pod.UID, writers, o))
+	case !hasImageVolumes:
+		return
+	}
+	c.LastTransitionTime = metav1.NewTime(o.Now.Truncate(time.Second))
+	before := findCondition(&o.LastStatus, c.Type)
+	if before.Status == c.Status && lasting.IsReported(&o.LastStatus) {
+		c = before
+	}
+	s.Conditions = append(s.Conditions, c)
+}
+
+// lastingWriters returns the newest instance of each container that can write to lasting data.
+func lastingWriters(pod *corev1.Pod, o *observedState) (writers []*containerInstance, hasImageVolumes bool) {
+	for c := range containers(pod) {
+		last := o.latest(c.Name)
+		if last == nil {
+			continue
+		}
+		keepsVolumes := len(last.VolumePaths) > 0 &&
+			lasting.ImageVolumes(&corev1.PodTemplateSpec{ObjectMeta: pod.ObjectMeta, Spec: pod.Spec}, c.Name) != ""
+		if keepsVolumes || len(lasting.Volumes(&pod.Spec, c)) > 0 {
+			writers = append(writers, last)
+		}
+		hasImageVolumes = hasImageVolumes || keepsVolumes
+	}
+	return writers, hasImageVolumes
+}
+
+// hasWritten checks the volumes once after each exit.
+func (ww *writeWatcher) hasWritten(
+	ctx context.Context, uid types.UID, writers []*containerInstance, o *observedState,
+) bool {
+	checked := ww.checked
+	for _, inst := range writers {
+		if ww.written || !inst.exitedAt().After(checked) {
+			continue
+		}
+		ww.written = o.Now.Sub(o.StartTime) > writeCheckAge || ww.check(ctx, uid, inst.ID)
+		if inst.exitedAt().After(ww.checked) {
+			ww.checked = inst.exitedAt()
+		}
+	}
+	return ww.written
+}
+
+// check returns true unless it has seen that nothing has changed. A system call on a hung mount cannot be interrupted,
+// so its goroutine is left behind. That happens at most once for a Pod.
+func (ww *writeWatcher) check(ctx context.Context, uid types.UID, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, writeCheckTimeout)
+	defer cancel()
+	result := make(chan bool, 1)
+	since := ww.since
+	go func() {
+		written, err := ww.rt.HasWritten(ctx, uid, id, since)
+		result <- written || err != nil
+	}()
+	select {
+	case written := <-result:
+		return written
+	case <-ctx.Done():
+		return true
+	}
+}
