@@ -105,6 +105,7 @@ func TestRemovedConfigStaysForHeldWorkload(t *testing.T) {
 				t.Error("the revert must adopt c-1, delete c-2 and keep the Pod")
 			}
 
+			r.exit("migrate:1", 0, "")
 			r.commit(files("3")...)
 			r.mustRetain("c-1")
 			r.exit("migrate:3", 0, "")

@@ -232,7 +232,7 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 	}
 	if len(result.problems) == 0 {
 		p.SetIntent(tx, c.intent)
-		c.notes = append(p.KeepNotes(), c.notes...)
+		c.notes = append(p.IntentNotes(), c.notes...)
 		result.problems = f.requestTransfers(tx, &c, &p)
 	}
 	result.transfers = p.TransferTrailers()

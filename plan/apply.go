@@ -36,6 +36,7 @@ func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	retained := retentionCache{}
 	releases.BeforeCommit(tx, cmp.Or[state.Reader](p.progress, tx))
 	p.stopInOrder(tx, now)
+	p.stopRuns(tx, now)
 	p.recordDockerNames(tx)
 	for i := range p.Changes {
 		change := &p.Changes[i]

@@ -153,6 +153,11 @@ func (p *Plan) indexChanges(r state.Reader) *changeIndex {
 			x.objects[objectID{"secrets", state.Key{Namespace: e.Namespace, Name: e.TargetName()}}] = true
 		}
 	}
+	for _, transfer := range p.transfers {
+		if !transfer.accepts {
+			x.objects[objectID{"persistentvolumeclaims", transfer.claim}] = true
+		}
+	}
 	return x
 }
 

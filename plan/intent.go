@@ -25,6 +25,8 @@ type Intent struct {
 	OtherRenames []string `json:"otherRenames,omitempty"`
 	// Keeps are the values of the KeepVolume trailers.
 	Keeps []string `json:"keeps,omitempty"`
+	// Stops are the values of the StopJob trailers.
+	Stops []string `json:"stops,omitempty"`
 	// Reverted are the hashes of the commits that are reverted. They may be abbreviated.
 	Reverted []string `json:"reverted,omitempty"`
 	// RevertsActive means that the commit does nothing but revert the active one.
@@ -39,6 +41,7 @@ func (p *Plan) SetIntent(r state.Reader, in Intent) {
 		claims = append(claims, parseClaim(name))
 	}
 	p.kept = volumes.Keepable(r, claims, in.Reverted)
+	p.findStoppedRuns(r)
 }
 
 // Intent returns what SetIntent has added.
@@ -58,8 +61,15 @@ func (p *Plan) KeptClaims() (claims []string) {
 	return slices.Compact(claims)
 }
 
-// KeepNotes returns a note for each KeepVolume trailer that has no effect.
-func (p *Plan) KeepNotes() (notes []object.Problem) {
+// IntentNotes returns a note for each KeepVolume and StopJob trailer that has no effect.
+func (p *Plan) IntentNotes() (notes []object.Problem) {
+	for _, name := range p.intent.Stops {
+		if len(p.stopped[name]) == 0 {
+			line := trailer.Mention{Key: trailer.StopJob, Value: name}
+			notes = append(notes, NoEffect(line, "no replaced run of that Job is active: "+
+				"to end the current one, also run `mainstay restart`"))
+		}
+	}
 	kept := p.KeptClaims()
 	for _, name := range p.intent.Keeps {
 		if !slices.Contains(kept, parseClaim(name).String()) {

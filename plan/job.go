@@ -1,10 +1,17 @@
 package plan
 
 import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // RunsAgain reports whether the change makes a Job run again.
@@ -24,6 +31,7 @@ func (c *planner) planJob(d *Desired, change *Change) bool {
 		return change.Before == nil // deleted after it finished; controllers/declared decides whether it is recreated
 	}
 	change.Action, change.isNewRun = Replace, true
+	change.awaitsRun = isActive(change.Before)
 	name := object.JobResultName(change.Key.Name, change.Source.Run())
 	_, ran := state.Get[*object.JobResult](c.reader, state.Key{Namespace: change.Key.Namespace, Name: name})
 	if ran || c.willSkip(change.Key) {
@@ -40,6 +48,7 @@ func (c *planner) rerunJob(d *Desired, change *Change) {
 		return
 	}
 	change.Action, change.isNewRun = Replace, true
+	change.awaitsRun = isActive(change.Before)
 	change.desired, change.Source = d, sourceOf(d, change.Key)
 	change.After = setRun(change, d, configChangesOf(change.Before)+1)
 	change.Before = c.previousJob(change)
@@ -70,8 +79,43 @@ func configChangesOf(live object.Object) int {
 	return 0
 }
 
-// replaceJob deletes a Job, if it still exists, and creates its successor. The Job controller starts no Pod of the
-// successor while a Pod of the old Job is running.
+// isActive reports whether a Job, which may be nil, has unfinished Pods.
+func isActive(live object.Object) bool {
+	job, ok := live.(*batchv1.Job)
+	return ok && job.Status.Active > 0
+}
+
+// findStoppedRuns finds the Pods that the StopJob trailers end. Those of the declared run stay, so that reading a
+// commit again after a rebuild does no harm.
+func (p *Plan) findStoppedRuns(r state.Reader) {
+	p.stopped = map[string][]*corev1.Pod{}
+	for _, name := range p.intent.Stops {
+		var key state.Key
+		key.Namespace, key.Name, _ = strings.Cut(name, "/")
+		source := tables.JobSource(r, key)
+		for i := range p.Changes {
+			if c := &p.Changes[i]; c.isNewRun && c.Key == key {
+				source, c.awaitsRun = c.Source, false
+			}
+		}
+		for pod := range state.ListBy(r, tables.UnfinishedJobPods, name) {
+			if source != nil && pod.Labels[object.JobHashLabel] != source.Run() {
+				p.stopped[name] = append(p.stopped[name], pod)
+			}
+		}
+	}
+}
+
+func (p *Plan) stopRuns(tx *state.Txn, now time.Time) {
+	for _, name := range slices.Sorted(maps.Keys(p.stopped)) {
+		for _, pod := range p.stopped[name] {
+			deleteObject(tx, pod, now)
+		}
+	}
+}
+
+// replaceJob deletes a Job, if it still exists, and creates its successor. The running Pods of the old Job finish, and
+// the successor waits for them; see podcontrol.MustFinish.
 func replaceJob(tx *state.Txn, successor object.Object) {
 	if old, exists := state.Get[*batchv1.Job](tx, state.KeyOf(successor)); exists {
 		tx.Delete(old)

@@ -78,6 +78,7 @@ type Change struct {
 	Undeclared bool           // the repository no longer declares the object, so OldSource is deleted
 
 	isNewRun      bool     // a Job is deleted and created again; Before is its previous declaration
+	awaitsRun     bool     // the Job that it replaces is still running
 	mayBeRejected bool     // the change is invalid if the values behind its placeholders have changed
 	desired       *Desired // nil if the object's own declaration does not cause the change
 }
@@ -92,6 +93,7 @@ type Plan struct {
 	transfers []transferRequest // see RequestTransfers
 	intent    Intent
 	kept      []*corev1.PersistentVolume // the volumes whose deletion is cancelled
+	stopped   map[string][]*corev1.Pod   // by the value of their StopJob trailer
 	progress  state.Reader               // see UseProgressOf; nil for the state that the plan is applied to
 }
 

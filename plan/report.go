@@ -51,6 +51,7 @@ func describeChange(c *Change, projects Projects) ObjectChange {
 		IsEncrypted: root.isEncrypted(),
 	})
 	out.Placeholders, out.MayBeRejected = c.desired != nil && c.desired.hasPlaceholders, c.mayBeRejected
+	out.AwaitsRun = c.awaitsRun && c.Action == Replace
 	out.Privileges = c.privileges(&out)
 	return out
 }
@@ -123,6 +124,8 @@ type ObjectChange struct {
 	Retained bool `json:"retained,omitempty"`
 	// Skipped is set for a hook that does not run, such as an install hook in an upgrade.
 	Skipped bool `json:"skipped,omitempty"`
+	// AwaitsRun is set for a Job that runs again only when its current run has finished.
+	AwaitsRun bool `json:"awaitsRun,omitempty"`
 	// StartsJobs names the Jobs that a CronJob starts for new requests of manual runs.
 	StartsJobs []string `json:"startsJobs,omitempty"`
 	// Placeholders is set if the plan lacks the real values of encrypted fields, and assumes that they change.
@@ -154,6 +157,8 @@ func (c *ObjectChange) Remark() string {
 	switch {
 	case c.Skipped:
 		return "does not run now"
+	case c.AwaitsRun:
+		return "runs again when its current run has finished"
 	case c.Retained:
 		return "retained while Pods need it"
 	case len(c.Restarted) > 0:

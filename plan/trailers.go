@@ -15,7 +15,7 @@ var confirmationKeys = []string{
 
 // Mentions returns everything in a text that looks like one of Mainstay's trailers.
 func Mentions(text string) []trailer.Mention {
-	keys := slices.Concat([]string{DeleteVolume, trailer.KeepVolume}, transferKeys, confirmationKeys)
+	keys := slices.Concat([]string{DeleteVolume, trailer.KeepVolume, trailer.StopJob}, transferKeys, confirmationKeys)
 	return trailer.Mentions(keys, text)
 }
 
@@ -27,7 +27,8 @@ func AffectsData(m trailer.Mention) bool {
 // Destroys reports whether a trailer does harm in a cluster that it is not meant for. ReplaceHistory and
 // ReplaceClusterKey do not, because their values identify what they replace.
 func Destroys(m trailer.Mention) bool {
-	return AffectsData(m) || m.Key == DeleteObjects || m.Key == ChangePassword || m.Key == ReplaceMounts
+	keys := []string{DeleteObjects, ChangePassword, ReplaceMounts, trailer.StopJob}
+	return AffectsData(m) || slices.Contains(keys, m.Key)
 }
 
 // MessageNotes returns a note for each line of a commit message that looks like a trailer, but is not read as one.

@@ -57,11 +57,17 @@ func deleteOrphans(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, er
 		if tx.Writes() >= burst {
 			return engine.Soon, nil
 		}
-		if !willBeAdopted(tx, pod) && !standsInForDeployment(tx, pod) {
+		if !willBeAdopted(tx, pod) && !standsInForDeployment(tx, pod) && !isNeededRun(tx, pod) {
 			podcontrol.Delete(tx, pod, now)
 		}
 	}
 	return 0, nil
+}
+
+// isNeededRun reports whether the Pod of a replaced Job is still at work, or proves that its work is done.
+func isNeededRun(r state.Reader, pod *corev1.Pod) bool {
+	hasSucceeded := pod.Status.Phase == corev1.PodSucceeded
+	return podcontrol.MustFinish(r, pod) || hasSucceeded && podcontrol.IsRolledBackRun(r, pod)
 }
 
 // allObserved reports whether all workloads have been reconciled since they last changed.

@@ -38,6 +38,10 @@ func podGC() engine.Controller {
 			case !ok:
 			case awaitsJobTracking(pod) && tables.AllOwnersDeleted(tx, pod):
 				tx.Delete(pod)
+			case tables.AllOwnersDeleted(tx, pod) && podcontrol.MustFinish(tx, pod):
+				orphan := pod.DeepCopy()
+				orphan.OwnerReferences, orphan.Finalizers = nil, nil
+				tx.Update(orphan) // orphanGC deletes it when it has finished
 			case tables.AllOwnersDeleted(tx, pod) || terminatingOnDeletedNode(tx, pod):
 				podcontrol.Delete(tx, pod, now)
 			}

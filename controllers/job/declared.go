@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/release"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -101,9 +102,15 @@ func (r *jobSync) syncHeldCondition() bool {
 
 func (r *jobSync) heldReason() string {
 	for pod := range state.ListBy(r.tx, tables.UnfinishedJobPods, state.KeyOf(r.job).String()) {
-		if !metav1.IsControlledBy(pod, r.job) {
+		if metav1.IsControlledBy(pod, r.job) {
+			continue
+		}
+		if !podcontrol.MustFinish(r.tx, pod) {
 			return fmt.Sprintf("waits for %s of its previous run to stop", wording.Short(pod))
 		}
+		stop := trailer.For(tables.Cluster(r.tx)).Line(trailer.StopJob, state.KeyOf(r.job))
+		const format = "waits for %s of its previous run to finish: if that hangs, push a commit with the line `%s`"
+		return fmt.Sprintf(format, wording.Short(pod), stop)
 	}
 	if nodes := podcontrol.UnreportedNodes(r.tx, r.job); len(nodes) > 0 {
 		r.requeueAt(r.now.Add(podcontrol.NodePollInterval))

@@ -1,11 +1,15 @@
 package podcontrol
 
 import (
+	"slices"
+
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // JobOf returns the Job that adopts a Pod without a controller. Jobs also adopt finished Pods, because these prove that
@@ -29,4 +33,37 @@ func CronJobOf(r state.Reader, pod *corev1.Pod) (*batchv1.CronJob, bool) {
 		return nil, false
 	}
 	return state.Get[*batchv1.CronJob](r, state.Key{Namespace: pod.Namespace, Name: name})
+}
+
+// MustFinish reports whether a Pod runs on although a commit or a rollback has replaced its Job (P18). It may be
+// halfway through a migration. It stops if it crashes, because no Job counts its retries any more.
+func MustFinish(r state.Reader, pod *corev1.Pod) bool {
+	if !object.IsJobPod(pod) || !Active(pod) || !HasBegun(pod) {
+		return false
+	}
+	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		if podproblem.IsCrashing(&c) {
+			return false
+		}
+	}
+	job := state.Key{Namespace: pod.Namespace, Name: pod.Annotations[object.JobAnnotation]}
+	return tables.JobSource(r, job) != nil || IsRolledBackRun(r, pod)
+}
+
+// IsRolledBackRun reports whether a Pod without a Job belongs to a commit that has been rolled back. The next commit
+// will probably declare the same Job, which then adopts the Pod.
+func IsRolledBackRun(r state.Reader, pod *corev1.Pod) bool {
+	_, wasDeclared := pod.Annotations[tables.SecretsAnnotation]
+	cluster := tables.Cluster(r)
+	if !wasDeclared || cluster == nil {
+		return false
+	}
+	active, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
+	return ok && active.Status.Fallback == active.Name
+}
+
+// HasBegun reports whether a Job's Pod has started its work, which may be in an init container.
+func HasBegun(pod *corev1.Pod) bool {
+	isRunning := func(c corev1.ContainerStatus) bool { return c.State.Running != nil }
+	return pod.Status.Phase == corev1.PodRunning || slices.ContainsFunc(pod.Status.InitContainerStatuses, isRunning)
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -27,6 +28,16 @@ func Delete(tx *state.Txn, pod *corev1.Pod, now time.Time) {
 	if pod.DeletionTimestamp == nil {
 		tx.Update(podstatus.MarkTerminating(pod, now))
 	}
+}
+
+// DrainingPod returns a Pod of a workload that is stopping within its grace period, or nil.
+func DrainingPod(r state.Reader, workload object.Object, now time.Time) *corev1.Pod {
+	for pod := range tables.PodsOf(r, workload) {
+		if end := pod.DeletionTimestamp; end != nil && now.Before(end.Time) && !podstatus.PodFinished(pod) {
+			return pod
+		}
+	}
+	return nil
 }
 
 // Active reports whether the Pod is neither terminating nor finished.

@@ -69,6 +69,7 @@ func Read(c Commit, t Target) Reading {
 	r.directories = sync.OnceValue(func() []trailer.Scope { return otherDirectories(c.Objects, c.Tree, t.Cluster) })
 	r.isPromoted = sync.OnceValue(func() bool { return r.wasHeldForScope() || c.isOnOtherBranch(t.Cluster.Branch) })
 	r.readTrailers()
+	r.Stops = trailer.Values(trailer.StopJob, r.Message)
 	active := t.revision(func(rev *object.Revision) bool { return rev.Name == t.Active })
 	if active != nil && active.Spec.Commit != c.Hash.String() {
 		r.readReverts(active)

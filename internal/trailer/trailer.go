@@ -16,6 +16,7 @@ const (
 	KeepVolume        = "Keep-Volume"
 	RestoreVolume     = "Restore-Volume"
 	AcceptDataLoss    = "Accept-Data-Loss"
+	StopJob           = "Stop-Job"
 )
 
 var (

@@ -76,7 +76,7 @@ func Run(
 	report.Counts, report.Objects = p.Counts, plan.Describe(p)
 	report.Charts = plan.ChartChanges(p)
 	report.Held = plan.HoldOf(&p, snap, commit.Unrelated)
-	report.Scope, report.Notes = p.Scope(snap), p.KeepNotes()
+	report.Scope, report.Notes = p.Scope(snap), p.IntentNotes()
 	report.KeptClaims = p.KeptClaims()
 	report.PendingDeletions = pendingDeletions(snap, &p)
 	if p.Empty() {
