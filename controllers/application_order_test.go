@@ -134,10 +134,10 @@ func TestRebuildAdoptsPodsAlthoughDependencyIsDown(t *testing.T) {
 
 func TestRollbackWaitsForNoDependency(t *testing.T) {
 	r := newRepo(t, object.ClusterSpec{RollbackOnFailure: new(true)})
-	r.commit(dependentApps("StatefulSet", "broken:1", "web:1")...)
+	r.commit(dependentApps("Deployment", "broken:1", "web:1")...)
 	r.setReady("broken:1", corev1.ConditionTrue)
 	r.mustHavePhase(object.RevisionConverged)
-	failing := append(dependentApps("StatefulSet", "db:2", "web:2"), jobManifest("seed", "seed:1", "", ""))
+	failing := append(dependentApps("Deployment", "db:2", "web:2"), jobManifest("seed", "seed:1", "", ""))
 	r.commit(failing...)
 	r.mustHaveStarted("broken:1", "db:2", "seed:1", "web:1", "web:2")
 	r.exit("seed:1", 1, "")

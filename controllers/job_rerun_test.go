@@ -126,7 +126,7 @@ func TestJobHoldKeepsOldPodsAfterRebuild(t *testing.T) {
 	}
 }
 
-func TestJobWaitsForPreviousRunToStop(t *testing.T) {
+func TestP18RunningJobFinishesBeforeItsSuccessorStarts(t *testing.T) {
 	for _, rebuild := range []bool{false, true} {
 		r := newRepo(t, object.ClusterSpec{})
 		r.commit(jobManifest("once", "once:1", "", ""))
@@ -135,14 +135,74 @@ func TestJobWaitsForPreviousRunToStop(t *testing.T) {
 		if rebuild {
 			r = r.rebuilt()
 		}
-		r.frozen = true
 		r.commit(jobManifest("once", "once:2", "", ""))
+		r.commit(jobManifest("once", "once:3", "", ""))
+		r.advanceClock(time.Hour)
 		r.mustHaveStarted()
-		r.mustHavePhase(object.RevisionActive, "waits for Pod "+old+" of its previous run to stop")
-		r.frozen = false
-		r.run()
-		r.mustHaveStarted("once:2")
+		r.mustHavePhase(object.RevisionActive, "waits for Pod "+old+" of its previous run to finish")
+		r.exit("once:1", 0, "")
+		r.mustHaveStarted("once:3")
+		if n := state.Len[*corev1.Pod](r.store.View()); n != 1 {
+			t.Errorf("%d Pods, want only that of the new run", n)
+		}
 	}
+}
+
+func TestP16CommitEndsAReplacedRunThatHangs(t *testing.T) {
+	r := newRepo(t, object.ClusterSpec{})
+	r.commit(jobManifest("once", "once:1", "", ""))
+	r.mustHaveStarted("once:1")
+	r.commit(jobManifest("once", "once:2", "", ""))
+	r.mustHavePhase(object.RevisionActive, "`Stop-Job: default/once (cluster c)`")
+	for range 2 { // the second commit leaves the declared run alone
+		r.intent.Stops = []string{"default/once"}
+		r.commit(jobManifest("once", "once:2", "", ""))
+		r.running("once:2")
+	}
+	r.mustHaveStarted("once:2")
+}
+
+func TestReplacedRunStopsIfItCrashesOrIsRemoved(t *testing.T) {
+	for name, end := range map[string]func(*repo){
+		"crashes": func(r *repo) { r.crashAgain("once:1") },
+		"removed": func(r *repo) { r.commit(webManifest("Deployment", "web:1", "")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRepo(t, object.ClusterSpec{})
+			r.commit(jobManifest("once", "once:1", "", ""))
+			old := state.KeyOf(r.running("once:1"))
+			r.commit(jobManifest("once", "once:2", "", ""))
+			end(r)
+			if _, exists := state.Get[*corev1.Pod](r.store.View(), old); exists {
+				t.Error("the Pod of the old run still exists")
+			}
+		})
+	}
+}
+
+func TestP18RunningJobOutlivesARollbackAndIsNotRepeated(t *testing.T) {
+	r := newRepo(t, object.ClusterSpec{RollbackOnFailure: new(true)})
+	r.commit(webManifest("Deployment", "web:1", ""))
+	migration := jobManifest("migrate", "migrate:1", "", "")
+	r.commit(migration, webManifest("Deployment", "broken:1", ""))
+	r.advanceClock(time.Hour)
+	r.mustHaveReturnedTo("r1")
+	r.exit("migrate:1", 0, "")
+	r.mustHaveStarted("broken:1", "migrate:1", "web:1")
+	r.commit(migration, webManifest("Deployment", "web:2", ""))
+	r.mustHaveStarted("web:2")
+	r.mustHavePhase(object.RevisionConverged)
+}
+
+func TestJobThatCannotStartHasADeadline(t *testing.T) {
+	r := newRepo(t, object.ClusterSpec{RollbackOnFailure: new(true)})
+	r.commit(webManifest("Deployment", "web:1", ""))
+	r.commit(releaseOf("Deployment", "missing:1", "web:2")...)
+	r.advanceClock(object.ProgressDeadline - time.Minute)
+	r.mustHavePhase(object.RevisionActive)
+	r.advanceClock(2 * time.Minute)
+	r.mustHavePhase(object.RevisionFailed, "Job default/migrate", "no progress for 10m")
+	r.mustHaveReturnedTo("r1")
 }
 
 func TestJobRerunsWhenRevertedOrRedeclared(t *testing.T) {

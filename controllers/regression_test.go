@@ -116,7 +116,6 @@ func TestP15CommitThatMakesSomethingWorseIsRolledBack(t *testing.T) {
 		"named port": {"targetPort: 8080", "targetPort: htp", "none of its Pods has a port of that name"},
 		"route":      {"number: 80", "number: 9100", "shop.example.com is down → Service default/web sends to port"},
 		"client":     {"db:5432", "db:5433", "a port that the Service does not have"},
-		"host name":  {"//db:5432", "//bd:5432", "cannot reach Service default/db: it names a similar host"},
 		"policy":     {"endPort: 6000", "endPort: 5001", "cannot reach Service default/db → NetworkPolicy default/db"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -155,6 +154,12 @@ func TestIntendedChangesConvergeImmediately(t *testing.T) {
 			r.mustHavePhase(object.RevisionConverged)
 		})
 	}
+}
+
+func TestSimilarHostIsOnlyAWarning(t *testing.T) {
+	r := newSite(t, object.ClusterSpec{RollbackOnFailure: new(true)})
+	r.editSite("//db:5432", "//bd:5432")
+	r.mustHavePhase(object.RevisionConverged, "warning: Deployment default/web no longer names Service default/db")
 }
 
 func TestP16BrokenServiceFailsOnlyCommitsThatAffectIt(t *testing.T) {

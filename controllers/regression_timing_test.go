@@ -69,16 +69,77 @@ func TestCrashesAreAwaitedWhileANewDependencyStarts(t *testing.T) {
 	}
 }
 
-func TestCrashesAreAwaitedDuringTheStartPeriod(t *testing.T) {
+func TestP15CrashesCountDuringTheStartPeriod(t *testing.T) {
 	r := newSite(t, object.ClusterSpec{})
 	r.onStart = r.runUnready("new:8080")
 	r.editSite(webWith(`app.docker.mainstay.dev/healthCheck: '{"startPeriodSeconds": 60}'`, "")...)
-	r.advanceClock(50 * time.Second)
-	r.crashAgain("new:8080")
-	r.mustHavePhase(object.RevisionActive)
-	r.advanceClock(10 * time.Second)
+	r.advanceClock(20 * time.Second)
 	r.crashAgain("new:8080")
 	r.mustHavePhase(object.RevisionFailed, "keeps crashing")
+}
+
+// restartAfter makes a container crash after it has run for some time, and start again immediately.
+func (r *repo) restartAfter(image string, run time.Duration) {
+	r.advanceClock(run)
+	now := metav1.NewTime(r.now)
+	r.changePod(image, func(s *corev1.PodStatus) {
+		c := &s.ContainerStatuses[0]
+		c.RestartCount++
+		exit := &corev1.ContainerStateTerminated{ExitCode: 1, StartedAt: c.State.Running.StartedAt, FinishedAt: now}
+		c.LastTerminationState.Terminated, c.State.Running.StartedAt = exit, now
+		s.Conditions[0].LastTransitionTime = now
+	})
+}
+
+func TestP15CommitDoesNotConvergeBetweenTwoCrashes(t *testing.T) {
+	for name, tc := range map[string]struct {
+		crashes int
+		want    string
+	}{
+		"it recovers":       {0, object.RevisionConverged},
+		"it keeps crashing": {2, object.RevisionFailed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newSite(t, object.ClusterSpec{})
+			r.editSite("web:8080", "web:slow", "postgres:5432", "new:5432")
+			r.restartAfter("new:5432", 8*time.Second)
+			r.listen("web:slow", "0.0.0.0:8080")
+			r.mustHavePhase(object.RevisionActive, "Deployment default/db", "has crashed")
+			for range tc.crashes {
+				r.restartAfter("new:5432", 8*time.Second)
+			}
+			r.advanceClock(10 * time.Second)
+			if tc.crashes == 0 {
+				r.mustHavePhase(object.RevisionActive)
+				r.advanceClock(10 * time.Second)
+			}
+			r.mustHavePhase(tc.want)
+		})
+	}
+}
+
+func TestP18OldPodMayUseItsWholeGracePeriod(t *testing.T) {
+	const recreate = "replicas: 1, strategy: {type: Recreate},"
+	const grace = `spec: {terminationGracePeriodSeconds: 1800, containers: [{name: app, image: "web:8080"`
+	for name, tc := range map[string]struct {
+		wait          time.Duration
+		want, message string
+	}{
+		"within": {29 * time.Minute, object.RevisionActive, "is stopping, and may take up to 30m"},
+		"after":  {41 * time.Minute, object.RevisionFailed, "no progress"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newSite(t, object.ClusterSpec{})
+			const web = `spec: {containers: [{name: app, image: "web:8080"`
+			r.editSite("replicas: 1,", recreate, web, grace)
+			r.frozen = true
+			r.editSite("replicas: 1,", recreate, "web:8080", "new:8080")
+			for range tc.wait / time.Minute {
+				r.advanceClock(time.Minute)
+			}
+			r.mustHavePhase(tc.want, tc.message)
+		})
+	}
 }
 
 // runUnready is like runProgram, but the Pods of one image do not become ready.
@@ -92,22 +153,16 @@ func (r *repo) runUnready(image string) func(*corev1.Pod) {
 	}
 }
 
-func TestP15HealthcheckFailsCommitAfterItsRetries(t *testing.T) {
+func TestP18UnhealthyContainerGetsTheWholeDeadline(t *testing.T) {
 	const probe = "readinessProbe: {exec: {command: [check]}, periodSeconds: 5, failureThreshold: 3},"
-	for name, tc := range map[string]struct{ annotations, want string }{
-		"healthcheck":     {`app.docker.mainstay.dev/healthCheck: "{}"`, object.RevisionFailed},
-		"readiness probe": {"", object.RevisionActive},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newSite(t, object.ClusterSpec{})
-			r.onStart = r.runUnready("new:8080")
-			r.editSite(webWith(tc.annotations, probe)...)
-			r.advanceClock(24 * time.Second)
-			r.mustHavePhase(object.RevisionActive)
-			r.advanceClock(2 * time.Second)
-			r.mustHavePhase(tc.want)
-		})
-	}
+	r := newSite(t, object.ClusterSpec{RollbackOnFailure: new(true)})
+	r.onStart = r.runUnready("new:8080")
+	r.editSite(webWith(`app.docker.mainstay.dev/healthCheck: "{}"`, probe)...)
+	r.advanceClock(object.ProgressDeadline - time.Minute)
+	r.mustHavePhase(object.RevisionActive)
+	r.advanceClock(2 * time.Minute)
+	r.mustHavePhase(object.RevisionFailed)
+	r.mustHaveReturnedTo("r1")
 }
 
 func TestP15ServerThatExitsIsNotCompleted(t *testing.T) {

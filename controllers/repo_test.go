@@ -45,6 +45,8 @@ type repo struct {
 	schedules bool     // the scheduler binds Pods; otherwise all go to n1
 	started   []string // the image of each Pod that has started since the last call of mustHaveStarted
 
+	intent plan.Intent // of the next commit
+
 	// onStart completes the status of a Pod. If it is set, revisions get a baseline.
 	onStart func(*corev1.Pod)
 }
@@ -111,6 +113,7 @@ func (r *repo) commitDesired(desired []plan.Desired) (again []string) {
 		if len(problems) > 0 {
 			r.t.Fatal(problems)
 		}
+		p.SetIntent(tx, r.intent)
 		plan.Apply(tx, p, plan.Commit{}, r.now)
 		r.activate(tx, &p)
 		for _, change := range plan.Describe(p) {
@@ -119,6 +122,7 @@ func (r *repo) commitDesired(desired []plan.Desired) (again []string) {
 			}
 		}
 	})
+	r.intent = plan.Intent{}
 	r.run()
 	return again
 }
@@ -127,12 +131,16 @@ func (r *repo) activate(tx *state.Txn, p *plan.Plan) {
 	cluster := tables.Cluster(tx).DeepCopy()
 	rev := &object.Revision{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("r", r.commits)}}
 	rev.Status = object.RevisionStatus{Phase: object.RevisionActive, ActivatedAt: new(metav1.NewTime(r.now))}
-	if cluster.RollsBackOnFailure() && cluster.Status.Revision != "" {
-		rev.Status.Fallback = cluster.Status.Revision
+	rev.Spec.Sequence = int64(2 * r.commits) // a rollback takes the next number
+	previous, _ := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision})
+	if cluster.RollsBackOnFailure() && previous != nil {
+		rev.Status.Fallback = previous.Name
+		if previous.CanRollBack() {
+			rev.Status.Fallback = previous.Status.Fallback
+		}
 		p.SaveLastGood(tx)
 	}
 	if r.onStart != nil {
-		previous, _ := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision})
 		baseline := p.Baseline(tx, previous)
 		health.Expect(&baseline, health.Commit{Before: r.store.View(), After: tx, Edits: p.Edits()}, r.now)
 		rev.SetBaseline(baseline)
@@ -169,6 +177,7 @@ func (r *repo) advance(tx *state.Txn, pod *corev1.Pod) {
 	case pod.Spec.NodeName == "":
 		pod.Spec.NodeName = "n1"
 		tx.Update(pod)
+	case pod.Spec.Containers[0].Image == "missing:1":
 	case pod.Status.Phase == corev1.PodPending:
 		r.started = append(r.started, pod.Spec.Containers[0].Image)
 		pod.Status.Phase = corev1.PodRunning

@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -33,12 +34,16 @@ func (in *inputs) expected(subject Ref) object.Expectation {
 
 // expectedOf returns the expectation for the workload of a Pod. ok is false if the commit does not affect it.
 func (in *inputs) expectedOf(pod *corev1.Pod) (e object.Expectation, ok bool) {
-	_, workload := tables.Owners(in.view, pod)
-	if workload == nil {
-		workload = pod
-	}
-	e, ok = in.expectations()[RefOf(workload)]
+	e, ok = in.expectations()[workloadRefOf(in.view, pod)]
 	return e, ok
+}
+
+// workloadRefOf returns the workload of a Pod, or a bare Pod itself.
+func workloadRefOf(view state.Reader, pod *corev1.Pod) Ref {
+	if _, workload := tables.Owners(view, pod); workload != nil {
+		return RefOf(workload)
+	}
+	return RefOf(pod)
 }
 
 func expectationsOf(rev *object.Revision, baselines *object.BaselineCache) expectations {
@@ -67,7 +72,7 @@ type Comparison struct {
 	snapshot    *snapshot
 	baseline    object.Baseline
 	activatedAt time.Time
-	lastStart   time.Time // see LastStart
+	starts      map[Ref]time.Time // by workload; see LastStart
 }
 
 // Compare returns the Comparison with the baseline of the active revision. It checks nothing until it is asked.
@@ -125,11 +130,24 @@ func (c *Comparison) Regressions() (found []Regression) {
 
 // LastStart returns when a Pod last became ready or opened a port. It looks at the affected workloads, and at the
 // Services that they depend on.
-func (c *Comparison) LastStart() time.Time {
-	if !c.lastStart.IsZero() {
-		return c.lastStart
+func (c *Comparison) LastStart() time.Time { return c.lastStartExcept(Ref{}) }
+
+// lastStartExcept is like LastStart, but ignores the Pods of one workload.
+func (c *Comparison) lastStartExcept(ignored Ref) time.Time {
+	if c.starts == nil {
+		c.findStarts()
 	}
-	c.lastStart = c.activatedAt
+	last := c.activatedAt
+	for workload, start := range c.starts {
+		if workload != ignored {
+			last = latest(last, start)
+		}
+	}
+	return last
+}
+
+func (c *Comparison) findStarts() {
+	c.starts = map[Ref]time.Time{}
 	s := c.snapshot
 	for _, e := range c.baseline.Expected {
 		for pod := range podsOf(s.view, objectOf(s.view, Ref(e.Subject))) {
@@ -141,13 +159,13 @@ func (c *Comparison) LastStart() time.Time {
 			}
 		}
 	}
-	return c.lastStart
 }
 
 func (c *Comparison) addStarts(pods ...*corev1.Pod) {
 	for _, pod := range pods {
 		if podstatus.PodReady(pod) {
-			c.lastStart = latest(c.lastStart, workingSince(pod))
+			workload := workloadRefOf(c.snapshot.view, pod)
+			c.starts[workload] = latest(c.starts[workload], workingSince(pod))
 		}
 	}
 }
@@ -179,6 +197,52 @@ func (c *Comparison) HasOtherCause(workload object.Object) bool {
 	hasChanges := func(ref Ref) bool { return slices.Contains(c.baseline.Namespaces, ref.Namespace) }
 	related := append([]Ref{subject, root.Subject}, c.snapshot.checkOf(subject).DependsOn...)
 	return root.Reason != reasonUnschedulable && !slices.ContainsFunc(related, hasChanges)
+}
+
+// Warnings returns the guesses about what the commit may have broken. They never fail it.
+func (c *Comparison) Warnings() (warnings []string) {
+	for _, e := range c.baseline.Expected {
+		if subject := Ref(e.Subject); subject.Part == partConnections {
+			if check := c.snapshot.checkOf(subject); check.Advisory {
+				warnings = append(warnings, check.Steps[0].Text)
+			}
+		}
+	}
+	return warnings
+}
+
+// Serves reports whether a workload works, along with its Services and its connections.
+func (c *Comparison) Serves(workload object.Object) bool {
+	s, own := c.snapshot, RefOf(workload)
+	for _, e := range c.baseline.Expected {
+		subject := Ref(e.Subject)
+		isRelated := subject == connectionsOf(own) || subject.Host != "" && subject.Namespace == own.Namespace
+		if svc, ok := objectOf(s.view, subject).(*corev1.Service); ok && svc.Namespace == own.Namespace {
+			selected := selectedWorkloads(s.inputs, svc)
+			isRelated = len(selected) == 0 || slices.Contains(selected, own)
+		}
+		if isRelated && !s.works(subject) {
+			return false
+		}
+	}
+	crashed, _ := c.findRecentCrash(workload)
+	return s.works(own) && crashed == nil
+}
+
+// MayBeStarting reports whether a Pod is alive, has never crashed, and has not been healthy yet.
+func (c *Comparison) MayBeStarting(pod *corev1.Pod) bool {
+	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
+	isRunning := func(c corev1.ContainerStatus) bool { return c.State.Running != nil }
+	hasCrashed := func(c corev1.ContainerStatus) bool { return podproblem.IsCrashing(&c) || lastExitCode(&c) != 0 }
+	if !slices.ContainsFunc(statuses, isRunning) || slices.ContainsFunc(statuses, hasCrashed) {
+		return false
+	}
+	if !podstatus.PodReady(pod) {
+		return !wasReady(pod)
+	}
+	sockets, _, known := listening.Of(pod)
+	expected, _ := c.snapshot.expectedOf(pod)
+	return lacksProbe(pod) && known && len(sockets) == 0 && len(expected.Opened) > 0
 }
 
 // Explanation says why a subject does not work.

@@ -48,8 +48,9 @@ func judgeConnections(in *inputs, subject Ref) (worst verdict) {
 	return worst
 }
 
-// judgeHostNames looks for a Service that a workload could reach before, and that it now calls by a wrong name.
-func judgeHostNames(in *inputs, subject Ref, reached []string) verdict {
+// judgeHostNames looks for a Service that a workload could reach before, and that it now calls by a wrong name. A
+// name that only resembles the old one may belong to another machine, so that is a warning.
+func judgeHostNames(in *inputs, subject Ref, reached []string) (guess verdict) {
 	pods := readyPodsOf(in, subject, nil)
 	if len(pods) == 0 {
 		return verdict{}
@@ -57,17 +58,22 @@ func judgeHostNames(in *inputs, subject Ref, reached []string) verdict {
 	used := portsUsedBy(in.view, pods[0])
 	for _, key := range reached {
 		service := serviceByKey(key)
-		if used[service] != nil || !misspells(in.view, pods[0], service) {
+		if used[service] != nil {
 			continue
 		}
-		why := "it names a similar host that the cluster does not have" // which may be an encrypted value
-		if objectOf(in.view, service) == nil {
-			why = "no Service has that name any more"
+		command := in.command("describe", subject)
+		if namesMissingService(in.view, pods[0], service) {
+			const format = "%s cannot reach %s: no Service has that name any more"
+			text := fmt.Sprintf(format, in.name(subject), in.name(service))
+			return newVerdict(subject, Degraded, reasonUnknownHost, text, command)
 		}
-		text := fmt.Sprintf("%s cannot reach %s: %s", in.name(subject), in.name(service), why)
-		return newVerdict(subject, Degraded, reasonUnknownHost, text, in.command("describe", subject))
+		if misspells(in.view, pods[0], service) { // The host may be an encrypted value, so the text omits it.
+			const format = "%s no longer names %s, but a similar host that the cluster does not have"
+			text := fmt.Sprintf(format, in.name(subject), in.name(service))
+			guess = newAdvisory(subject, reasonUnknownHost, text, command)
+		}
 	}
-	return verdict{}
+	return guess
 }
 
 // serviceByKey returns the Service for an entry of Expectation.Uses.

@@ -7,18 +7,19 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
-	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 )
 
 // CrashGrace is how long a new container may crash before that fails its commit. What it needs may still be starting.
 const CrashGrace = 10 * time.Second
 
-// willNotRecover reports whether an up-to-date Pod of a workload has stopped permanently, or still fails after it has
-// had its time to start.
+// willNotRecover reports whether an up-to-date Pod of a workload has stopped permanently, or keeps crashing. One that
+// is alive but unhealthy gets the whole deadline, because it may be migrating.
 func (c *Comparison) willNotRecover(workload object.Object) bool {
 	for pod, creator := range podsOf(c.snapshot.view, workload) {
 		isCurrent := creator == nil || object.IsUpToDate(workload, creator, pod)
@@ -28,28 +29,83 @@ func (c *Comparison) willNotRecover(workload object.Object) bool {
 		if dockeropts.StoppedContainer(pod) != nil {
 			return true
 		}
-		if c.keepsCrashing(pod) || c.staysUnhealthy(pod) {
+		if c.keepsCrashing(pod, RefOf(workload)) {
 			return !c.awaitsDependency(RefOf(workload))
 		}
 	}
 	return false
 }
 
-// keepsCrashing reports whether a Pod has crashed again after its start period, and after all other Pods had started.
-func (c *Comparison) keepsCrashing(pod *corev1.Pod) bool {
-	graceEnd := latest(c.activatedAt, readyToStartAt(pod)).Add(max(CrashGrace, startPeriod(pod)))
+// keepsCrashing reports whether a Pod has crashed again after the Pods of all other workloads had started.
+func (c *Comparison) keepsCrashing(pod *corev1.Pod, workload Ref) bool {
+	graceEnd := latest(c.activatedAt, readyToStartAt(pod)).Add(CrashGrace)
 	for _, container := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		last := cmp.Or(container.State.Terminated, container.LastTerminationState.Terminated)
 		isDown := container.State.Running == nil && !container.Ready
-		if !isDown || last == nil || container.RestartCount < 2 {
+		isCrashing := isDown || c.snapshot.now.Before(c.recoveredAt(&container))
+		if !isCrashing || last == nil || container.RestartCount < 2 {
 			continue
 		}
 		attempt := cmp.Or(last.StartedAt.Time, last.FinishedAt.Time)
-		if !attempt.Before(graceEnd) && attempt.After(c.LastStart()) {
+		if !attempt.Before(graceEnd) && attempt.After(c.lastStartExcept(workload)) {
 			return true
 		}
 	}
 	return false
+}
+
+// recoveredAt returns when a running container that has crashed since the commit counts as working: when it has clearly
+// outlived its last run. It is zero for other containers.
+func (c *Comparison) recoveredAt(container *corev1.ContainerStatus) time.Time {
+	running, last := container.State.Running, container.LastTerminationState.Terminated
+	if running == nil || lastExitCode(container) == 0 || !last.StartedAt.After(c.activatedAt.Add(-time.Second)) {
+		return time.Time{}
+	}
+	lastRun := last.FinishedAt.Sub(last.StartedAt.Time)
+	return running.StartedAt.Add(min(2*lastRun, readinessGrace) + uptime.Minimum)
+}
+
+// RecentCrash is an affected workload that is up now, but may be between two crashes.
+type RecentCrash struct {
+	Workload object.Object
+	Text     string
+	Repeated bool // it has crashed more than once
+	Lasting  bool // waiting would not help
+}
+
+// RecentCrashes returns the workloads with a container that has crashed since the commit, and has yet to recover.
+func (c *Comparison) RecentCrashes() (found []RecentCrash) {
+	s := c.snapshot
+	for _, e := range c.baseline.Expected {
+		workload := objectOf(s.view, Ref(e.Subject))
+		if workload == nil || !isLongRunning(Ref(e.Subject)) {
+			continue
+		}
+		pod, container := c.findRecentCrash(workload)
+		if pod == nil {
+			continue
+		}
+		text := s.name(Ref(e.Subject)).String() + ": " + crashText(pod, container)
+		found = append(found, RecentCrash{
+			Workload: workload,
+			Text:     conceal.Message(s.view, text, workload, pod),
+			Repeated: container.RestartCount > 1,
+			Lasting:  !e.New && c.willNotRecover(workload),
+		})
+	}
+	return found
+}
+
+func (c *Comparison) findRecentCrash(workload object.Object) (*corev1.Pod, *corev1.ContainerStatus) {
+	for pod := range podsOf(c.snapshot.view, workload) {
+		for i := range pod.Status.ContainerStatuses {
+			container := &pod.Status.ContainerStatuses[i]
+			if pod.DeletionTimestamp == nil && !c.hasPassed(c.recoveredAt(container)) {
+				return pod, container
+			}
+		}
+	}
+	return nil, nil
 }
 
 // readyToStartAt returns since when the containers of a Pod could run.
@@ -58,28 +114,6 @@ func readyToStartAt(pod *corev1.Pod) time.Time {
 		return pod.CreationTimestamp.Time
 	}
 	return podstatus.PodCondition(pod, corev1.PodReadyToStartContainers).LastTransitionTime.Time
-}
-
-// startPeriod returns how long the startup probes and Compose's start_period expect a Pod not to work.
-func startPeriod(pod *corev1.Pod) time.Duration {
-	var seconds int64
-	for c := range podspec.Containers(&pod.Spec) {
-		seconds = max(seconds, startupProbeSeconds(c))
-		options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, c.Name)
-		if check := options.HealthCheck; check != nil {
-			seconds = max(seconds, int64(check.StartPeriodSeconds))
-		}
-	}
-	return object.Seconds(seconds)
-}
-
-// staysUnhealthy reports whether a Pod's healthcheck has used up its retries since all other Pods had started.
-func (c *Comparison) staysUnhealthy(pod *corev1.Pod) bool {
-	if classifyPod(pod).reason != reasonNotReady {
-		return false
-	}
-	allowed, ok := timeToPassCheck(c.snapshot.inputs, pod)
-	return ok && c.hasPassed(latest(lastStart(pod), c.LastStart()).Add(allowed))
 }
 
 // awaitsDependency reports whether a workload may fail only because another Pod has not opened its port yet. A Secret

@@ -25,25 +25,6 @@ func timeToStart(pod *corev1.Pod) time.Duration {
 	return time.Duration(min(allowed, limit)) * time.Second
 }
 
-// timeToPassCheck returns how long a Pod that replaces a working one may fail its Compose healthcheck. ok is false for
-// other Pods. Unlike a readiness probe, a healthcheck says when to give up.
-func timeToPassCheck(in *inputs, pod *corev1.Pod) (allowed time.Duration, ok bool) {
-	for c := range podspec.Containers(&pod.Spec) {
-		options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, c.Name)
-		ok = ok || options.HealthCheck != nil && c.ReadinessProbe != nil
-	}
-	allowed = timeToStart(pod)
-	if mayUseImageCheck(pod) { // only the node knows its timing, and reports a failure after the start period
-		ok = lastProbeFailure(in, pod) != nil
-		allowed += readinessGrace
-	}
-	if !ok {
-		return 0, false
-	}
-	e, isAffected := in.expectedOf(pod)
-	return max(allowed, usualStartLimit(e)) + CrashGrace, isAffected && !e.New
-}
-
 // usualStartLimit returns how long a Pod may take to start, judging by the Pods before it.
 func usualStartLimit(e object.Expectation) time.Duration {
 	return min(2*time.Duration(e.StartSeconds)*time.Second, creationGrace)
@@ -76,11 +57,6 @@ func secondsToStart(pod *corev1.Pod, c *corev1.Container) (seconds int64) {
 // classify returns the health of a Pod now. It allows more time to a Pod whose start is known to be slow.
 func classify(in *inputs, pod *corev1.Pod) podHealth {
 	h := classifyPod(pod)
-	if h.reason == reasonNotReady && !h.deadline.IsZero() {
-		if allowed, ok := timeToPassCheck(in, pod); ok {
-			h.deadline = earliest(h.deadline, lastStart(pod).Add(allowed))
-		}
-	}
 	if in.now.Before(h.deadline) {
 		h.state, h.reason = Progressing, reasonStarting
 	} else {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
@@ -57,6 +58,14 @@ func serviceAt(view state.Reader, namespace string, address uses.Address) (Ref, 
 		}
 	}
 	return Ref{}, false
+}
+
+// namesMissingService reports whether a Pod names a Service that does not exist.
+func namesMissingService(view state.Reader, pod *corev1.Pod, service Ref) bool {
+	key := types.NamespacedName{Namespace: service.Namespace, Name: service.Name}
+	return slices.ContainsFunc(addressesOf(pod), func(address uses.Address) bool {
+		return slices.Contains(address.Services(pod.Namespace), key) && !resolves(view, pod, address.Host)
+	})
 }
 
 // misspells reports whether a Pod names a host that does not exist, and that is or resembles a Service's address.

@@ -114,10 +114,17 @@ func (r *deploymentSync) syncProgressingCondition() {
 		r.conditions.setProgressing(corev1.ConditionTrue, reasonWaiting, subject+" is waiting for a volume.")
 	case r.hasProgressed(), before != nil && before.Reason == reasonWaiting:
 		r.conditions.recordProgress(reasonUpdated, subject+" is progressing.")
+	case r.conditions.timedOut(before) && before.Reason != reasonTimedOut && r.awaitsGracePeriod():
+		r.conditions.recordProgress(reasonUpdated, subject+" is progressing.")
 	case r.conditions.timedOut(before):
 		r.conditions.setProgressing(corev1.ConditionFalse, reasonTimedOut, subject+" has timed out progressing.")
 	}
 	r.reportAwaited()
+}
+
+// awaitsGracePeriod reports whether the rollout waits only for an old Pod that is within its grace period.
+func (r *deploymentSync) awaitsGracePeriod() bool {
+	return r.status.UpdatedReplicas <= r.status.AvailableReplicas && podcontrol.DrainingPod(r.tx, r.d, r.now) != nil
 }
 
 // restartProgressDeadline restarts the progress deadline when a new rollout begins without creating a ReplicaSet. Such

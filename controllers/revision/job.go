@@ -36,7 +36,26 @@ func checkJob(r state.Reader, source *object.Source) *pendingWorkload {
 		message := func() string { return fmt.Sprintf("%s %s", wording.Name(job), held.Message) }
 		return &pendingWorkload{held: true, message: message}
 	}
-	return &pendingWorkload{message: func() string { return jobProgress(r, job) }}
+	pending := &pendingWorkload{message: func() string { return jobProgress(r, job) }}
+	for pod := range tables.PodsOf(r, job) {
+		if podcontrol.Active(pod) && podcontrol.HasBegun(pod) {
+			return pending // work that has begun has no deadline but the Job's own
+		}
+	}
+	pending.object = job
+	pending.progress = func(now time.Time) time.Time { return unstartedSince(r, job, now) }
+	return pending
+}
+
+// unstartedSince returns since when a Job's Pods have been waiting to start, or now if it has none.
+func unstartedSince(r state.Reader, job *batchv1.Job, now time.Time) time.Time {
+	since := now
+	for pod := range tables.PodsOf(r, job) {
+		if waiting := waitingSince(r, pod, now); podcontrol.Active(pod) && waiting.Before(since) {
+			since = waiting
+		}
+	}
+	return since
 }
 
 // jobFailure says why a Job failed. If the Job failed before the revision became active, the message also says what to
@@ -57,7 +76,11 @@ func jobFailure(r state.Reader, job state.Key, result *object.JobResult) string 
 
 // activatedAt returns when the active revision was activated, or the zero time.
 func activatedAt(r state.Reader) time.Time {
-	rev, ok := state.Get[*object.Revision](r, state.Key{Name: tables.Cluster(r).Status.Revision})
+	cluster := tables.Cluster(r)
+	if cluster == nil {
+		return time.Time{}
+	}
+	rev, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
 	if !ok || rev.Status.ActivatedAt == nil {
 		return time.Time{}
 	}

@@ -64,6 +64,9 @@ func (c *progressCheck) pending() []pendingWorkload {
 	if len(pending) == 0 {
 		pending = append(c.outdatedStatus(), c.pendingRemovals()...)
 	}
+	if len(pending) == 0 {
+		pending = c.recentCrashes()
+	}
 	for i := range pending {
 		c.enforceDeadline(&pending[i])
 		if pending[i].failed && !c.canRollBack {
@@ -102,6 +105,9 @@ func (c *progressCheck) ignoredMessage() string {
 	if n := c.baseline.Unchecked; n > 0 {
 		parts = append(parts, fmt.Sprintf("%d of the affected Services, hosts and connections were not checked, "+
 			"because the commit is too large: see `mainstay health`", n))
+	}
+	if warnings := c.health.Warnings(); len(warnings) > 0 {
+		parts = append(parts, "warning: "+display.FirstFew(warnings))
 	}
 	return strings.Join(parts, "; ")
 }

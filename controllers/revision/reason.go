@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -98,4 +102,18 @@ func joinReason(reason, message string) string {
 		return reason + message
 	}
 	return reason + ": " + message
+}
+
+// explainLongStop names an old Pod that may take longer than usual to stop, or returns "".
+func explainLongStop(r state.Reader, workload object.Object) string {
+	const usual = corev1.DefaultTerminationGracePeriodSeconds * time.Second
+	if object.KindOf(workload).Workload.Rollout(workload).Desired > maxExaminedPods {
+		return ""
+	}
+	pod := podcontrol.DrainingPod(r, workload, activatedAt(r))
+	if pod == nil || object.Seconds(ptr.Deref(pod.DeletionGracePeriodSeconds, 0)) <= usual {
+		return ""
+	}
+	grace := object.Seconds(ptr.Deref(pod.DeletionGracePeriodSeconds, 0))
+	return fmt.Sprintf("%s is stopping, and may take up to %s", wording.Short(pod), duration.HumanDuration(grace))
 }

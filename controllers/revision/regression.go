@@ -46,6 +46,20 @@ func (c *progressCheck) withRegressions(pending []pendingWorkload) []pendingWork
 	return append(failed, pending...)
 }
 
+// recentCrashes makes the revision wait for the workloads that may be between two crashes.
+func (c *progressCheck) recentCrashes() (pending []pendingWorkload) {
+	for _, crash := range c.health.RecentCrashes() {
+		w := pendingf("%s", crash.Text)
+		w.object, w.subject = crash.Workload, health.RefOf(crash.Workload)
+		w.failed = crash.Lasting
+		if crash.Repeated {
+			w.progress = sinceActivation
+		}
+		pending = append(pending, *w)
+	}
+	return pending
+}
+
 // unservedHost makes the revision wait until a router has the port of a new host. There is no deadline, because a
 // rollback would not free the port, and the owner may be about to stop an old proxy.
 func (c *progressCheck) unservedHost() []pendingWorkload {

@@ -3,7 +3,7 @@
 // drained, volumes have grown or been transferred, Jobs have succeeded, and workloads are up to date and available.
 // It is Failed when something stays worse, a deadline is missed, or a Job has failed. Until then, its message says what
 // it is waiting for. The package also decides whether a failed revision is rolled back. Start at reconcile; a rollback
-// begins in rollBackOnFailure.
+// begins in rollBackOnFailure, and harmOfRollback may withhold it.
 package revision
 
 import (
@@ -113,7 +113,7 @@ func reconcile(
 		tables.DeleteLastGood(tx)
 	}
 	if rollBack != nil && wantsRollback(cluster, updated, pending) {
-		return rollBackOnFailure(tx, updated, pending, now, rollBack)
+		return check.rollBackOnFailure(tx, updated, pending, rollBack)
 	}
 	updateStatus(tx, cluster, updated)
 	return check.again

@@ -41,22 +41,24 @@ func wantsRollback(cluster *object.Cluster, active *object.Revision, pending []p
 	return cluster.RollsBackOnFailure() && failed && active.CanRollBack()
 }
 
-// rollBackOnFailure starts the rollback of the failed active revision. It skips the rollback if something other than
-// the revision's commits may have caused the failure. In that case it adds the reason to the revision's message, and
-// returns when to check again.
-func rollBackOnFailure(
-	tx *state.Txn, failed *object.Revision, pending []pendingWorkload, now time.Time, rollBack RollbackFunc,
+// rollBackOnFailure starts the rollback of the failed active revision, unless it is pointless or harmful. In that case
+// it adds the reason to the revision's message, and returns when to check again.
+func (c *progressCheck) rollBackOnFailure(
+	tx *state.Txn, failed *object.Revision, pending []pendingWorkload, rollBack RollbackFunc,
 ) (again time.Duration) {
-	check := rollbackCheck{Reader: tx, now: now}
-	if activated := failed.Status.ActivatedAt; activated != nil {
-		check.activatedAt = activated.Time
+	reason := rollbackCheck{Reader: tx, activatedAt: c.activatedAt, now: c.now}.skipReason(pending)
+	if reason == "" {
+		if harm := harmOfRollback(tx, failed, c.health); harm != "" {
+			const format = "%s; push a fix, or roll back anyway with `git revert %s..%s`"
+			reason = fmt.Sprintf(format, harm, failed.Status.Fallback, failed.Name)
+		}
 	}
-	if reason := check.skipReason(pending); reason != "" {
+	if reason != "" {
 		failed.Status.Message += " (not rolled back: " + reason + ")"
 		updateStatus(tx, tables.Cluster(tx), failed)
 		return recheckInterval
 	}
-	rollBack(tx, failed, now)
+	rollBack(tx, failed, c.now)
 	return 0
 }
 

@@ -114,7 +114,7 @@ func checkWorkload(r state.Reader, obj object.Object) *pendingWorkload {
 	}
 	pending := &pendingWorkload{object: obj, message: func() string {
 		progress := name.String() + ": " + rolloutProgress(name.Reader, &rollout)
-		return joinReason(progress, cmp.Or(explainWorstPod(r, obj), waitReason(&rollout)))
+		return joinReason(progress, cmp.Or(explainWorstPod(r, obj), waitReason(&rollout), explainLongStop(r, obj)))
 	}}
 	if rollout.Failed != "" {
 		pending.missed = rollout.Failed

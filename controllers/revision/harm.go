@@ -1,0 +1,237 @@
+package revision
+
+import (
+	"fmt"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	apiequality "k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// reversal is a workload, a Job or a declared Pod whose template a rollback would change.
+type reversal struct {
+	name      wording.Ref
+	namespace string
+	live      object.Object           // nil if it no longer exists, like a Job that has expired
+	old       *corev1.PodTemplateSpec // nil if the rollback would delete it
+	current   *corev1.PodTemplateSpec
+	pods      []*corev1.Pod // those of the current template
+	// mayHaveRun means that Pods of a newer template may have run, and are gone.
+	mayHaveRun bool
+}
+
+// harmOfRollback returns why a rollback would make things worse (P18), or "".
+func harmOfRollback(r state.Reader, failed *object.Revision, comparison *health.Comparison) string {
+	all := reversals(r, failed)
+	for _, v := range all {
+		if !v.replacesPods() {
+			continue
+		}
+		if volume := v.upgradedVolume(all); volume != "" {
+			return fmt.Sprintf("the old image of %s would start on %s, which a newer image may have changed",
+				v.name, volume)
+		}
+		canWrite := len(v.volumes(v.current, func(*corev1.Container) bool { return true })) > 0
+		if canWrite && slices.ContainsFunc(v.pods, comparison.MayBeStarting) {
+			return fmt.Sprintf("%s is still starting, and may be migrating its data", v.name)
+		}
+		// The old version may refuse a schema that the new one has migrated.
+		containers := slices.Collect(podspec.Containers(&v.current.Spec))
+		isNewVersion := canWrite || slices.ContainsFunc(containers, v.hasNewImage)
+		if isNewVersion && stopsFirst(v.live) && comparison.Serves(v.live) {
+			return fmt.Sprintf("%s works, and would have to stop before its old version is seen to work", v.name)
+		}
+	}
+	return ""
+}
+
+// reversals returns what has another Pod template than in the last good revision.
+func reversals(r state.Reader, failed *object.Revision) (all []*reversal) {
+	affected := affectedEarlier(r, failed)
+	for lastGood := range state.List[*object.LastGood](r, "") {
+		source, isDeclared := state.Get[*object.Source](r, state.KeyOf(lastGood))
+		if !isDeclared {
+			continue
+		}
+		kind, _ := object.ByGVK(schema.FromAPIVersionAndKind(source.Spec.APIVersion, source.Spec.Kind))
+		if kind.Workload == nil && kind.Kind != "Pod" {
+			continue
+		}
+		key := state.Key{Namespace: source.Namespace, Name: source.Spec.Name}
+		v := &reversal{
+			name:       tables.Name(r, kind.Kind, key),
+			namespace:  key.Namespace,
+			old:        declaredTemplate(kind, lastGood.Spec.Declared),
+			current:    declaredTemplate(kind, source.Spec.Declared),
+			mayHaveRun: affected[object.Subject{Kind: kind.Kind, Namespace: key.Namespace, Name: key.Name}],
+		}
+		if live, exists := state.GetKind(r, kind, key); exists {
+			v.live, v.pods = live, currentPods(r, live)
+		}
+		if source.Run() != "" && len(v.pods) == 0 && tables.ResultOf(r, source) != nil {
+			v.mayHaveRun = true
+		}
+		if v.current != nil && !apiequality.Semantic.DeepEqual(v.old, v.current) {
+			all = append(all, v)
+		}
+	}
+	return all
+}
+
+// affectedEarlier returns what the revisions between a failed one and its fallback have affected.
+func affectedEarlier(r state.Reader, failed *object.Revision) map[object.Subject]bool {
+	affected := map[object.Subject]bool{}
+	for rev := range state.List[*object.Revision](r, "") {
+		hasSameFallback := rev.Name != failed.Name && rev.Status.Fallback == failed.Status.Fallback
+		if hasSameFallback && rev.Name != rev.Status.Fallback && isUnfinished(r, rev) {
+			for _, e := range rev.Baseline().Expected {
+				affected[e.Subject] = true
+			}
+		}
+	}
+	return affected
+}
+
+// isUnfinished reports whether a revision was active after its fallback last was, and was not rolled back.
+func isUnfinished(r state.Reader, rev *object.Revision) bool {
+	fallback, ok := state.Get[*object.Revision](r, state.Key{Name: rev.Status.Fallback})
+	return ok && rev.Spec.Sequence > fallback.Spec.Sequence && !rev.Status.RolledBack
+}
+
+// declaredTemplate returns nil if there is no declaration.
+func declaredTemplate(kind object.Kind, declared []byte) *corev1.PodTemplateSpec {
+	obj := kind.New()
+	if json.Unmarshal(declared, obj) != nil {
+		return nil
+	}
+	var template *corev1.PodTemplateSpec
+	if pod, ok := obj.(*corev1.Pod); ok {
+		template = &corev1.PodTemplateSpec{Spec: pod.Spec}
+	} else {
+		template = kind.Workload.Template(obj)
+	}
+	if set, ok := obj.(*appsv1.StatefulSet); ok {
+		for _, claim := range set.Spec.VolumeClaimTemplates { // one name stands for the claims of all ordinals
+			volume := corev1.Volume{Name: claim.Name}
+			volume.PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{
+				ClaimName: claim.Name + "-" + set.Name,
+			}
+			template.Spec.Volumes = append(template.Spec.Volumes, volume)
+		}
+	}
+	return template
+}
+
+func currentPods(r state.Reader, live object.Object) (pods []*corev1.Pod) {
+	if pod, isBare := live.(*corev1.Pod); isBare {
+		if awaitsReplacement(pod) {
+			return nil
+		}
+		return []*corev1.Pod{pod}
+	}
+	for pod, owner := range tables.PodsOf(r, live) {
+		if object.IsUpToDate(live, owner, pod) {
+			pods = append(pods, pod)
+		}
+	}
+	return pods
+}
+
+// replacesPods reports whether the rollback would stop Pods, and start others with the old template.
+func (v *reversal) replacesPods() bool {
+	switch v.live.(type) {
+	case *appsv1.Deployment, *appsv1.StatefulSet, *appsv1.DaemonSet, *corev1.Pod:
+		return v.old != nil && slices.ContainsFunc(v.pods, podcontrol.Active)
+	}
+	return false
+}
+
+func (v *reversal) hasNewImage(c *corev1.Container) bool {
+	return v.old == nil || !hasImage(v.old, c.Image)
+}
+
+func hasImage(template *corev1.PodTemplateSpec, image string) bool {
+	for c := range podspec.Containers(&template.Spec) {
+		if c.Image == image {
+			return true
+		}
+	}
+	return false
+}
+
+// volumes returns the lasting data that some containers of one of the templates can write to.
+func (v *reversal) volumes(template *corev1.PodTemplateSpec, include func(*corev1.Container) bool) (names []string) {
+	hasImageVolumes := slices.ContainsFunc(v.pods, func(pod *corev1.Pod) bool {
+		return lasting.IsReported(&pod.Status)
+	})
+	for c := range podspec.Containers(&template.Spec) {
+		if !include(c) {
+			continue
+		}
+		names = append(names, lasting.Volumes(&template.Spec, c)...)
+		if name := lasting.ImageVolumes(template, c.Name); name != "" && hasImageVolumes {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// upgradedVolume returns a volume on which the rollback would start an old image, and to which a newer one may have
+// written, or "". The writer may be another workload, such as a migration's Job.
+func (v *reversal) upgradedVolume(all []*reversal) string {
+	used := v.volumes(v.old, func(c *corev1.Container) bool { return !hasImage(v.current, c.Image) })
+	for _, writer := range all {
+		isSuspect := writer.mayHaveRun || slices.ContainsFunc(writer.pods, mayHaveWritten)
+		if len(used) == 0 || writer.namespace != v.namespace || !isSuspect {
+			continue
+		}
+		for _, name := range writer.volumes(writer.current, writer.hasNewImage) {
+			if slices.Contains(used, name) {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// mayHaveWritten reports whether a Pod has run, and its node has not found its volumes unchanged.
+func mayHaveWritten(pod *corev1.Pod) bool {
+	hasRun := func(c corev1.ContainerStatus) bool {
+		return c.State.Running != nil || c.State.Terminated != nil || c.LastTerminationState.Terminated != nil
+	}
+	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
+	isUnchanged := podstatus.PodCondition(pod, lasting.Written).Status == corev1.ConditionFalse
+	return slices.ContainsFunc(statuses, hasRun) && !isUnchanged
+}
+
+// stopsFirst reports whether an update may stop a workload's last Pod before another one is available.
+func stopsFirst(workload object.Object) bool {
+	switch w := workload.(type) {
+	case *appsv1.Deployment:
+		rolling := w.Spec.Strategy.RollingUpdate
+		if w.Spec.Strategy.Type == appsv1.RecreateDeploymentStrategyType || rolling == nil {
+			return true
+		}
+		replicas := int(ptr.Deref(w.Spec.Replicas, 1))
+		unavailable, _ := intstr.GetScaledValueFromIntOrPercent(rolling.MaxUnavailable, replicas, false)
+		return unavailable >= replicas
+	case *corev1.Pod:
+		return true
+	}
+	return object.KindOf(workload).Workload.Rollout(workload).Desired <= 1
+}
