@@ -36,8 +36,9 @@ func TestPodWithOnlyFilesIsListed(t *testing.T) {
 }
 
 // An engine that has lost track of its containers for a while can bring back an earlier sandbox of a Pod.
+//
+// The test is not parallel: the Runtime of the shared engine edits the same Pod network, and may drop the port.
 func TestSecondSandboxGivesUpTheHostPort(t *testing.T) {
-	t.Parallel()
 	f := newFixture(t) // the listings of other tests would choose the first sandbox
 	p := pod("twice", "sleep", "600")
 	p.Spec.Containers[0].Ports = []corev1.ContainerPort{{ContainerPort: 80, HostPort: 18099}}
