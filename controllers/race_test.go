@@ -99,7 +99,7 @@ func (r *race) commit(manifests ...string) {
 		}
 		plan.Apply(tx, p, plan.Commit{}, r.now)
 		previous, _ := state.Get[*object.Revision](tx, state.Key{Name: tables.Cluster(tx).Status.Revision})
-		(&repo{now: r.now, commits: r.commits}).activate(tx, &p)
+		(&repo{store: r.store, now: r.now, commits: r.commits}).activate(tx, &p)
 		rev := r.revision(tx).DeepCopy()
 		rev.SetBaseline(p.Baseline(tx, previous))
 		tx.Update(rev)

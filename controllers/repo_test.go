@@ -22,7 +22,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/revision"
 	"github.com/mainstay-cluster/mainstay/controllers/statefulset"
 	"github.com/mainstay-cluster/mainstay/gitsync"
-	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -132,18 +131,10 @@ func (r *repo) activate(tx *state.Txn, p *plan.Plan) {
 	rev := &object.Revision{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("r", r.commits)}}
 	rev.Status = object.RevisionStatus{Phase: object.RevisionActive, ActivatedAt: new(metav1.NewTime(r.now))}
 	rev.Spec.Sequence = int64(2 * r.commits) // a rollback takes the next number
-	previous, _ := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision})
-	if cluster.RollsBackOnFailure() && previous != nil {
-		rev.Status.Fallback = previous.Name
-		if previous.CanRollBack() {
-			rev.Status.Fallback = previous.Status.Fallback
-		}
-		p.SaveLastGood(tx)
-	}
+	activation := gitsync.PrepareActivation(tx, r.store.View(), rev.Name, p, r.now)
+	rev.Status.Fallback, rev.Status.Untried = activation.Fallback, activation.Untried
 	if r.onStart != nil {
-		baseline := p.Baseline(tx, previous)
-		health.Expect(&baseline, health.Commit{Before: r.store.View(), After: tx, Edits: p.Edits()}, r.now)
-		rev.SetBaseline(baseline)
+		rev.SetBaseline(activation.Baseline)
 	}
 	tx.Create(rev)
 	cluster.Status.Revision = rev.Name

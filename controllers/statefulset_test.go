@@ -440,7 +440,7 @@ func TestStatefulSetFailsAtProgressDeadline(t *testing.T) {
 	}
 	s.now = s.now.Add(time.Second)
 	s.finish()
-	if failed() != "no progress for 10m" {
+	if failed() != object.MissedDeadline {
 		t.Errorf("Failed is %q after the deadline", failed())
 	}
 	s.changeSet(useImage("app:3"))

@@ -32,7 +32,8 @@ func (f *follower) observeRevisions(ctx context.Context, after state.Version) er
 
 // reportRollback logs and counts a revision that has just been rolled back.
 func (f *follower) reportRollback(c state.Change[*object.Revision]) {
-	if c.New == nil || !c.New.Status.RolledBack || c.Old != nil && c.Old.Status.RolledBack {
+	wasRolledBack := c.Old != nil && c.Old.Status.RolledBack
+	if c.New == nil || !c.New.Status.RolledBack || c.New.RepeatsFailure() || wasRolledBack {
 		return
 	}
 	f.metrics.revisions.WithLabelValues("taken_back").Inc()

@@ -34,11 +34,13 @@ type DryRunResult struct {
 	Notes      []object.Problem
 	Hold       *plan.Hold // if not nil, the commit would be held
 	RolledBack bool       // the commit was rolled back earlier, and would not be retried
-	Desired    []plan.Desired
-	Intent     plan.Intent
-	Deletes    []string        // the claims whose data the commit message would delete, as namespace/name
-	Transfers  []string        // the lines of the commit message that would restore or rename volumes
-	NewCluster *object.Cluster // the new Cluster, if the store has none
+	// RepeatsFailure means that the commit would not be deployed, because it keeps a change that was rolled back.
+	RepeatsFailure bool
+	Desired        []plan.Desired
+	Intent         plan.Intent
+	Deletes        []string        // the claims whose data the commit message would delete, as namespace/name
+	Transfers      []string        // the lines of the commit message that would restore or rename volumes
+	NewCluster     *object.Cluster // the new Cluster, if the store has none
 	// Unchecked means that an input was not available, so only Notes and NewCluster are set.
 	Unchecked bool
 }
@@ -86,6 +88,7 @@ func (p Proposal) DryRun(
 		}
 		outcome.Problems, outcome.Hold = result.problems, result.hold
 		outcome.RolledBack, outcome.Transfers = result.skipped, result.transfers
+		outcome.RepeatsFailure = result.repeats != nil
 		if result.notes != nil {
 			outcome.Notes = result.notes
 		}

@@ -9,7 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
-	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -53,14 +52,10 @@ func (f *follower) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now
 		f.recordHead(tx, cluster, c.head, name) // the branch came back to the active commit
 		return
 	}
-	fallback := prepareRollback(tx, name, p)
-	previous, _ := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision})
-	c.baseline = p.Baseline(tx, previous)
-	if tables.Level(tx) >= object.HealthLevel {
-		health.Expect(&c.baseline, health.Commit{Before: f.store.View(), After: tx, Edits: p.Edits()}, now)
-	}
+	activation := PrepareActivation(tx, f.store.View(), name, p, now)
+	c.baseline = activation.Baseline
 	supersedeOthers(tx, name, now)
-	upgrade.DropDeferrals(tx, name, fallback)
+	upgrade.DropDeferrals(tx, name, activation.Fallback)
 	recommendHolding(cluster, &c)
 	n := p.Counts
 	putRevision(tx, c, object.RevisionStatus{
@@ -71,7 +66,8 @@ func (f *follower) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now
 		Changed:     int32(n.Changed + n.Replaced),
 		Deleted:     int32(n.Deleted),
 		Untouched:   int32(n.Untouched),
-		Fallback:    fallback,
+		Fallback:    activation.Fallback,
+		Untried:     activation.Untried,
 	})
 	f.recordHead(tx, cluster, c.head, name)
 }

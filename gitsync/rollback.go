@@ -15,7 +15,7 @@ import (
 // RollBack rolls back from the failed active revision to its fallback, using the declarations saved in the store. It
 // marks the failed revision so that applyCommit never activates it again. If a rollback is impossible, it records why.
 // controllers/revision decides when to call it.
-func RollBack(tx *state.Txn, failed *object.Revision, now time.Time) {
+func RollBack(tx *state.Txn, failed *object.Revision, culprits []object.Subject, now time.Time) {
 	requireCluster(tx)
 	marked := failed.DeepCopy()
 	marked.Status.EndedAt = timestamp(now)
@@ -26,6 +26,8 @@ func RollBack(tx *state.Txn, failed *object.Revision, now time.Time) {
 		return
 	}
 	preserved, _ := plan.PreservedOnRollback(tx)
+	jobs := plan.JobsNotUndone(tx)
+	failure := &object.Failure{Objects: culprits, Digest: plan.DigestOfSources(tx, culprits)}
 	counts, problems := plan.RollBack(tx, PlanRules, now)
 	if len(problems) > 0 {
 		marked.Status.Fallback = ""
@@ -38,7 +40,11 @@ func RollBack(tx *state.Txn, failed *object.Revision, now time.Time) {
 	if len(preserved) > 0 {
 		marked.Status.Message += " (protected, so not deleted by the rollback: " + display.FirstFew(preserved) + ")"
 	}
+	if len(jobs) > 0 {
+		marked.Status.Message += " (a rollback cannot undo what has run: " + display.FirstFew(jobs) + ")"
+	}
 	tx.SetStatus(marked)
+	recordFailure(tx, failed, failure)
 	if fallback.IsRejectedOrHeld() { // the branch came back to it, so its times no longer say when it was active
 		volumes.CancelDeletions(tx, time.Time{})
 	} else if since := cmp.Or(fallback.Status.EndedAt, fallback.Status.ActivatedAt); since != nil {
@@ -58,6 +64,7 @@ func RollBack(tx *state.Txn, failed *object.Revision, now time.Time) {
 		Deleted:     int32(counts.Deleted),
 		Untouched:   int32(counts.Untouched),
 		Fallback:    fallback.Name,
+		Untried:     fallback.Status.Untried,
 	}
 	tx.Update(target)
 	tx.SetStatus(target)
@@ -87,13 +94,24 @@ func prepareRollback(tx *state.Txn, name string, p *plan.Plan) string {
 	active, ok := state.Get[*object.Revision](tx, state.Key{Name: tables.LastGoodRevision(tx)})
 	if cluster := tables.Cluster(tx); ok && cluster != nil && cluster.RollsBackOnFailure() {
 		target = rollbackTarget(active)
+		if continuesObservation(active, p) && state.Len[*object.LastGood](tx) > 0 {
+			target = active.Status.Fallback
+		}
 	}
-	if target == "" || target == name { // there is no fallback, or the new revision is the fallback
+	hasFallback := target != "" && target != name
+	if !hasFallback || target == active.Name { // what was saved while the active revision was observed is outdated
 		tables.DeleteLastGood(tx)
-		return target
 	}
-	p.SaveLastGood(tx)
+	if hasFallback {
+		p.SaveLastGood(tx)
+	}
 	return target
+}
+
+// continuesObservation reports whether a commit changes no object while the active revision is observed. It then takes
+// that revision's place: it fails with it, and is rolled back to the same fallback.
+func continuesObservation(active *object.Revision, p *plan.Plan) bool {
+	return active != nil && active.IsObserved() && len(p.Edits()) == 0
 }
 
 // wasRolledBack reports whether a commit has failed and must not be tried again.

@@ -33,7 +33,7 @@ func (c *cluster) finishRollout(commit, phase string) {
 		ended := revision(tx, commit).DeepCopy()
 		ended.Status.Phase = phase
 		if phase == object.RevisionFailed && ended.Status.Fallback != "" && ended.Status.Fallback != ended.Name {
-			gitsync.RollBack(tx, ended, time.Now())
+			gitsync.RollBack(tx, ended, nil, time.Now())
 			return
 		}
 		tx.SetStatus(ended)

@@ -78,6 +78,7 @@ type loadedCommit struct {
 	requestedDeletions object.RequestedDeletions // what the commit message deletes; set on activation
 	baseline           object.Baseline           // set on activation
 	clusterKey         string                    // the fingerprint of the commit's cluster key, or ""
+	isEmpty            bool                      // it changes no file
 	isProposal         bool                      // it is only checked, so nothing may be decrypted
 
 	fetcher   remote.Fetcher
@@ -142,6 +143,7 @@ func (f *follower) loadManifests(ctx context.Context, c *loadedCommit) error {
 	}
 	c.unrelated, c.skipped = f.compareWithActive(ctx, c.commit)
 	view := f.store.View()
+	c.isEmpty = changesNoFile(view, c.commit)
 	next := Next{Tree: remote.WithFetcher(tree, c.fetcher), Branch: c.branch, Decrypt: !c.isProposal}
 	if isNewCommit(view, *c) {
 		next.Accepted = upgrade.Accepted(c.message)
@@ -194,6 +196,8 @@ type syncResult struct {
 	effect     *effectJob // nil if there is nothing to simulate
 	// skipped means that the commit was rolled back earlier, so it is not tried again.
 	skipped bool
+	// repeats is set if the commit is not activated, because it would fail as that revision did.
+	repeats *object.Revision
 }
 
 // storeCommit activates, holds or rejects a commit in one transaction.
@@ -239,6 +243,11 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 	result.notes = c.notes
 	if len(result.problems) > 0 {
 		f.recordRejected(tx, c, result.problems, now)
+		return result
+	}
+	result.repeats = repeatedFailure(tx, c)
+	if result.repeats != nil {
+		f.recordRepeated(tx, c, result.repeats, now)
 		return result
 	}
 	result.hold = holdOf(tx, c, &p)
@@ -314,6 +323,11 @@ func (f *follower) reportResult(c loadedCommit, result syncResult, since time.Ti
 	log := f.log.With("commit", shortHash(c.hash), "branch", c.branch, "took", took)
 	if result.skipped {
 		log.Info("skipping commit that was rolled back; push an empty commit to retry")
+		return
+	}
+	if result.repeats != nil {
+		log.Warn("skipping commit that keeps a change which was rolled back; push an empty commit to retry",
+			"failed", result.repeats.Name)
 		return
 	}
 	if len(result.problems) > 0 {

@@ -133,7 +133,7 @@ func TestRollbackCancelsRestore(t *testing.T) {
 	statetest.Update(t, store, func(tx *state.Txn) {
 		failed := revision(tx, asked).DeepCopy()
 		failed.Status.Fallback = gitsync.RevisionName(first)
-		gitsync.RollBack(tx, failed, time.Now())
+		gitsync.RollBack(tx, failed, nil, time.Now())
 	})
 	if view := store.View(); status(view).Revision != gitsync.RevisionName(first) || transferOf(view) != nil {
 		t.Errorf("revision %s is active with the task %v", status(view).Revision, transferOf(view))

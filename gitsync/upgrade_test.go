@@ -167,7 +167,7 @@ func TestP17DifferentOutputWaitsAndSurvivesRollback(t *testing.T) {
 	accepting := r.commit("accept\n\n" + upgrade.AcceptAll)
 	expect(accepting, "v1", 2)
 	c.setPhase(accepting, object.RevisionFailed)
-	update(t, c.store, func(tx *state.Txn) { gitsync.RollBack(tx, revision(tx, accepting), time.Now()) })
+	update(t, c.store, func(tx *state.Txn) { gitsync.RollBack(tx, revision(tx, accepting), nil, time.Now()) })
 	expect(r.put("unrelated", "2"), "old", 1)
 }
 

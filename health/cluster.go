@@ -118,6 +118,8 @@ func judgeRevision(in *inputs, r *object.Revision) verdict {
 		reason, outcome = reasonCommitRejected, "was rejected"
 	case r.Status.Phase == object.RevisionHeld:
 		reason, outcome = reasonCommitHeld, "is held until a commit confirms it"
+	case r.RepeatsFailure():
+		reason, outcome = reasonCommitRolledBack, "was not deployed, because it keeps a change that was rolled back"
 	case r.Status.RolledBack:
 		reason, outcome = reasonCommitRolledBack, "has failed and was rolled back"
 	default:
@@ -125,7 +127,7 @@ func judgeRevision(in *inputs, r *object.Revision) verdict {
 	}
 	text := fmt.Sprintf("commit %s, the head of the branch, %s", display.ShortCommit(r.Spec.Commit), outcome)
 	v := newAdvisory(RefOf(r), reason, text, "mainstay wait --commit "+display.ShortCommit(r.Spec.Commit))
-	if r.Status.RolledBack {
+	if r.Status.RolledBack && !r.RepeatsFailure() {
 		v.Steps[0].Command = "mainstay logs --commit " + display.ShortCommit(r.Spec.Commit)
 	}
 	if r.Status.EndedAt != nil {

@@ -67,63 +67,58 @@ func activeRevision(view state.Reader) *object.Revision {
 	return rev
 }
 
-// Comparison tells what is worse now than before the active revision.
+// Comparison tells what is worse now than before a revision.
 type Comparison struct {
 	snapshot    *snapshot
 	baseline    object.Baseline
 	activatedAt time.Time
+	convergedAt time.Time         // zero unless the revision is observed
 	starts      map[Ref]time.Time // by workload; see LastStart
 }
 
-// Compare returns the Comparison with the baseline of the active revision. It checks nothing until it is asked.
-func Compare(view state.Reader, baseline object.Baseline, activatedAt, now time.Time) *Comparison {
-	return &Comparison{snapshot: newSnapshot(view, now), baseline: baseline, activatedAt: activatedAt}
+// Compare returns the Comparison with the baseline of a revision. It checks nothing until it is asked.
+func Compare(view state.Reader, rev *object.Revision, baseline object.Baseline, now time.Time) *Comparison {
+	c := &Comparison{snapshot: newSnapshot(view, now), baseline: baseline}
+	if at := rev.Status.ActivatedAt; at != nil {
+		c.activatedAt = at.Time
+	}
+	if at := rev.Status.EndedAt; at != nil && rev.IsObserved() {
+		c.convergedAt = at.Time
+	}
+	return c
 }
 
-// Regression is a subject that should work, and does not.
+// Regression is a Service, host, connection or claim that should work, and does not.
 type Regression struct {
 	Subject Ref
 	Object  object.Object
 	Failing bool // otherwise it is still starting
-	Lasting bool // waiting would not help
-	// OpeningPorts means that its Pods are Ready, but their programs are still starting.
-	OpeningPorts bool
+	IsRoot  bool // nothing else explains it
+	// AtPort means that it begins at a port that a Pod has not opened.
+	AtPort bool
+	// IsOpeningPort means that this Pod is Ready, but its program may still be starting.
+	IsOpeningPort bool
 }
 
-// MayRegress reports whether Regressions has anything to check. Unlike that, it reads no Pod.
-func (c *Comparison) MayRegress() bool { return slices.ContainsFunc(c.baseline.Expected, c.canRegress) }
-
-// canRegress reports whether a subject worked before the commit, or a route needs it.
-func (c *Comparison) canRegress(e object.Expectation) bool {
-	return !e.New || c.snapshot.hasRoute(Ref(e.Subject))
-}
-
-// Regressions returns what the commit has made worse. It omits what is down because of a node.
+// Regressions returns what the commit has made worse, apart from workloads. It omits what is down because of a node.
 func (c *Comparison) Regressions() (found []Regression) {
 	s := c.snapshot
 	for _, e := range c.baseline.Expected {
 		subject := Ref(e.Subject)
 		obj := objectOf(s.view, subject)
-		if obj == nil || !c.canRegress(e) || s.works(subject) {
+		isNeeded := !e.New || s.hasRoute(subject)
+		if obj == nil || isLongRunning(subject) || !isNeeded || s.works(subject) {
 			continue
 		}
 		root := s.rootOf(subject)
 		r := Regression{Subject: subject, Object: obj, Failing: s.checkOf(subject).State.IsFailing()}
-		switch {
-		case root.Subject.Kind == kindNode:
-			continue
-		case isLongRunning(subject): // The revision waits for a workload until its deadline, unless that is pointless.
-			r.Lasting = root.State.IsFailing() && c.willNotRecover(obj)
-			if !r.Lasting {
-				continue
-			}
-		case subject.Kind == kindClaim && !r.Failing: // It may wait for its first Pod forever.
-			continue
-		case subject.Kind != kindClaim:
-			r.Lasting = r.Failing && root.Subject == subject
+		r.IsRoot = root.Subject == subject && subject.Kind != kindClaim
+		r.AtPort = root.Reason == reasonPortClosed
+		r.IsOpeningPort = r.AtPort && !root.State.IsFailing()
+		mayWaitForever := subject.Kind == kindClaim && !r.Failing // for its first Pod
+		if root.Subject.Kind != kindNode && !mayWaitForever {
+			found = append(found, r)
 		}
-		r.OpeningPorts = root.Reason == reasonPortClosed && !root.State.IsFailing()
-		found = append(found, r)
 	}
 	return found
 }
@@ -153,6 +148,9 @@ func (c *Comparison) findStarts() {
 		for pod := range podsOf(s.view, objectOf(s.view, Ref(e.Subject))) {
 			c.addStarts(pod)
 		}
+		if e.Kind == kindJob {
+			c.addEndOfJob(Ref(e.Subject))
+		}
 		for _, dependency := range s.checkOf(Ref(e.Subject)).DependsOn {
 			if svc, ok := objectOf(s.view, dependency).(*corev1.Service); ok {
 				c.addStarts(backendsOf(s.inputs, svc)...)
@@ -161,42 +159,48 @@ func (c *Comparison) findStarts() {
 	}
 }
 
-func (c *Comparison) addStarts(pods ...*corev1.Pod) {
-	for _, pod := range pods {
-		if podstatus.PodReady(pod) {
-			workload := workloadRefOf(c.snapshot.view, pod)
-			c.starts[workload] = latest(c.starts[workload], workingSince(pod))
+// addEndOfJob counts the end of a Job as a start, because others may have been waiting for its migration.
+func (c *Comparison) addEndOfJob(job Ref) {
+	view := c.snapshot.view
+	if source := tables.JobSource(view, state.Key{Namespace: job.Namespace, Name: job.Name}); source != nil {
+		if result := tables.ResultOf(view, source); result != nil {
+			c.starts[job] = result.Spec.FinishedAt.Time
 		}
 	}
 }
 
-// workingSince returns when a ready Pod became ready, or later opened a port.
-func workingSince(pod *corev1.Pod) time.Time {
+func (c *Comparison) addStarts(pods ...*corev1.Pod) {
+	for _, pod := range pods {
+		workload := workloadRefOf(c.snapshot.view, pod)
+		if podstatus.PodReady(pod) && !c.isInCrashLoop(workload, pod) {
+			c.starts[workload] = latest(c.starts[workload], WorkingSince(pod))
+		}
+	}
+}
+
+// WorkingSince returns when a ready Pod became ready, or later opened a port.
+func WorkingSince(pod *corev1.Pod) time.Time {
 	_, opened, _ := listening.Of(pod)
 	return latest(podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time, opened)
 }
 
-// IsFailing reports whether an object is Degraded or Down.
-func (c *Comparison) IsFailing(obj object.Object) bool {
-	return c.snapshot.checkOf(RefOf(obj)).State.IsFailing()
+// Trace is where the problem of an object begins.
+type Trace struct {
+	IsFailing bool // the object is Degraded or Down
+	Root      *Check
+	DependsOn []Ref
 }
 
-// HasOtherCause reports whether a workload fails, and the commit cannot be the reason: its node is down, or nothing has
-// changed in the namespaces that it depends on.
-func (c *Comparison) HasOtherCause(workload object.Object) bool {
-	subject := RefOf(workload)
-	isSubject := func(e object.Expectation) bool { return Ref(e.Subject) == subject }
-	isUntouched := c.baseline.Confined && !slices.ContainsFunc(c.baseline.Expected, isSubject)
-	if !isUntouched || !isLongRunning(subject) || !c.IsFailing(workload) {
-		return false
-	}
-	root := c.snapshot.rootOf(subject)
-	if root.Subject.Kind == kindNode {
-		return root.State == Down
-	}
-	hasChanges := func(ref Ref) bool { return slices.Contains(c.baseline.Namespaces, ref.Namespace) }
-	related := append([]Ref{subject, root.Subject}, c.snapshot.checkOf(subject).DependsOn...)
-	return root.Reason != reasonUnschedulable && !slices.ContainsFunc(related, hasChanges)
+// IsAtNode reports whether the problem begins at a node.
+func (t Trace) IsAtNode() bool { return t.Root.Subject.Kind == kindNode }
+
+// LacksRoom reports whether the problem is that a Pod cannot be scheduled.
+func (t Trace) LacksRoom() bool { return t.Root.Reason == reasonUnschedulable }
+
+// Trace returns the Trace of an object.
+func (c *Comparison) Trace(obj object.Object) Trace {
+	check := c.snapshot.checkOf(RefOf(obj))
+	return Trace{IsFailing: check.State.IsFailing(), Root: c.snapshot.rootOf(RefOf(obj)), DependsOn: check.DependsOn}
 }
 
 // Warnings returns the guesses about what the commit may have broken. They never fail it.
@@ -211,8 +215,8 @@ func (c *Comparison) Warnings() (warnings []string) {
 	return warnings
 }
 
-// Serves reports whether a workload works, along with its Services and its connections.
-func (c *Comparison) Serves(workload object.Object) bool {
+// Works reports whether a workload works, along with its Services and its connections.
+func (c *Comparison) Works(workload object.Object) bool {
 	s, own := c.snapshot, RefOf(workload)
 	for _, e := range c.baseline.Expected {
 		subject := Ref(e.Subject)
@@ -225,8 +229,7 @@ func (c *Comparison) Serves(workload object.Object) bool {
 			return false
 		}
 	}
-	crashed, _ := c.findRecentCrash(workload)
-	return s.works(own) && crashed == nil
+	return s.works(own)
 }
 
 // MayBeStarting reports whether a Pod is alive, has never crashed, and has not been healthy yet.
@@ -247,8 +250,9 @@ func (c *Comparison) MayBeStarting(pod *corev1.Pod) bool {
 
 // Explanation says why a subject does not work.
 type Explanation struct {
-	Cause     string   // from the symptom to its root cause, without encrypted values
-	Lines     []string // the changes that are closest to the root cause
+	Cause     string             // from the symptom to its root cause, without encrypted values
+	Change    object.Expectation // the affected subject that is closest to the root cause
+	Subjects  []Ref              // those that Cause names
 	HitsAHost bool
 }
 
@@ -256,15 +260,16 @@ type Explanation struct {
 func (c *Comparison) Explain(subject Ref) Explanation {
 	s := c.snapshot
 	f := s.findingOf(subject)
-	e := Explanation{Lines: s.expected(subject).Lines}
+	e := Explanation{Change: c.baseline.Expectation(object.Subject(subject))}
 	var objects []object.Object
 	for _, step := range f.Steps {
-		if lines := s.expected(step.Ref).Lines; len(lines) > 0 {
-			e.Lines = lines
+		if change := c.baseline.Expectation(object.Subject(step.Ref)); len(change.Lines) > 0 {
+			e.Change = change
 		}
 		if obj := objectOf(s.view, step.Ref); obj != nil {
 			objects = append(objects, obj)
 		}
+		e.Subjects = append(e.Subjects, step.Ref)
 		e.HitsAHost = e.HitsAHost || step.Host != ""
 	}
 	e.Cause = conceal.Message(s.view, f.Cause, objects...)

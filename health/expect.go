@@ -51,6 +51,7 @@ func Expect(b *object.Baseline, commit Commit, now time.Time) {
 	for _, subject := range subjects {
 		e := x.expected[subject]
 		e.Subject, e.Lines = object.Subject(subject), x.linesOf(subject)
+		e.Revision = x.revisionOf(subject)
 		e.Uses = slices.DeleteFunc(slices.Clone(e.Uses), func(key string) bool { return x.retired[serviceByKey(key)] })
 		b.Expected = append(b.Expected, e)
 	}
@@ -164,7 +165,7 @@ func (x *expecter) addWorkloads(namespace string) templateIndex {
 			if opened := openedPorts(pod); len(opened) > len(e.Opened) {
 				e.Opened = opened
 			}
-			e.StartSeconds = max(e.StartSeconds, int(workingSince(pod).Sub(lastStart(pod)).Seconds()))
+			e.StartSeconds = max(e.StartSeconds, int(WorkingSince(pod).Sub(lastStart(pod)).Seconds()))
 		}
 		x.add(subject, e, causes)
 	}
@@ -316,6 +317,15 @@ func (x *expecter) rank(subject Ref) int {
 		return 1
 	}
 	return 2
+}
+
+// revisionOf returns the earlier revision that has changed a subject, or "" if this commit does.
+func (x *expecter) revisionOf(subject Ref) string {
+	earlier, isInherited := x.inherited[subject]
+	if !isInherited || len(x.causes[subject]) > 0 {
+		return ""
+	}
+	return cmp.Or(earlier.Revision, activeRevision(x.before.view).Name)
 }
 
 func (x *expecter) linesOf(subject Ref) (lines []string) {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 const (
@@ -99,12 +101,7 @@ func dampsFlapping(subject Ref) bool {
 	return isLongRunning(subject) || subject.Kind == kindNode && subject.Part == ""
 }
 
-// isLongRunning reports whether a subject is a bare Pod, or a workload other than a task.
-func isLongRunning(subject Ref) bool {
-	isWorkload := kindsByName[subject.Kind].Workload != nil || subject.Kind == kindPod
-	isTask := subject.Kind == kindJob || subject.Kind == "CronJob"
-	return isWorkload && !isTask && subject.Part == ""
-}
+func isLongRunning(subject Ref) bool { return object.Subject(subject).IsLongRunning() }
 
 // damp returns v, or the last result if the subject is flapping and v is an improvement that is still too young.
 func (h *history) damp(v verdict, now time.Time) verdict {

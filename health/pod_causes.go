@@ -2,7 +2,11 @@ package health
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -39,17 +43,45 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	steps, dependsOn = []Step{step}, claimsOf(pod)
 	switch h.reason {
 	case reasonNotReady:
-		steps = slices.Concat(steps, lastProbeFailure(in, pod), blockedConnection(in, pod))
+		steps = slices.Concat(steps, lastProbeFailure(in, pod), blockedConnection(in, pod), untriedConfig(in, pod))
 		return steps, append(dependsOn, servicesUsedBy(in.view, pod)...)
 	case reasonExited:
+		steps = append(steps, untriedConfig(in, pod)...)
 		return append(steps, restartAdvice(in, pod)), append(dependsOn, servicesUsedBy(in.view, pod)...)
 	case reasonCrashing, reasonSlowStart:
 		if tables.KilledByProbe(in.view, pod) {
 			steps = append(steps, lastProbeFailure(in, pod)...)
 		}
-		return append(steps, blockedConnection(in, pod)...), append(dependsOn, servicesUsedBy(in.view, pod)...)
+		steps = slices.Concat(steps, blockedConnection(in, pod), untriedConfig(in, pod))
+		return steps, append(dependsOn, servicesUsedBy(in.view, pod)...)
 	}
 	return steps, append(dependsOn, externalSecretsOf(in.view, pod)...)
+}
+
+// untriedConfig returns a step if the configuration of a Pod has changed since a container of its workload last worked.
+func untriedConfig(in *inputs, pod *corev1.Pod) []Step {
+	rev := activeRevision(in.view)
+	if rev == nil {
+		return nil
+	}
+	for _, u := range rev.Status.Untried {
+		if Ref(u.Workload) == workloadRefOf(in.view, pod) && hasRunSince(pod, u.Since.Time) {
+			commit := display.ShortCommit(u.Revision)
+			const format = "no container has worked with %s %s since commit %s changed it"
+			text := fmt.Sprintf(format, u.Config.Kind, u.Config.Name, commit)
+			return []Step{{Ref: RefOf(pod), Text: text, Commit: commit}}
+		}
+	}
+	return nil
+}
+
+// hasRunSince reports whether a container of a Pod has started after a time.
+func hasRunSince(pod *corev1.Pod, t time.Time) bool {
+	hasEndedRun := func(c corev1.ContainerStatus) bool {
+		last := cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated)
+		return last != nil && last.StartedAt.After(t)
+	}
+	return lastStart(pod).After(t) || slices.ContainsFunc(pod.Status.ContainerStatuses, hasEndedRun)
 }
 
 // restartAdvice says how to start a container again that the option restart keeps stopped.

@@ -30,7 +30,7 @@ func judgeWorkload(in *inputs, subject Ref) verdict {
 		return verdict{}
 	}
 	kind := object.KindOf(obj)
-	r := kind.Workload.Rollout(obj)
+	r := tables.RolloutOf(in.view, obj)
 	switch {
 	case !r.Done || r.Ready < r.Desired:
 		return unavailableWorkload(in, obj, &r)
@@ -107,7 +107,7 @@ func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdi
 
 // cannotPrePull reports whether the node of an old Pod fails to pull an image of the workload's new template.
 func cannotPrePull(in *inputs, workload object.Object) bool {
-	images := object.PodImages(&object.KindOf(workload).Workload.Template(workload).Spec)
+	images := tables.NextImages(in.view, workload)
 	in.watch(Ref{Kind: kindNode})
 	for pod := range tables.PodsOf(in.view, workload) {
 		node, ok := state.Get[*corev1.Node](in.view, state.Key{Name: pod.Spec.NodeName})

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
@@ -99,6 +101,8 @@ type Config struct {
 	ShutDownRouter func(context.Context)
 	// Traffic, if not nil, returns the requests that the node's router has finished since the previous call.
 	Traffic func(context.Context) []usage.Traffic
+	// Responses receives what the node's router has seen of new Pods. It may be nil.
+	Responses <-chan responses.Report
 }
 
 // Encryption is the node's end of the WireGuard tunnels.

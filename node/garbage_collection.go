@@ -108,6 +108,10 @@ func (a *agent) neededImages() []string {
 	for _, w := range a.allWorkers() {
 		pod := w.snapshot()
 		needed = append(needed, imagesOf(pod)...)
+		for c := range containers(pod) {
+			pinned, _ := imageToRun(pod, c)
+			needed = append(needed, pinned)
+		}
 		replacements, _ := object.ReplacementImages(pod)
 		needed = append(needed, replacements...)
 	}

@@ -39,10 +39,11 @@ func (ip imagePuller) pull(ctx context.Context, pod *corev1.Pod, c *corev1.Conta
 		ip.recorder.normal(pod, c.Name, "Pulling", fmt.Sprintf("Pulling image %q", c.Image))
 	})
 	secrets := ip.pullSecrets(pod, c.Image)
-	id, err := ip.rt.EnsureImage(ctx, c.Image, c.ImagePullPolicy, secrets.fetch)
-	current := pullingEvent.Stop() && c.ImagePullPolicy != corev1.PullAlways
+	ref, policy := imageToRun(pod, c)
+	id, err := ip.rt.EnsureImage(ctx, ref, policy, secrets.fetch)
+	current := pullingEvent.Stop() && policy != corev1.PullAlways
 	if err != nil && secrets.failed && n > 0 {
-		if localID, localErr := ip.rt.EnsureImage(ctx, c.Image, corev1.PullNever, nil); localErr == nil {
+		if localID, localErr := ip.rt.EnsureImage(ctx, ref, corev1.PullNever, nil); localErr == nil {
 			id = localID
 			err = nil
 			current = true // a container that ran before must restart even if no server is reachable
@@ -83,7 +84,11 @@ func (ip imagePuller) handlePullError(
 	}
 	reader := wording.For(pod)
 	failure := pullFailure(reader, c, err)
-	if c.ImagePullPolicy == corev1.PullAlways && ip.hasImage(ctx, c.Image) {
+	switch ref, _ := imageToRun(pod, c); {
+	case ref != c.Image:
+		failure.Message += "; this is the image that ran before: if it is gone for good, `mainstay restart` takes " +
+			"the one that has the tag now"
+	case c.ImagePullPolicy == corev1.PullAlways && ip.hasImage(ctx, c.Image):
 		failure.Message += reader.Text(wording.ImageIsLocal) // for those who build images on the node itself
 	}
 	ip.recorder.warning(pod, c.Name, "Failed", fmt.Sprintf("Failed to pull image %q: %s", c.Image, failure.Message))

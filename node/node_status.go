@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -44,6 +46,7 @@ type nodeState struct {
 	Ports           portState
 	Overlap         rangeOverlap
 	Routing         []corev1.NodeCondition
+	Responses       responses.Report
 	Encryption      *encryption.Status // nil while encryption is off
 }
 
@@ -213,6 +216,14 @@ func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
 	all = slices.Concat(all, state.Routing, state.Overlap.conditions())
 	if len(state.Ports.lasting) > 0 {
 		all = append(all, state.Ports.lasting.Condition())
+	}
+	if !state.Responses.IsZero() {
+		all = append(all, corev1.NodeCondition{
+			Type:    responses.Condition,
+			Status:  corev1.ConditionTrue,
+			Reason:  "RequestsSeen",
+			Message: responses.Record.Encode(state.Responses),
+		})
 	}
 	if state.Encryption != nil {
 		all = append(all, state.Encryption.Condition())

@@ -33,6 +33,12 @@ func (a *agent) runNodeStatusSync(ctx context.Context) error {
 		case <-ticker.C:
 		case <-a.statusDirty:
 			u = urgent
+		case report := <-a.cfg.Responses:
+			a.mu.Lock()
+			a.state.Responses = report
+			a.mu.Unlock()
+			a.reportNodeStatus(urgent)
+			continue
 		case <-tunnelsChanged:
 			a.reportNodeStatus(urgent)
 			continue

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
@@ -182,7 +183,7 @@ func agentOwnsCondition(t corev1.PodConditionType) bool {
 	case corev1.PodScheduled, corev1.PodReadyToStartContainers, corev1.PodInitialized,
 		corev1.ContainersReady, corev1.PodReady, corev1.PodResizePending, corev1.PodResizeInProgress,
 		session.Modified, listening.Type, podspec.ExposedPortCondition, dockeropts.ServedByCompose,
-		podstatus.MoveRequested, lasting.Written:
+		podstatus.MoveRequested, lasting.Written, object.PulledDigestsCondition:
 		return true
 	default:
 		return false

@@ -27,6 +27,7 @@ func (w *podWorker) syncStatus(ctx context.Context) {
 	// The sockets are not redacted. A Secret may hold "0.0.0.0", and a gap in the list would give that away.
 	w.sockets.addToStatus(&s, w.desired.Pod, o)
 	w.writes.addToStatus(ctx, &s, w.desired, o)
+	addDigests(&s, w.desired.Pod, o)
 	w.recordStartDuration(&s)
 	snapshot := *w.desired.Pod
 	snapshot.Status = s

@@ -46,6 +46,19 @@ func missingUptime(pod *corev1.Pod, o *observedState) (missing time.Duration) {
 	return missing
 }
 
+// noteUnannouncedExits looks at the processes of the containers that do not count as working yet. Their uptime must not
+// include the time that the engine takes to notice an exit (P15).
+func (w *podWorker) noteUnannouncedExits() {
+	o := w.observed
+	for c := range containers(w.desired.Pod) {
+		last := o.latest(c.Name)
+		isUnconfirmed := last.alive() && !o.exitAnnounced(last) && !reportedAsWorking(&o.LastStatus, last)
+		if isUnconfirmed && w.rt.HasExited(last.Container) {
+			o.Exited[last.ID] = true
+		}
+	}
+}
+
 // reportedAsWorking reports whether a status, perhaps of an older agent, already counts an instance as working.
 func reportedAsWorking(s *corev1.PodStatus, inst *containerInstance) bool {
 	ready := findCondition(s, corev1.ContainersReady)

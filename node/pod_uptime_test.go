@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
@@ -78,4 +80,18 @@ func TestP15PodIsUnprovenUntilItsLivenessProbeSucceeds(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestP15UptimeEndsWhenTheProcessDoes(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		c.server.bind(aPod("web"))
+		c.advance(time.Second)
+		c.engine.KillUnnoticed(c.containerID("uid-web", "app"))
+		c.advance(time.Minute)
+		for _, pod := range c.reported() {
+			if podstatus.PodReady(pod) && !uptime.JustStarted(pod) {
+				t.Fatal("a container that lived for a second counts as working")
+			}
+		}
+	})
 }

@@ -98,6 +98,7 @@ func (w *podWorker) processUpdates(now time.Time) {
 		o.trackNewInstances(w.desired.Pod)
 		w.recordCompletions()
 	}
+	w.noteUnannouncedExits()
 	for _, r := range in.probeResults {
 		applyProbeResult(w.desired, o, r)
 	}

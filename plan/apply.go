@@ -3,6 +3,7 @@ package plan
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -176,6 +177,7 @@ func (c *Change) writeSource(tx *state.Txn, commit Commit) {
 	case c.OldSource == nil:
 		source := *c.Source
 		source.Spec.Commit, source.Spec.Author = commit.lastChange(c.Source)
+		source.Spec.PinsImages = c.pinsImages(tx)
 		tx.Create(&source)
 	default:
 		source := c.OldSource.DeepCopy()
@@ -185,6 +187,7 @@ func (c *Change) writeSource(tx *state.Txn, commit Commit) {
 			source.Spec.Keys = spec.Keys
 		} else {
 			spec.Commit, spec.Author = commit.lastChange(c.Source)
+			spec.PinsImages = c.pinsImages(tx)
 			source.Change(spec)
 		}
 		if run := c.Source.Run(); run != "" {
@@ -195,6 +198,11 @@ func (c *Change) writeSource(tx *state.Txn, commit Commit) {
 		setEncrypted(source, c.Source.Annotations[encryptedAnnotation])
 		tx.Update(source)
 	}
+}
+
+// pinsImages reports whether the Pods of the changed object get the images that their template has run before.
+func (c *Change) pinsImages(r state.Reader) bool {
+	return slices.Contains(object.RollingKinds(), c.Kind.Kind) && tables.Level(r) >= object.SafeguardsLevel
 }
 
 // lastChange returns the commit that last changed an object or, if that is unknown, c itself.

@@ -107,11 +107,13 @@ func restoreSources(tx *state.Txn, preserved map[state.Key]bool) {
 		case lastGood.Spec.Kind != "" && declared:
 			previous := source.DeepCopy()
 			previous.Annotations, previous.Spec = lastGood.Annotations, lastGood.Spec
+			previous.Spec.PinsImages = previous.Spec.PinsImages || source.Spec.PinsImages
 			tx.Update(previous)
 		case lastGood.Spec.Kind != "":
 			previous := &object.Source{Spec: lastGood.Spec}
 			previous.Namespace, previous.Name = lastGood.Namespace, lastGood.Name
 			previous.Annotations = lastGood.Annotations
+			previous.Spec.PinsImages = previous.Spec.PinsImages || len(previous.Spec.Images) > 0
 			tx.Create(previous)
 		case declared && !preserved[state.KeyOf(lastGood)]:
 			tx.Delete(source)

@@ -29,7 +29,7 @@ var layers = [][]string{
 	{"plan"},
 	{"sched"},
 	{"controllers"},
-	{"health", "manifest", "node"},
+	{"health", "manifest", "node", "verdict"},
 	{"cluster"},
 	{"state"},
 	{"internal", "packaging"},
@@ -39,6 +39,7 @@ var layers = [][]string{
 var prohibitions = []struct{ importer, imported, why string }{
 	{"node", "state", "an agent knows only what servers send it"},
 	{"node", "cluster", "an agent knows only what servers send it"},
+	{"verdict", "state", "a verdict rests only on the facts that it is given"},
 	{"plan", "manifest", "a plan works on objects, whatever they were loaded from"},
 	{"manifest/source", "manifest/decode", "a source only yields documents"},
 }

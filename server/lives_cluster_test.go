@@ -23,6 +23,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+
 	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"
@@ -67,6 +69,7 @@ type lifeNode struct {
 	tasks    atomic.Pointer[volumetask.Runner] // nil while the agent is stopped
 	restic   restictest.Simulator
 	shutdown node.Shutdown
+	router   chan responses.Report // may be nil
 	stop     func()
 }
 
@@ -201,8 +204,9 @@ func (c *lifeCluster) startAgent(name string) {
 		Runtime: n.engine,
 		Log:     c.log(name),
 
-		Eviction: eviction.Defaults(),
-		Shutdown: &n.shutdown,
+		Eviction:  eviction.Defaults(),
+		Shutdown:  &n.shutdown,
+		Responses: n.router,
 	}
 	cfg.Tasks = volumetask.New(volumetask.Config{
 		Node:     name,

@@ -37,6 +37,13 @@ func (s *describeWriter) row(label, format string, args ...any) {
 	fmt.Fprintf(s, "%-*s%s\n", labelWidth, label, output.OneLine(fmt.Sprintf(format, args...)))
 }
 
+func (s *describeWriter) lines(label string, values []string) {
+	for _, value := range values {
+		s.row(label, "%s", output.OneLine(value))
+		label = ""
+	}
+}
+
 func (s *describeWriter) timeRow(label string, t *metav1.Time, now time.Time) {
 	if t != nil && !t.IsZero() {
 		s.row(label, "%s (%s)", t.UTC().Format(time.RFC3339), output.Ago(t.Time, now))
@@ -69,6 +76,10 @@ func DescribeRevision(r *object.Revision, now time.Time) string {
 	if r.Status.ActivatedAt != nil && r.Status.EndedAt != nil {
 		s.row("Took", "%s", history.RolloutDuration(history.CommitOf(r, "")))
 	}
+	if until := r.Status.ObservedUntil; until != nil {
+		s.row("Observed until", "%s", until.UTC().Format(time.RFC3339))
+	}
+	describeImages(&s, r.Status.Images)
 	switch r.Status.Phase {
 	case object.RevisionRejected:
 	case object.RevisionHeld:
@@ -139,9 +150,18 @@ func describeCluster(c *object.Cluster, now time.Time) string {
 	return b.String()
 }
 
+func describeImages(s *describeWriter, images []object.RevisionImage) {
+	var lines []string
+	for _, image := range images {
+		lines = append(lines, fmt.Sprintf("%s: %s=%s", health.Ref(image.Workload), image.Container, image.Digest))
+	}
+	s.lines("Images", lines)
+}
+
 // describeFallback prints the revision that the cluster rolls back to if r fails, or has already rolled back to.
 func describeFallback(s *describeWriter, r *object.Revision) {
 	switch fallback := r.Status.Fallback; {
+	case r.RepeatsFailure():
 	case r.Status.RolledBack:
 		s.row("Rolled back", "%s is active again", display.ShortCommit(fallback))
 	case fallback != "" && fallback != r.Name && r.Status.Phase == object.RevisionActive:

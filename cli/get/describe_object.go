@@ -75,7 +75,21 @@ func (d *description) specifics(ctx context.Context) error {
 			return d.backupAndTransfer(ctx, claim.Namespace, claim.Name)
 		}
 	}
+	d.keyValues("Digests", d.pinnedDigests(ctx))
 	return d.noteIfForbidden("Workloads", d.application(ctx))
+}
+
+// pinnedDigests returns the digests that the new Pods of a workload get. It returns nil if the user may not see them.
+func (d *description) pinnedDigests(ctx context.Context) object.Digests {
+	if !slices.Contains(object.RollingKinds(), d.ref.Kind.Kind) {
+		return nil
+	}
+	query := url.Values{"fieldSelector": {"metadata.name=" + object.SourceName(d.ref.Kind, d.ref.Name)}}
+	sources, _, err := client.List[*object.Source](client.WithOptionalReads(ctx), d.client, d.ref.Namespace, query)
+	if err != nil || len(sources) == 0 {
+		return nil
+	}
+	return sources[0].PinnedDigests(d.ref.Kind.Workload.Template(d.obj))
 }
 
 func (d *description) metadata() {
@@ -235,13 +249,6 @@ func (d *description) eventTable(events []*corev1.Event) error {
 }
 
 // lines prints one value per line, or nothing if there is none.
-func (d *description) lines(label string, values []string) {
-	for _, value := range values {
-		d.row(label, "%s", output.OneLine(value))
-		label = ""
-	}
-}
-
 // noteIfForbidden turns a 403 for one part of a description into a row that names the missing permission.
 func (d *description) noteIfForbidden(label string, err error) error {
 	if client.IsForbidden(err) {

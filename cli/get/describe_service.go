@@ -33,6 +33,9 @@ func (d *description) service(ctx context.Context, container string) (string, er
 			d.container(c)
 		}
 	}
+	if digest := d.pinnedDigests(ctx)[container]; digest != "" {
+		d.row("Digest", "%s", digest)
+	}
 	rollout := kind.Workload.Rollout(d.obj)
 	if rollout.Desired > 0 {
 		d.row("Ready", "%d of %d", rollout.Ready, rollout.Desired)

@@ -45,6 +45,7 @@ a revision.
 The OBJECTS column counts the objects that were created (+), changed (~) and deleted (-). It shows
 the number of problems for a rejected commit, the number of deletions for a held commit, and whether
 a failed commit was rolled back. If the servers verify commits, SIGNER shows who signed them.
+IMAGE shows the digest that the tag of a changed workload has meant, if it came from a registry.
 
 With KIND/NAME, list the commits that changed that object, back to its creation and across file
 moves. They are read from the local repository, starting at the active commit or at the commit given
@@ -127,6 +128,11 @@ func Print(w io.Writer, commits []Commit, now time.Time) error {
 	}
 	rows := [][]output.Cell{output.PlainCells("  COMMIT", "PHASE", "AGE", "TOOK", "AUTHOR", "OBJECTS", "SUBJECT")}
 	const signerColumn = 5
+	const imageColumn = 6
+	showImages := slices.ContainsFunc(commits, func(c Commit) bool { return len(c.Images) > 0 })
+	if showImages {
+		rows[0] = slices.Insert(rows[0], imageColumn, output.PlainCells("IMAGE")...)
+	}
 	showSigners := slices.ContainsFunc(commits, func(c Commit) bool { return c.Signer != nil })
 	if showSigners {
 		rows[0] = slices.Insert(rows[0], signerColumn, output.PlainCells("SIGNER")...)
@@ -149,12 +155,34 @@ func Print(w io.Writer, commits []Commit, now time.Time) error {
 		if c.Requested != nil {
 			row[5].Colour = output.Red
 		}
+		if showImages {
+			row = slices.Insert(row, imageColumn, output.PlainCells(imagesText(c.Images))...)
+		}
 		if showSigners {
 			row = slices.Insert(row, signerColumn, output.PlainCells(signerText(c.Signer, authorWidth))...)
 		}
 		rows = append(rows, row)
 	}
 	return output.WriteList(w, "", rows)
+}
+
+// imagesText abbreviates the first of a commit's digests as `docker images` does, and counts the others.
+func imagesText(images []object.RevisionImage) string {
+	const shortDigest = 12
+	var digests []string
+	for _, image := range images {
+		_, hex, _ := strings.Cut(image.Digest, ":")
+		if short := hex[:min(len(hex), shortDigest)]; !slices.Contains(digests, short) {
+			digests = append(digests, short)
+		}
+	}
+	switch len(digests) {
+	case 0:
+		return "-"
+	case 1:
+		return digests[0]
+	}
+	return fmt.Sprintf("%s +%d", digests[0], len(digests)-1)
 }
 
 // signerText names a commit's signer in at most width columns, and marks a merge. A width of 0 means no limit.

@@ -45,6 +45,9 @@ type Commit struct {
 	RolledBack   bool                       `json:"takenBack,omitempty"`     // failed; Fallback is active again
 	Fallback     string                     `json:"fallback,omitempty"`      // the rollback target
 	Requested    *object.RequestedDeletions `json:"ordered,omitempty"`       // deletions requested in the message
+
+	ObservedUntil *metav1.Time           `json:"observedUntil,omitempty"` // it has converged, but can still fail
+	Images        []object.RevisionImage `json:"images,omitempty"`        // the digests of the affected workloads
 }
 
 // CommitOf converts a revision for output. active is the name of the active revision.
@@ -80,8 +83,14 @@ func CommitOf(r *object.Revision, active string) Commit {
 		RolledBack:   s.RolledBack,
 		Fallback:     s.Fallback,
 		Requested:    r.RequestedDeletions(),
+
+		ObservedUntil: s.ObservedUntil,
+		Images:        s.Images,
 	}
 }
+
+// RepeatsFailure is like object.Revision.RepeatsFailure.
+func (c *Commit) RepeatsFailure() bool { return c.RolledBack && c.Activated == nil }
 
 func ProblemCount(r *object.Revision) int {
 	return max(int(r.Status.ProblemsTotal), len(r.Status.Problems))
@@ -95,6 +104,8 @@ func CommitCounts(c Commit) string {
 		return display.Plural(c.ProblemCount, "problem")
 	case c.Phase == object.RevisionHeld:
 		return fmt.Sprintf("would delete %d", c.Deleted)
+	case c.RepeatsFailure():
+		return "not deployed"
 	case c.RolledBack:
 		return "rolled back"
 	}

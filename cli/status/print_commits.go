@@ -151,8 +151,14 @@ func (p *printer) rolledBack(s Status) {
 	if c == nil {
 		return
 	}
+	message := "  " + output.WrapIndented(output.OneLine(c.Message), output.WidthOf(p.w), "  ")
+	if c.RepeatsFailure() {
+		p.commitHeading("Not deployed", c)
+		p.line(message)
+		return
+	}
 	p.commitHeading("Rolled back", c)
-	p.line("  " + output.WrapIndented(output.OneLine(c.Message), output.WidthOf(p.w), "  "))
+	p.line(message)
 	p.line("  `mainstay logs --commit " + display.ShortCommit(c.Commit) + "` shows the logs of its Pods.")
 	p.line("  " + output.WrapIndented(retryAdvice, output.WidthOf(p.w), "  "))
 }

@@ -264,6 +264,9 @@ func unlockedNames(inputs []object.RemoteInput) (names []string) {
 // rollbackReason returns Status.Why for a cluster that has rolled back the branch's head.
 func rollbackReason(s Status) string {
 	text := "head commit " + display.ShortCommit(s.RolledBack.Commit) + " failed and was rolled back"
+	if s.RolledBack.RepeatsFailure() {
+		text = "head commit " + display.ShortCommit(s.RolledBack.Commit) + " keeps a change that was rolled back"
+	}
 	if s.Revision != nil && s.Revision.Phase == object.RevisionFailed {
 		text += ", but the previous commit " + display.ShortCommit(s.Revision.Commit) + " also failed"
 	}

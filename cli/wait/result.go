@@ -1,25 +1,21 @@
 package wait
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"maps"
-	"slices"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
-	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // printResult prints the commit's outcome.
-func (w *waiter) printResult(out io.Writer, now time.Time) error {
+func (w *waiter) printResult(out io.Writer, report health.Report, now time.Time) error {
 	printLine := func(colour output.Colour, mark, text string) {
 		fmt.Fprintf(out, "%s %s\n", colour.Paint(out, mark), output.WrapIndented(text, output.WidthOf(out), "  "))
 	}
@@ -44,6 +40,11 @@ func (w *waiter) printResult(out io.Writer, now time.Time) error {
 		if !commit.Active && w.successor(r) != "" {
 			text += "; another commit is active now"
 		}
+		if _, isDown := affectedOutage(r, report); isDown && commit.Active {
+			ago := output.AgeText(r.Status.EndedAt, now)
+			printLine(output.Yellow, "!", name+" was rolled out "+ago+" ago, but some of what it changed is down now")
+			return nil
+		}
 		printLine(output.Green, "✓", text)
 		if r.Status.Message != "" {
 			printLine(output.Yellow, "!", output.OneLine(r.Status.Message))
@@ -60,17 +61,29 @@ func (w *waiter) printResult(out io.Writer, now time.Time) error {
 	case object.RevisionSuperseded:
 		printLine(output.Yellow, "✗", name+" was superseded"+w.successor(r)+" before it converged")
 	default:
-		text := name + " failed: " + output.OneLine(r.Status.Message)
-		if commit.RolledBack {
-			text += ". It was rolled back: " + display.ShortCommit(commit.Fallback) + " is active again"
-		}
-		printLine(output.Red, "✗", text)
+		printLine(output.Red, "✗", name+" failed: "+output.OneLine(r.Status.Message)+w.rollbackResult(r))
 		if r.Status.ContainerFailed {
 			const hint = "  `mainstay logs --commit %s` shows the logs of its failed Pods.\n"
 			fmt.Fprintf(out, hint, display.ShortCommit(r.Spec.Commit))
 		}
 	}
 	return command.ErrNegative
+}
+
+// rollbackResult completes the message of a revision that has failed. It returns "" if there was no rollback.
+func (w *waiter) rollbackResult(r *object.Revision) string {
+	if !r.Status.RolledBack || r.RepeatsFailure() {
+		return ""
+	}
+	text := ". It was rolled back: " + display.ShortCommit(r.Status.Fallback) + " is active again"
+	switch fallback := w.revisions[r.Status.Fallback]; {
+	case fallback == nil:
+	case w.awaitsRollback:
+		text += ", but has not converged yet"
+	case fallback.Status.Phase == object.RevisionFailed:
+		text += ", but has failed too: " + output.OneLine(fallback.Status.Message)
+	}
+	return text
 }
 
 // skippedReason says why the commit has no revision and never will.
@@ -92,47 +105,6 @@ func (w *waiter) successor(r *object.Revision) string {
 		return ""
 	}
 	return " by " + display.ShortCommit(next.Spec.Commit) + " " + output.Quoted(next.Spec.Subject)
-}
-
-const (
-	// waitHealthTimeout limits how long `wait` delays its exit to ask for the cluster's health.
-	waitHealthTimeout = time.Minute
-	// awaitNodesInterval is the pause between two such requests while the servers wait for the nodes.
-	awaitNodesInterval = 200 * time.Millisecond
-)
-
-func (w *waiter) hasConverged() bool {
-	found := w.matches()
-	return len(found) == 1 && found[0].Status.Phase == object.RevisionConverged
-}
-
-// awaitNodes returns the cluster's health, and errDecided, once the nodes have reported to servers that have just
-// started. The report is empty if it cannot be read.
-func (w *waiter) awaitNodes(ctx context.Context, c *client.Client) (health.Report, error) {
-	isAwaiting := func(f health.Finding) bool { return f.Reason == health.ReasonAwaitingNodes }
-	for {
-		report := readHealth(ctx, c)
-		i := slices.IndexFunc(report.Findings, isAwaiting)
-		switch {
-		case ctx.Err() != nil && w.unconfirmed != "":
-			return report, context.Cause(ctx)
-		case i < 0:
-			return report, errDecided
-		}
-		w.unconfirmed = output.OneLine(report.Findings[i].Cause)
-		w.showProgress(time.Now())
-		backoff.Sleep(ctx, awaitNodesInterval)
-	}
-}
-
-func readHealth(ctx context.Context, c *client.Client) health.Report {
-	ctx, cancel := context.WithTimeout(client.WithOptionalReads(ctx), waitHealthTimeout)
-	defer cancel()
-	report, err := client.ReadHealth(ctx, c, "")
-	if err != nil {
-		return health.Report{}
-	}
-	return report
 }
 
 // printHealth warns if something is failing although the commit has converged.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/health"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -51,7 +53,7 @@ func TestWaitWrapsOnNarrowTerminal(t *testing.T) {
 	failed := revision(commit1, 1, object.RevisionFailed)
 	failed.Status.Message = strings.Repeat("amiss ", 30) + "end"
 	w := &waiter{hash: commit1, revisions: map[string]*object.Revision{failed.Name: failed}}
-	got := onTerminal(t, 80, func(tty *os.File) { _ = w.printResult(tty, testNow) })
+	got := onTerminal(t, 80, func(tty *os.File) { _ = w.printResult(tty, health.Report{}, testNow) })
 	lines := strings.Split(colours.ReplaceAllString(got, ""), "\n")
 	if len(lines) != 4 || !strings.HasPrefix(lines[1], "  amiss ") {
 		t.Errorf("want 3 lines, and whole words:\n%s", got)

@@ -21,7 +21,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
-	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -31,6 +30,7 @@ type waitOptions struct {
 	client.Connection
 	commit  string
 	timeout time.Duration
+	observe bool
 }
 
 // defaultWaitTimeout outlasts the default progress deadline, which begins only when the commit is active. So a stalled
@@ -48,7 +48,11 @@ commit does not have to be pushed yet.
 
 The default commit is the HEAD of the local repository or, outside a repository, the head of the
 branch as the cluster last saw it. If the commit does not converge, the command prints why. If it
-converges in a cluster that is not healthy, the command says so, and still exits with 0.
+converges in a cluster that is not healthy, the command says so, and still exits with 0. If it is
+rolled back, the command also waits for the result of the rollback.
+
+A commit that has converged is observed for five more minutes, in which a crash loop or failing
+requests still fail it. With --observe, the command stays for that time.
 
 Exit codes:
   0  the commit converged
@@ -56,6 +60,9 @@ Exit codes:
   2  the timeout expired, or another error occurred`,
 		Example: `  # Push, and wait for the rollout
   git push && mainstay wait
+
+  # In a pipeline, also stay while the commit is observed
+  mainstay wait --observe
 
   # Wait up to five minutes for a specific commit
   mainstay wait --commit 3f2a9c1 --timeout 5m`,
@@ -66,6 +73,8 @@ Exit codes:
 	const usage = "`COMMIT` to wait for: a full or abbreviated hash, or a local ref (default: HEAD)"
 	cmd.Flags().StringVar(&o.commit, "commit", "", usage)
 	cmd.Flags().DurationVar(&o.timeout, "timeout", defaultWaitTimeout, "maximum time to wait; 0 means no limit")
+	cmd.Flags().BoolVar(&o.observe, "observe", false,
+		"also wait until the commit can no longer fail; --timeout does not limit that")
 	return cmd
 }
 
@@ -88,6 +97,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 			return err
 		}
 	}
+	unlimited := ctx
 	if o.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, o.timeout, errTimeout)
@@ -100,17 +110,11 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 			return err
 		}
 	}
-	w := &waiter{
-		hash:          hash,
-		revisions:     map[string]*object.Revision{},
-		startedAt:     time.Now(),
-		unsyncedKinds: len(waitKinds()),
-		progress:      output.Progress{W: cmd.ErrOrStderr()},
-	}
-	err = w.run(ctx, c)
-	var report health.Report
-	if errors.Is(err, errDecided) && w.hasConverged() {
-		report, err = w.awaitNodes(ctx, c)
+	w := &waiter{hash: hash, startedAt: time.Now(), progress: output.Progress{W: cmd.ErrOrStderr()}}
+	report, err := w.awaitVerdict(ctx, c)
+	if o.observe && errors.Is(err, errDecided) && w.isObserved() {
+		w.staysWhileObserved, w.unconfirmed = true, ""
+		report, err = w.awaitVerdict(unlimited, c)
 	}
 	w.progress.Clear()
 	if o.commit == "" && errors.Is(err, errDecided) && worktree.HasUncommittedChanges(ctx, w.cluster.Status.Path) {
@@ -118,7 +122,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 	}
 	switch {
 	case errors.Is(err, errDecided):
-		if err := w.printResult(cmd.OutOrStdout(), time.Now()); err != nil {
+		if err := w.printResult(cmd.OutOrStdout(), report, time.Now()); err != nil {
 			return err
 		}
 		printHealth(cmd.OutOrStdout(), report)
@@ -188,6 +192,10 @@ type waiter struct {
 	wasWaiting    bool   // the commit has been seen waiting for a remote input
 	unconfirmed   string // why a commit that has converged is not known to run; "" if it is
 
+	staysWhileObserved bool
+	sawRollback        bool // a rollback has happened during the wait
+	awaitsRollback     bool // the commit has been rolled back, and its fallback has no verdict yet
+
 	startedAt  time.Time
 	progress   output.Progress
 	lastReason string    // pendingReason at the last call of showProgress
@@ -218,6 +226,7 @@ func waitKinds() []object.Kind {
 
 // run watches the cluster until the commit's outcome is known, and then returns errDecided.
 func (w *waiter) run(ctx context.Context, c *client.Client) error {
+	w.revisions, w.unsyncedKinds = map[string]*object.Revision{}, len(waitKinds())
 	g, ctx := errgroup.WithContext(ctx)
 	changes := make(chan client.WatchEvent)
 	for _, k := range waitKinds() {
@@ -248,6 +257,7 @@ func (w *waiter) observe(event client.WatchEvent) error {
 	switch obj := event.Object.(type) {
 	case *object.Revision:
 		w.revisions[obj.Name] = obj
+		w.sawRollback = w.sawRollback || obj.Status.RolledBack && w.unsyncedKinds == 0
 		if event.Deleted {
 			delete(w.revisions, obj.Name)
 		}
@@ -267,13 +277,29 @@ func (w *waiter) observe(event client.WatchEvent) error {
 	if len(found) > 1 {
 		return fmt.Errorf("%s is ambiguous; it matches these commits: %s", w.hash, strings.Join(hashes(found), ", "))
 	}
-	if len(found) == 1 && found[0].Status.Phase != object.RevisionActive && found[0].Status.Phase != "" {
+	if len(found) == 1 && w.isDecided(found[0]) {
 		return errDecided
 	}
 	if len(found) == 0 && w.wasSkipped() {
 		return errDecided
 	}
 	return nil
+}
+
+// isDecided reports whether there is nothing more to wait for in a revision.
+func (w *waiter) isDecided(r *object.Revision) bool {
+	fallback := w.revisions[r.Status.Fallback]
+	w.awaitsRollback = false
+	switch {
+	case r.Status.Phase == object.RevisionActive || r.Status.Phase == "":
+		return false
+	case r.Status.RolledBack && !r.RepeatsFailure() && fallback != nil:
+		// A rollback raises the fallback's sequence number, in an event that may not have arrived yet.
+		isAboutToChange := w.sawRollback && fallback.Spec.Sequence < r.Spec.Sequence
+		w.awaitsRollback = fallback.Status.Phase == object.RevisionActive || isAboutToChange
+		return !w.awaitsRollback
+	}
+	return !w.staysWhileObserved || !r.IsObserved()
 }
 
 // wasSkipped reports whether the branch moved past the commit before the cluster saw that commit. If several commits
@@ -323,6 +349,14 @@ func (w *waiter) pendingReason() string {
 		return w.unconfirmed
 	}
 	if found := w.matches(); len(found) == 1 {
+		if fallback := w.revisions[found[0].Status.Fallback]; w.awaitsRollback && fallback != nil {
+			progress := cmp.Or(fallback.Status.Message, "its workloads are starting")
+			return "it has failed, and is being rolled back: " + output.OneLine(progress)
+		}
+		if found[0].IsObserved() {
+			until := found[0].Status.ObservedUntil.Local().Format(time.TimeOnly)
+			return "it has converged, and is observed until " + until
+		}
 		if m := found[0].Status.Message; m != "" {
 			return output.OneLine(m)
 		}

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/health"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
@@ -89,7 +91,7 @@ func TestWaitSaysThatAnotherCommitIsActiveOnlyIfItIsNewer(t *testing.T) {
 		w := &waiter{hash: commit1, revisions: map[string]*object.Revision{awaited.Name: awaited, other.Name: other}}
 		w.cluster.Status.Revision = other.Name
 		var out strings.Builder
-		err := w.printResult(&out, testNow)
+		err := w.printResult(&out, health.Report{}, testNow)
 		if err != nil || strings.Contains(out.String(), "another commit is active") != want {
 			t.Errorf("the Cluster names revision %d: %v, %s", sequence, err, &out)
 		}

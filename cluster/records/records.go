@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/record"
 	"github.com/mainstay-cluster/mainstay/internal/object/release"
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -40,10 +41,11 @@ var All = map[string][]record.Record{
 	"Node": {
 		object.ExpectedPodsRecord, tables.PoolSettingsRecord, volumes.BindingsRecord, encryption.Record,
 		hostport.ListeningRecord, hostport.UnservedRecord, object.FailedPullsRecord, traffic.PortsInUseRecord,
+		responses.Record,
 	},
 	"Pod": {
 		admission.AdditionsRecord, admission.SizeRecord, object.EncryptedRecord, podspec.NewImagesRecord,
-		listening.Record, podspec.ExposedPortRecord,
+		listening.Record, podspec.ExposedPortRecord, object.PinnedDigestsRecord, object.PulledDigestsRecord,
 	},
 	"ConfigMap":        {dockeropts.FilesRecord, object.EncryptedRecord},
 	"CronJob":          {object.RunsRecord},

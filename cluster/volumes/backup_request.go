@@ -3,6 +3,10 @@ package volumes
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -30,6 +34,28 @@ func RequestBackup(tx *state.Txn, key state.Key) BackupProgress {
 		s.Vanished, s.Shrunk = nil, nil
 	})
 	return ProgressOfBackup(tx, key, request)
+}
+
+// maxUpdateBackups is how many backups before updates a claim remembers: enough for a bad commit and a few tries to fix
+// it.
+const maxUpdateBackups = 5
+
+// RequestUpdateBackup asks for a backup of a claim before a revision changes the image of its workload. It does nothing
+// if the claim gets no backups, or none can start.
+func RequestUpdateBackup(tx *state.Txn, key state.Key, revision string, now time.Time) {
+	if tables.Level(tx) < object.SafeguardsLevel || whyNoRequest(tx, key) != "" {
+		return
+	}
+	updateBackup(tx, key, func(s *object.BackupStatus) {
+		if awaited := s.AwaitedUpdateBackup(); awaited != nil {
+			awaited.Revision = revision // nothing has been replaced since the request
+			return
+		}
+		s.Requests.Made++
+		request := object.UpdateBackup{Revision: revision, Request: s.Requests.Made}
+		request.Time = metav1.NewTime(now.Truncate(time.Second))
+		s.BeforeUpdates = slices.Insert(s.BeforeUpdates[:min(len(s.BeforeUpdates), maxUpdateBackups-1)], 0, request)
+	})
 }
 
 // whyNoRequest says why a backup cannot start, or returns "".

@@ -100,6 +100,7 @@ func (s *claimSync) reconcile() (again time.Duration) {
 	}
 	defer s.Save()
 	defer s.recordRestorable()
+	defer func() { again = engine.Sooner(again, s.limitRolloutWait()) }()
 	delete(s.Annotations, goneSinceAnnotation)
 	s.volume = volumes.BoundVolume(s.tx, s.claim)
 	if why := s.whySkipped(); why != "" {
@@ -121,6 +122,17 @@ func (s *claimSync) reconcile() (again time.Duration) {
 		return clockCheckInterval
 	}
 	return s.startIfDue()
+}
+
+// limitRolloutWait lets rollouts go on if their backup takes too long. It returns the time that is left, or 0.
+func (s *claimSync) limitRolloutWait() time.Duration {
+	awaited := s.Status.AwaitedUpdateBackup()
+	if awaited == nil {
+		return 0
+	}
+	waited := s.now.Sub(awaited.Time.Time).Abs() // the clock may have been set back
+	awaited.TimedOut = waited >= object.UpdateBackupTimeout
+	return max(0, object.UpdateBackupTimeout-waited)
 }
 
 // recordRestorable tells those who read only the Backup which backup the claim would get.

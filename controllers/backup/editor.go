@@ -232,6 +232,10 @@ func (e *Editor) hasRecoveryFields() bool { return tables.Level(e.tx) >= object.
 func (e *Editor) Succeed(taskType object.TaskType, snapshot *object.BackupSnapshot) {
 	*e.runs(taskType) = object.BackupRuns{Next: e.scheduled(taskType), LastSuccess: timeOf(e.now), Snapshot: snapshot}
 	if taskType == object.TaskBackup {
+		awaited := e.Status.AwaitedUpdateBackup()
+		if awaited != nil && awaited.Request <= e.Status.Requests.Started {
+			awaited.Snapshot = snapshot.ID
+		}
 		e.finishRequests()
 		e.Status.Skipped, e.Status.Discarded = "", false
 		e.Status.Prune.Next = cmp.Or(e.Status.Prune.Next, timeOf(e.now))

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // maxNamesInMessage is the maximum number of nodes or failed Pods listed in a message.
@@ -77,7 +78,7 @@ func (r *daemonSetSync) progressingCondition(after *appsv1.DaemonSet) appsv1.Dae
 		Advanced: newStatus.UpdatedNumberScheduled > oldStatus.UpdatedNumberScheduled ||
 			podcontrol.ReadinessAdvanced(oldStatus.NumberReady, newStatus.NumberReady, r.MinReadySeconds) ||
 			newStatus.NumberAvailable > oldStatus.NumberAvailable,
-	}, r.Now)
+	}, tables.DeadlineOf(r.Tx, r.set), r.Now)
 	r.RequeueAfter(remaining)
 	return appsv1.DaemonSetCondition{
 		Type:               object.DaemonSetProgressing,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // rollingUpdate takes the next step in replacing outdated Pods. It visits nodes in name order.
@@ -44,7 +45,7 @@ func (r *daemonSetSync) finishSurge(s *nodePods, surge int) {
 
 // awaitsImages reports whether a node must keep its outdated Pod until it has pulled the new images.
 func (r *daemonSetSync) awaitsImages(s *nodePods) bool {
-	missing := podcontrol.ImagesToPull(s.node, object.PodImages(&r.set.Spec.Template.Spec))
+	missing := podcontrol.ImagesToPull(s.node, tables.NextImages(r.Tx, r.set))
 	return len(missing) > 0 && podcontrol.AwaitsImages(r.Tx, s.outdated)
 }
 
@@ -91,7 +92,7 @@ func (r *daemonSetSync) updateWithoutSurge() {
 			budget--
 		}
 	}
-	images := object.PodImages(&r.set.Spec.Template.Spec)
+	images := tables.NextImages(r.Tx, r.set)
 	pulling := map[string]bool{}
 	for i := range r.eligible {
 		s := &r.eligible[i]

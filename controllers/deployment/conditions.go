@@ -15,9 +15,10 @@ import (
 // conditions holds a Deployment's conditions during one sync. The Progressing condition also tracks the progress
 // deadline, which runs from its lastUpdateTime.
 type conditions struct {
-	spec *appsv1.DeploymentSpec
-	now  time.Time
-	list []appsv1.DeploymentCondition
+	spec     *appsv1.DeploymentSpec
+	now      time.Time
+	deadline time.Duration
+	list     []appsv1.DeploymentCondition
 }
 
 type conditionType = appsv1.DeploymentConditionType
@@ -73,7 +74,7 @@ func (cs *conditions) hasProgressDeadline() bool {
 }
 
 func (cs *conditions) deadlineOf(c *appsv1.DeploymentCondition) time.Time {
-	return c.LastUpdateTime.Add(time.Duration(*cs.spec.ProgressDeadlineSeconds) * time.Second)
+	return c.LastUpdateTime.Add(cs.deadline)
 }
 
 // timedOut reports whether the deadline has passed since the Progressing condition was last updated.

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // workers is more than one so that transactions of several Deployments share a Raft log entry.
@@ -69,7 +70,7 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time, newPlacer podcontrol
 		status:    d.Status.DeepCopy(),
 		newPlacer: newPlacer,
 	}
-	r.conditions = conditions{spec: &d.Spec, now: r.now, list: r.status.Conditions}
+	r.conditions = conditions{spec: &d.Spec, now: r.now, deadline: tables.DeadlineOf(tx, d), list: r.status.Conditions}
 	r.pods = podCounter{reader: tx, now: r.now}
 	r.claimReplicaSets()
 	r.loadReplicaSets()

@@ -6,7 +6,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -25,7 +24,7 @@ func (r *deploymentSync) missingImages() string {
 			}
 		}
 	}
-	images := object.PodImages(&r.d.Spec.Template.Spec)
+	images := tables.NextImages(r.tx, r.d)
 	return cmp.Or(podcontrol.AwaitedBySuccessors(r.tx, healthy, images), podcontrol.MissingImages(r.tx, others, images))
 }
 
@@ -37,5 +36,5 @@ func (r *deploymentSync) missingImagesOfOrphans() string {
 			nodes[pod.Spec.NodeName] = true
 		}
 	}
-	return podcontrol.MissingImages(r.tx, nodes, object.PodImages(&r.d.Spec.Template.Spec))
+	return podcontrol.MissingImages(r.tx, nodes, tables.NextImages(r.tx, r.d))
 }

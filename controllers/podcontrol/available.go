@@ -3,6 +3,8 @@ package podcontrol
 import (
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -13,10 +15,10 @@ import (
 )
 
 // AvailableIn returns how long until a ready Pod is available: 0 if it is. It returns false if the Pod is not ready.
-// For a Pod that has just started, the time is an estimate: only its agent's next report ends the wait.
+// For a Pod that has just started or is unproven, the time is an estimate: only a change of the Pod ends the wait.
 func AvailableIn(pod *corev1.Pod, minReady time.Duration, now time.Time) (time.Duration, bool) {
 	wait, ready := minReadyIn(pod, minReady, now)
-	if ready && uptime.JustStarted(pod) {
+	if ready && (uptime.JustStarted(pod) || responses.IsUnproven(pod)) {
 		wait = max(wait, uptime.Minimum)
 	}
 	return wait, ready
@@ -44,7 +46,8 @@ type ProvenTemplates struct {
 func (t *ProvenTemplates) AvailableIn(
 	r state.Reader, pod *corev1.Pod, minReady time.Duration, now time.Time,
 ) (time.Duration, bool) {
-	if uptime.JustStarted(pod) && MaxRestarts(pod) == 0 && t.hasTemplateOf(r, pod) {
+	isFirstStart := uptime.JustStarted(pod) && MaxRestarts(pod) == 0
+	if isFirstStart && !responses.IsUnproven(pod) && t.hasTemplateOf(r, pod) {
 		return minReadyIn(pod, minReady, now)
 	}
 	return AvailableIn(pod, minReady, now)
@@ -55,7 +58,7 @@ func (t *ProvenTemplates) hasTemplateOf(r state.Reader, pod *corev1.Pod) bool {
 	if t.revisions == nil && owner != nil {
 		t.revisions = map[string]bool{}
 		for sibling := range state.ListBy(r, tables.PodsByOwner, string(owner.UID)) {
-			if Healthy(sibling) && !uptime.JustStarted(sibling) {
+			if Healthy(sibling) && !uptime.JustStarted(sibling) && !responses.IsUnproven(sibling) {
 				t.revisions[RevisionOf(sibling)] = true
 			}
 		}

@@ -36,6 +36,9 @@ func findWait(r state.Reader, workload object.Object) *wait {
 	if why == nil {
 		why = s.inApplication()
 	}
+	if why == nil {
+		why = awaitBackup(r, workload)
+	}
 	if why == nil || isRollingBack(r) || hasStarted(r, workload) {
 		return nil
 	}

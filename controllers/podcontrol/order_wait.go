@@ -1,10 +1,12 @@
 package podcontrol
 
 import (
+	"fmt"
 	"maps"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -30,6 +32,7 @@ const (
 	untilRunAgain    // it is a Job that has failed
 	untilNodesReport // it is the Inventory of a new release
 	untilRecorded    // its order is unreadable
+	untilBackedUp    // it is the Backup of a claim
 )
 
 // text words the wait of a workload in a namespace.
@@ -39,6 +42,11 @@ func (w *wait) text(r state.Reader, namespace string) string {
 	}
 	if w.until == untilNodesReport {
 		return "waits for the nodes to report whether " + w.application.Title() + " was installed before"
+	}
+	if w.until == untilBackedUp {
+		claim := tables.Name(r, "PersistentVolumeClaim", w.id.Key).Short()
+		limit := duration.HumanDuration(object.UpdateBackupTimeout)
+		return fmt.Sprintf("waits up to %s for a backup of %s", limit, claim)
 	}
 	awaited := tables.Name(r, w.id.Kind, w.id.Key)
 	if w.id.Key.Namespace == namespace {
@@ -109,6 +117,9 @@ func orderTriggers[T object.Object]() []engine.Trigger {
 		engine.EachMany(func(r state.Reader, result *object.JobResult, add func(state.Key)) {
 			job := tables.WorkloadID{Kind: "Job", Key: state.Key{Namespace: result.Namespace, Name: result.Spec.Job}}
 			addHeld(r, job.String(), add)
+		}),
+		engine.EachMany(func(r state.Reader, backup *object.Backup, add func(state.Key)) {
+			addHeld(r, backupID(state.KeyOf(backup)).String(), add)
 		}),
 		engine.EachMany(func(r state.Reader, inventory *object.Inventory, add func(state.Key)) {
 			for _, m := range inventory.Spec.Workloads { // the phase of their release may have changed

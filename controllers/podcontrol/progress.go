@@ -28,10 +28,10 @@ type Step struct {
 }
 
 // After returns the progress after a step, and the time left until the deadline: 0 if no deadline is running.
-func (p Progress) After(step Step, now time.Time) (Progress, time.Duration) {
+func (p Progress) After(step Step, deadline time.Duration, now time.Time) (Progress, time.Duration) {
 	const updating = "Updating"
 	stamp := metav1.NewTime(now.Truncate(time.Second))
-	remaining := p.Since.Add(object.ProgressDeadline).Sub(now)
+	remaining := p.Since.Add(deadline).Sub(now)
 	switch {
 	case step.Held && p.Reason == object.ReasonHeld:
 		return p, 0
@@ -47,7 +47,7 @@ func (p Progress) After(step Step, now time.Time) (Progress, time.Duration) {
 		return Progress{Reason: ReasonWaitingForVolume, Since: stamp}, 0
 	case p.Reason == "" || p.Reason == object.ReasonHeld || p.Reason == ReasonWaitingForVolume,
 		step.Changed || step.Advanced:
-		return Progress{Reason: updating, Since: stamp}, object.ProgressDeadline
+		return Progress{Reason: updating, Since: stamp}, deadline
 	case remaining <= 0:
 		return Progress{Reason: object.ReasonTimedOut, Since: p.Since}, 0
 	}

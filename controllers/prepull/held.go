@@ -43,7 +43,7 @@ func heldImagesOf[T object.Object](r state.Reader, node *corev1.Node) (images []
 		// A node gets pull secrets only for its Pods.
 		if len(spec.ImagePullSecrets) == 0 && kind.Rollout(workload).Desired > 0 &&
 			placement.EligibilityOf(node) != podcontrol.NodeExcluded && onlyNode(r, workload) == node.Name {
-			images = append(images, object.PodImages(spec)...)
+			images = append(images, tables.NextImages(r, workload)...)
 		}
 	}
 	return images

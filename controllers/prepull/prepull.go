@@ -45,7 +45,7 @@ func nodesForRollout(r state.Reader, workload object.Object, add func(state.Key)
 	if rollout.Updated == nil || rollout.Observed && *rollout.Updated == rollout.Pods {
 		return
 	}
-	images := object.PodImages(&object.KindOf(workload).Workload.Template(workload).Spec)
+	images := tables.NextImages(r, workload)
 	for pod := range tables.PodsOf(r, workload) {
 		if key := (state.Key{Name: pod.Spec.NodeName}); mayNeedPull(r, key, images) {
 			add(key)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
@@ -15,18 +17,25 @@ import (
 // sinceActivation is the progress of something that happens in one step.
 func sinceActivation(time.Time) time.Time { return time.Time{} }
 
+func brokenIf(isBroken bool) verdict.State {
+	if isBroken {
+		return verdict.Broken
+	}
+	return verdict.Unfinished
+}
+
 // growingClaims returns the claims that Pods use, and that request more storage than their volumes have.
-func growingClaims(r state.Reader) (pending []pendingWorkload) {
+func growingClaims(r state.Reader) (pending []verdict.Fact) {
 	for claim := range state.List[*corev1.PersistentVolumeClaim](r, "") {
 		if !volumes.IsGrowing(claim) || len(volumes.PodsUsing(r, state.KeyOf(claim))) == 0 {
 			continue
 		}
 		problem := volumes.ResizeError(claim)
-		pending = append(pending, pendingWorkload{
-			message:  func() string { return joinReason(growthMessage(claim), problem) },
-			failed:   problem != "",
-			object:   claim,
-			progress: sinceActivation,
+		pending = append(pending, verdict.Fact{
+			Text:     func() string { return joinReason(growthMessage(claim), problem) },
+			State:    brokenIf(problem != ""),
+			Object:   claim,
+			Progress: sinceActivation,
 		})
 	}
 	return pending
@@ -41,11 +50,11 @@ func growthMessage(claim *corev1.PersistentVolumeClaim) string {
 }
 
 // pendingSecrets returns the changed ExternalSecrets that have not been fetched yet. New values may replace Pods.
-func pendingSecrets(r state.Reader) (pending []pendingWorkload) {
+func pendingSecrets(r state.Reader) (pending []verdict.Fact) {
 	for e := range state.List[*esapi.ExternalSecret](r, "") {
 		if e.Ready().ObservedGeneration != e.Generation {
 			w := pendingf("ExternalSecret %s: its values are being fetched", state.KeyOf(e))
-			w.object, w.progress = e, sinceActivation
+			w.Object, w.Progress = e, sinceActivation
 			pending = append(pending, *w)
 		}
 	}

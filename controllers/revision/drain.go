@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
@@ -21,7 +23,7 @@ func isDrained(node *corev1.Node) bool {
 }
 
 // pendingEvictions returns the Pods that have yet to leave a drained node. Their workloads are available until they do.
-func (c *progressCheck) pendingEvictions() (awaitingImages, others []pendingWorkload) {
+func (c *collector) pendingEvictions() (awaitingImages, others []verdict.Fact) {
 	for node := range state.List[*corev1.Node](c, "") {
 		if !isDrained(node) {
 			continue
@@ -44,7 +46,7 @@ func (c *progressCheck) pendingEvictions() (awaitingImages, others []pendingWork
 }
 
 // evictionTime returns when a Pod is due to leave a drained node. evicted is false if it may stay.
-func (c *progressCheck) evictionTime(pod *corev1.Pod, node *corev1.Node) (due time.Time, evicted bool) {
+func (c *collector) evictionTime(pod *corev1.Pod, node *corev1.Node) (due time.Time, evicted bool) {
 	for _, taint := range node.Spec.Taints {
 		tolerated, forever := podcontrol.TolerationTime(pod, &taint, 0)
 		if forever || !podcontrol.IsDrainTaint(&taint) {
@@ -65,19 +67,19 @@ func (c *progressCheck) evictionTime(pod *corev1.Pod, node *corev1.Node) (due ti
 }
 
 // noteIfReturned records a Pod that was scheduled onto a drained node, and will be evicted from it again.
-func (c *progressCheck) noteIfReturned(pod *corev1.Pod, node *corev1.Node) {
+func (c *collector) noteIfReturned(pod *corev1.Pod, node *corev1.Node) {
 	if _, evicted := podcontrol.DrainTime(pod, node); evicted {
 		c.returned = append(c.returned, object.BaselineID(workloadOf(c, pod)))
 	}
 }
 
-func (c *progressCheck) pendingEviction(pod *corev1.Pod, due time.Time) pendingWorkload {
-	w := pendingWorkload{object: workloadOf(c, pod)}
-	w.message = func() string {
+func (c *collector) pendingEviction(pod *corev1.Pod, due time.Time) verdict.Fact {
+	w := verdict.Fact{Object: workloadOf(c, pod), IsRequested: true}
+	w.Text = func() string {
 		const format = "node %s is being drained: %s %s"
 		return fmt.Sprintf(format, pod.Spec.NodeName, wording.Name(pod), c.evictionState(pod, due))
 	}
-	w.progress = func(time.Time) time.Time {
+	w.Progress = func(time.Time) time.Time {
 		if pod.DeletionTimestamp != nil && !pod.CreationTimestamp.After(due) { // otherwise it keeps coming back
 			return pod.DeletionTimestamp.Time
 		}
@@ -98,7 +100,7 @@ func workloadOf(r state.Reader, pod *corev1.Pod) object.Object {
 }
 
 // evictionState says why a Pod is still on a drained node.
-func (c *progressCheck) evictionState(pod *corev1.Pod, due time.Time) string {
+func (c *collector) evictionState(pod *corev1.Pod, due time.Time) string {
 	switch {
 	case pod.DeletionTimestamp != nil:
 		return "is terminating"

@@ -1,8 +1,11 @@
 package revision
 
 import (
-	"fmt"
 	"slices"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+
+	"github.com/mainstay-cluster/mainstay/verdict"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -13,7 +16,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -35,34 +37,44 @@ type reversal struct {
 	mayHaveRun bool
 }
 
-// harmOfRollback returns why a rollback would make things worse (P18), or "".
-func harmOfRollback(r state.Reader, failed *object.Revision, comparison *health.Comparison) string {
-	all := reversals(r, failed)
+// Reversals implements verdict.Facts.
+func (c *collector) Reversals() (found []verdict.Reversal) {
+	all := reversals(c, c.rev)
 	for _, v := range all {
 		if !v.replacesPods() {
 			continue
 		}
-		if volume := v.upgradedVolume(all); volume != "" {
-			return fmt.Sprintf("the old image of %s would start on %s, which a newer image may have changed",
-				v.name, volume)
-		}
-		canWrite := len(v.volumes(v.current, func(*corev1.Container) bool { return true })) > 0
-		if canWrite && slices.ContainsFunc(v.pods, comparison.MayBeStarting) {
-			return fmt.Sprintf("%s is still starting, and may be migrating its data", v.name)
-		}
-		// The old version may refuse a schema that the new one has migrated.
-		containers := slices.Collect(podspec.Containers(&v.current.Spec))
-		isNewVersion := canWrite || slices.ContainsFunc(containers, v.hasNewImage)
-		if isNewVersion && stopsFirst(v.live) && comparison.Serves(v.live) {
-			return fmt.Sprintf("%s works, and would have to stop before its old version is seen to work", v.name)
-		}
+		before := c.Expectation(object.SubjectOf(v.live))
+		found = append(found, verdict.Reversal{
+			Workload:       v.live,
+			Name:           v.name,
+			UpgradedVolume: v.upgradedVolume(all),
+			CanWrite:       len(v.volumes(v.current, func(*corev1.Container) bool { return true })) > 0,
+			HasNewImage:    slices.ContainsFunc(slices.Collect(podspec.Containers(&v.current.Spec)), v.hasNewImage),
+			IsStarting:     slices.ContainsFunc(v.pods, c.health.MayBeStarting),
+			Works:          c.health.Works(v.live) && !c.isBetweenCrashes(v.live),
+			Serves:         len(before.Opened) > 0 || slices.ContainsFunc(v.pods, mayListen),
+			StopsFirst:     stopsFirst(v.live),
+			WasDown:        before.New,
+		})
 	}
-	return ""
+	return found
+}
+
+// mayListen reports whether a ready Pod has a listening socket, or does not report any.
+func mayListen(pod *corev1.Pod) bool {
+	sockets, _, known := listening.Of(pod)
+	return podstatus.PodReady(pod) && (!known || len(sockets) > 0)
+}
+
+func (c *collector) isBetweenCrashes(workload object.Object) bool {
+	isRecovering := func(f verdict.Fact) bool { return c.now.Before(c.RecoveredAt(f)) }
+	return slices.ContainsFunc(c.exitsOf(workload, object.Expectation{}), isRecovering)
 }
 
 // reversals returns what has another Pod template than in the last good revision.
 func reversals(r state.Reader, failed *object.Revision) (all []*reversal) {
-	affected := affectedEarlier(r, failed)
+	affected, moved := affectedEarlier(r, failed), map[string]bool{}
 	for lastGood := range state.List[*object.LastGood](r, "") {
 		source, isDeclared := state.Get[*object.Source](r, state.KeyOf(lastGood))
 		if !isDeclared {
@@ -81,16 +93,47 @@ func reversals(r state.Reader, failed *object.Revision) (all []*reversal) {
 			mayHaveRun: affected[object.Subject{Kind: kind.Kind, Namespace: key.Namespace, Name: key.Name}],
 		}
 		if live, exists := state.GetKind(r, kind, key); exists {
-			v.live, v.pods = live, currentPods(r, live)
+			v.live, v.pods = live, slices.Collect(upToDatePods(r, live))
 		}
 		if source.Run() != "" && len(v.pods) == 0 && tables.ResultOf(r, source) != nil {
 			v.mayHaveRun = true
 		}
 		if v.current != nil && !apiequality.Semantic.DeepEqual(v.old, v.current) {
 			all = append(all, v)
+			v.addMovedTags(moved, lastGood.Spec.Images)
 		}
 	}
+	for _, v := range all {
+		v.renameImages(moved)
+	}
 	return all
+}
+
+// addMovedTags adds the images whose tags mean something else now than for the old template. history is that of the
+// last good revision.
+func (v *reversal) addMovedTags(moved map[string]bool, history []object.TemplateImages) {
+	if len(history) == 0 {
+		return
+	}
+	for _, pod := range v.pods {
+		pulled := object.PulledDigests(pod)
+		for c := range podspec.Containers(&pod.Spec) {
+			old, current := history[0].Digests[c.Name], pulled[c.Name]
+			if old != "" && current != "" && old != current {
+				moved[c.Image] = true
+			}
+		}
+	}
+}
+
+// renameImages makes the current template differ from the old one wherever a tag has moved. That includes Jobs, whose
+// digests are not recorded.
+func (v *reversal) renameImages(moved map[string]bool) {
+	for c := range podspec.Containers(&v.current.Spec) {
+		if moved[c.Image] {
+			c.Image += " (moved)"
+		}
+	}
 }
 
 // affectedEarlier returns what the revisions between a failed one and its fallback have affected.
@@ -135,21 +178,6 @@ func declaredTemplate(kind object.Kind, declared []byte) *corev1.PodTemplateSpec
 		}
 	}
 	return template
-}
-
-func currentPods(r state.Reader, live object.Object) (pods []*corev1.Pod) {
-	if pod, isBare := live.(*corev1.Pod); isBare {
-		if awaitsReplacement(pod) {
-			return nil
-		}
-		return []*corev1.Pod{pod}
-	}
-	for pod, owner := range tables.PodsOf(r, live) {
-		if object.IsUpToDate(live, owner, pod) {
-			pods = append(pods, pod)
-		}
-	}
-	return pods
 }
 
 // replacesPods reports whether the rollback would stop Pods, and start others with the old template.

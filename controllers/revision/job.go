@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/utils/ptr"
 
@@ -16,14 +18,14 @@ import (
 )
 
 // checkJob is like checkWorkload for a Job. It uses the Job's result, since a finished Job may have been deleted.
-func checkJob(r state.Reader, source *object.Source) *pendingWorkload {
+func checkJob(r state.Reader, source *object.Source) *verdict.Fact {
 	key := state.Key{Namespace: source.Namespace, Name: source.Spec.Name}
 	if result := tables.ResultOf(r, source); result != nil {
 		if result.Succeeded() {
 			return nil
 		}
 		message := func() string { return jobFailure(r, key, result) }
-		return &pendingWorkload{failed: true, object: result, message: message}
+		return &verdict.Fact{State: verdict.Broken, Object: result, Text: message}
 	}
 	job, exists := state.Get[*batchv1.Job](r, key)
 	switch {
@@ -34,16 +36,16 @@ func checkJob(r state.Reader, source *object.Source) *pendingWorkload {
 	}
 	if held := object.JobCondition(job, object.ReasonHeld); held != nil {
 		message := func() string { return fmt.Sprintf("%s %s", wording.Name(job), held.Message) }
-		return &pendingWorkload{held: true, message: message}
+		return &verdict.Fact{State: verdict.Held, Text: message}
 	}
-	pending := &pendingWorkload{message: func() string { return jobProgress(r, job) }}
+	pending := &verdict.Fact{Text: func() string { return jobProgress(r, job) }}
 	for pod := range tables.PodsOf(r, job) {
 		if podcontrol.Active(pod) && podcontrol.HasBegun(pod) {
 			return pending // work that has begun has no deadline but the Job's own
 		}
 	}
-	pending.object = job
-	pending.progress = func(now time.Time) time.Time { return unstartedSince(r, job, now) }
+	pending.Object = job
+	pending.Progress = func(now time.Time) time.Time { return unstartedSince(r, job, now) }
 	return pending
 }
 

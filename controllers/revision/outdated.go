@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -23,26 +25,26 @@ const outdatedRecheckInterval = time.Second
 // outdatedStatus returns the first declared workload whose status says that it is available although it is not. A
 // status lags behind Pods and nodes, and no generation shows that. This reads all Pods, so it is called only when
 // nothing else is pending: usually once for each revision.
-func (c *progressCheck) outdatedStatus() []pendingWorkload {
+func (c *collector) outdatedStatus() []verdict.Fact {
 	for _, kind := range object.Workloads() {
 		for workload := range state.ListKind(c, kind, "") {
 			if metav1.GetControllerOfNoCopy(workload) != nil || c.matchesStatus(workload) ||
-				c.isUnaffected(workload) || !tables.IsDeclared(c, workload) {
+				c.IsUnrelated(workload, c) || !tables.IsDeclared(c, workload) {
 				continue
 			}
 			c.requeueAfter(outdatedRecheckInterval)
 			name := wording.Name(workload)
 			w := pendingf("%s: its %s are changing", name, name.Text(wording.Pods))
-			w.object = workload
-			w.progress = func(now time.Time) time.Time { return lastProgress(c, workload, now) }
-			return []pendingWorkload{*w}
+			w.Object = workload
+			w.Progress = func(now time.Time) time.Time { return lastProgress(c, workload, now) }
+			return []verdict.Fact{*w}
 		}
 	}
 	return nil
 }
 
 // matchesStatus reports whether a workload has the available Pods that it needs.
-func (c *progressCheck) matchesStatus(workload object.Object) bool {
+func (c *collector) matchesStatus(workload object.Object) bool {
 	rollout := object.KindOf(workload).Workload.Rollout(workload)
 	missing := rollout.Desired
 	if rollout.Paused {
@@ -67,7 +69,7 @@ func (c *progressCheck) matchesStatus(workload object.Object) bool {
 
 // coversNodes reports whether a DaemonSet has an available Pod on each Ready node that should have one, and no Pod on
 // those that it does not select.
-func (c *progressCheck) coversNodes(set *appsv1.DaemonSet, minReady time.Duration) bool {
+func (c *collector) coversNodes(set *appsv1.DaemonSet, minReady time.Duration) bool {
 	available := map[string]bool{} // by node; false if the node's Pods are only active
 	for pod := range state.ListBy(c, tables.PodsByOwner, string(set.UID)) {
 		if node := cmp.Or(pod.Spec.NodeName, object.PinnedNode(pod)); podcontrol.Active(pod) {
@@ -89,7 +91,7 @@ func (c *progressCheck) coversNodes(set *appsv1.DaemonSet, minReady time.Duratio
 }
 
 // isAvailable reports whether a Pod is available, and is not about to leave for the node of its project.
-func (c *progressCheck) isAvailable(pod *corev1.Pod, minReady time.Duration) bool {
+func (c *collector) isAvailable(pod *corev1.Pod, minReady time.Duration) bool {
 	if node, _ := tables.ProjectNode(c, pod); node != "" && node != pod.Spec.NodeName {
 		return false
 	}

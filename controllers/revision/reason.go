@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/utils/ptr"
@@ -48,16 +50,15 @@ func explainWorstPod(r state.Reader, workload object.Object) string {
 	return fmt.Sprintf("%s: %s", wording.Short(found), notReadyReason(r, found))
 }
 
-// containerFailed reports whether a container's log may explain the first failure.
-func containerFailed(r state.Reader, pending []pendingWorkload) bool {
-	i := slices.IndexFunc(pending, func(w pendingWorkload) bool { return w.failed })
-	if i < 0 {
-		return false
-	}
-	if result, ok := pending[i].object.(*object.JobResult); ok {
+// containerFailed reports whether a container's log may explain a failure.
+func containerFailed(r state.Reader, failed verdict.Fact) bool {
+	if result, ok := failed.Object.(*object.JobResult); ok {
 		return !result.WasInterrupted()
 	}
-	return slices.ContainsFunc(unreadyPods(r, pending[i].object), func(pod *corev1.Pod) bool {
+	if failed.Exit != nil || failed.Responses != nil {
+		return true
+	}
+	return slices.ContainsFunc(unreadyPods(r, failed.Object), func(pod *corev1.Pod) bool {
 		statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
 		return slices.ContainsFunc(statuses, func(c corev1.ContainerStatus) bool {
 			return podproblem.IsCrashing(&c) || runningButNotReady(c)

@@ -3,6 +3,8 @@ package revision
 import (
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -15,20 +17,21 @@ import (
 
 // pendingRemovals returns the Pods that still run although Git no longer has their workloads. Like outdatedStatus, it
 // reads all Pods.
-func (c *progressCheck) pendingRemovals() (pending []pendingWorkload) {
+func (c *collector) pendingRemovals() (pending []verdict.Fact) {
 	for pod := range state.List[*corev1.Pod](c, "") {
 		if podstatus.PodFinished(pod) || !isRemoved(c, pod) {
 			continue
 		}
 		// A node that is down cannot confirm the stop. A Pod that was overdue before this revision is not its concern.
 		node, isBound := state.Get[*corev1.Node](c, state.Key{Name: pod.Spec.NodeName})
-		isOverdue := pod.DeletionTimestamp != nil && pod.DeletionTimestamp.Time.Before(c.activatedAt)
+		isOverdue := pod.DeletionTimestamp != nil && pod.DeletionTimestamp.Time.Before(c.ActivatedAt)
 		if !isBound || !object.NodeReady(node) || isOverdue {
 			continue
 		}
 		c.requeueAfter(outdatedRecheckInterval)
 		w := pendingf("%s is stopping", wording.Name(pod))
-		w.object, w.progress = pod, func(now time.Time) time.Time { return waitingSince(c, pod, now) }
+		w.Object, w.Progress = pod, func(now time.Time) time.Time { return waitingSince(c, pod, now) }
+		w.IsRequested = true
 		pending = append(pending, *w)
 	}
 	return pending

@@ -16,7 +16,7 @@ func TestRevisionWaitsForPodResize(t *testing.T) {
 		{Type: corev1.PodResizePending, Status: corev1.ConditionTrue, Message: "no room"},
 	}
 	const want = "Pod default/db: not resized yet: no room"
-	if lag := checkPod(statetest.New(t).View(), pod); lag == nil || lag.message() != want {
+	if lag := checkPod(statetest.New(t).View(), pod); lag == nil || lag.Text() != want {
 		t.Errorf("got %+v, want %q", lag, want)
 	}
 }

@@ -1,16 +1,16 @@
-// Package revision reports the rollout progress of the active revision. The revision is Converged when it has taken
-// effect, and package health finds nothing that it affects to be worse than before. It has taken effect when nodes are
-// drained, volumes have grown or been transferred, Jobs have succeeded, and workloads are up to date and available.
-// It is Failed when something stays worse, a deadline is missed, or a Job has failed. Until then, its message says what
-// it is waiting for. The package also decides whether a failed revision is rolled back. Start at reconcile; a rollback
-// begins in rollBackOnFailure, and harmOfRollback may withhold it.
+// Package revision collects the facts about the active revision, and about earlier ones that are still observed. It
+// asks package verdict what they mean, and acts on the answer: it writes the revision's phase and message, holds back
+// rollouts, and starts a rollback. Start at reconcile.
 package revision
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+	"github.com/mainstay-cluster/mainstay/verdict"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -28,8 +28,17 @@ import (
 // historyLimit is how many Revisions are kept.
 const historyLimit = 100
 
-// activeKey is the only key: only the active Revision changes.
+// activeKey is the only key.
 var activeKey = state.Key{Name: "current"}
+
+// recheckInterval is how often a failed revision is checked again while its rollback is withheld. Watching the nodes
+// would cost more than polling: they change constantly, mostly in ways that do not matter here.
+const recheckInterval = 10 * time.Second
+
+// RollbackFunc rolls back the failed active revision by reactivating its fallback. It writes the failed revision's
+// status in the same transaction, so that no reader sees the revision as failed but not yet rolled back. culprits are
+// the objects that have failed, and what they depend on.
+type RollbackFunc func(tx *state.Txn, failed *object.Revision, culprits []object.Subject, now time.Time)
 
 // Controller returns the Revision controller. rollBack is nil in a simulation, which shows the effects of only one
 // commit.
@@ -51,13 +60,17 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 		engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
 			isBare := metav1.GetControllerOfNoCopy(pod) == nil
 			_, _, hasSockets := listening.Of(pod)
-			return activeKey, isBare || hasSockets || pod.DeletionTimestamp != nil || stuckReason(pod) != ""
+			isJudged := isBare || hasSockets || responses.IsUnproven(pod) || podcontrol.MaxRestarts(pod) > 0
+			return activeKey, isJudged || pod.DeletionTimestamp != nil || stuckReason(pod) != ""
 		}),
 		engine.Each(func(e *corev1.Event) (state.Key, bool) { return activeKey, e.Reason == reasonUnhealthy }),
 		engine.Each(func(node *corev1.Node) (state.Key, bool) {
 			pulls := node.Annotations[object.PullAnnotation] != "" // A declared Pod may wait for the pull.
 			hasTunnels := object.NodeCondition(node, encryption.Condition).Reason != ""
 			return activeKey, pulls || hasTunnels || isDrained(node)
+		}),
+		engine.Each(func(node *corev1.Node) (state.Key, bool) {
+			return activeKey, object.NodeCondition(node, responses.Condition).Message != ""
 		}),
 	}
 	for _, kind := range object.Workloads() {
@@ -82,41 +95,90 @@ func reconcile(
 	tx *state.Txn, now time.Time, baselines *object.BaselineCache, rollBack RollbackFunc,
 ) (again time.Duration) {
 	cluster := tables.Cluster(tx)
-	rev := &object.Revision{}
+	active := &object.Revision{}
 	if cluster != nil {
-		if active, ok := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision}); ok {
-			rev = active
+		if rev, ok := state.Get[*object.Revision](tx, state.Key{Name: cluster.Status.Revision}); ok {
+			active = rev
 		}
 	}
-	pruneHistory(tx, rev)
-	if rev.Status.Phase != object.RevisionActive && rev.Status.Phase != object.RevisionFailed {
+	pruneHistory(tx, active)
+	if active.Name == "" {
 		return 0
 	}
+	r := &revisionSync{tx: tx, now: now, cluster: cluster, rollBack: rollBack}
+	if rollBack != nil {
+		r.observeEarlier(active)
+	}
+	r.judgeActive(active, baselines)
+	markUnproven(tx, r.unproven)
+	return r.again
+}
+
+// revisionSync is one reconcile.
+type revisionSync struct {
+	tx       *state.Txn
+	now      time.Time
+	cluster  *object.Cluster
+	rollBack RollbackFunc // nil in a simulation
+
+	unproven []verdict.Fact
+	again    time.Duration
+}
+
+// judgeActive judges the active revision, unless its verdict is final.
+func (r *revisionSync) judgeActive(active *object.Revision, baselines *object.BaselineCache) {
+	if len(active.Status.Untried) > 0 {
+		active = active.DeepCopy()
+		active.Status.Untried = stillUntried(r.tx, active.Status.Untried, r.now)
+		updateStatus(r.tx, r.cluster, active)
+	}
+	isOpen := active.Status.Phase == object.RevisionActive || active.Status.Phase == object.RevisionFailed
+	if !isOpen && !active.IsObserved() {
+		return
+	}
+	baseline, err := baselines.Get(active)
+	if err != nil && isOpen {
+		updateStatus(r.tx, r.cluster, withUnreadableBaseline(active, err, r.now))
+		return
+	}
+	if active.IsObserved() && active.Status.Fallback != active.Name && state.Len[*object.LastGood](r.tx) == 0 {
+		active = active.DeepCopy()
+		active.Status.Fallback = "" // data has been deleted since it converged
+	}
+	c := newCollector(r.tx, active, baseline, r.now)
+	c.isSimulated = r.rollBack == nil
+	c.allowRollback(r.cluster)
+	v := c.decide()
+	updated := c.withVerdict(v, r.observationPeriod())
+	if v.RollBack {
+		r.rollBack(r.tx, updated, c.culprits(v.Evidence), r.now)
+		return
+	}
+	if updated.Status.Phase == object.RevisionConverged && !updated.IsObserved() {
+		tables.DeleteLastGood(r.tx)
+	}
+	updateStatus(r.tx, r.cluster, updated)
+	if v.Withheld != "" {
+		c.requeueAfter(recheckInterval)
+	}
+	r.unproven = v.Unproven
+	r.again = engine.Sooner(r.again, c.again)
+}
+
+// observationPeriod is 0 in a simulation.
+func (r *revisionSync) observationPeriod() time.Duration {
+	if r.rollBack == nil {
+		return 0
+	}
+	return r.cluster.ObservationPeriod()
+}
+
+func withUnreadableBaseline(rev *object.Revision, err error, now time.Time) *object.Revision {
 	updated := rev.DeepCopy()
-	baseline, err := baselines.Get(rev)
-	if err != nil {
-		updated.Status.Phase = object.RevisionFailed
-		updated.Status.Message = "cannot tell whether the commit works, so push another one: " + err.Error()
-		updated.Status.EndedAt = cmp.Or(rev.Status.EndedAt, new(metav1.NewTime(now.Truncate(time.Second))))
-		updateStatus(tx, cluster, updated)
-		return 0
-	}
-	check := newProgressCheck(tx, rev, baseline, now)
-	pending := check.pending()
-	check.updatePhase(&updated.Status, pending, metav1.NewTime(now.Truncate(time.Second)))
-	if updated.Status.Phase != object.RevisionConverged {
-		updated.Status.Message += machinesMessage(tx)
-	}
-	updated.Status.ContainerFailed = tables.Level(tx) >= object.HealthLevel && containerFailed(tx, pending)
-	if updated.Status.Phase == object.RevisionConverged {
-		updated.Status.Message = check.ignoredMessage()
-		tables.DeleteLastGood(tx)
-	}
-	if rollBack != nil && wantsRollback(cluster, updated, pending) {
-		return check.rollBackOnFailure(tx, updated, pending, rollBack)
-	}
-	updateStatus(tx, cluster, updated)
-	return check.again
+	updated.Status.Phase = object.RevisionFailed
+	updated.Status.Message = "cannot tell whether the commit works, so push another one: " + err.Error()
+	updated.Status.EndedAt = cmp.Or(rev.Status.EndedAt, new(metav1.NewTime(now.Truncate(time.Second))))
+	return updated
 }
 
 // updateStatus writes the status of the active revision. The transaction conflicts if another revision has been
@@ -125,34 +187,6 @@ func updateStatus(tx *state.Txn, cluster *object.Cluster, updated *object.Revisi
 	tx.SetStatus(updated)
 	if tx.Writes() > 0 {
 		tx.Require(cluster)
-	}
-}
-
-// updatePhase derives phase and message from the pending workloads. A failed revision stays Failed until
-// it converges, even if other workloads advance.
-func (c *progressCheck) updatePhase(status *object.RevisionStatus, pending []pendingWorkload, now metav1.Time) {
-	failed := slices.IndexFunc(pending, func(w pendingWorkload) bool { return w.failed })
-	switch {
-	case len(pending) == 0:
-		status.Phase = object.RevisionConverged
-		status.Message = ""
-		status.EndedAt = &now
-	case failed >= 0:
-		if status.Phase != object.RevisionFailed {
-			status.EndedAt = &now
-		}
-		status.Phase = object.RevisionFailed
-		status.Message = c.describeFailure(pending[failed])
-	default:
-		status.Message = pending[0].describe()
-		more := len(pending) - 1
-		if held := slices.IndexFunc(pending[1:], func(w pendingWorkload) bool { return w.held }); held >= 0 {
-			status.Message += "; " + pending[1+held].describe()
-			more--
-		}
-		if more > 0 {
-			status.Message += fmt.Sprintf(" (and %d more)", more)
-		}
 	}
 }
 

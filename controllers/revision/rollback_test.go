@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -66,16 +68,17 @@ func reconcileFailed(
 	statetest.Put(t, s, rev, &object.LastGood{ObjectMeta: named(changed, "any")})
 	var again time.Duration
 	statetest.Update(t, s, func(tx *state.Txn) {
-		again = reconcile(tx, time.Unix(1000, 0), nil, func(tx *state.Txn, failed *object.Revision, _ time.Time) {
+		rollBack := func(tx *state.Txn, failed *object.Revision, _ []object.Subject, _ time.Time) {
 			rolledBack = true
 			tx.SetStatus(failed)
-		})
+		}
+		again = reconcile(tx, time.Unix(1000, 0), nil, rollBack)
 	})
 	got, _ := state.Get[*object.Revision](s.View(), state.KeyOf(rev))
 	if got.Status.Phase != object.RevisionFailed {
 		t.Errorf("the revision is %s", got.Status.Phase)
 	}
-	if skipped := strings.Contains(got.Status.Message, "not rolled back"); skipped != (again > 0) {
+	if skipped := strings.Contains(got.Status.Message, "not rolled back"); skipped && again == 0 {
 		t.Errorf("the revision is checked again after %s: %s", again, got.Status.Message)
 	}
 	return got.Status.Message, rolledBack
@@ -258,10 +261,10 @@ func TestRollbackSkipsInterruptedJob(t *testing.T) {
 		})
 		statetest.Put(t, s, source, result, &object.LastGood{ObjectMeta: named("default", "any")})
 		pending := pendingWorkloads(s.View())
-		if len(pending) != 1 || !pending[0].failed {
+		if len(pending) != 1 || pending[0].State != verdict.Broken {
 			t.Fatalf("%q does not fail the revision", failure)
 		}
-		if why := (rollbackCheck{Reader: s.View()}).skipReason(pending); (why == "") != want {
+		if why := whyIrreversible(s.View(), pending[0].Object); (why == "") != want {
 			t.Errorf("the skip reason for %q is %q", failure, why)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
@@ -20,17 +22,18 @@ import (
 )
 
 // pendingTransfers returns the transfers that the revision waits for. Those that are at work come first.
-func (c *progressCheck) pendingTransfers() []pendingWorkload {
-	var working, waiting []pendingWorkload
+func (c *collector) pendingTransfers() []verdict.Fact {
+	var working, waiting []verdict.Fact
 	for task := range state.List[*object.VolumeTask](c, "") {
 		if !task.Spec.Type.IsTransfer() || !c.waitsFor(task) {
 			continue
 		}
-		w := pendingWorkload{
-			message:  func() string { return transferMessage(c, task) },
-			failed:   task.Status.NotFound && !volumes.AwaitsSource(c, task),
-			object:   task,
-			progress: func(time.Time) time.Time { return c.transferProgress(task) },
+		w := verdict.Fact{
+			Text:        func() string { return transferMessage(c, task) },
+			State:       brokenIf(task.Status.NotFound && !volumes.AwaitsSource(c, task)),
+			Object:      task,
+			IsRequested: true,
+			Progress:    func(time.Time) time.Time { return c.transferProgress(task) },
 		}
 		if task.Spec.Waiting == "" || task.Status.Error != "" {
 			working = append(working, w)
@@ -44,9 +47,9 @@ func (c *progressCheck) pendingTransfers() []pendingWorkload {
 // waitsFor reports whether a transfer counts for the revision. One that cannot begin counts only if a commit has asked
 // for it; otherwise its Pods tell whether that matters. An earlier one counts if it is part of a drain or a rollout, if
 // an affected Pod waits for it, or if an earlier commit has asked for it and it had not failed.
-func (c *progressCheck) waitsFor(task *object.VolumeTask) bool {
-	isNew := !task.CreationTimestamp.Time.Before(c.activatedAt)
-	hadFailed := task.Status.ErrorSince != nil && task.Status.ErrorSince.Time.Before(c.activatedAt)
+func (c *collector) waitsFor(task *object.VolumeTask) bool {
+	isNew := !task.CreationTimestamp.Time.Before(c.ActivatedAt)
+	hadFailed := task.Status.ErrorSince != nil && task.Status.ErrorSince.Time.Before(c.ActivatedAt)
 	switch {
 	case !volumes.IsUnderway(task):
 		return isNew && task.Spec.Commit != ""
@@ -55,7 +58,7 @@ func (c *progressCheck) waitsFor(task *object.VolumeTask) bool {
 	}
 	return slices.ContainsFunc(podsOfTask(c, task), func(pod *corev1.Pod) bool {
 		_, top := tables.Owners(c, pod)
-		return podcontrol.IsWaitingForVolume(pod) && !c.isUnaffected(pod) && !c.isUnaffected(top)
+		return podcontrol.IsWaitingForVolume(pod) && !c.IsUnrelated(pod, c) && !c.IsUnrelated(top, c)
 	})
 }
 
@@ -112,7 +115,7 @@ func describeExpectedLoss(r state.Reader, key state.Key) string {
 }
 
 // transferProgress returns when a transfer last advanced. A node that is Ready and reports no error is at work.
-func (c *progressCheck) transferProgress(task *object.VolumeTask) time.Time {
+func (c *collector) transferProgress(task *object.VolumeTask) time.Time {
 	since := task.Spec.StepSince.Time
 	if task.Status.Error != "" && task.Status.ErrorSince != nil {
 		return task.Status.ErrorSince.Time
@@ -143,7 +146,7 @@ func isAtWork(task *object.VolumeTask) bool {
 }
 
 // stopProgress returns when a Pod last came closer to being stopped, or when it is due to stop.
-func (c *progressCheck) stopProgress(pod *corev1.Pod) time.Time {
+func (c *collector) stopProgress(pod *corev1.Pod) time.Time {
 	if pod.DeletionTimestamp != nil {
 		return pod.DeletionTimestamp.Time
 	}
@@ -183,28 +186,17 @@ func nodesOfTask(r state.Reader, task *object.VolumeTask) (nodes []*corev1.Node)
 
 // unstartedMoves returns the first volume that must move and has no task yet. It records the volumes that must move and
 // cannot. This reads all claims, so it is called only when nothing else is pending.
-func (c *progressCheck) unstartedMoves() []pendingWorkload {
+func (c *collector) unstartedMoves() []verdict.Fact {
 	for claim := range state.List[*corev1.PersistentVolumeClaim](c, "") {
 		key := state.KeyOf(claim)
 		switch move := podcontrol.MoveOf(c, claim); {
 		case move.Wanted() && tables.Transfer(c, key) == nil:
 			c.requeueAfter(outdatedRecheckInterval)
 			action := cmp.Or(describeExpectedLoss(c, key), "is about to be moved: "+move.Reason)
-			return []pendingWorkload{*pendingf("%s %s", wording.Name(claim).As(claimKind), action)}
+			return []verdict.Fact{*pendingf("%s %s", wording.Name(claim).As(claimKind), action)}
 		case move.Reason != "":
 			c.unmoved = append(c.unmoved, key.String())
 		}
 	}
 	return nil
-}
-
-// skipReasonForTransfer is like skipReason for a transfer. A rollback cancels a move and reverts a rename.
-func (c rollbackCheck) skipReasonForTransfer(task *object.VolumeTask) (why string) {
-	if task.Spec.Type == object.TaskRestore || task.Spec.Type == object.TaskClone {
-		return "a rollback would not bring the data of " + volumes.NameOfClaim(c, task).String()
-	}
-	for _, node := range nodesOfTask(c, task) {
-		why = cmp.Or(why, c.nodeProblem(node))
-	}
-	return why
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	appsv1 "k8s.io/api/apps/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -22,7 +24,7 @@ func TestRollbackSkipsInterruptedJobWhateverItsMessage(t *testing.T) {
 		"stored by an older version": {Failure: "it was interrupted: Pod a: node n1 is lost"},
 	} {
 		result := &object.JobResult{ObjectMeta: named("default", "migrate.run"), Spec: spec}
-		if (rollbackCheck{Reader: view}).skipReasonFor(&pendingWorkload{object: result}) == "" {
+		if whyIrreversible(view, result) == "" {
 			t.Errorf("%s: the rollback is not skipped", name)
 		}
 		if got := jobFailure(view, state.Key{Name: "migrate"}, result); !strings.HasSuffix(got, spec.Failure) {
@@ -47,7 +49,7 @@ func TestRevisionReportsHeldWorkloadWhateverItsMessage(t *testing.T) {
 		{Type: appsv1.DeploymentProgressing, Reason: object.ReasonHeld, Message: "reworded"},
 	}
 	d.Status.ObservedGeneration = 1
-	if pending := checkWorkload(statetest.New(t, job, d).View(), d); !pending.held {
-		t.Errorf("not held: %s", pending.message())
+	if pending := checkWorkload(statetest.New(t, job, d).View(), d); pending.State != verdict.Held {
+		t.Errorf("not held: %s", pending.Text())
 	}
 }

@@ -7,12 +7,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -21,37 +22,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-// pendingWorkload is something that the revision waits for, usually a declared workload or Pod that is not up to date
-// and available.
-type pendingWorkload struct {
-	// message names the object and says what it waits for. It may have to read all Pods, so it is called only for the
-	// one object that the revision's message is about.
-	message func() string
-	missed  string        // the deadline that the object has missed, for the message; "" if there is none
-	failed  bool          // the object has failed, or has missed its progress deadline
-	held    bool          // the object is waiting for another workload
-	object  object.Object // always set if failed is true or progress is set; otherwise it may be nil
-	subject health.Ref    // set if package health has found the problem
-	// progress returns when the object last advanced. It is nil if the revision enforces no deadline for the object.
-	progress func(now time.Time) time.Time
-}
-
-// describe returns the whole message.
-func (w *pendingWorkload) describe() string {
-	if w.missed == "" {
-		return w.message()
-	}
-	return w.message() + " (" + w.missed + ")"
-}
-
-// pendingf returns a pendingWorkload with a message that needs no Pods.
-func pendingf(format string, args ...any) *pendingWorkload {
-	return &pendingWorkload{message: func() string { return fmt.Sprintf(format, args...) }}
+// pendingf returns a fact with a text that needs no Pods.
+func pendingf(format string, args ...any) *verdict.Fact {
+	return &verdict.Fact{Text: func() string { return fmt.Sprintf(format, args...) }}
 }
 
 // pendingWorkloads returns the declared workloads and Pods that are not up to date and available, in a fixed order.
-func pendingWorkloads(r state.Reader) []pendingWorkload {
-	var pending, jobs []pendingWorkload
+func pendingWorkloads(r state.Reader) []verdict.Fact {
+	var pending, jobs []verdict.Fact
 	var kind object.Kind
 	var keys []state.Key // keys of the current kind; reading them together is faster
 	for source := range state.List[*object.Source](r, "") {
@@ -70,20 +48,20 @@ func pendingWorkloads(r state.Reader) []pendingWorkload {
 	}
 	pending = slices.Concat(pending, pendingOfKind(r, kind, keys), jobs)
 	// The revision's message describes the first entry, so prefer a workload that is not itself waiting for another.
-	if first := slices.IndexFunc(pending, func(w pendingWorkload) bool { return !w.held }); first > 0 {
+	if first := slices.IndexFunc(pending, func(w verdict.Fact) bool { return w.State != verdict.Held }); first > 0 {
 		pending[0], pending[first] = pending[first], pending[0]
 	}
 	return pending
 }
 
 // pendingOfKind is like pendingWorkloads for the declared objects of one kind.
-func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key) (pending []pendingWorkload) {
+func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key) (pending []verdict.Fact) {
 	isPod := kind.Kind == "Pod"
 	if kind.Workload == nil && !isPod {
 		return nil
 	}
 	for i, obj := range state.GetAll(r, kind, keys) {
-		var found *pendingWorkload
+		var found *verdict.Fact
 		switch {
 		case obj == nil:
 			found = pendingf("%s %s is being recreated", kind.Kind, keys[i])
@@ -100,7 +78,7 @@ func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key) (pending 
 }
 
 // checkWorkload describes what a workload is waiting for. It returns nil if the workload is up to date and available.
-func checkWorkload(r state.Reader, obj object.Object) *pendingWorkload {
+func checkWorkload(r state.Reader, obj object.Object) *verdict.Fact {
 	rollout := object.KindOf(obj).Workload.Rollout(obj)
 	if rollout.Settled() {
 		return nil
@@ -110,18 +88,21 @@ func checkWorkload(r state.Reader, obj object.Object) *pendingWorkload {
 		return pendingf("%s: waiting for the spec update to be observed", name)
 	}
 	if rollout.Held {
-		return &pendingWorkload{held: true, message: func() string { return name.String() + " " + rollout.Message }}
+		return &verdict.Fact{State: verdict.Held, Text: func() string { return name.String() + " " + rollout.Message }}
 	}
-	pending := &pendingWorkload{object: obj, message: func() string {
+	pending := &verdict.Fact{Object: obj, Text: func() string {
 		progress := name.String() + ": " + rolloutProgress(name.Reader, &rollout)
 		return joinReason(progress, cmp.Or(explainWorstPod(r, obj), waitReason(&rollout), explainLongStop(r, obj)))
 	}}
-	if rollout.Failed != "" {
-		pending.missed = rollout.Failed
-		pending.failed = true
+	switch progress := pending.Text; {
+	case rollout.Failed == object.MissedDeadline:
+		pending.State = verdict.Stalled
+	case rollout.Failed != "":
+		pending.State = verdict.Broken
+		pending.Text = func() string { return progress() + " (" + rollout.Failed + ")" }
 	}
 	if !rollout.Timed {
-		pending.progress = func(now time.Time) time.Time { return lastProgress(r, obj, now) }
+		pending.Progress = func(now time.Time) time.Time { return lastProgress(r, obj, now) }
 	}
 	return pending
 }
@@ -157,13 +138,13 @@ func rolloutProgress(reader wording.Reader, r *object.Rollout) string {
 }
 
 // checkPod is like checkWorkload for a declared Pod.
-func checkPod(r state.Reader, pod *corev1.Pod) *pendingWorkload {
+func checkPod(r state.Reader, pod *corev1.Pod) *verdict.Fact {
 	name := "Pod " + state.KeyOf(pod).String()
 	switch {
 	case pod.DeletionTimestamp != nil:
 		return pendingf("%s: the old Pod is terminating", name)
 	case awaitsReplacement(pod):
-		return &pendingWorkload{message: func() string { return name + ": " + replacementMessage(r, pod) }}
+		return &verdict.Fact{Text: func() string { return name + ": " + replacementMessage(r, pod) }}
 	case podspec.ResizeMessage(pod) != "":
 		return pendingf("%s: %s", name, podspec.ResizeMessage(pod))
 	case podspec.OutdatedContainer(pod) != "":
@@ -176,10 +157,10 @@ func checkPod(r state.Reader, pod *corev1.Pod) *pendingWorkload {
 		return pendingf("%s was evicted by node %s and will be recreated", name, pod.Spec.NodeName)
 	case pod.Status.Phase == corev1.PodFailed:
 		message := func() string { return joinReason(name+" failed", stuckReason(pod)) }
-		return &pendingWorkload{failed: true, object: pod, message: message}
+		return &verdict.Fact{State: verdict.Broken, Object: pod, Text: message}
 	}
 	message := func() string { return name + ": " + cmp.Or(notReadyReason(r, pod), "not ready yet") }
-	return &pendingWorkload{message: message}
+	return &verdict.Fact{Text: message}
 }
 
 // awaitsReplacement reports whether the Pod's spec has changed in Git.

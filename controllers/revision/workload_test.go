@@ -3,6 +3,8 @@ package revision
 import (
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/verdict"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -18,7 +20,7 @@ func TestRevisionReportsImageAwaitedByDeployment(t *testing.T) {
 	d.Status.ObservedGeneration = 1
 	d.Status.Conditions = []appsv1.DeploymentCondition{{Type: appsv1.DeploymentProgressing}}
 	d.Status.Conditions[0].Message = object.AwaitingImagesMessage("image web:2 is not yet on node n1 (denied)")
-	got := checkWorkload(statetest.New(t, d).View(), d).message()
+	got := checkWorkload(statetest.New(t, d).View(), d).Text()
 	if want := "Deployment default/web: 0 of 1 Pods updated: image web:2 is not yet on node n1 (denied)"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -42,7 +44,7 @@ func TestRevisionProgressCountsOldPods(t *testing.T) {
 func TestRevisionDoesNotFailOnEvictedPod(t *testing.T) {
 	view := statetest.New(t).View()
 	pod := &corev1.Pod{Status: corev1.PodStatus{Phase: corev1.PodFailed, Reason: "Evicted"}}
-	if !checkPod(view, pod).failed {
+	if checkPod(view, pod).State != verdict.Broken {
 		t.Error("a Pod that exceeded its own limit does not fail the revision")
 	}
 	pod.Status.Conditions = []corev1.PodCondition{{
@@ -50,7 +52,7 @@ func TestRevisionDoesNotFailOnEvictedPod(t *testing.T) {
 		Status: corev1.ConditionTrue,
 		Reason: corev1.PodReasonTerminationByKubelet,
 	}}
-	if got := checkPod(view, pod); got == nil || got.failed {
+	if got := checkPod(view, pod); got == nil || got.State != verdict.Unfinished {
 		t.Errorf("a Pod that will be created again is reported as %+v", got)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // scaleUp creates missing Pods, lowest ordinal first. In an ordered StatefulSet, each Pod waits until all Pods with
@@ -138,7 +139,7 @@ func (r *statefulSetSync) countUnavailable() (unavailable int) {
 // canReplace reports whether the successor of a healthy Pod has its images on its node, and a copy of each volume that
 // moves there. The prepull controller asks the node to pull any missing images.
 func (r *statefulSetSync) canReplace(pod *corev1.Pod) bool {
-	images := object.PodImages(&r.set.Spec.Template.Spec)
+	images := tables.NextImages(r.Tx, r.set)
 	missing := podcontrol.AwaitedBySuccessors(r.Tx, []*corev1.Pod{pod}, images)
 	if missing != "" {
 		r.Awaited, r.WaitReason = missing, object.AwaitingImagesMessage(missing)
@@ -152,7 +153,7 @@ func (r *statefulSetSync) awaitsImages(pod *corev1.Pod) bool {
 		return false
 	}
 	node := map[string]bool{pod.Spec.NodeName: true}
-	missing := podcontrol.MissingImages(r.Tx, node, object.PodImages(&r.set.Spec.Template.Spec))
+	missing := podcontrol.MissingImages(r.Tx, node, tables.NextImages(r.Tx, r.set))
 	if missing != "" {
 		r.Awaited, r.WaitReason = missing, object.AwaitingImagesMessage(missing)
 	}

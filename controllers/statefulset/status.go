@@ -81,7 +81,7 @@ func (r *statefulSetSync) syncProgressingCondition() {
 		Done:     object.KindOf(r.set).Workload.Rollout(&after).Done,
 		Changed:  r.set.Status.ObservedGeneration != r.set.Generation,
 		Advanced: r.hasProgressed(),
-	}, r.Now)
+	}, tables.DeadlineOf(r.Tx, r.set), r.Now)
 	r.RequeueAfter(remaining)
 	c := appsv1.StatefulSetCondition{
 		Type:               object.StatefulSetProgressing,

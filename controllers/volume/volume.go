@@ -130,6 +130,10 @@ func releaseVolume(tx *state.Txn, volume *corev1.PersistentVolume, now time.Time
 	case neededForRollback(tx, volume):
 		recheck = recheckInterval
 	default:
+		if !isDeletedWithPod(volume) && state.Len[*object.LastGood](tx) > 0 {
+			tx.Require(tables.Cluster(tx)) // the next commit needs its own LastGood objects
+			tables.DeleteLastGood(tx)      // a commit that fails later cannot be rolled back without the data
+		}
 		erase(tx, changed)
 	}
 	tx.Update(changed)
@@ -158,11 +162,15 @@ func isReplaced(r state.Reader, volume *corev1.PersistentVolume) bool {
 // neededForRollback reports whether the claim of a volume may be declared again without a new commit.
 func neededForRollback(r state.Reader, volume *corev1.PersistentVolume) bool {
 	cluster := tables.Cluster(r)
-	if cluster == nil || volume.Annotations[provision.PendingDeletionAnnotation] == provision.DeletionWithPod {
+	if cluster == nil || isDeletedWithPod(volume) {
 		return false
 	}
 	active, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
 	return ok && active.CanRollBack()
+}
+
+func isDeletedWithPod(volume *corev1.PersistentVolume) bool {
+	return volume.Annotations[provision.PendingDeletionAnnotation] == provision.DeletionWithPod
 }
 
 // neededByStatefulSet reports whether a StatefulSet will recreate the volume's claim. A StatefulSet creates each Pod's

@@ -61,6 +61,7 @@ func TestRollbackUpdatesFailedCommitStatus(t *testing.T) {
 			rev = rev.DeepCopy()
 			rev.Status.RolledBack, rev.Status.Fallback = true, "good"
 			rev.Status.EndedAt = &metav1.Time{Time: time.Now()}
+			rev.Status.ActivatedAt = rev.Status.EndedAt
 			tx.SetStatus(rev)
 		})
 		time.Sleep(time.Minute)

@@ -43,7 +43,7 @@ func notificationFor(r state.Reader, rev *object.Revision, all []*object.Revisio
 	case object.RevisionFailed:
 		n.State = forge.Failure
 		n.Text = cmp.Or(rev.Status.Message, "rollout failed")
-		if rev.Status.RolledBack {
+		if rev.Status.RolledBack && !rev.RepeatsFailure() {
 			n.Text = fmt.Sprintf("rolled back to %s: %s", rev.Status.Fallback, n.Text)
 		}
 	case object.RevisionRejected:

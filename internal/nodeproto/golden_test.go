@@ -42,6 +42,7 @@ var goldenMessages = []string{
 	"testdata/messages11.json",
 	"testdata/messages12.json",
 	"testdata/messages13.json",
+	"testdata/messages14.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -96,6 +97,7 @@ func exampleMessages() map[string]any {
 			Store:         "s",
 			SourceAddress: "192.0.2.2:7444",
 			OnlyNode:      true,
+			Pinned:        []string{"0123abcd"},
 			Repository: &Repository{
 				Target:      "/mnt/backups",
 				Path:        "home/a/data",

@@ -44,6 +44,8 @@ type VolumeTaskResponse struct {
 
 	Repository *Repository            `json:"repository,omitempty"` // nil for a Move or a Clone
 	Keep       object.BackupRetention `json:"keep,omitzero"`
+	// Pinned are the IDs of further backups that a Prune must keep.
+	Pinned []string `json:"pinned,omitempty"`
 	// Pods are the Pods on the node that use the claim of a Backup.
 	Pods  []PodRef    `json:"pods,omitempty"`
 	Hooks BackupHooks `json:"hooks,omitzero"`

@@ -139,6 +139,9 @@ type BackupStatus struct {
 	Requests   BackupRequests   `json:"requests,omitzero"`
 	Vanished   *VanishedBackups `json:"vanished,omitempty"`
 	Shrunk     *ShrunkBackup    `json:"shrunk,omitempty"`
+
+	// BeforeUpdates are the last backups that commits have asked for, newest first. They need SafeguardsLevel.
+	BeforeUpdates []UpdateBackup `json:"beforeUpdates,omitempty"`
 }
 
 // MaxListedSnapshots bounds the size of a Backup.

@@ -33,3 +33,36 @@ type ShrunkBackup struct {
 func (b *Backup) IsOfCluster() bool {
 	return b.Namespace == ClusterBackupNamespace && b.Name == ClusterBackupName
 }
+
+// UpdateBackupTimeout is how long a rollout waits for an UpdateBackup.
+const UpdateBackupTimeout = 2 * time.Minute
+
+// UpdateBackup is the backup that a claim gets before a commit changes the image of its workload.
+type UpdateBackup struct {
+	Revision string      `json:"revision"`
+	Request  int64       `json:"request"` // see BackupRequests
+	Time     metav1.Time `json:"time"`    // of the request
+	TimedOut bool        `json:"timedOut,omitempty"`
+	Snapshot string      `json:"snapshot,omitempty"` // its ID, if it has succeeded in time
+}
+
+// AwaitedUpdateBackup returns the backup that rollouts wait for, or nil.
+func (s *BackupStatus) AwaitedUpdateBackup() *UpdateBackup {
+	if len(s.BeforeUpdates) == 0 {
+		return nil
+	}
+	if newest := &s.BeforeUpdates[0]; !newest.TimedOut && newest.Request > s.Requests.Finished {
+		return newest
+	}
+	return nil
+}
+
+// PinnedUpdateBackups returns the IDs of the backups that pruning must keep, because a failure may have named them.
+func (s *BackupStatus) PinnedUpdateBackups(now time.Time) (ids []string) {
+	for _, b := range s.BeforeUpdates {
+		if b.Snapshot != "" && now.Sub(b.Time.Time) < BackupNoticePeriod {
+			ids = append(ids, b.Snapshot)
+		}
+	}
+	return ids
+}

@@ -2,6 +2,7 @@ package object
 
 import (
 	"reflect"
+	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
@@ -24,6 +25,16 @@ type Baseline struct {
 	// Confined means that the commits have changed nothing outside of Namespaces, and that Expected is complete.
 	Confined   bool     `json:"confined,omitempty"`
 	Namespaces []string `json:"namespaces,omitempty"`
+}
+
+// Expectation returns the zero value for a subject that the commits do not affect.
+func (b *Baseline) Expectation(subject Subject) Expectation {
+	for _, e := range b.Expected {
+		if e.Subject == subject {
+			return e
+		}
+	}
+	return Expectation{}
 }
 
 // MaxBaseline limits each list of a Baseline, because it is stored.
@@ -50,9 +61,27 @@ type Expectation struct {
 	Opened  []int32  `json:"opened,omitempty"`  // the ports on which the Pods of a workload listened
 	Uses    []string `json:"uses,omitempty"`    // the Services that a workload could reach, as namespace/name
 
+	// Revision is the earlier revision that has changed the subject, or "" if this one has.
+	Revision string `json:"revision,omitempty"`
 	// StartSeconds is how long a Pod of a workload took to become ready and to open its ports.
 	StartSeconds int `json:"startSeconds,omitempty"`
 }
+
+// SubjectOf returns the Subject of a whole object.
+func SubjectOf(o Object) Subject {
+	return Subject{Kind: KindOf(o).Kind, Namespace: o.GetNamespace(), Name: o.GetName()}
+}
+
+// IsLongRunning reports whether the subject is a workload or a Pod that is meant to keep running.
+func (s Subject) IsLongRunning() bool { return s.Part == "" && longRunningKinds()[s.Kind] }
+
+var longRunningKinds = sync.OnceValue(func() map[string]bool {
+	names := map[string]bool{"Pod": true}
+	for _, kind := range Workloads() {
+		names[kind.Kind] = kind.Kind != "Job" && kind.Kind != "CronJob"
+	}
+	return names
+})
 
 // BaselineID returns the name of an object in a Baseline, such as "Deployment shop/web".
 func BaselineID(o Object) string { return KindOf(o).Kind + " " + o.GetNamespace() + "/" + o.GetName() }

@@ -2,6 +2,7 @@ package object
 
 import (
 	"cmp"
+	"time"
 
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -45,6 +46,11 @@ type ClusterSpec struct {
 	// RollbackOnFailure says whether the cluster rolls back to the last converged revision when a later revision fails.
 	// Read the setting with RollsBackOnFailure.
 	RollbackOnFailure *bool `json:"rollbackOnFailure,omitempty"`
+	// ProgressDeadline is how long a rollout may make no progress, unless a Deployment sets its own. Read it with
+	// Cluster.ProgressDeadline.
+	ProgressDeadline *metav1.Duration `json:"progressDeadline,omitempty"`
+	// ObservationPeriod is how long a commit that has converged can still fail. Read it with Cluster.ObservationPeriod.
+	ObservationPeriod *metav1.Duration `json:"observationPeriod,omitempty"`
 	// TakeBackFailures is the former name of RollbackOnFailure. The unlisted tag keeps it out of "did you mean"
 	// suggestions.
 	TakeBackFailures bool `json:"takeBackFailures,omitempty" unlisted:"true"`
@@ -163,6 +169,31 @@ func (c *Cluster) RollsBackOnFailure() bool {
 	return ptr.Deref(c.Spec.RollbackOnFailure, c.Spec.TakeBackFailures)
 }
 
+// The defaults of the two periods that decide a commit's verdict.
+const (
+	ProgressDeadline  = 10 * time.Minute // as for a Deployment in Kubernetes
+	ObservationPeriod = 5 * time.Minute
+)
+
+// ProgressDeadline returns the setting or its default. c may be nil.
+func (c *Cluster) ProgressDeadline() time.Duration {
+	if c == nil || c.Spec.ProgressDeadline == nil {
+		return ProgressDeadline
+	}
+	return c.Spec.ProgressDeadline.Duration
+}
+
+// ObservationPeriod returns the setting or its default. It is 0 until all servers can observe a commit.
+func (c *Cluster) ObservationPeriod() time.Duration {
+	switch {
+	case c.Status.Level < SafeguardsLevel:
+		return 0
+	case c.Spec.ObservationPeriod == nil:
+		return ObservationPeriod
+	}
+	return c.Spec.ObservationPeriod.Duration
+}
+
 // clusterRequiredLevel returns the format level that a Cluster's spec needs. A new Cluster carries its own level in
 // its status.
 func clusterRequiredLevel(obj Object) int {
@@ -176,6 +207,7 @@ func clusterRequiredLevel(obj Object) int {
 		level  int // the highest first
 		isUsed bool
 	}{
+		{SafeguardsLevel, spec.ProgressDeadline != nil || spec.ObservationPeriod != nil},
 		{networkLevel, spec.Network != nil},
 		{ClusterIDLevel, spec.ID != "" || status.ID != ""},
 		{RecoveryLevel, spec.Backups != nil && spec.Backups.Prune != nil},

@@ -73,7 +73,7 @@ func daemonSetRollout(obj Object) Rollout {
 	// It may also wait for a node, or for a back-off to end.
 	r.WaitingFor = cmp.Or(awaiting.Message, legacyAwaitedImages(r.Message), r.Message)
 	if progressing.Reason == ReasonTimedOut {
-		r.Failed = NoProgressFor(ProgressDeadline)
+		r.Failed = MissedDeadline
 	}
 	return r
 }

@@ -3,7 +3,7 @@ package object
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 // The phases of a Revision. A new commit is Rejected, Held or Active. An Active revision later becomes Converged,
-// Failed or Superseded.
+// Failed or Superseded. A Converged one can still fail while it is observed.
 const (
 	RevisionRejected   = "Rejected"
 	RevisionHeld       = "Held" // it would delete many objects, and is not confirmed; since format level 3
@@ -73,7 +73,40 @@ type RevisionStatus struct {
 	RolledBack bool `json:"takenBack,omitempty"`
 	// ContainerFailed means that a container's log may explain why the revision has failed. It needs HealthLevel.
 	ContainerFailed bool `json:"containerFailed,omitempty"`
+
+	// The remaining fields need SafeguardsLevel.
+
+	// ObservedUntil is set while a Converged revision can still fail.
+	ObservedUntil *metav1.Time `json:"observedUntil,omitempty"`
+	// Untried lists the changes of this and earlier commits that no container has started with.
+	Untried []UntriedConfig `json:"untried,omitempty"`
+	// Images are the images that the affected workloads run, as far as their digests are known.
+	Images []RevisionImage `json:"images,omitempty"`
 }
+
+// UntriedConfig is a ConfigMap or Secret that has changed since the containers of a workload started.
+type UntriedConfig struct {
+	Workload Subject     `json:"workload"`
+	Config   Subject     `json:"config"`
+	Line     string      `json:"line,omitempty"` // the change, as path:line
+	Revision string      `json:"revision"`       // the one that made the change
+	Since    metav1.Time `json:"since"`
+}
+
+// RevisionImage is the image of one container of a workload.
+type RevisionImage struct {
+	Workload  Subject `json:"workload"`
+	Container string  `json:"container"`
+	Digest    string  `json:"digest"`
+}
+
+// IsObserved reports whether the revision has converged, and can still fail.
+func (r *Revision) IsObserved() bool {
+	return r.Status.Phase == RevisionConverged && r.Status.ObservedUntil != nil
+}
+
+// RepeatsFailure reports whether the commit was never activated, because it has changes that were rolled back before.
+func (r *Revision) RepeatsFailure() bool { return r.Status.RolledBack && r.Status.ActivatedAt == nil }
 
 // CanRollBack reports whether the cluster would roll back if this revision failed. r must be the active revision.
 func (r *Revision) CanRollBack() bool {

@@ -14,10 +14,19 @@ type RevisionPlan struct {
 	Status RevisionPlanStatus `json:"status,omitempty"`
 }
 
-// RevisionPlanSpec is written together with the Revision, and never changes.
+// RevisionPlanSpec is written together with the Revision. Only a rollback changes it.
 type RevisionPlanSpec struct {
 	Sequence int64  `json:"sequence"` // the Revision's Spec.Sequence when the plan was recorded
 	Objects  []byte `json:"objects"`  // from plan.RecordObjects
+	// Failure is set once the commit has been rolled back. It needs SafeguardsLevel.
+	Failure *Failure `json:"failure,omitempty"`
+}
+
+// Failure identifies the declarations with which a commit has failed.
+type Failure struct {
+	Objects []Subject `json:"objects"` // those that have failed, and what they depend on
+	// Digest covers their declarations. It must not leave the servers, because it allows guesses at a Secret's values.
+	Digest string `json:"digest"`
 }
 
 // RevisionPlanStatus is written once the commit has been simulated.

@@ -33,6 +33,13 @@ type SourceSpec struct {
 	// Keys is set for the Inventory of a Compose project. It is what the project's files set, which plans compare: a
 	// composeview.Keys, as JSON.
 	Keys string `json:"keys,omitempty"`
+
+	// The remaining fields need SafeguardsLevel.
+
+	// Images are the digests that a workload's Pod templates have run. The template that ran last comes first.
+	Images []TemplateImages `json:"images,omitempty"`
+	// PinsImages means that new Pods get those digests. A commit sets it when it changes the workload (P17).
+	PinsImages bool `json:"pinsImages,omitempty"`
 }
 
 // ComposeKeysLevel added SourceSpec.Keys.
@@ -88,6 +95,7 @@ func (s *Source) Move(path string, line int) {
 
 // Change replaces the spec after a commit has changed the object.
 func (s *Source) Change(to SourceSpec) {
+	to.Images = s.Spec.Images
 	s.Spec = to
 	delete(s.Annotations, changedAtAnnotation)
 }

@@ -51,7 +51,7 @@ func statefulSetRollout(obj Object) Rollout {
 		r.Done = r.Done && !r.Held
 		r.Message = c.Message
 		if c.Reason == ReasonTimedOut {
-			r.Failed = NoProgressFor(ProgressDeadline)
+			r.Failed = MissedDeadline
 		}
 	}
 	r.WaitingFor = cmp.Or(r.WaitingFor, legacyAwaitedImages(r.Message))
@@ -64,10 +64,6 @@ const StatefulSetProgressing appsv1.StatefulSetConditionType = "Progressing"
 
 // ReasonComplete is the reason of StatefulSetProgressing when nothing is left to do.
 const ReasonComplete = "Complete"
-
-// ProgressDeadline is how long a StatefulSet may make no progress before it counts as failed. StatefulSets have no
-// field for this, so the Deployment default is used.
-const ProgressDeadline = 10 * time.Minute
 
 // Partition returns how many Pods of a StatefulSet a template change does not update. These are the Pods with the
 // lowest ordinals. With the strategy OnDelete, no Pod is updated.

@@ -60,13 +60,8 @@ type Rollout struct {
 // none of its Pods is available.
 func (r *Rollout) Settled() bool { return r.Done && (!r.Paused || r.Pods == 0 || r.Available > 0) }
 
-// DeadlineOf returns how long a workload or a Pod may make no progress before it counts as failed.
-func DeadlineOf(obj Object) time.Duration {
-	if d, ok := obj.(*appsv1.Deployment); ok && d.Spec.ProgressDeadlineSeconds != nil {
-		return time.Duration(*d.Spec.ProgressDeadlineSeconds) * time.Second
-	}
-	return ProgressDeadline
-}
+// MissedDeadline is Rollout.Failed for a rollout that has timed out. The object alone does not tell the deadline.
+const MissedDeadline = "no progress within the deadline"
 
 // allAvailable reports whether there are as many Pods as wanted, all of the newest template and available.
 func (r *Rollout) allAvailable() bool {
@@ -121,7 +116,7 @@ func deploymentRollout(obj Object) Rollout {
 	if progressing.Status == corev1.ConditionFalse {
 		r.Message = progressing.Message
 		if progressing.Reason == ReasonTimedOut && d.Spec.ProgressDeadlineSeconds != nil {
-			r.Failed = NoProgressFor(DeadlineOf(d))
+			r.Failed = MissedDeadline
 		}
 	}
 	return r

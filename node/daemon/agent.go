@@ -186,6 +186,7 @@ func (n *Node) nodeConfig(host Host, client *nodeproto.Client, address string) n
 		Secrets:          host.Secrets,
 		ShutDownRouter:   host.ShutDownRouter,
 		Traffic:          host.Traffic,
+		Responses:        host.Responses,
 		Ping:             host.Ping,
 		Encryption:       host.Encryption,
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 
@@ -54,6 +56,7 @@ type Host struct {
 	PortUsers func(context.Context, ...*corev1.Pod) (hostport.Users, error)
 	Networks  func() []string                       // as in node.Config
 	Traffic   func(context.Context) []usage.Traffic // as in node.Config
+	Responses <-chan responses.Report               // as in node.Config
 	ScanHost  func() (hostnet.Host, error)          // as in node.Config
 	HasRestic func() bool                           // as in volumetask.Config
 }
@@ -190,6 +193,7 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 	host.Secrets = httpRouter.Secrets
 	host.ShutDownRouter = httpRouter.Shutdown
 	host.Traffic = httpRouter.TakeTraffic
+	host.Responses = httpRouter.Responses()
 	host.Metrics = httpRouter
 }
 

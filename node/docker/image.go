@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -29,6 +30,7 @@ type imageManager struct {
 	registryConfig string // see Config.RegistryConfig
 	history        *pullHistory
 	listing        singleflight.Group // of images, before a pull
+	digests        sync.Map           // by image ID: the []string of references by digest that registries have for it
 }
 
 // EnsureImage implements runtime.Runtime.
@@ -51,7 +53,7 @@ func (im *imageManager) ensureImage(
 	ctx context.Context, ref string, policy corev1.PullPolicy, secrets runtime.PullSecrets,
 ) (string, error) {
 	if policy != corev1.PullAlways {
-		current, err := im.engine.inspectImage(ctx, ref)
+		current, err := im.findImage(ctx, ref)
 		if err == nil {
 			if policy != corev1.PullNever { // callers also use Never just to check that the image is present
 				im.history.markUsed(current.ID)
@@ -75,6 +77,7 @@ func (im *imageManager) ensureImage(
 	if err != nil {
 		return "", err
 	}
+	im.digests.Store(pulled.ID, pulled.RepoDigests)
 	if listErr == nil { // otherwise the image may have been there before, so it must not count as ours
 		im.history.add(pulled.ID, shortName(ref), before)
 	}

@@ -77,6 +77,14 @@ func (p *pullHistory) markUsed(id string) {
 	}
 }
 
+// has reports whether Mainstay has pulled an image.
+func (p *pullHistory) has(id string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, ours := p.images[id]
+	return ours
+}
+
 // all returns the records by ID.
 func (p *pullHistory) all() map[string]pullRecord {
 	p.mu.Lock()

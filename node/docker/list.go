@@ -171,6 +171,7 @@ func (pl *podLister) describeInstance(
 	if spec := containerOf(stored.pod, id.container); spec != nil {
 		details.Image = spec.Image
 	}
+	details.Digest = pl.images.registryDigest(ctx, c.ImageID, details.Image)
 	return details, nil
 }
 

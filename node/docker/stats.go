@@ -106,6 +106,11 @@ func (sp *statsProvider) ContainerUsage(ctx context.Context, id string) (usage.S
 	})
 }
 
+// HasExited implements runtime.Runtime.
+func (sp *statsProvider) HasExited(c runtime.Container) bool {
+	return c.PID > 0 && host.HasExited(c.PID)
+}
+
 // NodeUsage implements runtime.Meter.
 func (sp *statsProvider) NodeUsage() (usage.Sample, error) { return sp.meter.Node() }
 

@@ -52,6 +52,9 @@ func (r *Router) serveControl(ctx context.Context) error {
 	mux.HandleFunc("POST /update", r.handleUpdate)
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, r.Status()) })
 	mux.HandleFunc("POST /traffic", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, r.traffic.take()) })
+	mux.HandleFunc("GET /responses", func(w http.ResponseWriter, _ *http.Request) {
+		writeJSON(w, r.Responses(time.Now()))
+	})
 	mux.Handle("GET /metrics", r.metrics.handler())
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: clientHeaderTimeout}
 	defer server.Close()

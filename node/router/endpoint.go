@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 )
 
 const (
@@ -37,10 +39,15 @@ type endpoint struct {
 	failedUntil atomic.Int64 // Unix nanoseconds; until then, other endpoints are tried first
 	transports  [numProtocols]atomic.Pointer[http.Transport]
 	conns       upstreamConns
+
+	addedAt      time.Time
+	responses    *responseLog
+	predecessors []*responseLog     // of the endpoints that the Service had before
+	reported     *responses.Failure // see withFewChanges; guarded by the Router's mu
 }
 
 func newEndpoint(address netip.AddrPort) *endpoint {
-	return &endpoint{address: address, host: address.String()}
+	return &endpoint{address: address, host: address.String(), responses: &responseLog{}}
 }
 
 // upstreamProtocol is the protocol used to talk to an endpoint. Each has its own connection pool.

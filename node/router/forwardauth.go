@@ -106,7 +106,7 @@ func (x *exchange) askAuthService(m *middleware) (response *http.Response, body 
 	address := *out.URL
 	switch {
 	case m.auth != nil:
-		call := &exchange{in: x.in, route: &route{Rule: &ingress.Rule{}}, backend: m.auth}
+		call := &exchange{router: x.router, in: x.in, route: &route{Rule: &ingress.Rule{}}, backend: m.auth}
 		response, err = call.RoundTrip(out)
 		if call.endpoint != nil {
 			defer call.endpoint.release()

@@ -8,6 +8,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"log/slog"
 	"maps"
@@ -55,6 +56,7 @@ type Router struct {
 	relay              *ipv6Relay
 	metrics            *metrics
 	traffic            trafficCounter
+	urlSeed            maphash.Seed
 	accessLog          *accessLog
 	mirrors            *mirrorSender
 	rateLimiter        *rateLimiter
@@ -90,6 +92,7 @@ func New(cfg Config) *Router {
 		Config:             cfg,
 		relay:              &ipv6Relay{Relay: relay.New(cfg.Log), config: cfg},
 		metrics:            newMetrics(),
+		urlSeed:            maphash.MakeSeed(),
 		accessLog:          newAccessLog(cfg.AccessLog),
 		mirrors:            newMirrorSender(),
 		rateLimiter:        newRateLimiter(),

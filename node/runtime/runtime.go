@@ -99,6 +99,10 @@ type Runtime interface {
 	// DiskUse measures a Pod's disk usage. It is expensive.
 	DiskUse(ctx context.Context, p *corev1.Pod) (DiskUse, error)
 
+	// HasExited reports whether the process of a container that is listed as running is gone. A busy engine takes
+	// seconds to notice that. It never waits for the engine.
+	HasExited(c Container) bool
+
 	// HasWritten reports whether a file has changed since the given time, in the claims and host paths that a stopped
 	// container could write to. It may look at every file.
 	HasWritten(ctx context.Context, uid types.UID, id string, since time.Time) (bool, error)
@@ -243,6 +247,7 @@ type Container struct {
 	SpecHash  string // see ContainerHash
 	Image     string // image reference from the Pod's spec
 	ImageID   string
+	Digest    string // of the image in the registry that Image names; "" if it is not known to come from there
 	State     State
 	PID       int // of its main process on the host, while it runs
 	ExitCode  int

@@ -106,7 +106,7 @@ func (j *Job) prune(ctx context.Context, repo *restic.Repo, status *object.Volum
 	if err != nil {
 		return err
 	}
-	pinned := lineage.Pinned(j.Volume, j.describeBackups(snapshots))
+	pinned := append(lineage.Pinned(j.Volume, j.describeBackups(snapshots)), j.Pinned...)
 	expired := restic.Expired(snapshots, j.Store, object.HistoryOf(j.Volume), restic.Retention(j.Keep), pinned...)
 	if len(snapshots) > 0 {
 		err = repo.Forget(ctx, expired)

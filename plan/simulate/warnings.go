@@ -1,9 +1,14 @@
 package simulate
 
 import (
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/cluster/reload"
+	"github.com/mainstay-cluster/mainstay/plan"
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -76,4 +81,25 @@ func blockedBudgets(before, after state.Reader) (names []string) {
 		}
 	}
 	return names
+}
+
+// untriedNotes returns a note for each changed ConfigMap or Secret that a workload uses without getting new Pods.
+func untriedNotes(before, after state.Reader, changes []plan.ObjectChange) (notes []object.Problem) {
+	byObject := map[object.Subject]*plan.ObjectChange{}
+	for i := range changes {
+		c := &changes[i]
+		byObject[object.Subject{Kind: c.Kind, Namespace: c.Namespace, Name: c.Name}] = c
+	}
+	for _, u := range reload.Untried(before, after, slices.Collect(maps.Keys(byObject))) {
+		const format = "%s %s keeps its Pods, so no container starts with the changed %s %s, " +
+			"and a mistake would show only later: run `mainstay restart %s/%[2]s` to try it now"
+		notes = append(notes, object.Problem{
+			Path: byObject[u.Config].Path,
+			Line: byObject[u.Config].Line,
+			Code: object.CodeRecommendation,
+			Message: fmt.Sprintf(format, u.Workload.Kind, u.Workload.Name, u.Config.Kind, u.Config.Name,
+				strings.ToLower(u.Workload.Kind)),
+		})
+	}
+	return notes
 }

@@ -37,6 +37,8 @@ func ClusterSpec(declared object.ClusterSpec) object.ClusterSpec {
 		StorageClasses: declared.StorageClasses,
 		KeepVolumes:    declared.KeepVolumes,
 		Backups:        declared.Backups,
+
+		ProgressDeadline: declared.ProgressDeadline,
 	}
 }
 

@@ -88,7 +88,7 @@ func workloadItem(r state.Reader, checks *health.Checks, kind object.Kind, key s
 	item := Item{Name: subject.String()}
 	obj, exists := state.GetKind(r, kind, key) // a TTL deletes a finished Job
 	if exists {
-		item.deadline = object.DeadlineOf(obj)
+		item.deadline = tables.DeadlineOf(r, obj)
 		item.Name = nameOf(obj)
 		if reason := obj.GetAnnotations()[skippedAnnotation]; reason != "" {
 			return item.with(Skipped, reason)

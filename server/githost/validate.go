@@ -47,7 +47,7 @@ func (t *pendingPush) validateCommit(ctx context.Context) error {
 		u.rejection = "this commit failed before and was rolled back, so it is not retried: push another commit"
 	case result.Hold != nil:
 		u.rejection = t.printDeletions(ctx, result)
-	case result.Unchecked:
+	case result.Unchecked, result.RepeatsFailure:
 		t.newCluster = result.NewCluster
 	default:
 		t.newCluster = result.NewCluster

@@ -69,7 +69,7 @@ func commitProgress(r state.Reader, branch plumbing.ReferenceName, commit string
 		return "Rollout complete.", true
 	case object.RevisionFailed:
 		text := "Rollout failed: " + display.OneLine(rev.Status.Message)
-		if rev.Status.RolledBack {
+		if rev.Status.RolledBack && !rev.RepeatsFailure() {
 			text += ". Rolled back: " + rev.Status.Fallback + " is active again."
 		}
 		return text, true

@@ -90,6 +90,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 			declared.PodReplacementController(),
 			declared.EvictedPodController(),
 			declared.JobResultController(),
+			declared.ImageController(),
 			declared.ReleaseController(),
 			declared.ProjectNodeController(),
 			deployment.Controller(nodepool.PlaceSuccessors),

@@ -110,10 +110,10 @@ func DeploymentOfOrphan(r state.Reader, pod *corev1.Pod) *appsv1.Deployment {
 // standalone Pod, its own manifest. It returns nil if Git declares neither.
 func ReplacementSpec(r state.Reader, pod *corev1.Pod) *corev1.PodSpec {
 	if d := DeploymentOfOrphan(r, pod); d != nil {
-		return &d.Spec.Template.Spec
+		return NextSpec(r, d)
 	}
 	if _, top := Owners(r, pod); top != nil {
-		return &object.KindOf(top).Workload.Template(top).Spec
+		return NextSpec(r, top)
 	}
 	if declared := DeclaredPod(r, pod); declared != nil {
 		return &declared.Spec

@@ -4,6 +4,8 @@ package tables
 import (
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
@@ -52,6 +54,20 @@ var (
 	PodsBySuccessorNode = state.NewIndex("successor-node", func(p *corev1.Pod) []string {
 		if node := p.Annotations[object.SuccessorNodeAnnotation]; node != "" {
 			return []string{node}
+		}
+		return nil
+	})
+	// UnprovenPods finds, under "", the Pods that have responses.UnprovenAnnotation.
+	UnprovenPods = state.NewIndex("unproven", func(p *corev1.Pod) []string {
+		if responses.IsUnproven(p) {
+			return []string{""}
+		}
+		return nil
+	})
+	// NodesWithResponses finds, under "", the Nodes that have responses.Condition.
+	NodesWithResponses = state.NewIndex("responses", func(n *corev1.Node) []string {
+		if object.NodeCondition(n, responses.Condition).Message != "" {
+			return []string{""}
 		}
 		return nil
 	})
@@ -218,6 +234,8 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, PodsByClaim)
 	state.AddIndex(s, PodsByAwaitedOwner)
 	state.AddIndex(s, PodsBySuccessorNode)
+	state.AddIndex(s, UnprovenPods)
+	state.AddIndex(s, NodesWithResponses)
 	state.AddIndex(s, VolumesByClaim)
 	state.AddIndex(s, VolumesByFormerClaim)
 	state.AddIndex(s, VolumesToErase)

@@ -22,7 +22,7 @@ func TestGateNamesExistingTestsForEveryPromise(t *testing.T) {
 	}
 	files, _ := filepath.Glob("../e2e/*_test.go") // the pattern is valid
 	var sources strings.Builder
-	for _, file := range files {
+	for _, file := range append(files, "../mistakes/mistakes.go") {
 		sources.WriteString(read(file))
 	}
 	var covered []string

@@ -27,6 +27,10 @@ const (
 	DefaultEvictAfter = 5 * time.Minute    // Kubernetes' default
 	maxEvictAfter     = 7 * 24 * time.Hour // anything longer is probably a typo
 	maxKeepVolumes    = 10 * 365 * 24 * time.Hour
+
+	minProgressDeadline  = 10 * time.Second
+	maxProgressDeadline  = 24 * time.Hour
+	maxObservationPeriod = 30 * time.Minute // the later a failure, the less it says about the commit
 )
 
 // nodeBits is the prefix length of each node's share of podCIDR.
@@ -92,6 +96,14 @@ func validateCluster(c *object.Cluster) field.ErrorList {
 	if keep := c.Spec.KeepVolumes; keep != nil && (keep.Duration < 0 || keep.Duration > maxKeepVolumes) {
 		const detail = "must be between 0s and 87600h (ten years), such as 720h"
 		errs = append(errs, field.Invalid(spec.Child("keepVolumes"), keep.Duration.String(), detail))
+	}
+	if deadline := c.ProgressDeadline(); deadline < minProgressDeadline || deadline > maxProgressDeadline {
+		const detail = "must be between 10s and 24h, such as 10m"
+		errs = append(errs, field.Invalid(spec.Child("progressDeadline"), deadline.String(), detail))
+	}
+	if p := c.Spec.ObservationPeriod; p != nil && (p.Duration < 0 || p.Duration > maxObservationPeriod) {
+		const detail = "must be between 0s and 30m, such as 5m"
+		errs = append(errs, field.Invalid(spec.Child("observationPeriod"), p.Duration.String(), detail))
 	}
 	if c.Spec.TakeBackFailures && !c.RollsBackOnFailure() {
 		errs = append(errs, rollbackConflict())

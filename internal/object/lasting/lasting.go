@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // Written is a condition of a Pod with such data. While none of its containers runs, it is False if they have changed
@@ -27,6 +28,24 @@ func Volumes(spec *corev1.PodSpec, c *corev1.Container) (names []string) {
 	for _, m := range c.VolumeMounts {
 		if name := writableName(spec, m.Name); name != "" && !m.ReadOnly {
 			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Claims returns the names of the claims that the containers of a template can write to.
+func Claims(template *corev1.PodTemplateSpec) (names []string) {
+	written := map[string]bool{} // by the name of the volume
+	for c := range podspec.Containers(&template.Spec) {
+		options, _ := dockeropts.ContainerOptionsOf(template.Annotations, c.Name) // the loader has validated them
+		written[options.ImageVolumes] = true
+		for _, m := range c.VolumeMounts {
+			written[m.Name] = written[m.Name] || !m.ReadOnly
+		}
+	}
+	for _, v := range template.Spec.Volumes {
+		if claim := v.PersistentVolumeClaim; claim != nil && !claim.ReadOnly && written[v.Name] {
+			names = append(names, claim.ClaimName)
 		}
 	}
 	return names

@@ -19,10 +19,14 @@ import (
 type Simulator struct {
 	clockError     atomic.Int64
 	refusesBackups atomic.Bool
+	delay          atomic.Int64
 }
 
 // RefuseBackups makes all further backups of this machine fail.
 func (s *Simulator) RefuseBackups() { s.refusesBackups.Store(true) }
+
+// SetDelay makes each further backup take some time.
+func (s *Simulator) SetDelay(d time.Duration) { s.delay.Store(int64(d)) }
 
 // SetClockError makes the machine's clock run ahead, or behind if d is negative.
 func (s *Simulator) SetClockError(d time.Duration) { s.clockError.Store(int64(d)) }
@@ -43,6 +47,7 @@ func (s *Simulator) Run(cmd *exec.Cmd) error {
 		if s.refusesBackups.Load() {
 			return errors.New("the target is full")
 		}
+		time.Sleep(time.Duration(s.delay.Load()))
 		return r.backUp()
 	case "snapshots":
 		return r.list()

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
@@ -71,6 +73,9 @@ type Feed struct {
 	checkNow  wakeup.Signal  // triggers a check of the processes
 	updateNow wakeup.Signal  // triggers an update, such as for new Secrets
 
+	servicesChanged wakeup.Signal         // routers have got new endpoints
+	responses       chan responses.Report // see Responses
+
 	mu              sync.Mutex
 	desired         desiredState    // guarded by mu
 	applied         bool            // Apply has been called, so needsRouter is valid; guarded by mu
@@ -111,6 +116,9 @@ func New(cfg Config) *Feed {
 		updateNow: wakeup.New(),
 		desired:   newDesiredState(cfg.Node),
 		routers:   map[int]*routerClient{},
+
+		servicesChanged: wakeup.New(),
+		responses:       make(chan responses.Report),
 	}
 }
 
@@ -119,6 +127,7 @@ func (f *Feed) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return f.sendUpdates(ctx) })
 	g.Go(func() error { return f.supervise(ctx) })
+	g.Go(func() error { return f.watchResponses(ctx) })
 	return g.Wait()
 }
 
@@ -140,6 +149,9 @@ func (f *Feed) Apply(ctx context.Context, n *nodeproto.Network, changed nodeprot
 	}
 	if !needed && !wasNeeded {
 		return nil
+	}
+	if len(update.Services) > 0 {
+		defer f.servicesChanged.Send()
 	}
 	return f.submit(ctx, update)
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
+
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -172,6 +174,7 @@ func (f *Fake) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtim
 			SpecHash: runtime.ContainerHash(cfg.Container),
 			Image:    cfg.Container.Image,
 			ImageID:  cfg.ImageID,
+			Digest:   f.tags[object.AtDigest(cfg.Container.Image, cfg.ImageID)],
 			Env:      slices.Clone(cfg.Env),
 			Created:  time.Now(),
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
+
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -68,6 +70,15 @@ func (f *Fake) SetRegistry(ref string, err error) {
 	f.registry[ref] = err
 }
 
+// SetTag pushes an image to the registry, under a tag and under its digest, which is also its ID.
+func (f *Fake) SetTag(ref, digest string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, name := range []string{ref, object.AtDigest(ref, digest)} {
+		f.registry[name], f.tags[name] = nil, digest
+	}
+}
+
 // SetPrivate makes pulls of an image fail unless they come with the Secret of that name.
 func (f *Fake) SetPrivate(ref, secret string) {
 	f.mu.Lock()
@@ -114,6 +125,23 @@ func (f *Fake) Kill(id string, exitCode int) {
 	if _, c := f.lookup(id); c != nil {
 		f.terminate(c, exitCode)
 	}
+}
+
+// KillUnnoticed ends a container's process, but the engine lists it as running until Kill.
+func (f *Fake) KillUnnoticed(id string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, c := f.lookup(id); c != nil {
+		c.isProcessGone = true
+	}
+}
+
+// HasExited implements runtime.Runtime.
+func (f *Fake) HasExited(listed runtime.Container) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	_, c := f.lookup(listed.ID)
+	return c != nil && c.isProcessGone
 }
 
 // Pause freezes a container, as `docker pause` does.

@@ -67,6 +67,8 @@ type Fake struct {
 	available runtime.Availability
 	registry  map[string]error  // by ref: the error of a pull; nil for success
 	private   map[string]string // by ref: the Secret without which a pull is refused
+	tags      map[string]string // by ref: the digest in the registry, if SetTag has given it one
+	digests   map[string]string // by ref: the digest of the image on the node
 	calls     []Call
 	listeners map[*listener]bool
 	behave    func(runtime.ContainerConfig) Behaviour
@@ -97,6 +99,8 @@ type fakeContainer struct {
 	gauge     gauge
 	exit      *time.Timer
 	done      chan struct{} // closed when it has exited
+
+	isProcessGone bool // see KillUnnoticed
 }
 
 // hostIP is the address of Pods that use the host's network.
@@ -114,6 +118,8 @@ func NewFake(images ...string) *Fake {
 		pulled:    map[string]runtime.UnusedImage{},
 		registry:  map[string]error{},
 		private:   map[string]string{},
+		tags:      map[string]string{},
+		digests:   map[string]string{},
 		listeners: map[*listener]bool{},
 		usedIPs:   map[netip.Addr]bool{},
 		data:      fakeData{staged: map[string]bool{}, readers: map[string]int{}},
@@ -242,8 +248,8 @@ func (f *Fake) EnsureImage(
 	f.mu.Lock()
 	current := f.images[ref]
 	needed := f.private[ref]
+	id := cmp.Or(f.digests[ref], "sha256:"+ref)
 	f.mu.Unlock()
-	id := "sha256:" + ref
 	if current && policy != corev1.PullAlways {
 		return id, nil
 	}
@@ -261,6 +267,9 @@ func (f *Fake) EnsureImage(
 	}
 	if pullErr != nil {
 		return "", &runtime.ImageError{Image: ref, Err: pullErr}
+	}
+	if digest := f.tags[ref]; digest != "" {
+		id, f.digests[ref] = digest, digest
 	}
 	f.recordPull(ref, id)
 	f.images[ref] = true

@@ -1,0 +1,99 @@
+package wait
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+const (
+	// waitHealthTimeout limits how long `wait` delays its exit to ask for the cluster's health.
+	waitHealthTimeout = time.Minute
+	// awaitNodesInterval is the pause between two such requests while the servers wait for the nodes.
+	awaitNodesInterval = 200 * time.Millisecond
+)
+
+// outageInterval is the pause between two checks of a commit that has converged, and whose workloads are down.
+const outageInterval = time.Second
+
+// awaitVerdict returns errDecided once the commit's outcome is known, and the cluster's health if it has converged.
+// While a commit is observed, an outage of what it has changed delays that: it is about to fail, or to recover.
+func (w *waiter) awaitVerdict(ctx context.Context, c *client.Client) (health.Report, error) {
+	for {
+		err := w.run(ctx, c)
+		if w.awaitsRollback && errors.Is(err, errTimeout) {
+			return health.Report{}, errDecided
+		}
+		if !errors.Is(err, errDecided) || !w.hasConverged() {
+			return health.Report{}, err
+		}
+		report, err := w.awaitNodes(ctx, c)
+		outage, isDown := affectedOutage(w.matches()[0], report)
+		if !errors.Is(err, errDecided) || !isDown || !w.isObserved() || outage.Root.Kind == "Node" {
+			return report, err
+		}
+		w.unconfirmed = output.OneLine(outage.Cause)
+		w.showProgress(time.Now())
+		if !backoff.Sleep(ctx, outageInterval) {
+			return report, context.Cause(ctx)
+		}
+	}
+}
+
+func (w *waiter) hasConverged() bool {
+	found := w.matches()
+	return len(found) == 1 && found[0].Status.Phase == object.RevisionConverged
+}
+
+func (w *waiter) isObserved() bool { return w.hasConverged() && w.matches()[0].IsObserved() }
+
+// affectedOutage returns a finding that is Down, and that includes a workload or a Service which a revision affects.
+func affectedOutage(r *object.Revision, report health.Report) (_ health.Finding, found bool) {
+	expected := r.Baseline().Expected
+	for _, f := range report.Findings {
+		isDown := func(e object.Expectation) bool {
+			isServing := e.IsLongRunning() || e.Kind == "Service" && !e.New
+			return isServing && slices.Contains(f.Affected, health.Ref(e.Subject))
+		}
+		if f.State == health.Down && slices.ContainsFunc(expected, isDown) {
+			return f, true
+		}
+	}
+	return health.Finding{}, false
+}
+
+// awaitNodes returns the cluster's health, and errDecided, once the nodes have reported to servers that have just
+// started. The report is empty if it cannot be read.
+func (w *waiter) awaitNodes(ctx context.Context, c *client.Client) (health.Report, error) {
+	isAwaiting := func(f health.Finding) bool { return f.Reason == health.ReasonAwaitingNodes }
+	for {
+		report := readHealth(ctx, c)
+		i := slices.IndexFunc(report.Findings, isAwaiting)
+		switch {
+		case ctx.Err() != nil && w.unconfirmed != "":
+			return report, context.Cause(ctx)
+		case i < 0:
+			return report, errDecided
+		}
+		w.unconfirmed = output.OneLine(report.Findings[i].Cause)
+		w.showProgress(time.Now())
+		backoff.Sleep(ctx, awaitNodesInterval)
+	}
+}
+
+func readHealth(ctx context.Context, c *client.Client) health.Report {
+	ctx, cancel := context.WithTimeout(client.WithOptionalReads(ctx), waitHealthTimeout)
+	defer cancel()
+	report, err := client.ReadHealth(ctx, c, "")
+	if err != nil {
+		return health.Report{}
+	}
+	return report
+}

@@ -1,0 +1,163 @@
+package revision
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/verdict"
+)
+
+// collector collects the facts about one revision from one version of the store. It implements verdict.Facts.
+type collector struct {
+	state.Reader
+	verdict.Baseline
+	rev     *object.Revision
+	now     time.Time
+	budgets *budgetProgress
+	health  *health.Comparison
+	// isSimulated means that no router reports, and that the clock does not advance.
+	isSimulated bool
+
+	unmoved  []string      // the claims whose volumes should leave their nodes, and cannot
+	returned []string      // the workloads with new Pods on drained nodes
+	again    time.Duration // delay until the next check; 0 means wait for a change
+}
+
+func newCollector(r state.Reader, rev *object.Revision, baseline object.Baseline, now time.Time) *collector {
+	c := &collector{Reader: r, rev: rev, now: now, health: health.Compare(r, rev, baseline, now)}
+	c.budgets = &budgetProgress{Reader: r, namespaces: map[string]map[state.Key]time.Time{}}
+	c.Baseline = verdict.Baseline{Baseline: baseline}
+	if at := rev.Status.ActivatedAt; at != nil {
+		c.ActivatedAt = at.Time
+	}
+	if at := rev.Status.EndedAt; at != nil && rev.IsObserved() {
+		c.ConvergedAt = at.Time
+	}
+	return c
+}
+
+// allowRollback tells the verdict whether the active revision can be rolled back.
+func (c *collector) allowRollback(cluster *object.Cluster) {
+	name := c.rev.Status.Fallback
+	c.CanRollBack = !c.isSimulated && cluster.RollsBackOnFailure() && name != "" && name != c.rev.Name
+	fallback, ok := state.Get[*object.Revision](c, state.Key{Name: name})
+	c.FallbackHasFailed = ok && fallback.Status.Phase == object.RevisionFailed
+}
+
+// decide returns the verdict, and schedules the next check.
+func (c *collector) decide() verdict.Verdict {
+	v := verdict.Decide(c.Baseline, c, c.now)
+	c.requeueAfter(v.RecheckAt.Sub(c.now))
+	c.requeueAfter(c.health.RecheckAt().Sub(c.now))
+	return v
+}
+
+// Pending implements verdict.Facts. The later steps read all Pods or claims, so they usually run once for a revision.
+func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
+	steps := []func() []verdict.Fact{
+		func() []verdict.Fact {
+			awaitingImages, evictions := c.pendingEvictions()
+			declared := slices.Concat(pendingWorkloads(c), growingClaims(c), pendingSecrets(c))
+			return slices.Concat(c.pendingTransfers(), awaitingImages, declared, evictions)
+		},
+		c.unstartedMoves,
+		func() []verdict.Fact { return append(c.outdatedStatus(), c.pendingRemovals()...) },
+	}
+	return func(yield func([]verdict.Fact) bool) {
+		for _, step := range steps {
+			facts := step()
+			for i := range facts {
+				c.excuseMachines(&facts[i])
+			}
+			if !yield(facts) {
+				return
+			}
+		}
+	}
+}
+
+// Problems implements verdict.Facts.
+func (c *collector) Problems() (facts []verdict.Fact) {
+	for _, r := range c.health.Regressions() {
+		facts = append(facts, c.regression(r))
+	}
+	// A new host has no deadline: a rollback would not free its port, and the owner may be about to stop an old proxy.
+	if host, found := c.health.UnservedHost(); found {
+		c.requeueAfter(recheckInterval)
+		facts = append(facts, verdict.Fact{Text: func() string { return c.health.Explain(host).Cause }})
+	}
+	for _, warning := range c.health.Warnings() {
+		facts = append(facts, verdict.Fact{Basis: verdict.Guessed, Text: func() string { return warning }})
+	}
+	return facts
+}
+
+func (c *collector) regression(r health.Regression) verdict.Fact {
+	f := verdict.Fact{
+		Object:   r.Object,
+		Subject:  object.Subject(r.Subject),
+		Basis:    verdict.Derived,
+		Text:     func() string { return c.health.Explain(r.Subject).Cause },
+		Progress: func(time.Time) time.Time { return c.health.LastStart() },
+	}
+	if r.AtPort {
+		f.Basis = verdict.Observed
+	}
+	switch {
+	case r.IsOpeningPort:
+		f.State = verdict.Opening
+	case r.Failing && r.IsRoot:
+		f.State = verdict.Broken
+	case r.Failing:
+		f.State = verdict.Impaired
+	}
+	return f
+}
+
+// Deadline implements verdict.Facts.
+func (c *collector) Deadline(obj object.Object) time.Duration { return tables.DeadlineOf(c, obj) }
+
+// Trace implements verdict.Facts.
+func (c *collector) Trace(obj object.Object) verdict.Trace {
+	found := c.health.Trace(obj)
+	trace := verdict.Trace{
+		IsFailing:  found.IsFailing,
+		AtNode:     found.IsAtNode(),
+		NodeIsDown: found.IsAtNode() && found.Root.State == health.Down,
+		LacksRoom:  found.LacksRoom(),
+		Namespaces: []string{obj.GetNamespace(), found.Root.Subject.Namespace},
+	}
+	for _, dependency := range found.DependsOn {
+		trace.Namespaces = append(trace.Namespaces, dependency.Namespace)
+	}
+	return trace
+}
+
+// objectOf returns the object of a subject, or nil.
+func objectOf(r state.Reader, subject object.Subject) object.Object {
+	kind, known := object.ByName(subject.Kind)
+	if !known {
+		return nil
+	}
+	obj, _ := state.GetKind(r, kind, state.Key{Namespace: subject.Namespace, Name: subject.Name})
+	return obj
+}
+
+// hasPassed reports whether a time has been reached. If not, it asks for another check at that time.
+func (c *collector) hasPassed(t time.Time) bool {
+	wait := t.Sub(c.now)
+	c.requeueAfter(wait)
+	return wait <= 0
+}
+
+func (c *collector) requeueAfter(wait time.Duration) {
+	if wait > 0 && (c.again == 0 || wait < c.again) {
+		c.again = max(wait, 2*engine.Soon) // Simulations treat Soon as "now", and their clock never advances.
+	}
+}

@@ -1,0 +1,168 @@
+package revision
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/verdict"
+)
+
+// message words a verdict for the revision's status.
+func (c *collector) message(v verdict.Verdict) string {
+	switch v.Outcome {
+	case verdict.Converged:
+		return c.remarks(v)
+	case verdict.Wait:
+		return waitMessage(v.Evidence) + machinesMessage(c)
+	}
+	message := c.failureMessage(v.Evidence[0]) + machinesMessage(c)
+	if v.WouldHarm {
+		const format = "%s; push a fix, or roll back anyway with `git revert %s..%s`"
+		v.Withheld = fmt.Sprintf(format, v.Withheld, c.rev.Status.Fallback, c.rev.Name)
+	}
+	if v.Withheld != "" {
+		message += " (not rolled back: " + v.Withheld + ")"
+	}
+	if lines := c.restoreLines(); len(lines) > 0 {
+		message += "; to get the data from before the update back, commit " + display.FirstFew(lines)
+	}
+	return message
+}
+
+func waitMessage(awaited []verdict.Fact) string {
+	message, more := awaited[0].Text(), len(awaited)-1
+	if held := slices.IndexFunc(awaited[1:], func(f verdict.Fact) bool { return f.State == verdict.Held }); held >= 0 {
+		message += "; " + awaited[1+held].Text()
+		more--
+	}
+	if more > 0 {
+		message += fmt.Sprintf(" (and %d more)", more)
+	}
+	return message
+}
+
+// failureMessage says what has failed, which host that takes down, and which lines were changed there.
+func (c *collector) failureMessage(f verdict.Fact) string {
+	subject := cmp.Or(f.Subject, declaredSubject(f.Object))
+	var explanation health.Explanation
+	if len(c.Expected) > 0 {
+		explanation = c.health.Explain(health.Ref(subject))
+	}
+	message := explanation.Cause
+	if !explanation.HitsAHost || f.Responses != nil {
+		message = f.Text()
+	}
+	if f.State == verdict.Stalled {
+		message += " (" + object.NoProgressFor(c.Deadline(f.Object)) + ")"
+	}
+	if c.rev.IsObserved() {
+		message = "after it had converged: " + message
+	}
+	var lines []string
+	if change := explanation.Change; len(change.Lines) > 0 {
+		lines = append(lines, strings.Join(change.Lines, ", ")+inCommit(change.Revision))
+	}
+	for _, u := range c.rev.Status.Untried {
+		if u.Workload == subject && u.Revision != c.rev.Name {
+			lines = append(lines, u.Line+inCommit(u.Revision)+", which no container had started with")
+		}
+	}
+	if len(lines) > 0 {
+		message += "; changed at " + strings.Join(lines, ", and at ")
+	}
+	return message
+}
+
+func inCommit(revision string) string {
+	if revision == "" {
+		return ""
+	}
+	return " in commit " + display.ShortCommit(revision)
+}
+
+// declaredSubject returns the Job for its result, and otherwise the object itself.
+func declaredSubject(obj object.Object) object.Subject {
+	if result, ok := obj.(*object.JobResult); ok {
+		return object.Subject{Kind: "Job", Namespace: result.Namespace, Name: result.Spec.Job}
+	}
+	return object.SubjectOf(obj)
+}
+
+// restoreLines returns a trailer for each claim that was backed up before the revision changed an image. If earlier
+// commits have not converged either, the backup before the first of them counts.
+func (c *collector) restoreLines() (lines []string) {
+	for backup := range state.List[*object.Backup](c, "") {
+		snapshot := ""
+		for _, b := range backup.Status.BeforeUpdates {
+			if b.Revision != c.rev.Name && !c.continues(b.Revision) {
+				break
+			}
+			snapshot = cmp.Or(b.Snapshot, snapshot)
+		}
+		if snapshot != "" {
+			lines = append(lines, fmt.Sprintf("`%s: %s@%s`", trailer.RestoreVolume, state.KeyOf(backup), snapshot))
+		}
+	}
+	return lines
+}
+
+// continues reports whether the changes of an earlier revision are still being judged: no revision has converged since.
+func (c *collector) continues(name string) bool {
+	earlier, ok := state.Get[*object.Revision](c, state.Key{Name: name})
+	if !ok || earlier.Status.RolledBack {
+		return false
+	}
+	for rev := range state.List[*object.Revision](c, "") {
+		isSince := rev.Spec.Sequence >= earlier.Spec.Sequence && rev.Name != c.rev.Name
+		if isSince && rev.Status.Phase == object.RevisionConverged {
+			return false
+		}
+	}
+	return true
+}
+
+// remarks names what is down, left behind or uncertain although the revision has converged, or returns "".
+func (c *collector) remarks(v verdict.Verdict) string {
+	var parts []string
+	add := func(title string, items []string) {
+		if len(items) > 0 {
+			parts = append(parts, title+": "+display.FirstFew(items))
+		}
+	}
+	var unrelated, warnings []string
+	for _, f := range v.Unrelated {
+		unrelated = append(unrelated, object.BaselineID(f.Object))
+	}
+	for _, f := range v.Warnings {
+		warnings = append(warnings, f.Text())
+	}
+	slices.Sort(c.returned)
+	add("still unavailable, and not affected by this commit", unrelated)
+	add("volumes that cannot leave their nodes", c.unmoved)
+	add("on a drained node, and evicted again when their tolerationSeconds have passed", slices.Compact(c.returned))
+	if n := c.Unchecked; n > 0 {
+		parts = append(parts, fmt.Sprintf("%d of the affected Services, hosts and connections were not checked, "+
+			"because the commit is too large: see `mainstay health`", n))
+	}
+	add("changed, but no container has started with it yet", c.untriedNames())
+	add("warning", warnings)
+	return strings.Join(parts, "; ")
+}
+
+// untriedNames returns the ConfigMaps and Secrets that this revision has changed, and that are untried.
+func (c *collector) untriedNames() (names []string) {
+	for _, u := range c.rev.Status.Untried {
+		name := health.Ref(u.Config).String()
+		if u.Revision == c.rev.Name && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,202 @@
+package revision
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/verdict"
+)
+
+// routerReports is what all routers have seen.
+type routerReports struct {
+	busy map[string]bool // by responses.ServiceID
+	// failures has the worst failure of each endpoint, by Service and address. It is nil if the endpoint works.
+	failures map[string]map[string]*responses.Failure
+}
+
+func readRouterReports(r state.Reader) routerReports {
+	all := routerReports{busy: map[string]bool{}, failures: map[string]map[string]*responses.Failure{}}
+	for node := range state.ListBy(r, tables.NodesWithResponses, "") {
+		if !object.NodeReady(node) {
+			continue
+		}
+		report := responses.Record.OrZero(object.NodeCondition(node, responses.Condition).Message)
+		for _, service := range report.Busy {
+			all.busy[service] = true
+		}
+		for _, e := range report.Endpoints {
+			if all.failures[e.Service] == nil {
+				all.failures[e.Service] = map[string]*responses.Failure{}
+			}
+			byAddress := all.failures[e.Service]
+			byAddress[e.Address.String()] = worse(byAddress[e.Address.String()], e.Failure)
+		}
+	}
+	return all
+}
+
+// worse returns the failure that has been repeated, or else has lasted longer. Either may be nil.
+func worse(a, b *responses.Failure) *responses.Failure {
+	switch {
+	case a == nil:
+		return b
+	case b == nil, a.Repeated && !b.Repeated:
+		return a
+	case a.Repeated == b.Repeated && a.Last.Sub(a.Since) >= b.Last.Sub(b.Since):
+		return a
+	}
+	return b
+}
+
+// Responses implements verdict.Facts.
+func (c *collector) Responses() (facts []verdict.Fact) {
+	if c.isSimulated || tables.Level(c) < object.SafeguardsLevel {
+		return nil
+	}
+	reports := readRouterReports(c)
+	if len(reports.busy)+len(reports.failures) == 0 {
+		return nil
+	}
+	for _, e := range c.Expected {
+		id := responses.ServiceID(e.Namespace, e.Name)
+		if e.Kind != "Service" || !reports.busy[id] && reports.failures[id] == nil {
+			continue
+		}
+		s := serviceReport{Expectation: e, isBusy: reports.busy[id], failures: reports.failures[id]}
+		for _, ref := range c.health.WorkloadsOf(health.Ref(e.Subject)) {
+			workload := objectOf(c, object.Subject(ref))
+			facts = slices.Concat(facts, c.failingPods(workload, s), c.untriedPods(workload, s))
+		}
+	}
+	return append(facts, c.stillFailing(reports, facts)...)
+}
+
+// stillFailing returns the Pods that have failed an earlier commit, and are not among known. Their Services are no
+// longer in the baseline, but a commit that leaves them as they are must not set their rollouts going again.
+func (c *collector) stillFailing(reports routerReports, known []verdict.Fact) (facts []verdict.Fact) {
+	for pod := range state.ListBy(c, tables.UnprovenPods, "") {
+		creator, workload := tables.Owners(c, pod)
+		isKnown := slices.ContainsFunc(known, func(f verdict.Fact) bool { return f.Pod.UID == pod.UID })
+		if c.rev.IsObserved() || isKnown || workload == nil || !object.IsUpToDate(workload, creator, pod) {
+			continue
+		}
+		var failure *responses.Failure
+		for _, service := range slices.Sorted(maps.Keys(reports.failures)) {
+			failure = worse(failure, reports.failures[service][pod.Status.PodIP])
+		}
+		if failure != nil && podcontrol.Healthy(pod) {
+			facts = append(facts, c.failureFact(workload, pod, failure))
+		}
+	}
+	return facts
+}
+
+// serviceReport is the part of routerReports about one affected Service.
+type serviceReport struct {
+	object.Expectation
+	isBusy   bool
+	failures map[string]*responses.Failure
+}
+
+// changedAt returns when the commit that has changed a subject became active.
+func (c *collector) changedAt(e object.Expectation) time.Time {
+	earlier, ok := state.Get[*object.Revision](c, state.Key{Name: e.Revision})
+	if ok && earlier.Status.ActivatedAt != nil {
+		return earlier.Status.ActivatedAt.Time
+	}
+	return c.ActivatedAt
+}
+
+// failingPods returns the Pods of a workload whose failures the commit may have caused. An old Pod may fail because a
+// migration has run, and then its successor is the cure.
+func (c *collector) failingPods(workload object.Object, s serviceReport) (facts []verdict.Fact) {
+	since := c.changedAt(s.Expectation)
+	isReplaced := !isRolledOut(workload)
+	for pod := range upToDatePods(c, workload) {
+		failure := s.failures[pod.Status.PodIP]
+		if failure == nil || !podcontrol.Healthy(pod) {
+			continue
+		}
+		isOld := isReplaced && pod.CreationTimestamp.Time.Before(since)
+		if (isOld || failure.Since.Before(since)) && !responses.IsUnproven(pod) {
+			continue
+		}
+		facts = append(facts, c.failureFact(workload, pod, failure))
+	}
+	return facts
+}
+
+func (c *collector) failureFact(workload object.Object, pod *corev1.Pod, failure *responses.Failure) verdict.Fact {
+	f := responsesFact(workload, pod, failure)
+	f.SeenAt = failure.Last
+	f.Responses.Neighbors = verdict.Neighbors(c.health.AllNeighbors(workload, pod))
+	return f
+}
+
+// isRolledOut reports whether all Pods of a workload have the template that Git declares.
+func isRolledOut(workload object.Object) bool {
+	w := object.KindOf(workload).Workload
+	if w == nil {
+		return true
+	}
+	rollout := w.Rollout(workload)
+	return rollout.Observed && !rollout.Held && (rollout.Updated == nil || *rollout.Updated == rollout.Pods)
+}
+
+// untriedPods returns the new Pods of a busy Service, until one of them has been seen to serve requests.
+func (c *collector) untriedPods(workload object.Object, s serviceReport) (facts []verdict.Fact) {
+	if !s.isBusy || c.rev.IsObserved() {
+		return nil
+	}
+	since := c.changedAt(s.Expectation)
+	for pod := range upToDatePods(c, workload) {
+		if !podcontrol.Active(pod) || pod.CreationTimestamp.Time.Before(since) {
+			continue
+		}
+		failure, isReported := s.failures[pod.Status.PodIP]
+		hasPassed := podstatus.PodReady(pod) && !responses.IsUnproven(pod) && !uptime.JustStarted(pod)
+		switch {
+		case failure == nil && (isReported || hasPassed):
+			return nil
+		case failure == nil:
+			facts = append(facts, responsesFact(workload, pod, nil))
+		}
+	}
+	return facts
+}
+
+func responsesFact(workload object.Object, pod *corev1.Pod, failure *responses.Failure) verdict.Fact {
+	f := verdict.Fact{Object: workload, Subject: object.SubjectOf(workload), Pod: pod}
+	f.Responses = &verdict.Responses{Failure: failure}
+	if podstatus.PodReady(pod) {
+		f.Responses.WorkingSince = health.WorkingSince(pod)
+	}
+	f.Text = func() string {
+		return fmt.Sprintf("%s: %s %s", wording.Name(workload), wording.Short(pod), responsesText(failure))
+	}
+	return f
+}
+
+func responsesText(failure *responses.Failure) string {
+	switch {
+	case failure == nil:
+		return "is getting its first requests"
+	case failure.Status == 0:
+		return "does not respond to requests that were served before"
+	}
+	return fmt.Sprintf("responds with status %d to requests that were served before", failure.Status)
+}

@@ -1,0 +1,377 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/test/mistakes"
+)
+
+// trial is a commit to the site of package mistakes, and the verdict that it must get.
+type trial struct {
+	name   string
+	form   string   // the default is manifests
+	nodes  int      // the default is 1
+	before []string // edits that converge first; see siteCluster.edit
+	edits  []string
+	during func(*siteCluster) // runs after the push
+	want   []string           // patterns that the final verdict must match
+	after  func(*siteCluster)
+}
+
+const (
+	converges  = "^Converged"
+	rolledBack = "; it was rolled back$"
+)
+
+// quirk returns the edit that gives a tier of the manifests a QUIRK; see siteCluster.
+func quirk(tier, value string) []string {
+	variable := "{name: QUIRK, value: " + value + "}"
+	return map[string][]string{
+		"web": {"- {name: API_URL,", "- " + variable + "\n        - {name: API_URL,"},
+		"api": {"- {name: DB_HOST,", "- " + variable + "\n        - {name: DB_HOST,"},
+		"db":  {"resizePolicy:", "env: [" + variable + "]\n        resizePolicy:"},
+	}[tier]
+}
+
+// composeQuirk is like quirk for the Compose project.
+func composeQuirk(tier, value string) []string {
+	variable := map[string]string{"web": "API_URL:", "api": "DB_ADDRESS:"}[tier]
+	return []string{variable, "QUIRK: " + value + "\n      " + variable}
+}
+
+// inSpecOf returns the edit that adds fields to the spec of a Deployment.
+func inSpecOf(tier, fields string) []string {
+	selector := "selector: {matchLabels: {app: " + tier + "}}\n  template"
+	return []string{selector, fields + "\n  " + selector}
+}
+
+// inService returns the edit that adds keys to a Compose service.
+func inService(tier, keys string) []string {
+	return []string{"  " + tier + ":\n", "  " + tier + ":\n    " + keys + "\n"}
+}
+
+// withJob returns the edit that adds a Job. fields belong to its spec.
+func withJob(image, command, fields string) []string {
+	return []string{"+job.yaml", fmt.Sprintf(`{apiVersion: batch/v1, kind: Job, metadata: {name: migrate},
+  spec: {template: {spec: {restartPolicy: Never, containers: [{name: job, image: %q, command: [%s]}]}}, %s}}`,
+		image, command, fields)}
+}
+
+// badCommits are the mistakes that only time or requests reveal.
+var badCommits = []trial{{
+	name:  "it crashes every eight seconds",
+	edits: quirk("api", "crashes-after-8s"),
+	want:  []string{"keeps crashing", `api.yaml:\d+`, rolledBack},
+}, {
+	name:  "it crashes during its start period",
+	form:  mistakes.Compose,
+	edits: slices.Concat(composeQuirk("api", "crashes-after-5s"), inService("api", longStartPeriod)),
+	want:  []string{"service shop/api", "crash", rolledBack},
+}, {
+	name:  "it crashes after it has converged",
+	edits: quirk("api", "crashes-after-25s"),
+	want:  []string{"after it had converged", "keeps crashing", rolledBack},
+	after: func(c *siteCluster) {
+		if posted := fmt.Sprint(c.statusesOfHead()); !strings.Contains(posted, "success failure") {
+			c.t.Errorf("the commit's statuses are %s", posted)
+		}
+	},
+}, {
+	name:  "two tiers crash after they have converged",
+	edits: slices.Concat(quirk("api", "crashes-after-25s"), quirk("web", "crashes-after-25s")),
+	want:  []string{"after it had converged", rolledBack},
+}, {
+	name:  "it crashes later, and is not restarted",
+	form:  mistakes.Compose,
+	edits: []string{"mem_limit: 256m", "environment: {QUIRK: crashes-after-30s}"},
+	want:  []string{"after it had converged", "is not restarted", rolledBack},
+}, {
+	name:   "it crashes after a README has been pushed",
+	edits:  quirk("api", "crashes-after-25s"),
+	during: func(c *siteCluster) { c.mustConverge(); c.push("+README.md", "hello") },
+	want:   []string{"keeps crashing", `api.yaml:\d+ in commit \w{7}`, rolledBack},
+	after:  func(c *siteCluster) { c.mustRunWithout("api", "crashes-after-25s") },
+}, {
+	name:  "it crashes after the next commit, which then fails too",
+	edits: quirk("api", "crashes-after-25s"),
+	during: func(c *siteCluster) {
+		c.mustConverge()
+		faulty := c.head().Name
+		c.push(withJob("missing:1", "sleep, '1'", "")...)
+		c.await("the earlier commit fails", func() bool { return c.revision(faulty).Status.Phase == "Failed" })
+	},
+	want: []string{"not rolled back: the commit before it has failed too"},
+}, {
+	name:   "it responds with errors",
+	edits:  quirk("web", "500-from-0-to-9999"),
+	during: mustKeepOldPodOfWeb,
+	want:   []string{"responds with status 500", `web.yaml:\d+`, rolledBack},
+}, {
+	name:  "it responds with errors, and replaces the only container",
+	form:  mistakes.Compose,
+	edits: composeQuirk("web", "500-from-0-to-9999"),
+	want:  []string{"^Failed: service shop/web", "responds with status 500", rolledBack},
+}, {
+	name:   "it hangs",
+	edits:  quirk("web", "0-from-0-to-9999"),
+	during: mustKeepOldPodOfWeb,
+	want:   []string{"does not respond", rolledBack},
+}, {
+	name:  "it responds with errors after it has converged",
+	edits: quirk("web", "500-from-30-to-9999"),
+	want:  []string{"after it had converged", "responds with status 500", rolledBack},
+}, {
+	name:   "it responds with errors, and there is no rollback",
+	before: []string{"rollbackOnFailure: true", "rollbackOnFailure: false"},
+	edits:  quirk("web", "500-from-0-to-9999"),
+	want:   []string{"responds with status 500"},
+	after: func(c *siteCluster) {
+		c.push("+README.md", "hello")
+		mustKeepOldPodOfWeb(c)
+		c.push("500-from-0-to-9999", "starts-slowly", "- name: web\n", "- name: web\n        "+execProbe+"\n")
+		time.Sleep(time.Minute)
+		c.mustHaveOriginalPodOfWeb()
+		c.mustConverge()
+	},
+}, {
+	name:  "its Job has no image",
+	edits: withJob("missing:1", "sleep, '1'", ""),
+	want:  []string{"Job default/migrate", "no progress for 2m", rolledBack},
+}, {
+	name:  "it fails after its Job has run",
+	edits: slices.Concat(withJob("busybox:1", "sleep, '1'", ""), quirk("api", "crashes-after-1s")),
+	want:  []string{"cannot undo what has run: Job default/migrate", rolledBack},
+}, {
+	name:   "an earlier commit has broken a ConfigMap",
+	before: []string{`{mainstay.dev/roll-on-config-change: "true"}`, "{}", "root=/bin", "root=/nope"},
+	edits:  quirk("web", "none"),
+	want:   []string{"has worked with ConfigMap web", `web.yaml:31.* in commit \w{7}, which no`, rolledBack},
+}, {
+	name:  "it never becomes healthy, and may be migrating",
+	form:  mistakes.Compose,
+	edits: slices.Concat(composeQuirk("api", "never-healthy"), inService("api", quickCheck), withVolume),
+	want:  []string{"no progress for 2m", "not rolled back: service shop/api is still starting"},
+}, {
+	name:   "one tier has migrated, and another is broken",
+	form:   mistakes.Compose,
+	before: withVolume,
+	edits:  []string{"busybox:1\n    entrypoint", "busybox:2\n    entrypoint", "root=/bin", "root=/nope"},
+	want:   []string{"not rolled back: the old image of service shop/api would start on volume data", "git revert"},
+}, {
+	name:   "it repairs one tier, and breaks another",
+	form:   mistakes.Compose,
+	during: repairDatabaseAndBreakWeb,
+	want:   []string{"not rolled back: service shop/db works, and its old version did not"},
+}, {
+	name:  "a README follows its rollback",
+	edits: quirk("api", "crashes-after-1s"),
+	want:  []string{rolledBack},
+	after: mustRetryOnlyOnRequest,
+}, {
+	name:   "its tag has moved",
+	form:   mistakes.Compose,
+	during: moveTagToBrokenImage,
+	want:   []string{"service shop/api", rolledBack},
+	after:  func(c *siteCluster) { c.mustRunImage(workingDigest) },
+}, {
+	name:   "its tag has moved to an image that has written",
+	form:   mistakes.Compose,
+	before: withVolume,
+	during: moveTagToWritingImage,
+	want:   []string{"not rolled back: the old image of service shop/api would start on volume data"},
+}, {
+	name:   "its image fails on a volume that has backups",
+	form:   mistakes.Compose,
+	before: withVolume,
+	during: updateAfterBackup,
+	want:   []string{"commit `Restore-Volume: shop/data@[0-9a-f]{8}`"},
+}}
+
+const (
+	quickCheck      = "healthcheck: {test: [CMD, check], interval: 5s}"
+	longStartPeriod = "healthcheck: {test: [CMD, check], interval: 10s, start_period: 100s}"
+	execProbe       = "readinessProbe: {exec: {command: [check]}}"
+)
+
+var withVolume = []string{
+	"secrets: [password]", "secrets: [password]\n    volumes: [data:/data]",
+	"networks:\n  front:", "volumes: {data: {}}\nnetworks:\n  front:",
+}
+
+// unusualCommits look like mistakes, or coincide with trouble that they have not caused. Each must converge for good.
+var unusualCommits = []trial{
+	{name: "a new image", edits: []string{"busybox:1", "busybox:2"}},
+	{name: "only a comment", edits: []string{"kind: Secret", "kind: Secret # for api"}},
+	{name: "three replicas", edits: slices.Concat(inSpecOf("web", "replicas: 3"), quirk("web", "none"))},
+	{name: "no replicas", edits: inSpecOf("web", "replicas: 0")},
+	{name: "a paused rollout", edits: slices.Concat(inSpecOf("api", "paused: true"), quirk("api", "crashes-after-1s"))},
+	{name: "Recreate", edits: slices.Concat(inSpecOf("web", "strategy: {type: Recreate}"), quirk("web", "none"))},
+	{name: "minReadySeconds", edits: slices.Concat(inSpecOf("api", "minReadySeconds: 45"), quirk("api", "none"))},
+	{name: "a port moves", edits: []string{"listen=8080", "listen=8081", "targetPort: 8080", "targetPort: 8081"}},
+	{name: "a named port moves", edits: []string{"containerPort: 9000", "containerPort: 9001", ":9000", ":9001"}},
+	{name: "a port moves with its client", edits: []string{"port: 80\n", "port: 81\n", "api:80", "api:81"}},
+	{name: "a port that nothing serves", edits: []string{"port: 9100}", "port: 9100}\n  - {name: more, port: 9200}"}},
+	{name: "a Service is renamed", edits: []string{"{name: api}", "{name: backend}", "//api:", "//backend:"}},
+	{name: "a host is renamed", edits: []string{"shop.example.com", "store.example.com"}},
+	{name: "the database moves to a similar host", edits: []string{"value: db}", "value: db.lan}"}},
+	{name: "a policy allows more", edits: []string{"{matchLabels: {app: api}}}]", "{}}]"}},
+	{name: "more memory", edits: []string{"256Mi", "512Mi"}},
+	{name: "a new password", edits: []string{"hunter2", "hunter3"}, want: []string{"started with it yet: Secret"}},
+	{name: "a slow start without a probe", edits: quirk("api", "starts-slowly")},
+	{name: "a slow start with a probe", edits: quirk("db", "starts-slowly")},
+	{name: "metrics come up first", edits: quirk("api", "opens-metrics-first")},
+	{name: "one crash at the start", edits: quirk("api", "crashes-once")},
+	{name: "crashes while the database starts", edits: slices.Concat(quirk("api", "needs-db"), slowDatabase)},
+	{name: "a worker that ends on purpose", edits: quirk("api", "ends-after-20s")},
+	{name: "errors for a few seconds", edits: quirk("web", "500-from-0-to-6")},
+	{name: "unavailable while it warms up", edits: quirk("web", "503-from-0-to-40")},
+	{name: "a slow first request", edits: quirk("web", "0-from-0-to-25")},
+	{name: "errors while the database starts", edits: slices.Concat(quirk("web", "500-from-0-to-33"), slowDatabase)},
+	{
+		name:  "errors until a migration ends",
+		edits: slices.Concat(quirk("web", "500-from-0-to-45"), withJob("busybox:1", "sleep, '44'", "")),
+	},
+	{name: "a short burst of errors later", edits: quirk("web", "500-from-20-to-26")},
+	{name: "a Job that outlasts the deadline", edits: withJob("busybox:1", "sleep, '150'", "")},
+	{name: "a suspended Job", edits: withJob("busybox:1", "nope", "suspend: true")},
+	{name: "a second push during a Job", edits: withJob("busybox:1", "sleep, '40'", ""), during: pushDuringJob},
+	{
+		name:   "a deadline of its own",
+		before: []string{"progressDeadline: 2m", "progressDeadline: 30s"},
+		edits:  slices.Concat(inSpecOf("api", "progressDeadlineSeconds: 600"), quirk("api", "starts-slowly"), apiProbe),
+	},
+	{name: "one kill after it has converged", edits: quirk("api", "none"), during: killWhileObserved("api")},
+	{
+		name:   "the database restarts after it has converged",
+		before: slowDatabase,
+		edits:  quirk("api", "needs-db"),
+		during: killWhileObserved("db", "api"),
+	},
+	{
+		name:   "errors while the database restarts later",
+		before: slowDatabase,
+		edits:  quirk("web", "500-from-10-to-42"),
+		during: killWhileObserved("db"),
+	},
+	{
+		name:   "the server restarts after it has converged",
+		edits:  quirk("api", "none"),
+		during: func(c *siteCluster) { c.mustConverge(); c.stop(); c.startServer() },
+	},
+}
+
+var (
+	slowDatabase = quirk("db", "recovers-slowly")
+	apiProbe     = []string{"- name: api\n", "- name: api\n        " + execProbe + "\n"}
+)
+
+// unusualProjects are like unusualCommits for the Compose project.
+var unusualProjects = []trial{
+	{name: "a new image", edits: []string{"busybox:1", "busybox:2"}},
+	{name: "a new configuration file", edits: []string{"root=/bin", "root=/sbin"}},
+	{name: "a published port moves", edits: []string{"8000:8080", "8001:8080"}},
+	{name: "a port moves with its client", edits: []string{"api:9000", "api:9001", "0.0.0.0:9000", "0.0.0.0:9001"}},
+	{name: "one network less", edits: []string{"[front, back]", "[front]", "[back]", "[front]"}},
+	{name: "a new volume", edits: withVolume},
+	{name: "two replicas", edits: inService("api", "deploy: {replicas: 2}")},
+	{name: "a slow start without a healthcheck", edits: composeQuirk("api", "starts-slowly")},
+	{name: "unhealthy at first", edits: append(composeQuirk("api", "starts-slowly"), inService("api", quickCheck)...)},
+	{name: "unavailable while it warms up", edits: composeQuirk("web", "502-from-0-to-40")},
+	{name: "a one-off service", edits: []string{"  db:\n", "  seed: {image: busybox:1, command: sleep 20}\n  db:\n"}},
+	{
+		name:   "an old container that drains beyond the deadline",
+		before: slices.Concat(composeQuirk("api", "drains"), []string{"1s\n    environment:\n      LI", longDrain}),
+		edits:  []string{"drains", "none"},
+	},
+	{name: "docker stop after it has converged", edits: []string{"256m", "300m"}, during: killWhileObserved("db")},
+	{name: "a revert after its tag has moved", during: revertAfterMovedTag},
+	{name: "a new image although backups fail", before: withVolume, during: updateWithoutBackup},
+}
+
+const longDrain = "3m\n    environment:\n      LI"
+
+// mistakeTrials returns the mistakes of one line. Each must be rejected or rolled back, with its cause and its line.
+func mistakeTrials(form string) (all []trial) {
+	for _, m := range mistakes.In(form) {
+		content := mistakes.Site(form)["shop/"+m.File]
+		line := 1 + strings.Count(content[:strings.Index(content, m.Right)], "\n")
+		nodes := 1
+		if strings.Contains(m.Name, "routers") {
+			nodes = 2 // a Pod's own node can always reach it
+		}
+		all = append(all, trial{
+			name:  "wrong " + m.Name,
+			form:  form,
+			nodes: nodes,
+			during: func(c *siteCluster) {
+				c.push("+"+m.File, strings.Replace(c.files["shop/"+m.File], m.Right, m.Wrong, 1))
+			},
+			want: []string{
+				"it was (rejected|rolled back)",
+				regexp.QuoteMeta(m.Cause),
+				fmt.Sprintf(`shop/%s:%d\b|line %[2]d of \./%[1]s`, m.File, line),
+			},
+		})
+	}
+	// Only a guess finds this one, so it must not fail the commit.
+	similar := trial{name: "wrong name of a dependency", form: form, edits: []string{"//api:", "//aip:"}}
+	similar.want = []string{converges, "warning: .* no longer names"}
+	return append(all, similar)
+}
+
+func allTrials() []trial {
+	good := slices.Clone(unusualCommits)
+	for _, project := range unusualProjects {
+		project.form = mistakes.Compose
+		good = append(good, project)
+	}
+	for i := range good {
+		good[i].name, good[i].want = "good: "+good[i].name, slices.Concat(good[i].want, []string{converges})
+	}
+	return slices.Concat(mistakeTrials(mistakes.Manifests), mistakeTrials(mistakes.Compose), badCommits, good)
+}
+
+// Bad commits fail with their cause, good ones converge, and every rollback brings the site back.
+func TestP15Verdicts(t *testing.T) {
+	t.Parallel()
+	for _, tc := range allTrials() {
+		form := cmp.Or(tc.form, mistakes.Manifests)
+		t.Run(form+"/"+tc.name, func(t *testing.T) {
+			t.Parallel()
+			inVirtualTime(t, func(t *testing.T) { newSiteCluster(t, form, max(1, tc.nodes)).try(tc) })
+		})
+	}
+}
+
+func (c *siteCluster) try(tc trial) {
+	if tc.before != nil {
+		c.push(tc.before...)
+		c.mustConverge()
+	}
+	time.Sleep(2 * time.Second) // stored times are whole seconds
+	if tc.edits != nil {
+		c.push(tc.edits...)
+	}
+	if tc.during != nil {
+		tc.during(c)
+	}
+	verdict := c.finalVerdict()
+	for _, pattern := range tc.want {
+		if !regexp.MustCompile(pattern).MatchString(verdict) {
+			c.t.Errorf("the verdict does not match %q: %s", pattern, verdict)
+		}
+	}
+	if c.head().Status.RolledBack {
+		c.await("the rollback converges", func() bool { return c.active().Status.Phase == object.RevisionConverged })
+	}
+	if tc.after != nil {
+		tc.after(c)
+	}
+}

@@ -1,0 +1,69 @@
+package verdict
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
+)
+
+const (
+	// firstResponses is how long a rollout waits for the first responses of a ready Pod. Its Ready condition has a time
+	// in whole seconds, hence the extra one.
+	firstResponses = uptime.Minimum + time.Second
+	// startupGrace replaces Grace for a Pod that hangs, or says that it is unavailable. So do programs that warm up.
+	startupGrace = time.Minute
+)
+
+// judgeResponses returns the facts about new Pods that fail the commit, or that it waits for. isSettled is false while
+// other workloads are starting.
+func (j *judge) judgeResponses(facts []Fact, isSettled bool) (relevant []Fact) {
+	for _, f := range facts {
+		r := f.Responses
+		switch {
+		case r.Failure == nil:
+			if !r.WorkingSince.IsZero() && j.hasPassed(r.WorkingSince.Add(firstResponses)) {
+				continue
+			}
+		case isSettled && !r.Neighbors.AreUnready && keepsFailing(r):
+			f.State = Broken
+		case isSettled && !r.Neighbors.AreUnready && j.hasPassed(quietAt(r)):
+			continue
+		}
+		j.verdict.Unproven = append(j.verdict.Unproven, f)
+		if !r.WorkingSince.IsZero() { // until then, its rollout says more
+			relevant = append(relevant, f)
+		}
+	}
+	return relevant
+}
+
+// withFailures returns the facts about Pods that have failed on a request.
+func withFailures(facts []Fact) []Fact {
+	return slices.DeleteFunc(slices.Clone(facts), func(f Fact) bool { return f.Responses.Failure == nil })
+}
+
+// keepsFailing reports whether requests have failed for some time after everything had started.
+func keepsFailing(r *Responses) bool {
+	grace := Grace
+	if mayBeWarmingUp(r.Failure) {
+		grace = startupGrace
+	}
+	since := later(r.Failure.Since, r.Neighbors.LastStart)
+	return r.Failure.Repeated && r.Failure.Last.Sub(since) >= grace
+}
+
+func mayBeWarmingUp(f *responses.Failure) bool {
+	switch f.Status {
+	case 0, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return true
+	}
+	return false
+}
+
+// quietAt returns when failures count as over if no other one follows.
+func quietAt(r *Responses) time.Time {
+	return later(r.Failure.Last, r.Neighbors.LastStart).Add(r.Failure.Precision() + Grace)
+}

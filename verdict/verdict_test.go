@@ -1,0 +1,60 @@
+package verdict
+
+import (
+	"iter"
+	"slices"
+	"testing"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// TestP15Verdicts in package server takes real commits through these rules. The tests here cover what it cannot stage.
+
+// fixedFacts are facts that a test has written down.
+type fixedFacts struct {
+	pending, problems, exits []Fact
+	circumstances            Circumstances
+}
+
+func (f fixedFacts) Pending() iter.Seq[[]Fact]            { return slices.Values([][]Fact{f.pending}) }
+func (f fixedFacts) Problems() []Fact                     { return f.problems }
+func (f fixedFacts) Exits() []Fact                        { return f.exits }
+func (f fixedFacts) Responses() []Fact                    { return nil }
+func (f fixedFacts) Deadline(object.Object) time.Duration { return time.Hour }
+func (f fixedFacts) Trace(object.Object) Trace            { return Trace{} }
+func (f fixedFacts) Circumstances(Fact) Circumstances     { return f.circumstances }
+func (f fixedFacts) Reversals() []Reversal                { return nil }
+
+var activatedAt = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func after(seconds int) time.Time { return activatedAt.Add(time.Duration(seconds) * time.Second) }
+
+func TestGuessNeverFailsACommit(t *testing.T) {
+	for basis, want := range map[Basis]Outcome{Observed: Failed, Derived: Failed, Guessed: Converged} {
+		facts := fixedFacts{problems: []Fact{{Object: &corev1.Service{}, State: Broken, Basis: basis}}}
+		v := Decide(Baseline{ActivatedAt: activatedAt, CanRollBack: true}, facts, after(60))
+		if v.Outcome != want || v.RollBack != (want == Failed) || len(v.Warnings) == len(v.Evidence) {
+			t.Errorf("basis %d: got %+v", basis, v)
+		}
+	}
+}
+
+func TestP18CrashesAfterARebootFailNoObservedCommit(t *testing.T) {
+	crash := Fact{Object: &appsv1.Deployment{}, Subject: object.Subject{Kind: "Deployment"}, SeenAt: after(101)}
+	crash.Exit = &Exit{Code: 1, Restarts: 2, IsDown: true, StartedAt: after(100)}
+	baseline := Baseline{ActivatedAt: activatedAt, ConvergedAt: after(5), CanRollBack: true}
+	facts := fixedFacts{exits: []Fact{crash}}
+	facts.circumstances.Nodes = [][]NodeCondition{{{Type: corev1.NodeReady, IsOver: true, EndedAt: after(95)}}}
+
+	v := Decide(baseline, facts, after(102))
+	if v.Outcome != Converged || !v.RecheckAt.Equal(after(95).Add(recoveredNodeGrace)) {
+		t.Fatalf("just after the reboot: got %+v", v)
+	}
+	if v = Decide(baseline, facts, v.RecheckAt); !v.RollBack {
+		t.Errorf("when the node has had its time: got %+v", v)
+	}
+}
