@@ -48,7 +48,11 @@ func pendingWorkloads(r state.Reader) []verdict.Fact {
 	}
 	pending = slices.Concat(pending, pendingOfKind(r, kind, keys), jobs)
 	// The revision's message describes the first entry, so prefer a workload that is not itself waiting for another.
-	if first := slices.IndexFunc(pending, func(w verdict.Fact) bool { return w.State != verdict.Held }); first > 0 {
+	first := slices.IndexFunc(pending, func(w verdict.Fact) bool { return w.State != verdict.Held })
+	if first < 0 && len(jobs) > 0 {
+		first = len(pending) - len(jobs) // it may wait for its earlier run
+	}
+	if first > 0 {
 		pending[0], pending[first] = pending[first], pending[0]
 	}
 	return pending

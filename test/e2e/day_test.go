@@ -1,0 +1,235 @@
+//go:build integration
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/registry"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/display"
+)
+
+// dayFaults has what is wrong with each release of testdata/day/app, by its number.
+var dayFaults = []string{1: "", 2: "", 3: "slow-migration", 4: "", 5: "errors", 6: "worker", 7: "", 8: "late-crash",
+	9: "migration", 10: ""}
+
+// A team pushes good and bad releases of a web application with a worker, PostgreSQL and migrations, while a client
+// places orders. All releases have the same tag.
+func TestP18TeamsDay(t *testing.T) {
+	t.Parallel()
+	for _, file := range []string{"compose.yaml", "manifests.yaml"} {
+		t.Run(strings.TrimSuffix(file, ".yaml"), func(t *testing.T) {
+			t.Parallel()
+			d := newDay(t, file)
+			d.converge(t, d.release(t, 2))
+			d.check(t, 2)
+			d.releaseDuringMigration(t)
+			d.check(t, 4)
+
+			d.mustFail(t, d.release(t, 5), "responds with status 500", "cannot undo what has run", "It was rolled back")
+			d.check(t, 4)
+			d.releaseBrokenWorker(t)
+			d.converge(t, d.release(t, 7))
+			d.check(t, 7)
+
+			d.mustFail(t, d.release(t, 8), "keeps crashing", "It was rolled back")
+			d.check(t, 7)
+			d.mustFail(t, d.release(t, 9), "migrate failed", "It was rolled back")
+			d.check(t, 7)
+			d.converge(t, d.release(t, 10))
+			d.check(t, 10)
+		})
+	}
+}
+
+// day is a cluster that runs testdata/day, with its registry and its client.
+type day struct {
+	*cluster
+	file       string // in testdata/day
+	registry   http.Handler
+	image      string // without a tag
+	client     *http.Client
+	database   container
+	digests    map[int]string // by release
+	migrations []string       // what the releases so far must have logged
+
+	mu     sync.Mutex
+	orders []string // those that were acknowledged; guarded by mu
+}
+
+const ordersURL = "http://shop.test/cgi-bin/orders"
+
+func newDay(t *testing.T, file string) *day {
+	const settings = aCluster + "spec: {rollbackOnFailure: true}\n"
+	d := &day{cluster: newCluster(t, map[string]string{"mainstay.yaml": settings}), file: file}
+	d.registry, d.digests = registry.New(registry.Logger(log.New(io.Discard, "", 0))), map[int]string{}
+	d.image = d.serveOnLoopback(t, d.registry.ServeHTTP).Listener.Addr().String() + "/shop"
+	d.host.PostgresImage(t, "postgres:15")
+	d.pushImages(t)
+	first := d.release(t, 1)
+	d.up(t)
+	d.converge(t, first)
+	d.client, d.database = d.siteClient(t, ""), d.databaseContainer(t)
+	d.check(t, 1)
+
+	ctx, stop := context.WithCancel(t.Context())
+	var customer sync.WaitGroup
+	customer.Go(func() { d.placeOrders(ctx) })
+	t.Cleanup(func() {
+		stop()
+		customer.Wait()
+	})
+	return d
+}
+
+// pushImages builds all releases, as a pipeline would. Afterwards only the registry has them.
+func (d *day) pushImages(t *testing.T) {
+	files, app := map[string]string{}, os.DirFS("testdata/day/app")
+	check(t, fs.WalkDir(app, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		content, err := fs.ReadFile(app, name)
+		files[name] = string(content)
+		return err
+	}))
+	for number := 1; number < len(dayFaults); number++ {
+		name := fmt.Sprint(d.image, ":", number)
+		files["release"] = fmt.Sprintf("RELEASE=%d FAULT=%s\n", number, dayFaults[number])
+		d.buildImage(t, name, files)
+		d.mustDocker(t, "push", "--quiet", name)
+		d.mustDocker(t, "rmi", name)
+	}
+}
+
+// release moves the tag main to a release, and commits its number.
+func (d *day) release(t *testing.T, number int) (commit string) {
+	manifest := httptest.NewRecorder()
+	d.registry.ServeHTTP(manifest, httptest.NewRequest("GET", fmt.Sprint("/v2/shop/manifests/", number), nil))
+	tag := httptest.NewRequest("PUT", "/v2/shop/manifests/main", manifest.Body)
+	tag.Header.Set("Content-Type", manifest.Header().Get("Content-Type"))
+	d.registry.ServeHTTP(httptest.NewRecorder(), tag)
+	d.digests[number] = manifest.Header().Get("Docker-Content-Digest")
+
+	template, err := os.ReadFile("testdata/day/" + d.file)
+	check(t, err)
+	content := strings.NewReplacer("IMAGE", d.image+":main", "NUMBER", strconv.Itoa(number)).Replace(string(template))
+	d.migrations = append(d.migrations, fmt.Sprint("begin ", number), fmt.Sprint("end ", number))
+	return d.commit(t, fmt.Sprint("release ", number), map[string]string{"shop/" + d.file: content})
+}
+
+// placeOrders reads the page and places an order, a few times a second, until ctx is done.
+func (d *day) placeOrders(ctx context.Context) {
+	for id := 1; backoff.Sleep(ctx, 250*time.Millisecond); id++ {
+		d.send(ctx, "GET", "")
+		if order := strconv.Itoa(id); d.send(ctx, "POST", order) {
+			d.mu.Lock()
+			d.orders = append(d.orders, order)
+			d.mu.Unlock()
+		}
+	}
+}
+
+func (d *day) send(ctx context.Context, method, body string) (ok bool) {
+	request, _ := http.NewRequestWithContext(ctx, method, ordersURL, strings.NewReader(body)) // the URL is valid
+	response, err := d.client.Do(request)
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	_, err = io.Copy(io.Discard, response.Body)
+	return err == nil && response.StatusCode == http.StatusOK
+}
+
+func (d *day) databaseContainer(t *testing.T) container {
+	for name, c := range d.containers(t) {
+		if strings.Contains(name, "db") && strings.Contains(d.mustDocker(t, "top", c.ID), "postgres") {
+			return c
+		}
+	}
+	t.Fatal("the database does not run")
+	return container{}
+}
+
+func (d *day) sql(t *testing.T, query string) (rows []string) {
+	psql := []string{"exec", d.database.ID, "psql", "-h", "127.0.0.1", "-U", "postgres", "-qtAc", query}
+	return strings.Split(strings.TrimSpace(d.mustDocker(t, psql...)), "\n")
+}
+
+// mustFail waits for the final verdict of a commit.
+func (d *day) mustFail(t *testing.T, commit string, parts ...string) {
+	t.Helper()
+	out, err := d.try("wait", "--observe", "--commit", commit, "--timeout", patience.String())
+	out = oneLine(out)
+	t.Log(out)
+	lacks := func(part string) bool { return !strings.Contains(out, part) }
+	if err == nil || slices.ContainsFunc(parts, lacks) || !lacks("has failed too") {
+		t.Fatalf("want a failure with %q, got %v", parts, err)
+	}
+}
+
+// check checks what must hold after each commit: a release serves, each migration has run once and to its end, no order
+// is lost, and the database has not been touched.
+func (d *day) check(t *testing.T, release int) {
+	t.Helper()
+	d.awaitPage(t, d.client, ordersURL, fmt.Sprintf("200 release %d\n", release))
+	described := d.mainstay(t, "describe", "deployment/web", "-n", "shop")
+	if !strings.Contains(described, d.digests[release]) {
+		t.Errorf("release %d is %s, but describe says:\n%s", release, d.digests[release], described)
+	}
+	if got := d.sql(t, "select event from migrations order by n"); !slices.Equal(got, d.migrations) {
+		t.Errorf("the migrations have logged %q, want %q", got, d.migrations)
+	}
+	d.mu.Lock()
+	acknowledged := slices.Clone(d.orders)
+	d.mu.Unlock()
+	stored := d.sql(t, "select id from orders")
+	for _, order := range acknowledged {
+		if !slices.Contains(stored, order) {
+			t.Errorf("order %s is lost", order)
+		}
+	}
+	if now := d.databaseContainer(t); now != d.database {
+		t.Fatalf("the database has been restarted: %v, was %v", now, d.database)
+	}
+}
+
+func (d *day) releaseDuringMigration(t *testing.T) {
+	d.release(t, 3)
+	d.eventually(t, "the slow migration begins", func() error {
+		return findLine(strings.Join(d.sql(t, "select event from migrations"), "\n"), "begin 3")
+	})
+	next := d.release(t, 4)
+	d.awaitOutput(t, []string{d.bin, "get", "revision", next[:12], "-o", "json"}, "Stop-Job: shop/migrate")
+	d.sql(t, "create table go_ahead ()")
+	d.converge(t, next)
+}
+
+// releaseBrokenWorker is followed by a README. Compose would have to stop the web service for a rollback.
+func (d *day) releaseBrokenWorker(t *testing.T) {
+	serving, outcome := 4, "It was rolled back"
+	if d.file == "compose.yaml" {
+		serving, outcome = 6, "not rolled back: service shop/web works"
+	}
+	faulty := d.release(t, 6)
+	d.mustFail(t, faulty, "worker", "keeps crashing", outcome)
+	d.check(t, serving)
+	readme := d.commit(t, "explain", map[string]string{"README.md": "How to order"})
+	d.mustFail(t, readme, "commit "+display.ShortCommit(faulty))
+	d.check(t, serving)
+}
