@@ -43,6 +43,15 @@ func TestHistory(t *testing.T) {
 	golden(t, "history", b.String())
 }
 
+func TestHistoryShowsTheImageThatRan(t *testing.T) {
+	rev := converged(testNow)
+	rev.Status.Images = []object.RevisionImage{{Container: "web", Digest: "sha256:0123456789abcdef0123"}}
+	got := startCluster(t, clusterAt(commit1, commit1[:12]), rev).run(t, "history")
+	if !strings.Contains(got.out, "IMAGE") || !strings.Contains(got.out, " 0123456789ab ") {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestHistoryOrderAndLimit(t *testing.T) {
 	c := startCluster(t,
 		clusterAt(commit2, commit2[:12]),

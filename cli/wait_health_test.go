@@ -3,6 +3,7 @@ package cli
 import (
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -65,6 +66,37 @@ func TestWaitShowsTheSameWarningAsTheCommitStatus(t *testing.T) {
 	rev.Status.Message = "volumes that cannot leave their nodes: shop/data"
 	got := startCluster(t, clusterAt(commit1, commit1[:12]), rev).run(t, "wait", "--commit", commit1)
 	if got.code != 0 || !strings.Contains(got.out, "\n! "+rev.Status.Message) {
+		t.Errorf("got %+v", got)
+	}
+}
+
+// observed returns a revision that has converged and can still fail. It has changed the Pod shop/db.
+func observed() *object.Revision {
+	rev := converged(testNow)
+	rev.Status.ObservedUntil = new(metav1.NewTime(time.Now().Add(time.Hour)))
+	db := object.Subject{Kind: "Pod", Namespace: "shop", Name: "db"}
+	rev.SetBaseline(object.Baseline{Expected: []object.Expectation{{Subject: db}}})
+	return rev
+}
+
+func TestP15WaitStaysForTheObservationOnlyOnRequest(t *testing.T) {
+	c := startCluster(t, clusterAt(commit1, commit1[:12]), observed())
+	if got := c.run(t, "wait", "--commit", commit1); got.code != 0 || !strings.Contains(got.out, "converged") {
+		t.Errorf("without the flag: %+v", got)
+	}
+	if got := c.run(t, "wait", "--commit", commit1, "--observe", "--timeout", "1s"); got.code == 0 {
+		t.Errorf("with the flag: %+v", got)
+	}
+}
+
+func TestP15WaitDoesNotSayConvergedWhileWhatChangedIsDown(t *testing.T) {
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "db"}}
+	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
+	waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff"}}
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", State: waiting}}
+	c := startCluster(t, clusterAt(commit1, commit1[:12]), observed(), pod)
+	got := c.run(t, "wait", "--commit", commit1, "--timeout", "1s")
+	if got.code == 0 || strings.Contains(got.out, "converged") {
 		t.Errorf("got %+v", got)
 	}
 }

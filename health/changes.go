@@ -231,7 +231,7 @@ func (s *changeSet) addCluster() {
 	s.read[Ref{Kind: kindCluster}] = true
 	s.addSubjects(Ref{Kind: kindCluster})
 	for revision := range state.List[*object.Revision](s.view, "") {
-		if revision.IsRejectedOrHeld() || revision.Status.RolledBack {
+		if revision.IsRejectedOrHeld() || revision.Status.RolledBack || revision.Status.Withheld != "" {
 			s.subjects[RefOf(revision)] = true
 		}
 	}

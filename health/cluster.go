@@ -38,6 +38,7 @@ const (
 	reasonCommitWaiting        = "CommitWaiting"
 	reasonCommitHeld           = "CommitHeld"
 	reasonCommitRolledBack     = "CommitRolledBack"
+	reasonRollbackWithheld     = "RollbackWithheld"
 	ReasonRefreshFailed        = "RefreshFailed"
 )
 
@@ -105,8 +106,8 @@ func judgeRepository(in *inputs, subject Ref) verdict {
 	return verdict{}
 }
 
-// judgeRevision checks whether the cluster has refused to run the head of its branch. The details of a Revision need
-// more permissions than its phase, so the text has none.
+// judgeRevision checks whether the cluster has refused to run the head of its branch, or to roll it back. The details
+// of a Revision need more permissions than its phase, so the text has none.
 func judgeRevision(in *inputs, r *object.Revision) verdict {
 	cluster := tables.Cluster(in.view)
 	if cluster == nil || cluster.Status.Head != r.Spec.Commit {
@@ -122,6 +123,9 @@ func judgeRevision(in *inputs, r *object.Revision) verdict {
 		reason, outcome = reasonCommitRolledBack, "was not deployed, because it keeps a change that was rolled back"
 	case r.Status.RolledBack:
 		reason, outcome = reasonCommitRolledBack, "has failed and was rolled back"
+	case r.Status.Phase == object.RevisionFailed && r.Status.Withheld != "":
+		const format = "has failed and is not rolled back, because %s; to roll back anyway, run `%s` and commit"
+		reason, outcome = reasonRollbackWithheld, fmt.Sprintf(format, r.Status.Withheld, r.RevertCommand())
 	default:
 		return verdict{}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // maxLines limits the changed lines that are named for one subject.
@@ -139,13 +140,14 @@ func (x *expecter) worked(subject Ref) bool {
 	return existed && (x.before.works(subject) || !x.before.checkOf(subject).State.IsFailing())
 }
 
-// addWorkloads adds the workloads of a namespace whose spec or configuration changes. It returns an index of their old
-// and new templates, which includes the workloads that the commit deletes.
+// addWorkloads adds the workloads of a namespace whose spec, configuration or data changes. It returns an index of
+// their old and new templates, which includes the workloads that the commit deletes.
 func (x *expecter) addWorkloads(namespace string) templateIndex {
 	affected := templateIndex{}
-	for _, subject := range x.mayAffectWorkloads(namespace) {
+	restored := x.restoredClaims(namespace)
+	for _, subject := range x.mayAffectWorkloads(namespace, len(restored) > 0) {
 		obj := objectOf(x.after.view, subject)
-		causes := x.edited(append(configurationOf(obj), subject)...)
+		causes := append(x.edited(append(configurationOf(obj), subject)...), restored[subject]...)
 		if len(causes) == 0 {
 			continue
 		}
@@ -172,14 +174,33 @@ func (x *expecter) addWorkloads(namespace string) templateIndex {
 	return affected
 }
 
-// mayAffectWorkloads returns the edited workloads and Pods of a namespace. If a ConfigMap or Secret changes, it returns
-// the others too.
-func (x *expecter) mayAffectWorkloads(namespace string) []Ref {
+// restoredClaims returns the claims of a namespace that the commit restores, by the workloads that use them.
+func (x *expecter) restoredClaims(namespace string) map[Ref][]Ref {
+	restored := map[Ref][]Ref{}
+	for _, claim := range x.editsIn(kindClaim, namespace) {
+		key := state.Key{Namespace: namespace, Name: claim.Name}
+		if task := tables.Transfer(x.after.view, key); task == nil || task.Spec.Type != object.TaskRestore {
+			continue
+		}
+		for pod := range state.ListBy(x.before.view, tables.PodsByClaim, key.String()) {
+			user := RefOf(pod)
+			if _, top := tables.Owners(x.before.view, pod); top != nil {
+				user = RefOf(top)
+			}
+			restored[user] = append(restored[user], claim)
+		}
+	}
+	return restored
+}
+
+// mayAffectWorkloads returns the edited workloads and Pods of a namespace. If a ConfigMap, a Secret or a claim's data
+// changes, it returns the others too.
+func (x *expecter) mayAffectWorkloads(namespace string, hasRestores bool) []Ref {
 	workloads := slices.Clone(x.editsIn(kindPod, namespace))
 	for _, kind := range object.Workloads() {
 		workloads = append(workloads, x.editsIn(kind.Kind, namespace)...)
 	}
-	if len(x.editsIn(kindConfigMap, namespace)) == 0 && len(x.editsIn(kindSecret, namespace)) == 0 {
+	if !hasRestores && len(x.editsIn(kindConfigMap, namespace)) == 0 && len(x.editsIn(kindSecret, namespace)) == 0 {
 		return workloads
 	}
 	for obj := range workloadsIn(x.after.view, namespace) {

@@ -25,6 +25,7 @@ type writeWatcher struct {
 	rt runtime.Runtime
 
 	since   time.Time // no container has run before
+	isExact bool      // since is when the first container was created
 	checked time.Time // the last exit at the time of the last check
 	written bool      // stays true
 }
@@ -32,15 +33,7 @@ type writeWatcher struct {
 // addToStatus adds the condition lasting.Written, if the Pod needs it.
 func (ww *writeWatcher) addToStatus(ctx context.Context, s *corev1.PodStatus, d desiredState, o *observedState) {
 	writers, hasImageVolumes := lastingWriters(d.Pod, o)
-	for _, inst := range writers {
-		start := inst.Created
-		if inst.Attempt > 0 {
-			start = o.StartTime // the earlier instances may be gone
-		}
-		if ww.since.IsZero() || inst.Attempt == 0 && start.Before(ww.since) {
-			ww.since = start
-		}
-	}
+	ww.trackStart(writers, o)
 	c := corev1.PodCondition{Type: lasting.Written, Status: corev1.ConditionUnknown}
 	switch {
 	case len(writers) == 0 || d.terminating():
@@ -56,6 +49,20 @@ func (ww *writeWatcher) addToStatus(ctx context.Context, s *corev1.PodStatus, d 
 		c = before
 	}
 	s.Conditions = append(s.Conditions, c)
+}
+
+// trackStart finds out when the first of the containers was created. If its first instance is gone, the Pod's start
+// stands in. An adopted Pod learns that time only from a server.
+func (ww *writeWatcher) trackStart(writers []*containerInstance, o *observedState) {
+	for _, inst := range writers {
+		start, isExact := inst.Created, inst.Attempt == 0
+		if !isExact {
+			start = o.StartTime
+		}
+		if ww.since.IsZero() || start.Before(ww.since) && (isExact || !ww.isExact) {
+			ww.since, ww.isExact, ww.checked = start, isExact, time.Time{}
+		}
+	}
 }
 
 // lastingWriters returns the newest instance of each container that can write to lasting data.

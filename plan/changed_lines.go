@@ -24,7 +24,8 @@ const (
 	maxLocatedObjects = 10
 )
 
-// Edits returns each object that the plan creates, changes or deletes. Its function returns where, as path:line.
+// Edits returns each object that the plan creates, changes or deletes, and each claim that gets other data. Its
+// function returns where, as path:line.
 func (p *Plan) Edits() map[object.Subject]func() []string {
 	edits := map[object.Subject]func() []string{}
 	located := 0
@@ -46,6 +47,13 @@ func (p *Plan) Edits() map[object.Subject]func() []string {
 			located++
 			return c.changedLines()
 		})
+	}
+	for _, transfer := range p.transfers {
+		claim := object.Subject{Kind: "PersistentVolumeClaim", Namespace: transfer.claim.Namespace}
+		claim.Name = transfer.claim.Name
+		if !transfer.accepts && edits[claim] == nil {
+			edits[claim] = func() []string { return nil }
+		}
 	}
 	return edits
 }

@@ -46,9 +46,10 @@ type siteCluster struct {
 	engine *runtimetest.Fake // that of n1
 	files  map[string]string
 
-	mu     sync.Mutex
-	dbUpAt time.Time      // when the database listens; guarded by mu
-	starts map[string]int // by QUIRK; guarded by mu
+	mu         sync.Mutex
+	dbUpAt     time.Time      // when the database listens; guarded by mu
+	starts     map[string]int // by QUIRK; guarded by mu
+	isRestored bool           // guarded by mu
 }
 
 func newSiteCluster(t *testing.T, form string, nodes int) *siteCluster {
@@ -262,6 +263,8 @@ func (c *siteCluster) withQuirk(cfg runtime.ContainerConfig, socket string) runt
 	switch kind, argument, _ := strings.Cut(quirk, "-after-"); {
 	case quirk == "crashes-once" && c.starts[quirk] == 1, quirk == "needs-db" && time.Now().Before(c.dbUpAt):
 		return exitsWith(1, time.Second)
+	case quirk == "works-once" && c.starts[quirk] > 1, quirk == "fails-on-restored-data" && c.isRestored:
+		b = exitsWith(1, 8*time.Second)
 	case quirk == "starts-slowly":
 		delay = slowStart
 	case quirk == "recovers-slowly":

@@ -3,12 +3,14 @@ package server
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -204,4 +206,29 @@ func updateWithoutBackup(c *siteCluster) {
 	if took := time.Since(start); took > 30*time.Second {
 		c.t.Errorf("a failing target delays the rollout by %s", took)
 	}
+}
+
+// mustReport checks that a finding of health, and so an alert, matches a pattern.
+func (c *siteCluster) mustReport(pattern string) {
+	report := c.server.Load().health.Current().Report(nil)
+	matches := func(f health.Finding) bool { return regexp.MustCompile(pattern).MatchString(f.Cause) }
+	if !slices.ContainsFunc(report.Findings, matches) {
+		c.t.Errorf("no finding matches %q: %+v", pattern, report.Findings)
+	}
+}
+
+func evictAfterWriting(c *siteCluster) {
+	c.mustConverge()
+	c.engine.WriteToVolumes()
+	time.Sleep(2 * time.Second)
+	evict := func(tx *state.Txn) { tx.Delete(c.pods("api")[0]) }
+	must(c.t, c.server.Load().store.Mutate(c.t.Context(), evict))
+}
+
+func restoreVolume(c *siteCluster) {
+	c.enableBackups()
+	c.mu.Lock()
+	c.isRestored = true
+	c.mu.Unlock()
+	c.commit("restore\n\nRestore-Volume: shop/data@" + c.backupOfAPI().Snapshots[0].ID)
 }

@@ -163,7 +163,29 @@ var badCommits = []trial{{
 	form:   mistakes.Compose,
 	before: withVolume,
 	edits:  []string{"busybox:1\n    entrypoint", "busybox:2\n    entrypoint", "root=/bin", "root=/nope"},
-	want:   []string{"not rolled back: the old image of service shop/api would start on volume data", "git revert"},
+	want:   []string{"not rolled back: the old image of service shop/api would start on volume data", "git restore"},
+	after: func(c *siteCluster) {
+		c.mustReport("is not rolled back, because an old image would start on data .* `git restore --source \\w+ ")
+	},
+}, {
+	name:   "its Pod has written, and was replaced by one that has not",
+	form:   mistakes.Compose,
+	before: withVolume,
+	edits:  slices.Concat(composeQuirk("api", "works-once"), newImageOfAPI),
+	during: evictAfterWriting,
+	want:   []string{"not rolled back: the old image of service shop/api would start on volume data"},
+}, {
+	name:   "its image crashes without writing",
+	form:   mistakes.Compose,
+	before: withVolume,
+	edits:  slices.Concat(composeQuirk("api", "crashes-after-1s"), newImageOfAPI),
+	want:   []string{rolledBack},
+}, {
+	name:   "it restores data on which its service crashes",
+	form:   mistakes.Compose,
+	before: slices.Concat(withVolume, composeQuirk("api", "fails-on-restored-data")),
+	during: restoreVolume,
+	want:   []string{"^Failed: .*service shop/api"},
 }, {
 	name:   "it repairs one tier, and breaks another",
 	form:   mistakes.Compose,

@@ -5,18 +5,33 @@ import (
 	"slices"
 )
 
+// Objection is a reason against a rollback.
+type Objection struct {
+	Text    string
+	Summary string // for readers who may not see the objects that Text names
+	IsHarm  bool   // the rollback would make things worse; otherwise it may not help
+}
+
+func harmful(summary, format string, args ...any) *Objection {
+	return &Objection{Text: fmt.Sprintf(format, args...), Summary: summary, IsHarm: true}
+}
+
 // decideRollback decides whether a commit that has failed is rolled back.
 func (j *judge) decideRollback() {
 	if !j.CanRollBack {
 		return
 	}
 	v := &j.verdict
-	v.Withheld = j.doubtAboutAll()
-	if v.Withheld == "" {
-		v.Withheld = j.harm()
-		v.WouldHarm = v.Withheld != ""
+	doubt := j.doubtAboutAll()
+	if doubt == "" && j.EqualsFallback {
+		doubt = "the commit has changed no object"
 	}
-	v.RollBack = v.Withheld == ""
+	if doubt != "" {
+		v.Withheld = &Objection{Text: doubt, Summary: "a rollback may not repair the failure"}
+	} else {
+		v.Withheld = j.harm()
+	}
+	v.RollBack = v.Withheld == nil
 }
 
 // doubtAboutAll returns "" if at least one failure has no other explanation than the commit.
@@ -30,10 +45,16 @@ func (j *judge) doubtAboutAll() (why string) {
 	return why
 }
 
-// harm returns how a rollback would make things worse (P18), or "".
-func (j *judge) harm() string {
+// harm returns how a rollback would make things worse (P18), or nil.
+func (j *judge) harm() *Objection {
+	const (
+		noFallback = "the commit before it has failed too"
+		newerData  = "an old image would start on data that a newer one may have changed"
+		migrating  = "a container is still starting, and may be migrating its data"
+		working    = "a workload that works would have to stop"
+	)
 	if j.FallbackHasFailed {
-		return "the commit before it has failed too"
+		return harmful(noFallback, noFallback)
 	}
 	reversals := j.facts.Reversals()
 	isOutage := j.hasFailedToServe(reversals)
@@ -45,16 +66,16 @@ func (j *judge) harm() string {
 		switch {
 		case r.UpgradedVolume != "":
 			const format = "the old image of %s would start on %s, which a newer image may have changed"
-			return fmt.Sprintf(format, r.Name, r.UpgradedVolume)
+			return harmful(newerData, format, r.Name, r.UpgradedVolume)
 		case r.CanWrite && r.IsStarting:
-			return fmt.Sprintf("%s is still starting, and may be migrating its data", r.Name)
+			return harmful(migrating, "%s is still starting, and may be migrating its data", r.Name)
 		case mustGoOn && r.StopsFirst && r.WasDown:
-			return fmt.Sprintf("%s works, and its old version did not", r.Name)
+			return harmful(working, "%s works, and its old version did not", r.Name)
 		case mustGoOn && r.StopsFirst && isNewVersion:
-			return fmt.Sprintf("%s works, and would have to stop before its old version is seen to work", r.Name)
+			return harmful(working, "%s works, and would have to stop before its old version is seen to work", r.Name)
 		}
 	}
-	return ""
+	return nil
 }
 
 // hasFailedToServe reports whether something has failed that clients connect to.

@@ -21,6 +21,8 @@ type Baseline struct {
 	CanRollBack bool      // the cluster has the setting, and a revision to return to
 	// FallbackHasFailed means that this revision has failed too, while it was observed.
 	FallbackHasFailed bool
+	// EqualsFallback means that both declare the same objects, as when the commit only restores a volume.
+	EqualsFallback bool
 }
 
 func (b *Baseline) isObserved() bool { return !b.ConvergedAt.IsZero() }
@@ -43,9 +45,8 @@ type Verdict struct {
 	Warnings  []Fact // guesses
 	Unproven  []Fact // the Pods for which a rollout must not stop old ones yet
 
-	RollBack  bool
-	Withheld  string // why a commit that has failed is not rolled back, although it could be
-	WouldHarm bool   // that reason is the harm that a rollback would do
+	RollBack bool
+	Withheld *Objection // why a commit that has failed is not rolled back, although it could be
 
 	RecheckAt time.Time // when the verdict may change although no fact does; zero for never
 }

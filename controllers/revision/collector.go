@@ -48,6 +48,7 @@ func (c *collector) allowRollback(cluster *object.Cluster) {
 	c.CanRollBack = !c.isSimulated && cluster.RollsBackOnFailure() && name != "" && name != c.rev.Name
 	fallback, ok := state.Get[*object.Revision](c, state.Key{Name: name})
 	c.FallbackHasFailed = ok && fallback.Status.Phase == object.RevisionFailed
+	c.EqualsFallback = state.Len[*object.LastGood](c) == 0
 }
 
 // decide returns the verdict, and schedules the next check.

@@ -3,10 +3,6 @@ package revision
 import (
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/internal/object/listening"
-
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
@@ -18,11 +14,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 // reversal is a workload, a Job or a declared Pod whose template a rollback would change.
@@ -52,7 +50,7 @@ func (c *collector) Reversals() (found []verdict.Reversal) {
 			CanWrite:       len(v.volumes(v.current, func(*corev1.Container) bool { return true })) > 0,
 			HasNewImage:    slices.ContainsFunc(slices.Collect(podspec.Containers(&v.current.Spec)), v.hasNewImage),
 			IsStarting:     slices.ContainsFunc(v.pods, c.health.MayBeStarting),
-			Works:          c.health.Works(v.live) && !c.isBetweenCrashes(v.live),
+			Works:          len(v.pods) > 0 && c.health.Works(v.live) && !c.isBetweenCrashes(v.live),
 			Serves:         len(before.Opened) > 0 || slices.ContainsFunc(v.pods, mayListen),
 			StopsFirst:     stopsFirst(v.live),
 			WasDown:        before.New,
@@ -85,17 +83,19 @@ func reversals(r state.Reader, failed *object.Revision) (all []*reversal) {
 			continue
 		}
 		key := state.Key{Namespace: source.Namespace, Name: source.Spec.Name}
+		subject := object.Subject{Kind: kind.Kind, Namespace: key.Namespace, Name: key.Name}
 		v := &reversal{
 			name:       tables.Name(r, kind.Kind, key),
 			namespace:  key.Namespace,
 			old:        declaredTemplate(kind, lastGood.Spec.Declared),
 			current:    declaredTemplate(kind, source.Spec.Declared),
-			mayHaveRun: affected[object.Subject{Kind: kind.Kind, Namespace: key.Namespace, Name: key.Name}],
+			mayHaveRun: affected[subject],
 		}
 		if live, exists := state.GetKind(r, kind, key); exists {
 			v.live, v.pods = live, slices.Collect(upToDatePods(r, live))
 		}
-		if source.Run() != "" && len(v.pods) == 0 && tables.ResultOf(r, source) != nil {
+		hasExpired := source.Run() != "" && len(v.pods) == 0 && tables.ResultOf(r, source) != nil
+		if hasExpired || len(vanishedWriters(failed, subject, v.pods)) > 0 {
 			v.mayHaveRun = true
 		}
 		if v.current != nil && !apiequality.Semantic.DeepEqual(v.old, v.current) {
@@ -162,13 +162,21 @@ func declaredTemplate(kind object.Kind, declared []byte) *corev1.PodTemplateSpec
 	if json.Unmarshal(declared, obj) != nil {
 		return nil
 	}
-	var template *corev1.PodTemplateSpec
+	return templateOf(obj)
+}
+
+// templateOf returns the template of a workload or a Pod, or else nil. It shares memory with the object.
+func templateOf(obj object.Object) *corev1.PodTemplateSpec {
 	if pod, ok := obj.(*corev1.Pod); ok {
-		template = &corev1.PodTemplateSpec{Spec: pod.Spec}
-	} else {
-		template = kind.Workload.Template(obj)
+		return &corev1.PodTemplateSpec{Spec: pod.Spec}
 	}
+	workload := object.KindOf(obj).Workload
+	if workload == nil {
+		return nil
+	}
+	template := workload.Template(obj)
 	if set, ok := obj.(*appsv1.StatefulSet); ok {
+		template = template.DeepCopy()
 		for _, claim := range set.Spec.VolumeClaimTemplates { // one name stands for the claims of all ordinals
 			volume := corev1.Volume{Name: claim.Name}
 			volume.PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{
@@ -184,7 +192,7 @@ func declaredTemplate(kind object.Kind, declared []byte) *corev1.PodTemplateSpec
 func (v *reversal) replacesPods() bool {
 	switch v.live.(type) {
 	case *appsv1.Deployment, *appsv1.StatefulSet, *appsv1.DaemonSet, *corev1.Pod:
-		return v.old != nil && slices.ContainsFunc(v.pods, podcontrol.Active)
+		return v.old != nil && (v.mayHaveRun || slices.ContainsFunc(v.pods, podcontrol.Active))
 	}
 	return false
 }
@@ -235,16 +243,6 @@ func (v *reversal) upgradedVolume(all []*reversal) string {
 		}
 	}
 	return ""
-}
-
-// mayHaveWritten reports whether a Pod has run, and its node has not found its volumes unchanged.
-func mayHaveWritten(pod *corev1.Pod) bool {
-	hasRun := func(c corev1.ContainerStatus) bool {
-		return c.State.Running != nil || c.State.Terminated != nil || c.LastTerminationState.Terminated != nil
-	}
-	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
-	isUnchanged := podstatus.PodCondition(pod, lasting.Written).Status == corev1.ConditionFalse
-	return slices.ContainsFunc(statuses, hasRun) && !isUnchanged
 }
 
 // stopsFirst reports whether an update may stop a workload's last Pod before another one is available.

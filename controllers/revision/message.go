@@ -23,12 +23,12 @@ func (c *collector) message(v verdict.Verdict) string {
 		return waitMessage(v.Evidence) + machinesMessage(c)
 	}
 	message := c.failureMessage(v.Evidence[0]) + machinesMessage(c)
-	if v.WouldHarm {
-		const format = "%s; push a fix, or roll back anyway with `git revert %s..%s`"
-		v.Withheld = fmt.Sprintf(format, v.Withheld, c.rev.Status.Fallback, c.rev.Name)
-	}
-	if v.Withheld != "" {
-		message += " (not rolled back: " + v.Withheld + ")"
+	if objection := v.Withheld; objection != nil {
+		why := objection.Text
+		if objection.IsHarm {
+			why += "; push a fix, or to roll back anyway, run `" + c.rev.RevertCommand() + "` and commit"
+		}
+		message += " (not rolled back: " + why + ")"
 	}
 	if lines := c.restoreLines(); len(lines) > 0 {
 		message += "; to get the data from before the update back, commit " + display.FirstFew(lines)

@@ -150,15 +150,17 @@ func (r *revisionSync) judgeActive(active *object.Revision, baselines *object.Ba
 	c.allowRollback(r.cluster)
 	v := c.decide()
 	updated := c.withVerdict(v, r.observationPeriod())
+	updated.Status.Writers = c.writers()
 	if v.RollBack {
 		r.rollBack(r.tx, updated, c.culprits(v.Evidence), r.now)
 		return
 	}
 	if updated.Status.Phase == object.RevisionConverged && !updated.IsObserved() {
 		tables.DeleteLastGood(r.tx)
+		updated.Status.Writers = nil
 	}
 	updateStatus(r.tx, r.cluster, updated)
-	if v.Withheld != "" {
+	if v.Withheld != nil {
 		c.requeueAfter(recheckInterval)
 	}
 	r.unproven = v.Unproven

@@ -33,6 +33,12 @@ func (c *collector) withVerdict(v verdict.Verdict, observationPeriod time.Durati
 		return updated
 	}
 	status.Message, status.ContainerFailed = c.message(v), false
+	if v.Outcome != verdict.Wait { // a container that is between two crashes must not end the alert
+		status.Withheld = ""
+	}
+	if v.Withheld != nil && tables.Level(c) >= object.SafeguardsLevel {
+		status.Withheld = v.Withheld.Summary
+	}
 	switch v.Outcome {
 	case verdict.Converged:
 		status.Phase, status.EndedAt = object.RevisionConverged, &now

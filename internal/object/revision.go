@@ -1,6 +1,9 @@
 package object
 
-import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
 
 // The phases of a Revision. A new commit is Rejected, Held or Active. An Active revision later becomes Converged,
 // Failed or Superseded. A Converged one can still fail while it is observed.
@@ -82,6 +85,16 @@ type RevisionStatus struct {
 	Untried []UntriedConfig `json:"untried,omitempty"`
 	// Images are the images that the affected workloads run, as far as their digests are known.
 	Images []RevisionImage `json:"images,omitempty"`
+	// Withheld says why a Failed revision is not rolled back, in spite of rollbackOnFailure. It names no object.
+	Withheld string `json:"withheld,omitempty"`
+	// Writers are the Pods of this revision that may have written to lasting data. They stay listed when they are gone.
+	Writers []RevisionPod `json:"writers,omitempty"`
+}
+
+// RevisionPod is one Pod of a workload.
+type RevisionPod struct {
+	Workload Subject   `json:"workload"`
+	UID      types.UID `json:"uid"`
 }
 
 // UntriedConfig is a ConfigMap or Secret that has changed since the containers of a workload started.
@@ -111,6 +124,12 @@ func (r *Revision) RepeatsFailure() bool { return r.Status.RolledBack && r.Statu
 // CanRollBack reports whether the cluster would roll back if this revision failed. r must be the active revision.
 func (r *Revision) CanRollBack() bool {
 	return r.Status.Phase != RevisionConverged && r.Status.Fallback != "" && r.Status.Fallback != r.Name
+}
+
+// RevertCommand returns the Git command that stages what a rollback would deploy. Unlike git revert, it works for any
+// range of commits, also with merges and empty ones.
+func (r *Revision) RevertCommand() string {
+	return "git restore --source " + r.Status.Fallback + " --staged --worktree :/"
 }
 
 // IsRejectedOrHeld reports whether the commit changed nothing: it was Rejected or Held.

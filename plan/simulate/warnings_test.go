@@ -1,6 +1,8 @@
 package simulate_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -41,5 +43,19 @@ func TestPlanListsNewlyBlockingBudgets(t *testing.T) {
 	applyAndConverge(t, s, deploy("web", "web:1", 2), budget)
 	if got := runPlan(t, s, deploy("web", "web:2", 2), budget).BlockedBudgets; len(got) > 0 {
 		t.Errorf("it allowed no eviction before either, but the plan names %v", got)
+	}
+}
+
+func TestPlanNotesAConfigMapThatNoContainerStartsWith(t *testing.T) {
+	const pod = "{apiVersion: v1, kind: Pod, metadata: {name: web, namespace: default}, " +
+		"spec: {containers: [{name: web, image: web:1, envFrom: [{configMapRef: {name: settings}}]}]}}"
+	settings := func(value string) string {
+		return "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings, namespace: default}, " +
+			"data: {A: " + value + "}}"
+	}
+	s := clusterWith(t, nodes("n1"), pod, settings("old"))
+	notes := fmt.Sprint(runPlan(t, s, pod, settings("new")).Notes)
+	if !strings.Contains(notes, "no container starts with the changed ConfigMap settings") {
+		t.Errorf("the notes are %s", notes)
 	}
 }
