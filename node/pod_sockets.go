@@ -27,6 +27,11 @@ const (
 	// closingsResetAfter. Otherwise short-lived listeners would cause a status write at each read.
 	maxClosings        = 5
 	closingsResetAfter = 10 * time.Minute
+	// While a Pod listens on nothing, it is checked for connections during its first minutes. The delay doubles up to
+	// maxConnectionDelay, which is less than the time for which the kernel remembers a closed connection.
+	minConnectionDelay = 4 * time.Second
+	maxConnectionDelay = 45 * time.Second
+	maxConnectionAge   = 15 * time.Minute
 )
 
 // socketWatcher follows the listening TCP sockets of one Pod. It belongs to the Pod's worker.
@@ -41,6 +46,9 @@ type socketWatcher struct {
 	known       bool
 	closings    int
 	lastClosing time.Time
+
+	hasConnected    bool // while it listened on nothing
+	connectionCheck time.Time
 }
 
 // podStage changes whenever a Pod's sockets must be read immediately.
@@ -75,7 +83,10 @@ func (sw *socketWatcher) addToStatus(s *corev1.PodStatus, pod *corev1.Pod, o *ob
 	c := listening.Condition(sw.sockets, o.Now)
 	before := findCondition(&o.LastStatus, listening.Type)
 	if before.Status == c.Status && before.Message == c.Message {
-		c = before
+		c.LastTransitionTime = before.LastTransitionTime
+	}
+	if sw.hasConnected && len(sw.sockets) == 0 {
+		c.Reason = listening.ReasonConnected
 	}
 	s.Conditions = append(s.Conditions, c)
 }
@@ -101,7 +112,21 @@ func (sw *socketWatcher) read(now time.Time) (changed bool) {
 	known := err == nil && sw.closings <= maxClosings
 	changed = known != sw.known || !slices.Equal(sockets, sw.sockets)
 	sw.sockets, sw.known = sockets, known
-	return changed
+	return sw.findConnection(now) || changed
+}
+
+// findConnection reports whether a Pod that listens on nothing has now been seen with a connection for the first time.
+// That tells a program that migrates its database from one that waits for it.
+func (sw *socketWatcher) findConnection(now time.Time) bool {
+	age := now.Sub(sw.stageSince)
+	isDue := age >= minConnectionDelay && age < maxConnectionAge && !now.Before(sw.connectionCheck)
+	if !isDue || sw.hasConnected || !sw.known || len(sw.sockets) > 0 {
+		return false
+	}
+	sw.connectionCheck = now.Add(min(age, maxConnectionDelay))
+	connected, err := sw.rt.IsConnected(sw.stage.sandbox)
+	sw.hasConnected = connected && err == nil
+	return sw.hasConnected
 }
 
 // nextSocketRead returns when to read the sockets of a Pod of the given age again.

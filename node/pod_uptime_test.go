@@ -5,10 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
-
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 )
 

@@ -267,6 +267,8 @@ func (c *siteCluster) withQuirk(cfg runtime.ContainerConfig, socket string) runt
 		b = exitsWith(1, 8*time.Second)
 	case quirk == "starts-slowly":
 		delay = slowStart
+	case quirk == "migrates", quirk == "waits-in-vain":
+		delay, b.Connects = time.Hour, quirk == "migrates"
 	case quirk == "recovers-slowly":
 		delay = 30 * time.Second
 	case quirk == "drains":

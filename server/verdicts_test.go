@@ -159,6 +159,34 @@ var badCommits = []trial{{
 	edits: slices.Concat(composeQuirk("api", "never-healthy"), inService("api", quickCheck), withVolume),
 	want:  []string{"no progress for 2m", "not rolled back: service shop/api is still starting"},
 }, {
+	name:  "it migrates a database over the network beyond the deadline",
+	form:  mistakes.Compose,
+	edits: composeQuirk("api", "migrates"),
+	want:  []string{"not rolled back: service shop/api is still starting"},
+}, {
+	name:  "it waits for a database that it cannot reach",
+	form:  mistakes.Compose,
+	edits: composeQuirk("api", "waits-in-vain"),
+	want:  []string{rolledBack},
+}, {
+	name:   "a service is renamed, and its new image has written",
+	form:   mistakes.Compose,
+	before: withStore,
+	edits:  []string{"  store: {image: busybox:1", "  vault: {image: busybox:2", "root=/bin", "root=/nope"},
+	want:   []string{"not rolled back: the old image of service shop/store would start on volume data"},
+}, {
+	name:   "a service is renamed, and may be migrating",
+	form:   mistakes.Compose,
+	before: withStore,
+	edits:  []string{"  store: {", "  vault: {environment: {QUIRK: never-healthy}, " + quickCheck + ", "},
+	want:   []string{"not rolled back: service shop/vault is still starting"},
+}, {
+	name:   "a service is renamed, and keeps its image",
+	form:   mistakes.Compose,
+	before: withStore,
+	edits:  []string{"  store: {", "  vault: {", "root=/bin", "root=/nope"},
+	want:   []string{rolledBack},
+}, {
 	name:   "one tier has migrated, and another is broken",
 	form:   mistakes.Compose,
 	before: withVolume,
@@ -224,6 +252,11 @@ const (
 
 var withVolume = []string{
 	"secrets: [password]", "secrets: [password]\n    volumes: [data:/data]",
+	"networks:\n  front:", "volumes: {data: {}}\nnetworks:\n  front:",
+}
+
+var withStore = []string{
+	"  db:\n", "  store: {image: busybox:1, restart: always, volumes: [data:/data]}\n  db:\n",
 	"networks:\n  front:", "volumes: {data: {}}\nnetworks:\n  front:",
 }
 

@@ -11,9 +11,10 @@ import (
 	"iter"
 	"net/http"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/state"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // encodingFailedStatus is the response if the real response cannot be encoded.

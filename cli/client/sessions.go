@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -19,8 +20,6 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/klog/v2"
 	"k8s.io/streaming/pkg/httpstream"
-
-	"maps"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/cause"
 	"github.com/mainstay-cluster/mainstay/cli/command"

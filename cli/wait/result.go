@@ -82,6 +82,8 @@ func (w *waiter) rollbackResult(r *object.Revision) string {
 		text += ", but has not converged yet"
 	case fallback.Status.Phase == object.RevisionFailed:
 		text += ", but has failed too: " + output.OneLine(fallback.Status.Message)
+	case fallback.Status.Phase == object.RevisionConverged:
+		text += ", and has converged"
 	}
 	return text
 }

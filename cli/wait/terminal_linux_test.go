@@ -8,10 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/health"
-
 	"golang.org/x/sys/unix"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 

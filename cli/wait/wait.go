@@ -294,8 +294,10 @@ func (w *waiter) isDecided(r *object.Revision) bool {
 	case r.Status.Phase == object.RevisionActive || r.Status.Phase == "":
 		return false
 	case r.Status.RolledBack && !r.RepeatsFailure() && fallback != nil:
-		// A rollback raises the fallback's sequence number, in an event that may not have arrived yet.
-		isAboutToChange := w.sawRollback && fallback.Spec.Sequence < r.Spec.Sequence
+		// A rollback changes the fallback's spec and its status, in events that may not have arrived yet.
+		isOutdated := fallback.Spec.Sequence < r.Spec.Sequence ||
+			fallback.Status.ActivatedAt.Before(r.Status.ActivatedAt)
+		isAboutToChange := w.sawRollback && isOutdated
 		w.awaitsRollback = fallback.Status.Phase == object.RevisionActive || isAboutToChange
 		return !w.awaitsRollback
 	}

@@ -1,16 +1,17 @@
 package wait
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/health"
-
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -95,5 +96,30 @@ func TestWaitSaysThatAnotherCommitIsActiveOnlyIfItIsNewer(t *testing.T) {
 		if err != nil || strings.Contains(out.String(), "another commit is active") != want {
 			t.Errorf("the Cluster names revision %d: %v, %s", sequence, err, &out)
 		}
+	}
+}
+
+func TestP15WaitStaysUntilTheRollbackHasAVerdict(t *testing.T) {
+	good, bad := revision(commit1, 1, object.RevisionConverged), revision(strings.Repeat("2", 40), 2, "")
+	bad.Status.ActivatedAt, bad.Status.Fallback = &metav1.Time{Time: time.Now()}, good.Name
+	w := &waiter{hash: bad.Spec.Commit, revisions: map[string]*object.Revision{good.Name: good, bad.Name: bad}}
+	for i, step := range []func() *object.Revision{
+		func() *object.Revision {
+			bad.Status.Phase, bad.Status.RolledBack = object.RevisionFailed, true
+			return bad
+		},
+		func() *object.Revision { good.Spec.Sequence = 3; return good },
+		func() *object.Revision {
+			good.Status.Phase, good.Status.ActivatedAt = object.RevisionActive, bad.Status.ActivatedAt
+			return good
+		},
+	} {
+		if err := w.observe(client.WatchEvent{Object: step()}); err != nil {
+			t.Fatalf("after event %d: %v", i+1, err)
+		}
+	}
+	good.Status.Phase = object.RevisionFailed
+	if err := w.observe(client.WatchEvent{Object: good}); !errors.Is(err, errDecided) {
+		t.Errorf("after the rollback has failed: %v", err)
 	}
 }

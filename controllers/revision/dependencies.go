@@ -4,14 +4,13 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 // sinceActivation is the progress of something that happens in one step.

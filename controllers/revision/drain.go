@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
@@ -15,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 // isDrained reports whether Git declares a taint that evicts a node's Pods.

@@ -1,6 +1,7 @@
 package revision
 
 import (
+	"cmp"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -29,8 +30,8 @@ type reversal struct {
 	namespace string
 	live      object.Object           // nil if it no longer exists, like a Job that has expired
 	old       *corev1.PodTemplateSpec // nil if the rollback would delete it
-	current   *corev1.PodTemplateSpec
-	pods      []*corev1.Pod // those of the current template
+	current   *corev1.PodTemplateSpec // nil if the commit has deleted it, perhaps to rename it
+	pods      []*corev1.Pod           // those of the current template
 	// mayHaveRun means that Pods of a newer template may have run, and are gone.
 	mayHaveRun bool
 }
@@ -39,17 +40,25 @@ type reversal struct {
 func (c *collector) Reversals() (found []verdict.Reversal) {
 	all := reversals(c, c.rev)
 	for _, v := range all {
+		if v.current == nil {
+			found = append(found, c.revival(v, all))
+			continue
+		}
 		if !v.replacesPods() {
 			continue
 		}
+		starting := slices.DeleteFunc(slices.Clone(v.pods), func(pod *corev1.Pod) bool {
+			return !c.health.MayBeStarting(pod)
+		})
 		before := c.Expectation(object.SubjectOf(v.live))
 		found = append(found, verdict.Reversal{
 			Workload:       v.live,
 			Name:           v.name,
 			UpgradedVolume: v.upgradedVolume(all),
-			CanWrite:       len(v.volumes(v.current, func(*corev1.Container) bool { return true })) > 0,
+			CanWrite:       len(v.volumes(v.current, anyContainer)) > 0,
 			HasNewImage:    slices.ContainsFunc(slices.Collect(podspec.Containers(&v.current.Spec)), v.hasNewImage),
-			IsStarting:     slices.ContainsFunc(v.pods, c.health.MayBeStarting),
+			IsStarting:     len(starting) > 0,
+			IsOnlyClient:   slices.ContainsFunc(starting, listening.IsOnlyClient),
 			Works:          len(v.pods) > 0 && c.health.Works(v.live) && !c.isBetweenCrashes(v.live),
 			Serves:         len(before.Opened) > 0 || slices.ContainsFunc(v.pods, mayListen),
 			StopsFirst:     stopsFirst(v.live),
@@ -58,6 +67,23 @@ func (c *collector) Reversals() (found []verdict.Reversal) {
 	}
 	return found
 }
+
+// revival describes a workload that the commit has deleted. A new workload on its volumes counts as its successor.
+func (c *collector) revival(deleted *reversal, all []*reversal) verdict.Reversal {
+	found := verdict.Reversal{Name: deleted.name, UpgradedVolume: deleted.upgradedVolume(all)}
+	used := deleted.volumes(deleted.old, anyContainer)
+	isUsed := func(name string) bool { return slices.Contains(used, name) }
+	for _, v := range all {
+		isNew := v.old == nil && v.namespace == deleted.namespace
+		isSuccessor := isNew && slices.ContainsFunc(v.volumes(v.current, anyContainer), isUsed)
+		if found.UpgradedVolume == "" && isSuccessor && slices.ContainsFunc(v.pods, c.health.MayBeStarting) {
+			return verdict.Reversal{Name: v.name, CanWrite: true, IsStarting: true}
+		}
+	}
+	return found
+}
+
+func anyContainer(*corev1.Container) bool { return true }
 
 // mayListen reports whether a ready Pod has a listening socket, or does not report any.
 func mayListen(pod *corev1.Pod) bool {
@@ -76,6 +102,7 @@ func reversals(r state.Reader, failed *object.Revision) (all []*reversal) {
 	for lastGood := range state.List[*object.LastGood](r, "") {
 		source, isDeclared := state.Get[*object.Source](r, state.KeyOf(lastGood))
 		if !isDeclared {
+			all = appendDeleted(all, lastGood)
 			continue
 		}
 		kind, _ := object.ByGVK(schema.FromAPIVersionAndKind(source.Spec.APIVersion, source.Spec.Kind))
@@ -109,6 +136,20 @@ func reversals(r state.Reader, failed *object.Revision) (all []*reversal) {
 	return all
 }
 
+// appendDeleted appends a workload that the commit has deleted, and that a rollback would start again.
+func appendDeleted(all []*reversal, lastGood *object.LastGood) []*reversal {
+	kind, known := object.ByGVK(schema.FromAPIVersionAndKind(lastGood.Spec.APIVersion, lastGood.Spec.Kind))
+	if !known || !(object.Subject{Kind: kind.Kind}).IsLongRunning() {
+		return all
+	}
+	obj := kind.New()
+	if json.Unmarshal(lastGood.Spec.Declared, obj) != nil {
+		return all
+	}
+	obj.SetNamespace(lastGood.Namespace)
+	return append(all, &reversal{name: wording.Name(obj), namespace: lastGood.Namespace, old: templateOf(obj)})
+}
+
 // addMovedTags adds the images whose tags mean something else now than for the old template. history is that of the
 // last good revision.
 func (v *reversal) addMovedTags(moved map[string]bool, history []object.TemplateImages) {
@@ -129,6 +170,9 @@ func (v *reversal) addMovedTags(moved map[string]bool, history []object.Template
 // renameImages makes the current template differ from the old one wherever a tag has moved. That includes Jobs, whose
 // digests are not recorded.
 func (v *reversal) renameImages(moved map[string]bool) {
+	if v.current == nil {
+		return
+	}
 	for c := range podspec.Containers(&v.current.Spec) {
 		if moved[c.Image] {
 			c.Image += " (moved)"
@@ -228,14 +272,15 @@ func (v *reversal) volumes(template *corev1.PodTemplateSpec, include func(*corev
 }
 
 // upgradedVolume returns a volume on which the rollback would start an old image, and to which a newer one may have
-// written, or "". The writer may be another workload, such as a migration's Job.
+// written, or "". The writer may be another workload, such as a migration's Job or the same one under a new name.
 func (v *reversal) upgradedVolume(all []*reversal) string {
-	used := v.volumes(v.old, func(c *corev1.Container) bool { return !hasImage(v.current, c.Image) })
 	for _, writer := range all {
 		isSuspect := writer.mayHaveRun || slices.ContainsFunc(writer.pods, mayHaveWritten)
-		if len(used) == 0 || writer.namespace != v.namespace || !isSuspect {
+		if writer.current == nil || writer.namespace != v.namespace || !isSuspect {
 			continue
 		}
+		successor := cmp.Or(v.current, writer.current)
+		used := v.volumes(v.old, func(c *corev1.Container) bool { return !hasImage(successor, c.Image) })
 		for _, name := range writer.volumes(writer.current, writer.hasNewImage) {
 			if slices.Contains(used, name) {
 				return name

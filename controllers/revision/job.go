@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/utils/ptr"
 
@@ -15,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 // checkJob is like checkWorkload for a Job. It uses the Job's result, since a finished Job may have been deleted.

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -16,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 // outdatedRecheckInterval is how soon an outdated status is compared again. It may never change: the Pod may recover

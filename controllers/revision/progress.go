@@ -3,8 +3,6 @@ package revision
 import (
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 // lastProgress returns when a workload's Pods last advanced: one became ready, or the oldest problem began. It returns

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/utils/ptr"
@@ -18,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 // maxExaminedPods limits the work for a message that changes many times a second. While more Pods than that are

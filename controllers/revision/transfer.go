@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
@@ -19,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 // pendingTransfers returns the transfers that the revision waits for. Those that are at work come first.

@@ -5,13 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	appsv1 "k8s.io/api/apps/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 func TestRollbackSkipsInterruptedJobWhateverItsMessage(t *testing.T) {

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -20,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 // pendingf returns a fact with a text that needs no Pods.

@@ -3,8 +3,6 @@ package revision
 import (
 	"testing"
 
-	"github.com/mainstay-cluster/mainstay/verdict"
-
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -12,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
 // While a rollout waits for an image, there are no new Pods whose status could explain the wait.

@@ -5,9 +5,10 @@ import (
 	"strings"
 	"sync"
 
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
 // KindOf returns the kind that a document names.

@@ -4,9 +4,10 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
 // ListKind reports whether v is a list of objects, as kubectl prints it or an API server returns it. kind is the kind

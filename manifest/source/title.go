@@ -5,10 +5,11 @@ import (
 	"sort"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
-	corev1 "k8s.io/api/core/v1"
 )
 
 // TitleOf returns the display name of an object of any kind, from whatever kind and name its manifest has. It returns

@@ -6,6 +6,7 @@ import (
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
+	corev1 "k8s.io/api/core/v1"
 )
 
 // findImage inspects the image of a reference. When a tag moves on, containerd's image store also takes the digest from
@@ -20,10 +21,11 @@ func (im *imageManager) findImage(ctx context.Context, ref string) (image.Inspec
 	return found, err
 }
 
-// registryDigest returns the digest that an image has in the repository of ref, or "".
-func (im *imageManager) registryDigest(ctx context.Context, id, ref string) string {
-	for _, name := range im.registryNames(ctx, id) {
-		if _, digest, _ := strings.Cut(name, "@"); sameRepository(name, ref) {
+// registryDigest returns the digest that an image has in the repository that a container's spec names, or "".
+func (im *imageManager) registryDigest(ctx context.Context, id string, spec *corev1.Container) string {
+	isPulled := spec.ImagePullPolicy == corev1.PullAlways || im.history.has(id) // a rebuild loses the history
+	for _, name := range im.registryNames(ctx, id, isPulled) {
+		if _, digest, _ := strings.Cut(name, "@"); sameRepository(name, spec.Image) {
 			return digest
 		}
 	}
@@ -31,14 +33,14 @@ func (im *imageManager) registryDigest(ctx context.Context, id, ref string) stri
 }
 
 // registryNames returns the references by digest under which an image can be pulled. containerd's image store also
-// gives them to images that were built here, so there only Mainstay's own pulls count.
-func (im *imageManager) registryNames(ctx context.Context, id string) []string {
+// gives them to images that were built here, so there they count only if the image is known to have been pulled.
+func (im *imageManager) registryNames(ctx context.Context, id string, isPulled bool) []string {
 	if names, known := im.digests.Load(id); known {
 		return names.([]string)
 	}
 	settings := im.engine.settings.Load()
 	mayBeBuilt := settings == nil || settings.hasContainerdStore
-	if mayBeBuilt && !im.history.has(id) {
+	if mayBeBuilt && !isPulled {
 		return nil
 	}
 	found, err := im.engine.inspectImage(ctx, id)

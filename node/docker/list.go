@@ -170,8 +170,8 @@ func (pl *podLister) describeInstance(
 	details.Signaled = pl.engine.cache.wasSignaled(c.ID)
 	if spec := containerOf(stored.pod, id.container); spec != nil {
 		details.Image = spec.Image
+		details.Digest = pl.images.registryDigest(ctx, c.ImageID, spec)
 	}
-	details.Digest = pl.images.registryDigest(ctx, c.ImageID, details.Image)
 	return details, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"strconv"
 	"time"
 
@@ -327,13 +328,30 @@ func (sm *sandboxManager) sandboxConfig(p *corev1.Pod) (*container.Config, *cont
 
 // Listening implements runtime.Runtime.
 func (sm *sandboxManager) Listening(s runtime.Sandbox) ([]netip.AddrPort, error) {
-	ns, identity, err := host.ReopenNetNS(s.ID, s.PID, sm.engine.cache.netNS(s.ID))
+	ns, err := sm.reopenNetNS(s)
 	if err != nil {
 		return nil, err
 	}
 	defer ns.Close()
-	sm.engine.cache.setNetNS(s.ID, identity)
 	return sockets.ListeningIn(ns)
+}
+
+// IsConnected implements runtime.Runtime.
+func (sm *sandboxManager) IsConnected(s runtime.Sandbox) (bool, error) {
+	ns, err := sm.reopenNetNS(s)
+	if err != nil {
+		return false, err
+	}
+	defer ns.Close()
+	return sockets.IsConnectedIn(ns)
+}
+
+func (sm *sandboxManager) reopenNetNS(s runtime.Sandbox) (*os.File, error) {
+	ns, identity, err := host.ReopenNetNS(s.ID, s.PID, sm.engine.cache.netNS(s.ID))
+	if err == nil {
+		sm.engine.cache.setNetNS(s.ID, identity)
+	}
+	return ns, err
 }
 
 // DialPod implements runtime.Sessions.

@@ -59,6 +59,9 @@ type Runtime interface {
 	// Listening returns the listening TCP sockets in a running sandbox's own network namespace, in no order. It never
 	// waits for the engine. After errors.ErrUnsupported, it is pointless to ask again while the same containers run.
 	Listening(s Sandbox) ([]netip.AddrPort, error)
+	// IsConnected reports whether such a namespace has a TCP connection to another one, or has just closed one. It
+	// costs more than Listening.
+	IsConnected(s Sandbox) (bool, error)
 
 	// EnsureImage pulls the image if the pull policy requires it, and returns its ID. The error is ErrImageNeverPull if
 	// the policy is Never and the image is absent, and an *ImageError if a pull has failed. secrets may be nil.

@@ -57,6 +57,30 @@ func TestP18TeamsDay(t *testing.T) {
 	}
 }
 
+// A rebuild loses the record of what was pulled, but the Pods that it adopts still have their images.
+func TestP18RollbackAfterARebuildRestoresTheImageThatRan(t *testing.T) {
+	t.Parallel()
+	d := &day{cluster: newCluster(t, map[string]string{"mainstay.yaml": rollsBack})}
+	d.startRegistry(t)
+	d.host.BusyboxImage(t, "busybox:1")
+	release := func(script string) (commit string) {
+		d.buildImage(t, d.image, map[string]string{"Dockerfile": "FROM busybox:1\nCMD " + script})
+		d.mustDocker(t, "push", "--quiet", d.image)
+		const format = "services: {web: {image: %s, pull_policy: always, restart: always, environment: {RUNS: %s}}}"
+		return d.commit(t, script, map[string]string{"shop/compose.yaml": fmt.Sprintf(format, d.image, script)})
+	}
+	first := release("exec sleep 1000")
+	d.up(t)
+	d.converge(t, first)
+	d.kill(t)
+	check(t, os.RemoveAll(d.data))
+	d.up(t)
+	d.converge(t, first)
+	d.mustFail(t, release("exit 1"), "It was rolled back")
+}
+
+const rollsBack = aCluster + "spec: {rollbackOnFailure: true}\n"
+
 // day is a cluster that runs testdata/day, with its registry and its client.
 type day struct {
 	*cluster
@@ -75,10 +99,8 @@ type day struct {
 const ordersURL = "http://shop.test/cgi-bin/orders"
 
 func newDay(t *testing.T, file string) *day {
-	const settings = aCluster + "spec: {rollbackOnFailure: true}\n"
-	d := &day{cluster: newCluster(t, map[string]string{"mainstay.yaml": settings}), file: file}
-	d.registry, d.digests = registry.New(registry.Logger(log.New(io.Discard, "", 0))), map[int]string{}
-	d.image = d.serveOnLoopback(t, d.registry.ServeHTTP).Listener.Addr().String() + "/shop"
+	d := &day{cluster: newCluster(t, map[string]string{"mainstay.yaml": rollsBack}), file: file}
+	d.startRegistry(t)
 	d.host.PostgresImage(t, "postgres:15")
 	d.pushImages(t)
 	first := d.release(t, 1)
@@ -95,6 +117,11 @@ func newDay(t *testing.T, file string) *day {
 		customer.Wait()
 	})
 	return d
+}
+
+func (d *day) startRegistry(t *testing.T) {
+	d.registry, d.digests = registry.New(registry.Logger(log.New(io.Discard, "", 0))), map[int]string{}
+	d.image = d.serveOnLoopback(t, d.registry.ServeHTTP).Listener.Addr().String() + "/shop"
 }
 
 // pushImages builds all releases, as a pipeline would. Afterwards only the registry has them.
@@ -158,7 +185,7 @@ func (d *day) send(ctx context.Context, method, body string) (ok bool) {
 
 func (d *day) databaseContainer(t *testing.T) container {
 	for name, c := range d.containers(t) {
-		if strings.Contains(name, "db") && strings.Contains(d.mustDocker(t, "top", c.ID), "postgres") {
+		if strings.HasPrefix(name, "ms_db_") && strings.Contains(d.mustDocker(t, "top", c.ID), "postgres") {
 			return c
 		}
 	}
@@ -178,7 +205,8 @@ func (d *day) mustFail(t *testing.T, commit string, parts ...string) {
 	out = oneLine(out)
 	t.Log(out)
 	lacks := func(part string) bool { return !strings.Contains(out, part) }
-	if err == nil || slices.ContainsFunc(parts, lacks) || !lacks("has failed too") {
+	isRollbackUnproven := !lacks("It was rolled back") && lacks("and has converged")
+	if err == nil || slices.ContainsFunc(parts, lacks) || isRollbackUnproven {
 		t.Fatalf("want a failure with %q, got %v", parts, err)
 	}
 }

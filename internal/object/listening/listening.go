@@ -27,6 +27,14 @@ var Record = &record.Condition[[]netip.AddrPort]{Type: string(Type), Format: rec
 	Parse:  parse,
 }}
 
+// ReasonConnected means that a Pod listens on nothing, and has been seen with a connection to another address.
+const ReasonConnected = "Connected"
+
+// IsOnlyClient reports whether a Pod has connected to something, and listens on nothing.
+func IsOnlyClient(pod *corev1.Pod) bool {
+	return podstatus.PodCondition(pod, Type).Reason == ReasonConnected
+}
+
 // maxSockets keeps the message at about a kilobyte.
 const maxSockets = 64
 

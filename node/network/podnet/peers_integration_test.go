@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
-
 	"github.com/vishvananda/netns"
 )
 

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
 
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
@@ -95,6 +96,32 @@ func TestListeningInListsOnlyTCPListeners(t *testing.T) {
 	if err != nil || fmt.Sprint(got) != want {
 		t.Errorf("sockets = %v, %v, want %s", got, err, want)
 	}
+}
+
+func TestIsConnectedInIgnoresLoopbackAndRefusedAttempts(t *testing.T) {
+	ns := namespaceWithListeners(t)
+	expect := func(when string, want bool) {
+		if got, err := IsConnectedIn(ns); got != want || err != nil {
+			t.Errorf("%s: got %t, %v", when, got, err)
+		}
+	}
+	expect("with a connection on loopback", false)
+	testhost.InNetNS(t, netns.NsHandle(ns.Fd()), func() {
+		address, _ := netlink.ParseAddr("192.0.2.1/32")
+		if err := netlink.AddrAdd(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}, address); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := net.Dial("tcp", "192.0.2.1:79"); err == nil {
+			t.Fatal("nothing listens there")
+		}
+		expect("after a refused attempt", false)
+		conn, err := net.Dial("tcp", "192.0.2.1:80")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		expect("with a connection", true)
+	})
 }
 
 func BenchmarkListeningIn(b *testing.B) {

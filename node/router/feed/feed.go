@@ -14,12 +14,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/internal/object/responses"
-
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/node/network/relay"
 	"github.com/mainstay-cluster/mainstay/node/router"
 	"github.com/mainstay-cluster/mainstay/node/runtime"

@@ -40,6 +40,8 @@ type Behaviour struct {
 
 	// Listens returns its listening TCP sockets after it has run for some time. See Ports. With nil, they are unknown.
 	Listens func(uptime time.Duration) []netip.AddrPort
+	// Connects means that it keeps a TCP connection open.
+	Connects bool
 }
 
 // Call is a call of one of runtime.Runtime's methods, as Intercept and Calls see it.

@@ -35,3 +35,19 @@ func (f *Fake) Listening(s runtime.Sandbox) (sockets []netip.AddrPort, err error
 	}
 	return sockets, err
 }
+
+// IsConnected implements runtime.Runtime. Calls does not list it.
+func (f *Fake) IsConnected(s runtime.Sandbox) (bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	pod := f.pods[s.UID]
+	if pod == nil {
+		return false, runtime.ErrNotFound
+	}
+	for _, c := range pod.containers {
+		if c.State == runtime.Running && c.behaviour.Connects {
+			return true, nil
+		}
+	}
+	return false, nil
+}
