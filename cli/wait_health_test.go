@@ -79,16 +79,6 @@ func observed() *object.Revision {
 	return rev
 }
 
-func TestP15WaitStaysForTheObservationOnlyOnRequest(t *testing.T) {
-	c := startCluster(t, clusterAt(commit1, commit1[:12]), observed())
-	if got := c.run(t, "wait", "--commit", commit1); got.code != 0 || !strings.Contains(got.out, "converged") {
-		t.Errorf("without the flag: %+v", got)
-	}
-	if got := c.run(t, "wait", "--commit", commit1, "--observe", "--timeout", "1s"); got.code == 0 {
-		t.Errorf("with the flag: %+v", got)
-	}
-}
-
 func TestP15WaitDoesNotSayConvergedWhileWhatChangedIsDown(t *testing.T) {
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "db"}}
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways

@@ -348,3 +348,25 @@ func TestP15WaitOutsideCloneFailsWhileTheRepositoryIsUnreadable(t *testing.T) {
 		t.Errorf("wait: %+v", got)
 	}
 }
+
+func TestP15WaitStaysForTheObservationOnlyOnRequest(t *testing.T) {
+	c := startCluster(t, clusterAt(commit1, commit1[:12]), observed())
+	if got := c.run(t, "wait", "--commit", commit1); got.code != 0 || !strings.Contains(got.out, "converged") {
+		t.Errorf("without the flag: %+v", got)
+	}
+	out := &lineRecorder{ignore: notSynced}
+	out.each = func(n int) {
+		if n == 1 { // it is observed
+			statetest.Update(t, c.store, func(tx *state.Txn) {
+				r, _ := state.Get[*object.Revision](tx, state.Key{Name: commit1[:12]})
+				failed := r.DeepCopy()
+				failed.Status.Phase, failed.Status.ObservedUntil = object.RevisionFailed, nil
+				tx.SetStatus(failed)
+			})
+		}
+	}
+	args := []string{"wait", "--observe", "--commit", commit1, "--kubeconfig", c.kubeconfig}
+	if code := command.Execute(t.Context(), testRoot(out, out), args); code != 1 {
+		t.Errorf("with the flag: code %d, lines %q", code, out.text())
+	}
+}

@@ -47,14 +47,14 @@ func TestPlanListsNewlyBlockingBudgets(t *testing.T) {
 }
 
 func TestPlanNotesAConfigMapThatNoContainerStartsWith(t *testing.T) {
-	const pod = "{apiVersion: v1, kind: Pod, metadata: {name: web, namespace: default}, " +
-		"spec: {containers: [{name: web, image: web:1, envFrom: [{configMapRef: {name: settings}}]}]}}"
+	const reference = "envFrom: [{configMapRef: {name: settings}}], "
+	web := strings.Replace(deploy("web", "web:1", 1), "image:", reference+"image:", 1)
 	settings := func(value string) string {
 		return "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings, namespace: default}, " +
 			"data: {A: " + value + "}}"
 	}
-	s := clusterWith(t, nodes("n1"), pod, settings("old"))
-	notes := fmt.Sprint(runPlan(t, s, pod, settings("new")).Notes)
+	s := clusterWith(t, nodes("n1"), web, settings("old"))
+	notes := fmt.Sprint(runPlan(t, s, web, settings("new")).Notes)
 	if !strings.Contains(notes, "no container starts with the changed ConfigMap settings") {
 		t.Errorf("the notes are %s", notes)
 	}
