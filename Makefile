@@ -98,8 +98,10 @@ NOT_PURE := ./controllers/engine ./controllers/autoscaler ./controllers/certific
 STARTS_GOROUTINE := ^\s*go [a-z]|\.Go\(
 CONCURRENT = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE '$(STARTS_GOROUTINE)' . --include='*.go' \
 	--exclude-dir=test --exclude-dir=testdata --exclude-dir=hack))))
+# Most rows of the table of verdicts repeat the same interleavings, so only integration-server has all of them.
+REPEATED_VERDICTS := TestP15Verdicts/.*/^(good|wrong)
 race: test-prerequisites ## run the quick tests of concurrent packages with the race detector
-	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 15m ./server \
+	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 15m -skip '$(REPEATED_VERDICTS)' ./server \
 		$(filter-out $(PURE:/...=%) ./manifest/load ./manifest/addon/sealed,$(CONCURRENT)) \
 		$(filter $(NOT_PURE),$(CONCURRENT))
 
