@@ -86,7 +86,7 @@ func (ip imagePuller) handlePullError(
 	failure := pullFailure(reader, c, err)
 	switch ref, _ := imageToRun(pod, c); {
 	case ref != c.Image:
-		failure.Message += "; this is the image that ran before: if it is gone for good, `mainstay restart` takes " +
+		failure.Message += "; this is the image that ran before: if it has been deleted, `mainstay restart` takes " +
 			"the one that has the tag now"
 	case c.ImagePullPolicy == corev1.PullAlways && ip.hasImage(ctx, c.Image):
 		failure.Message += reader.Text(wording.ImageIsLocal) // for those who build images on the node itself

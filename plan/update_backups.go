@@ -15,7 +15,7 @@ import (
 )
 
 // RequestUpdateBackups asks for a backup of each claim whose workload gets another image, because that may change the
-// data for good. The workloads wait for it. The plan must already be applied in tx.
+// data irreversibly. The workloads wait for it. The plan must already be applied in tx.
 func (p *Plan) RequestUpdateBackups(tx *state.Txn, revision string, now time.Time) {
 	if tables.Backups(tx) == nil {
 		return

@@ -260,7 +260,7 @@ var withStore = []string{
 	"networks:\n  front:", "volumes: {data: {}}\nnetworks:\n  front:",
 }
 
-// unusualCommits look like mistakes, or coincide with trouble that they have not caused. Each must converge for good.
+// unusualCommits look like mistakes, or coincide with trouble that they have not caused. None of them may fail.
 var unusualCommits = []trial{
 	{name: "a new image", edits: []string{"busybox:1", "busybox:2"}},
 	{name: "only a comment", edits: []string{"kind: Secret", "kind: Secret # for api"}},

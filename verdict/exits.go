@@ -42,7 +42,7 @@ func (b *Baseline) RecoveredAt(f Fact) time.Time {
 	return e.RunningSince.Add(min(2*lastRun, maxRecovery) + uptime.Minimum)
 }
 
-// willNotRecover reports whether a container has stopped for good, or keeps crashing.
+// willNotRecover reports whether a container has stopped permanently, or keeps crashing.
 func (j *judge) willNotRecover(f Fact, isRecovering bool) bool {
 	e := f.Exit
 	switch {
