@@ -185,7 +185,12 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 		routing.Router{Name: "firewall", Apply: firewallProbe.Apply, Condition: firewallProbe.Condition},
 		routing.Router{Name: "addresses", Apply: balancers.Apply},
 		routing.Router{Name: "loopback", Apply: loopbackRouter.Apply},
-		routing.Router{Name: "http", Apply: httpRouter.Apply, Condition: httpRouter.Condition},
+		routing.Router{
+			Name:      "http",
+			Apply:     httpRouter.Apply,
+			Drifted:   httpRouter.Started(),
+			Condition: httpRouter.Condition,
+		},
 		routing.Router{Name: "IPv6 ports", Apply: ipv6Ports.Apply, Drifted: ipv6Ports.Changed()},
 	)
 	host.Tasks = append(host.Tasks, firewallProbe.Run, balancers.Run, loopbackRouter.Run, httpRouter.Run)

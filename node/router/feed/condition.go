@@ -20,11 +20,18 @@ func (f *Feed) Condition() corev1.NodeCondition {
 		for port, why := range f.statuses[len(f.statuses)-1].ClosedPorts {
 			unserved[hostport.TCP(port)] = why
 		}
-	} else if f.isOverdue {
+	} else if f.isOverdue || f.isStarting {
+		why := "the router is starting"
+		if f.isOverdue {
+			why = "the router is not responding"
+		}
 		for _, host := range f.desired.Hosts {
-			unserved[hostport.TCP(host.Port)] = "the router is not responding"
+			unserved[hostport.TCP(host.Port)] = why
 		}
 	}
 	c.Message = unserved.Encode()
 	return c
 }
+
+// Started is signalled when a router responds after there was none, which changes the Condition.
+func (f *Feed) Started() <-chan struct{} { return f.started }

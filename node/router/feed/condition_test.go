@@ -20,6 +20,13 @@ func TestP15ConditionListsPortsThatNoRouterServes(t *testing.T) {
 			t.Errorf("the message is %q, want %q", got, want)
 		}
 	}
+	_ = f.recordStatuses(nil, nil, f.needsRouter) // there is no router yet
+	expect(router.Status{}, errors.New("refused"), "80/TCP (the router is starting)")
+	expect(router.Status{}, nil, "")
+	if len(f.Started()) == 0 {
+		t.Error("the start of the router was not signalled")
+	}
+	expect(router.Status{}, errors.New("timeout"), "") // one slow response is no outage
 	expect(router.Status{ClosedPorts: map[int32]string{80: "taken"}}, nil, "80/TCP (taken)")
 	f.unreachableSince = time.Now().Add(-startTimeout)
 	expect(router.Status{}, errors.New("refused"), "80/TCP (the router is not responding)")

@@ -74,6 +74,7 @@ type Feed struct {
 
 	servicesChanged wakeup.Signal         // routers have got new endpoints
 	responses       chan responses.Report // see Responses
+	started         wakeup.Signal         // see Started
 
 	mu              sync.Mutex
 	desired         desiredState    // guarded by mu
@@ -83,6 +84,7 @@ type Feed struct {
 	needsFullUpdate bool            // routers have missed an update and need a full one; guarded by mu
 	unsentSecrets   []router.Secret // not sent to the routers yet; guarded by mu
 	statuses        []router.Status // from the routers' last responses; guarded by mu
+	isStarting      bool            // there was no router, and none has responded since; guarded by mu
 	isOverdue       bool            // no router has responded for longer than a start takes; guarded by mu
 
 	foundNoRouter bool // the last check neither found nor needed a router; used only by supervise
@@ -118,6 +120,7 @@ func New(cfg Config) *Feed {
 
 		servicesChanged: wakeup.New(),
 		responses:       make(chan responses.Report),
+		started:         wakeup.New(),
 	}
 }
 
@@ -293,7 +296,12 @@ func (f *Feed) recordStatuses(statuses []router.Status, errs []error, needed boo
 	}
 	f.mu.Lock()
 	f.statuses = alive
-	f.isOverdue = needed && len(alive) == 0 && f.hasWaitedForStart()
+	isMissing := needed && len(alive) == 0
+	if f.isStarting && !isMissing {
+		f.started.Send()
+	}
+	f.isStarting = isMissing && (f.isStarting || len(statuses) == 0)
+	f.isOverdue = isMissing && f.hasWaitedForStart()
 	needsRelay := f.needsRelay
 	f.mu.Unlock()
 	isRunning := len(alive) > 0 && (!needsRelay || alive[len(alive)-1].HasRelay)
