@@ -148,6 +148,34 @@ func TestP18RunningJobFinishesBeforeItsSuccessorStarts(t *testing.T) {
 	}
 }
 
+func TestP18RenamedJobWaitsForItsRunningPredecessor(t *testing.T) {
+	renamed := jobManifest("migrate-2", "migrate:2", "", "")
+	for name, end := range map[string]func(*repo){
+		"it finishes": func(r *repo) { r.exit("migrate:1", 0, "") },
+		"it hangs": func(r *repo) {
+			r.intent.Stops = []string{"default/migrate-1"}
+			r.commit(renamed)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRepo(t, object.ClusterSpec{})
+			r.commit(jobManifest("migrate-1", "migrate:1", "", ""))
+			r.mustHaveStarted("migrate:1")
+			r.advanceClock(time.Minute)
+			r.commit(renamed)
+			r.advanceClock(time.Hour)
+			r.mustHaveStarted()
+			r.running("migrate:1")
+			r.mustHavePhase(object.RevisionActive, "of a removed Job to finish", "`Stop-Job: default/migrate-1")
+			end(r)
+			r.mustHaveStarted("migrate:2")
+			if n := state.Len[*corev1.Pod](r.store.View()); n != 1 {
+				t.Errorf("%d Pods, want only that of the new Job", n)
+			}
+		})
+	}
+}
+
 func TestP16CommitEndsAReplacedRunThatHangs(t *testing.T) {
 	r := newRepo(t, object.ClusterSpec{})
 	r.commit(jobManifest("once", "once:1", "", ""))

@@ -94,12 +94,18 @@ func (p *Plan) findStoppedRuns(r state.Reader) {
 		key.Namespace, key.Name, _ = strings.Cut(name, "/")
 		source := tables.JobSource(r, key)
 		for i := range p.Changes {
-			if c := &p.Changes[i]; c.isNewRun && c.Key == key {
+			switch c := &p.Changes[i]; {
+			case c.Key != key:
+			case c.isNewRun:
 				source, c.awaitsRun = c.Source, false
+			case c.Action == Delete && c.Kind.Kind == "Job":
+				source = nil
 			}
 		}
 		for pod := range state.ListBy(r, tables.UnfinishedJobPods, name) {
-			if source != nil && pod.Labels[object.JobHashLabel] != source.Run() {
+			isRemoved := source == nil && tables.IsOfDeclaredJob(pod)
+			isReplaced := source != nil && pod.Labels[object.JobHashLabel] != source.Run()
+			if isRemoved || isReplaced {
 				p.stopped[name] = append(p.stopped[name], pod)
 			}
 		}

@@ -108,15 +108,24 @@ func (r *jobSync) heldReason() string {
 		if !podcontrol.MustFinish(r.tx, pod) {
 			return fmt.Sprintf("waits for %s of its previous run to stop", wording.Short(pod))
 		}
-		stop := trailer.For(tables.Cluster(r.tx)).Line(trailer.StopJob, state.KeyOf(r.job))
-		const format = "waits for %s of its previous run to finish: if that hangs, push a commit with the line `%s`"
-		return fmt.Sprintf(format, wording.Short(pod), stop)
+		return r.waitsToFinish(pod, "its previous run")
+	}
+	for pod := range state.ListBy(r.tx, tables.DeclaredJobPods, r.job.Namespace) {
+		if podcontrol.MayBeRenamed(r.tx, r.job, pod) && podcontrol.MustFinish(r.tx, pod) {
+			return r.waitsToFinish(pod, "a removed Job")
+		}
 	}
 	if nodes := podcontrol.UnreportedNodes(r.tx, r.job); len(nodes) > 0 {
 		r.requeueAt(r.now.Add(podcontrol.NodePollInterval))
 		return "waits for nodes that may have run it: start " + display.FirstFew(nodes) + "; " + volumes.LostNodeAdvice
 	}
 	return podcontrol.HeldReason(r.tx, r.job)
+}
+
+func (r *jobSync) waitsToFinish(pod *corev1.Pod, run string) string {
+	stop := trailer.For(tables.Cluster(r.tx)).Line(trailer.StopJob, podcontrol.JobKeyOf(pod))
+	const format = "waits for %s of %s to finish: if that hangs, push a commit with the line `%s`"
+	return fmt.Sprintf(format, wording.Short(pod), run, stop)
 }
 
 // requestLogTail makes a new Pod of a declared Job report the tail of its log on failure. It also records the versions

@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/jobbackoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // burst is how many Pods one transaction creates or deletes, as in Kubernetes.
@@ -38,6 +39,7 @@ func Controller() engine.Controller {
 		Triggers: []engine.Trigger{
 			engine.EachIgnoreStatus(engine.Self[*batchv1.Job]),
 			engine.Each(jobForPod),
+			engine.EachMany(jobsAwaitingRemovedRun),
 		},
 		Reconcile: reconcile,
 	})
@@ -50,6 +52,13 @@ func jobForPod(pod *corev1.Pod) (state.Key, bool) {
 	}
 	name := pod.Annotations[object.JobAnnotation]
 	return state.Key{Namespace: pod.Namespace, Name: name}, name != ""
+}
+
+// jobsAwaitingRemovedRun adds the Jobs that may wait for the Pod of a removed Job.
+func jobsAwaitingRemovedRun(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
+	if podcontrol.IsRemovedRun(r, pod) {
+		engine.AddKeys(state.ListBy(r, tables.HeldWorkloads[*batchv1.Job](), ""), add)
+	}
 }
 
 // jobSync is one reconciliation of a Job.

@@ -5,6 +5,7 @@ import (
 
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
@@ -15,8 +16,7 @@ import (
 // JobOf returns the Job that adopts a Pod without a controller. Jobs also adopt finished Pods, because these prove that
 // work is done. They never adopt Pods that were created from a different spec.
 func JobOf(r state.Reader, pod *corev1.Pod) (*batchv1.Job, bool) {
-	key := state.Key{Namespace: pod.Namespace, Name: pod.Annotations[object.JobAnnotation]}
-	job, ok := state.Get[*batchv1.Job](r, key)
+	job, ok := state.Get[*batchv1.Job](r, JobKeyOf(pod))
 	return job, ok && pod.DeletionTimestamp == nil &&
 		Selects(object.KindOf(job).Workload.Selector(job), pod.Labels) &&
 		pod.Labels[object.JobHashLabel] == object.JobHash(job)
@@ -46,16 +46,41 @@ func MustFinish(r state.Reader, pod *corev1.Pod) bool {
 			return false
 		}
 	}
-	job := state.Key{Namespace: pod.Namespace, Name: pod.Annotations[object.JobAnnotation]}
-	return tables.JobSource(r, job) != nil || IsRolledBackRun(r, pod)
+	return tables.JobSource(r, JobKeyOf(pod)) != nil || IsRolledBackRun(r, pod) || hasRenamedJob(r, pod)
+}
+
+// JobKeyOf returns the key of the Job that created a Pod.
+func JobKeyOf(pod *corev1.Pod) state.Key {
+	return state.Key{Namespace: pod.Namespace, Name: pod.Annotations[object.JobAnnotation]}
+}
+
+// IsRemovedRun reports whether Git declared a Pod's Job, and no longer does.
+func IsRemovedRun(r state.Reader, pod *corev1.Pod) bool {
+	return tables.IsOfDeclaredJob(pod) && tables.JobSource(r, JobKeyOf(pod)) == nil
+}
+
+// MayBeRenamed reports whether a Job that has yet to start may be the removed Job of a Pod under a new name. Many teams
+// put the version in the name of a migration.
+func MayBeRenamed(r state.Reader, job *batchv1.Job, pod *corev1.Pod) bool {
+	willStart := job.Status.StartTime == nil && !ptr.Deref(job.Spec.Suspend, false)
+	isNewer := job.CreationTimestamp.After(pod.CreationTimestamp.Time)
+	return willStart && isNewer && IsRemovedRun(r, pod) && tables.JobSource(r, state.KeyOf(job)) != nil
+}
+
+func hasRenamedJob(r state.Reader, pod *corev1.Pod) bool {
+	for job := range state.List[*batchv1.Job](r, pod.Namespace) {
+		if MayBeRenamed(r, job, pod) {
+			return true
+		}
+	}
+	return false
 }
 
 // IsRolledBackRun reports whether a Pod without a Job belongs to a commit that has been rolled back. The next commit
 // will probably declare the same Job, which then adopts the Pod.
 func IsRolledBackRun(r state.Reader, pod *corev1.Pod) bool {
-	_, wasDeclared := pod.Annotations[tables.SecretsAnnotation]
 	cluster := tables.Cluster(r)
-	if !wasDeclared || cluster == nil {
+	if !tables.IsOfDeclaredJob(pod) || cluster == nil {
 		return false
 	}
 	active, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})

@@ -22,6 +22,13 @@ var (
 		}
 		return nil
 	})
+	// DeclaredJobPods finds the unfinished Pods of the Jobs that are or were declared, by their namespace.
+	DeclaredJobPods = state.NewIndex("declared-job", func(pod *corev1.Pod) []string {
+		if IsOfDeclaredJob(pod) && !podstatus.PodFinished(pod) {
+			return []string{pod.Namespace}
+		}
+		return nil
+	})
 	// ResultsByJob finds JobResults by the namespace/name of their Job.
 	ResultsByJob = state.NewIndex("job", func(r *object.JobResult) []string {
 		return []string{r.Namespace + "/" + r.Spec.Job}
@@ -34,6 +41,12 @@ var (
 		return r.Spec.Nodes
 	})
 )
+
+// IsOfDeclaredJob reports whether a Pod was created by a Job that Git declared at that time.
+func IsOfDeclaredJob(pod *corev1.Pod) bool {
+	_, hasSecretVersions := pod.Annotations[SecretsAnnotation]
+	return hasSecretVersions && object.IsJobPod(pod)
+}
 
 // JobSource returns the Source of a Job, or nil if the repository does not declare the Job.
 func JobSource(r state.Reader, job state.Key) *object.Source {
