@@ -27,7 +27,7 @@ const (
 	// closingsResetAfter. Otherwise short-lived listeners would cause a status write at each read.
 	maxClosings        = 5
 	closingsResetAfter = 10 * time.Minute
-	// While a Pod listens on nothing, it is checked for connections during its first minutes. The delay doubles up to
+	// Until a Pod serves, it is checked for outgoing connections during its first minutes. The delay doubles up to
 	// maxConnectionDelay, which is less than the time for which the kernel remembers a closed connection.
 	minConnectionDelay = 4 * time.Second
 	maxConnectionDelay = 45 * time.Second
@@ -47,7 +47,7 @@ type socketWatcher struct {
 	closings    int
 	lastClosing time.Time
 
-	hasConnected    bool // while it listened on nothing
+	hasConnected    bool // before it served
 	connectionCheck time.Time
 }
 
@@ -85,7 +85,7 @@ func (sw *socketWatcher) addToStatus(s *corev1.PodStatus, pod *corev1.Pod, o *ob
 	if before.Status == c.Status && before.Message == c.Message {
 		c.LastTransitionTime = before.LastTransitionTime
 	}
-	if sw.hasConnected && len(sw.sockets) == 0 {
+	if sw.hasConnected && !sw.serves() && c.Reason == "" {
 		c.Reason = listening.ReasonConnected
 	}
 	s.Conditions = append(s.Conditions, c)
@@ -115,18 +115,27 @@ func (sw *socketWatcher) read(now time.Time) (changed bool) {
 	return sw.findConnection(now) || changed
 }
 
-// findConnection reports whether a Pod that listens on nothing has now been seen with a connection for the first time.
+// serves reports whether the Pod is ready, and listens.
+func (sw *socketWatcher) serves() bool {
+	return len(sw.sockets) > 0 && sw.stage.ready == corev1.ConditionTrue
+}
+
+// findConnection reports whether a Pod that does not serve has now been seen with a connection for the first time.
 // That tells a program that migrates its database from one that waits for it.
 func (sw *socketWatcher) findConnection(now time.Time) bool {
 	age := now.Sub(sw.stageSince)
 	isDue := age >= minConnectionDelay && age < maxConnectionAge && !now.Before(sw.connectionCheck)
-	if !isDue || sw.hasConnected || !sw.known || len(sw.sockets) > 0 {
+	if !isDue || sw.hasConnected || !sw.known || sw.serves() {
 		return false
 	}
 	sw.connectionCheck = now.Add(min(age, maxConnectionDelay))
-	connected, err := sw.rt.IsConnected(sw.stage.sandbox)
-	sw.hasConnected = connected && err == nil
+	connections, err := sw.rt.Connections(sw.stage.sandbox)
+	sw.hasConnected = err == nil && slices.ContainsFunc(connections, sw.isOutgoing)
 	return sw.hasConnected
+}
+
+func (sw *socketWatcher) isOutgoing(c runtime.Connection) bool {
+	return !slices.ContainsFunc(sw.sockets, func(socket netip.AddrPort) bool { return socket.Port() == c.Port })
 }
 
 // nextSocketRead returns when to read the sockets of a Pod of the given age again.

@@ -269,6 +269,8 @@ func (c *siteCluster) withQuirk(cfg runtime.ContainerConfig, socket string) runt
 		delay = slowStart
 	case quirk == "migrates", quirk == "waits-in-vain":
 		delay, b.Connects = time.Hour, quirk == "migrates"
+	case quirk == "listens-and-migrates":
+		b.Connects = true
 	case quirk == "recovers-slowly":
 		delay = 30 * time.Second
 	case quirk == "drains":
@@ -301,6 +303,8 @@ func (c *siteCluster) probe(container runtime.Container, _ []string) (exitCode i
 		"starts-slowly":   slowStart,
 		"recovers-slowly": 30 * time.Second,
 		"never-healthy":   time.Hour,
+
+		"listens-and-migrates": time.Hour,
 	}[variable(container.Env, "QUIRK")]
 	if time.Since(container.Started) < delay {
 		return 1, nil, nil

@@ -164,6 +164,11 @@ var badCommits = []trial{{
 	edits: composeQuirk("api", "migrates"),
 	want:  []string{"not rolled back: service shop/api is still starting"},
 }, {
+	name:  "it listens first, and migrates a database over the network",
+	form:  mistakes.Compose,
+	edits: slices.Concat(composeQuirk("api", "listens-and-migrates"), inService("api", quickCheck)),
+	want:  []string{"not rolled back: service shop/api is still starting"},
+}, {
 	name:  "it waits for a database that it cannot reach",
 	form:  mistakes.Compose,
 	edits: composeQuirk("api", "waits-in-vain"),

@@ -143,7 +143,7 @@ type Reversal struct {
 	CanWrite       bool // to a volume or host path
 	HasNewImage    bool
 	IsStarting     bool // a Pod is alive, has never crashed, and has not been healthy yet
-	IsOnlyClient   bool // such a Pod has connected to something, and listens on nothing
+	HasConnected   bool // such a Pod has connected to something, which may be a database
 	Works          bool
 	Serves         bool // it listens on a port, or did before the commit
 	StopsFirst     bool // its last Pod may stop before another one is available

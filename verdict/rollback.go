@@ -67,7 +67,7 @@ func (j *judge) harm() *Objection {
 		case r.UpgradedVolume != "":
 			const format = "the old image of %s would start on %s, which a newer image may have changed"
 			return harmful(newerData, format, r.Name, r.UpgradedVolume)
-		case r.IsStarting && (r.CanWrite || r.IsOnlyClient):
+		case r.IsStarting && (r.CanWrite || r.HasConnected):
 			return harmful(migrating, "%s is still starting, and may be migrating its data", r.Name)
 		case mustGoOn && r.StopsFirst && r.WasDown:
 			return harmful(working, "%s works, and its old version did not", r.Name)

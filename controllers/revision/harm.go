@@ -58,7 +58,7 @@ func (c *collector) Reversals() (found []verdict.Reversal) {
 			CanWrite:       len(v.volumes(v.current, anyContainer)) > 0,
 			HasNewImage:    slices.ContainsFunc(slices.Collect(podspec.Containers(&v.current.Spec)), v.hasNewImage),
 			IsStarting:     len(starting) > 0,
-			IsOnlyClient:   slices.ContainsFunc(starting, listening.IsOnlyClient),
+			HasConnected:   slices.ContainsFunc(starting, listening.HasConnected),
 			Works:          len(v.pods) > 0 && c.health.Works(v.live) && !c.isBetweenCrashes(v.live),
 			Serves:         len(before.Opened) > 0 || slices.ContainsFunc(v.pods, mayListen),
 			StopsFirst:     stopsFirst(v.live),

@@ -336,14 +336,14 @@ func (sm *sandboxManager) Listening(s runtime.Sandbox) ([]netip.AddrPort, error)
 	return sockets.ListeningIn(ns)
 }
 
-// IsConnected implements runtime.Runtime.
-func (sm *sandboxManager) IsConnected(s runtime.Sandbox) (bool, error) {
+// Connections implements runtime.Runtime.
+func (sm *sandboxManager) Connections(s runtime.Sandbox) ([]runtime.Connection, error) {
 	ns, err := sm.reopenNetNS(s)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	defer ns.Close()
-	return sockets.IsConnectedIn(ns)
+	return sockets.ConnectionsIn(ns)
 }
 
 func (sm *sandboxManager) reopenNetNS(s runtime.Sandbox) (*os.File, error) {

@@ -59,9 +59,8 @@ type Runtime interface {
 	// Listening returns the listening TCP sockets in a running sandbox's own network namespace, in no order. It never
 	// waits for the engine. After errors.ErrUnsupported, it is pointless to ask again while the same containers run.
 	Listening(s Sandbox) ([]netip.AddrPort, error)
-	// IsConnected reports whether such a namespace has a TCP connection to another one, or has just closed one. It
-	// costs more than Listening.
-	IsConnected(s Sandbox) (bool, error)
+	// Connections returns the TCP connections of such a namespace to others. It costs more than Listening.
+	Connections(s Sandbox) ([]Connection, error)
 
 	// EnsureImage pulls the image if the pull policy requires it, and returns its ID. The error is ErrImageNeverPull if
 	// the policy is Never and the image is absent, and an *ImageError if a pull has failed. secrets may be nil.
@@ -336,4 +335,11 @@ type Event struct {
 	UID    types.UID // UID of the Pod; "" if any Pod may have changed
 	Exited string    // ID of a container whose process has exited; "" for other changes
 	Images bool      // images were added, removed or renamed; such an event is not about a Pod
+}
+
+// Connection is a TCP connection of a Pod.
+type Connection struct {
+	Port     uint16 // the Pod's own
+	Peer     netip.Addr
+	IsClosed bool // the kernel remembers it for a minute
 }

@@ -27,11 +27,11 @@ var Record = &record.Condition[[]netip.AddrPort]{Type: string(Type), Format: rec
 	Parse:  parse,
 }}
 
-// ReasonConnected means that a Pod listens on nothing, and has been seen with a connection to another address.
+// ReasonConnected means that a Pod has been seen with an outgoing connection, and is not ready or listens on nothing.
 const ReasonConnected = "Connected"
 
-// IsOnlyClient reports whether a Pod has connected to something, and listens on nothing.
-func IsOnlyClient(pod *corev1.Pod) bool {
+// HasConnected reports whether a Pod that does not serve yet has connected to something.
+func HasConnected(pod *corev1.Pod) bool {
 	return podstatus.PodCondition(pod, Type).Reason == ReasonConnected
 }
 

@@ -6,10 +6,11 @@ import (
 	"io"
 	"net/netip"
 	"os"
-	"slices"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // From linux/inet_diag.h.
@@ -18,6 +19,7 @@ const (
 	requestSize   = 60 // of inet_diag_req
 	statesOffset  = 52
 	responseSize  = 72 // of inet_diag_msg, which attributes follow
+	stateOffset   = 1
 	portOffset    = 4
 	addressOffset = 8
 	peerOffset    = 24
@@ -42,22 +44,31 @@ func ListeningIn(ns *os.File) (all []netip.AddrPort, err error) {
 	return all, nil
 }
 
-// IsConnectedIn reports whether a network namespace has a TCP connection to another address than loopback, or has
-// closed one within the last minute. It walks the connection hash table of the whole host, so call it rarely.
-func IsConnectedIn(ns *os.File) (bool, error) {
+// ConnectionsIn returns the TCP connections of a network namespace, except those on loopback. It walks the connection
+// hash table of the whole host, so call it rarely.
+func ConnectionsIn(ns *os.File) (all []runtime.Connection, err error) {
 	responses, err := dump(ns, 1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_TIME_WAIT)
-	return slices.ContainsFunc(responses, hasRemotePeer), err
+	for _, response := range responses {
+		if len(response.Data) < responseSize {
+			return nil, fmt.Errorf("decode a connection: %w", io.ErrUnexpectedEOF)
+		}
+		if c := parseConnection(response.Data); !c.Peer.IsLoopback() {
+			all = append(all, c)
+		}
+	}
+	return all, err
 }
 
-func hasRemotePeer(response netlink.Message) bool {
-	data := response.Data
-	switch {
-	case len(data) < responseSize:
-		return false
-	case data[0] == unix.AF_INET:
-		return !netip.AddrFrom4([4]byte(data[peerOffset:])).IsLoopback()
+func parseConnection(data []byte) runtime.Connection {
+	c := runtime.Connection{
+		Port:     binary.BigEndian.Uint16(data[portOffset:]),
+		Peer:     netip.AddrFrom16([16]byte(data[peerOffset:])).Unmap(),
+		IsClosed: data[stateOffset] == unix.BPF_TCP_TIME_WAIT,
 	}
-	return !netip.AddrFrom16([16]byte(data[peerOffset:])).IsLoopback()
+	if data[0] == unix.AF_INET {
+		c.Peer = netip.AddrFrom4([4]byte(data[peerOffset:]))
+	}
+	return c
 }
 
 // dump returns an inet_diag_msg for each TCP socket whose state is in a bit mask.

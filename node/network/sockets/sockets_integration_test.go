@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 
@@ -98,11 +99,13 @@ func TestListeningInListsOnlyTCPListeners(t *testing.T) {
 	}
 }
 
-func TestIsConnectedInIgnoresLoopbackAndRefusedAttempts(t *testing.T) {
+func TestConnectionsInIgnoresLoopbackAndRefusedAttempts(t *testing.T) {
 	ns := namespaceWithListeners(t)
 	expect := func(when string, want bool) {
-		if got, err := IsConnectedIn(ns); got != want || err != nil {
-			t.Errorf("%s: got %t, %v", when, got, err)
+		got, err := ConnectionsIn(ns)
+		accepted := runtime.Connection{Port: 80, Peer: netip.MustParseAddr("192.0.2.1")}
+		if (len(got) > 0) != want || slices.Contains(got, accepted) != want || err != nil {
+			t.Errorf("%s: got %v, %v", when, got, err)
 		}
 	}
 	expect("with a connection on loopback", false)

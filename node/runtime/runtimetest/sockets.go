@@ -36,18 +36,18 @@ func (f *Fake) Listening(s runtime.Sandbox) (sockets []netip.AddrPort, err error
 	return sockets, err
 }
 
-// IsConnected implements runtime.Runtime. Calls does not list it.
-func (f *Fake) IsConnected(s runtime.Sandbox) (bool, error) {
+// Connections implements runtime.Runtime. Calls does not list it.
+func (f *Fake) Connections(s runtime.Sandbox) (all []runtime.Connection, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	pod := f.pods[s.UID]
 	if pod == nil {
-		return false, runtime.ErrNotFound
+		return nil, runtime.ErrNotFound
 	}
 	for _, c := range pod.containers {
 		if c.State == runtime.Running && c.behaviour.Connects {
-			return true, nil
+			all = append(all, runtime.Connection{Port: 40000, Peer: netip.MustParseAddr("192.0.2.1")})
 		}
 	}
-	return false, nil
+	return all, nil
 }
