@@ -77,6 +77,9 @@ const (
 	SuccessorExpiryAnnotation = "mainstay.dev/successor-expiry"
 )
 
+// ReplacedSinceAnnotation marks a Pod that a drain evicts once its successor is available. It holds a time in RFC 3339.
+const ReplacedSinceAnnotation = "mainstay.dev/replaced-since"
+
 // ExpectedPodsRecord on a Node lists the successors of evicted Pods that have yet to be scheduled, and whose images
 // the node has. Package podcontrol defines the format.
 var ExpectedPodsRecord = &record.Annotation[[]ExpectedPod]{Key: "mainstay.dev/expected-pods"}

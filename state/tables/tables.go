@@ -2,6 +2,7 @@
 package tables
 
 import (
+	"slices"
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -49,6 +50,14 @@ var (
 	})
 	// PodsByAwaitedOwner finds terminating Pods by each entry of their object.StopsAfterAnnotation.
 	PodsByAwaitedOwner = state.NewIndex("stops-after", object.StopsAfter)
+	// ReplacedPods finds the active Pods with an object.ReplacedSinceAnnotation by the uid of their controller;
+	// "" finds all of them.
+	ReplacedPods = state.NewIndex("replaced", func(p *corev1.Pod) []string {
+		if p.Annotations[object.ReplacedSinceAnnotation] == "" || p.DeletionTimestamp != nil {
+			return nil
+		}
+		return slices.Compact(append([]string{""}, controllerUID(p)...))
+	})
 	// PodsBySuccessorNode finds Pods by their object.SuccessorNodeAnnotation.
 	PodsBySuccessorNode = state.NewIndex("successor-node", func(p *corev1.Pod) []string {
 		if node := p.Annotations[object.SuccessorNodeAnnotation]; node != "" {
@@ -222,6 +231,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	}
 	state.AddIndex(s, PodsByNode)
 	state.AddIndex(s, PodsByOwner)
+	state.AddIndex(s, ReplacedPods)
 	state.AddIndex(s, OrphanPods)
 	state.AddIndex(s, PodsByFile)
 	state.AddIndex(s, ReplicaSetsByOwner)
@@ -251,6 +261,7 @@ func SchemaOf(kinds []object.Kind, level int) *state.Schema {
 	state.AddIndex(s, GRPCRoutesByGateway)
 	state.AddIndex(s, EventsByObject)
 	state.AddIndex(s, UnfinishedJobPods)
+	state.AddIndex(s, DeclaredJobPods)
 	state.AddIndex(s, ResultsByJob)
 	state.AddIndex(s, ResultsByNode)
 	state.AddIndex(s, OrderedSources)
