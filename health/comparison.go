@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -184,6 +185,13 @@ func WorkingSince(pod *corev1.Pod) time.Time {
 	return latest(podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time, opened)
 }
 
+// StartDuration returns how long a ready Pod took to start working. It is not known for one that has become ready
+// again, or opened a port, long after its start.
+func StartDuration(pod *corev1.Pod) (took time.Duration, known bool) {
+	took = WorkingSince(pod).Sub(lastStart(pod))
+	return took, len(pod.Status.ContainerStatuses) > 0 && took >= 0 && took <= creationGrace
+}
+
 // Trace is where the problem of an object begins.
 type Trace struct {
 	IsFailing bool // the object is Degraded or Down
@@ -245,7 +253,7 @@ func (c *Comparison) MayBeStarting(pod *corev1.Pod) bool {
 	}
 	sockets, _, known := listening.Of(pod)
 	expected, _ := c.snapshot.expectedOf(pod)
-	return lacksProbe(pod) && known && len(sockets) == 0 && len(expected.Opened) > 0
+	return podspec.LacksProbe(pod) && known && len(sockets) == 0 && len(expected.Opened) > 0
 }
 
 // Explanation says why a subject does not work.

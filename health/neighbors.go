@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
@@ -112,7 +113,7 @@ func (c *Comparison) openingUntil(workload Ref) (until time.Time) {
 func firstPortDeadline(pods []*corev1.Pod, grace time.Duration) (until time.Time) {
 	for _, pod := range pods {
 		sockets, _, known := listening.Of(pod)
-		if known && !slices.ContainsFunc(sockets, isReachable) && lacksProbe(pod) {
+		if known && !slices.ContainsFunc(sockets, listening.IsReachable) && podspec.LacksProbe(pod) {
 			until = latest(until, lastStart(pod).Add(grace))
 		}
 	}

@@ -184,7 +184,7 @@ func splitByPort(pods []*corev1.Pod, port *corev1.ServicePort) (accepting, refus
 	for _, pod := range pods {
 		target, exists := podspec.TargetPort(pod, port)
 		sockets, _, known := listening.Of(pod)
-		accepts := func(s netip.AddrPort) bool { return int32(s.Port()) == target && isReachable(s) }
+		accepts := func(s netip.AddrPort) bool { return int32(s.Port()) == target && listening.IsReachable(s) }
 		switch {
 		case !exists:
 		case dockeropts.IsCompleted(pod):
@@ -196,11 +196,6 @@ func splitByPort(pods []*corev1.Pod, port *corev1.ServicePort) (accepting, refus
 		}
 	}
 	return accepting, refusing
-}
-
-// isReachable reports whether other Pods can connect to a socket.
-func isReachable(socket netip.AddrPort) bool {
-	return socket.Addr().Is4() && !socket.Addr().IsLoopback()
 }
 
 // judgePort checks one port of a Service.
@@ -250,7 +245,7 @@ func listenDeadline(in *inputs, pod *corev1.Pod) time.Time {
 	switch {
 	case dockeropts.IsCompleted(pod):
 		return time.Time{}
-	case !lacksProbe(pod):
+	case !podspec.LacksProbe(pod):
 		return podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Add(listenGrace)
 	case len(opened) == 0 || len(opened) < len(expected.Opened):
 		return slowest
@@ -272,13 +267,6 @@ func openedPorts(pod *corev1.Pod) (ports []int32) {
 	return ports
 }
 
-// lacksProbe reports whether a Pod has a container that is ready as soon as it starts.
-func lacksProbe(pod *corev1.Pod) bool {
-	return slices.ContainsFunc(pod.Spec.Containers, func(c corev1.Container) bool {
-		return c.ReadinessProbe == nil && c.StartupProbe == nil
-	})
-}
-
 // predatesCommit reports whether a Pod already ran when the active revision was activated.
 func predatesCommit(in *inputs, pod *corev1.Pod) bool {
 	rev := activeRevision(in.view)
@@ -291,7 +279,7 @@ func socketsText(pod *corev1.Pod) string {
 	var texts []string
 	for _, socket := range sockets {
 		text := strconv.Itoa(int(socket.Port()))
-		if !isReachable(socket) {
+		if !listening.IsReachable(socket) {
 			text = socket.String()
 		}
 		texts = append(texts, text)

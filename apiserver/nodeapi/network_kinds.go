@@ -182,8 +182,14 @@ func addSlice(_ state.Reader, s *discoveryv1.EndpointSlice, resp *nodeproto.Netw
 	if owner := metav1.GetControllerOfNoCopy(s); owner == nil || owner.Kind != "Service" {
 		labels[nodeproto.DeclaredSliceLabel] = "true"
 	}
+	meta := minimalMeta(&s.ObjectMeta, labels)
+	for _, key := range []string{traffic.DownAnnotation, traffic.StartingAnnotation, traffic.PausedAnnotation} {
+		if value := s.Annotations[key]; value != "" {
+			metav1.SetMetaDataAnnotation(&meta, key, value)
+		}
+	}
 	resp.EndpointSlices = append(resp.EndpointSlices, discoveryv1.EndpointSlice{
-		ObjectMeta:  minimalMeta(&s.ObjectMeta, labels),
+		ObjectMeta:  meta,
 		AddressType: s.AddressType,
 		Ports:       s.Ports,
 		Endpoints:   s.Endpoints,

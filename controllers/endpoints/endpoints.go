@@ -28,6 +28,7 @@ func Controller() engine.Controller {
 			engine.EachMany(servicesForPod),
 			engine.EachMany(servicesForNode),
 			engine.EachMany(servicesToRelabel),
+			engine.EachMany(servicesForRevision),
 		},
 		Reconcile: reconcile,
 	}
@@ -74,9 +75,11 @@ func reconcile(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error)
 		}
 		return 0, nil
 	}
-	groups := groupByPorts(svc, podsOf(tx, svc))
+	pods := podsOf(tx, svc)
+	groups := groupByPorts(svc, pods)
 	addHints(tx, svc, groups)
-	syncSlices(tx, svc, existing, groups)
+	w := sliceWriter{tx: tx, svc: svc, outlook: outlookOf(tx, svc, pods)}
+	w.syncSlices(existing, groups)
 	return 0, nil
 }
 

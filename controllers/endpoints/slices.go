@@ -20,11 +20,18 @@ const maxEndpointsPerSlice = 100
 // maxPrefix leaves room for a dash and five random characters in a slice's name.
 const maxPrefix = 57
 
-// syncSlices makes the slices of svc hold the endpoints of the groups. An endpoint stays in its slice, so that a change
+// sliceWriter writes the slices of one Service.
+type sliceWriter struct {
+	tx      *state.Txn
+	svc     *corev1.Service
+	outlook outlook
+}
+
+// syncSlices makes the slices hold the endpoints of the groups. An endpoint stays in its slice, so that a change
 // of one Pod rewrites only one slice.
-func syncSlices(tx *state.Txn, svc *corev1.Service, existing []*discoveryv1.EndpointSlice, groups []portGroup) {
+func (w sliceWriter) syncSlices(existing []*discoveryv1.EndpointSlice, groups []portGroup) {
 	if len(groups) == 0 {
-		syncPlaceholderSlice(tx, svc, existing)
+		w.syncPlaceholderSlice(existing)
 		return
 	}
 	unused := slices.Clone(existing)
@@ -37,39 +44,39 @@ func syncSlices(tx *state.Txn, svc *corev1.Service, existing []*discoveryv1.Endp
 			matching = append(matching, s)
 			return true
 		})
-		unused = append(unused, writeGroup(tx, svc, matching, g)...)
+		unused = append(unused, w.writeGroup(matching, g)...)
 	}
 	for _, s := range unused {
-		tx.Delete(s)
+		w.tx.Delete(s)
 	}
 }
 
 // syncPlaceholderSlice maintains one empty slice for a Service without endpoints, as Kubernetes does. It tells clients
 // that the Service was reconciled and really has no endpoints.
-func syncPlaceholderSlice(tx *state.Txn, svc *corev1.Service, existing []*discoveryv1.EndpointSlice) {
+func (w sliceWriter) syncPlaceholderSlice(existing []*discoveryv1.EndpointSlice) {
 	if len(existing) == 0 {
-		tx.Create(newSlice(tx, svc, nil, nil))
+		w.tx.Create(w.newSlice(nil, nil))
 		return
 	}
-	updateSlice(tx, svc, existing[0], nil)
+	w.updateSlice(existing[0], nil)
 	for _, s := range existing[1:] {
-		tx.Delete(s)
+		w.tx.Delete(s)
 	}
 }
 
 // writeGroup writes the endpoints of one group to its existing slices, and creates new slices when those are full. It
 // returns the slices that are now empty.
-func writeGroup(
-	tx *state.Txn, svc *corev1.Service, existing []*discoveryv1.EndpointSlice, g portGroup,
+func (w sliceWriter) writeGroup(
+	existing []*discoveryv1.EndpointSlice, g portGroup,
 ) (empty []*discoveryv1.EndpointSlice) {
 	for i, endpoints := range distribute(existing, g.endpoints) {
 		switch {
 		case i >= len(existing):
-			tx.Create(newSlice(tx, svc, g.ports, endpoints))
+			w.tx.Create(w.newSlice(g.ports, endpoints))
 		case len(endpoints) == 0:
 			empty = append(empty, existing[i])
 		default:
-			updateSlice(tx, svc, existing[i], endpoints)
+			w.updateSlice(existing[i], endpoints)
 		}
 	}
 	return empty
@@ -113,15 +120,17 @@ func uidOf(e discoveryv1.Endpoint) types.UID {
 	return e.TargetRef.UID
 }
 
-// newSlice returns a new EndpointSlice owned by svc.
-func newSlice(
-	r state.Reader, svc *corev1.Service, ports []discoveryv1.EndpointPort, endpoints []discoveryv1.Endpoint,
+// newSlice returns a new EndpointSlice owned by the Service.
+func (w sliceWriter) newSlice(
+	ports []discoveryv1.EndpointPort, endpoints []discoveryv1.Endpoint,
 ) *discoveryv1.EndpointSlice {
+	svc := w.svc
 	return &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{
 			Namespace:       svc.Namespace,
 			GenerateName:    svc.Name[:min(len(svc.Name), maxPrefix)] + "-",
-			Labels:          labelsOf(r, svc),
+			Labels:          labelsOf(w.tx, svc),
+			Annotations:     w.outlook.annotations(endpoints),
 			OwnerReferences: ownerReferences(svc),
 		},
 		AddressType: discoveryv1.AddressTypeIPv4,
@@ -131,12 +140,13 @@ func newSlice(
 }
 
 // updateSlice gives a slice new endpoints.
-func updateSlice(tx *state.Txn, svc *corev1.Service, s *discoveryv1.EndpointSlice, endpoints []discoveryv1.Endpoint) {
+func (w sliceWriter) updateSlice(s *discoveryv1.EndpointSlice, endpoints []discoveryv1.Endpoint) {
 	changed := *s // A shallow copy is enough, and a slice is large.
-	changed.Labels = labelsOf(tx, svc)
-	changed.OwnerReferences = ownerReferences(svc)
+	changed.Labels = labelsOf(w.tx, w.svc)
+	changed.Annotations = w.outlook.annotations(endpoints)
+	changed.OwnerReferences = ownerReferences(w.svc)
 	changed.Endpoints = endpoints
-	tx.Update(&changed)
+	w.tx.Update(&changed)
 }
 
 func ownerReferences(owner object.Object) []metav1.OwnerReference {

@@ -66,6 +66,22 @@ func Of(pod *corev1.Pod) (sockets []netip.AddrPort, since time.Time, known bool)
 	return sockets, c.LastTransitionTime.Time, true
 }
 
+// ReachablePorts returns the ports at which other Pods can connect to a Pod. See Of for known.
+func ReachablePorts(pod *corev1.Pod) (ports []int32, known bool) {
+	sockets, _, known := Of(pod)
+	for _, socket := range sockets {
+		if port := int32(socket.Port()); IsReachable(socket) && !slices.Contains(ports, port) {
+			ports = append(ports, port)
+		}
+	}
+	return ports, known
+}
+
+// IsReachable reports whether other Pods can connect to a socket.
+func IsReachable(socket netip.AddrPort) bool {
+	return socket.Addr().Is4() && !socket.Addr().IsLoopback()
+}
+
 func format(sockets []netip.AddrPort) string {
 	var words []string
 	for _, socket := range sockets {

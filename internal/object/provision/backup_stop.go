@@ -10,6 +10,7 @@ import (
 const FeatureBackupStop = "BackupStop"
 
 // StoppedForCopy is the reason of a container's termination for a backup or a move, and of its wait afterwards.
+// It is also why the Pod is not Ready while it must stay stopped.
 const StoppedForCopy = "StoppedForCopy"
 
 // UsesClaim reports whether a Pod has a claim among its volumes.

@@ -1,0 +1,164 @@
+package endpoints
+
+import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// outlook is what nodes need to know about a Service in order to hide the replacement of its Pods.
+type outlook struct {
+	isDown   bool
+	starting map[string]bool // by address
+	paused   map[string]bool // by address
+}
+
+func outlookOf(r state.Reader, svc *corev1.Service, pods []*corev1.Pod) outlook {
+	if dockeropts.HasServiceNames(svc) {
+		return outlook{starting: startingAddresses(pods)}
+	}
+	return outlook{isDown: isDown(r, svc, pods), paused: pausedAddresses(pods)}
+}
+
+// annotations returns those of a slice with some of the Service's endpoints, or nil.
+func (o outlook) annotations(endpoints []discoveryv1.Endpoint) map[string]string {
+	switch {
+	case o.isDown:
+		return map[string]string{traffic.DownAnnotation: "true"}
+	case len(o.paused) > 0:
+		return listAddresses(traffic.PausedAnnotation, endpoints, o.paused)
+	}
+	return listAddresses(traffic.StartingAnnotation, endpoints, o.starting)
+}
+
+// listAddresses returns an annotation that lists the endpoints in a set, or nil if there are none.
+func listAddresses(key string, endpoints []discoveryv1.Endpoint, set map[string]bool) map[string]string {
+	var listed []string
+	for _, e := range endpoints {
+		if set[e.Addresses[0]] {
+			listed = append(listed, e.Addresses[0])
+		}
+	}
+	if len(listed) == 0 {
+		return nil
+	}
+	return map[string]string{key: strings.Join(listed, " ")}
+}
+
+func pausedAddresses(pods []*corev1.Pod) map[string]bool {
+	paused := map[string]bool{}
+	for _, pod := range pods {
+		if podstatus.PodCondition(pod, corev1.PodReady).Reason == provision.StoppedForCopy {
+			paused[pod.Status.PodIP] = true
+		}
+	}
+	return paused
+}
+
+// startingAddresses returns the Pods that are not ready, or that listen on nothing although another one does. A single
+// Pod never counts, since its clients have no other.
+func startingAddresses(pods []*corev1.Pod) map[string]bool {
+	if len(pods) < 2 {
+		return nil
+	}
+	listens := func(pod *corev1.Pod) bool {
+		ports, _ := listening.ReachablePorts(pod)
+		return len(ports) > 0
+	}
+	isServer := slices.ContainsFunc(pods, listens)
+	starting := map[string]bool{}
+	for _, pod := range pods {
+		if pod.DeletionTimestamp == nil && (!isReady(pod) || isServer && !listens(pod)) {
+			starting[pod.Status.PodIP] = true
+		}
+	}
+	return starting
+}
+
+// isDown reports whether no Pod serves, and waiting would not help: the last one is stopping and gets no successor, or
+// the successor belongs to a commit that has failed.
+func isDown(r state.Reader, svc *corev1.Service, pods []*corev1.Pod) bool {
+	if len(pods) == 0 || slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return serves(svc, pod) }) {
+		return false
+	}
+	if i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.DeletionTimestamp != nil }); i >= 0 {
+		return !isRecreated(r, pods[i]) && !selectsWorkload(r, svc)
+	}
+	failed := failedRevision(r)
+	isNewer := func(pod *corev1.Pod) bool { return pod.CreationTimestamp.After(failed.Status.EndedAt.Time) }
+	return failed != nil && !slices.ContainsFunc(pods, isNewer)
+}
+
+// serves reports whether a Pod is ready, and may listen on one of the Service's ports.
+func serves(svc *corev1.Service, pod *corev1.Pod) bool {
+	if !isReady(pod) {
+		return false
+	}
+	open, known := listening.ReachablePorts(pod)
+	isOpen := func(p corev1.ServicePort) bool {
+		target, _ := podspec.TargetPort(pod, &p)
+		return p.Protocol != corev1.ProtocolTCP || slices.Contains(open, target)
+	}
+	return !known || len(svc.Spec.Ports) == 0 || slices.ContainsFunc(svc.Spec.Ports, isOpen)
+}
+
+// isRecreated reports whether a Pod is declared, or belongs to a workload that wants Pods.
+func isRecreated(r state.Reader, pod *corev1.Pod) bool {
+	_, workload := tables.Owners(r, pod)
+	return workload != nil && wantsPods(workload) || tables.IsDeclared(r, pod)
+}
+
+// selectsWorkload reports whether a Service selects the template of a workload that wants Pods.
+func selectsWorkload(r state.Reader, svc *corev1.Service) bool {
+	for _, kind := range object.Workloads() {
+		for workload := range state.ListKind(r, kind, svc.Namespace) {
+			next := corev1.Pod{ObjectMeta: kind.Workload.Template(workload).ObjectMeta}
+			if len(workload.GetOwnerReferences()) == 0 && selects(svc, &next) && wantsPods(workload) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func wantsPods(workload object.Object) bool {
+	rollout := object.KindOf(workload).Workload.Rollout(workload)
+	return object.SubjectOf(workload).IsLongRunning() && rollout.Desired > 0
+}
+
+// failedRevision returns the active revision if it has failed, or else nil.
+func failedRevision(r state.Reader) *object.Revision {
+	cluster := tables.Cluster(r)
+	if cluster == nil {
+		return nil
+	}
+	rev, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
+	if !ok || rev.Status.Phase != object.RevisionFailed || rev.Status.EndedAt == nil {
+		return nil
+	}
+	return rev
+}
+
+// servicesForRevision adds the Services that a commit has affected, once it has failed.
+func servicesForRevision(_ state.Reader, rev *object.Revision, add func(state.Key)) {
+	if rev.Status.Phase != object.RevisionFailed {
+		return
+	}
+	for _, e := range rev.Baseline().Expected {
+		if e.Kind == "Service" {
+			add(state.Key{Namespace: e.Namespace, Name: e.Name})
+		}
+	}
+}
