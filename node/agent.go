@@ -96,6 +96,8 @@ type Config struct {
 	// are known and at each change. A Secret that does not exist has nil data. Nodes without a router get no Secrets.
 	// The function must not block.
 	Secrets func(changed map[ingress.Secret]map[string][]byte)
+	// BootTime is when the host has booted. If it is zero, the node does not report that.
+	BootTime time.Time
 	// ShutDownRouter, if not nil, returns once load balancers no longer send clients to the node's router.
 	ShutDownRouter func(context.Context)
 	// Traffic, if not nil, returns the requests that the node's router has finished since the previous call.

@@ -93,19 +93,13 @@ func (w *podWorker) runPreStopHook(ctx context.Context, pod *corev1.Pod, k conta
 	}
 }
 
-// drainConnections waits until Services send new connections to other Pods, before this Pod stops listening. It takes
-// at most half of the grace period; the rest is for the Pod itself.
-func (w *podWorker) drainConnections(ctx context.Context, grace time.Duration) {
+// drainConnections waits until Services send new connections to other Pods, and until this Pod has responded to the
+// requests of routers. It takes at most half of the grace period; the rest is for the Pod itself.
+func (w *podWorker) drainConnections(ctx context.Context, sandbox runtime.Sandbox, grace time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, min(grace/2, maxDrain))
 	defer cancel()
 	w.routes.Drain(ctx, w.ref.UID)
-}
-
-// killPod drains connections and stops all containers, within one grace period.
-func (w *podWorker) killPod(ctx context.Context, pod *corev1.Pod, toKill []containerToKill, grace time.Duration) error {
-	deadline := time.Now().Add(grace)
-	w.drainConnections(ctx, grace)
-	return w.killContainers(ctx, pod, toKill, deadline)
+	w.routes.AwaitRequests(ctx, sandbox, w.rt.Connections)
 }
 
 // killContainers stops app containers together, then sidecars one by one in reverse order.

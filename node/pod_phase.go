@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/session"
@@ -142,6 +143,9 @@ func setConditions(s *corev1.PodStatus, d desiredState, o *observedState) {
 	ready := containersReadyCondition(s, d)
 	podReady := ready
 	podReady.Type = corev1.PodReady
+	if o.CopyStop && podReady.Status == corev1.ConditionFalse {
+		podReady.Reason = provision.StoppedForCopy
+	}
 	if ready.Status == corev1.ConditionTrue && isUnproven(d.Pod, o) {
 		ready.Reason = uptime.ReasonJustStarted
 	}

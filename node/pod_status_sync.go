@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
@@ -60,7 +61,12 @@ func localEndpoint(s *corev1.PodStatus) routing.LocalPod {
 	if podstatus.IsTerminalPhase(s.Phase) {
 		return routing.LocalPod{}
 	}
-	return routing.LocalPod{Ready: readyStatus(s) == corev1.ConditionTrue, Address: s.PodIP}
+	ready := findCondition(s, corev1.PodReady)
+	return routing.LocalPod{
+		Ready:    ready.Status == corev1.ConditionTrue,
+		IsPaused: ready.Reason == provision.StoppedForCopy,
+		Address:  s.PodIP,
+	}
 }
 
 // releasingHostPorts reports whether the Pod has terminated and is about to free its host ports. Servers reassign the

@@ -108,7 +108,7 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 		}
 		return w.thenRelist(func(ctx context.Context) error { return w.killContainer(ctx, pod, v, a.Grace) })
 	case killPod:
-		toKill := w.containersToKill()
+		toKill, sandbox := w.containersToKill(), w.observed.Sandbox
 		forCopy := w.observed.CopyStop && !w.desired.terminating()
 		if forCopy {
 			w.recordCopyStop(toKill)
@@ -118,7 +118,9 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 			if isOwnDecision {
 				w.withdrawEndpoints(ctx)
 			}
-			return w.killPod(ctx, pod, toKill, a.Grace)
+			deadline := time.Now().Add(a.Grace)
+			w.drainConnections(ctx, sandbox, a.Grace)
+			return w.killContainers(ctx, pod, toKill, deadline)
 		})
 	case unpauseContainer:
 		return w.thenRelist(func(ctx context.Context) error { return w.rt.UnpauseContainer(ctx, a.ID) })

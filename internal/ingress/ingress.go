@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // AnyHost is the name of the fallback Host, which serves the names that no other Host on its port matches.
@@ -153,6 +154,22 @@ func BroaderHosts(name string) iter.Seq[string] {
 		}
 		if name != AnyHost {
 			yield(AnyHost)
+		}
+	}
+}
+
+// MaxHold is how long a router holds a request while a Pod is being replaced.
+const MaxHold = 30 * time.Second
+
+// Backends yields the backends of all rules, without mirrors and authentication services.
+func (h *Host) Backends() iter.Seq[*Backend] {
+	return func(yield func(*Backend) bool) {
+		for i := range h.Rules {
+			for j := range h.Rules[i].Backends {
+				if !yield(&h.Rules[i].Backends[j]) {
+					return
+				}
+			}
 		}
 	}
 }

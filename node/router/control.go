@@ -55,6 +55,7 @@ func (r *Router) serveControl(ctx context.Context) error {
 	mux.HandleFunc("GET /responses", func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, r.Responses(time.Now()))
 	})
+	mux.HandleFunc("POST /await-requests/{address}", r.handleAwaitRequests)
 	mux.Handle("GET /metrics", r.metrics.handler())
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: clientHeaderTimeout}
 	defer server.Close()

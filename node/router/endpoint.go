@@ -35,6 +35,7 @@ type endpoint struct {
 	address     netip.AddrPort
 	host        string       // address as text
 	inFlight    atomic.Int64 // requests in flight
+	streams     atomic.Int64 // those of them that have become streams; see countStream
 	removed     atomic.Bool  // gets no new requests
 	failedUntil atomic.Int64 // Unix nanoseconds; until then, other endpoints are tried first
 	transports  [numProtocols]atomic.Pointer[http.Transport]
@@ -106,7 +107,7 @@ func (e *endpoint) newTransport(protocol upstreamProtocol) *http.Transport {
 // acquire counts one more request in flight, until release. It returns false if the endpoint was removed.
 func (e *endpoint) acquire() bool {
 	e.inFlight.Add(1)
-	if e.removed.Load() { // check after counting: drainEndpoints sets removed first, then reads inFlight
+	if e.removed.Load() { // check after counting: an update sets removed first, then reads inFlight
 		e.release()
 		return false
 	}
@@ -123,12 +124,9 @@ func (e *endpoint) recentlyFailed() bool {
 	return until != 0 && time.Now().UnixNano() < until
 }
 
-// drainEndpoints returns once the endpoints get no more requests, so that they may be stopped. Requests in flight still
-// complete. Idle connections are closed, since a request on one could race with the endpoint's shutdown.
+// drainEndpoints returns once removed endpoints get no more requests. Requests in flight still complete. Idle
+// connections are closed, since a request on one could race with the endpoint's shutdown.
 func drainEndpoints(endpoints []*endpoint, timeout time.Duration) {
-	for _, e := range endpoints {
-		e.removed.Store(true)
-	}
 	deadline := time.Now().Add(timeout)
 	for _, e := range endpoints {
 		for e.inFlight.Load() > 0 && time.Now().Before(deadline) {

@@ -48,7 +48,8 @@ type exchange struct {
 	responseEdits []func(h http.Header, status int)
 	compress      *ingress.Compress
 
-	isForBackend bool // the request was neither rejected nor redirected
+	isForBackend   bool // the request was neither rejected nor redirected
+	mayHaveArrived bool // an endpoint has accepted a connection for it
 
 	code      int   // status of the response
 	bytesSent int64 // size of the response body so far
@@ -179,6 +180,9 @@ func (x *exchange) handleProxyError(_ http.ResponseWriter, _ *http.Request, err 
 		x.respond(http.StatusRequestEntityTooLarge)
 	case errors.Is(err, errClientBodyTimeout), x.clientTimedOut():
 		x.respond(http.StatusRequestTimeout)
+	case errors.Is(err, errHeldTooLong), errors.Is(err, errTooManyHeld):
+		x.Header().Set("Retry-After", retryAfterSeconds)
+		x.respond(http.StatusServiceUnavailable)
 	case errors.Is(err, errNoEndpoint):
 		x.respond(http.StatusServiceUnavailable)
 	case x.in.Context().Err() != nil:

@@ -14,6 +14,7 @@ type metrics struct {
 	registry *prometheus.Registry
 	requests *prometheus.CounterVec   // by host and code
 	seconds  *prometheus.HistogramVec // by host
+	held     prometheus.Gauge
 }
 
 func newMetrics() *metrics {
@@ -28,8 +29,12 @@ func newMetrics() *metrics {
 			Help:    "Request duration, from receiving the headers to the end of the response.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 4, 8),
 		}, []string{"host"}),
+		held: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "mainstay_http_held_requests",
+			Help: "Requests that are waiting for the successor of a Pod.",
+		}),
 	}
-	m.registry.MustRegister(m.requests, m.seconds)
+	m.registry.MustRegister(m.requests, m.seconds, m.held)
 	return m
 }
 

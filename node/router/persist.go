@@ -5,7 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"net"
+	"net/netip"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
@@ -13,7 +16,7 @@ import (
 )
 
 const (
-	// stateFile stores the routing configuration, so that it survives a reboot. It never contains Secrets.
+	// stateFile stores the routing configuration, so that it survives a crash. It never contains Secrets.
 	stateFile = "hosts.json"
 	// saveInterval is the minimum interval between two writes of stateFile.
 	saveInterval = 5 * time.Second
@@ -54,6 +57,8 @@ func (r *Router) save() error {
 }
 
 // restore serves the state that an earlier run has saved. Hosts with TLS have no certificate until the agent sends one.
+// After a boot it serves nothing: until the agent has set up the network, no Pod can be reached, and packets to their
+// addresses would take the default route.
 func (r *Router) restore() {
 	var state savedState
 	err := atomicfile.ReadJSON(filepath.Join(r.Dir, stateFile), &state)
@@ -65,5 +70,18 @@ func (r *Router) restore() {
 		return
 	}
 	r.listeners.reserveForeignPorts(state.ForeignPorts)
+	if state.Settings != nil && state.Settings.Gateway.IsValid() && !hostHasAddress(state.Settings.Gateway) {
+		r.Log.Info("the Pod network is not set up yet; waiting for the agent")
+		return
+	}
 	r.Apply(&state.Update)
+}
+
+// hostHasAddress reports whether one of the host's interfaces has an address. It is true if that is unknown.
+func hostHasAddress(wanted netip.Addr) bool {
+	addresses, err := net.InterfaceAddrs()
+	return err != nil || slices.ContainsFunc(addresses, func(address net.Addr) bool {
+		prefix, _ := netip.ParsePrefix(address.String()) // a zero prefix has no address
+		return prefix.Addr() == wanted
+	})
 }

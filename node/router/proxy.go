@@ -16,8 +16,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 )
 
-// maxAttempts is how many endpoints are tried for one request.
-const maxAttempts = 3
+const (
+	// maxAttempts is how many endpoints are tried for one request.
+	maxAttempts = 3
+	// maxRefusals is how many more are tried if they refuse the connection, which takes no time. During a rollout,
+	// several new Pods may not be listening yet.
+	maxRefusals = 10
+)
 
 var errNoEndpoint = errors.New("the Service has no endpoints")
 
@@ -56,6 +61,7 @@ func (x *exchange) forward() {
 
 func (x *exchange) modifyResponse(response *http.Response) error {
 	x.keepStreamingBody()
+	x.countStream(response)
 	x.applyResponseFilters(response.Header)
 	modifyHeaders(response.Header, &x.backend.Filters.Response)
 	if response.Header["Content-Type"] == nil {
@@ -104,34 +110,45 @@ func (x *exchange) rewriteRequest(r *httputil.ProxyRequest, path string) {
 	x.mirrorRequest(out)
 }
 
-// RoundTrip sends the request to an endpoint of the backend. It retries with other endpoints as long as that is safe.
-func (x *exchange) RoundTrip(out *http.Request) (response *http.Response, err error) {
-	body := out.Body
+// RoundTrip sends the request to an endpoint of the backend. If none accepts it during a replacement, it waits.
+func (x *exchange) RoundTrip(out *http.Request) (*http.Response, error) {
+	if out.Body != nil {
+		out.Body = io.NopCloser(out.Body) // a failed attempt would close it
+	}
+	var held heldRequest
+	defer x.release(&held)
+	for {
+		response, err := x.tryEndpoints(out)
+		if err == nil || x.mayHaveArrived {
+			return response, err
+		}
+		if err := x.hold(out.Context(), &held, err); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// tryEndpoints sends the request to one endpoint after another, as long as that is safe.
+func (x *exchange) tryEndpoints(out *http.Request) (response *http.Response, err error) {
 	var tried []*endpoint
-	for err == nil || x.canRetry(out, err) && len(tried) < maxAttempts {
+	refusals := 0
+	for err == nil || x.canRetry(out, err) && len(tried) < maxAttempts+min(refusals, maxRefusals) {
 		port := x.backend.service.port(x.backend.Port, x.backend.PortName)
 		if port == nil {
 			return nil, errNoEndpoint
 		}
-		e := pickEndpoint(port.endpoints, tried)
+		e := pickEndpoint(port.candidates(), tried)
 		if e == nil {
 			break
 		}
 		if !e.acquire() {
 			continue // the endpoint was removed after it was picked
 		}
-		if x.endpoint != nil {
-			x.endpoint.release()
-		}
-		x.endpoint = e
-		if len(tried) > 0 {
-			out = copyForRetry(out)
-		}
-		if body != nil {
-			out.Body = io.NopCloser(body) // a failed attempt would close it
-		}
-		if response, err = x.send(out, port.Protocol); err == nil {
+		if response, err = x.sendTo(e, port, out); err == nil {
 			return response, nil
+		}
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			refusals++
 		}
 		tried = append(tried, e)
 	}
@@ -139,6 +156,21 @@ func (x *exchange) RoundTrip(out *http.Request) (response *http.Response, err er
 		err = errNoEndpoint
 	}
 	return nil, err
+}
+
+// sendTo sends the request to an endpoint of a port. The caller has acquired the endpoint.
+func (x *exchange) sendTo(e *endpoint, port *servicePort, out *http.Request) (*http.Response, error) {
+	if x.endpoint != nil {
+		x.endpoint.release()
+		out = copyForRetry(out)
+	}
+	x.endpoint = e
+	response, err := x.send(out, port.Protocol)
+	x.mayHaveArrived = x.mayHaveArrived || !isDialError(err)
+	if err == nil && len(port.lastResorts) == 0 {
+		port.replacement.end()
+	}
+	return response, err
 }
 
 // copyForRetry returns a copy of a request that was sent before, because the previous attempt may still be reading the

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/node/network/relay"
@@ -62,17 +63,20 @@ type Router struct {
 	rateLimiter        *rateLimiter
 	authTransports     *authTransports
 	defaultCertificate func() (*tls.Certificate, error)
-	dirty              wakeup.Signal // there are changes to save
+	dirty              wakeup.Signal       // there are changes to save
+	heldBytes          *semaphore.Weighted // see maxHeldBytes
 
 	// Tests override these; see the constants.
 	drainTimeout    time.Duration
 	handoverTimeout time.Duration
+	maxHold         time.Duration
 
 	mu       sync.Mutex
 	config   *State                   // guarded by mu
 	version  uint64                   // guarded by mu
 	vhosts   map[string]*virtualHost  // by ingress.Host.Key; guarded by mu
 	services map[ServiceName]*service // guarded by mu; none is ever removed, since routes point to them
+	removed  []*endpoint              // those that may still have requests; guarded by mu
 	// Parsed Secrets, keyed by the reference to them; guarded by mu.
 	certificates map[ingress.Secret]*certificate
 	users        map[ingress.BasicAuth]*basicAuthUsers
@@ -99,6 +103,8 @@ func New(cfg Config) *Router {
 		authTransports:     newAuthTransports(),
 		defaultCertificate: newDefaultCertificate(),
 		dirty:              wakeup.New(),
+		heldBytes:          semaphore.NewWeighted(maxHeldBytes),
+		maxHold:            ingress.MaxHold,
 		drainTimeout:       drainTimeout,
 		handoverTimeout:    handoverTimeout,
 		config:             NewState(),
@@ -140,10 +146,14 @@ func (r *Router) run(ctx context.Context) error {
 // Apply changes what is served. When it returns, removed endpoints get no more requests.
 func (r *Router) Apply(u *Update) Status {
 	r.mu.Lock()
-	toDrain := r.setServices(u)
+	toDrain, deleted := r.setServices(u)
 	r.invalidateSecrets(u)
 	stale := r.config.merge(u)
 	r.rebuild(stale)
+	for _, name := range deleted { // last, because the old routes may lead to them
+		toDrain = append(toDrain, r.service(name).set(nil)...)
+	}
+	r.rememberRemoved(toDrain)
 	wanted := r.wantedPorts()
 	if u.RelayPorts != nil {
 		r.relay.SetPorts(u.RelayPorts)
@@ -156,20 +166,20 @@ func (r *Router) Apply(u *Update) Status {
 	return r.Status()
 }
 
-// setServices updates the endpoints, and returns the removed endpoints. The caller holds mu.
-func (r *Router) setServices(u *Update) (toDrain []*endpoint) {
-	removed := u.RemovedServices
+// setServices updates the endpoints of the Services that exist. It returns the endpoints that it has removed, and the
+// Services that no longer exist. The caller holds mu.
+func (r *Router) setServices(u *Update) (toDrain []*endpoint, deleted []ServiceName) {
+	deleted = slices.Clone(u.RemovedServices)
 	if u.Full {
-		removed = slices.Collect(maps.Keys(r.config.Services))
+		deleted = slices.Collect(maps.Keys(r.config.Services))
 	}
+	successors := r.successors(u)
 	for _, svc := range u.Services {
-		toDrain = append(toDrain, r.service(svc.ServiceName).set(append([]Port{}, svc.Ports...))...)
-		removed = slices.DeleteFunc(removed, func(name ServiceName) bool { return name == svc.ServiceName })
+		svc.isSuccessor = successors[svc.ServiceName]
+		toDrain = append(toDrain, r.service(svc.ServiceName).set(&svc)...)
+		deleted = slices.DeleteFunc(deleted, func(name ServiceName) bool { return name == svc.ServiceName })
 	}
-	for _, name := range removed {
-		toDrain = append(toDrain, r.service(name).set(nil)...)
-	}
-	return toDrain
+	return toDrain, deleted
 }
 
 // service returns the entry that routes point to for a Service, even if the Service does not exist. The caller holds

@@ -16,6 +16,7 @@ type service struct {
 
 	// The remaining fields are guarded by the Router's mu.
 	endpoints    []*endpoint    // of all ports, oldest first
+	terminating  []*endpoint    // the last resorts of all ports
 	references   []*responseLog // what new endpoints are compared with
 	countedSince time.Time
 	busyUntil    time.Time
@@ -23,45 +24,111 @@ type service struct {
 
 type servicePort struct {
 	Port
-	endpoints []*endpoint // in the order of Port.Endpoints
+	endpoints   []*endpoint  // those of Port.Endpoints that are not terminating
+	lastResorts []*endpoint  // the others
+	replacement *replacement // the last one; may be nil
 }
 
-// set replaces the ports; nil means that the Service was deleted. Endpoints that stay keep their connections. It
-// returns the endpoints that were removed.
-func (s *service) set(ports []Port) (removed []*endpoint) {
+// candidates returns the endpoints that may get a request now. A request that a program accepts just before it closes
+// its port is lost, so one that is stopping gets none.
+func (p *servicePort) candidates() []*endpoint {
+	if len(p.lastResorts) == 0 {
+		return p.endpoints
+	}
+	if now := time.Now(); p.replacement.isUnderWay(now) && now.Sub(p.replacement.began) < maxStop {
+		return p.endpoints
+	}
+	return p.lastResorts
+}
+
+// set replaces the ports; svc is nil if the Service was deleted. Endpoints that stay keep their connections. It returns
+// the endpoints that it has removed.
+func (s *service) set(svc *Service) (removed []*endpoint) {
 	now := time.Now()
 	s.updateReferences(now)
-	known := map[netip.AddrPort]*endpoint{}
-	for _, e := range s.endpoints {
-		known[e.address] = e
-	}
-	updated := make([]servicePort, 0, len(ports))
-	used := map[netip.AddrPort]bool{}
-	for _, port := range ports {
-		next := servicePort{Port: port}
-		for _, address := range port.Endpoints {
-			if known[address] == nil {
-				e := newEndpoint(address)
-				e.addedAt, e.predecessors = now, s.references
-				known[address] = e
-				s.endpoints = append(s.endpoints, e)
-			}
-			used[address] = true
-			next.endpoints = append(next.endpoints, known[address])
-		}
-		updated = append(updated, next)
-	}
-	s.ports.Store(&updated)
-	if ports == nil {
+	active, terminating := newEndpointSet(s.endpoints), newEndpointSet(s.terminating)
+	if svc == nil {
 		s.ports.Store(nil)
+	} else {
+		s.ports.Store(s.nextPorts(svc, active, terminating, now))
 	}
-	for address, e := range known {
-		if !used[address] {
+	s.endpoints = append(s.endpoints, active.added...)
+	s.terminating = append(s.terminating, terminating.added...)
+	removed = append(active.markRemoved(), terminating.markRemoved()...)
+	isRemoved := func(e *endpoint) bool { return e.removed.Load() }
+	s.endpoints = slices.DeleteFunc(s.endpoints, isRemoved)
+	s.terminating = slices.DeleteFunc(s.terminating, isRemoved)
+	return removed
+}
+
+// nextPorts returns the ports of a Service, with endpoints from two sets.
+func (s *service) nextPorts(svc *Service, active, terminating *endpointSet, now time.Time) *[]servicePort {
+	ports := make([]servicePort, 0, len(svc.Ports))
+	for _, port := range svc.Ports {
+		next := servicePort{Port: port}
+		switch {
+		case svc.IsDown:
+		case svc.isSuccessor:
+			next.replacement = newReplacement(now)
+		default:
+			next.replacement = nextReplacement(s.port(port.Number, port.Name), port, now)
+		}
+		for _, address := range port.Endpoints {
+			if slices.Contains(port.Terminating, address) {
+				next.lastResorts = append(next.lastResorts, terminating.use(address))
+			} else {
+				next.endpoints = append(next.endpoints, active.use(address))
+			}
+		}
+		ports = append(ports, next)
+	}
+	for _, e := range active.added {
+		e.addedAt, e.predecessors = now, s.references
+	}
+	return &ports
+}
+
+// endpointSet tracks which endpoints an update keeps and adds.
+type endpointSet struct {
+	known map[netip.AddrPort]*endpoint
+	used  map[netip.AddrPort]bool
+	added []*endpoint
+}
+
+func newEndpointSet(existing []*endpoint) *endpointSet {
+	set := &endpointSet{known: map[netip.AddrPort]*endpoint{}, used: map[netip.AddrPort]bool{}}
+	for _, e := range existing {
+		set.known[e.address] = e
+	}
+	return set
+}
+
+// use returns the endpoint with an address, and creates it if necessary.
+func (s *endpointSet) use(address netip.AddrPort) *endpoint {
+	if s.known[address] == nil {
+		s.known[address] = newEndpoint(address)
+		s.added = append(s.added, s.known[address])
+	}
+	s.used[address] = true
+	return s.known[address]
+}
+
+// markRemoved marks the endpoints that were not used, and returns them.
+func (s *endpointSet) markRemoved() (removed []*endpoint) {
+	for address, e := range s.known {
+		if !s.used[address] {
+			e.removed.Store(true)
 			removed = append(removed, e)
 		}
 	}
-	s.endpoints = slices.DeleteFunc(s.endpoints, func(e *endpoint) bool { return !used[e.address] })
 	return removed
+}
+
+// mayServe reports whether the Service has an endpoint, or will soon. The caller holds the Router's mu.
+func (s *service) mayServe() bool {
+	isReplaced := func(p servicePort) bool { return p.replacement.isUnderWay(time.Now()) }
+	ports := s.ports.Load()
+	return len(s.endpoints) > 0 || ports != nil && slices.ContainsFunc(*ports, isReplaced)
 }
 
 // updateReferences chooses the logs of the oldest endpoints that have any. The last choice outlives a time without

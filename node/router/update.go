@@ -37,6 +37,10 @@ type ServiceName struct {
 type Service struct {
 	ServiceName
 	Ports []Port `json:"ports,omitempty"`
+	// IsDown means that no endpoint is about to start, so no request waits for one.
+	IsDown bool `json:"down,omitempty"`
+
+	isSuccessor bool // see Router.successors
 }
 
 // Port is a port of a Service.
@@ -46,6 +50,8 @@ type Port struct {
 	Protocol string `json:"protocol,omitempty"` // the port's appProtocol
 	// Endpoints are the addresses for new requests. Terminating endpoints are included only if there are no others.
 	Endpoints []netip.AddrPort `json:"endpoints,omitempty"`
+	// Terminating lists all terminating endpoints. A new one begins a replacement, during which requests are held.
+	Terminating []netip.AddrPort `json:"terminating,omitempty"`
 }
 
 // Secret is the content of a Secret that a Host refers to. Data is nil if the Secret does not exist.
@@ -64,6 +70,8 @@ type Settings struct {
 	TrustedProxies []netip.Prefix `json:"trustedProxies,omitempty"`
 	// NodeDraining makes the health checks of load balancers fail. Requests are still served.
 	NodeDraining bool `json:"nodeDraining,omitempty"`
+	// Gateway is the node's address in the Pod network. The host has it only once an agent has set that network up.
+	Gateway netip.Addr `json:"gateway,omitzero"`
 	// RelayOnly means that the node serves no HTTP: the router runs only for its relay.
 	RelayOnly bool `json:"relayOnly,omitempty"`
 }

@@ -24,32 +24,36 @@ const propagationDelay = time.Second
 // Drain waits until no Service sends new connections to a Pod of this node, or until ctx is done. It returns
 // immediately if no Service routes to the Pod.
 func (f *Follower) Drain(ctx context.Context, uid types.UID) {
-	f.waitForDrain(ctx, func() (routed, hadTraffic bool) {
+	f.waitForDrain(ctx, func() (routed, needsDelay bool) {
 		routed, terminating := f.routesTo(uid)
-		return routed, routed || terminating // terminating: other nodes may not have stopped yet
+		hadTraffic := routed || terminating // terminating: other nodes may not have stopped yet
+		if isReady, isRedirected := f.redirectsFrom(uid); isRedirected {
+			return routed || isReady, true // nothing tells when the last of these clients has got its response
+		}
+		return routed, hadTraffic && f.hasOtherNodes()
 	})
 }
 
 // Withdraw is like Drain for a Pod that this node has itself marked not ready. Other nodes learn of the change from the
 // servers, so Withdraw waits until the servers report it.
 func (f *Follower) Withdraw(ctx context.Context, uid types.UID) {
-	f.waitForDrain(ctx, func() (routed, hadTraffic bool) { return isServing(f.received, uid), true })
+	f.waitForDrain(ctx, func() (routed, needsDelay bool) { return isServing(f.received, uid), f.hasOtherNodes() })
 }
 
-// waitForDrain waits until check reports that a Pod is not routed to. If the Pod had traffic at any check, the other
+// waitForDrain waits until check reports that a Pod is not routed to. If any check has asked for a delay, the other
 // senders then get time to follow.
-func (f *Follower) waitForDrain(ctx context.Context, check func() (routed, hadTraffic bool)) {
+func (f *Follower) waitForDrain(ctx context.Context, check func() (routed, needsDelay bool)) {
 	if !wakeup.IsClosed(f.known) {
 		return
 	}
 	start := time.Now()
-	anyTraffic := false
+	isDelayed := false
 	drained := f.await(ctx, func() bool {
-		routed, hadTraffic := check()
-		anyTraffic = anyTraffic || hadTraffic
+		routed, needsDelay := check()
+		isDelayed = isDelayed || needsDelay
 		return !routed
 	})
-	if drained && anyTraffic && f.hasOtherSenders() {
+	if drained && isDelayed {
 		backoff.Sleep(ctx, max(propagationDelay, time.Since(start)))
 	}
 }
@@ -92,11 +96,33 @@ func (f *Follower) releaseWaiters() {
 	})
 }
 
-// hasOtherSenders reports whether requests may still be on their way: from other nodes, or from an HTTP router.
-func (f *Follower) hasOtherSenders() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return len(f.received.Peers) > 1 || len(f.received.Hosts) > 0
+// hasOtherNodes reports whether the cluster has several nodes. The caller holds mu.
+func (f *Follower) hasOtherNodes() bool { return len(f.received.Peers) > 1 }
+
+// redirectsFrom reports whether a Pod belongs to a Compose service with another Pod, to which its clients are
+// redirected. isReady is true until that has begun.
+func (f *Follower) redirectsFrom(uid types.UID) (isReady, isRedirected bool) {
+	for service := range f.members {
+		var own *discoveryv1.EndpointConditions
+		hasOther := false
+		for _, s := range f.view.Slices[service] {
+			for i, e := range s.Endpoints {
+				if e.TargetRef != nil && e.TargetRef.UID == uid {
+					own = &s.Endpoints[i].Conditions
+				} else {
+					hasOther = hasOther || acceptsNewClients(&e.Conditions)
+				}
+			}
+		}
+		if own != nil {
+			return acceptsNewClients(own), hasOther
+		}
+	}
+	return false, false
+}
+
+func acceptsNewClients(c *discoveryv1.EndpointConditions) bool {
+	return ptr.Deref(c.Ready, false) && !ptr.Deref(c.Terminating, false)
 }
 
 // isServing reports whether a Service lists a Pod as serving. Unlike Ready, Serving becomes false even with

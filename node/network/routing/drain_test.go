@@ -9,7 +9,6 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 )
 
@@ -109,20 +108,6 @@ func TestDrainOnTheOnlyNodeDoesNotWait(t *testing.T) {
 		synctest.Wait()
 		if took := elapsed(t.Context(), "u1"); took != 0 {
 			t.Errorf("drained after %s, want immediately", took)
-		}
-	})
-}
-
-// Many servers drop the requests that they have not read yet when they are told to stop.
-func TestDrainWaitsForHTTPRouter(t *testing.T) {
-	withDrainablePod(t, func(t *testing.T, s *fakeServer, elapsed drainTimer) {
-		alone := fullResponse(6, terminatingSlice())
-		alone.Peers = []nodeproto.Peer{{Name: "n1"}}
-		alone.Hosts = []ingress.Host{{Name: "web.example.com", Port: 80}}
-		s.send(alone)
-		synctest.Wait()
-		if took := elapsed(t.Context(), "u1"); took != propagationDelay {
-			t.Errorf("drained after %s, want %s", took, propagationDelay)
 		}
 	})
 }

@@ -1,13 +1,17 @@
 package routing
 
 import (
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
@@ -18,8 +22,9 @@ const removedPodTTL = 10 * time.Minute
 // LocalPod is what a node knows about one of its own Pods, even before the servers know it or while they are
 // unreachable.
 type LocalPod struct {
-	Ready   bool
-	Address string // empty if unknown
+	Ready    bool
+	IsPaused bool   // see traffic.PausedAnnotation
+	Address  string // empty if unknown
 }
 
 // localPods holds this node's Pods. Safe for concurrent use.
@@ -95,7 +100,11 @@ func (l *localPods) overrideEndpoints(s *discoveryv1.EndpointSlice) *discoveryv1
 			continue
 		}
 		pod, known := l.pods[e.TargetRef.UID]
-		if !known || matchesLocalState(e, pod) {
+		if !known {
+			continue
+		}
+		isNewlyPaused := pod.IsPaused && !slices.Contains(traffic.PausedAddresses(s), pod.Address)
+		if matchesLocalState(e, pod) && !isNewlyPaused {
 			continue
 		}
 		if corrected == nil {
@@ -106,6 +115,10 @@ func (l *localPods) overrideEndpoints(s *discoveryv1.EndpointSlice) *discoveryv1
 		e.Conditions.Ready = ptr.To(acceptsConnections(e, pod))
 		if pod.Address != "" {
 			e.Addresses = []string{pod.Address}
+		}
+		if isNewlyPaused {
+			paused := strings.Join(append(traffic.PausedAddresses(corrected), pod.Address), " ")
+			metav1.SetMetaDataAnnotation(&corrected.ObjectMeta, traffic.PausedAnnotation, paused)
 		}
 	}
 	if corrected == nil {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -46,6 +47,11 @@ type Router struct {
 	// Condition, if not nil, is called after each Apply. It returns a problem that leaves the Pod network working, or a
 	// condition without a message.
 	Condition func() corev1.NodeCondition
+	// AwaitRequests, if not nil, waits until the requests that the router has sent to a drained Pod are finished.
+	AwaitRequests func(ctx context.Context, pod netip.Addr)
+	// AcceptsClients means that the first Apply comes after that of the other routers, so that clients find the
+	// network complete.
+	AcceptsClients bool
 }
 
 // Config configures a Follower.
@@ -90,6 +96,7 @@ type Follower struct {
 	// The remaining fields are used only by runSyncLoop.
 	view     *nodeproto.Network                         // received, with local corrections; routers get this
 	policies map[types.NamespacedName]*nodeproto.Policy // the result of withGateways
+	isSetUp  bool                                       // the routers have been called
 	moves    addressMoves                               // the corrections in the policies of view
 	members  map[types.NamespacedName]bool              // the Services with endpoints and an dockeropts.NamesAnnotation
 }
@@ -332,10 +339,19 @@ func (f *Follower) apply(ctx context.Context, change nodeproto.NetworkChange) {
 	f.view.LastContact = f.lastContact
 	f.mu.Unlock()
 	var wg sync.WaitGroup
+	var postponed []Router
 	for _, r := range f.cfg.Routers {
-		wg.Go(func() { f.applyOne(ctx, r, change) })
+		if r.AcceptsClients && !f.isSetUp {
+			postponed = append(postponed, r)
+		} else {
+			wg.Go(func() { f.applyOne(ctx, r, change) })
+		}
 	}
 	wg.Wait()
+	for _, r := range postponed {
+		f.applyOne(ctx, r, change)
+	}
+	f.isSetUp = true
 }
 
 func (f *Follower) applyOne(ctx context.Context, r Router, change nodeproto.NetworkChange) {

@@ -48,6 +48,9 @@ func (d *desiredState) sync(n *nodeproto.Network, changed nodeproto.NetworkChang
 	settings := settingsOf(&n.Routers)
 	settings.NodeDraining = d.isShuttingDown || n.Peers[d.node].Draining
 	settings.RelayOnly = !n.Peers[d.node].Router
+	if pods, err := netip.ParsePrefix(n.Peers[d.node].PodCIDR); err == nil {
+		settings.Gateway = pods.Addr().Next()
+	}
 	if !reflect.DeepEqual(settings, d.Settings) {
 		d.Settings = settings
 		u.Settings = &settings

@@ -158,6 +158,21 @@ func (f *Feed) Apply(ctx context.Context, n *nodeproto.Network, changed nodeprot
 	return f.submit(ctx, update)
 }
 
+// AwaitRequests waits until the routers have no requests in flight to the removed endpoints with an address, or until
+// ctx is done. Streams do not count.
+func (f *Feed) AwaitRequests(ctx context.Context, address netip.Addr) {
+	f.mu.Lock()
+	statuses := f.statuses
+	f.mu.Unlock()
+	for _, status := range statuses {
+		client := router.NewClient(f.Dir, status.Number)
+		if err := client.AwaitRequests(ctx, address); err != nil {
+			f.Log.Debug("stopping a Pod that may have requests in flight", "address", address, "err", err)
+		}
+		client.Close()
+	}
+}
+
 func servesHTTP(n *nodeproto.Network, node string) bool {
 	return len(n.Hosts)+len(n.Challenges) > 0 && n.Peers[node].Router
 }

@@ -411,7 +411,7 @@ func TestTerminatingEndpointsAreLastResort(t *testing.T) {
 		"no usable one": {[]discoveryv1.Endpoint{unready}, "[]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := endpointsOf("http", []*discoveryv1.EndpointSlice{newEndpointSlice(slices.Clone(tc.endpoints)...)})
+			got, _ := endpointsOf("http", []*discoveryv1.EndpointSlice{newEndpointSlice(slices.Clone(tc.endpoints)...)})
 			if fmt.Sprint(got) != tc.want {
 				t.Errorf("got %v, want %v", got, tc.want)
 			}

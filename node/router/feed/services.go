@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/node/router"
 )
 
@@ -44,30 +45,32 @@ func lookUpService(n *nodeproto.Network, name router.ServiceName) (s router.Serv
 	}
 	s.ServiceName = name
 	slices := n.EndpointSlicesOf(key)
+	for _, slice := range slices {
+		s.IsDown = s.IsDown || slice.Annotations[traffic.DownAnnotation] != ""
+	}
 	for i := range svc.Spec.Ports {
 		port := &svc.Spec.Ports[i]
 		if cmp.Or(port.Protocol, corev1.ProtocolTCP) != corev1.ProtocolTCP {
 			continue
 		}
-		s.Ports = append(s.Ports, router.Port{
-			Name:      port.Name,
-			Number:    port.Port,
-			Protocol:  ptr.Deref(port.AppProtocol, ""),
-			Endpoints: endpointsOf(port.Name, slices),
-		})
+		p := router.Port{Name: port.Name, Number: port.Port, Protocol: ptr.Deref(port.AppProtocol, "")}
+		p.Endpoints, p.Terminating = endpointsOf(port.Name, slices)
+		s.Ports = append(s.Ports, p)
 	}
 	return s, true
 }
 
 // endpointsOf returns the endpoints for new requests to a port, sorted: the ready endpoints or, if there are none, the
-// terminating endpoints that are still serving. Services follow the same rule (KEP-1669).
-func endpointsOf(port string, all []*discoveryv1.EndpointSlice) []netip.AddrPort {
-	var ready, terminating []netip.AddrPort
+// terminating endpoints that are still serving. Services follow the same rule (KEP-1669). It also returns all
+// terminating or paused endpoints that are not ready.
+func endpointsOf(port string, all []*discoveryv1.EndpointSlice) (usable, terminating []netip.AddrPort) {
+	var ready, serving []netip.AddrPort
 	for _, s := range all {
 		number := targetPort(s, port)
 		if number == 0 {
 			continue
 		}
+		paused := traffic.PausedAddresses(s)
 		for i := range s.Endpoints {
 			e := &s.Endpoints[i]
 			if len(e.Addresses) == 0 {
@@ -79,16 +82,25 @@ func endpointsOf(port string, all []*discoveryv1.EndpointSlice) []netip.AddrPort
 			case err != nil:
 			case isReady:
 				ready = append(ready, netip.AddrPortFrom(address, number))
-			case ptr.Deref(e.Conditions.Serving, isReady) && ptr.Deref(e.Conditions.Terminating, false):
+			case ptr.Deref(e.Conditions.Terminating, false), slices.Contains(paused, e.Addresses[0]):
 				terminating = append(terminating, netip.AddrPortFrom(address, number))
+				if ptr.Deref(e.Conditions.Serving, false) {
+					serving = append(serving, netip.AddrPortFrom(address, number))
+				}
 			}
 		}
 	}
 	if len(ready) == 0 {
-		ready = terminating
+		return sorted(serving), sorted(terminating)
 	}
-	slices.SortFunc(ready, netip.AddrPort.Compare)
-	return slices.Compact(ready)
+	ready = sorted(ready)
+	isReused := func(address netip.AddrPort) bool { return slices.Contains(ready, address) }
+	return ready, sorted(slices.DeleteFunc(terminating, isReused))
+}
+
+func sorted(addresses []netip.AddrPort) []netip.AddrPort {
+	slices.SortFunc(addresses, netip.AddrPort.Compare)
+	return slices.Compact(addresses)
 }
 
 // targetPort returns the port number to which s maps a Service's port, or 0.

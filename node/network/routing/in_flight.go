@@ -1,0 +1,87 @@
+package routing
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+)
+
+// connectionsInterval is how often a drained Pod's connections are listed. It adds to the time of a replacement.
+const connectionsInterval = 100 * time.Millisecond
+
+// AwaitRequests waits until a drained Pod has responded to the requests of all HTTP routers, or until ctx is done. This
+// node's router counts its requests. Those of other nodes close their idle connections to a drained Pod, so any that
+// remains is in use.
+func (f *Follower) AwaitRequests(
+	ctx context.Context, pod runtime.Sandbox, connections func(runtime.Sandbox) ([]runtime.Connection, error),
+) {
+	if !pod.IP.IsValid() {
+		return
+	}
+	for _, r := range f.cfg.Routers {
+		if r.AwaitRequests != nil {
+			r.AwaitRequests(ctx, pod.IP)
+		}
+	}
+	routers, ports := f.remoteRoutesTo(pod.UID)
+	isRequest := func(c runtime.Connection) bool {
+		return !c.IsClosed && routers[c.Peer] && slices.Contains(ports, int32(c.Port))
+	}
+	for len(ports) > 0 {
+		all, err := connections(pod)
+		if err != nil || !slices.ContainsFunc(all, isRequest) || !backoff.Sleep(ctx, connectionsInterval) {
+			return
+		}
+	}
+}
+
+// remoteRoutesTo returns the addresses that the routers of other nodes connect from, and the ports of a Pod that they
+// connect to.
+func (f *Follower) remoteRoutesTo(uid types.UID) (routers map[netip.Addr]bool, ports []int32) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	routers = map[netip.Addr]bool{}
+	for name, peer := range f.received.Peers {
+		if name == f.cfg.Node || !peer.Router || peer.Down {
+			continue
+		}
+		address, _ := netip.ParseAddr(peer.Address) // a zero address matches no connection
+		pods, _ := netip.ParsePrefix(peer.PodCIDR)
+		routers[address], routers[pods.Addr().Next()] = true, true
+	}
+	if len(routers) == 0 {
+		return nil, nil
+	}
+	return routers, routedPorts(f.received, uid)
+}
+
+// routedPorts returns the ports of a Pod in the Services that Hosts route to.
+func routedPorts(n *nodeproto.Network, uid types.UID) (ports []int32) {
+	services := map[types.NamespacedName]bool{}
+	for _, host := range n.Hosts {
+		for b := range host.Backends() {
+			services[types.NamespacedName{Namespace: b.Namespace, Name: b.Service}] = true
+		}
+	}
+	isPod := func(e discoveryv1.Endpoint) bool { return e.TargetRef != nil && e.TargetRef.UID == uid }
+	for service := range services {
+		for _, s := range n.Slices[service] {
+			if !slices.ContainsFunc(s.Endpoints, isPod) {
+				continue
+			}
+			for _, p := range s.Ports {
+				ports = append(ports, ptr.Deref(p.Port, 0))
+			}
+		}
+	}
+	return ports
+}

@@ -1,0 +1,63 @@
+package routing
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	discoveryv1 "k8s.io/api/discovery/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
+)
+
+func TestAwaitRequestsWaitsOnlyForConnectionsOfOtherRouters(t *testing.T) {
+	router, pod := netip.MustParseAddr("10.0.1.1"), netip.MustParseAddr("10.0.1.7")
+	for name, tc := range map[string]struct {
+		open runtime.Connection // for one second
+		want time.Duration
+	}{
+		"a request":        {runtime.Connection{Peer: router, Port: 8080}, time.Second},
+		"a finished one":   {runtime.Connection{Peer: router, Port: 8080, IsClosed: true}, 0},
+		"another port":     {runtime.Connection{Peer: router, Port: 5432}, 0},
+		"from another Pod": {runtime.Connection{Peer: pod, Port: 8080}, 0},
+	} {
+		withFollower(t, "", func(t *testing.T, s *fakeServer, f *Follower, _ *fakeRouter) {
+			web := terminatingSlice()
+			web.Ports = []discoveryv1.EndpointPort{{Port: new(int32(8080))}}
+			all := fullResponse(5, web)
+			all.Peers = []nodeproto.Peer{{Name: "n1"}, {Name: "n2", Router: true, PodCIDR: "10.0.1.0/24"}}
+			rule := ingress.Rule{Backends: []ingress.Backend{{Namespace: "a", Service: "web"}}}
+			all.Hosts = []ingress.Host{{Name: "web.example.com", Port: 80, Rules: []ingress.Rule{rule}}}
+			s.send(all)
+			synctest.Wait()
+
+			start := time.Now()
+			connections := func(runtime.Sandbox) ([]runtime.Connection, error) {
+				if time.Since(start) >= time.Second {
+					return nil, nil
+				}
+				return []runtime.Connection{tc.open}, nil
+			}
+			f.AwaitRequests(t.Context(), runtime.Sandbox{UID: "u1", IP: netip.MustParseAddr("10.0.0.2")}, connections)
+			if took := time.Since(start); took != tc.want {
+				t.Errorf("%s: waited for %s, want %s", name, took, tc.want)
+			}
+		})
+	}
+}
+
+func TestPausedPodIsMarkedBeforeTheServersKnow(t *testing.T) {
+	pods, web := newLocalPods(wakeup.New()), slice("web-1", "10.0.0.2", "u1", true)
+	pods.set("u1", LocalPod{IsPaused: true, Address: "10.0.0.2"}, time.Time{})
+	for range 2 {
+		web = *pods.overrideEndpoints(&web)
+		if got := web.Annotations[traffic.PausedAnnotation]; got != "10.0.0.2" {
+			t.Errorf("the paused addresses are %q", got)
+		}
+	}
+}
