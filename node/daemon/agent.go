@@ -192,6 +192,7 @@ func (n *Node) nodeConfig(host Host, client *nodeproto.Client, address string) n
 
 		PortUsers: host.PortUsers,
 		Networks:  host.Networks,
+		BootTime:  host.BootTime,
 		ScanHost:  host.ScanHost,
 		Eviction:  n.Eviction,
 		Reserved:  n.Limits.reserved(),

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
 	"github.com/mainstay-cluster/mainstay/node/network/proxy"
+	"github.com/mainstay-cluster/mainstay/node/network/redirect"
 	"github.com/mainstay-cluster/mainstay/node/network/wireguard"
 )
 
@@ -62,6 +63,7 @@ func (l Leftovers) Remove(ctx context.Context) error {
 		l.cleanUpVolumes(ctx, rt),
 		node.ForgetRanges(filepath.Join(l.DataDir, "node")),
 		proxy.Cleanup(ctx, l.Cluster),
+		redirect.Cleanup(ctx, l.Cluster),
 		announce.Cleanup(l.Cluster),
 		edge.Cleanup(l.Cluster),
 		policy.New(policy.Config{Cluster: l.Cluster, Log: l.Log}).Cleanup(ctx),

@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -31,6 +32,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
 	"github.com/mainstay-cluster/mainstay/node/network/proxy"
+	"github.com/mainstay-cluster/mainstay/node/network/redirect"
 	"github.com/mainstay-cluster/mainstay/node/network/relay"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/router/feed"
@@ -57,6 +59,7 @@ type Host struct {
 	Traffic   func(context.Context) []usage.Traffic // as in node.Config
 	Responses <-chan responses.Report               // as in node.Config
 	ScanHost  func() (hostnet.Host, error)          // as in node.Config
+	BootTime  time.Time                             // as in node.Config
 	HasRestic func() bool                           // as in volumetask.Config
 }
 
@@ -96,8 +99,18 @@ func (n *Node) openLocalHost(cluster, dir string) (Host, error) {
 	host.PortUsers = rt.PortUsers
 	host.ScanHost = hostnet.Scan
 	host.Networks = announce.Networks
+	host.BootTime = bootTime()
 	host.Close = func() { closePing(); rt.Close(); unlock() }
 	return host, nil
+}
+
+// bootTime returns the zero time if the kernel does not tell.
+func bootTime() time.Time {
+	var info syscall.Sysinfo_t
+	if syscall.Sysinfo(&info) != nil {
+		return time.Time{}
+	}
+	return time.Now().Add(-time.Duration(info.Uptime) * time.Second)
 }
 
 // setUpNetwork returns a Host with the networking for rt's Pods: the routers and their background tasks.
@@ -133,17 +146,20 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 	standby := dns.NewStandby(cluster, n.Name, n.Log)
 	servicesTable, standbyTable := newTable(proxy.TableName(cluster)), newTable(standby.Table())
 	ipv6Table := newTable(rt.IPv6Table())
+	redirects := redirect.New(redirect.Config{Cluster: cluster, Node: n.Name, Claim: rt.ClaimAddress})
+	redirectsTable := newTable(redirect.TableName(cluster))
 	tables := &tableGuard{
 		policies:   policies,
 		pods:       newTable(rt.PodInterface()), // the table is named after the interface
 		repairPods: rt.RepairNetwork,
-		others:     []table{servicesTable, standbyTable, ipv6Table},
+		others:     []table{servicesTable, standbyTable, ipv6Table, redirectsTable},
 		log:        n.Log,
 	}
 	host := Host{
 		Routers: []routing.Router{
 			{Name: "pods", Apply: podRouter(n.Name, rt)},
 			{Name: "services", Apply: apiRelay.Redirect(services), Drifted: servicesTable.damaged},
+			{Name: "redirects", Apply: redirects.Apply, Drifted: redirectsTable.damaged},
 			{Name: "policies", Apply: policies.Apply},
 			{Name: "IPv6", Apply: policies.ApplyIPv6, Drifted: ipv6Table.damaged},
 			{Name: "names", Apply: dnsServer.Apply},
@@ -186,10 +202,12 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 		routing.Router{Name: "addresses", Apply: balancers.Apply},
 		routing.Router{Name: "loopback", Apply: loopbackRouter.Apply},
 		routing.Router{
-			Name:      "http",
-			Apply:     httpRouter.Apply,
-			Drifted:   httpRouter.Started(),
-			Condition: httpRouter.Condition,
+			Name:           "http",
+			Apply:          httpRouter.Apply,
+			Drifted:        httpRouter.Started(),
+			Condition:      httpRouter.Condition,
+			AwaitRequests:  httpRouter.AwaitRequests,
+			AcceptsClients: true,
 		},
 		routing.Router{Name: "IPv6 ports", Apply: ipv6Ports.Apply, Drifted: ipv6Ports.Changed()},
 	)

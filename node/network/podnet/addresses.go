@@ -90,6 +90,14 @@ func (a *addressPool) inherit(ctx context.Context, service, predecessor string) 
 	return nil
 }
 
+func (a *addressPool) claim(address netip.Addr, service string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if _, isKnown := a.services[address]; !isKnown && a.config.PodCIDR.Contains(address) {
+		a.services[address] = service
+	}
+}
+
 // refreshIPAM is like resyncIPAM, but creates the allocator if there is none. The caller holds mu.
 func (a *addressPool) refreshIPAM(ctx context.Context) error {
 	isNew := a.ipam == nil

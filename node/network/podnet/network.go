@@ -185,6 +185,9 @@ func (n *Network) Inherit(ctx context.Context, service, predecessor string) erro
 	return n.pool.inherit(ctx, service, predecessor)
 }
 
+// Claim records that a service has had an address, unless another one has had it since. service is a Sandbox.Service.
+func (n *Network) Claim(address netip.Addr, service string) { n.pool.claim(address, service) }
+
 // Reconfigure restores the address and the route inside a connected sandbox, after a process there has removed them.
 func (n *Network) Reconfigure(s Sandbox) error { return n.veths.reconfigure(s) }
 

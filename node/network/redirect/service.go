@@ -1,0 +1,98 @@
+package redirect
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
+)
+
+// service is a Compose service. It is immutable.
+type service struct {
+	owner    string // namespace/name of the service that owns the Pods; several services may share them
+	networks []string
+	pods     map[netip.Addr]pod
+}
+
+type pod struct {
+	isLocal    bool
+	isStopping bool
+	works      bool
+}
+
+// serviceOf returns nil unless a Service gives names to a Compose service. It omits Pods on the host's network.
+func serviceOf(n *nodeproto.Network, key types.NamespacedName, node string) *service {
+	svc := n.Services[key]
+	if !dockeropts.HasServiceNames(svc) {
+		return nil
+	}
+	s := &service{pods: map[netip.Addr]pod{}}
+	s.owner = key.Namespace + "/" + svc.Spec.Selector[object.ComposeServiceLabel]
+	names, _ := dockeropts.ServiceNamesOf(svc) // servers have validated them
+	for _, on := range names.Networks {
+		s.networks = append(s.networks, on.Network)
+	}
+	podRange, _ := netip.ParsePrefix(n.Ranges.Pods) // a zero range contains nothing
+	for _, slice := range n.Slices[key] {
+		if slice.Labels[nodeproto.DeclaredSliceLabel] != "" {
+			continue // it could name the Pods of another namespace
+		}
+		starting := strings.Fields(slice.Annotations[traffic.StartingAnnotation])
+		for _, e := range slice.Endpoints {
+			address := firstAddress(e.Addresses)
+			if !podRange.Contains(address) {
+				continue
+			}
+			p := pod{isLocal: ptr.Deref(e.NodeName, "") == node, isStopping: ptr.Deref(e.Conditions.Terminating, false)}
+			p.works = ptr.Deref(e.Conditions.Ready, true) && !p.isStopping && !slices.Contains(starting, e.Addresses[0])
+			s.pods[address] = p
+		}
+	}
+	return s
+}
+
+func firstAddress(texts []string) (address netip.Addr) {
+	if len(texts) > 0 {
+		address, _ = netip.ParseAddr(texts[0])
+	}
+	return address
+}
+
+func (s *service) sharesNetworkWith(other *service) bool {
+	return slices.ContainsFunc(s.networks, func(name string) bool { return slices.Contains(other.networks, name) })
+}
+
+// isInUse reports whether a former address of a service must lead to the Pod that has it now: that Pod works, or it
+// belongs to another service. holder is the service of that Pod. Either service may be nil.
+func isInUse(address netip.Addr, holder, former *service) bool {
+	if holder == nil {
+		return false
+	}
+	return holder.pods[address].works || former != nil && holder.owner != former.owner
+}
+
+// targetFor returns the Pod for a flow. It keeps the current one unless another works better. Each former address gets
+// another Pod if possible, because a client may spread its requests over them.
+func (s *service) targetFor(f flow, current netip.Addr) netip.Addr {
+	if s.pods[current].works {
+		return current
+	}
+	var working []netip.Addr
+	for address, p := range s.pods {
+		if p.works {
+			working = append(working, address)
+		}
+	}
+	if len(working) == 0 {
+		return current
+	}
+	slices.SortFunc(working, netip.Addr.Compare)
+	return working[int(f.address.As4()[3])%len(working)]
+}
