@@ -28,6 +28,7 @@ func Controller(newPlacer podcontrol.NewPlacerFunc) engine.Controller {
 		Triggers: append(podcontrol.RoomTriggers[*appsv1.Deployment](),
 			engine.Each(engine.Self[*appsv1.Deployment]),
 			engine.EachMany(podcontrol.OwnersOf[*appsv1.Deployment, *appsv1.ReplicaSet]),
+			engine.EachMany(deploymentAwaitingPod),
 			engine.EachMany(podcontrol.RestoresConfigChanges),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.Deployment]),
 			podcontrol.VolumeTaskTrigger[*appsv1.Deployment](),
@@ -86,7 +87,7 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time, newPlacer podcontrol
 	if len(r.scaleEvents) > 0 {
 		event.For(tx, d, "deployment-controller", now).Normal("ScalingReplicaSet", strings.Join(r.scaleEvents, "; "))
 	}
-	return r.updateStatus(), nil
+	return engine.Sooner(r.updateStatus(), r.pods.again), nil
 }
 
 // sync performs one step of the rollout. Its writes trigger the next step.

@@ -58,6 +58,7 @@ func (l *lifecycle) taintEvictionController() engine.Controller {
 			engine.EachIgnoreStatus(engine.FixedKey[*object.VolumeTask](evictionsKey)),
 			engine.Each(engine.FixedKey[*corev1.PersistentVolumeClaim](evictionsKey)),
 			engine.EachMany(addIfNodeTainted),
+			engine.EachMany(addIfSuccessor),
 		},
 		Reconcile: l.evict,
 	}
@@ -92,6 +93,7 @@ func (l *lifecycle) evict(tx *state.Txn, _ state.Key, now time.Time) (time.Durat
 		place:      l.placeSuccessors(tx, now),
 	}
 	defer p.budgets.Require(tx)
+	p.keepUndrainedPods()
 	limiter := evictionRateLimiter{
 		interval:  time.Second / time.Duration(max(counts.joined/rateDivisor, 1)),
 		nextStart: notBefore,
@@ -244,7 +246,8 @@ func (p *evictionPass) evictForTaint(
 	if budget := p.budgets.DryRun().TryEvict(pod); budget != "" {
 		return budget
 	}
-	if !p.prepareSuccessor(pod) {
+	isDrain := podcontrol.IsDrainTaint(taint)
+	if isDrain && !p.prepareDrain(node, pod) || !isDrain && !p.prepareSuccessor(pod) {
 		return ""
 	}
 	p.budgets.TryEvict(pod) // the dry run has succeeded

@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
@@ -38,18 +39,42 @@ func minReadyIn(pod *corev1.Pod, minReady time.Duration, now time.Time) (time.Du
 // ProvenTemplates caches which templates of one owner have a Pod that has stayed up. The zero value is ready to use.
 type ProvenTemplates struct {
 	revisions map[string]bool // by RevisionOf, which is "" for all Pods of a ReplicaSet; nil until it is needed
+	oldPorts  *[]int32        // the result of OldPorts; nil until it is needed
 }
 
 // AvailableIn is like the function AvailableIn, for the steps of a rollout. They do not wait for the first start of a
-// Pod whose template is proven, so that the delay does not grow with their number. A status must not use it.
+// Pod whose template is proven, so that the delay does not grow with their number. But they wait until a new Pod
+// listens on the ports of the old ones. A status must not use it.
 func (t *ProvenTemplates) AvailableIn(
 	r state.Reader, pod *corev1.Pod, minReady time.Duration, now time.Time,
 ) (time.Duration, bool) {
 	isFirstStart := uptime.JustStarted(pod) && MaxRestarts(pod) == 0
+	wait, ready := AvailableIn(pod, minReady, now)
 	if isFirstStart && !responses.IsUnproven(pod) && t.hasTemplateOf(r, pod) {
-		return minReadyIn(pod, minReady, now)
+		wait, ready = minReadyIn(pod, minReady, now)
 	}
-	return AvailableIn(pod, minReady, now)
+	if ready && wait == 0 {
+		wait = t.AwaitedPort(r, pod, now).Wait
+	}
+	return wait, ready
+}
+
+// AwaitedPort returns the port that a ready Pod must open before its rollout goes on.
+func (t *ProvenTemplates) AwaitedPort(r state.Reader, pod *corev1.Pod, now time.Time) AwaitedPort {
+	if t.oldPorts != nil && len(*t.oldPorts) == 0 {
+		return AwaitedPort{}
+	}
+	creator, workload := tables.Owners(r, pod)
+	if workload == nil {
+		return AwaitedPort{}
+	}
+	if t.oldPorts == nil {
+		t.oldPorts = new(OldPorts(r, workload))
+	}
+	if !object.IsUpToDate(workload, creator, pod) {
+		return AwaitedPort{}
+	}
+	return AwaitedPortOf(r, pod, *t.oldPorts, now)
 }
 
 func (t *ProvenTemplates) hasTemplateOf(r state.Reader, pod *corev1.Pod) bool {

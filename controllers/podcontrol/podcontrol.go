@@ -43,6 +43,11 @@ func DrainingPod(r state.Reader, workload object.Object, now time.Time) *corev1.
 // Active reports whether the Pod is neither terminating nor finished.
 func Active(pod *corev1.Pod) bool { return pod.DeletionTimestamp == nil && !podstatus.PodFinished(pod) }
 
+// CountsAsReplica reports whether a Pod is active, and no drain has asked for its successor.
+func CountsAsReplica(pod *corev1.Pod) bool {
+	return Active(pod) && pod.Annotations[object.ReplacedSinceAnnotation] == ""
+}
+
 // Selects reports whether a selector matches the labels. A selector that is nil, empty or invalid matches nothing.
 // Selects is called for every selector of a namespace, so it compiles a selector only if it has expressions.
 func Selects(s *metav1.LabelSelector, set map[string]string) bool {

@@ -4,6 +4,7 @@
 package replicaset
 
 import (
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -70,8 +71,12 @@ func reconcile(tx *state.Txn, rs *replicaSet, now time.Time) (time.Duration, err
 // manageReplicas creates or deletes Pods, at most one burst, and updates pods. It reports whether more remain to be
 // created or deleted.
 func manageReplicas(tx *state.Txn, rs *replicaSet, pods *podSurvey, now time.Time) (more bool) {
-	active := pods.active
-	diff := int(ptr.Deref(rs.spec.Replicas, 1)) - len(active)
+	active, desired := pods.active, int(ptr.Deref(rs.spec.Replicas, 1))
+	if pods.replaced > 0 && desired > 0 {
+		isReplaced := func(pod *corev1.Pod) bool { return !podcontrol.CountsAsReplica(pod) }
+		active = slices.DeleteFunc(slices.Clone(active), isReplaced)
+	}
+	diff := desired - len(active)
 	limit := min(max(burst, len(active)/2), burstMax)
 	var created, deleted []string
 	// Creating a Pod cannot fail: quotas, limits and the template were checked when the commit was planned, and a name

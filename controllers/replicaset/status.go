@@ -22,6 +22,7 @@ type podSurvey struct {
 	now      time.Time
 
 	active        []*corev1.Pod
+	replaced      int           // how many of them a drain is replacing
 	unselected    []*corev1.Pod // the active ones that the selector no longer matches
 	status        appsv1.ReplicaSetStatus
 	nextAvailable time.Duration // until the next ready Pod becomes available; 0 if there is none
@@ -50,6 +51,9 @@ func (s *podSurvey) add(pod *corev1.Pod) {
 	}
 	s.active = append(s.active, pod)
 	s.status.Replicas++
+	if !podcontrol.CountsAsReplica(pod) {
+		s.replaced++
+	}
 	if s.template.Matches(labels.Set(pod.Labels)) {
 		s.status.FullyLabeledReplicas++
 	}

@@ -64,7 +64,7 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 	steps := []func() []verdict.Fact{
 		func() []verdict.Fact {
 			awaitingImages, evictions := c.pendingEvictions()
-			declared := slices.Concat(pendingWorkloads(c), growingClaims(c), pendingSecrets(c))
+			declared := slices.Concat(pendingWorkloads(c, c.now), growingClaims(c), pendingSecrets(c))
 			return slices.Concat(c.pendingTransfers(), awaitingImages, declared, evictions)
 		},
 		c.unstartedMoves,

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
@@ -85,9 +86,22 @@ func (c *collector) pendingEviction(pod *corev1.Pod, due time.Time) verdict.Fact
 		if podcontrol.IsMoving(c, pod) {
 			return c.now // The transfer has a deadline of its own.
 		}
-		return later(due, c.budgets.lastReady(pod))
+		return later(later(due, c.budgets.lastReady(pod)), lastReplacement(c, pod))
 	}
 	return w
+}
+
+// lastReplacement returns when a drain last asked for a successor in a Pod's ReplicaSet, or the zero time.
+func lastReplacement(r state.Reader, pod *corev1.Pod) (last time.Time) {
+	owner := metav1.GetControllerOfNoCopy(pod)
+	if owner == nil {
+		return last
+	}
+	for sibling := range state.ListBy(r, tables.ReplacedPods, string(owner.UID)) {
+		at, _ := time.Parse(time.RFC3339, sibling.Annotations[object.ReplacedSinceAnnotation])
+		last = later(last, at)
+	}
+	return last
 }
 
 // workloadOf returns the Pod itself if it has no owner.
@@ -110,6 +124,9 @@ func (c *collector) evictionState(pod *corev1.Pod, due time.Time) string {
 	}
 	if budget := podcontrol.NewBudgets(c).TryEvict(pod); budget != "" {
 		return "cannot be evicted without violating PodDisruptionBudget " + budget
+	}
+	if !podcontrol.CountsAsReplica(pod) {
+		return joinReason("keeps running until its successor is available", explainWorstPod(c, workloadOf(c, pod)))
 	}
 	missing := podcontrol.MissingSuccessorImages(c, pod, pod.Annotations[object.SuccessorNodeAnnotation])
 	if missing != "" {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 
@@ -48,7 +49,7 @@ func TestRevisionReportsHeldWorkloadWhateverItsMessage(t *testing.T) {
 		{Type: appsv1.DeploymentProgressing, Reason: object.ReasonHeld, Message: "reworded"},
 	}
 	d.Status.ObservedGeneration = 1
-	if pending := checkWorkload(statetest.New(t, job, d).View(), d); pending.State != verdict.Held {
+	if pending := checkWorkload(statetest.New(t, job, d).View(), d, time.Time{}); pending.State != verdict.Held {
 		t.Errorf("not held: %s", pending.Text())
 	}
 }

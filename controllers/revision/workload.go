@@ -27,7 +27,7 @@ func pendingf(format string, args ...any) *verdict.Fact {
 }
 
 // pendingWorkloads returns the declared workloads and Pods that are not up to date and available, in a fixed order.
-func pendingWorkloads(r state.Reader) []verdict.Fact {
+func pendingWorkloads(r state.Reader, now time.Time) []verdict.Fact {
 	var pending, jobs []verdict.Fact
 	var kind object.Kind
 	var keys []state.Key // keys of the current kind; reading them together is faster
@@ -39,13 +39,13 @@ func pendingWorkloads(r state.Reader) []verdict.Fact {
 			continue
 		}
 		if source.Spec.Kind != kind.Kind {
-			pending = append(pending, pendingOfKind(r, kind, keys)...)
+			pending = append(pending, pendingOfKind(r, kind, keys, now)...)
 			kind, _ = object.ByGVK(schema.FromAPIVersionAndKind(source.Spec.APIVersion, source.Spec.Kind))
 			keys = keys[:0]
 		}
 		keys = append(keys, state.Key{Namespace: source.Namespace, Name: source.Spec.Name})
 	}
-	pending = slices.Concat(pending, pendingOfKind(r, kind, keys), jobs)
+	pending = slices.Concat(pending, pendingOfKind(r, kind, keys, now), jobs)
 	// The revision's message describes the first entry, so prefer a workload that is not itself waiting for another.
 	first := slices.IndexFunc(pending, func(w verdict.Fact) bool { return w.State != verdict.Held })
 	if first < 0 && len(jobs) > 0 {
@@ -58,7 +58,7 @@ func pendingWorkloads(r state.Reader) []verdict.Fact {
 }
 
 // pendingOfKind is like pendingWorkloads for the declared objects of one kind.
-func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key) (pending []verdict.Fact) {
+func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key, now time.Time) (pending []verdict.Fact) {
 	isPod := kind.Kind == "Pod"
 	if kind.Workload == nil && !isPod {
 		return nil
@@ -71,7 +71,7 @@ func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key) (pending 
 		case isPod:
 			found = withPodDeadline(r, checkPod(r, obj.(*corev1.Pod)), obj.(*corev1.Pod))
 		default:
-			found = checkWorkload(r, obj)
+			found = checkWorkload(r, obj, now)
 		}
 		if found != nil {
 			pending = append(pending, *found)
@@ -81,7 +81,7 @@ func pendingOfKind(r state.Reader, kind object.Kind, keys []state.Key) (pending 
 }
 
 // checkWorkload describes what a workload is waiting for. It returns nil if the workload is up to date and available.
-func checkWorkload(r state.Reader, obj object.Object) *verdict.Fact {
+func checkWorkload(r state.Reader, obj object.Object, now time.Time) *verdict.Fact {
 	rollout := object.KindOf(obj).Workload.Rollout(obj)
 	if rollout.Settled() {
 		return nil
@@ -93,10 +93,15 @@ func checkWorkload(r state.Reader, obj object.Object) *verdict.Fact {
 	if rollout.Held {
 		return &verdict.Fact{State: verdict.Held, Text: func() string { return name.String() + " " + rollout.Message }}
 	}
+	closedPort := explainClosedPort(r, obj, now)
 	pending := &verdict.Fact{Object: obj, Text: func() string {
 		progress := name.String() + ": " + rolloutProgress(name.Reader, &rollout)
-		return joinReason(progress, cmp.Or(explainWorstPod(r, obj), waitReason(&rollout), explainLongStop(r, obj)))
+		reason := cmp.Or(explainWorstPod(r, obj), closedPort, waitReason(&rollout), explainLongStop(r, obj))
+		return joinReason(progress, reason)
 	}}
+	if closedPort != "" {
+		pending.State = verdict.Opening
+	}
 	switch progress := pending.Text; {
 	case rollout.Failed == object.MissedDeadline:
 		pending.State = verdict.Stalled
@@ -108,6 +113,21 @@ func checkWorkload(r state.Reader, obj object.Object) *verdict.Fact {
 		pending.Progress = func(now time.Time) time.Time { return lastProgress(r, obj, now) }
 	}
 	return pending
+}
+
+// explainClosedPort names a ready Pod that keeps old ones running because it lacks one of their ports, or returns "".
+// It looks only at the first new Pod, since all are alike.
+func explainClosedPort(r state.Reader, workload object.Object, now time.Time) string {
+	for pod := range upToDatePods(r, workload) {
+		if !podcontrol.Healthy(pod) || uptime.JustStarted(pod) {
+			return ""
+		}
+		if port := new(podcontrol.ProvenTemplates).AwaitedPort(r, pod, now); port.Number != 0 {
+			return fmt.Sprintf("%s does not listen on port %d yet", wording.Short(pod), port.Number)
+		}
+		break
+	}
+	return ""
 }
 
 // waitReason says what a workload's controller is waiting for, or returns "". After a rollout, a StatefulSet may wait

@@ -2,6 +2,7 @@ package revision
 
 import (
 	"testing"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -19,7 +20,7 @@ func TestRevisionReportsImageAwaitedByDeployment(t *testing.T) {
 	d.Status.ObservedGeneration = 1
 	d.Status.Conditions = []appsv1.DeploymentCondition{{Type: appsv1.DeploymentProgressing}}
 	d.Status.Conditions[0].Message = object.AwaitingImagesMessage("image web:2 is not yet on node n1 (denied)")
-	got := checkWorkload(statetest.New(t, d).View(), d).Text()
+	got := checkWorkload(statetest.New(t, d).View(), d, time.Time{}).Text()
 	if want := "Deployment default/web: 0 of 1 Pods updated: image web:2 is not yet on node n1 (denied)"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
