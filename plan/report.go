@@ -275,6 +275,8 @@ type Workload struct {
 	Gated         int             `json:"gated,omitempty"` // new Pods that have scheduling gates
 	// Waits says what its new Pods wait for first, as in "waits for Job migrate to succeed".
 	Waits string `json:"waits,omitempty"`
+	// Gap is set if its last Pod stops before another one is ready, and clients may notice.
+	Gap *Gap `json:"gap,omitempty"`
 	// Compose is set for the workload of a Compose service.
 	Compose *composeview.Part `json:"compose,omitempty"`
 }

@@ -144,10 +144,25 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 	for _, text := range warnings {
 		fmt.Fprintf(w, "  %s %s\n", output.Red.Paint(w, "!"), text)
 	}
+	printGaps(w, pods.Workloads)
 	if pods.Unfinished != "" {
 		fmt.Fprintf(w, "  %s %s\n", output.Yellow.Paint(w, "!"), output.OneLine(pods.Unfinished))
 	}
 	return nil
+}
+
+// printGaps says what clients notice of the workloads that stop before they start again.
+func printGaps(w io.Writer, workloads []plan.Workload) {
+	for _, wl := range workloads {
+		if wl.Gap == nil {
+			continue
+		}
+		mark := output.Yellow.Paint(w, "!")
+		if wl.Gap.IsHidden() {
+			mark = " "
+		}
+		fmt.Fprintf(w, "  %s %s stops first: %s\n", mark, wl.Title(), output.OneLine(wl.Gap.String()))
+	}
 }
 
 func changedPods(created, replaced, deleted int) string {

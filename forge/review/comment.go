@@ -171,6 +171,9 @@ func placement(w *plan.Workload) string {
 	if w.Waits != "" {
 		nodes = append(nodes, messageSpan(w.Waits))
 	}
+	if w.Gap != nil {
+		nodes = append(nodes, "stops first: "+messageSpan(w.Gap.String()))
+	}
 	if len(nodes) == 0 {
 		return ""
 	}

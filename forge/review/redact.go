@@ -36,7 +36,13 @@ func redactSecrets(report *plan.Report, secrets []*corev1.Secret) {
 			redact(&left.Paths[i])
 		}
 	}
-	for _, list := range [][]string{report.UnpulledImages, report.Pods.DownHosts, report.Pods.DegradedHosts} {
+	lists := [][]string{report.UnpulledImages, report.Pods.DownHosts, report.Pods.DegradedHosts}
+	for _, w := range report.Pods.Workloads {
+		if w.Gap != nil {
+			lists = append(lists, w.Gap.Hosts)
+		}
+	}
+	for _, list := range lists {
 		for i := range list {
 			redact(&list[i])
 		}

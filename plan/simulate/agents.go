@@ -20,16 +20,20 @@ import (
 const readyAge = 24 * time.Hour
 
 // podSimulator simulates the agents of all Ready nodes: bound Pods become Ready, the Pods of Jobs succeed, and Pods
-// that are being deleted disappear.
-func podSimulator() engine.Controller {
+// that are being deleted disappear. It calls onStop for each of those.
+func podSimulator(onStop func(state.Reader, *corev1.Pod)) engine.Controller {
 	return engine.Controller{
 		Name:     "simulated agents",
 		Triggers: []engine.Trigger{engine.Each(engine.Self[*corev1.Pod])},
 		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 			pod, ok := state.Get[*corev1.Pod](tx, key)
-			if ok && pod.Spec.NodeName != "" && nodeReady(tx, pod.Spec.NodeName) {
-				advancePod(tx, pod, now)
+			if !ok || !nodeReady(tx, pod.Spec.NodeName) {
+				return 0, nil
 			}
+			if pod.DeletionTimestamp != nil {
+				onStop(tx, pod)
+			}
+			advancePod(tx, pod, now)
 			return 0, nil
 		},
 	}

@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -43,28 +44,52 @@ func backendsByHost(r state.Reader, pods podIndex) map[string]backendCounts {
 		selectsPods := len(service.Spec.Selector) > 0 && service.Spec.Type != corev1.ServiceTypeExternalName
 		return selectsPods && !pods.anySelectedBy(service)
 	}
-	byHost, ofEncryptedGateway := map[string]backendCounts{}, routesOfEncryptedGateways(r)
-	for _, host := range hosts.WithTLSNames(r) {
-		for _, rule := range host.Rules {
-			name, route := strings.Replace(host.Name, "**", "*", 1), rule.Origin
-			if host.Name == ingress.AnyHost || ofEncryptedGateway[route] || hasEncryptedFields(r, route) {
-				name = route.Kind + " " + route.Namespace + "/" + route.Name
+	byHost := map[string]backendCounts{}
+	for name, rule := range rulesByHost(r) {
+		counts, lacksAuth := byHost[name], slices.ContainsFunc(rule.AuthBackends(), isBroken)
+		for _, backend := range rule.Backends {
+			switch {
+			case backend.Weight == 0:
+				continue
+			case lacksAuth || isBroken(backend):
+				counts.broken++
+			default:
+				counts.working++
 			}
-			counts, lacksAuth := byHost[name], slices.ContainsFunc(rule.AuthBackends(), isBroken)
-			for _, backend := range rule.Backends {
-				switch {
-				case backend.Weight == 0:
-					continue
-				case lacksAuth || isBroken(backend):
-					counts.broken++
-				default:
-					counts.working++
-				}
-				byHost[name] = counts
-			}
+			byHost[name] = counts
 		}
 	}
 	return byHost
+}
+
+// hostsByService returns the hosts that route to each Service.
+func hostsByService(r state.Reader) map[state.Key][]string {
+	names := map[state.Key][]string{}
+	for name, rule := range rulesByHost(r) {
+		for _, b := range rule.Backends {
+			key := state.Key{Namespace: b.Namespace, Name: b.Service}
+			names[key] = append(names[key], name)
+		}
+	}
+	return names
+}
+
+// rulesByHost yields all rules, each with the name that a plan shows for its host.
+func rulesByHost(r state.Reader) iter.Seq2[string, ingress.Rule] {
+	return func(yield func(string, ingress.Rule) bool) {
+		ofEncryptedGateway := routesOfEncryptedGateways(r)
+		for _, host := range hosts.WithTLSNames(r) {
+			for _, rule := range host.Rules {
+				name, route := strings.Replace(host.Name, "**", "*", 1), rule.Origin
+				if host.Name == ingress.AnyHost || ofEncryptedGateway[route] || hasEncryptedFields(r, route) {
+					name = route.Kind + " " + route.Namespace + "/" + route.Name
+				}
+				if !yield(name, rule) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // routesOfEncryptedGateways returns the routes that may inherit an encrypted host name from a listener.

@@ -115,13 +115,15 @@ type fork struct {
 	bindings  []sched.Binding      // every binding that the scheduler has made
 	preempted []sched.Preempted
 	transfers []*object.VolumeTask // the last version of every transfer, in the order of their appearance
+
+	lastStopped map[owner]*corev1.Pod // see recordStop
 }
 
 // runOnFork runs fn on a fork of snap. A committer goroutine applies fn's writes, and exits before runOnFork returns.
 func runOnFork(
 	ctx context.Context, snap *state.Snapshot, cluster Cluster, fn func(context.Context, *fork) error,
 ) error {
-	f := &fork{Cluster: cluster, started: time.Now()}
+	f := &fork{Cluster: cluster, started: time.Now(), lastStopped: map[owner]*corev1.Pod{}}
 	f.now = f.started
 	f.store = state.Fork(snap, func() time.Time { return f.now }) // so that the result does not depend on speed
 	ctx, cancel := context.WithCancel(ctx)
@@ -168,6 +170,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	}
 	before := f.store.View()
 	f.transfers = nil
+	clear(f.lastStopped)
 	if err := f.activate(ctx, real, desired, commit); err != nil {
 		return fmt.Errorf("simulate the activation: %w", err)
 	}
@@ -182,6 +185,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	}
 	after := f.store.View()
 	report.Pods = comparePods(before, after)
+	f.markGaps(report.Pods.Workloads, after)
 	markWaiting(report.Pods.Workloads, activated)
 	report.Pods.Unfinished = cmp.Or(unfinished, blockedByJob(after))
 	reportOutages(&report.Pods, before, after)
@@ -257,7 +261,7 @@ func (f *fork) converge(ctx context.Context) error {
 
 // simulatedAgents returns the controllers that stand in for the agents of all nodes.
 func (f *fork) simulatedAgents() []engine.Controller {
-	return []engine.Controller{podSimulator(), imagePullSimulator(), taskSimulator(f.recordTransfer)}
+	return []engine.Controller{podSimulator(f.recordStop), imagePullSimulator(), taskSimulator(f.recordTransfer)}
 }
 
 // schedule runs one pass of the scheduler.

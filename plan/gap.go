@@ -1,0 +1,44 @@
+package plan
+
+import (
+	"strings"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
+)
+
+// Gap is the time in which a workload that is being replaced has no Pod.
+type Gap struct {
+	Hosts          []string `json:"hosts,omitempty"` // routers hold their requests; named as in PodReport.DownHosts
+	PublishesPorts bool     `json:"publishesPorts,omitempty"`
+	StartSeconds   int      `json:"startSeconds,omitempty"` // how long the last start took; 0 if that is unknown
+}
+
+// IsHidden reports whether clients only wait, because all of them come through routers.
+func (g *Gap) IsHidden() bool { return len(g.Hosts) > 0 && !g.PublishesPorts && !g.isLong() }
+
+func (g *Gap) isLong() bool { return g.start() >= ingress.MaxHold }
+
+func (g *Gap) start() time.Duration { return time.Duration(g.StartSeconds) * time.Second }
+
+// String says what clients notice, as in "requests to blog.example wait until it has started, which took 2s last time".
+func (g *Gap) String() string {
+	var effects []string
+	switch hosts := display.FirstFew(g.Hosts); {
+	case len(g.Hosts) > 0 && g.isLong():
+		effects = append(effects, "requests to "+hosts+" time out")
+	case len(g.Hosts) > 0:
+		effects = append(effects, "requests to "+hosts+" wait")
+	case !g.PublishesPorts:
+		effects = append(effects, "it refuses connections")
+	}
+	if g.PublishesPorts {
+		effects = append(effects, "its published ports are closed")
+	}
+	text := strings.Join(effects, " and ") + " until it has started"
+	if g.StartSeconds > 0 {
+		text += ", which took " + g.start().String() + " last time"
+	}
+	return text
+}
