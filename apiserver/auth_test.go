@@ -369,6 +369,7 @@ func TestAuditLogNamesWhoReadWhat(t *testing.T) {
 		{"editor", "GET " + ownGroup + "/namespaces/shop/sources"},
 		{"reader", "GET " + shopPod + "/log?container=main"},
 		{"editor", "POST " + shopPod + "/exec?command=login&command=" + canary},
+		{"editor", "POST " + shopPod + "/exec?fresh=true&runAs=0&run=psql&run=" + canary},
 		{"reader", "GET " + shopSecrets + "/db"},
 		{"", "GET /api/v1/nodes"},
 		{"reader", "POST /mainstay/v1/node/pods"},
@@ -381,7 +382,7 @@ func TestAuditLogNamesWhoReadWhat(t *testing.T) {
 			"editor list sources shop/db",
 		},
 		audit.Logs:    {"reader get pods web-5d4f8-aaaaa main"},
-		audit.Shells:  {"editor create pods web-5d4f8-aaaaa login"},
+		audit.Shells:  {"editor create pods web-5d4f8-aaaaa login", "editor create pods web-5d4f8-aaaaa psql"},
 		audit.Refused: {"reader get secrets db", "list nodes", "reader create /mainstay/v1/node/pods"},
 	} {
 		if diff := cmp.Diff(want, g.auditEntries(topic)); diff != "" {

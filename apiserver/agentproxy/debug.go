@@ -44,7 +44,7 @@ func (h *Handler) serveDebug(w http.ResponseWriter, r *http.Request, key state.K
 	if err := h.setDebugSecurityContext(w, r, pod, &c); err != nil {
 		return err
 	}
-	if err := h.admitDebug(w, r, pod, c); err != nil {
+	if err := h.admitDebug(w, r, pod, c, debugViolation); err != nil {
 		return err
 	}
 	if !r.URL.Query().Has("dryRun") {

@@ -18,9 +18,10 @@ type AdmitFunc func(
 	ctx context.Context, caller auth.Identity, pod *corev1.Pod, c corev1.EphemeralContainer,
 ) (denials, warnings []string, err error)
 
-// admitDebug returns an error if a policy forbids a debug container. No permission overrides a policy.
+// admitDebug returns an error if a policy forbids a debug container. No permission overrides a policy. The error begins
+// with summary.
 func (h *Handler) admitDebug(
-	w http.ResponseWriter, r *http.Request, pod *corev1.Pod, c corev1.EphemeralContainer,
+	w http.ResponseWriter, r *http.Request, pod *corev1.Pod, c corev1.EphemeralContainer, summary string,
 ) error {
 	if h.AdmitDebug == nil {
 		return nil
@@ -30,9 +31,7 @@ func (h *Handler) admitDebug(
 		return fmt.Errorf("apply policies to the debug container: %w", err)
 	}
 	if len(denials) > 0 {
-		const text = "the Pod with this debug container violates a policy; " +
-			"try --profile=baseline or --profile=restricted:\n"
-		return respond.Forbidden(text + strings.Join(denials, "\n"))
+		return respond.Forbidden(summary + ":\n" + strings.Join(denials, "\n"))
 	}
 	for _, warning := range warnings {
 		if header, err := utilnet.NewWarningHeader(299, "-", warning); err == nil {
@@ -41,3 +40,6 @@ func (h *Handler) admitDebug(
 	}
 	return nil
 }
+
+const debugViolation = "the Pod with this debug container violates a policy; " +
+	"try --profile=baseline or --profile=restricted"

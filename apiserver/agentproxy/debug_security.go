@@ -29,13 +29,7 @@ func (h *Handler) setDebugSecurityContext(
 ) error {
 	current := effectiveSecurityContext(pod, targetContainer(pod, c))
 	requested := cmp.Or(c.SecurityContext, &corev1.SecurityContext{}).DeepCopy()
-	escalate := auth.Access{
-		Verb:        "escalate",
-		Resource:    "pods",
-		Subresource: request.DebugSubresource,
-		Namespace:   pod.Namespace,
-		Name:        pod.Name,
-	}
+	escalate := escalateIn(pod)
 	added := addedPrivileges(current, requested)
 	if slices.Equal(added, []string{"capability " + string(ptrace)}) && !h.Authz.Allowed(auth.CallerOf(r), escalate) {
 		requested.Capabilities.Add = slices.DeleteFunc(requested.Capabilities.Add, func(c corev1.Capability) bool {
@@ -52,6 +46,17 @@ func (h *Handler) setDebugSecurityContext(
 	}
 	c.SecurityContext = mergeSecurityContexts(current, requested)
 	return nil
+}
+
+// escalateIn returns the permission to have more privileges in a Pod than it has itself.
+func escalateIn(pod *corev1.Pod) auth.Access {
+	return auth.Access{
+		Verb:        "escalate",
+		Resource:    "pods",
+		Subresource: request.DebugSubresource,
+		Namespace:   pod.Namespace,
+		Name:        pod.Name,
+	}
 }
 
 // effectiveSecurityContext returns a container's security context, including what it inherits from its Pod.

@@ -72,12 +72,19 @@ func (h *Handler) serveSession(w http.ResponseWriter, r *http.Request, info requ
 	if err != nil {
 		return err
 	}
+	kind := info.Subresource
+	if kind == "exec" && r.URL.Query().Has(nodeproto.ParamRun) {
+		kind = nodeproto.SessionRun
+		if err := h.addRunOptions(w, r, pod, query); err != nil {
+			return err
+		}
+	}
 	release, err := h.sessions.acquire(auth.CallerOf(r).Name)
 	if err != nil {
 		return err
 	}
 	defer release()
-	req := sessionRequest(r, pod, info.Subresource, query)
+	req := sessionRequest(r, pod, kind, query)
 	for _, name := range upgradeHeaders {
 		if values := r.Header.Values(name); len(values) > 0 {
 			req.Header[name] = values
@@ -188,7 +195,11 @@ func sessionError(resp *http.Response, node string) error {
 	if resp.StatusCode == http.StatusNotFound {
 		return agentTooOldError(node, "exec, attach, port-forward and debug")
 	}
-	return agentError(resp)
+	err := agentError(resp)
+	if strings.Contains(err.Error(), legacyUnknownSessionText) {
+		return agentTooOldError(node, "exec --fresh and --user")
+	}
+	return err
 }
 
 func agentTooOldError(node, feature string) error {

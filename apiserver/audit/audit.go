@@ -51,6 +51,8 @@ type Entry struct {
 
 	Container   string   `json:"container,omitempty"`
 	Program     string   `json:"program,omitempty"` // the exec command, without its arguments, which may be secret
+	RunAs       string   `json:"runAs,omitempty"`   // the user that an exec asks for
+	Fresh       bool     `json:"fresh,omitempty"`   // an exec runs in a one-off container
 	Secrets     []string `json:"secrets,omitempty"` // the namespace/name of each Secret that a list or watch showed
 	Values      bool     `json:"values,omitempty"`  // the caller may see the Secret's values
 	Code        int      `json:"code,omitempty"`    // the HTTP status of a denial
@@ -124,7 +126,7 @@ func (l *Log) write(e Entry) {
 func truncateFields(e Entry) Entry {
 	for _, text := range []*string{
 		&e.User, &e.From, &e.Verb, &e.Group, &e.Resource, &e.Subresource,
-		&e.Namespace, &e.Name, &e.Path, &e.Container, &e.Program,
+		&e.Namespace, &e.Name, &e.Path, &e.Container, &e.Program, &e.RunAs,
 	} {
 		*text = truncate(*text)
 	}

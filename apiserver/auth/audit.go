@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/audit"
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 )
 
 func isSecret(access Access) bool { return access.Group == "" && access.Resource == "secrets" }
@@ -54,6 +55,10 @@ func (a *Authorizer) auditRead(r *http.Request, access Access) {
 	} else if !IsProxy(access) { // a proxy request's query belongs to the Pod
 		query := r.URL.Query()
 		entry.Container, entry.Program = query.Get("container"), query.Get("command")
+		if query.Has(nodeproto.ParamRun) {
+			entry.Program, entry.RunAs = query.Get(nodeproto.ParamRun), query.Get(nodeproto.ParamRunAs)
+			entry.Fresh = request.IsTrue(query.Get(nodeproto.ParamFresh))
+		}
 	}
 	a.Audit.Record(entry)
 }

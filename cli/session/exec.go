@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 )
 
 // execOptions are the flags of `exec`.
@@ -29,6 +30,8 @@ type execOptions struct {
 	container string
 	stdin     bool
 	tty       bool
+	fresh     bool
+	user      string
 }
 
 func ExecCommand() *cobra.Command {
@@ -42,7 +45,11 @@ pods/exec, except for root on a server. The audit log records every session.
 
 The Pod and container are selected as in "mainstay logs". If the connection is lost, the command
 keeps running. "mainstay describe pod" shows who has run a command in a container, until the
-container is replaced.`,
+container is replaced.
+
+With --fresh, the command runs in a new container with the same image, variables and mounts, even if
+the original keeps crashing. The image's entrypoint does not run. The new container is removed when
+the command exits or the connection is lost.`,
 		Example: `  # Run a command in a Pod
   mainstay exec web-7d4b9c-x2x5p -- ls /data
 
@@ -50,7 +57,10 @@ container is replaced.`,
   mainstay exec -it deploy/web -- sh
 
   # Pass a file to a command in a specific container
-  mainstay exec -i db-0 -c postgres -- psql < query.sql`,
+  mainstay exec -i db-0 -c postgres -- psql < query.sql
+
+  # Repair the schema of a service that keeps crashing
+  mainstay exec --fresh web -- ./manage.py migrate shop 0041`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 				return command.UsageError(cmd,
@@ -67,6 +77,8 @@ container is replaced.`,
 	f.StringVarP(&o.container, "container", "c", "", "`NAME` of a container, init container or debug container")
 	f.BoolVarP(&o.stdin, "stdin", "i", false, "pass standard input to the container")
 	f.BoolVarP(&o.tty, "tty", "t", false, "allocate a TTY; requires --stdin")
+	f.BoolVar(&o.fresh, "fresh", false, "run the command in a one-off copy of the container")
+	f.StringVarP(&o.user, "user", "u", "", "run the command as this `USER[:GROUP]`, by name or number")
 	return cmd
 }
 
@@ -95,14 +107,7 @@ func (o *execOptions) run(cmd *cobra.Command, target string, args []string) erro
 	}
 	defer restore()
 	execURL := c.SessionURL(pod, "exec")
-	execURL.RawQuery = url.Values{
-		"container": {container},
-		"command":   args,
-		"stdin":     {strconv.FormatBool(o.stdin)},
-		"stdout":    {"true"},
-		"stderr":    {strconv.FormatBool(!streams.Tty)},
-		"tty":       {strconv.FormatBool(streams.Tty)},
-	}.Encode()
+	execURL.RawQuery = o.query(container, args, streams).Encode()
 	executor, err := remotecommand.NewWebSocketExecutor(c.SessionConfig(), http.MethodGet, execURL.String())
 	if err == nil {
 		err = executor.StreamWithContext(ctx, streams)
@@ -114,7 +119,28 @@ func (o *execOptions) run(cmd *cobra.Command, target string, args []string) erro
 	if err != nil && strings.HasPrefix(err.Error(), "error reading from error stream") {
 		return fmt.Errorf("the session in pod %s was disconnected: %w", pod.Name, c.DisconnectReason(ctx, pod, "exec"))
 	}
+	if err != nil && strings.HasSuffix(err.Error(), nodeproto.MessageNoCommand) {
+		return errors.New("the server is too old for --fresh and --user: upgrade it")
+	}
 	return c.SessionError(ctx, pod, "exec", err)
+}
+
+func (o *execOptions) query(container string, args []string, streams remotecommand.StreamOptions) url.Values {
+	query := url.Values{
+		"container": {container},
+		"stdin":     {strconv.FormatBool(o.stdin)},
+		"stdout":    {"true"},
+		"stderr":    {strconv.FormatBool(!streams.Tty)},
+		"tty":       {strconv.FormatBool(streams.Tty)},
+	}
+	if !o.fresh && o.user == "" {
+		query["command"] = args
+		return query
+	}
+	query[nodeproto.ParamRun] = args
+	query.Set(nodeproto.ParamFresh, strconv.FormatBool(o.fresh))
+	query.Set(nodeproto.ParamRunAs, o.user)
+	return query
 }
 
 // execFlagError explains a flag that was meant for the command in the container.

@@ -10,6 +10,20 @@ import (
 // also take the kubelet's parameters: container, command, and the flags input, output, error and tty (1 means true).
 const PathSessions = "/mainstay/v1/sessions/"
 
+// SessionRun is like the kind exec, and also takes ParamFresh and ParamRunAs. An older agent would ignore those.
+const SessionRun = "run"
+
+// Query parameters that Mainstay adds to pods/exec. With either of the last two, ParamRun takes the place of command.
+// So an older server finds no command, and does not run one in the wrong container or as the wrong user.
+const (
+	ParamRun   = "run"
+	ParamFresh = "fresh" // "true" for a one-off container
+	ParamRunAs = "runAs" // USER[:GROUP]
+)
+
+// MessageNoCommand is an agent's error for an exec without a command. Clients recognize an older server by it.
+const MessageNoCommand = "exec needs a command"
+
 // StreamHeader is set in an agent's response if the agent has applied the stream parameter to a log request. Old agents
 // ignore the parameter.
 const StreamHeader = "Mainstay-Log-Stream"

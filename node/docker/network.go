@@ -61,6 +61,11 @@ func (pn *podNetwork) Plug(ctx context.Context, key, netns string) (netip.Addr, 
 	return network.Attach(ctx, podnet.Sandbox{Key: key, NetNS: netns})
 }
 
+// ClaimAddress calls podnet.Network.Claim.
+func (pn *podNetwork) ClaimAddress(address netip.Addr, service string) {
+	pn.current().Claim(address, service)
+}
+
 // PodInterface returns the name of the network interface through which this node reaches its own Pods.
 func (pn *podNetwork) PodInterface() string { return pn.current().Name() }
 

@@ -22,14 +22,15 @@ import (
 const detachKeys = "ctrl-@,ctrl-_,ctrl-@,ctrl-^"
 
 // ExecSession implements runtime.Sessions.
-func (ex *executor) ExecSession(ctx context.Context, id string, command []string, s runtime.Streams) (int, error) {
+func (ex *executor) ExecSession(ctx context.Context, id string, c runtime.Command, s runtime.Streams) (int, error) {
 	if err := ex.engine.freezes.AwaitThaw(ctx, id); err != nil {
 		return 0, err
 	}
 	createCtx, cancel := withTimeout(ctx, changeTimeout, "create exec")
 	defer cancel()
 	created, err := ex.engine.cli().ContainerExecCreate(createCtx, id, container.ExecOptions{
-		Cmd:          command,
+		Cmd:          c.Args,
+		User:         c.User,
 		Env:          sessionEnviron(s),
 		Tty:          s.TTY,
 		AttachStdin:  s.Stdin != nil,

@@ -84,23 +84,23 @@ func (f *fixture) testAttach(t *testing.T, id string) {
 func (f *fixture) testExec(t *testing.T, id string) {
 	var out, errs bytes.Buffer
 	streams := runtime.Streams{Stdin: strings.NewReader("in"), Stdout: &out, Stderr: &errs}
-	code, err := f.ExecSession(t.Context(), id, []string{"sh", "-c", "cat; echo oh >&2; exit 3"}, streams)
+	code, err := f.ExecSession(t.Context(), id, commandOf("sh", "-c", "cat; echo oh >&2; exit 3"), streams)
 	if code != 3 || err != nil || out.String() != "in" || errs.String() != "oh\n" {
 		t.Errorf("code %d, stdout %q, stderr %q, %v", code, out.String(), errs.String(), err)
 	}
 	streams = runtime.Streams{OnEnter: func() { t.Error("a command that did not start has entered the container") }}
-	if _, err := f.ExecSession(t.Context(), id, []string{"nosuch"}, streams); !errors.Is(err, runtime.ErrNotStarted) {
+	if _, err := f.ExecSession(t.Context(), id, commandOf("nosuch"), streams); !errors.Is(err, runtime.ErrNotStarted) {
 		t.Errorf("a program that the image lacks: %v", err)
 	}
 	entered := 0
 	streams.OnEnter = func() { entered++ }
-	code, err = f.ExecSession(t.Context(), id, []string{"sh", "-c", "exit 127"}, streams)
+	code, err = f.ExecSession(t.Context(), id, commandOf("sh", "-c", "exit 127"), streams)
 	if code != 127 || err != nil || entered != 1 {
 		t.Errorf("a shell that fails: code %d, %v, entered %d times", code, err, entered)
 	}
 	ctx, leave := context.WithTimeout(t.Context(), hangGuard)
 	defer leave()
-	_, err = f.ExecSession(ctx, id, []string{"sleep", "1000"}, runtime.Streams{OnEnter: leave})
+	_, err = f.ExecSession(ctx, id, commandOf("sleep", "1000"), runtime.Streams{OnEnter: leave})
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("a silent command is not noticed while it runs: %v", err)
 	}
@@ -108,7 +108,7 @@ func (f *fixture) testExec(t *testing.T, id string) {
 	sizes <- runtime.TerminalSize{Width: 132, Height: 43}
 	runUntilOutput(t, "", "43 132", func(ctx context.Context, s runtime.Streams) error {
 		s.TTY, s.Sizes = true, sizes
-		_, err := f.ExecSession(ctx, id, []string{"sh", "-c", "for i in $(seq 600); do stty size; sleep .05; done"}, s)
+		_, err := f.ExecSession(ctx, id, commandOf("sh", "-c", "for i in $(seq 600); do stty size; sleep .05; done"), s)
 		return err
 	})
 }
@@ -122,7 +122,7 @@ work background & echo started; work foreground; wait`
 	for prefix, hasTerminal := range map[string]bool{"/pipe": false, "/terminal": true} {
 		runUntilOutput(t, "", "started", func(ctx context.Context, s runtime.Streams) error {
 			s.TTY = hasTerminal
-			_, err := f.ExecSession(ctx, id, []string{"sh", "-c", script, prefix}, s)
+			_, err := f.ExecSession(ctx, id, commandOf("sh", "-c", script, prefix), s)
 			return err
 		})
 		check(t, f.reopen(t).CleanUpSessions(t.Context()))
@@ -156,3 +156,5 @@ func (f *fixture) testDebug(t *testing.T, p *corev1.Pod, target string) {
 		t.Error("the debug container is left after a restart")
 	}
 }
+
+func commandOf(args ...string) runtime.Command { return runtime.Command{Args: args} }

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	// ErrNotStarted is returned by ExecSession for a command that the engine could not start.
+	// ErrNotStarted is returned by ExecSession and RunOneOff for a command that the engine could not start.
 	ErrNotStarted = errors.New("the command did not start")
 	// ErrExited is returned by Attach for a container that has exited.
 	ErrExited = errors.New("the container has exited")
@@ -21,7 +21,11 @@ var (
 type Sessions interface {
 	// ExecSession runs a command in a running container and returns its exit code. When ctx ends, the streams are
 	// closed. As with `docker exec`, no process is killed.
-	ExecSession(ctx context.Context, id string, command []string, streams Streams) (exitCode int, err error)
+	ExecSession(ctx context.Context, id string, command Command, streams Streams) (exitCode int, err error)
+
+	// RunOneOff is like ExecSession, but runs the command in a copy of the container, which need not be running. The
+	// copy is stopped when ctx ends, and is always removed. Pods does not list it.
+	RunOneOff(ctx context.Context, id string, command Command, streams Streams) (exitCode int, err error)
 
 	// Attach connects streams to a container's main process, until its output or ctx ends.
 	Attach(ctx context.Context, id string, streams Streams) error
@@ -38,6 +42,12 @@ type Sessions interface {
 
 	// CleanUpSessions removes the debug containers that a killed agent has left behind. No session may be open.
 	CleanUpSessions(ctx context.Context) error
+}
+
+// Command is what a session runs.
+type Command struct {
+	Args []string
+	User string // USER[:GROUP], by name or number; "" for the container's own
 }
 
 // Streams are the input and output of a session. Streams that the client has not asked for are nil.

@@ -16,6 +16,7 @@ import (
 	"k8s.io/streaming/pkg/httpstream/wsstream"
 	utilexec "k8s.io/utils/exec"
 
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -28,11 +29,19 @@ func (m *Manager) serveCommand(w http.ResponseWriter, req request, kind string) 
 	if err != nil {
 		return apierrors.NewBadRequest(err.Error())
 	}
-	name, command := req.URL.Query().Get("container"), req.URL.Query()["command"]
-	if kind == "exec" && len(command) == 0 {
-		return apierrors.NewBadRequest("exec needs a command")
+	query := req.URL.Query()
+	name, command := query.Get("container"), runtime.Command{Args: query["command"]}
+	find := m.findTarget
+	if kind == nodeproto.SessionRun {
+		kind, command.User = "exec", query.Get(nodeproto.ParamRunAs)
+		if query.Get(nodeproto.ParamFresh) == "true" {
+			find = findOriginal
+		}
 	}
-	target, err := m.findTarget(req.pod, name)
+	if kind == "exec" && len(command.Args) == 0 {
+		return apierrors.NewBadRequest(nodeproto.MessageNoCommand)
+	}
+	target, err := find(req.pod, name)
 	if err != nil {
 		return err
 	}
@@ -40,9 +49,13 @@ func (m *Manager) serveCommand(w http.ResponseWriter, req request, kind string) 
 		if !options.Stdin {
 			streams.Stdin = nil // an empty input would close the container's stdin
 		}
-		if target.debugger != nil {
+		switch {
+		case target.debugger != nil:
 			defer m.useDebugger(target.debugger, kind)()
-		} else if kind == "exec" || options.Stdin {
+		case target.isCopied:
+			message := req.user + " ran a command in a copy of container " + name
+			streams.OnEnter = func() { m.agent.Record(req.pod, "OneOff", message) }
+		case kind == "exec" || options.Stdin:
 			streams.OnEnter = func() { m.recordAccess(req, name, target.id, kind) }
 		}
 		if kind == "attach" {
@@ -55,7 +68,7 @@ func (m *Manager) serveCommand(w http.ResponseWriter, req request, kind string) 
 			run.serveV5(w, r, options)
 			return
 		}
-		remotecommand.ServeExec(w, r, run, req.pod.Name, string(req.pod.UID), name, command, options,
+		remotecommand.ServeExec(w, r, run, req.pod.Name, string(req.pod.UID), name, command.Args, options,
 			idleTimeout, streamsTimeout, remotecommand.SupportedStreamingProtocols)
 	})
 	return nil

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"sync/atomic"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -18,6 +21,7 @@ type targetContainer struct {
 	name     string
 	id       string    // the engine's container ID
 	debugger *debugger // nil for a declared container
+	isCopied bool      // the command runs in a one-off copy of the container
 }
 
 // findTarget finds one of a Pod's declared or debug containers. It fails if the container is not running.
@@ -34,21 +38,66 @@ func (m *Manager) findTarget(pod *corev1.Pod, name string) (target targetContain
 	return target, err
 }
 
-// exec runs a command in a container.
+// findOriginal finds the newest instance of a declared container, for a one-off copy. It may have exited.
+func findOriginal(pod *corev1.Pod, name string) (targetContainer, error) {
+	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
+		id := s.ContainerID
+		if last := s.LastTerminationState.Terminated; id == "" && last != nil {
+			id = last.ContainerID
+		}
+		if s.Name == name && id != "" {
+			id = strings.TrimPrefix(id, containerIDPrefix)
+			return targetContainer{pod: pod, name: name, id: id, isCopied: true}, nil
+		}
+	}
+	const format = "container %q in pod %q has never started, so it cannot be copied: " +
+		"if an init container is failing, choose that one"
+	return targetContainer{}, apierrors.NewBadRequest(fmt.Sprintf(format, name, pod.Name))
+}
+
+// exec runs a command in a container, or in a copy of it.
 func (m *Manager) exec(
-	ctx context.Context, target targetContainer, command []string, streams runtime.Streams,
+	ctx context.Context, target targetContainer, command runtime.Command, streams runtime.Streams,
 ) (int, error) {
-	code, err := m.rt.ExecSession(ctx, target.id, command, streams)
-	if !errors.Is(err, runtime.ErrNotStarted) {
+	run := m.rt.ExecSession
+	if target.isCopied {
+		run = m.rt.RunOneOff
+	}
+	code, err := run(ctx, target.id, command, streams)
+	if (code != 0 || err != nil) && ctx.Err() == nil && m.isStopping(target.pod) {
+		return code, reportStop(target.pod, streams, err)
+	}
+	if !errors.Is(err, runtime.ErrNotStarted) || target.isCopied { // the error of a copy has the engine's reason
 		return code, err
 	}
-	message := fmt.Sprintf("%q did not start in container %s", command[0], target.name)
-	if target.debugger != nil {
+	message := fmt.Sprintf("%q did not start in container %s", command.Args[0], target.name)
+	if target.debugger != nil || command.User != "" {
 		return 0, errors.New(message)
 	}
 	return 0, fmt.Errorf("%s. If its image lacks the binary, use a debug container:\n"+
 		"  kubectl debug -it -n %s %s --image=busybox --target=%s",
 		message, target.pod.Namespace, target.pod.Name, target.name)
+}
+
+func (m *Manager) isStopping(pod *corev1.Pod) bool {
+	current := m.agent.Pod(pod.UID)
+	return current == nil || current.DeletionTimestamp != nil
+}
+
+// reportStop tells the user that a command has ended because its Pod was stopped. An exit code cannot carry a reason,
+// so that goes to the command's output. err is the session's own error, and may be nil.
+func reportStop(pod *corev1.Pod, streams runtime.Streams, err error) error {
+	const format = "the command was ended because pod %s is being replaced or removed: see `mainstay history`"
+	message := fmt.Sprintf(format, pod.Name)
+	switch { // a write fails only if the client has gone
+	case err != nil:
+		return errors.New(message)
+	case streams.TTY && streams.Stdout != nil:
+		fmt.Fprintf(streams.Stdout, "\r\nmainstay: %s\r\n", message)
+	case streams.Stderr != nil:
+		fmt.Fprintf(streams.Stderr, "mainstay: %s\n", message)
+	}
+	return nil
 }
 
 // attach connects to a container's main process. It fails if the container has exited, or if it is a debug container

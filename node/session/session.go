@@ -107,7 +107,7 @@ func (m *Manager) serve(w http.ResponseWriter, r *http.Request) error {
 		return apierrors.NewBadRequest("the Pod is not running on its node")
 	}
 	switch kind {
-	case "exec", "attach":
+	case "exec", "attach", nodeproto.SessionRun:
 		return m.serveCommand(w, req, kind)
 	case "portforward":
 		return m.servePortForward(w, req)
@@ -150,7 +150,8 @@ func runningID(pod *corev1.Pod, name string) (string, error) {
 			return strings.TrimPrefix(s.ContainerID, containerIDPrefix), nil
 		}
 	}
-	return "", apierrors.NewBadRequest(fmt.Sprintf("container %q in pod %q is not running", name, pod.Name))
+	const format = "container %q in pod %q is not running: `mainstay exec --fresh` runs a command in a copy of it"
+	return "", apierrors.NewBadRequest(fmt.Sprintf(format, name, pod.Name))
 }
 
 // WriteStatus responds with err as a Status object.

@@ -194,7 +194,7 @@ func (b *backupRun) writeDump(ctx context.Context, w io.Writer) error {
 	var size byteCounter
 	streams := runtime.Streams{Stdout: io.MultiWriter(w, &size), Stderr: io.Discard}
 	err := runCommand(ctx, b.Runtime, *b.Hooks.Dump, func(ctx context.Context, id string) (int, error) {
-		return b.Runtime.ExecSession(ctx, id, b.Hooks.Dump.Command, streams)
+		return b.Runtime.ExecSession(ctx, id, runtime.Command{Args: b.Hooks.Dump.Command}, streams)
 	})
 	if err != nil {
 		return fmt.Errorf("the dump command %w", err)

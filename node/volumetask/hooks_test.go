@@ -39,11 +39,12 @@ func (h *hookRuntime) Pods(context.Context) ([]runtime.Pod, error) {
 }
 
 func (h *hookRuntime) Exec(ctx context.Context, id string, command []string) (int, []byte, error) {
-	code, err := h.ExecSession(ctx, id, command, runtime.Streams{Stdout: io.Discard})
+	code, err := h.ExecSession(ctx, id, runtime.Command{Args: command}, runtime.Streams{Stdout: io.Discard})
 	return code, nil, err
 }
 
-func (h *hookRuntime) ExecSession(ctx context.Context, _ string, command []string, s runtime.Streams) (int, error) {
+func (h *hookRuntime) ExecSession(ctx context.Context, _ string, c runtime.Command, s runtime.Streams) (int, error) {
+	command := c.Args
 	if ctx.Err() != nil {
 		return 0, ctx.Err()
 	}

@@ -20,9 +20,10 @@ import (
 const EchoPort = 7
 
 // ExecSession implements runtime.Sessions. It knows the commands of Exec and these: `cat` and `tar` copy their input,
-// `warn WORDS` writes to Stderr, `stty size` prints the terminal's size, and `hang` prints a line and runs until it is
-// killed. When the command has ended, the Fake records a call of the method "SessionEnded".
-func (f *Fake) ExecSession(ctx context.Context, id string, command []string, s runtime.Streams) (int, error) {
+// `warn WORDS` writes to Stderr, `stty size` prints the terminal's size, `whoami` prints the requested user, and `hang`
+// prints a line and runs until it is killed. When the command has ended, the Fake records a call of the method
+// "SessionEnded".
+func (f *Fake) ExecSession(ctx context.Context, id string, command runtime.Command, s runtime.Streams) (int, error) {
 	c := f.find(id)
 	if err := f.recordCall(ctx, newCall("ExecSession", c)); err != nil {
 		return 0, err
@@ -30,6 +31,23 @@ func (f *Fake) ExecSession(ctx context.Context, id string, command []string, s r
 	if c == nil || !c.running() {
 		return 0, fmt.Errorf("exec in container %s: %w", id, runtime.ErrNotFound)
 	}
+	return f.runCommand(ctx, c, command, s)
+}
+
+// RunOneOff implements runtime.Sessions. It knows the commands of ExecSession.
+func (f *Fake) RunOneOff(ctx context.Context, id string, command runtime.Command, s runtime.Streams) (int, error) {
+	c := f.find(id)
+	if err := f.recordCall(ctx, newCall("RunOneOff", c)); err != nil {
+		return 0, err
+	}
+	if c == nil {
+		return 0, fmt.Errorf("copy container %s: %w", id, runtime.ErrNotFound)
+	}
+	return f.runCommand(ctx, c, command, s)
+}
+
+func (f *Fake) runCommand(ctx context.Context, c *fakeContainer, run runtime.Command, s runtime.Streams) (int, error) {
+	command := run.Args
 	if b, _ := runScript(command); b.StartErr != nil {
 		return 0, runtime.ErrNotStarted
 	}
@@ -47,9 +65,15 @@ func (f *Fake) ExecSession(ctx context.Context, id string, command []string, s r
 			_, err = fmt.Fprintln(s.Stdout, size.Height, size.Width)
 		case <-ctx.Done():
 		}
+	case "whoami":
+		_, err = fmt.Fprintln(s.Stdout, run.User)
 	case "hang":
 		_, err = fmt.Fprintln(s.Stdout, "hanging")
-		<-ctx.Done()
+		select {
+		case <-c.done:
+			return exitKilled, nil
+		case <-ctx.Done():
+		}
 	default:
 		b, _ := runScript(command)
 		_, err = io.WriteString(s.Stdout, b.Output)
