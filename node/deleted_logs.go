@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"time"
@@ -68,7 +69,7 @@ func (s logServer) serveDeletedPods(w http.ResponseWriter, _ *http.Request) {
 }
 
 // readDeleted returns a log from the archive.
-func (s logServer) readDeleted(req logRequest) ([]byte, error) {
+func (s logServer) readDeleted(req logRequest) (io.ReadCloser, error) {
 	selection := logarchive.Selection{UID: types.UID(req.UID), Container: req.Container, Previous: req.Previous}
 	log, err := s.deleted.Read(selection, req.Options)
 	if !errors.Is(err, logarchive.ErrNotKept) {

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -96,8 +95,7 @@ func (s logServer) open(ctx context.Context, req logRequest) (io.ReadCloser, err
 			return src, err
 		}
 	}
-	log, err := s.readDeleted(req)
-	return io.NopCloser(bytes.NewReader(log)), err
+	return s.readDeleted(req)
 }
 
 func (s logServer) openOnEngine(ctx context.Context, req logRequest) (io.ReadCloser, error) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -179,7 +178,7 @@ func (o *logsOptions) printLogsOf(cmd *cobra.Command, c *client.Client, list pod
 			switch err := one.printPrefixed(cmd.Context(), c, p, cmd.OutOrStdout()); {
 			case err == nil:
 				result = nil
-			case client.IsNotFound(err) || client.HasCode(err, http.StatusBadRequest):
+			case isMissingLog(err):
 				fmt.Fprintln(hints, output.OneLine(err.Error()))
 			default:
 				return err

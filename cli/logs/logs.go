@@ -60,7 +60,10 @@ have it. The name of a project selects all of its services.
 --selector and --all-containers can select several logs. They are printed one after another or, with
 --follow, interleaved. Each line is then prefixed with its Pod and container, or its Compose service.
 
-A node keeps the end of a Pod's logs for 24 hours after the Pod's deletion, or 7 days if it failed.
+With --since and without --tail, KIND/NAME or a service selects all its Pods of that time, oldest
+first, including those that deploys have replaced. Standard error gets a line before each.
+
+A node keeps a Pod's logs for 24 hours after the Pod's deletion, or 7 days if it failed.
 If POD no longer exists, or KIND/NAME has no Pods, the newest deleted Pod is selected. --deleted and
 --commit print the logs of up to 20 Pods, by default of the containers that failed.`,
 		Example: `  # Print the logs of a Pod
@@ -71,6 +74,9 @@ If POD no longer exists, or KIND/NAME has no Pods, the newest deleted Pod is sel
 
   # Print the last ten minutes of a specific container
   mainstay logs web-7d4b9c-x2x5p -c sidecar --since 10m
+
+  # Print what a service has logged since yesterday, across its deploys
+  mainstay logs web --since 1d
 
   # Stream all containers of the Pods with a label
   mainstay logs -l app=web --all-containers -f
@@ -99,7 +105,8 @@ If POD no longer exists, or KIND/NAME has no Pods, the newest deleted Pod is sel
 	f.BoolVarP(&o.previous, "previous", "p", false, "print the logs of the previous container instance")
 	f.BoolVar(&o.timestamps, "timestamps", false, "prefix each line with a timestamp")
 	f.Int64Var(&o.tail, "tail", -1, "print only the last `N` lines; -1 means all")
-	f.DurationVar(&o.since, "since", 0, "print only logs newer than a `DURATION`, such as 10m")
+	f.Var(command.DaysValue(&o.since), "since", "print only logs newer than a `DURATION`, such as 10m or 1d")
+	f.Lookup("since").DefValue = ""
 	o.addListFlags(cmd)
 	return cmd
 }
@@ -136,6 +143,9 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	if o.asksForList() {
 		return o.runListed(cmd, c, args)
+	}
+	if pods := o.podsSince(cmd, c, args); len(pods) > 1 {
+		return o.printHistory(cmd, c, pods)
 	}
 	pods, err := o.pods(cmd.Context(), c, args, cmd.ErrOrStderr())
 	if err != nil {

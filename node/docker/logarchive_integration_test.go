@@ -3,6 +3,7 @@
 package docker
 
 import (
+	"io"
 	"log/slog"
 	"strings"
 	"testing"
@@ -33,7 +34,10 @@ func TestArchivedLogOutlivesItsContainer(t *testing.T) {
 	read := func(opts runtime.LogOptions) string {
 		log, err := archive.Read(logarchive.Selection{UID: pod.UID, Container: "app"}, opts)
 		check(t, err)
-		return string(log)
+		defer log.Close()
+		text, err := io.ReadAll(log)
+		check(t, err)
+		return string(text)
 	}
 	got := read(runtime.LogOptions{Stream: runtime.Stdout})
 	if !strings.HasPrefix(got, "1\n2\n") || !strings.HasSuffix(got, "\n1500\n") {

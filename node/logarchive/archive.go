@@ -1,5 +1,5 @@
-// Package logarchive keeps the end of the logs of deleted Pods on a node, within the limits of package podlog. Each Pod
-// has one file. Files are not synced, because that would slow down rollouts: a power cut may lose the newest ones.
+// Package logarchive keeps the logs of deleted Pods on a node, within the limits of package podlog. Each Pod has one
+// file. Files are not synced, because that would slow down rollouts: a power cut may lose the newest ones.
 // Start at Archive.Save.
 package logarchive
 
@@ -17,7 +17,6 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -25,7 +24,7 @@ import (
 const (
 	// Dir is the archive's directory, below the agent's own.
 	Dir = "logs"
-	// DefaultSize holds the full logs of a hundred Pods that were in a crash loop.
+	// DefaultSize holds several logs as long as the engine keeps them, or those of a hundred Pods in a crash loop.
 	DefaultSize = 256 << 20 // bytes
 	// pruneInterval is how long the file of an expired Pod may stay on the disk.
 	pruneInterval = 10 * time.Minute
@@ -36,6 +35,7 @@ type Archive struct {
 	dir   string
 	limit int64 // bytes
 	log   *slog.Logger
+	long  chan longLogs // waiting to be read by Run
 
 	mu    sync.Mutex
 	files map[types.UID]header // guarded by mu
@@ -47,6 +47,7 @@ func Open(agentDir string, limit int64, log *slog.Logger) *Archive {
 		dir:   filepath.Join(agentDir, Dir),
 		limit: limit,
 		log:   log,
+		long:  make(chan longLogs, maxWaitingPods),
 		files: map[types.UID]header{},
 	}
 	entries, err := os.ReadDir(a.dir)
@@ -69,32 +70,66 @@ func (a *Archive) path(uid types.UID) string {
 	return filepath.Join(a.dir, url.PathEscape(string(uid))+".log")
 }
 
-// Run deletes expired logs until ctx is done.
+// Run completes long logs and deletes expired ones, until ctx is done.
 func (a *Archive) Run(ctx context.Context) error {
-	for a != nil && backoff.Sleep(ctx, pruneInterval) {
-		a.prune(a.limit)
+	if a == nil {
+		return nil
 	}
-	return nil
+	prune := time.NewTicker(pruneInterval)
+	defer prune.Stop()
+	for {
+		select {
+		case logs := <-a.long:
+			if err := a.complete(ctx, logs); err != nil && ctx.Err() == nil {
+				a.log.Warn("keeping only the end of a deleted Pod's logs", "pod", logs.pod.Name, "err", err)
+			}
+		case <-prune.C:
+			a.prune(a.limit)
+		case <-ctx.Done():
+			for len(a.long) > 0 {
+				(<-a.long).close()
+			}
+			return nil
+		}
+	}
 }
 
 // Save saves the logs of a Pod's stopped containers, which are given newest first. It keeps the logs that it can read
-// before ctx ends. It does nothing if the Pod is saved already, because its containers may be partly removed by now.
+// before ctx ends. Of a long one it saves only the end, because a successor may be waiting, and leaves the rest to Run.
+// It does nothing if the Pod is saved already, because its containers may be partly removed by now.
 func (a *Archive) Save(ctx context.Context, rt runtime.Runtime, pod podlog.Pod, containers []runtime.Container) error {
 	if a == nil || a.limit <= 0 || len(containers) == 0 || a.Has(pod.UID) {
 		return nil
 	}
-	h, logs, readErr := collect(ctx, rt, pod, containers)
-	if len(logs) == 0 {
+	tails, readErr := collect(ctx, rt, pod, containers)
+	if len(tails) == 0 {
 		return readErr
 	}
-	if err := writeFile(a.path(pod.UID), &h, logs); err != nil {
+	var sections []content
+	for _, t := range tails {
+		sections = append(sections, t.content())
+	}
+	if err := a.store(pod, sections); err != nil {
 		return fmt.Errorf("save logs: %w", err)
 	}
-	a.mu.Lock()
-	a.files[pod.UID] = h
-	a.mu.Unlock()
-	a.prune(a.limit)
+	a.openLong(ctx, rt, pod, tails)
 	return readErr
+}
+
+// store writes or replaces the file of a Pod.
+func (a *Archive) store(pod podlog.Pod, sections []content) error {
+	temporary, h, err := writeFile(a.dir, pod, sections)
+	if err != nil {
+		return err
+	}
+	a.mu.Lock()
+	if err = os.Rename(temporary, a.path(pod.UID)); err == nil {
+		a.files[pod.UID] = h
+	}
+	a.mu.Unlock()
+	a.removeFile(temporary)
+	a.prune(a.limit)
+	return err
 }
 
 // Has reports whether the archive has the logs of a Pod.

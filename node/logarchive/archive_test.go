@@ -42,6 +42,16 @@ func save(t *testing.T, a *Archive, uid types.UID, log string) {
 	}
 }
 
+func read(a *Archive, uid types.UID, opts runtime.LogOptions) (string, error) {
+	log, err := a.Read(Selection{UID: uid, Container: "app"}, opts)
+	if err != nil {
+		return "", err
+	}
+	defer log.Close()
+	text, err := io.ReadAll(log)
+	return string(text), err
+}
+
 func files(t *testing.T, dir string) (names string, size int64) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Join(dir, Dir))
@@ -71,7 +81,7 @@ func TestReadAppliesOptionsAfterRestart(t *testing.T) {
 		"two words\nend":           {Since: time.Date(2030, 1, 1, 0, 0, 2, 0, time.UTC)},
 		"":                         {Tail: new(0)},
 	} {
-		if got, err := a.Read(Selection{UID: "a", Container: "app"}, opts); string(got) != want || err != nil {
+		if got, err := read(a, "a", opts); got != want || err != nil {
 			t.Errorf("%+v: %q, %v, want %q", opts, got, err, want)
 		}
 	}
@@ -93,8 +103,8 @@ func TestArchiveStaysWithinItsSize(t *testing.T) {
 	if names, size := files(t, dir); size > limit || !strings.HasSuffix(names, "5.log failed.log") {
 		t.Errorf("%d bytes in %s", size, names)
 	}
-	got, err := a.Read(Selection{UID: "failed", Container: "app"}, runtime.LogOptions{})
-	if err != nil || len(got) < 1_000_000 || len(got) > 1<<20 || !strings.HasSuffix(string(got), "words\nend") {
+	got, err := read(a, "failed", runtime.LogOptions{})
+	if err != nil || len(got) < 1_000_000 || len(got) > 1<<20 || !strings.HasSuffix(got, "words\nend") {
 		t.Errorf("%d bytes of the log are kept, %v", len(got), err)
 	}
 	save(t, open(dir, 0), "failed-2", threeLines)
@@ -124,4 +134,25 @@ func TestArchiveDeletesExpiredAndDamagedFiles(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLongLogIsKeptUpToAShareOfTheArchive(t *testing.T) {
+	const limit, line = 16 << 20, "Stdout 2030-01-01T00:00:00Z a line of forty bytes in all\n"
+	for lines, isWhole := range map[int]bool{20_000: true, 200_000: false} {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			a := open(dir, limit)
+			go a.Run(t.Context())
+			save(t, a, "a", "Stdout 2030-01-01T00:00:00Z first\n"+strings.Repeat(line, lines)+threeLines)
+			synctest.Wait()
+		})
+		names, size := files(t, dir)
+		if names != "a.log" || size > limit/podShare+1000 || !isWhole && size < limit/podShare/3 {
+			t.Errorf("%d lines take %d bytes in %s", lines, size, names)
+		}
+		log, err := os.ReadFile(filepath.Join(dir, Dir, "a.log"))
+		if err != nil || strings.Contains(string(log), "first") != isWhole || !strings.HasSuffix(string(log), "end") {
+			t.Errorf("of %d lines, the wrong ones are kept: %v", lines, err)
+		}
+	}
 }

@@ -12,11 +12,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// tail says how much of the end of a log is kept.
+// tail says how much of the end of a log is saved before its container is removed.
 type tail struct{ lines, bytes int }
 
-// tailFor returns how much of each log of a Pod is kept. Reading logs delays a rollout, so Pods that have not failed
-// keep less.
+// tailFor returns the tail for each log of a Pod. Reading logs delays a rollout, so Pods that have not failed get less.
 func tailFor(pod podlog.Pod) tail {
 	if pod.Failed {
 		return tail{lines: 10_000, bytes: 1 << 20}
@@ -27,45 +26,56 @@ func tailFor(pod podlog.Pod) tail {
 // maxLineBytes is where a line is cut, so that one huge line cannot push out all others.
 const maxLineBytes = 64 << 10
 
+// logTail is the end of a container's log.
+type logTail struct {
+	section
+	id    string // of the container
+	text  []byte
+	isCut bool // the log may have more
+}
+
+func (t logTail) content() content { return content{t.section, bytes.NewReader(t.text)} }
+
 // collect reads the logs of the two newest instances of each container. It returns those that it could read, even with
 // an error.
 func collect(
 	ctx context.Context, rt runtime.Runtime, pod podlog.Pod, newestFirst []runtime.Container,
-) (h header, logs [][]byte, err error) {
-	h.Pod = pod
+) (tails []logTail, err error) {
 	newer := map[string]int{}
 	for _, c := range newestFirst {
 		newer[c.Name]++
 		if newer[c.Name] > 2 {
 			continue
 		}
-		log, readErr := readTail(ctx, rt, c.ID, tailFor(pod))
+		t, readErr := readTail(ctx, rt, c.ID, tailFor(pod))
 		if readErr == nil {
-			h.Logs = append(h.Logs, section{Container: c.Name, Previous: newer[c.Name] == 2, Size: int64(len(log))})
-			logs = append(logs, log)
+			t.section = section{Container: c.Name, Previous: newer[c.Name] == 2, Size: int64(len(t.text))}
+			tails = append(tails, t)
 		} else if !errors.Is(readErr, runtime.ErrNotFound) {
 			err = fmt.Errorf("read the log of container %s: %w", c.Name, readErr)
 		}
 	}
-	return h, logs, err
+	return tails, err
 }
 
 // readTail returns the last whole lines of a container's log.
-func readTail(ctx context.Context, rt runtime.Runtime, id string, keep tail) (log []byte, err error) {
+func readTail(ctx context.Context, rt runtime.Runtime, id string, keep tail) (logTail, error) {
+	t := logTail{id: id}
 	src, err := rt.Logs(ctx, id, runtime.LogOptions{Tail: &keep.lines, Timestamps: true, StreamNames: true})
 	if err != nil {
-		return nil, err
+		return t, err
 	}
 	defer src.Close()
 	lines := bufio.NewReaderSize(src, maxLineBytes)
-	for err == nil {
-		log, err = podlog.AppendLine(log, lines)
-		for len(log) > keep.bytes {
-			_, log, _ = bytes.Cut(log, []byte("\n"))
+	for count := 1; err == nil; count++ {
+		t.text, err = podlog.AppendLine(t.text, lines)
+		t.isCut = t.isCut || count >= keep.lines || len(t.text) > keep.bytes
+		for len(t.text) > keep.bytes {
+			_, t.text, _ = bytes.Cut(t.text, []byte("\n"))
 		}
 	}
 	if !errors.Is(err, io.EOF) {
-		return nil, err // without its end, a log would mislead
+		return t, err // without its end, a log would mislead
 	}
-	return log, nil
+	return t, nil
 }

@@ -5,11 +5,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -21,6 +19,9 @@ import (
 
 // maxHeaderBytes bounds how much of a damaged file is read.
 const maxHeaderBytes = 1 << 20
+
+// temporaryPattern names the files that are not complete yet.
+const temporaryPattern = "*.tmp"
 
 // ErrNotKept means that the archive does not have a log.
 var ErrNotKept = errors.New("the log is not kept")
@@ -52,22 +53,35 @@ func (h header) offsetOf(i int) int64 {
 
 func (h header) fileSize() int64 { return h.offsetOf(len(h.Logs)) }
 
-// writeFile writes a file that only its owner can read, and sets h.size.
-func writeFile(path string, h *header, logs [][]byte) error {
+// content is a log that is about to be written.
+type content struct {
+	section
+	text io.Reader
+}
+
+// writeFile writes a temporary file that only its owner can read.
+func writeFile(dir string, pod podlog.Pod, sections []content) (path string, h header, err error) {
+	h.Pod = pod
+	var texts []io.Reader
+	for _, c := range sections {
+		h.Logs, texts = append(h.Logs, c.section), append(texts, c.text)
+	}
 	line, err := json.Marshal(h)
-	if err != nil {
-		return err
+	if err := errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil {
+		return "", h, err
 	}
 	line = append(line, '\n')
 	h.size = int64(len(line))
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
+	f, err := os.CreateTemp(dir, temporaryPattern)
+	if err != nil {
+		return "", h, err
 	}
-	if err := os.WriteFile(path, slices.Concat(line, slices.Concat(logs...)), 0o600); err != nil {
-		_ = os.Remove(path) // if this fails too, Open deletes the partial file
-		return err
+	_, err = io.Copy(f, io.MultiReader(bytes.NewReader(line), io.MultiReader(texts...)))
+	if err := errors.Join(err, f.Close()); err != nil {
+		_ = os.Remove(f.Name()) // if this fails too, Open deletes the partial file
+		return "", h, err
 	}
-	return nil
+	return f.Name(), h, nil
 }
 
 // readHeader returns the header of a file, or an error if the file is not complete.
@@ -97,45 +111,82 @@ type Selection struct {
 }
 
 // Read returns a log, like runtime.Runtime.Logs. The error is ErrNotKept if the archive does not have it.
-func (a *Archive) Read(s Selection, opts runtime.LogOptions) ([]byte, error) {
-	h, ok := a.header(s.UID)
-	isSelected := func(l section) bool { return l.Container == s.Container && l.Previous == s.Previous }
-	i := slices.IndexFunc(h.Logs, isSelected)
-	if !ok || i < 0 {
+func (a *Archive) Read(s Selection, opts runtime.LogOptions) (io.ReadCloser, error) {
+	if !a.Has(s.UID) {
 		return nil, ErrNotKept
 	}
+	a.mu.Lock() // the file may be replaced
+	h := a.files[s.UID]
 	f, err := os.Open(a.path(s.UID))
+	a.mu.Unlock()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, ErrNotKept
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
-	log, err := io.ReadAll(io.NewSectionReader(f, h.offsetOf(i), h.Logs[i].Size))
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", f.Name(), err)
+	isSelected := func(l section) bool { return l.Container == s.Container && l.Previous == s.Previous }
+	i := slices.IndexFunc(h.Logs, isSelected)
+	if i < 0 {
+		return nil, errors.Join(ErrNotKept, f.Close())
 	}
-	return selectLines(log, opts), nil
+	open := func() *bufio.Reader { return bufio.NewReader(io.NewSectionReader(f, h.offsetOf(i), h.Logs[i].Size)) }
+	r := &lineReader{Closer: f, lines: open(), opts: opts}
+	if opts.Tail != nil {
+		r.skip = countLines(open()) - *opts.Tail
+	}
+	return r, nil
 }
 
-// selectLines returns the part of a saved log that opts ask for.
-func selectLines(log []byte, opts runtime.LogOptions) (out []byte) {
-	lines := slices.Collect(bytes.Lines(log))
-	if opts.Tail != nil {
-		lines = lines[max(0, len(lines)-*opts.Tail):]
-	}
-	for _, line := range lines {
-		stream, stamped, _ := bytes.Cut(line, []byte(" "))
-		timestamp, text, _ := bytes.Cut(stamped, []byte(" "))
-		at, _ := time.Parse(time.RFC3339Nano, string(timestamp)) // a line without a time counts as old
-		if opts.Stream != "" && string(opts.Stream) != string(stream) || at.Before(opts.Since) {
-			continue
+// countLines stops at an error, which the next reader of the file will get too.
+func countLines(log *bufio.Reader) (n int) {
+	for {
+		line, err := log.ReadBytes('\n')
+		if len(line) > 0 {
+			n++
 		}
-		if opts.Timestamps {
-			text = stamped
+		if err != nil {
+			return n
 		}
-		out = append(out, text...)
 	}
-	return out
+}
+
+// lineReader reads the part of a saved log that opts ask for.
+type lineReader struct {
+	io.Closer
+	lines   *bufio.Reader
+	opts    runtime.LogOptions
+	skip    int // lines before the tail
+	pending bytes.Buffer
+	err     error
+}
+
+func (r *lineReader) Read(p []byte) (int, error) {
+	for r.pending.Len() < len(p) && r.err == nil {
+		var line []byte
+		line, r.err = r.lines.ReadBytes('\n')
+		if r.skip > 0 {
+			r.skip--
+		} else {
+			r.pending.Write(selectLine(line, r.opts))
+		}
+	}
+	if r.pending.Len() == 0 {
+		return 0, r.err
+	}
+	return r.pending.Read(p)
+}
+
+// selectLine returns a saved line as opts ask for it, or nil if they do not.
+func selectLine(line []byte, opts runtime.LogOptions) []byte {
+	stream, stamped, _ := bytes.Cut(line, []byte(" "))
+	timestamp, text, _ := bytes.Cut(stamped, []byte(" "))
+	at, _ := time.Parse(time.RFC3339Nano, string(timestamp)) // a line without a time counts as old
+	switch {
+	case opts.Stream != "" && string(opts.Stream) != string(stream), at.Before(opts.Since):
+		return nil
+	case opts.Timestamps:
+		return stamped
+	}
+	return text
 }
