@@ -36,6 +36,7 @@ func Commands() []*cobra.Command {
 		lint.Command(), lint.RenderCommand(), lint.LockCommand(),
 		setup.Command(),
 		edit.RestartCommand(), edit.RunCommand(), edit.SetCommand(),
+		edit.DrainCommand(), edit.UncordonCommand(), edit.AbandonCommand(),
 		secrets.KeyCommand(), secrets.SecretCommand(),
 		backup.Command(),
 		version.Command(),

@@ -166,7 +166,7 @@ func TestEditCommandsChangeComposeFiles(t *testing.T) {
 		{"restart web", "Restart service shop/web", 0},
 		{"restart deployment/web -n shop", "Restart service shop/web", 0},
 		{"restart wbe", "no Compose project has the service wbe", 2},
-		{"run web", "`mainstay exec web -- COMMAND`", 2},
+		{"run web", "`mainstay exec --fresh web -- COMMAND`", 2},
 	} {
 		if got := run(t, strings.Fields(tc.command)...); got.code != tc.code || !strings.Contains(got.err, tc.err) {
 			t.Errorf("%s: %+v", tc.command, got)

@@ -82,7 +82,6 @@ var ForeignCommands = []foreignCommand{
 // repositories have no such manifest yet, so the advice includes a complete manifest.
 var nodeCommandSpecs = map[string]string{
 	"cordon": "spec:\n  unschedulable: true\n",
-	"drain":  "spec:\n  unschedulable: true\n  taints:\n  - key: drain\n    effect: NoExecute\n",
 	"taint":  "spec:\n  taints:\n  - key: KEY\n    effect: NoSchedule\n",
 }
 
@@ -126,10 +125,6 @@ func foreignCommandHint(args []string) string {
 			"or merge it into the node's existing one, and push:\n\n"+
 			"---\napiVersion: v1\nkind: Node\nmetadata:\n  name: %s\n%s", words[0], name, spec)
 	}
-	if words[0] == "uncordon" {
-		return "nodes are configured through Git: remove spec.unschedulable and any drain taint " +
-			"from the Node manifest (or delete the manifest), then push"
-	}
 	if _, isKind := object.ByName(words[0]); isKind {
 		return kindCommandHint(words[0], rest)
 	}
@@ -147,6 +142,10 @@ func kindCommandHint(kind string, rest []string) string {
 		if command, ok := entry.Matches(rest); ok {
 			return fmt.Sprintf("unknown command %q: %s", kind+" "+command, entry.hintFor([]string{kind}))
 		}
+	}
+	if len(rest) > 0 && slices.Contains([]string{"drain", "uncordon", "abandon"}, rest[0]) {
+		node := firstName(rest[1:], "NODE")
+		return fmt.Sprintf("unknown command %q; did you mean `mainstay %s %s`?", kind, rest[0], node)
 	}
 	if len(rest) > 0 && (rest[0] == "restart" || rest[0] == "run") {
 		return fmt.Sprintf("unknown command %q; did you mean `mainstay %s %s/%s`?",

@@ -69,7 +69,7 @@ The commit must reach the cluster within a day.` + editHelp,
 			}
 			if i := slices.IndexFunc(targets, func(t Target) bool { return t.Kind == "" }); i >= 0 {
 				const text = "`mainstay run` requires cronjob/NAME; for a Compose service, " +
-					"use `mainstay exec %s -- COMMAND`, or `mainstay restart %[1]s` to run it again"
+					"use `mainstay exec --fresh %s -- COMMAND`, or `mainstay restart %[1]s` to run it again"
 				return fmt.Errorf(text, output.OneLine(targets[i].Name))
 			}
 			return e.run(cmd, "Run", targets, func() error {
@@ -81,6 +81,8 @@ The commit must reach the cluster within a day.` + editHelp,
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { // for `kubectl run NAME --image IMAGE`
 		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedName() == "image" {
 			return checkRunnable(Target{Kind: "Pod"})
+		} else if ok && unknown.GetSpecifiedName() == "rm" {
+			return errors.New("`mainstay exec --fresh SERVICE -- COMMAND` runs a command in a one-off container")
 		}
 		return command.UsageError(cmd, err)
 	})

@@ -1,6 +1,7 @@
-// Package edit implements `restart`, `run` and `set image`, which change fields of declared objects by changing the
-// text of manifests. An Editor tries the possible edits in order of preference, and loads the tree with each. It takes
-// the first that changes the field and nothing else. It never writes a file or contacts a cluster. Start at Open.
+// Package edit implements `restart`, `set image`, `drain` and the other commands that change fields of declared objects
+// by changing the text of manifests. An Editor tries the possible edits in order of preference, and loads the tree with
+// each. It takes the first that changes the field and nothing else. It never writes a file or contacts a cluster. Start
+// at Open.
 package edit
 
 import (
@@ -9,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -52,7 +54,9 @@ func Open(ctx context.Context, root string, tree load.Tree, loader *load.Loader)
 func (e *Editor) Files() (map[string][]byte, error) {
 	files := map[string][]byte{}
 	for name, text := range e.edited {
-		if current, err := os.ReadFile(e.localPath(name)); err != nil || !bytes.Equal(current, e.onDisk[name]) {
+		current, err := os.ReadFile(e.localPath(name))
+		isNew := e.onDisk[name] == nil && errors.Is(err, fs.ErrNotExist)
+		if !isNew && (err != nil || !bytes.Equal(current, e.onDisk[name])) {
 			return nil, fmt.Errorf("%s was changed by another program: run the command again", name)
 		}
 		files[e.localPath(name)] = text
@@ -175,10 +179,27 @@ func (e *Editor) isInTree(name string) bool {
 	return e.tree.Prefix() == "" || strings.HasPrefix(name, e.tree.Prefix()+"/")
 }
 
-// editedTree is a Tree in which some files have new content.
+// editedTree is a Tree in which some files are new, or have new content.
 type editedTree struct {
 	load.Tree
 	files map[string][]byte
+}
+
+// List implements load.Tree.
+func (t editedTree) List(ctx context.Context, dir load.Entry) ([]load.Entry, error) {
+	entries, err := t.Tree.List(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	_, root := t.Tree.Whole()
+	for name := range t.files {
+		file := load.Entry{Path: path.Join(dir.Path, path.Base(name)), Mode: load.ModeFile}
+		i, exists := slices.BinarySearchFunc(entries, file, load.Entry.Compare)
+		if !exists && path.Join(root, file.Path) == name {
+			entries = slices.Insert(slices.Clone(entries), i, file)
+		}
+	}
+	return entries, nil
 }
 
 // Read implements load.Tree. Files on disk have no content ID, so no cache hides the new content.

@@ -48,11 +48,49 @@ func (f file) appendTo(object *yamltree.Value, key string, item fields) (file, b
 	case f.isFlow(items):
 		return f.appendToFlow(items, item)
 	}
+	return f.appendToBlock(items, list{item}.blockLines(defaultIndent)), true
+}
+
+// appendText is like appendTo for a string.
+func (f file) appendText(object *yamltree.Value, key, text string) (file, bool) {
+	items := object.Get(key)
+	switch {
+	case items == nil || items.Type == yamltree.Null:
+		return f.add(object, field{key, literal("[" + scalar(text) + "]")})
+	case f.isFlow(items):
+		return f.appendToFlow(items, text)
+	}
+	return f.appendToBlock(items, []string{"- " + scalar(text)}), true
+}
+
+// appendToBlock adds the lines of an item to a list in block style.
+func (f file) appendToBlock(items *yamltree.Value, lines []string) file {
 	dash := f.start(items)
 	indent := dash - f.lineStart(dash)
 	at := yamltree.Position{Line: bytes.Count(f.text[:dash], []byte("\n")) + 1, Column: indent + 1}
-	end := f.blockEnd(at, func(line []byte) bool { return bytes.HasPrefix(line, []byte("-")) })
-	return f.insertLines(end, indent, list{item}.blockLines(defaultIndent)), true
+	return f.insertLines(f.blockEnd(at, isListItem), indent, lines)
+}
+
+func isListItem(line []byte) bool { return bytes.HasPrefix(line, []byte("-")) }
+
+// removeBlockField removes the lines of a field, if an object has it and is in block style. object may be nil.
+func (f file) removeBlockField(object *yamltree.Value, name string) file {
+	if object.Get(name) == nil || f.isFlow(object) {
+		return f
+	}
+	key, _ := object.Find(name)
+	end := f.blockEnd(key.Position, isListItem)
+	return f.splice(f.lineStart(f.offset(key.Position)), end+f.match(lineBreak, end), "")
+}
+
+// replaceFlow replaces a value in flow style.
+func (f file) replaceFlow(v *yamltree.Value, value any) file {
+	open := f.start(v)
+	end, ok := f.lastTokenEnd(open)
+	if !ok {
+		return f
+	}
+	return f.splice(open, end+f.match(flowBlank, end)+1, flow(value, f.quoteStyle()))
 }
 
 // start returns the index at which a value begins, after its anchor and tag.

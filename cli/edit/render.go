@@ -2,6 +2,7 @@ package edit
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,7 +11,7 @@ import (
 
 const defaultIndent = "  "
 
-// field is a key with a value to add to a file. The value is a string, fields or a list.
+// field is a key with a value to add to a file. The value is a string, a literal, fields or a list.
 type field struct {
 	key   string
 	value any
@@ -19,7 +20,14 @@ type field struct {
 type (
 	fields []field
 	list   []fields
+	// literal is a value that is written as it is, such as true.
+	literal string
 )
+
+// find returns the field with a key, or none.
+func (all fields) find(key string) fields {
+	return slices.DeleteFunc(slices.Clone(all), func(f field) bool { return f.key != key })
+}
 
 // blockLines returns the fields as YAML in block style. indent is the indentation of one level.
 func (all fields) blockLines(indent string) (lines []string) {
@@ -31,6 +39,8 @@ func (all fields) blockLines(indent string) (lines []string) {
 			inner = v.blockLines(indent)
 		case list:
 			inner = v.blockLines(indent)
+		case literal:
+			head += " " + string(v)
 		case string:
 			if strings.Contains(v, "\n") {
 				head, inner = head+" |-", strings.Split(v, "\n")
@@ -64,6 +74,8 @@ func prefixed(prefix string, lines []string) []string {
 func flow(value any, quote func(string) string) string {
 	var parts []string
 	switch v := value.(type) {
+	case literal:
+		return string(v)
 	case field:
 		return quote(v.key) + ": " + flow(v.value, quote)
 	case fields:

@@ -28,6 +28,8 @@ import (
 const (
 	letsEncrypt  = "https://acme-v02.api.letsencrypt.org/directory"
 	backupSecret = "backup"
+	// hourly limits what a lost node costs. The default schedule cannot change, because clusters rely on it (P17).
+	hourly       = "0 * * * *"
 	alertsSecret = "alerts"
 )
 
@@ -195,7 +197,7 @@ func (in *initializer) setUpBackups(ctx context.Context, w *secrets.Workspace) e
 	if in.backups == "" {
 		return nil
 	}
-	backups := map[string]any{"repository": in.backups}
+	backups := map[string]any{"repository": in.backups, "schedule": hourly}
 	secret := in.newSecret(backupSecret)
 	secret.Prompts = restic.RequiredKeys(in.backups)
 	if len(secret.Prompts) > 0 {

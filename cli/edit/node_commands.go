@@ -1,0 +1,110 @@
+package edit
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/secrets"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
+)
+
+const nodeHelp = `
+
+The command only edits the working tree, and declares the node if necessary: commit and push to
+deploy the change. Standard output lists the changed files.`
+
+func DrainCommand() *cobra.Command {
+	return nodeCommand("Drain", Drain, &cobra.Command{
+		Use:     "drain NODE",
+		Short:   "Edit a node's manifest so that its Pods move to other nodes",
+		Long:    `Cordon a node, and taint it so that its Pods and their volumes move to other nodes.`,
+		Example: `  mainstay drain n2`,
+	})
+}
+
+func UncordonCommand() *cobra.Command {
+	return nodeCommand("Uncordon", Uncordon, &cobra.Command{
+		Use:     "uncordon NODE",
+		Short:   "Edit a node's manifest so that it takes Pods again",
+		Long:    `Undo "mainstay drain" or "mainstay abandon". Pods that have moved stay where they are.`,
+		Example: `  mainstay uncordon n2`,
+	})
+}
+
+func AbandonCommand() *cobra.Command {
+	return nodeCommand("Abandon", Abandon, &cobra.Command{
+		Use:   "abandon NODE",
+		Short: "Edit a node's manifest to give it up as lost",
+		Long: `Declare that a node is lost, with the taint node.kubernetes.io/out-of-service. Its Pods start on
+other nodes, and its volumes are restored from their last backups. Later writes are lost.
+
+Power the host off first: a database that still runs there would run twice.`,
+		Example: `  mainstay abandon n2`,
+	})
+}
+
+// nodeCommand completes a command that changes the spec of a node. action begins the subject of the commit.
+func nodeCommand(action string, change func(*corev1.NodeSpec), cmd *cobra.Command) *cobra.Command {
+	e := &editSession{}
+	cmd.GroupID = command.GroupGit
+	cmd.Long += nodeHelp
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) != 1 {
+			return command.UsageError(cmd, errors.New("one node is required: `mainstay get nodes` lists them"))
+		}
+		return e.editNode(cmd, action, strings.TrimPrefix(args[0], "node/"), change)
+	}
+	secrets.AddClusterPathFlag(cmd)
+	e.fetcher = worktree.AddFetcher(cmd)
+	return cmd
+}
+
+func (e *editSession) editNode(cmd *cobra.Command, action, name string, change func(*corev1.NodeSpec)) error {
+	if len(validation.IsDNS1123Subdomain(name)) > 0 {
+		return fmt.Errorf("%q is not the name of a node: `mainstay get nodes` lists them", name)
+	}
+	if err := e.open(cmd, nil); err != nil {
+		return err
+	}
+	spec, err := e.EditNode(cmd.Context(), name, change)
+	if err != nil {
+		return err
+	}
+	files, err := e.Files()
+	if err == nil {
+		err = secrets.WriteFiles(files)
+	}
+	if err != nil {
+		return err
+	}
+	for _, taint := range spec.Taints {
+		if note := taintNote(name, taint, spec); note != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), note)
+		}
+	}
+	if len(files) == 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "No file needs a change.")
+		return nil
+	}
+	printCommitAdvice(cmd, slices.Sorted(maps.Keys(files)), action+" node "+name)
+	return nil
+}
+
+// taintNote returns what the user must know about a taint that a node has after the edit, or "".
+func taintNote(node string, taint corev1.Taint, spec corev1.NodeSpec) string {
+	switch {
+	case taint.Key == corev1.TaintNodeOutOfService:
+		return "Power " + node + " off before you push. What is not backed up of its volumes is then lost."
+	case taint.Effect == corev1.TaintEffectNoExecute && !spec.Unschedulable:
+		return "The taint " + taint.ToString() + " stays, and keeps Pods off " + node + "."
+	}
+	return ""
+}
