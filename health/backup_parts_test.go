@@ -121,8 +121,8 @@ func TestP14DeadMachineIsOneFindingThatNamesVisibleClaims(t *testing.T) {
 		s.report()
 		time.Sleep(time.Minute)
 		s.expect(Down, "node n1 holds the data of shop/data (backed up 3h earlier). "+
-			"Only if the host is lost, power it off and commit Node n1 with the taint "+
-			"node.kubernetes.io/out-of-service:NoExecute, which gives up what is not backed up. "+
+			"Only if the host is lost, power it off and commit it as out-of-service "+
+			"with `mainstay abandon n1`, which gives up what is not backed up. "+
 			"ReplicaSet shop/db has 0 of 1 Pods ready → Pod db-0 is on node n1 → node n1 is NotReady")
 
 		for hidden, secret := range map[string]string{kindBackup: "3h", kindClaim: "data of", kindVolume: "data of"} {

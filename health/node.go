@@ -43,7 +43,10 @@ var nodeProblems = []nodeProblem{
 func judgeNode(in *inputs, node *corev1.Node) verdict {
 	symptom := NodeSymptom(node)
 	if symptom == nil {
-		return verdict{}
+		return judgeRestart(in, node)
+	}
+	if restart := judgeRestart(in, node); restart.Reason != "" && symptom.Advisory {
+		return restart // a warning would explain no Pod
 	}
 	v := symptom.verdict(RefOf(node), "node "+node.Name)
 	switch step := &v.Steps[0]; v.Reason {
@@ -52,6 +55,14 @@ func judgeNode(in *inputs, node *corev1.Node) verdict {
 	case reasonDrained, reasonCordoned:
 		step.Command, step.Commit = "mainstay blame node/"+node.Name, commitOf(in.view, node)
 	case reasonNodeNotReady:
+		if deadline := shutdownDeadline(node); in.now.Before(deadline) {
+			step.Text, v.recheckAt = "node "+node.Name+" is restarting, or has been shut down", deadline
+			break
+		}
+		if boot, isRecent := recentBoot(node, in.now); isRecent && !object.NodeUnreachable(node) {
+			v.recheckAt = boot.Add(restartGrace)
+			break // it is back, so its data is not lost
+		}
 		v.Claims = claimsOn(in, node)
 		if object.NodeUnreachable(node) {
 			step.Text += ". If the host is up, its containers still run: start its agent, or let it reach the servers"

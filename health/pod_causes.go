@@ -39,6 +39,10 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 		step.Command, step.Log = describePodCommand(pod), nil // the node serves no logs
 		return []Step{step}, []Ref{RefOf(node)}
 	}
+	if node := restartedNode(in, pod); node != nil {
+		step.Text = wording.Short(pod).String() + " is starting again"
+		return []Step{step}, []Ref{RefOf(node)}
+	}
 	steps, dependsOn = []Step{step}, claimsOf(pod)
 	switch h.reason {
 	case reasonNotReady:

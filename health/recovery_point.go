@@ -96,9 +96,9 @@ func describeClaims(node *Check, visible Filter) string {
 	if len(names) == 0 {
 		return ""
 	}
-	const format = "node %s holds the data of %s. Only if the host is lost, power it off and commit Node %[1]s " +
-		"with the taint %[3]s:NoExecute, which gives up what is not backed up"
-	return fmt.Sprintf(format, node.Subject.Name, display.FirstFew(names), corev1.TaintNodeOutOfService)
+	const format = "node %s holds the data of %s. Only if the host is lost, power it off and commit it as " +
+		"out-of-service with `mainstay abandon %[1]s`, which gives up what is not backed up"
+	return fmt.Sprintf(format, node.Subject.Name, display.FirstFew(names))
 }
 
 // describeAge says how old the backup was when a node failed. That is the span of the writes that it lacks.

@@ -86,6 +86,9 @@ func nodeStatus(cfg *Config, ips []string, state nodeState, now time.Time) corev
 			Architecture:            state.Info.Architecture,
 		},
 	}
+	if !cfg.BootTime.IsZero() {
+		s.Conditions = append(s.Conditions, bootCondition(cfg.BootTime, state, now))
+	}
 	s.DeclaredFeatures = declaredFeatures(cfg)
 	for _, name := range state.Info.Runtimes {
 		s.RuntimeHandlers = append(s.RuntimeHandlers, corev1.NodeRuntimeHandler{Name: name})
@@ -100,6 +103,16 @@ func nodeStatus(cfg *Config, ips []string, state nodeState, now time.Time) corev
 		}
 	}
 	return s
+}
+
+func bootCondition(bootTime time.Time, state nodeState, now time.Time) corev1.NodeCondition {
+	c := corev1.NodeCondition{Type: object.NodeBooted, Status: corev1.ConditionTrue, Reason: "HostRunning"}
+	c.LastHeartbeatTime = metav1.NewTime(now.Truncate(time.Second))
+	c.LastTransitionTime = metav1.NewTime(bootTime.Truncate(time.Second))
+	if state.Shutdown {
+		c.Status, c.Reason, c.LastTransitionTime = corev1.ConditionFalse, "NodeShutdown", c.LastHeartbeatTime
+	}
+	return c
 }
 
 // capacity returns the host's resources and its Pod limit.
