@@ -154,7 +154,7 @@ func (s *server) run(parent context.Context, listener net.Listener, extra ...par
 		s.oidc.Run,                     // fetches the OIDC issuer's keys when a token needs them
 		s.health.Run,                   // judges the cluster's health
 		s.observer.Run,                 // adds the quorum, the servers and the Git host to its health
-		s.alerts.WatchQuorum,           // sends an alert if there is no leader to send it
+		s.alerts.Run,                   // sends an alert if there is no leader to send it
 		s.compactFeeds,                 // drops old changes from the store's feeds
 		gctune.Adapt,                   // tunes the garbage collector
 		runLeader,                      // repository, scheduler and controllers, while this server is the leader

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mainstay-cluster/mainstay/controllers/alerts/receiver"
@@ -66,6 +67,8 @@ type Service struct {
 	Config
 	attempts   *prometheus.CounterVec
 	deliveries *semaphore.Weighted // each delivery holds 1 until it is recorded
+	earlier    openAlerts          // as this server found them when it started
+	adopted    sync.Map            // has the names of the receivers whose earlier alerts are in the store
 
 	// delivered has the ID of the leader's last message to each receiver, by name. If a term ends before a delivery is
 	// recorded, and this server leads again, it keeps the message from being repeated.
@@ -74,7 +77,17 @@ type Service struct {
 
 // New returns a Service. Register it to export its metrics.
 func New(cfg Config) *Service {
-	return &Service{Config: cfg, attempts: newAttemptCounter(), deliveries: semaphore.NewWeighted(allDeliveries)}
+	s := &Service{Config: cfg, attempts: newAttemptCounter(), deliveries: semaphore.NewWeighted(allDeliveries)}
+	s.earlier = s.readOpenAlerts()
+	return s
+}
+
+// Run does what every server does, whether it leads or not, until ctx is done.
+func (s *Service) Run(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.WatchQuorum(ctx) })
+	g.Go(func() error { return s.copyOpenAlerts(ctx) })
+	return g.Wait()
 }
 
 // Operators returns the Operators that send alerts and heartbeats. Only the leader may run them, once the store has all

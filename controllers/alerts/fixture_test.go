@@ -101,7 +101,7 @@ func (f *fixture) start() {
 	for _, o := range service.Operators() {
 		running.Go(func() { o.Run(ctx, f.store, service.Log) })
 	}
-	running.Go(func() { service.WatchQuorum(ctx) })
+	running.Go(func() { service.Run(ctx) })
 	f.service, f.stop = service, func() { cancel(); running.Wait() }
 	f.wait(stepInterval / 2) // so that the test never acts at the same instant as a worker
 }

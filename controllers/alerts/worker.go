@@ -3,6 +3,7 @@ package alerts
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -120,13 +121,21 @@ func (w *worker) advance(ctx context.Context, view state.Reader, r route) error 
 		record = object.AlertRecordSpec{}
 	}
 	record.Namespaces = r.Namespaces
+	_, hasAdopted := w.adopted.Load(w.name)
+	if !hasAdopted && !w.isLocal {
+		record.Firing = slices.Concat(record.Firing, w.adoptedAlerts(view, r, record))
+	}
 	spec := settings(view)
 	rules := rules{severities: r.Severities, silences: spec.Silences}
 	rules.fireAfter, rules.resolveAfter = spec.Delays()
 	rules.notBefore = w.began.Add(min(rules.fireAfter, maxSettleTime))
 	next := decide(progress{record, w.goneSince}, problems, rules, time.Now())
 	w.goneSince = next.goneSince
-	return w.save(ctx, next.record)
+	if err := w.save(ctx, next.record); err != nil || w.isLocal {
+		return err
+	}
+	w.adopted.Store(w.name, nil)
+	return nil
 }
 
 // save writes a record if it has changed.
