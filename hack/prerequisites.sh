@@ -40,6 +40,7 @@ if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	need curl curl
 	need openssl openssl
 	need sqlite3 sqlite3
+	need rsyslogd rsyslog
 	need docker-compose docker-compose
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || packages+=(postgresql)
 	need vde_switch vde-switch

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -33,35 +34,52 @@ var dayFaults = []string{1: "", 2: "", 3: "slow-migration", 4: "", 5: "errors", 
 func TestP18TeamsDay(t *testing.T) {
 	t.Parallel()
 	for _, file := range []string{"compose.yaml", "manifests.yaml"} {
-		t.Run(strings.TrimSuffix(file, ".yaml"), func(t *testing.T) {
+		name := strings.TrimSuffix(file, ".yaml")
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			d := newDay(t, file)
-			d.converge(t, d.release(t, 2))
-			d.check(t, 2)
-			d.releaseDuringMigration(t)
-			d.check(t, 4)
-
-			d.mustFail(t, d.release(t, 5), "responds with status 500", "cannot undo what has run", "It was rolled back")
-			d.check(t, 4)
-			d.releaseBrokenWorker(t)
-			d.converge(t, d.release(t, 7))
-			d.check(t, 7)
-
-			d.mustFail(t, d.release(t, 8), "keeps crashing", "It was rolled back")
-			d.check(t, 7)
-			d.mustFail(t, d.release(t, 9), "migrate failed", "It was rolled back")
-			d.check(t, 7)
-			d.converge(t, d.release(t, 10))
-			d.check(t, 10)
+			c := newCluster(t, map[string]string{"mainstay.yaml": rollsBack})
+			c.up(t)
+			newDay(t, file, c, []*cluster{c}).run(t)
+		})
+		t.Run(name+" on three nodes", func(t *testing.T) {
+			t.Parallel()
+			f := newFleet(t, 3, map[string]string{"mainstay.yaml": rollsBack, "README.md": "The shop"})
+			var nodes []*cluster
+			for _, m := range f.nodes {
+				nodes = append(nodes, m.cluster)
+			}
+			newDay(t, file, f.cluster, nodes).run(t)
 		})
 	}
+}
+
+func (d *day) run(t *testing.T) {
+	d.converge(t, d.release(t, 2))
+	d.check(t, 2)
+	d.releaseDuringMigration(t)
+	d.check(t, 4)
+
+	d.mustFail(t, d.release(t, 5), "responds with status 500", "cannot undo what has run", "It was rolled back")
+	d.excusedUntil = time.Now()
+	d.check(t, 4)
+	d.releaseBrokenWorker(t)
+	d.converge(t, d.release(t, 7))
+	d.check(t, 7)
+
+	d.mustFail(t, d.release(t, 8), "keeps crashing", "It was rolled back")
+	d.excusedUntil = time.Now()
+	d.check(t, 7)
+	d.mustFail(t, d.release(t, 9), "migrate failed", "It was rolled back")
+	d.check(t, 7)
+	d.converge(t, d.release(t, 10))
+	d.check(t, 10)
 }
 
 // A rebuild loses the record of what was pulled, but the Pods that it adopts still have their images.
 func TestP18RollbackAfterARebuildRestoresTheImageThatRan(t *testing.T) {
 	t.Parallel()
 	d := &day{cluster: newCluster(t, map[string]string{"mainstay.yaml": rollsBack})}
-	d.startRegistry(t)
+	d.startRegistry(t, d.cluster)
 	d.host.BusyboxImage(t, "busybox:1")
 	release := func(script string) (commit string) {
 		d.buildImage(t, d.image, map[string]string{"Dockerfile": "FROM busybox:1\nCMD " + script})
@@ -84,29 +102,38 @@ const rollsBack = aCluster + "spec: {rollbackOnFailure: true}\n"
 // day is a cluster that runs testdata/day, with its registry and its client.
 type day struct {
 	*cluster
-	file       string // in testdata/day
-	registry   http.Handler
-	image      string // without a tag
-	client     *http.Client
-	database   container
-	digests    map[int]string // by release
-	migrations []string       // what the releases so far must have logged
+	nodes        []*cluster
+	file         string // in testdata/day
+	registry     http.Handler
+	image        string         // without a tag
+	clients      []*http.Client // one for each node
+	database     nodeContainer
+	digests      map[int]string // by release
+	migrations   []string       // what the releases so far must have logged
+	excusedUntil time.Time      // when the last release with a broken web service was gone
 
-	mu     sync.Mutex
-	orders []string // those that were acknowledged; guarded by mu
+	mu       sync.Mutex
+	orders   []string            // those that were acknowledged; guarded by mu
+	failures map[time.Time]error // by the start of the request; guarded by mu
+}
+
+type nodeContainer struct {
+	container
+	node *cluster
 }
 
 const ordersURL = "http://shop.test/cgi-bin/orders"
 
-func newDay(t *testing.T, file string) *day {
-	d := &day{cluster: newCluster(t, map[string]string{"mainstay.yaml": rollsBack}), file: file}
-	d.startRegistry(t)
-	d.host.PostgresImage(t, "postgres:15")
+func newDay(t *testing.T, file string, server *cluster, nodes []*cluster) *day {
+	d := &day{cluster: server, nodes: nodes, file: file, failures: map[time.Time]error{}}
+	d.startRegistry(t, nodes...)
+	for _, node := range nodes {
+		node.host.PostgresImage(t, "postgres:15")
+		d.clients = append(d.clients, node.siteClient(t, ""))
+	}
 	d.pushImages(t)
-	first := d.release(t, 1)
-	d.up(t)
-	d.converge(t, first)
-	d.client, d.database = d.siteClient(t, ""), d.databaseContainer(t)
+	d.converge(t, d.release(t, 1))
+	d.database = d.databaseContainer(t)
 	d.check(t, 1)
 
 	ctx, stop := context.WithCancel(t.Context())
@@ -119,9 +146,14 @@ func newDay(t *testing.T, file string) *day {
 	return d
 }
 
-func (d *day) startRegistry(t *testing.T) {
+// startRegistry serves one registry on the loopback address of each node, where engines accept plain HTTP.
+func (d *day) startRegistry(t *testing.T, nodes ...*cluster) {
+	const address = "127.0.0.1:5000"
 	d.registry, d.digests = registry.New(registry.Logger(log.New(io.Discard, "", 0))), map[int]string{}
-	d.image = d.serveOnLoopback(t, d.registry.ServeHTTP).Listener.Addr().String() + "/shop"
+	d.image = address + "/shop"
+	for _, node := range nodes {
+		node.serveAt(t, address, d.registry.ServeHTTP)
+	}
 }
 
 // pushImages builds all releases, as a pipeline would. Afterwards only the registry has them.
@@ -138,9 +170,10 @@ func (d *day) pushImages(t *testing.T) {
 	for number := 1; number < len(dayFaults); number++ {
 		name := fmt.Sprint(d.image, ":", number)
 		files["release"] = fmt.Sprintf("RELEASE=%d FAULT=%s\n", number, dayFaults[number])
-		d.buildImage(t, name, files)
-		d.mustDocker(t, "push", "--quiet", name)
-		d.mustDocker(t, "rmi", name)
+		builder := d.nodes[0]
+		builder.buildImage(t, name, files)
+		builder.mustDocker(t, "push", "--quiet", name)
+		builder.mustDocker(t, "rmi", name)
 	}
 }
 
@@ -160,42 +193,50 @@ func (d *day) release(t *testing.T, number int) (commit string) {
 	return d.commit(t, fmt.Sprint("release ", number), map[string]string{"shop/" + d.file: content})
 }
 
-// placeOrders reads the page and places an order, a few times a second, until ctx is done.
+// placeOrders reads the page and places an order, a few times a second and at each node in turn, until ctx is done.
 func (d *day) placeOrders(ctx context.Context) {
 	for id := 1; backoff.Sleep(ctx, 250*time.Millisecond); id++ {
-		d.send(ctx, "GET", "")
-		if order := strconv.Itoa(id); d.send(ctx, "POST", order) {
-			d.mu.Lock()
+		client, order, began := d.clients[id%len(d.clients)], strconv.Itoa(id), time.Now()
+		readErr, orderErr := sendToShop(ctx, client, "GET", ""), sendToShop(ctx, client, "POST", order)
+		d.mu.Lock()
+		if orderErr == nil {
 			d.orders = append(d.orders, order)
-			d.mu.Unlock()
 		}
+		if err := errors.Join(readErr, orderErr); err != nil {
+			d.failures[began] = err
+		}
+		d.mu.Unlock()
 	}
 }
 
-func (d *day) send(ctx context.Context, method, body string) (ok bool) {
+func sendToShop(ctx context.Context, client *http.Client, method, body string) error {
 	request, _ := http.NewRequestWithContext(ctx, method, ordersURL, strings.NewReader(body)) // the URL is valid
-	response, err := d.client.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
-		return false
+		return err
 	}
 	defer response.Body.Close()
-	_, err = io.Copy(io.Discard, response.Body)
-	return err == nil && response.StatusCode == http.StatusOK
+	if _, err = io.Copy(io.Discard, response.Body); err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", method, response.Status)
+	}
+	return err
 }
 
-func (d *day) databaseContainer(t *testing.T) container {
-	for name, c := range d.containers(t) {
-		if strings.HasPrefix(name, "ms_db_") && strings.Contains(d.mustDocker(t, "top", c.ID), "postgres") {
-			return c
+func (d *day) databaseContainer(t *testing.T) nodeContainer {
+	for _, node := range d.nodes {
+		for name, c := range node.containers(t) {
+			if strings.HasPrefix(name, "ms_db_") && strings.Contains(node.mustDocker(t, "top", c.ID), "postgres") {
+				return nodeContainer{c, node}
+			}
 		}
 	}
 	t.Fatal("the database does not run")
-	return container{}
+	return nodeContainer{}
 }
 
 func (d *day) sql(t *testing.T, query string) (rows []string) {
 	psql := []string{"exec", d.database.ID, "psql", "-h", "127.0.0.1", "-U", "postgres", "-qtAc", query}
-	return strings.Split(strings.TrimSpace(d.mustDocker(t, psql...)), "\n")
+	return strings.Split(strings.TrimSpace(d.database.node.mustDocker(t, psql...)), "\n")
 }
 
 // mustFail waits for the final verdict of a commit.
@@ -211,11 +252,13 @@ func (d *day) mustFail(t *testing.T, commit string, parts ...string) {
 	}
 }
 
-// check checks what must hold after each commit: a release serves, each migration has run once and to its end, no order
-// is lost, and the database has not been touched.
+// check checks what must hold after each commit: a release serves, each migration has run once and to its end, no
+// request has failed, no order is lost, and the database has not been touched.
 func (d *day) check(t *testing.T, release int) {
 	t.Helper()
-	d.awaitPage(t, d.client, ordersURL, fmt.Sprintf("200 release %d\n", release))
+	for _, client := range d.clients {
+		d.awaitPage(t, client, ordersURL, fmt.Sprintf("200 release %d\n", release))
+	}
 	described := d.mainstay(t, "describe", "deployment/web", "-n", "shop")
 	if !strings.Contains(described, d.digests[release]) {
 		t.Errorf("release %d is %s, but describe says:\n%s", release, d.digests[release], described)
@@ -225,6 +268,12 @@ func (d *day) check(t *testing.T, release int) {
 	}
 	d.mu.Lock()
 	acknowledged := slices.Clone(d.orders)
+	for began, err := range d.failures {
+		if began.After(d.excusedUntil) {
+			t.Errorf("release %d: a request of %s failed: %v", release, began.Format(time.StampMilli), err)
+		}
+	}
+	clear(d.failures)
 	d.mu.Unlock()
 	stored := d.sql(t, "select id from orders")
 	for _, order := range acknowledged {

@@ -154,6 +154,12 @@ func (c *cluster) checkNoCredentialsLeak(t *testing.T) {
 // serveOnLoopback serves HTTP on the host's loopback address until the test ends.
 func (c *cluster) serveOnLoopback(t testing.TB, handler http.HandlerFunc) *httptest.Server {
 	t.Helper()
+	return c.serveAt(t, "127.0.0.1:0", handler)
+}
+
+// serveAt is like serveOnLoopback, with a given address.
+func (c *cluster) serveAt(t testing.TB, address string, handler http.HandlerFunc) *httptest.Server {
+	t.Helper()
 	there, err := netns.GetFromPath(c.host.NetNS)
 	if err != nil {
 		t.Fatal(err)
@@ -161,7 +167,7 @@ func (c *cluster) serveOnLoopback(t testing.TB, handler http.HandlerFunc) *httpt
 	defer there.Close()
 	server := httptest.NewUnstartedServer(handler)
 	server.Listener.Close()
-	testhost.InNetNS(t, there, func() { server.Listener, err = net.Listen("tcp", "127.0.0.1:0") })
+	testhost.InNetNS(t, there, func() { server.Listener, err = net.Listen("tcp", address) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,150 @@
+//go:build integration
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+const blogURL = "http://blog.test/"
+
+// buildOrdersImage builds orders:1 from the program in ./orders.
+func (c *cluster) buildOrdersImage(t testing.TB) {
+	program, err := os.ReadFile(binary(t, "github.com/mainstay-cluster/mainstay/test/e2e/orders"))
+	check(t, err)
+	c.host.SQLiteImage(t, "sqlite:1")
+	c.buildImage(t, "orders:1", map[string]string{
+		"Dockerfile": "FROM sqlite:1\nCOPY orders /bin/\nCMD [\"orders\"]\n",
+		"orders":     string(program),
+	})
+}
+
+// visitors send GET and POST requests to the program in ./orders at a fixed rate, however long the responses take.
+type visitors struct {
+	client *http.Client
+	stop   func() // waits for the last responses
+
+	mu       sync.Mutex
+	sent     int
+	failures []string
+	orders   []string // those that were acknowledged
+	longest  time.Duration
+}
+
+// startVisitors waits until an address serves blogURL, and then sends a request at every interval.
+func startVisitors(t testing.TB, address string, interval time.Duration) *visitors {
+	v := &visitors{client: clientOf(address, false)} // so Go's client retries nothing
+	eventually(t, address+" serves", func() error { return requestOnce(v.client, http.MethodGet, blogURL) })
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
+	var all sync.WaitGroup
+	all.Go(func() {
+		ticks := time.Tick(interval)
+		for id := 0; ctx.Err() == nil; id++ {
+			all.Go(func() { v.visit(id) })
+			<-ticks
+		}
+	})
+	v.stop = func() { cancel(); all.Wait() }
+	t.Cleanup(v.stop)
+	return v
+}
+
+func (v *visitors) visit(id int) {
+	method, order := http.MethodGet, ""
+	if id%2 == 1 {
+		method, order = http.MethodPost, strconv.Itoa(id)
+	}
+	began := time.Now()
+	_, err := v.send(method, blogURL, order)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.sent++
+	v.longest = max(v.longest, time.Since(began))
+	switch {
+	case err != nil:
+		v.failures = append(v.failures, began.Format(time.TimeOnly+".000 ")+method+": "+err.Error())
+	case order != "":
+		v.orders = append(v.orders, order)
+	}
+}
+
+func (v *visitors) send(method, url, body string) (string, error) {
+	request, _ := http.NewRequest(method, url, strings.NewReader(body)) // the URL is valid
+	response, err := v.client.Do(request)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", response.Status, bytes.TrimSpace(text))
+	}
+	return string(text), err
+}
+
+// awaitRelease waits until a release responds.
+func (v *visitors) awaitRelease(t testing.TB, release int) {
+	t.Helper()
+	eventually(t, fmt.Sprint("release ", release, " serves"), func() error {
+		page, err := v.send(http.MethodGet, blogURL, "")
+		if err == nil && page != fmt.Sprintln("release", release) {
+			err = fmt.Errorf("got %q", page)
+		}
+		return err
+	})
+}
+
+// takeLongest returns the longest wait since the last call.
+func (v *visitors) takeLongest() (longest time.Duration) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	longest, v.longest = v.longest, 0
+	return longest
+}
+
+// countOrders returns how many orders are stored twice, and how many acknowledged ones are missing. Call stop first.
+func (v *visitors) countOrders(t testing.TB) (doubled, lost int) {
+	list, err := v.send(http.MethodGet, blogURL+"orders", "")
+	check(t, err)
+	stored := map[string]bool{}
+	for order := range strings.FieldsSeq(list) {
+		if stored[order] {
+			doubled++
+		}
+		stored[order] = true
+	}
+	for _, order := range v.orders {
+		if !stored[order] {
+			lost++
+		}
+	}
+	return doubled, lost
+}
+
+// checkNoFailure stops the visitors, and fails the test if a request has failed.
+func (v *visitors) checkNoFailure(t testing.TB) {
+	t.Helper()
+	v.stop()
+	if n := len(v.failures); n > 0 {
+		t.Errorf("%d of %d requests failed:\n%s", n, v.sent, strings.Join(v.failures[:min(n, 20)], "\n"))
+	}
+}
+
+// checkOrders is like checkNoFailure, and also checks that each order is stored once.
+func (v *visitors) checkOrders(t testing.TB) {
+	t.Helper()
+	v.checkNoFailure(t)
+	if doubled, lost := v.countOrders(t); doubled+lost > 0 {
+		t.Errorf("of %d orders, %d are doubled and %d lost", len(v.orders), doubled, lost)
+	}
+}
