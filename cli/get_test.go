@@ -181,8 +181,8 @@ func TestUsageErrors(t *testing.T) {
 		"wait HEAD":               {2, "", "accepts no arguments; did you mean to put --commit before the argument?\n"},
 		"wait --commit 1234567 x": {2, "", "accepts no arguments\n"},
 		"wait --timeout -3s":      {2, "", "error: --timeout cannot be negative; 0 means no limit\n"},
-		"logs web-1 --since 10x": {2, "", "error: --since must be a duration in hours, minutes or seconds, " +
-			"such as 48h (two days), 1h30m or 90s\n"},
+		"logs web-1 --since 10x": {2, "", "error: --since must be a duration in days, hours or minutes, " +
+			"such as 30d, 1d12h or 90m\n"},
 	})
 }
 

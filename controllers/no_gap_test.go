@@ -66,6 +66,7 @@ func newSlowDrain(t *testing.T, manifest string) *repo {
 		pod.Spec.Containers[0].Image = "web:slow" // only the status is stored
 		r.runProgram(pod)
 	}
+	time.Sleep(time.Second) // a commit advances only the clock of the controllers
 	r.commit(manifest, drainN1)
 	r.sleep(30 * time.Second)
 	return r

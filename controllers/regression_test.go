@@ -186,7 +186,7 @@ func TestSlowProgramWithoutProbeIsAwaited(t *testing.T) {
 	r := newSite(t, object.ClusterSpec{})
 	r.editSite("web:8080", "web:slow")
 	r.advanceClock(9 * time.Minute)
-	r.mustHavePhase(object.RevisionActive, "has not opened port 8080 yet")
+	r.mustHavePhase(object.RevisionActive, "does not listen on port 8080 yet")
 	r.listen("web:slow", "0.0.0.0:8080")
 	r.mustHavePhase(object.RevisionConverged)
 }
@@ -200,7 +200,7 @@ func TestCrashFailsCommitOnlyAfterTheOthersHaveStarted(t *testing.T) {
 	r.listen("postgres:slow", "0.0.0.0:5432")
 	r.mustHavePhase(object.RevisionActive)
 	r.crashAgain("web:new")
-	r.mustHavePhase(object.RevisionFailed, "shop.example.com is down", "keeps crashing")
+	r.mustHavePhase(object.RevisionFailed, "runs its old Pods", "keeps crashing")
 }
 
 func TestCrashWhileAnUnchangedDependencyRestartsFailsNoCommit(t *testing.T) {

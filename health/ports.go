@@ -132,7 +132,7 @@ func judgePorts(in *inputs, svc *corev1.Service, pods []*corev1.Pod) (worst verd
 		switch {
 		case slices.Contains(served, port.Port):
 			v = judgeRouterAccess(in, svc, &port, pods)
-		case wasServed(in, svc, port.Port, served) || isRouted(in, svc, port.Port):
+		case wasServed(in, svc, port.Port, pods) || isRouted(in, svc, port.Port):
 			v = judgePort(in, svc, &port, pods)
 		}
 		if v.Reason != "" {
@@ -149,9 +149,13 @@ func judgePorts(in *inputs, svc *corev1.Service, pods []*corev1.Pod) (worst verd
 }
 
 // wasServed reports whether the commit that is rolling out has closed a port, or has left the Service without any.
-func wasServed(in *inputs, svc *corev1.Service, port int32, served []int32) bool {
+func wasServed(in *inputs, svc *corev1.Service, port int32, pods []*corev1.Pod) bool {
 	before := in.expected(RefOf(svc)).Ports
-	return slices.Contains(before, port) || len(before) > 0 && len(served) == 0
+	isAccepted := func(p corev1.ServicePort) bool {
+		accepting, _ := splitByPort(pods, &p)
+		return len(accepting) > 0
+	}
+	return slices.Contains(before, port) || len(before) > 0 && !slices.ContainsFunc(tcpPortsOf(svc, pods), isAccepted)
 }
 
 func isRouted(in *inputs, svc *corev1.Service, port int32) bool {

@@ -29,7 +29,7 @@ func outlookOf(r state.Reader, svc *corev1.Service, pods []*corev1.Pod) outlook 
 	if dockeropts.HasServiceNames(svc) {
 		return outlook{starting: startingAddresses(pods)}
 	}
-	return outlook{isDown: isDown(r, svc, pods), paused: pausedAddresses(pods)}
+	return outlook{isDown: isDown(r, svc, pods), starting: notListening(svc, pods), paused: pausedAddresses(pods)}
 }
 
 // annotations returns those of a slice with some of the Service's endpoints, or nil.
@@ -81,6 +81,20 @@ func startingAddresses(pods []*corev1.Pod) map[string]bool {
 	starting := map[string]bool{}
 	for _, pod := range pods {
 		if pod.DeletionTimestamp == nil && (!isReady(pod) || isServer && !listens(pod)) {
+			starting[pod.Status.PodIP] = true
+		}
+	}
+	return starting
+}
+
+// notListening returns the Pods without a probe that listen on none of a Service's ports, although another Pod does.
+func notListening(svc *corev1.Service, pods []*corev1.Pod) map[string]bool {
+	starting := map[string]bool{}
+	if !slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return serves(svc, pod) }) {
+		return starting
+	}
+	for _, pod := range pods {
+		if pod.DeletionTimestamp == nil && podspec.LacksProbe(pod) && !serves(svc, pod) {
 			starting[pod.Status.PodIP] = true
 		}
 	}

@@ -63,8 +63,8 @@ func IsRemovedRun(r state.Reader, pod *corev1.Pod) bool {
 // put the version in the name of a migration.
 func MayBeRenamed(r state.Reader, job *batchv1.Job, pod *corev1.Pod) bool {
 	willStart := job.Status.StartTime == nil && !ptr.Deref(job.Spec.Suspend, false)
-	isNewer := job.CreationTimestamp.After(pod.CreationTimestamp.Time)
-	return willStart && isNewer && IsRemovedRun(r, pod) && tables.JobSource(r, state.KeyOf(job)) != nil
+	isOlder := job.CreationTimestamp.Before(&pod.CreationTimestamp)
+	return willStart && !isOlder && IsRemovedRun(r, pod) && tables.JobSource(r, state.KeyOf(job)) != nil
 }
 
 func hasRenamedJob(r state.Reader, pod *corev1.Pod) bool {

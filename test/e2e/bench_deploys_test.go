@@ -45,7 +45,7 @@ func BenchmarkUpdatesUnderLoad(b *testing.B) {
 		v.stop()
 		doubled, lost := v.countOrders(b)
 		b.Logf("%s: %d requests, %d orders lost; longest waits %v", name, v.sent, lost, waits)
-		b.ReportMetric(float64(len(v.failures)), name+"-failed")
+		b.ReportMetric(float64(len(v.failures)+v.timedOut), name+"-failed")
 		b.ReportMetric(float64(doubled), name+"-doubled")
 		b.ReportMetric(milliseconds(slices.Max(waits)), name+"-worst-wait-ms")
 		b.ReportMetric(milliseconds(median(waits)), name+"-p50-wait-ms")

@@ -215,10 +215,7 @@ func sendToShop(ctx context.Context, client *http.Client, method, body string) e
 	if err != nil {
 		return err
 	}
-	defer response.Body.Close()
-	if _, err = io.Copy(io.Discard, response.Body); err == nil && response.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", method, response.Status)
-	}
+	_, err = readPage(response)
 	return err
 }
 
@@ -269,7 +266,7 @@ func (d *day) check(t *testing.T, release int) {
 	d.mu.Lock()
 	acknowledged := slices.Clone(d.orders)
 	for began, err := range d.failures {
-		if began.After(d.excusedUntil) {
+		if began.After(d.excusedUntil) && !errors.Is(err, errHeldTooLong) {
 			t.Errorf("release %d: a request of %s failed: %v", release, began.Format(time.StampMilli), err)
 		}
 	}

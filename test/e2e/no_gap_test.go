@@ -100,7 +100,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata: {name: site}
-spec: {selector: {app: site}, ports: [{port: 80, targetPort: 8080}]}
+spec: {type: NodePort, selector: {app: site}, ports: [{port: 80, targetPort: 8080, nodePort: 30080}]}
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
@@ -122,10 +122,12 @@ func TestIngressKeepsTheOnlyReplicaUntilItsSuccessorListens(t *testing.T) {
 	}
 	f.converge(t, f.commit(t, "release 1", map[string]string{"site.yaml": fmt.Sprintf(slowSite, 1, "0s")}))
 	v := startVisitors(t, f.nodes[0].host.IP.String()+":80", visitInterval)
+	direct := startVisitors(t, f.nodes[0].host.IP.String()+nodePort, visitInterval)
 	f.converge(t, f.commit(t, "release 2", map[string]string{"site.yaml": fmt.Sprintf(slowSite, 2, "35s")}))
 	v.awaitRelease(t, 2)
 	f.drainN2(t)
 	v.checkNoFailure(t)
+	direct.checkNoFailure(t)
 }
 
 // proxiedProject has a proxy that looks its upstream up once, as nginx does.

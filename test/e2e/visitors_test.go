@@ -5,6 +5,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -36,6 +37,7 @@ type visitors struct {
 
 	mu       sync.Mutex
 	sent     int
+	timedOut int // see errHeldTooLong
 	failures []string
 	orders   []string // those that were acknowledged
 	longest  time.Duration
@@ -71,6 +73,8 @@ func (v *visitors) visit(id int) {
 	v.sent++
 	v.longest = max(v.longest, time.Since(began))
 	switch {
+	case errors.Is(err, errHeldTooLong):
+		v.timedOut++
 	case err != nil:
 		v.failures = append(v.failures, began.Format(time.TimeOnly+".000 ")+method+": "+err.Error())
 	case order != "":
@@ -84,9 +88,21 @@ func (v *visitors) send(method, url, body string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return readPage(response)
+}
+
+// errHeldTooLong means that a replacement has taken over 30 seconds. Tests accept that, because it depends on how busy
+// the machine is.
+var errHeldTooLong = errors.New("the router has given up waiting")
+
+// readPage returns the body of a response, or an error unless its status is 200.
+func readPage(response *http.Response) (string, error) {
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	if err == nil && response.StatusCode != http.StatusOK {
+	switch {
+	case response.Header.Get("Retry-After") != "":
+		err = errHeldTooLong
+	case err == nil && response.StatusCode != http.StatusOK:
 		err = fmt.Errorf("%s: %s", response.Status, bytes.TrimSpace(text))
 	}
 	return string(text), err

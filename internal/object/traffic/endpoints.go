@@ -11,8 +11,8 @@ const (
 	// DownAnnotation is "true" if the Service's last Pod has stopped working, and no other is about to. Routers then
 	// hold no requests.
 	DownAnnotation = "mainstay.dev/down"
-	// StartingAnnotation lists the addresses of a Compose service that cannot take its connections yet, separated by
-	// spaces. The conditions do not show that, because such a Service publishes all its addresses.
+	// StartingAnnotation lists the addresses that cannot take connections yet, separated by spaces. The conditions do
+	// not show that: a Pod without a probe is ready at once, and a Compose service publishes all its addresses.
 	StartingAnnotation = "mainstay.dev/starting"
 	// PausedAnnotation lists the addresses of Pods that their nodes stop on purpose, to move or back up a volume.
 	// Routers hold requests as for a Pod that is terminating.
@@ -22,4 +22,9 @@ const (
 // PausedAddresses returns the addresses in a slice's PausedAnnotation.
 func PausedAddresses(s *discoveryv1.EndpointSlice) []string {
 	return strings.Fields(s.Annotations[PausedAnnotation])
+}
+
+// StartingAddresses returns the addresses in a slice's StartingAnnotation.
+func StartingAddresses(s *discoveryv1.EndpointSlice) []string {
+	return strings.Fields(s.Annotations[StartingAnnotation])
 }

@@ -8,6 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // endpoint is one address and port behind a Service's port.
@@ -17,6 +19,7 @@ type endpoint struct {
 	ready       bool
 	serving     bool
 	terminating bool
+	starting    bool // see traffic.StartingAnnotation
 	external    bool // the endpoint belongs to no node, so it is not a Pod
 	hints       discoveryv1.EndpointHints
 }
@@ -30,14 +33,28 @@ func endpointsOf(port *corev1.ServicePort, endpointSlices []*discoveryv1.Endpoin
 		if !ok || s.AddressType != discoveryv1.AddressTypeIPv4 {
 			continue
 		}
+		starting := traffic.StartingAddresses(s)
 		for i := range s.Endpoints {
 			if e, ok := parseEndpoint(&s.Endpoints[i], number, node); ok {
+				e.starting = slices.Contains(starting, s.Endpoints[i].Addresses[0])
 				found = append(found, e)
 			}
 		}
 	}
+	postponeStarting(found)
 	slices.SortStableFunc(found, func(a, b endpoint) int { return a.address.Compare(b.address) })
 	return slices.CompactFunc(found, func(a, b endpoint) bool { return a.address == b.address })
+}
+
+// postponeStarting marks the endpoints that do not listen yet as not ready. It does nothing unless another one is
+// ready, because the list is stale while no server is reachable.
+func postponeStarting(all []endpoint) {
+	if !slices.ContainsFunc(all, func(e endpoint) bool { return e.ready && !e.starting }) {
+		return
+	}
+	for i := range all {
+		all[i].ready = all[i].ready && !all[i].starting
+	}
 }
 
 // endpointPort returns the target port that a Service's port maps to in s.

@@ -3,7 +3,6 @@ package redirect
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
@@ -44,7 +43,7 @@ func serviceOf(n *nodeproto.Network, key types.NamespacedName, node string) *ser
 		if slice.Labels[nodeproto.DeclaredSliceLabel] != "" {
 			continue // it could name the Pods of another namespace
 		}
-		starting := strings.Fields(slice.Annotations[traffic.StartingAnnotation])
+		starting := traffic.StartingAddresses(slice)
 		for _, e := range slice.Endpoints {
 			address := firstAddress(e.Addresses)
 			if !podRange.Contains(address) {
