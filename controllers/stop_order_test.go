@@ -95,3 +95,22 @@ func TestRemovalCanBeRevertedWhilePodsStop(t *testing.T) {
 		t.Errorf("the Service is %+v", svc)
 	}
 }
+
+func TestRenamedDependencyOutlivesTheOldPodOfItsDependent(t *testing.T) {
+	r := newRepo(t, object.ClusterSpec{})
+	r.commit(dependent("Deployment", "api", "api:1", ""), dependent("Deployment", "front", "front:1", "Deployment/api"))
+	r.frozen = true
+	r.commit(
+		dependent("Deployment", "backend", "api:2", ""),
+		dependent("Deployment", "front", "front:2", "Deployment/backend"),
+	)
+	for _, want := range []string{"front:1", "api:1"} {
+		pods, images := r.stoppable()
+		if images != want {
+			t.Fatalf("the node would stop %q, want %q", images, want)
+		}
+		statetest.Update(t, r.store, func(tx *state.Txn) { tx.Delete(pods[0]) })
+		r.run()
+	}
+	r.mustHavePhase(object.RevisionConverged)
+}
