@@ -178,6 +178,7 @@ func (o *logsOptions) printLogsOf(cmd *cobra.Command, c *client.Client, list pod
 			switch err := one.printPrefixed(cmd.Context(), c, p, cmd.OutOrStdout()); {
 			case err == nil:
 				result = nil
+			case isMissingLog(err) && one.previous && !o.previous: // a restart in place keeps one log for all runs
 			case isMissingLog(err):
 				fmt.Fprintln(hints, output.OneLine(err.Error()))
 			default:

@@ -2,6 +2,7 @@ package logs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
@@ -52,6 +54,7 @@ func (o *logsOptions) podsSince(cmd *cobra.Command, c *client.Client, args []str
 func (o *logsOptions) printHistory(cmd *cobra.Command, c *client.Client, pods []podlog.Pod) error {
 	ctx, hints := cmd.Context(), cmd.ErrOrStderr()
 	revisions, _, _ := client.List[*object.Revision](client.WithOptionalReads(ctx), c, "", nil) // for the marks only
+	slices.SortFunc(revisions, func(a, b *object.Revision) int { return cmp.Compare(a.Spec.Sequence, b.Spec.Sequence) })
 	for i, p := range pods {
 		fmt.Fprintln(hints, deployMark(p, revisions))
 		containers := o.containersOf(p)
@@ -64,6 +67,8 @@ func (o *logsOptions) printHistory(cmd *cobra.Command, c *client.Client, pods []
 				fmt.Fprintln(hints, output.OneLine(err.Error()))
 			} else if err != nil {
 				return err
+			} else if one.follow {
+				noteReplacement(cmd, c, p.Object())
 			}
 		}
 	}
@@ -88,10 +93,10 @@ func (o *logsOptions) containersOf(p podlog.Pod) []podlog.Container {
 func deployMark(p podlog.Pod, revisions []*object.Revision) string {
 	mark := fmt.Sprintf("--- %s: Pod %s", p.Created.Local().Format(time.DateTime), p.Name)
 	var active *object.Revision
+	var since time.Time
 	for _, rev := range revisions {
-		at := rev.Status.ActivatedAt
-		if at != nil && !at.After(p.Created) && (active == nil || rev.Spec.Sequence > active.Spec.Sequence) {
-			active = rev
+		if at := firstActivation(rev); !at.IsZero() && !at.After(p.Created) && !at.Before(since) {
+			active, since = rev, at
 		}
 	}
 	if active == nil {
@@ -102,6 +107,26 @@ func deployMark(p podlog.Pod, revisions []*object.Revision) string {
 		return mark + ", after the rollback of " + commit
 	}
 	return mark + ", " + commit + " " + output.OneLine(active.Spec.Subject)
+}
+
+// firstActivation returns the zero time for a revision that has never been active. A rollback activates one again.
+func firstActivation(rev *object.Revision) time.Time {
+	switch s := &rev.Status; {
+	case s.ActivatedAt == nil:
+		return time.Time{}
+	case s.Fallback == rev.Name && s.FetchedAt != nil:
+		return s.FetchedAt.Time
+	}
+	return rev.Status.ActivatedAt.Time
+}
+
+// noteReplacement says why a followed log has ended, if its Pod is being deleted.
+func noteReplacement(cmd *cobra.Command, c *client.Client, pod *corev1.Pod) {
+	current, err := client.Get[*corev1.Pod](client.WithOptionalReads(cmd.Context()), c, pod.Namespace, pod.Name)
+	if client.IsNotFound(err) || err == nil && current.DeletionTimestamp != nil {
+		const format = "Pod %s has been replaced or removed. To follow its successor, run the command again.\n"
+		fmt.Fprintf(cmd.ErrOrStderr(), format, pod.Name)
+	}
 }
 
 // printAllRuns prints the log of a container, after that from before its last restart.

@@ -160,10 +160,14 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if len(containers) == 1 {
-		return o.stream(cmd.Context(), c, containers[0], cmd.OutOrStdout())
+	if len(containers) != 1 {
+		return o.streamAll(cmd.Context(), c, containers, cmd.OutOrStdout())
 	}
-	return o.streamAll(cmd.Context(), c, containers, cmd.OutOrStdout())
+	err = o.stream(cmd.Context(), c, containers[0], cmd.OutOrStdout())
+	if err == nil && o.follow {
+		noteReplacement(cmd, c, containers[0].pod)
+	}
+	return err
 }
 
 // resolveCompose turns the name of a Compose service into its workload and container, and that of a project into a
