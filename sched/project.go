@@ -76,7 +76,8 @@ func isSurplus(r state.Reader, p *corev1.Pod) bool {
 	}
 	missing, selector := ptr.Deref(rs.Spec.Replicas, 1), labels.SelectorFromValidatedSet(rs.Spec.Selector.MatchLabels)
 	for other := range state.List[*corev1.Pod](r, p.Namespace) {
-		if other.Spec.NodeName != "" && podcontrol.Active(other) && selector.Matches(labels.Set(other.Labels)) {
+		isPlaced := other.Spec.NodeName != "" && podcontrol.CountsAsReplica(other)
+		if isPlaced && selector.Matches(labels.Set(other.Labels)) {
 			missing--
 		}
 	}

@@ -203,3 +203,26 @@ func TestIngressIsClosedAfterABootUntilTheNetworkIsUp(t *testing.T) {
 	f.startAgent(t, m)
 	f.eventually(t, "the router is ready again", isReady)
 }
+
+func TestComposeServiceThatStartsFirstIsDrainedWithoutAGap(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 2, map[string]string{
+		"mainstay.yaml": aCluster,
+		"n1.yaml":       "{apiVersion: v1, kind: Node, metadata: {name: n1}, spec: {unschedulable: true}}",
+	})
+	for _, m := range f.nodes {
+		m.buildOrdersImage(t)
+	}
+	const project = `services:
+  app:
+    image: orders:1
+    restart: unless-stopped
+    environment: {RELEASE: "1", START_DELAY: 3s}
+    deploy: {update_config: {order: start-first}}
+    ports: ["18080:8080"]
+`
+	f.converge(t, f.commit(t, "release 1", map[string]string{"blog/compose.yaml": project}))
+	v := startVisitors(t, f.nodes[0].host.IP.String()+":18080", visitInterval)
+	f.drainN2(t)
+	v.checkNoFailure(t)
+}
