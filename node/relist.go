@@ -16,8 +16,8 @@ const (
 	relistPeriod = 10 * time.Second
 	// relistTimeout bounds one relist: an engine that hangs must not hang the agent.
 	relistTimeout = time.Minute
-	// After each relist the relister sleeps relistSleepFactor times as long as the relist took, within these bounds. So
-	// relists use at most a sixth of a core while the engine is busy. The first relist after an idle period starts
+	// After each relist the relister sleeps relistSleepFactor times as long as a relist takes, within these bounds. So
+	// relists use about a sixth of a core while the engine is busy. The first relist after an idle period starts
 	// immediately.
 	relistSleepFactor = 5
 	minRelistSleep    = 20 * time.Millisecond
@@ -90,6 +90,7 @@ func (r *relister) relist(ctx context.Context, onSlow func(error)) relistResult 
 func (r *relister) run(ctx context.Context, deliver func(relistResult)) error {
 	ticker := time.NewTicker(relistPeriod)
 	defer ticker.Stop()
+	var lastTook time.Duration
 	for {
 		if !r.wake.WaitOr(ctx, ticker.C) {
 			return nil
@@ -100,7 +101,11 @@ func (r *relister) run(ctx context.Context, deliver func(relistResult)) error {
 			return nil
 		}
 		deliver(result)
-		if !backoff.Sleep(ctx, min(max(minRelistSleep, relistSleepFactor*time.Since(start)), maxRelistSleep)) {
+		// A single slow relist has only waited for a container that is stopping, and a successor may wait for the next.
+		took := time.Since(start)
+		cost := min(took, lastTook)
+		lastTook = took
+		if !backoff.Sleep(ctx, min(max(minRelistSleep, relistSleepFactor*cost), maxRelistSleep)) {
 			return nil
 		}
 	}
