@@ -303,3 +303,20 @@ func TestJobResultIsCopiedToThreeNodes(t *testing.T) {
 		t.Errorf("after a node has left (-want +got):\n%s", diff)
 	}
 }
+
+func TestP18ReplacedRunMayHaveBegunUnlessItsNodeNamesAnObstacle(t *testing.T) {
+	r := newRepo(t, object.ClusterSpec{})
+	r.commit(jobManifest("migrate", "missing:1", "", "")) // its node reports nothing
+	r.commit(jobManifest("migrate", "migrate:2", "", ""))
+	r.mustHaveStarted()
+	r.mustHavePhase(object.RevisionActive, "of its previous run to finish")
+
+	for pod := range state.List[*corev1.Pod](r.store.View(), "") {
+		pod = pod.DeepCopy()
+		waiting := &corev1.ContainerStateWaiting{Reason: "ContainerCreating", Message: "a Secret is missing"}
+		pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Waiting: waiting}}}
+		statetest.Update(t, r.store, func(tx *state.Txn) { tx.SetStatus(pod) })
+	}
+	r.run()
+	r.mustHaveStarted("migrate:2")
+}

@@ -38,7 +38,7 @@ func CronJobOf(r state.Reader, pod *corev1.Pod) (*batchv1.CronJob, bool) {
 // MustFinish reports whether a Pod runs on although a commit or a rollback has replaced its Job (P18). It may be
 // halfway through a migration. It stops if it crashes, because no Job counts its retries any more.
 func MustFinish(r state.Reader, pod *corev1.Pod) bool {
-	if !object.IsJobPod(pod) || !Active(pod) || !HasBegun(pod) {
+	if !object.IsJobPod(pod) || !Active(pod) || !HasBegun(pod) && !isAboutToBegin(pod) {
 		return false
 	}
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
@@ -91,4 +91,15 @@ func IsRolledBackRun(r state.Reader, pod *corev1.Pod) bool {
 func HasBegun(pod *corev1.Pod) bool {
 	isRunning := func(c corev1.ContainerStatus) bool { return c.State.Running != nil }
 	return pod.Status.Phase == corev1.PodRunning || slices.ContainsFunc(pod.Status.InitContainerStatuses, isRunning)
+}
+
+// isAboutToBegin reports whether a Pod's node has named nothing that keeps it from starting. It may have begun, because
+// its status lags behind.
+func isAboutToBegin(pod *corev1.Pod) bool {
+	hasObstacle := func(c corev1.ContainerStatus) bool {
+		return c.State.Waiting != nil && c.State.Waiting.Message != ""
+	}
+	statuses := slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses)
+	isStarting := pod.Spec.NodeName != "" && podproblem.DiagnosePod(pod).Severity == podproblem.Starting
+	return isStarting && !slices.ContainsFunc(statuses, hasObstacle)
 }
