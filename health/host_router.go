@@ -25,11 +25,12 @@ const reasonRouterLacksPort = "RouterLacksPort"
 
 // routers says whether any node serves a port.
 type routers struct {
-	isServed  bool
-	isClosed  bool // a Ready node should serve it, but its router does not have the port
-	watched   []Ref
-	cause     Step // why none does
-	dependsOn []Ref
+	isServed   bool
+	isClosed   bool // a Ready node should serve it, but its router does not have the port
+	isStarting bool // that router has only just been created
+	watched    []Ref
+	cause      Step // why none does
+	dependsOn  []Ref
 }
 
 // withoutRouter returns the verdict for a host if no node serves one of its ports.
@@ -48,6 +49,9 @@ func withoutRouter(in *inputs, subject Ref, r *route) (v verdict, isDown bool) {
 			v = newVerdict(subject, Down, reasonNoRouter, hostText(subject)+" is down", command)
 			if found.isClosed {
 				v.Reason = reasonRouterLacksPort
+			}
+			if found.isStarting {
+				v.State, v.Steps[0].Text = Progressing, hostText(subject)+" is not served yet"
 			}
 			v.Steps, v.DependsOn = append(v.Steps, found.cause), found.dependsOn
 			return v, true
@@ -93,9 +97,15 @@ func routerOn(view state.Reader, node *corev1.Node, port int32) *routers {
 	}
 	unserved, err := hostport.UnservedRecord.Decode(object.NodeCondition(node, hostport.RouterUnavailable).Message)
 	if err != nil || unserved[name] != "" || traffic.IsPortConflict(traffic.UsedPorts(node)[name]) {
-		return noRouter("no router serves port "+name, RefOf(node))
+		found := noRouter("no router serves port "+name, RefOf(node))
+		found.isStarting = isRouterStarting(node) && !traffic.IsPortConflict(traffic.UsedPorts(node)[name])
+		return found
 	}
 	return &routers{isServed: true, watched: []Ref{RefOf(node)}}
+}
+
+func isRouterStarting(node *corev1.Node) bool {
+	return object.NodeCondition(node, hostport.RouterUnavailable).Reason == hostport.ReasonRouterStarting
 }
 
 // takesPort reports whether a Pod publishes a TCP port at its node's address.

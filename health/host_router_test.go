@@ -32,3 +32,15 @@ func TestP15FirewallThatBlocksTrafficIsReported(t *testing.T) {
 		s.expect(Degraded, "on node n1, ufw blocks visitors")
 	})
 }
+
+func TestRouterThatIsStartingIsNoOutage(t *testing.T) {
+	inShopTest(t, func(t *testing.T, s *shop) {
+		for _, name := range []string{"n1", "n2"} {
+			change(s, name, func(n *corev1.Node) {
+				reporting(hostport.RouterUnavailable, "80/TCP (the router is starting)")(n)
+				n.Status.Conditions[1].Reason = hostport.ReasonRouterStarting
+			})
+		}
+		s.expectState(Progressing)
+	})
+}

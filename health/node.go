@@ -87,6 +87,8 @@ func NodeSymptom(node *corev1.Node) *Symptom {
 		return suspended(reasonDrained, "is drained and not Ready")
 	case !object.NodeReady(node):
 		return nodeProblem{condition: corev1.NodeReady, text: "is NotReady"}.symptom(node, Down, reasonNodeNotReady)
+	case problem != nil && problem.condition == hostport.RouterUnavailable && isRouterStarting(node):
+		return problem.symptom(node, Progressing, string(problem.condition))
 	case problem != nil:
 		return problem.symptom(node, Degraded, string(problem.condition))
 	case isDrained:

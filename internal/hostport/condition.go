@@ -21,6 +21,9 @@ const (
 	FirewallBlocks = "FirewallBlocksTraffic"
 )
 
+// ReasonRouterStarting is the reason of RouterUnavailable while a node starts its first router.
+const ReasonRouterStarting = "RouterStarting"
+
 const (
 	// conditionListening carries a node's Users to the servers. Its message is a traffic.PortList, such as
 	// "0.0.0.0:22/TCP (sshd), 127.0.0.1:25/TCP (exim4)".

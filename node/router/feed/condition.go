@@ -24,6 +24,8 @@ func (f *Feed) Condition() corev1.NodeCondition {
 		why := "the router is starting"
 		if f.isOverdue {
 			why = "the router is not responding"
+		} else {
+			c.Reason = hostport.ReasonRouterStarting
 		}
 		for _, host := range f.desired.Hosts {
 			unserved[hostport.TCP(host.Port)] = why
