@@ -48,17 +48,19 @@ func (n *node) expect(pods, want string) {
 	n.t.Helper()
 	network := &nodeproto.Network{
 		Services: map[types.NamespacedName]*corev1.Service{},
-		Slices:   map[types.NamespacedName][]*discoveryv1.EndpointSlice{},
+		Slices:   map[types.NamespacedName]map[string]*discoveryv1.EndpointSlice{},
 	}
 	network.Ranges.Pods = "10.0.0.0/16"
 	for pod := range strings.FieldsSeq(pods) {
 		parts := append(strings.Split(pod, ":"), "")
 		key := types.NamespacedName{Namespace: "shop", Name: parts[0]}
-		network.Services[key] = composeService(key.Name)
+		if network.Services[key] == nil {
+			network.Services[key] = composeService(key.Name)
+			network.Slices[key] = map[string]*discoveryv1.EndpointSlice{}
+		}
 		e := discoveryv1.Endpoint{Addresses: []string{"10.0.0." + parts[1]}, NodeName: new("n1")}
 		e.Conditions.Ready, e.Conditions.Terminating = new(parts[2] == ""), new(parts[2] == "stopping")
-		slice := &discoveryv1.EndpointSlice{Endpoints: []discoveryv1.Endpoint{e}}
-		network.Slices[key] = append(network.Slices[key], slice)
+		network.Slices[key][pod] = &discoveryv1.EndpointSlice{Endpoints: []discoveryv1.Endpoint{e}}
 	}
 	if err := n.r.Apply(n.t.Context(), network, nodeproto.NetworkChange{Full: true}); err != nil {
 		n.t.Fatal(err)
