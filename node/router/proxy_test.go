@@ -197,7 +197,7 @@ func TestDrainWaitsForAssignedRequests(t *testing.T) {
 				}
 				time.AfterFunc(tc.works, e.release)
 				start := time.Now()
-				drainEndpoints([]*endpoint{e}, drainTimeout)
+				drainEndpoints(newEndpointSet([]*endpoint{e}).markRemoved(), drainTimeout)
 				if took := time.Since(start); took != tc.want {
 					t.Errorf("it was gone after %s, want %s", took, tc.want)
 				}
