@@ -10,8 +10,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
-const day = 24 * time.Hour
-
 // addTTL adds --ttl to flags.
 func addTTL(flags *pflag.FlagSet, ttl *time.Duration, initial time.Duration, usage string) {
 	*ttl = initial
