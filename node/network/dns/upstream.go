@@ -66,6 +66,9 @@ func (u *upstream) resolve(ctx context.Context, q question, skip netip.Addr) (m 
 	}
 	key := fmt.Sprintf("%s %d %t %t %s", q.name, q.qtype, q.dnssec, q.checkingDisabled, q.nameservers)
 	got, err, _ := u.group.Do(key, func() (any, error) {
+		if m := u.cache.get(q, time.Now()); m != nil { // the same query may have ended since the first look
+			return m, nil
+		}
 		m, err := u.queryServers(ctx, q, skip)
 		if err == nil {
 			u.cache.put(q, m, time.Now())

@@ -198,8 +198,7 @@ func TestUpstreamCoalescesQueries(t *testing.T) {
 	if _, cached := u.mustResolve(t, exampleQuestion); !cached {
 		t.Error("the answer was not cached")
 	}
-	// A client that came just after the others were served may have sent a second request.
-	if n := f.queries.Load(); n > 2 {
+	if n := f.queries.Load(); n != 1 {
 		t.Errorf("asked %d times", n)
 	}
 }
