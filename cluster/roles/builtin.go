@@ -73,7 +73,7 @@ func viewRules() []rbacv1.PolicyRule {
 		readRule("gateway.networking.k8s.io",
 			withSubresources("status", "gateways grpcroutes httproutes")+" referencegrants"),
 		readRule(object.GroupVersion.Group,
-			"clusters machines nodepools revisions servers sources volumebackups volumetasks"),
+			"builds clusters imagebuilds machines nodepools revisions servers sources volumebackups volumetasks"),
 		readRule("metrics.k8s.io", "nodes pods"),
 		readRule("networking.k8s.io", "ingresses ingresses/status networkpolicies"),
 		readRule("policy", withSubresources("status", "poddisruptionbudgets")),

@@ -39,7 +39,7 @@ import (
 //	   spec.interrupted of JobResults
 //	7  spec.id, status.id, status.derivedID, status.refusedNode and status.undeclaredWorkloads of the Cluster,
 //	   spec.keys of Sources, and the templates of problems
-//	8  what protects a host and its data from Mainstay's own actions
+//	8  what protects a host and its data from Mainstay's own actions, ImageBuilds and Builds
 const Level = 8
 
 const (
@@ -346,6 +346,8 @@ var kinds = []Kind{
 		Since:      BackupsLevel,
 	}),
 	define[VolumeTask](GroupVersion, "volumetasks", Kind{Namespaced: true, Since: BackupsLevel}),
+	define[ImageBuild](GroupVersion, "imagebuilds", Kind{Namespaced: true, Declarable: true, Since: BuildsLevel}),
+	define[Build](GroupVersion, "builds", Kind{Namespaced: true, Since: BuildsLevel}),
 	define[NodePool](GroupVersion, "nodepools", Kind{Since: NodePoolsLevel}),
 	define[Machine](GroupVersion, "machines", Kind{Since: NodePoolsLevel}),
 }

@@ -62,6 +62,8 @@ var printers = []printer{
 	printerOf(inventoryRow),
 	printerOf(backupRow),
 	printerOf(volumeTaskRow),
+	printerOf(imageBuildRow),
+	printerOf(buildRow),
 	printerOf(nodePoolRow),
 	printerOf(machineRow),
 }

@@ -98,6 +98,7 @@ var allValidators = []validators{
 	rules[*admissionv1.ValidatingAdmissionPolicy](validatePolicyCreate, nil, nil),
 	rules[*admissionv1.ValidatingAdmissionPolicyBinding](validatePolicyBindingCreate, nil, nil),
 	rules[*object.Definition](validateDefinitionCreate, nil, nil),
+	rules[*object.ImageBuild](validateImageBuild, nil, nil),
 	rules[*object.Cluster](validateCluster, validateClusterUpdate, nil),
 }
 

@@ -1,0 +1,126 @@
+package kube
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/distribution/reference"
+	apivalidation "k8s.io/apimachinery/pkg/api/validation"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// maxBuildTextBytes limits an inline Dockerfile, the arguments and the labels together. Each report of a build's
+// progress stores a copy of them.
+const maxBuildTextBytes = 64 << 10
+
+func validateImageBuild(b *object.ImageBuild) field.ErrorList {
+	errs := apivalidation.ValidateObjectMeta(&b.ObjectMeta, true, apivalidation.NameIsDNSSubdomain,
+		field.NewPath("metadata"))
+	at := field.NewPath("spec")
+	return slices.Concat(errs,
+		strictMeta(b),
+		validateBuildImage(at.Child("image"), b.Spec.Image),
+		validateBuildFiles(at, &b.Spec),
+		validateBuildOptions(at, &b.Spec),
+		validateBuildSecrets(at, &b.Spec))
+}
+
+func validateBuildImage(at *field.Path, image string) field.ErrorList {
+	_, err := reference.ParseNormalizedNamed(image)
+	switch {
+	case image == "":
+		return field.ErrorList{field.Required(at, "set the name by which containers use the image, such as web")}
+	case err != nil || strings.Contains(image, "@") || object.IsBuiltImage(image):
+		return field.ErrorList{field.Invalid(at, image, "must be an image name without a digest, such as web")}
+	}
+	return nil
+}
+
+func validateBuildFiles(at *field.Path, spec *object.ImageBuildSpec) (errs field.ErrorList) {
+	if spec.Context == "" {
+		errs = append(errs, field.Required(at.Child("context"), "set a directory of the repository, or . for its root"))
+	}
+	if path.IsAbs(spec.Context) {
+		const detail = "must be a relative path, because only files in Git are built"
+		errs = append(errs, field.Invalid(at.Child("context"), spec.Context, detail))
+	}
+	if path.IsAbs(spec.Dockerfile) {
+		errs = append(errs, field.Invalid(at.Child("dockerfile"), spec.Dockerfile, "must be relative to the context"))
+	}
+	if spec.Dockerfile != "" && spec.DockerfileInline != "" {
+		errs = append(errs, field.Forbidden(at.Child("dockerfile"), "the Dockerfile is also inline: remove one"))
+	}
+	return errs
+}
+
+func validateBuildOptions(at *field.Path, spec *object.ImageBuildSpec) field.ErrorList {
+	errs := reservedKeyErrors(at.Child("labels"), spec.Labels)
+	size := len(spec.DockerfileInline)
+	for _, name := range slices.Sorted(maps.Keys(spec.Args)) {
+		size += len(name) + len(spec.Args[name])
+		if name == "" || strings.ContainsAny(name, "= \t\n") {
+			errs = append(errs, field.Forbidden(at.Child("args"), "a name is empty, or has a space or =: correct it"))
+		}
+	}
+	for name, value := range spec.Labels {
+		size += len(name) + len(value)
+	}
+	if size > maxBuildTextBytes {
+		const detail = "the inline Dockerfile, arguments and labels have more than 64 KiB: move some into files"
+		errs = append(errs, field.Forbidden(at, detail))
+	}
+	return errs
+}
+
+func validateBuildSecrets(at *field.Path, spec *object.ImageBuildSpec) (errs field.ErrorList) {
+	check := func(at *field.Path, value string, rule func(string) []string) {
+		if value == "" {
+			errs = append(errs, field.Required(at, ""))
+		} else if problems := rule(value); len(problems) > 0 {
+			errs = append(errs, field.Invalid(at, value, problems[0]))
+		}
+	}
+	seen := map[string]bool{}
+	for i, secret := range spec.Secrets {
+		item := at.Child("secrets").Index(i)
+		check(item.Child("id"), secret.ID, func(string) []string { return nil })
+		check(item.Child("secretName"), secret.SecretName, validation.IsDNS1123Subdomain)
+		check(item.Child("key"), secret.Key, validation.IsConfigMapKey)
+		if seen[secret.ID] {
+			errs = append(errs, field.Duplicate(item.Child("id"), secret.ID))
+		}
+		seen[secret.ID] = true
+	}
+	for i, secret := range spec.ImagePullSecrets {
+		check(at.Child("imagePullSecrets").Index(i).Child("name"), secret.Name, validation.IsDNS1123Subdomain)
+	}
+	return errs
+}
+
+func imageBuildRow(r *row, b *object.ImageBuild) {
+	resolved := b.Spec.Resolved
+	r.name()
+	r.text("Image", "The name by which containers use it.", b.Spec.Image)
+	r.text("Context", "The directory or repository that it is built from.", display.OneLine(b.Spec.Context))
+	r.text("Hash", "The hash of its inputs, which is the tag of the built image.", resolved.Hash)
+	r.age()
+	r.integer("Files", "How many files the build gets.", int64(resolved.Context.Files)).wide()
+	r.text("Size", "The size of these files.", sizeCell(resolved.Context.Bytes)).wide()
+}
+
+func buildRow(r *row, b *object.Build) {
+	r.name()
+	r.text("Image", "The ImageBuild that declared it.", orNone(b.Spec.ImageBuild))
+	r.text("Arch", "The architecture that it is built for.", b.Spec.Architecture)
+	r.text("Phase", "Pending, Running, Succeeded or Failed.", string(b.Status.Phase))
+	r.text("Node", "The node that builds it.", orNone(b.Spec.Node))
+	r.text("Commit", "The commit that it is built from.", orNone(b.Spec.Commit[:min(len(b.Spec.Commit), 7)]))
+	r.text("Reason", "Why it was built.", string(b.Spec.Reason))
+	r.age()
+}
