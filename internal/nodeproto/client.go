@@ -271,6 +271,9 @@ func shouldFailOver(err error) bool {
 	return !errors.As(err, &status) || status.Status().Code >= http.StatusInternalServerError
 }
 
+// rawResponse is a response that is not decoded.
+type rawResponse []byte
+
 // post sends a request to one server and decodes its response.
 func (c *Client) post(ctx context.Context, url string, body []byte, response any, timeout time.Duration) error {
 	errTimeout := fmt.Errorf("%s did not respond within %s", url, timeout)
@@ -295,6 +298,10 @@ func (c *Client) post(ctx context.Context, url string, body []byte, response any
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return fmt.Errorf("read response from %s: %w", url, causeOr(ctx, err))
+	}
+	if body, ok := response.(*rawResponse); ok {
+		*body = raw
+		return nil
 	}
 	if len(raw) > 0 && json.Unmarshal(raw, response) != nil {
 		return fmt.Errorf("cannot decode the response from %s", url) // the decoder's error may quote secrets

@@ -43,6 +43,7 @@ var goldenMessages = []string{
 	"testdata/messages12.json",
 	"testdata/messages13.json",
 	"testdata/messages14.json",
+	"testdata/messages15.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -88,7 +89,30 @@ func exampleMessages() map[string]any {
 		Timeout:     metav1.Duration{Duration: time.Minute},
 		IgnoreError: true,
 	}
+	attempt := BuildRef{Namespace: "a", Name: "0123-amd64", UID: "b1", Attempt: 2}
+	built := object.BuiltImage("a", "0123")
+	work := BuildWork{Run: attempt, Keep: []string{built}, Discard: []string{object.BuiltImage("a", "4567")}}
 	return map[string]any{
+		"BuildRequest": &BuildRequest{Node: "n1", Build: attempt},
+		"BuildResponse": &BuildResponse{
+			Spec:        object.BuildSpec{Image: built, Architecture: "amd64", Reason: object.BuildDeclared},
+			Secrets:     map[string][]byte{"token": []byte("text")},
+			PullSecrets: []corev1.Secret{{ObjectMeta: meta}},
+		},
+		"BuildContextRequest": &BuildContextRequest{BuildRequest: BuildRequest{"n1", attempt}, Offset: 512},
+		"BuildReport": &BuildReport{
+			BuildRequest: BuildRequest{"n1", attempt},
+			Steps:        []object.BuildStep{{Name: "RUN make", Done: true, Cached: true}},
+			Digest:       "sha256:89ab",
+			Failure:      &object.BuildFailure{Message: "text", Line: 2, Output: "text", Interrupted: true},
+		},
+		"ImageRequest": &ImageRequest{Node: "n1", Image: built, Peer: "n2"},
+		"ImageSources": &ImageSources{
+			Digest:      "sha256:89ab",
+			Peers:       []ImagePeer{{Node: "n2", Address: "192.0.2.2:7444"}},
+			Unavailable: "text",
+			Building:    true,
+		},
 		"VolumeTaskRequest": &VolumeTaskRequest{Node: "n1", Task: task},
 		"VolumeTaskResponse": &VolumeTaskResponse{
 			Task:          object.VolumeTask{ObjectMeta: meta, Spec: object.VolumeTaskSpec{Type: object.TaskBackup}},
@@ -138,6 +162,7 @@ func exampleMessages() map[string]any {
 			Pull:    []string{"hello:1.0"},
 			Erase:   []string{"v1"},
 			Tasks:   []TaskRef{task},
+			Builds:  work,
 			Records: &StoredRecords{UIDs: []types.UID{"r1"}},
 			Wait:    metav1.Duration{Duration: 10 * time.Second},
 		},
@@ -153,6 +178,7 @@ func exampleMessages() map[string]any {
 			Servers:       []string{"192.0.2.9:7443"},
 			CAFingerprint: "mark",
 			Tasks:         []TaskRef{task},
+			Builds:        work,
 			Records:       &RecordChanges{Keep: map[types.UID]string{"r2": "text"}, Drop: []types.UID{"r1"}},
 		},
 		"Report": &Report{
@@ -299,7 +325,7 @@ func checkDecodes(t *testing.T, want any, text json.RawMessage) {
 
 // fieldsMissing lists the fields of a message that none of its recorded versions sets.
 func fieldsMissing(message any, versions []json.RawMessage) (missing []string) {
-	for _, field := range reflect.VisibleFields(reflect.TypeOf(message).Elem()) {
+	for field := range reflect.TypeOf(message).Elem().Fields() {
 		if !slices.ContainsFunc(versions, func(text json.RawMessage) bool {
 			_, set := keysOf(text)[jsonKey(field)]
 			return set

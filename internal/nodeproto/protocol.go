@@ -84,6 +84,8 @@ type PodsRequest struct {
 	Erase []string             `json:"erase,omitempty"` // Erase in the last response
 	Wait  metav1.Duration      `json:"wait"`
 	Tasks []TaskRef            `json:"tasks,omitempty"` // Tasks in the last response
+	// Builds is Builds in the last response.
+	Builds BuildWork `json:"builds,omitzero"`
 	// Records is nil if the agent cannot store records.
 	Records *StoredRecords `json:"records,omitempty"`
 }
@@ -109,6 +111,8 @@ type PodsResponse struct {
 	// Tasks lists all VolumeTasks in which the node takes part, sorted by UID. It is sent only to nodes that declare
 	// object.FeatureVolumeTasks.
 	Tasks []TaskRef `json:"tasks,omitempty"`
+	// Builds is sent only to nodes that declare object.FeatureBuilds.
+	Builds BuildWork `json:"builds,omitzero"`
 	// Records is nil if the node's records are up to date.
 	Records *RecordChanges `json:"records,omitempty"`
 	// Servers is the same as in RegisterResponse.

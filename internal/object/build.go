@@ -37,8 +37,8 @@ func BuildName(image, architecture string) string {
 type BuildSpec struct {
 	Image        string `json:"image"` // as Pods name it
 	Architecture string `json:"architecture"`
-	// ImageBuild names the object that declared the image, and Inputs is a copy of its spec. Both are empty for an image
-	// that was found on a node, until a commit declares it.
+	// ImageBuild names the object that declared the image, and Inputs is a copy of its spec. Both are empty for an
+	// image that was found on a node, until a commit declares it.
 	ImageBuild string         `json:"imageBuild,omitempty"`
 	Inputs     ImageBuildSpec `json:"inputs,omitzero"`
 	Commit     string         `json:"commit,omitempty"` // the newest attempt reads its context from this commit
@@ -46,14 +46,16 @@ type BuildSpec struct {
 
 	Attempt int32  `json:"attempt,omitempty"` // counts from 1; 0 before the first attempt
 	Node    string `json:"node,omitempty"`    // runs or ran the newest attempt
-	NoCache bool   `json:"noCache,omitempty"` // the node's cache may have results of other secret values
 
 	// Keepers are the nodes that must keep a copy, whether or not they run the image.
 	Keepers []string `json:"keepers,omitempty"`
+	// Receivers are the first few nodes that lack the image, and run Pods whose successors need it.
+	Receivers []string `json:"receivers,omitempty"`
 	// RetiredAt is when the image stopped being declared. It is nil while an ImageBuild declares it.
 	RetiredAt *metav1.MicroTime `json:"retiredAt,omitempty"`
-	// Released means that a revision with this image has converged.
-	Released bool `json:"released,omitempty"`
+	// Release is the newest release that had the image, or 0. A namespace's releases are numbered from 1: each is a set
+	// of images with which a revision has converged.
+	Release int64 `json:"release,omitempty"`
 }
 
 // BuildReason says why the newest attempt of a Build was made.
@@ -86,7 +88,6 @@ type BuildWait string
 const (
 	BuildersBusy BuildWait = "BuildersBusy" // each builder runs another build
 	NoBuilder    BuildWait = "NoBuilder"    // no ready node can build for the architecture
-	NodesAwaited BuildWait = "NodesAwaited" // a node that may have the image has yet to return
 )
 
 // Limits of a BuildStatus, which is stored in the Raft log. Servers cut what is longer.

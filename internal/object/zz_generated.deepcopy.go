@@ -534,6 +534,11 @@ func (in *BuildSpec) DeepCopyInto(out *BuildSpec) {
 		*out = make([]string, len(*in))
 		copy(*out, *in)
 	}
+	if in.Receivers != nil {
+		in, out := &in.Receivers, &out.Receivers
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.RetiredAt != nil {
 		in, out := &in.RetiredAt, &out.RetiredAt
 		*out = (*in).DeepCopy()
