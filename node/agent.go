@@ -27,6 +27,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
+	"github.com/mainstay-cluster/mainstay/node/build"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/files"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
@@ -69,6 +70,8 @@ type Config struct {
 	Sessions *session.Manager
 	// Tasks is run by the agent, and served at Address by the caller. If nil, the node gets no VolumeTasks.
 	Tasks *volumetask.Runner
+	// Builds is run by the agent, and served at Address by the caller. If nil, the node gets no built images.
+	Builds *build.Runner
 	// DeletedLogs is filled and pruned by the agent, and served by the caller. If nil, no logs are kept.
 	DeletedLogs *logarchive.Archive
 	// Eviction says when Pods are evicted and the disk is cleaned. The zero value disables both.
@@ -179,6 +182,7 @@ func Run(ctx context.Context, cfg Config) error {
 		a.prePuller.run,
 		a.volumes.run,
 		a.runVolumeTasks,
+		a.runBuilds,
 		a.deps.files.Tokens.Run,
 		a.jobRecords.run,
 		a.pollPods,
@@ -275,6 +279,7 @@ func newWorkerDeps(cfg *Config) *workerDeps {
 		startLimiter:  newStartLimiter(maxConcurrentStarts),
 		execSlots:     make(chan struct{}, maxConcurrentExecs),
 		sessions:      cfg.Sessions,
+		builds:        cfg.Builds,
 		deletedLogs:   cfg.DeletedLogs,
 		metrics:       m,
 		log:           cfg.Log,

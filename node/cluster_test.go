@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/build"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -32,6 +33,9 @@ type cluster struct {
 	shutdown    Shutdown
 	tasks       *volumetask.Runner // used at the next start of the agent
 	eviction    eviction.Settings  // used at the next start of the agent
+
+	newBuilds func() *build.Runner // called at each start of the agent; may be nil
+	builds    *build.Runner        // of the running agent
 }
 
 const image1, image2 = "example.com/app:1", "example.com/app:2"
@@ -68,6 +72,10 @@ func (c *cluster) startOn(engine runtime.Runtime) {
 	done := make(chan error, 1)
 	deletedLogs := logarchive.Open(c.dir, logarchive.DefaultSize, slog.New(slog.DiscardHandler))
 	c.deletedLogs = deletedLogs
+	if c.newBuilds != nil {
+		c.builds = c.newBuilds()
+	}
+	builds := c.builds
 	go func() {
 		done <- Run(ctx, Config{
 			Name:     "n1",
@@ -77,6 +85,7 @@ func (c *cluster) startOn(engine runtime.Runtime) {
 			DataDir:  c.dir,
 			Eviction: c.eviction,
 			Tasks:    c.tasks,
+			Builds:   builds,
 			Shutdown: &c.shutdown,
 			Log:      slog.New(slog.NewTextHandler(io.Discard, nil)),
 

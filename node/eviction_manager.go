@@ -120,14 +120,19 @@ func (a *agent) measureShortages(ctx context.Context, include func(eviction.Shor
 }
 
 // evictOnePod evicts at most one Pod for a shortage that include selects, and reports whether it evicted a Pod. It
-// returns when the Pod has stopped. At a default threshold, it only asks the servers to move a Pod.
+// returns when the Pod has stopped. At a default threshold, it only asks the servers to move a Pod. A running build
+// goes first, and counts as a Pod.
 func (a *agent) evictOnePod(
 	ctx context.Context,
 	include func(eviction.Shortage) bool,
 	measure func(*podWorker, context.Context) eviction.Candidate,
 ) bool {
-	if len(a.measureShortages(ctx, include)) == 0 {
+	shortages := a.measureShortages(ctx, include)
+	if len(shortages) == 0 {
 		return false
+	}
+	if a.cfg.Builds != nil && a.cfg.Builds.Yield(ctx, shortages[0]) {
+		return true
 	}
 	var candidates []eviction.Candidate
 	for _, w := range a.allWorkers() {
@@ -144,7 +149,7 @@ func (a *agent) evictOnePod(
 	// Measuring and waiting took time. Pods may have terminated in the meantime, so the shortage may be over.
 	terminated := func(c eviction.Candidate) bool { return !a.workerByUID(c.Pod.UID).evictable() }
 	candidates = slices.DeleteFunc(candidates, terminated)
-	shortages := a.measureShortages(ctx, include)
+	shortages = a.measureShortages(ctx, include)
 	for _, shortage := range shortages {
 		if shortage.IsDefault() {
 			continue

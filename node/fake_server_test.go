@@ -41,6 +41,7 @@ type server struct {
 	erase              []string // volumes to erase
 	grow               map[string]resource.Quantity
 	tasks              []nodeproto.TaskRef
+	builds             nodeproto.BuildWork
 	registeredVolumes  []corev1.PersistentVolume
 	pullSecrets        map[string]string       // by Pod name, "" for pre-pulls: the Secret that a pull gets
 	podCIDR            string                  // Pod range for nodes that register
@@ -194,7 +195,7 @@ func (s *server) poll(ctx context.Context, req nodeproto.PodsRequest) (any, erro
 			return nil, apierrors.NewNotFound(nodeproto.NodesResource, req.Node)
 		}
 		resp := nodeproto.PodsResponse{Version: s.version, Pull: s.pull, Erase: s.erase, Grow: s.grow}
-		resp.Tasks = s.tasks
+		resp.Tasks, resp.Builds = s.tasks, s.builds
 		for uid, pod := range s.pods {
 			if req.Have[uid] != pod.ResourceVersion {
 				resp.Pods = append(resp.Pods, *pod.DeepCopy())
@@ -208,6 +209,7 @@ func (s *server) poll(ctx context.Context, req nodeproto.PodsRequest) (any, erro
 		changed := s.changed
 		s.mu.Unlock()
 		orders := !slices.Equal(resp.Pull, req.Pull) || !slices.Equal(resp.Erase, req.Erase)
+		orders = orders || !resp.Builds.Equal(req.Builds)
 		if len(resp.Pods)+len(resp.Gone) > 0 || orders || !slices.Equal(resp.Tasks, req.Tasks) {
 			return resp, nil
 		}

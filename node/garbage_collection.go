@@ -18,7 +18,8 @@ import (
 const rollbackWindow = 24 * time.Hour
 
 // garbageCollect frees space on a disk that is filling up, without disturbing any Pod. First it removes dead
-// containers, then unused images. Under disk pressure, the logs of deleted Pods go before both.
+// containers, then unused images. Under disk pressure, the logs of deleted Pods go before both. The cache of
+// builds goes before the images.
 func (a *agent) garbageCollect(ctx context.Context) error {
 	if a.hasDiskPressure() {
 		a.cfg.DeletedLogs.Clear()
@@ -27,7 +28,11 @@ func (a *agent) garbageCollect(ctx context.Context) error {
 	if err != nil || !a.cfg.Eviction.NeedsCleanup(info.Available) {
 		return err
 	}
-	return errors.Join(a.removeDeadContainers(ctx), a.removeUnusedImages(ctx))
+	err = a.removeDeadContainers(ctx)
+	if a.cfg.Builds != nil && a.cfg.Eviction.IsImageDiskLow(info.Available) {
+		a.cfg.Builds.FreeDisk(ctx)
+	}
+	return errors.Join(err, a.removeUnusedImages(ctx))
 }
 
 // removeDeadContainers removes dead containers, and the emptyDir volumes of Pods that have terminated. An error for one
@@ -81,7 +86,7 @@ func (a *agent) removeUnusedImages(ctx context.Context) error {
 		return err
 	}
 	for _, image := range unused {
-		if time.Since(image.Pulled) < a.cfg.Eviction.MinImageAge {
+		if time.Since(image.Pulled) < a.cfg.Eviction.MinImageAge || a.mustKeepBuilt(image) {
 			continue
 		}
 		info, err := a.engineInfo(ctx)
@@ -104,7 +109,11 @@ func (a *agent) removeUnusedImages(ctx context.Context) error {
 
 // neededImages returns the images of all Pods on the node, and the images that were pre-pulled for a rollout.
 func (a *agent) neededImages() []string {
-	needed := slices.Concat(a.prePuller.requested(), a.deps.checkpoint.protectedImages())
+	return slices.Concat(a.prePuller.requested(), a.deps.checkpoint.protectedImages(), a.podImages())
+}
+
+// podImages returns the images that the Pods on the node run, mount, or are about to run.
+func (a *agent) podImages() (needed []string) {
 	for _, w := range a.allWorkers() {
 		pod := w.snapshot()
 		needed = append(needed, imagesOf(pod)...)
@@ -134,6 +143,7 @@ func imagesOf(pod *corev1.Pod) (images []string) {
 // reportImageRemoved tells the servers immediately that an image is gone, so that no rollout relies on the image.
 func (a *agent) reportImageRemoved(ctx context.Context, image runtime.UnusedImage) {
 	a.prePuller.verify(ctx)
+	a.listBuiltImages(ctx, imageListTimeout)
 	a.mu.Lock()
 	a.state.Images = slices.DeleteFunc(slices.Clone(a.state.Images), func(listed corev1.ContainerImage) bool {
 		return slices.ContainsFunc(listed.Names, func(name string) bool { return slices.Contains(image.Names, name) })

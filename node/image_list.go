@@ -32,6 +32,7 @@ func (a *agent) watchImages(ctx context.Context) error {
 		}
 		start := time.Now()
 		a.prePuller.verify(ctx)
+		a.listBuiltImages(ctx, imageListTimeout)
 		a.listImages(ctx)
 		if !backoff.Sleep(ctx, min(max(minImageListSleep, imageListSleepFactor*time.Since(start)), maxImageListSleep)) {
 			return nil

@@ -31,6 +31,7 @@ type prePuller struct {
 	rt         runtime.Runtime
 	log        *slog.Logger
 	checkpoint *checkpoint
+	ensure     func(context.Context, string, corev1.PullPolicy, runtime.PullSecrets) (string, error)
 	secrets    func(image string) runtime.PullSecrets
 	changed    func() // called when the result of the status method has changed
 
@@ -54,6 +55,7 @@ func newPrePuller(deps *workerDeps) *prePuller {
 		rt:         deps.rt,
 		log:        deps.log,
 		checkpoint: deps.checkpoint,
+		ensure:     deps.ensureImage,
 		secrets:    deps.prePullSecrets,
 		changed:    func() {},
 		pulls:      map[string]*prePull{},
@@ -134,7 +136,7 @@ func (p *prePuller) pull(ctx context.Context, image string, pull *prePull) {
 	ctx, cancel := context.WithTimeoutCause(ctx, pullTimeout, errTimeout)
 	defer cancel()
 	start := time.Now()
-	_, err := p.rt.EnsureImage(ctx, image, corev1.PullIfNotPresent, p.secrets(image))
+	_, err := p.ensure(ctx, image, corev1.PullIfNotPresent, p.secrets(image))
 	cancelled := err != nil && cancellationCause(ctx, err) != nil
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -144,6 +146,10 @@ func (p *prePuller) pull(ctx context.Context, image string, pull *prePull) {
 	p.wake.Send()
 	if p.pulls[image] != pull || cancelled {
 		return // the image is no longer wanted
+	}
+	if _, isAwaited := errors.AsType[*runtime.WaitError](err); isAwaited && pull.Failure.Message == "" {
+		pull.recordFailure(err, time.Now())
+		return // there is nothing to report
 	}
 	defer p.changed()
 	if err != nil {
@@ -162,7 +168,9 @@ func (p *prePuller) pull(ctx context.Context, image string, pull *prePull) {
 // recordFailure records a failed pull, and delays the retry.
 func (pull *prePull) recordFailure(err error, now time.Time) {
 	failure, delays := syncFailure{}, retryBackoff
-	if !errors.Is(err, runtime.ErrUnresponsive) { // otherwise the image is not at fault, so no failure is reported
+	if _, isAwaited := errors.AsType[*runtime.WaitError](err); isAwaited {
+		delays = waitBackoff
+	} else if !errors.Is(err, runtime.ErrUnresponsive) { // otherwise the image is not at fault
 		failure, delays = syncFailure{Reason: reasonErrImagePull, Message: pullMessage(err)}, containerBackoff
 	}
 	failure.Since = now

@@ -40,7 +40,7 @@ func (ip imagePuller) pull(ctx context.Context, pod *corev1.Pod, c *corev1.Conta
 	})
 	secrets := ip.pullSecrets(pod, c.Image)
 	ref, policy := imageToRun(pod, c)
-	id, err := ip.rt.EnsureImage(ctx, ref, policy, secrets.fetch)
+	id, err := ip.ensureImage(ctx, ref, policy, secrets.fetch)
 	current := pullingEvent.Stop() && policy != corev1.PullAlways
 	if err != nil && secrets.failed && n > 0 {
 		if localID, localErr := ip.rt.EnsureImage(ctx, ref, corev1.PullNever, nil); localErr == nil {
@@ -48,6 +48,9 @@ func (ip imagePuller) pull(ctx context.Context, pod *corev1.Pod, c *corev1.Conta
 			err = nil
 			current = true // a container that ran before must restart even if no server is reachable
 		}
+	}
+	if err == nil {
+		err = ip.ensureBuiltVolumes(ctx, pod)
 	}
 	if err != nil {
 		return ip.handlePullError(ctx, pod, c, err)
@@ -60,7 +63,7 @@ func (ip imagePuller) pull(ctx context.Context, pod *corev1.Pod, c *corev1.Conta
 	return func(o *observedState) {
 		state := o.container(c.Name)
 		state.Image = pulledImage{Ref: c.Image, ID: id, Attempt: n}
-		if isPullReason(state.Failure.Reason) || state.Failure.EngineSlow {
+		if isPullReason(state.Failure.Reason) || state.Failure.EngineSlow || state.Failure.AwaitsImage {
 			state.Failure = syncFailure{}
 		}
 	}, nil
@@ -72,6 +75,10 @@ func (ip imagePuller) handlePullError(
 ) (effect, error) {
 	if cause := cancellationCause(ctx, err); cause != nil {
 		return nil, cause
+	}
+	if wait, ok := errors.AsType[*runtime.WaitError](err); ok {
+		failure := syncFailure{Reason: defaultWaitingReason(pod), Message: wait.Message, AwaitsImage: true}
+		return func(o *observedState) { recordFailure(o, &o.container(c.Name).Failure, failure, waitBackoff) }, err
 	}
 	if errors.Is(err, runtime.ErrUnresponsive) {
 		failure := syncFailure{

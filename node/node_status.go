@@ -73,7 +73,7 @@ func nodeStatus(cfg *Config, ips []string, state nodeState, now time.Time) corev
 		Capacity:    capacity(state.Info),
 		Allocatable: allocatable(state.Info, state.Reserved),
 		Conditions:  nodeConditions(state, metav1.NewTime(now.Truncate(time.Second))),
-		Images:      reportedImages(state.Images, state.PrePull.Pulled),
+		Images:      nodeImages(cfg, state),
 		NodeInfo: corev1.NodeSystemInfo{
 			MachineID:               readIDFile("/etc/machine-id"),
 			SystemUUID:              readIDFile("/sys/class/dmi/id/product_uuid"),

@@ -79,6 +79,7 @@ type syncFailure struct {
 	Delay   time.Duration // time from Since to RetryAt; grows with each failure
 
 	EngineSlow      bool // the engine did not respond when asked for the image
+	AwaitsImage     bool // a built image is on its way
 	ServedByCompose bool // see dockeropts.ServedByCompose
 }
 

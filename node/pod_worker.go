@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/build"
 	"github.com/mainstay-cluster/mainstay/node/files"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
@@ -36,6 +37,7 @@ type workerDeps struct {
 	files         *files.Follower
 	checkpoint    *checkpoint
 	sessions      *session.Manager
+	builds        *build.Runner // may be nil
 	admission     admissionGate
 	stoppedClaims stoppedClaims
 	startLimiter  *startLimiter

@@ -96,6 +96,7 @@ func (a *agent) pollPodsOnce(ctx context.Context, after uint64, wait metav1.Dura
 		Pull:    a.prePuller.requested(),
 		Erase:   a.volumes.pendingErase(),
 		Tasks:   a.knownTasks(),
+		Builds:  a.knownBuildWork(),
 		Wait:    wait,
 		Records: a.jobRecords.storedUIDs(),
 	})
@@ -114,6 +115,9 @@ func (a *agent) pollPodsOnce(ctx context.Context, after uint64, wait metav1.Dura
 	a.deps.files.Tokens.SetServerCA(resp.CAFingerprint)
 	a.jobRecords.applyChanges(resp.Records)
 	a.dispatchPodUpdates(ctx, resp)
+	if a.cfg.Builds != nil {
+		a.cfg.Builds.SetWork(resp.Builds)
+	}
 	a.prePuller.setWanted(resp.Pull)
 	a.setTasks(resp.Tasks) // first, so that a cancelled task cannot publish a volume after it has been erased
 	a.volumes.setRequests(resp.Erase, resp.Grow)

@@ -13,6 +13,7 @@ import (
 
 // register tells a server about this node and its Pods, and returns the store version that includes them.
 func (a *agent) register(ctx context.Context) (version uint64, err error) {
+	a.listBuiltImages(ctx, builtImagesWait)
 	a.waitForInitialStatus(ctx)
 	r := nodeproto.Registration{Cluster: a.cfg.Cluster, Address: a.cfg.Address, Pods: []corev1.Pod{}}
 	for _, w := range a.allWorkers() {

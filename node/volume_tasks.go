@@ -7,6 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
@@ -18,6 +19,9 @@ func declaredFeatures(cfg *Config) []string {
 	features := append(agentfeature.Supported(), podspec.InPlaceImages, ingress.FeatureMiddlewares)
 	if cfg.Tasks != nil {
 		features = append(features, cfg.Tasks.Features()...)
+	}
+	if cfg.Builds != nil {
+		features = append(features, object.FeatureBuilds)
 	}
 	if cfg.Encryption != nil && cfg.Encryption.IsSupported() {
 		features = append(features, encryption.Feature)

@@ -24,6 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node"
+	"github.com/mainstay-cluster/mainstay/node/build"
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
@@ -156,6 +157,7 @@ func (n *Node) Run(ctx context.Context) error {
 		ReadOnly:  n.Drill != nil,
 		Log:       n.Log,
 	})
+	config.Builds = n.newBuildRunner(host, dir)
 	config.DeletedLogs = logarchive.Open(dir, n.Limits.deletedLogsSize(), n.Log)
 	handler := newHandler(&config, n.metricsHandler(host, client))
 	serve := func(l net.Listener) { g.Go(func() error { return n.serve(ctx, l, handler) }) }
@@ -167,6 +169,18 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.renewCertificate(ctx, client) })
 	g.Go(func() error { return node.Run(ctx, config) })
 	return g.Wait()
+}
+
+func (n *Node) newBuildRunner(host Host, dir string) *build.Runner {
+	return build.New(build.Config{
+		Node:     n.Name,
+		Servers:  n.client,
+		Runtime:  host.Runtime,
+		DialPeer: n.Identity.DialNode,
+		Logs:     logarchive.OpenBuilds(dir, n.Log),
+		Eviction: n.Eviction,
+		Log:      n.Log,
+	})
 }
 
 // nodeConfig configures package node for this host. address is where the agent listens.

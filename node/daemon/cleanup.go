@@ -60,6 +60,7 @@ func (l Leftovers) Remove(ctx context.Context) error {
 		rt.Cleanup(ctx),
 		wireguard.Cleanup(podnet.WireGuardDevice(l.Cluster), wireGuardDir(filepath.Join(l.DataDir, "node"))),
 		os.RemoveAll(filepath.Join(l.DataDir, "node", logarchive.Dir)),
+		os.RemoveAll(filepath.Join(l.DataDir, "node", logarchive.BuildsDir)),
 		l.cleanUpVolumes(ctx, rt),
 		node.ForgetRanges(filepath.Join(l.DataDir, "node")),
 		proxy.Cleanup(ctx, l.Cluster),

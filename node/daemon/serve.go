@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
 	"github.com/mainstay-cluster/mainstay/internal/serve"
 	"github.com/mainstay-cluster/mainstay/node"
+	"github.com/mainstay-cluster/mainstay/node/build"
 	"github.com/mainstay-cluster/mainstay/node/session"
 )
 
@@ -48,7 +49,8 @@ func probeAgentPort(ctx context.Context, ip netip.Addr) bool {
 	return true
 }
 
-// newHandler serves metrics to all, logs and sessions to servers, and a volume to the node that it is copied to.
+// newHandler serves metrics to all, logs and sessions to servers, and a volume or a built image to the node that it is
+// copied to.
 func newHandler(config *node.Config, metrics http.Handler) http.Handler {
 	handler := http.NewServeMux()
 	logs := serve.RequireGroups(node.LogHandler(config.Runtime, config.Sessions, config.DeletedLogs), pki.GroupServers)
@@ -58,6 +60,9 @@ func newHandler(config *node.Config, metrics http.Handler) http.Handler {
 	relay := serve.RequireGroups(http.HandlerFunc(session.ServeRelay), pki.GroupServers)
 	handler.Handle("POST "+nodeproto.PathRelay+"{address}", relay)
 	handler.Handle("POST "+nodeproto.PathTransfers, config.Tasks)
+	handler.Handle("GET "+build.PathImages, config.Builds)
+	buildLogs := serve.RequireGroups(http.HandlerFunc(config.Builds.ServeLog), pki.GroupServers)
+	handler.Handle("GET "+nodeproto.PathBuildLogs, buildLogs)
 	for _, path := range nodeproto.MetricsPaths() {
 		handler.Handle("GET "+path, metrics)
 	}

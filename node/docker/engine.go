@@ -201,6 +201,7 @@ func (e *engine) info(ctx context.Context) (system.Info, error) {
 // engineSettings holds settings of the engine, as of the last call to Info.
 type engineSettings struct {
 	root               string // the engine's data directory
+	imageDir           string // on the disk with the images
 	logDriver          string // the default log driver
 	hasContainerdStore bool   // images are in containerd's image store
 	hasSELinux         bool

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/registryauth"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -31,6 +32,7 @@ type imageManager struct {
 	history        *pullHistory
 	listing        singleflight.Group // of images, before a pull
 	digests        sync.Map           // by image ID: the []string of references by digest that registries have for it
+	builtInUse     sync.Map           // the names of the built images that this cluster has relied on
 }
 
 // EnsureImage implements runtime.Runtime.
@@ -52,11 +54,15 @@ func (im *imageManager) EnsureImage(
 func (im *imageManager) ensureImage(
 	ctx context.Context, ref string, policy corev1.PullPolicy, secrets runtime.PullSecrets,
 ) (string, error) {
-	if policy != corev1.PullAlways {
+	isBuilt := object.IsBuiltImage(ref)
+	if policy != corev1.PullAlways || isBuilt {
 		current, err := im.findImage(ctx, ref)
 		if err == nil {
 			if policy != corev1.PullNever { // callers also use Never just to check that the image is present
 				im.history.markUsed(current.ID)
+			}
+			if isBuilt {
+				im.builtInUse.Store(ref, true)
 			}
 			return current.ID, nil
 		}
@@ -66,6 +72,9 @@ func (im *imageManager) ensureImage(
 		if policy == corev1.PullNever {
 			return "", fmt.Errorf("image %s: %w", ref, runtime.ErrImageNeverPull)
 		}
+	}
+	if isBuilt {
+		return "", &runtime.ImageError{Image: ref, Err: runtime.ErrNotBuilt}
 	}
 	before, listErr := im.namesByID(ctx)
 	auth := registryauth.Node{Config: im.registryConfig}
@@ -164,7 +173,8 @@ func (im *imageManager) Images(ctx context.Context) ([]corev1.ContainerImage, er
 	var images []corev1.ContainerImage
 	for _, i := range list {
 		names := slices.DeleteFunc(slices.Concat(i.RepoDigests, i.RepoTags), func(name string) bool {
-			return name == "<none>:<none>" || name == "<none>@<none>" || strings.HasPrefix(name, pauseRepository)
+			isInternal := strings.HasPrefix(name, pauseRepository) || strings.HasPrefix(name, incomingRepository)
+			return name == "<none>:<none>" || name == "<none>@<none>" || isInternal
 		})
 		if len(names) > 0 {
 			images = append(images, corev1.ContainerImage{Names: names, SizeBytes: i.Size})

@@ -7,6 +7,8 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/image"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // findImage inspects the image of a reference. When a tag moves on, containerd's image store also takes the digest from
@@ -23,6 +25,9 @@ func (im *imageManager) findImage(ctx context.Context, ref string) (image.Inspec
 
 // registryDigest returns the digest that an image has in the repository that a container's spec names, or "".
 func (im *imageManager) registryDigest(ctx context.Context, id string, spec *corev1.Container) string {
+	if object.IsBuiltImage(spec.Image) {
+		return "" // its name never changes its meaning
+	}
 	isPulled := spec.ImagePullPolicy == corev1.PullAlways || im.history.has(id) // a rebuild loses the history
 	for _, name := range im.registryNames(ctx, id, isPulled) {
 		if _, digest, _ := strings.Cut(name, "@"); sameRepository(name, spec.Image) {

@@ -2,7 +2,7 @@
 // A Pod consists of a sandbox container, which holds the network namespace that podnet connects, and one container per
 // instance of each of the Pod's containers. Containers are identified by their labels; their names are only for users.
 // Anything without the cluster's label is never touched. All state is in the engine, except for the Pods' files and the
-// list of images that Mainstay has pulled. Start at Runtime, which lists the parts, and at
+// lists of the images and cache records that Mainstay has added. Start at Runtime, which lists the parts, and at
 // sandboxManager.EnsureSandbox.
 package docker
 
@@ -56,6 +56,7 @@ type Runtime struct {
 	*containerManager
 	*podLister
 	*imageManager
+	*builder
 	*executor
 	*logReader
 	*statsProvider
@@ -118,6 +119,7 @@ func New(config Config) (*Runtime, error) {
 	limits := host.ProcessLimits{PIDs: config.PIDs, OpenFiles: config.OpenFiles}
 	defaults := &containerDefaults{limits: limits.WithDefaults(config.Root, oom), oom: oom}
 	r.addVolumes(config)
+	r.addBuilder(config)
 	r.addPodManagers(config, defaults)
 	r.addNodeServices(config, defaults)
 	return r, nil
@@ -268,8 +270,8 @@ func (r *Runtime) recentPods(ctx context.Context) ([]runtime.Pod, error) {
 	return r.Pods(ctx)
 }
 
-// Cleanup removes every Pod and router of the cluster, its network and the sandbox image from the host. The images of
-// Pods stay, because other programs may use them. Volumes that outlive Pods stay with their data.
+// Cleanup removes every Pod and router of the cluster, its network, the sandbox image and what it has built from the
+// host. Pulled images stay, because other programs may use them. Volumes that outlive Pods stay with their data.
 func (r *Runtime) Cleanup(ctx context.Context) error {
 	pods, err := r.Pods(ctx)
 	if err != nil {
@@ -286,6 +288,7 @@ func (r *Runtime) Cleanup(ctx context.Context) error {
 		r.volumes.UnmountAll(ctx),
 		r.podNetwork.current().Cleanup(ctx),
 		r.pause.removeAllVersions(ctx),
+		r.removeBuilds(ctx),
 		r.routerManager.removeFiles(),
 	)...)
 }

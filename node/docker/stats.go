@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -59,15 +60,17 @@ func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 		return runtime.Info{}, fmt.Errorf("size of the engine's disk at %s: %w", engine.DockerRootDir, err)
 	}
 	images := engineDisk // the disk with images and writable layers
-	if dir := containerdImageDir(&engine, systemContainerd); dir != "" {
-		if images, err = host.DiskAt(dir); err != nil {
-			return runtime.Info{}, fmt.Errorf("size of the image filesystem at %s: %w", dir, err)
+	imageDir := containerdImageDir(&engine, systemContainerd)
+	if imageDir != "" {
+		if images, err = host.DiskAt(imageDir); err != nil {
+			return runtime.Info{}, fmt.Errorf("size of the image filesystem at %s: %w", imageDir, err)
 		}
 	}
 	info.Capacity[corev1.ResourceEphemeralStorage] = *resource.NewQuantity(int64(images.Space.Total), resource.BinarySI)
 	info.Available = host.Available(images, sp.nodeDisks(engineDisk))
 	sp.engine.settings.Store(&engineSettings{
 		root:               engine.DockerRootDir,
+		imageDir:           cmp.Or(imageDir, engine.DockerRootDir),
 		logDriver:          engine.LoggingDriver,
 		hasContainerdStore: usesContainerdStore(&engine),
 		hasSELinux:         usesSELinux(&engine),
@@ -81,6 +84,17 @@ func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 		}
 	}
 	return info, nil
+}
+
+// Available implements runtime.Runtime.
+func (sp *statsProvider) Available() runtime.Availability {
+	settings := sp.engine.settings.Load()
+	if settings == nil {
+		return runtime.Availability{}
+	}
+	images, _ := host.DiskAt(settings.imageDir) // a zero Disk counts as not measured
+	logs, _ := host.DiskAt(settings.root)
+	return host.Available(images, sp.nodeDisks(logs))
 }
 
 // goArch translates an architecture from uname's name to Go's.

@@ -1,6 +1,6 @@
 // Package logarchive keeps the logs of deleted Pods on a node, within the limits of package podlog. Each Pod has one
 // file. Files are not synced, because that would slow down rollouts: a power cut may lose the newest ones.
-// Start at Archive.Save.
+// Start at Archive.Save. Builds keeps the output of builds.
 package logarchive
 
 import (

@@ -36,8 +36,8 @@ type Disk struct {
 // Cleaner is the part of a Runtime that frees disk space.
 type Cleaner interface {
 	// UnusedImages lists the images that may be removed, least recently used first. An image is listed only if
-	// EnsureImage pulled it, nobody else has tagged it, no container uses it, and none of the references in needed
-	// resolves to it.
+	// this Runtime pulled, built or imported it, nobody else has tagged it, no container uses it, and none of the
+	// references in needed resolves to it.
 	UnusedImages(ctx context.Context, needed []string) ([]UnusedImage, error)
 
 	// RemoveUnusedImage removes an image that UnusedImages has listed. The error is ErrImageInUse if the image has been

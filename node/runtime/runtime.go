@@ -64,6 +64,7 @@ type Runtime interface {
 
 	// EnsureImage pulls the image if the pull policy requires it, and returns its ID. The error is ErrImageNeverPull if
 	// the policy is Never and the image is absent, and an *ImageError if a pull has failed. secrets may be nil.
+	// A built image is never pulled: if it is absent, the *ImageError wraps ErrNotBuilt.
 	EnsureImage(ctx context.Context, ref string, policy corev1.PullPolicy, secrets PullSecrets) (string, error)
 
 	// WriteFiles replaces the content of one of the Pod's configMap, secret, downwardAPI or projected volumes, and
@@ -130,6 +131,7 @@ type Runtime interface {
 	Freezer
 	Records
 	Cleaner
+	Builder
 	Meter
 	Sessions
 }

@@ -39,6 +39,7 @@ type Volumes interface {
 var ErrVolumeInUse = errors.New("the volume is still in use by a container")
 
 // WaitError is wrapped in an error of EnsureSandbox or StartContainer if the Pod must wait for somebody else.
+// A Pod that waits for a built image has no Reason.
 type WaitError struct {
 	Reason  string // object.WaitingForTakeover, object.RequestingVolume, hostport.InUse or WaitingForFile
 	Message string

@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -49,7 +50,7 @@ type Call struct {
 	Method    string
 	UID       types.UID // the Pod's UID, if the call is about a Pod or its container
 	Container string    // the container's name, if the call is about one
-	Image     string    // for EnsureImage and RemoveUnusedImage
+	Image     string    // the image's name, if the call is about one
 	Volume    string    // the volume's name, if the call is about one
 }
 
@@ -252,11 +253,14 @@ func (f *Fake) EnsureImage(
 	needed := f.private[ref]
 	id := cmp.Or(f.digests[ref], "sha256:"+ref)
 	f.mu.Unlock()
-	if current && policy != corev1.PullAlways {
+	if current && (policy != corev1.PullAlways || object.IsBuiltImage(ref)) {
 		return id, nil
 	}
 	if policy == corev1.PullNever {
 		return "", fmt.Errorf("image %s: %w", ref, runtime.ErrImageNeverPull)
+	}
+	if object.IsBuiltImage(ref) {
+		return "", &runtime.ImageError{Image: ref, Err: runtime.ErrNotBuilt}
 	}
 	if needed != "" && !hasSecret(ctx, secrets, needed) {
 		return "", &runtime.ImageError{Image: ref, Err: errors.New("unauthorized")}

@@ -1,0 +1,167 @@
+package buildkit
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Record is an entry of the engine's build cache, which all users of the engine share.
+type Record struct {
+	ID          string
+	Parents     []string
+	Type        string
+	Description string
+	Bytes       int64
+	InUse       bool
+	Created     time.Time
+	Used        time.Time // at least Created
+}
+
+// Fields of a UsageRecord.
+const (
+	recordID          = 1
+	recordInUse       = 3
+	recordSize        = 4
+	recordParent      = 5 // until BuildKit 0.9
+	recordCreated     = 6
+	recordUsed        = 7
+	recordDescription = 9
+	recordType        = 10
+	recordParents     = 12
+)
+
+// Records lists the build cache.
+func (c *Client) Records(ctx context.Context) (records []Record, err error) {
+	err = c.call(ctx, "DiskUsage", nil, func(response fields) {
+		for _, f := range response.messages(1) {
+			r := Record{
+				ID:          f.text(recordID),
+				Type:        f.text(recordType),
+				Description: f.text(recordDescription),
+				Bytes:       max(0, int64(f.numbers[recordSize])),
+				InUse:       f.flag(recordInUse),
+				Created:     f.time(recordCreated),
+			}
+			r.Used = later(r.Created, f.time(recordUsed))
+			for _, parent := range slices.Concat(f.values[recordParent], f.values[recordParents]) {
+				r.Parents = append(r.Parents, string(parent))
+			}
+			records = append(records, r)
+		}
+	})
+	return records, err
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// Prune removes records, except for those that are in use or that other records are based on.
+func (c *Client) Prune(ctx context.Context, ids []string) error {
+	if len(ids) == 0 {
+		return nil // without a filter, BuildKit would remove everything
+	}
+	const filterField, allField = 1, 2
+	var request message
+	for _, id := range ids {
+		request = request.text(filterField, "id=="+id)
+	}
+	return c.call(ctx, "Prune", request.flag(allField), func(fields) {})
+}
+
+// maxRecords bounds a Cache whose records are nearly empty.
+const maxRecords = 2000
+
+// Cache says which records the builds of one Request.Owner have created. Records have no labels, so it claims those
+// that appeared while it was building, and only if nobody else was building too.
+type Cache struct {
+	IDs []string `json:"ids,omitempty"`
+	// Periods are the builds whose records have not been claimed yet.
+	Periods []Period `json:"periods,omitempty"`
+}
+
+// Period is the time of a build. End is zero if the build runs, or if its end was missed.
+type Period struct {
+	Start time.Time `json:"start"`
+	End   time.Time `json:"end,omitzero"`
+}
+
+func (p Period) contains(t time.Time) bool {
+	return !t.Before(p.Start) && (p.End.IsZero() || !t.After(p.End))
+}
+
+// Claim returns the Cache with the records of its Periods, and without those that no longer exist.
+func (c Cache) Claim(owner string, records []Record) Cache {
+	// Every build reads a source, and marks it as used when it ends.
+	periods := slices.DeleteFunc(slices.Clone(c.Periods), func(p Period) bool {
+		return slices.ContainsFunc(records, func(r Record) bool {
+			mayOverlap := (r.InUse || !r.Used.Before(p.Start)) && (p.End.IsZero() || !r.Created.After(p.End))
+			return r.isSource() && !r.isContextOf(owner) && mayOverlap
+		})
+	})
+	var claimed Cache
+	for _, r := range records {
+		isNew := slices.ContainsFunc(periods, func(p Period) bool { return p.contains(r.Created) })
+		if isNew || r.isContextOf(owner) || slices.Contains(c.IDs, r.ID) {
+			claimed.IDs = append(claimed.IDs, r.ID)
+		}
+	}
+	return claimed
+}
+
+// isSource reports whether a record holds files that a client has sent to the engine.
+func (r Record) isSource() bool {
+	return r.Type == "source.local" || strings.HasPrefix(r.Description, "http url http://buildkit-session/") ||
+		strings.HasPrefix(r.Description, "http url http://build-context-")
+}
+
+func (r Record) isContextOf(owner string) bool {
+	return strings.HasPrefix(r.Description, "http url "+contextURL(owner))
+}
+
+// Excess returns the IDs of the claimed records that must go, so that at most keep bytes are left. Contexts always go,
+// because no later build uses them.
+func (c Cache) Excess(owner string, records []Record, keep int64) (ids []string) {
+	own := map[string]*Record{}
+	for _, r := range records {
+		if slices.Contains(c.IDs, r.ID) {
+			own[r.ID] = &r
+		}
+	}
+	var newestFirst []*Record
+	for _, r := range own {
+		markParentsUsed(own, r)
+		newestFirst = append(newestFirst, r)
+	}
+	slices.SortFunc(newestFirst, func(a, b *Record) int {
+		return cmp.Or(b.Used.Compare(a.Used), a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
+	})
+	var total int64
+	for i, r := range newestFirst {
+		if r.isContextOf(owner) || isContextCopy(r.Description) {
+			ids = append(ids, r.ID)
+			continue
+		}
+		total += r.Bytes
+		if total > keep || keep == 0 || i >= maxRecords {
+			ids = append(ids, r.ID)
+		}
+	}
+	return ids
+}
+
+// markParentsUsed makes what a record is based on as recent as the record, because it cannot go earlier.
+func markParentsUsed(records map[string]*Record, r *Record) {
+	for _, id := range r.Parents {
+		if parent := records[id]; parent != nil && parent.Used.Before(r.Used) {
+			parent.Used = r.Used
+			markParentsUsed(records, parent)
+		}
+	}
+}

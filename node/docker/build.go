@@ -1,0 +1,226 @@
+package docker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	cerrdefs "github.com/containerd/errdefs"
+	"github.com/docker/docker/api/types/versions"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/buildkit"
+	"github.com/mainstay-cluster/mainstay/node/host"
+	"github.com/mainstay-cluster/mainstay/node/registryauth"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+)
+
+const (
+	// minBuildCgroupAPIVersion is that of Docker Engine 23, the first whose BuildKit accepts a cgroup for a build.
+	minBuildCgroupAPIVersion = "1.42"
+	// pruneTimeout is long because the engine measures each new record of the cache, file by file.
+	pruneTimeout = 10 * time.Minute
+)
+
+// builder builds images, copies them, and removes what that leaves behind.
+type builder struct {
+	engine  *engine
+	images  *imageManager
+	helpers *helperContainers
+	state   *buildState
+	owner   string // tells this agent's cgroup and cache records from those of another agent on the host
+	dataDir string
+	root    string // see Config.Root
+
+	incoming sync.Map   // the temporary names that are in use
+	checking sync.Mutex // there is only one container that checks an image
+	building sync.Mutex // held by Build, and while the cache is pruned
+}
+
+func (r *Runtime) addBuilder(config Config) {
+	r.builder = &builder{
+		engine:  r.engine,
+		images:  r.imageManager,
+		helpers: r.engineVolumes.helpers,
+		state:   loadBuildState(config.DataDir, config.Log),
+		owner:   "mainstay-build-" + sha256Hex([]byte(config.Cluster + " " + config.DataDir))[:12],
+		dataDir: config.DataDir,
+		root:    config.Root,
+	}
+}
+
+// buildKit returns a client, which the caller closes. It has the only code that knows how BuildKit is reached.
+func (e *engine) buildKit() *buildkit.Client {
+	return buildkit.NewClient(func(ctx context.Context, path string, header http.Header) (net.Conn, error) {
+		ctx, endCall := beginCall(ctx, readTimeout, "connect to BuildKit")
+		conn, err := e.cli().DialHijack(ctx, path, "h2c", header)
+		return conn, endCall(err)
+	})
+}
+
+// Build implements runtime.Runtime. If another cluster has the name, as the original of a drill has, the build only
+// shows that it works.
+func (b *builder) Build(ctx context.Context, c runtime.BuildConfig) (string, error) {
+	b.building.Lock()
+	defer b.building.Unlock()
+	present, err := b.engine.inspectImage(ctx, c.Image)
+	if err != nil && !cerrdefs.IsNotFound(err) {
+		return "", err
+	}
+	if err == nil && present.Config != nil && b.isOwn(c.Image, present.Config.Labels) {
+		return b.configDigest(ctx, present.ID)
+	}
+	temporary, release := b.temporaryName(ctx)
+	defer release()
+	b.state.beginBuild(time.Now())
+	digest, err := b.solve(ctx, &c, temporary)
+	b.state.endBuild(time.Now())
+	if err != nil {
+		return "", causeOr(ctx, err)
+	}
+	return b.publish(ctx, temporary, c.Image, imageContent{Digest: digest})
+}
+
+// solve builds an image under a temporary name.
+func (b *builder) solve(ctx context.Context, c *runtime.BuildConfig, name string) (digest string, err error) {
+	client := b.engine.buildKit()
+	defer client.Close()
+	logins := registryauth.Node{Config: b.images.registryConfig}.ForBuild(registryauth.Secrets(c.PullSecrets))
+	request := buildkit.Request{
+		Image:    name,
+		Owner:    b.owner,
+		Options:  frontendOptions(c, b.engine.cluster),
+		Context:  c.Context,
+		Secrets:  c.Secrets,
+		Login:    logins.Login,
+		Progress: c.Progress,
+	}
+	isLimited := b.limitMemory(c)
+	if isLimited {
+		request.Options["cgroup-parent"] = "/" + b.owner
+		defer host.RemoveCgroup(b.root, b.owner)
+	}
+	var last error
+	err = logins.Run(ctx, func() (failedImage string, _ error) {
+		digest, last = client.Solve(ctx, request)
+		if failure, ok := errors.AsType[*buildkit.Error](last); ok {
+			failedImage = failure.Image()
+		}
+		return failedImage, last
+	})
+	failure, ok := errors.AsType[*buildkit.Error](last)
+	if !ok {
+		return digest, last
+	}
+	message := err.Error()
+	if isLimited && wasKilled(message) {
+		message += fmt.Sprintf("; the build may use %d MiB of memory, which is what the node's Pods leave free",
+			c.MemoryLimit>>20)
+	}
+	return "", &runtime.BuildError{Message: message, Line: failure.Line}
+}
+
+// wasKilled reports whether the engine's error may mean that a step has run out of memory.
+func wasKilled(message string) bool {
+	return strings.Contains(message, "exit code: 137") || strings.Contains(message, "cannot allocate memory")
+}
+
+// limitMemory creates the cgroup for a build's steps, and reports whether it has. If not, the output says why.
+func (b *builder) limitMemory(c *runtime.BuildConfig) bool {
+	if c.MemoryLimit == 0 {
+		return false
+	}
+	err := errors.New("that needs Docker Engine 23 or newer")
+	if !versions.LessThan(b.engine.cli().ClientVersion(), minBuildCgroupAPIVersion) {
+		err = host.CreateMemoryCgroup(b.root, b.owner, c.MemoryLimit)
+	}
+	if err != nil {
+		const note = "warning: the build's memory is not limited (%v), so it is cancelled if the node runs short\n"
+		c.Progress(runtime.BuildProgress{Output: fmt.Appendf(nil, note, err)})
+	}
+	return err == nil
+}
+
+// frontendOptions returns the options for BuildKit's Dockerfile frontend.
+func frontendOptions(c *runtime.BuildConfig, cluster string) map[string]string {
+	namespace, _, _ := object.ParseBuiltImage(c.Image)
+	options := map[string]string{"filename": c.Dockerfile, "image-resolve-mode": "local"}
+	for name, value := range c.Args {
+		options["build-arg:"+name] = value
+	}
+	for name, value := range c.Labels {
+		options["label:"+name] = value
+	}
+	options["label:"+labelCluster] = cluster
+	options["label:"+labelBuild] = c.Image
+	// This is a setting of BuildKit, which steps do not see. Without it, all users of the engine share cache mounts.
+	options["build-arg:BUILDKIT_CACHE_MOUNT_NS"] = cluster + "/" + namespace
+	if c.Dir != "" {
+		options["contextsubdir"] = c.Dir
+	}
+	if c.Target != "" {
+		options["target"] = c.Target
+	}
+	if c.NoNetwork {
+		options["force-network-mode"] = "none"
+	}
+	if c.NoCache {
+		options["no-cache"] = ""
+	}
+	if c.Pull {
+		options["image-resolve-mode"] = "pull"
+	}
+	if c.SecretsDigest != "" {
+		// A name in /etc/hosts is part of each RUN's key in the cache, and leaves no trace in the image.
+		key := sha256Hex([]byte(namespace + " " + c.SecretsDigest))[:object.BuildHashLength]
+		options["add-hosts"] = key + "." + object.BuiltImageHost + "=127.0.0.1"
+	}
+	return options
+}
+
+// PruneBuildCache implements runtime.Runtime. It also removes the images that an interrupted build or copy has left.
+func (b *builder) PruneBuildCache(ctx context.Context, keep int64) error {
+	b.building.Lock()
+	defer b.building.Unlock()
+	ctx, endCall := beginCall(ctx, pruneTimeout, "prune the build cache")
+	return endCall(errors.Join(b.removeLeftovers(ctx), b.pruneCache(ctx, keep)))
+}
+
+func (b *builder) pruneCache(ctx context.Context, keep int64) error {
+	cache := b.state.cache()
+	if len(cache.IDs) == 0 && len(cache.Periods) == 0 {
+		return nil
+	}
+	host.RemoveCgroup(b.root, b.owner) // of an agent that was killed
+	client := b.engine.buildKit()
+	defer client.Close()
+	records, err := client.Records(ctx)
+	if err != nil {
+		return err
+	}
+	cache = cache.Claim(b.owner, records)
+	b.state.setCache(cache)
+	return client.Prune(ctx, cache.Excess(b.owner, records, keep))
+}
+
+// removeBuilds removes the cluster's built images and its part of the cache. Images that are in use stay.
+func (b *builder) removeBuilds(ctx context.Context) error {
+	list, err := b.listImages(ctx, object.BuiltImageHost+"/*")
+	errs := []error{err}
+	for i := range list {
+		for _, name := range builtNames(list[i].RepoTags) {
+			if err := b.RemoveBuiltImage(ctx, name); !errors.Is(err, runtime.ErrImageInUse) {
+				errs = append(errs, err)
+			}
+		}
+	}
+	if err := errors.Join(append(errs, b.PruneBuildCache(ctx, 0))...); err != nil {
+		return err
+	}
+	return b.state.remove()
+}

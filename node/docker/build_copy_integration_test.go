@@ -1,0 +1,112 @@
+//go:build integration
+
+package docker
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/test/testhost"
+)
+
+// sourceOn returns an image on a runtime. Its Open adds what it sends to *sent.
+func sourceOn(t *testing.T, r *Runtime, name, digest string, sent *int) runtime.ImageSource {
+	t.Helper()
+	layers, err := r.ImageLayers(t.Context(), name)
+	check(t, err)
+	open := func(ctx context.Context, skip int) (io.ReadCloser, error) {
+		var archive bytes.Buffer
+		err := r.ExportImage(ctx, name, skip, &archive)
+		*sent += archive.Len()
+		return io.NopCloser(&archive), err
+	}
+	return runtime.ImageSource{Name: name, Digest: digest, Layers: layers, Open: open}
+}
+
+// TestBuiltImagesAreCopiedBetweenStores passes images along a chain of engines, so each copy must itself be whole.
+func TestBuiltImagesAreCopiedBetweenStores(t *testing.T) {
+	network := testhost.NewNetwork(t)
+	var chain []*Runtime
+	add := func(flags ...string) *testhost.Host {
+		h := network.BareHost(t)
+		h.StartEngine(t, flags...)
+		chain = append(chain, open(t, h.DockerHost(), t.TempDir()))
+		return h
+	}
+	add().BusyboxImage(t, busybox)
+	add("--storage-driver", "overlay2")
+	add()
+	t.Setenv("MAINSTAY_TEST_ENGINE", "installed")
+	add()
+	const dockerfile = from + "\nRUN head -c 1000000 /dev/urandom >/large\nWORKDIR /tmp\nCOPY file /\nWORKDIR /bin"
+	copyAlong := func(version string, order ...int) {
+		b := newBuild(version, dockerfile, map[string]string{"file": version})
+		digest := b.mustRun(t, chain[0])
+		sender := 0
+		for _, receiver := range order {
+			sent := 0
+			check(t, chain[receiver].ImportImage(t.Context(), sourceOn(t, chain[sender], b.Image, digest, &sent)))
+			if got := fileIn(t, chain[receiver], b.Image, "/file"); got != version {
+				t.Errorf("engine %d has %q, want %q", receiver, got, version)
+			}
+			t.Logf("%s from engine %d to %d: %d bytes", version, sender, receiver, sent)
+			if isFirst := version == "first"; isFirst != (sent > 100_000) {
+				t.Error("that is not the size of the missing layers")
+			}
+			sender = receiver
+		}
+		check(t, chain[0].RemoveBuiltImage(t.Context(), newBuild("first", "", nil).Image))
+	}
+	copyAlong("first", 1, 3, 2)
+	copyAlong("second", 2, 3, 1) // engine 2 has the lower layers uncompressed, and engine 0 compressed
+	second := newBuild("second", "", nil).Image
+	check(t, chain[2].RemoveBuiltImage(t.Context(), newBuild("first", "", nil).Image))
+	check(t, chain[2].ExportImage(t.Context(), second, 0, io.Discard))
+
+	third := newBuild("third", dockerfile, map[string]string{"file": "third"})
+	digest := third.mustRun(t, chain[0])
+	for _, r := range chain[1:] {
+		wrongDigest := sourceOn(t, chain[0], third.Image, "sha256:"+strings.Repeat("0", 64), new(0))
+		damaged := sourceOn(t, chain[0], third.Image, digest, new(0))
+		damaged.Open = func(ctx context.Context, skip int) (io.ReadCloser, error) {
+			whole, err := wrongDigest.Open(ctx, skip)
+			return damageLayers(t, whole), err
+		}
+		for _, source := range []runtime.ImageSource{wrongDigest, damaged} {
+			err := r.ImportImage(t.Context(), source)
+			images, _ := r.listImages(t.Context(), "*/*")
+			for _, image := range images {
+				if tags := strings.Join(image.RepoTags, " "); strings.Contains(tags, third.Image) ||
+					strings.Contains(tags, incomingRepository) {
+					t.Errorf("a bad copy (%v) has left %s", err, tags)
+				}
+			}
+			if err == nil {
+				t.Error("a bad copy was accepted")
+			}
+		}
+	}
+}
+
+// damageLayers replaces each layer with an empty one.
+func damageLayers(t *testing.T, archive io.Reader) io.ReadCloser {
+	t.Helper()
+	var files []tarFile
+	in := tar.NewReader(archive)
+	for header, err := in.Next(); err == nil; header, err = in.Next() {
+		content, err := io.ReadAll(in)
+		check(t, err)
+		if header.Name != configEntry {
+			content = make([]byte, 1024)
+		}
+		files = append(files, tarFile{header.Name, content})
+	}
+	damaged, err := tarArchive(files)
+	check(t, err)
+	return io.NopCloser(bytes.NewReader(damaged))
+}

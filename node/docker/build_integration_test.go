@@ -1,0 +1,315 @@
+//go:build integration
+
+package docker
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	goruntime "runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/docker/docker/api/types/container"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/test/testhost"
+)
+
+// testBuild is a build and what it has reported.
+type testBuild struct {
+	runtime.BuildConfig
+	output strings.Builder
+	cached []string // the names of steps
+}
+
+// newBuild returns a build whose Dockerfile is outside the context. Its image is named after key.
+func newBuild(key, dockerfile string, files map[string]string) *testBuild {
+	b := &testBuild{}
+	b.Image = object.BuiltImage("shop", sha256Hex([]byte(key))[:object.BuildHashLength])
+	b.Dockerfile, b.Dir = "Dockerfile", "context"
+	b.Context = func(_ context.Context, w io.Writer) error {
+		all := []tarFile{{"Dockerfile", []byte(dockerfile)}, {"context/.keep", nil}}
+		for _, name := range slices.Sorted(maps.Keys(files)) {
+			all = append(all, tarFile{"context/" + name, []byte(files[name])})
+		}
+		archive, err := tarArchive(all)
+		if err == nil {
+			_, err = w.Write(archive)
+		}
+		return err
+	}
+	b.Progress = func(p runtime.BuildProgress) {
+		b.output.Write(p.Output)
+		if p.Cached {
+			b.cached = append(b.cached, p.Name)
+		}
+	}
+	return b
+}
+
+func (b *testBuild) mustRun(t *testing.T, r *Runtime) (digest string) {
+	t.Helper()
+	digest, err := r.Build(t.Context(), b.BuildConfig)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, &b.output)
+	}
+	return digest
+}
+
+func (b *testBuild) mustFail(t *testing.T, r *Runtime) *runtime.BuildError {
+	t.Helper()
+	_, err := r.Build(t.Context(), b.BuildConfig)
+	failure, ok := errors.AsType[*runtime.BuildError](err)
+	if !ok {
+		t.Fatalf("got %v, want a BuildError\n%s", err, &b.output)
+	}
+	return failure
+}
+
+// fileIn returns a file of an image.
+func fileIn(t *testing.T, r *Runtime, image, path string) string {
+	t.Helper()
+	config := &container.Config{Image: image, Cmd: []string{"none"}}
+	created, err := r.engine.cli().ContainerCreate(t.Context(), config, nil, nil, nil, "")
+	check(t, err)
+	defer func() { check(t, r.engine.forceRemove(t.Context(), created.ID)) }()
+	archive, _, err := r.engine.cli().CopyFromContainer(t.Context(), created.ID, path)
+	check(t, err)
+	defer archive.Close()
+	files := tar.NewReader(archive)
+	_, err = files.Next()
+	check(t, err)
+	text, err := io.ReadAll(files)
+	check(t, err)
+	return string(text)
+}
+
+const from = "FROM " + busybox
+
+// TestBuilds shares one engine among its parts, because starting it takes longer than they do.
+func TestBuilds(t *testing.T) {
+	f := newFixture(t)
+	t.Run("features", f.testBuildFeatures)
+	t.Run("failures", f.testBuildFailures)
+	t.Run("secrets", f.testBuildSecrets)
+	t.Run("private base image", f.testPrivateBaseImage)
+	t.Run("interruptions", f.testBuildInterruptions)
+	t.Run("memory limit", f.testBuildMemoryLimit)
+	t.Run("large context", f.testLargeContext)
+}
+
+func (f *fixture) testBuildFeatures(t *testing.T) {
+	const dockerfile = from + ` AS first
+RUN echo base >/base
+COPY . /src
+ARG WORD
+RUN --mount=type=cache,target=/cache echo $WORD >>/cache/words; echo printed; \
+    echo $(cat /cache/words /src/file; ls /src /sys/class/net | grep -e Docker -e eth) >/result
+FROM scratch AS wanted
+COPY --from=first /result /result
+FROM first
+RUN false`
+	var b *testBuild
+	var digest string
+	for _, word := range []string{"one", "two"} {
+		b = newBuild(word, dockerfile, map[string]string{"file": "file-" + word})
+		b.Target, b.NoNetwork = "wanted", true
+		b.Args = map[string]string{"WORD": word}
+		digest = b.mustRun(t, f.Runtime)
+		check(t, f.PruneBuildCache(t.Context(), 1<<30))
+	}
+	if got := fileIn(t, f.Runtime, b.Image, "/result"); got != "one two file-two\n" {
+		t.Errorf("the image has %q", got)
+	}
+	if !strings.Contains(b.output.String(), "printed\n") || !slices.Contains(b.cached, "[first 2/4] RUN echo base >/base") {
+		t.Errorf("output %q, cached steps %q", &b.output, b.cached)
+	}
+	if again := b.mustRun(t, f.Runtime); again != digest {
+		t.Errorf("building again gave %s, want the first result %s", again, digest)
+	}
+	images, err := open(t, f.host.DockerHost(), t.TempDir()).BuiltImages(t.Context()) // as after a rebuild
+	isBuilt := func(i runtime.BuiltImage) bool { return i.Name == b.Image && i.Digest == digest }
+	if err != nil || !slices.ContainsFunc(images, isBuilt) {
+		t.Errorf("an agent without its directory finds %v (%v), want %s", images, err, digest)
+	}
+	_, err = f.EnsureImage(t.Context(), b.Image, corev1.PullAlways, nil)
+	check(t, err)
+	check(t, f.RemoveBuiltImage(t.Context(), b.Image))
+	if _, err := f.EnsureImage(t.Context(), b.Image, corev1.PullAlways, nil); !errors.Is(err, runtime.ErrNotBuilt) {
+		t.Errorf("a missing built image: %v, want no pull", err)
+	}
+}
+
+func (f *fixture) testBuildFailures(t *testing.T) {
+	for dockerfile, want := range map[string]runtime.BuildError{
+		from + "\n\nRUN true\nRUN echo last words; \\\n exit 3": {Line: 4, Message: "exit code: 3"},
+		from + "\nCOPY absent /":                                {Line: 2, Message: "absent"},
+		from + "\nENV A=1\nCOPI a b":                            {Line: 3, Message: "COPI"},
+		"# comment\nFROM 127.0.0.1:9/absent:1":                  {Line: 2, Message: "refused"},
+	} {
+		b := newBuild(dockerfile, dockerfile, nil)
+		got := b.mustFail(t, f.Runtime)
+		if got.Line != want.Line || !strings.Contains(got.Message, want.Message) {
+			t.Errorf("%q: line %d: %s; want %+v", dockerfile, got.Line, got.Message, want)
+		}
+		t.Log(got.Message)
+		if strings.Contains(dockerfile, "last words") && b.output.String() != "last words\n" {
+			t.Errorf("output %q", &b.output)
+		}
+	}
+	if b := newBuild("link", from+"\nCOPY --link .keep /", nil); !testhost.UsesCurrentEngine() {
+		_, err := f.Build(t.Context(), b.BuildConfig)
+		if err != nil && !strings.Contains(err.Error(), "# syntax") {
+			t.Errorf("an engine without --link: %v", err)
+		}
+	}
+	parent := newBuild("parent", from+"\nONBUILD COPY . /app", nil)
+	parent.mustRun(t, f.Runtime)
+	check(t, f.engine.cli().ImageTag(t.Context(), parent.Image, "onbuild:1"))
+	child, hasTrigger := newBuild("child", "FROM onbuild:1", nil), false
+	child.Progress = func(p runtime.BuildProgress) { hasTrigger = hasTrigger || p.IsTrigger }
+	child.mustRun(t, f.Runtime)
+	if !hasTrigger {
+		t.Error("the base image's ONBUILD was not noticed")
+	}
+}
+
+// testBuildSecrets also shows that neither a rotation nor a revert uses a result of another value.
+func (f *fixture) testBuildSecrets(t *testing.T) {
+	const dockerfile = from + "\nRUN --mount=type=secret,id=token --mount=type=secret,id=optional " +
+		"wc -c </run/secrets/token >/length"
+	for i, value := range []string{"canary", "canary-2", "canary"} {
+		b := newBuild(fmt.Sprint("secret", i), dockerfile, nil)
+		b.Secrets, b.SecretsDigest = map[string][]byte{"token": []byte(value)}, fmt.Sprint("digest", len(value))
+		b.mustRun(t, f.Runtime)
+		if got := fileIn(t, f.Runtime, b.Image, "/length"); got != fmt.Sprintln(len(value)) {
+			t.Errorf("build %d has the result %q for %q", i, got, value)
+		}
+		if history := f.host.Run(t, "docker", "history", "--no-trunc", b.Image); strings.Contains(history, "canary") {
+			t.Errorf("P11: the image's history has the secret:\n%s", history)
+		}
+	}
+}
+
+func (f *fixture) testPrivateBaseImage(t *testing.T) {
+	private := f.privateRegistry(t, byToken)
+	b := newBuild("private", "FROM "+private.ref+"\nRUN true", nil)
+	secrets := []corev1.Secret{pullSecret(t, "stale", private.host, robot, "wr0ng-p4ssw0rd")}
+	b.PullSecrets = func(context.Context) ([]corev1.Secret, error) { return secrets, nil }
+	if failure := b.mustFail(t, f.Runtime); !strings.Contains(failure.Message, "/stale") || failure.Line != 1 {
+		t.Errorf("with a wrong password: line %d: %s", failure.Line, failure.Message)
+	}
+	secrets = append(secrets, pullSecret(t, "team", private.host+"/team", robot, password))
+	b.mustRun(t, f.Runtime)
+}
+
+func (f *fixture) testBuildInterruptions(t *testing.T) {
+	errStop := errors.New("stop")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	b := newBuild("cancelled", from+"\nRUN echo started; sleep 3600", nil)
+	b.Progress = func(p runtime.BuildProgress) {
+		if p.Output != nil {
+			cancel(errStop)
+		}
+	}
+	if _, err := f.Build(ctx, b.BuildConfig); !errors.Is(err, errStop) {
+		t.Errorf("a cancelled build: %v", err)
+	}
+	b = newBuild("cancelled", from, nil)
+	whole := b.Context
+	b.Context = func(ctx context.Context, w io.Writer) error { return errors.Join(whole(ctx, w), errStop) }
+	if _, err := f.Build(t.Context(), b.BuildConfig); !errors.Is(err, errStop) {
+		t.Errorf("a build whose context fails at its end: %v", err)
+	}
+	if _, err := f.EnsureImage(t.Context(), b.Image, corev1.PullIfNotPresent, nil); err == nil {
+		t.Error("an interrupted build has left an image")
+	}
+}
+
+func (f *fixture) testBuildMemoryLimit(t *testing.T) {
+	b := newBuild("greedy", from+"\nRUN dd if=/dev/zero of=/dev/null bs=100M count=1", nil)
+	b.MemoryLimit = 50 << 20
+	_, err := f.Build(t.Context(), b.BuildConfig)
+	isLimited := err != nil && strings.Contains(err.Error(), "may use 50 MiB")
+	isExcused := err == nil && strings.Contains(b.output.String(), "needs Docker Engine 23")
+	if !isLimited && (testhost.UsesCurrentEngine() || !isExcused) {
+		t.Errorf("error %v, output %q", err, &b.output)
+	}
+}
+
+func (f *fixture) testLargeContext(t *testing.T) {
+	const size, chunkSize = 500 << 20, 1 << 20
+	b := newBuild("large", "", nil)
+	var peak uint64
+	before := heapInUse()
+	b.Context = func(_ context.Context, w io.Writer) error {
+		out := tar.NewWriter(w)
+		errs := []error{writeEntry(out, "Dockerfile", int64(len(from)), strings.NewReader(from))}
+		errs = append(errs, out.WriteHeader(&tar.Header{Name: "large", Size: size}))
+		for range size / chunkSize {
+			_, err := out.Write(make([]byte, chunkSize))
+			errs, peak = append(errs, err), max(peak, heapInUse())
+		}
+		return errors.Join(append(errs, out.Close())...)
+	}
+	b.Dir = ""
+	goruntime.GC()
+	b.mustRun(t, f.Runtime)
+	t.Logf("the heap grew from %d to %d MB", before>>20, peak>>20)
+	if peak > before+50<<20 {
+		t.Error("that is more than 50 MB")
+	}
+}
+
+func heapInUse() uint64 {
+	var stats goruntime.MemStats
+	goruntime.ReadMemStats(&stats)
+	return stats.HeapInuse
+}
+
+func TestP12CleanupRemovesOnlyOwnBuilds(t *testing.T) {
+	f := newFixture(t)
+	config := testConfig(t.Output(), f.host.DockerHost(), t.TempDir())
+	config.Cluster = "drill"
+	drill, err := New(config)
+	check(t, err)
+	defer drill.Close()
+	records := func() (ids []string) {
+		client := f.engine.buildKit()
+		defer client.Close()
+		list, err := client.Records(t.Context())
+		check(t, err)
+		for _, r := range list {
+			ids = append(ids, fmt.Sprintln(r.ID, r.Description))
+		}
+		return slices.Sorted(slices.Values(ids))
+	}
+	shared := newBuild("shared", from+"\nRUN echo original >/file", nil)
+	digest := shared.mustRun(t, f.Runtime)
+	before := records()
+
+	if got := newBuild("shared", from+"\nRUN echo drill >/file", nil).mustRun(t, drill); got != digest {
+		t.Errorf("the drill reports %s, want the image that has the name: %s", got, digest)
+	}
+	own := newBuild("own", from+"\nCOPY . /\nRUN --mount=type=cache,target=/cache touch /cache/file /file", nil)
+	own.mustRun(t, drill)
+	check(t, drill.removeBuilds(t.Context()))
+
+	if got := fileIn(t, f.Runtime, shared.Image, "/file"); got != "original\n" {
+		t.Errorf("the other cluster's image has %q", got)
+	}
+	if images, err := f.listImages(t.Context(), ""); err != nil || len(images) != 2 {
+		t.Errorf("the images are %+v (%v), want only the base and the other cluster's", images, err)
+	}
+	if after := records(); !slices.Equal(before, after) {
+		t.Errorf("the cache had\n%s\nand now has\n%s", before, after)
+	}
+}
