@@ -153,9 +153,12 @@ func TestP3EverySourceFollowsLinks(t *testing.T) {
 
 func TestP3BrokenLinkDoesNotReadAsEmpty(t *testing.T) {
 	for source, base := range searches {
-		for _, link := range []string{"teams/blue/map.yaml", "teams/blue"} {
+		for _, link := range []string{"teams/blue/map.yaml", "teams/blue", "teams/blue.d", "teams/example.com"} {
 			for target, want := range map[string]string{"/etc": "leaves the repository", "gone": "the commit lacks"} {
 				files := base.and(layout{link: "-> " + target, "teams/red/map.yaml": loadtest.ConfigMap("red")})
+				if list, ok := files["teams/kustomization.yaml"]; ok {
+					files["teams/kustomization.yaml"] = strings.Replace(list, "blue", strings.Split(link, "/")[1], 1)
+				}
 				if _, got := configMapsOf(t, new(load.Loader), files.tree()); !strings.Contains(got, want) {
 					t.Errorf("%s, %s -> %s: got %q, want a problem with %q", source, link, target, got, want)
 				}

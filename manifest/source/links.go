@@ -76,8 +76,15 @@ func (r *Repository) CheckLink(ctx context.Context, e filetree.Entry) error {
 	return err
 }
 
-// mayBeDirectory reports whether the name of a broken link has no extension.
-func mayBeDirectory(name string) bool { return !strings.Contains(path.Base(name), ".") }
+// fileExtensions are the extensions that only files have. A dot proves nothing: conf.d, v1.2 and example.com are
+// directories.
+var fileExtensions = strings.Fields(`.yaml .yml .json .toml .ini .cfg .conf .xml .env .lock .tpl .md .rst .txt .pdf
+	.html .css .png .jpg .jpeg .gif .svg .ico .webp .go .py .rb .php .sql .so .log .pid .sock .pem .crt .key .gz .tgz`)
+
+// mayBeDirectory reports whether a broken link may have led to a directory.
+func mayBeDirectory(name string) bool {
+	return !slices.Contains(fileExtensions, strings.ToLower(path.Ext(name)))
+}
 
 // WithoutRepeats removes the files that a Search has reached through a link, if it has also found them by another path.
 func WithoutRepeats(files []filetree.Entry) []filetree.Entry {
