@@ -78,6 +78,8 @@ type ClusterSpec struct {
 	// Charts are patterns that match chart directories below --path. Each chart is installed as a release that is
 	// named after its directory, in a namespace of the same name.
 	Charts []string `json:"charts,omitempty"`
+	// Compose chooses the files of Compose projects. Other projects use the files that Compose would find.
+	Compose []ComposeProjectSpec `json:"compose,omitempty"`
 	// Namespaces are created unless the repository declares them.
 	Namespaces []string `json:"namespaces,omitempty"`
 	// IngressClasses are further classes that the built-in routers serve.
@@ -89,6 +91,13 @@ type ClusterSpec struct {
 	// Restarts holds the time of a workload's last restart, by its RestartKey. It is for workloads whose manifest
 	// cannot be edited, such as those of a remote chart.
 	Restarts map[string]string `json:"restarts,omitempty"`
+}
+
+// ComposeProjectSpec says what the flags --file and --project-name say to Compose.
+type ComposeProjectSpec struct {
+	Name string `json:"name,omitempty"`
+	// Files are relative to --path. The directory of the first one is the project's.
+	Files []string `json:"files"`
 }
 
 // RestartKey returns the key of a workload in ClusterSpec.Restarts.
@@ -209,11 +218,12 @@ func clusterRequiredLevel(obj Object) int {
 	usesNewFields := spec.StorageClasses != nil || spec.KeepVolumes != nil || spec.Forge != nil ||
 		spec.PullRequests != nil || spec.HoldDeletions != nil || status.HoldDeletions != nil ||
 		spec.TakeBackFailures || spec.LoadBalancer != nil || spec.Router != nil || spec.Certificates != nil
+	usesSafeguards := spec.ProgressDeadline != nil || spec.ObservationPeriod != nil
 	for _, fields := range []struct {
 		level  int // the highest first
 		isUsed bool
 	}{
-		{SafeguardsLevel, spec.ProgressDeadline != nil || spec.ObservationPeriod != nil || spec.Restarts != nil},
+		{SafeguardsLevel, usesSafeguards || spec.Restarts != nil || spec.Compose != nil},
 		{networkLevel, spec.Network != nil},
 		{ClusterIDLevel, spec.ID != "" || status.ID != ""},
 		{RecoveryLevel, spec.Backups != nil && spec.Backups.Prune != nil},

@@ -1,9 +1,11 @@
 package kube
 
 import (
+	"io/fs"
 	"maps"
 	"net/url"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -23,12 +25,32 @@ func validateLoadFields(at *field.Path, spec *object.ClusterSpec) field.ErrorLis
 	return slices.Concat(
 		validateEntries(at.Child("repositoryURLs"), spec.RepositoryURLs, checkRepositoryURL),
 		validateEntries(at.Child("charts"), spec.Charts, checkChartPattern),
+		validateComposeProjects(at.Child("compose"), spec.Compose),
 		validateEntries(at.Child("namespaces"), spec.Namespaces, validation.IsDNS1123Label),
 		validateEntries(at.Child("ingressClasses"), spec.IngressClasses, validation.IsDNS1123Subdomain),
 		validateEntries(at.Child("skip"), spec.Skip, checkSkipRule),
 		validateEntries(at.Child("deployAnyway"), spec.DeployAnyway, validation.IsDNS1123Label),
 		validateRestarts(at.Child("restarts"), spec.Restarts),
 	)
+}
+
+var composeProjectName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]*$`)
+
+func validateComposeProjects(at *field.Path, projects []object.ComposeProjectSpec) field.ErrorList {
+	dirs := map[string]bool{}
+	return validateEntries(at, projects, func(p object.ComposeProjectSpec) []string {
+		isOutside := func(name string) bool { return path.Clean(name) == "." || !fs.ValidPath(path.Clean(name)) }
+		switch {
+		case len(p.Files) == 0 || slices.ContainsFunc(p.Files, isOutside):
+			return []string{"must list files below --path, such as {files: [compose.yaml, compose.prod.yaml]}"}
+		case p.Name != "" && !composeProjectName.MatchString(p.Name):
+			return []string{"must have a name of lower-case letters, digits, - and _"}
+		case dirs[path.Dir(p.Files[0])]:
+			return []string{"starts in the same directory as an earlier entry: a directory has one project"}
+		}
+		dirs[path.Dir(p.Files[0])] = true
+		return nil
+	})
 }
 
 func validateRestarts(at *field.Path, restarts map[string]string) (errs field.ErrorList) {
