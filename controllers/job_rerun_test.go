@@ -234,17 +234,21 @@ func TestJobThatCannotStartHasADeadline(t *testing.T) {
 }
 
 func TestJobRerunsWhenRevertedOrRedeclared(t *testing.T) {
-	r := newRepo(t, object.ClusterSpec{})
-	for _, image := range []string{"once:1", "once:2", "once:1"} {
-		r.commit(jobManifest("once", image, "", ""))
-		r.exit(image, 0, "")
+	for _, rollsBack := range []bool{false, true} { // with rollbacks, results are kept while a commit is observed
+		r := newRepo(t, object.ClusterSpec{RollbackOnFailure: new(rollsBack)})
+		for i, image := range []string{"once:1", "once:2", "once:1"} {
+			if again := r.commit(jobManifest("once", image, "", "")); i > 0 && len(again) != 1 {
+				t.Errorf("commit %d: the plan says that %v run again", i+1, again)
+			}
+			r.exit(image, 0, "")
+		}
+		r.commit(webManifest("Deployment", "web:1", ""))
+		if n := state.Len[*object.JobResult](r.store.View()); n > 0 && !rollsBack {
+			t.Errorf("%d results are left of a Job that is not declared", n)
+		}
+		r.commit(jobManifest("once", "once:1", "", ""))
+		r.running("once:1")
 	}
-	r.commit(webManifest("Deployment", "web:1", ""))
-	if n := state.Len[*object.JobResult](r.store.View()); n > 0 {
-		t.Errorf("%d results are left of a Job that is not declared", n)
-	}
-	r.commit(jobManifest("once", "once:1", "", ""))
-	r.running("once:1")
 }
 
 func TestJobDoesNotRerunOnRollback(t *testing.T) {

@@ -39,6 +39,7 @@ func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	passwords := p.leftPasswords(tx)
 	p.stopInOrder(tx, now)
 	p.stopRuns(tx, now)
+	p.forgetEarlierRuns(tx)
 	p.recordDockerNames(tx)
 	for i := range p.Changes {
 		change := &p.Changes[i]

@@ -34,11 +34,31 @@ func (c *planner) planJob(d *Desired, change *Change) bool {
 	change.awaitsRun = isActive(change.Before)
 	name := object.JobResultName(change.Key.Name, change.Source.Run())
 	_, ran := state.Get[*object.JobResult](c.reader, state.Key{Namespace: change.Key.Namespace, Name: name})
-	if ran || c.willSkip(change.Key) {
+	isReused := ran && (c.isRollback || !endsFallback(c.reader))
+	if isReused || c.willSkip(change.Key) {
 		change.Action = Update // the new Job finishes without a Pod
 	}
 	change.Before, change.After = c.previousJob(change), job
 	return true
+}
+
+// endsFallback reports whether the next commit's fallback is the active revision, in place of an earlier one.
+func endsFallback(r state.Reader) bool {
+	active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)})
+	return ok && active.Status.Phase == object.RevisionConverged && active.Status.Fallback != active.Name
+}
+
+// forgetEarlierRuns deletes the JobResults that were kept for a rollback of the active revision. So a revert runs its
+// Jobs again, also while that revision is observed.
+func (p *Plan) forgetEarlierRuns(tx *state.Txn) {
+	if !endsFallback(tx) || len(p.Edits()) == 0 {
+		return
+	}
+	for _, result := range slices.Collect(state.List[*object.JobResult](tx, "")) {
+		if !tables.IsCurrentResult(tx, result) {
+			tx.Delete(result)
+		}
+	}
 }
 
 // rerunJob makes a Job run again, because its configuration or the volume of a dependency changes. It counts the change

@@ -49,7 +49,7 @@ func addResults(r state.Reader, job string, add func(state.Key)) {
 // addOutdatedResults adds the results that were kept only for as long as the previous revision was active.
 func addOutdatedResults(r state.Reader, _ *object.Cluster, add func(state.Key)) {
 	for result := range state.List[*object.JobResult](r, "") {
-		if !isCurrent(r, result) {
+		if !tables.IsCurrentResult(r, result) {
 			add(state.KeyOf(result))
 		}
 	}
@@ -75,7 +75,7 @@ func syncJobResult(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, er
 	if !ok || cluster == nil || cluster.Status.Revision == "" { // before the first revision, nothing is declared
 		return 0, nil
 	}
-	if !isCurrent(tx, result) && !neededForRollback(tx, cluster, result) {
+	if !tables.IsCurrentResult(tx, result) && !neededForRollback(tx, cluster, result) {
 		tx.Require(cluster) // A new revision may declare this run.
 		tx.Delete(result)
 		return 0, nil
@@ -86,7 +86,8 @@ func syncJobResult(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, er
 		tx.Update(updated)
 	}
 	job, exists := state.Get[*batchv1.Job](tx, jobOf(result))
-	if exists && isCurrent(tx, result) && object.JobFinished(job) && object.HookDeletes(job.Annotations, result) {
+	hasResult := exists && tables.IsCurrentResult(tx, result) && object.JobFinished(job)
+	if hasResult && object.HookDeletes(job.Annotations, result) {
 		tx.Delete(job)
 	}
 	return 0, nil
@@ -94,12 +95,6 @@ func syncJobResult(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, er
 
 func jobOf(result *object.JobResult) state.Key {
 	return state.Key{Namespace: result.Namespace, Name: result.Spec.Job}
-}
-
-// isCurrent reports whether a result belongs to the run that the repository declares.
-func isCurrent(r state.Reader, result *object.JobResult) bool {
-	source := tables.JobSource(r, jobOf(result))
-	return source != nil && source.Run() == result.Spec.Run
 }
 
 // neededForRollback reports whether a result must be kept so that a rollback does not run a Job again. That applies to

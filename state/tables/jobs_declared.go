@@ -61,6 +61,12 @@ func ResultOf(r state.Reader, source *object.Source) *object.JobResult {
 	return result
 }
 
+// IsCurrentResult reports whether a result belongs to the run that the repository declares.
+func IsCurrentResult(r state.Reader, result *object.JobResult) bool {
+	source := JobSource(r, state.Key{Namespace: result.Namespace, Name: result.Spec.Job})
+	return source != nil && source.Run() == result.Spec.Run
+}
+
 // SecretsAnnotation on a declared Job's Pod holds the versions that SecretsOf returned when the Pod was created.
 const SecretsAnnotation = "mainstay.dev/secret-versions"
 
