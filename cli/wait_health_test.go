@@ -90,3 +90,24 @@ func TestP15WaitDoesNotSayConvergedWhileWhatChangedIsDown(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestWaitDoesNotWaitOutAnEarlierOutageThatHasRecovered(t *testing.T) {
+	var monitor *health.Monitor
+	rev := observed()
+	c := startWith(t, func(cfg *apiserver.Config) {
+		monitor = health.NewMonitor(cfg.Store)
+		cfg.Health = monitor
+	}, clusterAt(commit1, commit1[:12]), rev)
+	db := health.Ref{Kind: "Pod", Namespace: "shop", Name: "db"}
+	monitor.Observe("flapping", []health.Check{{
+		Subject:  db,
+		State:    health.Down,
+		Advisory: true,
+		Since:    rev.Status.ActivatedAt.Add(-time.Minute),
+		Steps:    []health.Step{{Ref: db, Text: "Pod db keeps failing"}},
+	}})
+	got := c.run(t, "wait", "--commit", commit1, "--timeout", "1m")
+	if got.code != 0 || strings.Contains(got.out, "converged") || !strings.Contains(got.out, "recovered only") {
+		t.Errorf("got %+v", got)
+	}
+}

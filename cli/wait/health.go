@@ -36,7 +36,8 @@ func (w *waiter) awaitVerdict(ctx context.Context, c *client.Client) (health.Rep
 		}
 		report, err := w.awaitNodes(ctx, c)
 		outage, isDown := affectedOutage(w.matches()[0], report)
-		if !errors.Is(err, errDecided) || !isDown || !w.isObserved() || outage.Root.Kind == "Node" {
+		mayFail := isDown && w.isObserved() && outage.Root.Kind != "Node" && !hasRecovered(outage, w.matches()[0])
+		if !errors.Is(err, errDecided) || !mayFail {
 			return report, err
 		}
 		w.unconfirmed = output.OneLine(outage.Cause)
@@ -54,19 +55,26 @@ func (w *waiter) hasConverged() bool {
 
 func (w *waiter) isObserved() bool { return w.hasConverged() && w.matches()[0].IsObserved() }
 
+// hasRecovered reports whether an outage began before a revision, and is only still reported because it may come back.
+func hasRecovered(outage health.Finding, r *object.Revision) bool {
+	return outage.Advisory && r.Status.ActivatedAt != nil && outage.Since.Before(r.Status.ActivatedAt.Time)
+}
+
 // affectedOutage returns a finding that is Down, and that includes a workload or a Service which a revision affects.
-func affectedOutage(r *object.Revision, report health.Report) (_ health.Finding, found bool) {
+// It prefers one that has not recovered.
+func affectedOutage(r *object.Revision, report health.Report) (outage health.Finding, found bool) {
 	expected := r.Baseline().Expected
 	for _, f := range report.Findings {
 		isDown := func(e object.Expectation) bool {
 			isServing := e.IsLongRunning() || e.Kind == "Service" && !e.New
 			return isServing && slices.Contains(f.Affected, health.Ref(e.Subject))
 		}
-		if f.State == health.Down && slices.ContainsFunc(expected, isDown) {
-			return f, true
+		isSettled := found && !hasRecovered(outage, r)
+		if !isSettled && f.State == health.Down && slices.ContainsFunc(expected, isDown) {
+			outage, found = f, true
 		}
 	}
-	return health.Finding{}, false
+	return outage, found
 }
 
 // awaitNodes returns the cluster's health, and errDecided, once the nodes have reported to servers that have just

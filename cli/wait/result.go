@@ -40,9 +40,12 @@ func (w *waiter) printResult(out io.Writer, report health.Report, now time.Time)
 		if !commit.Active && w.successor(r) != "" {
 			text += "; another commit is active now"
 		}
-		if _, isDown := affectedOutage(r, report); isDown && commit.Active {
-			ago := output.AgeText(r.Status.EndedAt, now)
-			printLine(output.Yellow, "!", name+" was rolled out "+ago+" ago, but some of what it changed is down now")
+		if outage, isDown := affectedOutage(r, report); isDown && commit.Active {
+			ago, how := output.AgeText(r.Status.EndedAt, now), "is down now"
+			if hasRecovered(outage, r) {
+				how = "has recovered only recently"
+			}
+			printLine(output.Yellow, "!", name+" was rolled out "+ago+" ago, but some of what it changed "+how)
 			return nil
 		}
 		printLine(output.Green, "✓", text)
