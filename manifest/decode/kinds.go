@@ -104,8 +104,8 @@ func missingTypeMessage(v *yamltree.Value, version, kind string) string {
 	isService := func(v *yamltree.Value) bool { return v.Get("image") != nil || v.Get("build") != nil }
 	switch {
 	case version == "" && kind == "" && slices.ContainsFunc(yamltree.ListField(v, "services"), isService):
-		return "looks like a Compose file, but no project uses it: name it compose.yaml, in a directory without a " +
-			"kustomization; or include it from such a file; or list it in .mainstayignore"
+		return "looks like a Compose file, but no project uses it: list it in spec.compose of mainstay.yaml; or " +
+			"name it compose.yaml, in a directory without a kustomization; or list it in .mainstayignore"
 	case version == "" && kind == "":
 		return "apiVersion and kind are missing" + advice
 	case version == "":

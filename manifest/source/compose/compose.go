@@ -61,7 +61,7 @@ func (s *Source) Applications(
 		apps = append(apps, p.application)
 	}
 	checkNames(projects)
-	return apps, filesOf(scope.Repository, projects), nil
+	return apps, filesOf(scope, projects), nil
 }
 
 // treeRenderer renders the projects of one tree.

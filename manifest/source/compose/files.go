@@ -7,6 +7,7 @@ import (
 	"path"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -19,32 +20,8 @@ import (
 // IsFileName reports whether a path has one of the names that make its directory a project.
 func IsFileName(name string) bool { return slices.Contains(project.FileNames, path.Base(name)) }
 
-// Find returns the path in the repository of each project's main file, and removes these from listing.Files. A file
-// that is empty or a manifest is not one, whatever its name.
-func Find(ctx context.Context, r *source.Repository, listing *source.Listing) (files []string, err error) {
-	rank := func(e filetree.Entry) int { return slices.Index(project.FileNames, path.Base(e.Path)) }
-	mains := map[string]filetree.Entry{} // by directory
-	for _, e := range slices.Concat(listing.Files, listing.FileLinks) {
-		if other, has := mains[path.Dir(e.Path)]; rank(e) < 0 || has && rank(other) < rank(e) {
-			continue
-		}
-		c, err := contentOf(ctx, r, e)
-		if err != nil {
-			return nil, err
-		}
-		if c != noContent && c < versionContent {
-			mains[path.Dir(e.Path)] = e
-		}
-	}
-	isMain := func(e filetree.Entry) bool { return mains[path.Dir(e.Path)] == e }
-	for _, e := range slices.Concat(listing.Files, listing.FileLinks) {
-		if isMain(e) {
-			files = append(files, path.Join(r.Subdir(), e.Path))
-		}
-	}
-	listing.Files = slices.DeleteFunc(listing.Files, isMain)
-	return files, nil
-}
+// isVariantName reports whether a path is named like a Compose file, such as docker-compose.override.yml.
+func isVariantName(name string) bool { return strings.Contains(path.Base(name), "compose") }
 
 // content is what a YAML or JSON file seems to hold.
 type content uint8
@@ -125,15 +102,29 @@ type Files struct {
 	repository *source.Repository
 	inputs     map[string]*Project // the files and directories that projects read or mount
 	dirs       map[string]*Project
+	contexts   map[string]*Project // the directories that projects build from
+	chosen     map[string]bool     // the directories whose Compose files mainstay.yaml chooses
 
 	Used  []filetree.Entry // those that projects have read
 	Notes []source.Note
 }
 
 // filesOf returns the Files of projects.
-func filesOf(r *source.Repository, projects []*Project) *Files {
-	f := &Files{repository: r, inputs: map[string]*Project{}, dirs: map[string]*Project{}}
+func filesOf(scope *source.Scope, projects []*Project) *Files {
+	f := &Files{
+		repository: scope.Repository,
+		inputs:     map[string]*Project{},
+		dirs:       map[string]*Project{},
+		contexts:   map[string]*Project{},
+		chosen:     map[string]bool{},
+	}
+	for _, choice := range scope.Cluster.Compose {
+		f.chosen[path.Dir(project.MainFile(scope.Repository, choice))] = true
+	}
 	for _, p := range projects {
+		for _, dir := range p.contexts {
+			f.contexts[dir] = p
+		}
 		for _, name := range p.mounted {
 			f.inputs[name] = p
 		}
@@ -177,9 +168,13 @@ func (f *Files) Takes(ctx context.Context, file filetree.Entry, objects, problem
 	}
 	const remedy = ": to silence this note, list it in .mainstayignore"
 	p := f.owner(f.dirs, file.Path)
+	isSource := f.owner(f.contexts, file.Path) != nil
+	isPassedOver := f.chosen[path.Join(f.repository.Subdir(), path.Dir(file.Path))]
 	switch c, err := contentOf(ctx, f.repository, file); {
 	case p != nil && !p.isRead: // it may mount the file
 		return c != manifestContent, err
+	case isSource && (c == otherContent || c == composeContent): // the application's own files need no note
+	case isPassedOver && (c == composeContent || c == otherContent && isVariantName(file.Path)):
 	case p != nil && c != noContent && c < versionContent:
 		note("is skipped, because it is not a manifest and its Compose project does not use it" + remedy)
 	case c == composeContent && objects == 0:

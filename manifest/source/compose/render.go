@@ -34,6 +34,7 @@ type rendering struct {
 	madeOf    []string // see source.Document
 	included  []string // see project.Project
 	mounted   []string // the paths in the repository that services mount
+	contexts  []string // the directories in the repository that services are built from
 	isRead    bool     // the Compose files are valid, so mounted is known
 
 	keys      string            // see source.Application
@@ -53,7 +54,7 @@ func render(ctx context.Context, scope *source.Scope, v variant) (r *rendering, 
 		}
 		r.lookups = files.Lookups()
 	}()
-	p, err := project.Read(ctx, files, file)
+	p, err := project.ReadChosen(ctx, files, file, scope.Cluster.Compose)
 	r.describe(p)
 	if problems, ok := errors.AsType[source.Problems](err); ok {
 		r.output.Problems = problems
@@ -63,6 +64,7 @@ func render(ctx context.Context, scope *source.Scope, v variant) (r *rendering, 
 		return r, err
 	}
 	r.isRead, r.mounted = true, mountedPaths(p)
+	r.contexts = p.BuildContexts()
 	r.output.Problems = r.checkNamespace()
 	if r.output.Problems != nil {
 		return r, nil

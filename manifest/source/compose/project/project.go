@@ -5,6 +5,7 @@ package project
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"strconv"
@@ -222,4 +223,14 @@ func (p *Project) addEncrypted(name string, file *encrypted.File) {
 		p.Encrypted = append(p.Encrypted, source.EncryptedFile{File: file, Path: p.displayPath(name)})
 		maps.Copy(p.Placeholders, file.Placeholders)
 	}
+}
+
+// BuildContexts returns the directories in the repository that services are built from, sorted. The root is ".".
+func (p *Project) BuildContexts() (dirs []string) {
+	for _, service := range p.Services {
+		if service.Build != nil && fs.ValidPath(filetree.OrDot(service.Build.Context)) {
+			dirs = append(dirs, filetree.OrDot(service.Build.Context))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(dirs)))
 }

@@ -49,8 +49,9 @@ var silenceLog = sync.OnceFunc(func() { logrus.SetOutput(io.Discard) })
 // reader is the state of one call of Read.
 type reader struct {
 	*Project
-	variables variables // those of the project itself
-	included  variables // those that only its includes have
+	choice    object.ComposeProjectSpec // empty unless mainstay.yaml chooses the files
+	variables variables                 // those of the project itself
+	included  variables                 // those that only its includes have
 	documents map[string][]*yamltree.Value
 	work      int
 
@@ -62,16 +63,22 @@ type reader struct {
 // Read reads the project whose main file has this path in the repository. The error may be source.Problems. The project
 // then has only its Name, Dir, Root, Files, Included and VariableFiles, as far as they are known.
 func Read(ctx context.Context, repository *source.Repository, file string) (*Project, error) {
-	silenceLog()
-	p := &Project{Project: &types.Project{}, Root: repository.DisplayPath(file), Repository: repository}
-	p.Placeholders, p.root = encrypted.Placeholders{}, &node{}
-	p.defined, p.links = map[source.Place]Variable{}, map[string]string{}
-	p.foreign = map[string]source.Place{}
-	p.Dir, _ = source.Join(file, "..")
-	r := &reader{Project: p, variables: variables{}, included: variables{}}
-	r.documents, r.unset = map[string][]*yamltree.Value{}, map[string][]object.Problem{}
+	return ReadChosen(ctx, repository, file, nil)
+}
 
-	s := r.newScope(ctx, p.Dir, r.variables)
+// ReadChosen is like Read, but an entry of choices whose first file is file decides the project's files and name.
+func ReadChosen(
+	ctx context.Context, repository *source.Repository, file string, choices []object.ComposeProjectSpec,
+) (*Project, error) {
+	silenceLog()
+	r := newReader(repository, file)
+	for _, choice := range choices {
+		if MainFile(repository, choice) == file {
+			r.choice = choice
+		}
+	}
+
+	s := r.newScope(ctx, r.Dir, r.variables)
 	files := r.mainFiles(ctx, file, s)
 	r.readSettingsEnvFiles(ctx, files, s)
 	r.setName(ctx, files, s)
@@ -79,12 +86,31 @@ func Read(ctx context.Context, repository *source.Repository, file string) (*Pro
 	r.root = r.readFiles(ctx, files, s)
 	r.finish(ctx)
 	if err := cmp.Or(r.err, context.Cause(ctx)); err != nil || len(r.problems) == 0 {
-		return p, err
+		return r.Project, err
 	}
 	slices.SortStableFunc(r.problems, func(a, b object.Problem) int {
 		return cmp.Or(strings.Compare(a.Path, b.Path), a.Line-b.Line, a.Column-b.Column)
 	})
-	return p, source.Problems(r.problems)
+	return r.Project, source.Problems(r.problems)
+}
+
+func newReader(repository *source.Repository, file string) *reader {
+	p := &Project{Project: &types.Project{}, Root: repository.DisplayPath(file), Repository: repository}
+	p.Placeholders, p.root = encrypted.Placeholders{}, &node{}
+	p.defined, p.links = map[source.Place]Variable{}, map[string]string{}
+	p.foreign = map[string]source.Place{}
+	p.Dir, _ = source.Join(file, "..")
+	r := &reader{Project: p, variables: variables{}, included: variables{}}
+	r.documents, r.unset = map[string][]*yamltree.Value{}, map[string][]object.Problem{}
+	return r
+}
+
+// MainFile returns the path in the repository of a choice's first file, or "" if it has none.
+func MainFile(repository *source.Repository, choice object.ComposeProjectSpec) string {
+	if len(choice.Files) == 0 {
+		return ""
+	}
+	return path.Join(repository.Subdir(), choice.Files[0])
 }
 
 // scope is what the files of a project or of an include have in common.
@@ -134,8 +160,21 @@ func (s scope) commitRemedy() string {
 	return fmt.Sprintf("encrypt its secrets with `mainstay secret encrypt`, and run `git add --force %s`", s.envFile)
 }
 
-// mainFiles returns the files that COMPOSE_FILE lists, or else file and its override.
+// chosenAt returns a value of the project's entry in mainstay.yaml.
+func (r *reader) chosenAt(text string) *node {
+	name := r.Repository.DisplayPath(path.Join(r.Repository.Subdir(), source.ClusterFile))
+	return &node{scalar: text, place: source.Place{Path: name, Position: yamltree.Start()}}
+}
+
+// mainFiles returns the files that mainstay.yaml or COMPOSE_FILE lists, or else file and its override.
 func (r *reader) mainFiles(ctx context.Context, file string, s scope) (files []reference) {
+	for _, name := range r.choice.Files {
+		inRepository := path.Join(r.Repository.Subdir(), name)
+		files = append(files, reference{inRepository, Key{"spec", "compose"}, r.chosenAt(name)})
+	}
+	if len(files) > 0 {
+		return files
+	}
 	if list := r.setting(consts.ComposeFilePath); list.text() != "" {
 		separator := cmp.Or(r.setting(consts.ComposePathSeparator).text(), ":")
 		for name := range strings.SplitSeq(list.text(), separator) {
@@ -191,7 +230,7 @@ func (r *reader) readSettingsEnvFiles(ctx context.Context, files []reference, s 
 	}
 }
 
-// setName names the project after COMPOSE_PROJECT_NAME, its key name, or its directory.
+// setName names the project after its entry in mainstay.yaml, COMPOSE_PROJECT_NAME, its key name, or its directory.
 func (r *reader) setName(ctx context.Context, files []reference, s scope) {
 	written, at := r.last(ctx, files, "name")
 	n := &node{scalar: written.Text, place: at}
@@ -204,6 +243,9 @@ func (r *reader) setName(ctx context.Context, files []reference, s scope) {
 			const text = "must have only lower-case letters, digits, - and _, and begin with a letter or a digit"
 			r.refuse(object.CodeInvalidValue, Key{consts.ComposeProjectName}, n, text)
 		}
+	}
+	if r.choice.Name != "" {
+		n = r.chosenAt(r.choice.Name)
 	}
 	r.namePlace = n.place
 	r.Name = cmp.Or(loader.NormalizeProjectName(n.text()), loader.NormalizeProjectName(path.Base(r.Dir)))
