@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"regexp"
@@ -11,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -19,6 +21,21 @@ type EnvFiles struct {
 	Ignored   []string // by Git, so a cluster would not get them
 	Plain     []string // they would be committed in plain text
 	Encrypted []string
+}
+
+// scanProjects records the files of variables of the projects in top that would be deployed.
+func (r *Repository) scanProjects(ctx context.Context, files []filetree.Entry, top string) error {
+	own := cmp.Or(r.OwnProject, &OwnProject{})
+	for _, file := range files {
+		holds := func(dir string) bool { return isWithin(file.Path, dir) }
+		isDeployed := holds(top) && !slices.ContainsFunc(slices.Concat(own.Foreign, own.Unused), holds)
+		if compose.IsFileName(file.Path) && isDeployed || slices.Contains(own.Files, file.Path) {
+			if err := r.scanEnvFiles(ctx, r.files, file.Path); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // scanEnvFiles records the files of variables that a project reads. It adds those beside it that have such a name,

@@ -42,6 +42,8 @@ type Repository struct {
 	URLs  []string // the addresses under which its manifests seem to refer to it
 	// EnvFiles are those of the Compose projects at or below the tree's own directory.
 	EnvFiles EnvFiles
+	// OwnProject is nil unless this is an application's repository.
+	OwnProject *OwnProject
 
 	files     *source.Repository
 	dirs      map[string]bool
@@ -90,11 +92,6 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 	}
 	own := cmp.Or(repository.Subdir(), ".")
 	for _, file := range files {
-		if compose.IsFileName(file.Path) && isWithin(path.Dir(file.Path), own) {
-			if err := r.scanEnvFiles(ctx, repository, file.Path); err != nil {
-				return nil, err
-			}
-		}
 		if file.Mode != filetree.ModeFile || !source.IsManifest(file.Path) {
 			continue
 		}
@@ -103,8 +100,9 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 			r.scan(file.Path, text)
 		}
 	}
+	r.OwnProject = r.findOwnProject(ctx, own)
 	r.classify(own)
-	return r, nil
+	return r, r.scanProjects(ctx, files, own)
 }
 
 func isWithin(name, dir string) bool {
@@ -227,7 +225,7 @@ func (r *Repository) classify(dir string) {
 	entries := r.entryPoints(dir)
 	r.Sort, r.Paths = Plain, []string{dir}
 	switch {
-	case len(manifests) == 0:
+	case len(manifests) == 0 && r.OwnProject == nil:
 		r.Sort = Empty
 	case len(entries) > 0 || slices.ContainsFunc(slices.Collect(maps.Keys(r.declaring)), func(name string) bool {
 		return !isOutside(name)
@@ -243,6 +241,8 @@ func (r *Repository) classify(dir string) {
 		}
 	case slices.Contains(r.charts, dir):
 		r.Sort = Chart
+	case r.OwnProject != nil:
+		r.Sort = Compose
 	case len(r.ChartPatterns(dir)) > 0:
 		r.Sort = Charts
 	case slices.ContainsFunc(manifests, source.IsKustomization):
@@ -252,6 +252,9 @@ func (r *Repository) classify(dir string) {
 		}
 	case slices.ContainsFunc(manifests, compose.IsFileName):
 		r.Sort = Compose
+	}
+	if r.Sort != Compose {
+		r.OwnProject = nil
 	}
 	isSetUp := func(name string) bool { return slices.Contains(r.manifests, path.Join(name, source.ClusterFile)) }
 	if isSetUp(dir) {

@@ -44,6 +44,9 @@ PATH is the repository's root or that directory, by default the current director
 fetches nothing, and replaces nothing, so you can run it again. In a directory without
 manifests, it also writes a small example.
 
+In an application's own repository, the first run chooses the Compose files for production, and
+leaves out those for development and tests. If there is only a Dockerfile, it writes compose.yaml.
+
 On a terminal, the first run asks about certificates, backups and alerts. Flags can answer instead.
 Either way, it creates a key unless the repository has one.
 
@@ -92,8 +95,10 @@ type initializer struct {
 	// skipsUnfetched is set if skipsBlocked has met a remote input that is not available.
 	skipsUnfetched bool
 
-	envFiles  EnvFiles
-	hasNewKey bool
+	isApplication bool     // the repository has an OwnProject
+	proposals     []string // the steps that ask the user to check what was chosen for an application
+	envFiles      EnvFiles
+	hasNewKey     bool
 
 	// The results of the last load:
 	set       load.Set
@@ -124,10 +129,11 @@ func (in *initializer) run(cmd *cobra.Command, dir string) error {
 	}
 	in.dir = onDisk(in.path)
 	in.envFiles = found.EnvFiles
+	in.isApplication = found.OwnProject != nil
 	if err := in.askIfNew(cmd); err != nil {
 		return err
 	}
-	if err := in.createFiles(); err != nil {
+	if err := in.createFiles(found); err != nil {
 		return err
 	}
 	if err := in.setUpProduction(cmd); err != nil {
@@ -238,8 +244,15 @@ func (in *initializer) clusterName() string {
 	return cmp.Or(strings.Trim(name[:min(len(name), 63)], "-"), "mainstay")
 }
 
-// createFiles creates mainstay.yaml, and the example in an empty directory. It replaces no file.
-func (in *initializer) createFiles() error {
+// isNew reports whether the directory has not been set up yet.
+func (in *initializer) isNew() bool {
+	_, err := os.Lstat(filepath.Join(in.dir, source.ClusterFile))
+	return err != nil
+}
+
+// createFiles creates mainstay.yaml, and what an empty directory or an application needs. It replaces no file.
+func (in *initializer) createFiles(found *Repository) error {
+	isNew := in.isNew()
 	const text = "# yaml-language-server: $schema=" + schemaURL + "\n" +
 		"# The cluster's settings. Its name cannot be changed once it has started.\n" +
 		"apiVersion: %s\nkind: Cluster\nmetadata:\n  name: %q\n" +
@@ -249,6 +262,9 @@ func (in *initializer) createFiles() error {
 	err := in.create(source.ClusterFile, fmt.Sprintf(text, object.GroupVersion, in.clusterName())+freeRanges())
 	if err == nil && in.sort == Empty {
 		err = in.create("web.yaml", exampleManifest)
+	}
+	if err == nil && isNew && found.OwnProject != nil {
+		err = in.setUpOwnProject(found)
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -27,6 +28,8 @@ func (in *initializer) print(w io.Writer) error {
 	switch {
 	case in.sort == Empty:
 		fmt.Fprintln(w, "There are no manifests yet, so here is an example: a web server on port 30080.")
+	case in.isApplication && in.path == ".":
+		fmt.Fprintln(w, "This is an application's repository.")
 	case in.path == ".":
 		fmt.Fprintf(w, "This is %s.\n", in.sort)
 	default:
@@ -85,7 +88,7 @@ func (in *initializer) addedRows() (rows [][]output.Cell) {
 		if entries[s.Field] == nil {
 			fields = append(fields, s.Field)
 		}
-		text := s.Value
+		text := cmp.Or(s.label, s.Value)
 		if _, kind, isRule := strings.Cut(text, "kind: "); isRule {
 			text = ruleWords.Replace(kind)
 		} else if s.Key != "" {
@@ -102,6 +105,7 @@ func (in *initializer) addedRows() (rows [][]output.Cell) {
 // steps returns what is left to do. A step's second line is a command.
 func (in *initializer) steps() (steps []string) {
 	dir, keys := output.ShellWord(in.dir), output.ShellWord(filepath.Join(in.dir, "sealed-secrets-keys.yaml"))
+	steps = slices.Concat(in.proposals, in.publicPortSteps())
 	if in.hasProblem(object.CodeUnavailable) {
 		steps = append(steps, "Fetch the charts and other remote inputs, and look at them too:\n"+
 			"mainstay lock "+dir+" && mainstay init "+dir)

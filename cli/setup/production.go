@@ -138,7 +138,7 @@ func (p *production) ask(in io.Reader, out io.Writer) error {
 func (in *initializer) askIfNew(cmd *cobra.Command) error {
 	stdin, isFile := cmd.InOrStdin().(*os.File)
 	isOnTerminal := isFile && output.WidthOf(stdin) > 0 && output.WidthOf(cmd.OutOrStdout()) > 0
-	if _, err := os.Lstat(filepath.Join(in.dir, source.ClusterFile)); err == nil || !isOnTerminal || in.hasChoices() {
+	if !in.isNew() || !isOnTerminal || in.hasChoices() {
 		return nil
 	}
 	return in.ask(stdin, cmd.ErrOrStderr())

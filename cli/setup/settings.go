@@ -24,7 +24,8 @@ type Setting struct {
 	Value   string // text; for spec.skip, YAML
 	Comment string
 
-	isWholeField bool // Value is the field's YAML
+	isWholeField bool   // Value is the field's YAML
+	label        string // if it is set, Value is the entry's YAML, and label stands for it in the summary
 }
 
 // fieldSetting returns the setting for a whole field of spec.
@@ -37,6 +38,7 @@ func fieldSetting(field string, value any) Setting {
 var fieldComments = map[string]string{
 	"repositoryURLs": "Applications that name one of these addresses are read from the same commit.",
 	"charts":         "Each of these charts is installed in a namespace that is named after its directory.",
+	"compose":        "Only these Compose files of the project are deployed. Later ones override earlier ones.",
 	"namespaces":     "The repository uses these namespaces, but does not declare them.",
 	"storageClasses": "A volume of class local is a directory on one node. It is not replicated.",
 	"ingressClasses": "The built-in routers serve these classes, on all addresses of the nodes.",
@@ -136,7 +138,8 @@ func (s Setting) addTo(node *yaml.Node) bool {
 
 func (s Setting) entry() *yaml.Node {
 	var document yaml.Node
-	if (s.Field == "skip" || s.isWholeField) && yaml.Unmarshal([]byte(s.Value), &document) == nil {
+	isYAML := s.Field == "skip" || s.isWholeField || s.label != ""
+	if isYAML && yaml.Unmarshal([]byte(s.Value), &document) == nil {
 		return document.Content[0]
 	}
 	return scalar(s.Value)

@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+// initAndRender returns the output of `init` in one line, and that of `render`. `lint` must have nothing to say.
+func initAndRender(t *testing.T, files map[string]string) (summary, objects string) {
+	t.Helper()
+	inDirectory(t, files)
+	summary = strings.Join(strings.Fields(run(t, "init").out), " ")
+	if lint := run(t, "lint"); lint.code != 0 || strings.Contains(lint.out+lint.err, "is skipped") {
+		t.Fatalf("lint exits with %d:\n%s%s", lint.code, lint.out, lint.err)
+	}
+	return summary, run(t, "render").out
+}
+
+func TestInitDeploysTheProductionFilesOfAnApplication(t *testing.T) {
+	const (
+		development = "services: {web: {image: 'shop:dev', ports: ['9229:9229']}}\n"
+		production  = "services: {web: {image: 'shop:2', ports: ['80:3000', '127.0.0.1:9100:9100']}}\n"
+		database    = "services: {db: {image: 'postgres:17', ports: ['5432:5432']}}\n"
+	)
+	for name, files := range map[string]map[string]string{
+		"base, override and production": {
+			"docker-compose.yml":          "services: {web: {image: 'shop:1'}}\n",
+			"docker-compose.override.yml": "services: {web: {ports: ['9229:9229']}}\n",
+			"docker-compose.prod.yml":     production,
+		},
+		"production only adds to the base": {
+			"compose.yaml":            "services: {web: {image: 'shop:2'}}\n",
+			"compose.production.yaml": "services: {web: {ports: ['80:3000']}}\n",
+		},
+		"production replaces the base": {"docker-compose.yml": development, "docker-compose.prod.yml": production},
+		"production in a directory":    {"docker-compose.yml": development, "deploy/compose.prod.yml": production},
+		"no file with a default name":  {"docker-compose.local.yml": development, "production.yml": production},
+		"an override for development": {
+			"Dockerfile":           "",
+			"compose.yml":          production,
+			"compose.override.yml": development,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			files["test/fixtures/docker-compose.yml"] = database
+			summary, objects := initAndRender(t, files)
+			wantParts(t, summary, "an application's repository", "will be public: 80 of ", "in test are not deployed")
+			wantParts(t, objects, "image: shop:2", "hostPort: 80\n")
+			for _, unwanted := range []string{"9229", "5432", "9100 of", "namespace: default"} {
+				if strings.Contains(summary+objects, unwanted) {
+					t.Errorf("the output has %q:\n%s\n%s", unwanted, summary, objects)
+				}
+			}
+		})
+	}
+}
+
+func TestInitKeepsTheFilesOfAClusterThatIsSetUp(t *testing.T) {
+	inDirectory(t, map[string]string{
+		"mainstay.yaml":     "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: shop}\n",
+		"compose.yaml":      "services: {web: {image: 'shop:1'}}\n",
+		"compose.prod.yaml": "services: {web: {image: 'shop:2'}}\n",
+	})
+	run(t, "init")
+	wantParts(t, run(t, "render").out, "image: shop:1")
+}
+
+func TestComposeFileVariableWorksWithoutADefaultFile(t *testing.T) {
+	inDirectory(t, map[string]string{
+		"shop/.env":     "COMPOSE_FILE=base.yml:prod.yml\n",
+		"shop/base.yml": "services: {web: {image: 'shop:1', command: serve}}\n",
+		"shop/prod.yml": "services: {web: {image: 'shop:2'}}\n",
+	})
+	wantParts(t, run(t, "render").out, "namespace: shop", "image: shop:2", "- serve")
+}
+
+func TestP3ChosenComposeFileMustExist(t *testing.T) {
+	inDirectory(t, map[string]string{
+		"mainstay.yaml": "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: shop}\n" +
+			"spec: {compose: [{files: [gone.yml]}]}\n",
+	})
+	lint := run(t, "lint")
+	if lint.code != 1 {
+		t.Errorf("lint exits with %d, want 1", lint.code)
+	}
+	wantParts(t, lint.out+lint.err, "mainstay.yaml", "spec.compose", "gone.yml")
+}

@@ -1,0 +1,184 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
+	"github.com/mainstay-cluster/mainstay/manifest/survey"
+)
+
+// OwnProject is the Compose project of an application's repository, as `init` proposes to deploy it. Paths are relative
+// to the repository's root.
+type OwnProject struct {
+	Files      []string // in the order in which they are merged; none if there is only a Dockerfile
+	Unused     []string // the other Compose files beside them
+	Dockerfile string   // the one in the top directory, or ""
+	Contexts   []string // the directories that Files build from
+	IsNamed    bool     // Files name the project
+	// Foreign are the files and directories that must not be read: source code, tests and other main files.
+	Foreign []string
+}
+
+var (
+	productionName = regexp.MustCompile(`^((docker-)?compose[._-]prod(uction)?|prod(uction)?[._-](docker-)?compose|` +
+		`production)\.ya?ml$`)
+	overrideName  = regexp.MustCompile(`^(docker-)?compose\.override\.ya?ml$`)
+	deployDirName = regexp.MustCompile(`^(docker|compose|deploy|deployment|infra|ops)$`)
+	testDirPrefix = regexp.MustCompile(`^(.*?/)??(tests?|__tests__|e2e|spec|fixtures|testdata|examples?)/`)
+)
+
+// composeFile is what a Compose file says before it is merged and interpolated.
+type composeFile map[string]any
+
+func (f composeFile) services() map[string]map[string]any {
+	services := map[string]map[string]any{}
+	all, _ := f["services"].(map[string]any)
+	for name, service := range all {
+		services[name], _ = service.(map[string]any)
+	}
+	return services
+}
+
+// isComplete reports whether a file can be used without another one.
+func (f composeFile) isComplete() bool {
+	for _, service := range f.services() {
+		if service["image"] == nil && service["build"] == nil && service["extends"] == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// contexts returns the build contexts that are plain relative paths.
+func (f composeFile) contexts() (dirs []string) {
+	for _, service := range f.services() {
+		dir := cmp.Or(textAt(service, "build"), textAt(service, "build", "context"), ".")
+		if service["build"] != nil && !path.IsAbs(dir) && !strings.ContainsAny(dir, ":$") {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
+// findOwnProject returns nil unless top is an application's directory, or has a Compose file for production.
+func (r *Repository) findOwnProject(ctx context.Context, top string) *OwnProject {
+	p := &OwnProject{}
+	if e, err := r.files.Find(ctx, path.Join(top, "Dockerfile")); err == nil && e.Mode == filetree.ModeFile {
+		p.Dockerfile = e.Path
+	}
+	candidates := r.composeCandidates(ctx, top)
+	names := slices.SortedFunc(maps.Keys(candidates), func(a, b string) int {
+		return cmp.Or(strings.Count(a, "/")-strings.Count(b, "/"), strings.Compare(a, b))
+	})
+	p.Files = chooseFiles(names, candidates)
+	for _, name := range p.Files {
+		for _, dir := range candidates[name].contexts() {
+			p.Contexts = append(p.Contexts, path.Join(path.Dir(p.Files[0]), dir))
+		}
+		p.IsNamed = p.IsNamed || candidates[name]["name"] != nil
+	}
+	if len(p.Files) == 0 && p.Dockerfile != "" && !r.deploysOtherwise(top) {
+		p.Contexts = []string{top}
+	}
+	isApplication := len(p.Contexts) > 0 || p.Dockerfile != "" && len(p.Files) > 0
+	if !isApplication && !slices.ContainsFunc(p.Files, isProductionFile) {
+		return nil
+	}
+	p.Unused = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(p.Files, name) })
+	p.Foreign = r.foreignPaths(p, top)
+	return p
+}
+
+// composeCandidates returns the Compose files in top and in those of its children that are named for deployment.
+func (r *Repository) composeCandidates(ctx context.Context, top string) map[string]composeFile {
+	candidates := map[string]composeFile{}
+	for _, name := range r.manifests {
+		dir := path.Dir(name)
+		isNear := dir == top || path.Dir(dir) == top && deployDirName.MatchString(path.Base(dir))
+		if !isNear || !strings.Contains(path.Base(name), "compose") && !isProductionFile(name) {
+			continue
+		}
+		entry, _ := r.files.Find(ctx, name)
+		text, _ := r.files.Read(ctx, entry) // lint reports what cannot be read
+		for _, d := range survey.Skim(text) {
+			if d.Content["services"] != nil || d.Content["include"] != nil {
+				candidates[name] = d.Content
+			}
+		}
+	}
+	return candidates
+}
+
+func isProductionFile(name string) bool { return productionName.MatchString(path.Base(name)) }
+func isOverrideFile(name string) bool   { return overrideName.MatchString(path.Base(name)) }
+
+// chooseFiles returns the files for production. names has the keys of files, with the outermost first.
+func chooseFiles(names []string, files map[string]composeFile) []string {
+	first := func(dir string, matches func(string) bool) string {
+		for _, name := range names {
+			if matches(name) && (dir == "" || path.Dir(name) == dir) {
+				return name
+			}
+		}
+		return ""
+	}
+	production := first("", isProductionFile)
+	base := first("", compose.IsFileName)
+	if production != "" {
+		base = cmp.Or(first(path.Dir(production), compose.IsFileName), base)
+	}
+	// With an override file for development, the main file holds what all environments share.
+	isBaseShared := first(path.Dir(base), isOverrideFile) != ""
+	if production != "" && files[production].isComplete() && !isBaseShared {
+		base = ""
+	}
+	return slices.DeleteFunc([]string{base, production}, func(name string) bool { return name == "" })
+}
+
+// deploysOtherwise reports whether top has workloads, charts or Compose projects, apart from those of tests.
+func (r *Repository) deploysOtherwise(top string) bool {
+	return slices.ContainsFunc(r.manifests, func(name string) bool {
+		return isWithin(name, top) && testDirOf(name, top) == "" && r.deploys(name)
+	})
+}
+
+// deploys reports whether a file would run something.
+func (r *Repository) deploys(name string) bool {
+	return r.workloads[name] || compose.IsFileName(name) || r.chartOf(name) != ""
+}
+
+// testDirOf returns the outermost directory of tests or examples below top that holds a file, or "".
+func testDirOf(name, top string) string {
+	if dir := testDirPrefix.FindString(strings.TrimPrefix(name, top+"/")); dir != "" {
+		return path.Join(top, dir)
+	}
+	return ""
+}
+
+// foreignPaths returns the value of OwnProject.Foreign.
+func (r *Repository) foreignPaths(p *OwnProject, top string) (paths []string) {
+	for dir := range r.dirs {
+		isSource := slices.Contains(p.Contexts, dir) || path.Dir(dir) == top && slices.Contains(p.Contexts, top)
+		if isSource && dir != top && isWithin(dir, top) {
+			paths = append(paths, dir)
+		}
+	}
+	for _, name := range r.manifests {
+		if dir := testDirOf(name, top); dir != "" && isWithin(name, top) {
+			paths = append(paths, dir)
+		}
+	}
+	for _, name := range p.Unused {
+		if len(p.Files) == 0 || path.Dir(name) != path.Dir(p.Files[0]) {
+			paths = append(paths, name)
+		}
+	}
+	return outermost(slices.Compact(slices.Sorted(slices.Values(paths))))
+}
