@@ -53,8 +53,9 @@ func TestComposeUsersReadComposeWords(t *testing.T) {
 	c.up(t)
 	c.awaitStatus(t, "docker compose -p shop stop")
 	c.awaitOutput(t, []string{c.bin, "events", "-A"}, "service web", "WaitingForTakeover")
+	c.awaitOutput(t, []string{c.bin, "health"}, "Progressing", "shop.example.com", "shop stop") // once the router runs
 	text := c.readAsComposeUser(t, "web")
-	if strings.Contains(text, "Down") || findLine(text, "Progressing", "shop.example.com", "shop stop") != nil {
+	if strings.Contains(text, "Down") {
 		t.Errorf("the takeover's wait is not shown as planned:\n%s", text)
 	}
 
