@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/manifest/buildcontext"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -26,6 +27,8 @@ type PlanRequest struct {
 	// Executables and Links list those of Sources that are executable, or symbolic links.
 	Executables []string `json:"executables,omitempty"`
 	Links       []string `json:"links,omitempty"`
+	// Contexts describe the files of each ImageBuild, by namespace/name. The files themselves are not sent.
+	Contexts map[string]buildcontext.Summary `json:"contexts,omitempty"`
 	// Below is the directory of Files within the repository. It differs from Path when another directory is planned.
 	Below string `json:"below,omitempty"`
 	// Deletes lists the claims, as namespace/name, whose data the commit message asks to delete.

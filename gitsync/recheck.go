@@ -183,6 +183,7 @@ type Next struct {
 	Branch   string   // "" for the one that the cluster follows
 	Accepted []string // the deferrals that it accepts; the others apply
 	Decrypt  bool     // see load.Options
+	Contexts load.Contexts
 }
 
 // LoadNext loads a tree as the cluster's next commit.
@@ -191,6 +192,7 @@ func LoadNext(
 ) (set load.Set, desired []plan.Desired, problems []object.Problem, err error) {
 	deferrals, notes := upgrade.Accept(upgrade.Current(r).Deferrals, next.Accepted)
 	options := load.Options{Decrypt: next.Decrypt, Branch: next.Branch, Deferrals: deferrals}
+	options.Contexts = next.Contexts
 	if cluster := tables.Cluster(r); cluster != nil && next.Branch == "" {
 		options.Branch = cluster.Status.Branch
 	}

@@ -1,9 +1,11 @@
 package manifest
 
 import (
+	"context"
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/buildcontext"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -25,6 +27,19 @@ type Decoded struct {
 	IsDecrypted bool
 	// Waive reports whether a problem is ignored. It may be nil.
 	Waive func(object.Problem) bool
+	// Builds provides what ImageBuilds depend on. It is nil only if the tree has no objects.
+	Builds BuildInputs
+}
+
+// BuildInputs gives the same answers in both passes of a load, so that a plan names the images of its commit (P8).
+type BuildInputs interface {
+	// Context describes the files of an ImageBuild. version is "" unless they are in another repository. The error may
+	// be a *buildcontext.Error.
+	Context(ctx context.Context, d decode.Located) (files buildcontext.Summary, version string, err error)
+	// Ciphertext identifies the encrypted or generated value of a key in a Secret. It is "" for any other value.
+	Ciphertext(secret decode.Identity, key string) string
+	// KeepsPulling reports whether an upgrade defers the builds of a workload. Call it only if the workload has one.
+	KeepsPulling(workload decode.Located) bool
 }
 
 // Rendered is the manifest of a unit, or the problems that keep an application from having one.

@@ -77,6 +77,7 @@ var foreign = map[string]string{
 	"golang.org/x/crypto/acme":                 "controllers/certificate/acme",
 	"github.com/tg123/go-htpasswd":             "node/router",
 	"github.com/Masterminds/sprig":             "manifest/gotemplate/render manifest/source/helm/engine",
+	"github.com/moby/buildkit/":                "manifest/buildcontext",
 	"github.com/sirupsen/logrus":               "manifest/source/compose/project",
 	"helm.sh/helm/":                            "manifest/source/helm/engine",
 	"sigs.k8s.io/kustomize/":                   "manifest/source/kustomize/library",

@@ -33,6 +33,7 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 	view := s.store.View()
 	inputs := s.cfg.Git.ProposalInputs(view, gitsync.Anyone, s.cfg.minimum.Network())
 	next := gitsync.Next{Tree: remote.WithFetcher(uploadedTree(req, dir), inputs), Accepted: req.AcceptUpgrade}
+	next.Contexts = req.Contexts
 	set, desired, problems, err := gitsync.LoadNext(ctx, s.cfg.newLoader(), next, view)
 	if err != nil {
 		return nil, err

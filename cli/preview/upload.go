@@ -65,6 +65,7 @@ type planRequest struct {
 	Files     map[string][]byte   `json:"files"`
 	Below     string              `json:"below,omitempty"`
 	Sources   map[string][]byte   `json:"sources,omitempty"`
+	Contexts  load.Contexts       `json:"contexts,omitempty"`
 	Deletes   []string            `json:"deletes,omitempty"`
 	Unrelated string              `json:"unrelated,omitempty"`
 	Secrets   map[string][]string `json:"changedSecrets,omitempty"`
@@ -96,6 +97,7 @@ func upload(
 		Files:     files,
 		Below:     subdir,
 		Sources:   sources,
+		Contexts:  set.Contexts,
 		Deletes:   plan.DeletedVolumes(message),
 		Unrelated: input.unrelated,
 		Secrets:   secrets.keys,

@@ -227,6 +227,20 @@ func (t *commitSubtree) Read(ctx context.Context, file load.Entry, limit int64) 
 	return t.commit.read(ctx, file, limit)
 }
 
+// Stat implements filetree.Stater. Like Git, it reads only the files that have changed since they were staged.
+func (t *commitSubtree) Stat(ctx context.Context, file load.Entry, limit int64) (filetree.Blob, error) {
+	n := t.commit
+	file.Path = path.Join(t.dir, file.Path)
+	tracked := n.index.entries[file.Path]
+	if file.ID == "" && tracked != nil && !tracked.IntentToAdd && n.index.isUnchanged(tracked, n.file(file.Path)) {
+		file.ID = tracked.Hash.String()
+	}
+	if file.ID != "" {
+		return filetree.Stat(ctx, n.objects, file, limit)
+	}
+	return filetree.BlobOf(n.read(ctx, file, limit))
+}
+
 // treeOutsideRepository returns the tree of a directory outside any repository. Kustomizations in that tree treat the
 // current directory as the repository's root.
 func treeOutsideRepository(tree load.Tree, dir string) (load.Tree, error) {

@@ -18,6 +18,7 @@ type Rule string
 const (
 	Applications Rule = "Applications"
 	ArgoBranches Rule = "ArgoBranches"
+	Builds       Rule = "Builds"
 	Reloader     Rule = "Reloader"
 	VolumeMoves  Rule = "VolumeMoves"
 )
@@ -31,6 +32,7 @@ var rules = map[Rule]struct {
 }{
 	Applications: {object.ApplicationsLevel, isApplication, "deploy its application"},
 	ArgoBranches: {argoBranchesLevel, isApplication, "read its manifests from the branch that it names"},
+	Builds:       {object.BuildsLevel, isComposeWorkload, "build its image instead of pulling it"},
 	Reloader:     {object.ApplicationsLevel, usesReloader, "replace its Pods when their configuration changes"},
 	VolumeMoves:  {object.BackupsLevel, hasNoExecuteTaint, "move volumes off it"},
 }
@@ -53,6 +55,10 @@ func isApplication(obj object.Object) bool {
 		"Application.argoproj.io",
 		"ApplicationSet.argoproj.io",
 	}, obj.GetObjectKind().GroupVersionKind().GroupKind().String())
+}
+
+func isComposeWorkload(obj object.Object) bool {
+	return obj.GetLabels()[object.ComposeServiceLabel] != "" && object.KindOf(obj).Workload != nil
 }
 
 func usesReloader(obj object.Object) bool {

@@ -27,6 +27,7 @@ const (
 	DriverOption              // a StorageClass passes options to a volume driver
 	Runtime                   // a RuntimeClass selects another runtime
 	Role                      // a role or a binding gives access through the API
+	Build                     // a node runs the steps of a Dockerfile
 
 	Classes // the number of classes
 )
@@ -73,6 +74,9 @@ func Of(obj object.Object) []Grant {
 		return classified(Role, bindingGrants(o.RoleRef, o.Subjects))
 	case *rbacv1.ClusterRoleBinding:
 		return classified(Role, bindingGrants(o.RoleRef, o.Subjects))
+	case *object.ImageBuild:
+		const message = "is built on a node, as root, outside of NetworkPolicies, and with a shared cache"
+		return []Grant{{Class: Build, Message: message, Field: Path{"spec"}}}
 	}
 	return podGrants(obj)
 }

@@ -36,6 +36,8 @@ type Declaration struct {
 	Kept      []string          // see source.Document
 	Event     release.Event     // see source.Document
 
+	BuildProblems []object.Problem // see source.Document
+
 	Pos   yamltree.Position
 	File  *source.File // shared by all objects of the file
 	ID    Identity

@@ -58,6 +58,9 @@ func factsOf(obj object.Object, v *yamltree.Value) Facts {
 	if account, ok := obj.(*corev1.ServiceAccount); ok {
 		f.addPullSecrets("", account.ImagePullSecrets, v)
 	}
+	if build, ok := obj.(*object.ImageBuild); ok {
+		f.addBuild(&build.Spec, v)
+	}
 	f.addStorage(obj, v)
 	f.Scale = scaleFactsOf(obj, v)
 	return f

@@ -132,6 +132,38 @@ func (t *gitTree) Read(_ context.Context, file Entry, limit int64) (data []byte,
 	return data, nil
 }
 
+// Stat implements Stater.
+func (t *gitTree) Stat(_ context.Context, file Entry, limit int64) (_ Blob, err error) {
+	defer RecoverCorruption(&err)
+	size, err := t.store.EncodedObjectSize(plumbing.NewHash(file.ID))
+	if err != nil {
+		return Blob{}, fmt.Errorf("blob %s: %w", file.ID, err)
+	}
+	if size > limit {
+		return Blob{}, &TooLargeError{Size: size, Limit: limit}
+	}
+	return Blob{ID: file.ID, Size: size}, nil
+}
+
+// Copy implements Copier.
+func (t *gitTree) Copy(_ context.Context, w io.Writer, file Entry, limit int64) (err error) {
+	defer RecoverCorruption(&err)
+	hash := plumbing.NewHash(file.ID)
+	if err := t.checkSize(hash, limit); err != nil {
+		return err
+	}
+	blob, err := t.store.EncodedObject(plumbing.BlobObject, hash)
+	if err != nil {
+		return fmt.Errorf("blob %s: %w", hash, err)
+	}
+	r, err := blob.Reader()
+	if err != nil {
+		return fmt.Errorf("blob %s: %w", hash, err)
+	}
+	_, err = io.CopyN(w, r, blob.Size())
+	return errors.Join(err, r.Close())
+}
+
 // RecoverCorruption turns a panic into an error: go-git panics on some corrupt packs.
 func RecoverCorruption(err *error) {
 	if reason := recover(); reason != nil {

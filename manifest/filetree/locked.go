@@ -2,6 +2,7 @@ package filetree
 
 import (
 	"context"
+	"io"
 	"sync"
 )
 
@@ -24,6 +25,18 @@ func (t lockedTree) Read(ctx context.Context, file Entry, limit int64) ([]byte, 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.Tree.Read(ctx, file, limit)
+}
+
+func (t lockedTree) Stat(ctx context.Context, file Entry, limit int64) (Blob, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return Stat(ctx, t.Tree, file, limit)
+}
+
+func (t lockedTree) Copy(ctx context.Context, w io.Writer, file Entry, limit int64) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return Copy(ctx, w, t.Tree, file, limit)
 }
 
 func (t lockedTree) Whole() (Tree, string) {

@@ -93,6 +93,11 @@ const LFSHeader = "version https://git-lfs.github.com/spec/v1\n"
 
 // IsLFSPointer reports whether the content of a file is a Git LFS pointer.
 func IsLFSPointer(data []byte) bool {
+	return MayBeLFSPointer(int64(len(data))) && bytes.HasPrefix(data, []byte(LFSHeader))
+}
+
+// MayBeLFSPointer reports whether a file of a size can be a Git LFS pointer.
+func MayBeLFSPointer(size int64) bool {
 	const maxPointerBytes = 1024 // by the specification
-	return len(data) < maxPointerBytes && bytes.HasPrefix(data, []byte(LFSHeader))
+	return size >= int64(len(LFSHeader)) && size < maxPointerBytes
 }

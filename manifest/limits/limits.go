@@ -20,6 +20,10 @@ const (
 	Rounds       = 64    // how often applications may lead to further ones, or to new values
 	ChartDepth   = 6     // releases of one chart that declare each other
 
+	ContextBytes    = 1 << 30   // the files that one build reads
+	ContextEntries  = 100_000   // the files and directories that are looked at to find them
+	DockerfileBytes = 256 << 10 // a Dockerfile or a .dockerignore
+
 	// DenseValues limits the values of a document that has fewer than DenseBytes for each. Parsing takes about 500
 	// bytes for each value. The largest ConfigMap stays below the limit, even with only digits and commas.
 	DenseValues = 600_000

@@ -56,6 +56,9 @@ func (r *result) generatedObjects() generated {
 // keyOf returns the key that a problem is about. ok is false unless its object is generated.
 func (g generated) keyOf(p *object.Problem) (key string, ok bool) {
 	for _, d := range g.valid[p.Object] {
+		if d.ID.Kind == "ImageBuild" && p.Field == "" { // it names its key itself, or is in a Dockerfile
+			return "", true
+		}
 		if d.FieldProblem(p.Code, p.Field, "").Path == p.Path {
 			return d.ComposeKey(p.Field), true
 		}

@@ -48,7 +48,7 @@ func (d *decryption) finish(
 		return Set{}, nil, err
 	}
 	decrypted := withPublicApplications(second.tree(), t)
-	decrypted.IsDecrypted = true
+	decrypted.IsDecrypted, decrypted.Builds = true, t.Builds
 	l.plaintexts.Store(d.current)
 	return l.finishDecrypted(ctx, decrypted, t)
 }

@@ -32,6 +32,8 @@ type Options struct {
 	Deferrals []upgrade.Deferral
 	// Accepted is set if some version has accepted the tree. Set.Deferrals then has an entry for every manifest.
 	Accepted *Accepted
+	// Contexts stand for the files of builds, which the tree may then lack. An activation must not set them.
+	Contexts Contexts
 }
 
 // Accepted describes the version that has accepted a tree.
@@ -41,12 +43,12 @@ type Accepted struct {
 }
 
 // Lenient returns the options for a tree that some earlier version may have accepted, with fewer checks. Its objects
-// must be readable, but may violate policies and the rules of their definitions.
+// must be readable, but may violate policies and the rules of their definitions, and its images may be unbuildable.
 func Lenient() Options {
 	mayWaive := func(p object.Problem) bool {
 		kind, _, _ := strings.Cut(p.Object, " ")
 		isBuiltIn := slices.ContainsFunc(object.Kinds(), func(k object.Kind) bool { return k.Kind == kind })
-		return policy.IsViolation(p) || !isBuiltIn && p.Code == object.CodeInvalidValue
+		return policy.IsViolation(p) || kind == "ImageBuild" || !isBuiltIn && p.Code == object.CodeInvalidValue
 	}
 	return Options{Accepted: &Accepted{Level: object.Level, MayWaive: mayWaive}}
 }
@@ -54,12 +56,20 @@ func Lenient() Options {
 // deferrer applies the deferrals of one load. It decides in the first pass, so that plans and activations agree.
 type deferrer struct {
 	Options
-	previous   map[string]upgrade.Deferral  // by object
-	current    map[string]*upgrade.Deferral // by each title that problems use for the object
-	list       []*upgrade.Deferral
-	used       map[usedWaiver]bool
-	rules      map[source.ID][]upgrade.Rule // those that are deferred for each object of Flux and Argo CD
-	onBranches sync.Map                     // the titles of the objects that have used upgrade.ArgoBranches
+	previous  map[string]upgrade.Deferral  // by object
+	current   map[string]*upgrade.Deferral // by each title that problems use for the object
+	list      []*upgrade.Deferral
+	used      map[usedWaiver]bool
+	rules     map[source.ID][]upgrade.Rule // those that are deferred for each object of Flux and Argo CD
+	usedRules sync.Map                     // a usedRule for each of conditionalRules that has made a difference
+}
+
+// conditionalRules are deferred only for as long as they make a difference to their object.
+var conditionalRules = []upgrade.Rule{upgrade.ArgoBranches, upgrade.Builds}
+
+type usedRule struct {
+	object string
+	upgrade.Rule
 }
 
 type usedWaiver struct {
@@ -120,9 +130,19 @@ func (f *deferrer) ignoresBranch(manifest decode.Located) func() bool {
 		return nil
 	}
 	return func() bool {
-		f.onBranches.Store(manifest.Titles()[0], true)
+		f.usedRules.Store(usedRule{manifest.Titles()[0], upgrade.ArgoBranches}, true)
 		return true
 	}
+}
+
+// usesRule reports whether a rule is deferred for a manifest that match has seen, and records that it matters.
+func (f *deferrer) usesRule(manifest decode.Located, rule upgrade.Rule) bool {
+	d := f.current[manifest.Titles()[0]]
+	if d == nil || !slices.Contains(d.Rules, rule) {
+		return false
+	}
+	f.usedRules.Store(usedRule{d.Object, rule}, true)
+	return true
 }
 
 // match finds the deferrals that apply to a tree with placeholders.
@@ -168,15 +188,15 @@ func (f *deferrer) waive(p object.Problem) bool {
 	return true
 }
 
-// deferrals returns Set.Deferrals. A waiver ends with its problem, and upgrade.ArgoBranches with its use.
+// deferrals returns Set.Deferrals. A waiver ends with its problem, and a conditional rule with its use.
 func (f *deferrer) deferrals() (all []upgrade.Deferral) {
 	for _, d := range f.list {
 		isUnused := func(w upgrade.Waiver) bool { return !f.used[usedWaiver{d.Object, w}] }
 		d.Waivers = slices.DeleteFunc(slices.Clone(d.Waivers), isUnused)
-		if _, isUsed := f.onBranches.Load(d.Object); !isUsed {
-			isOnBranches := func(rule upgrade.Rule) bool { return rule == upgrade.ArgoBranches }
-			d.Rules = slices.DeleteFunc(slices.Clone(d.Rules), isOnBranches)
-		}
+		d.Rules = slices.DeleteFunc(slices.Clone(d.Rules), func(rule upgrade.Rule) bool {
+			_, isUsed := f.usedRules.Load(usedRule{d.Object, rule})
+			return !isUsed && slices.Contains(conditionalRules, rule)
+		})
 		if !d.IsEmpty() || f.isActivated() {
 			all = append(all, *d)
 		}

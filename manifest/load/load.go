@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/addon/sealed"
+	"github.com/mainstay-cluster/mainstay/manifest/buildcontext"
 	"github.com/mainstay-cluster/mainstay/manifest/celrules"
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
@@ -53,6 +54,8 @@ type Set struct {
 	Inputs []remote.Input
 	// Deferrals are those that still apply: see Options. They are also set if there are problems.
 	Deferrals []upgrade.Deferral
+	// Contexts let a server plan the tree without the files of its builds: see Options.
+	Contexts Contexts
 	// Survey is nil unless Loader.Survey is set. It is also set if there are problems.
 	Survey *survey.Survey
 }
@@ -87,6 +90,7 @@ type Loader struct {
 	cache                     manifestCache
 	policyResults             policy.Cache
 	dirs                      filetree.DirCache
+	contexts                  buildcontext.Cache
 	kustomize                 kustomize.Source
 	compose                   compose.Source
 	remotes                   remote.Cache
@@ -172,11 +176,13 @@ func (l *Loader) load(ctx context.Context, tree Tree, options Options) (set Set,
 	if err != nil {
 		return Set{}, nil, err
 	}
+	t := p.tree()
+	builds := p.newBuildInputs(t, options.Contexts)
+	t.Builds = builds
 	defer func() {
-		set.Tree = p.input
+		set.Tree, set.Contexts = p.input, builds.found
 		set.Inputs, set.Deferrals = p.scope.Remotes.Inputs(), p.deferrer.deferrals()
 	}()
-	t := p.tree()
 	p.deferrer.match(t)
 	if err := p.requireKey(ctx, tree, t); err != nil {
 		return Set{}, nil, err

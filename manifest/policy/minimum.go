@@ -67,9 +67,10 @@ func (m *Minimum) SetObjects(objects []decode.Located) []Problem {
 	}
 	for _, d := range objects {
 		why := "has no effect here: the directory holds policies, bindings, their parameters, " +
-			"and the Namespaces, PersistentVolumes, StorageClasses and RuntimeClasses that Git may declare"
+			"and the Namespaces, PersistentVolumes, StorageClasses, RuntimeClasses and ImageBuilds that Git may declare"
 		switch d.Object.(type) {
-		case *corev1.PersistentVolume, *storagev1.StorageClass, *nodev1.RuntimeClass, *corev1.Namespace:
+		case *corev1.PersistentVolume, *storagev1.StorageClass, *nodev1.RuntimeClass, *corev1.Namespace,
+			*object.ImageBuild:
 			m.approved[d.ID] = d.Object
 			why = ""
 		case *object.Definition: // parameters may need them

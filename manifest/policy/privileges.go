@@ -27,6 +27,7 @@ var judges = [privilege.Classes]judge{
 	privilege.Volume:       judgeVolume,
 	privilege.DriverOption: judgeDriverOption,
 	privilege.Runtime:      judgeRuntime,
+	privilege.Build:        judgeBuild,
 	// No role can change the cluster, and a commit can already read every Secret through a Pod.
 	privilege.Role: func(*Minimum, decode.Located, privilege.Grant) *violation { return nil },
 }
@@ -155,4 +156,13 @@ func judgeRuntime(m *Minimum, d decode.Located, g privilege.Grant) *violation {
 		return &violation{"handler", fmt.Sprintf(text, d.ID.Name)}
 	}
 	return &violation{"handler", needsApproval}
+}
+
+func judgeBuild(m *Minimum, d decode.Located, g privilege.Grant) *violation {
+	if m.approves(d, g) {
+		return nil
+	}
+	const text = "must not build outside of an exempt namespace, " +
+		"unless the servers' --policies directory has an ImageBuild %s"
+	return &violation{fieldOf(g.Field), fmt.Sprintf(text, d.ID)}
 }

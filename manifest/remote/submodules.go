@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"path"
 	"slices"
 	"strings"
@@ -82,6 +83,18 @@ func (t *submoduleTree) List(ctx context.Context, dir filetree.Entry) ([]filetre
 func (t *submoduleTree) Read(ctx context.Context, file filetree.Entry, limit int64) ([]byte, error) {
 	tree, inner, _ := t.locate(file)
 	return tree.Read(ctx, inner, limit)
+}
+
+// Stat implements filetree.Stater.
+func (t *submoduleTree) Stat(ctx context.Context, file filetree.Entry, limit int64) (filetree.Blob, error) {
+	tree, inner, _ := t.locate(file)
+	return filetree.Stat(ctx, tree, inner, limit)
+}
+
+// Copy implements filetree.Copier.
+func (t *submoduleTree) Copy(ctx context.Context, w io.Writer, file filetree.Entry, limit int64) error {
+	tree, inner, _ := t.locate(file)
+	return filetree.Copy(ctx, w, tree, inner, limit)
 }
 
 // locate returns the tree that holds an entry, and the entry in that tree. ok is false if that is t's own tree.

@@ -54,6 +54,9 @@ func (r Resolver) Run(ctx context.Context, t manifest.Decoded) (*Result, error) 
 	c.Problems, c.SkippedOwner = in.problems, skipper.ownerOf
 	resolveHooks(c, t, in.hooks)
 	markPrivateGateways(c, skipper.omitted)
+	if err := resolveBuilds(ctx, c, t); err != nil {
+		return nil, err
+	}
 	repeatSyncHooks(c.All)
 	if unused := applyRestarts(c.All); !t.Partial && len(c.Problems) == 0 {
 		c.Note(unused...)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"weak"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/release"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -36,6 +37,8 @@ type Document struct {
 	// PlainValue is set if only the source knows which values of a Secret are plain text in Git. It is the position of
 	// one, or zero if there is none.
 	PlainValue *yamltree.Position
+	// BuildProblems keep an ImageBuild from being built. They reject the tree unless an upgrade defers the build (P17).
+	BuildProblems []object.Problem
 }
 
 // Setting is a value that a user has written in a Compose project.

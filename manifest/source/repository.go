@@ -43,6 +43,9 @@ func NewRepository(tree filetree.Tree, dirs *filetree.DirCache) *Repository {
 // Fork returns the same repository with an empty record of used files.
 func (r *Repository) Fork() *Repository { return &Repository{contents: r.contents} }
 
+// Tree returns the files themselves, for reading those that are not parsed. Their use is not recorded.
+func (r *Repository) Tree() filetree.Tree { return r.tree }
+
 // Subdir returns the path of the loaded tree.
 func (r *Repository) Subdir() string { return r.subdir }
 

@@ -43,15 +43,12 @@ func (b containerBuilder) build() {
 
 func (b containerBuilder) setImage() {
 	b.container.Image, b.origins["image"] = b.Image, b.key.Child("image")
-	switch {
-	case b.Build != nil && b.Image == "":
-		b.refuse(object.CodeUnsupportedField, b.key.Child("build"), "Mainstay does not build images: add an image "+
-			"such as registry.example.com/%s:1.0, and publish it with `docker compose build --push`", b.name)
-		b.problems[len(b.problems)-1].Subject = "build " + b.Name
-		b.container.Image = b.name // one mistake is one problem
-	case b.Build != nil:
-		b.note(object.CodeNoEffect, b.key.Child("build"), "has no effect, because Mainstay does not build images: "+
-			"publish the image with `docker compose build --push`")
+	if b.isBuilt() {
+		b.container.Image, b.container.ImagePullPolicy = b.imageOf(b.service, b.project.Name), corev1.PullIfNotPresent
+		if b.PullPolicy == types.PullPolicyNever { // it counts while an upgrade defers the build
+			b.container.ImagePullPolicy = corev1.PullNever
+		}
+		return
 	}
 	switch b.PullPolicy {
 	case "", types.PullPolicyMissing, types.PullPolicyIfNotPresent:

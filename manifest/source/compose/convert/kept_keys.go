@@ -19,7 +19,7 @@ var (
 	omittedKeys = []string{"env_file", "label_file", "extends", "profiles", "scale"}
 	// privateKey matches the keys in which a value from .env stays secret.
 	privateKey = lazyPattern(`^(environment|labels|deploy\.labels|logging|command|entrypoint|healthcheck\.test|` +
-		`post_start|pre_stop|volumes\..*\.driver_opts)\b`)
+		`post_start|pre_stop|build\.(args|labels|dockerfile_inline)|volumes\..*\.driver_opts)\b`)
 )
 
 // keptKeys returns the keys that plans compare. It omits those without an effect, and keeps no secret value (P11).
@@ -113,6 +113,8 @@ func hasEffect(row, name string, v *yamltree.Value) bool {
 func (k keyKeeper) isSecret(v *yamltree.Value, key project.Key) bool {
 	name := strings.Join(key[len(k.root):], ".")
 	switch {
+	case strings.HasPrefix(name, "build.") && encrypted.HasPlaceholder(v.Text): // it is refused only if it is built
+		return true
 	case !privateKey().MatchString(name):
 		return false
 	case strings.HasPrefix(name, "environment."): // any other value is in the workload

@@ -75,6 +75,7 @@ func (r *report) checkKeysBelow(v *yamltree.Value, key project.Key, path string)
 			step = "*"
 		}
 		switch row, child := keyTable()[path+step], key.Child(name); {
+		case path+step == buildRow:
 		case row.status == keySupported:
 			r.checkKeysBelow(item, child, path+step+".")
 		case row.status == 0 || isUnset(item) || r.isReported(child):

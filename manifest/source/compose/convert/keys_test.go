@@ -171,7 +171,8 @@ func TestUnsupportedKeysAreReportedOnce(t *testing.T) {
 	result := convertServices(t, `
 web:
   image: web
-  build: {context: ., args: {A: b}}
+  build: {context: ., tags: [a]}
+  pull_policy: always
   cpu_count: 2
   use_api_socket: false
   storage_opt: {size: 1G}
@@ -182,7 +183,7 @@ off: {image: web, profiles: [debug], umask: 1}`)
 	wantFindings(t, result,
 		"refused services.web.post_start[0].user: is not supported: remove it",
 		"refused services.web.storage_opt: is not supported: remove it",
-		"noted services.web.build: has no effect, because Mainstay does not build",
+		"noted services.web.build: has no effect, because pull_policy asks for the published image",
 		"noted services.web.cpu_count: has no effect: it applies only to Windows",
 		"noted services.web.deploy.update_config.monitor: has no effect")
 }

@@ -52,7 +52,7 @@ type mount struct {
 	isDataFile bool // it is a relative path for a file that Git does not have
 }
 
-// addMounts converts volumes, secrets and configs.
+// addMounts converts volumes, secrets and configs, and the builds, which share the secrets.
 func (c *converter) addMounts(ctx context.Context) error {
 	m := &mounter{
 		converter:   c,
@@ -72,6 +72,9 @@ func (c *converter) addMounts(ctx context.Context) error {
 		for _, mounted := range withFolderFiles(m.withNestedData(mounts)) {
 			m.attach(s, mounted)
 		}
+	}
+	for _, s := range c.all {
+		m.addBuild(ctx, s)
 	}
 	m.addDirectoryClaims()
 	m.recordDockerVolumes()

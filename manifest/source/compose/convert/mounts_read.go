@@ -88,7 +88,8 @@ func (r *fileReader) listDir(ctx context.Context, dir filetree.Entry) (entries [
 
 func (r *fileReader) refuseTooMuch(key project.Key) {
 	r.refuse(object.CodeLimitExceeded, key, "a project can mount at most %d files of Git, with %d MiB in all: "+
-		"mount less, or put the files into the image", maxMountedFiles, maxMountedBytes>>20)
+		"mount less, or use `build` with a Dockerfile that copies them into the image",
+		maxMountedFiles, maxMountedBytes>>20)
 }
 
 // readFiles reads the entries that listFiles has returned for the path name. It returns nil if one is refused.

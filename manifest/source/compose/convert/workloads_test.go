@@ -148,7 +148,6 @@ func TestServiceKeysBecomeFields(t *testing.T) {
 func TestImpossibleServicesAreRefused(t *testing.T) {
 	const db = "\ndb: {image: db}"
 	for services, want := range map[string]string{
-		`web: {build: .}`: "web.build: Mainstay does not build images: add an image",
 		`a_b: {image: a}` + "\n" + `a-b: {image: b}`:          "a_b: would run under the name a-b",
 		`web: {image: a, restart: sometimes}`:                 "web.restart: must be",
 		`web: {image: a, platform: windows/amd64}`:            "web.platform: is not supported",

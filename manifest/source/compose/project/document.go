@@ -54,6 +54,7 @@ func (r *reader) prepare(d *document, v *yamltree.Value) {
 			service.fields["depends_on"] = dependencies // defaults must not override what an earlier file says
 		}
 		r.inheritEnvironment(d, name, service.get("environment"))
+		r.prepareBuild(d, service.get("build"))
 	}
 	d.resolvePaths()
 }

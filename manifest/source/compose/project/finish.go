@@ -144,6 +144,7 @@ func (r *reader) setTexts() {
 			service.Labels = service.Labels.Add(label, n.text())
 		}
 		r.Services[name] = service
+		r.setBuildSecrets(name)
 		for _, use := range service.Secrets {
 			if secret := r.Secrets[use.Source]; secret.Environment != "" {
 				secret.Content = r.content(Key{"secrets", use.Source, "environment"})

@@ -49,6 +49,7 @@ func (r *reader) readFiles(ctx context.Context, files []reference, s scope) *nod
 			merged = r.merge(merged, d.node, d.resets)
 		}
 	}
+	defaultContexts(merged, s.dir)
 	return merged
 }
 

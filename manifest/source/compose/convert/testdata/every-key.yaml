@@ -3,6 +3,19 @@ name: store
 include:
 - {path: part/part.yaml, env_file: part/another.env, project_directory: .}
 services:
+  built:
+    build:
+      context: part
+      dockerfile: Containerfile
+      target: app
+      args: {A: b}
+      labels: {a: b}
+      network: none
+      no_cache: true
+      pull: true
+      secrets: [{source: npm, target: npmrc}]
+  inline:
+    build: {dockerfile_inline: FROM scratch}
   process:
     image: app:1
     annotations: {example.com/owner: ops}
@@ -132,6 +145,7 @@ volumes:
   outside: {external: true}
   old: {external: {name: legacy}}
 secrets:
+  npm: {environment: TOKEN}
   file: {file: ./file}
   variable: {environment: TOKEN}
   outside: {external: true, name: token}

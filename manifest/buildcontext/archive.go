@@ -1,0 +1,112 @@
+package buildcontext
+
+import (
+	"archive/tar"
+	"context"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+)
+
+// The names in an archive whose Dockerfile is not a file of its context.
+const (
+	addedDockerfile = ".mainstay.Dockerfile"
+	contextDir      = "context"
+)
+
+// chooseLayout puts the Dockerfile where no COPY gets it, unless it is one of the files anyway. A directory for the
+// context is the last resort, because the engine then copies the context once more.
+func (s *Selection) chooseLayout(want wanted) {
+	i := slices.IndexFunc(s.files, func(f file) bool { return f.entry.Path == s.DockerfilePath })
+	if i >= 0 {
+		s.ArchiveDockerfile = s.files[i].name
+		return
+	}
+	s.ArchiveDockerfile = addedDockerfile
+	if _, wouldBeCopied := want.below(addedDockerfile); wouldBeCopied {
+		s.ArchiveDir = contextDir
+	}
+}
+
+// WriteArchive writes the files as a tar archive, one at a time. They get the time now, as in a fresh clone. With a
+// fixed time, make and cargo would keep stale results in a cache mount, and web servers would repeat their ETags.
+func (s *Selection) WriteArchive(ctx context.Context, w io.Writer, now time.Time) error {
+	a := archive{Writer: tar.NewWriter(w), tree: s.repository.Tree(), time: now.Truncate(time.Second)}
+	// The engine recognizes an archive by its first 1024 bytes, which a long name would not fit into.
+	files := []file{{name: ".", entry: filetree.Entry{Mode: filetree.ModeDir}}}
+	if s.ArchiveDir != "" {
+		files = append(files, file{name: s.ArchiveDir, entry: filetree.Entry{Mode: filetree.ModeDir}})
+	}
+	for _, f := range s.files {
+		f.name = path.Join(s.ArchiveDir, f.name)
+		files = append(files, f)
+	}
+	for _, f := range files {
+		if err := a.add(ctx, f); err != nil {
+			return fmt.Errorf("archive %s: %w", s.show(f.entry.Path), err)
+		}
+	}
+	if !s.Has(s.DockerfilePath) {
+		if err := a.addText(addedDockerfile, s.dockerfile); err != nil {
+			return fmt.Errorf("archive the Dockerfile: %w", err)
+		}
+	}
+	return a.Close()
+}
+
+// archive is one that is being written.
+type archive struct {
+	*tar.Writer
+	tree filetree.Tree
+	time time.Time
+}
+
+const (
+	plainMode      = 0o644
+	executableMode = 0o755
+	linkMode       = 0o777
+)
+
+func (a archive) add(ctx context.Context, f file) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	h := &tar.Header{Name: f.name, Mode: plainMode, ModTime: a.time}
+	switch f.entry.Mode {
+	case filetree.ModeDir:
+		h.Typeflag, h.Mode = tar.TypeDir, executableMode
+		h.Name += "/"
+		return a.WriteHeader(h)
+	case filetree.ModeSymlink:
+		target, err := a.tree.Read(ctx, f.entry, limits.LinkBytes)
+		if err != nil {
+			return err
+		}
+		h.Typeflag, h.Mode = tar.TypeSymlink, linkMode
+		h.Linkname = string(target)
+		return a.WriteHeader(h)
+	}
+	h.Typeflag, h.Size = tar.TypeReg, f.blob.Size
+	if f.entry.Executable {
+		h.Mode = executableMode
+	}
+	if err := a.WriteHeader(h); err != nil {
+		return err
+	}
+	return filetree.Copy(ctx, a, a.tree, f.entry, limits.ContextBytes)
+}
+
+func (a archive) addText(name string, text []byte) error {
+	h := &tar.Header{Name: name, Mode: plainMode, ModTime: a.time}
+	h.Typeflag, h.Size = tar.TypeReg, int64(len(text))
+	if err := a.WriteHeader(h); err != nil {
+		return err
+	}
+	_, err := a.Write(text)
+	return err
+}

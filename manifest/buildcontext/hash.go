@@ -1,0 +1,167 @@
+package buildcontext
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/cache"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+)
+
+// Cache remembers the files of earlier commits, so that a commit costs only what it changes. The zero value is ready to
+// use. It is safe for concurrent use.
+type Cache struct {
+	blobs cache.Map[string, filetree.Blob] // by Entry.ID; none is an LFS pointer
+}
+
+// statFiles sets the blob of each file, and the totals.
+func (s *Selection) statFiles(ctx context.Context, c *Cache) error {
+	for i := range s.files {
+		f := &s.files[i]
+		if f.entry.Mode == filetree.ModeDir {
+			continue
+		}
+		blob, isKnown := c.blobs.Get(f.entry.ID)
+		if !isKnown {
+			var err error
+			if blob, err = s.stat(ctx, f.entry); err != nil {
+				return err
+			}
+		}
+		if !isKnown && f.entry.ID != "" {
+			c.blobs.Put(f.entry.ID, blob, 1, limits.ContextEntries)
+		}
+		f.blob = blob
+		s.Files, s.Bytes = s.Files+1, s.Bytes+blob.Size
+		if s.Bytes > limits.ContextBytes {
+			return s.tooLarge(f.entry)
+		}
+	}
+	return nil
+}
+
+func (s *Selection) tooLarge(e filetree.Entry) error {
+	const format = "with %s, the files of the build have more than %d MiB: exclude some in %s"
+	return errorf(object.CodeLimitExceeded, contextField, format, s.show(e.Path), limits.ContextBytes>>20, ignoreFile)
+}
+
+func (s *Selection) stat(ctx context.Context, e filetree.Entry) (filetree.Blob, error) {
+	if ctx.Err() != nil {
+		return filetree.Blob{}, context.Cause(ctx)
+	}
+	tree := s.repository.Tree()
+	blob, err := filetree.Stat(ctx, tree, e, limits.ContextBytes)
+	if tooLarge, ok := errors.AsType[*filetree.TooLargeError](err); ok && tooLarge.Size <= limits.ContextBytes {
+		const format = "%s is in another repository, whose files may have at most %d MiB each: exclude it in %s"
+		return blob, errorf(object.CodeLimitExceeded, contextField, format,
+			s.show(e.Path), tooLarge.Limit>>20, ignoreFile)
+	} else if ok {
+		return blob, s.tooLarge(e)
+	}
+	var text []byte
+	if err == nil && e.Mode == filetree.ModeFile && filetree.MayBeLFSPointer(blob.Size) {
+		text, err = tree.Read(ctx, e, limits.FileBytes)
+	}
+	switch {
+	case err != nil:
+		return blob, fmt.Errorf("read %s: %w", s.show(e.Path), err)
+	case filetree.IsLFSPointer(text):
+		const format = "%s is a Git LFS pointer: store the file in Git itself, or exclude it in %s"
+		return blob, errorf(object.CodeInvalidFile, contextField, format, s.show(e.Path), ignoreFile)
+	case e.Mode == filetree.ModeSymlink && blob.Size > limits.LinkBytes:
+		return blob, errorf(object.CodeInvalidFile, contextField, "%s is an invalid symbolic link", s.show(e.Path))
+	}
+	return blob, nil
+}
+
+// identity is all that a build can see of a file, apart from its name.
+func (f file) identity() string {
+	switch {
+	case f.entry.Mode == filetree.ModeDir:
+		return "directory"
+	case f.entry.Mode == filetree.ModeSymlink:
+		return "link " + f.blob.ID
+	case f.entry.Executable:
+		return "executable " + f.blob.ID
+	}
+	return "file " + f.blob.ID
+}
+
+// digest does not depend on where the context and the Dockerfile are, so moving them builds nothing (P4).
+func (s *Selection) digest() string {
+	hash := sha256.New()
+	fmt.Fprintf(hash, "%s\x00", filetree.BlobID(s.dockerfile))
+	for _, f := range s.files {
+		fmt.Fprintf(hash, "%s\x00%s\x00", f.name, f.identity())
+	}
+	return hex.EncodeToString(hash.Sum(nil))
+}
+
+// Hash returns the hash of all inputs of a build. It uses the digests in spec.Resolved. A change to this function would
+// rebuild and restart everything, so a new input must add nothing while it has its default.
+func Hash(spec *object.ImageBuildSpec) string {
+	hash := sha256.New()
+	add := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(hash, "%s %d %s\n", name, len(value), value)
+		}
+	}
+	add("context", spec.Resolved.Context.Digest)
+	add("target", spec.Target)
+	add("network", spec.Network)
+	for _, name := range slices.Sorted(maps.Keys(spec.Args)) {
+		add("arg", name+"="+spec.Args[name])
+	}
+	for _, name := range slices.Sorted(maps.Keys(spec.Labels)) {
+		add("label", name)
+		add("value", spec.Labels[name])
+	}
+	add("secrets", spec.Resolved.SecretsDigest)
+	if spec.NoCache {
+		add("noCache", "true")
+	}
+	if spec.Pull {
+		add("pull", "true")
+	}
+	return hex.EncodeToString(hash.Sum(nil))[:object.BuildHashLength]
+}
+
+// ChangedFiles returns the sorted paths in the repository of the files that differ between two versions of a build.
+func ChangedFiles(before, after *Selection) []string {
+	old := map[string]file{}
+	for _, f := range before.files {
+		old[f.name] = f
+	}
+	var changed []string
+	add := func(f file) {
+		if f.entry.Mode != filetree.ModeDir {
+			changed = append(changed, f.entry.Path)
+		}
+	}
+	for _, f := range after.files {
+		if other, existed := old[f.name]; !existed || other.identity() != f.identity() {
+			add(f)
+		}
+		delete(old, f.name)
+	}
+	for _, f := range old {
+		add(f)
+	}
+	if after.DockerfilePath != "" && !slices.Equal(before.dockerfile, after.dockerfile) {
+		changed = append(changed, after.DockerfilePath)
+	}
+	slices.Sort(changed)
+	return slices.Compact(changed)
+}
+
+// Has reports whether a build reads the file at a path in the repository.
+func (s *Selection) Has(name string) bool {
+	return slices.ContainsFunc(s.files, func(f file) bool { return f.entry.Path == name })
+}

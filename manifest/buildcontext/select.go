@@ -1,0 +1,240 @@
+// Package buildcontext decides which files of a repository a build reads, hashes them, and writes them as an archive.
+// A COPY gets the same files from that archive as from Docker's own client in a fresh clone. It runs nothing, decrypts
+// nothing and uses no network. Start at Select.
+package buildcontext
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/moby/patternmatcher"
+	"github.com/moby/patternmatcher/ignorefile"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+)
+
+const (
+	defaultDockerfile = "Dockerfile"
+	ignoreFile        = ".dockerignore"
+)
+
+// Summary is all that a load needs to know about the files of a build. A plan uploads it instead of them.
+type Summary struct {
+	object.BuildContext
+	// Images are those that the build starts or copies from, as far as they are known.
+	Images []string `json:"images,omitempty"`
+}
+
+// Selection holds the names of the files that a build reads, but not their content.
+type Selection struct {
+	Summary
+	repository *source.Repository
+	dir        string // the context's path in the repository, without links
+	dockerfile []byte
+	files      []file // each directory before its entries
+}
+
+// file is a file, a link or a directory of a context.
+type file struct {
+	name  string // relative to the context
+	entry filetree.Entry
+	blob  filetree.Blob // zero for a directory
+}
+
+// Error is a mistake in the repository.
+type Error struct {
+	Code    object.ProblemCode
+	Field   string // of the ImageBuild
+	Message string
+	// Path and Line are set if the mistake is in a Dockerfile that is not inline. Path is as problems show it.
+	Path string
+	Line int
+}
+
+func (e *Error) Error() string { return e.Message }
+
+const (
+	contextField    = "spec.context"
+	dockerfileField = "spec.dockerfile"
+)
+
+func errorf(code object.ProblemCode, field, format string, args ...any) error {
+	return &Error{Code: code, Field: field, Message: fmt.Sprintf(format, args...)}
+}
+
+// Select returns the files that a build reads from dir, which is its context's path in r. The error may be an *Error.
+func Select(
+	ctx context.Context, r *source.Repository, dir string, spec *object.ImageBuildSpec, cache *Cache,
+) (*Selection, error) {
+	s := &Selection{repository: r.Fork()} // the files of a build are not among the inputs that a plan uploads
+	root, err := s.find(ctx, contextField, "", dir)
+	if err != nil {
+		return nil, err
+	}
+	if root.Mode != filetree.ModeDir {
+		return nil, errorf(object.CodeInvalidFile, contextField, "%s is a file: name its directory", s.show(root.Path))
+	}
+	s.dir = root.Real().Path
+	dockerfile, err := s.readDockerfile(ctx, root.Path, spec)
+	if err != nil {
+		return nil, err
+	}
+	ignored, err := s.readIgnoreFile(ctx, dockerfile)
+	if err != nil {
+		return nil, err
+	}
+	needs, err := s.analyze(spec)
+	if err != nil {
+		return nil, err
+	}
+	wanted, err := s.walk(ctx, root.Real(), ignored, needs)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkSources(ctx, needs); err != nil {
+		return nil, err
+	}
+	if err := s.statFiles(ctx, cache); err != nil {
+		return nil, err
+	}
+	s.Images, s.Narrowed = needs.images, !wanted.all
+	s.Digest = s.digest()
+	s.chooseLayout(wanted)
+	return s, nil
+}
+
+// show returns a path of the repository for a message.
+func (s *Selection) show(name string) string {
+	return display.Printable(filetree.OrDot(s.repository.DisplayPath(name)))
+}
+
+// find returns the entry of a name that is relative to dir. It follows links.
+func (s *Selection) find(ctx context.Context, field, dir, name string) (filetree.Entry, error) {
+	joined, err := source.Join(dir, name)
+	if err != nil {
+		return filetree.Entry{}, errorf(object.CodeInvalidFile, field, "%s", err)
+	}
+	entry, err := s.repository.Follow(ctx, joined)
+	return entry, s.explain(field, joined, err)
+}
+
+// explain turns an error about a path into an *Error, unless the repository could not be read.
+func (s *Selection) explain(field, name string, err error) error {
+	if mistake, ok := errors.AsType[*source.PathError](err); ok {
+		return errorf(object.CodeInvalidFile, field, "%s: %s", s.show(name), mistake.Message)
+	}
+	return err
+}
+
+// readDockerfile sets s.dockerfile, and returns its path in the repository, or "" if it is inline.
+func (s *Selection) readDockerfile(ctx context.Context, dir string, spec *object.ImageBuildSpec) (string, error) {
+	if spec.DockerfileInline != "" {
+		s.dockerfile = []byte(spec.DockerfileInline)
+		return "", nil
+	}
+	name := cmp.Or(spec.Dockerfile, defaultDockerfile)
+	entry, err := s.find(ctx, dockerfileField, dir, name)
+	if err != nil && path.Base(name) == defaultDockerfile { // as in Docker
+		if lower, lowerErr := s.find(ctx, dockerfileField, dir, path.Dir(name)+"/dockerfile"); lowerErr == nil {
+			entry, err = lower, nil
+		}
+	}
+	if err != nil {
+		return "", err
+	}
+	s.DockerfilePath = entry.Real().Path
+	s.dockerfile, err = s.readText(ctx, dockerfileField, entry)
+	return entry.Path, err
+}
+
+func (s *Selection) readText(ctx context.Context, field string, e filetree.Entry) ([]byte, error) {
+	if e.Mode != filetree.ModeFile {
+		return nil, errorf(object.CodeInvalidFile, field, "%s is a directory: name a file", s.show(e.Path))
+	}
+	text, err := s.repository.Read(ctx, e)
+	if len(text) > limits.DockerfileBytes {
+		const format = "%s has more than %d KiB: shorten it"
+		return nil, errorf(object.CodeLimitExceeded, field, format, s.show(e.Path), limits.DockerfileBytes>>10)
+	}
+	return text, s.explain(field, e.Path, err)
+}
+
+// readIgnoreFile returns the patterns of DOCKERFILE.dockerignore, or else of the context's .dockerignore.
+func (s *Selection) readIgnoreFile(ctx context.Context, dockerfile string) (*patternmatcher.PatternMatcher, error) {
+	names := []string{path.Join(s.dir, ignoreFile)}
+	if dockerfile != "" {
+		names = slices.Insert(names, 0, dockerfile+ignoreFile)
+	}
+	for _, name := range names {
+		entry, err := s.repository.Follow(ctx, name)
+		if missing, ok := errors.AsType[*source.PathError](err); ok && missing.NotExist {
+			continue
+		}
+		if err != nil {
+			return nil, s.explain(contextField, name, err)
+		}
+		text, err := s.readText(ctx, contextField, entry)
+		if err != nil {
+			return nil, err
+		}
+		matcher, err := parseIgnoreFile(text)
+		if err != nil {
+			const format = "%s has an invalid pattern: %s"
+			return nil, errorf(object.CodeSyntaxError, contextField, format, s.show(name), display.OneLine(err.Error()))
+		}
+		return matcher, nil
+	}
+	return patternmatcher.New(nil)
+}
+
+func parseIgnoreFile(text []byte) (*patternmatcher.PatternMatcher, error) {
+	patterns, err := ignorefile.ReadAll(bytes.NewReader(text))
+	if err != nil {
+		return nil, err
+	}
+	return patternmatcher.New(patterns)
+}
+
+// errorAt returns an *Error about a line of the Dockerfile.
+func (s *Selection) errorAt(code object.ProblemCode, line int, format string, args ...any) error {
+	message := fmt.Sprintf(format, args...)
+	if s.DockerfilePath == "" {
+		return errorf(code, "spec.dockerfileInline", "line %d: %s", line, message)
+	}
+	return &Error{Code: code, Field: dockerfileField, Message: message, Path: s.show(s.DockerfilePath), Line: line}
+}
+
+// checkSources reports a source that the context lacks. Usually an earlier step of a pipeline has generated it.
+func (s *Selection) checkSources(ctx context.Context, needs *needs) error {
+	modes := map[string]filetree.Mode{"": filetree.ModeDir}
+	for _, f := range s.files {
+		modes[f.name] = f.entry.Mode
+	}
+	for _, src := range needs.sources {
+		closest := src.path
+		for modes[closest] == filetree.ModeOther {
+			closest = filetree.Parent(closest)
+		}
+		if !src.mustExist || closest == src.path || modes[closest] == filetree.ModeSymlink {
+			continue
+		}
+		why := "is excluded by " + ignoreFile + ": remove the pattern, or this source"
+		_, err := s.repository.Find(ctx, path.Join(s.dir, src.path))
+		if _, isMissing := errors.AsType[*source.PathError](err); isMissing {
+			why = "is not in Git, and a build gets only the files of its commit: commit it, or generate it in a stage"
+		} else if err != nil {
+			return err
+		}
+		return s.errorAt(object.CodeUndeclaredReference, src.line, "%s %s", s.show(path.Join(s.dir, src.path)), why)
+	}
+	return nil
+}
