@@ -125,35 +125,49 @@ func (r Record) isContextOf(owner string) bool {
 	return strings.HasPrefix(r.Description, "http url "+contextURL(owner))
 }
 
-// Excess returns the IDs of the claimed records that must go, so that at most keep bytes are left. Contexts always go,
-// because no later build uses them.
+// Excess returns the IDs of the claimed records that must go, so that at most keep bytes are left.
+//
+// Pruning must be rare. With containerd's image store, BuildKit 0.25 then forgets all results that are based on a local
+// image. So nothing goes below the limit, and beyond it all contexts go, and enough else to leave a quarter free.
 func (c Cache) Excess(owner string, records []Record, keep int64) (ids []string) {
+	own := c.newestFirst(records)
+	var total int64
+	for _, r := range own {
+		total += r.Bytes
+	}
+	if keep > 0 && total <= keep && len(own) <= maxRecords {
+		return nil
+	}
+	const quarters = 4
+	bytesLeft, recordsLeft := keep-keep/quarters, maxRecords-maxRecords/quarters
+	for _, r := range own {
+		isContext := r.isContextOf(owner) || isContextCopy(r.Description)
+		if !isContext {
+			bytesLeft, recordsLeft = bytesLeft-r.Bytes, recordsLeft-1
+		}
+		if isContext || keep == 0 || bytesLeft < 0 || recordsLeft < 0 {
+			ids = append(ids, r.ID)
+		}
+	}
+	return ids
+}
+
+// newestFirst returns copies of the claimed records, the most recently used first, and each before those based on it.
+func (c Cache) newestFirst(records []Record) (sorted []*Record) {
 	own := map[string]*Record{}
 	for _, r := range records {
 		if slices.Contains(c.IDs, r.ID) {
 			own[r.ID] = &r
 		}
 	}
-	var newestFirst []*Record
 	for _, r := range own {
 		markParentsUsed(own, r)
-		newestFirst = append(newestFirst, r)
+		sorted = append(sorted, r)
 	}
-	slices.SortFunc(newestFirst, func(a, b *Record) int {
+	slices.SortFunc(sorted, func(a, b *Record) int {
 		return cmp.Or(b.Used.Compare(a.Used), a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
 	})
-	var total int64
-	for i, r := range newestFirst {
-		if r.isContextOf(owner) || isContextCopy(r.Description) {
-			ids = append(ids, r.ID)
-			continue
-		}
-		total += r.Bytes
-		if total > keep || keep == 0 || i >= maxRecords {
-			ids = append(ids, r.ID)
-		}
-	}
-	return ids
+	return sorted
 }
 
 // markParentsUsed makes what a record is based on as recent as the record, because it cannot go earlier.

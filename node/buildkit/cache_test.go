@@ -53,9 +53,10 @@ func TestCacheKeepsRecentRecordsWithTheirParents(t *testing.T) {
 	}
 	cache := Cache{IDs: []string{"parent", "child", "stale", "context"}}
 	for keep, want := range map[int64][]string{
-		30: {"context"},
-		20: {"context", "stale"},
-		10: {"context", "stale", "child"},
+		40: nil,
+		39: {"context"},
+		30: {"context", "stale"},
+		20: {"context", "stale", "child"},
 		0:  {"context", "stale", "child", "parent"},
 	} {
 		anyOrder := cmpopts.SortSlices(func(a, b string) bool { return a < b })

@@ -192,8 +192,9 @@ func (f *fixture) testBuildSecrets(t *testing.T) {
 		if got := fileIn(t, f.Runtime, b.Image, "/length"); got != fmt.Sprintln(len(value)) {
 			t.Errorf("build %d has the result %q for %q", i, got, value)
 		}
-		if history := f.host.Run(t, "docker", "history", "--no-trunc", b.Image); strings.Contains(history, "canary") {
-			t.Errorf("P11: the image's history has the secret:\n%s", history)
+		history, err := f.engine.cli().ImageHistory(t.Context(), b.Image)
+		if err != nil || strings.Contains(fmt.Sprint(history), "canary") {
+			t.Errorf("P11: the image's history is %v (%v)", history, err)
 		}
 	}
 }
@@ -249,6 +250,7 @@ func (f *fixture) testLargeContext(t *testing.T) {
 	const size, chunkSize = 500 << 20, 1 << 20
 	b := newBuild("large", "", nil)
 	var peak uint64
+	goruntime.GC()
 	before := heapInUse()
 	b.Context = func(_ context.Context, w io.Writer) error {
 		out := tar.NewWriter(w)
@@ -261,7 +263,6 @@ func (f *fixture) testLargeContext(t *testing.T) {
 		return errors.Join(append(errs, out.Close())...)
 	}
 	b.Dir = ""
-	goruntime.GC()
 	b.mustRun(t, f.Runtime)
 	t.Logf("the heap grew from %d to %d MB", before>>20, peak>>20)
 	if peak > before+50<<20 {

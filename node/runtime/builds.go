@@ -29,8 +29,8 @@ type Builder interface {
 	// ImportImage adds an image that another node exports. It asks only for the layers that this node lacks.
 	ImportImage(ctx context.Context, source ImageSource) error
 
-	// PruneBuildCache removes the least recently used parts of the cache that Build has caused, until at most keep
-	// bytes are left. It leaves the cache of other programs alone.
+	// PruneBuildCache removes the least recently used parts of the cache that Build has caused, if that has more than
+	// keep bytes. It removes no record of another program.
 	PruneBuildCache(ctx context.Context, keep int64) error
 
 	// Available is like Info's field, but never waits for the engine. It measures nothing before Info has succeeded.
