@@ -84,6 +84,8 @@ type Config struct {
 	Renew nodeapi.RenewFunc
 	// BackupPassword derives the passwords of restic repositories. If nil, nodes cannot back up or restore.
 	BackupPassword nodeapi.PasswordFunc
+	// BuildContext reads the contexts of builds from the repository. If nil, builds fail.
+	BuildContext nodeapi.BuildContextFunc
 	// Servers handles the requests of other servers, below request.ServerPrefix. If nil, they are rejected.
 	Servers http.Handler
 	// Members lists the servers without asking for a quorum. The result is sent as JSON. If nil, the path does not
@@ -199,6 +201,7 @@ func (a *API) addNodeHandlers(cfg Config, forwarder *forward.Forwarder) {
 		CAFingerprint:   cfg.CAFingerprint,
 		PublicHost:      cfg.PublicHost,
 		BackupPassword:  cfg.BackupPassword,
+		BuildContext:    cfg.BuildContext,
 	})
 }
 

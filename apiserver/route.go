@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/uiapi"
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
 )
 
@@ -204,6 +205,9 @@ func (a *API) serveRead(w http.ResponseWriter, r *http.Request) error {
 	}
 	if info.Subresource == "log" && catalog.IsPod(kind) {
 		return a.agents.ServeLogs(w, r, info.Key)
+	}
+	if info.Subresource == "log" && kind.GroupKind() == object.KindFor[*object.Build]().GroupKind() {
+		return a.agents.ServeBuildLog(w, r, info.Key)
 	}
 	if info.Subresource == "" && catalog.IsPod(kind) && a.logs.ServeToKubectl(w, r, info.Key) {
 		return nil

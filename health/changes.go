@@ -149,6 +149,8 @@ func (s *changeSet) addObject(obj object.Object) {
 		}
 	case *object.VolumeTask:
 		s.addClaim(Ref{Kind: kindClaim, Namespace: namespace, Name: o.Spec.Claim}, partTasks)
+	case *object.Build:
+		s.read[Ref{Kind: kindBuild, Namespace: namespace}] = true
 	case *object.Backup:
 		s.read[Ref{Kind: kindBackup}] = true
 	case *corev1.PersistentVolumeClaim:

@@ -171,6 +171,7 @@ func (f Filter) allows(r Ref) bool { return f == nil || f(r) }
 // The kinds that have special rules.
 const (
 	kindBackup    = "Backup"
+	kindBuild     = "Build"
 	kindBudget    = "PodDisruptionBudget"
 	kindVolume    = "PersistentVolume"
 	kindClaim     = "PersistentVolumeClaim"

@@ -162,7 +162,7 @@ func describeCommand(ref Ref) string { return objectCommand("describe", ref) }
 
 func objectCommand(verb string, ref Ref) string {
 	kind := kindsByName[ref.Kind].Singular()
-	if ref.Kind == kindBackup {
+	if ref.Kind == kindBackup || ref.Kind == kindBuild {
 		kind += "." + object.GroupVersion.Group // a custom resource may have the same name
 	}
 	command := fmt.Sprintf("mainstay %s %s/%s", verb, kind, ref.Name)

@@ -24,6 +24,7 @@ var rules = []rule{
 	{kindHost, certificateOf, judgeCertificate},
 	objectRule(judgeManagedCertificate),
 	objectRule(judgeExternalSecret),
+	objectRule(judgeBuild),
 
 	objectRule(judgeClaim),
 	partRule(dataOf, judgeDataLoss),

@@ -91,6 +91,9 @@ func unavailableWorkload(in *inputs, obj object.Object, r *object.Rollout) verdi
 		return failAfter(in, readinessGrace, v, withDetail(v.Steps[0].Text, r.Message))
 	default:
 		v.Steps[0].Text = progressText(name, r)
+		if r.Held {
+			v.DependsOn = awaitedBuilds(in, obj.GetNamespace())
+		}
 		return pods.task.explain(v)
 	}
 	v.State = Degraded

@@ -69,6 +69,9 @@ func RequiredPermissions(access Access) []Access {
 		create := access
 		create.Verb = "create"
 		return []Access{access, create}
+	case access.Verb == "get" && isBuildLog(access):
+		access.Subresource = ""
+		return []Access{access, accessToLogs(access.Namespace)}
 	case slices.Contains(ReadVerbs, access.Verb), slices.Contains(supportedActions, action):
 		return []Access{access}
 	}

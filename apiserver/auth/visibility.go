@@ -222,6 +222,10 @@ func Redact(k object.Kind, obj object.Object) object.Object {
 		task := *o
 		task.Spec.Pod, task.Spec.NewVolume = nil, nil
 		return &task
+	case *object.Build: // so do ImageBuilds
+		b := *o
+		b.Spec.Inputs = object.ImageBuildSpec{}
+		return &b
 	case *batchv1.CronJob: // so do the Jobs and Pods in these records, which only health and the web UI show
 		return withoutAnnotation(obj, object.RunsRecord.Key)
 	case *batchv1.Job:

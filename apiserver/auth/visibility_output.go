@@ -5,6 +5,7 @@ import (
 	eventsv1 "k8s.io/api/events/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
+	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -13,6 +14,8 @@ func HasContainerOutput(obj object.Object) bool {
 	switch o := obj.(type) {
 	case *corev1.Pod:
 		return object.PodHasOutput(o)
+	case *object.Build:
+		return builds.HasOutput(o)
 	case *corev1.Event:
 		return object.EventWithoutOutput(o.Reason, o.Message) != o.Message
 	case *eventsv1.Event:
@@ -21,10 +24,19 @@ func HasContainerOutput(obj object.Object) bool {
 	return false
 }
 
+// accessToLogs returns the permission to read the logs of all Pods in a namespace, and the output of its builds.
+func accessToLogs(namespace string) Access {
+	return Access{Verb: "get", Resource: "pods", Subresource: "log", Namespace: namespace}
+}
+
+func isBuildLog(access Access) bool {
+	return access.Group == object.GroupVersion.Group && access.Resource == "builds" && access.Subresource == "log"
+}
+
 // canReadLog reports whether the caller may read the log of a Pod, or of all Pods in the namespace if pod is "". The
 // wider permission is checked first, so that the RequestAuthz of a long watch does not remember every Pod.
 func (ra *RequestAuthz) canReadLog(namespace, pod string) bool {
-	access := Access{Verb: "get", Resource: "pods", Subresource: "log", Namespace: namespace}
+	access := accessToLogs(namespace)
 	if ra.Allows(access) {
 		return true
 	}
@@ -42,6 +54,12 @@ func (ra *RequestAuthz) RedactOutput(obj object.Object) object.Object {
 	case *corev1.Pod:
 		if !ra.canReadLog(o.Namespace, o.Name) {
 			return object.PodWithoutOutput(o)
+		}
+	case *object.Build:
+		if !ra.canReadLog(o.Namespace, "") {
+			hidden := o.DeepCopy()
+			hidden.Status.Failure.Output = ""
+			return hidden
 		}
 	case *corev1.Event:
 		return ra.redactEvent(o)

@@ -34,6 +34,7 @@ func subjectKinds() (namespaced, clusterScoped []object.Kind) {
 		object.KindFor[*corev1.PersistentVolumeClaim](),
 		object.KindFor[*object.Backup](),
 		object.KindFor[*object.VolumeTask](),
+		object.KindFor[*object.Build](),
 		object.KindFor[*networkingv1.Ingress](),
 		object.KindFor[*traefikapi.IngressRoute](),
 		object.KindFor[*gatewayv1.HTTPRoute](),

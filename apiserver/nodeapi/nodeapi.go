@@ -49,6 +49,7 @@ type Config struct {
 	CAFingerprint   func() string
 	PublicHost      func(from netip.Addr) string
 	BackupPassword  PasswordFunc
+	BuildContext    BuildContextFunc
 }
 
 // JoinFunc admits a machine that has a join token. from is the address of its request.
@@ -67,6 +68,7 @@ type Handler struct {
 	burst         *burstDetector
 	network       networkPublisher
 	filesCache    filesCache
+	contexts      contextStreams
 	reports       batcher
 	admissions    chan pendingRegistration // read by runAdmissions
 	eventLimiters sync.Map                 // a *rate.Limiter for each node
@@ -84,6 +86,7 @@ func (h *Handler) Run(ctx context.Context) error {
 	g.Go(notifier(ctx, h, nodeIfAffected))
 	g.Go(notifier(ctx, h, nodesWithVolumeWork))
 	g.Go(notifier(ctx, h, nodesOfTask))
+	g.Go(notifier(ctx, h, h.nodesOfBuild))
 	g.Go(notifier(ctx, h, nodesStoringResult))
 	g.Go(notifier(ctx, h, h.wakeAllForPins))
 	g.Go(notifier(ctx, h, h.nodesMountingConfigMap))
@@ -101,6 +104,7 @@ func (h *Handler) Run(ctx context.Context) error {
 	g.Go(notifier(ctx, h, routersIf(h, anyChange[*traefikapi.Middleware])))
 	g.Go(notifier(ctx, h, routersIf(h, anyChange[*traefikapi.TLSStore])))
 	g.Go(func() error { return h.network.run(ctx, h.Store) })
+	g.Go(func() error { return h.contexts.run(ctx) })
 	g.Go(func() error { return h.runAdmissions(ctx) })
 	return g.Wait()
 }
@@ -188,6 +192,31 @@ func (h *Handler) dispatch(w http.ResponseWriter, r *http.Request, id auth.Ident
 	case "renew":
 		return h.serveRenew(w, r, id)
 	}
+	return h.dispatchBuilds(w, r, id, endpoint)
+}
+
+// dispatchBuilds is dispatch for the endpoints about builds and built images.
+func (h *Handler) dispatchBuilds(w http.ResponseWriter, r *http.Request, id auth.Identity, endpoint string) error {
+	switch endpoint {
+	case "build":
+		return respond.HandleJSON(w, r, func(ctx context.Context, req nodeproto.BuildRequest) (any, error) {
+			return h.buildDetails(ctx, id, req)
+		})
+	case "build-context":
+		return h.serveBuildContext(w, r, id)
+	case "build-report":
+		return respond.HandleJSON(w, r, func(ctx context.Context, req nodeproto.BuildReport) (any, error) {
+			return nil, h.reportBuild(ctx, id, req)
+		})
+	case "image-sources":
+		return respond.HandleJSON(w, r, func(ctx context.Context, req nodeproto.ImageRequest) (any, error) {
+			return h.imageSources(ctx, id, req)
+		})
+	case "image-access":
+		return respond.HandleJSON(w, r, func(ctx context.Context, req nodeproto.ImageRequest) (any, error) {
+			return nil, h.checkImageAccess(ctx, id, req)
+		})
+	}
 	return respond.NotFound(r.URL.Path)
 }
 
@@ -262,5 +291,8 @@ func (h *Handler) recordHeartbeat(node string) {
 	}
 }
 
-// writeEndpoints are the endpoints below node/ that write, or need the cluster key. Only the leader can serve them.
-var writeEndpoints = []string{"register", "report", "events", "renew", "volume-task", "volume-task-report"}
+// writeEndpoints are the endpoints below node/ that write, or need the cluster key or the repository. Only the leader
+// can serve them.
+var writeEndpoints = []string{
+	"register", "report", "events", "renew", "volume-task", "volume-task-report", "build-context", "build-report",
+}

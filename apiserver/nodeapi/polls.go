@@ -174,7 +174,8 @@ func versionsOf[T object.Object](c state.Change[T]) []T {
 func keyOf[T object.Object](c state.Change[T]) state.Key { return state.KeyOf(versionsOf(c)[0]) }
 
 // nodeIfAffected returns the node's name after a change that its polls depend on: its Pod range, the images that it
-// should pull, its features, or its labels, which decide whether it runs a router and needs the router's Secrets.
+// should pull or has built, its features, or its labels, which decide whether it runs a router and needs the router's
+// Secrets.
 func nodeIfAffected(c state.Change[*corev1.Node]) []string {
 	if c.Old == nil || c.New == nil {
 		return nil
@@ -182,7 +183,7 @@ func nodeIfAffected(c state.Change[*corev1.Node]) []string {
 	isSame := c.Old.Spec.PodCIDR == c.New.Spec.PodCIDR &&
 		c.Old.Annotations[object.PullAnnotation] == c.New.Annotations[object.PullAnnotation] &&
 		slices.Equal(c.Old.Status.DeclaredFeatures, c.New.Status.DeclaredFeatures) &&
-		maps.Equal(c.Old.Labels, c.New.Labels)
+		maps.Equal(c.Old.Labels, c.New.Labels) && haveSameBuiltImages(c.Old, c.New)
 	if isSame {
 		return nil
 	}
@@ -219,14 +220,14 @@ func (h *Handler) waitForPods(
 		view := h.Store.View()
 		resp = h.podsUpdate(view, req)
 		changed := len(resp.Pods) > 0 || len(resp.Gone) > 0 || !slices.Equal(resp.Pull, req.Pull) || resp.Records != nil
-		changed = changed || !slices.Equal(resp.Tasks, req.Tasks)
+		changed = changed || !slices.Equal(resp.Tasks, req.Tasks) || !resp.Builds.Equal(req.Builds)
 		return changed || hasNewVolumeWork(view, req, resp) || registered(view) != nil, woken
 	})
 	return resp, err
 }
 
 // podsUpdate returns what the node must receive: the Pods that it lacks or has in an old version, the Pods that are no
-// longer bound to it, the images to pull, the volumes to erase or expand, and its VolumeTasks.
+// longer bound to it, the images to pull, the volumes to erase or expand, its VolumeTasks and its builds.
 func (h *Handler) podsUpdate(view *state.Snapshot, req *nodeproto.PodsRequest) *nodeproto.PodsResponse {
 	resp := &nodeproto.PodsResponse{
 		Store:   replica.Cluster(view).Status.Store,
@@ -261,6 +262,7 @@ func (h *Handler) podsUpdate(view *state.Snapshot, req *nodeproto.PodsRequest) *
 	if node, ok := state.Get[*corev1.Node](view, state.Key{Name: req.Node}); ok {
 		resp.Pull = object.WantedImages(node)
 		resp.Tasks = tasksOf(view, node)
+		resp.Builds = buildWorkOf(view, node)
 	}
 	return resp
 }

@@ -108,7 +108,8 @@ type CommitPage struct {
 	Commits // only this commit, if it is visible
 	Details
 	// Workloads holds the present state of the workloads that Details names, unless a later commit has changed them.
-	Workloads []Item `json:"workloads,omitempty"`
+	Workloads []Item  `json:"workloads,omitempty"`
+	Builds    []Build `json:"builds,omitempty"`
 }
 
 // CommitPage returns the view of the commit whose hash starts with prefix.
@@ -117,6 +118,7 @@ func (v *Viewer) CommitPage(plans *PlanCache, prefix string) (page CommitPage, e
 		return CommitPage{}, err
 	}
 	page.Commits = repositoryOf(v.Objects)
+	page.Builds = buildsOf(v.Objects, prefix)
 	isActive := false
 	for r := range list[*object.Revision](v.Objects, "") {
 		if strings.HasPrefix(r.Spec.Commit, prefix) {

@@ -197,6 +197,8 @@ func describeText(ctx context.Context, c *client.Client, ref lookup.Ref) (string
 	switch obj := obj.(type) {
 	case *object.Revision:
 		return DescribeRevision(obj, time.Now()), nil
+	case *object.Build:
+		return describeBuild(obj, time.Now()), nil
 	case *object.Source:
 		return describeSource(obj), nil
 	case *object.Cluster:

@@ -116,6 +116,11 @@ func podNote(p podlog.Pod) string {
 
 // runListed runs the command with --deleted, --commit or --list.
 func (o *logsOptions) runListed(cmd *cobra.Command, c *client.Client, args []string) error {
+	if o.commit != "" && !o.list && len(args) == 0 && o.selector == "" {
+		if found, err := o.printFailedBuilds(cmd, c); found {
+			return err
+		}
+	}
 	list, err := o.listPods(cmd.Context(), c, args)
 	if err != nil {
 		return err

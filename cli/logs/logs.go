@@ -65,7 +65,10 @@ first, including those that deploys have replaced. Standard error gets a line be
 
 A node keeps a Pod's logs for 24 hours after the Pod's deletion, or 7 days if it failed.
 If POD no longer exists, or KIND/NAME has no Pods, the newest deleted Pod is selected. --deleted and
---commit print the logs of up to 20 Pods, by default of the containers that failed.`,
+--commit print the logs of up to 20 Pods, by default of the containers that failed.
+
+build/NAME prints the output of a build. NAME is a Build, or an ImageBuild or Compose service for its
+newest one. If a build has failed a commit, --commit prints its output.`,
 		Example: `  # Print the logs of a Pod
   mainstay logs web-7d4b9c-x2x5p
 
@@ -87,6 +90,9 @@ If POD no longer exists, or KIND/NAME has no Pods, the newest deleted Pod is sel
   # List a CronJob's Pods, including deleted ones, and print the logs of the deleted ones
   mainstay logs cronjob/backup --list
   mainstay logs cronjob/backup --deleted
+
+  # Stream the output of the newest build of a Compose service
+  mainstay logs build/web -n shop -f
 
   # Print why the Pods of a commit failed, even after its rollback
   mainstay logs --commit 05148cb`,
@@ -137,6 +143,9 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 	c, err := o.Connection.Open()
 	if err != nil {
 		return err
+	}
+	if name := buildNamed(args); name != "" {
+		return o.runBuild(cmd, c, name)
 	}
 	if args, err = o.resolveCompose(cmd.Context(), c, args); err != nil {
 		return err

@@ -123,6 +123,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 	switch {
 	case errors.Is(err, errDecided):
 		if err := w.printResult(cmd.OutOrStdout(), report, time.Now()); err != nil {
+			w.printBuildOutput(unlimited, c, cmd.OutOrStdout())
 			return err
 		}
 		printHealth(cmd.OutOrStdout(), report)

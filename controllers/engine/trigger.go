@@ -54,7 +54,11 @@ func EachManyIgnoreStatus[T object.Object](keys KeysOf[T]) Trigger {
 
 // EachIf is like Each, but ignores an update unless matters returns true for it.
 func EachIf[T object.Object](matters func(old, updated T) bool, keyOf func(T) (state.Key, bool)) Trigger {
-	keys := keysOf(keyOf)
+	return EachManyIf(matters, keysOf(keyOf))
+}
+
+// EachManyIf is like EachIf for any number of keys per object.
+func EachManyIf[T object.Object](matters func(old, updated T) bool, keys KeysOf[T]) Trigger {
 	visitIfItMatters := func(c state.Change[T], visit func(T)) {
 		isUpdate := notNil(c.Old) && notNil(c.New)
 		if !isUpdate || matters(c.Old, c.New) {

@@ -39,9 +39,11 @@ func namespaceGC() engine.Controller {
 	}
 }
 
-// isDeletedWithNamespace is false for Backups, which outlive their claims as volumes do.
+// isDeletedWithNamespace is false for Backups, which outlive their claims as volumes do, and for Builds, which a
+// revert needs.
 func isDeletedWithNamespace(kind object.Kind) bool {
-	return kind.Namespaced && kind.GroupVersionKind != object.KindFor[*object.Backup]().GroupVersionKind
+	return kind.Namespaced && kind.GroupVersionKind != object.KindFor[*object.Backup]().GroupVersionKind &&
+		kind.GroupVersionKind != object.KindFor[*object.Build]().GroupVersionKind
 }
 
 // addMissingNamespace adds the object's namespace if it does not exist.

@@ -26,6 +26,9 @@ func findWait(r state.Reader, workload object.Object) *wait {
 	if tables.HasUnreadableOrder(r, s.waiter) && tables.IsDeclared(r, workload) {
 		return &wait{id: s.waiter, until: untilRecorded}
 	}
+	if why := awaitBuilds(r, workload); why != nil && !isRollingBack(r) && !hasStarted(r, workload) {
+		return why
+	}
 	if why := s.inNamespace(workload); why != nil {
 		return why
 	}

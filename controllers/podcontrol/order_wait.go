@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
+	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -20,6 +21,7 @@ type wait struct {
 	id          tables.WorkloadID
 	until       milestone
 	application *object.Inventory // that id belongs to, if the wait is for all of it
+	build       builds.Wait       // for untilBuilt
 }
 
 // milestone is what an awaited workload has yet to reach.
@@ -33,6 +35,7 @@ const (
 	untilNodesReport // it is the Inventory of a new release
 	untilRecorded    // its order is unreadable
 	untilBackedUp    // it is the Backup of a claim
+	untilBuilt       // it stands for the Builds of a namespace
 )
 
 // text words the wait of a workload in a namespace.
@@ -42,6 +45,9 @@ func (w *wait) text(r state.Reader, namespace string) string {
 	}
 	if w.until == untilNodesReport {
 		return "waits for the nodes to report whether " + w.application.Title() + " was installed before"
+	}
+	if w.until == untilBuilt {
+		return buildWaitText(w.build)
 	}
 	if w.until == untilBackedUp {
 		claim := tables.Name(r, "PersistentVolumeClaim", w.id.Key).Short()
@@ -120,6 +126,9 @@ func orderTriggers[T object.Object]() []engine.Trigger {
 		}),
 		engine.EachMany(func(r state.Reader, backup *object.Backup, add func(state.Key)) {
 			addHeld(r, backupID(state.KeyOf(backup)).String(), add)
+		}),
+		engine.EachMany(func(r state.Reader, b *object.Build, add func(state.Key)) {
+			addHeld(r, buildsID(b.Namespace).String(), add)
 		}),
 		engine.EachMany(func(r state.Reader, inventory *object.Inventory, add func(state.Key)) {
 			for _, m := range inventory.Spec.Workloads { // the phase of their release may have changed

@@ -27,6 +27,7 @@ func Controller() engine.Controller {
 		engine.EachMany(nodesForSuccessor),
 		engine.Each(destinationOf),
 		engine.EachMany(nodesOfOrphans),
+		engine.EachManyIf(changesDelivery, nodesForBuild),
 	}
 	for _, kind := range object.Workloads() {
 		triggers = append(triggers, engine.EachKind(kind, nodesForRollout), engine.EachKind(kind, nodeForHeld))
@@ -113,6 +114,7 @@ func syncPullAnnotation(tx *state.Txn, key state.Key, now time.Time) (time.Durat
 			images = append(images, object.PodImages(&task.Spec.Pod.Spec)...)
 		}
 	}
+	images = withBuiltImages(tx, node, images)
 	slices.Sort(images)
 	wanted := podcontrol.ImagesToPull(node, slices.Compact(images))
 	updated := node.DeepCopy()

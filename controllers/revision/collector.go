@@ -65,7 +65,7 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 		func() []verdict.Fact {
 			awaitingImages, evictions := c.pendingEvictions()
 			declared := slices.Concat(pendingWorkloads(c, c.now), growingClaims(c), pendingSecrets(c))
-			return slices.Concat(c.pendingTransfers(), awaitingImages, declared, evictions)
+			return slices.Concat(c.pendingBuilds(), c.pendingTransfers(), awaitingImages, declared, evictions)
 		},
 		c.unstartedMoves,
 		func() []verdict.Fact { return append(c.outdatedStatus(), c.pendingRemovals()...) },

@@ -48,6 +48,7 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 		engine.Each(engine.FixedKey[*object.NodePool](activeKey)),
 		engine.Each(engine.FixedKey[*object.Machine](activeKey)),
 		engine.Each(engine.FixedKey[*object.JobResult](activeKey)),
+		engine.Each(engine.FixedKey[*object.Build](activeKey)),
 		engine.Each(engine.FixedKey[*esapi.ExternalSecret](activeKey)),
 		engine.Each(engine.FixedKey[*corev1.PersistentVolumeClaim](activeKey)),
 		engine.Each(engine.FixedKey[*corev1.Secret](activeKey)), // It may be a certificate.

@@ -33,7 +33,7 @@ const (
 	BuildReportInterval = time.Second
 	// ContextChunkBytes is the most that one response at PathBuildContext holds.
 	ContextChunkBytes = 1 << 20
-	// contextTimeout bounds the request for one chunk. A new leader must first fetch the commit, and skip to the offset.
+	// contextTimeout bounds the request for one chunk. A new leader may have to fetch the commit first.
 	contextTimeout = time.Minute
 	// contextPatience is how long a context's reader waits for a leader.
 	contextPatience = 2 * time.Minute

@@ -27,6 +27,8 @@ const (
 	settleTime = 10 * time.Second
 	// stallTimeout is how long a drill waits without progress. It is the default deadline of a rollout.
 	stallTimeout = 10 * time.Minute
+	// buildTimeout replaces stallTimeout during a build. The node's own deadline ends the build earlier.
+	buildTimeout = 2 * time.Hour
 	// retryTimeout replaces stallTimeout once only failing restores are left. Nodes retry several times within it.
 	retryTimeout = time.Minute
 	// podTimeout is how long a new claim waits for a Pod before it is restored without one.

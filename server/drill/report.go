@@ -26,7 +26,7 @@ const (
 	Skipped // it is not meant to come back in a drill
 )
 
-// Item is the result for the commit, a claim or a workload.
+// Item is the result for the commit, a built image, a claim or a workload.
 type Item struct {
 	Name    string
 	State   State
@@ -60,6 +60,7 @@ func (i Item) sentence() string {
 // Report is the result of a drill.
 type Report struct {
 	Commit      Item
+	Images      []Item
 	Claims      []Item
 	Workloads   []Item
 	Differences []string // what a real recovery would do differently
@@ -67,7 +68,9 @@ type Report struct {
 	Interrupted bool
 }
 
-func (r *Report) items() []Item { return slices.Concat([]Item{r.Commit}, r.Claims, r.Workloads) }
+func (r *Report) items() []Item {
+	return slices.Concat([]Item{r.Commit}, r.Images, r.Claims, r.Workloads)
+}
 
 func (r *Report) in(states ...State) []Item {
 	return slices.DeleteFunc(r.items(), func(i Item) bool { return !slices.Contains(states, i.State) })

@@ -153,6 +153,10 @@ func (r *rewriter) rewrite(obj object.Object) {
 		r.rewriteClaim(&obj.ObjectMeta, &obj.Spec)
 	case *corev1.Namespace:
 		r.rewriteProject(obj)
+	case *object.ImageBuild:
+		if obj.Spec.Network != object.BuildNetworkNone {
+			r.note("its build is not isolated: its steps can reach the network, as in a real rebuild")
+		}
 	case *corev1.Service:
 		unpublish(&obj.Spec)
 	case *storagev1.StorageClass:

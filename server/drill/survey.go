@@ -8,6 +8,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -21,6 +22,11 @@ import (
 // makes no backups, and all its claims have lost their newest writes.
 func (w *watcher) survey(r state.Reader, checks *health.Checks) *Report {
 	report := &Report{Commit: commitItem(r), Took: w.elapsed(), Differences: *w.differences.Load()}
+	for b := range state.List[*object.Build](r, "") {
+		if b.Spec.RetiredAt == nil {
+			report.Images = append(report.Images, buildItem(b))
+		}
+	}
 	for claim := range state.List[*corev1.PersistentVolumeClaim](r, "") {
 		if claim.Annotations[provision.EphemeralAnnotation] != "true" {
 			report.Claims = append(report.Claims, claimItem(r, claim, w.transfers[state.KeyOf(claim)]))
@@ -56,6 +62,22 @@ func commitItem(r state.Reader) Item {
 		return item.with(Waiting, cluster.Status.Waiting.String())
 	}
 	return item.with(Waiting, cmp.Or(cluster.Status.Error, "reading the manifests"))
+}
+
+func buildItem(b *object.Build) Item {
+	item := Item{Name: "the build of " + builds.Name(b).String()}
+	switch {
+	case b.Status.Phase == object.BuildFailed:
+		item.Details = builds.OutputLines(b)
+		return item.withCause(Missing, builds.Describe(b))
+	case b.Status.Phase == object.BuildRunning:
+		item.deadline = buildTimeout
+	case b.Status.Phase == object.BuildSucceeded && b.Spec.Reason == object.BuildAdopted:
+		return item.with(Skipped, "this machine has its image already")
+	case b.Status.Phase == object.BuildSucceeded:
+		return item.with(Back, "succeeded")
+	}
+	return item.withCause(Waiting, builds.Describe(b))
 }
 
 // claimItem describes a claim. transfer is its last one, and may be nil.
@@ -104,7 +126,7 @@ func workloadItem(r state.Reader, checks *health.Checks, kind object.Kind, key s
 		return item.with(Back, "ready")
 	case finding.State == health.Suspended:
 		return item.withCause(Skipped, finding.Cause)
-	case isFinished:
+	case isFinished, finding.Root.Kind == "Build" && finding.State.IsFailing():
 		return item.withCause(Missing, finding.Cause)
 	}
 	return item.withCause(Waiting, finding.Cause)

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/autoscaler"
 	"github.com/mainstay-cluster/mainstay/controllers/autoscaler/vertical"
 	"github.com/mainstay-cluster/mainstay/controllers/backup"
+	"github.com/mainstay-cluster/mainstay/controllers/build"
 	"github.com/mainstay-cluster/mainstay/controllers/builtinservices"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate"
 	"github.com/mainstay-cluster/mainstay/controllers/certificate/issuer"
@@ -80,7 +81,9 @@ const repositoryRetryInterval = 5 * time.Second
 func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 	var rollBack revision.RollbackFunc
 	timed := []engine.Controller{cronjob.NonSchedulingController()} // a plan runs nothing on a schedule
+	builds := build.SimulatedController()
 	if nodeHeartbeats != nil {
+		builds = build.Controller()
 		timed = []engine.Controller{cronjob.Controller(), job.TTLController(), backup.Controller()}
 		rollBack = gitsync.RollBack
 	}
@@ -94,6 +97,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 			declared.ReleaseController(),
 			declared.ProjectNodeController(),
 			deployment.Controller(nodepool.PlaceSuccessors),
+			builds,
 			prepull.Controller(),
 			replicaset.Controller(),
 			replicaset.ReplicationController(),

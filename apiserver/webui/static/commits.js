@@ -65,7 +65,7 @@ function commitFacts(state, commit) {
 // commitMessage says why a commit has not converged, or what was unavailable when it did.
 const commitMessage = (state, commit) => [
   reason(commit.phase === 'Converged' ? 'Degraded' : healthOf(commit), stuckText(state, commit) ?? commit.message),
-  (commit.phase === 'Failed' || commit.takenBack) &&
+  (commit.phase === 'Failed' || commit.takenBack) && !state.data.builds?.some(build => build.phase === 'Failed') &&
     h('div', {class: 'next'}, logButton({commit: commit.commit}, 'Logs of its failed Pods')),
 ];
 
@@ -96,7 +96,7 @@ function rolloutProgress({workloads, stuck}) {
 }
 
 function commitView(state, hash) {
-  const {problems = [], plan, commits: [commit] = []} = state.data;
+  const {problems = [], builds = [], plan, commits: [commit] = []} = state.data;
   return [
     h('p', {class: 'crumbs'}, h('a', {href: link('commits')}, 'Commits')),
     h('div', {class: 'line'},
@@ -106,9 +106,26 @@ function commitView(state, hash) {
     commit && commitSummary(state, commit, problems),
     problems.length > 0 && !(plan && commit?.phase === 'Held') && problemList(commit, problems),
     problems.length === 0 && commit?.phase === 'Rejected' && hiddenProblems(commit),
+    builds.length > 0 && buildList(state, builds),
     commit?.phase !== 'Rejected' && planView(state, hash, commit),
   ];
 }
+
+const buildHealth = ({phase}) => ({Succeeded: 'Healthy', Failed: 'Down'})[phase] ?? 'Progressing';
+
+const buildList = (state, builds) => [
+  h('h2', {class: 'section'}, 'Builds'),
+  h('ul', {class: 'card rows', role: 'list'}, builds.map(build => buildRow(state, build))),
+];
+
+const buildRow = (state, build) => h('li', {'data-key': `${build.namespace}/${build.name}`}, h('div', {class: 'row'},
+  healthIcon(buildHealth(build)),
+  h('div', {class: 'body'},
+    objectLink(build, build.title),
+    metaLine(build.text),
+    build.steps && h('pre', {class: 'build'}, build.steps.join('\n')),
+    build.output && h('pre', {class: 'build'}, build.output),
+    build.command && commandLine(state, build.command))));
 
 const revertKey = commit => `revert/${commit.commit}`;
 

@@ -58,7 +58,7 @@ const tabs = {
   cronjobs: ['CronJobs', 'CronJob'],
   nodes: ['Nodes', 'Node', 'Server'],
   events: ['Events'],
-  commits: ['Commits', 'Revision'],
+  commits: ['Commits', 'Revision', 'Build'],
 };
 
 function navigation({failing = {}}) {

@@ -1,0 +1,42 @@
+package podcontrol
+
+import (
+	"github.com/mainstay-cluster/mainstay/cluster/builds"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// awaitBuilds returns the wait for the built images of a workload's namespace, or nil. Workloads that use none of them
+// wait too: a commit whose build fails must leave the whole project as it was.
+func awaitBuilds(r state.Reader, workload object.Object) *wait {
+	awaited := builds.Awaited(r, workload.GetNamespace())
+	if len(awaited) == 0 || !tables.IsDeclared(r, workload) {
+		return nil
+	}
+	why := &wait{id: buildsID(workload.GetNamespace()), until: untilBuilt, build: awaited[0]}
+	for _, w := range awaited {
+		if w.Build != nil && w.Build.Status.Phase == object.BuildFailed {
+			why.build = w
+		}
+	}
+	return why
+}
+
+// buildsID stands for all Builds of a namespace.
+func buildsID(namespace string) tables.WorkloadID {
+	return tables.WorkloadID{Kind: "Builds", Key: state.Key{Name: namespace}}
+}
+
+// buildWaitText omits the details of a Build, which need a permission of their own (P14).
+func buildWaitText(w builds.Wait) string {
+	text := "waits for the build of " + builds.NameOfDeclared(w.Declared).Short().String()
+	switch {
+	case w.Build == nil:
+	case w.Build.Status.Phase == object.BuildFailed:
+		text += ", which has failed"
+	case builds.IsUsable(w.Build):
+		text += " to reach its nodes"
+	}
+	return text
+}
