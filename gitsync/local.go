@@ -17,6 +17,8 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/storer"
 	"github.com/go-git/go-git/v5/storage/filesystem"
 	"github.com/go-git/go-git/v5/storage/filesystem/dotgit"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/gitpack"
 )
 
 // objectCacheSize is the memory for unpacked objects. The loader caches decoded manifests, so this cache only has to
@@ -116,8 +118,9 @@ func openLocal(dir string) (*localStorage, error) {
 		files = dotgit.NewRepositoryFilesystem(osfs.New(gitDir), osfs.New(commonDir))
 	}
 	storage := filesystem.NewStorageWithOptions(files, cache.NewObjectLRU(objectCacheSize), filesystem.Options{
-		KeepDescriptors: true,
-		AlternatesFS:    osfs.New("/"),
+		KeepDescriptors:      true,
+		LargeObjectThreshold: gitpack.LargeBlobBytes,
+		AlternatesFS:         osfs.New("/"),
 	})
 	return &localStorage{gitDir, commonDir, storage}, nil
 }

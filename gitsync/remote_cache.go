@@ -149,18 +149,22 @@ func (s *remoteRepository) openCache() error {
 	if s.cache != nil {
 		return nil
 	}
-	cache, err := gitcache.Open(gitcache.Config{
-		Dir:        s.CacheDir,
-		Repository: s.location.String(),
-		Key:        s.CacheKey,
-		Shallow:    !s.needsHistory,
-		Limit:      cmp.Or(s.cacheLimit, gitcache.MaxBytes),
-	})
+	cache, err := gitcache.Open(s.cacheConfig())
 	if err != nil {
 		return fmt.Errorf("open cache of %s: %w", s.location, err)
 	}
 	s.cache = cache
 	return nil
+}
+
+func (s *remoteRepository) cacheConfig() gitcache.Config {
+	return gitcache.Config{
+		Dir:        s.CacheDir,
+		Repository: s.location.String(),
+		Key:        s.CacheKey,
+		Shallow:    !s.needsHistory,
+		Limit:      cmp.Or(s.cacheLimit, gitcache.MaxBytes),
+	}
 }
 
 func (s *remoteRepository) deleteCache() error {

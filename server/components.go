@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/notify"
+	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
@@ -165,6 +166,9 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 	cfg.Git = identity.Git
 	cfg.Git.CacheDir = filepath.Join(cfg.DataDir, "git")
 	cfg.Git.CacheKey = cfg.Key
+	if err := gitsync.RemoveBuildCaches(cfg.Git); err != nil {
+		return nil, fmt.Errorf("remove temporary copies of the repository: %w", err)
+	}
 	cfg.Git.Loader, cfg.Git.Version = cfg.newLoader(), cfg.Version
 	pollTrigger := make(chan struct{}, 1)
 	cfg.Git.PollNow = pollTrigger
@@ -351,6 +355,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) apiserver.Config {
 		CAFingerprint:   s.ca.BundleHash,
 		PublicHost:      s.publicHost,
 		BackupPassword:  s.backupPassword,
+		BuildContext:    s.writeBuildContext,
 		SignIn:          s.signInConfig(),
 		Servers:         s.peers.Requests(),
 		Members:         s.members.ListWithTimeout,

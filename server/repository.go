@@ -2,10 +2,13 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"io"
 	"net/http"
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/githost"
 )
 
@@ -36,4 +39,8 @@ func (s *server) gitHost(toPeers http.RoundTripper) *githost.Host {
 		Validate:     s.runner.ValidatePush,
 		Predict:      s.runner.PredictPush,
 	})
+}
+
+func (s *server) writeBuildContext(ctx context.Context, w io.Writer, b *object.Build) error {
+	return gitsync.WriteBuildContext(ctx, s.cfg.Git, s.store.View(), w, b)
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// BuildContextFunc writes the tar of a Build's context. It must write the same bytes each time, on every server.
+// BuildContextFunc writes the tar of a Build's context. Only the times in its headers may differ between calls and
+// servers: a chunk never ends within a header, so another call can continue it.
 type BuildContextFunc = func(ctx context.Context, w io.Writer, b *object.Build) error
 
 const (

@@ -25,6 +25,8 @@ const (
 	maxTips = 100
 	// objectCacheSize is the memory for unpacked directories and delta bases.
 	objectCacheSize = 16 * cache.MiByte
+	// readOnlyCacheSize is smaller, because such a cache serves one pass over the files of a commit.
+	readOnlyCacheSize = 4 * cache.MiByte
 
 	// originFile names the repository, and then each recipient that the cache is encrypted for.
 	originFile = "mainstay-origin"
@@ -52,6 +54,8 @@ type Cache struct {
 	objects gitpack.Database
 	files   []*os.File      // one for each pack
 	tips    []plumbing.Hash // newest first
+
+	isReadOnly bool
 }
 
 // Open opens a cache. It starts an empty one if there is none, or if the directory has a cache that is corrupt or does
@@ -70,6 +74,20 @@ func Open(config Config) (*Cache, error) {
 		return nil, err
 	}
 	return c, os.WriteFile(c.path(originFile), []byte(c.origin()), 0o600)
+}
+
+// OpenReadOnly opens the packs that a cache has now, while another Cache may be using the directory. They stay readable
+// even if that one replaces them. Add must not be called.
+func OpenReadOnly(config Config) (*Cache, error) {
+	c := &Cache{config: config, isReadOnly: true}
+	c.objects.Cache = cache.NewObjectLRU(readOnlyCacheSize)
+	if !c.fitsConfig() {
+		return nil, errors.New("there is no copy of the repository")
+	}
+	if err := c.openPacks(); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
 }
 
 // RemoveStale removes the cache in dir unless it is encrypted for exactly the recipients of key. It does nothing if key

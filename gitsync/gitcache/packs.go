@@ -38,7 +38,7 @@ func (c *Cache) openPacks() error {
 		switch {
 		case isPack:
 			err = c.openPack(name)
-		case !strings.HasSuffix(entry.Name(), indexSuffix):
+		case !c.isReadOnly && !strings.HasSuffix(entry.Name(), indexSuffix):
 			err = os.Remove(c.packPath(entry.Name()))
 		}
 		if err != nil {
@@ -63,7 +63,9 @@ func (c *Cache) openPack(name string) error {
 		if err := p.BuildIndex(c.objects.Packs); err != nil {
 			return err
 		}
-		_ = c.writeIndex(p) // on a full disk, the index is built again next time
+		if !c.isReadOnly {
+			_ = c.writeIndex(p) // on a full disk, the index is built again next time
+		}
 	}
 	c.objects.Packs = append(c.objects.Packs, p)
 	return nil

@@ -104,6 +104,11 @@ func (d Database) EncodedObject(t plumbing.ObjectType, hash plumbing.Hash) (plum
 	if d.findPack(hash) < 0 { // the cache may still hold objects from a rejected push
 		return nil, plumbing.ErrObjectNotFound
 	}
+	if t == plumbing.BlobObject {
+		if blob := d.largeBlob(hash); blob != nil {
+			return blob, nil
+		}
+	}
 	found, err := d.read(hash)
 	if err != nil {
 		return nil, err

@@ -80,7 +80,7 @@ type BuildResponse struct {
 }
 
 // BuildContextRequest asks for the part of a context's tar that begins at Offset. The response is not JSON, but those
-// bytes. An empty response is the end. Every leader produces the same bytes.
+// bytes. An empty response is the end. Any leader can continue.
 type BuildContextRequest struct {
 	BuildRequest `json:"request"`
 	Offset       int64 `json:"offset"`
