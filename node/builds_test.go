@@ -62,7 +62,8 @@ func TestBuildReportsStepsThenImageThenResult(t *testing.T) {
 
 func TestP11FailedBuildShowsItsLineButNoSecret(t *testing.T) {
 	inBuildCluster(t, func(b *buildCluster) {
-		b.assign("FROM base\nRUN echo earlier\n\nRUN --mount=type=secret,id=token cat /run/secrets/token; echo bye; exit 3")
+		b.assign("FROM base\nRUN echo earlier\n\n" +
+			"RUN --mount=type=secret,id=token cat /run/secrets/token; echo bye; exit 3")
 		want := &object.BuildFailure{
 			Message: "process did not complete successfully: exit code: 3",
 			Line:    4,
@@ -72,7 +73,8 @@ func TestP11FailedBuildShowsItsLineButNoSecret(t *testing.T) {
 			t.Errorf("failure (-want +got):\n%s", diff)
 		}
 		b.restart()
-		if all := b.output("") + fmt.Sprint(b.reports); strings.Contains(all, "c4n4ry") || !strings.Contains(all, "#2 earlier") {
+		all := b.output("") + fmt.Sprint(b.reports)
+		if strings.Contains(all, "c4n4ry") || !strings.Contains(all, "#2 earlier") {
 			t.Errorf("the output and the reports are:\n%s", all)
 		}
 	})

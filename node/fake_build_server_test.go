@@ -101,7 +101,8 @@ func (b *buildCluster) setWork(work nodeproto.BuildWork) {
 func (b *buildCluster) assign(dockerfile string) {
 	b.set(func() { b.dockerfile, b.reports = dockerfile, nil })
 	attempt := b.builds.Work().Run.Attempt + 1
-	b.setWork(nodeproto.BuildWork{Run: nodeproto.BuildRef{Namespace: "shop", Name: "app", UID: "uid", Attempt: attempt}})
+	ref := nodeproto.BuildRef{Namespace: "shop", Name: "app", UID: "uid", Attempt: attempt}
+	b.setWork(nodeproto.BuildWork{Run: ref})
 }
 
 // buildOnPeer makes the second node a source of the image, and returns its digest.
@@ -109,7 +110,9 @@ func (b *buildCluster) buildOnPeer() string {
 	digest, err := b.peerEngine.Build(b.t.Context(), runtime.BuildConfig{
 		Image:      builtImage,
 		Dockerfile: "Dockerfile",
-		Context:    func(ctx context.Context, w io.Writer) error { return b.BuildContext(ctx, nodeproto.BuildRequest{}, w) },
+		Context: func(ctx context.Context, w io.Writer) error {
+			return b.BuildContext(ctx, nodeproto.BuildRequest{}, w)
+		},
 	})
 	if err != nil {
 		b.t.Fatal(err)

@@ -96,7 +96,7 @@ func (a *attempt) retry(ctx context.Context, call func() error) error {
 
 func (a *attempt) reportResult(ctx context.Context, report nodeproto.BuildReport) error {
 	if report.Failure == nil {
-		if err := errors.Join(a.ListImages(ctx), a.agent.ReportImages(ctx)); err != nil {
+		if err := a.agent.ReportImages(ctx); err != nil {
 			return err
 		}
 	}
@@ -144,7 +144,9 @@ func (a *attempt) build(ctx context.Context, details *nodeproto.BuildResponse, o
 	helpers.Go(func() { a.reportSteps(ctx, out) })
 	helpers.Go(func() { cancel(a.awaitShortage(ctx)) })
 	digest, err := a.cfg.Runtime.Build(ctx, config)
-	if err != nil && ctx.Err() != nil {
+	if err == nil {
+		a.addImage(config.Image, digest)
+	} else if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
 	return digest, err

@@ -126,6 +126,7 @@ func (r *Runner) copyFromAny(ctx context.Context, name string, sources nodeproto
 		t := &transfer{Runner: r, image: name, peer: peer}
 		err := t.run(ctx, sources.Digest)
 		if err == nil {
+			r.addImage(name, sources.Digest)
 			r.cfg.Log.Info("built image copied", "image", name, "from", peer.Node,
 				"bytes", t.received.Load(), "took", time.Since(start).Round(time.Millisecond))
 			return nil

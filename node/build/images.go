@@ -1,6 +1,7 @@
 package build
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -15,7 +16,7 @@ import (
 // discardRetryInterval is how often the node tries again to delete an image that is in use.
 const discardRetryInterval = time.Minute
 
-// Images returns the entries of the built images for the Node's status, as of the last ListImages.
+// Images returns the entries of the built images for the Node's status, without asking the engine.
 func (r *Runner) Images() (entries []corev1.ContainerImage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -33,17 +34,44 @@ func (r *Runner) ListImages(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	images, err := r.cfg.Runtime.BuiltImages(ctx)
-	if err != nil {
-		return err
+	for {
+		r.mu.Lock()
+		additions := r.additions
+		r.mu.Unlock()
+		images, err := r.cfg.Runtime.BuiltImages(ctx)
+		if err != nil || r.setImages(images, additions) {
+			return err
+		}
 	}
+}
+
+// setImages stores a list, and reports whether it has. It refuses one that began before the last addImage.
+func (r *Runner) setImages(images []runtime.BuiltImage, additions int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if additions != r.additions {
+		return false
+	}
 	if !slices.Equal(images, r.images) {
 		r.images = images
 		r.imagesChanged.Send()
 	}
-	return nil
+	return true
+}
+
+// addImage lists a new image without asking the engine, which would delay the rollout. The next list has its size.
+func (r *Runner) addImage(name, digest string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.additions++
+	i, isListed := slices.BinarySearchFunc(r.images, name, func(image runtime.BuiltImage, name string) int {
+		return cmp.Compare(image.Name, name)
+	})
+	if !isListed {
+		r.images = slices.Insert(r.images, i, runtime.BuiltImage{Name: name})
+	}
+	r.images[i].Digest = digest
+	r.imagesChanged.Send()
 }
 
 func (r *Runner) isListed(name string) bool {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os/exec"
 	goruntime "runtime"
 	"slices"
 	"strings"
@@ -98,7 +99,6 @@ func TestBuilds(t *testing.T) {
 	f := newFixture(t)
 	t.Run("features", f.testBuildFeatures)
 	t.Run("failures", f.testBuildFailures)
-	t.Run("secrets", f.testBuildSecrets)
 	t.Run("private base image", f.testPrivateBaseImage)
 	t.Run("interruptions", f.testBuildInterruptions)
 	t.Run("memory limit", f.testBuildMemoryLimit)
@@ -128,7 +128,8 @@ RUN false`
 	if got := fileIn(t, f.Runtime, b.Image, "/result"); got != "one two file-two\n" {
 		t.Errorf("the image has %q", got)
 	}
-	if !strings.Contains(b.output.String(), "printed\n") || !slices.Contains(b.cached, "[first 2/4] RUN echo base >/base") {
+	isCached := slices.Contains(b.cached, "[first 2/4] RUN echo base >/base")
+	if !isCached || !strings.Contains(b.output.String(), "printed\n") {
 		t.Errorf("output %q, cached steps %q", &b.output, b.cached)
 	}
 	if again := b.mustRun(t, f.Runtime); again != digest {
@@ -181,21 +182,25 @@ func (f *fixture) testBuildFailures(t *testing.T) {
 	}
 }
 
-// testBuildSecrets also shows that neither a rotation nor a revert uses a result of another value.
-func (f *fixture) testBuildSecrets(t *testing.T) {
+// Neither a rotation nor a revert may use a result of another value.
+func TestP11BuildSecretsAreUsedButNotStored(t *testing.T) {
+	f := newFixture(t)
+	const canary = "c4n4ry-s3cr3t"
 	const dockerfile = from + "\nRUN --mount=type=secret,id=token --mount=type=secret,id=optional " +
-		"wc -c </run/secrets/token >/length"
-	for i, value := range []string{"canary", "canary-2", "canary"} {
+		"cat /run/secrets/token; wc -c </run/secrets/token >/length"
+	for i, value := range []string{canary, canary + "-2", canary} {
 		b := newBuild(fmt.Sprint("secret", i), dockerfile, nil)
 		b.Secrets, b.SecretsDigest = map[string][]byte{"token": []byte(value)}, fmt.Sprint("digest", len(value))
 		b.mustRun(t, f.Runtime)
 		if got := fileIn(t, f.Runtime, b.Image, "/length"); got != fmt.Sprintln(len(value)) {
 			t.Errorf("build %d has the result %q for %q", i, got, value)
 		}
-		history, err := f.engine.cli().ImageHistory(t.Context(), b.Image)
-		if err != nil || strings.Contains(fmt.Sprint(history), "canary") {
-			t.Errorf("P11: the image's history is %v (%v)", history, err)
-		}
+	}
+	f.host.StopEngine(t) // it writes its history after a build has returned
+	defer f.host.StartEngine(t)
+	files, _ := exec.Command("grep", "-rlsF", "-D", "skip", canary, f.host.Dir).Output() // it fails without a match
+	if len(files) > 0 {
+		t.Errorf("P11: the engine has stored the secret in\n%s", files)
 	}
 }
 

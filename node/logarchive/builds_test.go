@@ -23,7 +23,8 @@ func TestOutputOfBuildsIsBounded(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := errors.Join(w.Close(), os.Chtimes(builds.path(uid), time.Time{}, time.Unix(int64(i+1), 0))); err != nil {
+		written := time.Unix(int64(i+1), 0)
+		if err := errors.Join(w.Close(), os.Chtimes(builds.path(uid), written, written)); err != nil {
 			t.Fatal(err)
 		}
 	}
