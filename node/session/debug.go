@@ -17,6 +17,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
@@ -62,6 +63,10 @@ func (m *Manager) startDebug(runCtx context.Context, req request) error {
 		return apierrors.NewBadRequest("read the debug container: " + err.Error())
 	}
 	spec := body.Container
+	namespace, _, _ := object.ParseBuiltImage(spec.Image)
+	if object.IsBuiltImage(spec.Image) && namespace != req.pod.Namespace {
+		return apierrors.NewBadRequest("a debug container can use only the built images of its Pod's namespace")
+	}
 	target := ""
 	if spec.TargetContainerName != "" {
 		var err error

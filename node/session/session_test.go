@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
@@ -135,6 +136,21 @@ func TestDebugContainerStopsWithSession(t *testing.T) {
 
 		requestDebug(m, "misspelled", "tolls:1")
 		expectDebug(t, m, 0, "StartError")
+	})
+}
+
+func TestP14DebugContainerGetsNoBuiltImageOfAnotherNamespace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pod := runningPod("first")
+		pod.Namespace = "shop"
+		m := start(t, "", pod)
+		for namespace, want := range map[string]bool{"shop": false, "bank": true} {
+			image := object.BuiltImage(namespace, strings.Repeat("a", object.BuildHashLength))
+			code := requestDebug(m, namespace, image)
+			if isRefused := code == http.StatusBadRequest; isRefused != want {
+				t.Errorf("an image of namespace %s: %d", namespace, code)
+			}
+		}
 	})
 }
 
