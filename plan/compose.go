@@ -53,7 +53,11 @@ func (p Projects) ChangeOf(v Versions) *ComposeChange {
 			fields = slices.DeleteFunc(fields, func(f FieldChange) bool { return folderField.MatchString(f.Path) })
 		}
 	}
+	for i := range fields {
+		fields[i] = asComposeImage(fields[i])
+	}
 	switch {
+	case kind.Kind == "ImageBuild" && !v.IsManifest: // its service shows the keys
 	case kind.Kind == "ConfigMap" || kind.Kind == "Secret":
 		c.addData(v.Before, v.After, fields)
 		c.showSettings(changed[c.Section()])

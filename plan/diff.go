@@ -39,6 +39,9 @@ func diffObjects(root path, before, after object.Object) []FieldChange {
 	oldAnnotations, newAnnotations := reflect.ValueOf(before.GetAnnotations()), reflect.ValueOf(after.GetAnnotations())
 	d.diff(meta.field("annotations"), oldAnnotations, newAnnotations, "")
 	d.redactLastApplied()
+	if builtImageOf(after) != "" {
+		d.changes = slices.DeleteFunc(d.changes, followsInputs)
+	}
 	d.changes = slices.DeleteFunc(d.changes, func(c FieldChange) bool {
 		return c.Path == "metadata.annotations["+encryptedAnnotation+"]"
 	})

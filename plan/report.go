@@ -64,6 +64,7 @@ type Report struct {
 	Counts  Counts         `json:"counts"`
 	Objects []ObjectChange `json:"objects"` // ordered by kind, namespace and name; omits moved objects
 	Charts  []ChartChange  `json:"charts,omitempty"`
+	Images  []ImageChange  `json:"images,omitempty"`
 	Pods    PodReport      `json:"pods"`
 	Volumes []VolumeChange `json:"volumes,omitempty"` // volumes that lose their claim
 	// PendingDeletions were requested by earlier commits. Those that this commit sets off are in Volumes, too.

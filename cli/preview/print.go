@@ -38,6 +38,10 @@ func Print(w io.Writer, r *plan.Report) error {
 		chart := output.OneLine(c.Namespace + "/" + c.Release + ": " + c.String())
 		rows = append(rows, output.Labeled("Chart", output.Plain(chart))...)
 	}
+	for _, c := range r.Images {
+		image := output.OneLine(c.Title() + ": " + c.Describe(display.Printable))
+		rows = append(rows, output.Labeled("Image", output.Plain(image))...)
+	}
 	rows = append(rows, output.Labeled("Objects", output.Plain(objectCounts(r.Counts)))...)
 	rows = append(rows, output.Labeled(r.Words().Pods, output.Plain(podCounts(r.Pods)))...)
 	if err := output.WriteGrid(w, "", rows); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // requestPlan validates the manifests and has the server plan them. Validation is local because the server receives
@@ -112,6 +113,7 @@ func upload(
 		return nil, err
 	}
 	secrets.addTo(report)
+	report.AddFiles(func(key state.Key) []string { return changedBuildFiles(ctx, c, input, target, set.Build(key)) })
 	return report, nil
 }
 

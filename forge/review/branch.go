@@ -83,6 +83,7 @@ func subtractChanges(report, branch *plan.Report) {
 		return fmt.Sprint(c.Action, c.Kind, c.Namespace, "/", c.Name, c.Fields)
 	})
 	report.Charts = without(report.Charts, branch.Charts, plan.ChartChange.String)
+	report.Images = without(report.Images, branch.Images, func(c plan.ImageChange) string { return c.Image })
 	report.Volumes = without(report.Volumes, branch.Volumes, func(v plan.VolumeChange) string {
 		return fmt.Sprint(v.Name(), v.Deleted)
 	})

@@ -38,6 +38,7 @@ func (r *Review) Comment(limits CommentLimits) string {
 	b.list("⚠️ Host paths", bullets(r.Report.HostPaths, hostPathsText))
 	r.writeJobReruns(b)
 	b.list("Preempted Pods", bullets(r.Report.Pods.Preempted, preemptionText))
+	b.list("Built images", bullets(r.Report.Images, imageText))
 	r.writePods(b)
 	b.list("Volumes", bullets(r.Report.Transfers, transferText))
 	b.list("To get the present data back, add these lines to a later commit", codeItems(r.Report.UndoLines()))

@@ -198,6 +198,9 @@ func (r *reviewer) plan(
 	commit.Transfers = plan.TransferTrailers(message)
 	commit.Intent = reading.Intent
 	report, err := simulate.Run(ctx, snap, r.Cluster, desired, commit)
+	report.AddFiles(func(key state.Key) []string {
+		return r.changedBuildFiles(ctx, snap, merged, inputs, load.BuildIn{Tree: next.Tree, Build: set.Build(key)})
+	})
 	deferred := upgrade.Notes(set.Deferrals, tables.Cluster(snap))
 	report.Notes = slices.Concat(r.keyScanner.Notes(ctx, tree), reading.Notes, set.Notes, deferred)
 	return planResult{report: report, manifests: newManifests(&report, desired, secrets)}, err

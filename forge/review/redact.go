@@ -37,6 +37,9 @@ func redactSecrets(report *plan.Report, secrets []*corev1.Secret) {
 		}
 	}
 	lists := [][]string{report.UnpulledImages, report.Pods.DownHosts, report.Pods.DegradedHosts}
+	for _, image := range report.Images {
+		lists = append(lists, image.Files)
+	}
 	for _, w := range report.Pods.Workloads {
 		if w.Gap != nil {
 			lists = append(lists, w.Gap.Hosts)

@@ -32,7 +32,9 @@ func unpulledImages(before, after state.Reader) []string {
 			continue
 		}
 		for _, image := range object.PodImages(&pod.Spec) {
-			wanted[image] = true
+			if !object.IsBuiltImage(image) { // see plan.ImageChanges
+				wanted[image] = true
+			}
 		}
 	}
 	if len(wanted) == 0 {
