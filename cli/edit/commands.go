@@ -173,9 +173,13 @@ func (e *Editor) SetImages(ctx context.Context, targets []Target, images map[str
 		for _, a := range containers {
 			names = append(names, a.container)
 			a.value = cmp.Or(images[a.container], images["*"])
-			if a.value != "" {
-				wanted = append(wanted, a)
+			if a.value == "" {
+				continue
 			}
+			if err := e.checkNotBuilt(a); err != nil {
+				return err
+			}
+			wanted = append(wanted, a)
 		}
 		if len(wanted) == count {
 			return noContainerError(t.String(), slices.Min(slices.Collect(maps.Keys(images))), names[first:])

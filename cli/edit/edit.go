@@ -40,9 +40,11 @@ type Editor struct {
 	edited  map[string][]byte
 
 	inputs  loadedInputs
-	sources []load.Entry      // see load.Set
-	readers map[string]string // caches otherReaders
-	notes   []string          // what the user must know about the edits
+	sources []load.Entry // see load.Set
+	// contexts are those of the first load. An edit of a file that a build copies then changes no other field.
+	contexts load.Contexts
+	readers  map[string]string // caches otherReaders
+	notes    []string          // what the user must know about the edits
 }
 
 // Open loads a tree of the repository in the directory root. The tree's prefix must be its path in that repository. If
@@ -56,6 +58,7 @@ func Open(ctx context.Context, root string, tree load.Tree, loader *load.Loader)
 	}
 	e.objects, e.deferrals = set.Objects, set.Deferrals
 	e.inputs, e.sources = set.Inputs, set.Sources
+	e.contexts = set.Contexts
 	return e, nil, nil
 }
 
@@ -282,7 +285,7 @@ func (e *Editor) apply(c candidate) ([]byte, error) {
 // loadWith loads the tree with other content in some files.
 func (e *Editor) loadWith(ctx context.Context, edited map[string][]byte) (load.Set, []object.Problem, error) {
 	tree := remote.WithFetcher(editedTree{e.tree, edited}, e.inputs)
-	return e.loader.LoadWith(ctx, tree, load.Options{Deferrals: e.deferrals})
+	return e.loader.LoadWith(ctx, tree, load.Options{Deferrals: e.deferrals, Contexts: e.contexts})
 }
 
 // loadedInputs is a remote.Fetcher that has only the inputs of the first load. So trying an edit contacts no host, and

@@ -94,6 +94,7 @@ func (e *editSession) run(cmd *cobra.Command, action string, targets []Target, c
 }
 
 func (e *editSession) printNotes(cmd *cobra.Command) {
+	e.noteRebuilds(cmd.Context())
 	for _, note := range e.notes {
 		fmt.Fprintln(cmd.ErrOrStderr(), note)
 	}

@@ -29,12 +29,13 @@ type imageUpdate struct {
 	assignment
 	title string
 	old   string
-	line  int   // see lineOf
-	err   error // why it has failed
+	line  int        // see lineOf
+	err   error      // why it has failed
+	base  *baseImage // set instead of the assignment's target and field if it is the update of a Dockerfile
 }
 
 // trackedImages returns the containers whose image has a tag that a registry may move. An image with only a digest has
-// none, and one that is never pulled has no registry.
+// none, and one that is built or never pulled has no registry.
 func (e *Editor) trackedImages() (all []imageUpdate) {
 	for i := range e.objects {
 		o := &e.objects[i]
@@ -42,7 +43,8 @@ func (e *Editor) trackedImages() (all []imageUpdate) {
 			image := a.field.valueIn(o)
 			ref := parseImage(image)
 			hasOnlyDigest := ref.tag == "" && ref.digest != ""
-			if image == "" || hasOnlyDigest || encrypted.HasPlaceholder(image) || isNeverPulled(o, a.container) {
+			hasNoRegistry := object.IsBuiltImage(image) || isNeverPulled(o, a.container)
+			if image == "" || hasOnlyDigest || encrypted.HasPlaceholder(image) || hasNoRegistry {
 				continue
 			}
 			update := imageUpdate{assignment: a, title: titleOf(o), old: image, line: e.lineOf(a)}
@@ -69,6 +71,9 @@ func isNeverPulled(o *load.Object, container string) bool {
 // service or else of its workload.
 func (e *Editor) namesOf(u imageUpdate) []string {
 	image := parseImage(u.old).name
+	if u.base != nil {
+		return append([]string{image, path.Base(image)}, u.base.names...)
+	}
 	names := []string{image, path.Base(image), u.target.Arg()}
 	service := composeview.ServiceIn(e.declared(u.target).Object, u.container)
 	if service == nil {

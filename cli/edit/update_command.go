@@ -33,7 +33,8 @@ func UpdateCommand() *cobra.Command {
 		Short:   "Record the newest images, charts and branches in your files",
 		Long: `Write each image as TAG@DIGEST, with the digest that its tag has now. Move the ranges, branches and
 tags of charts and other remote inputs to their newest versions in mainstay.lock. Images whose tag your
-files do not choose, such as a chart's defaults, move with their input.
+files do not choose, such as a chart's defaults, move with their input. For an image that is built,
+the FROM lines of its Dockerfile are updated.
 
 NAME is an image, a workload, a Compose service or project, or a remote input. Without one, everything
 is updated. Credentials come from your Docker configuration, and for inputs as in "mainstay lock".
@@ -106,7 +107,7 @@ func (u *updateSession) run(cmd *cobra.Command, names []string) error {
 
 // selectNames returns the images that the names select, or all. It passes the names of inputs to the locker.
 func (u *updateSession) selectNames(names []string) ([]imageUpdate, error) {
-	all := u.trackedImages()
+	all := append(u.trackedImages(), u.trackedBases()...)
 	if len(names) == 0 {
 		return all, nil
 	}
@@ -135,13 +136,19 @@ func (u *updateSession) updateImages(
 	cmd *cobra.Command, selected []imageUpdate,
 ) (changed []string, failures, err error) {
 	before := u.trackedImages()
+	selected, bases := u.splitBases(cmd, selected)
 	updates := slices.DeleteFunc(slices.Clone(selected), func(update imageUpdate) bool { return !u.isWritten(update) })
 	if inherited := len(selected) - len(updates); inherited > 0 {
 		const text = "Skipped %s whose tag comes from a chart or another input.\n"
 		fmt.Fprintf(cmd.ErrOrStderr(), text, display.Plural(inherited, "image"))
 	}
-	lookUp(cmd.Context(), u.fetcher, updates, u.step())
-	if err := u.applyUpdates(cmd.Context(), updates); err != nil {
+	all := append(updates, bases...)
+	lookUp(cmd.Context(), u.fetcher, all, u.step())
+	if err := u.applyUpdates(cmd.Context(), all[:len(updates)]); err != nil {
+		return nil, nil, err
+	}
+	baseLines, err := u.applyBases(all[len(updates):])
+	if err != nil {
 		return nil, nil, err
 	}
 	files, err := u.Files()
@@ -157,17 +164,33 @@ func (u *updateSession) updateImages(
 			lines = append(lines, describeChange(update.title, update.old, image))
 		}
 	}
-	for _, line := range slices.Compact(lines) {
+	for _, line := range append(slices.Compact(lines), baseLines...) {
 		fmt.Fprintln(cmd.OutOrStdout(), line)
 	}
-	return slices.Sorted(maps.Keys(files)), u.reportFailures(cmd, updates), nil
+	return slices.Sorted(maps.Keys(files)), u.reportFailures(cmd, all), nil
+}
+
+// splitBases separates the updates of Dockerfiles. It reports and omits those that cannot be made.
+func (u *updateSession) splitBases(cmd *cobra.Command, all []imageUpdate) (containers, bases []imageUpdate) {
+	for _, update := range all {
+		switch {
+		case update.base == nil:
+			containers = append(containers, update)
+		case update.base.offset < 0:
+			const text = "Skipped %s in %s: only a FROM with a literal name, in a Dockerfile of its own, is updated.\n"
+			fmt.Fprintf(cmd.ErrOrStderr(), text, display.Printable(update.old), update.title)
+		default:
+			bases = append(bases, update)
+		}
+	}
+	return containers, bases
 }
 
 // reportFailures prints each reason why images were not updated once. It returns nil if there is none.
 func (u *updateSession) reportFailures(cmd *cobra.Command, updates []imageUpdate) error {
 	count, printed := 0, map[string]bool{}
 	for _, update := range updates {
-		if update.err == nil || u.isDone(update.assignment) {
+		if update.err == nil || update.base == nil && u.isDone(update.assignment) {
 			continue
 		}
 		count++
