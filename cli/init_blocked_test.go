@@ -256,7 +256,7 @@ func TestSkipBlockedLeavesWhatRunsOfCompose(t *testing.T) {
 		"old [1].yml":       "metadata: {name: old}\n",
 	})
 	wantParts(t, skipBlocked(t, ".", "Namespace", "/blog", "/shop", "/sql"),
-		"- {kind: Project, name: api} # needs a build: api\n", "name: auth} # needs variables: URL\n")
+		"- {kind: Project, name: api} # cannot run: ", "name: auth} # needs variables: URL\n")
 	wantParts(t, textOfFile(t, ".mainstayignore"), `/old \[1].yml`)
 }
 

@@ -14,6 +14,7 @@ func TestInitSaysWhatComposeProjectsNeed(t *testing.T) {
 		"db/compose.yaml":  "services: {db: {image: db, environment: {PASSWORD: $DB_PASSWORD}}}\n",
 		"db/.env":          "DB_PASSWORD=sesame\n",
 		"api/compose.yaml": "services: {api: {build: .}}\n",
+		"api/Dockerfile":   "FROM scratch\n",
 		"nas/compose.yaml": "services: {nas: {image: nas, expose: [1], labels: [traefik.enable=true, " +
 			"'traefik.http.routers.r.rule=Host(`n.org`)', traefik.http.routers.r.middlewares=lan@file]}}\n",
 		"shop/.env": "TAG=1\n",
@@ -25,10 +26,9 @@ func TestInitSaysWhatComposeProjectsNeed(t *testing.T) {
 	}
 	got := strings.Join(strings.Fields(run(t, "init").out), " ")
 	wantParts(t, got, "This is a repository of Compose projects",
-		"db Project needs variables DB_PASSWORD", "needs a build api", "runs 1, needs variables 1, needs a build 1",
+		"db Project needs variables DB_PASSWORD", "runs 2, needs variables 1",
 		"cannot run Middleware default/lan is not declared", "for each NAME@file (lan)",
 		"mainstay key create", "secret variables in db/.env, shop/.env", "git add --force db/.env",
-		"docker compose build --push",
 		"{adopt: true}", "stays on one node (shop)", "init --acme-email")
 	if settings := textOfFile(t, "mainstay.yaml"); strings.Contains(settings, "namespaces") {
 		t.Errorf("the projects declare their namespaces:\n%s", settings)
@@ -38,13 +38,14 @@ func TestInitSaysWhatComposeProjectsNeed(t *testing.T) {
 func TestInitSaysWhyItSkipsAProject(t *testing.T) {
 	inDirectory(t, map[string]string{"api/compose.yaml": "services: {api: {build: .}}\n"})
 	got := strings.Join(strings.Fields(run(t, "init", "--skip-blocked").out), " ")
-	wantParts(t, got, "api Project skipped needs a build: api")
+	wantParts(t, got, "api Project skipped cannot run: dockerfile: api/Dockerfile is not in Git")
 }
 
 func TestInitSaysRunsOnlyOfWhatWillWork(t *testing.T) {
 	inDirectory(t, map[string]string{
 		"api/compose.yaml":   "services: {api: {build: ., image: 'api:dev'}}\n",
 		"app/compose.yaml":   "services: {app: {build: ., image: example.com/app}}\n",
+		"app/Dockerfile":     "FROM scratch\n",
 		"caddy/compose.yaml": "services: {caddy: {image: 'lucaslorentz/caddy-docker-proxy:2'}}\n",
 		"edge/compose.yaml": "services: {edge: {image: traefik, volumes: ['./a.yml:/a.yml'], " +
 			"command: --providers.docker --providers.file.filename=/a.yml}}\n",
@@ -52,8 +53,7 @@ func TestInitSaysRunsOnlyOfWhatWillWork(t *testing.T) {
 		"edge/a.yml":        "http: {routers: {nas: {service: nas}}}\n",
 	})
 	got := strings.Join(strings.Fields(run(t, "init").out), " ")
-	wantParts(t, got, "api Project needs a build api", "docker compose build --push",
-		"app Project runs if you have pushed example.com/app",
+	wantParts(t, got, "api Project cannot run", "app Project runs",
 		"caddy Project cannot run the proxy caddy finds no containers",
 		"wiki Project waits for files ./wiki.yml; /root/pages",
 		"edge Project built in traefik; no route for nas")

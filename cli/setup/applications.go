@@ -37,7 +37,6 @@ var statusTexts = map[survey.Status]output.Cell{
 	survey.WaitsForFiles:  output.Yellow.Cell("waits for files"),
 	survey.NeedsSecret:    output.Yellow.Cell("needs a Secret"),
 	survey.NeedsVariables: output.Yellow.Cell("needs variables"),
-	survey.NeedsBuild:     output.Yellow.Cell("needs a build"),
 	survey.CannotRun:      output.Red.Cell("cannot run"),
 	survey.BuiltIn:        output.Plain("built in"),
 	survey.Skipped:        output.Plain("skipped"),

@@ -274,11 +274,6 @@ func (in *initializer) problemSteps() (steps []string) {
 		steps = append(steps, "Commit the files that services wait for, or put them on the node after the push. This "+
 			"then says where each belongs:\nmainstay health")
 	}
-	needsBuild := func(v *survey.Verdict) bool { return v.Status == survey.NeedsBuild }
-	if len(in.subjects("build ")) > 0 || slices.ContainsFunc(in.set.Survey.Applications, needsBuild) {
-		steps = append(steps, "Mainstay does not build images. Give each service with build an image in a registry, "+
-			"and publish it:\ndocker compose build --push")
-	}
 	var names []string
 	for _, app := range in.set.Survey.Applications {
 		names = append(names, app.FileMiddlewares...)

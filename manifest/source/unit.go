@@ -55,9 +55,7 @@ type Note struct {
 
 // The first words in the subjects of notes that say whether a Compose project works. A name follows.
 const (
-	SubjectBuild = "build" // a service whose image only a build makes
 	SubjectAwait = "await" // a path that a service waits for on its node
-	SubjectImage = "image" // an image that is built, and that a registry may have
 	SubjectProxy = "proxy" // a service that will not find the others
 	SubjectRoute = "route" // a route that is not served
 )

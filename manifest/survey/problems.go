@@ -104,8 +104,6 @@ func VerdictOn(p object.Problem) (Status, string) {
 	switch sort, subject, _ := strings.Cut(p.Subject, " "); {
 	case sort == "variable", sort == "file" && strings.Contains(path.Base(subject), "env"):
 		return NeedsVariables, subject
-	case sort == source.SubjectBuild:
-		return NeedsBuild, subject
 	case p.Code == object.CodeUnavailable:
 		return NotFetched, p.Subject
 	case p.Code == object.CodeUndeclaredReference && isSecret:

@@ -27,10 +27,6 @@ func (v *Verdict) addNote(subject string) {
 	switch sort {
 	case source.SubjectAwait:
 		v.Raise(WaitsForFiles, name)
-	case source.SubjectBuild:
-		v.Raise(NeedsBuild, name)
-	case source.SubjectImage:
-		v.Raise(Runs, "if you have pushed "+name)
 	case source.SubjectProxy:
 		v.Raise(CannotRun, "the proxy "+name+" finds no containers")
 	case source.SubjectRoute:

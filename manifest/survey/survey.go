@@ -50,14 +50,13 @@ const (
 	NotFetched     Status = "NotFetched"    // a remote input is not available, so its objects are unknown
 	NeedsSecret    Status = "NeedsSecret"
 	NeedsVariables Status = "NeedsVariables" // a Compose project lacks a variable, or a file of them
-	NeedsBuild     Status = "NeedsBuild"     // a service of a Compose project has no image in a registry
 	CannotRun      Status = "CannotRun"
 	BuiltIn        Status = "BuiltIn"
 	Skipped        Status = "Skipped" // by spec.skip
 )
 
 var statusOrder = []Status{
-	Runs, WaitsForFiles, Unchecked, NotFetched, NeedsSecret, NeedsVariables, NeedsBuild, CannotRun, BuiltIn, Skipped,
+	Runs, WaitsForFiles, Unchecked, NotFetched, NeedsSecret, NeedsVariables, CannotRun, BuiltIn, Skipped,
 }
 
 // IsBlocked reports whether an application with this status is known not to run.
