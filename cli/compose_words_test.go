@@ -198,7 +198,7 @@ func TestP11KeptKeysHoldNoSecretValue(t *testing.T) {
 	edit := blogEdit{
 		Web: `command: [run, "${PASSWORD}"]; entrypoint: "sh ${PASSWORD}"; healthcheck: {test: "check ${PASSWORD}"}; ` +
 			`post_start: [{command: "login ${PASSWORD}"}]; build: {context: ., args: {A: hunter3}}; x-own: hunter4; ` +
-			`logging: {driver: splunk, options: {splunk-token: hunter5}}; env_file: .env; ` +
+			`logging: {driver: splunk, options: {splunk-token: hunter5}}; env_file: .env; pull_policy: always; ` +
 			`labels: {a: "${PASSWORD}", widget.password: hunter6, url: "http://a:hunter7@b", ` +
 			`traefik.http.middlewares.m.basicauth.users: "a:{SHA}hunter8"}`,
 		DB: "secrets: [pass]; configs: [conf]",

@@ -129,10 +129,14 @@ func (s *Selection) find(ctx context.Context, field, dir, name string) (filetree
 
 // explain turns an error about a path into an *Error, unless the repository could not be read.
 func (s *Selection) explain(field, name string, err error) error {
-	if mistake, ok := errors.AsType[*source.PathError](err); ok {
-		return errorf(object.CodeInvalidFile, field, "%s: %s", s.show(name), mistake.Message)
+	mistake, ok := errors.AsType[*source.PathError](err)
+	switch {
+	case !ok:
+		return err
+	case mistake.IsUnknown:
+		return errorf(object.CodeInvalidFile, field, "%s is not in Git: commit it, or correct the path", s.show(name))
 	}
-	return err
+	return errorf(object.CodeInvalidFile, field, "%s: %s", s.show(name), mistake.Message)
 }
 
 // readDockerfile sets s.dockerfile, and returns its path in the repository, or "" if it is inline.

@@ -160,10 +160,10 @@ func TestSelectRefuses(t *testing.T) {
 		more files
 		spec object.ImageBuildSpec
 	}{
-		"spec.context: api: there is no such file":       {spec: object.ImageBuildSpec{Context: "api"}},
+		"spec.context: api is not in Git":                {spec: object.ImageBuildSpec{Context: "api"}},
 		"spec.context: points outside the repository":    {spec: object.ImageBuildSpec{Context: "../api"}},
 		"spec.context: README is a file":                 {spec: object.ImageBuildSpec{Context: "README"}},
-		"spec.dockerfile: src/Dockerfile: there is no":   {spec: object.ImageBuildSpec{Context: "src"}},
+		"spec.dockerfile: src/Dockerfile is not in Git":  {spec: object.ImageBuildSpec{Context: "src"}},
 		"spec.dockerfile: src is a directory":            {spec: object.ImageBuildSpec{Dockerfile: "src"}},
 		`spec.target: the Dockerfile has no stage "dev"`: {spec: object.ImageBuildSpec{Target: "dev"}},
 		"spec.dockerfileInline: line 1: the Dockerfile":  {spec: object.ImageBuildSpec{DockerfileInline: "RUN x"}},

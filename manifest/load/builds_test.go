@@ -57,6 +57,12 @@ spec:
   containers: [{name: web, image: web}, {name: other, image: "web:2"}]
 `
 
+const releaseOfChart = `apiVersion: helm.toolkit.fluxcd.io/v2
+kind: HelmRelease
+metadata: {name: app}
+spec: {chart: {spec: {chart: ./chart, sourceRef: {kind: GitRepository, name: flux-system}}}}
+`
+
 func manifestsWith(text string) sourceFiles {
 	files := shopWith("").with("app.yaml", text)
 	delete(files, "shop/compose.yaml")
@@ -128,7 +134,9 @@ func TestBuildsOfServicesWithSameInputsShareImage(t *testing.T) {
 
 func TestBuildsInManifestsReplaceImages(t *testing.T) {
 	for name, files := range map[string]sourceFiles{
-		"plain":     manifestsWith(builtPod),
+		"plain": manifestsWith(builtPod),
+		"helm": manifestsWith(releaseOfChart).with("chart/templates/all.yaml", builtPod).
+			with("chart/Chart.yaml", "{apiVersion: v2, name: app, version: 1.0.0}"),
 		"kustomize": manifestsWith(builtPod).with("kustomization.yaml", "resources: [app.yaml]"),
 	} {
 		set := mustLoadBuilds(t, new(load.Loader), files, load.Options{})
@@ -180,7 +188,7 @@ func TestBuildProblems(t *testing.T) {
 	withArg := shopWith("  web:\n    build:\n      args:\n        - A=${NPM_TOKEN}")
 	encryptedArg := strings.Replace(builtPod, "context: shop", "context: shop, args: {A: hunter2}", 1)
 	for want, files := range map[string]sourceFiles{
-		"compose.yaml:2:9: service shop/web: services.web.build.context: shop/api: there is no such": shopWith(
+		"compose.yaml:2:9: service shop/web: services.web.build.context: shop/api is not in Git": shopWith(
 			"  web: {build: api}"),
 		"2:17: service shop/web: services.web.build.ssh: is not": shopWith("  web: {build: {ssh: [default]}}"),
 		"shop/Dockerfile:2:1: service shop/web: shop/dist is not in Git": shopWith("  web: {build: .}").
@@ -292,6 +300,31 @@ func TestBuildOfAnotherRepository(t *testing.T) {
 	}
 	if !strings.Contains(archive.String(), "src/main.sh") {
 		t.Error("the archive lacks src/main.sh")
+	}
+}
+
+func TestBuildGetsFilesOfSubmodule(t *testing.T) {
+	const url = "https://example.com/lib.git"
+	download := remote.NewDownload(blueCommit, blueCommit, remote.Pack(map[string][]byte{"main.sh": []byte("v1")}))
+	l := load.Loader{Fetcher: remote.Memory{{Type: remote.Git, URL: url, Revision: blueCommit}: download}}
+	copied := shopWith("  web: {build: .}")
+	tree := layout{
+		".gitmodules":          gitmodules("shop/src", url),
+		"cluster/compose.yaml": "name: shop\nservices: {web: {build: ../shop}}",
+		"shop/Dockerfile":      copied["shop/Dockerfile"],
+		"shop/src":             blueCommit,
+	}.commit(t)
+	set, problems, err := l.Load(t.Context(), tree)
+	if err != nil || len(problems) > 0 {
+		t.Fatal(problems, err)
+	}
+	if got, want := imagesOf(set)["web"], loadImages(t, copied)["web"]; got != want {
+		t.Errorf("image = %s, but with a copy of the submodule it is %s", got, want)
+	}
+	var archive bytes.Buffer
+	err = l.WriteBuildContext(t.Context(), &archive, tree, buildOf(t, set, "web"))
+	if err != nil || !strings.Contains(archive.String(), "v1\x00") {
+		t.Errorf("%d bytes, error = %v", archive.Len(), err)
 	}
 }
 

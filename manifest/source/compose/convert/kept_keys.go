@@ -39,7 +39,11 @@ func (c *converter) keptKeys() composeview.Keys {
 		k := keyKeeper{report: c.report, root: s.key, kept: map[string]string{}}
 		k.kept["deploy.replicas"], k.kept["restart"] = strconv.Itoa(s.GetScale()), `"no"`
 		k.kept["deploy.mode"] = `"replicated"`
-		k.keep(s.written, s.key, "services.*")
+		written := s.written
+		if s.Build != nil && !s.isBuilt() {
+			written = written.WithoutKeys("build")
+		}
+		k.keep(written, s.key, "services.*")
 		keys["services."+s.Name] = k.kept
 	}
 	return keys
