@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"testing"
 
 	"github.com/spf13/cobra"
 	"k8s.io/client-go/rest"
@@ -56,20 +57,25 @@ func (l *life) writeKubeconfig() string {
 	return path
 }
 
+// runCLI returns the exit code of a command, and all that it prints.
+func runCLI(t *testing.T, kubeconfig, line string) (code int, text string) {
+	var out lockedBuffer
+	root := &cobra.Command{Use: "mainstay"}
+	root.AddGroup(command.Groups()...)
+	root.AddCommand(cli.Commands()...)
+	command.AddConfigFlag(root)
+	root.SetOut(&out)
+	root.SetErr(&out)
+	code = command.Execute(t.Context(), root, append(strings.Fields(line), "--kubeconfig", kubeconfig))
+	return code, out.drain()
+}
+
 // commandOutputs returns what the CLI prints for an auditor, by command.
 func (l *life) commandOutputs() map[string]string {
 	outputs := map[string]string{}
 	wait := "wait --timeout 1ms --commit " + l.repo.head.String()
 	for _, line := range append([]string{wait}, lifeCommands...) {
-		var out lockedBuffer
-		root := &cobra.Command{Use: "mainstay"}
-		root.AddGroup(command.Groups()...)
-		root.AddCommand(cli.Commands()...)
-		command.AddConfigFlag(root)
-		root.SetOut(&out)
-		root.SetErr(&out)
-		code := command.Execute(l.t.Context(), root, append(strings.Fields(line), "--kubeconfig", l.kubeconfig))
-		text := out.drain()
+		code, text := runCLI(l.t, l.kubeconfig, line)
 		mustWork := l.healthy && l.current.has("substituted") // without a HelmRelease, the kind is unknown
 		if code > 1 && mustWork {                             // 1 is a negative result
 			l.t.Errorf("mainstay %s exits with %d: %s", line, code, text)

@@ -34,6 +34,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/internal/restic/restictest"
 	"github.com/mainstay-cluster/mainstay/node"
+	"github.com/mainstay-cluster/mainstay/node/build"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -66,6 +67,7 @@ type lifeNode struct {
 	dataDir  string
 	volumes  string                            // has a directory for each volume
 	tasks    atomic.Pointer[volumetask.Runner] // nil while the agent is stopped
+	builds   atomic.Pointer[build.Runner]
 	restic   restictest.Simulator
 	shutdown node.Shutdown
 	router   chan responses.Report // may be nil
@@ -81,15 +83,20 @@ func newLifeCluster(t *testing.T, repo string, key *lifeKey) *lifeCluster {
 		nodes:   map[string]*lifeNode{},
 	}
 	for _, name := range lifeNodes {
-		engine := runtimetest.NewFake("app:1")
-		for _, tag := range []string{"2", "3", tagCrash, tagUnready, tagRefused} {
-			engine.SetRegistry("app:"+tag, nil)
-		}
-		engine.OnExec(probeResult)
-		c.nodes[name] = &lifeNode{engine: engine, dataDir: t.TempDir(), volumes: t.TempDir()}
-		engine.SetVolumeDir(c.nodes[name].volumes)
+		c.addHost(name)
 	}
 	return c
+}
+
+// addHost adds a node whose agent does not run yet.
+func (c *lifeCluster) addHost(name string) {
+	engine := runtimetest.NewFake("app:1")
+	for _, tag := range []string{"2", "3", tagCrash, tagUnready, tagRefused} {
+		engine.SetRegistry("app:"+tag, nil)
+	}
+	engine.OnExec(probeResult)
+	c.nodes[name] = &lifeNode{engine: engine, dataDir: c.t.TempDir(), volumes: c.t.TempDir()}
+	engine.SetVolumeDir(c.nodes[name].volumes)
 }
 
 // connectError is what a careless program prints.
@@ -218,6 +225,15 @@ func (c *lifeCluster) startAgent(name string) {
 		HasRestic: func() bool { return true },
 		Simulator: &n.restic,
 	})
+	cfg.Builds = build.New(build.Config{
+		Node:     name,
+		Servers:  cfg.Client,
+		Runtime:  n.engine,
+		DialPeer: c.dialPeerAs(name),
+		Eviction: cfg.Eviction,
+		Log:      cfg.Log,
+	})
+	n.builds.Store(cfg.Builds)
 	n.tasks.Store(cfg.Tasks)
 	n.stop = c.run(func(ctx context.Context) error {
 		defer n.tasks.Store(nil)
@@ -279,7 +295,11 @@ func (c *lifeCluster) dialPeerAs(name string) volumetask.DialPeer {
 			}
 			r.TLS = connectionOf(name, pki.GroupNodes)
 			w := hijackable{httptest.NewRecorder(), far}
-			tasks.ServeHTTP(w, r.WithContext(c.t.Context()))
+			var handler http.Handler = tasks
+			if strings.HasPrefix(r.URL.Path, build.PathImages) {
+				handler = c.nodes[peer].builds.Load()
+			}
+			handler.ServeHTTP(w, r.WithContext(c.t.Context()))
 			_ = w.Result().Write(far) // after an upgrade, the connection is closed
 		})
 		return near, nil

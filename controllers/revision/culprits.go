@@ -24,6 +24,9 @@ func (c *collector) culprits(failed []verdict.Fact) (all []object.Subject) {
 		}
 	}
 	for _, f := range failed {
+		if _, isBuild := f.Object.(*object.Build); isBuild {
+			continue // another try stops no Pod, and a build often fails because of a host that it downloads from
+		}
 		subject := health.Ref(declaredSubject(f.Object))
 		add(subject)
 		add(c.health.Explain(health.Ref(cmp.Or(f.Subject, object.Subject(subject)))).Subjects...)

@@ -126,8 +126,15 @@ func workloadItem(r state.Reader, checks *health.Checks, kind object.Kind, key s
 		return item.with(Back, "ready")
 	case finding.State == health.Suspended:
 		return item.withCause(Skipped, finding.Cause)
-	case isFinished, finding.Root.Kind == "Build" && finding.State.IsFailing():
+	case isFinished, hasFailedBuild(r, key.Namespace):
 		return item.withCause(Missing, finding.Cause)
 	}
 	return item.withCause(Waiting, finding.Cause)
+}
+
+// hasFailedBuild reports whether the workloads of a namespace wait for an image that will not come.
+func hasFailedBuild(r state.Reader, namespace string) bool {
+	return slices.ContainsFunc(builds.Awaited(r, namespace), func(w builds.Wait) bool {
+		return w.Build != nil && w.Build.Status.Phase == object.BuildFailed
+	})
 }

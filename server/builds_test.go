@@ -1,0 +1,315 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/apiserver/webui"
+	"github.com/mainstay-cluster/mainstay/cluster/builds"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/server/join"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+func TestP4BuildRunsOnlyForNewInputs(t *testing.T) {
+	onBuiltCluster(t, false, func(t *testing.T, c *builtCluster) {
+		first := c.build().Spec.Image
+		for version := 2; version <= 7; version++ {
+			c.push(map[string]string{"app/main.txt": strconv.Itoa(version)})
+			c.awaitPhase(object.RevisionConverged)
+			c.expectServing()
+		}
+		c.expectBuilds(7)
+		untouched := c.expectUntouched()
+		c.push(map[string]string{"README.md": "hello", "app/notes.txt": "not copied"})
+		c.awaitPhase(object.RevisionConverged)
+		untouched()
+		c.await("the oldest image stays on a node", func() bool { return len(c.digestsOf(first)) == 0 })
+
+		c.push(map[string]string{"app/main.txt": "2"})
+		c.awaitPhase(object.RevisionConverged)
+		c.expectServing()
+		c.expectBuilds(7)
+	})
+}
+
+func TestP6ProjectWaitsForItsBuildBeyondTheProgressDeadline(t *testing.T) {
+	onBuiltCluster(t, true, func(t *testing.T, c *builtCluster) {
+		untouched := c.expectUntouched()
+		c.push(map[string]string{
+			"app/Dockerfile": dockerfile("sleep 1800"),
+			"others.yaml":    fmt.Sprintf(unbuiltWorkloads, 2),
+		})
+		c.awaitMessage("the build of image default/web runs on node " + c.build().Spec.Node + ": RUN sleep 1800")
+		version := c.server.Load().store.View().Version
+		time.Sleep(29 * time.Minute)
+		untouched()
+		if writes := c.server.Load().store.View().Version - version; writes > 200 {
+			t.Errorf("a long step has caused %d writes", writes)
+		}
+		c.awaitPhase(object.RevisionConverged)
+		c.expectServing()
+	})
+}
+
+func TestP6ProjectWaitsForANodeThatCannotCopyItsImage(t *testing.T) {
+	onBuiltCluster(t, false, func(t *testing.T, c *builtCluster) {
+		for _, n := range c.nodes {
+			n.engine.Intercept(func(_ context.Context, call runtimetest.Call) error {
+				if call.Method == "ImportImage" {
+					return errors.New("no space left on device")
+				}
+				return nil
+			})
+		}
+		untouched := c.expectUntouched()
+		c.push(map[string]string{"app/main.txt": "2", "others.yaml": fmt.Sprintf(unbuiltWorkloads, 2)})
+		c.awaitPhase(object.RevisionFailed)
+		untouched()
+		expectTexts(t, "the message", c.head().Status.Message, "the build of image default/web", "no space left")
+		expectTexts(t, "health", c.outages.drain(), "cannot copy it")
+	})
+}
+
+func TestP15FailedBuildFailsTheCommitAndLeavesOldPods(t *testing.T) {
+	onBuiltCluster(t, false, func(t *testing.T, c *builtCluster) {
+		untouched := c.expectUntouched()
+		c.push(map[string]string{
+			"app/Dockerfile": dockerfile("echo undefined-symbol; exit 1"),
+			"others.yaml":    fmt.Sprintf(unbuiltWorkloads, 2),
+		})
+		c.awaitPhase(object.RevisionFailed)
+		time.Sleep(time.Hour)
+		untouched()
+		c.expectBuilds(2)
+
+		l := &life{t: t, cluster: c.lifeCluster, repo: c.git}
+		kubeconfig := l.writeKubeconfig()
+		const failure = "the build of image default/web failed: app/Dockerfile:3: "
+		for line, texts := range map[string][]string{
+			"wait --commit " + c.git.head.String(): {failure, "ends with:", "undefined-symbol\n"},
+			"health":                               {"Degraded", failure, "mainstay logs build/"},
+			"get builds":                           {"Failed", "Succeeded"},
+			"describe build " + c.build().Name:     {failure, "COPY main.txt /", "End of Output"},
+		} {
+			_, text := runCLI(t, kubeconfig, line)
+			expectTexts(t, line, text, texts...)
+		}
+		page := l.signIn().call(http.MethodGet, webui.Prefix+"data/commit?hash="+c.git.head.String(), "")
+		expectTexts(t, "the commit's page", page, failure, `"steps":["FROM scratch"`, `"output":`)
+
+		c.push(map[string]string{"README.md": "again"})
+		c.awaitPhase(object.RevisionFailed)
+		c.expectBuilds(3)
+		c.push(map[string]string{"app/Dockerfile": dockerfile("echo fixed")})
+		c.awaitPhase(object.RevisionConverged)
+		c.expectServing()
+	})
+}
+
+func TestP16CommitAfterRollbackRetriesFailedBuild(t *testing.T) {
+	onBuiltCluster(t, true, func(t *testing.T, c *builtCluster) {
+		intercept := func(err error) {
+			for _, n := range c.nodes {
+				n.engine.Intercept(func(_ context.Context, call runtimetest.Call) error {
+					if call.Method == "Build" {
+						return err
+					}
+					return nil
+				})
+			}
+		}
+		intercept(&runtime.BuildError{Message: "the mirror is down"})
+		untouched := c.expectUntouched()
+		c.push(map[string]string{"app/main.txt": "2"})
+		c.awaitPhase(object.RevisionFailed)
+		time.Sleep(time.Minute)
+		untouched()
+		if !c.head().Status.RolledBack {
+			t.Errorf("the commit was not rolled back: %s", c.head().Status.Message)
+		}
+		intercept(nil)
+		c.push(map[string]string{"README.md": "again"})
+		c.awaitPhase(object.RevisionConverged)
+		c.expectServing()
+	})
+}
+
+func TestNewerCommitCancelsBuild(t *testing.T) {
+	onBuiltCluster(t, false, func(t *testing.T, c *builtCluster) {
+		c.push(map[string]string{"app/Dockerfile": dockerfile("sleep 3000")})
+		c.awaitMessage("RUN sleep 3000")
+		slow, began := c.build(), time.Now()
+		c.push(map[string]string{"app/Dockerfile": dockerfile("echo quick")})
+		c.awaitPhase(object.RevisionConverged)
+		if node := c.build().Spec.Node; node != slow.Spec.Node || time.Since(began) > time.Minute {
+			t.Errorf("the next build ran on %s instead of %s, and took %s", node, slow.Spec.Node, time.Since(began))
+		}
+		time.Sleep(time.Hour)
+		if digests := c.digestsOf(slow.Spec.Image); len(digests) > 0 {
+			t.Error("the first build went on")
+		}
+	})
+}
+
+func TestBuildSurvivesItsBuilder(t *testing.T) {
+	onBuiltCluster(t, true, func(t *testing.T, c *builtCluster) {
+		c.push(map[string]string{"app/Dockerfile": dockerfile("sleep 60")})
+		c.awaitMessage("RUN sleep 60")
+		builder := c.build().Spec.Node
+		c.nodes[builder].stop()
+		c.await("no other node builds it", func() bool { return c.build().Status.Phase == object.BuildSucceeded })
+		c.startAgent(builder)
+		c.awaitPhase(object.RevisionConverged)
+		if b := c.build(); b.Spec.Node == builder || b.Spec.Reason != object.BuildInterrupted {
+			t.Errorf("it was built on %s, for the reason %s", b.Spec.Node, b.Spec.Reason)
+		}
+	})
+}
+
+func TestBuildSurvivesRestartOfTheServer(t *testing.T) {
+	onBuiltCluster(t, true, func(t *testing.T, c *builtCluster) {
+		c.push(map[string]string{"app/Dockerfile": dockerfile("sleep 60")})
+		c.awaitMessage("RUN sleep 60")
+		c.stop()
+		time.Sleep(2 * time.Minute) // the build ends meanwhile
+		c.startServer()
+		c.awaitPhase(object.RevisionConverged)
+		c.expectServing()
+		c.expectBuilds(2)
+	})
+}
+
+func (c *builtCluster) rebuild() {
+	c.stop()
+	must(c.t, os.RemoveAll(c.dataDir))
+	must(c.t, os.MkdirAll(c.dataDir, 0o700))
+	c.startServer()
+}
+
+func TestRebuiltClusterAdoptsBuiltImages(t *testing.T) {
+	onBuiltCluster(t, false, func(t *testing.T, c *builtCluster) {
+		c.push(map[string]string{"app/main.txt": "2"})
+		c.awaitPhase(object.RevisionConverged)
+		untouched := c.expectUntouched()
+		c.rebuild()
+		c.awaitPhase(object.RevisionConverged)
+		time.Sleep(10 * time.Minute)
+		untouched()
+		c.push(map[string]string{"app/main.txt": "1"})
+		c.awaitPhase(object.RevisionConverged)
+		c.expectServing()
+		c.expectBuilds(2)
+	})
+}
+
+func TestRebuiltClusterWithoutCopiesBuildsAgain(t *testing.T) {
+	onBuiltCluster(t, false, func(t *testing.T, c *builtCluster) {
+		image := c.build().Spec.Image
+		untouched := c.expectUntouched()
+		c.stop()
+		for _, n := range c.nodes {
+			n.engine.RemoveImage(image)
+		}
+		time.Sleep(10 * time.Minute)
+		c.rebuild()
+		c.awaitPhase(object.RevisionConverged)
+		c.await("two nodes do not keep it", func() bool { return len(c.digestsOf(image)) >= 2 })
+		untouched()
+		c.expectBuilds(2)
+		l := &life{t: t, cluster: c.lifeCluster}
+		_, text := runCLI(t, l.writeKubeconfig(), "get events")
+		expectTexts(t, "the list of Events", text, "ImageBuiltAgain")
+	})
+}
+
+const builtCompose = `name: shop
+services:
+  web: {build: app}
+  worker: {build: app, command: [work]}
+`
+
+func TestPushToHostedRepositoryBuildsComposeServices(t *testing.T) {
+	t.Parallel()
+	s := newHostedRepoFixture(t, map[string]string{
+		"compose.yaml":   builtCompose,
+		"app/Dockerfile": dockerfile("echo compiled"),
+		"app/main.txt":   "1",
+	})
+	running, _ := s.startUp(t)
+	ada := s.gitUser(t, running, s.repo, object.RolePush)
+	ada.must(t, words("push -o wait CLUSTER main"), "Rollout complete")
+	if n := state.Len[*object.Build](running.store.View()); n != 1 {
+		t.Errorf("two services with the same inputs have %d Builds", n)
+	}
+	_, text := runCLI(t, s.kubeconfig(t), "logs build/worker -n shop")
+	expectTexts(t, "the build's output", text, "compiled\n")
+
+	ada.write(t, "app/Dockerfile", dockerfile("echo undefined-symbol; exit 1"))
+	pushed, _ := ada.git(words("push -o wait CLUSTER main")...)
+	expectTexts(t, "the push", pushed, "Rollout failed: the build of service shop/web failed: app/Dockerfile:3: ")
+	_, text = runCLI(t, s.kubeconfig(t), "logs --commit "+s.head(t))
+	expectTexts(t, "the commit's logs", text, "undefined-symbol\n")
+	if strings.Contains(text, "Only the end") {
+		t.Errorf("the builder was not asked: %s", text)
+	}
+}
+
+func TestBuildReadsItsContextFromTheNextLeader(t *testing.T) {
+	t.Parallel()
+	c := newThreeServers(t, map[string]string{
+		"web.yaml":       builtWeb,
+		"app/Dockerfile": dockerfile("echo compiled"),
+		"app/main.txt":   strings.Repeat("source", 1<<20),
+	})
+	old := c.leader(t)
+	builder, peer := newTestNode(t, "n1"), newTestNode(t, "n2")
+	hasBegun, mayGoOn := make(chan struct{}), make(chan struct{})
+	begin := sync.OnceFunc(func() { close(hasBegun) })
+	for _, n := range []*testNode{builder, peer} {
+		n.host.Intercept(func(ctx context.Context, call runtimetest.Call) error {
+			if call.Method == "Build" {
+				begin()
+				select {
+				case <-mayGoOn:
+				case <-ctx.Done():
+				}
+			}
+			return nil
+		})
+		n.startAgent(t, c.servers[old], c.fixtures[old].token(t, join.TokenRequest{Role: object.RoleAgent}))
+	}
+	until(t, c.servers[old], "both nodes are Ready", nodesReady("n1", "n2"))
+	<-hasBegun
+	c.stop(t, old)
+	close(mayGoOn)
+	next := c.servers[c.leader(t, old)]
+	until(t, next, "3 Pods run", converged(3))
+	until(t, next, "both nodes have the image", func(r state.Reader) bool {
+		all := slices.Collect(state.List[*object.Build](r, ""))
+		return len(all) == 1 && len(builds.Holders(r, all[0])) == 2
+	})
+}
+
+func TestDrillBuilds(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{"web.yaml": builtWeb, "app/Dockerfile": dockerfile("echo compiled"), "app/main.txt": "1"}
+	newFixture(t, files).expectDrill(t, "The drill passed", "the build of image default/web", "is not isolated")
+}
+
+func TestDrillReportsFailedBuild(t *testing.T) {
+	t.Parallel()
+	files := map[string]string{"web.yaml": builtWeb, "app/Dockerfile": dockerfile("exit 1"), "app/main.txt": "1"}
+	newFixture(t, files).expectDrill(t, "The drill failed", "app/Dockerfile:3: ")
+}
