@@ -22,15 +22,18 @@ import (
 )
 
 // buildNamed returns NAME if the arguments are build/NAME or imagebuild/NAME, and otherwise "".
-func buildNamed(args []string) string {
+func buildNamed(ctx context.Context, c *client.Client, args []string) string {
 	if len(args) != 1 {
 		return ""
 	}
-	t, err := lookup.ParseKindName(args[0])
-	if err != nil || t.Kind.Kind != "Build" && t.Kind.Kind != "ImageBuild" {
+	word, name, _ := strings.Cut(args[0], "/")
+	if kind, _ := object.ByName(word); kind.Kind != "Build" && kind.Kind != "ImageBuild" {
 		return ""
 	}
-	return t.Names[0]
+	if s, _ := lookup.Service(ctx, c, args[0]); s.Workload != nil { // a project may be called build
+		return ""
+	}
+	return name
 }
 
 // runBuild prints the output of the Build with a name, or of the newest one for an ImageBuild or a Compose service.

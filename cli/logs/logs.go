@@ -144,7 +144,7 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if name := buildNamed(args); name != "" {
+	if name := buildNamed(cmd.Context(), c, args); name != "" {
 		return o.runBuild(cmd, c, name)
 	}
 	if args, err = o.resolveCompose(cmd.Context(), c, args); err != nil {
