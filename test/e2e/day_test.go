@@ -29,6 +29,9 @@ import (
 var dayFaults = []string{1: "", 2: "", 3: "slow-migration", 4: "", 5: "errors", 6: "worker", 7: "", 8: "late-crash",
 	9: "migration", 10: ""}
 
+// builtFaults continues dayFaults with the releases that are only built from source.
+var builtFaults = map[int]string{11: "build", 12: "slow-build", 13: "slow-build"}
+
 // A team pushes good and bad releases of a web application with a worker, PostgreSQL and migrations, while a client
 // places orders. All releases have the same tag.
 func TestP18TeamsDay(t *testing.T) {
@@ -125,13 +128,25 @@ type nodeContainer struct {
 const ordersURL = "http://shop.test/cgi-bin/orders"
 
 func newDay(t *testing.T, file string, server *cluster, nodes []*cluster) *day {
-	d := &day{cluster: server, nodes: nodes, file: file, failures: map[time.Time]error{}}
+	d := prepareDay(t, file, server, nodes)
 	d.startRegistry(t, nodes...)
+	d.pushImages(t)
+	d.begin(t)
+	return d
+}
+
+// prepareDay returns a day without a registry, whose releases are built from source.
+func prepareDay(t *testing.T, file string, server *cluster, nodes []*cluster) *day {
+	d := &day{cluster: server, nodes: nodes, file: file, failures: map[time.Time]error{}}
 	for _, node := range nodes {
 		node.host.PostgresImage(t, "postgres:15")
 		d.clients = append(d.clients, node.siteClient(t, ""))
 	}
-	d.pushImages(t)
+	return d
+}
+
+// begin deploys the first release, and starts the client.
+func (d *day) begin(t *testing.T) {
 	d.converge(t, d.release(t, 1))
 	d.database = d.databaseContainer(t)
 	d.check(t, 1)
@@ -143,7 +158,6 @@ func newDay(t *testing.T, file string, server *cluster, nodes []*cluster) *day {
 		stop()
 		customer.Wait()
 	})
-	return d
 }
 
 // startRegistry serves one registry on the loopback address of each node, where engines accept plain HTTP.
@@ -156,8 +170,8 @@ func (d *day) startRegistry(t *testing.T, nodes ...*cluster) {
 	}
 }
 
-// pushImages builds all releases, as a pipeline would. Afterwards only the registry has them.
-func (d *day) pushImages(t *testing.T) {
+// daySource returns the application's files in a release.
+func daySource(t *testing.T, number int) map[string]string {
 	files, app := map[string]string{}, os.DirFS("testdata/day/app")
 	check(t, fs.WalkDir(app, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
@@ -167,18 +181,36 @@ func (d *day) pushImages(t *testing.T) {
 		files[name] = string(content)
 		return err
 	}))
+	fault := builtFaults[number]
+	if number < len(dayFaults) {
+		fault = dayFaults[number]
+	}
+	files["release"] = fmt.Sprintf("RELEASE=%d FAULT=%s\n", number, fault)
+	return files
+}
+
+// pushImages builds all releases, as a pipeline would. Afterwards only the registry has them.
+func (d *day) pushImages(t *testing.T) {
 	for number := 1; number < len(dayFaults); number++ {
 		name := fmt.Sprint(d.image, ":", number)
-		files["release"] = fmt.Sprintf("RELEASE=%d FAULT=%s\n", number, dayFaults[number])
 		builder := d.nodes[0]
-		builder.buildImage(t, name, files)
+		builder.buildImage(t, name, daySource(t, number))
 		builder.mustDocker(t, "push", "--quiet", name)
 		builder.mustDocker(t, "rmi", name)
 	}
 }
 
-// release moves the tag main to a release, and commits its number.
+// release commits a release.
 func (d *day) release(t *testing.T, number int) (commit string) {
+	d.migrations = append(d.migrations, fmt.Sprint("begin ", number), fmt.Sprint("end ", number))
+	if d.registry == nil {
+		return d.commit(t, fmt.Sprint("release ", number), d.sourceOf(t, number))
+	}
+	return d.commit(t, fmt.Sprint("release ", number), d.moveTag(t, number))
+}
+
+// moveTag moves the tag main to a release, and returns the files that deploy it.
+func (d *day) moveTag(t *testing.T, number int) map[string]string {
 	manifest := httptest.NewRecorder()
 	d.registry.ServeHTTP(manifest, httptest.NewRequest("GET", fmt.Sprint("/v2/shop/manifests/", number), nil))
 	tag := httptest.NewRequest("PUT", "/v2/shop/manifests/main", manifest.Body)
@@ -189,8 +221,7 @@ func (d *day) release(t *testing.T, number int) (commit string) {
 	template, err := os.ReadFile("testdata/day/" + d.file)
 	check(t, err)
 	content := strings.NewReplacer("IMAGE", d.image+":main", "NUMBER", strconv.Itoa(number)).Replace(string(template))
-	d.migrations = append(d.migrations, fmt.Sprint("begin ", number), fmt.Sprint("end ", number))
-	return d.commit(t, fmt.Sprint("release ", number), map[string]string{"shop/" + d.file: content})
+	return map[string]string{"shop/" + d.file: content}
 }
 
 // placeOrders reads the page and places an order, a few times a second and at each node in turn, until ctx is done.

@@ -1,0 +1,80 @@
+//go:build integration
+
+package e2e
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// examples/app goes through a change, a commit that changes no input, a failed build, a revert, and two rebuilds.
+func TestPushedSourceIsBuiltAndServed(t *testing.T) {
+	t.Parallel()
+	const url, page = "http://app.localhost/site/", "app/site/index.html"
+	files := map[string]string{"mainstay.yaml": rollsBack}
+	for _, name := range []string{"app/compose.yaml", "app/Dockerfile", page} {
+		content, err := os.ReadFile("../../examples/" + name)
+		check(t, err)
+		files[name] = string(content)
+	}
+	c := newCluster(t, files)
+	client := c.siteClient(t, "")
+	c.up(t)
+	c.converge(t, c.head(t))
+	c.awaitPage(t, client, url, "200 <!doctype html>")
+	first := c.builtImageIDs(t)
+
+	c.write(t, map[string]string{page: "second"})
+	plan, _ := c.try("plan", c.repo) // its exit code says that there are changes
+	check(t, findLine(plan, "site/index.html"))
+	c.converge(t, c.commit(t, "second", nil))
+	c.awaitPage(t, client, url, "200 second")
+	check(t, findLine(c.mainstay(t, "logs", "build/web", "-n", "app"), "COPY site /site"))
+
+	before := c.containers(t)
+	c.converge(t, c.commit(t, "explain", map[string]string{"app/README.md": "P4: no build reads this"}))
+	dockerfile := files["app/Dockerfile"] + `RUN ["/missing"]`
+	broken := c.commit(t, "break", map[string]string{"app/Dockerfile": dockerfile})
+	if _, err := c.try("wait", "--commit", broken); err == nil || !strings.Contains(err.Error(), "app/Dockerfile:4") {
+		t.Errorf("want a failure at the Dockerfile's line, got %v", err)
+	}
+	checkUntouched(t, before, c.containers(t))
+
+	both := c.builtImageIDs(t)
+	c.converge(t, c.commit(t, "revert", files))
+	c.awaitPage(t, client, url, "200 <!doctype html>")
+	before = c.containers(t)
+	c.rebuild(t)
+	checkUntouched(t, before, c.containers(t))
+	if got := c.builtImageIDs(t); got != both || !strings.Contains(got, first) {
+		t.Errorf("the revert and the rebuild have changed the images from\n%s\nto\n%s", both, got)
+	}
+
+	c.kill(t)
+	for name, running := range c.containers(t) {
+		if strings.HasPrefix(name, "ms_web_") {
+			c.mustDocker(t, "rm", "--force", running.ID)
+		}
+	}
+	c.mustDocker(t, "container", "prune", "--force")
+	c.mustDocker(t, append([]string{"rmi", "--force"}, strings.Fields(both)...)...)
+	c.rebuild(t)
+	c.awaitPage(t, client, url, "200 <!doctype html>")
+	c.awaitOutput(t, []string{c.bin, "events", "-A"}, "ImageBuiltAgain")
+}
+
+// builtImageIDs returns the IDs of the images that the cluster has built, one on each line.
+func (c *cluster) builtImageIDs(t *testing.T) string {
+	ids := strings.Fields(c.mustDocker(t, "images", "--quiet", "build.mainstay.invalid/*"))
+	return strings.Join(slices.Sorted(slices.Values(ids)), "\n")
+}
+
+// rebuild deletes all data of the server and the agent, and waits until the head has converged again.
+func (c *cluster) rebuild(t *testing.T) {
+	c.kill(t)
+	check(t, os.RemoveAll(c.data))
+	c.up(t)
+	c.converge(t, c.head(t))
+}
