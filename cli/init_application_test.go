@@ -65,6 +65,30 @@ func TestInitKeepsTheFilesOfAClusterThatIsSetUp(t *testing.T) {
 	wantParts(t, run(t, "render").out, "image: shop:1")
 }
 
+func TestInitWritesComposeForADockerfile(t *testing.T) {
+	summary, objects := initAndRender(t, map[string]string{
+		"Dockerfile":        "FROM scratch\nCOPY . /app\nEXPOSE 3000\n",
+		"package.json":      `{"name": "shop"}`,
+		"config/cable.yml":  "production: {adapter: <%= ENV['ADAPTER'] %>\n",
+		"config/token.json": `{"kind": "keyword"}`,
+	})
+	wantParts(t, summary, "Wrote compose.yaml", "will be public: 3000 of ")
+	wantParts(t, objects, "kind: ImageBuild", "hostPort: 3000")
+}
+
+func TestLintHasNoNotesForTheFilesOfABuildContext(t *testing.T) {
+	inDirectory(t, map[string]string{
+		"shop/compose.yaml":     "services: {web: {build: app}}\n",
+		"shop/app/Dockerfile":   "FROM scratch\nCOPY . /app\n",
+		"shop/app/package.json": `{"name": "shop"}`,
+		"shop/stray.yaml":       "color: red\n",
+	})
+	lint := run(t, "lint")
+	if got := lint.out + lint.err; strings.Contains(got, "package.json") || !strings.Contains(got, "stray.yaml") {
+		t.Errorf("want a note only for the file outside the context:\n%s", got)
+	}
+}
+
 func TestComposeFileVariableWorksWithoutADefaultFile(t *testing.T) {
 	inDirectory(t, map[string]string{
 		"shop/.env":     "COMPOSE_FILE=base.yml:prod.yml\n",
