@@ -91,19 +91,17 @@ func TestP15WaitDoesNotSayConvergedWhileWhatChangedIsDown(t *testing.T) {
 	}
 }
 
-func TestWaitDoesNotWaitOutAnEarlierOutageThatHasRecovered(t *testing.T) {
+func TestWaitDoesNotWaitOutAnOutageThatHasRecovered(t *testing.T) {
 	var monitor *health.Monitor
-	rev := observed()
 	c := startWith(t, func(cfg *apiserver.Config) {
 		monitor = health.NewMonitor(cfg.Store)
 		cfg.Health = monitor
-	}, clusterAt(commit1, commit1[:12]), rev)
+	}, clusterAt(commit1, commit1[:12]), observed())
 	db := health.Ref{Kind: "Pod", Namespace: "shop", Name: "db"}
 	monitor.Observe("flapping", []health.Check{{
 		Subject:  db,
 		State:    health.Down,
 		Advisory: true,
-		Since:    rev.Status.ActivatedAt.Add(-time.Minute),
 		Steps:    []health.Step{{Ref: db, Text: "Pod db keeps failing"}},
 	}})
 	got := c.run(t, "wait", "--commit", commit1, "--timeout", "1m")

@@ -36,7 +36,7 @@ func (w *waiter) awaitVerdict(ctx context.Context, c *client.Client) (health.Rep
 		}
 		report, err := w.awaitNodes(ctx, c)
 		outage, isDown := affectedOutage(w.matches()[0], report)
-		mayFail := isDown && w.isObserved() && outage.Root.Kind != "Node" && !hasRecovered(outage, w.matches()[0])
+		mayFail := isDown && w.isObserved() && outage.Root.Kind != "Node" && !hasRecovered(outage)
 		if !errors.Is(err, errDecided) || !mayFail {
 			return report, err
 		}
@@ -55,10 +55,8 @@ func (w *waiter) hasConverged() bool {
 
 func (w *waiter) isObserved() bool { return w.hasConverged() && w.matches()[0].IsObserved() }
 
-// hasRecovered reports whether an outage began before a revision, and is only still reported because it may come back.
-func hasRecovered(outage health.Finding, r *object.Revision) bool {
-	return outage.Advisory && r.Status.ActivatedAt != nil && outage.Since.Before(r.Status.ActivatedAt.Time)
-}
+// hasRecovered reports whether an outage is over, and is only still reported because it may come back.
+func hasRecovered(outage health.Finding) bool { return outage.Advisory }
 
 // affectedOutage returns a finding that is Down, and that includes a workload or a Service which a revision affects.
 // It prefers one that has not recovered.
@@ -69,7 +67,7 @@ func affectedOutage(r *object.Revision, report health.Report) (outage health.Fin
 			isServing := e.IsLongRunning() || e.Kind == "Service" && !e.New
 			return isServing && slices.Contains(f.Affected, health.Ref(e.Subject))
 		}
-		isSettled := found && !hasRecovered(outage, r)
+		isSettled := found && !hasRecovered(outage)
 		if !isSettled && f.State == health.Down && slices.ContainsFunc(expected, isDown) {
 			outage, found = f, true
 		}

@@ -46,7 +46,7 @@ func (w *waiter) printResult(out io.Writer, report health.Report, now time.Time)
 		}
 		if outage, isDown := affectedOutage(r, report); isDown && commit.Active {
 			ago, how := output.AgeText(r.Status.EndedAt, now), "is down now"
-			if hasRecovered(outage, r) {
+			if hasRecovered(outage) {
 				how = "has recovered only recently"
 			}
 			printLine(output.Yellow, "!", name+" was rolled out "+ago+" ago, but some of what it changed "+how)
