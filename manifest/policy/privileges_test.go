@@ -61,6 +61,8 @@ func TestMinimumDecidesOnEveryClassOfPrivileges(t *testing.T) {
 		privilege.Runtime:      {treeOf(runtimeClass("nvidia"))},
 		privilege.Role: {treeOf(manifest("rbac.authorization.k8s.io/v1", "Role", "name: r",
 			"rules: [{apiGroups: [''], resources: [secrets], verbs: [get]}]"))},
+		privilege.Build: {treeOf(manifest("mainstay.dev/v1alpha1", "ImageBuild", "name: b",
+			"spec: {image: b, context: ., dockerfileInline: FROM scratch}"))},
 	}
 	for class := range privilege.Classes {
 		if len(examples[class]) == 0 {
