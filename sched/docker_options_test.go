@@ -30,6 +30,14 @@ func TestDockerOptionsNeedANewAgent(t *testing.T) {
 	})
 }
 
+func TestBuiltImagesNeedANewAgent(t *testing.T) {
+	copies := func(n *corev1.Node) { n.Status.DeclaredFeatures = []string{object.FeatureBuilds} }
+	built := func(p *corev1.Pod) { p.Spec.InitContainers = []corev1.Container{{Image: object.BuiltImage("a", "1")}} }
+	testSelectNode(t, map[string]nodeCase{
+		"any node": {have: cluster(aNode("a"), aNode("b", copies)), pod: aPod("p", built), want: "b"},
+	})
+}
+
 func TestPodWithDockerOptionsIsScheduledOnceTheAgentIsUpgraded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		current := &object.Cluster{Status: object.ClusterStatus{Level: object.Level}}

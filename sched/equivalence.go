@@ -48,7 +48,7 @@ func (v *clusterView) classOf(p *corev1.Pod) *equivalenceClass {
 // keys, so it encodes them.
 func classKey(p *corev1.Pod) string {
 	affinity := nodeAffinity(p)
-	prefix := strings.Join(agentfeature.Required(p.Annotations), ",") + ";"
+	prefix := strings.Join(requiredFeatures(p), ",") + ";"
 	if podcontrol.UsesHost(p) { // see penaltyOf
 		prefix += "host;"
 	}
@@ -64,6 +64,16 @@ func classKey(p *corev1.Pod) string {
 		panic("sched: a stored Pod cannot be encoded: " + err.Error())
 	}
 	return prefix + string(encoded)
+}
+
+// requiredFeatures returns the features that a Pod needs of its node's agent.
+func requiredFeatures(p *corev1.Pod) []string {
+	features := agentfeature.Required(p.Annotations)
+	isBuilt := func(c corev1.Container) bool { return object.IsBuiltImage(c.Image) }
+	if slices.ContainsFunc(p.Spec.Containers, isBuilt) || slices.ContainsFunc(p.Spec.InitContainers, isBuilt) {
+		features = append(features, object.FeatureBuilds)
+	}
+	return features
 }
 
 func nodeAffinity(p *corev1.Pod) *corev1.NodeAffinity {
@@ -161,7 +171,7 @@ func (n *nodeInfo) filterTaintsAndAffinity(p *corev1.Pod, required nodeaffinity.
 	if !matchesNode(required, n.object) {
 		return reasonNodeAffinity
 	}
-	for _, feature := range agentfeature.Required(p.Annotations) {
+	for _, feature := range requiredFeatures(p) {
 		if !object.HasFeature(n.object, feature) {
 			return reasonOldAgent
 		}

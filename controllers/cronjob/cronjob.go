@@ -45,6 +45,7 @@ func newController(start func(*cronJobSync) (again time.Duration, err error)) en
 			engine.EachIgnoreStatus(engine.Self[*batchv1.CronJob]),
 			engine.Each(engine.Owner[*batchv1.Job]("CronJob")),
 			engine.Each(cronJobForOrphan),
+			engine.OnChange(cronJobsForBuild),
 		},
 		Reconcile: func(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 			return reconcile(tx, key, now, start)
@@ -162,6 +163,10 @@ func (r *cronJobSync) tryCreateJob(job *batchv1.Job, due time.Time) bool {
 	active := r.activeJobs()
 	if _, taken := state.Get[*batchv1.Job](r.tx, state.KeyOf(job)); taken {
 		r.events().Once().Warning("FailedCreate", "Error creating job: "+job.Name+" already exists")
+		return false
+	}
+	if r.awaitsBuild() {
+		r.events().Once().Normal("ImageNotBuilt", "Not starting job for "+formatTime(due)+" until its image is built")
 		return false
 	}
 	if policy := r.cron.Spec.ConcurrencyPolicy; policy == batchv1.ForbidConcurrent && len(active) > 0 {

@@ -54,7 +54,7 @@ func (pool *pool) expected() *object.ObservedMachine {
 	maps.Copy(allocatable, pool.Spec.Capacity)
 	return &object.ObservedMachine{
 		Allocatable: allocatable,
-		Features:    append(agentfeature.Supported(), object.FeatureVolumeTasks),
+		Features:    append(agentfeature.Supported(), object.FeatureVolumeTasks, object.FeatureBuilds),
 	}
 }
 
