@@ -26,6 +26,12 @@ func (r repo) commitSource(text string) string {
 	return r.commit("change the source")
 }
 
+func followBuilds(t *testing.T, config gitsync.Config) *cluster {
+	settings := &object.Cluster{Status: object.ClusterStatus{Level: object.Level}}
+	settings.Name = gitsync.DerivedClusterID(config)
+	return follow(t, statetest.New(t, settings), config)
+}
+
 // buildOf waits for a commit, and returns a Build for its ImageBuild.
 func (c *cluster) buildOf(commit string) *object.Build {
 	declared, _ := state.Get[*object.ImageBuild](c.awaitActive(commit), state.Key{Namespace: "default", Name: "web"})
@@ -54,7 +60,7 @@ func TestBuildContextOfRemoteRepository(t *testing.T) {
 	work.push("main")
 	config := remoteConfig(t, serveHTTP(t, bare).url(bare, ""))
 	config.CacheKey = newCacheKey(t)
-	c := follow(t, statetest.New(t), config)
+	c := followBuilds(t, config)
 	earlier := c.buildOf(first)
 	second := work.commitSource("second")
 	work.push("main")
@@ -85,7 +91,7 @@ func TestBuildContextIsStreamed(t *testing.T) {
 		"remote": remoteConfig(t, serveHTTP(t, bare).url(bare, "")),
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := follow(t, statetest.New(t), config)
+			c := followBuilds(t, config)
 			b := c.buildOf(commit)
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)

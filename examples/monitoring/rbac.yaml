@@ -22,7 +22,7 @@ rules:
   - {verbs: [list], apiGroups: [gateway.networking.k8s.io], resources: [grpcroutes, httproutes]}
   - verbs: [list]
     apiGroups: [mainstay.dev]
-    resources: [clusters, nodepools, revisions, servers, volumebackups, volumetasks]
+    resources: [builds, clusters, nodepools, revisions, servers, volumebackups, volumetasks]
   - {verbs: [list], apiGroups: [monitoring.coreos.com], resources: [podmonitors, servicemonitors]}
   - {verbs: [list], apiGroups: [networking.k8s.io], resources: [ingresses]}
   - {verbs: [list], apiGroups: [traefik.io], resources: [ingressroutes]}
