@@ -51,9 +51,18 @@ func MissingImages(r state.Reader, nodes map[string]bool, images []string) strin
 	return display.ListSome(missing, maxImagesInMessage, "; ")
 }
 
+// MayHaveNewImages reports whether a change of a node may be the arrival of an image that a rollout waits for. The node
+// was either asked to pull it, or has built it.
+func MayHaveNewImages(node *corev1.Node) bool {
+	for range object.BuiltImagesOf(node) {
+		return true
+	}
+	return node.Annotations[object.PullAnnotation] != ""
+}
+
 // AwaitingImages adds the workloads of type T that may be waiting for images on a node.
 func AwaitingImages[T object.Object](r state.Reader, node *corev1.Node, add func(state.Key)) {
-	if node.Annotations[object.PullAnnotation] == "" {
+	if !MayHaveNewImages(node) {
 		return
 	}
 	addWorkloads[T](r, state.ListBy(r, tables.PodsByNode, node.Name), add)

@@ -65,7 +65,7 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 		}),
 		engine.Each(func(e *corev1.Event) (state.Key, bool) { return activeKey, e.Reason == reasonUnhealthy }),
 		engine.Each(func(node *corev1.Node) (state.Key, bool) {
-			pulls := node.Annotations[object.PullAnnotation] != "" // A declared Pod may wait for the pull.
+			pulls := podcontrol.MayHaveNewImages(node) // A declared Pod may wait for the pull.
 			hasTunnels := object.NodeCondition(node, encryption.Condition).Reason != ""
 			return activeKey, pulls || hasTunnels || isDrained(node)
 		}),
