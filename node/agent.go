@@ -188,6 +188,7 @@ func Run(ctx context.Context, cfg Config) error {
 		a.pollPods,
 		a.runNodeStatusSync,
 		a.watchImages,
+		a.watchBuiltImages,
 		a.enforceLocalStorageLimits,
 		a.runMemoryEviction,
 		a.runDiskEviction,

@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/build"
@@ -31,6 +32,16 @@ func (a *agent) runBuilds(ctx context.Context) error {
 		},
 		PodImages: a.podImages,
 	})
+}
+
+// watchBuiltImages notices deleted images until ctx is done. watchImages may sleep too long for that.
+func (a *agent) watchBuiltImages(ctx context.Context) error {
+	for a.cfg.Builds != nil && a.deps.relister.imageEvents.Wait(ctx) {
+		start := time.Now()
+		a.cfg.Builds.DropMissingImages(ctx)
+		backoff.Sleep(ctx, time.Since(start)) // a prune causes many events
+	}
+	return nil
 }
 
 // knownBuildWork returns the work from the last poll.

@@ -41,6 +41,7 @@ type relister struct {
 	metrics       *metrics
 	wake          wakeup.Signal
 	imagesChanged wakeup.Signal // the engine's images have changed
+	imageEvents   wakeup.Signal // the same, for the built images
 
 	mu   sync.Mutex
 	next uint64 // number of the relist that begins next; guarded by mu
@@ -53,6 +54,7 @@ func newRelister(rt runtime.Runtime, log *slog.Logger, m *metrics) *relister {
 		metrics:       m,
 		wake:          wakeup.New(),
 		imagesChanged: wakeup.New(),
+		imageEvents:   wakeup.New(),
 		next:          1,
 	}
 }
@@ -126,6 +128,7 @@ func (r *relister) watchEvents(ctx context.Context, onExit func(e runtime.Event,
 			}
 			if event.UID == "" {
 				r.imagesChanged.Send()
+				r.imageEvents.Send()
 			}
 			if event.Images {
 				continue

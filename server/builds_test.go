@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/mainstay-cluster/mainstay/apiserver/webui"
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -143,6 +145,64 @@ func TestP16CommitAfterRollbackRetriesFailedBuild(t *testing.T) {
 		c.push(map[string]string{"README.md": "again"})
 		c.awaitPhase(object.RevisionConverged)
 		c.expectServing()
+	})
+}
+
+// prune deletes an image from all engines, while the agents pause between two lists of their images.
+func (c *builtCluster) prune(image string) {
+	for _, name := range []string{"unrelated:1", image} {
+		for _, n := range c.nodes {
+			n.engine.RemoveImage(name)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+func TestP6RevertAfterAPruneStopsNothingBeforeTheImageIsBack(t *testing.T) {
+	onBuiltCluster(t, false, func(t *testing.T, c *builtCluster) {
+		slow := map[string]string{"app/Dockerfile": dockerfile("sleep 60")}
+		c.push(slow)
+		c.awaitPhase(object.RevisionConverged)
+		image := c.build().Spec.Image
+		c.push(map[string]string{"app/Dockerfile": dockerfile("echo quick")})
+		c.awaitPhase(object.RevisionConverged)
+		time.Sleep(time.Hour)
+		untouched := c.expectUntouched()
+		c.prune(image)
+		c.push(slow)
+		c.server.Load().pollNow(t.Context(), struct{}{})
+		c.awaitMessage("RUN sleep 60")
+		untouched()
+		c.awaitPhase(object.RevisionConverged)
+		c.expectServing()
+	})
+}
+
+// With one replica, the builder is the only node that needs the image, so no node is asked to fetch it.
+func TestP16RollbackContinuesWhenAPrunedImageIsBuiltAgain(t *testing.T) {
+	onBuiltCluster(t, true, func(t *testing.T, c *builtCluster) {
+		single := strings.Replace(builtWeb, "replicas: 3", "replicas: 1", 1)
+		c.push(map[string]string{"web.yaml": single})
+		c.awaitPhase(object.RevisionConverged)
+		time.Sleep(time.Hour)
+		image := c.build().Spec.Image
+		crashing := "[{name: app, image: web}, {name: broken, image: 'app:" + tagCrash + "'}]"
+		c.push(map[string]string{
+			"app/main.txt": "2",
+			"web.yaml":     strings.Replace(single, "[{name: app, image: web}]", crashing, 1),
+		})
+		runs := func(image string) bool {
+			return slices.ContainsFunc(slices.Collect(state.List[*corev1.Pod](c.view(), "")), func(p *corev1.Pod) bool {
+				return p.Spec.Containers[0].Image == image && p.Status.Phase == corev1.PodRunning
+			})
+		}
+		c.await("the old Pod stays", func() bool { return !runs(image) })
+		c.prune(image)
+		c.awaitPhase(object.RevisionFailed)
+		time.Sleep(15 * time.Second)
+		if !c.head().Status.RolledBack || !runs(image) {
+			t.Errorf("the old image does not run: %s\n%s", c.head().Status.Message, c.describeBuilds())
+		}
 	})
 }
 

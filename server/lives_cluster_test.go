@@ -28,6 +28,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"
 	"github.com/mainstay-cluster/mainstay/forge/notify"
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
@@ -280,8 +281,10 @@ const peerLatency = time.Second
 
 // dialPeerAs lets the agent of a node send one request to another agent.
 func (c *lifeCluster) dialPeerAs(name string) volumetask.DialPeer {
-	return func(_ context.Context, peer, _ string) (net.Conn, error) {
-		time.Sleep(peerLatency)
+	return func(ctx context.Context, peer, _ string) (net.Conn, error) {
+		if !backoff.Sleep(ctx, peerLatency) {
+			return nil, context.Cause(ctx)
+		}
 		tasks := c.nodes[peer].tasks.Load()
 		if tasks == nil {
 			return nil, errors.New("connection refused")

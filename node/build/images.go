@@ -36,34 +36,50 @@ func (r *Runner) ListImages(ctx context.Context) error {
 	}
 	for {
 		r.mu.Lock()
-		additions := r.additions
+		changes := r.changes
 		r.mu.Unlock()
 		images, err := r.cfg.Runtime.BuiltImages(ctx)
-		if err != nil || r.setImages(images, additions) {
+		if err != nil || r.setImages(images, changes) {
 			return err
 		}
 	}
 }
 
-// setImages stores a list, and reports whether it has. It refuses one that began before the last addImage.
-func (r *Runner) setImages(images []runtime.BuiltImage, additions int) bool {
+// setImages stores a list, and reports whether it has. It refuses one that began before the last change.
+func (r *Runner) setImages(images []runtime.BuiltImage, changes int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if additions != r.additions {
+	if changes != r.changes {
 		return false
 	}
 	if !slices.Equal(images, r.images) {
 		r.images = images
+		r.changes++
 		r.imagesChanged.Send()
 	}
 	return true
+}
+
+// DropMissingImages removes from the list the images that somebody has deleted. It is far quicker than ListImages. A
+// rollout trusts the list, and would otherwise stop a Pod for an image that is gone (P6).
+func (r *Runner) DropMissingImages(ctx context.Context) {
+	r.mu.Lock()
+	images, changes := slices.Clone(r.images), r.changes
+	r.mu.Unlock()
+	present := slices.DeleteFunc(slices.Clone(images), func(image runtime.BuiltImage) bool {
+		_, err := r.cfg.Runtime.ImageLayers(ctx, image.Name)
+		return errors.Is(err, runtime.ErrNotBuilt)
+	})
+	if len(present) < len(images) && !r.setImages(present, changes) && ctx.Err() == nil {
+		r.DropMissingImages(ctx)
+	}
 }
 
 // addImage lists a new image without asking the engine, which would delay the rollout. The next list has its size.
 func (r *Runner) addImage(name, digest string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.additions++
+	r.changes++
 	i, isListed := slices.BinarySearchFunc(r.images, name, func(image runtime.BuiltImage, name string) int {
 		return cmp.Compare(image.Name, name)
 	})

@@ -78,7 +78,7 @@ type Runner struct {
 	finished  nodeproto.BuildRef     // the last attempt that has ended; guarded by mu
 	discarded []string               // those of work.Discard that have been deleted; guarded by mu
 	images    []runtime.BuiltImage   // guarded by mu
-	additions int                    // counts the calls of addImage; guarded by mu
+	changes   int                    // counts the changes of images; guarded by mu
 	failures  map[string]copyFailure // by image; guarded by mu
 }
 

@@ -181,5 +181,8 @@ func (b *builder) removeLeftovers(ctx context.Context) error {
 // ImageLayers implements runtime.Runtime.
 func (b *builder) ImageLayers(ctx context.Context, name string) ([]string, error) {
 	found, err := b.engine.inspectImage(ctx, name)
+	if cerrdefs.IsNotFound(err) {
+		err = runtime.ErrNotBuilt
+	}
 	return found.RootFS.Layers, err
 }

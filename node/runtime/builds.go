@@ -20,7 +20,8 @@ type Builder interface {
 	// has tagged it. The error is ErrImageInUse if a container was created from it.
 	RemoveBuiltImage(ctx context.Context, name string) error
 
-	// ImageLayers returns the digests of an image's uncompressed layers, the lowest first.
+	// ImageLayers returns the digests of an image's uncompressed layers, the lowest first. The error is
+	// ErrNotBuilt if the node lacks the image.
 	ImageLayers(ctx context.Context, name string) ([]string, error)
 
 	// ExportImage writes an image for ImportImage, without its lowest skip layers.
