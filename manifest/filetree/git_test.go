@@ -90,7 +90,7 @@ func TestGitUnusualTreeEntries(t *testing.T) {
 		`back\slash.yaml: has a name with a slash or a backslash`,
 		"latin�.yaml: has a name that is not UTF-8",
 		"line·end.yaml: has a name with control characters",
-		"link-out: the symbolic link link-out" + outside,
+		"link-out: the symbolic link link-out" + outside + "; if it leads to no manifests, list it in .mainstayignore",
 		"link.yaml: the symbolic link link.yaml" + outside,
 		strings.Repeat("l", 300) + ".yaml: has a name of more than 255 bytes",
 	}

@@ -70,13 +70,16 @@ func (w *walker) followLink(ctx context.Context, link pendingLink) error {
 
 // reportBrokenLink adds a problem if a link is named like a manifest, or may have led to a directory of them.
 func (w *walker) reportBrokenLink(ctx context.Context, link pendingLink, why *PathError) {
+	message := why.Message
 	switch {
 	case IsManifest(link.Path):
 		w.listing.FileLinks = append(w.listing.FileLinks, link.Entry)
 	case !mayBeDirectory(link.Path), why.NotExist && w.wouldWalkTarget(ctx, link):
 		return
+	default:
+		message += "; if it leads to no manifests, list it in " + IgnoreFile
 	}
-	w.listing.addProblem(object.CodeInvalidFile, link.Path, "%s", why.Message)
+	w.listing.addProblem(object.CodeInvalidFile, link.Path, "%s", message)
 }
 
 // wouldWalkTarget reports whether the walk would have found a link's missing target without the link.
