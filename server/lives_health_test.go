@@ -154,6 +154,36 @@ func TestGoodCommitsNeverFailBetweenNodeFailures(t *testing.T) {
 	})
 }
 
+func TestP18CommitWithoutChangesIsNotBlamedForARebootDuringTheObservation(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		l := newLife(t, 0)
+		l.commit(l.current.with("rollback", "true").with("web.replicas", "1"), "roll back failures")
+		l.settle()
+		l.commit(l.current.with("web.minReady", "40"), "release")
+		l.settle()
+		l.observer.disturb()
+		for _, name := range lifeNodes {
+			n := l.cluster.nodes[name]
+			l.observer.setShuttingDown(name)
+			n.shutdown.StopPods(t.Context())
+			n.stop()
+			l.observer.setShuttingDown("")
+			n.engine.Reboot()
+		}
+		time.Sleep(time.Second)
+		for _, name := range lifeNodes {
+			l.cluster.startAgent(name)
+		}
+		l.healthy = false
+		l.commit(l.current, "no change")
+		l.settle()
+		if rev := l.headIn(l.view()); rev.Status.Phase != object.RevisionConverged {
+			t.Errorf("the commit is %s: %s", rev.Status.Phase, rev.Status.Message)
+		}
+	})
+}
+
 // commitQuickly commits, and waits a random time. So some rollouts finish, and others overlap with the next.
 func (l *life) commitQuickly(next variables) {
 	l.observer.expect(l.current, next)

@@ -86,7 +86,9 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 // Problems implements verdict.Facts.
 func (c *collector) Problems() (facts []verdict.Fact) {
 	for _, r := range c.health.Regressions() {
-		facts = append(facts, c.regression(r))
+		if !c.isOnlyObserved(object.Subject(r.Subject)) {
+			facts = append(facts, c.regression(r))
+		}
 	}
 	// A new host has no deadline: a rollback would not free its port, and the owner may be about to stop an old proxy.
 	if host, found := c.health.UnservedHost(); found {

@@ -46,3 +46,12 @@ func withoutLaterChanges(rev *object.Revision, all []*object.Revision) object.Ba
 	})
 	return baseline
 }
+
+// isOnlyObserved reports whether the revision has taken a subject over from one that has converged. It has not changed
+// the subject, so only crashes and failed requests count, and not an outage that a reboot has caused.
+func (c *collector) isOnlyObserved(subject object.Subject) bool {
+	subject.Part = ""
+	earlier, ok := state.Get[*object.Revision](c, state.Key{Name: c.Expectation(subject).Revision})
+	isRollback := c.rev.Status.Fallback == c.rev.Name
+	return ok && earlier.Status.Phase == object.RevisionConverged && !isRollback
+}
