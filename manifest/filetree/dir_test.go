@@ -86,7 +86,8 @@ func TestDirWithSpecialFiles(t *testing.T) {
 		"given/dir/large.yaml:1:1: is 8388609 bytes; the limit for a file is 8388608: split it",
 		"given/dir/pipe.yaml: is neither a file nor a directory",
 		"given/dir/up: the symbolic link given/dir/up leaves the repository: " +
-			"point it at a relative path in Git, or name its target instead",
+			"point it at a relative path in Git, or name its target instead; " +
+			"if it leads to no manifests, list it in .mainstayignore",
 	}
 	got := strings.Split(strings.TrimSpace(describeDir(t, dir)), "\n")
 	if diff := cmp.Diff(want, got); diff != "" {
