@@ -92,7 +92,7 @@ func TestP15FailedBuildFailsTheCommitAndLeavesOldPods(t *testing.T) {
 			"others.yaml":    fmt.Sprintf(unbuiltWorkloads, 2),
 		})
 		c.awaitPhase(object.RevisionFailed)
-		time.Sleep(time.Hour)
+		time.Sleep(15 * time.Minute)
 		untouched()
 		c.expectBuilds(2)
 
@@ -166,7 +166,7 @@ func TestP6RevertAfterAPruneStopsNothingBeforeTheImageIsBack(t *testing.T) {
 		image := c.build().Spec.Image
 		c.push(map[string]string{"app/Dockerfile": dockerfile("echo quick")})
 		c.awaitPhase(object.RevisionConverged)
-		time.Sleep(time.Hour)
+		time.Sleep(6 * time.Minute)
 		untouched := c.expectUntouched()
 		c.prune(image)
 		c.push(slow)
@@ -184,7 +184,7 @@ func TestP16RollbackContinuesWhenAPrunedImageIsBuiltAgain(t *testing.T) {
 		single := strings.Replace(builtWeb, "replicas: 3", "replicas: 1", 1)
 		c.push(map[string]string{"web.yaml": single})
 		c.awaitPhase(object.RevisionConverged)
-		time.Sleep(time.Hour)
+		time.Sleep(6 * time.Minute)
 		image := c.build().Spec.Image
 		crashing := "[{name: app, image: web}, {name: broken, image: 'app:" + tagCrash + "'}]"
 		c.push(map[string]string{
