@@ -20,7 +20,7 @@ const (
 	holderTimeout = 2 * time.Minute
 	// interruptionPause gives a node time to recover before it gets the same build again.
 	interruptionPause = 10 * time.Second
-	// attemptTimeout ends an attempt whose agent keeps restarting. It is well above the agents' own deadline.
+	// attemptTimeout fails an attempt whose agent keeps restarting. It is much longer than the agent's timeout.
 	attemptTimeout = 3 * time.Hour
 )
 
