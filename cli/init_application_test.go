@@ -109,3 +109,13 @@ func TestP3ChosenComposeFileMustExist(t *testing.T) {
 	}
 	wantParts(t, lint.out+lint.err, "mainstay.yaml", "spec.compose", "gone.yml")
 }
+
+func TestChosenComposeFileOutsideThePathHasOneProblem(t *testing.T) {
+	inDirectory(t, map[string]string{
+		"compose.yaml": "services: {web: {image: 'shop:1'}}\n",
+		"mainstay.yaml": "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: shop}\n" +
+			"spec: {compose: [{files: [../other.yml]}]}\n",
+	})
+	lint := run(t, "lint")
+	wantParts(t, lint.out+lint.err, "must list files below --path", "1 problem")
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -105,9 +106,9 @@ func newReader(repository *source.Repository, file string) *reader {
 	return r
 }
 
-// MainFile returns the path in the repository of a choice's first file, or "" if it has none.
+// MainFile returns the path in the repository of a choice's first file, or "" if it has no valid one.
 func MainFile(repository *source.Repository, choice object.ComposeProjectSpec) string {
-	if len(choice.Files) == 0 {
+	if len(choice.Files) == 0 || !fs.ValidPath(path.Clean(choice.Files[0])) {
 		return ""
 	}
 	return path.Join(repository.Subdir(), choice.Files[0])
