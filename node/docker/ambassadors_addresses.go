@@ -2,7 +2,6 @@ package docker
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,9 +10,6 @@ import (
 	"net/netip"
 	"slices"
 	"time"
-
-	"github.com/docker/docker/api/types/container"
-	"github.com/docker/docker/api/types/filters"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -34,6 +30,8 @@ type addressEntry struct {
 	Address    netip.Addr `json:"address,omitzero"`    // zero if only a stopped container of Compose had it
 	Holder     string     `json:"holder"`              // the ID of the container that had it last
 	ReleasedAt time.Time  `json:"releasedAt,omitzero"` // since when no service wants it
+
+	ComposeRuns bool `json:"composeRuns,omitempty"` // Holder is a running container of Compose, and no service wants it
 
 	ChangedAt time.Time `json:"changedAt,omitzero"`
 	Stale     []string  `json:"stale,omitempty"` // the containers that ran at ChangedAt, until that no longer matters
@@ -79,23 +77,35 @@ func (b *addressBook) find(key ambassador.Key) *addressEntry {
 	return &addressEntry{Key: key}
 }
 
-// open returns the entry of a service that joins a network. A renamed service inherits that of its predecessor.
-func (b *addressBook) open(key ambassador.Key, names []string) *addressEntry {
-	entry := b.find(key)
+// open returns the entry of a service that joins a network. A new service inherits that of the container that Compose
+// ran, and a renamed one that of its predecessor.
+func (b *addressBook) open(key ambassador.Key, project string, names []string) *addressEntry {
+	isOwn := func(e *addressEntry) bool { return e.Key == key }
+	isOfCompose := func(e *addressEntry) bool { return e.isOf(key.Network, project, key.Service) }
 	isPredecessor := func(e *addressEntry) bool {
 		hasName := func(name string) bool { return slices.Contains(e.Names, name) }
 		return e.Network == key.Network && !e.ReleasedAt.IsZero() && slices.ContainsFunc(names, hasName)
 	}
-	if !slices.Contains(b.entries, entry) {
-		if i := slices.IndexFunc(b.entries, isPredecessor); i >= 0 {
-			entry = b.entries[i]
-		} else {
-			b.entries = append(b.entries, entry)
+	entry := b.firstOrNew(isOwn, isOfCompose, isPredecessor)
+	entry.Key, entry.Project, entry.Names = key, project, names
+	entry.ReleasedAt, entry.ComposeRuns = time.Time{}, false
+	return entry
+}
+
+// firstOrNew returns the entry that passes the earliest test. If there is none, it adds an empty one.
+func (b *addressBook) firstOrNew(tests ...func(*addressEntry) bool) *addressEntry {
+	for _, passes := range tests {
+		if i := slices.IndexFunc(b.entries, passes); i >= 0 {
+			return b.entries[i]
 		}
 	}
-	entry.Key, entry.Names = key, names
-	entry.ReleasedAt = time.Time{}
+	entry := &addressEntry{}
+	b.entries = append(b.entries, entry)
 	return entry
+}
+
+func (e *addressEntry) isOf(network, project, service string) bool {
+	return e.Network == network && e.Project == project && e.Service == service
 }
 
 // release marks the entries that no service wants, and drops them once no container can know their addresses. Until
@@ -103,7 +113,7 @@ func (b *addressBook) open(key ambassador.Key, names []string) *addressEntry {
 func (b *addressBook) release(in *syncInputs, now time.Time) {
 	b.entries = slices.DeleteFunc(b.entries, func(e *addressEntry) bool {
 		switch {
-		case in.specs[e.Key].Joins:
+		case in.specs[e.Key].Joins || e.ComposeRuns:
 			return false
 		case e.Holder == "":
 			return true
@@ -112,8 +122,7 @@ func (b *addressBook) release(in *syncInputs, now time.Time) {
 			return false // its successor has yet to ask for it
 		}
 		on, isInspected := in.networks[e.Network]
-		isHandedBack := on.composeContainer(e.Key, e.Project) != nil
-		return isHandedBack || isInspected && len(on.neighborsBefore(b.cluster, e.ReleasedAt)) == 0
+		return isInspected && len(on.neighborsBefore(b.cluster, e.ReleasedAt)) == 0
 	})
 }
 
@@ -168,39 +177,21 @@ func (b *addressBook) record(e *addressEntry, on *dockerNetwork, current *endpoi
 }
 
 // staleWarning says which containers may still use an old address, or returns "". That ends when all of them have
-// restarted, or when one of them is among the clients of the new address: most never use the service.
+// restarted, or when one of them is among the clients of the new address: most never use the service. If one of them
+// looks like a proxy, only that one counts as a client.
 func (b *addressBook) staleWarning(e *addressEntry, on *dockerNetwork, clients []netip.Addr) string {
-	isClient := func(other endpoint) bool {
-		return slices.Contains(e.Stale, other.name) && slices.Contains(clients, other.address.Addr())
-	}
 	remaining := on.neighborsBefore(b.cluster, e.ChangedAt)
+	isStaleProxy := func(other endpoint) bool { return other.servesWeb && slices.Contains(remaining, other.name) }
+	awaitsProxy := on.find(isStaleProxy) != nil
+	isClient := func(other endpoint) bool {
+		counts := slices.Contains(e.Stale, other.name) && (other.servesWeb || !awaitsProxy)
+		return counts && slices.Contains(clients, other.address.Addr())
+	}
 	if len(e.Stale) == 0 || len(remaining) == 0 || on.find(isClient) != nil {
 		e.ChangedAt, e.Stale = time.Time{}, nil
 		return ""
 	}
 	const text = "has the new address %s on the Docker network %s, but %s may still use the old one: " +
-		"reload or restart the containers that connect to it, such as a proxy"
+		"restart them, or reload the proxy and request a page of this service"
 	return fmt.Sprintf(text, e.Address, e.Network, display.FirstFew(remaining))
-}
-
-// noteStoppedCompose fills in the first entry of a service whose container Compose had stopped before the agent saw it.
-// The engine has forgotten that address.
-func (as *ambassadorSync) noteStoppedCompose(ctx context.Context, e *addressEntry) error {
-	if e.Holder != "" {
-		return nil
-	}
-	filter := filters.NewArgs(
-		filters.Arg("label", composeProjectLabel+"="+e.Project),
-		filters.Arg("label", composeServiceLabel+"="+e.Service),
-		filters.Arg("label", composeOneOffLabel+"=False"),
-	)
-	ctx, endCall := beginCall(ctx, readTimeout, "list the containers of Compose")
-	list, err := as.helpers.engine.cli().ContainerList(ctx, container.ListOptions{All: true, Filters: filter})
-	for _, c := range list {
-		wasOnNetwork := c.NetworkSettings != nil && c.NetworkSettings.Networks[e.Network] != nil
-		if wasOnNetwork && c.State == container.StateExited && c.Labels[labelCluster] == "" {
-			e.Holder = c.ID
-		}
-	}
-	return endCall(err)
 }

@@ -30,7 +30,7 @@ func proxyWith(endpoints ...endpoint) *dockerNetwork {
 // bookWithWeb returns a book in which the container "ambassador" has the address 3.
 func bookWithWeb(t *testing.T) (*addressBook, *addressEntry) {
 	b := loadAddressBook(filepath.Join(t.TempDir(), addressBookFile), "c", slog.New(slog.DiscardHandler))
-	entry := b.open(webOnProxy, []string{"store", "web"})
+	entry := b.open(webOnProxy, "shop", []string{"store", "web"})
 	b.record(entry, proxyWith(), new(neighborAt("ambassador", 3, 0)), atSecond(0))
 	return b, entry
 }
@@ -40,21 +40,21 @@ func TestAddressOutlivesTheAgentAndTheServicesName(t *testing.T) {
 	b.save()
 	b = loadAddressBook(b.path, b.cluster, b.log)
 	on := proxyWith(neighborAt("nginx", 9, 1))
-	if got := b.choose(b.open(webOnProxy, []string{"store"}), on); got != proxyAddress(3) {
+	if got := b.choose(b.open(webOnProxy, "shop", []string{"store"}), on); got != proxyAddress(3) {
 		t.Errorf("the next agent chooses %s", got)
 	}
 	for second := range int64(2) {
 		b.release(&syncInputs{networks: map[string]*dockerNetwork{"proxy": on}}, atSecond(5+second))
 	}
 	renamed := ambassador.Key{Namespace: "shop", Service: "site", Network: "proxy"}
-	if got := b.choose(b.open(renamed, []string{"site", "store"}), on); got != proxyAddress(3) {
+	if got := b.choose(b.open(renamed, "shop", []string{"site", "store"}), on); got != proxyAddress(3) {
 		t.Errorf("the renamed service gets %s", got)
 	}
 }
 
 func TestNewServiceAvoidsTheAddressOfAnother(t *testing.T) {
 	b, _ := bookWithWeb(t)
-	blog := b.open(ambassador.Key{Namespace: "blog", Service: "web", Network: "proxy"}, []string{"web"})
+	blog := b.open(ambassador.Key{Namespace: "blog", Service: "web", Network: "proxy"}, "blog", []string{"web"})
 	if got := b.choose(blog, proxyWith(neighborAt("nginx", 2, 1))); got != proxyAddress(4) {
 		t.Errorf("it gets %s", got)
 	}
@@ -91,6 +91,7 @@ func TestRestartedAmbassadorReturnsOrWarns(t *testing.T) {
 
 func TestWarningAboutAnOldAddressLastsWhileItMayBeTrue(t *testing.T) {
 	nginx, app := neighborAt("nginx", 9, 1), neighborAt("app", 8, 1)
+	nginx.servesWeb = true
 	for name, tc := range map[string]struct {
 		now    *dockerNetwork
 		client byte
@@ -99,6 +100,8 @@ func TestWarningAboutAnOldAddressLastsWhileItMayBeTrue(t *testing.T) {
 		"nothing has happened":      {proxyWith(nginx, app), 0, "app, nginx"},
 		"one has restarted":         {proxyWith(nginx, neighborAt("app", 8, 20)), 0, "nginx"},
 		"a new container connects":  {proxyWith(nginx, neighborAt("curl", 7, 20)), 7, "nginx"},
+		"not the proxy connects":    {proxyWith(nginx, app), 8, "app, nginx"},
+		"there is no proxy":         {proxyWith(app, neighborAt("db", 7, 1)), 8, ""},
 		"all have restarted":        {proxyWith(neighborAt("nginx", 9, 20)), 0, ""},
 		"a reloaded one connects":   {proxyWith(nginx, app), 9, ""},
 		"a restarted one connects":  {proxyWith(neighborAt("nginx", 6, 20), app), 6, ""},

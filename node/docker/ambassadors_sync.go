@@ -226,8 +226,7 @@ func (as *ambassadorSync) syncOne(ctx context.Context, in *syncInputs, key ambas
 func (as *ambassadorSync) followAddress(
 	key ambassador.Key, spec *ambassador.Spec, on *dockerNetwork, running *endpoint,
 ) (isWrong bool) {
-	entry := as.addresses.open(key, spec.Names)
-	entry.Project = spec.Project
+	entry := as.addresses.open(key, spec.Project, spec.Names)
 	switch old := on.composeContainer(key, spec.Project); {
 	case old != nil:
 		entry.Address, entry.Holder = old.address.Addr(), old.id

@@ -31,6 +31,8 @@ type endpoint struct {
 	names    []string     // in lower case
 	labels   map[string]string
 
+	servesWeb bool // it publishes its port 80 or 443, as a proxy does
+
 	started  time.Time
 	finished time.Time // when its previous run ended; zero if there was none
 }
@@ -97,6 +99,7 @@ func (ni *networkInspector) inspectEndpoint(ctx context.Context, id, networkName
 		address: netip.PrefixFrom(parseAddr(settings.IPAddress), settings.IPPrefixLen),
 		labels:  c.Config.Labels,
 	}
+	e.servesWeb = len(c.NetworkSettings.Ports["80/tcp"]) > 0 || len(c.NetworkSettings.Ports["443/tcp"]) > 0
 	e.started, e.finished = parseTime(c.State.StartedAt), parseTime(c.State.FinishedAt)
 	if e.pid == 0 { // it is starting, and the engine still has the time of its previous run
 		e.started = time.Now()

@@ -124,6 +124,9 @@ func (en *externalNetworks) RunAmbassadors(ctx context.Context) error {
 			isWatching = true
 			g.Go(func() error { return en.watch(ctx) })
 		}
+		if err := en.noteRunningCompose(ctx); err != nil {
+			en.engine.log.Debug("cannot list the containers of Compose", "err", err)
+		}
 		delay = joinResyncPeriod
 		if err := en.sync(ctx, nil); err != nil || en.isFailing() {
 			en.engine.log.Debug("cannot join all Docker networks", "err", err, "again", joinRetryDelay)
@@ -131,6 +134,31 @@ func (en *externalNetworks) RunAmbassadors(ctx context.Context) error {
 		}
 	}
 }
+
+func (en *externalNetworks) noteRunningCompose(ctx context.Context) error {
+	if err := en.takeTurn(ctx); err != nil {
+		return err
+	}
+	defer en.endTurn()
+	en.mu.Lock()
+	specs := en.specs
+	en.mu.Unlock()
+	if specs == nil {
+		return nil
+	}
+	return en.syncer.noteRunningCompose(ctx, specs)
+}
+
+func (en *externalNetworks) takeTurn(ctx context.Context) error {
+	select {
+	case en.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (en *externalNetworks) endTurn() { <-en.turn }
 
 // watch requests a sync whenever a network or its containers change.
 func (en *externalNetworks) watch(ctx context.Context) error {
@@ -191,12 +219,10 @@ func (en *externalNetworks) isFailing() bool {
 
 // sync brings all ambassadors up to date. starting may be nil. The error is that of reading the current state.
 func (en *externalNetworks) sync(ctx context.Context, starting *runtime.Pod) error {
-	select {
-	case en.turn <- struct{}{}:
-		defer func() { <-en.turn }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := en.takeTurn(ctx); err != nil {
+		return err
 	}
+	defer en.endTurn()
 	en.mu.Lock()
 	specs, failures := en.specs, en.failures
 	isNeeded := specs != nil && (en.hasAny || len(joinedIn(specs)) > 0 || len(failures) > 0)

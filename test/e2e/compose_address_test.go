@@ -104,3 +104,28 @@ func TestComposeServiceKeepsItsAddressOrSaysSo(t *testing.T) {
 		c.awaitOutput(t, []string{c.bin, "get", "pods", "-n", "blog", "-o", "json"}, "has the new address")
 	})
 }
+
+// The engine forgets the address of a removed container, but the agent has seen it.
+func TestComposeServiceKeepsItsAddressAfterDown(t *testing.T) {
+	t.Parallel()
+	c := addressCluster{joiningCluster{newCluster(t, map[string]string{"mainstay.yaml": aCluster})}}
+	c.host.BusyboxImage(t, "busybox:1")
+	c.host.NginxImage(t, "nginx:debian")
+	c.mustDocker(t, "network", "create", "proxy")
+	c.startIdle(t, "first")
+	project := "services:\n  web:\n" + fmt.Sprintf(siteService, "blog") + "    networks: [proxy]\n" + onProxyNetwork
+	old := c.oldServer(t, edgeFiles(map[string]string{"blog.test": "web"}))
+	old.write(t, map[string]string{"blog/compose.yaml": project})
+	old.compose(t, "blog", "up", "--detach")
+	old.compose(t, "edge", "up", "--detach")
+	c.awaitSite(t)
+	c.up(t)
+	c.converge(t, c.commit(t, "another project", map[string]string{
+		"wiki/compose.yaml": "services:\n  web:\n" + fmt.Sprintf(siteService, "wiki"),
+	}))
+
+	c.mustDocker(t, "rm", "--force", "first") // from now on, the engine would choose a lower address
+	old.compose(t, "blog", "down")
+	c.converge(t, c.push(t, "web", ""))
+	c.awaitSite(t)
+}
