@@ -41,7 +41,8 @@ type urlRecord struct {
 	waiting      int       // requests without a body that have no response yet
 	waitingSince time.Time // since when none of them has got one
 
-	run *failureRun // nil unless requests are failing
+	run          *failureRun // nil unless most requests are failing
+	intermittent *failureRun // nil unless a third of them are; see currentRun
 }
 
 // Request describes a request to an endpoint.
@@ -174,16 +175,17 @@ func (a Attempt) End(outcome Outcome, now time.Time) {
 	r.lastAt, r.waitingSince = now, now
 }
 
-// snapshot returns a copy of the records.
+// snapshot returns a copy of the records, each with its current run.
 func (l *Log) snapshot(now time.Time) (_ map[uint64]urlRecord, hasServed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	urls := make(map[uint64]urlRecord, len(l.urls))
 	for key, r := range l.urls {
-		r.dropEndedRun(now)
+		r.dropEndedRuns(now)
 		copied := *r
-		if r.run != nil {
-			copied.run = new(*r.run)
+		copied.intermittent = nil
+		if run := r.currentRun(); run != nil {
+			copied.run = new(*run)
 		}
 		urls[key] = copied
 	}
@@ -195,7 +197,7 @@ func (l *Log) hasTrouble(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range l.urls {
-		if r.run != nil || r.waiting > 0 && now.Sub(r.waitingSince) >= minHang {
+		if r.currentRun() != nil || r.waiting > 0 && now.Sub(r.waitingSince) >= minHang {
 			return true
 		}
 	}

@@ -96,6 +96,12 @@ func TestP15ReleasesAreComparedOverTime(t *testing.T) {
 	for name, tc := range map[string]struct{ steps, want string }{
 		"nine of ten fail": {page + "replace 20*/=500,/=500,/=500,/=500,/=500,/=500,/=500,/=500,/=500,/=200",
 			"may recover: 500 for 20s"},
+		"half of them fail":        {page + "replace 150*/=500,/=200,/=200,/=500", "may recover: 500 for 1m0s"},
+		"half fail, and then none": {page + "replace 50*/=500,/=200 40*/=200", "works"},
+		"one of five fails":        {page + "replace 150*/=500,/=200,/=200,/=200,/=200", "works"},
+		"half have long failed": {"replace 50*/=500,/=200 1h 50*/=500,/=200 replace 50*/=500,/=200",
+			"outage: 500 for 10s"},
+		"a burst, then as many succeed":  {page + "replace 20*/=500 20*/=200", "works"},
 		"only one visitor fails":         {page + "replace 1m 50*/=500,/=500,/=500,/=200@2", "works"},
 		"a burst, then one success":      {page + "replace 50*/=500 /=200 10s", "works"},
 		"a burst, and later an accident": {page + "replace 50*/=500 /=200 1m /=500", "fails: 500 for 0s"},
