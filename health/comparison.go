@@ -124,26 +124,40 @@ func (c *Comparison) Regressions() (found []Regression) {
 	return found
 }
 
-// OpeningPods returns the Pods that are Ready only because they have no probe, and have yet to listen although their
-// predecessors did. A release need not listen any more, so a Pod is omitted once it has taken unusually long.
-func (c *Comparison) OpeningPods() (pods []*corev1.Pod) {
+// ClosedPod is a Pod that is Ready only because it has no probe. It accepts no connections, although its predecessors
+// listened.
+type ClosedPod struct {
+	*corev1.Pod
+	Expected object.Expectation // of its workload
+	// IsOpening means that it has no socket, and has not taken unusually long. A release need not listen any more.
+	IsOpening bool
+}
+
+// ClosedPods returns at most one Pod of each affected workload.
+func (c *Comparison) ClosedPods() (closed []ClosedPod) {
 	s := c.snapshot
 	for _, e := range c.baseline.Expected {
 		if !isLongRunning(Ref(e.Subject)) || len(e.Opened) == 0 {
 			continue
 		}
+		found := ClosedPod{Expected: e}
 		for _, pod := range readyPodsOf(s.inputs, Ref(e.Subject), nil) {
 			sockets, _, known := listening.Of(pod)
-			isOpening := known && len(sockets) == 0 && podspec.LacksProbe(pod)
+			if !known || !podspec.LacksProbe(pod) || slices.ContainsFunc(sockets, listening.IsReachable) {
+				continue
+			}
 			deadline := lastStart(pod).Add(max(minListenGrace, usualStartLimit(e)))
-			if isOpening && s.now.Before(deadline) {
-				pods = append(pods, pod)
+			found.Pod, found.IsOpening = pod, len(sockets) == 0 && s.now.Before(deadline)
+			if found.IsOpening {
 				s.recheckAt = earliest(s.recheckAt, deadline)
 				break
 			}
 		}
+		if found.Pod != nil {
+			closed = append(closed, found)
+		}
 	}
-	return pods
+	return closed
 }
 
 // LastStart returns when a Pod last became ready or opened a port. It looks at the affected workloads, and at the

@@ -128,6 +128,12 @@ var badCommits = []trial{{
 	edits: quirk("web", "500-from-30-to-9999"),
 	want:  []string{"after it had converged", "responds with status 500", rolledBack},
 }, {
+	name:   "its database never listens, and only errors show that it is needed",
+	form:   mistakes.Compose,
+	before: slices.Concat(hiddenDatabase, composeQuirk("web", "500-from-15-to-200-after-serving")),
+	edits:  slowComposeDatabase("waits-in-vain"),
+	want:   []string{"^Failed: service shop/db", "accepts no connections", "responds with status 500", rolledBack},
+}, {
 	name:  "it responds with errors after it has served",
 	edits: quirk("web", "500-from-5-to-9999-after-serving"),
 	want:  []string{"responds with status 500", rolledBack},
@@ -406,6 +412,17 @@ var unusualProjects = []trial{
 		before: hiddenDatabase,
 		edits:  slices.Concat(slowComposeDatabase("starts-slowly"), composeQuirk("web", "500-from-0-to-80")),
 	},
+	{
+		name:   "errors of an unchanged client while its database starts slowly",
+		before: slices.Concat(hiddenDatabase, composeQuirk("web", "500-from-15-to-85-after-serving")),
+		edits:  slowComposeDatabase("starts-slowly"),
+		during: mustConvergeAfterDatabase,
+	},
+	{
+		name:   "a program that no longer listens",
+		before: hiddenDatabase,
+		edits:  slowComposeDatabase("waits-in-vain"),
+	},
 	{name: "a one-off service", edits: []string{"  db:\n", "  seed: {image: busybox:1, command: sleep 20}\n  db:\n"}},
 	{
 		name:   "an old container that drains beyond the deadline",
@@ -428,6 +445,13 @@ func mustWaitForDatabase(c *siteCluster) {
 	c.await("the commit waits for the port", func() bool {
 		return strings.Contains(c.head().Status.Message, "has not opened a port yet")
 	})
+}
+
+func mustConvergeAfterDatabase(c *siteCluster) {
+	pushedAt := time.Now()
+	if c.mustConverge(); time.Since(pushedAt) < slowStart {
+		c.t.Errorf("the commit has converged after %s", time.Since(pushedAt))
+	}
 }
 
 const longDrain = "3m\n    environment:\n      LI"

@@ -8,7 +8,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/verdict"
@@ -96,10 +95,7 @@ func (c *collector) Problems() (facts []verdict.Fact) {
 		c.requeueAfter(recheckInterval)
 		facts = append(facts, verdict.Fact{Text: func() string { return c.health.Explain(host).Cause }})
 	}
-	for _, pod := range c.health.OpeningPods() {
-		opening := pendingf("%s: %s has not opened a port yet", wording.Name(workloadOf(c, pod)), wording.Short(pod))
-		facts = append(facts, *opening)
-	}
+	facts = append(facts, c.closedPorts()...)
 	for _, warning := range c.health.Warnings() {
 		facts = append(facts, verdict.Fact{Basis: verdict.Guessed, Text: func() string { return warning }})
 	}

@@ -24,23 +24,30 @@ printf 'Status: %s Text\r\n\r\n' "$STATUS"
 END
 chmod +x cgi-bin/page && exec httpd -f -p 8080`
 
+const statusPage = "http://shop.test/cgi-bin/page"
+
 // browse requests the page of statusServer at an address until the test ends. It returns a function that waits until
 // the page works.
 func (c *cluster) browse(t *testing.T, address string) (awaitPage func()) {
+	c.browseURLs(t, address, func() string { return statusPage })
+	request := func() error { return requestOnce(clientOf(address, false), http.MethodGet, statusPage) }
+	return func() { c.eventually(t, "the page works", request) }
+}
+
+// browseURLs requests the URLs that next returns, one at a time, until the test ends.
+func (c *cluster) browseURLs(t *testing.T, address string, next func() string) {
 	client := clientOf(address, false)
-	request := func() error { return requestOnce(client, http.MethodGet, "http://shop.test/cgi-bin/page") }
 	ctx, stop := context.WithCancel(t.Context())
 	var visitor sync.WaitGroup
 	visitor.Go(func() {
 		for backoff.Sleep(ctx, 2*visitInterval) {
-			_ = request() // the verdict is what counts
+			_ = requestOnce(client, http.MethodGet, next()) // the verdict is what counts
 		}
 	})
 	t.Cleanup(func() {
 		stop()
 		visitor.Wait()
 	})
-	return func() { c.eventually(t, "the page works", request) }
 }
 
 // None of these has a route or a probe.
