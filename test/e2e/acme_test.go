@@ -101,7 +101,7 @@ func (c *cluster) startACMEServer(t *testing.T) {
 // checkACMECertificate waits until external clients are served a certificate from the test CA.
 func (c *cluster) checkACMECertificate(t *testing.T) {
 	t.Helper()
-	c.eventually(t, "the CA has signed a certificate", func() error {
+	eventually(t, "the CA has signed a certificate", func() error {
 		dialer := &net.Dialer{Timeout: patience}
 		config := &tls.Config{ServerName: acmeHost, InsecureSkipVerify: true}
 		conn, err := tls.DialWithDialer(dialer, "tcp", c.host.IP.String()+":443", config)
@@ -116,7 +116,7 @@ func (c *cluster) checkACMECertificate(t *testing.T) {
 		}
 		return nil
 	})
-	c.eventually(t, "hosts says how long the certificate is valid", func() error {
+	eventually(t, "hosts says how long the certificate is valid", func() error {
 		valid := regexp.MustCompile(acmeHost + ` .*(good|valid) until`)
 		if out, err := c.try("hosts"); err != nil || !valid.MatchString(out) {
 			return errors.Join(errors.New(out), err)

@@ -78,7 +78,7 @@ func TestActivationIsAtomicUnderKills(t *testing.T) {
 		c.kill(t)
 		c.up(t)
 		var now string
-		c.eventually(t, "the API shows a commit", func() (err error) {
+		eventually(t, "the API shows a commit", func() (err error) {
 			if now, err = c.shownGeneration(); errors.Is(err, errMix) {
 				t.Fatalf("kill %d: %v", kill, err)
 			}

@@ -114,7 +114,7 @@ func TestAgentKilledAtEachStepRunsPodOnce(t *testing.T) {
 // awaitNoLeftovers waits until a node's host has no more traces of Pods than before.
 func (f *fleet) awaitNoLeftovers(t *testing.T, m *fleetNode, before hostState, killed string) {
 	t.Helper()
-	f.eventually(t, "nothing is left of a Pod whose agent was killed "+killed, func() error {
+	eventually(t, "nothing is left of a Pod whose agent was killed "+killed, func() error {
 		if diff := cmp.Diff(before, m.podState(t)); diff != "" {
 			return fmt.Errorf("-before +after:\n%s", diff)
 		}
@@ -125,7 +125,7 @@ func (f *fleet) awaitNoLeftovers(t *testing.T, m *fleetNode, before hostState, k
 // killAt kills the agent when it has reached a step, and starts it again with additional flags.
 func (f *fleet) killAt(t *testing.T, m *fleetNode, reached <-chan struct{}, step string, args ...string) {
 	t.Helper()
-	f.eventually(t, "the agent is held "+step, func() error {
+	eventually(t, "the agent is held "+step, func() error {
 		select {
 		case <-reached:
 			return nil
@@ -146,7 +146,7 @@ func (f *fleet) awaitStepPod(t *testing.T, m *fleetNode, killed string, n int) {
 		want = map[string]int{"POD running": n, "app running": n}
 		f.converge(t, f.head(t))
 	}
-	f.eventually(t, "the Pod has the right containers after its agent was killed "+killed, func() error {
+	eventually(t, "the Pod has the right containers after its agent was killed "+killed, func() error {
 		if diff := cmp.Diff(want, m.stepContainers(t)); diff != "" {
 			return fmt.Errorf("containers of the Pod (-want +got):\n%s", diff)
 		}
@@ -178,7 +178,7 @@ var firewallTestLink = regexp.MustCompile(`(\w+)@\S+ .* alias \S+ firewall-`)
 func (m *fleetNode) settledPodState(t testing.TB) (state hostState) {
 	t.Helper()
 	links := func() string { return m.host.Run(t, "ip", "-o", "link", "show", "type", "veth") }
-	m.eventually(t, "the links of "+m.name+" have settled", func() error {
+	eventually(t, "the links of "+m.name+" have settled", func() error {
 		before := links()
 		for line := range strings.Lines(before) {
 			if !strings.Contains(line, " eth0@") && !strings.Contains(line, " alias ") {

@@ -25,7 +25,7 @@ func TestAPIIsReadyWithoutManifestsAndProxiesToPods(t *testing.T) {
 	c := newCluster(t, map[string]string{"README.md": "no manifests yet"})
 	c.up(t)
 	kubectl := binary(t, "k8s.io/kubernetes/cmd/kubectl")
-	c.eventually(t, "the server is ready", func() error {
+	eventually(t, "the server is ready", func() error {
 		_, err := c.run(kubectl, "get", "--raw", "/readyz")
 		return err
 	})
@@ -43,7 +43,7 @@ func TestAPIIsReadyWithoutManifestsAndProxiesToPods(t *testing.T) {
 		"web.yaml":       strings.Replace(deployment("web", "hello:1.0", 1), "/healthz", "/missing", 1),
 		"endpoints.yaml": fmt.Sprintf(endpoints, web.IP),
 	})
-	c.eventually(t, "the declared Endpoints get traffic", func() error {
+	eventually(t, "the declared Endpoints get traffic", func() error {
 		_, err := c.run(binary(t, "github.com/mainstay-cluster/mainstay/test/e2e/get"), "http://10.96.0.77/healthz")
 		return err
 	})

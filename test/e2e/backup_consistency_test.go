@@ -95,7 +95,7 @@ func (f *backupFleet) startAccounts(t testing.TB, db sqlDatabase, mib int) *tell
 	manifest := strings.NewReplacer("storage: 1Gi", size, "postgres:15", "database:1").Replace(db.manifest)
 	f.deploy(t, map[string]string{"db.yaml": manifest})
 	address := net.JoinHostPort(m.host.IP.String(), databasePort)
-	f.eventually(t, "the Service leads to the database", func() error {
+	eventually(t, "the Service leads to the database", func() error {
 		conn, err := net.DialTimeout("tcp", address, time.Second)
 		if err != nil {
 			return err
@@ -198,7 +198,7 @@ func (f *backupFleet) interruptStoppedBackup(t *testing.T, fault func()) *ledger
 	f.setSchedule(t, rarely, "@every 20s")
 	f.awaitOutput(t, []string{f.bin, "get", "pods"}, "db-0", "0/1")
 	fault()
-	m.eventually(t, "the database has restarted", func() error {
+	eventually(t, "the database has restarted", func() error {
 		now, err := l.query(t.Context(), "SELECT extract(epoch FROM pg_postmaster_start_time())")
 		if slices.Contains(now, started) {
 			return errors.New("not yet")

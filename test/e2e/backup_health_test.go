@@ -86,7 +86,7 @@ func TestP15HealthFollowsBackups(t *testing.T) {
 func (f *backupFleet) awaitLineOf(t *testing.T, command string, parts ...string) {
 	t.Helper()
 	var out string
-	f.eventually(t, command+" prints "+strings.Join(parts, ", "), func() error {
+	eventually(t, command+" prints "+strings.Join(parts, ", "), func() error {
 		out, _ = f.try(strings.Fields(command)...)
 		return findLine(out, parts...)
 	})
@@ -134,7 +134,7 @@ func TestP15ImpossibleAndVanishedBackupsOfDatabaseAreReported(t *testing.T) {
 	f.backUpNow(t)
 
 	repository := strings.TrimSpace(f.inRepository(t, "", "backup", "repository", "default/"+databaseClaim))
-	f.eventually(t, "pruning has ended", func() error {
+	eventually(t, "pruning has ended", func() error {
 		if out := f.mainstay(t, "get", "volumetasks", "-o", "name"); strings.Contains(out, databaseClaim) {
 			return errors.New(out)
 		}

@@ -164,7 +164,7 @@ func (f *fleet) setSchedule(t testing.TB, from, to string) {
 func (f *fleet) awaitBackupAfter(t *testing.T, since time.Time) object.BackupSnapshot {
 	t.Helper()
 	var backup object.Backup
-	f.eventually(t, "the database is backed up", func() error {
+	eventually(t, "the database is backed up", func() error {
 		out, err := f.try("get", "backups", databaseClaim, "-o", "json")
 		if err := errors.Join(err, json.Unmarshal([]byte(out), &backup)); err != nil {
 			return err

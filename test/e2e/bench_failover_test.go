@@ -44,7 +44,7 @@ func BenchmarkEngineRestart(b *testing.B) {
 		m.host.KillEngine(b)
 		m.host.StartEngine(b, m.engine...)
 		b.StartTimer()
-		f.eventually(b, "all containers were restarted", func() error { return m.restarted(b, before) })
+		eventually(b, "all containers were restarted", func() error { return m.restarted(b, before) })
 		f.awaitReadyPods(b, f.shopPods())
 	}
 }

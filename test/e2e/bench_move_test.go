@@ -64,7 +64,7 @@ func timeRsync(b *testing.B, from, to *fleetNode) time.Duration {
 		_ = os.RemoveAll(copied)
 		syscall.Sync()
 	}()
-	from.eventually(b, "rsync listens", func() error { return from.listens(b, "tcp", 873) })
+	eventually(b, "rsync listens", func() error { return from.listens(b, "tcp", 873) })
 	syscall.Sync()
 	start := time.Now()
 	to.host.Run(b, "rsync", "-aHAXS", "--numeric-ids", "rsync://"+from.host.IP.String()+"/data/", copied)

@@ -44,7 +44,7 @@ func BenchmarkPostgres(b *testing.B) {
 	}
 	variants := []string{"docker", "open", "sized"}
 	for _, name := range variants {
-		c.eventually(b, name+" accepts the pgbench schema", func() error {
+		eventually(b, name+" accepts the pgbench schema", func() error {
 			_, err := c.pgbench(b, pids[name], "-i", "-q", "-s", "10")
 			return err
 		})

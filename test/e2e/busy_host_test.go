@@ -44,12 +44,12 @@ func (c *cluster) moveToFullDisk(t *testing.T, disk *testhost.Disk) {
 func (c *cluster) awaitURL(t *testing.T, port, url string) {
 	t.Helper()
 	client := clientOf(net.JoinHostPort(c.host.IP.String(), port), false)
-	c.eventually(t, url+" responds", func() error { return requestOnce(client, "GET", url) })
+	eventually(t, url+" responds", func() error { return requestOnce(client, "GET", url) })
 }
 
 func (c *cluster) awaitNoFinding(t *testing.T, text string) {
 	t.Helper()
-	c.eventually(t, "health does not mention "+text, func() error {
+	eventually(t, "health does not mention "+text, func() error {
 		if out, err := c.try("health"); out == "" || strings.Contains(out, text) {
 			return fmt.Errorf("%s%v", out, err)
 		}

@@ -29,7 +29,7 @@ func TestComposeServiceIsRepairedFromAFreshContainer(t *testing.T) {
 	c.host.BusyboxImage(t, "busybox:1")
 	c.up(t)
 	c.commit(t, "release 1", chattyProject(1, "test -e /data/repaired && exec sleep 1000"))
-	c.eventually(t, "the service crashes", func() error {
+	eventually(t, "the service crashes", func() error {
 		out, _ := c.try("status") // it fails while the cluster is unhealthy
 		return findLine(out, "keeps crashing")
 	})
@@ -38,7 +38,7 @@ func TestComposeServiceIsRepairedFromAFreshContainer(t *testing.T) {
 	if got := c.mainstay(t, "exec", "--fresh", "-n", "shop", "web", "--", "sh", "-c", repair); got != "1\n0\n" {
 		t.Errorf("the one-off command has printed %q", got)
 	}
-	c.eventually(t, "a command runs in the service as another user", func() error {
+	eventually(t, "a command runs in the service as another user", func() error {
 		out, err := c.try("exec", "--user", "postgres", "-n", "shop", "web", "--", "id", "-u")
 		if err != nil {
 			return err
@@ -49,7 +49,7 @@ func TestComposeServiceIsRepairedFromAFreshContainer(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "exit status 7") {
 		t.Errorf("got %v, want the command's exit code", err)
 	}
-	c.eventually(t, "the one-off containers are gone", func() error {
+	eventually(t, "the one-off containers are gone", func() error {
 		if left := c.mustDocker(t, "ps", "--all", "--quiet", "--filter", "name=one-off"); left != "" {
 			return fmt.Errorf("got %s", left)
 		}
@@ -93,7 +93,7 @@ func TestComposeLogsSpanDeploys(t *testing.T) {
 			fmt.Fprintf(&want, "release-%d-line-%d\n", release, line)
 		}
 	}
-	c.eventually(t, "the log has all lines of all releases", func() error {
+	eventually(t, "the log has all lines of all releases", func() error {
 		got, err := c.try("logs", "web", "-n", "shop", "--since", "1d")
 		if err == nil && got != want.String() {
 			err = fmt.Errorf("got %d lines: %.100s", strings.Count(got, "\n"), got)

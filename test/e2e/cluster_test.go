@@ -112,7 +112,7 @@ func (c *cluster) up(t testing.TB) {
 // awaitAPI waits until the server can serve reads, which needs a leader.
 func (c *cluster) awaitAPI(t testing.TB) {
 	t.Helper()
-	c.eventually(t, "the server responds", func() error {
+	eventually(t, "the server responds", func() error {
 		_, err := c.try("get", "nodes")
 		return err
 	})

@@ -30,7 +30,7 @@ func (c addressCluster) startIdle(t *testing.T, name string) {
 // awaitWarning waits until health and an Event report a new address. Then it applies the remedy.
 func (c addressCluster) awaitWarning(t *testing.T, service string) {
 	t.Helper()
-	c.eventually(t, "health says why", func() error {
+	eventually(t, "health says why", func() error {
 		out, err := c.try("health")
 		if err == nil {
 			return errors.New("it is green")
@@ -40,7 +40,7 @@ func (c addressCluster) awaitWarning(t *testing.T, service string) {
 	c.awaitOutput(t, []string{c.bin, "get", "events", "-n", "blog"}, "AddressChanged")
 	c.mustDocker(t, "exec", "edge", "nginx", "-s", "reload")
 	c.awaitSite(t)
-	c.eventually(t, "no Pod warns", func() error {
+	eventually(t, "no Pod warns", func() error {
 		out, err := c.try("get", "pods", "-A", "-o", "json")
 		if strings.Contains(out, "AddressChanged") {
 			return errors.New("one does")

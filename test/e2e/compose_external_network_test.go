@@ -75,7 +75,7 @@ func (c joiningCluster) ambassadors(t *testing.T) []string {
 // awaitNoJoinFailure asks the Pods, because health stays Degraded for a while after repeated failures.
 func (c joiningCluster) awaitNoJoinFailure(t *testing.T) {
 	t.Helper()
-	c.eventually(t, "no Pod reports a failure", func() error {
+	eventually(t, "no Pod reports a failure", func() error {
 		out, err := c.try("get", "pods", "-A", "-o", "json")
 		if strings.Contains(out, "cannot join") {
 			return errors.New("one cannot join a network")
@@ -131,7 +131,7 @@ func (c joiningCluster) joinsLater(t *testing.T) {
 	if after := c.mustDocker(t, "ps", "--filter", "label=life=web", "--format", identity); after != before {
 		t.Errorf("the container was %s, and is %s", before, after)
 	}
-	c.eventually(t, "the project is tied to its node", func() error {
+	eventually(t, "the project is tied to its node", func() error {
 		if !c.isTiedToNode(t) {
 			return errors.New("it has no assigned node")
 		}
@@ -180,7 +180,7 @@ func (c joiningCluster) survivesRestarts(t *testing.T) {
 func (c joiningCluster) reportsFailure(t *testing.T) {
 	const why = "cannot join the Docker network proxy"
 	awaitFailure := func() {
-		c.eventually(t, "health says why", func() error {
+		eventually(t, "health says why", func() error {
 			out, err := c.try("health")
 			if err == nil {
 				return errors.New("it is green")
@@ -211,7 +211,7 @@ func (c joiningCluster) leavesRemovedNetwork(t *testing.T) {
 	c.mustDocker(t, append([]string{"stop"}, c.ambassadors(t)...)...)
 	c.mustDocker(t, "network", "rm", "proxy")
 	c.up(t)
-	c.eventually(t, "the ambassadors are gone", func() error {
+	eventually(t, "the ambassadors are gone", func() error {
 		if left := c.ambassadors(t); len(left) > 0 {
 			return fmt.Errorf("%v are left", left)
 		}

@@ -96,7 +96,7 @@ func TestP13ComposeDatabaseIsTakenOverWithItsData(t *testing.T) {
 	c.converge(t, c.commit(t, "remove", map[string]string{"shop/compose.yaml": ""}))
 	c.awaitOutput(t, []string{c.bin, "get", "pv"}, "Released")
 	c.converge(t, c.commit(t, "delete the volume\n\nDelete-Volume: shop/data", nil))
-	c.eventually(t, "the volume is gone from the cluster", func() error {
+	eventually(t, "the volume is gone from the cluster", func() error {
 		out, err := c.try("get", "pv", "-o", "name")
 		if err == nil && out != "" {
 			return os.ErrExist

@@ -29,7 +29,7 @@ func TestComposeProjectsBehaveAsUnderCompose(t *testing.T) {
 		}
 	}
 	expect := func(when string, want []string, observe func() []string) {
-		w.eventually(t, when, func() error {
+		eventually(t, when, func() error {
 			if diff := cmp.Diff(want, observe()); diff != "" {
 				return errors.New("(-docker-compose +Mainstay):\n" + diff)
 			}

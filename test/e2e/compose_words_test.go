@@ -102,7 +102,7 @@ func (c *cluster) readAsComposeUser(t *testing.T, services ...string) (text stri
 		text += out
 	}
 	for _, hint := range readingHint.FindAllStringSubmatch(text, -1) {
-		c.eventually(t, "the hint works", func() error { // a container has no log while it restarts
+		eventually(t, "the hint works", func() error { // a container has no log while it restarts
 			out, err := c.try(strings.Fields(hint[1])...)
 			text += out
 			return err

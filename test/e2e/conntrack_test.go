@@ -35,7 +35,7 @@ func TestConntrackFullRestartsNoContainer(t *testing.T) {
 	awaitSteady(t, probers...)
 	time.Sleep(failureThreshold * time.Second) // the fault lasts for more probes than a restart needs
 	// A connection may still succeed just as the kernel removes many old ones.
-	f.eventually(t, m.name+" refuses connections", func() error {
+	eventually(t, m.name+" refuses connections", func() error {
 		conn, err := net.DialTimeout("tcp", m.host.IP.String()+":9015", time.Second)
 		if err != nil {
 			return nil

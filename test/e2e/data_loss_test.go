@@ -39,7 +39,7 @@ func TestP13DatabaseNeverGoesBackInTimeUnnoticed(t *testing.T) {
 	f.startAgent(t, home)
 	undo := "Restore-Volume: default/" + databaseClaim + "@" + original
 	f.awaitHealthText(t, undo)
-	home.eventually(t, "the old Pod is removed", func() error {
+	eventually(t, "the old Pod is removed", func() error {
 		var all []struct{ Names []string }
 		home.host.API(t, "GET", "/containers/json?all=1", nil, &all)
 		if names := fmt.Sprint(all); strings.Contains(names, "db-0") {
@@ -122,7 +122,7 @@ func (f *fleet) rebuildWithEmptyNodeFirst(t *testing.T, empty, home *fleetNode) 
 	f.startServer(t)
 	empty.stop(t)
 	f.join(t, empty)
-	f.eventually(t, "the cluster says how to give the node up", func() error {
+	eventually(t, "the cluster says how to give the node up", func() error {
 		out, _ := f.try("status")
 		return findLine(out, home.name, "out-of-service")
 	})
@@ -135,7 +135,7 @@ func (f *fleet) rebuildWithEmptyNodeFirst(t *testing.T, empty, home *fleetNode) 
 func (f *fleet) awaitHealthText(t *testing.T, text string) {
 	t.Helper()
 	var out string
-	f.eventually(t, "health says "+text, func() error {
+	eventually(t, "health says "+text, func() error {
 		out, _ = f.try("health")
 		return findLine(strings.Join(strings.Fields(out), " "), text)
 	})

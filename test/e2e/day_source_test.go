@@ -82,7 +82,7 @@ func (c *cluster) builds() ([]build, error) {
 // awaitBuilder waits until a build runs on another node than not, and returns that node.
 func (f *fleet) awaitBuilder(t *testing.T, not *fleetNode) (builder *fleetNode) {
 	t.Helper()
-	f.eventually(t, "a build runs", func() error {
+	eventually(t, "a build runs", func() error {
 		builds, err := f.builds()
 		for _, builder = range f.except(not) {
 			runsThere := func(b build) bool { return b.Status.Phase == "Running" && b.Spec.Node == builder.name }

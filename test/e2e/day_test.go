@@ -317,7 +317,7 @@ func (d *day) check(t *testing.T, release int) {
 
 func (d *day) releaseDuringMigration(t *testing.T) {
 	d.release(t, 3)
-	d.eventually(t, "the slow migration begins", func() error {
+	eventually(t, "the slow migration begins", func() error {
 		return findLine(strings.Join(d.sql(t, "select event from migrations"), "\n"), "begin 3")
 	})
 	next := d.release(t, 4)

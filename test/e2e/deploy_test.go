@@ -35,7 +35,7 @@ func TestPushDeploysAndRollsOut(t *testing.T) {
 	c.converge(t, c.commit(t, "a certificate", map[string]string{"signed.yaml": acmeIngress("web")}))
 	c.checkACMECertificate(t)
 	c.checkUIHost(t, uiCertificate)
-	c.eventually(t, "the Gateway is served", func() error {
+	eventually(t, "the Gateway is served", func() error {
 		return requestOnce(clientOf(c.host.IP.String()+":8080", false), "GET", "http://gateway."+host+"/")
 	})
 	c.awaitOutput(t, []string{binary(t, "k8s.io/kubernetes/cmd/kubectl"), "get", "gateways"}, " True ")
@@ -58,7 +58,7 @@ func TestPushDeploysAndRollsOut(t *testing.T) {
 
 	second := c.commit(t, "web 2.0", map[string]string{"web.yaml": deployment("web", "hello:2.0", 2)})
 	c.converge(t, second)
-	c.eventually(t, "the old Pods are gone", func() error {
+	eventually(t, "the old Pods are gone", func() error {
 		pods := c.pods(t)
 		for _, p := range pods {
 			if p.Image != "hello:2.0" {
@@ -144,7 +144,7 @@ func TestPruneRemovesContainers(t *testing.T) {
 	c.up(t)
 	c.converge(t, c.head(t))
 	c.converge(t, c.commit(t, "drop b", map[string]string{"b.yaml": ""}))
-	c.eventually(t, "b's containers are gone", func() error {
+	eventually(t, "b's containers are gone", func() error {
 		for name := range c.containers(t) {
 			if strings.Contains(name, "_b-") {
 				return errors.New(name + " still runs")

@@ -48,7 +48,7 @@ func (f *fleet) changeLimits(t *testing.T, m *fleetNode) {
 	if out, err := m.docker(t, "network", "connect", "bridge", sandbox); err == nil {
 		t.Errorf("a Pod can be connected to another network: %s", out)
 	}
-	f.eventually(t, "the limits are those of the spec", func() error {
+	eventually(t, "the limits are those of the spec", func() error {
 		var found struct {
 			HostConfig struct {
 				Memory, CPUQuota, PidsLimit int64
@@ -62,7 +62,7 @@ func (f *fleet) changeLimits(t *testing.T, m *fleetNode) {
 		}
 		return nil
 	})
-	f.eventually(t, "an Event reports the correction", func() error {
+	eventually(t, "an Event reports the correction", func() error {
 		return findLine(f.mainstay(t, "events", "--for", "pod/"+pod), "LimitsRestored")
 	})
 	if out, err := m.docker(t, "rename", "web", app); err != nil {
@@ -153,7 +153,7 @@ func (f *fleet) awaitRelist(t *testing.T, m *fleetNode) {
 	t.Helper()
 	kubectl := binary(t, "k8s.io/kubernetes/cmd/kubectl")
 	want := 0
-	f.eventually(t, "the agent lists its containers", func() error {
+	eventually(t, "the agent lists its containers", func() error {
 		metrics, err := f.run(kubectl, "get", "--raw", "/api/v1/nodes/"+m.name+"/metrics")
 		if err != nil {
 			return err
@@ -187,7 +187,7 @@ func TestDriftOfContainersIsCorrected(t *testing.T) {
 		mustRun(t, step.what, func(t *testing.T) {
 			was := c.awaitAppContainer(t)
 			c.host.API(t, step.method, fmt.Sprintf(step.path, was.ID), nil, nil)
-			c.eventually(t, "the Pod responds again", func() error { return c.podResponds(t) })
+			eventually(t, "the Pod responds again", func() error { return c.podResponds(t) })
 			if got := c.pods(t); len(got) != 1 || got[0].Name != name {
 				t.Errorf("pods = %+v, want still %s", got, name)
 			}
@@ -219,7 +219,7 @@ func TestDriftOfContainersIsCorrected(t *testing.T) {
 				}
 			}
 		}
-		c.eventually(t, "the Pod responds in another sandbox", func() error {
+		eventually(t, "the Pod responds in another sandbox", func() error {
 			for name, now := range c.containers(t) {
 				if strings.HasPrefix(name, "ms_POD_") && now.ID == before[name].ID {
 					return errors.New("the old sandbox still runs, so the containers may be in different networks")
@@ -255,7 +255,7 @@ func (c *cluster) awaitReplacement(t *testing.T, old container) (backedOff bool)
 		halfBackOff = 5 * time.Second
 	)
 	var seen []time.Time
-	c.eventually(t, "the Pod responds from a new container", func() error {
+	eventually(t, "the Pod responds from a new container", func() error {
 		out, err := c.try("get", "pods", "-o", "yaml")
 		if err == nil && strings.Contains(out, "CrashLoopBackOff") {
 			seen = append(seen, time.Now())
@@ -274,7 +274,7 @@ func (c *cluster) awaitReplacement(t *testing.T, old container) (backedOff bool)
 // awaitAppContainer waits until the only Pod's app container runs and returns it, even if it was renamed.
 func (c *cluster) awaitAppContainer(t *testing.T) (app container) {
 	t.Helper()
-	c.eventually(t, "the app runs", func() error {
+	eventually(t, "the app runs", func() error {
 		all := c.containers(t)
 		for full, found := range all {
 			if strings.HasPrefix(full, "ms_app_") || full == "renamed" {

@@ -126,7 +126,7 @@ func TestP13DrillRecoversAndLeavesNoTrace(t *testing.T) {
 	prod.up(t)
 	prod.converge(t, head)
 	prod.mainstay(t, "backup", "now", "default/data", "--data-dir", prod.data)
-	prod.eventually(t, "the real cluster reaches every receiver", func() error {
+	eventually(t, "the real cluster reaches every receiver", func() error {
 		for _, path := range []string{"/heartbeat", "/webhook", "/pod", "/host-network", "/spare-host"} {
 			if _, called := calls.paths.Load(prod.host.IP.String() + path); !called {
 				return errors.New("no request for " + path)

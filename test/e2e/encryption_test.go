@@ -127,7 +127,7 @@ type conversation struct {
 func (f *fleet) open(t testing.TB, p talkPath) conversation {
 	t.Helper()
 	c := conversation{path: p}
-	f.eventually(t, "connection from "+p.String(), func() (err error) {
+	eventually(t, "connection from "+p.String(), func() (err error) {
 		p.from.do(t, func() { c.client, err = net.DialTimeout("tcp4", p.address, patience/6) })
 		return err
 	})
@@ -238,7 +238,7 @@ func newTalkingFleet(t testing.TB) (*fleet, []talkPath) {
 func (f *fleet) awaitEncryption(t testing.TB, isOn bool) {
 	t.Helper()
 	for _, m := range f.nodes {
-		m.eventually(t, fmt.Sprint(m.name, " has encrypted routes: ", isOn), func() error {
+		eventually(t, fmt.Sprint(m.name, " has encrypted routes: ", isOn), func() error {
 			routes := m.host.Run(t, "ip", "route")
 			encrypted := strings.Count(routes, " dev mw-")
 			if isOn && encrypted < len(f.nodes)-1 || !isOn && encrypted > 0 {
@@ -389,7 +389,7 @@ func TestP5TunnelsSurviveFaultsAndNeverFallBack(t *testing.T) {
 func (f *fleet) flushAndSend(t *testing.T, m *fleetNode, paths []talkPath) {
 	hasRule := func() error { return findLine(m.host.Run(t, "ip", "rule"), "from 10.244.") }
 	m.host.Run(t, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=0")
-	m.eventually(t, "the agent notices the looser filter", hasRule)
+	eventually(t, "the agent notices the looser filter", hasRule)
 	m.kill(t)
 	saved := filepath.Join(m.host.Dir, "ruleset")
 	m.host.Run(t, "sh", "-c", `iptables-save >"$0" && nft flush ruleset`, saved)
@@ -416,7 +416,7 @@ func (f *fleet) rotateKey(t testing.TB, m *fleetNode) {
 	if err := errors.Join(err, os.Chtimes(file, time.Time{}, time.Now().AddDate(0, 0, -31))); err != nil {
 		t.Fatal(err)
 	}
-	m.eventually(t, m.name+" has a new key", func() error {
+	eventually(t, m.name+" has a new key", func() error {
 		if key, err := os.ReadFile(file); err != nil || bytes.Equal(key, old) {
 			return fmt.Errorf("not yet (%v)", err)
 		}

@@ -18,7 +18,7 @@ func TestStatusReportsAFirewallThatBlocksPods(t *testing.T) {
 	report := regexp.MustCompile(`firewall: .*(nameserver|DNS)`)
 	awaitReport := func(want bool) {
 		t.Helper()
-		c.eventually(t, fmt.Sprintf("status reports a firewall: %t", want), func() error {
+		eventually(t, fmt.Sprintf("status reports a firewall: %t", want), func() error {
 			out, _ := c.try("status")
 			if report.MatchString(out) != want {
 				return errors.New(out)

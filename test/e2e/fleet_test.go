@@ -118,11 +118,11 @@ func (f *fleet) deploy(t testing.TB, files map[string]string) {
 	for _, m := range f.nodes {
 		// A new node is Ready as soon as it registers, and then sets up its network. If that is slow, it can lose its
 		// first Pods to evictSoon. It saves its Pod range when it is done.
-		m.eventually(t, m.name+" has set up its network", func() error {
+		eventually(t, m.name+" has set up its network", func() error {
 			_, err := os.Stat(filepath.Join(m.data, "node", "network.json"))
 			return err
 		})
-		f.eventually(t, m.name+" accepts Pods", func() error { return f.isSchedulable(m.name) })
+		eventually(t, m.name+" accepts Pods", func() error { return f.isSchedulable(m.name) })
 	}
 	f.converge(t, f.commit(t, "shop", files))
 }
@@ -182,7 +182,7 @@ func (f *fleet) startServer(t testing.TB) {
 func (f *fleet) join(t testing.TB, m *fleetNode) {
 	t.Helper()
 	var token string
-	f.eventually(t, "the server creates a token", func() (err error) {
+	eventually(t, "the server creates a token", func() (err error) {
 		token, err = f.try("token", "create", "--role", "agent", "--once", "--data-dir", f.data)
 		return err
 	})
@@ -215,7 +215,7 @@ func (f *fleet) statusOf(node string) (string, error) {
 // awaitNode waits until a node's STATUS column has the given value.
 func (f *fleet) awaitNode(t testing.TB, node, status string) {
 	t.Helper()
-	f.eventually(t, "node "+node+" is "+status, func() error {
+	eventually(t, "node "+node+" is "+status, func() error {
 		got, err := f.statusOf(node)
 		if err == nil && got != status {
 			err = errors.New(got)
@@ -230,7 +230,7 @@ func (f *fleet) awaitHeartbeats(t testing.TB, nodes ...*fleetNode) {
 	t.Helper()
 	since := time.Now()
 	for _, m := range nodes {
-		f.eventually(t, "a heartbeat of "+m.name+" arrives", func() error {
+		eventually(t, "a heartbeat of "+m.name+" arrives", func() error {
 			ready := f.condition(t, "node", m.name, "Ready")
 			if ready.Status != "True" || !ready.LastHeartbeatTime.After(since) {
 				return fmt.Errorf("its condition is %+v", ready)
@@ -255,7 +255,7 @@ func (f *fleet) containersOn(t testing.TB, nodes ...*fleetNode) map[string]conta
 // awaitDNS waits until a node's agent listens for DNS requests, and not only its fallback server.
 func (f *fleet) awaitDNS(t testing.TB, m *fleetNode) {
 	t.Helper()
-	m.eventually(t, m.name+" serves DNS", func() error {
+	eventually(t, m.name+" serves DNS", func() error {
 		sockets := m.host.Run(t, "ss", "--udp", "--listening", "--numeric", "--processes")
 		return findLine(sockets, ":53 ", fmt.Sprintf("pid=%d,", m.proc.Process.Pid))
 	})
@@ -278,7 +278,7 @@ func (f *fleet) awaitNetworkSync(t testing.TB) {
 	const marker = "{apiVersion: v1, kind: Service, metadata: {name: marker}, spec: {ports: [{port: 80}]}}\n"
 	f.converge(t, f.commit(t, "a new Service", map[string]string{"marker.yaml": marker}))
 	for _, m := range f.nodes {
-		m.eventually(t, m.name+" knows the new Service", func() error { return m.hasSavedRouteTo("marker") })
+		eventually(t, m.name+" knows the new Service", func() error { return m.hasSavedRouteTo("marker") })
 	}
 }
 
@@ -351,7 +351,7 @@ func checkUntouched(t *testing.T, before, after map[string]container) {
 // awaitNoContainers waits until none of Mainstay's containers runs on a node.
 func (m *fleetNode) awaitNoContainers(t testing.TB) {
 	t.Helper()
-	m.eventually(t, "the Pods are gone from "+m.name, func() error {
+	eventually(t, "the Pods are gone from "+m.name, func() error {
 		if left := m.containers(t); len(left) > 0 {
 			return fmt.Errorf("%v", left)
 		}

@@ -200,7 +200,7 @@ func (c *cluster) siteClient(t *testing.T, ca string) *http.Client {
 // awaitPage waits until the status and the body of a response, with a space between them, begin with want.
 func (c *cluster) awaitPage(t *testing.T, client *http.Client, url, want string) {
 	t.Helper()
-	c.eventually(t, url+" responds with "+want, func() error {
+	eventually(t, url+" responds with "+want, func() error {
 		response, err := client.Get(url)
 		if err != nil {
 			return err
@@ -221,7 +221,7 @@ func (c *cluster) awaitPage(t *testing.T, client *http.Client, url, want string)
 func (c *cluster) awaitScrapeTarget(t *testing.T, p pod) {
 	t.Helper()
 	api := c.api(t)
-	c.eventually(t, p.Name+" is the only scrape target", func() error {
+	eventually(t, p.Name+" is the only scrape target", func() error {
 		response, err := api.client.Get(api.base + "/mainstay/v1/scrape-targets")
 		if err != nil {
 			return err

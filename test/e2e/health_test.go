@@ -121,7 +121,7 @@ func (w *watchers) failProbes(t *testing.T) {
 func (w *watchers) failBackups(t *testing.T) {
 	for _, runs := range []string{"the last run", "the last 2 runs", "the last 3 runs"} {
 		w.editAndCommit(t, "run", "cronjob/backup")
-		w.eventually(t, runs+" failed", func() error {
+		eventually(t, runs+" failed", func() error {
 			report, _ := w.health()
 			return findLine(fmt.Sprintln(report.Findings), runs+" of CronJob default/backup failed")
 		})
@@ -147,7 +147,7 @@ func (w *watchers) fillVolume(t *testing.T) {
 	w.commit(t, "more space", nil)
 	// Some kernels do not let a mounted volume grow. Then health must say what to do.
 	var report healthReport
-	w.eventually(t, "the volume has grown, or needs a restart", func() error {
+	eventually(t, "the volume has grown, or needs a restart", func() error {
 		if report, _ = w.health(); report.State != "Healthy" && !strings.HasPrefix(report.Command, "mainstay restart") {
 			return fmt.Errorf("%+v", report)
 		}
@@ -177,7 +177,7 @@ func (w *watchers) crashRollout(t *testing.T) {
 	w.commit(t, "a bug", nil)
 	const cause = "Deployment default/web is failing to roll out, and runs its old Pods"
 	first := w.expect(t, "Degraded", cause, "keeps crashing")
-	w.eventually(t, "the Pod has been restarted again", func() error {
+	eventually(t, "the Pod has been restarted again", func() error {
 		pods := w.pods(t, "-l", "app=web")
 		if !slices.ContainsFunc(pods, func(p pod) bool { return p.Restarts >= 2 }) {
 			return fmt.Errorf("%+v", pods)
@@ -190,7 +190,7 @@ func (w *watchers) crashRollout(t *testing.T) {
 
 	w.git(t, "revert", "--no-edit", "HEAD")
 	w.converge(t, w.head(t))
-	w.eventually(t, "the crashing Pod is gone", func() error {
+	eventually(t, "the crashing Pod is gone", func() error {
 		if pods := w.pods(t, "-l", "app=web"); len(pods) != 2 {
 			return fmt.Errorf("%d Pods", len(pods))
 		}

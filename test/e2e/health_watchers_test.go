@@ -72,11 +72,11 @@ func (w *watchers) outage(t *testing.T, name string, breakAndRepair func(*testin
 	t.Helper()
 	mustRun(t, name, func(t *testing.T) {
 		w.expect(t, "Healthy")
-		w.eventually(t, "no alert is firing", w.alerts.resolved)
+		eventually(t, "no alert is firing", w.alerts.resolved)
 		w.alerts.reset()
 		breakAndRepair(t)
 		w.expect(t, "Healthy")
-		w.eventually(t, "the alert is resolved", w.alerts.resolved)
+		eventually(t, "the alert is resolved", w.alerts.resolved)
 		if fired, bodies := w.alerts.history(); fired > 1 || strings.Contains(bodies, "hunter2") {
 			t.Errorf("%d alerts have fired, want one without a container's output:\n%s", fired, bodies)
 		}
@@ -88,21 +88,21 @@ func (w *watchers) outage(t *testing.T, name string, breakAndRepair func(*testin
 func (w *watchers) expect(t *testing.T, state string, parts ...string) (failure healthFinding) {
 	t.Helper()
 	wantCode := min(len(parts), 1)
-	w.eventually(t, "health is "+state, func() (err error) {
+	eventually(t, "health is "+state, func() (err error) {
 		report, code := w.health()
 		if failure, err = report.is(state, parts); err == nil && code != wantCode {
 			err = fmt.Errorf("it exits with %d", code)
 		}
 		return err
 	})
-	w.eventually(t, "status is "+state, func() error {
+	eventually(t, "status is "+state, func() error {
 		out, err := w.try("status")
 		if headline, _, _ := strings.Cut(out, "\n"); !strings.Contains(headline, state) || exitCodeOf(err) != wantCode {
 			return fmt.Errorf("it exits with %d:\n%s", exitCodeOf(err), out)
 		}
 		return findLine(oneLine(out)+"\n", parts...)
 	})
-	w.eventually(t, "the web UI is "+state, func() error {
+	eventually(t, "the web UI is "+state, func() error {
 		var home struct{ Health healthReport }
 		err := w.page.get("home", &home)
 		if err == nil {
@@ -111,7 +111,7 @@ func (w *watchers) expect(t *testing.T, state string, parts ...string) (failure 
 		return err
 	})
 	if len(parts) > 0 {
-		w.eventually(t, "an alert fires", func() error { return w.alerts.firing(state) })
+		eventually(t, "an alert fires", func() error { return w.alerts.firing(state) })
 		t.Logf("%s: %s", state, failure.Cause)
 	}
 	return failure

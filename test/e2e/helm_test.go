@@ -95,7 +95,7 @@ func TestChartKeepsPasswordAndDataThroughUpgradeAndRebuild(t *testing.T) {
 	c.git(t, "config", "user.name", "Ada")
 	c.git(t, "config", "user.email", "ada@example.com")
 	c.commit(t, "use a version that is not locked", release("15.0.0"))
-	c.eventually(t, "P3: the commit waits for the host", func() error {
+	eventually(t, "P3: the commit waits for the host", func() error {
 		status, _ := c.try("status") // exits with 1 while the commit waits
 		if !strings.Contains(status, "is waiting for "+charts.Listener.Addr().String()) {
 			return fmt.Errorf("the status is:\n%s", status)
@@ -128,7 +128,7 @@ func (c *cluster) loseAllButVolumes(t *testing.T) {
 // expectQuery waits until psql in the Pod db-0 prints a result.
 func (c *cluster) expectQuery(t *testing.T, query, want string) {
 	t.Helper()
-	c.eventually(t, query, func() error {
+	eventually(t, query, func() error {
 		out, err := c.try("exec", "db-0", "--", "psql", "-XqAt", "-h", "127.0.0.1", "-U", "postgres", "-c", query)
 		if err == nil && strings.TrimSpace(out) != want {
 			return fmt.Errorf("the result is %q", out)

@@ -37,7 +37,7 @@ func TestIngressBehindHAProxyFailsNoRequest(t *testing.T) {
 	const drained = "{apiVersion: v1, kind: Node, metadata: {name: n2}, " +
 		"spec: {unschedulable: true, taints: [{key: repair, effect: NoExecute}]}}"
 	f.converge(t, f.commit(t, "drain n2", map[string]string{"n2.yaml": drained}))
-	f.eventually(t, "HAProxy no longer uses n2", func() error {
+	eventually(t, "HAProxy no longer uses n2", func() error {
 		if log, _ := os.ReadFile(balancer.logPath()); !strings.Contains(string(log), "nodes/n2 is DOWN") {
 			return errors.New(string(log))
 		}

@@ -41,7 +41,7 @@ func (c *cluster) startLoadWith(t testing.TB, method, host string) *loadClient {
 	t.Helper()
 	address := c.host.IP.String() + ":443"
 	client := clientOf(address, false)
-	c.eventually(t, host+" is served", func() error { return requestOnce(client, method, "https://"+host+"/") })
+	eventually(t, host+" is served", func() error { return requestOnce(client, method, "https://"+host+"/") })
 	a := &loadClient{method: method}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	var all sync.WaitGroup

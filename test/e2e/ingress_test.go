@@ -47,7 +47,7 @@ func TestIngressFailsNoRequest(t *testing.T) {
 
 	t.Log("a node is drained")
 	f.converge(t, f.commit(t, "drain n2", map[string]string{"n2.yaml": drainedN2}))
-	f.eventually(t, "only the router is left on n2", func() error {
+	eventually(t, "only the router is left on n2", func() error {
 		if left := n2.containers(t); len(left) != 1 {
 			return fmt.Errorf("%v", left)
 		}
@@ -90,7 +90,7 @@ func TestP15RouterFollowsCommitsAfterRebuild(t *testing.T) {
 func (c *cluster) awaitResponses(t testing.TB, a *loadClient) {
 	t.Helper()
 	want := a.succeeded.Load() + 100
-	c.eventually(t, "requests succeed", func() error {
+	eventually(t, "requests succeed", func() error {
 		if got := a.succeeded.Load(); got < want {
 			return fmt.Errorf("%d have succeeded, want %d", got, want)
 		}
@@ -101,7 +101,7 @@ func (c *cluster) awaitResponses(t testing.TB, a *loadClient) {
 // awaitSecondRouter waits until the HTTP router of an upgraded agent has replaced the first one.
 func (c *cluster) awaitSecondRouter(t testing.TB) {
 	t.Helper()
-	c.eventually(t, "the new version's HTTP router is alone", func() error {
+	eventually(t, "the new version's HTTP router is alone", func() error {
 		var routers []string
 		for name := range c.containers(t) {
 			if strings.HasPrefix(name, "ms_router_") {

@@ -49,7 +49,7 @@ func TestPodChangesInPlaceAndSurvivesRebuild(t *testing.T) {
 	}
 
 	c.commit(t, "a deadline", files("hello:2.0", tolerant+"  activeDeadlineSeconds: 1\n"))
-	c.eventually(t, "the Pod fails at its deadline", func() error {
+	eventually(t, "the Pod fails at its deadline", func() error {
 		pods, err := c.tryPods()
 		if err == nil && (len(pods) != 1 || pods[0].UID != first.UID || pods[0].Phase != "Failed") {
 			err = fmt.Errorf("pods = %+v", pods)

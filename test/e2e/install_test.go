@@ -88,5 +88,5 @@ func TestBinaryFromGoInstallRunsTheExample(t *testing.T) {
 	}))
 	c.awaitOutput(t, []string{c.bin, "get", "deployments", "-n", "shop", "-o", "wide"}, "web", "3/3", "hello:2.0")
 	client := clientOf(c.host.IP.String()+":443", false)
-	c.eventually(t, "the router serves", func() error { return requestOnce(client, "GET", "https://"+host+"/") })
+	eventually(t, "the router serves", func() error { return requestOnce(client, "GET", "https://"+host+"/") })
 }

@@ -80,7 +80,7 @@ func (f *fleet) awaitPorts(t testing.TB, address netip.Addr, ports ...uint16) {
 	t.Helper()
 	for _, port := range ports {
 		to := netip.AddrPortFrom(address, port)
-		f.eventually(t, to.String()+" responds", func() error { return getAt(to) })
+		eventually(t, to.String()+" responds", func() error { return getAt(to) })
 	}
 }
 
@@ -89,7 +89,7 @@ func (f *fleet) awaitRefusals(t testing.TB, address netip.Addr, ports ...uint16)
 	t.Helper()
 	for _, port := range ports {
 		to := netip.AddrPortFrom(address, port)
-		f.eventually(t, to.String()+" is closed", func() error {
+		eventually(t, to.String()+" is closed", func() error {
 			if err := getAt(to); !errors.Is(err, syscall.ECONNREFUSED) {
 				return fmt.Errorf("the request ended with %v", err)
 			}

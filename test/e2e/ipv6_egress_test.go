@@ -52,7 +52,7 @@ func serveClientAddress(t *testing.T, address netip.Addr) netip.AddrPort {
 // awaitConnection waits until a shellPod's connection to an address has the wanted outcome.
 func (f *fleet) awaitConnection(t *testing.T, pod string, to netip.AddrPort, want string) {
 	t.Helper()
-	f.eventually(t, fmt.Sprintf("%s gets %q from %s", pod, want, to), func() error {
+	eventually(t, fmt.Sprintf("%s gets %q from %s", pod, want, to), func() error {
 		out, err := f.try(f.wget(pod, "http://"+to.String())[1:]...)
 		if got := fmt.Sprint(out, err); !strings.Contains(got, want) {
 			return fmt.Errorf("got %s", got)

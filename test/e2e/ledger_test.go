@@ -59,7 +59,7 @@ func newLedger(t testing.TB, f *fleet, m *fleetNode, acked []string) *ledger {
 // execute repeats an SQL statement until it succeeds, and returns the result's lines.
 func (l *ledger) execute(t testing.TB, statement string) (lines []string) {
 	t.Helper()
-	l.fleet.eventually(t, statement, func() (err error) {
+	eventually(t, statement, func() (err error) {
 		lines, err = l.query(t.Context(), statement)
 		return err
 	})
@@ -112,7 +112,7 @@ func (l *ledger) acknowledged() []string {
 func (l *ledger) checkComplete(t testing.TB) {
 	t.Helper()
 	before := l.acknowledged()
-	l.fleet.eventually(t, "the database acknowledges transactions", func() error {
+	eventually(t, "the database acknowledges transactions", func() error {
 		if len(l.acknowledged()) <= len(before) {
 			return errors.New("none yet")
 		}

@@ -34,9 +34,9 @@ func TestLoadBalancerListensOnEveryNode(t *testing.T) {
 	var addresses []string
 	for _, m := range f.nodes {
 		addresses = append(addresses, m.host.IP.String())
-		f.eventually(t, m.name+" responds on the Service's port", func() error { return getOutside(m.host.IP) })
+		eventually(t, m.name+" responds on the Service's port", func() error { return getOutside(m.host.IP) })
 	}
-	f.eventually(t, "EXTERNAL-IP lists the nodes", func() error {
+	eventually(t, "EXTERNAL-IP lists the nodes", func() error {
 		return f.hasExternalIPs(strings.Join(addresses, ","))
 	})
 	overLoopback := []string{"busybox", "wget", "-q", "-O-", "http://127.0.0.1" + nodePort + "/"}
@@ -78,10 +78,10 @@ func (f *fleet) deployLoadBalancer(t testing.TB) netip.Addr {
 	address := netip.AddrFrom4(raw)
 	settings := fmt.Sprintf("%sspec: {loadBalancer: {addresses: [%s]}}\n", aCluster, address)
 	f.converge(t, f.commit(t, "addresses for LoadBalancers", map[string]string{"mainstay.yaml": settings}))
-	f.eventually(t, "the Service has its address", func() error { return f.hasExternalIPs(address.String()) })
-	f.eventually(t, "its address responds", func() error { return getOutside(address) })
+	eventually(t, "the Service has its address", func() error { return f.hasExternalIPs(address.String()) })
+	eventually(t, "its address responds", func() error { return getOutside(address) })
 	for _, m := range f.nodes {
-		f.eventually(t, m.name+" forwards connections to the address", func() error {
+		eventually(t, m.name+" forwards connections to the address", func() error {
 			return findLine(m.host.Run(t, "nft", "list", "ruleset"), address.String())
 		})
 	}
@@ -92,7 +92,7 @@ func (f *fleet) deployLoadBalancer(t testing.TB) netip.Addr {
 func (f *fleet) ownerOf(t testing.TB, address netip.Addr) *fleetNode {
 	t.Helper()
 	var owners []*fleetNode
-	f.eventually(t, "one node has "+address.String(), func() error {
+	eventually(t, "one node has "+address.String(), func() error {
 		owners = slices.DeleteFunc(slices.Clone(f.nodes), func(m *fleetNode) bool {
 			return !strings.Contains(m.host.Run(t, "ip", "-o", "-4", "address", "show"), " "+address.String()+"/32 ")
 		})

@@ -47,7 +47,7 @@ func (c *cluster) mustDocker(t *testing.T, args ...string) string {
 
 func (c *cluster) awaitLocalImageVersion(t *testing.T, want string) {
 	t.Helper()
-	c.eventually(t, "the service runs version "+want, func() error {
+	eventually(t, "the service runs version "+want, func() error {
 		got, err := c.tryInService(t, "app", "cat /version")
 		if err == nil && got != want {
 			err = fmt.Errorf("it runs version %q", got)
@@ -95,7 +95,7 @@ func TestP6ServiceOutlivesTheTagOfItsImage(t *testing.T) {
 
 	c.mustDocker(t, "tag", "myapp:1.0", "myapp:latest")
 	c.mustDocker(t, "image", "rm", "myapp:1.0")
-	c.eventually(t, "the node has noticed", func() error {
+	eventually(t, "the node has noticed", func() error {
 		if findLine(c.mainstay(t, "get", "nodes", "-o", "json"), "myapp:1.0") == nil {
 			return errors.New("it still lists the tag")
 		}

@@ -123,7 +123,7 @@ func (c *cluster) readyPodNames(t *testing.T, prefix string) (names []string) {
 // awaitOnlyResult waits until the Job's Pods are gone, and the engine holds the result of its last run and no other.
 func (c *cluster) awaitOnlyResult(t *testing.T) {
 	t.Helper()
-	c.eventually(t, "only the Job's result is left", func() error {
+	eventually(t, "only the Job's result is left", func() error {
 		var list struct {
 			Volumes []struct{ Labels map[string]string }
 		}

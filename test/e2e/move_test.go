@@ -127,7 +127,7 @@ func (f *fleet) awaitMoveError(t *testing.T, text string) {
 func (f *fleet) awaitMoveStep(t *testing.T, to *fleetNode, step object.TaskStep) {
 	t.Helper()
 	steps := []object.TaskStep{object.StepCopy, object.StepWait, object.StepStop, object.StepFinish}
-	f.eventually(t, fmt.Sprint("the move reaches the step ", step), func() error {
+	eventually(t, fmt.Sprint("the move reaches the step ", step), func() error {
 		out, err := f.try("get", "volumetasks", object.VolumeTaskName(object.TaskMove, databaseClaim), "-o", "json")
 		var task object.VolumeTask
 		if err == nil && json.Unmarshal([]byte(out), &task) == nil {

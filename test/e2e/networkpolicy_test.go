@@ -114,7 +114,7 @@ func TestNetworkPolicyHoldsBetweenHosts(t *testing.T) {
 		f.reachesOnly(t, tc.who, tc.at, all, tc.reaches)
 	}
 	f.converge(t, f.commit(t, "no policies\n\nDelete-Objects: 30", map[string]string{"policies.yaml": ""}))
-	f.eventually(t, "the Pods for the policies are gone", func() error {
+	eventually(t, "the Pods for the policies are gone", func() error {
 		if n := len(f.containersOn(t, f.nodes...)); n != 2*f.webPods() {
 			return fmt.Errorf("%d containers", n)
 		}
@@ -147,7 +147,7 @@ func (f *fleet) reachesOnly(t *testing.T, who string, p prober, all, reaches []s
 		want[url] = "responds"
 	}
 	before := p.results(t)
-	f.eventually(t, who, func() error {
+	eventually(t, who, func() error {
 		after := p.results(t)
 		got := map[string]string{}
 		for _, url := range all {
@@ -235,7 +235,7 @@ func TestNetworkPolicyChangesApplyToRunningPods(t *testing.T) {
 	f.reachesOnly(t, "a visitor who is allowed access", visitor, []string{url}, []string{url})
 	const confirmed = "no vault\n\nDelete-Objects: 10"
 	f.converge(t, f.commit(t, confirmed, map[string]string{"vault.yaml": "", "visitor.yaml": "", "walls.yaml": ""}))
-	f.eventually(t, "the vault is gone", func() error {
+	eventually(t, "the vault is gone", func() error {
 		for name := range f.nodes[1].containers(t) {
 			if strings.Contains(name, "_vault-") {
 				return errors.New(name)

@@ -73,7 +73,7 @@ func (f *fleet) drainN2(t *testing.T) {
 	_, err := f.run("sh", "-c", `cd "$1" && "$0" uncordon n1 && "$0" drain n2`, f.bin, f.repo)
 	check(t, err)
 	f.converge(t, f.commit(t, "drain n2", nil))
-	f.eventually(t, "n2 runs no application", func() error {
+	eventually(t, "n2 runs no application", func() error {
 		for name := range f.containersOn(t, f.nodes[1]) {
 			if strings.HasPrefix(name, "ms_app_") {
 				return fmt.Errorf("%s runs", name)
@@ -184,8 +184,8 @@ func TestIngressIsClosedAfterABootUntilTheNetworkIsUp(t *testing.T) {
 	m := f.nodes[0]
 	client := clientOf(m.host.IP.String()+":80", false)
 	isReady := func() error { return requestOnce(client, http.MethodGet, "http://any/.well-known/mainstay/ready") }
-	f.eventually(t, "the router is ready", isReady)
-	f.eventually(t, "the router has saved its routes", func() error {
+	eventually(t, "the router is ready", isReady)
+	eventually(t, "the router has saved its routes", func() error {
 		return findLine(m.host.Run(t, "find", m.data, "-name", "hosts.json"), "hosts.json")
 	})
 
@@ -193,7 +193,7 @@ func TestIngressIsClosedAfterABootUntilTheNetworkIsUp(t *testing.T) {
 	m.resetNetwork(t)
 	id := m.mustDocker(t, "ps", "--all", "--quiet", "--filter", "label=mainstay.dev/router")
 	m.mustDocker(t, "restart", id)
-	f.eventually(t, "the router waits for the agent", func() error {
+	eventually(t, "the router waits for the agent", func() error {
 		log := m.mustDocker(t, "logs", id)
 		return findLine(log, "the Pod network is not set up yet")
 	})
@@ -201,7 +201,7 @@ func TestIngressIsClosedAfterABootUntilTheNetworkIsUp(t *testing.T) {
 		t.Error("the router is ready without a Pod network")
 	}
 	f.startAgent(t, m)
-	f.eventually(t, "the router is ready again", isReady)
+	eventually(t, "the router is ready again", isReady)
 }
 
 func TestComposeServiceThatStartsFirstIsDrainedWithoutAGap(t *testing.T) {

@@ -59,7 +59,7 @@ func TestP15ReadOnlyVolumeIsReportedAndRepaired(t *testing.T) {
 	}
 
 	filler := filepath.Join(disk.Dir, "filler")
-	f.eventually(t, "the volume is read-only", func() error {
+	eventually(t, "the volume is read-only", func() error {
 		m.host.Run(t, "sh", "-c", `dd if=/dev/zero bs=1k >>"$0" || sync -f "$0"`, filler)
 		if err := write("during"); !errors.Is(err, syscall.EROFS) {
 			return errors.Join(errors.New("it is not"), err)
@@ -71,7 +71,7 @@ func TestP15ReadOnlyVolumeIsReportedAndRepaired(t *testing.T) {
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	f.eventually(t, "the container runs again", func() error {
+	eventually(t, "the container runs again", func() error {
 		out, err := f.try("get", "pod", "db-0", "-o", "json")
 		if strings.Contains(out, `"restartCount": 1`) && strings.Contains(out, `"ready": true`) {
 			return nil

@@ -58,7 +58,7 @@ func TestNodePoolFollowsCommitAndRevert(t *testing.T) {
 
 	f.git(t, "revert", "--no-edit", "HEAD")
 	f.converge(t, f.head(t))
-	f.eventually(t, "the machines are gone", func() error { return f.hasMachines(t, 0) })
+	eventually(t, "the machines are gone", func() error { return f.hasMachines(t, 0) })
 	checkRequests()
 }
 
@@ -75,7 +75,7 @@ func TestNodePoolSurvivesFailoverAndDrainsABusyMachine(t *testing.T) {
 	f.deploy(t, onePerNode(1))
 
 	commit := f.commit(t, "three replicas", onePerNode(3))
-	f.eventually(t, "the provider has created the machines", func() error { // half a test host would never join
+	eventually(t, "the provider has created the machines", func() error { // half a test host would never join
 		out, err := f.try("get", "machines")
 		if err == nil && strings.Count(out, "Joining")+strings.Count(out, "Running") < 2 {
 			err = errors.New(out)
@@ -86,7 +86,7 @@ func TestNodePoolSurvivesFailoverAndDrainsABusyMachine(t *testing.T) {
 	survivor.repo = f.repo
 	f.cluster = survivor
 	f.converge(t, commit)
-	f.eventually(t, "there are two machines", func() error { return f.hasMachines(t, 2) })
+	eventually(t, "there are two machines", func() error { return f.hasMachines(t, 2) })
 
 	busy := map[string]string{"busy.yaml": deployment("busy", "hello:1.0", 6) +
 		service("busy", "NodePort", "nodePort: 30081", "")}
@@ -96,7 +96,7 @@ func TestNodePoolSurvivesFailoverAndDrainsABusyMachine(t *testing.T) {
 	}
 	checkRequests := expectNoFailures(t, f.startProber(t, "http://"+n1.host.IP.String()+":30081/"))
 	f.converge(t, f.commit(t, "one replica", onePerNode(1)))
-	f.eventually(t, "the machines are gone", func() error { return f.hasMachines(t, 0) })
+	eventually(t, "the machines are gone", func() error { return f.hasMachines(t, 0) })
 	checkRequests()
 }
 
@@ -117,7 +117,7 @@ func (f *fleet) addServer(t testing.TB) *cluster {
 // awaitVoters waits until n servers have a vote.
 func (f *fleet) awaitVoters(t testing.TB, n int) {
 	t.Helper()
-	f.eventually(t, "the servers vote", func() error {
+	eventually(t, "the servers vote", func() error {
 		out, err := f.try("server", "list", "--data-dir", f.data, "-o", "json")
 		if err == nil && strings.Count(out, `"Voter"`) < n {
 			err = errors.New(out)

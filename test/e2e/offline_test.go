@@ -28,7 +28,7 @@ func TestNodeHealsPodsWithoutServer(t *testing.T) {
 	f.awaitHeartbeats(t, f.nodes...)
 	f.awaitReadyPods(t, f.shopPods())
 	checkUntouched(t, before, f.containersOn(t, f.nodes...))
-	f.eventually(t, "the server counts the restart", func() error {
+	eventually(t, "the server counts the restart", func() error {
 		for _, p := range f.pods(t) {
 			want := 0
 			if p.Name == killed {
@@ -48,7 +48,7 @@ func (m *fleetNode) killAndAwaitRestart(t *testing.T) (pod, name string) {
 	pod, name = m.webPod(t, "")
 	was := m.containers(t)[name]
 	m.host.API(t, "POST", "/containers/"+was.ID+"/kill", nil, nil)
-	m.eventually(t, "the killed container runs again", func() error {
+	eventually(t, "the killed container runs again", func() error {
 		for name, c := range m.containers(t) {
 			if strings.HasPrefix(name, "ms_app_"+pod+"_") && c.ID != was.ID {
 				return nil
@@ -91,14 +91,14 @@ func TestNodeRebootsWithoutServer(t *testing.T) {
 	before := m.containers(t)
 	elsewhere := f.containersOn(t, others...)
 	pod, _ := m.webPod(t, "")
-	m.eventually(t, "the agent has saved the newest routes", func() error { return m.hasSavedRouteTo(pod) })
+	eventually(t, "the agent has saved the newest routes", func() error { return m.hasSavedRouteTo(pod) })
 	f.kill(t)
 	m.kill(t)
 	m.host.StopEngine(t)
 	m.resetNetwork(t)
 	m.host.StartEngine(t, m.engine...)
 	f.startAgent(t, m)
-	m.eventually(t, "all containers were restarted", func() error { return m.restarted(t, before) })
+	eventually(t, "all containers were restarted", func() error { return m.restarted(t, before) })
 	m.awaitEndpoint(t, pod)
 	f.startServer(t)
 	f.awaitHeartbeats(t, f.nodes...)

@@ -41,7 +41,7 @@ func TestPartitionLongerThanEvictAfterReplacesPods(t *testing.T) {
 	checkRequests := expectNoFailures(t, f.startProbers(t, f.nodes...)...)
 	f.drop(t, "ip saddr "+m.host.IP.String())
 	f.awaitNode(t, m.name, "NotReady")
-	f.eventually(t, "the Pods of "+m.name+" are replaced", func() error { return f.runsElsewhere(m.name) })
+	eventually(t, "the Pods of "+m.name+" are replaced", func() error { return f.runsElsewhere(m.name) })
 	if diff := cmp.Diff(before, m.containers(t)); diff != "" {
 		t.Errorf("containers of the node that is cut off were touched:\n%s", diff)
 	}
@@ -127,7 +127,7 @@ func TestDeadNodeLosesItsPods(t *testing.T) {
 	before := f.containersOn(t, living...)
 	plugIn := f.unplug(t, dead)
 	f.awaitNode(t, dead.name, "NotReady")
-	f.eventually(t, "the Pods of "+dead.name+" are replaced", func() error { return f.runsElsewhere(dead.name) })
+	eventually(t, "the Pods of "+dead.name+" are replaced", func() error { return f.runsElsewhere(dead.name) })
 	awaitSteady(t, probers...) // requests fail until the endpoints on the dead node are gone
 	checkUntouched(t, before, f.containersOn(t, living...))
 	f.checkUndisturbedOn(t, living, probers, func() {

@@ -37,7 +37,7 @@ func TestMissingImageStopsNoContainer(t *testing.T) {
 
 	c.commit(t, "an image that does not exist", running(missingImage))
 	for _, name := range []string{"recreate", "inplace"} {
-		c.eventually(t, name+" reports the missing image", func() error {
+		eventually(t, name+" reports the missing image", func() error {
 			out, err := c.try("get", "deployment", name, "-o", "json")
 			return errors.Join(err, findLine(out, `"message"`, missingImage, "node n1", "refused"))
 		})
@@ -49,7 +49,7 @@ func TestMissingImageStopsNoContainer(t *testing.T) {
 	only := running("hello:1.0")
 	only["lone.yaml"] = running(missingImage)["lone.yaml"]
 	c.commit(t, "only the bare Pod waits", only)
-	c.eventually(t, "the revision reports the bare Pod's missing image", func() error {
+	eventually(t, "the revision reports the bare Pod's missing image", func() error {
 		out, err := c.try("get", "revisions", "-o", "json")
 		return errors.Join(err, findLine(out, "Pod default/lone", missingImage))
 	})

@@ -142,7 +142,7 @@ func (f readFleet) prometheus(t *testing.T) {
 		{`rate(container_cpu_usage_seconds_total{pod="prometheus", image!=""}[1m]) > 0`, 1},
 		{`pod_memory_working_set_bytes{pod="prometheus"} > 1e6`, 1},
 	} {
-		f.eventually(t, tc.query, func() error { return hasSeries(t, address, tc.query, tc.want) })
+		eventually(t, tc.query, func() error { return hasSeries(t, address, tc.query, tc.want) })
 	}
 	assertNoClientErrors(t, f.kubectl(t, "logs", "prometheus"))
 }

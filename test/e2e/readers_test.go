@@ -149,7 +149,7 @@ func (f readFleet) start(t *testing.T, program string, args ...string) (output f
 // await waits until a text contains all the wanted strings.
 func (f readFleet) await(t *testing.T, text func() string, wanted ...string) {
 	t.Helper()
-	f.eventually(t, fmt.Sprintf("%q appears", wanted), func() error { return contains(text(), wanted...) })
+	eventually(t, fmt.Sprintf("%q appears", wanted), func() error { return contains(text(), wanted...) })
 }
 
 func contains(text string, wanted ...string) error {

@@ -104,7 +104,7 @@ func TestLostDataDirectoryIsRebuiltAndAdoptsWhatRuns(t *testing.T) {
 	c.up(t)
 	c.converge(t, second)
 	c.awaitReadyPods(t, 4)
-	c.eventually(t, "the containers of gone are removed", func() error {
+	eventually(t, "the containers of gone are removed", func() error {
 		for name := range c.containers(t) {
 			if strings.Contains(name, "gone-") {
 				return errors.New(name + " still runs")
@@ -148,7 +148,7 @@ func TestRebuildOfAnUnchangedRepositoryStartsAndStopsNothing(t *testing.T) {
 	if diff := cmp.Diff(before, c.containers(t)); diff != "" {
 		t.Errorf("the rebuild touched containers:\n%s", diff)
 	}
-	c.eventually(t, "the log says what the rebuild changes", func() error {
+	eventually(t, "the log says what the rebuild changes", func() error {
 		log, err := os.ReadFile(c.logPath())
 		return errors.Join(err, findLine(string(log), "0 to start, 0 to stop"))
 	})
@@ -205,9 +205,9 @@ func TestUnreadableRepositoryPrunesNothing(t *testing.T) {
 		},
 	} {
 		mustRun(t, fault.name, func(t *testing.T) {
-			c.eventually(t, "status no longer reports the previous fault", c.syncProblem)
+			eventually(t, "status no longer reports the previous fault", c.syncProblem)
 			fault.begin()
-			c.eventually(t, "status reports the fault", func() error {
+			eventually(t, "status reports the fault", func() error {
 				if c.syncProblem() == nil {
 					return errors.New("it reports none")
 				}

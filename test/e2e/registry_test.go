@@ -83,7 +83,7 @@ func TestPrivateImagesRun(t *testing.T) {
 	}
 	c.up(t)
 	first := c.commit(t, "a private image and no Secret", files("1", ""))
-	c.eventually(t, "describe says that credentials are missing, and where to put them", func() error {
+	eventually(t, "describe says that credentials are missing, and where to put them", func() error {
 		out, err := c.try("describe", "pod", "lone")
 		return errors.Join(err, findLine(out, "no credentials", host, logins, "Secret"))
 	})

@@ -44,7 +44,7 @@ func TestResetKeepsPodsAndData(t *testing.T) {
 	reads := func(commit, want string) {
 		t.Helper()
 		c.converge(t, commit)
-		c.eventually(t, "the Pod reads "+want, func() error {
+		eventually(t, "the Pod reads "+want, func() error {
 			got, err := c.try("logs", c.pods(t)[0].Name)
 			if got = strings.Join(strings.Fields(got), " "); err == nil && got != want {
 				err = fmt.Errorf("it reads %q", got)
@@ -62,7 +62,7 @@ func TestResetKeepsPodsAndData(t *testing.T) {
 		t.Fatalf("reset while the server runs: %v", err)
 	}
 	var before map[string]container
-	c.eventually(t, "the containers of the old Pod are gone", func() error {
+	eventually(t, "the containers of the old Pod are gone", func() error {
 		if before = c.containers(t); len(before) != 2 {
 			return fmt.Errorf("got %v, want one sandbox and one container", before)
 		}

@@ -31,7 +31,7 @@ const statusPage = "http://shop.test/cgi-bin/page"
 func (c *cluster) browse(t *testing.T, address string) (awaitPage func()) {
 	c.browseURLs(t, address, func() string { return statusPage })
 	request := func() error { return requestOnce(clientOf(address, false), http.MethodGet, statusPage) }
-	return func() { c.eventually(t, "the page works", request) }
+	return func() { eventually(t, "the page works", request) }
 }
 
 // browseURLs requests the URLs that next returns, one at a time, until the test ends.
@@ -117,7 +117,7 @@ func (c *cluster) releaseErrors(t *testing.T, file, template, address string, no
 }
 
 func (c *cluster) awaitBusyService(t *testing.T) {
-	c.eventually(t, "a node has seen requests", func() error {
+	eventually(t, "a node has seen requests", func() error {
 		out, err := c.try("get", "nodes", "-o", "json")
 		if err != nil {
 			return err
@@ -128,7 +128,7 @@ func (c *cluster) awaitBusyService(t *testing.T) {
 
 // awaitPacketSockets waits until Mainstay has a number of packet sockets, in all network namespaces.
 func (c *cluster) awaitPacketSockets(t *testing.T, want int) {
-	c.eventually(t, fmt.Sprintf("Mainstay has %d packet sockets", want), func() error {
+	eventually(t, fmt.Sprintf("Mainstay has %d packet sockets", want), func() error {
 		files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", c.proc.Process.Pid)) // the pattern is valid
 		count := 0
 		for _, file := range files {

@@ -38,7 +38,7 @@ func startShopWithDatabase(t *testing.T, delay string, url func() string) shopWi
 	c.up(t)
 	s := shopWithDatabase{c, c.host.IP.String() + ":18080"}
 	c.converge(t, s.push(t, "200", delay))
-	c.eventually(t, "the page works", s.request)
+	eventually(t, "the page works", s.request)
 	c.browseURLs(t, s.address, url)
 	c.awaitBusyService(t)
 	return s

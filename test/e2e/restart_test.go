@@ -84,7 +84,7 @@ func TestEngineCrashWithoutLiveRestoreRestartsPods(t *testing.T) {
 	elsewhere := f.containersOn(t, others...)
 	m.host.KillEngine(t)
 	m.host.StartEngine(t, m.engine...)
-	f.eventually(t, "all containers were restarted", func() error { return m.restarted(t, before) })
+	eventually(t, "all containers were restarted", func() error { return m.restarted(t, before) })
 	f.awaitReadyPods(t, f.shopPods())
 	awaitSteady(t, probers...)
 	if diff := cmp.Diff(names, f.podNames(t)); diff != "" {
@@ -135,7 +135,7 @@ func TestNodeIsReplacedUnderTheSameName(t *testing.T) {
 	f.checkUndisturbedOn(t, others, probers, func() {
 		f.join(t, m)
 		f.awaitNode(t, m.name, "Ready")
-		f.eventually(t, "all containers were restarted", func() error { return m.restarted(t, before) })
+		eventually(t, "all containers were restarted", func() error { return m.restarted(t, before) })
 		f.awaitReadyPods(t, f.shopPods())
 	})
 	if diff := cmp.Diff(names, f.podNames(t)); diff != "" {

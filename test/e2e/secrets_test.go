@@ -65,7 +65,7 @@ func TestP11EncryptedPasswordReachesOnlyItsPod(t *testing.T) {
 	rotated := c.commit(t, "rotate the password", nil)
 	c.converge(t, rotated)
 	c.awaitPassword(t, passwords[1])
-	c.eventually(t, "a webhook reports the rotation", func() error {
+	eventually(t, "a webhook reports the rotation", func() error {
 		if !strings.Contains(received(), rotated) {
 			return fmt.Errorf("received %s", received())
 		}
@@ -109,7 +109,7 @@ func (c *cluster) inRepository(t testing.TB, input string, args ...string) strin
 // awaitPassword waits until the app has one container, which has the password in its environment.
 func (c *cluster) awaitPassword(t *testing.T, password string) {
 	t.Helper()
-	c.eventually(t, "only the container with the password runs", func() error {
+	eventually(t, "only the container with the password runs", func() error {
 		var matches []bool
 		for name, found := range c.containers(t) {
 			if strings.HasPrefix(name, "ms_app_app-") {

@@ -96,7 +96,7 @@ func (f *fleet) awaitWeb(t testing.TB) {
 // awaitAllEndpoints waits until Service web routes requests through a node to all its Pods, and none of them fails.
 func (f *fleet) awaitAllEndpoints(t testing.TB, m *fleetNode) {
 	t.Helper()
-	m.eventually(t, "all Pods of web respond through "+m.name, func() error {
+	eventually(t, "all Pods of web respond through "+m.name, func() error {
 		got, err := m.respondingPods()
 		if err == nil && len(got) != f.webPods() {
 			err = fmt.Errorf("%v respond, want %d Pods", got, f.webPods())
@@ -199,7 +199,7 @@ func (m *fleetNode) respondingPods() (map[string]bool, error) {
 // awaitEndpoint waits until Service web routes requests through this node to the Pod, and none of them fails.
 func (m *fleetNode) awaitEndpoint(t testing.TB, pod string) {
 	t.Helper()
-	m.eventually(t, pod+" responds through "+m.name, func() error {
+	eventually(t, pod+" responds through "+m.name, func() error {
 		got, err := m.respondingPods()
 		if err == nil && !got[pod] {
 			err = fmt.Errorf("only %v respond", got)

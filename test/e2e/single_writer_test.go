@@ -34,7 +34,7 @@ func TestP13ServiceSavesItsDataInCleanupAndChangeOfStorageDriver(t *testing.T) {
 		t.Helper()
 		for _, port := range []int{18080, 80} {
 			url := fmt.Sprintf("http://%s:%d/log", c.host.IP, port)
-			c.eventually(t, url+" has "+want, func() error {
+			eventually(t, url+" has "+want, func() error {
 				got, err := c.run("busybox", "wget", "-qO-", "-Y", "off", "--header", "Host: db.example", url)
 				if err == nil && oneLine(got) != want {
 					t.Fatalf("the volume has %q, want %q", oneLine(got), want)
@@ -54,7 +54,7 @@ func TestP13ServiceSavesItsDataInCleanupAndChangeOfStorageDriver(t *testing.T) {
 	c.host.StopEngine(t)
 	c.host.StartEngine(t, "--storage-driver", "vfs")
 	c.host.BusyboxImage(t, "busybox:1")
-	c.eventually(t, "a new container runs", func() error {
+	eventually(t, "a new container runs", func() error {
 		_, err := c.try("exec", "shop/db", "--", "true")
 		return err
 	})

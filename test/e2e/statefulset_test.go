@@ -139,7 +139,7 @@ func TestStatefulSetPodOnLostNodeWaitsForOutOfServiceTaint(t *testing.T) {
 	f.commit(t, "the machine is back", map[string]string{"node.yaml": ""})
 	plugIn()
 	f.awaitNode(t, lost.name, "Ready")
-	f.eventually(t, "the old db-0 is gone from "+lost.name, func() error {
+	eventually(t, "the old db-0 is gone from "+lost.name, func() error {
 		for name := range lost.containers(t) {
 			if strings.Contains(name, "_db-0_") {
 				return errors.New(name + " still runs")

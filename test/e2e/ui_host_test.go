@@ -59,11 +59,11 @@ func (c *cluster) checkUIHost(t *testing.T, certificate []byte) {
 	}
 	await := func(path string, want int) {
 		t.Helper()
-		c.eventually(t, "the router responds to "+path, func() error { return send("GET", path, "", want) })
+		eventually(t, "the router responds to "+path, func() error { return send("GET", path, "", want) })
 	}
 	await("/", http.StatusOK)
 	await("/ui/data/home", http.StatusUnauthorized)
-	c.eventually(t, "a link signs in", func() error {
+	eventually(t, "a link signs in", func() error {
 		out, err := c.try("open", "--no-browser")
 		link, ok := strings.CutPrefix(strings.TrimSpace(out), "https://"+uiHost+"/ui/#link=")
 		if !ok {

@@ -57,7 +57,7 @@ func TestUpdatedImageIsPlannedFailsAndIsReverted(t *testing.T) {
 	c.awaitOutput(t, []string{c.bin, "get", "configmaps", "-n", "kube-system"}, "mainstay-pull-requests")
 	gitea.Open(forgetest.Pull{Number: 7, Branch: "update", Target: "main"})
 	c.git(t, "update-ref", "refs/pull/7/head", proposed)
-	c.eventually(t, "the pull request's plan shows the new digest", func() error {
+	eventually(t, "the pull request's plan shows the new digest", func() error {
 		var text string
 		for _, comment := range gitea.Comments(7) {
 			text += comment.Text

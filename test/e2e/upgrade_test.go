@@ -208,10 +208,10 @@ func TestP17InternalGatewayOfLevel6IsServedUntilAccepted(t *testing.T) {
 		}
 		return conn.Close()
 	}
-	m.eventually(t, "the router listens", connect)
+	eventually(t, "the router listens", connect)
 	f.converge(t, f.commit(t, "accept\n\nAccept-Upgrade: all", nil))
 	f.awaitOutput(t, []string{f.bin, "get", "gateways"}, "internal", "False")
-	m.eventually(t, "the port is closed", func() error {
+	eventually(t, "the port is closed", func() error {
 		if connect() == nil {
 			return errors.New("the router still listens")
 		}

@@ -47,7 +47,7 @@ func TestPodKilledForMemoryGetsMoreAndStaysUp(t *testing.T) {
 	c.host.BusyboxImage(t, "busybox:1")
 	c.up(t)
 	var pods []pod
-	c.eventually(t, "both Pods hold their data", func() (err error) {
+	eventually(t, "both Pods hold their data", func() (err error) {
 		if pods, err = c.tryPods(); err == nil && (len(pods) != 2 || !pods[0].Ready || !pods[1].Ready) {
 			err = fmt.Errorf("pods = %+v", pods)
 		}

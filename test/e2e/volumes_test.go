@@ -192,7 +192,7 @@ func TestVolumesProjectFiles(t *testing.T) {
 	c.converge(t, c.head(t))
 	for name, tc := range fileCases() {
 		t.Run(name, func(t *testing.T) {
-			c.eventually(t, "the script has finished", func() error {
+			eventually(t, "the script has finished", func() error {
 				out, err := c.try("logs", name)
 				if err != nil {
 					return err
@@ -235,7 +235,7 @@ func (c *cluster) checkFilesUpdate(t *testing.T) {
 	before := c.containers(t)
 	changed := strings.NewReplacer("green", "red", "c4n4ry", "other", ", size: large", ", weight: low")
 	c.converge(t, c.commit(t, "other files", map[string]string{"config.yaml": changed.Replace(configFiles)}))
-	c.eventually(t, "the files are updated", func() error {
+	eventually(t, "the files are updated", func() error {
 		const want = "colour image weight redother green" // a subPath keeps its file
 		if got := c.runInReader(t, "ls /v; cat /v/colour /w/token; echo; cat /once"); got != want {
 			return fmt.Errorf("%s, want %s", got, want)
@@ -252,7 +252,7 @@ func (c *cluster) checkFilesSurviveRestart(t *testing.T) {
 	before := c.reader(t)
 	c.host.API(t, "POST", "/containers/"+before.ID+"/kill", nil, nil)
 	c.up(t)
-	c.eventually(t, "the container runs again", func() error {
+	eventually(t, "the container runs again", func() error {
 		if pods := c.pods(t, "-l", "app=reader"); !pods[0].Ready || pods[0].Restarts == 0 {
 			return fmt.Errorf("%+v", pods)
 		}

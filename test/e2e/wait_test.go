@@ -31,23 +31,10 @@ func eventually(t testing.TB, what string, check func() error) {
 	}
 }
 
-// eventually is like the function of that name, but gives up immediately if the test has not started Mainstay.
-func (c *cluster) eventually(t testing.TB, what string, check func() error) {
-	t.Helper()
-	eventually(t, what, func() error {
-		t.Helper()
-		err := check()
-		if err != nil && c.proc == nil {
-			t.Fatalf("%s: Mainstay is not running: %v", what, err)
-		}
-		return err
-	})
-}
-
 // awaitOutput repeats a command until it succeeds and one line of its output contains all the parts.
 func (c *cluster) awaitOutput(t testing.TB, command []string, parts ...string) {
 	t.Helper()
-	c.eventually(t, fmt.Sprintf("%v prints %q", command, parts), func() error {
+	eventually(t, fmt.Sprintf("%v prints %q", command, parts), func() error {
 		out, err := c.run(command[0], command[1:]...)
 		if err != nil {
 			return err
@@ -59,7 +46,7 @@ func (c *cluster) awaitOutput(t testing.TB, command []string, parts ...string) {
 // awaitReadyPods waits until there are exactly n Pods, and all are Ready.
 func (c *cluster) awaitReadyPods(t testing.TB, n int) {
 	t.Helper()
-	c.eventually(t, fmt.Sprint(n, " Pods Ready"), func() error {
+	eventually(t, fmt.Sprint(n, " Pods Ready"), func() error {
 		pods, err := c.tryPods()
 		if err != nil {
 			return err
@@ -103,7 +90,7 @@ func (c *cluster) condition(t testing.TB, kind, name, conditionType string) cond
 // awaitCondition waits until a condition of an object is True, and returns it.
 func (c *cluster) awaitCondition(t testing.TB, kind, name, conditionType string) (found condition) {
 	t.Helper()
-	c.eventually(t, kind+" "+name+" has the condition "+conditionType, func() error {
+	eventually(t, kind+" "+name+" has the condition "+conditionType, func() error {
 		if found = c.condition(t, kind, name, conditionType); found.Status != "True" {
 			return fmt.Errorf("it is %+v", found)
 		}
@@ -115,7 +102,7 @@ func (c *cluster) awaitCondition(t testing.TB, kind, name, conditionType string)
 // awaitStatus waits until the output of `mainstay status` matches a regular expression, wherever its lines break.
 func (c *cluster) awaitStatus(t testing.TB, pattern string) {
 	t.Helper()
-	c.eventually(t, "status matches "+pattern, func() error {
+	eventually(t, "status matches "+pattern, func() error {
 		out, err := c.try("status") // it fails as long as anything is not ready
 		if !regexp.MustCompile(pattern).MatchString(oneLine(out)) {
 			return errors.Join(errors.New(out), err)
