@@ -58,13 +58,13 @@ func (w *waiter) isObserved() bool { return w.hasConverged() && w.matches()[0].I
 // hasRecovered reports whether an outage is over, and is only still reported because it may come back.
 func hasRecovered(outage health.Finding) bool { return outage.Advisory }
 
-// affectedOutage returns a finding that is Down, and that includes a workload or a Service which a revision affects.
-// It prefers one that has not recovered.
+// affectedOutage returns a finding that is Down, and that includes a workload, a Service or a claim which a revision
+// affects. It prefers one that has not recovered.
 func affectedOutage(r *object.Revision, report health.Report) (outage health.Finding, found bool) {
 	expected := r.Baseline().Expected
 	for _, f := range report.Findings {
 		isDown := func(e object.Expectation) bool {
-			isServing := e.IsLongRunning() || e.Kind == "Service" && !e.New
+			isServing := e.IsLongRunning() || e.Kind == "PersistentVolumeClaim" || e.Kind == "Service" && !e.New
 			return isServing && slices.Contains(f.Affected, health.Ref(e.Subject))
 		}
 		isSettled := found && !hasRecovered(outage)
