@@ -112,15 +112,15 @@ func unmountImage(dir string) error {
 	return nil
 }
 
+// detachTimeout is how long an image usually stays mounted elsewhere, at most. See waitDetached.
+const detachTimeout = 5 * time.Second
+
 // waitDetached waits until an image that was unmounted here is mounted nowhere else. Every starting container briefly
 // holds a copy of the host's mounts. If the image stays mounted for longer, a container is using it, and the error is
 // ErrInUse.
-func waitDetached(ctx context.Context, image string) error {
-	const (
-		waitTimeout = 5 * time.Second
-		interval    = 10 * time.Millisecond
-	)
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(interval) {
+func waitDetached(ctx context.Context, image string, timeout time.Duration) error {
+	const interval = 10 * time.Millisecond
+	for deadline := time.Now().Add(timeout); ; time.Sleep(interval) {
 		device, err := loopDeviceOf(image)
 		if device == nil || err != nil {
 			return err
@@ -143,7 +143,7 @@ func growImage(ctx context.Context, dir string, size int64) error {
 	if host.IsMountPoint(filepath.Join(dir, mountDir)) {
 		return growMounted(ctx, image, size)
 	}
-	if err := waitDetached(ctx, image); err != nil {
+	if err := waitDetached(ctx, image, detachTimeout); err != nil {
 		return err
 	}
 	return growUnmounted(ctx, dir, size)

@@ -2,7 +2,9 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -89,4 +91,29 @@ func (s *Store) IsGrowing(name string) bool {
 func isGrowing(dir string, pv *corev1.PersistentVolume) bool {
 	size, err := currentCapacity(dir, pv)
 	return err == nil && size.Value() < capacity(pv)
+}
+
+// FinishGrowing completes a Grow that is pending because the kernel could not enlarge the mounted image. It waits for
+// up to timeout until no container has the image mounted. After a failure, the volume is still usable at its old size,
+// unless it is half resized.
+func (s *Store) FinishGrowing(ctx context.Context, name string, timeout time.Duration) error {
+	dir, err := s.volumeDir(name)
+	if err != nil {
+		return err
+	}
+	defer s.locks.Lock(name)()
+	pv, err := readRecord(dir)
+	if err != nil || !isGrowing(dir, pv) {
+		return err
+	}
+	if err := unmountImage(dir); err != nil {
+		return err
+	}
+	if err = waitDetached(ctx, filepath.Join(dir, imageFile), timeout); err == nil {
+		err = growImage(ctx, dir, capacity(pv))
+	}
+	if exists(filepath.Join(dir, undoFile)) {
+		return err
+	}
+	return errors.Join(err, mountImage(dir))
 }

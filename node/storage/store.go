@@ -132,28 +132,6 @@ func (s *Store) DataPath(name string) (string, error) {
 	return filepath.Join(dir, dataDir), err
 }
 
-// Reopen is like Mount for a volume that exists. A Grow may still be pending because the kernel could not enlarge the
-// mounted image. Reopen completes it if no container uses the volume.
-func (s *Store) Reopen(ctx context.Context, name string) (string, error) {
-	dir, err := s.volumeDir(name)
-	if err != nil {
-		return "", err
-	}
-	unlock := s.locks.Lock(name)
-	pv, err := readRecord(dir)
-	if err == nil && isGrowing(dir, pv) && unmountImage(dir) == nil {
-		// After a failure, the volume is still usable at its old size, unless it is half resized.
-		if err = growImage(ctx, dir, capacity(pv)); !exists(filepath.Join(dir, undoFile)) {
-			err = mountImage(dir)
-		}
-	}
-	unlock()
-	if err != nil {
-		return "", err
-	}
-	return s.Open(ctx, name)
-}
-
 // existingPath returns a path if it exists. A missing directory is never recreated, because that would hide the loss of
 // its data.
 func existingPath(path string) (string, error) {
@@ -328,7 +306,7 @@ func unmountAll(ctx context.Context, dir string) error {
 		return err
 	}
 	if image := filepath.Join(dir, imageFile); exists(image) {
-		if err := waitDetached(ctx, image); err != nil {
+		if err := waitDetached(ctx, image, detachTimeout); err != nil {
 			return err
 		}
 	}

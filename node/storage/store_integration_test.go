@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/resource"
 )
@@ -78,12 +79,32 @@ func TestP13HalfResizedImageIsNotMounted(t *testing.T) {
 	check(t, os.WriteFile(filepath.Join(dir, undoFile), nil, imageMode))
 	interrupted, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := s.Reopen(interrupted, "data"); err == nil || exists(filepath.Join(dir, mountDir, dataDir)) {
-		t.Fatalf("the image is mounted beside its undo file (%v)", err)
+	growErr := s.FinishGrowing(interrupted, "data", 0)
+	_, err := s.Open(interrupted, "data")
+	if growErr == nil || err == nil || exists(filepath.Join(dir, mountDir, dataDir)) {
+		t.Fatalf("the image is mounted beside its undo file (%v; %v)", growErr, err)
 	}
-	data, err := s.Reopen(t.Context(), "data")
+	check(t, s.FinishGrowing(t.Context(), "data", detachTimeout))
+	wantFile(t, filepath.Join(dir, mountDir, dataDir), "f", "kept")
+}
+
+func TestVolumeThatCannotGrowSaysWhyAndStaysUsable(t *testing.T) {
+	s := newStore(t)
+	data := mount(t, s, volumeOf("data", "16Mi", ""))
+	write(t, data, "f", "kept")
+	dir := filepath.Join(s.dir, "data")
+	check(t, writeRecord(dir, volumeOf("data", "64Mi", "")))
+	device, err := loopDeviceOf(filepath.Join(dir, imageFile)) // it stays attached, as if a container had it mounted
 	check(t, err)
+	if err := s.FinishGrowing(t.Context(), "data", 0); !errors.Is(err, ErrInUse) {
+		t.Errorf("got %v, want ErrInUse", err)
+	}
 	wantFile(t, data, "f", "kept")
+	check(t, device.Close())
+	check(t, s.FinishGrowing(t.Context(), "data", time.Minute))
+	if wantFile(t, data, "f", "kept"); s.IsGrowing("data") {
+		t.Error("it has not grown")
+	}
 }
 
 // A block group has 128 MiB, and ext4 has no use for the last MiB of 1025Mi or 1153Mi.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -23,6 +24,14 @@ import (
 // claimsDir, in the directory of a Pod, holds a file for each claim that the Pod's containers use. The file is written
 // before the volume is mounted, and removed with the Pod's containers.
 const claimsDir = "claims"
+
+const (
+	// growthTimeout is how long a container waits until its volume is free to grow. A sidecar may keep using it.
+	growthTimeout = 5 * time.Second
+	// firstGrowthTimeout replaces it for a Pod's first container. Then only the starting containers of others can have
+	// a copy of the mount, and those take longer on a busy host.
+	firstGrowthTimeout = 30 * time.Second
+)
 
 // claimRecord is the content of a file in claimsDir.
 type claimRecord struct {
@@ -66,6 +75,7 @@ func (m *Manager) mountClaim(
 	if err != nil {
 		return "", err
 	}
+	isFirstMount := record.Volume.Name == ""
 	given, known := cfg.Volumes[claim]
 	if known {
 		record.Owned = record.Owned && record.Volume.Name == given.Name
@@ -84,7 +94,7 @@ func (m *Manager) mountClaim(
 	if err := errors.Join(writeClaimRecord(file, record), m.bindings.save(&record.Volume)); err != nil {
 		return "", err
 	}
-	m.growIfIdle(ctx, record.Volume.Name)
+	m.growIfIdle(ctx, record.Volume.Name, isFirstMount)
 	source, err := m.MountVolume(ctx, &record.Volume, known)
 	if err != nil || record.Owned || isClaimReadOnly(cfg.Pod, claim) {
 		return source, err
@@ -111,14 +121,23 @@ func (m *Manager) recordForMount(pv *corev1.PersistentVolume) (*corev1.Persisten
 
 // growIfIdle completes a resize that the kernel refused while containers used the volume. That lets a database that
 // crashes on a full volume recover at its next start. The caller holds the volume's lock.
-func (m *Manager) growIfIdle(ctx context.Context, name string) {
+func (m *Manager) growIfIdle(ctx context.Context, name string, isFirstMount bool) {
 	if !m.local.IsGrowing(name) || m.readers.has(name) {
 		return
 	}
 	if pods, err := m.countUsers(name); err != nil || pods > 1 { // another Pod may be about to start a container
 		return
 	}
-	if _, err := m.local.Reopen(ctx, name); err != nil {
+	timeout := growthTimeout
+	if isFirstMount {
+		timeout = firstGrowthTimeout
+	}
+	m.finishGrowing(ctx, name, timeout)
+}
+
+// finishGrowing only logs a failure, because a volume of the old size is better than none.
+func (m *Manager) finishGrowing(ctx context.Context, name string, timeout time.Duration) {
+	if err := m.local.FinishGrowing(ctx, name, timeout); err != nil {
 		m.log.Warn("cannot expand volume", "volume", name, "err", err)
 	}
 }
@@ -324,7 +343,8 @@ func (m *Manager) RemountClaim(ctx context.Context, podDir, claim string) (strin
 		return m.local.Open(ctx, record.Volume.Name)
 	}
 	if local { // the volume may have been enlarged since the container started
-		return m.local.Reopen(ctx, record.Volume.Name)
+		m.finishGrowing(ctx, record.Volume.Name, growthTimeout)
+		return m.local.Open(ctx, record.Volume.Name)
 	}
 	return m.MountVolume(ctx, &record.Volume, false)
 }
