@@ -10,6 +10,7 @@ TOOL := $(GO) tool -modfile=hack/tools/go.mod
 .PHONY: gate race e2e-gate chaos-gate chaos-all chaos-failpoints test-prerequisites lint-format lint-lines lint-vet
 .PHONY: lint-staticcheck integration-pure integration-commits integration-node integration-race stale current-engine
 .PHONY: e2e-data e2e-releases e2e-compose e2e-network e2e-rest e2e-manual installed-engine integration-server
+.PHONY: frontend-modules
 .PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
@@ -115,7 +116,12 @@ integration-commits:
 	$(TEST) ./server -run TestHealthyClusterRollsCommitsWithoutAnAlert -quick-commits 100
 	$(TEST) ./server -run TestGoodCommitsNeverFail -good-commits 200 -timeout 30m
 
-integration-node: test-prerequisites
+# A test of node/docker builds this program in a network namespace, where Go cannot download its modules.
+frontend-modules:
+	$(STATIC) $(GO) list -deps -modfile hack/tools/frontend/go.mod \
+		github.com/moby/buildkit/frontend/dockerfile/cmd/dockerfile-frontend >/dev/null
+
+integration-node: test-prerequisites frontend-modules
 	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./node/docker ./node/...
 
 integration-server: test-prerequisites
@@ -163,7 +169,7 @@ e2e-rest: test-prerequisites
 		-skip '$(UPGRADE_TESTS)|$(MANUAL_TESTS)|$(DATA_TESTS)|$(RELEASE_TESTS)|$(COMPOSE_TESTS)|$(NETWORK_TESTS)'
 
 installed-engine: export MAINSTAY_TEST_ENGINE := installed
-installed-engine: test-prerequisites ## run the tests of node/docker, and one push, on this machine's version of Docker
+installed-engine: test-prerequisites frontend-modules ## run the tests of node/docker, and one push, on this machine's version of Docker
 	$(E2E_TEST) ./node/docker
 	$(E2E_TEST) ./test/e2e -run '^(TestPushDeploysAndRollsOut|TestP5ServiceRestartsAfter|TestP6ServiceOutlives)'
 
