@@ -167,7 +167,7 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 			{Name: "redirects", Apply: redirects.Apply, Drifted: redirectsTable.damaged},
 			{Name: "policies", Apply: policies.Apply},
 			{Name: "IPv6", Apply: policies.ApplyIPv6, Drifted: ipv6Table.damaged},
-			{Name: "names", Apply: dnsServer.Apply},
+			{Name: "names", Apply: dnsServer.Apply, After: "redirects"}, // a new Pod's address may need one
 			{Name: "names of others", Apply: standby.Apply, Drifted: standbyTable.damaged},
 		},
 		Tasks: []func(context.Context) error{dnsServer.Run, tables.run, apiRelay.Run},

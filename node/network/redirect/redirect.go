@@ -1,6 +1,7 @@
 // Package redirect keeps an address that a Compose service has resolved leading to the same service. Programs such as
 // nginx look a name up only once. So when a Pod stops, each client on this node that may know its address is redirected
-// to another Pod of its service. The package never changes what a name resolves to. Start at Redirector.Apply.
+// to another Pod of its service. So are clients that resolve the address of a new Pod before it works. The package
+// never changes what a name resolves to. Start at Redirector.Apply.
 package redirect
 
 import (
@@ -102,7 +103,7 @@ func (r *Redirector) adopt() error {
 }
 
 // updateService records the new state of a service, which is nil if it is gone. It adds redirects for its Pods that
-// have begun to stop.
+// have begun to stop, and for new ones that start beside a Pod that works.
 func (r *Redirector) updateService(key types.NamespacedName, current *service) {
 	before := r.services[key]
 	if current == nil {
@@ -115,6 +116,12 @@ func (r *Redirector) updateService(key types.NamespacedName, current *service) {
 	}
 	for address, p := range before.pods {
 		if now, exists := current.pods[address]; !p.isStopping && (!exists || now.isStopping) {
+			r.addRedirects(key, address)
+		}
+	}
+	hasWorkingPod := len(current.workingPods()) > 0
+	for address, p := range current.pods {
+		if _, isKnown := before.pods[address]; !isKnown && !p.works && hasWorkingPod {
 			r.addRedirects(key, address)
 		}
 	}

@@ -89,7 +89,7 @@ func composeService(name string) *corev1.Service {
 func newUpdatedNode(t *testing.T) *node {
 	n := newNode(t)
 	n.expect("proxy:2 stranger:9 web:3", "")
-	n.expect("proxy:2 stranger:9 web:3 web:4:starting", "")
+	n.expect("proxy:2 stranger:9 web:3 web:4:starting", "2:4>3")
 	n.expect("proxy:2 stranger:9 web:3:stopping web:4", "2:3>4")
 	n.expect("proxy:2 stranger:9 web:4", "2:3>4")
 	return n
@@ -107,6 +107,21 @@ func TestReusedAddressIsRedirectedOnlyUntilItsPodWorks(t *testing.T) {
 	n.expect("proxy:2 web:4 web:3:starting", "2:3>4")
 	n.expect("proxy:2 web:4 web:3", "")
 	n.expect("proxy:2 web:3", "2:4>3")
+}
+
+func TestStartingPodGetsItsConnectionsIfNoOtherWorks(t *testing.T) {
+	n := newNode(t)
+	n.expect("proxy:2 web:3", "")
+	n.expect("proxy:2 web:3 web:4:starting web:5:starting", "2:4>3 2:5>3")
+	n.expect("proxy:2 web:4:starting web:5:starting", "")
+}
+
+// Replicas that start together may need to be reached before they are healthy.
+func TestReplicasThatStartTogetherAreNotRedirected(t *testing.T) {
+	n := newNode(t)
+	n.expect("init:2 db:3:starting", "")
+	n.expect("init:2 db:3:starting db:4:starting", "")
+	n.expect("init:2 db:3 db:4:starting", "")
 }
 
 func TestAddressOfAnotherServiceIsNotRedirected(t *testing.T) {

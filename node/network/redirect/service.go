@@ -68,13 +68,15 @@ func (s *service) sharesNetworkWith(other *service) bool {
 	return slices.ContainsFunc(s.networks, func(name string) bool { return slices.Contains(other.networks, name) })
 }
 
-// isInUse reports whether a former address of a service must lead to the Pod that has it now: that Pod works, or it
-// belongs to another service. holder is the service of that Pod. Either service may be nil.
+// isInUse reports whether an address of a service must lead to the Pod that has it now: that Pod works, it is the best
+// that is left, or it belongs to another service. holder is the service of that Pod. Either service may be nil.
 func isInUse(address netip.Addr, holder, former *service) bool {
 	if holder == nil {
 		return false
 	}
-	return holder.pods[address].works || former != nil && holder.owner != former.owner
+	p := holder.pods[address]
+	isBestLeft := !p.isStopping && len(holder.workingPods()) == 0
+	return p.works || isBestLeft || former != nil && holder.owner != former.owner
 }
 
 // targetFor returns the Pod for a flow. It keeps the current one unless another works better. Each former address gets
@@ -83,15 +85,19 @@ func (s *service) targetFor(f flow, current netip.Addr) netip.Addr {
 	if s.pods[current].works {
 		return current
 	}
-	var working []netip.Addr
-	for address, p := range s.pods {
-		if p.works {
-			working = append(working, address)
-		}
-	}
+	working := s.workingPods()
 	if len(working) == 0 {
 		return current
 	}
 	slices.SortFunc(working, netip.Addr.Compare)
 	return working[int(f.address.As4()[3])%len(working)]
+}
+
+func (s *service) workingPods() (working []netip.Addr) {
+	for address, p := range s.pods {
+		if p.works {
+			working = append(working, address)
+		}
+	}
+	return working
 }

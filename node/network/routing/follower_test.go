@@ -150,3 +150,25 @@ func TestRemovedPodExpires(t *testing.T) {
 		r.want(t, "web=10.0.0.3 down")
 	})
 }
+
+func TestOnlyARouterThatComesAfterAnotherWaitsForIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		finished := make(chan string, 3)
+		router := func(name, after string, duration time.Duration) Router {
+			apply := func(context.Context, *nodeproto.Network, nodeproto.NetworkChange) error {
+				time.Sleep(duration) // virtual time
+				finished <- name
+				return nil
+			}
+			return Router{Name: name, After: after, Apply: apply}
+		}
+		s := &fakeServer{}
+		slow, other := router("slow", "", 2*time.Second), router("other", "", time.Second)
+		startFollower(t, Config{Routers: []Router{slow, router("next", "slow", 0), other}}, s)
+		s.send(fullResponse(5))
+		got := []string{<-finished, <-finished, <-finished}
+		if diff := cmp.Diff([]string{"other", "slow", "next"}, got); diff != "" {
+			t.Error(diff)
+		}
+	})
+}

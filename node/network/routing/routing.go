@@ -52,6 +52,8 @@ type Router struct {
 	// AcceptsClients means that the first Apply comes after that of the other routers, so that clients find the
 	// network complete.
 	AcceptsClients bool
+	// After, if set, names an earlier router. Each Apply starts once that router's Apply has returned.
+	After string
 }
 
 // Config configures a Follower.
@@ -340,12 +342,21 @@ func (f *Follower) apply(ctx context.Context, change nodeproto.NetworkChange) {
 	f.mu.Unlock()
 	var wg sync.WaitGroup
 	var postponed []Router
+	applied := map[string]chan struct{}{}
 	for _, r := range f.cfg.Routers {
 		if r.AcceptsClients && !f.isSetUp {
 			postponed = append(postponed, r)
-		} else {
-			wg.Go(func() { f.applyOne(ctx, r, change) })
+			continue
 		}
+		before, done := applied[r.After], make(chan struct{})
+		applied[r.Name] = done
+		wg.Go(func() {
+			defer close(done)
+			if r.After != "" && before != nil {
+				<-before
+			}
+			f.applyOne(ctx, r, change)
+		})
 	}
 	wg.Wait()
 	for _, r := range postponed {
