@@ -112,6 +112,18 @@ func TestBrowserSaysWhyRolloutIsStuck(t *testing.T) {
 	s.inspectEverywhere("stuck-app")
 }
 
+func TestBrowserSummarizesFailedPull(t *testing.T) {
+	const message = `Error response from daemon: failed to resolve reference "example.com/checkout:2.4": ` +
+		`failed to authorize: failed to fetch anonymous token: unexpected status from GET request to ` +
+		`https://example.com/token?scope=repository%3Acheckout%3Apull&service=example.com: 403 Forbidden`
+	s := startSite(t, stuckDemo(t, "ErrImagePull", message))
+	s.waitForText("cannot pull example.com/checkout:2.4: 403 Forbidden")
+	s.want(`document.body.innerText.includes('anonymous token')`, false)
+	s.inspectEverywhere("pull-home")
+	s.eval(`document.querySelector('.finding .fold').click()`)
+	s.waitForText("anonymous token")
+}
+
 func TestBrowserShowsEveryViewOfBrokenCluster(t *testing.T) {
 	s := startDemo(t, "broken")
 	for _, view := range []struct{ name, path, text string }{
