@@ -117,7 +117,7 @@ func (p *printer) backups(s *BackupSummary) []output.Cell {
 	case !s.Configured:
 		return output.PlainCells("none: to back up the volumes, set spec.backups in mainstay.yaml")
 	}
-	claims := without(s.Claims, func(c backup.ClaimBackup) bool { return c.Skipped != "" && c.Problem == "" })
+	claims := without(s.Claims, isSkipped)
 	lastOf := func(c backup.ClaimBackup) time.Time { return cmp.Or(c.LastBackup, &metav1.Time{}).Time }
 	slices.SortStableFunc(claims, func(a, b backup.ClaimBackup) int { return lastOf(a).Compare(lastOf(b)) })
 	claims = preferring(claims, func(c backup.ClaimBackup) bool { return c.Problem != "" })
@@ -128,17 +128,37 @@ func (p *printer) backups(s *BackupSummary) []output.Cell {
 		}
 		return output.Plain(text)
 	})
-	return append(output.PlainCells(p.backupTotals(s, len(s.Claims)-len(claims))), cells...)
+	return append(output.PlainCells(p.backupTotals(s)), cells...)
 }
 
-func (p *printer) backupTotals(s *BackupSummary, skipped int) string {
+func isSkipped(c backup.ClaimBackup) bool { return c.Skipped != "" && c.Problem == "" }
+
+// skippedBackups counts the claims that are skipped, and gives their reason if they all have the same one.
+func skippedBackups(claims []backup.ClaimBackup) string {
+	var reasons []string
+	for _, c := range claims {
+		if isSkipped(c) {
+			reasons = append(reasons, c.Skipped)
+		}
+	}
+	count := len(reasons)
+	switch reasons = slices.Compact(reasons); len(reasons) {
+	case 0:
+		return ""
+	case 1:
+		return fmt.Sprintf("%d skipped (%s)", count, output.OneLine(reasons[0]))
+	}
+	return fmt.Sprintf("%d skipped (see mainstay get backups -A)", count)
+}
+
+func (p *printer) backupTotals(s *BackupSummary) string {
 	good := without(s.Claims, func(c backup.ClaimBackup) bool {
 		return c.LastBackup == nil || c.Problem != "" || c.Skipped != ""
 	})
 	all := display.Plural(len(s.Claims), claimNoun(p.find, s.Claims))
 	parts := []string{fmt.Sprintf("%d of %s backed up", len(good), all)}
-	if skipped > 0 {
-		parts = append(parts, fmt.Sprintf("%d skipped", skipped))
+	if skipped := skippedBackups(s.Claims); skipped != "" {
+		parts = append(parts, skipped)
 	}
 	if c := s.Cluster; c != nil && c.LastBackup != nil {
 		parts = append(parts, "cluster state "+output.Ago(c.LastBackup.Time, p.now))
