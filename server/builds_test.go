@@ -372,7 +372,8 @@ func TestBuildReadsItsContextFromTheNextLeader(t *testing.T) {
 func TestDrillBuilds(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{"web.yaml": builtWeb, "app/Dockerfile": dockerfile("echo compiled"), "app/main.txt": "1"}
-	newFixture(t, files).expectDrill(t, "The drill passed", "the build of image default/web", "is not isolated")
+	newFixture(t, files).expectDrill(t, "The drill passed", "the build of image default/web",
+		"Limits of this drill:", "is not isolated")
 }
 
 func TestDrillReportsFailedBuild(t *testing.T) {

@@ -82,7 +82,8 @@ func (r *Report) Passed() bool { return !r.Interrupted && len(r.in(Waiting, Miss
 // Print writes the report for people.
 func (r *Report) Print(w io.Writer) {
 	printSection(w, "Recovered", recoveredLines(r.in(Back)))
-	printSection(w, "Not tested", append(sentences(r.in(Skipped)), r.Differences...))
+	printSection(w, "Not tested", sentences(r.in(Skipped)))
+	printSection(w, "Limits of this drill", r.Differences)
 	printSection(w, "Missing", sentences(r.in(Waiting, Missing)))
 	verdict := "failed after"
 	if r.Passed() {
