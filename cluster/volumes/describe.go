@@ -26,7 +26,7 @@ func DescribeTask(task *object.VolumeTask) string {
 	case object.TaskRestore:
 		action, preposition = "is being restored", " on"
 		if source := task.Spec.Restore; source != nil && source.AllowEmpty && task.Status.TotalBytes == 0 {
-			action = "is looking for a backup"
+			action = "is looking for a backup to restore"
 		}
 	case object.TaskRebind:
 		return "is taking over volume " + task.Spec.Volume

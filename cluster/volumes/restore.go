@@ -35,7 +35,7 @@ func AwaitedData(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 		return fmt.Sprintf("%s is waiting for the data of %s %s; to start empty, remove its %s",
 			wording.Short(claim), source.Kind, source, source.Field)
 	case restoresBackup(r, claim):
-		return fmt.Sprintf("%s is looking for a backup", wording.Short(claim))
+		return fmt.Sprintf("%s is looking for a backup to restore", wording.Short(claim))
 	}
 	return ""
 }
