@@ -38,7 +38,7 @@ install_all() {
 		put 644 "../$file" "$doc/$file"
 	done
 	systemd daemon-reload
-	[ -n "$root" ] || echo "Installed $prefix/bin/mainstay. To run it as a service, see $doc/docs/getting-started/installing.md."
+	[ -n "$root" ] || echo "Installed $prefix/bin/mainstay. Its manual is in $doc."
 }
 
 uninstall_all() {
