@@ -94,4 +94,5 @@ func TestHistoryKeepsTheOrderOfCommitsAfterRollback(t *testing.T) {
 	if failed := strings.Index(got.out, "rolled back"); failed < 0 || failed > strings.Index(got.out, "* ") {
 		t.Errorf("history:\n%s%s", got.out, got.err)
 	}
+	wantParts(t, got.out, "restored") // instead of the counts, which are those of the rollback
 }

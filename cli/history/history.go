@@ -45,7 +45,8 @@ a revision.
 
 The OBJECTS column counts the objects that were created (+), changed (~) and deleted (-). It shows
 the number of problems for a rejected commit, the number of deletions for a held commit, and whether
-a failed commit was rolled back. If the servers verify commits, SIGNER shows who signed them.
+a failed commit was rolled back. The commit that the cluster went back to is marked "restored", and
+TOOK is then the time of the rollback. If the servers verify commits, SIGNER shows who signed them.
 IMAGE shows the digest that the tag of a changed workload has meant, if it came from a registry.
 
 With KIND/NAME, list the commits that changed that object, back to its creation and across file

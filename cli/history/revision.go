@@ -50,13 +50,16 @@ type Commit struct {
 	ObservedUntil *metav1.Time           `json:"observedUntil,omitempty"` // it has converged, but can still fail
 	Images        []object.RevisionImage `json:"images,omitempty"`        // the digests of the affected workloads
 	Parts         []object.PartCount     `json:"parts,omitempty"`         // the counts, in the terms of Compose
+
+	isRestored bool // a rollback has activated it again, so the counts and times are those of the rollback
 }
 
 // CommitOf converts a revision for output. active is the name of the active revision.
 func CommitOf(r *object.Revision, active string) Commit {
 	s := r.Status
-	if s.Fallback == r.Name { // r was restored by a rollback, and has no fallback of its own
-		s.Fallback = ""
+	isRestored := s.Fallback == r.Name
+	if isRestored {
+		s.Fallback = "" // it has no fallback of its own
 	}
 	return Commit{
 		Name:         r.Name,
@@ -89,6 +92,8 @@ func CommitOf(r *object.Revision, active string) Commit {
 		ObservedUntil: s.ObservedUntil,
 		Images:        s.Images,
 		Parts:         s.Parts,
+
+		isRestored: isRestored,
 	}
 }
 
@@ -100,7 +105,7 @@ func ProblemCount(r *object.Revision) int {
 }
 
 // CommitCounts summarises a commit's effect as "+2 ~1 -0". It returns the number of problems for a rejected commit, the
-// number of deletions for a held commit, and "rolled back" for a commit that was rolled back.
+// number of deletions for a held commit, and "rolled back" and "restored" for the two commits of a rollback.
 func CommitCounts(c Commit) string {
 	if len(c.Parts) > 0 {
 		total := wording.Total(c.Parts)
@@ -116,6 +121,8 @@ func CommitCounts(c Commit) string {
 		return "not deployed"
 	case c.RolledBack:
 		return "rolled back"
+	case c.isRestored:
+		return "restored"
 	}
 	text := fmt.Sprintf("+%d ~%d -%d", c.Created, c.Changed, c.Deleted)
 	if c.Requested != nil && c.Requested.ClaimCount > 0 {

@@ -86,7 +86,8 @@ function hashLink({commit}, digits) {
   return hostedCommit(commit, hash) || hash;
 }
 
-const changeSummary = commit =>
+// changeSummary counts what a commit has changed. After a rollback to it, its counts are those of the rollback.
+const changeSummary = commit => commit.fallback === commit.name ? 'restored by a rollback' :
   ['created', 'changed', 'deleted'].filter(verb => countOf(commit, verb))
     .map(verb => `${countOf(commit, verb)} ${verb}`).join(', ');
 
