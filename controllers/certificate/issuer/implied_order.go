@@ -249,6 +249,7 @@ func (m *manager) recordFailure(
 		case failure.CAProblem: // cap the backoff, so that the certificate is issued soon after an outage ends
 			s.RetryAt = timestamp(now.Add(min(t.retryAfter(s.Failures), outageMax)))
 		case failure.ValidationFailed:
+			s.Message = withPortConflict(m.store.View(), s.Message)
 			s.Validated = nil
 			s.DNSResults = dns.found
 		case failure.RetryAfter > 0:

@@ -63,6 +63,16 @@ func lacksRouter(r state.Reader) (lacks bool) {
 	return lacks
 }
 
+// withPortConflict adds to a failed validation which program has taken a router's port 80, if any.
+func withPortConflict(r state.Reader, failure string) string {
+	for node := range hosts.Routers(r) {
+		if program := traffic.UsedPorts(node)[hostport.TCP(rules.HTTPPort)]; traffic.IsPortConflict(program) {
+			return "port 80 of node " + node.Name + " is used by " + program + ", and not by the router; " + failure
+		}
+	}
+	return failure
+}
+
 // pollRouters waits until every node with a router serves the challenge responses, since the CA may ask any of them.
 // It gives up after routersTimeout, because a firewall may admit the CA but block this server.
 func pollRouters(ctx context.Context, r state.Reader, responses map[string]string) {
