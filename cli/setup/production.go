@@ -70,8 +70,12 @@ func (p *production) choices() []choice {
 	}}
 }
 
+// checkBackupTarget refuses s3://BUCKET/PATH. In the forms that restic documents, a doubtful host only gets a note.
 func checkBackupTarget(target string) error {
-	return cmp.Or(restic.CheckS3Host(target), restic.ValidateTarget(target))
+	if err := restic.CheckS3Host(target); err != nil && strings.HasPrefix(target, "s3://") {
+		return err
+	}
+	return restic.ValidateTarget(target)
 }
 
 func (p *production) addFlags(cmd *cobra.Command) {

@@ -44,17 +44,22 @@ func ValidateTarget(location string) error {
 	return err
 }
 
-// CheckS3Host returns an error for s3://NAME/PATH if NAME looks like a bucket, as AWS's tools would read it. restic
-// reads it as a host. That is only a guess, because a host's name needs no dot.
+// bucketHost matches the address of one bucket at AWS, such as vault.s3.eu-west-1.amazonaws.com.
+var bucketHost = regexp.MustCompile(`^[a-z0-9.-]+\.s3([.-][a-z0-9-]+)?\.amazonaws\.com$`)
+
+// CheckS3Host returns an error if the host of an S3 target looks like a bucket, as in s3://BUCKET/PATH for AWS's tools.
+// That is only a guess, because a host's name needs no dot.
 func CheckS3Host(location string) error {
-	rest, isURL := strings.CutPrefix(location, "s3://")
-	name, _, _ := strings.Cut(rest, "/")
-	if !isURL || strings.ContainsAny(name, ".:@") {
+	rest, isS3 := strings.CutPrefix(location, "s3:")
+	address := strings.TrimPrefix(strings.TrimPrefix(rest, "//"), "https://")
+	host, _, _ := strings.Cut(address, "/")
+	isBareName := !strings.HasPrefix(rest, "https://") && !strings.ContainsAny(host, ".:@")
+	if !isS3 || !isBareName && !bucketHost.MatchString(host) {
 		return nil
 	}
 	const format = "takes %q for the host, and not for the bucket: " +
 		"write s3:https://HOST/BUCKET[/PREFIX], with the S3 endpoint of your provider as HOST"
-	return fmt.Errorf(format, name)
+	return fmt.Errorf(format, host)
 }
 
 // TargetURL returns the address of a target. That of a directory has only a Path.

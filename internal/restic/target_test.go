@@ -58,3 +58,23 @@ func TestOpenRefusesUnknownAndMissingCredentials(t *testing.T) {
 		}
 	}
 }
+
+func TestBucketInPlaceOfTheS3HostIsDetected(t *testing.T) {
+	for location, isBucket := range map[string]bool{
+		"s3://vault/prod": true,
+		"s3:vault/prod":   true,
+		"s3:https://vault.s3.eu-west-1.amazonaws.com/prod": true,
+		"s3:vault.s3.amazonaws.com/prod":                   true,
+		"s3:https://s3.eu-west-1.amazonaws.com/vault":      false,
+		"s3:s3.amazonaws.com/vault":                        false,
+		"s3:https://minio/vault":                           false,
+		"s3:http://minio/vault":                            false,
+		"s3:minio:9000/vault":                              false,
+		"s3://ada:password@minio/vault":                    false, // the error would repeat the password
+		"/vault/prod":                                      false,
+	} {
+		if err := CheckS3Host(location); (err != nil) != isBucket {
+			t.Errorf("%s: %v", location, err)
+		}
+	}
+}
