@@ -133,6 +133,9 @@ func (f envFile) parse(r *reader, text string, e *expansion, at source.Place) er
 	if err != nil && len(e.missing) > 0 { // ${NAME:?}
 		return errors.New(v.unset[len(v.unset)-1].Message)
 	}
+	if err != nil && strings.HasPrefix(text, string(yamltree.ByteOrderMark)) { // as when two files were joined
+		return errors.New("begins with an invisible byte order mark (U+FEFF): remove it")
+	}
 	if err != nil {
 		return errors.New("is not a line of the form NAME=VALUE: check its name and its quotes")
 	}

@@ -222,6 +222,9 @@ func TestProblems(t *testing.T) {
 		"CR alone": {with(web("restart: always"), "shop/.env", "A=1\rB=2\r"), []string{
 			"shop/.env:1:1: ends its lines with CR alone",
 		}},
+		"inner byte order mark": {with(web("restart: always"), "shop/.env", "A=1\n\uFEFFB=2\n"), []string{
+			"shop/.env:2:1: begins with an invisible byte order mark",
+		}},
 		"unknown keys": {web("prots: [80]\n    hunter2: x"), []string{
 			at + `5: services.web: unknown key "prots" (did you mean "ports"?)`,
 			"shop/compose.yaml:5:5: services.web: unknown key: check",
