@@ -1,7 +1,8 @@
 #!/bin/sh
 # Installs Mainstay @VERSION@: downloads the binary for this machine, verifies it, and puts it in $PREFIX/bin.
-# Usage: [PREFIX=/usr/local] sh install.sh [URL or DIRECTORY with the files of the release]
 set -eu
+
+usage='usage: [PREFIX=/usr/local] sh install.sh [URL or DIRECTORY with the files of the release]'
 
 # packaging/release.sh fills these in.
 version='@VERSION@'
@@ -43,11 +44,19 @@ sha256() { # FILE
 	if has sha256sum; then sha256sum <"$1"; else shasum -a 256 <"$1"; fi | cut -d ' ' -f 1
 }
 
+check_free_space() {
+	needed_mib=200 # for the archive and the binary in it
+	free_mib=$(df -Pk "$bin" 2>/dev/null | awk 'NR == 2 { print int($4 / 1024) }')
+	if [ -n "$free_mib" ] && [ "$free_mib" -lt "$needed_mib" ]; then
+		fail "$bin has $free_mib MiB free, but installing needs $needed_mib MiB: free some space, or set PREFIX"
+	fi
+}
+
 print_next_steps() {
 	found=$(command -v mainstay || true)
 	if [ -z "$found" ]; then
 		echo "Add $bin to your PATH."
-	elif [ "$found" != "$bin/mainstay" ]; then
+	elif [ ! "$found" -ef "$bin/mainstay" ]; then
 		echo "Your PATH finds $found first. Remove that, or put $bin before it."
 	fi
 	if [ "$(uname -s)" = Linux ]; then
@@ -61,14 +70,23 @@ print_next_steps() {
 
 main() {
 	source=${1:-$release_url}
-	bin=${PREFIX:-/usr/local}/bin
+	case $source in
+	-h | --help) echo "$usage" && return ;;
+	-*) fail "$usage" ;;
+	esac
+	prefix=${PREFIX:-/usr/local}
+	bin=${prefix%/}/bin
 	name=mainstay_${version}_$(system)
 	archive=$name.tar.gz
 	want=$(echo "$checksums" | awk -v file="$archive" '$2 == file { print $1 }')
 	[ -n "$want" ] || fail "Mainstay $version has no binary for $(system): build it from source"
+	has sha256sum || has shasum || fail "install sha256sum, and try again: without it, the download cannot be verified"
+	umask 022 # other users run the binary too
 	if ! mkdir -p "$bin" || [ ! -w "$bin" ]; then
 		fail "cannot write to $bin: run this as root, or set PREFIX, for example to ~/.local"
 	fi
+
+	check_free_space
 
 	# The work directory is beside the binary, so that a rename replaces it, even while it runs.
 	work=$(mktemp -d "$bin/.mainstay.XXXXXX")

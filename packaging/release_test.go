@@ -38,7 +38,7 @@ type machine struct {
 func newMachine(t *testing.T, downloader string) machine {
 	t.Helper()
 	m := machine{tools: t.TempDir(), prefix: t.TempDir()}
-	for _, name := range strings.Fields("awk chmod cp cut gzip mkdir mktemp mv rm sha256sum tar tr uname") {
+	for _, name := range strings.Fields("awk chmod cp cut df gzip mkdir mktemp mv rm sha256sum tar tr uname") {
 		m.link(t, name, name)
 	}
 	if downloader == "wget" {
@@ -59,10 +59,15 @@ func (m machine) link(t *testing.T, name, program string) {
 // pretend makes uname report a Linux machine with other hardware.
 func (m machine) pretend(t *testing.T, hardware string) {
 	t.Helper()
-	uname := filepath.Join(m.tools, "uname")
-	check(t, os.Remove(uname))
-	script := "#!/bin/sh\nif [ $1 = -m ]; then echo " + hardware + "; else echo Linux; fi\n"
-	check(t, os.WriteFile(uname, []byte(script), 0o755))
+	m.replace(t, "uname", "if [ $1 = -m ]; then echo "+hardware+"; else echo Linux; fi")
+}
+
+// replace puts a shell script in the place of a tool.
+func (m machine) replace(t *testing.T, name, script string) {
+	t.Helper()
+	tool := filepath.Join(m.tools, name)
+	check(t, os.Remove(tool))
+	check(t, os.WriteFile(tool, []byte("#!/bin/sh\n"+script+"\n"), 0o755))
 }
 
 // install pipes the release's script into a shell.
@@ -148,6 +153,31 @@ func TestInstallScript(t *testing.T) {
 	})
 	t.Run("missing archive", func(t *testing.T) {
 		newMachine(t, "curl").checkRefuses(t, release, serve(t, t.TempDir()), "cannot get mainstay_")
+	})
+	t.Run("full disk", func(t *testing.T) {
+		m := newMachine(t, "curl")
+		m.replace(t, "df", "echo Filesystem; echo /dev/vda 1048576 1038336 10240 99% /")
+		m.checkRefuses(t, release, url, "has 10 MiB free")
+	})
+	t.Run("without sha256sum", func(t *testing.T) {
+		m := newMachine(t, "curl")
+		check(t, os.Remove(filepath.Join(m.tools, "sha256sum")))
+		m.checkRefuses(t, release, url, "install sha256sum")
+	})
+	t.Run("with a strict umask, into a linked directory", func(t *testing.T) {
+		m := newMachine(t, "curl")
+		link := filepath.Join(t.TempDir(), "link")
+		check(t, os.Symlink(m.prefix, link))
+		const script = `umask 077; PATH=$1:$2/bin PREFIX=$3/ /bin/sh "$4/install.sh" "$4"; stat -c %a "$2/bin"`
+		out := run(t, "sh", "-ec", script, "sh", m.tools, m.prefix, link, release)
+		if strings.Contains(out, "PATH") || !strings.HasSuffix(strings.TrimSpace(out), "755") {
+			t.Errorf("want no advice about PATH, and the mode 755:\n%s", out)
+		}
+	})
+	t.Run("help", func(t *testing.T) {
+		if out := run(t, "sh", release+"/install.sh", "--help"); !strings.HasPrefix(out, "usage: ") {
+			t.Error(out)
+		}
 	})
 	for hardware, arch := range map[string]string{"x86_64": "amd64", "aarch64": "arm64", "riscv64": "riscv64"} {
 		t.Run("on "+hardware, func(t *testing.T) {
