@@ -14,9 +14,12 @@ import (
 	"time"
 )
 
+// nginxForBlog names its own temporary directories, because the defaults exist only if its package is installed.
 const nginxForBlog = `daemon off; pid nginx.pid; events { worker_connections 4096; }
 http {
   access_log off;
+  client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi;
+  uwsgi_temp_path uwsgi; scgi_temp_path scgi;
   server { listen 8088; location / { proxy_pass http://127.0.0.1:18080; } }
 }
 `
