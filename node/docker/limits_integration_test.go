@@ -69,6 +69,21 @@ func TestLimitDriftIsCorrected(t *testing.T) {
 	}
 }
 
+func TestRestoredLimitsAreListedBeforeTheirEventArrives(t *testing.T) {
+	f := newFixture(t) // not the shared one, whose tests expect that nothing is cached
+	p := pod("late-event", "sleep", "600")
+	id := f.run(t, p).ID
+	f.update(t, id, map[string]any{"CpuShares": 7})
+	defer f.engine.cache.followEvents()() // inspections are now cached, but no event arrives
+	if !f.container(t, p).Drifted {
+		t.Fatal("the change is not noticed")
+	}
+	check(t, f.RestoreLimits(t.Context(), id, &p.Spec.Containers[0]))
+	if f.container(t, p).Drifted {
+		t.Error("the list still has the changed limits")
+	}
+}
+
 func TestP18EarlierContainerGetsDockersWeightAndScore(t *testing.T) {
 	f := sharedFixture(t)
 	p := pod("starved", "sleep", "600")
