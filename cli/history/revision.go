@@ -121,10 +121,11 @@ func CommitCounts(c Commit) string {
 		return "not deployed"
 	case c.RolledBack:
 		return "rolled back"
-	case c.isRestored:
-		return "restored"
 	}
 	text := fmt.Sprintf("+%d ~%d -%d", c.Created, c.Changed, c.Deleted)
+	if c.isRestored {
+		text = "restored"
+	}
 	if c.Requested != nil && c.Requested.ClaimCount > 0 {
 		text += " DELETES DATA"
 	}

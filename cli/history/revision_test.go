@@ -1,0 +1,14 @@
+package history
+
+import (
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+func TestRestoredCommitStillShowsThatItDeletedData(t *testing.T) {
+	c := Commit{Changed: 1, Requested: &object.RequestedDeletions{ClaimCount: 1}, isRestored: true}
+	if got, want := CommitCounts(c), "restored DELETES DATA"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
