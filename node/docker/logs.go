@@ -39,6 +39,10 @@ func (lr *logReader) Logs(ctx context.Context, id string, opts runtime.LogOption
 	if !opts.Since.IsZero() && opts.Tail == nil { // Tail counts lines before Since drops the old ones
 		options.Since = timestamp(opts.Since)
 	}
+	since := opts.Since
+	if start.chunks == noChunks {
+		since = time.Now()
+	}
 	response, err := log.openAsync(ctx, options)
 	if err != nil {
 		cancel()
@@ -54,13 +58,15 @@ func (lr *logReader) Logs(ctx context.Context, id string, opts runtime.LogOption
 		}
 		lines := &lineAssembler{to: writer, timestamps: opts.Timestamps, wants: wants}
 		lines.streamNames = opts.StreamNames
-		emit := lines.add
-		if opts.Follow {
-			emit = log.withoutReplays(emit)
+		read := func(from io.Reader) error {
+			if opts.Follow && !log.followsReliably() {
+				return (&follower{log: log, since: since, emit: lines.add}).follow(ctx, from)
+			}
+			return log.forEachChunk(from, lines.add)
 		}
 		from, err := response()
 		if err == nil {
-			err = errors.Join(log.forEachChunk(from, emit), lines.flush(), from.Close())
+			err = errors.Join(read(from), lines.flush(), from.Close())
 		}
 		writer.CloseWithError(err)
 	}()

@@ -47,7 +47,11 @@ func (l *logEngine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if n, err := strconv.Atoi(r.URL.Query().Get("tail")); err == nil {
 		chunks = chunks[max(0, len(chunks)-n):]
 	}
+	since, _ := strconv.ParseFloat(r.URL.Query().Get("since"), 64)
 	for _, p := range chunks {
+		if second(p.second).Unix() < int64(since) {
+			continue
+		}
 		out := io.Writer(w)
 		if !l.terminal {
 			out = stdcopy.NewStdWriter(w, p.stream)
