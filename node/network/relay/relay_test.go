@@ -104,6 +104,13 @@ func TestConnectionsOverTheLimitAreReset(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Connections are handled concurrently, so the next one could otherwise take the only slot.
+	eventually(t, "the first connection is counted", func() error {
+		if r.Connections() == 0 {
+			return errors.New("none is open")
+		}
+		return nil
+	})
 	if got, _ := roundTrip(int32(port), "x"); got != "" {
 		t.Errorf("a second connection got %q", got)
 	}
