@@ -65,6 +65,10 @@ const (
 	MoveAnnotation            = "mainstay.dev/move"             // "false" keeps the claim's volume on its node
 )
 
+// SharedAnnotation is "true" on a claim whose volume holds ordinary files, such as uploads. Any release may use them
+// beside any other.
+const SharedAnnotation = "mainstay.dev/shared"
+
 // The Backup that describes the snapshots of the cluster itself.
 const (
 	ClusterBackupNamespace = metav1.NamespaceSystem

@@ -40,7 +40,11 @@ import (
 //	7  spec.id, status.id, status.derivedID, status.refusedNode and status.undeclaredWorkloads of the Cluster,
 //	   spec.keys of Sources, and the templates of problems
 //	8  what protects a host and its data from Mainstay's own actions, ImageBuilds and Builds
-const Level = 8
+//	9  what lets a release prove itself before it replaces the old one
+const Level = 9
+
+// OverlapLevel added the records and rules that keep an old container serving until its successor works.
+const OverlapLevel = 9
 
 const (
 	volumesLevel    = 3 // added volumes and StatefulSets

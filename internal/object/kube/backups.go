@@ -31,6 +31,7 @@ var ClaimSettings = []string{
 	object.BackupContainerAnnotation,
 	object.BackupStopAnnotation,
 	object.MoveAnnotation,
+	object.SharedAnnotation,
 	dockeropts.SizeAnnotation,
 	dockeropts.RootModeAnnotation,
 }
@@ -143,7 +144,7 @@ func validateClaimSettings(at *field.Path, annotations map[string]string) (errs 
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
 		value := annotations[key]
 		switch key {
-		case object.BackupAnnotation, object.BackupStopAnnotation, object.MoveAnnotation:
+		case object.BackupAnnotation, object.BackupStopAnnotation, object.MoveAnnotation, object.SharedAnnotation:
 			if value != "true" && value != "false" {
 				errs = append(errs, field.Invalid(at.Key(key), value, `must be "true" or "false"`))
 			}

@@ -34,7 +34,7 @@ type claimSettings struct {
 func (s claimSettings) apply(key project.Key, value any) {
 	settings, ok := value.(map[string]any)
 	if !ok && value != nil {
-		s.refuse(object.CodeInvalidValue, key, "must be a map with backup, move, size or class")
+		s.refuse(object.CodeInvalidValue, key, "must be a map with backup, move, shared, size or class")
 	}
 	for _, name := range sortedKeys(settings) {
 		at := key.Child(name)
@@ -46,6 +46,8 @@ func (s claimSettings) apply(key project.Key, value any) {
 			s.annotate(at, object.BackupAnnotation, settings[name])
 		case name == "move":
 			s.annotate(at, object.MoveAnnotation, settings[name])
+		case name == "shared":
+			s.annotate(at, object.SharedAnnotation, settings[name])
 		case name == "class":
 			s.claim.Spec.StorageClassName, s.origins["spec.storageClassName"] = ptr.To(fmt.Sprint(settings[name])), at
 		case name == "size":
@@ -57,7 +59,7 @@ func (s claimSettings) apply(key project.Key, value any) {
 			s.claim.Spec.Resources.Requests[corev1.ResourceStorage], s.origins["spec.resources"] = size, at
 			delete(s.claim.Annotations, dockeropts.SizeAnnotation)
 		default:
-			s.refuse(object.CodeUnknownField, at, "is unknown: use backup, move, size or class")
+			s.refuse(object.CodeUnknownField, at, "is unknown: use backup, move, shared, size or class")
 		}
 	}
 }
