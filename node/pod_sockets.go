@@ -56,11 +56,12 @@ type podStage struct {
 	sandbox    runtime.Sandbox
 	containers string // the IDs of those that run
 	ready      corev1.ConditionStatus
+	isDeleted  bool
 }
 
 // addToStatus adds the sockets to a status, if they are known.
 func (sw *socketWatcher) addToStatus(s *corev1.PodStatus, pod *corev1.Pod, o *observedState) {
-	stage := podStage{sandbox: o.Sandbox, ready: readyStatus(s)}
+	stage := podStage{sandbox: o.Sandbox, ready: readyStatus(s), isDeleted: pod.DeletionTimestamp != nil}
 	for c := range containers(pod) {
 		last := o.latest(c.Name)
 		if last.alive() && o.inCurrentSandbox(last) {

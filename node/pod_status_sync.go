@@ -3,12 +3,15 @@ package node
 import (
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -66,10 +69,16 @@ func localEndpoint(s *corev1.PodStatus) routing.LocalPod {
 		return routing.LocalPod{}
 	}
 	ready := findCondition(s, corev1.PodReady)
+	var ports []string
+	open, _ := listening.ReachablePorts(&corev1.Pod{Status: *s})
+	for _, port := range open {
+		ports = append(ports, strconv.Itoa(int(port)))
+	}
 	return routing.LocalPod{
 		Ready:    ready.Status == corev1.ConditionTrue,
 		IsPaused: ready.Reason == provision.StoppedForCopy,
 		Address:  s.PodIP,
+		Ports:    strings.Join(ports, " "),
 	}
 }
 

@@ -13,10 +13,16 @@ type Gap struct {
 	Hosts          []string `json:"hosts,omitempty"` // routers hold their requests; named as in PodReport.DownHosts
 	PublishesPorts bool     `json:"publishesPorts,omitempty"`
 	StartSeconds   int      `json:"startSeconds,omitempty"` // how long the last start took; 0 if that is unknown
+	// HoldsConnections means that new TCP connections wait, also those to published ports.
+	HoldsConnections bool `json:"holdsConnections,omitempty"`
+	PublishesUDP     bool `json:"publishesUDP,omitempty"` // nothing holds datagrams
 }
 
-// IsHidden reports whether clients only wait, because all of them come through routers.
-func (g *Gap) IsHidden() bool { return len(g.Hosts) > 0 && !g.PublishesPorts && !g.isLong() }
+// IsHidden reports whether clients only wait.
+func (g *Gap) IsHidden() bool {
+	isClosed := g.PublishesUDP || !g.HoldsConnections && (g.PublishesPorts || len(g.Hosts) == 0)
+	return !isClosed && !g.isLong()
+}
 
 func (g *Gap) isLong() bool { return g.start() >= ingress.MaxHold }
 
@@ -24,17 +30,24 @@ func (g *Gap) start() time.Duration { return time.Duration(g.StartSeconds) * tim
 
 // String says what clients notice, as in "requests to blog.example wait until it has started, which took 2s last time".
 func (g *Gap) String() string {
+	verb := " wait"
+	if g.isLong() {
+		verb = " time out"
+	}
 	var effects []string
-	switch hosts := display.FirstFew(g.Hosts); {
-	case len(g.Hosts) > 0 && g.isLong():
-		effects = append(effects, "requests to "+hosts+" time out")
-	case len(g.Hosts) > 0:
-		effects = append(effects, "requests to "+hosts+" wait")
-	case !g.PublishesPorts:
+	if len(g.Hosts) > 0 {
+		effects = append(effects, "requests to "+display.FirstFew(g.Hosts)+verb)
+	}
+	switch {
+	case g.HoldsConnections && (g.PublishesPorts || len(g.Hosts) == 0):
+		effects = append(effects, "new connections"+verb)
+	case g.PublishesPorts:
+		effects = append(effects, "its published ports are closed")
+	case len(g.Hosts) == 0:
 		effects = append(effects, "it refuses connections")
 	}
-	if g.PublishesPorts {
-		effects = append(effects, "its published ports are closed")
+	if g.HoldsConnections && g.PublishesUDP {
+		effects = append(effects, "its UDP ports are closed")
 	}
 	text := strings.Join(effects, " and ") + " until it has started"
 	if g.StartSeconds > 0 {

@@ -212,13 +212,18 @@ func addService(r state.Reader, svc *corev1.Service, resp *nodeproto.NetworkResp
 
 func sliceDiffers(_, _ *discoveryv1.EndpointSlice) bool { return true }
 
+// sliceAnnotations are the annotations of an EndpointSlice that nodes read.
+var sliceAnnotations = []string{
+	traffic.DownAnnotation, traffic.StartingAnnotation, traffic.PausedAnnotation, traffic.ReplacementAnnotation,
+}
+
 func addSlice(_ state.Reader, s *discoveryv1.EndpointSlice, resp *nodeproto.NetworkResponse) bool {
 	labels := map[string]string{discoveryv1.LabelServiceName: s.Labels[discoveryv1.LabelServiceName]}
 	if owner := metav1.GetControllerOfNoCopy(s); owner == nil || owner.Kind != "Service" {
 		labels[nodeproto.DeclaredSliceLabel] = "true"
 	}
 	meta := minimalMeta(&s.ObjectMeta, labels)
-	for _, key := range []string{traffic.DownAnnotation, traffic.StartingAnnotation, traffic.PausedAnnotation} {
+	for _, key := range sliceAnnotations {
 		if value := s.Annotations[key]; value != "" {
 			metav1.SetMetaDataAnnotation(&meta, key, value)
 		}

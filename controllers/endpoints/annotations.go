@@ -1,6 +1,7 @@
 package endpoints
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -20,51 +21,62 @@ import (
 
 // outlook is what nodes need to know about a Service in order to hide the replacement of its Pods.
 type outlook struct {
-	isDown   bool
-	starting map[string]bool // by address
-	paused   map[string]bool // by address
+	isDown      bool
+	starting    map[string]bool // by address
+	paused      map[string]bool // by address
+	replacement traffic.Replacement
 }
 
 func outlookOf(r state.Reader, svc *corev1.Service, pods []*corev1.Pod) outlook {
 	if dockeropts.HasServiceNames(svc) {
-		return outlook{starting: startingAddresses(pods)}
+		return outlook{starting: startingAddresses(pods), paused: pausedAddresses(pods)}
 	}
-	return outlook{isDown: isDown(r, svc, pods), starting: notListening(svc, pods), paused: pausedAddresses(pods)}
+	if isDown(r, svc, pods) {
+		return outlook{isDown: true}
+	}
+	return outlook{starting: notListening(svc, pods), paused: pausedAddresses(pods)}
 }
 
 // annotations returns those of a slice with some of the Service's endpoints, or nil.
 func (o outlook) annotations(endpoints []discoveryv1.Endpoint) map[string]string {
-	switch {
-	case o.isDown:
-		return map[string]string{traffic.DownAnnotation: "true"}
-	case len(o.paused) > 0:
-		return listAddresses(traffic.PausedAnnotation, endpoints, o.paused)
+	all := map[string]string{
+		traffic.StartingAnnotation:    listAddresses(endpoints, o.starting),
+		traffic.PausedAnnotation:      listAddresses(endpoints, o.paused),
+		traffic.ReplacementAnnotation: o.replacement.String(),
 	}
-	return listAddresses(traffic.StartingAnnotation, endpoints, o.starting)
+	if o.isDown {
+		all[traffic.DownAnnotation] = "true"
+	}
+	maps.DeleteFunc(all, func(_, value string) bool { return value == "" })
+	if len(all) == 0 {
+		return nil
+	}
+	return all
 }
 
-// listAddresses returns an annotation that lists the endpoints in a set, or nil if there are none.
-func listAddresses(key string, endpoints []discoveryv1.Endpoint, set map[string]bool) map[string]string {
+// listAddresses lists the endpoints that are in a set.
+func listAddresses(endpoints []discoveryv1.Endpoint, set map[string]bool) string {
 	var listed []string
 	for _, e := range endpoints {
 		if set[e.Addresses[0]] {
 			listed = append(listed, e.Addresses[0])
 		}
 	}
-	if len(listed) == 0 {
-		return nil
-	}
-	return map[string]string{key: strings.Join(listed, " ")}
+	return strings.Join(listed, " ")
 }
 
 func pausedAddresses(pods []*corev1.Pod) map[string]bool {
 	paused := map[string]bool{}
 	for _, pod := range pods {
-		if podstatus.PodCondition(pod, corev1.PodReady).Reason == provision.StoppedForCopy {
+		if isPaused(pod) {
 			paused[pod.Status.PodIP] = true
 		}
 	}
 	return paused
+}
+
+func isPaused(pod *corev1.Pod) bool {
+	return podstatus.PodCondition(pod, corev1.PodReady).Reason == provision.StoppedForCopy
 }
 
 // startingAddresses returns the Pods that are not ready, or that listen on nothing although another one does. A single
@@ -101,14 +113,20 @@ func notListening(svc *corev1.Service, pods []*corev1.Pod) map[string]bool {
 	return starting
 }
 
-// isDown reports whether no Pod serves, and waiting would not help: the last one is stopping and gets no successor, or
-// the successor belongs to a commit that has failed.
+// isDown reports whether no Pod serves, and waiting would not help.
 func isDown(r state.Reader, svc *corev1.Service, pods []*corev1.Pod) bool {
-	if len(pods) == 0 || slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return serves(svc, pod) }) {
+	isServed := slices.ContainsFunc(pods, func(pod *corev1.Pod) bool { return serves(svc, pod) })
+	return !isServed && getsNoSuccessor(r, svc, pods)
+}
+
+// getsNoSuccessor reports whether a Pod is stopping and none follows it, or the successor belongs to a commit that has
+// failed.
+func getsNoSuccessor(r state.Reader, svc *corev1.Service, pods []*corev1.Pod) bool {
+	if len(pods) == 0 {
 		return false
 	}
 	if i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.DeletionTimestamp != nil }); i >= 0 {
-		return !isRecreated(r, pods[i]) && !selectsWorkload(r, svc)
+		return !isRecreated(r, pods[i]) && len(selectedTemplates(r, svc)) == 0
 	}
 	failed := failedRevision(r)
 	isNewer := func(pod *corev1.Pod) bool { return pod.CreationTimestamp.After(failed.Status.EndedAt.Time) }
@@ -134,17 +152,18 @@ func isRecreated(r state.Reader, pod *corev1.Pod) bool {
 	return workload != nil && wantsPods(workload) || tables.IsDeclared(r, pod)
 }
 
-// selectsWorkload reports whether a Service selects the template of a workload that wants Pods.
-func selectsWorkload(r state.Reader, svc *corev1.Service) bool {
+// selectedTemplates returns a Pod for each workload that wants Pods which a Service selects.
+func selectedTemplates(r state.Reader, svc *corev1.Service) (pods []*corev1.Pod) {
 	for _, kind := range object.Workloads() {
 		for workload := range state.ListKind(r, kind, svc.Namespace) {
-			next := corev1.Pod{ObjectMeta: kind.Workload.Template(workload).ObjectMeta}
-			if len(workload.GetOwnerReferences()) == 0 && selects(svc, &next) && wantsPods(workload) {
-				return true
+			template := kind.Workload.Template(workload)
+			next := &corev1.Pod{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+			if len(workload.GetOwnerReferences()) == 0 && selects(svc, next) && wantsPods(workload) {
+				pods = append(pods, next)
 			}
 		}
 	}
-	return false
+	return pods
 }
 
 func wantsPods(workload object.Object) bool {
@@ -165,10 +184,15 @@ func failedRevision(r state.Reader) *object.Revision {
 	return rev
 }
 
-// servicesForRevision adds the Services that a commit has affected, once it has failed.
-func servicesForRevision(_ state.Reader, rev *object.Revision, add func(state.Key)) {
+// servicesForRevision adds the Services that a commit has affected, and those that await a Pod, once it has failed.
+func servicesForRevision(r state.Reader, rev *object.Revision, add func(state.Key)) {
 	if rev.Status.Phase != object.RevisionFailed {
 		return
+	}
+	for s := range state.List[*discoveryv1.EndpointSlice](r, "") {
+		if key, ok := serviceForSlice(s); ok && s.Annotations[traffic.ReplacementAnnotation] != "" {
+			add(key)
+		}
 	}
 	for _, e := range rev.Baseline().Expected {
 		if e.Kind == "Service" {

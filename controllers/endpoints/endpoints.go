@@ -4,12 +4,14 @@
 package endpoints
 
 import (
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -60,7 +62,7 @@ func selects(svc *corev1.Service, pod *corev1.Pod) bool {
 	return len(svc.Spec.Selector) > 0
 }
 
-func reconcile(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
+func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	syncMirrors(tx, key)
 	var existing []*discoveryv1.EndpointSlice
 	for s := range state.ListBy(tx, tables.SlicesByService, key.String()) {
@@ -79,8 +81,11 @@ func reconcile(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error)
 	groups := groupByPorts(svc, pods)
 	addHints(tx, svc, groups)
 	w := sliceWriter{tx: tx, svc: svc, outlook: outlookOf(tx, svc, pods)}
+	last := traffic.ReplacementIn(slices.Values(existing))
+	replacement, validFor := nextReplacement(tx, successionOf(svc, pods), last, now)
+	w.outlook.replacement = replacement
 	w.syncSlices(existing, groups)
-	return 0, nil
+	return validFor, nil
 }
 
 // hasEndpoints reports whether the Service gets its endpoints from a selector.

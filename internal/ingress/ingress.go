@@ -158,7 +158,7 @@ func BroaderHosts(name string) iter.Seq[string] {
 	}
 }
 
-// MaxHold is how long a router holds a request while a Pod is being replaced.
+// MaxHold is how long a request or a connection is held while a Pod is being replaced.
 const MaxHold = 30 * time.Second
 
 // Backends yields the backends of all rules, without mirrors and authentication services.

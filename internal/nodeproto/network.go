@@ -2,6 +2,7 @@ package nodeproto
 
 import (
 	"context"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // PathNetwork is the endpoint of the long poll for the cluster's network. The response is the same for every node, so
@@ -217,6 +219,23 @@ func (n *Network) EndpointSlicesOf(service types.NamespacedName) []*discoveryv1.
 		out = append(out, byName[name])
 	}
 	return out
+}
+
+// SelectedSlices yields the slices with the Pods that a Service selects, in no order; see DeclaredSliceLabel.
+func (n *Network) SelectedSlices(service types.NamespacedName) iter.Seq[*discoveryv1.EndpointSlice] {
+	return func(yield func(*discoveryv1.EndpointSlice) bool) {
+		for _, slice := range n.Slices[service] {
+			if slice.Labels[DeclaredSliceLabel] == "" && !yield(slice) {
+				return
+			}
+		}
+	}
+}
+
+// ReplacementOf returns the replacement of a Service's Pods. A declared slice cannot begin one, because it could name
+// the addresses and ports of others.
+func (n *Network) ReplacementOf(service types.NamespacedName) traffic.Replacement {
+	return traffic.ReplacementIn(n.SelectedSlices(service))
 }
 
 // IsEncrypted reports whether traffic between nodes must go through WireGuard. That begins some time after Settings ask

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
 	"github.com/mainstay-cluster/mainstay/node/network/edge"
+	"github.com/mainstay-cluster/mainstay/node/network/hold"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
 	"github.com/mainstay-cluster/mainstay/node/network/proxy"
@@ -65,6 +66,7 @@ func (l Leftovers) Remove(ctx context.Context) error {
 		node.ForgetRanges(filepath.Join(l.DataDir, "node")),
 		proxy.Cleanup(ctx, l.Cluster),
 		redirect.Cleanup(ctx, l.Cluster),
+		hold.Cleanup(ctx, l.Cluster),
 		announce.Cleanup(l.Cluster),
 		edge.Cleanup(l.Cluster),
 		policy.New(policy.Config{Cluster: l.Cluster, Log: l.Log}).Cleanup(ctx),

@@ -28,6 +28,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
 	"github.com/mainstay-cluster/mainstay/node/network/edge"
 	"github.com/mainstay-cluster/mainstay/node/network/firewall"
+	"github.com/mainstay-cluster/mainstay/node/network/hold"
 	"github.com/mainstay-cluster/mainstay/node/network/httptap"
 	"github.com/mainstay-cluster/mainstay/node/network/ping"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
@@ -167,7 +168,7 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 			{Name: "redirects", Apply: redirects.Apply, Drifted: redirectsTable.damaged},
 			{Name: "policies", Apply: policies.Apply},
 			{Name: "IPv6", Apply: policies.ApplyIPv6, Drifted: ipv6Table.damaged},
-			{Name: "names", Apply: dnsServer.Apply, After: "redirects"}, // a new Pod's address may need one
+			{Name: "names", Apply: dnsServer.Apply, After: []string{"redirects"}}, // a new address may need one
 			{Name: "names of others", Apply: standby.Apply, Drifted: standbyTable.damaged},
 		},
 		Tasks: []func(context.Context) error{dnsServer.Run, tables.run, apiRelay.Run},
@@ -220,6 +221,11 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 			AcceptsClients: true,
 		},
 		routing.Router{Name: "IPv6 ports", Apply: ipv6Ports.Apply, Drifted: ipv6Ports.Changed()},
+		routing.Router{
+			Name:  "holds",
+			Apply: hold.New(cluster, n.Name).Apply,
+			After: []string{"services", "redirects", "IPv6 ports"}, // a connection that is released needs its new route
+		},
 		routing.Router{Name: "tap", Apply: tap.Apply},
 		routing.Router{Name: "responses", Apply: reports.Apply},
 	)

@@ -12,15 +12,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 const (
-	// maxReplacement is how long a successor may take to listen once its predecessor is gone. After that, the Service
-	// counts as down.
-	maxReplacement = 2 * time.Minute
-	// maxStop is how long a terminating endpoint gets no requests. It is longer than Docker's default grace period. A
-	// program that still accepts connections by then is not about to close its port.
-	maxStop = 15 * time.Second
 	// retryHeldAfter is the least time between two attempts of a held request.
 	retryHeldAfter = 20 * time.Millisecond
 	// heldAttemptsPerSecond spreads the held requests of a port out, so that they do not overflow the listen queue of
@@ -58,7 +53,7 @@ type replacementState struct {
 
 func newReplacement(now time.Time) *replacement {
 	state := &replacementState{pace: rate.NewLimiter(heldAttemptsPerSecond, 1)}
-	return &replacement{began: now, until: now.Add(maxReplacement), replacementState: state}
+	return &replacement{began: now, until: now.Add(traffic.MaxReplacement), replacementState: state}
 }
 
 // nextReplacement returns the replacement of a port after an update, or nil. before may be nil.
@@ -75,7 +70,7 @@ func nextReplacement(before *servicePort, port Port, now time.Time) *replacement
 		return before.replacement
 	}
 	extended := *before.replacement // the successor may not even exist yet
-	extended.until = now.Add(maxReplacement)
+	extended.until = now.Add(traffic.MaxReplacement)
 	return &extended
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/node/responselog"
 )
 
@@ -33,7 +34,7 @@ func (p *servicePort) candidates() []*endpoint {
 	if len(p.lastResorts) == 0 {
 		return p.endpoints
 	}
-	if now := time.Now(); p.replacement.isUnderWay(now) && now.Sub(p.replacement.began) < maxStop {
+	if now := time.Now(); p.replacement.isUnderWay(now) && now.Sub(p.replacement.began) < traffic.MaxStop {
 		return p.endpoints
 	}
 	return p.lastResorts

@@ -358,5 +358,9 @@ type Event struct {
 type Connection struct {
 	Port     uint16 // the Pod's own
 	Peer     netip.Addr
+	PeerPort uint16
 	IsClosed bool // the kernel remembers it for a minute
+	// AwaitsResponse is a guess: the peer has connected to the Pod, and has recently had the last word.
+	AwaitsResponse bool
+	Sent           uint32 // how many segments with data the Pod has sent
 }

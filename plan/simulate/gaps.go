@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/mainstay-cluster/mainstay/controllers/endpoints"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
@@ -48,12 +49,15 @@ func (f *fork) markGaps(workloads []plan.Workload, after state.Reader) {
 	}
 }
 
+func isUDP(port corev1.ServicePort) bool { return port.Protocol == corev1.ProtocolUDP }
+
 // gapOf returns nil if no client connects to a Pod.
 func gapOf(r state.Reader, pod *corev1.Pod, hosts map[state.Key][]string) *plan.Gap {
 	gap := &plan.Gap{}
 	for c := range podspec.Containers(&pod.Spec) {
 		for _, port := range c.Ports {
 			gap.PublishesPorts = gap.PublishesPorts || port.HostPort != 0
+			gap.PublishesUDP = gap.PublishesUDP || port.HostPort != 0 && port.Protocol == corev1.ProtocolUDP
 		}
 	}
 	for svc := range state.List[*corev1.Service](r, pod.Namespace) {
@@ -62,6 +66,8 @@ func gapOf(r state.Reader, pod *corev1.Pod, hosts map[state.Key][]string) *plan.
 			gap.Hosts = append(gap.Hosts, hosts[state.KeyOf(svc)]...)
 			isPublished := svc.Spec.Type == corev1.ServiceTypeLoadBalancer || len(hostport.OfService(svc)) > 0
 			gap.PublishesPorts = gap.PublishesPorts || isPublished
+			gap.PublishesUDP = gap.PublishesUDP || isPublished && slices.ContainsFunc(svc.Spec.Ports, isUDP)
+			gap.HoldsConnections = gap.HoldsConnections || endpoints.HoldsConnections(svc) && !pod.Spec.HostNetwork
 		}
 	}
 	slices.Sort(gap.Hosts)

@@ -47,7 +47,7 @@ func TestP18DeployOfOneContainerFailsNoRequest(t *testing.T) {
 	c.write(t, blog("web", 5, `ports: ["18080:8080"]`))
 	plan, err := c.run("sh", "-c", `cd "$1" && "$0" plan; test $? = 1`, c.bin, c.repo)
 	check(t, err)
-	check(t, findLine(plan, "its published ports are closed until it has started, which took"))
+	check(t, findLine(plan, "new connections wait until it has started, which took"))
 }
 
 func TestP18MovedVolumeFailsNoRequest(t *testing.T) {

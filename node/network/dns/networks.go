@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // member is a Service whose Pods are on Docker's networks; see dockeropts.ServiceNames. What a name means there depends
@@ -75,6 +76,9 @@ func newMember(svc *corev1.Service, all []*discoveryv1.EndpointSlice) *member {
 	if slices.ContainsFunc(pods, func(p memberPod) bool { return !p.isTerminating }) {
 		pods = slices.DeleteFunc(pods, func(p memberPod) bool { return p.isTerminating })
 	}
+	if len(pods) == 0 {
+		pods = replacedPod(all)
+	}
 	for _, n := range names.Networks {
 		m.addNames(n, pods)
 	}
@@ -88,7 +92,7 @@ func (m *member) addNames(n dockeropts.NetworkNames, pods []memberPod) {
 		if n.Numbered != "" {
 			m.names[networkName(n.Network, n.Numbered+strconv.Itoa(i+1))] = []netip.Addr{p.address}
 		}
-		if len(n.Names) > 0 {
+		if len(n.Names) > 0 && p.name != "" {
 			m.names[networkName(n.Network, p.name)] = []netip.Addr{p.address} // programs announce their host name
 		}
 	}
@@ -121,6 +125,17 @@ func selectedPods(all []*discoveryv1.EndpointSlice) (pods []memberPod) {
 	}
 	slices.SortFunc(pods, func(a, b memberPod) int { return strings.Compare(a.name, b.name) })
 	return pods
+}
+
+// replacedPod returns the last Pod of a service that awaits its successor, if there is one. Connections to its address
+// wait, and are then redirected.
+func replacedPod(all []*discoveryv1.EndpointSlice) []memberPod {
+	isDeclared := func(s *discoveryv1.EndpointSlice) bool { return s.Labels[nodeproto.DeclaredSliceLabel] != "" }
+	addresses := traffic.ReplacementIn(slices.Values(slices.DeleteFunc(slices.Clone(all), isDeclared))).Addresses
+	if len(addresses) == 0 {
+		return nil
+	}
+	return []memberPod{{address: addresses[len(addresses)-1]}}
 }
 
 // rows returns the member's entries in table.members. A nil member has none.

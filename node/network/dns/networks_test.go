@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // putMember adds a Service with names, and a Pod for each address.
@@ -89,6 +90,20 @@ func ask(t *testing.T, s *Server, client, name string) string {
 	}
 	slices.Sort(addresses)
 	return strings.Join(addresses, " ")
+}
+
+func TestNameResolvesBetweenTwoPodsOfAReplacement(t *testing.T) {
+	n := composeNetwork()
+	db := putMember(n, "shop/db", on(private("shop_back", "db")))
+	if got := ask(t, serverOf(t, n), shopWeb, "db"); got != notFound {
+		t.Errorf("a service without Pods is %s", got)
+	}
+	r := traffic.Replacement{Ports: []traffic.AwaitedPort{{Number: 5432}}}
+	r.Addresses = append(r.Addresses, netip.MustParseAddr(shopDB))
+	n.EndpointSlicesOf(db)[0].Annotations = map[string]string{traffic.ReplacementAnnotation: r.String()}
+	if got := ask(t, serverOf(t, n), shopWeb, "db"); got != shopDB {
+		t.Errorf("a service that awaits its Pod is %s, want %s", got, shopDB)
+	}
 }
 
 func TestNetworkNamesDependOnTheClient(t *testing.T) {

@@ -21,12 +21,14 @@ const (
 	IPv6Suffix = "-ipv6"
 	// EdgePurpose is the purpose of the only table of the family ip6.
 	EdgePurpose = "edge"
+	// HoldsPurpose is the purpose of another table of the family inet.
+	HoldsPurpose = "holds"
 )
 
 // familyOf returns a table's family, by its name and by its number.
 func familyOf(table string) (knftables.Family, uint8) {
 	switch {
-	case strings.Contains(table, IPv6Suffix):
+	case strings.Contains(table, IPv6Suffix), strings.HasSuffix(table, HoldsPurpose):
 		return knftables.InetFamily, unix.NFPROTO_INET
 	case strings.HasSuffix(table, EdgePurpose):
 		return knftables.IPv6Family, unix.NFPROTO_IPV6

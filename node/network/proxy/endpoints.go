@@ -33,10 +33,13 @@ func endpointsOf(port *corev1.ServicePort, endpointSlices []*discoveryv1.Endpoin
 		if !ok || s.AddressType != discoveryv1.AddressTypeIPv4 {
 			continue
 		}
-		starting := traffic.StartingAddresses(s)
+		starting, paused := traffic.StartingAddresses(s), traffic.PausedAddresses(s)
 		for i := range s.Endpoints {
 			if e, ok := parseEndpoint(&s.Endpoints[i], number, node); ok {
 				e.starting = slices.Contains(starting, s.Endpoints[i].Addresses[0])
+				if slices.Contains(paused, s.Endpoints[i].Addresses[0]) { // it serves until its connections are held
+					e.serving, e.terminating = true, true
+				}
 				found = append(found, e)
 			}
 		}

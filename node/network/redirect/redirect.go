@@ -77,6 +77,11 @@ func (r *Redirector) Apply(ctx context.Context, n *nodeproto.Network, changed no
 	for _, key := range keys {
 		r.updateService(key, serviceOf(n, key, r.config.Node))
 	}
+	for key, s := range r.services { // also for clients that have just started
+		for _, address := range s.misleadingAddresses() {
+			r.addRedirects(key, address)
+		}
+	}
 	targets := r.retarget(time.Now())
 	isCheck := (changed.Full || !changed.Any()) && len(targets) > 0
 	if !isCheck && maps.Equal(targets, r.written) {
@@ -103,7 +108,7 @@ func (r *Redirector) adopt() error {
 }
 
 // updateService records the new state of a service, which is nil if it is gone. It adds redirects for its Pods that
-// have begun to stop, and for new ones that start beside a Pod that works.
+// have begun to stop, and marks new ones that start beside a Pod that works.
 func (r *Redirector) updateService(key types.NamespacedName, current *service) {
 	before := r.services[key]
 	if current == nil {
@@ -121,9 +126,9 @@ func (r *Redirector) updateService(key types.NamespacedName, current *service) {
 	}
 	hasWorkingPod := len(current.workingPods()) > 0
 	for address, p := range current.pods {
-		if _, isKnown := before.pods[address]; !isKnown && !p.works && hasWorkingPod {
-			r.addRedirects(key, address)
-		}
+		earlier, isKnown := before.pods[address]
+		p.isLate = !p.works && (earlier.isLate || !isKnown && hasWorkingPod)
+		current.pods[address] = p
 	}
 }
 

@@ -18,13 +18,15 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // node is a Redirector with a fake kernel.
 type node struct {
-	t      *testing.T
-	r      *Redirector
-	kernel map[flow]netip.Addr
+	t        *testing.T
+	r        *Redirector
+	kernel   map[flow]netip.Addr
+	replaced netip.Addr // if set, web awaits the successor of this Pod
 }
 
 func newNode(t *testing.T) *node {
@@ -61,6 +63,10 @@ func (n *node) expect(pods, want string) {
 		e := discoveryv1.Endpoint{Addresses: []string{"10.0.0." + parts[1]}, NodeName: new("n1")}
 		e.Conditions.Ready, e.Conditions.Terminating = new(parts[2] == ""), new(parts[2] == "stopping")
 		network.Slices[key][pod] = &discoveryv1.EndpointSlice{Endpoints: []discoveryv1.Endpoint{e}}
+		if n.replaced.IsValid() && key.Name == "web" {
+			r := traffic.Replacement{Ports: []traffic.AwaitedPort{{Number: 80}}, Addresses: []netip.Addr{n.replaced}}
+			network.Slices[key][pod].Annotations = map[string]string{traffic.ReplacementAnnotation: r.String()}
+		}
 	}
 	if err := n.r.Apply(n.t.Context(), network, nodeproto.NetworkChange{Full: true}); err != nil {
 		n.t.Fatal(err)
@@ -113,7 +119,7 @@ func TestStartingPodGetsItsConnectionsIfNoOtherWorks(t *testing.T) {
 	n := newNode(t)
 	n.expect("proxy:2 web:3", "")
 	n.expect("proxy:2 web:3 web:4:starting web:5:starting", "2:4>3 2:5>3")
-	n.expect("proxy:2 web:4:starting web:5:starting", "")
+	n.expect("proxy:2 web:4:starting web:5:starting", "2:3>5")
 }
 
 // Replicas that start together may need to be reached before they are healthy.
@@ -135,4 +141,19 @@ func TestRedirectEndsAfterItsClient(t *testing.T) {
 		time.Sleep(forgetAfter)
 		n.expect("web:4", "")
 	})
+}
+
+func TestClientThatStartsDuringAnUpdateIsRedirectedToo(t *testing.T) {
+	n := newNode(t)
+	n.expect("web:3", "")
+	n.expect("web:3 web:4:starting", "")
+	n.expect("proxy:2 web:3 web:4:starting", "2:4>3")
+}
+
+func TestAddressThatIsResolvedInTheGapLeadsToTheSuccessor(t *testing.T) {
+	n := newNode(t)
+	n.expect("web:3", "")
+	n.replaced = netip.MustParseAddr("10.0.0.3")
+	n.expect("web:3:stopping", "")
+	n.expect("proxy:2 web:4:starting", "2:3>4")
 }

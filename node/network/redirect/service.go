@@ -13,17 +13,19 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
-// service is a Compose service. It is immutable.
+// service is a Compose service.
 type service struct {
 	owner    string // namespace/name of the service that owns the Pods; several services may share them
 	networks []string
 	pods     map[netip.Addr]pod
+	replaced []netip.Addr // see traffic.Replacement.Addresses
 }
 
 type pod struct {
 	isLocal    bool
 	isStopping bool
 	works      bool
+	isLate     bool // it started beside a Pod that worked, and has not worked yet
 }
 
 // serviceOf returns nil unless a Service gives names to a Compose service. It omits Pods on the host's network.
@@ -32,17 +34,14 @@ func serviceOf(n *nodeproto.Network, key types.NamespacedName, node string) *ser
 	if !dockeropts.HasServiceNames(svc) {
 		return nil
 	}
-	s := &service{pods: map[netip.Addr]pod{}}
+	s := &service{pods: map[netip.Addr]pod{}, replaced: n.ReplacementOf(key).Addresses}
 	s.owner = key.Namespace + "/" + svc.Spec.Selector[object.ComposeServiceLabel]
 	names, _ := dockeropts.ServiceNamesOf(svc) // servers have validated them
 	for _, on := range names.Networks {
 		s.networks = append(s.networks, on.Network)
 	}
 	podRange, _ := netip.ParsePrefix(n.Ranges.Pods) // a zero range contains nothing
-	for _, slice := range n.Slices[key] {
-		if slice.Labels[nodeproto.DeclaredSliceLabel] != "" {
-			continue // it could name the Pods of another namespace
-		}
+	for slice := range n.SelectedSlices(key) {
 		starting := traffic.StartingAddresses(slice)
 		for _, e := range slice.Endpoints {
 			address := firstAddress(e.Addresses)
@@ -79,25 +78,33 @@ func isInUse(address netip.Addr, holder, former *service) bool {
 	return p.works || isBestLeft || former != nil && holder.owner != former.owner
 }
 
-// targetFor returns the Pod for a flow. It keeps the current one unless another works better. Each former address gets
-// another Pod if possible, because a client may spread its requests over them.
+// targetFor returns the Pod for a flow. It keeps the current one unless another works better. As in Docker, an
+// unhealthy Pod is better than none. Each former address gets another Pod if possible, because a client may spread its
+// requests over them.
 func (s *service) targetFor(f flow, current netip.Addr) netip.Addr {
-	if s.pods[current].works {
+	best := s.workingPods()
+	if len(best) == 0 {
+		best = s.podsThat(func(p pod) bool { return !p.isStopping })
+	}
+	if len(best) == 0 || slices.Contains(best, current) {
 		return current
 	}
-	working := s.workingPods()
-	if len(working) == 0 {
-		return current
-	}
-	slices.SortFunc(working, netip.Addr.Compare)
-	return working[int(f.address.As4()[3])%len(working)]
+	slices.SortFunc(best, netip.Addr.Compare)
+	return best[int(f.address.As4()[3])%len(best)]
 }
 
-func (s *service) workingPods() (working []netip.Addr) {
+func (s *service) workingPods() []netip.Addr { return s.podsThat(func(p pod) bool { return p.works }) }
+
+// misleadingAddresses returns the addresses that a name resolves to, although they should get no connections.
+func (s *service) misleadingAddresses() []netip.Addr {
+	return append(s.podsThat(func(p pod) bool { return p.isLate }), s.replaced...)
+}
+
+func (s *service) podsThat(matches func(pod) bool) (addresses []netip.Addr) {
 	for address, p := range s.pods {
-		if p.works {
-			working = append(working, address)
+		if matches(p) {
+			addresses = append(addresses, address)
 		}
 	}
-	return working
+	return addresses
 }

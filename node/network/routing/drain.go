@@ -21,23 +21,26 @@ import (
 // node took.
 const propagationDelay = time.Second
 
-// Drain waits until no Service sends new connections to a Pod of this node, or until ctx is done. It returns
+// Drain waits until new connections to a Pod of this node go elsewhere or are held, or until ctx is done. It returns
 // immediately if no Service routes to the Pod.
 func (f *Follower) Drain(ctx context.Context, uid types.UID) {
 	f.waitForDrain(ctx, func() (routed, needsDelay bool) {
 		routed, terminating := f.routesTo(uid)
 		hadTraffic := routed || terminating // terminating: other nodes may not have stopped yet
-		if isReady, isRedirected := f.redirectsFrom(uid); isRedirected {
-			return routed || isReady, true // nothing tells when the last of these clients has got its response
+		isReady, isRedirected := f.redirectsFrom(uid)
+		if isRedirected {
+			return routed || isReady, true // a client may have resolved the address just before
 		}
-		return routed, hadTraffic && f.hasOtherNodes()
+		return routed || isReady, (hadTraffic || isHeld(f.view, uid)) && f.hasOtherNodes()
 	})
 }
 
 // Withdraw is like Drain for a Pod that this node has itself marked not ready. Other nodes learn of the change from the
 // servers, so Withdraw waits until the servers report it.
 func (f *Follower) Withdraw(ctx context.Context, uid types.UID) {
-	f.waitForDrain(ctx, func() (routed, needsDelay bool) { return isServing(f.received, uid), f.hasOtherNodes() })
+	f.waitForDrain(ctx, func() (routed, needsDelay bool) {
+		return isServing(f.received, uid) || f.hasUnreportedPause(uid), f.hasOtherNodes()
+	})
 }
 
 // waitForDrain waits until check reports that a Pod is not routed to. If any check has asked for a delay, the other
@@ -100,7 +103,7 @@ func (f *Follower) releaseWaiters() {
 func (f *Follower) hasOtherNodes() bool { return len(f.received.Peers) > 1 }
 
 // redirectsFrom reports whether a Pod belongs to a Compose service with another Pod, to which its clients are
-// redirected. isReady is true until that has begun.
+// redirected. isReady is true until the servers call it terminating, which begins any redirect or hold.
 func (f *Follower) redirectsFrom(uid types.UID) (isReady, isRedirected bool) {
 	for service := range f.members {
 		var own *discoveryv1.EndpointConditions

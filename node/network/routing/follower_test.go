@@ -160,7 +160,7 @@ func TestOnlyARouterThatComesAfterAnotherWaitsForIt(t *testing.T) {
 				finished <- name
 				return nil
 			}
-			return Router{Name: name, After: after, Apply: apply}
+			return Router{Name: name, After: []string{after}, Apply: apply}
 		}
 		s := &fakeServer{}
 		slow, other := router("slow", "", 2*time.Second), router("other", "", time.Second)

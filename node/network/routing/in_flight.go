@@ -4,15 +4,16 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
-	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
 // connectionsInterval is how often a drained Pod's connections are listed. It adds to the time of a replacement.
@@ -20,7 +21,7 @@ const connectionsInterval = 100 * time.Millisecond
 
 // AwaitRequests waits until a drained Pod has responded to the requests of all HTTP routers, or until ctx is done. This
 // node's router counts its requests. Those of other nodes close their idle connections to a drained Pod, so any that
-// remains is in use.
+// remains is in use. If the Pod's other clients are held or redirected, it also waits for their requests.
 func (f *Follower) AwaitRequests(
 	ctx context.Context, pod runtime.Sandbox, connections func(runtime.Sandbox) ([]runtime.Connection, error),
 ) {
@@ -33,6 +34,9 @@ func (f *Follower) AwaitRequests(
 		}
 	}
 	routers, ports := f.remoteRoutesTo(pod.UID)
+	if f.divertsClients(ctx, pod.UID) {
+		awaitResponses(ctx, func() ([]runtime.Connection, error) { return connections(pod) })
+	}
 	isRequest := func(c runtime.Connection) bool {
 		return !c.IsClosed && routers[c.Peer] && slices.Contains(ports, int32(c.Port))
 	}
@@ -41,6 +45,32 @@ func (f *Follower) AwaitRequests(
 		if err != nil || !slices.ContainsFunc(all, isRequest) || !backoff.Sleep(ctx, connectionsInterval) {
 			return
 		}
+	}
+}
+
+// divertsClients reports whether new connections to a Pod are held or redirected.
+func (f *Follower) divertsClients(ctx context.Context, uid types.UID) bool {
+	if !wakeup.IsClosed(f.known) {
+		return false
+	}
+	var diverts atomic.Bool
+	f.await(ctx, func() bool {
+		_, isRedirected := f.redirectsFrom(uid)
+		diverts.Store(isRedirected || isHeld(f.view, uid))
+		return true
+	})
+	return diverts.Load()
+}
+
+// awaitResponses waits until a Pod has begun to respond to the requests that it has now. A program that stops resets
+// the connections that it has not accepted yet, and many do not finish their requests. Idle connections are not
+// awaited, since their clients may keep them forever.
+func awaitResponses(ctx context.Context, connections func() ([]runtime.Connection, error)) {
+	awaited, _ := connections() // after an error, there is nothing to wait for
+	awaited = slices.DeleteFunc(awaited, func(c runtime.Connection) bool { return !c.AwaitsResponse })
+	for len(awaited) > 0 && backoff.Sleep(ctx, connectionsInterval) {
+		current, _ := connections()
+		awaited = slices.DeleteFunc(awaited, func(c runtime.Connection) bool { return !slices.Contains(current, c) })
 	}
 }
 
@@ -72,10 +102,9 @@ func routedPorts(n *nodeproto.Network, uid types.UID) (ports []int32) {
 			services[types.NamespacedName{Namespace: b.Namespace, Name: b.Service}] = true
 		}
 	}
-	isPod := func(e discoveryv1.Endpoint) bool { return e.TargetRef != nil && e.TargetRef.UID == uid }
 	for service := range services {
 		for _, s := range n.Slices[service] {
-			if !slices.ContainsFunc(s.Endpoints, isPod) {
+			if !hasEndpoint(s, uid) {
 				continue
 			}
 			for _, p := range s.Ports {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // responseWithNames is like fullResponse for a Service of Compose.
@@ -39,17 +40,35 @@ func TestWaitForNamesEndsWithTheRoutersOrTheTimeout(t *testing.T) {
 	})
 }
 
-func TestDrainDoesNotWaitForNames(t *testing.T) {
-	withFollower(t, "", func(t *testing.T, s *fakeServer, f *Follower, r *fakeRouter) {
-		s.send(responseWithNames(slice("web-1", "10.0.0.2", "u1", true)))
-		r.want(t, "Whole, web=10.0.0.2 up")
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		f.Drain(ctx, "u1")
-		if f.Withdraw(ctx, "u1"); ctx.Err() != nil {
-			t.Error("waited for a Service that lists every running Pod")
-		}
-	})
+// The name of a Compose service resolves to a Pod for as long as that runs. Its clients are held once servers call it
+// terminating or paused.
+func TestComposePodStopsOnlyAfterServersHaveSaidSo(t *testing.T) {
+	paused := slice("web-1", "10.0.0.2", "u1", true)
+	paused.Annotations = map[string]string{traffic.PausedAnnotation: "10.0.0.2"}
+	terminating := slice("web-1", "10.0.0.2", "u1", true)
+	terminating.Endpoints[0].Conditions.Terminating = new(true)
+	for name, tc := range map[string]struct {
+		local LocalPod
+		next  discoveryv1.EndpointSlice // after a second
+		want  time.Duration
+	}{
+		"deleted":   {LocalPod{Ready: true}, terminating, time.Second},
+		"paused":    {LocalPod{IsPaused: true, Address: "10.0.0.2"}, paused, time.Second},
+		"not ready": {LocalPod{}, terminating, 0},
+	} {
+		withFollower(t, "", func(t *testing.T, s *fakeServer, f *Follower, _ *fakeRouter) {
+			s.send(responseWithNames(slice("web-1", "10.0.0.2", "u1", true)))
+			f.SetLocalPod("u1", tc.local)
+			synctest.Wait()
+			start := time.Now()
+			defer time.AfterFunc(time.Second, func() { s.send(updateResponse(6, tc.next)) }).Stop()
+			f.Withdraw(t.Context(), "u1")
+			f.Drain(t.Context(), "u1")
+			if took := time.Since(start); took != tc.want {
+				t.Errorf("%s: waited for %s, want %s", name, took, tc.want)
+			}
+		})
+	}
 }
 
 func TestP5NamesAndPoliciesFollowNewAddressesWithoutServers(t *testing.T) {

@@ -25,6 +25,7 @@ type LocalPod struct {
 	Ready    bool
 	IsPaused bool   // see traffic.PausedAnnotation
 	Address  string // empty if unknown
+	Ports    string // the TCP ports at which it listens for other Pods, separated by spaces
 }
 
 // localPods holds this node's Pods. Safe for concurrent use.
@@ -66,6 +67,12 @@ func (l *localPods) set(uid types.UID, pod LocalPod, removedAt time.Time) {
 	l.pods[uid] = pod
 	l.changed[uid] = true
 	l.wake.Send()
+}
+
+func (l *localPods) get(uid types.UID) LocalPod {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.pods[uid]
 }
 
 func (l *localPods) takeChanged() map[types.UID]bool {

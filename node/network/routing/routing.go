@@ -52,8 +52,8 @@ type Router struct {
 	// AcceptsClients means that the first Apply comes after that of the other routers, so that clients find the
 	// network complete.
 	AcceptsClients bool
-	// After, if set, names an earlier router. Each Apply starts once that router's Apply has returned.
-	After string
+	// After names earlier routers. Each Apply starts once theirs have returned.
+	After []string
 }
 
 // Config configures a Follower.
@@ -101,6 +101,8 @@ type Follower struct {
 	isSetUp  bool                                       // the routers have been called
 	moves    addressMoves                               // the corrections in the policies of view
 	members  map[types.NamespacedName]bool              // the Services with endpoints and an dockeropts.NamesAnnotation
+
+	replacements map[types.NamespacedName]heardReplacement
 }
 
 // New returns a Follower that does nothing until Run.
@@ -126,6 +128,7 @@ func New(cfg Config) *Follower {
 		marker:       unsavedMarker{dir: cfg.DataDir},
 		view:         nodeproto.NewNetwork(),
 		members:      map[types.NamespacedName]bool{},
+		replacements: map[types.NamespacedName]heardReplacement{},
 	}
 }
 
@@ -228,7 +231,9 @@ func (f *Follower) nextChange(ctx context.Context, check <-chan time.Time) (chan
 			}
 		case <-check:
 			f.local.pruneRemoved(time.Now())
-			return f.expirePeers(), true
+			change = f.expirePeers()
+			change.Services = f.expireReplacements(time.Now())
+			return change, true
 		}
 		if change.Any() {
 			return change, true
@@ -307,6 +312,7 @@ func (f *Follower) updateServiceView(service types.NamespacedName) {
 		}
 	}
 	f.reachability.avoidUnreachable(svc, corrected)
+	f.correctReplacement(service, corrected)
 	f.view.Slices[service] = corrected
 }
 
@@ -348,12 +354,18 @@ func (f *Follower) apply(ctx context.Context, change nodeproto.NetworkChange) {
 			postponed = append(postponed, r)
 			continue
 		}
-		before, done := applied[r.After], make(chan struct{})
+		var before []chan struct{}
+		for _, name := range r.After {
+			if applied[name] != nil {
+				before = append(before, applied[name])
+			}
+		}
+		done := make(chan struct{})
 		applied[r.Name] = done
 		wg.Go(func() {
 			defer close(done)
-			if r.After != "" && before != nil {
-				<-before
+			for _, earlier := range before {
+				<-earlier
 			}
 			f.applyOne(ctx, r, change)
 		})

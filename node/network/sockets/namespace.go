@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"time"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
@@ -15,15 +16,25 @@ import (
 
 // From linux/inet_diag.h.
 const (
-	getTCPSockets = 18 // TCPDIAG_GETSOCK; unlike SOCK_DIAG_BY_FAMILY, it lists IPv4 and IPv6 in one pass
-	requestSize   = 60 // of inet_diag_req
-	statesOffset  = 52
-	responseSize  = 72 // of inet_diag_msg, which attributes follow
-	stateOffset   = 1
-	portOffset    = 4
-	addressOffset = 8
-	peerOffset    = 24
-	attrIPv6Only  = 11
+	getTCPSockets    = 18 // TCPDIAG_GETSOCK; unlike SOCK_DIAG_BY_FAMILY, it lists IPv4 and IPv6 in one pass
+	requestSize      = 60 // of inet_diag_req
+	extensionsOffset = 3
+	statesOffset     = 52
+	responseSize     = 72 // of inet_diag_msg, which attributes follow
+	stateOffset      = 1
+	portOffset       = 4
+	peerPortOffset   = 6
+	addressOffset    = 8
+	peerOffset       = 24
+	attrInfo         = 2
+	attrIPv6Only     = 11
+)
+
+const (
+	// maxFirstByte is how soon a client sends its request. Browsers also open connections that they never use.
+	maxFirstByte = time.Second
+	// maxRequestAge tells a request from a message that needs no response.
+	maxRequestAge = 30 * time.Second
 )
 
 // ListeningIn returns the listening TCP sockets of a network namespace, in no order. A wildcard that accepts IPv4 is
@@ -47,28 +58,65 @@ func ListeningIn(ns *os.File) (all []netip.AddrPort, err error) {
 // ConnectionsIn returns the TCP connections of a network namespace, except those on loopback. It walks the connection
 // hash table of the whole host, so call it rarely.
 func ConnectionsIn(ns *os.File) (all []runtime.Connection, err error) {
-	responses, err := dump(ns, 1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_TIME_WAIT)
+	const states = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_TIME_WAIT | 1<<unix.BPF_TCP_SYN_RECV
+	responses, err := dump(ns, states|1<<unix.BPF_TCP_LISTEN)
+	isListening := map[uint16]bool{}
 	for _, response := range responses {
 		if len(response.Data) < responseSize {
 			return nil, fmt.Errorf("decode a connection: %w", io.ErrUnexpectedEOF)
 		}
-		if c := parseConnection(response.Data); !c.Peer.IsLoopback() {
+		switch c := parseConnection(response.Data); {
+		case response.Data[stateOffset] == unix.BPF_TCP_LISTEN:
+			isListening[c.Port] = true
+		case !c.Peer.IsLoopback():
 			all = append(all, c)
 		}
+	}
+	for i, c := range all {
+		all[i].AwaitsResponse = c.AwaitsResponse && isListening[c.Port]
 	}
 	return all, err
 }
 
 func parseConnection(data []byte) runtime.Connection {
 	c := runtime.Connection{
-		Port:     binary.BigEndian.Uint16(data[portOffset:]),
-		Peer:     netip.AddrFrom16([16]byte(data[peerOffset:])).Unmap(),
-		IsClosed: data[stateOffset] == unix.BPF_TCP_TIME_WAIT,
+		Port:           binary.BigEndian.Uint16(data[portOffset:]),
+		Peer:           netip.AddrFrom16([16]byte(data[peerOffset:])).Unmap(),
+		PeerPort:       binary.BigEndian.Uint16(data[peerPortOffset:]),
+		IsClosed:       data[stateOffset] == unix.BPF_TCP_TIME_WAIT,
+		AwaitsResponse: data[stateOffset] == unix.BPF_TCP_SYN_RECV,
 	}
 	if data[0] == unix.AF_INET {
 		c.Peer = netip.AddrFrom4([4]byte(data[peerOffset:]))
 	}
+	if info, ok := parseTCPInfo(data[responseSize:]); ok && data[stateOffset] == unix.BPF_TCP_ESTABLISHED {
+		c.AwaitsResponse, c.Sent = awaitsResponse(&info), info.Data_segs_out
+	}
 	return c
+}
+
+// parseTCPInfo finds the statistics among the attributes of a socket. Those that an older kernel lacks are zero.
+func parseTCPInfo(attributes []byte) (info unix.TCPInfo, ok bool) {
+	decoder, err := netlink.NewAttributeDecoder(attributes)
+	for err == nil && decoder.Next() {
+		if decoder.Type() == attrInfo {
+			padded := make([]byte, binary.Size(info))
+			copy(padded, decoder.Bytes())
+			_, err = binary.Decode(padded, binary.NativeEndian, &info)
+			return info, err == nil
+		}
+	}
+	return info, false
+}
+
+// awaitsResponse reports whether a client has recently sent something that got no response, or is about to.
+func awaitsResponse(info *unix.TCPInfo) bool {
+	silence := time.Duration(info.Last_data_recv) * time.Millisecond
+	if info.Data_segs_in == 0 {
+		return info.Data_segs_out == 0 && silence < maxFirstByte
+	}
+	hasLastWord := info.Data_segs_out == 0 || info.Last_data_recv < info.Last_data_sent
+	return hasLastWord && silence < maxRequestAge
 }
 
 // dump returns an inet_diag_msg for each TCP socket whose state is in a bit mask.
@@ -79,6 +127,7 @@ func dump(ns *os.File, states uint32) ([]netlink.Message, error) {
 	}
 	defer conn.Close()
 	var request [requestSize]byte
+	request[extensionsOffset] = 1 << (attrInfo - 1)
 	binary.NativeEndian.PutUint32(request[statesOffset:], states)
 	responses, err := conn.Execute(netlink.Message{
 		Header: netlink.Header{Type: getTCPSockets, Flags: netlink.Request | netlink.Dump},

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
@@ -103,8 +104,8 @@ func TestConnectionsInIgnoresLoopbackAndRefusedAttempts(t *testing.T) {
 	ns := namespaceWithListeners(t)
 	expect := func(when string, want bool) {
 		got, err := ConnectionsIn(ns)
-		accepted := runtime.Connection{Port: 80, Peer: netip.MustParseAddr("192.0.2.1")}
-		if (len(got) > 0) != want || slices.Contains(got, accepted) != want || err != nil {
+		isAccepted := func(c runtime.Connection) bool { return c.Port == 80 && c.Peer.String() == "192.0.2.1" }
+		if (len(got) > 0) != want || slices.ContainsFunc(got, isAccepted) != want || err != nil {
 			t.Errorf("%s: got %v, %v", when, got, err)
 		}
 	}
@@ -124,6 +125,42 @@ func TestConnectionsInIgnoresLoopbackAndRefusedAttempts(t *testing.T) {
 		}
 		defer conn.Close()
 		expect("with a connection", true)
+	})
+}
+
+func TestConnectionsInTellsARequestFromAnIdleConnection(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ns := namespaceWithListeners(t)
+	testhost.InNetNS(t, netns.NsHandle(ns.Fd()), func() {
+		address, _ := netlink.ParseAddr("192.0.2.1/32")
+		check(netlink.AddrAdd(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}, address))
+		listener, err := net.Listen("tcp4", "192.0.2.1:90")
+		check(err)
+		defer listener.Close()
+		client, err := net.Dial("tcp", "192.0.2.1:90")
+		check(err)
+		defer client.Close()
+		server, err := listener.Accept()
+		check(err)
+		defer server.Close()
+		for i, from := range []net.Conn{client, server, client, server} {
+			time.Sleep(20 * time.Millisecond) // the kernel counts time in ticks of up to 10 ms
+			_, err = from.Write([]byte{0})
+			check(err)
+			_, err = map[net.Conn]net.Conn{client: server, server: client}[from].Read(make([]byte, 1))
+			check(err)
+			all, err := ConnectionsIn(ns)
+			check(err)
+			isWaiting := slices.ContainsFunc(all, func(c runtime.Connection) bool { return c.AwaitsResponse })
+			if isWaiting != (from == client) {
+				t.Errorf("after message %d: %+v", i, all)
+			}
+		}
 	})
 }
 
