@@ -75,15 +75,16 @@ type Config struct {
 	UIURL string // the web UI's public URL, or ""; see docs/guides/web-sign-in.md
 
 	// Only Up uses these; see daemon.Config.
-	DockerHost     string
-	NodeName       string
-	RegistryConfig string
-	DeleteVolumes  bool
-	Eviction       eviction.Settings
-	NodeIP         netip.Addr
-	Limits         daemon.Limits
-	shutdown       *node.Shutdown
-	isDrill        bool
+	DockerHost      string
+	NodeName        string
+	RegistryConfig  string
+	NoPacketCapture bool
+	DeleteVolumes   bool
+	Eviction        eviction.Settings
+	NodeIP          netip.Addr
+	Limits          daemon.Limits
+	shutdown        *node.Shutdown
+	isDrill         bool
 
 	hooks testHooks // for tests
 }

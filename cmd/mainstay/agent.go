@@ -108,6 +108,12 @@ func addRegistryConfig(f *pflag.FlagSet, path *string) {
 		"in the format of Docker's config.json; reread on each use, and takes precedence over the user's Docker config")
 }
 
+// addNoPacketCapture adds --no-packet-capture, for commands that run a node.
+func addNoPacketCapture(f *pflag.FlagSet, isOff *bool) {
+	f.BoolVar(isOff, "no-packet-capture", false, "do not read HTTP responses from a packet socket; "+
+		"errors that bypass the router then fail no commit and raise no alert")
+}
+
 // addAgentFlags adds the flags that are stored directly in cfg.
 func addAgentFlags(f *pflag.FlagSet, cfg *daemon.Config) {
 	f.StringSliceVar(&cfg.Servers, "server", nil,
@@ -119,6 +125,7 @@ func addAgentFlags(f *pflag.FlagSet, cfg *daemon.Config) {
 		"`ADDRESS` of the Docker Engine (default: $DOCKER_HOST, or the standard socket)")
 	f.StringVar(&cfg.NodeName, "node-name", "", "`NAME` of this node (default: the hostname)")
 	addRegistryConfig(f, &cfg.RegistryConfig)
+	addNoPacketCapture(f, &cfg.NoPacketCapture)
 	addEvictionFlags(f, &cfg.Eviction)
 	addLimitFlags(f, &cfg.Limits)
 }

@@ -15,7 +15,7 @@ import (
 var flagGroups = []struct{ title, patterns string }{
 	{"Repository", "repo serve-git branch path poll git-* signers"},
 	{"Cluster", "server join token non-voter name listen advertise data-dir key-file node-provider dns01-*"},
-	{"Node", "node-* docker-host registry-config"},
+	{"Node", "node-* docker-host registry-config no-packet-capture"},
 	{"Maintenance", "install drill cleanup delete-volumes"},
 	{"Notification", "forge-* webhooks ui-url"},
 	{"Policy", "pod-security* policies *-hosts"},

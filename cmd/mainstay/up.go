@@ -108,6 +108,7 @@ func upCommand() *cobra.Command {
 	f.StringVar(&nodeIP, "node-ip", "",
 		"`IP` address of this node (default: from --advertise, --listen or the default route)")
 	addRegistryConfig(f, &cfg.RegistryConfig)
+	addNoPacketCapture(f, &cfg.NoPacketCapture)
 	addEvictionFlags(f, &cfg.Eviction)
 	addLimitFlags(f, &cfg.Limits)
 	logs.addFlag(f)

@@ -48,6 +48,8 @@ type Config struct {
 	Log        *slog.Logger
 	// RegistryConfig is a file with registry credentials, used in addition to the credentials of this process's user.
 	RegistryConfig string
+	// NoPacketCapture keeps the agent from reading the responses of Pods from packets; see package httptap.
+	NoPacketCapture bool
 	// Eviction is passed to node.Config.
 	Eviction eviction.Settings
 	Limits   Limits

@@ -200,9 +200,6 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 		Processes: rt,
 		Log:       n.Log,
 	})
-	tap := httptap.New(n.Log)
-	rt.WatchAmbassadors(tap.Watch)
-	reports := responselog.NewWatcher(httpRouter.Responses, tap.Responses)
 	ipv6Ports := edge.New(edge.Config{Cluster: cluster, Node: n.Name, SetPorts: httpRouter.SetRelayPorts})
 	rt.ObservePods(func(pods []runtime.Pod) {
 		ipv6Ports.SetPods(pods)
@@ -226,16 +223,31 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 			Apply: hold.New(cluster, n.Name).Apply,
 			After: []string{"services", "redirects", "IPv6 ports"}, // a connection that is released needs its new route
 		},
-		routing.Router{Name: "tap", Apply: tap.Apply},
-		routing.Router{Name: "responses", Apply: reports.Apply},
 	)
 	host.Tasks = append(host.Tasks, firewallProbe.Run, balancers.Run, loopbackRouter.Run, httpRouter.Run)
-	host.Tasks = append(host.Tasks, tap.Run, reports.Run)
 	host.Secrets = httpRouter.Secrets
 	host.ShutDownRouter = httpRouter.Shutdown
 	host.Traffic = httpRouter.TakeTraffic
-	host.Responses = reports.Reports()
 	host.Metrics = httpRouter
+	n.addResponses(host, rt, httpRouter.Responses)
+}
+
+// addResponses adds the routers and tasks that report how Pods respond to requests.
+func (n *Node) addResponses(host *Host, rt *docker.Runtime, router responselog.Source) {
+	sources := []responselog.Source{router}
+	if n.NoPacketCapture {
+		n.Log.Info("packet capture is off: responses that bypass the router are not checked")
+	} else {
+		tap := httptap.New(n.Log)
+		rt.WatchAmbassadors(tap.Watch)
+		sources = append(sources, tap.Responses)
+		host.Routers = append(host.Routers, routing.Router{Name: "tap", Apply: tap.Apply})
+		host.Tasks = append(host.Tasks, tap.Run)
+	}
+	reports := responselog.NewWatcher(sources...)
+	host.Routers = append(host.Routers, routing.Router{Name: "responses", Apply: reports.Apply})
+	host.Tasks = append(host.Tasks, reports.Run)
+	host.Responses = reports.Reports()
 }
 
 // openPinger returns the function that pings other nodes; nil if this process may not send pings.

@@ -13,5 +13,8 @@ server: m1:7443
 # Credentials for image registries, in the format of Docker's config.json.
 #registry-config: /etc/mainstay/registries.json
 
+# Do not read the HTTP responses of Pods from a packet socket.
+#no-packet-capture: true
+
 # CPU and memory that Pods may not request.
 #system-reserved: cpu=500m,memory=1Gi

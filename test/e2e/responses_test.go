@@ -98,6 +98,25 @@ func TestP15ErrorsThatBypassTheRouterFailTheCommit(t *testing.T) {
 	})
 }
 
+func TestP15WithoutPacketCaptureResponsesAreNotChecked(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, map[string]string{"mainstay.yaml": rollsBack})
+	c.host.ScriptImage(t, statusServer, "status:1")
+	c.args = []string{"--no-packet-capture"}
+	c.up(t)
+	release := func(status string) (commit string) {
+		const format = `services:
+  web: {image: status:1, restart: always, init: true, environment: {STATUS: "%s"}, ports: ["18080:8080"]}`
+		return c.commit(t, "respond with "+status, map[string]string{"shop/compose.yaml": fmt.Sprintf(format, status)})
+	}
+	awaitPage := c.browse(t, c.host.IP.String()+":18080")
+	c.converge(t, release("200"))
+	awaitPage()
+	out := c.mainstay(t, "wait", "--commit", release("500"), "--timeout", patience.String())
+	check(t, findLine(oneLine(out), "responses were not checked"))
+	c.awaitPacketSockets(t, 0)
+}
+
 // releaseErrors commits two releases that work, and one that responds with 500. nodes, if not nil, has their nodes.
 func (c *cluster) releaseErrors(t *testing.T, file, template, address string, nodes []string) {
 	release := func(number int, status string) (commit string) {
