@@ -31,8 +31,9 @@ func TestP15CommitThatCutsOffAnotherNamespaceIsRolledBack(t *testing.T) {
 	const namespace = `{apiVersion: v1, kind: Namespace, metadata: {"name": other}}`
 	client := withObjects(namespace, `{apiVersion: apps/v1, kind: Deployment,
   metadata: {namespace: other, name: report},
-  spec: {selector: {matchLabels: {app: report}}, template: {metadata: {labels: {app: report}},
-    spec: {containers: [{name: app, image: "report:1", args: ["--db=db.default:5432"]}]}}}}`)
+  spec: {selector: {matchLabels: {app: report}}, template: {
+    metadata: {labels: {app: report}, annotations: {mainstay.dev/uses: db.default}},
+    spec: {containers: [{name: app, image: "report:1"}]}}}}`)
 	r := newSite(t, object.ClusterSpec{RollbackOnFailure: new(true)})
 	r.editSite(client...)
 	r.mustHavePhase(object.RevisionConverged)
@@ -44,8 +45,9 @@ func TestP15CommitThatCutsOffAnotherNamespaceIsRolledBack(t *testing.T) {
 func TestP15RenamedServiceMustTakeItsClientsAlong(t *testing.T) {
 	rename := []string{"Service, metadata: {name: db}", "Service, metadata: {namespace: default, name: pg}"}
 	r := newSite(t, object.ClusterSpec{})
-	r.editSite(rename...)
-	r.mustHavePhase(object.RevisionFailed, "no Service has that name any more", "changed at 1.yaml:1 (deleted)")
+	r.editSite(usesDB...)
+	r.editSite(append(rename, usesDB...)...)
+	r.mustHavePhase(object.RevisionFailed, "no Service has that name any more", "changed at 2.yaml:1 (deleted)")
 	r.editSite(append(rename, "//db:", "//pg:")...)
 	r.mustHavePhase(object.RevisionConverged)
 }

@@ -3,6 +3,7 @@ package controllers_test
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -115,8 +116,6 @@ func TestP15CommitThatMakesSomethingWorseIsRolledBack(t *testing.T) {
 		"port":       {"targetPort: 8080", "targetPort: 80", "to port 80: it listens on 8080"},
 		"named port": {"targetPort: 8080", "targetPort: htp", "none of its Pods has a port of that name"},
 		"route":      {"number: 80", "number: 9100", "shop.example.com is down → Service default/web sends to port"},
-		"client":     {"db:5432", "db:5433", "a port that the Service does not have"},
-		"policy":     {"endPort: 6000", "endPort: 5001", "cannot reach Service default/db → NetworkPolicy default/db"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newSite(t, object.ClusterSpec{RollbackOnFailure: new(true)})
@@ -124,6 +123,48 @@ func TestP15CommitThatMakesSomethingWorseIsRolledBack(t *testing.T) {
 			r.advanceClock(20 * time.Second)
 			r.mustHavePhase(object.RevisionFailed, tc.cause, "changed at 2.yaml:")
 			r.mustHaveReturnedTo("r1")
+		})
+	}
+}
+
+// The ways in which web can declare that it needs db, as arguments of editSite.
+var (
+	usesDB = []string{
+		"{metadata: {labels: {app: web}},", "{metadata: {labels: {app: web}, annotations: {mainstay.dev/uses: db}},",
+	}
+	startsAfterDB = []string{
+		"Deployment, metadata: {name: web}",
+		"Deployment, metadata: {namespace: default, name: web, annotations: {mainstay.dev/after: Deployment/db}}",
+	}
+)
+
+func TestP18BrokenConnectionFailsACommitOnlyIfItIsDeclared(t *testing.T) {
+	const blocked = "cannot reach Service default/db → NetworkPolicy default/db"
+	policy := []string{"endPort: 6000", "endPort: 5001"}
+	rename := []string{"Service, metadata: {name: db}", "Service, metadata: {namespace: default, name: pg}"}
+	for name, tc := range map[string]struct {
+		declaration, mistake []string
+		cause                string
+	}{
+		"a policy":               {usesDB, policy, blocked},
+		"a policy, and an order": {startsAfterDB, policy, blocked},
+		"a wrong port":           {startsAfterDB, []string{"db:5432", "db:5433"}, "the Service does not have"},
+		"a renamed Service":      {usesDB, rename, "no Service has that name any more"},
+	} {
+		t.Run(name+", guessed", func(t *testing.T) {
+			r := newSite(t, object.ClusterSpec{RollbackOnFailure: new(true)})
+			r.editSite(tc.mistake...)
+			r.advanceClock(time.Minute)
+			r.mustHavePhase(object.RevisionConverged, "warning: Deployment default/web cannot reach", tc.cause)
+		})
+		t.Run(name+", declared", func(t *testing.T) {
+			r := newSite(t, object.ClusterSpec{RollbackOnFailure: new(true)})
+			r.editSite(tc.declaration...)
+			r.mustHavePhase(object.RevisionConverged)
+			r.editSite(slices.Concat(tc.declaration, tc.mistake)...)
+			r.advanceClock(time.Minute)
+			r.mustHavePhase(object.RevisionFailed, tc.cause, "changed at")
+			r.mustHaveReturnedTo("r2")
 		})
 	}
 }
@@ -233,6 +274,7 @@ func TestWorkloadThatLosesItsNodeFailsNoOtherCommit(t *testing.T) {
 func TestP15MonitorFollowsClosedPortsAndPolicies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newSite(t, object.ClusterSpec{})
+		r.editSite(startsAfterDB...)
 		time.Sleep(time.Until(r.now) + time.Hour)
 		monitor := health.NewMonitor(r.store)
 		expect := func(want health.State, cause string) {
@@ -248,7 +290,7 @@ func TestP15MonitorFollowsClosedPortsAndPolicies(t *testing.T) {
 		}
 		r.listen("web:8080", "0.0.0.0:8080")
 		expect(health.Healthy, "")
-		r.editSite("endPort: 6000", "endPort: 5001")
+		r.editSite(append(startsAfterDB, "endPort: 6000", "endPort: 5001")...)
 		expect(health.Degraded, "NetworkPolicy default/db does not allow")
 		r.editSite("podSelector: {matchLabels: {app: db}}", "podSelector: {}")
 		expect(health.Healthy, "") // the only router is on the Pod's own node

@@ -43,7 +43,7 @@ func TestProgramThatOpensAnotherPortFirstIsAwaited(t *testing.T) {
 func TestWrongTargetPortOfANewPodFailsQuickly(t *testing.T) {
 	r := newSite(t, object.ClusterSpec{})
 	r.editSite("web:8080", "new:8080", "targetPort: 8080", "targetPort: 80")
-	r.advanceClock(16 * time.Second)
+	r.advanceClock(21 * time.Second)
 	r.mustHavePhase(object.RevisionFailed, "to port 80: it listens on 8080")
 }
 

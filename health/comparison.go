@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -95,6 +97,8 @@ type Regression struct {
 	Object  object.Object
 	Failing bool // otherwise it is still starting
 	IsRoot  bool // nothing else explains it
+	// IsGuess means that it is a connection that only a variable or an argument suggests.
+	IsGuess bool
 	// AtPort means that it begins at a port that a Pod has not opened.
 	AtPort bool
 	// IsOpeningPort means that this Pod is Ready, but its program may still be starting.
@@ -108,11 +112,16 @@ func (c *Comparison) Regressions() (found []Regression) {
 		subject := Ref(e.Subject)
 		obj := objectOf(s.view, subject)
 		isNeeded := !e.New || s.hasRoute(subject)
-		if obj == nil || isLongRunning(subject) || !isNeeded || s.works(subject) {
+		if obj == nil || isLongRunning(subject) || !isNeeded {
+			continue
+		}
+		check := s.checkOf(subject)
+		isGuess := subject.Part == partConnections && check.Advisory
+		if s.works(subject) && !isGuess {
 			continue
 		}
 		root := s.rootOf(subject)
-		r := Regression{Subject: subject, Object: obj, Failing: s.checkOf(subject).State.IsFailing()}
+		r := Regression{Subject: subject, Object: obj, Failing: check.State.IsFailing(), IsGuess: isGuess}
 		r.IsRoot = root.Subject == subject && subject.Kind != kindClaim
 		r.AtPort = root.Reason == reasonPortClosed
 		r.IsOpeningPort = r.AtPort && !root.State.IsFailing()
@@ -124,40 +133,30 @@ func (c *Comparison) Regressions() (found []Regression) {
 	return found
 }
 
-// ClosedPod is a Pod that is Ready only because it has no probe. It accepts no connections, although its predecessors
-// listened.
-type ClosedPod struct {
-	*corev1.Pod
-	Expected object.Expectation // of its workload
-	// IsOpening means that it has no socket, and has not taken unusually long. A release need not listen any more.
-	IsOpening bool
-}
-
-// ClosedPods returns at most one Pod of each affected workload.
-func (c *Comparison) ClosedPods() (closed []ClosedPod) {
+// SilentPods describes the affected workloads that listened before, and that now accept no connections although a Pod
+// without a probe is Ready. Those in opening have not taken unusually long yet.
+func (c *Comparison) SilentPods() (opening, closed []string) {
 	s := c.snapshot
 	for _, e := range c.baseline.Expected {
-		if !isLongRunning(Ref(e.Subject)) || len(e.Opened) == 0 {
+		if len(e.Opened) == 0 {
 			continue
 		}
-		found := ClosedPod{Expected: e}
-		for _, pod := range readyPodsOf(s.inputs, Ref(e.Subject), nil) {
-			sockets, _, known := listening.Of(pod)
-			if !known || !podspec.LacksProbe(pod) || slices.ContainsFunc(sockets, listening.IsReachable) {
-				continue
-			}
-			deadline := lastStart(pod).Add(max(minListenGrace, usualStartLimit(e)))
-			found.Pod, found.IsOpening = pod, len(sockets) == 0 && s.now.Before(deadline)
-			if found.IsOpening {
-				s.recheckAt = earliest(s.recheckAt, deadline)
-				break
-			}
+		pods := readyPodsOf(s.inputs, Ref(e.Subject), nil)
+		pods = slices.DeleteFunc(pods, func(pod *corev1.Pod) bool { return !isSilent(pod) })
+		if len(pods) == 0 {
+			continue
 		}
-		if found.Pod != nil {
-			closed = append(closed, found)
+		pod := slices.MaxFunc(pods, func(a, b *corev1.Pod) int { return lastStart(a).Compare(lastStart(b)) })
+		name := fmt.Sprintf("%s: %s", s.name(Ref(e.Subject)), wording.Short(pod))
+		deadline := lastStart(pod).Add(max(listenGrace, usualStartLimit(e)))
+		if s.now.Before(deadline) {
+			opening = append(opening, name+" has not opened a port yet")
+			s.recheckAt = earliest(s.recheckAt, deadline)
+		} else {
+			closed = append(closed, name+" no longer accepts connections: it listens on "+socketsText(pod))
 		}
 	}
-	return closed
+	return opening, closed
 }
 
 // LastStart returns when a Pod last became ready or opened a port. It looks at the affected workloads, and at the
@@ -245,18 +244,6 @@ func (t Trace) LacksRoom() bool { return t.Root.Reason == reasonUnschedulable }
 func (c *Comparison) Trace(obj object.Object) Trace {
 	check := c.snapshot.checkOf(RefOf(obj))
 	return Trace{IsFailing: check.State.IsFailing(), Root: c.snapshot.rootOf(RefOf(obj)), DependsOn: check.DependsOn}
-}
-
-// Warnings returns the guesses about what the commit may have broken. They never fail it.
-func (c *Comparison) Warnings() (warnings []string) {
-	for _, e := range c.baseline.Expected {
-		if subject := Ref(e.Subject); subject.Part == partConnections {
-			if check := c.snapshot.checkOf(subject); check.Advisory {
-				warnings = append(warnings, check.Steps[0].Text)
-			}
-		}
-	}
-	return warnings
 }
 
 // Works reports whether a workload works, along with its Services and its connections.

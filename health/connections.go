@@ -29,51 +29,53 @@ func connectionsOf(workload Ref) Ref {
 }
 
 // judgeConnections checks that a workload still reaches the Services that it could reach before the commit that is
-// rolling out. Any other address in its settings may be unused.
+// rolling out. Any address in its settings may be unused, so a problem is advisory unless the user has declared that
+// the workload needs that Service.
 func judgeConnections(in *inputs, subject Ref) (worst verdict) {
 	reached := in.expected(subject).Uses
 	if len(reached) == 0 {
 		return verdict{}
 	}
-	for svc, v := range connectionsFrom(in, subject) {
-		if slices.Contains(reached, state.KeyOf(svc).String()) && v.State.Compare(worst.State) > 0 {
-			text := fmt.Sprintf("%s cannot reach %s", in.name(subject), wording.Name(svc))
-			worst = v
-			worst.Steps = slices.Insert(v.Steps, 0, Step{Ref: subject, Text: text})
-		}
-	}
-	if worst.Reason == "" {
-		return judgeHostNames(in, subject, reached)
-	}
-	return worst
-}
-
-// judgeHostNames looks for a Service that a workload could reach before, and that it now calls by a wrong name. A
-// name that only resembles the old one may belong to another machine, so that is a warning.
-func judgeHostNames(in *inputs, subject Ref, reached []string) (guess verdict) {
 	pods := readyPodsOf(in, subject, nil)
 	if len(pods) == 0 {
 		return verdict{}
 	}
-	used := portsUsedBy(in.view, pods[0])
-	for _, key := range reached {
-		service := serviceByKey(key)
-		if used[service] != nil {
-			continue
-		}
-		command := in.command("describe", subject)
-		if namesMissingService(in.view, pods[0], service) {
-			const format = "%s cannot reach %s: no Service has that name any more"
-			text := fmt.Sprintf(format, in.name(subject), in.name(service))
-			return newVerdict(subject, Degraded, reasonUnknownHost, text, command)
-		}
-		if misspells(in.view, pods[0], service) { // The host may be an encrypted value, so the text omits it.
-			const format = "%s no longer names %s, but a similar host that the cluster does not have"
-			text := fmt.Sprintf(format, in.name(subject), in.name(service))
-			guess = newAdvisory(subject, reasonUnknownHost, text, command)
+	consider := func(v verdict) {
+		order := cmp.Or(compareBools(!v.Advisory, !worst.Advisory), v.State.Compare(worst.State))
+		if v.Reason != "" && (worst.Reason == "" || order > 0) {
+			worst = v
 		}
 	}
-	return guess
+	for svc, v := range connectionsFromPod(in, pods[0]) {
+		if v.Reason != "" && slices.Contains(reached, state.KeyOf(svc).String()) {
+			text := fmt.Sprintf("%s cannot reach %s", in.name(subject), wording.Name(svc))
+			v.Steps = slices.Insert(v.Steps, 0, Step{Ref: subject, Text: text})
+			v.Advisory = !declaresUse(pods[0], RefOf(svc)) && !startsAfter(in, subject, svc)
+			consider(v)
+		}
+	}
+	used := portsUsedBy(in.view, pods[0])
+	for _, key := range reached {
+		if service := serviceByKey(key); used[service] == nil {
+			consider(judgeHostName(in, subject, pods[0], service))
+		}
+	}
+	return worst
+}
+
+// judgeHostName checks whether a workload calls a Service that it could reach before by a wrong name.
+func judgeHostName(in *inputs, subject Ref, pod *corev1.Pod, service Ref) (v verdict) {
+	name, command := in.name(subject), in.command("describe", subject)
+	switch {
+	case namesMissingService(in.view, pod, service):
+		text := fmt.Sprintf("%s cannot reach %s: no Service has that name any more", name, in.name(service))
+		v = newVerdict(subject, Degraded, reasonUnknownHost, text, command)
+		v.Advisory = !declaresUse(pod, service)
+	case misspells(in.view, pod, service): // The host may be an encrypted value, so the text omits it.
+		const format = "%s no longer names %s, but a similar host that the cluster does not have"
+		v = newAdvisory(subject, reasonUnknownHost, fmt.Sprintf(format, name, in.name(service)), command)
+	}
+	return v
 }
 
 // serviceByKey returns the Service for an entry of Expectation.Uses.

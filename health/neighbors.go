@@ -112,12 +112,17 @@ func (c *Comparison) openingUntil(workload Ref) (until time.Time) {
 // firstPortDeadline returns until when a Pod that is Ready only because it has no probe may open its first port.
 func firstPortDeadline(pods []*corev1.Pod, grace time.Duration) (until time.Time) {
 	for _, pod := range pods {
-		sockets, _, known := listening.Of(pod)
-		if known && !slices.ContainsFunc(sockets, listening.IsReachable) && podspec.LacksProbe(pod) {
+		if isSilent(pod) {
 			until = latest(until, lastStart(pod).Add(grace))
 		}
 	}
 	return until
+}
+
+// isSilent reports whether a Pod has no probe, and is known to accept no connections.
+func isSilent(pod *corev1.Pod) bool {
+	sockets, _, known := listening.Of(pod)
+	return known && podspec.LacksProbe(pod) && !slices.ContainsFunc(sockets, listening.IsReachable)
 }
 
 // CrashText says how a container of a workload has crashed, without encrypted values.

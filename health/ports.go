@@ -30,10 +30,7 @@ const (
 	maxSample = 20
 	// listenGrace is how long a program that has started may take to open another port. It includes the time until its
 	// node notices.
-	listenGrace = 15 * time.Second
-
-	// minListenGrace is how long a new program may take to open a port after it has opened others.
-	minListenGrace = 20 * time.Second
+	listenGrace = 20 * time.Second
 
 	reasonPortClosed = "PortClosed"
 	partSockets      = "sockets" // of the Pods of one owner; checks watch it
@@ -242,8 +239,6 @@ func listenDeadline(in *inputs, pod *corev1.Pod) time.Time {
 	_, since, _ := listening.Of(pod)
 	expected, isAffected := in.expectedOf(pod)
 	opened := openedPorts(pod)
-	isMissing := func(port int32) bool { return !slices.Contains(opened, port) }
-	hasOpenedTheSame := len(expected.Opened) > 0 && !slices.ContainsFunc(expected.Opened, isMissing)
 	started := lastStart(pod)
 	slowest := started.Add(creationGrace)
 	switch {
@@ -253,11 +248,8 @@ func listenDeadline(in *inputs, pod *corev1.Pod) time.Time {
 		return podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Add(listenGrace)
 	case len(opened) == 0 || len(opened) < len(expected.Opened):
 		return slowest
-	case hasOpenedTheSame, !isAffected && predatesCommit(in, pod):
-		return earliest(slowest, since.Add(listenGrace))
-	case len(expected.Opened) > 0: // it has opened as many as before, but others
-		usual := started.Add(max(minListenGrace, usualStartLimit(expected)))
-		return earliest(slowest, latest(usual, since.Add(listenGrace)))
+	case len(expected.Opened) > 0, !isAffected && predatesCommit(in, pod):
+		return earliest(slowest, latest(started.Add(usualStartLimit(expected)), since.Add(listenGrace)))
 	}
 	return started.Add(readinessGrace)
 }

@@ -26,7 +26,7 @@ func lastingFailures(node *corev1.Node) []responses.Endpoint {
 	}
 	report := responses.Of(node)
 	return slices.DeleteFunc(slices.Concat(report.Endpoints, report.Outages), func(e responses.Endpoint) bool {
-		return e.Failure == nil || !e.Failure.Repeated || e.Failure.Last.Sub(e.Failure.Since) < minFailingFor
+		return e.Failure == nil || !e.Failure.Repeated || e.Failure.Duration() < minFailingFor
 	})
 }
 
@@ -65,18 +65,31 @@ func judgeResponses(in *inputs, svc *corev1.Service, pods []*corev1.Pod) verdict
 	if in.onDemand != nil || len(in.backends[subject]) > 0 {
 		return verdict{}
 	}
+	step, failure := failingPod(in, svc, pods)
+	if failure == nil {
+		return verdict{}
+	}
+	v := newVerdict(subject, Degraded, reasonFailsRequests, wording.Name(svc).String()+" fails on requests", "")
+	v.Steps, v.Since, v.recheckAt = append(v.Steps, step), failure.Since, forgetAt(failure)
+	return v
+}
+
+// failingPod returns the step to a Pod of a Service that keeps failing on requests. It names the Pod's log, and the
+// commit that has last changed its workload. The failure is nil if there is no such Pod.
+func failingPod(in *inputs, svc *corev1.Service, pods []*corev1.Pod) (Step, *responses.Failure) {
 	all := oncePerRound(in, func() failuresByService { return readFailures(in.view) })
 	for _, e := range all[responses.ServiceID(svc.Namespace, svc.Name)] {
 		i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.Status.PodIP == e.Address.String() })
-		forgetAt := e.Failure.Last.Add(e.Failure.Precision() + TrafficWindow)
-		if i < 0 || !in.now.Before(forgetAt) {
+		if i < 0 || !in.now.Before(forgetAt(e.Failure)) {
 			continue
 		}
-		v := newVerdict(subject, Degraded, reasonFailsRequests, wording.Name(svc).String()+" fails on requests", "")
 		step := Step{Ref: RefOf(pods[i]), Text: wording.Short(pods[i]).String() + " " + e.Failure.String()}
+		step.Commit = commitOf(in.view, objectOf(in.view, workloadRefOf(in.view, pods[i])))
 		step.setPodLog(pods[i], Log{})
-		v.Steps, v.Since, v.recheckAt = append(v.Steps, step), e.Failure.Since, forgetAt
-		return v
+		return step, e.Failure
 	}
-	return verdict{}
+	return Step{}, nil
 }
+
+// forgetAt returns when a failure stops counting if no other request follows.
+func forgetAt(f *responses.Failure) time.Time { return f.Last.Add(f.Precision() + TrafficWindow) }

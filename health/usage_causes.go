@@ -2,6 +2,7 @@ package health
 
 import (
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -13,11 +14,11 @@ import (
 // maxTracedSubjects limits how many dependencies of one host are followed.
 const maxTracedSubjects = 200
 
-// ErrorCause is a dependency of a host's Pods that does not work. The zero value means that none is known.
+// ErrorCause is a dependency of a host's Pods that does not work. Its State is "" if none is known.
 type ErrorCause struct {
 	State   State
 	subject Ref
-	steps   []Step // lead from the host's workload to the subject
+	steps   []Step // lead from the host's workload to the subject; without one, to a Pod that fails on requests
 }
 
 // Tracer finds out why ready Pods respond with errors, in one snapshot. It is not safe for concurrent use.
@@ -30,8 +31,8 @@ type Tracer struct {
 type dependency struct{ workload, used Ref }
 
 // NewTracer returns a Tracer for a snapshot and its checks.
-func NewTracer(view state.Reader, all *Checks) *Tracer {
-	return &Tracer{in: inputs{view: view, checks: all.checks}, uses: map[Ref][]dependency{}}
+func NewTracer(view state.Reader, all *Checks, now time.Time) *Tracer {
+	return &Tracer{in: inputs{view: view, now: now, checks: all.checks}, uses: map[Ref][]dependency{}}
 }
 
 // Trace returns the worst dependency of the Pods behind some rules. Of equally bad ones, it returns the nearest.
@@ -51,11 +52,26 @@ func (t *Tracer) Trace(rules []ingress.Rule) (cause ErrorCause) {
 			}
 		}
 	}
+	if cause.State == "" {
+		return ErrorCause{steps: t.stepsToFailingPod(servicesOfRules(rules))}
+	}
 	for _, d := range paths[cause.subject] {
 		text := t.in.name(d.workload).String() + " lacks a dependency" // which its readers may not be allowed to see
 		cause.steps = append(cause.steps, Step{Ref: d.workload, Text: text})
 	}
 	return cause
+}
+
+// stepsToFailingPod returns nil unless a node has seen a Pod of the Services fail on requests.
+func (t *Tracer) stepsToFailingPod(services []Ref) []Step {
+	for _, ref := range services {
+		if svc, ok := objectOf(t.in.view, ref).(*corev1.Service); ok {
+			if step, failure := failingPod(&t.in, svc, backendsOf(&t.in, svc)); failure != nil {
+				return []Step{step}
+			}
+		}
+	}
+	return nil
 }
 
 // isUnusable reports whether a Service or a claim fails its clients. check is nil if it is Healthy.

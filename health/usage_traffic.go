@@ -73,11 +73,11 @@ func JudgeTraffic(t Traffic, previous Check, now time.Time) Check {
 		State:     s,
 		Reason:    ReasonServerErrors,
 		Since:     sinceOfUsage(s, previous, now),
-		Steps:     []Step{step},
+		Steps:     append([]Step{step}, t.Cause.steps...),
 		DependsOn: servicesOfRules(t.Rules),
 	}
 	if t.Cause.State != "" {
-		check.Steps, check.DependsOn = append(check.Steps, t.Cause.steps...), []Ref{t.Cause.subject}
+		check.DependsOn = []Ref{t.Cause.subject}
 	}
 	return check
 }

@@ -9,9 +9,11 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/uses"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // maxUsedServices limits how many Services count for one Pod.
@@ -26,6 +28,26 @@ func portsUsedBy(view state.Reader, pod *corev1.Pod) map[Ref][]int32 {
 		}
 	}
 	return ports
+}
+
+// declaresUse reports whether a Pod lists a Service in its object.UsesAnnotation.
+func declaresUse(pod *corev1.Pod, service Ref) bool {
+	key := types.NamespacedName{Namespace: service.Namespace, Name: service.Name}
+	return slices.ContainsFunc(object.SplitList(pod.Annotations[object.UsesAnnotation]), func(host string) bool {
+		return slices.Contains(uses.Address{Host: host}.Services(pod.Namespace), key)
+	})
+}
+
+// startsAfter reports whether a workload depends on one behind a Service, as by Compose's depends_on.
+func startsAfter(in *inputs, workload Ref, svc *corev1.Service) bool {
+	source := tables.SourceOf(in.view, objectOf(in.view, workload))
+	if source == nil {
+		return false
+	}
+	servers := selectedWorkloads(in, svc)
+	return slices.ContainsFunc(source.Order().Dependencies(), func(d object.Dependency) bool {
+		return slices.Contains(servers, Ref{Kind: d.Kind, Namespace: workload.Namespace, Name: d.Name})
+	})
 }
 
 // servicesUsedBy is like portsUsedBy, but adds the Services in the Pod's ConfigMaps. They may explain a failure.

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,9 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/reload"
 	"github.com/mainstay-cluster/mainstay/gitsync"
-	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -39,15 +35,15 @@ const (
 	slowStart = 80 * time.Second
 )
 
-// siteCluster runs the site of package mistakes in virtual time, under a client. Its programs and its
-// router are models. A container's variable QUIRK selects what is unusual about it.
+// siteCluster runs the site of package mistakes in virtual time, under visitors. Its programs are
+// models. A container's variable QUIRK selects what is unusual about it.
 type siteCluster struct {
 	*lifeCluster
 	git    *lifeRepo
 	engine *runtimetest.Fake // that of n1
 	files  map[string]string
 
-	isForgetful atomic.Bool // its router reports nothing, as after a restart
+	visitors *siteVisitors
 
 	mu         sync.Mutex
 	dbUpAt     time.Time      // when the database listens; guarded by mu
@@ -74,7 +70,8 @@ func newSiteCluster(t *testing.T, form string, nodes int) *siteCluster {
 	}
 	c.commit("begin")
 	c.start()
-	t.Cleanup(c.run(c.route))
+	c.visitors = newSiteVisitors(c)
+	t.Cleanup(c.run(c.visitors.browse))
 	c.mustConverge()
 	return c
 }
@@ -313,47 +310,4 @@ func (c *siteCluster) probe(container runtime.Container, _ []string) (exitCode i
 		return 1, nil, nil
 	}
 	return 0, nil, nil
-}
-
-// route reports each second what a router would have seen of web's Pods.
-func (c *siteCluster) route(ctx context.Context) error {
-	for backoff.Sleep(ctx, time.Second) {
-		var report responses.Report
-		for _, pod := range c.pods("web") {
-			service := responses.ServiceID(pod.Namespace, "web")
-			report.Busy = []string{service}
-			if address, err := netip.ParseAddr(pod.Status.PodIP); err == nil && podstatus.PodReady(pod) {
-				endpoint := responses.Endpoint{Service: service, Address: address, Failure: failureOf(pod)}
-				report.Endpoints = append(report.Endpoints, endpoint)
-			}
-		}
-		if c.isForgetful.Load() {
-			report = responses.Report{}
-		}
-		select {
-		case c.nodes["n1"].router <- report:
-		case <-ctx.Done():
-		}
-	}
-	return nil
-}
-
-// failureOf returns how a ready Pod fails on requests. Its QUIRK is STATUS-from-START-to-END, in seconds. It may
-// end with -after-serving.
-func failureOf(pod *corev1.Pod) *responses.Failure {
-	ready := podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.Time
-	for _, v := range pod.Spec.Containers[0].Env {
-		var status int
-		var from, to time.Duration
-		if _, err := fmt.Sscanf(v.Value, "%d-from-%d-to-%d", &status, &from, &to); err != nil {
-			continue
-		}
-		since := ready.Add(from * time.Second)
-		if now := time.Now(); now.After(since) && now.Before(ready.Add(to*time.Second)) {
-			f := &responses.Failure{Status: status, Since: since, Last: now, Repeated: now.Sub(since) > time.Second}
-			f.MayRecover = strings.HasSuffix(v.Value, "-after-serving")
-			return f
-		}
-	}
-	return nil
 }

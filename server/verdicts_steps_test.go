@@ -64,6 +64,11 @@ func killWhileObserved(tiers ...string) func(*siteCluster) {
 	}
 }
 
+func beginOutageWhileObserved(c *siteCluster) {
+	c.mustConverge()
+	c.visitors.isOutage.Store(true)
+}
+
 func pushDuringJob(c *siteCluster) {
 	time.Sleep(10 * time.Second)
 	first := c.pods("job")[0].UID

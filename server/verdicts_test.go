@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/test/mistakes"
 )
@@ -124,19 +125,19 @@ var badCommits = []trial{{
 	during: mustKeepOldPodOfWeb,
 	want:   []string{"does not respond", rolledBack},
 }, {
-	name:  "it responds with errors after it has converged",
-	edits: quirk("web", "500-from-30-to-9999"),
-	want:  []string{"after it had converged", "responds with status 500", rolledBack},
-}, {
-	name:   "its database never listens, and only errors show that it is needed",
-	form:   mistakes.Compose,
-	before: slices.Concat(hiddenDatabase, composeQuirk("web", "500-from-15-to-200-after-serving")),
-	edits:  slowComposeDatabase("waits-in-vain"),
-	want:   []string{"^Failed: service shop/db", "accepts no connections", "responds with status 500", rolledBack},
-}, {
-	name:  "it responds with errors after it has served",
-	edits: quirk("web", "500-from-5-to-9999-after-serving"),
+	name:  "it responds with errors on all pages but one",
+	edits: quirk("web", "500-from-0-to-9999-except-about"),
 	want:  []string{"responds with status 500", rolledBack},
+}, {
+	name:   "it responds with errors once visitors come",
+	before: longObservation,
+	during: func(c *siteCluster) {
+		c.visitors.areAway.Store(true)
+		c.push(quirk("web", "500-from-0-to-9999")...)
+		c.mustConverge()
+		c.visitors.areAway.Store(false)
+	},
+	want: []string{"after it had converged", "responds with status 500", rolledBack},
 }, {
 	name:   "it responds with errors, and there is no rollback",
 	before: withoutRollback,
@@ -167,7 +168,7 @@ var badCommits = []trial{{
 	edits:  composeQuirk("web", "500-from-0-to-9999"),
 	during: func(c *siteCluster) {
 		c.await("it fails", func() bool { return c.active().Status.Phase == object.RevisionFailed })
-		c.isForgetful.Store(true)
+		c.visitors.restartRouter()
 		time.Sleep(time.Minute)
 	},
 	want: []string{"^Failed", "has not been seen to recover"},
@@ -179,12 +180,17 @@ var badCommits = []trial{{
 	name:   "it responds with errors for a while, and stays",
 	form:   mistakes.Compose,
 	before: withoutRollback,
-	edits:  composeQuirk("web", "500-from-30-to-90"),
+	edits:  composeQuirk("web", "500-from-0-to-120"),
 	during: func(c *siteCluster) {
-		c.mustConverge()
 		c.await("it fails", func() bool { return c.active().Status.Phase == object.RevisionFailed })
 		c.await("it recovers", func() bool { return c.active().Status.Phase == object.RevisionConverged })
 	},
+}, {
+	name:   "it listens only on loopback, and another service depends on it",
+	form:   mistakes.Compose,
+	before: webDependsOnAPI,
+	edits:  []string{"0.0.0.0:9000", "127.0.0.1:9000"},
+	want:   []string{"it listens on 127.0.0.1:9000", rolledBack},
 }, {
 	name:  "its Job has no image",
 	edits: withJob("missing:1", "sleep, '1'", ""),
@@ -204,20 +210,22 @@ var badCommits = []trial{{
 	edits: slices.Concat(composeQuirk("api", "never-healthy"), inService("api", quickCheck), withVolume),
 	want:  []string{"no progress for 2m", "not rolled back: service shop/api is still starting"},
 }, {
-	name:  "it migrates a database over the network beyond the deadline",
-	form:  mistakes.Compose,
-	edits: composeQuirk("api", "migrates"),
-	want:  []string{"not rolled back: service shop/api is still starting"},
+	name:   "it migrates a database over the network beyond the deadline",
+	form:   mistakes.Compose,
+	before: webDependsOnAPI,
+	edits:  composeQuirk("api", "migrates"),
+	want:   []string{"not rolled back: service shop/api is still starting"},
 }, {
 	name:  "it listens first, and migrates a database over the network",
 	form:  mistakes.Compose,
 	edits: slices.Concat(composeQuirk("api", "listens-and-migrates"), inService("api", quickCheck)),
 	want:  []string{"not rolled back: service shop/api is still starting"},
 }, {
-	name:  "it waits for a database that it cannot reach",
-	form:  mistakes.Compose,
-	edits: composeQuirk("api", "waits-in-vain"),
-	want:  []string{rolledBack},
+	name:   "it waits for a database that it cannot reach",
+	form:   mistakes.Compose,
+	before: webDependsOnAPI,
+	edits:  composeQuirk("api", "waits-in-vain"),
+	want:   []string{rolledBack},
 }, {
 	name:   "a service is renamed, and its new image has written",
 	form:   mistakes.Compose,
@@ -300,6 +308,8 @@ const (
 	execProbe       = "readinessProbe: {exec: {command: [check]}}"
 )
 
+var webDependsOnAPI = inService("web", "depends_on: [api]")
+
 var withVolume = []string{
 	"secrets: [password]", "secrets: [password]\n    volumes: [data:/data]",
 	"networks:\n  front:", "volumes: {data: {}}\nnetworks:\n  front:",
@@ -344,7 +354,26 @@ var unusualCommits = []trial{
 		edits: slices.Concat(quirk("web", "500-from-0-to-45"), withJob("busybox:1", "sleep, '44'", "")),
 	},
 	{name: "a short burst of errors later", edits: quirk("web", "500-from-20-to-26")},
-	{name: "an outside database restarts later", edits: quirk("web", "500-from-10-to-45-after-serving")},
+	{name: "a maintenance page", edits: quirk("web", "503-from-0-to-9999")},
+	{
+		name:   "an outage outside the cluster",
+		before: longObservation,
+		edits:  quirk("web", "none"),
+		during: beginOutageWhileObserved,
+	},
+	{
+		name: "an outage that began before it",
+		during: func(c *siteCluster) {
+			c.visitors.isOutage.Store(true)
+			c.push(quirk("web", "none")...)
+		},
+	},
+	{
+		name:   "an outage that a router of 0.5.0 reports",
+		before: longObservation,
+		edits:  quirk("web", "none"),
+		during: func(c *siteCluster) { c.visitors.isOldRouter.Store(true); beginOutageWhileObserved(c) },
+	},
 	{name: "a Job that outlasts the deadline", edits: withJob("busybox:1", "sleep, '150'", "")},
 	{name: "a suspended Job", edits: withJob("busybox:1", "nope", "suspend: true")},
 	{name: "a second push during a Job", edits: withJob("busybox:1", "sleep, '40'", ""), during: pushDuringJob},
@@ -375,6 +404,7 @@ var unusualCommits = []trial{
 
 var (
 	withoutRollback = []string{"rollbackOnFailure: true", "rollbackOnFailure: false"}
+	longObservation = []string{"observationPeriod: 70s", "observationPeriod: 2m"}
 	withoutRoute    = []string{"    x-mainstay:\n      host: shop.example.com\n      port: 8080\n", ""}
 
 	slowDatabase = quirk("db", "recovers-slowly")
@@ -414,14 +444,14 @@ var unusualProjects = []trial{
 	},
 	{
 		name:   "errors of an unchanged client while its database starts slowly",
-		before: slices.Concat(hiddenDatabase, composeQuirk("web", "500-from-15-to-85-after-serving")),
+		before: slices.Concat(hiddenDatabase, composeQuirk("web", "500-from-15-to-95")),
 		edits:  slowComposeDatabase("starts-slowly"),
-		during: mustConvergeAfterDatabase,
 	},
 	{
 		name:   "a program that no longer listens",
 		before: hiddenDatabase,
 		edits:  slowComposeDatabase("waits-in-vain"),
+		want:   []string{"warning: service shop/db: .* no longer accepts connections"},
 	},
 	{name: "a one-off service", edits: []string{"  db:\n", "  seed: {image: busybox:1, command: sleep 20}\n  db:\n"}},
 	{
@@ -445,13 +475,6 @@ func mustWaitForDatabase(c *siteCluster) {
 	c.await("the commit waits for the port", func() bool {
 		return strings.Contains(c.head().Status.Message, "has not opened a port yet")
 	})
-}
-
-func mustConvergeAfterDatabase(c *siteCluster) {
-	pushedAt := time.Now()
-	if c.mustConverge(); time.Since(pushedAt) < slowStart {
-		c.t.Errorf("the commit has converged after %s", time.Since(pushedAt))
-	}
 }
 
 const longDrain = "3m\n    environment:\n      LI"
@@ -485,6 +508,41 @@ func mistakeTrials(form string) (all []trial) {
 	return append(all, similar)
 }
 
+// unclearCommits may be bad, but a good commit could look the same. So they converge, with a warning or an alert.
+var unclearCommits = []trial{
+	{
+		name:  "a variable names a wrong port",
+		edits: []string{"api:80", "api:81"},
+		want:  []string{"warning: Deployment default/web cannot reach Service default/api"},
+	},
+	{
+		name:  "a variable names a Service that is renamed",
+		edits: []string{"{name: api}", "{name: backend}"},
+		want:  []string{"warning: .* no Service has that name any more"},
+	},
+	{
+		name:  "a variable names a service that listens only on loopback",
+		form:  mistakes.Compose,
+		edits: []string{"0.0.0.0:9000", "127.0.0.1:9000"},
+		want:  []string{"warning: .* it listens on 127.0.0.1:9000"},
+	},
+	onlyAlerts("one page fails", "500-from-0-to-9999-on-cart"),
+	onlyAlerts("the only POST fails", "500-from-0-to-9999-on-post"),
+	onlyAlerts("errors begin after it has served", "500-from-5-to-9999"),
+}
+
+func onlyAlerts(name, quirk string) trial {
+	return trial{
+		name:   name,
+		form:   mistakes.Compose,
+		before: withoutRoute,
+		edits:  composeQuirk("web", quirk),
+		after: func(c *siteCluster) {
+			c.mustReport(`responds with status 500 \(commit ` + display.ShortCommit(c.head().Name))
+		},
+	}
+}
+
 func allTrials() []trial {
 	good := slices.Clone(unusualCommits)
 	for _, project := range unusualProjects {
@@ -494,7 +552,11 @@ func allTrials() []trial {
 	for i := range good {
 		good[i].name, good[i].want = "good: "+good[i].name, slices.Concat(good[i].want, []string{converges})
 	}
-	return slices.Concat(mistakeTrials(mistakes.Manifests), mistakeTrials(mistakes.Compose), badCommits, good)
+	unclear := slices.Clone(unclearCommits)
+	for i, tc := range unclear {
+		unclear[i].name, unclear[i].want = "unclear: "+tc.name, slices.Concat(tc.want, []string{converges})
+	}
+	return slices.Concat(mistakeTrials(mistakes.Manifests), mistakeTrials(mistakes.Compose), badCommits, good, unclear)
 }
 
 // Bad commits fail with their cause, good ones converge, and every rollback brings the site back.

@@ -33,13 +33,13 @@ type Facts interface {
 	Reversals() []Reversal
 }
 
-// Basis is how a fact is known.
+// Basis is how a fact is known. Every fact must state one: without it, a fact counts as a guess.
 type Basis int
 
 const (
-	Observed Basis = iota // a node has seen it: an exit, a probe, a socket or a response
-	Derived               // it follows from declarations, such as a selector or a policy
-	Guessed               // it is only likely, so it never fails a commit
+	Observed Basis = iota + 1 // the cluster has seen it: a status, an exit, a probe, a socket or a response
+	Derived                   // it follows from declarations, such as a selector or a policy
+	Guessed                   // it is only likely, so it never fails a commit
 )
 
 // State is what a fact says about its subject.
@@ -77,6 +77,8 @@ type Fact struct {
 }
 
 func (f Fact) hasFailed() bool { return f.State == Broken || f.State == Stalled }
+
+func (f Fact) isGuess() bool { return f.Basis != Observed && f.Basis != Derived }
 
 // Exit is the last exit of a container. Its time is the Fact's SeenAt.
 type Exit struct {

@@ -9,13 +9,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 )
 
-const (
-	// firstResponses is how long a rollout waits for the first responses of a ready Pod. Its Ready condition has a time
-	// in whole seconds, hence the extra one.
-	firstResponses = uptime.Minimum + time.Second
-	// recoveryGrace replaces Grace for a Pod that may be warming up, or waiting for something outside the cluster.
-	recoveryGrace = time.Minute
-)
+// firstResponses is how long a rollout waits for the first responses of a ready Pod. Its Ready condition has a time in
+// whole seconds, hence the extra one.
+const firstResponses = uptime.Minimum + time.Second
 
 // judgeResponses returns the facts about new Pods that fail the commit, or that it waits for. isSettled is false while
 // other workloads are starting.
@@ -29,15 +25,17 @@ func (j *judge) judgeResponses(facts []Fact, isSettled bool) (relevant []Fact) {
 			if !r.WorkingSince.IsZero() && j.hasPassed(r.WorkingSince.Add(firstResponses)) {
 				continue
 			}
-		case j.isObserved() && j.followsRestartOfNeighbor(r):
-			continue
+		case j.isObserved() && r.Neighbors.LastStart.After(j.ConvergedAt):
+			continue // it may have kept a dead connection to a workload that has restarted
 		case !isSettled || r.Neighbors.AreUnready:
-		case keepsFailing(r):
-			if j.hasPassed(r.Neighbors.OpeningUntil) {
-				f.State = Broken
+		case !keepsFailing(r):
+			if j.hasPassed(quietAt(r)) {
+				continue
 			}
-		case j.hasPassed(quietAt(r)):
-			continue
+		case r.Failure.Status == http.StatusServiceUnavailable:
+			continue // it is no warm-up, so it may be a maintenance page
+		case j.hasPassed(r.Neighbors.OpeningUntil):
+			f.State = Broken
 		}
 		j.verdict.Unproven = append(j.verdict.Unproven, f)
 		if !r.WorkingSince.IsZero() || r.HasFailedCommit { // until then, its rollout says more
@@ -54,30 +52,11 @@ func withFailures(facts []Fact) []Fact {
 
 // keepsFailing reports whether requests have failed for some time after everything had started.
 func keepsFailing(r *Responses) bool {
-	grace := Grace
-	if r.Failure.MayRecover || mayBeWarmingUp(r.Failure) {
-		grace = recoveryGrace
-	}
 	since := later(r.Failure.Since, later(r.WorkingSince, r.Neighbors.LastStart))
-	return r.Failure.Repeated && r.Failure.Last.Sub(since) >= grace
-}
-
-// followsRestartOfNeighbor reports whether a Pod worked until another workload restarted after the commit had
-// converged. The Pod may have kept a dead connection to it, which is not the commit's fault.
-func (j *judge) followsRestartOfNeighbor(r *Responses) bool {
-	restart := r.Neighbors.LastStart
-	return r.Failure.MayRecover && restart.After(j.ConvergedAt) && r.Failure.Since.Before(restart.Add(recoveryGrace))
-}
-
-func mayBeWarmingUp(f *responses.Failure) bool {
-	switch f.Status {
-	case 0, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return true
-	}
-	return false
+	return r.Failure.Repeated && r.Failure.Last.Sub(since) >= responses.Patience
 }
 
 // quietAt returns when failures count as over if no other one follows.
 func quietAt(r *Responses) time.Time {
-	return later(r.Failure.Last, r.Neighbors.LastStart).Add(r.Failure.Precision() + Grace)
+	return later(r.Failure.Last, r.Neighbors.LastStart).Add(r.Failure.Precision() + responses.Quiet)
 }

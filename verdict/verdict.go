@@ -10,7 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// Grace is how long new Pods may crash or fail on requests before that counts. What they need may still be starting.
+// Grace is how long new Pods may crash before that counts. What they need may still be starting.
 const Grace = 10 * time.Second
 
 // Baseline is what is known about a commit apart from the cluster's present state.
@@ -153,7 +153,7 @@ func (j *judge) judgeProblems(hasTakenEffect bool) {
 	for _, f := range problems {
 		isLasting := f.State == Broken || f.State == Impaired && hasTakenEffect
 		switch {
-		case f.Basis == Guessed:
+		case f.isGuess() && f.State != Opening:
 			j.verdict.Warnings = append(j.verdict.Warnings, f)
 		case isLasting && !isOpening:
 			j.failed = append(j.failed, f)
@@ -164,12 +164,15 @@ func (j *judge) judgeProblems(hasTakenEffect bool) {
 	}
 }
 
-// add adds a fact to the failed or the awaited ones.
+// add adds a fact to the awaited or the failed ones. A guess that would fail the commit becomes a warning.
 func (j *judge) add(f Fact) {
-	if f.hasFailed() {
-		j.failed = append(j.failed, f)
-	} else {
+	switch {
+	case !f.hasFailed():
 		j.awaited = append(j.awaited, f)
+	case f.isGuess():
+		j.verdict.Warnings = append(j.verdict.Warnings, f)
+	default:
+		j.failed = append(j.failed, f)
 	}
 }
 

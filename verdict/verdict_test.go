@@ -35,17 +35,27 @@ var activatedAt = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 func after(seconds int) time.Time { return activatedAt.Add(time.Duration(seconds) * time.Second) }
 
 func TestGuessNeverFailsACommit(t *testing.T) {
-	for basis, want := range map[Basis]Outcome{Observed: Failed, Derived: Failed, Guessed: Converged} {
-		facts := fixedFacts{problems: []Fact{{Object: &corev1.Service{}, State: Broken, Basis: basis}}}
-		v := Decide(Baseline{ActivatedAt: activatedAt, CanRollBack: true}, facts, after(60))
-		if v.Outcome != want || v.RollBack != (want == Failed) || len(v.Warnings) == len(v.Evidence) {
-			t.Errorf("basis %d: got %+v", basis, v)
+	const none Basis = 0
+	for basis, want := range map[Basis]Outcome{Observed: Failed, Derived: Failed, Guessed: Converged, none: Converged} {
+		broken := Fact{Object: &corev1.Service{}, State: Broken, Basis: basis}
+		overdue := broken
+		overdue.State, overdue.Progress = Opening, func(time.Time) time.Time { return activatedAt }
+		for name, facts := range map[string]fixedFacts{
+			"a problem":         {problems: []Fact{broken}},
+			"a pending step":    {pending: []Fact{broken}},
+			"a missed deadline": {problems: []Fact{overdue}},
+		} {
+			v := Decide(Baseline{ActivatedAt: activatedAt, CanRollBack: true}, facts, activatedAt.Add(2*time.Hour))
+			if v.Outcome != want || v.RollBack != (want == Failed) || len(v.Warnings) == len(v.Evidence) {
+				t.Errorf("%s with basis %d: got %+v", name, basis, v)
+			}
 		}
 	}
 }
 
 func TestP18CrashesAfterARebootFailNoObservedCommit(t *testing.T) {
 	crash := Fact{Object: &appsv1.Deployment{}, Subject: object.Subject{Kind: "Deployment"}, SeenAt: after(101)}
+	crash.Basis = Observed
 	crash.Exit = &Exit{Code: 1, Restarts: 2, IsDown: true, StartedAt: after(100)}
 	baseline := Baseline{ActivatedAt: activatedAt, ConvergedAt: after(5), CanRollBack: true}
 	facts := fixedFacts{exits: []Fact{crash}}
@@ -62,8 +72,8 @@ func TestP18CrashesAfterARebootFailNoObservedCommit(t *testing.T) {
 
 func TestP18ErrorsAfterARestartOfTheDatabaseFailNoObservedCommit(t *testing.T) {
 	for databaseStart, want := range map[int]Outcome{2: Failed, 100: Converged} {
-		failure := &responses.Failure{Status: 500, Since: after(95), Last: after(200), Repeated: true, MayRecover: true}
-		f := Fact{Object: &appsv1.Deployment{}, Subject: object.Subject{Kind: "Deployment"}, SeenAt: failure.Last}
+		failure := &responses.Failure{Status: 500, Since: after(95), Last: after(200), Repeated: true}
+		f := Fact{Object: &appsv1.Deployment{}, Subject: object.Subject{Kind: "Deployment"}, Basis: Observed}
 		f.Responses = &Responses{Failure: failure, WorkingSince: after(1)}
 		f.Responses.Neighbors.LastStart = after(databaseStart)
 		baseline := Baseline{ActivatedAt: activatedAt, ConvergedAt: after(5)}

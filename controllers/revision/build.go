@@ -28,7 +28,8 @@ func (c *collector) pendingBuilds() (facts []verdict.Fact) {
 
 // buildFact has no deadline while the Build or one before it runs: their builder enforces that.
 func (c *collector) buildFact(b *object.Build) verdict.Fact {
-	f := verdict.Fact{Object: b, IsRequested: true, Text: func() string { return builds.Describe(b) }}
+	f := verdict.Fact{Object: b, Basis: verdict.Observed, IsRequested: true}
+	f.Text = func() string { return builds.Describe(b) }
 	failing := builds.FailingReceivers(c, b)
 	since := b.CreationTimestamp.Time
 	if b.Status.FinishedAt != nil {

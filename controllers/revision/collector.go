@@ -93,11 +93,15 @@ func (c *collector) Problems() (facts []verdict.Fact) {
 	// A new host has no deadline: a rollback would not free its port, and the owner may be about to stop an old proxy.
 	if host, found := c.health.UnservedHost(); found {
 		c.requeueAfter(recheckInterval)
-		facts = append(facts, verdict.Fact{Text: func() string { return c.health.Explain(host).Cause }})
+		cause := func() string { return c.health.Explain(host).Cause }
+		facts = append(facts, verdict.Fact{Basis: verdict.Observed, Text: cause})
 	}
-	facts = append(facts, c.closedPorts()...)
-	for _, warning := range c.health.Warnings() {
-		facts = append(facts, verdict.Fact{Basis: verdict.Guessed, Text: func() string { return warning }})
+	opening, closed := c.health.SilentPods()
+	for _, text := range opening {
+		facts = append(facts, *pendingf("%s", text))
+	}
+	for _, text := range closed { // a release need not listen any more
+		facts = append(facts, verdict.Fact{Basis: verdict.Guessed, Text: func() string { return text }})
 	}
 	return append(facts, c.changedAddresses()...)
 }
@@ -110,7 +114,10 @@ func (c *collector) regression(r health.Regression) verdict.Fact {
 		Text:     func() string { return c.health.Explain(r.Subject).Cause },
 		Progress: func(time.Time) time.Time { return c.health.LastStart() },
 	}
-	if r.AtPort {
+	switch {
+	case r.IsGuess:
+		f.Basis = verdict.Guessed
+	case r.AtPort:
 		f.Basis = verdict.Observed
 	}
 	switch {

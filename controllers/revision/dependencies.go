@@ -33,6 +33,7 @@ func growingClaims(r state.Reader) (pending []verdict.Fact) {
 		pending = append(pending, verdict.Fact{
 			Text:     func() string { return joinReason(growthMessage(claim), problem) },
 			State:    brokenIf(problem != ""),
+			Basis:    verdict.Observed,
 			Object:   claim,
 			Progress: sinceActivation,
 		})

@@ -74,7 +74,7 @@ func (c *collector) noteIfReturned(pod *corev1.Pod, node *corev1.Node) {
 }
 
 func (c *collector) pendingEviction(pod *corev1.Pod, due time.Time) verdict.Fact {
-	w := verdict.Fact{Object: workloadOf(c, pod), IsRequested: true}
+	w := verdict.Fact{Object: workloadOf(c, pod), Basis: verdict.Observed, IsRequested: true}
 	w.Text = func() string {
 		const format = "node %s is being drained: %s %s"
 		return fmt.Sprintf(format, pod.Spec.NodeName, wording.Name(pod), c.evictionState(pod, due))

@@ -70,7 +70,8 @@ func (c *collector) exitFact(
 	if c.rev.IsObserved() {
 		exit.Neighbors = verdict.Neighbors(c.health.AllNeighbors(workload, pod))
 	}
-	f := verdict.Fact{Object: workload, Subject: object.SubjectOf(workload), SeenAt: last.FinishedAt.Time}
+	f := verdict.Fact{Object: workload, Subject: object.SubjectOf(workload), Basis: verdict.Observed}
+	f.SeenAt = last.FinishedAt.Time
 	f.Pod, f.Exit = pod, exit
 	f.Text = func() string { return c.health.Explain(health.RefOf(workload)).Cause }
 	if running := container.State.Running; running != nil {

@@ -24,7 +24,7 @@ func checkJob(r state.Reader, source *object.Source) *verdict.Fact {
 			return nil
 		}
 		message := func() string { return jobFailure(r, key, result) }
-		return &verdict.Fact{State: verdict.Broken, Object: result, Text: message}
+		return &verdict.Fact{State: verdict.Broken, Basis: verdict.Observed, Object: result, Text: message}
 	}
 	job, exists := state.Get[*batchv1.Job](r, key)
 	switch {
@@ -35,9 +35,9 @@ func checkJob(r state.Reader, source *object.Source) *verdict.Fact {
 	}
 	if held := object.JobCondition(job, object.ReasonHeld); held != nil {
 		message := func() string { return fmt.Sprintf("%s %s", wording.Name(job), held.Message) }
-		return &verdict.Fact{State: verdict.Held, Text: message}
+		return &verdict.Fact{State: verdict.Held, Basis: verdict.Observed, Text: message}
 	}
-	pending := &verdict.Fact{Text: func() string { return jobProgress(r, job) }}
+	pending := &verdict.Fact{Basis: verdict.Observed, Text: func() string { return jobProgress(r, job) }}
 	for pod := range tables.PodsOf(r, job) {
 		if podcontrol.Active(pod) && podcontrol.HasBegun(pod) {
 			return pending // work that has begun has no deadline but the Job's own

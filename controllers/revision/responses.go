@@ -24,59 +24,48 @@ import (
 // nodeReports is what all nodes have seen of HTTP responses.
 type nodeReports struct {
 	busy map[string]bool // by responses.ServiceID
-	// failures has the worst failure of each endpoint, by Service and address. It is nil if the endpoint works.
+	// failures has an entry for each endpoint that a node reports, by Service and address. It is nil if that one works.
 	failures map[string]map[string]*responses.Failure
-	outages  map[string]*responses.Failure // by address
 }
 
-// of returns the worst failure of an address in any Service, and whether a node has reported on it.
-func (r nodeReports) of(address string) (worst *responses.Failure, isReported bool) {
+// of returns the failure of an address in any Service, and whether a node has reported on it.
+func (r nodeReports) of(address string) (failure *responses.Failure, isReported bool) {
 	for _, service := range slices.Sorted(maps.Keys(r.failures)) {
-		failure, ok := r.failures[service][address]
-		worst, isReported = worse(worst, failure), isReported || ok
+		f, ok := r.failures[service][address]
+		failure, isReported = cmp.Or(failure, f), isReported || ok
 	}
-	return worst, isReported
+	return failure, isReported
 }
 
 func readNodeReports(r state.Reader) nodeReports {
-	all := nodeReports{
-		busy:     map[string]bool{},
-		failures: map[string]map[string]*responses.Failure{},
-		outages:  map[string]*responses.Failure{},
-	}
+	all := nodeReports{busy: map[string]bool{}, failures: map[string]map[string]*responses.Failure{}}
 	for node := range state.ListBy(r, tables.NodesWithResponses, "") {
 		if !object.NodeReady(node) {
 			continue
 		}
 		report := responses.Of(node)
-		for _, e := range report.Outages {
-			all.outages[e.Address.String()] = worse(all.outages[e.Address.String()], e.Failure)
-		}
 		for _, service := range report.Busy {
 			all.busy[service] = true
 		}
 		for _, e := range report.Endpoints {
-			if all.failures[e.Service] == nil {
-				all.failures[e.Service] = map[string]*responses.Failure{}
+			if e.Failure == nil || e.Failure.NeverServed {
+				all.add(e)
 			}
-			byAddress := all.failures[e.Service]
-			byAddress[e.Address.String()] = worse(byAddress[e.Address.String()], e.Failure)
 		}
 	}
 	return all
 }
 
-// worse returns the failure that has been repeated, or else has lasted longer. Either may be nil.
-func worse(a, b *responses.Failure) *responses.Failure {
-	switch {
-	case a == nil:
-		return b
-	case b == nil, a.Repeated && !b.Repeated:
-		return a
-	case a.Repeated == b.Repeated && a.Last.Sub(a.Since) >= b.Last.Sub(b.Since):
-		return a
+// add keeps the failure that has lasted longest. It keeps none if a node sees the endpoint work, because the others may
+// have only one visitor.
+func (r nodeReports) add(e responses.Endpoint) {
+	if r.failures[e.Service] == nil {
+		r.failures[e.Service] = map[string]*responses.Failure{}
 	}
-	return b
+	known, isReported := r.failures[e.Service][e.Address.String()]
+	if !isReported || e.Failure == nil || known != nil && e.Failure.Duration() > known.Duration() {
+		r.failures[e.Service][e.Address.String()] = e.Failure
+	}
 }
 
 // Responses implements verdict.Facts.
@@ -111,12 +100,9 @@ func (c *collector) stillFailing(reports nodeReports, known []verdict.Fact) (fac
 		failure, isReported := reports.of(pod.Status.PodIP)
 		// A node that restarts forgets what the Pod's predecessors have served.
 		isForgotten := !isReported && pod.Annotations[responses.UnprovenAnnotation] == responses.Failing
-		if isForgotten {
-			failure = reports.outages[pod.Status.PodIP]
-		}
 		switch {
 		case isForgotten && c.rev.Status.Phase == object.RevisionFailed && podcontrol.Active(pod):
-			facts = append(facts, unrecoveredFact(workload, pod, failure))
+			facts = append(facts, unrecoveredFact(workload, pod))
 		case failure != nil && podcontrol.Healthy(pod):
 			facts = append(facts, c.failureFact(workload, pod, failure))
 		}
@@ -124,16 +110,14 @@ func (c *collector) stillFailing(reports nodeReports, known []verdict.Fact) (fac
 	return facts
 }
 
-// unrecoveredFact is for a Pod of a failed commit that no node has seen recover. outage may be nil.
-func unrecoveredFact(workload object.Object, pod *corev1.Pod, outage *responses.Failure) verdict.Fact {
-	f := responsesFact(workload, pod, cmp.Or(outage, &responses.Failure{}))
+// unrecoveredFact is for a Pod of a failed commit that no node has seen recover.
+func unrecoveredFact(workload object.Object, pod *corev1.Pod) verdict.Fact {
+	f := responsesFact(workload, pod, &responses.Failure{})
 	f.Responses.HasFailedCommit = true
-	if outage == nil {
-		f.Text = func() string {
-			const format = "%s: %s has failed on requests, and has not been seen to recover; " +
-				"if it has, push an empty commit"
-			return fmt.Sprintf(format, wording.Name(workload), wording.Short(pod))
-		}
+	f.Text = func() string {
+		const format = "%s: %s has failed on requests, and has not been seen to recover; " +
+			"if it has, push an empty commit"
+		return fmt.Sprintf(format, wording.Name(workload), wording.Short(pod))
 	}
 	return f
 }
@@ -213,7 +197,7 @@ func (c *collector) untriedPods(workload object.Object, s serviceReport) (facts 
 }
 
 func responsesFact(workload object.Object, pod *corev1.Pod, failure *responses.Failure) verdict.Fact {
-	f := verdict.Fact{Object: workload, Subject: object.SubjectOf(workload), Pod: pod}
+	f := verdict.Fact{Object: workload, Subject: object.SubjectOf(workload), Basis: verdict.Observed, Pod: pod}
 	f.Responses = &verdict.Responses{Failure: failure}
 	if podstatus.PodReady(pod) {
 		f.Responses.WorkingSince = health.WorkingSince(pod)

@@ -28,6 +28,7 @@ func (c *collector) pendingTransfers() []verdict.Fact {
 			continue
 		}
 		w := verdict.Fact{
+			Basis:       verdict.Observed,
 			Text:        func() string { return transferMessage(c, task) },
 			State:       brokenIf(task.Status.NotFound && !volumes.AwaitsSource(c, task)),
 			Object:      task,

@@ -23,7 +23,7 @@ import (
 
 // pendingf returns a fact with a text that needs no Pods.
 func pendingf(format string, args ...any) *verdict.Fact {
-	return &verdict.Fact{Text: func() string { return fmt.Sprintf(format, args...) }}
+	return &verdict.Fact{Basis: verdict.Observed, Text: func() string { return fmt.Sprintf(format, args...) }}
 }
 
 // pendingWorkloads returns the declared workloads and Pods that are not up to date and available, in a fixed order.
@@ -91,10 +91,12 @@ func checkWorkload(r state.Reader, obj object.Object, now time.Time) *verdict.Fa
 		return pendingf("%s: waiting for the spec update to be observed", name)
 	}
 	if rollout.Held {
-		return &verdict.Fact{State: verdict.Held, Text: func() string { return name.String() + " " + rollout.Message }}
+		held := pendingf("%s %s", name, rollout.Message)
+		held.State = verdict.Held
+		return held
 	}
 	closedPort := explainClosedPort(r, obj, now)
-	pending := &verdict.Fact{Object: obj, Text: func() string {
+	pending := &verdict.Fact{Object: obj, Basis: verdict.Observed, Text: func() string {
 		progress := name.String() + ": " + rolloutProgress(name.Reader, &rollout)
 		reason := cmp.Or(explainWorstPod(r, obj), closedPort, waitReason(&rollout), explainLongStop(r, obj))
 		return joinReason(progress, reason)
@@ -167,7 +169,8 @@ func checkPod(r state.Reader, pod *corev1.Pod) *verdict.Fact {
 	case pod.DeletionTimestamp != nil:
 		return pendingf("%s: the old Pod is terminating", name)
 	case awaitsReplacement(pod):
-		return &verdict.Fact{Text: func() string { return name + ": " + replacementMessage(r, pod) }}
+		message := func() string { return name + ": " + replacementMessage(r, pod) }
+		return &verdict.Fact{Basis: verdict.Observed, Text: message}
 	case podspec.ResizeMessage(pod) != "":
 		return pendingf("%s: %s", name, podspec.ResizeMessage(pod))
 	case podspec.OutdatedContainer(pod) != "":
@@ -180,10 +183,10 @@ func checkPod(r state.Reader, pod *corev1.Pod) *verdict.Fact {
 		return pendingf("%s was evicted by node %s and will be recreated", name, pod.Spec.NodeName)
 	case pod.Status.Phase == corev1.PodFailed:
 		message := func() string { return joinReason(name+" failed", stuckReason(pod)) }
-		return &verdict.Fact{State: verdict.Broken, Object: pod, Text: message}
+		return &verdict.Fact{State: verdict.Broken, Basis: verdict.Observed, Object: pod, Text: message}
 	}
 	message := func() string { return name + ": " + cmp.Or(notReadyReason(r, pod), "not ready yet") }
-	return &verdict.Fact{Text: message}
+	return &verdict.Fact{Basis: verdict.Observed, Text: message}
 }
 
 // awaitsReplacement reports whether the Pod's spec has changed in Git.

@@ -1,5 +1,6 @@
 // Package responselog records how Pods respond to each URL, and compares new Pods with those that served their Service
-// before. The router and node/network/httptap fill the logs, and a Watcher passes their reports to the agent.
+// before. The router and node/network/httptap fill the logs, and a Watcher passes their reports to the agent. The rule
+// is in rule.go.
 package responselog
 
 import (
@@ -7,6 +8,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 )
 
 const (
@@ -14,8 +17,10 @@ const (
 	maxLoggedURLs = 256
 	// evictionSample is how many URLs compete when one must go.
 	evictionSample = 4
-	// minAbandoned is how long a client must have waited before its disconnection counts as a failure.
-	minAbandoned = 2 * time.Second
+	// hangAfter is how long a request must wait before it hangs. A client that leaves sooner was only impatient.
+	hangAfter = 2 * time.Second
+	// successesPerFailure is how many requests may succeed for each that fails while a run lasts.
+	successesPerFailure = 2
 )
 
 // Log records how one endpoint has responded to each URL. It keeps only hashes, because URLs may hold secrets.
@@ -23,9 +28,9 @@ const (
 type Log struct {
 	address netip.Addr
 
-	mu        sync.Mutex
-	urls      map[uint64]*urlRecord // guarded by mu
-	hasServed bool                  // any request; guarded by mu
+	mu    sync.Mutex
+	urls  map[uint64]*urlRecord // guarded by mu
+	total urlRecord             // of all URLs; guarded by mu
 }
 
 // NewLog returns an empty Log for the Pod with an address.
@@ -33,24 +38,28 @@ func NewLog(address netip.Addr) *Log { return &Log{address: address} }
 
 // urlRecord holds the outcomes of one method and URL.
 type urlRecord struct {
-	isRead         bool // the method is GET or HEAD, so the outcome depends on no body
-	served, failed int
-	slowest        time.Duration // the longest wait for a header that was no failure
-	lastAt         time.Time     // of the last outcome
+	isPage  bool // see Request
+	served  int
+	run     failureRun
+	slowest time.Duration // the longest wait for a header that was no failure
+	askedAt time.Time     // of the last request
 
 	waiting      int       // requests without a body that have no response yet
 	waitingSince time.Time // since when none of them has got one
+}
 
-	run          *failureRun // nil unless most requests are failing
-	intermittent *failureRun // nil unless a third of them are; see currentRun
+// failureRun is a time in which at least a third of some requests fail. The zero value means that they work.
+type failureRun struct {
+	failures, successes int
+	since, last         time.Time
+	status              int // of the last failure
 }
 
 // Request describes a request to an endpoint.
 type Request struct {
 	Key     uint64 // a hash of the method and the URL
-	IsRead  bool   // the method is GET or HEAD
+	IsPage  bool   // the method is GET or HEAD, so the outcome depends on no body
 	MayHang bool   // it has no body, so the client cannot be the slow one
-	Client  netip.Addr
 }
 
 // Attempt is a request that has been sent.
@@ -67,9 +76,10 @@ func (l *Log) Begin(request Request, now time.Time) Attempt {
 	defer l.mu.Unlock()
 	r := l.urls[request.Key]
 	if r == nil {
-		r = &urlRecord{isRead: request.IsRead, lastAt: now}
+		r = &urlRecord{isPage: request.IsPage}
 		l.add(request.Key, r)
 	}
+	r.askedAt, l.total.askedAt = now, now
 	if request.MayHang {
 		if r.waiting == 0 {
 			r.waitingSince = now
@@ -87,7 +97,7 @@ func (l *Log) add(key uint64, r *urlRecord) {
 	if len(l.urls) >= maxLoggedURLs {
 		oldest, compared := uint64(0), 0
 		for other, candidate := range l.urls {
-			if compared == 0 || candidate.lastAt.Before(l.urls[oldest].lastAt) {
+			if compared == 0 || candidate.askedAt.Before(l.urls[oldest].askedAt) {
 				oldest = other
 			}
 			compared++
@@ -139,7 +149,7 @@ func (o Outcome) IsServed() bool { return o.kind == served }
 
 // Abandoned returns the outcome of an attempt that its client gives up now.
 func (a Attempt) Abandoned(now time.Time) Outcome {
-	if now.Sub(a.Start) < minAbandoned {
+	if now.Sub(a.Start) < hangAfter {
 		return Unknown
 	}
 	return TimedOut
@@ -149,57 +159,70 @@ func (a Attempt) Abandoned(now time.Time) Outcome {
 func (a Attempt) End(outcome Outcome, now time.Time) {
 	a.log.mu.Lock()
 	defer a.log.mu.Unlock()
-	r := a.record
+	r, took := a.record, now.Sub(a.Start)
 	if a.MayHang {
 		r.waiting--
-	}
-	took := now.Sub(a.Start)
-	switch {
-	case outcome == TimedOut && took < 2*r.slowest: // a long poll
-		return
-	case outcome == Unknown:
-		if a.MayHang {
+		if outcome.kind != failed {
 			r.slowest = max(r.slowest, took)
 		}
+	}
+	isLongPoll := outcome == TimedOut && took < 2*r.slowest
+	if outcome != Unknown && !isLongPoll {
+		r.waitingSince = now
+		r.add(outcome, now)
+		a.log.total.add(outcome, now)
+	}
+}
+
+func (r *urlRecord) add(outcome Outcome, now time.Time) {
+	run := &r.run
+	if outcome.kind == failed {
+		if run.failures == 0 {
+			run.since = now
+		}
+		run.failures++
+		run.last, run.status = now, outcome.status
 		return
-	case outcome.kind == declined:
-		r.addSuccess(a.Client)
-	case outcome.kind == served:
-		r.addSuccess(a.Client)
+	}
+	if outcome.IsServed() {
 		r.served++
-		r.slowest = max(r.slowest, took)
-		a.log.hasServed = true
-	default:
-		r.addFailure(a, outcome.status, now)
 	}
-	r.lastAt, r.waitingSince = now, now
+	run.successes++
+	if run.successes > successesPerFailure*run.failures || now.Sub(run.last) >= responses.Quiet {
+		*run = failureRun{}
+	}
 }
 
-// snapshot returns a copy of the records, each with its current run.
-func (l *Log) snapshot(now time.Time) (_ map[uint64]urlRecord, hasServed bool) {
+// summary is what the rule needs of a Log.
+type summary struct {
+	total    urlRecord
+	pages    int                  // how many it has served
+	answers  int                  // how often it has served them
+	troubled map[uint64]urlRecord // the URLs that fail or hang
+}
+
+func (l *Log) summary(now time.Time) summary {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	urls := make(map[uint64]urlRecord, len(l.urls))
+	s := summary{total: l.total, troubled: map[uint64]urlRecord{}}
 	for key, r := range l.urls {
-		r.dropEndedRuns(now)
-		copied := *r
-		copied.intermittent = nil
-		if run := r.currentRun(); run != nil {
-			copied.run = new(*run)
+		if r.isPage && r.served > 0 {
+			s.pages++
+			s.answers += r.served
 		}
-		urls[key] = copied
+		if r.run.failures > 0 || r.waiting > 0 && now.Sub(r.waitingSince) >= hangAfter {
+			s.troubled[key] = *r
+		}
 	}
-	return urls, l.hasServed
+	return s
 }
 
-// hasTrouble reports whether the requests for some URL are failing, or may hang.
-func (l *Log) hasTrouble(now time.Time) bool {
+// recordOf returns the zero value for a URL that was not requested.
+func (l *Log) recordOf(key uint64) urlRecord {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, r := range l.urls {
-		if r.currentRun() != nil || r.waiting > 0 && now.Sub(r.waitingSince) >= minHang {
-			return true
-		}
+	if r := l.urls[key]; r != nil {
+		return *r
 	}
-	return false
+	return urlRecord{}
 }

@@ -14,26 +14,22 @@ import (
 const (
 	// maxPredecessors bounds the logs that an endpoint is compared with.
 	maxPredecessors = 4
-
-	// A Service is busy once it has served busyRequests in one busyWindow, until it has not for busyFor.
-	busyRequests = 3
-	busyWindow   = 4 * time.Second
-	busyFor      = time.Minute
+	// busyFor is how long a Service is busy after it has served a page.
+	busyFor = time.Minute
 )
 
 // Service holds the logs of a Service's endpoints, and of their predecessors. The zero value is ready to use. Only
-// CountServed may be called concurrently with other methods.
+// MarkBusy may be called concurrently with other methods.
 type Service struct {
-	served atomic.Int64 // requests since countedSince
+	hasServed atomic.Bool // a page, since the last report
 
-	endpoints    []*endpoint // oldest first
-	references   []*Log      // what new endpoints are compared with
-	countedSince time.Time
-	busyUntil    time.Time
+	endpoints  []*endpoint // oldest first
+	references []*Log      // what new endpoints are compared with
+	busyUntil  time.Time
 }
 
-// CountServed counts a request that has succeeded.
-func (s *Service) CountServed() { s.served.Add(1) }
+// MarkBusy records that a page has been served.
+func (s *Service) MarkBusy() { s.hasServed.Store(true) }
 
 // SetEndpoints replaces the endpoints. Those that are new will be compared with the ones from before.
 func (s *Service) SetEndpoints(logs []*Log, now time.Time) {
@@ -77,23 +73,14 @@ func (s *Service) updateReferences(now time.Time) {
 // should be called at least every few seconds, because it also measures how busy the Service is.
 func (s *Service) AddTo(report *responses.Report, name types.NamespacedName, now time.Time) {
 	id := responses.ServiceID(name.Namespace, name.Name)
-	isBusy := s.isBusy(now)
+	if s.hasServed.Swap(false) {
+		s.busyUntil = now.Add(busyFor)
+	}
+	isBusy := now.Before(s.busyUntil)
 	if isBusy {
 		report.Busy = append(report.Busy, id)
 	}
 	for _, e := range s.endpoints {
 		e.addTo(report, id, isBusy, now)
 	}
-}
-
-// isBusy updates and returns whether the Service is busy.
-func (s *Service) isBusy(now time.Time) bool {
-	if s.served.Load() >= busyRequests {
-		s.busyUntil = now.Add(busyFor)
-	}
-	if now.Sub(s.countedSince) >= busyWindow {
-		s.served.Store(0)
-		s.countedSince = now
-	}
-	return now.Before(s.busyUntil)
 }

@@ -25,8 +25,9 @@ type story struct {
 //
 //	replace      replaces the Pod
 //	5s           lets time pass
-//	/a=500       is a request. Its outcome may also be "wait", "abandon" or "maintenance". The URL /N is always new.
-//	/a=500@2     is one of another client
+//	/a=500       is a request. Its outcome may also be "wait", "slow", "abandon" or "maintenance".
+//	/N=500       has a URL that is always new
+//	POST/a=500   has a body
 //	3*A,B        repeats steps
 func (s *story) play(steps string) {
 	for step := range strings.FieldsSeq(steps) {
@@ -48,7 +49,6 @@ func (s *story) play(steps string) {
 }
 
 func (s *story) request(step string) {
-	step, client, _ := strings.Cut(step, "@")
 	url, outcome, _ := strings.Cut(step, "=")
 	if url == "/N" {
 		url = fmt.Sprint(len(s.keys))
@@ -56,11 +56,18 @@ func (s *story) request(step string) {
 	if s.keys[url] == 0 {
 		s.keys[url] = uint64(len(s.keys) + 1)
 	}
-	request := Request{Key: s.keys[url], IsRead: true, MayHang: true, Client: netip.MustParseAddr("192.0.2.1" + client)}
+	isPage := !strings.HasPrefix(url, "POST")
+	request := Request{Key: s.keys[url], IsPage: isPage, MayHang: isPage}
 	attempt := s.log.Begin(request, s.now)
 	s.now = s.now.Add(100 * time.Millisecond)
+	if outcome == "200" && isPage {
+		s.MarkBusy()
+	}
 	switch outcome {
 	case "wait":
+	case "slow":
+		s.now = s.now.Add(25 * time.Second)
+		attempt.End(Responded(200, false), s.now)
 	case "abandon":
 		s.now = s.now.Add(30 * time.Second)
 		attempt.End(attempt.Abandoned(s.now), s.now)
@@ -74,62 +81,86 @@ func (s *story) request(step string) {
 }
 
 func (s *story) summary() string {
-	describe := func(what string, f *responses.Failure) string {
-		if f.MayRecover && what == "fails" {
-			what = "may recover"
-		}
-		return fmt.Sprintf("%s: %d for %s", what, f.Status, f.Last.Sub(f.Since).Round(10*time.Second))
+	var f *responses.Failure
+	if len(s.last.Endpoints) > 0 {
+		f = s.last.Endpoints[0].Failure
 	}
 	switch r := s.last; {
-	case len(r.Endpoints) > 0 && r.Endpoints[0].Failure != nil:
-		return describe("fails", r.Endpoints[0].Failure)
+	case f != nil && f.Repeated:
+		return fmt.Sprintf("fails: %d for %s", f.Status, f.Duration().Round(10*time.Second))
+	case f != nil:
+		return "is awaited"
 	case len(r.Outages) > 0:
-		return describe("outage", r.Outages[0].Failure)
+		return "outage"
 	case len(r.Endpoints) > 0:
 		return "works"
 	}
 	return "nothing"
 }
 
-func TestP15ReleasesAreComparedOverTime(t *testing.T) {
-	const page, feed = "replace 20*/=200 ", "replace 20*/N=200,/health=200 "
-	for name, tc := range map[string]struct{ steps, want string }{
-		"nine of ten fail": {page + "replace 20*/=500,/=500,/=500,/=500,/=500,/=500,/=500,/=500,/=500,/=200",
-			"may recover: 500 for 20s"},
-		"half of them fail":        {page + "replace 150*/=500,/=200,/=200,/=500", "may recover: 500 for 1m0s"},
-		"half fail, and then none": {page + "replace 50*/=500,/=200 40*/=200", "works"},
-		"one of five fails":        {page + "replace 150*/=500,/=200,/=200,/=200,/=200", "works"},
-		"half have long failed": {"replace 50*/=500,/=200 1h 50*/=500,/=200 replace 50*/=500,/=200",
-			"outage: 500 for 10s"},
-		"a burst, then as many succeed":  {page + "replace 20*/=500 20*/=200", "works"},
-		"only one visitor fails":         {page + "replace 1m 50*/=500,/=500,/=500,/=200@2", "works"},
-		"a burst, then one success":      {page + "replace 50*/=500 /=200 10s", "works"},
-		"a burst, and later an accident": {page + "replace 50*/=500 /=200 1m /=500", "fails: 500 for 0s"},
-		"it fails later":                 {page + "replace 9*/=200 100*/=500", "may recover: 500 for 10s"},
-
-		"after a maintenance page": {page + "replace 9*/=maintenance replace 100*/=500", "fails: 500 for 10s"},
-		"after one that exempts a URL": {page + "replace /health=200 9*/=maintenance replace 100*/=500",
-			"fails: 500 for 10s"},
-		"the old Pod has just lost its database": {page + "50*/=500 replace 100*/=500", "may recover: 500 for 10s"},
-		"the old Pod has long failed":            {page + "50*/=500 1h replace 100*/=500", "outage: 500 for 10s"},
-		"the first release fails later":          {page + "100*/=500", "outage: 500 for 10s"},
-		"the first release never works":          {"replace 100*/=500", "outage: 500 for 10s"},
-		"the first release recovers":             {"replace 9*/=500 9*/=200", "works"},
-		"one URL has never worked":               {page + "50*/a=500,/b=500,/c=500", "nothing"},
-
-		"URLs do not repeat":              {feed + "replace 600*/N=500", "fails: 500 for 1m0s"},
-		"the first of them fails":         {feed + "replace /N=500", "fails: 500 for 0s"},
-		"beside one that does, and works": {feed + "replace 50*/N=500,/health=200", "may recover: 500 for 10s"},
-		"a visitor's URLs fail":           {feed + "replace 1m 20*/N=500,/N=500,/N=500,/N=200", "works"},
-		"only a visitor's do not repeat":  {page + "replace /=200 1m 100*/N=500", "nothing"},
-
-		"it hangs from the start":     {page + "replace /=wait 1m", "fails: 0 for 1m0s"},
-		"a long poll goes quiet":      {page + "replace /=200 /=wait 1m", "nothing"},
-		"it hangs, and clients leave": {page + "replace 9*/=200 3*/=abandon", "may recover: 0 for 1m30s"},
-	} {
+func checkStories(t *testing.T, stories map[string]struct{ steps, want string }) {
+	for name, tc := range stories {
 		s := &story{now: time.Now(), keys: map[string]uint64{}}
 		if s.play(tc.steps); s.summary() != tc.want {
 			t.Errorf("%s: got %q, want %q", name, s.summary(), tc.want)
 		}
 	}
+}
+
+// What the first Pod of a Service has served.
+const (
+	onePage  = "replace 20*/=200 "
+	manyURLs = "replace 5*/=200,/a=200,/b=200,/c=200,/d=200,/e=200,/f=200,/health=200,POST/=200 "
+)
+
+func TestP15ReleaseThatCannotServeMostPagesFails(t *testing.T) {
+	checkStories(t, map[string]struct{ steps, want string }{
+		"the only page":         {onePage + "replace 200*/=500", "fails: 500 for 20s"},
+		"on a quiet site":       {onePage + "replace 1m 4*20s,/=500", "fails: 500 for 1m0s"},
+		"all but a health page": {manyURLs + "replace 70*/=500,/a=500,/health=200", "fails: 500 for 20s"},
+		"its visitors leave":    {onePage + "replace 70*1s,/=500 1h /=500", "fails: 500 for 1h1m20s"},
+		"clients give up":       {onePage + "replace 3*/=abandon", "fails: 0 for 1m0s"},
+		"the first request":     {onePage + "replace /=500", "is awaited"},
+		"a request still waits": {onePage + "replace /=wait 1m", "is awaited"},
+
+		"after a maintenance page":  {onePage + "replace 9*/=maintenance replace 100*/=500", "fails: 500 for 10s"},
+		"after another bad release": {onePage + "replace 9*/=500 replace 100*/=500", "fails: 500 for 10s"},
+		"the old Pod was cut off":   {onePage + "/=502 replace 100*/=500", "fails: 500 for 10s"},
+	})
+}
+
+func TestP18ErrorsWithAnotherCauseFailNoRelease(t *testing.T) {
+	checkStories(t, map[string]struct{ steps, want string }{
+		"a scanner":                  {onePage + "replace 900*/N=500 /=200", "works"},
+		"one visitor with one page":  {manyURLs + "replace /=200 900*/a=500", "outage"},
+		"one visitor with a form":    {manyURLs + "replace 900*POST/=500", "outage"},
+		"a warm-up":                  {onePage + "replace 400*/=502 3*/=200 10s /=200", "works"},
+		"a maintenance page":         {onePage + "replace 900*/=maintenance", "nothing"},
+		"a long poll":                {onePage + "/=slow replace /=wait 1m", "nothing"},
+		"an outage after a success":  {onePage + "replace /=200 900*/=500", "outage"},
+		"an outage before it starts": {onePage + "/=500 replace 900*/=500", "outage"},
+		"an outage on other pages": {
+			manyURLs + "replace /=200 /a=200 /b=200 200*/c=500,/d=500,/e=500,/f=500", "outage",
+		},
+		"a warm-up, and later an accident": {onePage + "replace 9*/=502 5m /=500", "fails: 500 for 0s"},
+		"a warm-up, and later a slow page": {manyURLs + "replace 9*/=502 59s /a=wait 5s", "fails: 502 for 0s"},
+		"a warm-up, and then one bad page": {
+			manyURLs + "replace /a=502 /b=502 /c=502 /=200 900*/d=500", "fails: 502 for 0s",
+		},
+	})
+}
+
+func TestP15OtherLastingErrorsAreAnOutage(t *testing.T) {
+	checkStories(t, map[string]struct{ steps, want string }{
+		"half of the requests fail":     {onePage + "replace 150*/=500,/=200,/=200,/=500", "outage"},
+		"half fail, and then none":      {onePage + "replace 50*/=500,/=200 60*/=200", "works"},
+		"one of five fails":             {onePage + "replace 150*/=500,/=200,/=200,/=200,/=200", "works"},
+		"the only POST fails":           {manyURLs + "replace 300*/=200,POST/=500", "outage"},
+		"nobody asks for it any more":   {manyURLs + "replace /=200 9*/a=500 1m /=200", "works"},
+		"URLs do not repeat":            {"replace 20*/N=200 replace 600*/N=500", "outage"},
+		"the first release fails later": {onePage + "100*/=500", "outage"},
+		"the first release never works": {"replace 100*/=500", "outage"},
+		"the first release recovers":    {"replace 9*/=500 20*/=200", "works"},
+		"some URLs have never worked":   {onePage + "50*/a=500,/b=500,/c=500", "nothing"},
+	})
 }

@@ -18,9 +18,8 @@ func (x *exchange) beginAttempt() responselog.Attempt {
 	url := [...]string{x.in.Method, x.hostname, x.rawPath, x.in.URL.RawQuery}
 	return x.endpoint.responses.Begin(responselog.Request{
 		Key:     maphash.Comparable(x.router.urlSeed, url),
-		IsRead:  x.in.Method == http.MethodGet || x.in.Method == http.MethodHead,
+		IsPage:  x.in.Method == http.MethodGet || x.in.Method == http.MethodHead,
 		MayHang: x.in.ContentLength == 0,
-		Client:  x.client,
 	}, time.Now())
 }
 
@@ -29,9 +28,9 @@ func (x *exchange) endAttempt(a responselog.Attempt, response *http.Response, er
 	now := time.Now()
 	outcome := x.outcomeOf(a, response, err, now)
 	switch {
-	case outcome.IsServed():
-		x.backend.service.responses.CountServed()
-	case x.endpoint.removed.Load():
+	case outcome.IsServed() && a.IsPage:
+		x.backend.service.responses.MarkBusy()
+	case !outcome.IsServed() && x.endpoint.removed.Load():
 		outcome = responselog.Unknown
 	}
 	a.End(outcome, now)

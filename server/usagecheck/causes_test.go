@@ -1,14 +1,18 @@
 package usagecheck
 
 import (
+	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 )
 
@@ -47,5 +51,40 @@ func TestHostErrorsLeadToTheirCause(t *testing.T) {
 		if f, _ := all.Explain(site, func(r health.Ref) bool { return r.Kind != "Pod" }); f.Root != site {
 			t.Errorf("P14: a user who may not read Pods learns that they use %s", f.Root)
 		}
+	}
+}
+
+func TestHostErrorsWithoutAnotherCauseLeadToTheLogOfThePod(t *testing.T) {
+	now, address := time.Now(), netip.MustParseAddr("10.0.0.2")
+	failure := &responses.Failure{Status: 500, Since: now.Add(-time.Minute), Last: now, Repeated: true}
+	outage := responses.Endpoint{Service: responses.ServiceID("shop", "web"), Address: address, Failure: failure}
+	objects := siteObjects()
+	for _, obj := range objects {
+		switch obj := obj.(type) {
+		case *corev1.Node:
+			report := responses.Record.Encode(responses.Report{Outages: []responses.Endpoint{outage}})
+			obj.Status.Conditions = []corev1.NodeCondition{
+				{Type: corev1.NodeReady, Status: corev1.ConditionTrue},
+				{Type: responses.Condition, Message: report},
+			}
+		case *corev1.Pod:
+			obj.Status.PodIP = address.String()
+			obj.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
+		}
+	}
+	slice := &discoveryv1.EndpointSlice{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "web"}}
+	slice.Labels = map[string]string{discoveryv1.LabelServiceName: "web"}
+	slice.Endpoints = []discoveryv1.Endpoint{{TargetRef: &corev1.ObjectReference{Name: "web"}}}
+	view := newStore(t, append(objects, slice)...).View()
+
+	c := newChecker(&usage.Table{}, nil, now)
+	for range 3 {
+		now = now.Add(usage.ReportInterval)
+		c.update(view, receive(c.table, '5'), health.NewChecks("", now), now)
+	}
+	f, _ := health.NewChecks("", now, c.failing[site]).Explain(site, nil)
+	namesPod := strings.HasSuffix(f.Cause, "Pod web responds with status 500")
+	if !namesPod || !strings.HasPrefix(f.Command, "mainstay logs") {
+		t.Errorf("got %q, with the command %q", f.Cause, f.Command)
 	}
 }

@@ -102,7 +102,7 @@ func (c *checker) addTraffic(report *usage.Report, now time.Time) {
 // traceErrors finds the dependency that causes each host's errors. The errors end when it recovers. They do not count
 // while it is starting or stopped as planned, just like those of the host's own Pods.
 func (c *checker) traceErrors(view state.Reader, all *health.Checks, now time.Time) {
-	tracer := health.NewTracer(view, all)
+	tracer := health.NewTracer(view, all, now)
 	for ref, w := range c.windows {
 		isFailing, hadCause := c.failing[ref].State.IsFailing(), w.cause.State != ""
 		if !w.hasNewErrors && !hadCause && !isFailing {

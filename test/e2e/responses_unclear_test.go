@@ -5,8 +5,9 @@ package e2e
 import (
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
 )
 
 // databaseClient is like statusServer, but its page fails without the service db. With STATUS=half, it also fails every
@@ -57,6 +58,15 @@ func (s shopWithDatabase) request() error {
 	return requestOnce(clientOf(s.address, false), http.MethodGet, statusPage)
 }
 
+// mustOnlyAlert checks that a commit converges, and that health then names it as the cause of errors.
+func (s shopWithDatabase) mustOnlyAlert(t *testing.T, commit string) {
+	s.converge(t, commit)
+	eventually(t, "health reports the errors", func() error {
+		out, _ := s.try("health") // its exit code says that something fails
+		return findLine(oneLine(out), "responds with status 500 (commit "+display.ShortCommit(commit))
+	})
+}
+
 func TestP15UnclearErrorsGetTheRightVerdict(t *testing.T) {
 	t.Parallel()
 	onePage := func() string { return statusPage }
@@ -66,7 +76,7 @@ func TestP15UnclearErrorsGetTheRightVerdict(t *testing.T) {
 		earlier := s.push(t, "200 OK", "0")
 		s.converge(t, earlier)
 		s.converge(t, s.push(t, "200 OK", "75")) // longer than errors may last
-		check(t, s.request())
+		eventually(t, "the page works", s.request)
 		s.converge(t, earlier)
 	})
 	t.Run("a rollback waits for its database", func(t *testing.T) {
@@ -78,7 +88,7 @@ func TestP15UnclearErrorsGetTheRightVerdict(t *testing.T) {
 	t.Run("every second request fails", func(t *testing.T) {
 		t.Parallel()
 		s := startShopWithDatabase(t, "0", onePage)
-		s.mustFail(t, s.push(t, "half", "0"), "responds with status 500", "It was rolled back")
+		s.mustOnlyAlert(t, s.push(t, "half", "0"))
 	})
 	t.Run("URLs never repeat", func(t *testing.T) {
 		t.Parallel()
@@ -90,9 +100,6 @@ func TestP15UnclearErrorsGetTheRightVerdict(t *testing.T) {
 			return fmt.Sprint(statusPage, "/", count)
 		})
 		<-enough
-		out, err := s.try("wait", "--commit", s.push(t, "500", "0"), "--timeout", patience.String())
-		if err == nil || !strings.Contains(oneLine(out), "responds with status 500") {
-			t.Errorf("want a failure as the first verdict, got %v: %s", err, out)
-		}
+		s.mustOnlyAlert(t, s.push(t, "500", "0"))
 	})
 }

@@ -19,16 +19,23 @@ const Condition = "HTTPResponses"
 // Record is the message of Condition.
 var Record = &record.Condition[Report]{Type: Condition}
 
+const (
+	// Patience is how long a new Pod may fail on requests before its commit fails. It may be warming up.
+	Patience = time.Minute
+	// Quiet is how long no request must have failed before failures count as over.
+	Quiet = 10 * time.Second
+)
+
 // Report compares the responses of Pods with those of the Pods that served their Services before.
 type Report struct {
-	// Serving lists the ports that have served a request outside the router, by PortID.
+	// Serving lists the ports that have served a page outside the router, by PortID.
 	Serving []string `json:"serving,omitempty"`
-	// Busy lists the Services that get enough requests to try a new Pod within seconds, by ServiceID.
+	// Busy lists the Services that have recently served a page, so that a new Pod is worth waiting for, by ServiceID.
 	Busy []string `json:"busy,omitempty"`
-	// Endpoints lists the Pods that fail on requests that their predecessors served. Those without a Failure are new
+	// Endpoints lists the Pods that fail on pages that their predecessors served. Those without a Failure are new
 	// and have served some, or have recovered.
 	Endpoints []Endpoint `json:"endpoints,omitempty"`
-	// Outages lists other Pods that keep failing. That says nothing about their release.
+	// Outages lists the Pods that keep failing on any request. That says nothing about their release.
 	Outages []Endpoint `json:"outages,omitempty"`
 }
 
@@ -58,8 +65,9 @@ type Failure struct {
 	Since    time.Time `json:"since"`
 	Last     time.Time `json:"last"` // rounded down by up to Precision, so that the report rarely changes
 	Repeated bool      `json:"repeated,omitempty"`
-	// MayRecover hints at a cause outside the Pod: it has served these requests itself, or its predecessor failed too.
-	MayRecover bool `json:"mayRecover,omitempty"`
+	// NeverServed means that the Pod has only failed on most pages. Agents and routers of 0.5.0 lack it: they also list
+	// errors in Report.Endpoints that may have any cause.
+	NeverServed bool `json:"neverServed,omitempty"`
 }
 
 // String says what the Pod does.
@@ -70,8 +78,11 @@ func (f *Failure) String() string {
 	return fmt.Sprint("responds with status ", f.Status)
 }
 
+// Duration returns how long requests have failed.
+func (f *Failure) Duration() time.Duration { return f.Last.Sub(f.Since) }
+
 // Precision returns how far Last may lag behind the last failed request.
-func (f *Failure) Precision() time.Duration { return max(2*time.Second, f.Last.Sub(f.Since)/8) }
+func (f *Failure) Precision() time.Duration { return max(2*time.Second, f.Duration()/8) }
 
 // ServiceID identifies a Service without naming it, because readers of Nodes need not be allowed to list Services.
 func ServiceID(namespace, name string) string {

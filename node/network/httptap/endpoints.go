@@ -20,13 +20,13 @@ import (
 type service struct {
 	responselog.Service
 	pods  map[netip.Addr]*pod
-	ports []uint16 // those that have served a request; at most maxPorts
+	ports []uint16 // those that have served a page; at most maxPorts
 }
 
 const maxPorts = 8
 
 func (s *service) countServed(port uint16) {
-	s.CountServed()
+	s.MarkBusy()
 	if len(s.ports) < maxPorts && !slices.Contains(s.ports, port) {
 		s.ports = append(s.ports, port)
 	}
@@ -47,9 +47,6 @@ func (t *Tap) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.N
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if changed.Full || changed.Peers {
-		t.nodes = nodeAddresses(n)
-	}
 	names := changed.Services
 	if changed.Full {
 		names = slices.AppendSeq(slices.Collect(maps.Keys(t.services)), maps.Keys(n.Services))
@@ -66,16 +63,6 @@ func (t *Tap) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.N
 		t.cidrChanged.Send()
 	}
 	return nil
-}
-
-func nodeAddresses(n *nodeproto.Network) map[netip.Addr]bool {
-	addresses := map[netip.Addr]bool{}
-	for _, peer := range n.Peers {
-		if address, err := netip.ParseAddr(peer.Address); err == nil {
-			addresses[address] = true
-		}
-	}
-	return addresses
 }
 
 // servingPods returns the Pods of a Service that serve and are not stopping, by address.

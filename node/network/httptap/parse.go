@@ -118,11 +118,3 @@ func (h head) isFromAgent() bool {
 	agent := h.header("User-Agent")
 	return strings.HasPrefix(agent, "kube-probe/") || strings.HasPrefix(agent, "kube-lifecycle/")
 }
-
-// forwardedFor returns the client that a proxy has named, or an invalid address.
-func (h head) forwardedFor() netip.Addr {
-	chain := h.header("X-Forwarded-For")
-	last := strings.TrimSpace(chain[strings.LastIndex(chain, ",")+1:])
-	address, _ := netip.ParseAddr(cmp.Or(h.header("X-Real-IP"), last))
-	return address
-}

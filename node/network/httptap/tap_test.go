@@ -44,7 +44,6 @@ func (r *release) replace(address string) {
 	r.pod = netip.AddrPortFrom(netip.MustParseAddr(address), 8080)
 	n := nodeproto.NewNetwork()
 	n.Ranges.Pods = testPods
-	n.Peers["n1"] = nodeproto.Peer{Address: "198.51.100.1"}
 	n.Services[web] = &corev1.Service{}
 	n.Slices[web] = map[string]*discoveryv1.EndpointSlice{"web": {Endpoints: []discoveryv1.Endpoint{{
 		Addresses: []string{address},
@@ -149,30 +148,6 @@ func TestP15PodsAddressIsNoPartOfAURL(t *testing.T) {
 	r.play(">GET / HTTP/1.1|Host: 127.77.0.3:8080||", broken)
 	if got := r.summary(0); got != "fails with 500" {
 		t.Errorf("it %s", got)
-	}
-}
-
-func TestP18OneVisitorIsOneClientOnAnyWayThroughTheCluster(t *testing.T) {
-	const cluster, proxy = "127.77.0.1 127.77.1.1 198.51.100.1", "172.18.0.2 172.18.0.2 172.18.0.2"
-	for name, tc := range map[string]struct{ sources, header, want string }{
-		"three visitors":               {"203.0.113.1 203.0.113.2 203.0.113.3", "A: %d", "fails with 500"},
-		"three ways":                   {cluster, "A: %d", fine},
-		"three ways of three visitors": {cluster, "X-Real-Ip: 192.0.2.%d", "fails with 500"},
-		"three behind a proxy":         {proxy, "X-Forwarded-For: 192.0.2.9, 192.0.2.%d", "fails with 500"},
-		"one behind a proxy":           {proxy, "X-Forwarded-For: 192.0.2.%d, 192.0.2.9", fine},
-		"one who claims to be three":   {strings.Repeat("203.0.113.1 ", 3), "X-Real-IP: 192.0.2.%d", fine},
-	} {
-		r := newRelease(t)
-		r.play(get, ok)
-		r.replace("127.77.0.3")
-		r.play(">GET /other HTTP/1.1||", ok)
-		for i, source := range strings.Fields(tc.sources) {
-			r.client = netip.AddrPortFrom(netip.MustParseAddr(source), 4000)
-			r.play(fmt.Sprintf(">GET / HTTP/1.1|Host: shop.test|"+tc.header+"||", i), broken)
-		}
-		if got := r.summary(0); got != tc.want {
-			t.Errorf("%s: it %s, want: it %s", name, got, tc.want)
-		}
 	}
 }
 

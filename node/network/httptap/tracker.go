@@ -44,10 +44,9 @@ type exchange struct {
 
 // tracker matches the responses of Pods to their requests.
 type tracker struct {
-	seed  maphash.Seed
-	pods  map[netip.Addr]*pod
-	cidr  netip.Prefix        // of all Pods
-	nodes map[netip.Addr]bool // their addresses
+	seed maphash.Seed
+	pods map[netip.Addr]*pod
+	cidr netip.Prefix // of all Pods
 }
 
 // observe processes a segment, and reports whether it has ended a request.
@@ -97,23 +96,9 @@ func (t *tracker) begin(p *pod, c connection, s segment, now time.Time) {
 	}
 	p.pending[c] = &exchange{position: s.position, Attempt: p.log.Begin(responselog.Request{
 		Key:     maphash.Comparable(t.seed, [...]string{method, host, target}),
-		IsRead:  method == http.MethodGet || method == http.MethodHead,
+		IsPage:  method == http.MethodGet || method == http.MethodHead,
 		MayHang: !h.mayHaveBody(),
-		Client:  t.clientOf(s.client.Addr(), h),
 	}, now)}
-}
-
-// clientOf returns who has made a request. The cluster's own addresses count as one client, because the requests of a
-// single visitor may take several ways through it.
-func (t *tracker) clientOf(source netip.Addr, h head) netip.Addr {
-	isInCluster := t.cidr.Contains(source) || t.nodes[source]
-	if named := h.forwardedFor(); named.IsValid() && (isInCluster || source.IsPrivate()) {
-		return named
-	}
-	if isInCluster {
-		return netip.Addr{}
-	}
-	return source
 }
 
 // outcomeAfter returns the outcome of a request after a response from the Pod, or after either side has closed.
@@ -160,9 +145,10 @@ func (x *exchange) readResponse(payload []byte) (_ responselog.Outcome, isOver b
 
 // end records the outcome of a pending request.
 func (p *pod) end(c connection, outcome responselog.Outcome, now time.Time) {
-	p.pending[c].End(outcome, now)
+	x := p.pending[c]
+	x.End(outcome, now)
 	delete(p.pending, c)
-	if outcome.IsServed() {
+	if outcome.IsServed() && x.IsPage {
 		for service := range p.services {
 			service.countServed(c.port)
 		}

@@ -18,7 +18,7 @@ metadata: {name: api}
 spec:
   selector: {matchLabels: {app: api}}
   template:
-    metadata: {labels: {app: api}}
+    metadata: {labels: {app: api}, annotations: {mainstay.dev/uses: db}}
     spec:
       terminationGracePeriodSeconds: 1
       containers:
