@@ -210,7 +210,8 @@ func (r *repo) exit(image string, code int32, lines string) string {
 		pod.Status.Phase = corev1.PodFailed
 	}
 	end := &corev1.ContainerStateTerminated{ExitCode: code, Message: lines}
-	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{State: corev1.ContainerState{Terminated: end}}}
+	status := corev1.ContainerStatus{Name: pod.Spec.Containers[0].Name, State: corev1.ContainerState{Terminated: end}}
+	pod.Status.ContainerStatuses = []corev1.ContainerStatus{status}
 	statetest.Update(r.t, r.store, func(tx *state.Txn) { tx.SetStatus(pod) })
 	r.run()
 	return pod.Name

@@ -134,6 +134,7 @@ func TestP18VolumesOfAnImageCountOnlyIfTheNodeReportsThem(t *testing.T) {
 			r.changePod("new:8080", func(s *corev1.PodStatus) {
 				running := corev1.PodCondition{Type: lasting.Written, Status: corev1.ConditionUnknown}
 				s.Conditions = append(s.Conditions, running)
+				s.ContainerStatuses[0].VolumeMounts = []corev1.VolumeMountStatus{{Name: "kept", MountPath: "/data"}}
 			})
 		}
 		r.advanceClock(time.Hour)

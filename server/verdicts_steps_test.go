@@ -189,6 +189,8 @@ func updateAfterBackup(c *siteCluster) {
 	if message := c.head().Status.Message; c.pods("api")[0].UID != old || !strings.Contains(message, waits) {
 		c.t.Errorf("the old Pod does not serve during the backup: %s", message)
 	}
+	c.await("the new image runs", func() bool { return c.startsOf("crashes-after-8s") > 0 })
+	c.engine.WriteToVolumes()
 }
 
 var newImageOfAPI = []string{"busybox:1\n    entrypoint", "busybox:2\n    entrypoint"}

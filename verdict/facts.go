@@ -138,18 +138,20 @@ type NodeCondition struct {
 	EndedAt time.Time
 }
 
-// Reversal is a workload whose Pods a rollback would replace.
+// Reversal is a workload whose template a rollback would change. Volumes that are declared shared do not count.
 type Reversal struct {
 	Workload object.Object
 	Name     wording.Ref
-	// UpgradedVolume is a volume on which the old image would start, and to which a newer one may have written.
-	UpgradedVolume string
-	CanWrite       bool // to a volume or host path
-	HasNewImage    bool
-	IsStarting     bool // a Pod is alive, has never crashed, and has not been healthy yet
-	HasConnected   bool // such a Pod has connected to something, which may be a database
-	Works          bool
-	Serves         bool // it listens on a port, or did before the commit
-	StopsFirst     bool // its last Pod may stop before another one is available
-	WasDown        bool // its old version did not work either
+	// Upgraded names the volumes on which the old image would start, and to which a newer one may have written.
+	Upgraded     string
+	HowToShare   string // how to declare a volume shared; "" if it has no volume that can be
+	OldServes    bool   // all of its old Pods are still ready, so a rollback starts none
+	CanWrite     bool   // to a volume or host path
+	HasNewImage  bool
+	IsStarting   bool // a new Pod is alive, has never crashed, and has not been healthy yet
+	HasConnected bool // such a Pod has connected to something, which may be a database
+	Works        bool // with new Pods
+	Serves       bool // it listens on a port, or did before the commit
+	StopsFirst   bool // its last Pod may stop before another one is available
+	WasDown      bool // its old version did not work either
 }

@@ -47,33 +47,44 @@ func (j *judge) doubtAboutAll() (why string) {
 
 // harm returns how a rollback would make things worse (P18), or nil.
 func (j *judge) harm() *Objection {
-	const (
-		noFallback = "the commit before it has failed too"
-		newerData  = "an old image would start on data that a newer one may have changed"
-		migrating  = "a container is still starting, and may be migrating its data"
-		working    = "a workload that works would have to stop"
-	)
+	const noFallback = "the commit before it has failed too"
 	if j.FallbackHasFailed {
 		return harmful(noFallback, noFallback)
 	}
 	reversals := j.facts.Reversals()
 	isOutage := j.hasFailedToServe(reversals)
 	for _, r := range reversals {
-		// The old version may refuse a schema that the new one has migrated.
-		isNewVersion := r.CanWrite || r.HasNewImage
-		// A worker in the background is not worth leaving a site down for.
-		mustGoOn := r.Works && !hasObject(j.failed, r.Workload) && (r.Serves || !isOutage)
-		switch {
-		case r.UpgradedVolume != "":
-			const format = "the old image of %s would start on %s, which a newer image may have changed"
-			return harmful(newerData, format, r.Name, r.UpgradedVolume)
-		case r.IsStarting && (r.CanWrite || r.HasConnected):
-			return harmful(migrating, "%s is still starting, and may be migrating its data", r.Name)
-		case mustGoOn && r.StopsFirst && r.WasDown:
-			return harmful(working, "%s works, and its old version did not", r.Name)
-		case mustGoOn && r.StopsFirst && isNewVersion:
-			return harmful(working, "%s works, and would have to stop before its old version is seen to work", r.Name)
+		if objection := j.harmTo(r, isOutage); objection != nil {
+			if r.HowToShare != "" {
+				objection.Text += "; if a volume holds only ordinary files, such as uploads, " + r.HowToShare
+			}
+			return objection
 		}
+	}
+	return nil
+}
+
+func (j *judge) harmTo(r Reversal, isOutage bool) *Objection {
+	const (
+		newerData = "an old image would start on data that a newer one may have changed"
+		migrating = "a container is still starting, and may be migrating its data"
+		working   = "a workload that works would have to stop"
+	)
+	hasFailed := hasObject(j.failed, r.Workload)
+	// A worker in the background is not worth leaving a site down for.
+	mustGoOn := r.Works && !hasFailed && (r.Serves || !isOutage)
+	wouldStop := mustGoOn && r.StopsFirst && !r.OldServes
+	switch {
+	case r.OldServes && hasFailed: // its new Pods have had their time
+	case r.Upgraded != "" && !r.OldServes:
+		const format = "the old image of %s would start on %s, which a newer image may have changed"
+		return harmful(newerData, format, r.Name, r.Upgraded)
+	case r.IsStarting && (r.CanWrite || r.HasConnected):
+		return harmful(migrating, "%s is still starting, and may be migrating its data", r.Name)
+	case wouldStop && r.WasDown:
+		return harmful(working, "%s works, and its old version did not", r.Name)
+	case wouldStop && (r.CanWrite || r.HasNewImage): // the old version may refuse a schema that has been migrated
+		return harmful(working, "%s works, and would have to stop before its old version is seen to work", r.Name)
 	}
 	return nil
 }

@@ -23,6 +23,8 @@ type ComposeProject struct {
 	Name     string   `json:"name"`
 	Services []string `json:"services"`
 	NotReady []string `json:"notReady,omitempty"` // some of Services
+	// NotUpdated are those of the others whose old containers still serve.
+	NotUpdated []string `json:"notUpdated,omitempty"`
 }
 
 // composeProjects returns the projects, sorted by name.
@@ -43,7 +45,10 @@ func (in *statusInput) composeProjects(notReady []Workload, find composeview.Fin
 			}
 		}
 		p.Services = append(p.Services, names...)
-		if slices.ContainsFunc(notReady, func(w Workload) bool { return w.Compose != nil && *w.Compose == *part }) {
+		i := slices.IndexFunc(notReady, func(w Workload) bool { return w.Compose != nil && *w.Compose == *part })
+		if i >= 0 && notReady[i].oldServes() {
+			p.NotUpdated = append(p.NotUpdated, names...)
+		} else if i >= 0 {
 			p.NotReady = append(p.NotReady, names...)
 		}
 	}
@@ -53,6 +58,14 @@ func (in *statusInput) composeProjects(notReady []Workload, find composeview.Fin
 	}
 	slices.SortFunc(projects, func(a, b ComposeProject) int { return cmp.Compare(a.Name, b.Name) })
 	return projects
+}
+
+// oldServes reports whether a workload is a Compose service that has all its replicas, and only lacks its update.
+func (w Workload) oldServes() bool { return w.Compose != nil && w.Old > 0 && w.Ready >= w.Desired }
+
+// splitNotReady separates the workloads that are not ready from those that are only not updated.
+func splitNotReady(all []Workload) (notReady, notUpdated []Workload) {
+	return without(all, Workload.oldServes), without(all, func(w Workload) bool { return !w.oldServes() })
 }
 
 // hasOtherWorkloads reports whether anything runs that is not a service of a Compose project.
@@ -117,6 +130,8 @@ func projectCells(all []ComposeProject) []output.Cell {
 		for i, name := range names {
 			if slices.Contains(project.NotReady, name) {
 				names[i] += " (not ready)"
+			} else if slices.Contains(project.NotUpdated, name) {
+				names[i] += " (not updated)"
 			}
 		}
 		return output.Plain(output.OneLine(project.Name + ": " + strings.Join(names, ", ")))
@@ -124,12 +139,20 @@ func projectCells(all []ComposeProject) []output.Cell {
 }
 
 // countNotReady returns a text such as "2 services not ready". They are workloads unless all are from Compose.
-func countNotReady(notReady []Workload) string {
+func countNotReady(all []Workload) string {
 	noun := composeview.Service
-	if slices.ContainsFunc(notReady, func(w Workload) bool { return w.Compose == nil }) {
+	if slices.ContainsFunc(all, func(w Workload) bool { return w.Compose == nil }) {
 		noun = "workload"
 	}
-	return display.Plural(len(notReady), noun) + " not ready"
+	var counts []string
+	notReady, notUpdated := splitNotReady(all)
+	if len(notReady) > 0 {
+		counts = append(counts, display.Plural(len(notReady), noun)+" not ready")
+	}
+	if len(notUpdated) > 0 {
+		counts = append(counts, display.Plural(len(notUpdated), noun)+" not updated")
+	}
+	return strings.Join(counts, ", ")
 }
 
 // claimNoun is "volume" if all claims are those of Compose projects.

@@ -142,11 +142,17 @@ func (in *statusInput) podsByOwner() map[types.UID][]*corev1.Pod {
 	return found
 }
 
-func (p *printer) notReady(workloads []Workload) {
+func (p *printer) notReady(all []Workload) {
+	notReady, notUpdated := splitNotReady(all)
+	p.workloads("Not ready", notReady)
+	p.workloads("Not updated", notUpdated)
+}
+
+func (p *printer) workloads(heading string, workloads []Workload) {
 	if len(workloads) == 0 {
 		return
 	}
-	p.heading("Not ready")
+	p.heading(heading)
 	var rows [][]output.Cell
 	for _, w := range workloads[:min(shownNotReady, len(workloads))] {
 		name := strings.ToLower(w.Kind) + "/" + w.Name

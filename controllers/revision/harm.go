@@ -6,14 +6,16 @@ import (
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/json"
-	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -26,58 +28,70 @@ import (
 
 // reversal is a workload, a Job or a declared Pod whose template a rollback would change.
 type reversal struct {
-	name      wording.Ref
-	namespace string
-	live      object.Object           // nil if it no longer exists, like a Job that has expired
-	old       *corev1.PodTemplateSpec // nil if the rollback would delete it
-	current   *corev1.PodTemplateSpec // nil if the commit has deleted it, perhaps to rename it
-	pods      []*corev1.Pod           // those of the current template
-	// mayHaveRun means that Pods of a newer template may have run, and are gone.
-	mayHaveRun bool
+	state.Reader
+	subject  object.Subject
+	live     object.Object           // nil if it no longer exists, like a Job that has expired
+	lastGood object.Object           // nil if the rollback would delete it
+	old      *corev1.PodTemplateSpec // that of lastGood
+	current  *corev1.PodTemplateSpec // nil if the commit has deleted it, perhaps to rename it
+
+	oldPods []*corev1.Pod   // those of the old template, which are all that a workload has while it is held
+	pods    []*corev1.Pod   // the others
+	moved   map[string]bool // the images whose tags mean something else now than for the old template
+	// hasExpired means that it is a Job that has run, and whose Pods are gone.
+	hasExpired bool
+	hasWritten bool // a new image may have
 }
 
 // Reversals implements verdict.Facts.
 func (c *collector) Reversals() (found []verdict.Reversal) {
-	all := reversals(c, c.rev)
+	all := c.reversals()
 	for _, v := range all {
-		if v.current == nil {
+		switch {
+		case v.old == nil || !v.subject.IsLongRunning():
+		case v.current == nil:
 			found = append(found, c.revival(v, all))
-			continue
+		case v.live != nil && (v.subject.Kind == "Pod" || slices.Contains(object.RollingKinds(), v.subject.Kind)):
+			found = append(found, c.describe(v, all))
 		}
-		if !v.replacesPods() {
-			continue
-		}
-		starting := slices.DeleteFunc(slices.Clone(v.pods), func(pod *corev1.Pod) bool {
-			return !c.health.MayBeStarting(pod)
-		})
-		before := c.Expectation(object.SubjectOf(v.live))
-		found = append(found, verdict.Reversal{
-			Workload:       v.live,
-			Name:           v.name,
-			UpgradedVolume: v.upgradedVolume(all),
-			CanWrite:       len(v.volumes(v.current, anyContainer)) > 0,
-			HasNewImage:    slices.ContainsFunc(slices.Collect(podspec.Containers(&v.current.Spec)), v.hasNewImage),
-			IsStarting:     len(starting) > 0,
-			HasConnected:   slices.ContainsFunc(starting, listening.HasConnected),
-			Works:          len(v.pods) > 0 && c.health.Works(v.live) && !c.isBetweenCrashes(v.live),
-			Serves:         len(before.Opened) > 0 || slices.ContainsFunc(v.pods, mayListen),
-			StopsFirst:     stopsFirst(v.live),
-			WasDown:        before.New,
-		})
 	}
 	return found
 }
 
+func (c *collector) describe(v *reversal, all []*reversal) verdict.Reversal {
+	starting := slices.DeleteFunc(slices.Clone(v.pods), func(pod *corev1.Pod) bool {
+		return !podcontrol.Active(pod) || !c.health.MayBeStarting(pod)
+	})
+	before, writable := c.Expectation(v.subject), v.volumes(v.current, anyContainer)
+	return verdict.Reversal{
+		Workload:     v.live,
+		Name:         wording.Name(v.live),
+		Upgraded:     v.upgradedVolumes(all),
+		HowToShare:   v.howToShare(v.current),
+		OldServes:    v.oldServes(),
+		CanWrite:     len(writable) > 0,
+		HasNewImage:  v.hasNewImages(&v.current.Spec),
+		IsStarting:   len(starting) > 0,
+		HasConnected: slices.ContainsFunc(starting, listening.HasConnected),
+		Works:        slices.ContainsFunc(v.pods, podcontrol.Active) && c.works(v.live),
+		Serves:       len(before.Opened) > 0 || slices.ContainsFunc(v.pods, mayListen),
+		StopsFirst:   v.stopsFirst(),
+		WasDown:      before.New,
+	}
+}
+
 // revival describes a workload that the commit has deleted. A new workload on its volumes counts as its successor.
 func (c *collector) revival(deleted *reversal, all []*reversal) verdict.Reversal {
-	found := verdict.Reversal{Name: deleted.name, UpgradedVolume: deleted.upgradedVolume(all)}
+	found := verdict.Reversal{Name: wording.Name(deleted.lastGood), Upgraded: deleted.upgradedVolumes(all)}
+	found.HowToShare = deleted.howToShare(deleted.old)
 	used := deleted.volumes(deleted.old, anyContainer)
-	isUsed := func(name string) bool { return slices.Contains(used, name) }
+	isUsed := func(volume lasting.Volume) bool { return slices.Contains(used, volume) }
 	for _, v := range all {
-		isNew := v.old == nil && v.namespace == deleted.namespace
+		isNew := v.old == nil && v.subject.Namespace == deleted.subject.Namespace
 		isSuccessor := isNew && slices.ContainsFunc(v.volumes(v.current, anyContainer), isUsed)
-		if found.UpgradedVolume == "" && isSuccessor && slices.ContainsFunc(v.pods, c.health.MayBeStarting) {
-			return verdict.Reversal{Name: v.name, CanWrite: true, IsStarting: true}
+		if found.Upgraded == "" && isSuccessor && slices.ContainsFunc(v.pods, c.health.MayBeStarting) {
+			found.Name, found.CanWrite, found.IsStarting = wording.Name(v.live), true, true
+			break
 		}
 	}
 	return found
@@ -91,122 +105,74 @@ func mayListen(pod *corev1.Pod) bool {
 	return podstatus.PodReady(pod) && (!known || len(sockets) > 0)
 }
 
-func (c *collector) isBetweenCrashes(workload object.Object) bool {
+// works reports whether a workload works, and is not just between two crashes.
+func (c *collector) works(workload object.Object) bool {
 	isRecovering := func(f verdict.Fact) bool { return c.now.Before(c.RecoveredAt(f)) }
-	return slices.ContainsFunc(c.exitsOf(workload, object.Expectation{}), isRecovering)
+	return c.health.Works(workload) && !slices.ContainsFunc(c.exitsOf(workload, object.Expectation{}), isRecovering)
 }
 
 // reversals returns what has another Pod template than in the last good revision.
-func reversals(r state.Reader, failed *object.Revision) (all []*reversal) {
-	affected, moved := affectedEarlier(r, failed), map[string]bool{}
-	for lastGood := range state.List[*object.LastGood](r, "") {
-		source, isDeclared := state.Get[*object.Source](r, state.KeyOf(lastGood))
-		if !isDeclared {
-			all = appendDeleted(all, lastGood)
-			continue
-		}
-		kind, _ := object.ByGVK(schema.FromAPIVersionAndKind(source.Spec.APIVersion, source.Spec.Kind))
-		if kind.Workload == nil && kind.Kind != "Pod" {
-			continue
-		}
-		key := state.Key{Namespace: source.Namespace, Name: source.Spec.Name}
-		subject := object.Subject{Kind: kind.Kind, Namespace: key.Namespace, Name: key.Name}
-		v := &reversal{
-			name:       tables.Name(r, kind.Kind, key),
-			namespace:  key.Namespace,
-			old:        declaredTemplate(kind, lastGood.Spec.Declared),
-			current:    declaredTemplate(kind, source.Spec.Declared),
-			mayHaveRun: affected[subject],
-		}
-		if live, exists := state.GetKind(r, kind, key); exists {
-			v.live, v.pods = live, slices.Collect(upToDatePods(r, live))
-		}
-		hasExpired := source.Run() != "" && len(v.pods) == 0 && tables.ResultOf(r, source) != nil
-		if hasExpired || len(vanishedWriters(failed, subject, v.pods)) > 0 {
-			v.mayHaveRun = true
-		}
-		if v.current != nil && !apiequality.Semantic.DeepEqual(v.old, v.current) {
+func (c *collector) reversals() (all []*reversal) {
+	moved := map[string]bool{} // They share it, because the digests of a Job are not recorded.
+	for lastGood := range state.List[*object.LastGood](c, "") {
+		if v := newReversal(c, lastGood, moved); v != nil {
 			all = append(all, v)
-			v.addMovedTags(moved, lastGood.Spec.Images)
 		}
 	}
+	recorded := c.recordedWriters()
 	for _, v := range all {
-		v.renameImages(moved)
+		hasVanished := len(vanishedWriters(recorded, v.subject, v.pods)) > 0
+		v.hasWritten = hasVanished || v.hasExpired || slices.ContainsFunc(v.pods, v.isWriter)
 	}
 	return all
 }
 
-// appendDeleted appends a workload that the commit has deleted, and that a rollback would start again.
-func appendDeleted(all []*reversal, lastGood *object.LastGood) []*reversal {
-	kind, known := object.ByGVK(schema.FromAPIVersionAndKind(lastGood.Spec.APIVersion, lastGood.Spec.Kind))
-	if !known || !(object.Subject{Kind: kind.Kind}).IsLongRunning() {
-		return all
+// newReversal returns nil unless a rollback would change an object's Pod template. It adds its tags to moved.
+func newReversal(r state.Reader, lastGood *object.LastGood, moved map[string]bool) *reversal {
+	v := &reversal{Reader: r, lastGood: declaredWorkload(lastGood.Namespace, &lastGood.Spec), moved: moved}
+	v.old = templateOf(v.lastGood)
+	source, isDeclared := state.Get[*object.Source](r, state.KeyOf(lastGood))
+	if !isDeclared && v.old != nil {
+		v.subject = object.SubjectOf(v.lastGood)
+		return v
 	}
-	obj := kind.New()
-	if json.Unmarshal(lastGood.Spec.Declared, obj) != nil {
-		return all
-	}
-	obj.SetNamespace(lastGood.Namespace)
-	return append(all, &reversal{name: wording.Name(obj), namespace: lastGood.Namespace, old: templateOf(obj)})
-}
-
-// addMovedTags adds the images whose tags mean something else now than for the old template. history is that of the
-// last good revision.
-func (v *reversal) addMovedTags(moved map[string]bool, history []object.TemplateImages) {
-	if len(history) == 0 {
-		return
-	}
-	for _, pod := range v.pods {
-		pulled := object.PulledDigests(pod)
-		for c := range podspec.Containers(&pod.Spec) {
-			old, current := history[0].Digests[c.Name], pulled[c.Name]
-			if old != "" && current != "" && old != current {
-				moved[c.Image] = true
-			}
-		}
-	}
-}
-
-// renameImages makes the current template differ from the old one wherever a tag has moved. That includes Jobs, whose
-// digests are not recorded.
-func (v *reversal) renameImages(moved map[string]bool) {
-	if v.current == nil {
-		return
-	}
-	for c := range podspec.Containers(&v.current.Spec) {
-		if moved[c.Image] {
-			c.Image += " (moved)"
-		}
-	}
-}
-
-// affectedEarlier returns what the revisions between a failed one and its fallback have affected.
-func affectedEarlier(r state.Reader, failed *object.Revision) map[object.Subject]bool {
-	affected := map[object.Subject]bool{}
-	for rev := range state.List[*object.Revision](r, "") {
-		hasSameFallback := rev.Name != failed.Name && rev.Status.Fallback == failed.Status.Fallback
-		if hasSameFallback && rev.Name != rev.Status.Fallback && isUnfinished(r, rev) {
-			for _, e := range rev.Baseline().Expected {
-				affected[e.Subject] = true
-			}
-		}
-	}
-	return affected
-}
-
-// isUnfinished reports whether a revision was active after its fallback last was, and was not rolled back.
-func isUnfinished(r state.Reader, rev *object.Revision) bool {
-	fallback, ok := state.Get[*object.Revision](r, state.Key{Name: rev.Status.Fallback})
-	return ok && rev.Spec.Sequence > fallback.Spec.Sequence && !rev.Status.RolledBack
-}
-
-// declaredTemplate returns nil if there is no declaration.
-func declaredTemplate(kind object.Kind, declared []byte) *corev1.PodTemplateSpec {
-	obj := kind.New()
-	if json.Unmarshal(declared, obj) != nil {
+	if !isDeclared {
 		return nil
 	}
-	return templateOf(obj)
+	declared := declaredWorkload(source.Namespace, &source.Spec)
+	v.current = templateOf(declared)
+	if v.current == nil || v.old != nil && podcontrol.SameTemplate(v.old, v.current) {
+		return nil
+	}
+	v.subject = object.SubjectOf(declared)
+	v.live = objectOf(r, v.subject)
+	for _, pod := range podsOf(r, v.live) {
+		if v.isOld(pod) {
+			v.oldPods = append(v.oldPods, pod)
+		} else {
+			v.pods = append(v.pods, pod)
+		}
+	}
+	v.hasExpired = source.Run() != "" && len(v.pods) == 0 && tables.ResultOf(r, source) != nil
+	if history := lastGood.Spec.Images; len(history) > 0 {
+		v.addMovedTags(history[0].Digests)
+	}
+	return v
+}
+
+// declaredWorkload returns a declared workload or Pod with its defaults. It returns nil for anything else.
+func declaredWorkload(namespace string, spec *object.SourceSpec) object.Object {
+	kind, known := object.ByGVK(schema.FromAPIVersionAndKind(spec.APIVersion, spec.Kind))
+	if !known || kind.Workload == nil && kind.Kind != "Pod" {
+		return nil
+	}
+	obj := kind.New()
+	if json.Unmarshal(spec.Declared, obj) != nil {
+		return nil
+	}
+	obj.SetNamespace(namespace)
+	kube.Default(obj)
+	return obj
 }
 
 // templateOf returns the template of a workload or a Pod, or else nil. It shares memory with the object.
@@ -214,17 +180,16 @@ func templateOf(obj object.Object) *corev1.PodTemplateSpec {
 	if pod, ok := obj.(*corev1.Pod); ok {
 		return &corev1.PodTemplateSpec{Spec: pod.Spec}
 	}
-	workload := object.KindOf(obj).Workload
-	if workload == nil {
+	if obj == nil || object.KindOf(obj).Workload == nil {
 		return nil
 	}
-	template := workload.Template(obj)
+	template := object.KindOf(obj).Workload.Template(obj)
 	if set, ok := obj.(*appsv1.StatefulSet); ok {
 		template = template.DeepCopy()
-		for _, claim := range set.Spec.VolumeClaimTemplates { // one name stands for the claims of all ordinals
+		for _, claim := range set.Spec.VolumeClaimTemplates { // the first claim stands for those of all ordinals
 			volume := corev1.Volume{Name: claim.Name}
 			volume.PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{
-				ClaimName: claim.Name + "-" + set.Name,
+				ClaimName: claim.Name + "-" + set.Name + "-0",
 			}
 			template.Spec.Volumes = append(template.Spec.Volumes, volume)
 		}
@@ -232,77 +197,133 @@ func templateOf(obj object.Object) *corev1.PodTemplateSpec {
 	return template
 }
 
-// replacesPods reports whether the rollback would stop Pods, and start others with the old template.
-func (v *reversal) replacesPods() bool {
-	switch v.live.(type) {
-	case *appsv1.Deployment, *appsv1.StatefulSet, *appsv1.DaemonSet, *corev1.Pod:
-		return v.old != nil && (v.mayHaveRun || slices.ContainsFunc(v.pods, podcontrol.Active))
+// isOld reports whether a Pod was created from the old template.
+func (v *reversal) isOld(pod *corev1.Pod) bool {
+	creator, _ := tables.Owners(v, pod)
+	switch {
+	case v.old == nil:
+		return false
+	case creator == nil:
+		return awaitsReplacement(pod) && !v.hasNewImages(&pod.Spec)
 	}
-	return false
+	old := object.KindOf(v.lastGood).Workload.Template(v.lastGood)
+	return object.ImagesKey(tables.TemplateOf(v, creator, pod)) == object.ImagesKey(old)
+}
+
+// oldServes reports whether the workload has all the Pods that a rollback needs. It would replace those whose
+// configuration has changed.
+func (v *reversal) oldServes() bool {
+	missing := max(1, v.replicas())
+	changes := object.ConfigChanges(templateOf(v.live).Annotations)
+	for _, pod := range v.oldPods {
+		if podcontrol.Healthy(pod) && object.ConfigChanges(pod.Annotations) == changes {
+			missing--
+		}
+	}
+	return missing <= 0
+}
+
+func (v *reversal) replicas() int {
+	if workload := object.KindOf(v.live).Workload; workload != nil {
+		return int(workload.Rollout(v.live).Desired)
+	}
+	return 1
+}
+
+// stopsFirst reports whether a rollback, which has the old strategy, may stop the last Pod before another is available.
+func (v *reversal) stopsFirst() bool {
+	d, isDeployment := v.lastGood.(*appsv1.Deployment)
+	if !isDeployment {
+		return v.replicas() <= 1
+	}
+	rolling := d.Spec.Strategy.RollingUpdate
+	isSingleWriter := v.replicas() <= 1 && len(v.volumes(v.old, anyContainer)) > 0 &&
+		volumes.WritesUnsharedVolume(v, d.Namespace, &v.old.Spec)
+	if rolling == nil || isSingleWriter {
+		return true
+	}
+	unavailable, _ := intstr.GetScaledValueFromIntOrPercent(rolling.MaxUnavailable, v.replicas(), false)
+	return unavailable >= v.replicas()
+}
+
+// addMovedTags adds the images for which the new Pods have pulled other digests than the old template has run.
+func (v *reversal) addMovedTags(old object.Digests) {
+	for _, pod := range v.pods {
+		pulled := object.PulledDigests(pod)
+		for c := range podspec.Containers(&pod.Spec) {
+			if old[c.Name] != "" && pulled[c.Name] != "" && old[c.Name] != pulled[c.Name] {
+				v.moved[c.Image] = true
+			}
+		}
+	}
 }
 
 func (v *reversal) hasNewImage(c *corev1.Container) bool {
-	return v.old == nil || !hasImage(v.old, c.Image)
+	return v.old == nil || v.lacksImage(v.old, c)
 }
 
-func hasImage(template *corev1.PodTemplateSpec, image string) bool {
-	for c := range podspec.Containers(&template.Spec) {
-		if c.Image == image {
-			return true
-		}
-	}
-	return false
+func (v *reversal) hasNewImages(spec *corev1.PodSpec) bool {
+	return slices.ContainsFunc(slices.Collect(podspec.Containers(spec)), v.hasNewImage)
 }
 
-// volumes returns the lasting data that some containers of one of the templates can write to.
-func (v *reversal) volumes(template *corev1.PodTemplateSpec, include func(*corev1.Container) bool) (names []string) {
-	hasImageVolumes := slices.ContainsFunc(v.pods, func(pod *corev1.Pod) bool {
-		return lasting.IsReported(&pod.Status)
-	})
+// lacksImage reports whether a template does not run the image of a container from the other side of the commit.
+func (v *reversal) lacksImage(template *corev1.PodTemplateSpec, c *corev1.Container) bool {
+	hasImage := func(other *corev1.Container) bool { return other.Image == c.Image }
+	return v.moved[c.Image] || !slices.ContainsFunc(slices.Collect(podspec.Containers(&template.Spec)), hasImage)
+}
+
+// volumes returns the lasting data that some containers of a template can write to, unless it is declared shared. The
+// newest commit decides that, although a rollback undoes its declaration.
+func (v *reversal) volumes(
+	template *corev1.PodTemplateSpec, include func(*corev1.Container) bool,
+) (all []lasting.Volume) {
 	for c := range podspec.Containers(&template.Spec) {
 		if !include(c) {
 			continue
 		}
-		names = append(names, lasting.Volumes(&template.Spec, c)...)
-		if name := lasting.ImageVolumes(template, c.Name); name != "" && hasImageVolumes {
-			names = append(names, name)
+		all = append(all, lasting.Volumes(&template.Spec, c)...)
+		claim := lasting.ImageVolumes(template, c.Name)
+		hasMounted := func(pod *corev1.Pod) bool { return volumes.HasMountedImageClaim(pod, claim) }
+		if claim != "" && slices.ContainsFunc(slices.Concat(v.pods, v.oldPods), hasMounted) {
+			all = append(all, lasting.Volume{Claim: claim})
 		}
 	}
-	return names
+	return slices.DeleteFunc(all, func(volume lasting.Volume) bool {
+		return volumes.IsDeclaredShared(v, v.keyOf(volume))
+	})
 }
 
-// upgradedVolume returns a volume on which the rollback would start an old image, and to which a newer one may have
-// written, or "". The writer may be another workload, such as a migration's Job or the same one under a new name.
-func (v *reversal) upgradedVolume(all []*reversal) string {
+func (v *reversal) keyOf(volume lasting.Volume) state.Key {
+	return state.Key{Namespace: v.subject.Namespace, Name: volume.Claim}
+}
+
+// upgradedVolumes names the volumes on which the rollback would start an old image, and to which a newer one may have
+// written. The writer may be another workload, such as a migration's Job or the same one under a new name.
+func (v *reversal) upgradedVolumes(all []*reversal) string {
+	var names []string
 	for _, writer := range all {
-		isSuspect := writer.mayHaveRun || slices.ContainsFunc(writer.pods, mayHaveWritten)
-		if writer.current == nil || writer.namespace != v.namespace || !isSuspect {
+		if !writer.hasWritten || writer.current == nil || writer.subject.Namespace != v.subject.Namespace {
 			continue
 		}
 		successor := cmp.Or(v.current, writer.current)
-		used := v.volumes(v.old, func(c *corev1.Container) bool { return !hasImage(successor, c.Image) })
-		for _, name := range writer.volumes(writer.current, writer.hasNewImage) {
-			if slices.Contains(used, name) {
-				return name
+		used := v.volumes(v.old, func(c *corev1.Container) bool { return v.lacksImage(successor, c) })
+		for _, volume := range writer.volumes(writer.current, writer.hasNewImage) {
+			claim := tables.Name(v, "PersistentVolumeClaim", v.keyOf(volume)).Short().As("volume")
+			if name := cmp.Or(volume.Path, claim.String()); slices.Contains(used, volume) {
+				names = append(names, name)
 			}
 		}
 	}
-	return ""
+	slices.Sort(names)
+	return display.FirstFew(slices.Compact(names))
 }
 
-// stopsFirst reports whether an update may stop a workload's last Pod before another one is available.
-func stopsFirst(workload object.Object) bool {
-	switch w := workload.(type) {
-	case *appsv1.Deployment:
-		rolling := w.Spec.Strategy.RollingUpdate
-		if w.Spec.Strategy.Type == appsv1.RecreateDeploymentStrategyType || rolling == nil {
-			return true
+// howToShare returns "" unless a template writes to a claim that could be declared shared.
+func (v *reversal) howToShare(template *corev1.PodTemplateSpec) string {
+	for _, volume := range v.volumes(template, anyContainer) {
+		if volume.Claim != "" && !dockeropts.IsImageClaim(template.Annotations, &template.Spec, volume.Claim) {
+			return wording.For(v.lastGood).Text(wording.DeclareShared)
 		}
-		replicas := int(ptr.Deref(w.Spec.Replicas, 1))
-		unavailable, _ := intstr.GetScaledValueFromIntOrPercent(rolling.MaxUnavailable, replicas, false)
-		return unavailable >= replicas
-	case *corev1.Pod:
-		return true
 	}
-	return object.KindOf(workload).Workload.Rollout(workload).Desired <= 1
+	return ""
 }

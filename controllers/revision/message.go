@@ -33,7 +33,8 @@ func (c *collector) message(v verdict.Verdict) string {
 		message += " (not rolled back: " + why + ")"
 	}
 	if lines := c.restoreLines(); len(lines) > 0 {
-		message += "; to get the data from before the update back, commit " + display.FirstFew(lines)
+		message += "; to get the data from before the update back, and lose all later writes, commit " +
+			display.FirstFew(lines)
 	}
 	return message
 }
@@ -97,19 +98,21 @@ func declaredSubject(obj object.Object) object.Subject {
 	return object.SubjectOf(obj)
 }
 
-// restoreLines returns a trailer for each claim that was backed up before the revision changed an image. If earlier
-// commits have not converged either, the backup before the first of them counts.
+// restoreLines returns a trailer for each claim that was backed up before the update, and that the update may have
+// changed. If earlier commits have not converged either, the backup before the first of them counts.
 func (c *collector) restoreLines() (lines []string) {
 	for backup := range state.List[*object.Backup](c, "") {
-		snapshot := ""
+		var first object.UpdateBackup
 		for _, b := range backup.Status.BeforeUpdates {
 			if b.Revision != c.rev.Name && !c.continues(b.Revision) {
 				break
 			}
-			snapshot = cmp.Or(b.Snapshot, snapshot)
+			if b.Snapshot != "" {
+				first = b
+			}
 		}
-		if snapshot != "" {
-			lines = append(lines, fmt.Sprintf("`%s: %s@%s`", trailer.RestoreVolume, state.KeyOf(backup), snapshot))
+		if claim := state.KeyOf(backup); first.Snapshot != "" && c.mayHaveChanged(claim, first.Time.Time) {
+			lines = append(lines, fmt.Sprintf("`%s: %s@%s`", trailer.RestoreVolume, claim, first.Snapshot))
 		}
 	}
 	return lines

@@ -62,6 +62,7 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 			_, _, hasSockets := listening.Of(pod)
 			isJudged := isBare || hasSockets || responses.IsUnproven(pod) || podcontrol.MaxRestarts(pod) > 0
 			isJudged = isJudged || tables.ProjectName(pod) != "" // It reports its Docker networks.
+			isJudged = isJudged || hasVolumes(&pod.Spec)         // It may have begun to write.
 			return activeKey, isJudged || pod.DeletionTimestamp != nil || stuckReason(pod) != ""
 		}),
 		engine.Each(func(e *corev1.Event) (state.Key, bool) { return activeKey, e.Reason == reasonUnhealthy }),

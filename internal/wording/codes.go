@@ -27,6 +27,7 @@ const (
 	NoVolume     Code = "NoVolume"
 	OptedOut     Code = "OptedOut"
 
+	DeclareShared Code = "DeclareShared"
 	SkipBackups   Code = "SkipBackups"
 	QuietBackups  Code = "QuietBackups"
 	NoBackupStops Code = "NoBackupStops"
@@ -115,6 +116,10 @@ var wordings = map[Code]struct{ kubernetes, compose string }{
 	NoVolume: {"the claim has no volume", "it has not been created"},
 	OptedOut: {"the claim has the annotation mainstay.dev/%s: \"false\"", "it has x-mainstay.%s: \"false\""},
 
+	DeclareShared: {
+		`give its claim the annotation ` + object.SharedAnnotation + `: "true"`,
+		"set x-mainstay.shared: true for it",
+	},
 	SkipBackups: {
 		`give the claim the annotation ` + object.BackupAnnotation + `: "false"`,
 		"set x-mainstay.backup: false for the volume",

@@ -23,14 +23,20 @@ func IsReported(s *corev1.PodStatus) bool {
 	return slices.ContainsFunc(s.Conditions, func(c corev1.PodCondition) bool { return c.Type == Written })
 }
 
-// Volumes returns the claims, host paths and shares that a container mounts writable, as "volume NAME" or a path.
-func Volumes(spec *corev1.PodSpec, c *corev1.Container) (names []string) {
+// Volume is lasting data. One of its fields is set.
+type Volume struct {
+	Claim string
+	Path  string // on the host, or of a share
+}
+
+// Volumes returns the claims, host paths and shares that a container mounts writable.
+func Volumes(spec *corev1.PodSpec, c *corev1.Container) (all []Volume) {
 	for _, m := range c.VolumeMounts {
-		if name := writableName(spec, m.Name); name != "" && !m.ReadOnly {
-			names = append(names, name)
+		if v := writable(spec, m.Name); v != (Volume{}) && !m.ReadOnly {
+			all = append(all, v)
 		}
 	}
-	return names
+	return all
 }
 
 // Claims returns the names of the claims that the containers of a template can write to.
@@ -54,23 +60,24 @@ func Claims(template *corev1.PodTemplateSpec) (names []string) {
 // ImageVolumes returns the claim that keeps the VOLUMEs of a container's image, or "". The image may have none.
 func ImageVolumes(template *corev1.PodTemplateSpec, container string) string {
 	options, _ := dockeropts.ContainerOptionsOf(template.Annotations, container) // the loader has validated them
-	return writableName(&template.Spec, options.ImageVolumes)
+	return writable(&template.Spec, options.ImageVolumes).Claim
 }
 
-func writableName(spec *corev1.PodSpec, volume string) string {
+// writable returns the zero value unless a Pod's volume is lasting data that can be written to.
+func writable(spec *corev1.PodSpec, volume string) Volume {
 	i := slices.IndexFunc(spec.Volumes, func(v corev1.Volume) bool { return v.Name == volume })
 	if i < 0 {
-		return ""
+		return Volume{}
 	}
 	switch v := &spec.Volumes[i]; {
 	case v.PersistentVolumeClaim != nil && !v.PersistentVolumeClaim.ReadOnly:
-		return "volume " + v.PersistentVolumeClaim.ClaimName
+		return Volume{Claim: v.PersistentVolumeClaim.ClaimName}
 	case v.NFS != nil && !v.NFS.ReadOnly:
-		return v.NFS.Server + ":" + v.NFS.Path
+		return Volume{Path: v.NFS.Server + ":" + v.NFS.Path}
 	case v.HostPath != nil && !isSpecialFile(v.HostPath):
-		return v.HostPath.Path
+		return Volume{Path: v.HostPath.Path}
 	}
-	return ""
+	return Volume{}
 }
 
 // isSpecialFile reports whether a host path is a socket or a character device, which hold no data.
