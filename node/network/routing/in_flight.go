@@ -19,6 +19,10 @@ import (
 // connectionsInterval is how often a drained Pod's connections are listed. It adds to the time of a replacement.
 const connectionsInterval = 100 * time.Millisecond
 
+// maxReusedWait limits the wait for a connection that has had a response before. It may be a stream, such as a
+// WebSocket, whose last message needs none.
+const maxReusedWait = 2 * time.Second
+
 // AwaitRequests waits until a drained Pod has responded to the requests of all HTTP routers, or until ctx is done. This
 // node's router counts its requests. Those of other nodes close their idle connections to a drained Pod, so any that
 // remains is in use. If the Pod's other clients are held or redirected, it also waits for their requests.
@@ -66,11 +70,14 @@ func (f *Follower) divertsClients(ctx context.Context, uid types.UID) bool {
 // the connections that it has not accepted yet, and many do not finish their requests. Idle connections are not
 // awaited, since their clients may keep them forever.
 func awaitResponses(ctx context.Context, connections func() ([]runtime.Connection, error)) {
+	began := time.Now()
 	awaited, _ := connections() // after an error, there is nothing to wait for
 	awaited = slices.DeleteFunc(awaited, func(c runtime.Connection) bool { return !c.AwaitsResponse })
 	for len(awaited) > 0 && backoff.Sleep(ctx, connectionsInterval) {
 		current, _ := connections()
-		awaited = slices.DeleteFunc(awaited, func(c runtime.Connection) bool { return !slices.Contains(current, c) })
+		awaited = slices.DeleteFunc(awaited, func(c runtime.Connection) bool {
+			return !slices.Contains(current, c) || c.Sent > 0 && time.Since(began) >= maxReusedWait
+		})
 	}
 }
 

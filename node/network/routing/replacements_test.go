@@ -57,6 +57,7 @@ func TestAwaitRequestsWaitsForTheResponsesOfAHeldPod(t *testing.T) {
 	}{
 		"a request":          {request, idle, time.Second},
 		"one after another":  {request, next, time.Second},
+		"a stream":           {next, next, maxReusedWait},
 		"an idle connection": {idle, idle, 0},
 	} {
 		withFollower(t, "", func(t *testing.T, s *fakeServer, f *Follower, _ *fakeRouter) {

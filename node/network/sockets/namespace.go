@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"time"
+	"unsafe"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
@@ -100,10 +101,8 @@ func parseTCPInfo(attributes []byte) (info unix.TCPInfo, ok bool) {
 	decoder, err := netlink.NewAttributeDecoder(attributes)
 	for err == nil && decoder.Next() {
 		if decoder.Type() == attrInfo {
-			padded := make([]byte, binary.Size(info))
-			copy(padded, decoder.Bytes())
-			_, err = binary.Decode(padded, binary.NativeEndian, &info)
-			return info, err == nil
+			copy((*[unix.SizeofTCPInfo]byte)(unsafe.Pointer(&info))[:], decoder.Bytes()) // the struct has padding
+			return info, true
 		}
 	}
 	return info, false

@@ -149,15 +149,16 @@ func TestConnectionsInTellsARequestFromAnIdleConnection(t *testing.T) {
 		check(err)
 		defer server.Close()
 		for i, from := range []net.Conn{client, server, client, server} {
-			time.Sleep(20 * time.Millisecond) // the kernel counts time in ticks of up to 10 ms
 			_, err = from.Write([]byte{0})
 			check(err)
 			_, err = map[net.Conn]net.Conn{client: server, server: client}[from].Read(make([]byte, 1))
 			check(err)
+			time.Sleep(20 * time.Millisecond) // the kernel counts time in ticks of up to 10 ms
 			all, err := ConnectionsIn(ns)
 			check(err)
 			isWaiting := slices.ContainsFunc(all, func(c runtime.Connection) bool { return c.AwaitsResponse })
-			if isWaiting != (from == client) {
+			hasSent := func(c runtime.Connection) bool { return c.Port == 90 && c.Sent == uint32(i+1)/2 }
+			if isWaiting != (from == client) || !slices.ContainsFunc(all, hasSent) {
 				t.Errorf("after message %d: %+v", i, all)
 			}
 		}
