@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/deployment"
+	"github.com/mainstay-cluster/mainstay/controllers/endpoints"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/prepull"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -179,4 +180,26 @@ func TestOnlyNodePullsImagesOfHeldWorkload(t *testing.T) {
 			t.Errorf("%s: n1 is asked to pull %q, want %q", name, got, tc.want)
 		}
 	}
+}
+
+// The proxy could not finish the requests that wait for the new db.
+func TestDependentIsNotReplacedWhileItsDependencyHoldsConnections(t *testing.T) {
+	r := newRepo(t, object.ClusterSpec{})
+	r.onStart = r.runProgram
+	r.startControllers(endpoints.Controller())
+	const service = "{apiVersion: v1, kind: Service, metadata: {name: db, namespace: default}, " +
+		"spec: {selector: {app: db}, ports: [{port: 5432}]}}"
+	release := func(db, proxy string) {
+		const recreate = "spec: {strategy: {type: Recreate}, selector"
+		stopsFirst := strings.Replace(dependent("Deployment", "db", db, ""), "spec: {selector", recreate, 1)
+		r.commit(service, stopsFirst, dependent("Deployment", "proxy", proxy, "Deployment/db:started"))
+	}
+	release("db:5432", "proxy:80")
+	r.advanceClock(time.Hour)
+	release("db:slow", "next:80")
+	r.advanceClock(20 * time.Second)
+	r.mustBeRunning("db:slow", true)
+	r.mustBeRunning("next:80", false)
+	r.listen("db:slow", "0.0.0.0:5432")
+	r.mustBeRunning("next:80", true)
 }

@@ -6,6 +6,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -48,6 +50,9 @@ func (s *waitSearch) awaitDependency(id tables.WorkloadID, d object.Dependency) 
 	if source == nil {
 		return nil
 	}
+	if d.Started && !d.Optional && s.holdsAllConnections(id) {
+		return &wait{id: id, until: untilStarted}
+	}
 	why := s.awaitSource(source)
 	if why == nil || !d.Started && !d.Optional {
 		return why
@@ -63,6 +68,25 @@ func (s *waitSearch) awaitDependency(id tables.WorkloadID, d object.Dependency) 
 		return nil
 	}
 	return &wait{id: id, until: untilStarted}
+}
+
+// holdsAllConnections reports whether a Compose service is being replaced, and its new Pod listens on nothing yet. A
+// dependent that stopped now could not finish the requests that wait for it.
+func (s *waitSearch) holdsAllConnections(id tables.WorkloadID) bool {
+	if !traffic.ReplacementIn(state.ListBy(s, tables.SlicesByService, id.Key.String())).IsUnderWay() {
+		return false
+	}
+	workload, _ := s.rolloutOf(id)
+	if workload == nil {
+		return false
+	}
+	for pod := range tables.PodsOf(s, workload) {
+		ports, known := listening.ReachablePorts(pod)
+		if pod.DeletionTimestamp == nil && known && len(ports) == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // startedPods counts the Pods of a workload's newest template whose containers have started.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
@@ -136,6 +137,13 @@ func orderTriggers[T object.Object]() []engine.Trigger {
 				if ok && object.KindOf(workload).Workload.Rollout(workload).Held {
 					add(state.KeyOf(workload))
 				}
+			}
+		}),
+		// A replacement may end without a change of its Pod; see holdsAllConnections.
+		engine.EachMany(func(r state.Reader, s *discoveryv1.EndpointSlice, add func(state.Key)) {
+			service := state.Key{Namespace: s.Namespace, Name: s.Labels[discoveryv1.LabelServiceName]}
+			for _, kind := range object.OrderedKinds() {
+				addHeld(r, tables.WorkloadID{Kind: kind, Key: service}.String(), add)
 			}
 		}),
 		// A workload's status does not change when a container starts.
