@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -27,9 +29,13 @@ func (n *Node) addAmbassadors(host *Host, dir string, rt *docker.Runtime, names 
 			n.Log.Warn("cannot save the names on Docker's networks for when the agent is down", "err", err)
 		}
 	})
+	isHolding := false // holds expire unless they are renewed
 	apply := func(ctx context.Context, network *nodeproto.Network, changed nodeproto.NetworkChange) error {
-		if changed.Full || len(changed.Services) > 0 {
-			rt.SetAmbassadors(ctx, ambassador.Wanted(network, n.Name))
+		if changed.Full || len(changed.Services) > 0 || isHolding {
+			specs := ambassador.Wanted(network, n.Name)
+			holds := func(s ambassador.Spec) bool { return len(s.Held) > 0 }
+			isHolding = slices.ContainsFunc(slices.Collect(maps.Values(specs)), holds)
+			rt.SetAmbassadors(ctx, specs)
 		}
 		return nil // each Pod reports its own failure
 	}

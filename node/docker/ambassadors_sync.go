@@ -347,6 +347,7 @@ type forwarding struct {
 	ambassador      endpoint
 	linked, targets []netip.Addr
 	isWritten       bool
+	mayHold         bool   // the ambassador may have rules that hold connections
 	stopWatching    func() // may be nil
 }
 
@@ -384,17 +385,24 @@ func (f *forwarder) set(ctx context.Context, key ambassador.Key, e endpoint, lin
 func (f *forwarder) write(ctx context.Context, key ambassador.Key) error {
 	spec, current := f.specs[key], f.running[key]
 	targets := spec.Targets(current.linked)
-	if current.isWritten && slices.Equal(targets, current.targets) {
+	isCurrent := current.isWritten && slices.Equal(targets, current.targets)
+	current.mayHold = current.mayHold || len(spec.Held) > 0
+	if isCurrent && !current.mayHold {
 		return nil
 	}
-	current.isWritten = false
 	ns, err := ambassador.Open(current.ambassador.id, current.ambassador.pid, key.Network, current.ambassador.address)
 	if err != nil {
 		return err
 	}
 	defer ns.Close()
-	err = ns.Forward(ctx, targets)
-	current.targets, current.isWritten = targets, err == nil
+	if !isCurrent {
+		err = ns.Forward(ctx, targets)
+		current.targets, current.isWritten = targets, err == nil
+	}
+	if err == nil && current.mayHold { // only now, because a connection that is released needs its target
+		err = ns.Hold(ctx, spec.Held)
+		current.mayHold = err != nil || len(spec.Held) > 0
+	}
 	return err
 }
 

@@ -94,8 +94,8 @@ func (en *externalNetworks) SetAmbassadors(ctx context.Context, specs map[ambass
 	hasChanged := !reflect.DeepEqual(en.specs, specs)
 	en.specs = specs
 	en.mu.Unlock()
+	en.forwarder.setSpecs(ctx, specs) // it also renews holds
 	if hasChanged {
-		en.forwarder.setSpecs(ctx, specs)
 		en.wake.Send()
 	}
 }

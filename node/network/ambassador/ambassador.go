@@ -33,6 +33,7 @@ type Spec struct {
 
 	RunsElsewhere     bool         // it has a Pod on another node
 	Working, Stopping []netip.Addr // of its Pods on this node
+	Held              []int32      // the ports at which new connections wait for a successor
 }
 
 // Wanted returns a Spec for each network of each Compose service.
@@ -52,6 +53,7 @@ func Wanted(n *nodeproto.Network, node string) map[Key]Spec {
 				spec.Joins, spec.Project = true, svc.Spec.Selector[object.ComposeProjectLabel]
 				spec.Add(svc, on, settings)
 				spec.addPods(n.EndpointSlicesOf(service), node)
+				spec.addHeld(n.ReplacementOf(service))
 			}
 			specs[key] = spec
 		}
@@ -75,6 +77,14 @@ func (s *Spec) addPods(all []*discoveryv1.EndpointSlice, node string) {
 			case ptr.Deref(e.Conditions.Ready, true) && !slices.Contains(starting, e.Addresses[0]):
 				s.Working = withAddress(s.Working, address)
 			}
+		}
+	}
+}
+
+func (s *Spec) addHeld(r traffic.Replacement) {
+	for _, p := range r.HeldPorts() {
+		if p.Node == "" {
+			s.Held = append(s.Held, p.Number)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/mainstay-cluster/mainstay/node/host"
+	"github.com/mainstay-cluster/mainstay/node/network/hold"
 )
 
 // linkPrefix, followed by a Pod's address, names the ambassador's end of a link.
@@ -191,6 +192,16 @@ func (n *Namespace) Forward(ctx context.Context, targets []netip.Addr) error {
 		return fmt.Errorf("write the rules of the ambassador: %w", err)
 	}
 	return nil
+}
+
+// Hold makes new connections to these ports wait; see hold.InThisNamespace.
+func (n *Namespace) Hold(ctx context.Context, ports []int32) error {
+	return host.OnLockedThread(func() error {
+		if err := netns.Set(netns.NsHandle(n.file.Fd())); err != nil {
+			return err
+		}
+		return hold.InThisNamespace(ctx, n.address.Addr(), ports)
+	})
 }
 
 func (n *Namespace) choice(targets []netip.Addr) string {

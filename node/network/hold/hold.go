@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
+	"github.com/mainstay-cluster/mainstay/node/network/nft"
 	"github.com/mainstay-cluster/mainstay/node/network/sockets"
 )
 
@@ -56,6 +57,17 @@ func (h *Holder) Apply(ctx context.Context, n *nodeproto.Network, changed nodepr
 	}
 	h.written, h.writtenAt = wanted, time.Now()
 	return nil
+}
+
+// InThisNamespace holds the connections to some ports of an address, in the network namespace of the calling thread.
+// It replaces the last call's ports, and must be repeated more often than a lease lasts.
+func InThisNamespace(ctx context.Context, address netip.Addr, ports []int32) error {
+	d := newDestinations()
+	for _, port := range ports {
+		d.frontends[netip.AddrPortFrom(address, uint16(port))] = true
+	}
+	t := &table{name: "mainstay-" + nft.HoldsPurpose}
+	return t.write(ctx, d)
 }
 
 func (h *Holder) update(n *nodeproto.Network, changed nodeproto.NetworkChange) {
