@@ -73,8 +73,12 @@ func (w *podWorker) killContainer(ctx context.Context, pod *corev1.Pod, k contai
 	if seconds := k.Options.StopSeconds; seconds != nil {
 		remaining = min(remaining, object.Seconds(*seconds))
 	}
+	signaledAt := time.Now()
 	if err := w.rt.StopContainer(ctx, k.ID, remaining); err != nil {
 		return fmt.Errorf("stop container %s: %w", k.Container.Name, err)
+	}
+	if pod.DeletionTimestamp != nil && time.Since(signaledAt) >= remaining.Truncate(time.Second) {
+		w.overdueStops.Store(k.ID, remaining.Round(time.Second))
 	}
 	return nil
 }
@@ -93,13 +97,25 @@ func (w *podWorker) runPreStopHook(ctx context.Context, pod *corev1.Pod, k conta
 	}
 }
 
-// drainConnections waits until Services send new connections to other Pods, and until this Pod has responded to the
-// requests of routers. It takes at most half of the grace period; the rest is for the Pod itself.
-func (w *podWorker) drainConnections(ctx context.Context, sandbox runtime.Sandbox, grace time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, min(grace/2, maxDrain))
+// drainConnections waits until new connections go to other Pods or are held, and until this Pod has responded to its
+// requests. It returns when the containers must have stopped. The wait takes at most half of the grace period, and the
+// rest is for the Pod itself. As in Docker, a Compose service gets its whole grace period after the signal.
+func (w *podWorker) drainConnections(
+	ctx context.Context, pod *corev1.Pod, sandbox runtime.Sandbox, grace time.Duration,
+) (deadline time.Time) {
+	isCompose := pod.Labels[object.ComposeProjectLabel] != ""
+	began, limit := time.Now(), grace/2
+	if isCompose {
+		limit = grace
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(limit, maxDrain))
 	defer cancel()
 	w.routes.Drain(ctx, w.ref.UID)
 	w.routes.AwaitRequests(ctx, sandbox, w.rt.Connections)
+	if isCompose {
+		return time.Now().Add(grace)
+	}
+	return began.Add(grace)
 }
 
 // killContainers stops app containers together, then sidecars one by one in reverse order.

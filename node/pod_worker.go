@@ -67,6 +67,7 @@ type podWorker struct {
 	volumes           podVolumes
 	hostPortsReserved atomic.Bool   // the Pod was admitted with its host ports
 	stoppedForCopy    atomic.Bool   // no container runs, and none starts while a claim is in stoppedClaims
+	overdueStops      sync.Map      // by container ID, the grace periods that a stop has used up
 	shutdownDone      chan struct{} // closed once the Pod is ready for the node's shutdown
 
 	mu                sync.Mutex

@@ -119,8 +119,7 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 			if isOwnDecision {
 				w.withdrawEndpoints(ctx)
 			}
-			deadline := time.Now().Add(a.Grace)
-			w.drainConnections(ctx, sandbox, a.Grace)
+			deadline := w.drainConnections(ctx, pod, sandbox, a.Grace)
 			return w.killContainers(ctx, pod, toKill, deadline)
 		})
 	case unpauseContainer:
@@ -132,6 +131,7 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 	case removeContainer:
 		return w.thenRelist(func(ctx context.Context) error { return w.rt.RemoveContainer(ctx, a.ID) })
 	case removePod:
+		w.reportIgnoredSignals(pod)
 		saveLogs := w.prepareLogSaving()
 		return func(ctx context.Context) (effect, error) {
 			saveLogs(ctx)

@@ -129,6 +129,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 			w.printBuildOutput(unlimited, c, cmd.OutOrStdout())
 			return err
 		}
+		w.printIgnoredSignals(unlimited, c, cmd.OutOrStdout())
 		printHealth(cmd.OutOrStdout(), report)
 		return nil
 	case errors.Is(err, errTimeout):

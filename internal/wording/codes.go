@@ -43,6 +43,8 @@ const (
 	RestartBackOff Code = "RestartBackOff"
 
 	StoppedExternally Code = "StoppedExternally"
+	// StopSignalIgnored is also the reason of the Event, by which `wait` finds it.
+	StopSignalIgnored Code = "StopSignalIgnored"
 )
 
 // composeReasons has Compose's words for the kubelet's reasons.
@@ -146,6 +148,13 @@ var wordings = map[Code]struct{ kubernetes, compose string }{
 	RestartDelayed: {
 		"back-off %[1]s restarting failed container=%[2]s pod=%[3]s",
 		"container %[2]s restarts after %[1]s",
+	},
+	StopSignalIgnored: {
+		"The old container %[1]s did not exit on its stop signal, and was killed after %[2]s. Each update takes " +
+			"that much longer: let the program handle SIGTERM, or start it with `exec` if a script runs it",
+		"The old container of %[1]s did not exit on its stop signal, and was killed after %[2]s. Each update takes " +
+			"that much longer: set `init: true`, start the program with `exec` if a script runs it, " +
+			"or set `stop_signal`",
 	},
 	RestartBackOff: {
 		"Back-off restarting failed container %[1]s in pod %[2]s",

@@ -153,6 +153,9 @@ func (c joiningCluster) updatesBehindNginx(t *testing.T) {
 	c.oldServer(t, edgeFiles(map[string]string{"blog.test": "store:8080"})).compose(t, "edge", "create")
 	c.mustDocker(t, "start", "edge")
 	v := startVisitors(t, c.host.IP.String()+":18090", visitInterval)
+	stopsFirst := strings.Replace(fmt.Sprintf(joiningProject, 9, "aliases: [store]"), "start-first", "stop-first", 1)
+	c.converge(t, c.commit(t, "stop first", map[string]string{"shop/compose.yaml": stopsFirst}))
+	v.awaitRelease(t, 9)
 	for number := 2; number <= 3; number++ {
 		c.converge(t, c.release(t, number, "aliases: [store]"))
 		v.awaitRelease(t, number)

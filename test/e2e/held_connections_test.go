@@ -14,7 +14,7 @@ import (
 )
 
 // heldProject has a service that stops first, because it writes to a volume. One proxy looks it up for each connection,
-// and the other only once, as nginx does.
+// and is replaced by the same commits. The other looks it up only once, as nginx does.
 const heldProject = `x-proxy: &proxy
   image: orders:1
   restart: unless-stopped
@@ -24,11 +24,12 @@ services:
   web:
     image: orders:1
     restart: unless-stopped
-    environment: {RELEASE: "%d", START_DELAY: 2s}
+    environment: {RELEASE: "%[1]d", START_DELAY: 2s}
     ports: ["18080:8080"]
     volumes: [data:/tmp]
   resolves:
     <<: *proxy
+    environment: {RELEASE: "%[1]d"}
     ports: ["18081:80"]
     command: nc -ll -p 80 -e nc web 8080
   keeps:
@@ -41,6 +42,12 @@ services:
       until address=$$(nslookup -type=a web.shop.svc.cluster.local | awk '/^Address: [0-9.]*$$/ {print $$2}') &&
         [ -n "$$address" ]; do sleep 1; done
       exec nc -ll -p 80 -e nc $$address 8080
+  deaf:
+    image: orders:1
+    restart: unless-stopped
+    environment: {RELEASE: "%[1]d"}
+    command: sleep 1d
+    stop_grace_period: 1s
 volumes: {data: {}}
 `
 
@@ -66,7 +73,11 @@ func TestP18ConnectionsWaitForTheSuccessor(t *testing.T) {
 		all[way] = startVisitors(t, host+port, visitInterval)
 	}
 
-	c.converge(t, c.commit(t, "release 2", heldRelease(2)))
+	commit := c.commit(t, "release 2", heldRelease(2))
+	out := c.mainstay(t, "wait", "--commit", commit, "--timeout", patience.String())
+	if strings.Count(out, "stop signal") != 1 || findLine(out, "container of deaf", "`init: true`") != nil {
+		t.Errorf("wait must name only deaf for ignoring its stop signal:\n%s", out)
+	}
 	for way, v := range all {
 		t.Run(way, func(t *testing.T) {
 			v.awaitRelease(t, 2)
