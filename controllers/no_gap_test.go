@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 func (r *repo) mustBeRunning(image string, want bool) {
@@ -54,6 +55,23 @@ func TestServiceIsDownOnlyIfItsLastPodGetsNoSuccessor(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestFailedCommitHoldsNoConnections(t *testing.T) {
+	r := newSite(t, object.ClusterSpec{})
+	mustHold := func(want bool) {
+		t.Helper()
+		all := state.ListBy(r.store.View(), tables.SlicesByService, "default/web")
+		if got := traffic.ReplacementIn(all).IsUnderWay(); got != want {
+			t.Fatalf("connections are held: %t, want %t", got, want)
+		}
+	}
+	r.editSite("replicas: 1", "strategy: {type: Recreate}, progressDeadlineSeconds: 30", "web:8080", "web:slow")
+	mustHold(true)
+	r.crashAgain("web:slow")
+	r.advanceClock(traffic.MaxReplacement / 2)
+	r.mustHavePhase(object.RevisionFailed)
+	mustHold(false)
 }
 
 // newSlowDrain begins to drain n1. The successor of its only Pod runs on n2, and listens on nothing.
