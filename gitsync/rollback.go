@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -50,7 +51,7 @@ func RollBack(tx *state.Txn, failed *object.Revision, culprits []object.Subject,
 	} else if since := cmp.Or(fallback.Status.EndedAt, fallback.Status.ActivatedAt); since != nil {
 		volumes.CancelDeletions(tx, since.Time)
 	}
-	cancelTransfersAfter(tx, fallback, now)
+	cancelTransfersAfter(tx, fallback, culprits, now)
 	target := fallback.DeepCopy()
 	target.SetRequestedDeletions(object.RequestedDeletions{}) // a commit message takes effect only once
 	target.SetBaseline(plan.RollbackBaseline(tx, failed))
@@ -105,6 +106,7 @@ func prepareRollback(tx *state.Txn, name string, p *plan.Plan) string {
 	}
 	if hasFallback {
 		p.SaveLastGood(tx)
+		rescue.KeepTaints(tx, rescue.IsOutOfService) // it states a fact, which no failure changes
 	}
 	return target
 }

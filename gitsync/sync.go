@@ -249,7 +249,9 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 		f.recordRejected(tx, c, result.problems, now)
 		return result
 	}
-	result.repeats = repeatedFailure(tx, c)
+	if len(result.transfers) == 0 { // its message may hold a rescue, which takes effect now or never
+		result.repeats = repeatedFailure(tx, c)
+	}
 	if result.repeats != nil {
 		f.recordRepeated(tx, c, result.repeats, now)
 		return result

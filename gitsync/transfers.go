@@ -6,6 +6,7 @@ import (
 
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 
+	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -80,12 +81,14 @@ func volumeTrailers(message string, own trailer.Scope) (lines []string) {
 	return lines
 }
 
-// cancelTransfersAfter cancels the unfinished restores and renames of the commits after a revision, because they are
-// being rolled back.
-func cancelTransfersAfter(tx *state.Txn, fallback *object.Revision, now time.Time) {
+// cancelTransfersAfter cancels the unfinished renames of the commits after a revision, which have been rolled back. It
+// cancels their restores only if those cannot go on.
+func cancelTransfersAfter(tx *state.Txn, fallback *object.Revision, culprits []object.Subject, now time.Time) {
 	volumes.CancelRequested(tx, now, func(task *object.VolumeTask) bool {
 		revision, ok := state.Get[*object.Revision](tx, state.Key{Name: RevisionName(task.Spec.Commit)})
-		return ok && revision.Name != fallback.Name &&
-			(fallback.IsRejectedOrHeld() || revision.Spec.Sequence > fallback.Spec.Sequence)
+		if !ok || revision.Name == fallback.Name || rescue.OutlastsRollback(tx, task, culprits) {
+			return false
+		}
+		return fallback.IsRejectedOrHeld() || revision.Spec.Sequence > fallback.Spec.Sequence
 	})
 }

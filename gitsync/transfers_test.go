@@ -122,20 +122,29 @@ func TestNextCommitCancelsRestoreOfMissingBackup(t *testing.T) {
 	}
 }
 
-func TestRollbackCancelsRestore(t *testing.T) {
+func TestP18RollbackCancelsOnlyRestoreThatIsAtFault(t *testing.T) {
 	t.Parallel()
-	r, store := withClaim(t)
-	first := r.commit("begin")
-	c := follow(t, store, gitsync.Config{Repo: r.dir})
-	c.awaitActive(first)
-	asked := r.commit(restoreRequest)
-	c.awaitActive(asked)
-	statetest.Update(t, store, func(tx *state.Txn) {
-		failed := revision(tx, asked).DeepCopy()
-		failed.Status.Fallback = gitsync.RevisionName(first)
-		gitsync.RollBack(tx, failed, nil, time.Now())
-	})
-	if view := store.View(); status(view).Revision != gitsync.RevisionName(first) || transferOf(view) != nil {
-		t.Errorf("revision %s is active with the task %v", status(view).Revision, transferOf(view))
+	for name, isAtFault := range map[string]bool{"at fault": true, "not at fault": false} {
+		t.Run(name, func(t *testing.T) {
+			r, store := withClaim(t)
+			first := r.commit("begin")
+			c := follow(t, store, gitsync.Config{Repo: r.dir})
+			c.awaitActive(first)
+			asked := r.commit(restoreRequest)
+			c.awaitActive(asked)
+			statetest.Update(t, store, func(tx *state.Txn) {
+				failed := revision(tx, asked).DeepCopy()
+				failed.Status.Fallback = gitsync.RevisionName(first)
+				var culprits []object.Subject
+				if isAtFault {
+					culprits = append(culprits, object.SubjectOf(transferOf(tx)))
+				}
+				gitsync.RollBack(tx, failed, culprits, time.Now())
+			})
+			view := store.View()
+			if status(view).Revision != gitsync.RevisionName(first) || (transferOf(view) == nil) != isAtFault {
+				t.Errorf("revision %s is active with the task %v", status(view).Revision, transferOf(view))
+			}
+		})
 	}
 }

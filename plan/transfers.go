@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -30,6 +31,8 @@ type Transfer struct {
 	Released string `json:"released,omitempty"`
 	Undo     string `json:"undo,omitempty"`     // the line of a commit message that brings Released back
 	Obstacle string `json:"obstacle,omitempty"` // why the transfer would not complete
+	// RunAgain names the one-off Compose services that run again after a restore.
+	RunAgain []string `json:"runAgain,omitempty"`
 	// ComposeName is set for the volume of a Compose project: see composeview.VolumeName.
 	ComposeName string `json:"composeName,omitempty"`
 }
@@ -53,9 +56,16 @@ func (t *Transfer) Name() string { return cmp.Or(t.ComposeName, t.Namespace+"/"+
 
 // Describe says what happens to the claim's data, such as "moves from node n1 to node n2 (1.5 GiB)".
 func (t *Transfer) Describe() string {
-	if t.Obstacle != "" {
+	switch {
+	case t.Obstacle != "":
 		return t.describeObstacle() + ": " + t.Obstacle
+	case len(t.RunAgain) > 0:
+		return t.describeOutcome() + "; then " + display.FirstFew(t.RunAgain) + " will run again"
 	}
+	return t.describeOutcome()
+}
+
+func (t *Transfer) describeOutcome() string {
 	switch t.Type {
 	case LossAccepted:
 		return lossAcceptedText

@@ -5,8 +5,11 @@ import (
 	"strings"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
+	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -14,21 +17,43 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// RequestUpdateBackups asks for a backup of each claim whose workload gets another image, because that may change the
-// data irreversibly. The workloads wait for it. The plan must already be applied in tx.
+// RequestUpdateBackups asks for a backup of each claim whose workload gets another image, or that a migration is about
+// to change, because that may be irreversible. The workloads wait for it. The plan must already be applied in tx.
 func (p *Plan) RequestUpdateBackups(tx *state.Txn, revision string, now time.Time) {
 	if tables.Backups(tx) == nil {
 		return
 	}
 	for i := range p.Changes {
-		c := &p.Changes[i]
-		if !slices.Contains(object.OrderedKinds(), c.Kind.Kind) || !c.mayChangeImage() {
-			continue
-		}
-		for _, claim := range volumes.WrittenClaims(tx, c.After) {
-			volumes.RequestUpdateBackup(tx, claim, revision, now)
+		for _, claim := range p.Changes[i].endangeredClaims(tx) {
+			if !volumes.IsDeclaredShared(tx, claim) {
+				volumes.RequestUpdateBackup(tx, claim, revision, now)
+			}
 		}
 	}
+}
+
+// endangeredClaims returns the claims whose data may be different after a change. One may be listed twice.
+func (c *Change) endangeredClaims(r state.Reader) (claims []state.Key) {
+	if !slices.Contains(object.OrderedKinds(), c.Kind.Kind) {
+		return nil
+	}
+	if c.mayChangeImage() {
+		claims = volumes.WrittenClaims(r, c.After)
+	}
+	// The steps of a migration may be in its command or in mounted files, so any run counts.
+	job, isJob := c.After.(*batchv1.Job)
+	if !isJob || c.Action != Create && c.Action != Replace {
+		return claims
+	}
+	for _, d := range oneoff.Dependencies(r, job) {
+		for _, claim := range volumes.WrittenClaims(r, d.Workload) {
+			task := tables.Transfer(r, claim)
+			if task == nil || !rescue.IsRestore(r, task) { // a restore keeps the present data anyway
+				claims = append(claims, claim)
+			}
+		}
+	}
+	return claims
 }
 
 // mayChangeImage reports whether a workload gets a new template that names another image, or pulls a tag again.

@@ -15,7 +15,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -245,10 +244,9 @@ func (c *teamCluster) backups(volume string) *object.BackupStatus {
 	return &object.BackupStatus{}
 }
 
-// database returns the volume of db, and its node.
-func (c *teamCluster) database() (volume, node string) {
-	found := volumes.LastVolume(c.view(), state.Key{Namespace: "shop", Name: "data"})
-	return found.Name, provision.VolumeNode(found)
+// database returns the name of db's volume.
+func (c *teamCluster) database() string {
+	return volumes.LastVolume(c.view(), state.Key{Namespace: "shop", Name: "data"}).Name
 }
 
 func (c *teamCluster) cli(line string) string {

@@ -24,7 +24,7 @@ func (j *judge) decideRollback() {
 	v := &j.verdict
 	doubt := j.doubtAboutAll()
 	if doubt == "" && j.EqualsFallback {
-		doubt = "the commit has changed no object"
+		doubt = "a rollback would change no object"
 	}
 	if doubt != "" {
 		v.Withheld = &Objection{Text: doubt, Summary: "a rollback may not repair the failure"}

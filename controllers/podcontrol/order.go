@@ -29,6 +29,9 @@ func findWait(r state.Reader, workload object.Object) *wait {
 	if why := awaitBuilds(r, workload); why != nil && !isRollingBack(r) && !hasStarted(r, workload) {
 		return why
 	}
+	if why := awaitRestore(r, workload); why != nil && !hasStarted(r, workload) {
+		return why
+	}
 	if why := s.inNamespace(workload); why != nil {
 		return why
 	}

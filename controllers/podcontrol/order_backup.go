@@ -1,18 +1,18 @@
 package podcontrol
 
 import (
-	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// awaitBackup returns the wait for a backup that a commit has requested for one of a workload's claims, or nil.
+// awaitBackup returns the wait for a requested backup of a claim that a workload can change, or nil.
 func awaitBackup(r state.Reader, workload object.Object) *wait {
 	if tables.Backups(r) == nil {
 		return nil
 	}
-	for _, claim := range volumes.WrittenClaims(r, workload) {
+	for _, claim := range oneoff.Claims(r, workload) {
 		backup, ok := state.Get[*object.Backup](r, claim)
 		if ok && backup.Status.AwaitedUpdateBackup() != nil {
 			return &wait{id: backupID(claim), until: untilBackedUp}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -36,6 +37,7 @@ const (
 	untilNodesReport // it is the Inventory of a new release
 	untilRecorded    // its order is unreadable
 	untilBackedUp    // it is the Backup of a claim
+	untilRestored    // it stands for the restore of a claim
 	untilBuilt       // it stands for the Builds of a namespace
 )
 
@@ -49,6 +51,9 @@ func (w *wait) text(r state.Reader, namespace string) string {
 	}
 	if w.until == untilBuilt {
 		return buildWaitText(w.build)
+	}
+	if w.until == untilRestored {
+		return "waits for the restore of " + tables.Name(r, "PersistentVolumeClaim", w.id.Key).Short().String()
 	}
 	if w.until == untilBackedUp {
 		claim := tables.Name(r, "PersistentVolumeClaim", w.id.Key).Short()
@@ -127,6 +132,9 @@ func orderTriggers[T object.Object]() []engine.Trigger {
 		}),
 		engine.EachMany(func(r state.Reader, backup *object.Backup, add func(state.Key)) {
 			addHeld(r, backupID(state.KeyOf(backup)).String(), add)
+		}),
+		engine.EachMany(func(r state.Reader, task *object.VolumeTask, add func(state.Key)) {
+			addHeld(r, restoreID(volumes.ClaimOfTask(task)).String(), add)
 		}),
 		engine.EachMany(func(r state.Reader, b *object.Build, add func(state.Key)) {
 			addHeld(r, buildsID(b.Namespace).String(), add)

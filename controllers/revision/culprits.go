@@ -40,6 +40,16 @@ func (c *collector) culprits(failed []verdict.Fact) (all []object.Subject) {
 	return all
 }
 
+// isOwnFault reports whether a failure lies in a build, or in a container that the commit has changed. No taint
+// explains that.
+func (c *collector) isOwnFault(f verdict.Fact) bool {
+	if build, ok := f.Object.(*object.Build); ok {
+		return build.Status.Phase == object.BuildFailed
+	}
+	subject := declaredSubject(f.Object)
+	return c.Expectation(subject).Subject == subject && containerFailed(c, f)
+}
+
 // needsOf returns the ConfigMaps, Secrets and other workloads that the Pods of an object use.
 func (c *collector) needsOf(obj object.Object) (refs []health.Ref) {
 	spec, _ := object.PodSpec(obj)

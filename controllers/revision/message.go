@@ -33,7 +33,7 @@ func (c *collector) message(v verdict.Verdict) string {
 		message += " (not rolled back: " + why + ")"
 	}
 	if lines := c.restoreLines(); len(lines) > 0 {
-		message += "; to get the data from before the update back, and lose all later writes, commit " +
+		message += "; to get the data from before the update back, and lose all later writes, revert and commit " +
 			display.FirstFew(lines)
 	}
 	return message

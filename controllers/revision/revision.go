@@ -12,8 +12,10 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
@@ -154,7 +156,13 @@ func (r *revisionSync) judgeActive(active *object.Revision, baselines *object.Ba
 	updated := c.withVerdict(v, r.observationPeriod())
 	updated.Status.Writers = c.writers()
 	if v.RollBack {
-		r.rollBack(r.tx, updated, c.culprits(v.Evidence), r.now)
+		culprits := c.culprits(v.Evidence)
+		if slices.ContainsFunc(v.Evidence, c.isOwnFault) {
+			if nodes := rescue.KeepTaints(r.tx, rescue.AnyTaint); len(nodes) > 0 {
+				updated.Status.Message += " (the rollback keeps the taints of " + display.FirstFew(nodes) + ")"
+			}
+		}
+		r.rollBack(r.tx, updated, culprits, r.now)
 		return
 	}
 	if updated.Status.Phase == object.RevisionConverged && !updated.IsObserved() {

@@ -8,7 +8,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -158,14 +158,27 @@ func (c *collector) mayHaveChanged(claim state.Key, since time.Time) bool {
 	isWriter := func(pod *corev1.Pod) bool { return !pod.CreationTimestamp.Time.Before(since) && mayHaveWritten(pod) }
 	for _, kind := range object.Workloads() {
 		for workload := range state.ListKind(c, kind, claim.Namespace) {
-			if !slices.Contains(volumes.WrittenClaims(c, workload), claim) {
+			if !slices.Contains(oneoff.Claims(c, workload), claim) {
 				continue
 			}
 			pods := podsOf(c, workload)
 			vanished := vanishedWriters(c.recordedWriters(), object.SubjectOf(workload), pods)
-			if len(vanished) > 0 || slices.ContainsFunc(pods, isWriter) {
+			if len(vanished) > 0 || slices.ContainsFunc(pods, isWriter) || hasFinishedSince(c, workload, since) {
 				return true
 			}
+		}
+	}
+	return false
+}
+
+// hasFinishedSince reports whether a workload is a Job that has had a result since a time. Its Pods may be gone.
+func hasFinishedSince(r state.Reader, workload object.Object, since time.Time) bool {
+	if _, isJob := workload.(*batchv1.Job); !isJob {
+		return false
+	}
+	for result := range state.ListBy(r, tables.ResultsByJob, state.KeyOf(workload).String()) {
+		if !result.Spec.FinishedAt.Time.Before(since) {
+			return true
 		}
 	}
 	return false

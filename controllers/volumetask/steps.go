@@ -8,11 +8,14 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
+	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
+	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -140,6 +143,10 @@ func (p *pass) complete(g *group) {
 		}
 		claim := p.claim(task)
 		old := volumes.BoundVolume(p.tx, claim)
+		hasOtherData := old != nil || task.Status.Snapshot != nil // a new claim may only have looked for a backup
+		if hasOtherData && rescue.IsRestore(p.tx, task) {
+			oneoff.RunAgain(p.tx, state.KeyOf(claim))
+		}
 		volume := volumes.CompleteTransfer(p.tx, task, claim, p.now)
 		if old != nil && old.Name != volume.Name {
 			for _, pod := range volumes.PodsBorrowing(p.tx, volumes.ClaimOfTask(task)) {

@@ -8,12 +8,15 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
+	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -81,6 +84,11 @@ func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeT
 		t.Released = previous
 	} else {
 		return t, false
+	}
+	if t.Released != "" && rescue.IsRestore(before, task) {
+		for _, job := range oneoff.Dependents(after, key) {
+			t.RunAgain = append(t.RunAgain, wording.Short(job).String())
+		}
 	}
 	if task.Spec.Commit != "" && t.Released != "" {
 		t.Undo = trailer.For(tables.Cluster(after)).Line(plan.RestoreVolume, t.Name()+"@"+t.Released)
