@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 )
 
 // initAndRender returns the output of `init` in one line, and that of `render`. `lint` must have nothing to say.
@@ -66,6 +69,28 @@ func TestInitDeploysTheProductionFilesOfAnApplication(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestInitProposesSharedVolumesAndAHealthcheck(t *testing.T) {
+	const project = `services:
+  web: {build: ., expose: [8000], volumes: [media:/media], %s}
+  nginx: {image: nginx, ports: ['80:80'], depends_on: [web], volumes: ['media:/media:ro']}
+  db: {image: postgres, volumes: [data:/data]}
+volumes: {data: {}, media: {%s}}
+`
+	summaryOf := func(service, volume string) string {
+		files := map[string]string{"Dockerfile": "FROM a", "compose.yaml": fmt.Sprintf(project, service, volume)}
+		summary, _ := initAndRender(t, files)
+		return summary
+	}
+	wantParts(t, summaryOf("", ""),
+		"An update of web stops the old container first, because it writes to a volume (media).", overlap.SharedLine,
+		"Give web a healthcheck", overlap.HealthcheckLine(8000))
+
+	summary := summaryOf(overlap.HealthcheckLine(8000), overlap.SharedLine)
+	if strings.Contains(summary, "shared") || strings.Contains(summary, "healthcheck") {
+		t.Errorf("init still has advice: %s", summary)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -58,7 +59,8 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 			recordFailure(o, &o.container(req.container.Name).Failure, failure, retryBackoff)
 		}, err
 	}
-	if err := cmp.Or(w.checkClaimsReleased(req, volumesOf(config)), w.checkHostPathsReleased(req)); err != nil {
+	claims := ptr.Deref(config, nodeproto.ConfigResponse{}) // without any, the runtime reuses the Pod's volumes
+	if err := cmp.Or(w.checkClaimsReleased(req, claims), w.checkHostPathsReleased(req)); err != nil {
 		return w.handleStartError(ctx, req, err)
 	}
 	if err := w.startLimiter.acquire(ctx, &w.startLimiter.containers); err != nil {
@@ -88,7 +90,8 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		Restarts:            req.restarts,
 		Command:             command,
 		Args:                args,
-		Volumes:             volumesOf(config),
+		Volumes:             claims.Volumes,
+		SharedClaims:        claims.SharedClaims,
 		MountServiceAccount: w.volumes.mountServiceAccount(ctx, req),
 		Secrets: func(image string) runtime.PullSecrets {
 			return w.images.pullSecrets(req.pod, image).fetch

@@ -46,6 +46,7 @@ type socketWatcher struct {
 	known       bool
 	closings    int
 	lastClosing time.Time
+	isOnTrial   bool // the last status has said listening.ReasonJustOpened
 
 	hasConnected    bool // before it served
 	connectionCheck time.Time
@@ -89,7 +90,36 @@ func (sw *socketWatcher) addToStatus(s *corev1.PodStatus, pod *corev1.Pod, o *ob
 	if sw.hasConnected && !sw.serves() && c.Reason == "" {
 		c.Reason = listening.ReasonConnected
 	}
+	if c.Status == corev1.ConditionTrue && c.Reason == "" && isUncheckedService(pod, o) {
+		c.Reason = sw.trialReason(before, c.LastTransitionTime.Time, o.Now)
+	}
+	sw.isOnTrial = c.Reason == listening.ReasonJustOpened
 	s.Conditions = append(s.Conditions, c)
+}
+
+// trialReason returns the reason for a service without a healthcheck whose ports have been open since a time. During
+// the trial, it schedules a read for its end.
+func (sw *socketWatcher) trialReason(before corev1.PodCondition, since, now time.Time) string {
+	end := since.Add(listening.Trial + time.Second) // since is rounded down
+	isClockSetBack := now.Before(since)
+	if before.Reason == listening.ReasonNoHealthcheck || !now.Before(end) || isClockSetBack {
+		return listening.ReasonNoHealthcheck
+	}
+	if end.Before(sw.readAt) {
+		sw.readAt = end
+	}
+	return listening.ReasonJustOpened
+}
+
+// isUncheckedService reports whether a Pod runs a Compose service, and none of its containers has a healthcheck.
+func isUncheckedService(pod *corev1.Pod, o *observedState) bool {
+	for c := range containers(pod) {
+		last := o.latest(c.Name)
+		if c.ReadinessProbe != nil || last != nil && last.HealthCheck != nil {
+			return false
+		}
+	}
+	return pod.Labels[object.ComposeProjectLabel] != "" && !object.IsJobPod(pod)
 }
 
 // read reads the sockets and schedules the next read. It reports whether the status may have changed.
@@ -113,7 +143,7 @@ func (sw *socketWatcher) read(now time.Time) (changed bool) {
 	known := err == nil && sw.closings <= maxClosings
 	changed = known != sw.known || !slices.Equal(sockets, sw.sockets)
 	sw.sockets, sw.known = sockets, known
-	return sw.findConnection(now) || changed
+	return sw.findConnection(now) || changed || sw.isOnTrial
 }
 
 // serves reports whether the Pod is ready, and listens.

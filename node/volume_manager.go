@@ -234,29 +234,25 @@ func (m *volumeManager) reportSizes(volumes []corev1.PersistentVolume) {
 	}
 }
 
-// volumesOf returns the volumes of a Pod's claims as a server sent them. If config is nil, the runtime reuses the
-// volumes of the Pod's earlier containers.
-func volumesOf(config *nodeproto.ConfigResponse) map[string]corev1.PersistentVolume {
-	if config == nil {
-		return nil
-	}
-	return config.Volumes
-}
-
 // checkClaimsReleased returns an error while a terminating Pod still uses one of the container's volumes, unless the
-// volume may be shared. Two databases that write to the same files corrupt them. Servers also wait for a terminating
+// servers allow that. Two databases that write to the same files corrupt them. Servers also wait for a terminating
 // Pod, but not if they gave up on that Pod while the node was unreachable.
-func (w *podWorker) checkClaimsReleased(s startRequest, volumes map[string]corev1.PersistentVolume) error {
+func (w *podWorker) checkClaimsReleased(s startRequest, config nodeproto.ConfigResponse) error {
+	if config.Predecessor != "" && s.attempt == 0 && usesClaim(s.pod, s.container) {
+		message := "waiting until " + config.Predecessor + " has stopped, because both write to a volume"
+		return &runtime.WaitError{Reason: defaultWaitingReason(s.pod), Message: message}
+	}
 	if !s.isFirstStart {
 		return nil // the Pod is already using its volumes
 	}
 	for volume, claim := range provision.Claims(s.pod) {
-		pv, known := volumes[claim]
+		pv, known := config.Volumes[claim]
 		if !known || provision.IsSharedVolume(pv.Spec.AccessModes) {
 			continue
 		}
 		for _, other := range w.workers() {
-			if other != w && other.terminatingWithClaim(s.pod.Namespace, claim) {
+			isCompanion := other == w || slices.Contains(config.Companions[claim], other.ref.UID)
+			if !isCompanion && other.terminatingWithClaim(s.pod.Namespace, claim) {
 				err := fmt.Errorf("pod %s is still terminating and uses claim %s", other.ref.Name, claim)
 				return &runtime.MountError{Volume: volume, Err: err}
 			}

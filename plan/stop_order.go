@@ -130,7 +130,7 @@ func mayBlockSuccessor(r state.Reader, pod *corev1.Pod) bool {
 			return true
 		}
 	}
-	return pod.Spec.HostNetwork || volumes.WritesUnsharedVolume(r, pod.Namespace, &pod.Spec)
+	return pod.Spec.HostNetwork || volumes.WritesSingleNodeVolume(r, pod.Namespace, &pod.Spec)
 }
 
 // rollsOutDeployment reports whether a change gives a Deployment another Pod template.

@@ -105,7 +105,7 @@ func claimOf(r state.Reader, p *corev1.Pod, volume, name string) (c claimInfo, b
 		c.usedOn = nodeOfSharedVolumes(r, p, name)
 		return c, findVolume(r, &c)
 	}
-	return c, findUsers(r, &c)
+	return c, findUsers(r, p, &c)
 }
 
 // volumeOf returns the volume that a claim has, or that is reserved for it, or nil.
@@ -150,7 +150,7 @@ func isMovableExclusive(volume *corev1.PersistentVolume) bool {
 }
 
 // findUsers finds the current users of a volume that only one node, or one Pod, may use at a time.
-func findUsers(r state.Reader, c *claimInfo) (blocked string) {
+func findUsers(r state.Reader, pod *corev1.Pod, c *claimInfo) (blocked string) {
 	if provision.IsSharedVolume(c.volume.Spec.AccessModes) {
 		return ""
 	}
@@ -169,7 +169,8 @@ func findUsers(r state.Reader, c *claimInfo) (blocked string) {
 	c.usedOn = users[0].Spec.NodeName
 	// After a quick revert, for example, a new database Pod must not start while the old Pod is still writing.
 	c.busy = slices.ContainsFunc(users, func(p *corev1.Pod) bool {
-		return p.DeletionTimestamp != nil || podstatus.PodFinished(p)
+		isStopping := p.DeletionTimestamp != nil || podstatus.PodFinished(p)
+		return isStopping && !volumes.MayStartBeside(r, c.claim, pod, p)
 	})
 	return ""
 }

@@ -45,9 +45,11 @@ users: [{name: audrey, user: {auth-provider: {name: %q}}}]
 `
 
 // writeKubeconfig returns the path of the auditor's kubeconfig.
-func (l *life) writeKubeconfig() string {
+func (l *life) writeKubeconfig() string { return l.writeKubeconfigFor("audrey", "auditors") }
+
+func (l *life) writeKubeconfigFor(user, group string) string {
 	path := filepath.Join(l.t.TempDir(), "kubeconfig")
-	auth := inMemoryAuth{l.cluster.transport("audrey", "auditors")}
+	auth := inMemoryAuth{l.cluster.transport(user, group)}
 	l.t.Cleanup(func() { auth.transport = nil }) // plugins are never removed, and must not keep the cluster in memory
 	plugin := func(string, map[string]string, rest.AuthProviderConfigPersister) (rest.AuthProvider, error) {
 		return auth, nil

@@ -35,6 +35,7 @@ func (h *Handler) podConfig(
 		return nodeproto.ConfigResponse{}, err
 	}
 	resp := nodeproto.ConfigResponse{Volumes: volumesOf(view, pod, spec)}
+	describeOtherUsers(&resp, view, pod)
 	configMaps, secrets := envReferences(spec)
 	for _, name := range configMaps {
 		if cm, ok := state.Get[*corev1.ConfigMap](view, state.Key{Namespace: req.Pod.Namespace, Name: name}); ok {

@@ -1,18 +1,21 @@
 package nodeapi
 
 import (
+	"maps"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -55,6 +58,34 @@ func volumesOf(view state.Reader, pod *corev1.Pod, spec *corev1.PodSpec) map[str
 		}
 	}
 	return found
+}
+
+// describeOtherUsers tells a node beside which Pods one of its Pods may use the volumes in resp.
+func describeOtherUsers(resp *nodeproto.ConfigResponse, view state.Reader, pod *corev1.Pod) {
+	if len(resp.Volumes) == 0 {
+		return
+	}
+	if predecessor := volumes.Predecessor(view, pod); predecessor != nil {
+		resp.Predecessor = predecessor.Name
+	}
+	leaderRecordsDatabases := tables.Level(view) >= object.OverlapLevel
+	for _, name := range slices.Sorted(maps.Keys(resp.Volumes)) {
+		key := state.Key{Namespace: pod.Namespace, Name: name}
+		if leaderRecordsDatabases && volumes.IsDeclaredShared(view, key) && overlap.MayWrite(&pod.Spec, name) {
+			resp.SharedClaims = append(resp.SharedClaims, name)
+		}
+		claim, _ := state.Get[*corev1.PersistentVolumeClaim](view, key) // it has a volume, so it exists
+		for other := range state.ListBy(view, tables.PodsByClaim, key.String()) {
+			isNeighbor := other.UID != pod.UID && other.Spec.NodeName == pod.Spec.NodeName
+			if !isNeighbor || !volumes.MayStartBeside(view, claim, pod, other) {
+				continue
+			}
+			if resp.Companions == nil {
+				resp.Companions = map[string][]types.UID{}
+			}
+			resp.Companions[name] = append(resp.Companions[name], other.UID)
+		}
+	}
 }
 
 // withTakeover returns the volume of a claim with its dockeropts.TakeoverRecord.Key. project may be nil.

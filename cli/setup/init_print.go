@@ -151,7 +151,7 @@ func (in *initializer) steps() (steps []string) {
 	}
 	steps = append(steps, in.envFileSteps(env)...)
 	if in.sort == Compose {
-		steps = slices.Concat(steps, in.problemSteps(), in.projectSteps())
+		steps = slices.Concat(steps, in.problemSteps(), in.projectSteps(), overlapSteps(in.set.Survey.Objects))
 	}
 	steps = slices.Concat(steps, in.guardSteps(), in.databaseSteps(), in.decisions)
 	if _, err := os.Stat(filepath.Join(in.dir, "kustomization.yaml")); err != nil && in.sort == Flux {

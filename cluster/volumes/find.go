@@ -234,20 +234,14 @@ func MayUseVolumes(pod *corev1.Pod) bool {
 		slices.ContainsFunc(pod.Status.ContainerStatuses, running))
 }
 
-// WritesUnsharedVolume reports whether a Pod may write to a claim whose volume is not shared.
-func WritesUnsharedVolume(r state.Reader, namespace string, spec *corev1.PodSpec) bool {
+// WritesSingleNodeVolume reports whether a Pod may write to a claim whose volume only one node can use at a time.
+func WritesSingleNodeVolume(r state.Reader, namespace string, spec *corev1.PodSpec) bool {
 	return slices.ContainsFunc(spec.Volumes, func(v corev1.Volume) bool {
 		if v.PersistentVolumeClaim == nil || v.PersistentVolumeClaim.ReadOnly {
 			return false
 		}
 		key := state.Key{Namespace: namespace, Name: v.PersistentVolumeClaim.ClaimName}
 		claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
-		if !ok {
-			return false
-		}
-		if volume := BoundVolume(r, claim); volume != nil {
-			return !provision.IsSharedVolume(volume.Spec.AccessModes)
-		}
-		return !provision.IsSharedVolume(claim.Spec.AccessModes)
+		return ok && !allowsSeveralNodes(r, claim)
 	})
 }

@@ -207,7 +207,7 @@ func TestVolumeNodeAffinity(t *testing.T) {
 }
 
 // Two such Pods must never run concurrently, so a Deployment stops the old one first.
-func TestPodWritesUnsharedVolume(t *testing.T) {
+func TestPodWritesSingleNodeVolume(t *testing.T) {
 	many := []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany}
 	claimMany := func(c *corev1.PersistentVolumeClaim) { c.Spec.AccessModes = many }
 	readMany := func(c *corev1.PersistentVolumeClaim) {
@@ -243,7 +243,7 @@ func TestPodWritesUnsharedVolume(t *testing.T) {
 			if tc.pod != nil {
 				tc.pod(pod)
 			}
-			if got := volumes.WritesUnsharedVolume(s.View(), "shop", &pod.Spec); got != tc.want {
+			if got := volumes.WritesSingleNodeVolume(s.View(), "shop", &pod.Spec); got != tc.want {
 				t.Errorf("writes alone = %v, want %v", got, tc.want)
 			}
 		})

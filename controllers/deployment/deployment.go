@@ -10,7 +10,6 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
-	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -29,6 +28,7 @@ func Controller(newPlacer podcontrol.NewPlacerFunc) engine.Controller {
 			engine.Each(engine.Self[*appsv1.Deployment]),
 			engine.EachMany(podcontrol.OwnersOf[*appsv1.Deployment, *appsv1.ReplicaSet]),
 			engine.EachMany(deploymentAwaitingPod),
+			engine.EachMany(podcontrol.UsersOfClaim[*appsv1.Deployment]),
 			engine.EachMany(podcontrol.RestoresConfigChanges),
 			engine.EachMany(podcontrol.AwaitingImages[*appsv1.Deployment]),
 			podcontrol.VolumeTaskTrigger[*appsv1.Deployment](),
@@ -54,6 +54,8 @@ type deploymentSync struct {
 	awaited       string   // what the new Pods still lack: images, copies of volumes or a node; "" if nothing
 	awaitedReason string   // Unschedulable if they lack a node
 	heldReason    string   // what the rollout waits for; "" if none
+	stopsFirst    bool     // see podcontrol.StopsFirst
+	lacksRoom     bool     // see lacksRoomToOverlap
 }
 
 func reconcile(tx *state.Txn, key state.Key, now time.Time, newPlacer podcontrol.NewPlacerFunc) (time.Duration, error) {
@@ -75,6 +77,8 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time, newPlacer podcontrol
 	r.pods = podCounter{reader: tx, now: r.now}
 	r.claimReplicaSets()
 	r.loadReplicaSets()
+	r.stopsFirst = podcontrol.StopsFirst(tx, d)
+	r.lacksRoom = r.lacksRoomToOverlap()
 	r.heldReason = r.computeHeldReason()
 	r.conditions.syncHeld(r.heldReason)
 	r.conditions.syncPaused()
@@ -103,7 +107,7 @@ func (r *deploymentSync) sync() error {
 		r.scaleWhileHeld()
 	case r.newRS != nil && r.isScalingEvent():
 		r.scale()
-	case r.d.Spec.Strategy.Type == appsv1.RecreateDeploymentStrategyType, r.isSingleWriter(), r.oldPodsHoldVolume():
+	case r.stopsFirst, r.oldPodsHoldVolume():
 		r.rolloutRecreate()
 		r.deleteOldOrphans()
 	case r.isRollingUpdate():
@@ -115,12 +119,5 @@ func (r *deploymentSync) sync() error {
 }
 
 func (r *deploymentSync) isRollingUpdate() bool {
-	return r.d.Spec.Strategy.Type == appsv1.RollingUpdateDeploymentStrategyType && !r.isSingleWriter()
-}
-
-// isSingleWriter reports whether the Deployment has a single Pod that writes to an unshared volume. The Pod may be a
-// database: if the replacement started before the old Pod exited, both would write to the same files and corrupt them.
-// Kubernetes allows that if both Pods are on one node.
-func (r *deploymentSync) isSingleWriter() bool {
-	return r.desired() <= 1 && volumes.WritesUnsharedVolume(r.tx, r.d.Namespace, &r.d.Spec.Template.Spec)
+	return r.d.Spec.Strategy.Type == appsv1.RollingUpdateDeploymentStrategyType && !r.stopsFirst
 }

@@ -70,10 +70,11 @@ func countPods(pods iter.Seq[*corev1.Pod], match func(*corev1.Pod) bool) (n int3
 	return n
 }
 
-// deploymentAwaitingPod adds the Deployment of a ready Pod during a rollout. The status of a ReplicaSet does not change
-// when its Pods open their ports.
+// deploymentAwaitingPod adds the Deployment of a Pod that listens, or that fits nowhere, during a rollout. The status
+// of a ReplicaSet shows neither.
 func deploymentAwaitingPod(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
-	if podstatus.PodCondition(pod, listening.Type).Status != corev1.ConditionTrue || !podcontrol.Healthy(pod) {
+	listens := podstatus.PodCondition(pod, listening.Type).Status == corev1.ConditionTrue && podcontrol.Healthy(pod)
+	if !listens && !podcontrol.IsUnschedulable(pod) {
 		return
 	}
 	_, workload := tables.Owners(r, pod)

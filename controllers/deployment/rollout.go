@@ -2,7 +2,6 @@ package deployment
 
 import (
 	"cmp"
-	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -32,7 +31,7 @@ func (r *deploymentSync) rolloutRolling() {
 // scaleDownOld scales down the old ReplicaSets in three steps. It first removes Pods that are not Ready, then Pods that
 // are Ready but not yet available. It removes available Pods last, and only as far as maxUnavailable allows.
 func (r *deploymentSync) scaleDownOld() {
-	if !slices.ContainsFunc(r.oldReplicaSets(), func(rs *appsv1.ReplicaSet) bool { return replicas(rs) > 0 }) {
+	if !r.hasOldReplicas() {
 		r.awaited = r.missingImages()
 		return // This saves counting the Pods, which may be thousands.
 	}

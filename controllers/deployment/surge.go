@@ -1,9 +1,15 @@
 package deployment
 
 import (
+	"slices"
+
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 )
 
 // desired returns the Deployment's replicas.
@@ -22,7 +28,7 @@ func (r *deploymentSync) maxUnavailable() int32 {
 }
 
 // resolveFenceposts resolves percentages as Kubernetes does: it rounds surge up and unavailable down. If both are 0,
-// one Pod may be unavailable, or the rollout could not start.
+// or if there is no room for more, one Pod may be unavailable. Otherwise the rollout could not start.
 func (r *deploymentSync) resolveFenceposts() (surge, unavailable int32) {
 	params := r.d.Spec.Strategy.RollingUpdate
 	if !r.isRollingUpdate() || params == nil {
@@ -31,10 +37,21 @@ func (r *deploymentSync) resolveFenceposts() (surge, unavailable int32) {
 	// A value that is not set gives 0. Validation rejects malformed ones.
 	above, _ := intstr.GetScaledValueFromIntOrPercent(params.MaxSurge, int(r.desired()), true)
 	below, _ := intstr.GetScaledValueFromIntOrPercent(params.MaxUnavailable, int(r.desired()), false)
-	if above == 0 && below == 0 {
+	if below == 0 && (above == 0 || r.lacksRoom) {
 		below = 1
 	}
 	return int32(above), int32(below)
+}
+
+// lacksRoomToOverlap reports whether a new Pod cannot be scheduled beside the old ones, and one of those may stop for
+// it. That is allowed if the user has not asked for overlap, or if a volume ties both to one node.
+func (r *deploymentSync) lacksRoomToOverlap() bool {
+	if r.newRS == nil || r.stopsFirst || !r.hasOldReplicas() {
+		return false
+	}
+	isTied := r.desired() == 1 && volumes.WritesSingleNodeVolume(r.tx, r.d.Namespace, &r.d.Spec.Template.Spec)
+	mayGiveWay := overlap.IsPreferred(r.d) || isTied
+	return mayGiveWay && r.pods.count(r.newRS, podcontrol.IsUnschedulable) > 0
 }
 
 // newReplicaSetSize returns the size to which a ReplicaSet with n replicas may grow now without exceeding maxSurge.
@@ -52,6 +69,10 @@ func (r *deploymentSync) newReplicaSetSize(n int32) int32 {
 }
 
 func replicas(rs *appsv1.ReplicaSet) int32 { return ptr.Deref(rs.Spec.Replicas, 1) }
+
+func (r *deploymentSync) hasOldReplicas() bool {
+	return slices.ContainsFunc(r.oldReplicaSets(), func(rs *appsv1.ReplicaSet) bool { return replicas(rs) > 0 })
+}
 
 // totalReplicas returns the desired and the available replicas, summed over the Deployment's ReplicaSets.
 func (r *deploymentSync) totalReplicas() (desired, available int32) {

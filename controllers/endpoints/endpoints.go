@@ -79,6 +79,7 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 	}
 	pods := podsOf(tx, svc)
 	groups := groupByPorts(svc, pods)
+	markStandby(tx, pods, groups)
 	addHints(tx, svc, groups)
 	w := sliceWriter{tx: tx, svc: svc, outlook: outlookOf(tx, svc, pods)}
 	last := traffic.ReplacementIn(slices.Values(existing))

@@ -14,7 +14,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
-	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -35,7 +34,7 @@ func surgeOf(r state.Reader, node *corev1.Node, pod *corev1.Pod) *surge {
 		return nil
 	}
 	serves := podcontrol.Healthy(pod) && object.NodeReady(node)
-	if !serves || podcontrol.IsPinned(r, pod) || volumes.WritesUnsharedVolume(r, pod.Namespace, &pod.Spec) {
+	if !serves || podcontrol.IsPinned(r, pod) || volumes.WritesSingleNodeVolume(r, pod.Namespace, &pod.Spec) {
 		return nil
 	}
 	replicas := int(ptr.Deref(d.Spec.Replicas, 1))
@@ -80,7 +79,7 @@ func (p *evictionPass) startingSuccessors(s *surge, old *corev1.Pod) int {
 		if !podcontrol.CountsAsReplica(pod) {
 			continue
 		}
-		if pod.CreationTimestamp.Time.Before(since) || isUnschedulable(pod) || p.canTakeOver(s, pod, ports) {
+		if pod.CreationTimestamp.Time.Before(since) || podcontrol.IsUnschedulable(pod) || p.canTakeOver(s, pod, ports) {
 			starting--
 		}
 	}
@@ -93,11 +92,7 @@ func (p *evictionPass) canTakeOver(s *surge, pod *corev1.Pod, ports []int32) boo
 	if ready && wait == 0 {
 		wait = podcontrol.AwaitedPortOf(p.tx, pod, ports, p.now).Wait
 	}
-	return ready && !p.deferUntil(p.now.Add(wait))
-}
-
-func isUnschedulable(pod *corev1.Pod) bool {
-	return podstatus.PodCondition(pod, corev1.PodScheduled).Reason == corev1.PodReasonUnschedulable
+	return ready && !listening.JustOpened(pod) && !p.deferUntil(p.now.Add(wait))
 }
 
 // keepUndrainedPods takes back the requests for successors of Pods that may stay after all.

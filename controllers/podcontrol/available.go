@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
@@ -44,7 +45,7 @@ type ProvenTemplates struct {
 
 // AvailableIn is like the function AvailableIn, for the steps of a rollout. They do not wait for the first start of a
 // Pod whose template is proven, so that the delay does not grow with their number. But they wait until a new Pod
-// listens on the ports of the old ones. A status must not use it.
+// listens on the ports of the old ones, and has passed its listening.Trial. A status must not use it.
 func (t *ProvenTemplates) AvailableIn(
 	r state.Reader, pod *corev1.Pod, minReady time.Duration, now time.Time,
 ) (time.Duration, bool) {
@@ -52,6 +53,9 @@ func (t *ProvenTemplates) AvailableIn(
 	wait, ready := AvailableIn(pod, minReady, now)
 	if isFirstStart && !responses.IsUnproven(pod) && t.hasTemplateOf(r, pod) {
 		wait, ready = minReadyIn(pod, minReady, now)
+	}
+	if ready && listening.JustOpened(pod) {
+		wait = max(wait, listening.Trial)
 	}
 	if ready && wait == 0 {
 		wait = t.AwaitedPort(r, pod, now).Wait
@@ -71,7 +75,8 @@ func (t *ProvenTemplates) AwaitedPort(r state.Reader, pod *corev1.Pod, now time.
 	if t.oldPorts == nil {
 		t.oldPorts = new(OldPorts(r, workload))
 	}
-	if !object.IsUpToDate(workload, creator, pod) {
+	// After two quick commits, a Compose service must keep the container that serves, not the newer one.
+	if !object.IsUpToDate(workload, creator, pod) && tables.ProjectName(pod) == "" {
 		return AwaitedPort{}
 	}
 	return AwaitedPortOf(r, pod, *t.oldPorts, now)

@@ -69,6 +69,7 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 		},
 		c.unstartedMoves,
 		func() []verdict.Fact { return slices.Concat(c.outdatedStatus(), c.pendingRemovals(), c.pendingJoins()) },
+		c.pendingTrials,
 	}
 	return func(yield func([]verdict.Fact) bool) {
 		for _, step := range steps {

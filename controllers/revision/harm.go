@@ -237,9 +237,7 @@ func (v *reversal) stopsFirst() bool {
 		return v.replicas() <= 1
 	}
 	rolling := d.Spec.Strategy.RollingUpdate
-	isSingleWriter := v.replicas() <= 1 && len(v.volumes(v.old, anyContainer)) > 0 &&
-		volumes.WritesUnsharedVolume(v, d.Namespace, &v.old.Spec)
-	if rolling == nil || isSingleWriter {
+	if rolling == nil || volumes.IsSingleWriter(v, d) {
 		return true
 	}
 	unavailable, _ := intstr.GetScaledValueFromIntOrPercent(rolling.MaxUnavailable, v.replicas(), false)

@@ -52,6 +52,7 @@ func claimController() engine.Controller {
 			}
 		}),
 		engine.EachMany(addImageClaims),
+		engine.EachMany(addClaimsWithDatabases),
 		engine.OnDelete(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
 			eachClaim(pod, func(claim state.Key) { addWithSuccessors(r, claim, add) })
 		}),
@@ -110,6 +111,7 @@ func addOwnedClaims(r state.Reader, owner object.Object, add func(state.Key)) {
 
 func reconcileClaim(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	syncImageClaim(tx, key, now)
+	syncDatabaseMark(tx, key, now)
 	claim, ok := state.Get[*corev1.PersistentVolumeClaim](tx, key)
 	if !ok {
 		recreateEphemeral(tx, key)

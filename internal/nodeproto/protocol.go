@@ -178,6 +178,12 @@ type ConfigResponse struct {
 	Secrets    []corev1.Secret    `json:"secrets,omitempty"`
 	// Volumes holds the volumes of the Pod's claims, by claim name. A claim without a volume is omitted.
 	Volumes map[string]corev1.PersistentVolume `json:"volumes,omitempty"`
+	// SharedClaims are those that the Pod writes to, and that are declared shared. The node checks them for databases.
+	SharedClaims []string `json:"sharedClaims,omitempty"`
+	// Companions has, for each claim, the Pods that may still be stopping there when this one starts.
+	Companions map[string][]types.UID `json:"companions,omitempty"`
+	// Predecessor names a Pod that must be gone before this one starts, although it may not be stopping yet.
+	Predecessor string `json:"predecessor,omitempty"`
 }
 
 // PullRequest asks for the image pull Secrets for an image. If Pod is set, that Pod must be bound to the node, and the

@@ -312,6 +312,8 @@ type ContainerConfig struct {
 	// Volumes maps the Pod's claim names to their volumes. A claim that is missing here uses the volume that an earlier
 	// container of the Pod was started with.
 	Volumes map[string]corev1.PersistentVolume
+	// SharedClaims names the claims that must not have a database, because other releases may write to them.
+	SharedClaims []string
 	// Secrets returns the pull Secrets for an image that is mounted as a volume. It may be nil.
 	Secrets func(image string) PullSecrets
 	// Restarts is the ID of a stopped container to start again, with its files and its environment. If it is "", or if

@@ -51,6 +51,9 @@ func (m *Manager) MountClaims(ctx context.Context, cfg runtime.ContainerConfig, 
 			use.gitFiles[path], _ = v.FilesOf(folder) // Preparing the folder reports the error.
 		}
 		source, err := m.mountClaim(ctx, cfg, claimFile(v.dir, claim), use)
+		if err == nil && slices.Contains(cfg.SharedClaims, claim) {
+			err = refuseDatabase(claim, source)
+		}
 		if err != nil {
 			return &runtime.MountError{Volume: volume, Err: err}
 		}

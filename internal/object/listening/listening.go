@@ -35,6 +35,26 @@ func HasConnected(pod *corev1.Pod) bool {
 	return podstatus.PodCondition(pod, Type).Reason == ReasonConnected
 }
 
+// Trial is how long a Compose service without a healthcheck must stay up after it has opened a port. A server such as
+// gunicorn listens before it loads the application, and exits if that fails.
+const Trial = 5 * time.Second
+
+// The reasons for such a service, if it listens. Older agents report neither.
+const (
+	ReasonJustOpened    = "JustOpened" // during the Trial, by the node's clock
+	ReasonNoHealthcheck = "NoHealthcheck"
+)
+
+// JustOpened reports whether a Pod is within its Trial.
+func JustOpened(pod *corev1.Pod) bool {
+	return podstatus.PodCondition(pod, Type).Reason == ReasonJustOpened
+}
+
+// LacksHealthcheck reports whether a Compose service listens, and neither it nor its image has a healthcheck.
+func LacksHealthcheck(pod *corev1.Pod) bool {
+	return JustOpened(pod) || podstatus.PodCondition(pod, Type).Reason == ReasonNoHealthcheck
+}
+
 // maxSockets keeps the message at about a kilobyte.
 const maxSockets = 64
 

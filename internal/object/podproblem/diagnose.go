@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -144,5 +145,6 @@ func IsCrashing(c *corev1.ContainerStatus) bool {
 // isStartupReason reports whether a waiting reason is a normal part of a container's start.
 func isStartupReason(reason string) bool {
 	return reason == "" || reason == "ContainerCreating" || reason == "PodInitializing" ||
-		reason == dockeropts.RequestingVolume || reason == provision.StoppedForCopy
+		reason == dockeropts.RequestingVolume || reason == provision.StoppedForCopy ||
+		strings.HasPrefix(reason, overlap.ReasonPrefix)
 }

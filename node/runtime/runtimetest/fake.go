@@ -38,6 +38,7 @@ type Behaviour struct {
 
 	HealthCheck *runtime.HealthCheck // its image's
 	HasVolume   bool                 // its image has a VOLUME at VolumePath
+	HasDatabase bool                 // its claims have one, so they cannot be shared
 
 	// Listens returns its listening TCP sockets after it has run for some time. See Ports. With nil, they are unknown.
 	Listens func(uptime time.Duration) []netip.AddrPort

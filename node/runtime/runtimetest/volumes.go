@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -32,6 +33,9 @@ func (f *Fake) mount(pod *fakePod, cfg runtime.ContainerConfig) error {
 			continue
 		}
 		claim := cfg.Pod.Spec.Volumes[i].PersistentVolumeClaim.ClaimName
+		if slices.Contains(cfg.SharedClaims, claim) && f.behave(cfg).HasDatabase {
+			return &runtime.WaitError{Reason: overlap.ReasonPrefix + claim, Message: "the volume has a database"}
+		}
 		given, known := cfg.Volumes[claim]
 		if known {
 			if err := f.recordMount(&given); err != nil {

@@ -3,15 +3,12 @@ package convert
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -47,39 +44,9 @@ func (b podBuilder) checkMode(s *service) {
 	}
 }
 
-// strategy returns how a Deployment is updated. Compose stops a container before it starts the new one.
-func (b workloadBuilder) strategy() appsv1.DeploymentStrategy {
-	surge, unavailable := b.updateLimits()
-	if surge.IntValue() == 0 && unavailable.IntValue() >= b.owner.GetScale() {
-		return appsv1.DeploymentStrategy{Type: appsv1.RecreateDeploymentStrategyType}
-	}
-	return appsv1.DeploymentStrategy{
-		Type:          appsv1.RollingUpdateDeploymentStrategyType,
-		RollingUpdate: &appsv1.RollingUpdateDeployment{MaxSurge: &surge, MaxUnavailable: &unavailable},
-	}
-}
-
-// updateLimits returns how many Pods an update may add, and how many it may stop first.
-func (b workloadBuilder) updateLimits() (surge, unavailable intstr.IntOrString) {
-	update := ptr.Deref(b.owner.deploy().UpdateConfig, types.UpdateConfig{})
-	step := intstr.FromInt32(int32(min(ptr.Deref(update.Parallelism, 1), math.MaxInt16)))
-	if step.IntValue() == 0 { // all at once
-		step = intstr.FromInt32(math.MaxInt16)
-	}
-	if update.Order != "start-first" {
-		return surge, step
-	}
-	if b.usesHostPorts() || b.owner.deploy().Placement.MaxReplicas == 1 || b.isSingleWriter() {
-		b.note(object.CodeNoEffect, b.owner.key.Child("deploy", "update_config", "order"), "start-first has no "+
-			"effect, because the old and the new container cannot share a published port, a volume or a node")
-		return surge, step
-	}
-	return step, unavailable
-}
-
 // updateDelay returns how many seconds a new Pod must be ready before the update continues.
 func (s *service) updateDelay() int32 {
-	return seconds(new(ptr.Deref(s.deploy().UpdateConfig, types.UpdateConfig{}).Delay))
+	return seconds(new(s.updateConfig().Delay))
 }
 
 // restartPolicy says when a container is restarted.

@@ -44,6 +44,7 @@ type mount struct {
 	options  dockeropts.MountOptions
 	files    *fileSet // what the volume projects, or nil
 	isData   bool     // it is a host path with data
+	isShared bool     // it is a volume with x-mainstay.shared
 	// relative is the path in the repository that the service asks for, or "".
 	relative string
 	folder   *dockeropts.Folder // set for a relative path with data
@@ -229,9 +230,10 @@ func (m *mounter) attach(s *service, mounted mount) {
 	if mounted.isDataFile {
 		s.options.DataFiles = append(s.options.DataFiles, mounted.target)
 	}
-	if mounted.isData {
-		s.useHostPath(mounted)
+	if mounted.isData && s.hostPath == nil {
+		s.hostPath = mounted.key
 	}
+	s.pod.recordWrites(mounted)
 	s.origins[fmt.Sprintf("volumeMounts[%d]", len(s.container.VolumeMounts))] = mounted.key
 	s.container.VolumeMounts = append(s.container.VolumeMounts, corev1.VolumeMount{
 		Name:      mounted.volume.Name,

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
@@ -40,7 +39,7 @@ func (m *mounter) whyReadOnly(s *service, key project.Key, v types.ServiceVolume
 	case m.project.Settings().Directory != "", m.asksToWrite(key):
 	case s.pod.owner.GetScale() > 1, deploy.Mode == "global":
 		return "the service has several replicas"
-	case ptr.Deref(deploy.UpdateConfig, types.UpdateConfig{}).Order == "start-first":
+	case s.pod.owner.updateConfig().Order == startFirst:
 		return "the service is updated with start-first"
 	case strings.HasPrefix(m.git.displayPath(v.Source)+"/", "../"):
 		return "the folder is outside the project"

@@ -59,7 +59,7 @@ func (m *mounter) addNamedClaim(key project.Key, name string, v types.VolumeConf
 	claim.Labels[dockeropts.ComposeVolumeLabel] = labelValue(key[1])
 	settings := claimSettings{m.report, m.all, claim, o.Origins}
 	settings.apply(key.Child(project.ExtensionKey), v.Extensions[project.ExtensionKey])
-	return &mount{volume: claimVolume(name, name)}
+	return &mount{volume: claimVolume(name, name), isShared: claim.Annotations[object.SharedAnnotation] == "true"}
 }
 
 // addClaim adds a claim that behaves like a Docker volume.
@@ -120,7 +120,7 @@ func (m *mounter) driverMount(key project.Key, name string, v types.VolumeConfig
 	}
 	if v.Extensions[project.ExtensionKey] != nil {
 		m.refuse(object.CodeInvalidValue, key.Child(project.ExtensionKey),
-			"a volume with driver_opts is neither backed up nor moved: remove one of the two")
+			"a volume with driver_opts cannot be backed up, moved or declared shared: remove one of the two")
 	}
 	flags := strings.Split(options["o"], ",")
 	isBind := slices.Contains(flags, "bind") || slices.Contains(flags, "rbind")

@@ -79,6 +79,7 @@ func (d dependency) canBeMet(r *report) bool {
 }
 
 func (p *pod) addDependency(d dependency) {
+	d.on.hasDependents = true
 	entry := object.Dependency{
 		Kind:     d.on.pod.kind(),
 		Name:     d.on.pod.owner.name,

@@ -28,14 +28,6 @@ func (c *converter) addPlacement() {
 	}
 }
 
-// useHostPath records that a service has data in a directory of its node.
-func (s *service) useHostPath(mounted mount) {
-	if s.hostPath == nil {
-		s.hostPath = mounted.key
-	}
-	s.pod.writesHostPath = s.pod.writesHostPath || !mounted.readOnly
-}
-
 // keepImageVolumes gives each container of a Deployment's Pod a claim for the VOLUMEs of its image. Only a node knows
 // whether there are any, so the claim is not declared. Replicas must not share files, and get none.
 func (p *pod) keepImageVolumes() {

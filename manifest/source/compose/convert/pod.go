@@ -205,16 +205,3 @@ func (p *pod) hasClaim() bool {
 		return claim != nil && !strings.HasSuffix(claim.ClaimName, composeview.ImageClaimSuffix)
 	})
 }
-
-// isSingleWriter reports whether a Pod may be a database, whose files a second Pod would corrupt.
-func (p *pod) isSingleWriter() bool {
-	return p.owner.GetScale() == 1 && (p.hasClaim() || p.writesHostPath)
-}
-
-// usesHostPorts reports whether two such Pods cannot run on one node.
-func (p *pod) usesHostPorts() bool {
-	isPublished := func(port corev1.ContainerPort) bool { return port.HostPort != 0 }
-	return p.template.Spec.HostNetwork || slices.ContainsFunc(p.services, func(s *service) bool {
-		return slices.ContainsFunc(s.container.Ports, isPublished)
-	})
-}

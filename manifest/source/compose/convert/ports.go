@@ -145,8 +145,8 @@ func (b portBuilder) parsePort(p publishedPort, config types.ServicePortConfig) 
 // needsBalancer reports whether two containers of a service may run on one node. A port on one address takes
 // precedence over the update order.
 func needsBalancer(s *service) bool {
-	deploy := s.deploy()
-	startsFirst := deploy.UpdateConfig != nil && deploy.UpdateConfig.Order == "start-first" && !s.pod.isSingleWriter()
+	// A claim rules it out even if it allows overlap, so that the port stays on the volume's node and on 127.0.0.1.
+	startsFirst := s.updateConfig().Order == startFirst && !s.pod.isSingleWriter() && !s.pod.hasClaim()
 	hasAddress := func(p types.ServicePortConfig) bool {
 		address, err := netip.ParseAddr(p.HostIP)
 		return err == nil && !address.IsUnspecified()

@@ -219,6 +219,7 @@ func (r *routeBuilder) backendFor(s *service, port int32, key project.Key) strin
 		r.ports[s] = map[int32]project.Key{}
 	}
 	r.ports[s][port] = key
+	s.hasRoute = true
 	return backendName(s.Name)
 }
 

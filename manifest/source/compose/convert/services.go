@@ -25,11 +25,13 @@ type service struct {
 	options    dockeropts.ContainerOptions
 	origins    map[string]project.Key // by field path below the container
 
-	written      *yamltree.Value // its keys, without defaults
-	variables    *Object         // the Secret with its secret variables, or nil
-	dependencies []dependency
-	hostPath     project.Key // the first directory of the node that holds its data, or nil
-	mustComplete bool        // another service waits for it to complete
+	written       *yamltree.Value // its keys, without defaults
+	variables     *Object         // the Secret with its secret variables, or nil
+	dependencies  []dependency
+	hostPath      project.Key // the first directory of the node that holds its data, or nil
+	mustComplete  bool        // another service waits for it to complete
+	hasDependents bool        // another Pod has a service that depends on it
+	hasRoute      bool
 }
 
 // pod is the Pod template of a workload.
@@ -42,7 +44,8 @@ type pod struct {
 	annotations map[string]string
 	origins     map[string]project.Key // by field path below the template
 
-	writesHostPath bool // a service may change data in a directory of the node
+	writesUnsharedClaim bool // a service may change data on a volume that is not declared shared
+	writesElsewhere     bool // a service may change data in a directory of the node, or on a network share
 }
 
 // serviceList holds the enabled services, sorted by name.

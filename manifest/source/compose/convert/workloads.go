@@ -76,6 +76,7 @@ func (b workloadBuilder) build(origins map[string]project.Key) {
 func (b workloadBuilder) deployment(meta metav1.ObjectMeta) *appsv1.Deployment {
 	d := &appsv1.Deployment{ObjectMeta: meta}
 	d.Annotations[object.RollOnConfigAnnotation] = "true"
+	b.annotateOverlap(d)
 	d.Spec = appsv1.DeploymentSpec{
 		Replicas:        new(clamp32(int64(b.owner.GetScale()))),
 		Selector:        &metav1.LabelSelector{MatchLabels: b.selector(b.owner)},

@@ -1,0 +1,95 @@
+package setup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+)
+
+// examplePort stands in for the port of a service that lists none.
+const examplePort = 8080
+
+// overlapSteps proposes what lets the old container of a service stay until the new one works. It covers only services
+// that are built, because those change with each push.
+func overlapSteps(objects []decode.Located) (steps []string) {
+	var stopFirst, volumes, unchecked []string
+	var port int32
+	claims := claimsByName(objects)
+	for _, o := range objects {
+		d, ok := o.Object.(*appsv1.Deployment)
+		if !ok || !overlap.IsPreferred(d) || !isBuilt(d, objects) {
+			continue
+		}
+		service := d.Labels[object.ComposeServiceLabel]
+		lookUp := func(name string) *corev1.PersistentVolumeClaim { return claims[d.Namespace+"/"+name] }
+		for _, claim := range overlap.VolumesToShare(d, lookUp) {
+			stopFirst = append(stopFirst, service)
+			volumes = append(volumes, claim.Labels[dockeropts.ComposeVolumeLabel])
+		}
+		if lacksHealthcheck(d) {
+			unchecked = append(unchecked, service)
+			port = cmp.Or(port, firstPort(d))
+		}
+	}
+	if len(volumes) > 0 {
+		const text = "An update of %s stops the old container first, because it writes to a volume (%s). If that has " +
+			"only ordinary files, such as uploads, and no database, add this to it under volumes:\n%s"
+		steps = append(steps, fmt.Sprintf(text, listNames(stopFirst), listNames(volumes), overlap.SharedLine))
+	}
+	if len(unchecked) > 0 {
+		const text = "Give %s a healthcheck, unless its image has one. Then a release that cannot start gets no " +
+			"requests. For example, if the image has curl:\n%s"
+		line := overlap.HealthcheckLine(cmp.Or(port, examplePort))
+		steps = append(steps, fmt.Sprintf(text, listNames(unchecked), line))
+	}
+	return steps
+}
+
+func isBuilt(d *appsv1.Deployment, objects []decode.Located) bool {
+	return slices.ContainsFunc(objects, func(o decode.Located) bool {
+		build, ok := o.Object.(*object.ImageBuild)
+		return ok && build.Namespace == d.Namespace && build.Name == d.Name
+	})
+}
+
+// claimsByName returns the claims by NAMESPACE/NAME.
+func claimsByName(objects []decode.Located) map[string]*corev1.PersistentVolumeClaim {
+	claims := map[string]*corev1.PersistentVolumeClaim{}
+	for _, o := range objects {
+		if claim, ok := o.Object.(*corev1.PersistentVolumeClaim); ok {
+			claims[claim.Namespace+"/"+claim.Name] = claim
+		}
+	}
+	return claims
+}
+
+// lacksHealthcheck is false for a service that has disabled it.
+func lacksHealthcheck(d *appsv1.Deployment) bool {
+	template := &d.Spec.Template
+	return !slices.ContainsFunc(template.Spec.Containers, func(c corev1.Container) bool {
+		options, _ := dockeropts.ContainerOptionsOf(template.Annotations, c.Name) // the loader has validated them
+		return c.ReadinessProbe != nil || options.HealthCheck == nil
+	})
+}
+
+func firstPort(d *appsv1.Deployment) int32 {
+	for _, c := range d.Spec.Template.Spec.Containers {
+		if len(c.Ports) > 0 {
+			return c.Ports[0].ContainerPort
+		}
+	}
+	return 0
+}
+
+func listNames(names []string) string {
+	return display.ListSome(slices.Compact(slices.Sorted(slices.Values(names))), 3, ", ")
+}

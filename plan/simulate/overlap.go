@@ -1,0 +1,90 @@
+package simulate
+
+import (
+	"fmt"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// overlapNotes says what would let the old Pods of the replaced workloads stay until the new ones work.
+func overlapNotes(before, after state.Reader, workloads []plan.Workload) (notes []object.Problem) {
+	for _, w := range workloads {
+		key := state.Key{Namespace: w.Namespace, Name: w.Name}
+		d, exists := state.Get[*appsv1.Deployment](after, key)
+		if w.Kind != "Deployment" || w.Replaced == 0 || !exists {
+			continue
+		}
+		if w.Gap != nil {
+			notes = append(notes, sharingNotes(after, d)...)
+		}
+		if port := uncheckedPort(before, d); port != 0 {
+			const format = "%s has no healthcheck, so it counts as working once it listens: add one, such as %s"
+			notes = append(notes, noteAt(after, d, format, wording.Name(d).Short(), overlap.HealthcheckLine(port)))
+		}
+	}
+	return notes
+}
+
+// sharingNotes returns a note for each volume that is all that makes a Deployment stop first.
+func sharingNotes(r state.Reader, d *appsv1.Deployment) (notes []object.Problem) {
+	lookUp := func(name string) *corev1.PersistentVolumeClaim {
+		claim, _ := state.Get[*corev1.PersistentVolumeClaim](r, state.Key{Namespace: d.Namespace, Name: name})
+		return claim
+	}
+	name := wording.Name(d).Short()
+	for _, claim := range overlap.VolumesToShare(d, lookUp) {
+		const format = "%s stops first because it writes to %s: " +
+			"if that has only ordinary files, and no database, give it %s"
+		notes = append(notes, noteAt(r, claim, format, name, wording.Name(claim).Short(), overlap.SharedLine))
+	}
+	for _, claimName := range provision.Claims(&corev1.Pod{Spec: d.Spec.Template.Spec}) {
+		if claim := lookUp(claimName); claim != nil && claim.Annotations[overlap.DatabaseAnnotation] != "" {
+			const format = "%s stops first although %s is declared shared, because %s: remove that setting"
+			database := claim.Annotations[overlap.DatabaseAnnotation]
+			notes = append(notes, noteAt(r, claim, format, name, wording.Name(claim).Short(), database))
+		}
+	}
+	return notes
+}
+
+// uncheckedPort returns a port of the team's own server if it has no healthcheck and gets none, or else 0.
+func uncheckedPort(running state.Reader, d *appsv1.Deployment) int32 {
+	template := &d.Spec.Template
+	for c := range podspec.Containers(&template.Spec) {
+		options, _ := dockeropts.ContainerOptionsOf(template.Annotations, c.Name) // the loader has validated them
+		if isDisabled := options.HealthCheck == nil; isDisabled || c.ReadinessProbe != nil {
+			return 0
+		}
+	}
+	if !overlap.IsPreferred(d) && !slices.ContainsFunc(object.PodImages(&template.Spec), object.IsBuiltImage) {
+		return 0
+	}
+	for pod := range tables.PodsOf(running, d) {
+		if ports, _ := listening.ReachablePorts(pod); len(ports) > 0 && listening.LacksHealthcheck(pod) {
+			return slices.Min(ports)
+		}
+	}
+	return 0
+}
+
+// noteAt returns a recommendation at the line that declares an object.
+func noteAt(r state.Reader, obj object.Object, format string, args ...any) object.Problem {
+	note := object.Problem{Code: object.CodeRecommendation, Message: fmt.Sprintf(format, args...)}
+	if source := tables.SourceOf(r, obj); source != nil {
+		note.Path, note.Line = source.Spec.Path, source.Spec.Line
+	}
+	return note
+}
