@@ -10,7 +10,7 @@ TOOL := $(GO) tool -modfile=hack/tools/go.mod
 .PHONY: gate race e2e-gate chaos-gate chaos-all chaos-failpoints test-prerequisites lint-format lint-lines lint-vet
 .PHONY: lint-staticcheck integration-pure integration-commits integration-node integration-race stale current-engine
 .PHONY: e2e-data e2e-releases e2e-compose e2e-network e2e-rest e2e-manual installed-engine integration-server
-.PHONY: frontend-modules
+.PHONY: frontend-modules e2e-apps
 .PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
@@ -69,7 +69,7 @@ gate: ## run what must pass before a change lands, as root; installs what it nee
 	@if $(MAKE) --no-print-directory current-engine; then $(STAGES) $(GATE); \
 	else MAINSTAY_TEST_ENGINE=installed $(STAGES) -note '$(NO_CURRENT_ENGINE)' $(GATE); fi
 
-E2E_PARTS := e2e-data e2e-releases e2e-compose e2e-network e2e-rest e2e-manual upgrade-test
+E2E_PARTS := e2e-data e2e-releases e2e-compose e2e-network e2e-apps e2e-rest e2e-manual upgrade-test
 INTEGRATION_PARTS := integration-pure integration-commits integration-node integration-server integration-race
 PARTS ?= $(E2E_PARTS) installed-engine chaos-all $(INTEGRATION_PARTS) browser-test
 test-all: ## run the full test suite, as root; installs what it needs. PARTS="e2e-data chaos-all" runs only those
@@ -138,6 +138,7 @@ LAST_RELEASE := ce728bd3
 E2E_TEST = $(TEST) -tags integration -count=1 -timeout 40m
 UPGRADE_TESTS := ^TestP17
 MANUAL_TESTS := ^TestBinaryFromGoInstall
+APP_TESTS := ^TestApps
 DATA_TESTS := ^TestP13|Backup|Database|Volume
 RELEASE_TESTS := ^TestP15|^TestP18
 COMPOSE_TESTS := Compose|Traefik
@@ -164,9 +165,13 @@ e2e-network: test-prerequisites
 	$(E2E_TEST) ./test/e2e -run '$(NETWORK_TESTS)' \
 		-skip '$(UPGRADE_TESTS)|$(DATA_TESTS)|$(RELEASE_TESTS)|$(COMPOSE_TESTS)'
 
+e2e-apps: test-prerequisites
+	hack/framework-image.sh
+	$(E2E_TEST) ./test/e2e -run '$(APP_TESTS)'
+
 e2e-rest: test-prerequisites
-	$(E2E_TEST) ./test/e2e -kills 100 \
-		-skip '$(UPGRADE_TESTS)|$(MANUAL_TESTS)|$(DATA_TESTS)|$(RELEASE_TESTS)|$(COMPOSE_TESTS)|$(NETWORK_TESTS)'
+	$(E2E_TEST) ./test/e2e -kills 100 -skip \
+		'$(UPGRADE_TESTS)|$(MANUAL_TESTS)|$(DATA_TESTS)|$(RELEASE_TESTS)|$(COMPOSE_TESTS)|$(NETWORK_TESTS)|$(APP_TESTS)'
 
 installed-engine: export MAINSTAY_TEST_ENGINE := installed
 installed-engine: test-prerequisites frontend-modules ## run the tests of node/docker, and one push, on this machine's version of Docker

@@ -32,8 +32,10 @@ func (c *cluster) buildOrdersImage(t testing.TB) {
 
 // visitors send GET and POST requests to the program in ./orders at a fixed rate, however long the responses take.
 type visitors struct {
-	client *http.Client
-	stop   func() // waits for the last responses
+	client    *http.Client
+	stop      func() // waits for the last responses
+	orderURL  string
+	orderForm string // comes before the number of an order
 
 	mu       sync.Mutex
 	sent     int
@@ -41,11 +43,19 @@ type visitors struct {
 	failures []string
 	orders   []string // those that were acknowledged
 	longest  time.Duration
+	// The outage lasts from sending the first request that failed until the last one has failed.
+	outageStart, outageEnd time.Time
 }
 
 // startVisitors waits until an address serves blogURL, and then sends a request at every interval.
 func startVisitors(t testing.TB, address string, interval time.Duration) *visitors {
-	v := &visitors{client: clientOf(address, false)} // so Go's client retries nothing
+	return startCustomers(t, address, interval, blogURL, "")
+}
+
+// startCustomers is like startVisitors for a program that takes its orders elsewhere.
+func startCustomers(t testing.TB, address string, interval time.Duration, orderURL, orderForm string) *visitors {
+	client := clientOf(address, false) // so Go's client retries nothing
+	v := &visitors{client: client, orderURL: orderURL, orderForm: orderForm}
 	eventually(t, address+" serves", func() error { return requestOnce(v.client, http.MethodGet, blogURL) })
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	var all sync.WaitGroup
@@ -62,16 +72,24 @@ func startVisitors(t testing.TB, address string, interval time.Duration) *visito
 }
 
 func (v *visitors) visit(id int) {
-	method, order := http.MethodGet, ""
+	method, url := http.MethodGet, blogURL
+	var order string
 	if id%2 == 1 {
-		method, order = http.MethodPost, strconv.Itoa(id)
+		method, url = http.MethodPost, v.orderURL
+		order = v.orderForm + strconv.Itoa(id)
 	}
 	began := time.Now()
-	_, err := v.send(method, blogURL, order)
+	_, err := v.send(method, url, order)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.sent++
 	v.longest = max(v.longest, time.Since(began))
+	if err != nil {
+		v.outageEnd = time.Now()
+		if v.outageStart.IsZero() || began.Before(v.outageStart) {
+			v.outageStart = began
+		}
+	}
 	switch {
 	case errors.Is(err, errHeldTooLong):
 		v.timedOut++
@@ -84,6 +102,7 @@ func (v *visitors) visit(id int) {
 
 func (v *visitors) send(method, url, body string) (string, error) {
 	request, _ := http.NewRequest(method, url, strings.NewReader(body)) // the URL is valid
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	response, err := v.client.Do(request)
 	if err != nil {
 		return "", err
@@ -95,14 +114,14 @@ func (v *visitors) send(method, url, body string) (string, error) {
 // the machine is.
 var errHeldTooLong = errors.New("the router has given up waiting")
 
-// readPage returns the body of a response, or an error unless its status is 200.
+// readPage returns the body of a response, or an error unless its status is 200 or 201.
 func readPage(response *http.Response) (string, error) {
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	switch {
 	case response.Header.Get("Retry-After") != "":
 		err = errHeldTooLong
-	case err == nil && response.StatusCode != http.StatusOK:
+	case err == nil && response.StatusCode != http.StatusOK && response.StatusCode != http.StatusCreated:
 		err = fmt.Errorf("%s: %s", response.Status, bytes.TrimSpace(text))
 	}
 	return string(text), err
@@ -126,6 +145,23 @@ func (v *visitors) takeLongest() (longest time.Duration) {
 	defer v.mu.Unlock()
 	longest, v.longest = v.longest, 0
 	return longest
+}
+
+// takeFailures returns the requests that have failed since the last call.
+func (v *visitors) takeFailures() (failures []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	failures, v.failures = v.failures, nil
+	return failures
+}
+
+// takeOutage returns for how long requests have failed since the last call.
+func (v *visitors) takeOutage() time.Duration {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	outage := v.outageEnd.Sub(v.outageStart)
+	v.outageStart, v.outageEnd = time.Time{}, time.Time{}
+	return outage.Round(time.Second)
 }
 
 // countOrders returns how many orders are stored twice, and how many acknowledged ones are missing. Call stop first.

@@ -1,0 +1,322 @@
+//go:build integration
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// appVisitInterval is longer than visitInterval, because a request costs these applications far more.
+const appVisitInterval = 250 * time.Millisecond
+
+// team deploys one of the applications in testdata/apps, while visitors use it.
+type team struct {
+	*cluster
+	app      string
+	key      string
+	advice   string // what init has printed
+	visitors *visitors
+}
+
+// newTeam copies an application into a repository, and runs init there.
+func newTeam(t *testing.T, app string) *team {
+	m := &team{cluster: newCluster(t, nil), app: app}
+	m.host.FrameworksImage(t, "frameworks:1")
+	m.mustDocker(t, "tag", "frameworks:1", "python:3.11-slim")
+	m.mustDocker(t, "tag", "frameworks:1", "node:18-slim")
+	for dir, name := range map[string]string{"postgres": "postgres:15", "redis": "redis:7", "nginx": "nginx:1.22"} {
+		m.mustDocker(t, "build", "--quiet", "--tag", name, "testdata/apps/images/"+dir)
+	}
+	check(t, os.CopyFS(m.repo, os.DirFS("testdata/apps/"+app)))
+	for _, name := range []string{"env", "gitignore"} {
+		check(t, os.Rename(filepath.Join(m.repo, name), filepath.Join(m.repo, "."+name)))
+	}
+	m.commit(t, "the application", nil)
+
+	backups := filepath.Join(m.host.Dir, "backups")
+	check(t, os.Mkdir(backups, 0o700))
+	m.advice = m.shell(t, "mainstay init --backups "+backups)
+	t.Logf("init:\n%s", m.advice)
+	keys, _ := filepath.Glob(filepath.Join(m.host.Dir, "*.key"))
+	if len(keys) != 1 {
+		t.Fatalf("init has created the keys %q", keys)
+	}
+	m.key = keys[0]
+	m.args = []string{"--key-file", m.key}
+	m.encryptVariables(t)
+	return m
+}
+
+// shell runs a line in the repository, as a user would.
+func (m *team) shell(t *testing.T, line string) string {
+	t.Helper()
+	out, err := m.run("sh", "-c", `cd "$1" && mainstay() { "$0" "$@"; } && `+line, m.bin, m.repo)
+	check(t, err)
+	return out
+}
+
+func (m *team) encryptVariables(t *testing.T) {
+	m.shell(t, "mainstay secret encrypt --keys 'PASSWORD|KEY|SECRET' .env && git add --force .env")
+}
+
+// edit replaces a text in a file of the worktree.
+func (m *team) edit(t *testing.T, name, old, replacement string) {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join(m.repo, name))
+	check(t, err)
+	if !strings.Contains(string(content), old) {
+		t.Fatalf("%s lacks %q", name, old)
+	}
+	m.write(t, map[string]string{name: strings.Replace(string(content), old, replacement, 1)})
+}
+
+// changeSecret gives a variable another value, and encrypts the file again.
+func (m *team) changeSecret(t *testing.T, old, replacement string) {
+	plain, err := os.ReadFile("testdata/apps/" + m.app + "/env")
+	check(t, err)
+	m.write(t, map[string]string{".env": strings.Replace(string(plain), old, replacement, 1)})
+	m.encryptVariables(t)
+}
+
+// open starts the cluster, and then the visitors.
+func (m *team) open(t *testing.T, orderPath string) {
+	m.commit(t, "deploy with Mainstay", nil)
+	m.up(t)
+	m.converge(t, m.head(t))
+	m.visitors = startCustomers(t, m.host.IP.String()+":80", appVisitInterval, blogURL+orderPath, "text=")
+}
+
+func (m *team) plan(t *testing.T) string {
+	plan := m.shell(t, "mainstay plan; test $? = 1")
+	t.Logf("plan:\n%s", plan)
+	return plan
+}
+
+// deploy commits the worktree, and expects that the commit converges without failing a request.
+func (m *team) deploy(t *testing.T, subject string) string {
+	t.Helper()
+	began := time.Now()
+	out := m.mainstay(t, "wait", "--commit", m.commit(t, subject, nil), "--timeout", patience.String())
+	t.Logf("%s, after %s:\n%s", subject, time.Since(began).Round(time.Second), out)
+	m.wantNoFailedRequest(t, subject)
+	return out
+}
+
+// deployBroken commits the worktree, and expects that the commit fails and is rolled back without a word about data.
+// It then undoes the change in Git too.
+func (m *team) deployBroken(t *testing.T, subject, cause string) {
+	t.Helper()
+	began := time.Now()
+	_, err := m.try("wait", "--commit", m.commit(t, subject, nil), "--timeout", patience.String())
+	t.Logf("%s, after %s:\n%v", subject, time.Since(began).Round(time.Second), err)
+	if exitCodeOf(err) != 1 {
+		t.Fatalf("%s: want exit code 1 of wait, got %v", subject, err)
+	}
+	text := err.Error()
+	isRolledBack := strings.Contains(text, "olled back") && !strings.Contains(text, "not rolled back")
+	if !isRolledBack || !strings.Contains(text, cause) || strings.Contains(text, "may have changed") {
+		t.Errorf("%s: want a rollback because of %q, got %v", subject, cause, err)
+	}
+	m.awaitText(t, "", "v")
+	m.git(t, "revert", "--no-edit", "HEAD")
+	m.converge(t, m.head(t))
+}
+
+func (m *team) wantNoFailedRequest(t *testing.T, subject string) {
+	t.Helper()
+	t.Logf("%s: the longest request took %s", subject, m.visitors.takeLongest().Round(10*time.Millisecond))
+	if failures := m.visitors.takeFailures(); len(failures) > 0 {
+		first := strings.Join(failures[:min(len(failures), 5)], "\n")
+		t.Errorf("%s: %d requests failed:\n%s", subject, len(failures), first)
+	}
+}
+
+// awaitText waits until a page has a text.
+func (m *team) awaitText(t *testing.T, path, text string) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("/%s has %q", path, text), func() error {
+		page, err := m.visitors.send(http.MethodGet, blogURL+path, "")
+		if err == nil && !strings.Contains(page, text) {
+			err = fmt.Errorf("got %q", page)
+		}
+		return err
+	})
+}
+
+// backUp returns the line that restores a volume to its present content.
+func (m *team) backUp(t *testing.T, volume string) string {
+	var backup object.BackupSnapshot
+	out := m.mainstay(t, "backup", "now", volume, "--data-dir", m.data, "-o", "json")
+	check(t, json.Unmarshal([]byte(out), &backup))
+	return "Restore-Volume: " + volume + "@" + backup.ID
+}
+
+// restore commits a trailer, and expects that orders are accepted afterwards. Requests may fail meanwhile.
+func (m *team) restore(t *testing.T, trailer string) {
+	t.Logf("restore:\n%s", m.mainstay(t, "wait", "--commit", m.commit(t, "restore\n\n"+trailer, nil)))
+	_, err := m.visitors.send(http.MethodPost, m.visitors.orderURL, "text=restored")
+	check(t, err)
+	t.Logf("restore: %d requests failed", len(m.visitors.takeFailures()))
+}
+
+const (
+	djangoCompose = "docker-compose.prod.yml"
+	djangoViews   = "notes/views.py"
+	// addColumn is a migration that the old release tolerates, since the column may be null.
+	addColumn = `from django.db import migrations, models
+class Migration(migrations.Migration):
+    dependencies = [("notes", "0001_initial")]
+    operations = [migrations.AddField("Note", "tag", models.CharField(max_length=9, null=True))]
+`
+	failingMigration = `from django.db import migrations
+class Migration(migrations.Migration):
+    dependencies = [("notes", "0002_tag")]
+    operations = [migrations.RunSQL("select * from missing")]
+`
+)
+
+func TestAppsDjangoTeamsDay(t *testing.T) {
+	for name, entrance := range map[string]string{
+		"behind the router": "x-mainstay: {host: blog.test, port: 80}",
+		"on port 80":        `ports: ["80:80"]`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newTeam(t, "django")
+			check(t, findLine(m.advice, "x-mainstay: {shared: true}"))
+			check(t, findLine(m.advice, "healthcheck:", "localhost:8000"))
+			m.edit(t, djangoCompose, `ports: ["80:80"]`, entrance)
+			m.edit(t, "mainstay.yaml", "files:", "name: notes\n    files:")
+			m.open(t, "notes/")
+			withoutColumn := m.backUp(t, "notes/pgdata")
+
+			m.pushGoodDjangoCommits(t)
+			m.followDjangoAdvice(t)
+			m.pushBadDjangoCommits(t)
+			m.restore(t, withoutColumn)
+		})
+	}
+}
+
+// pushGoodDjangoCommits needs no setting.
+func (m *team) pushGoodDjangoCommits(t *testing.T) {
+	m.edit(t, djangoViews, `"v1"`, `"v2"`)
+	plan := m.plan(t)
+	check(t, findLine(plan, "stops first because it writes to volume media"))
+	check(t, findLine(plan, "web has no healthcheck"))
+	m.deploy(t, "code")
+	m.awaitText(t, "", "v2")
+
+	m.edit(t, "vendor/slugger.py", "1", "2")
+	m.deploy(t, "a dependency")
+	m.awaitText(t, "", "lib2")
+
+	m.write(t, map[string]string{"notes/migrations/0002_tag.py": addColumn})
+	m.edit(t, "notes/models.py", "    done =", "    tag = models.CharField(max_length=9, null=True)\n    done =")
+	m.deploy(t, "a migration")
+
+	m.write(t, map[string]string{"notes/static/notes/app.css": "body { color: teal }"})
+	m.edit(t, "compose/production/nginx/default.conf", "listen 80;", "listen 80;\n  gzip on;")
+	m.deploy(t, "static files, and nginx")
+	m.awaitText(t, "static/notes/app.css", "teal")
+
+	m.changeSecret(t, "example-first-key", "example-second-key")
+	m.deploy(t, "a secret")
+	m.awaitText(t, "", "keyc89c")
+
+	m.pushTwice(t, djangoViews, `"v2"`, `"v3"`, `"v4"`)
+	m.git(t, "revert", "--no-commit", "HEAD")
+	m.deploy(t, "a revert")
+	m.awaitText(t, "", "v3")
+}
+
+// pushTwice commits a second version as soon as the first one has a container.
+func (m *team) pushTwice(t *testing.T, file, old, first, second string) {
+	webPods := func() string {
+		return m.mainstay(t, "get", "pods", "-A", "-l", "compose.mainstay.dev/service=web", "-o", "name")
+	}
+	before := webPods()
+	m.edit(t, file, old, first)
+	m.commit(t, "the first of two pushes", nil)
+	eventually(t, "web has another Pod", func() error {
+		if now := webPods(); now == before || now == "" {
+			return fmt.Errorf("it has %q", now)
+		}
+		return nil
+	})
+	m.edit(t, file, first, second)
+	m.deploy(t, "the second of two pushes")
+	m.awaitText(t, "", strings.Trim(second, `"'`))
+}
+
+func (m *team) followDjangoAdvice(t *testing.T) {
+	const shared = "{x-mainstay: {shared: true}}"
+	const healthcheck = "healthcheck: {test: [CMD, curl, -f, 'http://localhost:8000/']}"
+	m.edit(t, djangoCompose, "  static:\n  media:\n", "  static: "+shared+"\n  media: "+shared+"\n")
+	m.edit(t, djangoCompose, "expose: [8000]", "expose: [8000]\n    "+healthcheck)
+	m.deploy(t, "shared volumes and a healthcheck")
+	m.pushTwice(t, djangoViews, `"v3"`, `"v5"`, `"v6"`)
+}
+
+// pushBadDjangoCommits needs shared volumes and a healthcheck.
+func (m *team) pushBadDjangoCommits(t *testing.T) {
+	for _, bad := range []struct{ subject, file, old, replacement, cause string }{
+		{"a broken build", "compose/production/django/Dockerfile", "USER django", "RUN false", "Dockerfile:14"},
+		{"a crash", "compose/production/django/start", "exec gunicorn", "exit 7; exec gunicorn", "code 7"},
+		{"an import error", "config/wsgi.py", "import os", "import os, missing", "web"},
+	} {
+		m.edit(t, bad.file, bad.old, bad.replacement)
+		m.deployBroken(t, bad.subject, bad.cause)
+		m.wantNoFailedRequest(t, bad.subject)
+	}
+	m.write(t, map[string]string{"notes/migrations/0003_broken.py": failingMigration})
+	m.deployBroken(t, "a failed migration", "migrate")
+	m.wantNoFailedRequest(t, "a failed migration")
+}
+
+func TestAppsExpressTeamsDay(t *testing.T) {
+	const server = "src/server.js"
+	m := newTeam(t, "express")
+	m.edit(t, "compose.yaml", `ports: ["3000:3000"]`, "env_file: .env\n    x-mainstay: {host: blog.test, port: 3000}")
+	m.open(t, "messages")
+	project := strings.TrimSpace(m.shell(t, `sed -n 's/^name: "\(.*\)"/\1/p' compose.yaml`))
+	withoutColumn := m.backUp(t, project+"/web.image")
+
+	m.edit(t, server, "'v1'", "'v2'")
+	m.plan(t)
+	m.deploy(t, "code")
+	m.edit(t, "vendor/greet/index.js", "1", "2")
+	m.write(t, map[string]string{"public/app.css": "body { color: teal }"})
+	m.deploy(t, "a dependency, and static files")
+	m.awaitText(t, "", "v2 lib2")
+	m.awaitText(t, "static/app.css", "teal")
+	m.write(t, map[string]string{"migrations/002_tag.sql": "alter table messages add column tag text;\n"})
+	m.edit(t, server, "messages(text) values(", "messages(tag, text) values(1, ")
+	m.deploy(t, "a migration")
+	m.changeSecret(t, "example-session-1", "example-session-2")
+	m.deploy(t, "a secret")
+	m.awaitText(t, "", "keyd1ea")
+	m.pushTwice(t, server, "'v2'", "'v3'", "'v4'")
+	m.git(t, "revert", "--no-commit", "HEAD")
+	m.deploy(t, "a revert")
+
+	m.edit(t, "Dockerfile", "USER nobody", "RUN false")
+	m.deployBroken(t, "a broken build", "Dockerfile:13")
+	m.wantNoFailedRequest(t, "a broken build")
+	m.edit(t, server, "require('greet')", "require('missing')")
+	m.deployBroken(t, "an import error", "web")
+	t.Logf("an import error: the site was down for %s", m.visitors.takeOutage())
+	m.write(t, map[string]string{"migrations/003_broken.sql": "select * from missing;\n"})
+	m.deployBroken(t, "a failed migration", "web")
+	t.Logf("a failed migration: the site was down for %s", m.visitors.takeOutage())
+	m.visitors.takeFailures()
+	m.restore(t, withoutColumn)
+}
