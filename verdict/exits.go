@@ -38,7 +38,7 @@ func (b *Baseline) RecoveredAt(f Fact) time.Time {
 	if e.RunningSince.IsZero() || e.Code == 0 || !isSinceCommit {
 		return time.Time{}
 	}
-	lastRun := f.SeenAt.Sub(e.StartedAt)
+	lastRun := e.EndedAt.Sub(e.StartedAt)
 	return e.RunningSince.Add(min(2*lastRun, maxRecovery) + uptime.Minimum)
 }
 

@@ -60,7 +60,6 @@ type Fact struct {
 	Subject object.Subject // set if the commit is known to affect it; it may be a part of Object
 	State   State
 	Basis   Basis
-	SeenAt  time.Time // when an observed fact was last seen, if that is known
 
 	// IsRequested means that the commit has asked for it, as for a drain or a restore. So it counts even if Object is
 	// down for another reason.
@@ -80,7 +79,7 @@ func (f Fact) hasFailed() bool { return f.State == Broken || f.State == Stalled 
 
 func (f Fact) isGuess() bool { return f.Basis != Observed && f.Basis != Derived }
 
-// Exit is the last exit of a container. Its time is the Fact's SeenAt.
+// Exit is the last exit of a container.
 type Exit struct {
 	Code     int32
 	Restarts int32
@@ -91,6 +90,7 @@ type Exit struct {
 
 	CouldStartAt time.Time // since when the Pod's containers could run
 	StartedAt    time.Time // when the run that has exited began
+	EndedAt      time.Time // when it ended
 	RunningSince time.Time // when the next run began; zero if none runs
 
 	Neighbors Neighbors

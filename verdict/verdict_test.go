@@ -54,9 +54,8 @@ func TestGuessNeverFailsACommit(t *testing.T) {
 }
 
 func TestP18CrashesAfterARebootFailNoObservedCommit(t *testing.T) {
-	crash := Fact{Object: &appsv1.Deployment{}, Subject: object.Subject{Kind: "Deployment"}, SeenAt: after(101)}
-	crash.Basis = Observed
-	crash.Exit = &Exit{Code: 1, Restarts: 2, IsDown: true, StartedAt: after(100)}
+	crash := Fact{Object: &appsv1.Deployment{}, Subject: object.Subject{Kind: "Deployment"}, Basis: Observed}
+	crash.Exit = &Exit{Code: 1, Restarts: 2, IsDown: true, StartedAt: after(100), EndedAt: after(101)}
 	baseline := Baseline{ActivatedAt: activatedAt, ConvergedAt: after(5), CanRollBack: true}
 	facts := fixedFacts{exits: []Fact{crash}}
 	facts.circumstances.Nodes = [][]NodeCondition{{{Type: corev1.NodeReady, IsOver: true, EndedAt: after(95)}}}

@@ -65,13 +65,13 @@ func (c *collector) exitFact(
 		IsDown:       trace.Root.State.IsFailing() && !trace.IsAtNode(),
 		CouldStartAt: readyToStartAt(pod),
 		StartedAt:    cmp.Or(last.StartedAt.Time, last.FinishedAt.Time),
+		EndedAt:      last.FinishedAt.Time,
 		Neighbors:    verdict.Neighbors(c.health.AffectedNeighbors(workload)),
 	}
 	if c.rev.IsObserved() {
 		exit.Neighbors = verdict.Neighbors(c.health.AllNeighbors(workload, pod))
 	}
 	f := verdict.Fact{Object: workload, Subject: object.SubjectOf(workload), Basis: verdict.Observed}
-	f.SeenAt = last.FinishedAt.Time
 	f.Pod, f.Exit = pod, exit
 	f.Text = func() string { return c.health.Explain(health.RefOf(workload)).Cause }
 	if running := container.State.Running; running != nil {

@@ -159,7 +159,6 @@ func (c *collector) failingPods(workload object.Object, s serviceReport) (facts 
 
 func (c *collector) failureFact(workload object.Object, pod *corev1.Pod, failure *responses.Failure) verdict.Fact {
 	f := responsesFact(workload, pod, failure)
-	f.SeenAt = failure.Last
 	f.Responses.Neighbors = verdict.Neighbors(c.health.AllNeighbors(workload, pod))
 	return f
 }

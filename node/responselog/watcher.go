@@ -14,9 +14,8 @@ import (
 )
 
 const (
-	// The sources are read at idleInterval, or at activeInterval while the report has failures.
-	idleInterval   = 5 * time.Second
-	activeInterval = time.Second
+	// idleInterval is how often the sources are read. It must be well below responses.Quiet.
+	idleInterval = 5 * time.Second
 	// After endpoints have changed, a rollout may be waiting for the report. It is then read at quickInterval for
 	// quickFor.
 	quickInterval = 100 * time.Millisecond
@@ -60,11 +59,8 @@ func (w *Watcher) Run(ctx context.Context) error {
 	bySource := make([]responses.Report, len(w.sources))
 	for {
 		interval := idleInterval
-		switch {
-		case len(last.Busy)+len(last.Endpoints) > 0 && time.Now().Before(quickUntil):
+		if len(last.Busy)+len(last.Endpoints) > 0 && time.Now().Before(quickUntil) {
 			interval = 0
-		case slices.ContainsFunc(last.Endpoints, hasFailure):
-			interval = activeInterval
 		}
 		select {
 		case <-ctx.Done():
@@ -117,5 +113,3 @@ func compareEndpoints(a, b responses.Endpoint) int {
 	since := func(e responses.Endpoint) time.Time { return cmp.Or(e.Failure, &responses.Failure{}).Since }
 	return cmp.Or(since(b).Compare(since(a)), cmp.Compare(a.Service, b.Service), a.Address.Compare(b.Address))
 }
-
-func hasFailure(e responses.Endpoint) bool { return e.Failure != nil }
