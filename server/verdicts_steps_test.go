@@ -69,6 +69,14 @@ func beginOutageWhileObserved(c *siteCluster) {
 	c.visitors.isOutage.Store(true)
 }
 
+func (c *siteCluster) mustHaveDatabase() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if wait := time.Until(c.dbUpAt); wait > 0 {
+		c.t.Errorf("the revision has converged %s before its database listens", wait)
+	}
+}
+
 func pushDuringJob(c *siteCluster) {
 	time.Sleep(10 * time.Second)
 	first := c.pods("job")[0].UID

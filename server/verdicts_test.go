@@ -192,6 +192,16 @@ var badCommits = []trial{{
 	edits:  []string{"0.0.0.0:9000", "127.0.0.1:9000"},
 	want:   []string{"it listens on 127.0.0.1:9000", rolledBack},
 }, {
+	name:   "its database crashes, and the old one starts slowly",
+	form:   mistakes.Compose,
+	before: slices.Concat(hiddenDatabase, slowComposeDatabase("recovers-slowly")),
+	during: func(c *siteCluster) {
+		time.Sleep(time.Minute)
+		c.push("recovers-slowly", "crashes-after-1s")
+	},
+	want:  []string{rolledBack},
+	after: (*siteCluster).mustHaveDatabase,
+}, {
 	name:  "its Job has no image",
 	edits: withJob("missing:1", "sleep, '1'", ""),
 	want:  []string{"Job default/migrate", "no progress for 2m", rolledBack},

@@ -40,6 +40,9 @@ func startShopWithDatabase(t *testing.T, delay string, url func() string) shopWi
 	s := shopWithDatabase{c, c.host.IP.String() + ":18080"}
 	c.converge(t, s.push(t, "200", delay))
 	eventually(t, "the page works", s.request)
+	eventually(t, "the node reports the database's port", func() error {
+		return findLine(c.mainstay(t, "get", "pods", "-n", "shop", "-o", "json"), `"message"`, ":5432")
+	})
 	c.browseURLs(t, s.address, url)
 	c.awaitBusyService(t)
 	return s
