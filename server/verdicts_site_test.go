@@ -168,8 +168,10 @@ func (c *siteCluster) finalVerdict() string {
 }
 
 // pods returns the Pods of a tier that are not being stopped.
-func (c *siteCluster) pods(tier string) (pods []*corev1.Pod) {
-	for pod := range state.List[*corev1.Pod](c.view(), "") {
+func (c *siteCluster) pods(tier string) []*corev1.Pod { return podsOfTier(c.view(), tier) }
+
+func podsOfTier(view state.Reader, tier string) (pods []*corev1.Pod) {
+	for pod := range state.List[*corev1.Pod](view, "") {
 		if pod.Spec.Containers[0].Name == tier && pod.DeletionTimestamp == nil {
 			pods = append(pods, pod)
 		}

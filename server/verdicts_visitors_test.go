@@ -93,7 +93,11 @@ func (v *siteVisitors) browse(ctx context.Context) error {
 }
 
 func (v *siteVisitors) visit(ctx context.Context, now time.Time) {
-	pods := slices.DeleteFunc(v.pods("web"), func(pod *corev1.Pod) bool {
+	server := v.server.Load()
+	if server == nil { // it is restarting
+		return
+	}
+	pods := slices.DeleteFunc(podsOfTier(server.store.View(), "web"), func(pod *corev1.Pod) bool {
 		return pod.Status.PodIP == "" || !podstatus.PodReady(pod)
 	})
 	v.logsMu.Lock()
