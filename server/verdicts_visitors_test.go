@@ -21,7 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/responselog"
 )
 
-// siteURLs are what visitors request from each Pod of web, once a second.
+// siteURLs are what visitors request from each Pod of web, twice a second.
 var siteURLs = []string{"home", "cart", "about", "post"}
 
 // visitorPatience is how long a visitor waits for a response.
@@ -74,7 +74,7 @@ func (v *siteVisitors) browse(ctx context.Context) error {
 	defer tasks.Wait()
 	tasks.Go(func() { _ = v.watcher.Run(ctx) }) // it never fails
 	tasks.Go(func() {
-		for backoff.Sleep(ctx, time.Second) {
+		for backoff.Sleep(ctx, time.Second/2) {
 			v.visit(ctx, time.Now())
 		}
 	})

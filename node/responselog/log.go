@@ -17,8 +17,10 @@ const (
 	maxLoggedURLs = 256
 	// evictionSample is how many URLs compete when one must go.
 	evictionSample = 4
-	// hangAfter is how long a request must wait before it hangs. A client that leaves sooner was only impatient.
-	hangAfter = 2 * time.Second
+	// hangAfter is how long a request must wait before it may hang. A rollout must hear of that before it goes on.
+	hangAfter = time.Second
+	// minAbandoned is how long a client must have waited before its disconnection counts as a failure.
+	minAbandoned = 2 * time.Second
 	// successesPerFailure is how many requests may succeed for each that fails while a run lasts.
 	successesPerFailure = 2
 )
@@ -149,7 +151,7 @@ func (o Outcome) IsServed() bool { return o.kind == served }
 
 // Abandoned returns the outcome of an attempt that its client gives up now.
 func (a Attempt) Abandoned(now time.Time) Outcome {
-	if now.Sub(a.Start) < hangAfter {
+	if now.Sub(a.Start) < minAbandoned {
 		return Unknown
 	}
 	return TimedOut

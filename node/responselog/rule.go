@@ -61,7 +61,7 @@ func historyOf(key uint64, predecessors []*Log) (wasServed, wasSlow bool) {
 			return false, false
 		}
 		wasServed = wasServed || r.served > 0
-		wasSlow = wasSlow || r.slowest >= hangAfter
+		wasSlow = wasSlow || r.slowest >= minAbandoned
 	}
 	return wasServed, wasSlow
 }
