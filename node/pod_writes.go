@@ -2,13 +2,16 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -39,7 +42,7 @@ func (ww *writeWatcher) addToStatus(ctx context.Context, s *corev1.PodStatus, d 
 	case len(writers) == 0 || d.terminating():
 		return
 	case !o.anyAlive():
-		c.Status = conditionStatus(ww.hasWritten(ctx, d.Pod.UID, writers, o))
+		c.Status = conditionStatus(ww.hasWritten(ctx, d.Pod, writers, o))
 	case !hasImageVolumes:
 		return
 	}
@@ -84,14 +87,15 @@ func lastingWriters(pod *corev1.Pod, o *observedState) (writers []*containerInst
 
 // hasWritten checks the volumes once after each exit.
 func (ww *writeWatcher) hasWritten(
-	ctx context.Context, uid types.UID, writers []*containerInstance, o *observedState,
+	ctx context.Context, pod *corev1.Pod, writers []*containerInstance, o *observedState,
 ) bool {
 	checked := ww.checked
 	for _, inst := range writers {
 		if ww.written || !inst.exitedAt().After(checked) {
 			continue
 		}
-		ww.written = o.Now.Sub(o.StartTime) > writeCheckAge || ww.check(ctx, uid, inst.ID)
+		isTooOld := o.Now.Sub(o.StartTime) > writeCheckAge
+		ww.written = isTooOld || ww.check(ctx, pod.UID, inst.ID, sharedMounts(pod, inst.Name, o.Config))
 		if inst.exitedAt().After(ww.checked) {
 			ww.checked = inst.exitedAt()
 		}
@@ -99,15 +103,35 @@ func (ww *writeWatcher) hasWritten(
 	return ww.written
 }
 
+// sharedMounts returns where a container mounts the claims that are declared shared. What it writes there must not make
+// its other volumes count as written. config may be nil.
+func sharedMounts(pod *corev1.Pod, container string, config *nodeproto.ConfigResponse) (paths []string) {
+	if config == nil {
+		return nil
+	}
+	isShared := map[string]bool{}
+	for volume, claim := range provision.Claims(pod) {
+		isShared[volume] = slices.Contains(config.SharedClaims, claim)
+	}
+	for c := range containers(pod) {
+		for _, m := range c.VolumeMounts {
+			if c.Name == container && isShared[m.Name] {
+				paths = append(paths, m.MountPath)
+			}
+		}
+	}
+	return paths
+}
+
 // check returns true unless it has seen that nothing has changed. A system call on a hung mount cannot be interrupted,
 // so its goroutine is left behind. That happens at most once for a Pod.
-func (ww *writeWatcher) check(ctx context.Context, uid types.UID, id string) bool {
+func (ww *writeWatcher) check(ctx context.Context, uid types.UID, id string, skipped []string) bool {
 	ctx, cancel := context.WithTimeout(ctx, writeCheckTimeout)
 	defer cancel()
 	result := make(chan bool, 1)
 	since := ww.since
 	go func() {
-		written, err := ww.rt.HasWritten(ctx, uid, id, since)
+		written, err := ww.rt.HasWritten(ctx, uid, id, since, skipped)
 		result <- written || err != nil
 	}()
 	select {

@@ -85,11 +85,36 @@ func TestP16WithheldRollbackFollowsOnceTheVolumesAreDeclaredShared(t *testing.T)
 	})
 }
 
+func TestP18RollbackOfTheCommitThatAddsSharedKeepsTheOldContainer(t *testing.T) {
+	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
+		old := c.serving("web")
+		c.files["shop/compose.yaml"] = []byte(sharedProject)
+		c.release(listensAndCrashes)
+		c.awaitRollback()
+		if c.serving("web").UID != old.UID {
+			t.Error("web was replaced")
+		}
+	})
+}
+
 func TestP18CommitThatRemovesSharedProtectsTheVolumeAtOnce(t *testing.T) {
 	onTeamCluster(t, sharedProject, func(t *testing.T, c *teamCluster) {
 		c.edit("shop/compose.yaml", "static: "+declaredShared, "static: {}")
 		c.release(writesAndCrashes)
 		expectTexts(t, "the message", c.awaitFailure(), "not rolled back", "would start on volume static, which")
+	})
+}
+
+func TestP18WriteToASharedVolumeIsNotBlamedOnAnother(t *testing.T) {
+	const compose = `services: {web: {build: ., restart: always, volumes: [static:/static, data:/data]}}
+volumes: {data: {}, static: ` + declaredShared + "}"
+	onTeamCluster(t, compose, func(t *testing.T, c *teamCluster) {
+		c.release(crashes)
+		c.await("the commit does not fail", func() bool {
+			c.nodes["n1"].engine.WriteToMount("/static")
+			return c.head().Status.Phase == object.RevisionFailed
+		})
+		c.awaitRollback()
 	})
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -319,7 +320,9 @@ func (v *reversal) upgradedVolumes(all []*reversal) string {
 // howToShare returns "" unless a template writes to a claim that could be declared shared.
 func (v *reversal) howToShare(template *corev1.PodTemplateSpec) string {
 	for _, volume := range v.volumes(template, anyContainer) {
-		if volume.Claim != "" && !dockeropts.IsImageClaim(template.Annotations, &template.Spec, volume.Claim) {
+		claim, exists := state.Get[*corev1.PersistentVolumeClaim](v, v.keyOf(volume))
+		isOfImage := dockeropts.IsImageClaim(template.Annotations, &template.Spec, volume.Claim)
+		if exists && !isOfImage && claim.Annotations[overlap.DatabaseAnnotation] == "" {
 			return wording.For(v.lastGood).Text(wording.DeclareShared)
 		}
 	}

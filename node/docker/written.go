@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,7 +15,9 @@ import (
 )
 
 // HasWritten implements runtime.Runtime.
-func (sp *statsProvider) HasWritten(ctx context.Context, uid types.UID, id string, since time.Time) (bool, error) {
+func (sp *statsProvider) HasWritten(
+	ctx context.Context, uid types.UID, id string, since time.Time, skipped []string,
+) (bool, error) {
 	podDir, err := sp.volumes.PodDir(string(uid))
 	if err != nil {
 		return false, err
@@ -25,7 +28,9 @@ func (sp *statsProvider) HasWritten(ctx context.Context, uid types.UID, id strin
 	}
 	for _, m := range c.Mounts {
 		isPodsOwn := strings.HasPrefix(m.Source, podDir) && !strings.HasPrefix(m.Source, volume.SubPathsDir(podDir))
-		if !m.RW || m.Type == mount.TypeTmpfs || isPodsOwn {
+		isScratch := m.Type == mount.TypeTmpfs || isPodsOwn
+		isMountedAt := func(path string) bool { return containerPath(path) == m.Destination }
+		if !m.RW || isScratch || slices.ContainsFunc(skipped, isMountedAt) {
 			continue
 		}
 		if m.Type != mount.TypeBind {

@@ -111,8 +111,9 @@ type Runtime interface {
 	HasExited(c Container) bool
 
 	// HasWritten reports whether a file has changed since the given time, in the claims and host paths that a stopped
-	// container could write to. It may look at every file.
-	HasWritten(ctx context.Context, uid types.UID, id string, since time.Time) (bool, error)
+	// container could write to. It skips the mounts at the given paths of the container, and may look at every other
+	// file.
+	HasWritten(ctx context.Context, uid types.UID, id string, since time.Time, skipped []string) (bool, error)
 
 	// Exec runs a command in a running container and returns its exit code and the first 10 KiB of its output. If ctx
 	// ends first, the command and all processes that it has started are killed.

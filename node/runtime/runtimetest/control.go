@@ -104,17 +104,28 @@ func (f *Fake) DiskUse(ctx context.Context, p *corev1.Pod) (runtime.DiskUse, err
 }
 
 // WriteToVolumes changes a file in every volume.
-func (f *Fake) WriteToVolumes() {
+func (f *Fake) WriteToVolumes() { f.WriteToMount("") }
+
+// WriteToMount changes a file in the volumes that containers mount at a path.
+func (f *Fake) WriteToMount(path string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.lastWrite = time.Now()
+	if f.lastWrites == nil {
+		f.lastWrites = map[string]time.Time{}
+	}
+	f.lastWrites[path] = time.Now()
 }
 
 // HasWritten implements runtime.Runtime.
-func (f *Fake) HasWritten(_ context.Context, _ types.UID, _ string, since time.Time) (bool, error) {
+func (f *Fake) HasWritten(_ context.Context, _ types.UID, _ string, since time.Time, skipped []string) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return !f.lastWrite.Before(since), nil
+	for path, at := range f.lastWrites {
+		if !at.Before(since) && !slices.Contains(skipped, path) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // Kill terminates a container as if its process had exited with exitCode. Use 137 for SIGKILL.

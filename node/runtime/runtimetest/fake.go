@@ -59,28 +59,28 @@ type Call struct {
 type Fake struct {
 	Architecture string // defaults to amd64; set it before the Fake is used
 
-	mu        sync.Mutex
-	network   runtime.Network
-	nextID    int
-	pods      map[types.UID]*fakePod
-	volumes   map[string]corev1.PersistentVolume
-	records   map[types.UID]string
-	diskUse   map[types.UID]runtime.DiskUse
-	lastWrite time.Time                               // to any volume
-	images    map[string]bool                         // images on the node, by ref
-	pulled    map[string]runtime.UnusedImage          // images that were pulled, by ref
-	files     map[types.UID]map[string][]runtime.File // by volume
-	available runtime.Availability
-	registry  map[string]error  // by ref: the error of a pull; nil for success
-	private   map[string]string // by ref: the Secret without which a pull is refused
-	tags      map[string]string // by ref: the digest in the registry, if SetTag has given it one
-	digests   map[string]string // by ref: the digest of the image on the node
-	calls     []Call
-	listeners map[*listener]bool
-	behave    func(runtime.ContainerConfig) Behaviour
-	onExec    func(runtime.Container, []string) (int, []byte, error)
-	intercept func(context.Context, Call) error
-	usedIPs   map[netip.Addr]bool
+	mu         sync.Mutex
+	network    runtime.Network
+	nextID     int
+	pods       map[types.UID]*fakePod
+	volumes    map[string]corev1.PersistentVolume
+	records    map[types.UID]string
+	diskUse    map[types.UID]runtime.DiskUse
+	lastWrites map[string]time.Time                    // by mount path; "" stands for all
+	images     map[string]bool                         // images on the node, by ref
+	pulled     map[string]runtime.UnusedImage          // images that were pulled, by ref
+	files      map[types.UID]map[string][]runtime.File // by volume
+	available  runtime.Availability
+	registry   map[string]error  // by ref: the error of a pull; nil for success
+	private    map[string]string // by ref: the Secret without which a pull is refused
+	tags       map[string]string // by ref: the digest in the registry, if SetTag has given it one
+	digests    map[string]string // by ref: the digest of the image on the node
+	calls      []Call
+	listeners  map[*listener]bool
+	behave     func(runtime.ContainerConfig) Behaviour
+	onExec     func(runtime.Container, []string) (int, []byte, error)
+	intercept  func(context.Context, Call) error
+	usedIPs    map[netip.Addr]bool
 
 	freezes       runtime.FreezeGate
 	data          fakeData
