@@ -101,9 +101,9 @@ func (h *Handler) addWork(view state.Reader, resp *nodeproto.VolumeTaskResponse)
 		return nil
 	case spec.Type == object.TaskBackup:
 		addHooks(view, resp)
-	case spec.Type == object.TaskPrune:
+	case spec.Type == object.TaskPrune && tables.Backups(view) != nil:
 		if backup, ok := state.Get[*object.Backup](view, volumes.ClaimOfTask(task)); ok {
-			resp.Pinned = backup.Status.PinnedUpdateBackups(time.Now())
+			resp.Pinned = volumes.PinnedBackups(&backup.Status, tables.Backups(view).Retention(), time.Now())
 		}
 	case spec.Type == object.TaskRestore && spec.Commit == "":
 		resp.Volume = volumes.LastVolume(view, volumes.ClaimOfTask(task))

@@ -36,9 +36,34 @@ func RequestBackup(tx *state.Txn, key state.Key) BackupProgress {
 	return ProgressOfBackup(tx, key, request)
 }
 
-// maxUpdateBackups is how many backups before updates a claim remembers: enough for a bad commit and a few tries to fix
-// it.
-const maxUpdateBackups = 5
+const (
+	// keptUpdateBackups is how many backups before updates are kept: enough for a bad commit and a few tries to fix it.
+	keptUpdateBackups = 5
+	// maxUpdateBackups is how many a claim remembers, so that it can tell them from other backups until they are pruned.
+	maxUpdateBackups = 20
+)
+
+// KeptUpdateBackups returns the newest backups before updates. Pruning may have deleted the others.
+func KeptUpdateBackups(s *object.BackupStatus) []object.UpdateBackup {
+	return s.BeforeUpdates[:min(len(s.BeforeUpdates), keptUpdateBackups)]
+}
+
+// PinnedBackups returns the IDs of the backups that pruning must keep because of updates: the newest ones before an
+// update, and those that they would push out of keep.Last. Otherwise three pushes would delete a requested backup.
+func PinnedBackups(s *object.BackupStatus, keep object.BackupRetention, now time.Time) []string {
+	if len(s.BeforeUpdates) == 0 {
+		return nil
+	}
+	var others []string
+	for _, backup := range s.Snapshots {
+		isSame := func(b object.UpdateBackup) bool { return b.Snapshot == backup.ID }
+		if len(others) < int(keep.Last) && !slices.ContainsFunc(s.BeforeUpdates, isSame) {
+			others = append(others, backup.ID)
+		}
+	}
+	kept := object.BackupStatus{BeforeUpdates: KeptUpdateBackups(s)}
+	return append(kept.PinnedUpdateBackups(now), others...)
+}
 
 // RequestUpdateBackup asks for a backup of a claim before a revision changes the image of its workload. It does nothing
 // if the claim gets no backups, or none can start.
