@@ -70,7 +70,7 @@ func (w *waiter) printResult(out io.Writer, report health.Report, now time.Time)
 	default:
 		printLine(output.Red, "✗", name+" failed: "+output.OneLine(r.Status.Message)+w.rollbackResult(r))
 		if r.Status.ContainerFailed {
-			const hint = "  `mainstay logs --commit %s` shows the logs of its failed Pods.\n"
+			const hint = "  `mainstay logs --commit %s` shows the logs of its failed containers.\n"
 			fmt.Fprintf(out, hint, display.ShortCommit(r.Spec.Commit))
 		}
 	}

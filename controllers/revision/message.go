@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -33,8 +34,8 @@ func (c *collector) message(v verdict.Verdict) string {
 		message += " (not rolled back: " + why + ")"
 	}
 	if lines := c.restoreLines(); len(lines) > 0 {
-		message += "; to get the data from before the update back, and lose all later writes, revert and commit " +
-			display.FirstFew(lines)
+		message += "; only if the update has damaged your data, revert and commit " + display.FirstFew(lines) +
+			", which loses all later writes"
 	}
 	return message
 }
@@ -103,7 +104,7 @@ func declaredSubject(obj object.Object) object.Subject {
 func (c *collector) restoreLines() (lines []string) {
 	for backup := range state.List[*object.Backup](c, "") {
 		var first object.UpdateBackup
-		for _, b := range backup.Status.BeforeUpdates {
+		for _, b := range volumes.KeptUpdateBackups(&backup.Status) {
 			if b.Revision != c.rev.Name && !c.continues(b.Revision) {
 				break
 			}
