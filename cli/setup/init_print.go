@@ -232,6 +232,8 @@ func (in *initializer) envFileSteps(env EnvFiles) (steps []string) {
 		steps = append(steps, fmt.Sprintf("Git ignores %s, so the cluster would lack those variables. "+
 			"Once a file is encrypted, add it:\ngit add --force %s", display.ListSome(ignored, 3, ", "),
 			output.ShellWord(ignored[0])))
+		steps = append(steps, "Then run this command again, so that it can look at the services:\n"+
+			"mainstay init "+output.ShellWord(in.dir))
 	}
 	return steps
 }
