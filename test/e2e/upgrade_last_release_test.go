@@ -15,7 +15,12 @@ const upgradedProject = `services:
     command: sleep 1d
     environment: {RELEASE: "${RELEASE}"}
     volumes: ["db:/db"]
-  app: {image: "published:1", build: ., init: true, command: sleep 1d}
+  app:
+    build: .
+    init: true
+    restart: always
+    command: httpd -f -h /site
+    x-mainstay: {host: blog.test, port: 80}
 volumes:
   db:
 `
@@ -27,11 +32,11 @@ func TestP17LastReleaseIsUpgradedWithoutARestart(t *testing.T) {
 	oldClient := f.bin
 	f.startServer(t)
 	m := f.addNode(t)
-	m.host.BusyboxImage(t, "busybox:1", "published:1")
+	m.host.BusyboxImage(t, "busybox:1")
 	f.converge(t, f.commit(t, "shop", map[string]string{
 		"shop/compose.yaml": upgradedProject,
 		"shop/.env":         "RELEASE=1",
-		"shop/Dockerfile":   "FROM busybox:1\nCOPY version /\n",
+		"shop/Dockerfile":   "FROM busybox:1\nCOPY version /site/index.html\n",
 		"shop/version":      "1",
 		"web.yaml":          deployment("web", "hello:1.0", 1),
 	}))
@@ -47,14 +52,39 @@ func TestP17LastReleaseIsUpgradedWithoutARestart(t *testing.T) {
 	if got := f.mainstay(t, "exec", "db", "--", "sh", "-c", "echo $RELEASE; cat /db/rows"); got != "2\n1\n" {
 		t.Errorf("after the update, the release and the data are %q", got)
 	}
-	checkPullsUntilAccepted(t, f, m)
+	checkOverlapsOnceChanged(t, f)
 	checkEarlierClientSavesSnapshot(t, f, oldClient)
 }
 
-// checkPullsUntilAccepted checks the service app, whose build the release has ignored.
-func checkPullsUntilAccepted(t *testing.T, f *fleet, m *fleetNode) {
+// checkOverlapsOnceChanged checks the service app, which the release has updated by stopping it first.
+func checkOverlapsOnceChanged(t *testing.T, f *fleet) {
 	t.Helper()
+	deployment := func() string { return f.mainstay(t, "get", "deployment", "app", "-n", "shop", "-o", "yaml") }
+	check(t, findLine(deployment(), "type: Recreate"))
+	f.awaitOutput(t, f.planWithNotes(), "this version would", "spec.strategy")
+
+	f.converge(t, f.commit(t, "change the source", map[string]string{"shop/version": "2"}))
+	check(t, findLine(deployment(), "type: RollingUpdate"))
+	if got := f.mainstay(t, "exec", "app", "--", "cat", "/site/index.html"); got != "2" {
+		t.Errorf("the built image has the version %q", got)
+	}
+}
+
+// P17: level 7 has ignored build if a service had an image too.
+func TestP17ServiceOfLevel7IsPulledUntilTheUpgradeIsAccepted(t *testing.T) {
+	t.Parallel()
+	f := prepareRelease(t, "ce728bd3")
+	f.startServer(t)
+	m := f.addNode(t)
+	m.host.BusyboxImage(t, "busybox:1", "published:1")
+	f.converge(t, f.commit(t, "shop", map[string]string{
+		"shop/compose.yaml": `services: {app: {image: "published:1", build: ., init: true, command: sleep 1d}}`,
+		"shop/Dockerfile":   "FROM busybox:1\nCOPY version /\n",
+		"shop/version":      "1",
+	}))
 	before := f.containersOn(t, m)
+	f.upgradeServer(t)
+	f.upgradeAgents(t)
 	f.converge(t, f.commit(t, "change the source", map[string]string{"shop/version": "2"}))
 	checkUntouched(t, before, f.containersOn(t, m))
 	f.converge(t, f.commit(t, "accept\n\nAccept-Upgrade: all", nil))
