@@ -44,8 +44,7 @@ func newTeam(t *testing.T, app string) *team {
 
 	backups := filepath.Join(m.host.Dir, "backups")
 	check(t, os.Mkdir(backups, 0o700))
-	m.advice = m.shell(t, "mainstay init --backups "+backups)
-	t.Logf("init:\n%s", m.advice)
+	m.shell(t, "mainstay init --backups "+backups)
 	keys, _ := filepath.Glob(filepath.Join(m.host.Dir, "*.key"))
 	if len(keys) != 1 {
 		t.Fatalf("init has created the keys %q", keys)
@@ -53,6 +52,8 @@ func newTeam(t *testing.T, app string) *team {
 	m.key = keys[0]
 	m.args = []string{"--key-file", m.key}
 	m.encryptVariables(t)
+	m.advice = m.shell(t, "mainstay init")
+	t.Logf("init:\n%s", m.advice)
 	return m
 }
 
@@ -96,7 +97,7 @@ func (m *team) open(t *testing.T, orderPath string) {
 }
 
 func (m *team) plan(t *testing.T) string {
-	plan := m.shell(t, "mainstay plan; test $? = 1")
+	plan := m.shell(t, "mainstay plan 2>&1; test $? = 1")
 	t.Logf("plan:\n%s", plan)
 	return plan
 }
@@ -131,12 +132,18 @@ func (m *team) deployBroken(t *testing.T, subject, cause string) {
 	m.converge(t, m.head(t))
 }
 
+// logRequests logs what visitors have noticed since the last call, and returns the requests that failed.
+func (m *team) logRequests(t *testing.T, subject string) (failures []string) {
+	t.Helper()
+	failures, longest := m.visitors.takeFailures(), m.visitors.takeLongest()
+	t.Logf("%s: %d requests failed, and the longest took %s", subject, len(failures), longest.Round(time.Millisecond))
+	return failures
+}
+
 func (m *team) wantNoFailedRequest(t *testing.T, subject string) {
 	t.Helper()
-	t.Logf("%s: the longest request took %s", subject, m.visitors.takeLongest().Round(10*time.Millisecond))
-	if failures := m.visitors.takeFailures(); len(failures) > 0 {
-		first := strings.Join(failures[:min(len(failures), 5)], "\n")
-		t.Errorf("%s: %d requests failed:\n%s", subject, len(failures), first)
+	if failures := m.logRequests(t, subject); len(failures) > 0 {
+		t.Errorf("%s:\n%s", subject, strings.Join(failures[:min(len(failures), 5)], "\n"))
 	}
 }
 
@@ -165,7 +172,7 @@ func (m *team) restore(t *testing.T, trailer string) {
 	t.Logf("restore:\n%s", m.mainstay(t, "wait", "--commit", m.commit(t, "restore\n\n"+trailer, nil)))
 	_, err := m.visitors.send(http.MethodPost, m.visitors.orderURL, "text=restored")
 	check(t, err)
-	t.Logf("restore: %d requests failed", len(m.visitors.takeFailures()))
+	m.logRequests(t, "restore")
 }
 
 const (
@@ -194,9 +201,8 @@ func TestAppsDjangoTeamsDay(t *testing.T) {
 			check(t, findLine(m.advice, "x-mainstay: {shared: true}"))
 			check(t, findLine(m.advice, "healthcheck:", "localhost:8000"))
 			m.edit(t, djangoCompose, `ports: ["80:80"]`, entrance)
-			m.edit(t, "mainstay.yaml", "files:", "name: notes\n    files:")
 			m.open(t, "notes/")
-			withoutColumn := m.backUp(t, "notes/pgdata")
+			withoutColumn := m.backUp(t, "repo/pgdata")
 
 			m.pushGoodDjangoCommits(t)
 			m.followDjangoAdvice(t)
@@ -287,8 +293,7 @@ func TestAppsExpressTeamsDay(t *testing.T) {
 	m := newTeam(t, "express")
 	m.edit(t, "compose.yaml", `ports: ["3000:3000"]`, "env_file: .env\n    x-mainstay: {host: blog.test, port: 3000}")
 	m.open(t, "messages")
-	project := strings.TrimSpace(m.shell(t, `sed -n 's/^name: "\(.*\)"/\1/p' compose.yaml`))
-	withoutColumn := m.backUp(t, project+"/web.image")
+	withoutColumn := m.backUp(t, "repo/web.image")
 
 	m.edit(t, server, "'v1'", "'v2'")
 	m.plan(t)
@@ -313,10 +318,9 @@ func TestAppsExpressTeamsDay(t *testing.T) {
 	m.wantNoFailedRequest(t, "a broken build")
 	m.edit(t, server, "require('greet')", "require('missing')")
 	m.deployBroken(t, "an import error", "web")
-	t.Logf("an import error: the site was down for %s", m.visitors.takeOutage())
+	m.logRequests(t, "an import error")
 	m.write(t, map[string]string{"migrations/003_broken.sql": "select * from missing;\n"})
 	m.deployBroken(t, "a failed migration", "web")
-	t.Logf("a failed migration: the site was down for %s", m.visitors.takeOutage())
-	m.visitors.takeFailures()
+	m.logRequests(t, "a failed migration")
 	m.restore(t, withoutColumn)
 }

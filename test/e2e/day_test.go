@@ -326,16 +326,12 @@ func (d *day) releaseDuringMigration(t *testing.T) {
 	d.converge(t, next)
 }
 
-// releaseBrokenWorker is followed by a README. Compose would have to stop the web service for a rollback.
+// releaseBrokenWorker is followed by a README, which gets the same verdict.
 func (d *day) releaseBrokenWorker(t *testing.T) {
-	serving, outcome := 4, "It was rolled back"
-	if d.file == "compose.yaml" {
-		serving, outcome = 6, "not rolled back: service shop/web works"
-	}
 	faulty := d.release(t, 6)
-	d.mustFail(t, faulty, "worker", "keeps crashing", outcome)
-	d.check(t, serving)
+	d.mustFail(t, faulty, "worker", "keeps crashing", "It was rolled back")
+	d.check(t, 4)
 	readme := d.commit(t, "explain", map[string]string{"README.md": "How to order"})
 	d.mustFail(t, readme, "commit "+display.ShortCommit(faulty))
-	d.check(t, serving)
+	d.check(t, 4)
 }

@@ -43,8 +43,6 @@ type visitors struct {
 	failures []string
 	orders   []string // those that were acknowledged
 	longest  time.Duration
-	// The outage lasts from sending the first request that failed until the last one has failed.
-	outageStart, outageEnd time.Time
 }
 
 // startVisitors waits until an address serves blogURL, and then sends a request at every interval.
@@ -84,12 +82,6 @@ func (v *visitors) visit(id int) {
 	defer v.mu.Unlock()
 	v.sent++
 	v.longest = max(v.longest, time.Since(began))
-	if err != nil {
-		v.outageEnd = time.Now()
-		if v.outageStart.IsZero() || began.Before(v.outageStart) {
-			v.outageStart = began
-		}
-	}
 	switch {
 	case errors.Is(err, errHeldTooLong):
 		v.timedOut++
@@ -153,15 +145,6 @@ func (v *visitors) takeFailures() (failures []string) {
 	defer v.mu.Unlock()
 	failures, v.failures = v.failures, nil
 	return failures
-}
-
-// takeOutage returns for how long requests have failed since the last call.
-func (v *visitors) takeOutage() time.Duration {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	outage := v.outageEnd.Sub(v.outageStart)
-	v.outageStart, v.outageEnd = time.Time{}, time.Time{}
-	return outage.Round(time.Second)
 }
 
 // countOrders returns how many orders are stored twice, and how many acknowledged ones are missing. Call stop first.
