@@ -39,7 +39,7 @@ func RequestBackup(tx *state.Txn, key state.Key) BackupProgress {
 const (
 	// keptUpdateBackups is how many backups before updates are kept: enough for a bad commit and a few tries to fix it.
 	keptUpdateBackups = 5
-	// maxUpdateBackups is how many a claim remembers, so that it can tell them from other backups until they are pruned.
+	// maxUpdateBackups is how many a claim remembers, to tell them from other backups until they are pruned.
 	maxUpdateBackups = 20
 )
 

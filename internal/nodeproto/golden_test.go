@@ -44,6 +44,7 @@ var goldenMessages = []string{
 	"testdata/messages13.json",
 	"testdata/messages14.json",
 	"testdata/messages15.json",
+	"testdata/messages16.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -200,6 +201,10 @@ func exampleMessages() map[string]any {
 			ConfigMaps: []corev1.ConfigMap{{ObjectMeta: meta}},
 			Secrets:    []corev1.Secret{{ObjectMeta: meta}},
 			Volumes:    map[string]corev1.PersistentVolume{"data": volumes[0]},
+
+			SharedClaims: []string{"data"},
+			Companions:   map[string][]types.UID{"data": {"u2"}},
+			Predecessor:  "web-old",
 		},
 		"FilesRequest": &FilesRequest{
 			Node:  "n1",
