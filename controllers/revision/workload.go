@@ -98,7 +98,8 @@ func checkWorkload(r state.Reader, obj object.Object, now time.Time) *verdict.Fa
 	closedPort := explainClosedPort(r, obj, now)
 	pending := &verdict.Fact{Object: obj, Basis: verdict.Observed, Text: func() string {
 		progress := name.String() + ": " + rolloutProgress(name.Reader, &rollout)
-		reason := cmp.Or(explainWorstPod(r, obj), closedPort, waitReason(&rollout), explainLongStop(r, obj))
+		newPod := cmp.Or(explainWorstPod(r, obj), closedPort, explainTrial(r, obj))
+		reason := cmp.Or(newPod, waitReason(&rollout), explainLongStop(r, obj))
 		return joinReason(progress, reason)
 	}}
 	if closedPort != "" {
