@@ -208,6 +208,7 @@ func TestAppsDjangoTeamsDay(t *testing.T) {
 			m.followDjangoAdvice(t)
 			m.pushBadDjangoCommits(t)
 			m.restore(t, withoutColumn)
+			m.shareDatabaseByMistake(t)
 		})
 	}
 }
@@ -286,6 +287,15 @@ func (m *team) pushBadDjangoCommits(t *testing.T) {
 	m.write(t, map[string]string{"notes/migrations/0003_broken.py": failingMigration})
 	m.deployBroken(t, "a failed migration", "migrate")
 	m.wantNoFailedRequest(t, "a failed migration")
+}
+
+func (m *team) shareDatabaseByMistake(t *testing.T) {
+	m.edit(t, djangoCompose, "  pgdata:\n", "  pgdata: {x-mainstay: {shared: true}}\n")
+	m.edit(t, djangoCompose, "image: postgres:15", "image: postgres:15\n    shm_size: 128m")
+	check(t, findLine(m.plan(t), "looks like a database's"))
+	m.converge(t, m.commit(t, "share the database", nil))
+	check(t, findLine(m.mainstay(t, "events", "-A"), "SharingRefused", "a database of PostgreSQL, in PG_VERSION"))
+	m.awaitText(t, "notes/", "v6")
 }
 
 func TestAppsExpressTeamsDay(t *testing.T) {

@@ -3,6 +3,7 @@ package convert
 import (
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
 	appsv1 "k8s.io/api/apps/v1"
@@ -109,6 +110,19 @@ func (p *pod) recordWrites(mounted mount) {
 		p.writesElsewhere = true
 	case mounted.volume.PersistentVolumeClaim != nil && !mounted.isShared:
 		p.writesUnsharedClaim = true
+	}
+}
+
+// databaseDirectories are where well-known images keep their data.
+var databaseDirectories = []string{"/var/lib/postgresql", "/var/lib/mysql", "/data/db"}
+
+// noteSharedDatabase warns of a shared volume that looks like a database's. A node sees that only when a container
+// starts, which a running database may not do for months.
+func (r *report) noteSharedDatabase(mounted mount) {
+	isBelow := func(dir string) bool { return strings.HasPrefix(mounted.target+"/", dir+"/") }
+	if mounted.isShared && slices.ContainsFunc(databaseDirectories, isBelow) {
+		r.note(object.CodeSuspiciousValue, mounted.key, "the volume is declared shared, but looks like a database's: "+
+			"remove shared, or it gets no backup before a migration")
 	}
 }
 

@@ -58,3 +58,17 @@ func TestP18ServiceThatServesRequestsOverlapsByDefault(t *testing.T) {
 		})
 	}
 }
+
+func TestSharedVolumeAtTheDirectoryOfADatabaseIsNoted(t *testing.T) {
+	const text = `volumes: {data: {x-mainstay: {shared: true}}}
+services:
+  db: {image: a, restart: always, volumes: [data:/var/lib/postgresql/data]}
+  web: {image: a, restart: always, volumes: [data:/var/lib/postgresql-exports]}
+`
+	p := projecttest.Read(t, map[string]string{"shop/compose.yaml": text})
+	result, err := Convert(t.Context(), p, object.ClusterSpec{}, Imports{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantFindings(t, result, "noted services.db.volumes[0]: the volume is declared shared, but looks like a database's")
+}
