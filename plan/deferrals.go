@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
@@ -14,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -103,7 +105,13 @@ func compareWithRecord(d *Desired, source *object.Source, rules Rules) (change u
 		Fields: display.FirstFew(fields),
 		Closes: upgrade.ClosedBy(recorded.Object, d.Object),
 		Joins:  !networks.Has(recorded.Object) && networks.Has(d.Object),
+
+		Overlaps: overlap.IsPreferred(d.Object) && len(fields) > 0 && !slices.ContainsFunc(fields, isNotAboutOverlap),
 	}, true
+}
+
+func isNotAboutOverlap(field string) bool {
+	return !strings.HasPrefix(field, "spec.strategy") && field != "metadata.annotations["+overlap.Annotation+"]"
 }
 
 // hasPlainSecretValues reports whether a deferral would miss a commit that changes the object's values.

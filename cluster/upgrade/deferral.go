@@ -31,6 +31,8 @@ type Deferral struct {
 	Digest string `json:"digest,omitempty"` // of the manifest; "" if this version does not find it
 	Path   string `json:"path"`
 	Line   int    `json:"line"`
+	// Built lists the built images of a workload. A commit that changes their sources changes the workload too.
+	Built string `json:"built,omitempty"`
 
 	Waivers []Waiver `json:"waivers,omitempty"`
 	Changes []Change `json:"changes,omitempty"`
@@ -61,6 +63,8 @@ type Change struct {
 	Source state.Key `json:"source"`
 	Closes Exposure  `json:"closes,omitempty"` // what is public only because the change is deferred
 	Joins  bool      `json:"joins,omitempty"`  // a Compose project would begin to join networks of Docker
+	// Overlaps means that only the order of a Compose service's updates would change.
+	Overlaps bool `json:"overlaps,omitempty"`
 }
 
 // Exposure is what an object makes public.
@@ -199,6 +203,8 @@ func (d *Deferral) effects() (effects []string) {
 		case c.Joins:
 			const joins = "join the project's external networks if Docker has them, and then keep it on that node"
 			effects = append(effects, joins)
+		case c.Overlaps:
+			effects = append(effects, "keep its old container until the new one works, if its volumes allow that")
 		case c.Object == d.Object:
 			own = append(own, c.Action+" "+cmp.Or(c.Fields, "it"))
 		default:

@@ -3,6 +3,7 @@ package load_test
 import (
 	"bytes"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -264,6 +265,22 @@ secrets: {npm: {environment: NPM_TOKEN}}`)
 	images := imagesOf(mustLoadBuilds(t, &l, files, load.Options{Deferrals: rest}))
 	if images["web"] != "example.com/web:1" || !object.IsBuiltImage(images["api"]) {
 		t.Errorf("after accepting api, images = %v", images)
+	}
+}
+
+func TestP17NewSourceEndsTheDeferredChangesOfItsService(t *testing.T) {
+	files := shopWith("  web: {build: .}")
+	var l load.Loader
+	accepted := &load.Accepted{Level: object.BuildsLevel, MayWaive: func(object.Problem) bool { return false }}
+	deferrals := mustLoadBuilds(t, &l, files, load.Options{Accepted: accepted}).Deferrals
+	deferrals = slices.DeleteFunc(deferrals, func(d upgrade.Deferral) bool { return d.Object != "Deployment shop/web" })
+	deferrals[0].Changes = []upgrade.Change{{Object: deferrals[0].Object}}
+
+	for changed, want := range map[string]int{"README.md": 1, "shop/src/main.sh": 0} {
+		set := mustLoadBuilds(t, &l, files.with(changed, "v2"), load.Options{Deferrals: deferrals})
+		if len(set.Deferrals) != want {
+			t.Errorf("after a change of %s, the deferrals are %+v", changed, set.Deferrals)
+		}
 	}
 }
 

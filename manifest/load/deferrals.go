@@ -189,8 +189,18 @@ func (f *deferrer) waive(p object.Problem) bool {
 }
 
 // deferrals returns Set.Deferrals. A waiver ends with its problem, and a conditional rule with its use.
-func (f *deferrer) deferrals() (all []upgrade.Deferral) {
+func (f *deferrer) deferrals(objects []Object) (all []upgrade.Deferral) {
+	if len(f.list) == 0 {
+		return nil
+	}
+	built := builtImagesByTitle(objects)
 	for _, d := range f.list {
+		if images := built[d.Object]; images != "" {
+			if !f.isActivated() && images != d.Built {
+				d.Changes = nil // otherwise the workload would keep its old image
+			}
+			d.Built = images
+		}
 		isUnused := func(w upgrade.Waiver) bool { return !f.used[usedWaiver{d.Object, w}] }
 		d.Waivers = slices.DeleteFunc(slices.Clone(d.Waivers), isUnused)
 		d.Rules = slices.DeleteFunc(slices.Clone(d.Rules), func(rule upgrade.Rule) bool {
@@ -202,6 +212,18 @@ func (f *deferrer) deferrals() (all []upgrade.Deferral) {
 		}
 	}
 	return all
+}
+
+// builtImagesByTitle returns the upgrade.Deferral.Built of each workload.
+func builtImagesByTitle(objects []Object) map[string]string {
+	built := map[string]string{}
+	for _, o := range objects {
+		if spec, _ := object.PodSpec(o.Object); spec != nil {
+			isPulled := func(image string) bool { return !object.IsBuiltImage(image) }
+			built[upgrade.Title(o.Object)] = strings.Join(slices.DeleteFunc(object.PodImages(spec), isPulled), " ")
+		}
+	}
+	return built
 }
 
 // withoutDeferredNotes removes the notes that call an object not public, although its deferral keeps it public.

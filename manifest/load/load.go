@@ -181,7 +181,7 @@ func (l *Loader) load(ctx context.Context, tree Tree, options Options) (set Set,
 	t.Builds = builds
 	defer func() {
 		set.Tree, set.Contexts = p.input, builds.found
-		set.Inputs, set.Deferrals = p.scope.Remotes.Inputs(), p.deferrer.deferrals()
+		set.Inputs, set.Deferrals = p.scope.Remotes.Inputs(), p.deferrer.deferrals(set.Objects)
 	}()
 	p.deferrer.match(t)
 	if err := p.requireKey(ctx, tree, t); err != nil {

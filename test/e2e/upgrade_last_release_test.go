@@ -61,7 +61,7 @@ func checkOverlapsOnceChanged(t *testing.T, f *fleet) {
 	t.Helper()
 	deployment := func() string { return f.mainstay(t, "get", "deployment", "app", "-n", "shop", "-o", "yaml") }
 	check(t, findLine(deployment(), "type: Recreate"))
-	f.awaitOutput(t, f.planWithNotes(), "this version would", "spec.strategy")
+	f.awaitOutput(t, f.planWithNotes(), "this version would keep its old container")
 
 	f.converge(t, f.commit(t, "change the source", map[string]string{"shop/version": "2"}))
 	check(t, findLine(deployment(), "type: RollingUpdate"))
