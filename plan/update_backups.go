@@ -25,9 +25,7 @@ func (p *Plan) RequestUpdateBackups(tx *state.Txn, revision string, now time.Tim
 	}
 	for i := range p.Changes {
 		for _, claim := range p.Changes[i].endangeredClaims(tx) {
-			if !volumes.IsDeclaredShared(tx, claim) {
-				volumes.RequestUpdateBackup(tx, claim, revision, now)
-			}
+			volumes.RequestUpdateBackup(tx, claim, revision, now)
 		}
 	}
 }
@@ -38,9 +36,11 @@ func (c *Change) endangeredClaims(r state.Reader) (claims []state.Key) {
 		return nil
 	}
 	if c.mayChangeImage() {
-		claims = volumes.WrittenClaims(r, c.After)
+		isShared := func(claim state.Key) bool { return volumes.IsDeclaredShared(r, claim) }
+		claims = slices.DeleteFunc(volumes.WrittenClaims(r, c.After), isShared)
 	}
-	// The steps of a migration may be in its command or in mounted files, so any run counts.
+	// The steps of a migration may be in its command or in mounted files, so any run counts. So does a
+	// shared volume of what it depends on: a node sees that it is a database only when that restarts.
 	job, isJob := c.After.(*batchv1.Job)
 	if !isJob || c.Action != Create && c.Action != Replace {
 		return claims

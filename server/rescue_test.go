@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/webui"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -133,6 +135,19 @@ func TestRestoreRunsTheMigrationAgain(t *testing.T) {
 		c.awaitPhase(object.RevisionConverged)
 		if runs := c.migrationCount() - before; runs != 2 {
 			t.Errorf("the migration has run %d times, want once for each restore of its database", runs)
+		}
+	})
+}
+
+func TestP13DatabaseThatIsSharedByMistakeIsBackedUpBeforeAMigration(t *testing.T) {
+	project := strings.Replace(sharedProject, "data: {}", "data: {x-mainstay: {shared: true}}", 1)
+	onTeamCluster(t, project, func(t *testing.T, c *teamCluster) {
+		c.enableBackups()
+		c.release(noFault)
+		c.awaitPhase(object.RevisionConverged)
+		isShared := volumes.IsDeclaredShared(c.view(), state.Key{Namespace: "shop", Name: "data"})
+		if taken := c.backups("data").BeforeUpdates; !isShared || len(taken) != 1 {
+			t.Errorf("shared is %t, and the backups are %+v", isShared, taken)
 		}
 	})
 }

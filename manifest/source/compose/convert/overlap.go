@@ -122,7 +122,7 @@ func (r *report) noteSharedDatabase(mounted mount) {
 	isBelow := func(dir string) bool { return strings.HasPrefix(mounted.target+"/", dir+"/") }
 	if mounted.isShared && slices.ContainsFunc(databaseDirectories, isBelow) {
 		r.note(object.CodeSuspiciousValue, mounted.key, "the volume is declared shared, but looks like a database's: "+
-			"remove shared, or it gets no backup before a migration")
+			"remove shared, which is only for ordinary files")
 	}
 }
 
