@@ -15,9 +15,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
-// examplePort stands in for the port of a service that lists none.
-const examplePort = 8080
-
 // overlapSteps proposes what lets the old container of a service stay until the new one works. It covers only services
 // that are built, because those change with each push.
 func overlapSteps(objects []decode.Located) (steps []string) {
@@ -46,12 +43,19 @@ func overlapSteps(objects []decode.Located) (steps []string) {
 		steps = append(steps, fmt.Sprintf(text, listNames(stopFirst), listNames(volumes), overlap.SharedLine))
 	}
 	if len(unchecked) > 0 {
-		const text = "Give %s a healthcheck, unless its image has one. Then a release that cannot start gets no " +
-			"requests. For example, if the image has curl:\n%s"
-		line := overlap.HealthcheckLine(cmp.Or(port, examplePort))
-		steps = append(steps, fmt.Sprintf(text, listNames(unchecked), line))
+		steps = append(steps, healthcheckStep(unchecked, port))
 	}
 	return steps
+}
+
+// healthcheckStep has an example only if the port is known, which is 0 otherwise.
+func healthcheckStep(services []string, port int32) string {
+	const text = "Give %s a healthcheck, unless its image has one. Then a release that cannot start gets no requests."
+	step := fmt.Sprintf(text, listNames(services))
+	if port != 0 {
+		step += " For example, if it serves HTTP and its image has curl:\n" + overlap.HealthcheckLine(port)
+	}
+	return step
 }
 
 func isBuilt(d *appsv1.Deployment, objects []decode.Located) bool {

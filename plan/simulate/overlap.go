@@ -3,10 +3,12 @@ package simulate
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
@@ -20,7 +22,7 @@ import (
 )
 
 // overlapNotes says what would let the old Pods of the replaced workloads stay until the new ones work.
-func overlapNotes(before, after state.Reader, workloads []plan.Workload) (notes []object.Problem) {
+func overlapNotes(before, after state.Reader, workloads []plan.Workload, now time.Time) (notes []object.Problem) {
 	for _, w := range workloads {
 		key := state.Key{Namespace: w.Namespace, Name: w.Name}
 		d, exists := state.Get[*appsv1.Deployment](after, key)
@@ -30,7 +32,9 @@ func overlapNotes(before, after state.Reader, workloads []plan.Workload) (notes 
 		if w.Gap != nil {
 			notes = append(notes, sharingNotes(after, d)...)
 		}
-		if port := uncheckedPort(before, d); port != 0 {
+		// A server that may speak something else than HTTP gets another note.
+		own := []object.Subject{object.SubjectOf(d)}
+		if port := uncheckedPort(before, d); port != 0 && len(health.UncheckedServers(before, after, own, now)) == 0 {
 			const format = "%s has no healthcheck, so it counts as working once it listens: add one, such as %s"
 			notes = append(notes, noteAt(after, d, format, wording.Name(d).Short(), overlap.HealthcheckLine(port)))
 		}

@@ -205,7 +205,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	report.Notes = slices.Concat(report.Notes, adoptionNotes(before, after), encryptionNotes(before, after))
 	report.Notes = slices.Concat(report.Notes, drainNotes(before, after, f.now), expiredClaimNotes(before, after))
 	report.Notes = append(report.Notes, untriedNotes(before, activated, report.Objects)...)
-	report.Notes = append(report.Notes, overlapNotes(before, after, report.Pods.Workloads)...)
+	report.Notes = append(report.Notes, overlapNotes(before, after, report.Pods.Workloads, f.now)...)
 	report.Notes = append(report.Notes, dockerNetworkNotes(before, after)...)
 	report.Notes = append(report.Notes, uncheckedNotes(before, activated, report.Objects, f.now)...)
 	return nil
