@@ -75,7 +75,7 @@ func judgeResponses(in *inputs, svc *corev1.Service, pods []*corev1.Pod) verdict
 }
 
 // failingPod returns the step to a Pod of a Service that keeps failing on requests. It names the Pod's log, and the
-// commit that has last changed its workload. The failure is nil if there is no such Pod.
+// commit that has last changed its workload or one behind it. The failure is nil if there is no such Pod.
 func failingPod(in *inputs, svc *corev1.Service, pods []*corev1.Pod) (Step, *responses.Failure) {
 	all := oncePerRound(in, func() failuresByService { return readFailures(in.view) })
 	for _, e := range all[responses.ServiceID(svc.Namespace, svc.Name)] {
@@ -84,11 +84,30 @@ func failingPod(in *inputs, svc *corev1.Service, pods []*corev1.Pod) (Step, *res
 			continue
 		}
 		step := Step{Ref: RefOf(pods[i]), Text: wording.Short(pods[i]).String() + " " + e.Failure.String()}
-		step.Commit = commitOf(in.view, objectOf(in.view, workloadRefOf(in.view, pods[i])))
+		step.Commit = commitOf(in.view, lastReplaced(in.view, pods[i]))
 		step.setPodLog(pods[i], Log{})
 		return step, e.Failure
 	}
 	return Step{}, nil
+}
+
+// lastReplaced returns the workload with the newest Pod, among that of a Pod and those that it depends on. A proxy
+// passes on the errors of the application behind it.
+func lastReplaced(view state.Reader, pod *corev1.Pod) object.Object {
+	last, createdAt := objectOf(view, workloadRefOf(view, pod)), pod.CreationTimestamp.Time
+	for _, d := range object.OrderOf(last).Dependencies() {
+		subject := object.Subject{Kind: d.Kind, Namespace: pod.Namespace, Name: d.Name}
+		dependency := objectOf(view, Ref(subject))
+		if dependency == nil || !subject.IsLongRunning() {
+			continue
+		}
+		for other := range tables.PodsOf(view, dependency) {
+			if other.CreationTimestamp.After(createdAt) {
+				last, createdAt = dependency, other.CreationTimestamp.Time
+			}
+		}
+	}
+	return last
 }
 
 // forgetAt returns when a failure stops counting if no other request follows.
