@@ -46,7 +46,8 @@ type socketWatcher struct {
 	known       bool
 	closings    int
 	lastClosing time.Time
-	isOnTrial   bool // the last status has said listening.ReasonJustOpened
+	openedAt    time.Time // when a socket was last seen to open; at first, when the containers started
+	isOnTrial   bool      // the last status has said listening.ReasonJustOpened
 
 	hasConnected    bool // before it served
 	connectionCheck time.Time
@@ -63,14 +64,18 @@ type podStage struct {
 // addToStatus adds the sockets to a status, if they are known.
 func (sw *socketWatcher) addToStatus(s *corev1.PodStatus, pod *corev1.Pod, o *observedState) {
 	stage := podStage{sandbox: o.Sandbox, ready: readyStatus(s), isDeleted: pod.DeletionTimestamp != nil}
+	var startedAt time.Time
 	for c := range containers(pod) {
 		last := o.latest(c.Name)
 		if last.alive() && o.inCurrentSandbox(last) {
 			stage.containers += last.ID
+			if last.Started.After(startedAt) {
+				startedAt = last.Started
+			}
 		}
 	}
 	if stage.containers != sw.stage.containers {
-		*sw = socketWatcher{rt: sw.rt}
+		*sw = socketWatcher{rt: sw.rt, openedAt: startedAt}
 	}
 	if stage.containers == "" || socketsMislead(pod) {
 		return
@@ -91,17 +96,17 @@ func (sw *socketWatcher) addToStatus(s *corev1.PodStatus, pod *corev1.Pod, o *ob
 		c.Reason = listening.ReasonConnected
 	}
 	if c.Status == corev1.ConditionTrue && c.Reason == "" && isUncheckedService(pod, o) {
-		c.Reason = sw.trialReason(before, c.LastTransitionTime.Time, o.Now)
+		c.Reason = sw.trialReason(before, o.Now)
 	}
 	sw.isOnTrial = c.Reason == listening.ReasonJustOpened
 	s.Conditions = append(s.Conditions, c)
 }
 
-// trialReason returns the reason for a service without a healthcheck whose ports have been open since a time. During
-// the trial, it schedules a read for its end.
-func (sw *socketWatcher) trialReason(before corev1.PodCondition, since, now time.Time) string {
-	end := since.Add(listening.Trial + time.Second) // since is rounded down
-	isClockSetBack := now.Before(since)
+// trialReason returns the reason for a service without a healthcheck that listens. During the trial, it schedules a
+// read for its end.
+func (sw *socketWatcher) trialReason(before corev1.PodCondition, now time.Time) string {
+	end := sw.openedAt.Add(listening.Trial)
+	isClockSetBack := now.Before(sw.openedAt)
 	if before.Reason == listening.ReasonNoHealthcheck || !now.Before(end) || isClockSetBack {
 		return listening.ReasonNoHealthcheck
 	}
@@ -139,6 +144,9 @@ func (sw *socketWatcher) read(now time.Time) (changed bool) {
 		sw.lastClosing = now
 	} else if now.Sub(sw.lastClosing) >= closingsResetAfter {
 		sw.closings = 0
+	}
+	if sw.known && len(sockets) > len(sw.sockets) {
+		sw.openedAt = now
 	}
 	known := err == nil && sw.closings <= maxClosings
 	changed = known != sw.known || !slices.Equal(sockets, sw.sockets)
