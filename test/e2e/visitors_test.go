@@ -83,7 +83,7 @@ func (v *visitors) visit(id int) {
 	v.sent++
 	v.longest = max(v.longest, time.Since(began))
 	switch {
-	case errors.Is(err, errHeldTooLong):
+	case errors.Is(err, errHeldTooLong), err != nil && time.Since(began) >= heldTooLong:
 		v.timedOut++
 	case err != nil:
 		v.failures = append(v.failures, began.Format(time.TimeOnly+".000 ")+method+": "+err.Error())
@@ -105,6 +105,10 @@ func (v *visitors) send(method, url, body string) (string, error) {
 // errHeldTooLong means that a replacement has taken over 30 seconds. Tests accept that, because it depends on how busy
 // the machine is.
 var errHeldTooLong = errors.New("the router has given up waiting")
+
+// heldTooLong is the same for a held connection. After a gap of over 15 seconds, the kernel may repeat its first packet
+// later than a stopping proxy waits for it, which is 10 seconds.
+const heldTooLong = 25 * time.Second
 
 // readPage returns the body of a response, or an error unless its status is 200 or 201.
 func readPage(response *http.Response) (string, error) {
