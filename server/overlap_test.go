@@ -188,6 +188,20 @@ func TestP18ServiceWithoutHealthcheckKeepsItsOldContainerDuringTheTrial(t *testi
 	})
 }
 
+func TestCommitConvergesOnceTheOldContainerIsGone(t *testing.T) {
+	runReleases(t, routedProject("v1 stops-slowly", ""), func(t *testing.T, c *projectCluster) {
+		c.git.commit(projectFiles(routedProject("v2", ""), ""), "change")
+		for range 600 {
+			time.Sleep(100 * time.Millisecond)
+			synctest.Wait()
+			if got := c.situation(); c.phase() == object.RevisionConverged && got != "v2*" {
+				t.Fatalf("the commit has converged with %q", got)
+			}
+		}
+		c.wantPhase(object.RevisionConverged)
+	})
+}
+
 func TestServiceWithHealthcheckNeedsNoTrial(t *testing.T) {
 	const check = "healthcheck: {test: [CMD, 'true']}"
 	runReleases(t, routedProject("v1", check), func(t *testing.T, c *projectCluster) {

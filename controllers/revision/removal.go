@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -14,13 +15,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
-// pendingRemovals returns the Pods that still run although Git no longer has their workloads. Like outdatedStatus, it
-// reads all Pods.
+// pendingRemovals returns the Pods that still run although the commit has removed or replaced them. Like
+// outdatedStatus, it reads all Pods.
 func (c *collector) pendingRemovals() (pending []verdict.Fact) {
 	for pod := range state.List[*corev1.Pod](c, "") {
 		// Until its node has removed it, a Compose service holds names and addresses that Compose may need next.
 		holdsNames := tables.ProjectName(pod) != "" && pod.DeletionTimestamp != nil
-		if podstatus.PodFinished(pod) && !holdsNames || !isRemoved(c, pod) {
+		isUnwanted := isRemoved(c, pod) || c.isReplaced(pod)
+		if podstatus.PodFinished(pod) && !holdsNames || !isUnwanted {
 			continue
 		}
 		// A node that is down cannot confirm the stop. A Pod that was overdue before this revision is not its concern.
@@ -36,6 +38,20 @@ func (c *collector) pendingRemovals() (pending []verdict.Fact) {
 		pending = append(pending, *w)
 	}
 	return pending
+}
+
+// isReplaced reports whether a Pod is stopping, and belongs to an affected service that overlaps by default. Scripts
+// rely on its old container being gone after `wait`, as it is after `docker compose up`.
+func (c *collector) isReplaced(pod *corev1.Pod) bool {
+	if pod.DeletionTimestamp == nil {
+		return false
+	}
+	_, workload := tables.Owners(c, pod)
+	if workload == nil || !overlap.IsPreferred(workload) {
+		return false
+	}
+	subject := object.SubjectOf(workload)
+	return c.Expectation(subject).Subject == subject
 }
 
 // isRemoved reports whether a Pod, or the workload that it belongs to, has been deleted.

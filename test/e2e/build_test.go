@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -35,7 +34,7 @@ func TestPushedSourceIsBuiltAndServed(t *testing.T) {
 	c.awaitPage(t, client, url, "200 second")
 	check(t, findLine(c.mainstay(t, "logs", "build/web", "-n", "app"), "COPY site /site"))
 
-	before := c.containersOfOnePod(t)
+	before := c.containersWithoutRouter(t)
 	c.converge(t, c.commit(t, "explain", map[string]string{"app/README.md": "P4: no build reads this"}))
 	dockerfile := files["app/Dockerfile"] + `RUN ["/missing"]`
 	broken := c.commit(t, "break", map[string]string{"app/Dockerfile": dockerfile})
@@ -47,7 +46,7 @@ func TestPushedSourceIsBuiltAndServed(t *testing.T) {
 	both := c.builtImageIDs(t)
 	c.converge(t, c.commit(t, "revert", files))
 	c.awaitPage(t, client, url, "200 <!doctype html>")
-	before = c.containersOfOnePod(t)
+	before = c.containersWithoutRouter(t)
 	c.rebuild(t)
 	checkUntouched(t, before, c.containers(t))
 	if got := c.builtImageIDs(t); got != both || !strings.Contains(got, first) {
@@ -67,16 +66,8 @@ func TestPushedSourceIsBuiltAndServed(t *testing.T) {
 	c.awaitOutput(t, []string{c.bin, "events", "-A"}, "ImageBuiltAgain")
 }
 
-// containersOfOnePod waits until the old Pod of an update is gone. It omits the router, which is replaced a few seconds
-// after it has lost its data directory.
-func (c *cluster) containersOfOnePod(t *testing.T) map[string]container {
-	eventually(t, "one Pod is left", func() error {
-		pods, err := c.tryPods("-A")
-		if err == nil && len(pods) != 1 {
-			err = fmt.Errorf("the Pods are %+v", pods)
-		}
-		return err
-	})
+// containersWithoutRouter omits the router, which is replaced a few seconds after it has lost its data directory.
+func (c *cluster) containersWithoutRouter(t *testing.T) map[string]container {
 	containers := c.containers(t)
 	maps.DeleteFunc(containers, func(name string, _ container) bool { return strings.HasPrefix(name, "ms_router_") })
 	return containers
