@@ -105,6 +105,15 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 	if err != nil {
 		return w.handleStartError(ctx, req, err)
 	}
+	w.reportStarted(req)
+	return func(o *observedState) {
+		o.Config = config
+		w.recordStarted(o, req)
+	}, nil
+}
+
+// reportStarted records the Events of a start, and has the volumes of its claims reported.
+func (w *podWorker) reportStarted(req startRequest) {
 	if usesClaim(req.pod, req.container) {
 		w.claimMounted.Send()
 	}
@@ -112,10 +121,6 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		w.recorder.normal(req.pod, req.container.Name, "Created", "Container created")
 	}
 	w.recorder.normal(req.pod, req.container.Name, "Started", "Container started")
-	return func(o *observedState) {
-		o.Config = config
-		w.recordStarted(o, req)
-	}, nil
 }
 
 // reportSaved warns that files of Git have replaced what a container had written.
