@@ -186,3 +186,19 @@ func TestP13PlanReadsAndPrintsTheClusterOfTrailers(t *testing.T) {
 	c.plan.Scope, c.plan.Volumes = scope, []plan.VolumeChange{{Namespace: "shop", Claim: "e", Provisioned: true}}
 	wantParts(t, c.run(t, "plan").out, "Delete-Volume: shop/e (cluster "+scope.Name+")")
 }
+
+func TestP8PlanSaysThatTheNextCommitDropsAHeldRestore(t *testing.T) {
+	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b"), ".staging/mainstay.yaml": ""})
+	c := clusterAtHead(t)
+	head := commitMessage(t, repo, "Go back\n\nRestore-Volume: shop/db@latest")
+	statetest.Put(t, c.store, revision(head, 2, object.RevisionHeld))
+	c.run(t, "plan")
+	if len(c.planRequest(t).Intent.Ambiguous) != 1 {
+		t.Error("the plan of the held commit itself has no reason to hold it")
+	}
+	writeFile(t, "a.yaml", configMap("a", "changed"))
+	wantParts(t, c.run(t, "plan").err, "Restore-Volume: shop/db@latest", "your next commit drops it")
+	if sent := c.planRequest(t).Intent.Ambiguous; len(sent) > 0 {
+		t.Errorf("the next commit would be held for %q", sent)
+	}
+}

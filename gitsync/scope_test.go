@@ -79,6 +79,20 @@ func TestP13TrailerDeletesOnlyInItsCluster(t *testing.T) {
 	}
 }
 
+func TestP9HeldTrailerIsNotDroppedSilently(t *testing.T) {
+	t.Parallel()
+	r := newRepo(t)
+	r.write("clusters/home/a.yaml", configMap("a", "1"))
+	r.write("test/mainstay.yaml", clusterNamed("test"))
+	c := followWithData(t, r.commit("start"), gitsync.Config{Repo: r.dir, Path: "clusters/home"})
+	c.wantOutcome(r.commit("reset\n\n"+deleteData), deleteData+" (cluster home@main)")
+	head := r.commit("go on")
+	view := c.awaitActive(head)
+	if !hasNote(view, head, "was held, and this one does not confirm it") || hasNote(view, head, "repeat it") {
+		t.Errorf("notes = %v, want one that suggests nothing", revision(view, head).Notes())
+	}
+}
+
 func TestP13PromotedTrailerIsHeld(t *testing.T) {
 	t.Parallel()
 	bare, r := newBareAndClone(t)

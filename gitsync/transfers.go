@@ -24,7 +24,7 @@ func (f *follower) requestTransfers(r state.Reader, c *loadedCommit, p *plan.Pla
 	})
 	if !isNewCommit(r, *c) {
 		for _, line := range lines {
-			c.notes = slices.Insert(c.notes, 0, plan.IgnoredTrailer(r, line, "it may have been applied before"))
+			c.notes = slices.Insert(c.notes, 0, plan.OldTrailer(line))
 		}
 		return p.RequestTransfers(r, c.desired, nil, nil)
 	}
@@ -57,14 +57,16 @@ func skippedTransfers(r state.Reader, c *loadedCommit, own trailer.Scope) (notes
 		if corrects && seen && revision.Status.Phase == object.RevisionRejected {
 			continue
 		}
-		if seen && intent.IsHeldForScope(revision) {
-			continue // Its lines may be for another cluster, so no note must suggest them for this one.
-		}
+		mayBeForeign := seen && intent.IsHeldForScope(revision)
 		for _, line := range volumeTrailers(earlier.Message, own) {
-			if !slices.Contains(known, line) && !plan.WasApplied(r, line, earlier.Hash.String()) {
-				known = append(known, line)
-				why := "commit " + shortHash(earlier.Hash) + " was never the active one"
-				notes = append(notes, plan.IgnoredTrailer(r, line, why))
+			if slices.Contains(known, line) || plan.WasApplied(r, line, earlier.Hash.String()) {
+				continue
+			}
+			known = append(known, line)
+			if mayBeForeign {
+				notes = append(notes, plan.UnconfirmedTrailer(line, shortHash(earlier.Hash)))
+			} else {
+				notes = append(notes, plan.SkippedTrailer(r, line, shortHash(earlier.Hash)))
 			}
 		}
 	}

@@ -43,8 +43,9 @@ func TestRestoreVolumeTrailerAppliesOnce(t *testing.T) {
 	r, store := withClaim(t)
 	rebuiltAt := r.commit(restoreRequest)
 	c := follow(t, store, gitsync.Config{Repo: r.dir})
-	if view := c.awaitActive(rebuiltAt); transferOf(view) != nil || !hasNote(view, rebuiltAt, "has no effect") {
-		t.Errorf("a new store has the task %v, want only a note", transferOf(view))
+	view := c.awaitActive(rebuiltAt)
+	if transferOf(view) != nil || !hasNote(view, rebuiltAt, "a restore replaces all newer data") {
+		t.Errorf("a new store has the task %v, want only a warning", transferOf(view))
 	}
 	asked := r.commit(restoreRequest)
 	task := transferOf(c.awaitActive(asked))

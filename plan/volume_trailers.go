@@ -154,13 +154,30 @@ func parseWhen(text string) *metav1.Time {
 	return nil
 }
 
-// IgnoredTrailer returns the note on a line of TransferTrailers that has no effect.
-func IgnoredTrailer(r state.Reader, line, why string) object.Problem {
+// SkippedTrailer returns the note on a line that acts on data, in a commit that the cluster has passed over.
+func SkippedTrailer(r state.Reader, line, commit string) object.Problem {
 	line = trailer.For(tables.Cluster(r)).Qualify(line)
-	return object.Problem{
-		Code:    object.CodeRecommendation,
-		Message: quoteTrailer(line) + " has no effect, because " + why + ": to apply it, repeat it in a new commit",
+	return ignoredTrailer(line, "commit "+commit+" was never the active one: to apply it, repeat it in a new commit")
+}
+
+// UnconfirmedTrailer is like SkippedTrailer, for a line that may be meant for another cluster. So it suggests nothing.
+func UnconfirmedTrailer(line, commit string) object.Problem {
+	return ignoredTrailer(line, "commit "+commit+" was held, and this one does not confirm it")
+}
+
+// OldTrailer returns the note on a line of TransferTrailers in a commit that may have been active before, as after a
+// rebuild. Repeating a restore would then discard everything that was written since.
+func OldTrailer(line string) object.Problem {
+	why := "it may have been applied before: repeat it in a new commit only if you know that it was not"
+	if strings.HasPrefix(line, RestoreVolume) {
+		why += ", because a restore replaces all newer data"
 	}
+	return ignoredTrailer(line, why)
+}
+
+func ignoredTrailer(line, why string) object.Problem {
+	message := quoteTrailer(line) + " has no effect, because " + why
+	return object.Problem{Code: object.CodeRecommendation, Message: message}
 }
 
 // quoteTrailer returns a line in quotes. Any text may follow a key.

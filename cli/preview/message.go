@@ -89,6 +89,28 @@ func (in planInput) newMessage(target *planTarget) string {
 	return in.head.Message
 }
 
+// withPushedTrailers prepares the plan of uncommitted changes on top of a commit that the cluster has held or rejected.
+// The next commit inherits neither its trailers nor a hold for them.
+func (in planInput) withPushedTrailers(ctx context.Context, target *planTarget, objects []load.Object) planInput {
+	lines := slices.Clone(in.reading.Ambiguous)
+	for _, m := range plan.Mentions(in.newMessage(target)) {
+		if plan.AffectsData(m) {
+			lines = append(lines, m.String())
+		}
+	}
+	isHead := func(r *object.Revision) bool { return r.Spec.Commit == in.head.Hash.String() }
+	if len(lines) == 0 || target.revision(isHead) == nil || in.isCommitted(ctx, target, objects) {
+		return in
+	}
+	in.reading.Ambiguous = nil
+	for _, line := range lines {
+		const format = "%q in the message of HEAD has not been applied: your next commit drops it, unless it repeats it"
+		note := object.Problem{Code: object.CodeRecommendation, Message: fmt.Sprintf(format, line)}
+		in.reading.Notes = append(in.reading.Notes, note)
+	}
+	return in
+}
+
 // applyTrailers updates a report with the confirmations and deletion requests in the commit message of in.head. objects
 // are the objects that the planned tree declares.
 func (in planInput) applyTrailers(ctx context.Context, report *plan.Report, target *planTarget, objects []load.Object) {

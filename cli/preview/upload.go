@@ -37,6 +37,7 @@ func requestPlan(ctx context.Context, c *client.Client, input planInput, target 
 	}
 	report := &plan.Report{Problems: remote.OnePerHost(problems)}
 	if err == nil && len(problems) == 0 {
+		input = input.withPushedTrailers(ctx, target, set.Objects)
 		report, err = upload(ctx, c, input, target, &set)
 	}
 	if err != nil {
