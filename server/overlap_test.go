@@ -370,13 +370,19 @@ func TestPlanProposesSharedVolumeAndHealthcheck(t *testing.T) {
 	})
 }
 
+// writeTree returns a new directory with files.
+func writeTree(t *testing.T, files map[string][]byte) string {
+	dir := t.TempDir()
+	for name, content := range files {
+		must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755))
+		must(t, os.WriteFile(filepath.Join(dir, name), content, 0o644))
+	}
+	return dir
+}
+
 // plan returns what `mainstay plan` prints for a project.
 func (c *projectCluster) plan(compose string) string {
-	dir := c.t.TempDir()
-	for name, content := range projectFiles(compose, "") {
-		must(c.t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o755))
-		must(c.t, os.WriteFile(filepath.Join(dir, name), content, 0o644))
-	}
+	dir := writeTree(c.t, projectFiles(compose, ""))
 	kubeconfig := (&life{t: c.t, cluster: c.lifeCluster}).writeKubeconfigFor("ada", pki.GroupViewers)
 	_, text := runCLI(c.t, kubeconfig, "plan "+dir)
 	return strings.Join(strings.Fields(text), " ")

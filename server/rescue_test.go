@@ -3,6 +3,8 @@ package server
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // restoreTime is long enough for a broken head to fail first.
@@ -89,6 +92,42 @@ func TestP16RestoreWorksBehindABrokenHead(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestP18RollbackWaitsForARestoreFromANewTarget(t *testing.T) {
+	onTeamCluster(t, sharedProject, func(t *testing.T, c *teamCluster) {
+		backup := c.enableBackups()
+		c.release(brokenBuild)
+		c.awaitRollback()
+		old, target := c.database(), tables.Backups(c.view()).Repository
+		moved := filepath.Join(t.TempDir(), "moved")
+		must(t, os.Rename(target, moved))
+		c.nodes["n1"].restic.SetDelay(restoreTime)
+		c.edit("mainstay.yaml", target, moved)
+		c.commit("restore\n\nRestore-Volume: shop/data@" + backup)
+		expectTexts(t, "the message", c.awaitFailure(), "not rolled back: a restore is still reading")
+		c.awaitRestore(old)
+		c.awaitRollback()
+	})
+}
+
+func TestPlanNamesARestoreThatIsRunning(t *testing.T) {
+	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
+		backup := c.enableBackups()
+		c.nodes["n1"].restic.SetDelay(restoreTime)
+		c.commit("restore\n\nRestore-Volume: shop/data@" + backup)
+		time.Sleep(restoreTime / 2)
+		expectTexts(t, "the plan", c.cli("plan "+writeTree(t, c.files)), "volume shop/data is being restored")
+	})
+}
+
+func TestPlanShowsSharedAsAKey(t *testing.T) {
+	onTeamCluster(t, strings.Replace(teamProject, "media: {}", "media:", 1), func(t *testing.T, c *teamCluster) {
+		c.files["shop/compose.yaml"] = []byte(sharedProject)
+		plan := c.cli("plan " + writeTree(t, c.files))
+		expectTexts(t, "the plan", plan, "x-mainstay.shared")
+		expectNoTexts(t, "the plan", plan, "annotations")
+	})
 }
 
 func TestP18RollbackKeepsADrainThatIsNotAtFault(t *testing.T) {
@@ -174,6 +213,7 @@ func TestBackupBeforeUpdateTakesTheDatabaseOfAMigration(t *testing.T) {
 		message := c.awaitRollback()
 		backup := c.backups("data").BeforeUpdates[0].Snapshot
 		expectTexts(t, "the message", message, "`Restore-Volume: shop/data@"+backup)
+		expectTexts(t, "the list", c.cli("backup list shop/data"), "before commit "+c.git.head.String()[:7])
 
 		c.edit("shop/Dockerfile", "echo compiled", "sleep 30; exit 1") // it outlasts the backup
 		c.commit("break the build")

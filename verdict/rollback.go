@@ -51,6 +51,10 @@ func (j *judge) harm() *Objection {
 	if j.FallbackHasFailed {
 		return harmful(noFallback, noFallback)
 	}
+	if j.RestoreNeedsCommit {
+		const restoring = "a restore is still reading from the backup target that this commit sets"
+		return &Objection{Text: restoring, Summary: restoring}
+	}
 	reversals := j.facts.Reversals()
 	isOutage := j.hasFailedToServe(reversals)
 	for _, r := range reversals {

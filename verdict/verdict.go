@@ -23,6 +23,8 @@ type Baseline struct {
 	FallbackHasFailed bool
 	// EqualsFallback means that both declare the same objects, as when the commit only restores a volume.
 	EqualsFallback bool
+	// RestoreNeedsCommit means that a restore is running with backup settings that the fallback lacks.
+	RestoreNeedsCommit bool
 }
 
 func (b *Baseline) isObserved() bool { return !b.ConvergedAt.IsZero() }

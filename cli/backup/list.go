@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -23,6 +24,8 @@ type ListedBackup struct {
 	Claim string `json:"claim"` // namespace/name
 	object.BackupSnapshot
 	Current bool `json:"current,omitempty"` // the claim would get this one if its volume were lost now
+	// BeforeCommit is the abbreviated commit whose update has waited for this backup, if any.
+	BeforeCommit string `json:"beforeCommit,omitempty"`
 }
 
 // backupListOptions are the flags of `backup list`.
@@ -112,11 +115,38 @@ func listedBackups(backups []*object.Backup) []ListedBackup {
 			if volumes.HasVanished(&b.Status, s.ID) {
 				continue
 			}
-			isCurrent := last != nil && last.ID == s.ID
-			listed = append(listed, ListedBackup{b.Namespace + "/" + b.Name, s, isCurrent})
+			listed = append(listed, ListedBackup{
+				Claim:          b.Namespace + "/" + b.Name,
+				BackupSnapshot: s,
+				Current:        last != nil && last.ID == s.ID,
+				BeforeCommit:   firstUpdateAfter(&b.Status, s.ID),
+			})
 		}
 	}
 	return listed
+}
+
+// firstUpdateAfter returns the first revision that has waited for a backup, or "".
+func firstUpdateAfter(status *object.BackupStatus, id string) string {
+	for _, update := range slices.Backward(status.BeforeUpdates) {
+		if update.Snapshot == id {
+			return update.Revision
+		}
+	}
+	return ""
+}
+
+// note returns the last column of a backup's row.
+func (b *ListedBackup) note() string {
+	var notes []string
+	if b.Current {
+		notes = append(notes, "current")
+	}
+	if b.BeforeCommit != "" {
+		notes = append(notes, "before commit "+display.ShortCommit(b.BeforeCommit))
+	}
+	notes = append(notes, b.LiveReason, b.Warning)
+	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 }
 
 func printBackups(w io.Writer, backups []ListedBackup) error {
@@ -125,10 +155,6 @@ func printBackups(w io.Writer, backups []ListedBackup) error {
 	}
 	rows := [][]output.Cell{output.PlainCells("CLAIM", "ID", "TIME", "AGE", "SIZE", "DUMP", "CONSISTENCY", "NOTE")}
 	for _, b := range backups {
-		notes := []string{"", output.OneLine(b.LiveReason), output.OneLine(b.Warning)}
-		if b.Current {
-			notes[0] = "current"
-		}
 		rows = append(rows, output.PlainCells(
 			b.Claim,
 			output.OneLine(b.ID),
@@ -137,7 +163,7 @@ func printBackups(w io.Writer, backups []ListedBackup) error {
 			volumes.FormatBytes(b.Bytes),
 			DumpText(b.BackupSnapshot),
 			output.OneLine(output.OrDash(string(b.Consistency))),
-			strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; "),
+			output.OneLine(b.note()),
 		))
 	}
 	return output.WriteGrid(w, "", rows)

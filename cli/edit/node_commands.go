@@ -46,7 +46,8 @@ func AbandonCommand() *cobra.Command {
 		Long: `Declare that a node is lost, with the taint node.kubernetes.io/out-of-service. Its Pods start on
 other nodes, and its volumes are restored from their last backups. Later writes are lost.
 
-Power the host off first: a database that still runs there would run twice.`,
+Power the host off first: a database that still runs there would run twice.
+If the last commit was rolled back, revert it too: otherwise this commit tries it again.`,
 		Example: `  mainstay abandon n2`,
 	})
 }

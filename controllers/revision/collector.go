@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -49,6 +50,7 @@ func (c *collector) allowRollback(cluster *object.Cluster) {
 	fallback, ok := state.Get[*object.Revision](c, state.Key{Name: name})
 	c.FallbackHasFailed = ok && fallback.Status.Phase == object.RevisionFailed
 	c.EqualsFallback = state.Len[*object.LastGood](c) == 0
+	c.RestoreNeedsCommit = c.CanRollBack && rescue.NeedsNewTarget(c)
 }
 
 // decide returns the verdict, and schedules the next check.

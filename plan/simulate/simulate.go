@@ -76,7 +76,8 @@ func Run(
 	report.Declared = p.Declared()
 	report.Charts, report.Images = plan.ChartChanges(p), plan.ImageChanges(p, snap)
 	report.Held = plan.HoldOf(&p, snap, commit.Unrelated)
-	report.Scope, report.Notes = p.Scope(snap), p.IntentNotes()
+	report.Scope = p.Scope(snap)
+	report.Notes = append(p.IntentNotes(), unfinishedRestoreNotes(snap)...)
 	report.KeptClaims = p.KeptClaims()
 	report.PendingDeletions = pendingDeletions(snap, &p)
 	if p.Empty() {

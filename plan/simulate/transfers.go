@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
@@ -48,6 +50,19 @@ func (f *fork) reportTransfers(before, after state.Reader) (all []plan.Transfer)
 	}
 	slices.SortStableFunc(all, func(a, b plan.Transfer) int { return strings.Compare(a.Name(), b.Name()) })
 	return all
+}
+
+// unfinishedRestoreNotes names the restores that have begun before the commit, and so are none of its changes.
+func unfinishedRestoreNotes(r state.Reader) (notes []object.Problem) {
+	for task := range state.List[*object.VolumeTask](r, "") {
+		if task.Spec.Commit == "" || !rescue.IsRestore(r, task) {
+			continue
+		}
+		message := fmt.Sprintf("%s %s, as commit %s has asked: `mainstay status` shows the progress",
+			volumes.NameOfClaim(r, task), volumes.DescribeTask(task), display.ShortCommit(task.Spec.Commit))
+		notes = append(notes, object.Problem{Code: object.CodeRecommendation, Message: message})
+	}
+	return notes
 }
 
 func hasLostData(r state.Reader, name string) bool {
