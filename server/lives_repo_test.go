@@ -32,10 +32,11 @@ func firstVariables() variables {
 		"api.image": "1", "api.replicas": "1", "api.cpu": "1",
 		"db.image": "1", "db.replicas": "1", "db.size": "1",
 		"files.image": "1", "files.claim": "1",
-		"logs.image":   "1",
-		"tool.image":   "1",
-		"notes.image":  "1",
-		"site.image":   "1",
+		"logs.image":    "1",
+		"tool.image":    "1",
+		"notes.image":   "1",
+		"site.image":    "1",
+		"gallery.image": "1", "gallery.shared": "true",
 		"backup.image": "1", "backup.minutes": "5",
 		"cache.image": "1", "cache.version": "1", "cache.host": "1", "cache.ca": "1",
 	}
@@ -43,15 +44,16 @@ func firstVariables() variables {
 
 // restartsFor lists the long-running applications, with the variables that may restart their Pods.
 var restartsFor = map[string][]string{
-	"web":   {"web.image", "greeting"},
-	"api":   {"api.image", "level", "password"},
-	"db":    {"db.image", "password"},
-	"files": {"files.image", "files.claim", "files.volume"},
-	"logs":  {"logs.image", "level"},
-	"tool":  {"tool.image"},
-	"notes": {"notes.image", "level", "password", "banner", "notes.restart"},
-	"site":  {"site.image"}, // its source code; the build fails for a broken tag
-	"cache": {"cache.image", "cache.version"},
+	"web":     {"web.image", "greeting"},
+	"api":     {"api.image", "level", "password"},
+	"db":      {"db.image", "password"},
+	"files":   {"files.image", "files.claim", "files.volume"},
+	"logs":    {"logs.image", "level"},
+	"tool":    {"tool.image"},
+	"notes":   {"notes.image", "level", "password", "banner", "notes.restart"},
+	"site":    {"site.image"}, // its source code; the build fails for a broken tag
+	"cache":   {"cache.image", "cache.version"},
+	"gallery": {"gallery.image"},
 }
 
 // The tags of broken images. Working images have numeric tags.

@@ -27,6 +27,7 @@ func (l *life) pickStep() lifeStep {
 		{9, (*life).edit},
 		{3, (*life).editChart},
 		{2, (*life).editProject},
+		{2, (*life).shareVolume},
 		{2, (*life).interruptBuild},
 		{4, (*life).breakImage},
 		{4, (*life).revert},
@@ -94,6 +95,12 @@ func (l *life) editProject() func() {
 		value = "restarted_at: '" + time.Now().UTC().Format(time.RFC3339) + "'"
 	}
 	return l.commit(l.current.with(name, value), "edit")
+}
+
+// shareVolume declares a volume shared or not, perhaps together with a new release of the service that writes to it.
+func (l *life) shareVolume() func() {
+	next := l.current.with("gallery.shared", pick(l, "true", "false"))
+	return l.commit(next.with("gallery.image", pick(l, "1", "2", "3")), "edit")
 }
 
 // interruptBuild pushes new source code, and takes another step while it is built.
@@ -196,7 +203,7 @@ func (l *life) mistake() func() {
 		return nil
 	}
 	next := l.current
-	others := []string{"shop", "backup", "blog", "substituted", "report", "sources"}
+	others := []string{"shop", "backup", "blog", "photos", "substituted", "report", "sources"}
 	for _, app := range slices.AppendSeq(others, maps.Keys(restartsFor)) {
 		next = next.with(app+".removed", "yes")
 	}
