@@ -54,7 +54,7 @@ if [ ${#packages[@]} -gt 0 ]; then
 	# Newer Debian releases have the docker command in a package of its own.
 	if [[ " ${packages[*]} " == *" docker.io "* ]] && apt-cache show docker-cli >/dev/null 2>&1; then packages+=(docker-cli); fi
 	# shellcheck disable=SC2086 # an entry may name two packages
-	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends ${packages[*]} >/dev/null
+	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove ${packages[*]} >/dev/null
 fi
 
 # unpack_program PATH PACKAGE [OLDER_PACKAGE] copies one program out of a package that would start a server.

@@ -24,6 +24,7 @@ const root = "../.."
 // skipped lists the beginnings of the commands that are not run, each with the reason.
 var skipped = map[string]string{
 	"apt-get ":                              "it would change the real machine",
+	"command -v dockerd || apt-get ":        "it would change the real machine",
 	"git clone https://":                    "it needs a Git host",
 	"git remote add origin https://":        "it needs a Git host",
 	"make install":                          "the test has built the binary, and package packaging tests this target",
