@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
@@ -422,6 +423,25 @@ COPY src /$DIR
 			strings.Contains(got, "hides what shop/Dockerfile:8 copies to /srv/app/static")
 		if isNoted && !isRight || !isNoted && got != "" {
 			t.Errorf("%s has the note %q", mount, got)
+		}
+	}
+}
+
+func TestP9LargeFileOfAnotherRepositoryIsRefused(t *testing.T) {
+	const url = "https://example.com/shop.git"
+	large := shopWith("").with("shop/src/cities.csv", strings.Repeat("x", limits.FileBytes+1))
+	download := remote.NewDownload(blueCommit, blueCommit, remote.Pack(large.bytes()))
+	l := load.Loader{Fetcher: remote.Memory{{Type: remote.Git, URL: url, Revision: blueCommit}: download}}
+	submodule := layout{
+		".gitmodules":          gitmodules("lib", url),
+		"cluster/compose.yaml": "name: shop\nservices: {web: {build: ../lib/shop}}",
+		"lib":                  blueCommit,
+	}
+	address := shopWith("  web: {build: '" + url + "#" + blueCommit + ":shop'}")
+	for _, tree := range []load.Tree{submodule.commit(t), address.tree()} {
+		const want = "src/cities.csv is in another repository, whose files may have at most 8 MiB"
+		if got := loadtest.Describe(t, &l, tree); !strings.Contains(got, want) {
+			t.Errorf("the result is %s", got)
 		}
 	}
 }

@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	gitmodulesFile     = ".gitmodules"
-	maxGitmodulesBytes = 1 << 20
+	gitmodulesFile = ".gitmodules"
+	// maxGitmodulesBytes has room for a thousand submodules. The parser takes time for each pair of them.
+	maxGitmodulesBytes = 128 << 10
 )
 
 // urlOf returns the address of the submodule at a path.

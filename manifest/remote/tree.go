@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/cache"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
 )
 
 // listing holds the entries of an archive's directories, by path. It lacks the directories that the lock omits.
@@ -54,7 +55,10 @@ func (t *archiveTree) Read(ctx context.Context, file filetree.Entry, limit int64
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m, err := t.member(ctx, file.Path)
-	if size := max(m.TooLarge, int64(len(m.Data))); size > limit {
+	if m.TooLarge > 0 { // the archive lacks its content, however much the caller accepts
+		return nil, &filetree.TooLargeError{Size: m.TooLarge, Limit: min(limit, limits.FileBytes)}
+	}
+	if size := int64(len(m.Data)); size > limit {
 		return nil, &filetree.TooLargeError{Size: size, Limit: limit}
 	}
 	return m.Data, err
