@@ -8,8 +8,10 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/command"
 )
 
-// maxDestinations bounds a Summary.
-const maxDestinations = 100
+const (
+	maxDestinations = 100  // bounds a Summary
+	maxPathBytes    = 4096 // PATH_MAX
+)
 
 // Destination is where a COPY or an ADD puts files in the image.
 type Destination struct {
@@ -27,7 +29,7 @@ func (a *analyzer) destinationsOf(i int) (all []Destination, dir string) {
 	}
 	for _, n := range a.stages[i].nodes {
 		words := wordsOf(n)
-		if len(words) == 0 {
+		if len(words) == 0 || len(all) == maxDestinations {
 			continue
 		}
 		name := a.absolute(dir, words[len(words)-1])
@@ -38,13 +40,13 @@ func (a *analyzer) destinationsOf(i int) (all []Destination, dir string) {
 			all = append(all, Destination{Path: name, Line: n.StartLine})
 		}
 	}
-	return all[:min(len(all), maxDestinations)], dir
+	return all, dir
 }
 
 // absolute returns the path that a word means in a working directory, or "" if that is not known.
 func (a *analyzer) absolute(dir, word string) string {
 	switch {
-	case strings.ContainsAny(word, a.special):
+	case strings.ContainsAny(word, a.special), len(dir)+len(word) > maxPathBytes:
 		return ""
 	case path.IsAbs(word):
 		return path.Clean(word)

@@ -12,10 +12,10 @@ import (
 
 	"github.com/moby/buildkit/frontend/dockerfile/command"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
-	"github.com/moby/buildkit/frontend/dockerfile/shell"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/limits"
 )
 
 // needs is what the stages of a build take from outside.
@@ -23,6 +23,7 @@ type needs struct {
 	sources      []copySource
 	everything   bool // the sources may be incomplete
 	images       []string
+	imageLines   map[string]int
 	destinations []Destination
 }
 
@@ -37,6 +38,7 @@ type copySource struct {
 type stage struct {
 	name  string // in lower case; "" if it has none
 	base  string // with its variables expanded; "" if their values are not known
+	line  int
 	nodes []*parser.Node
 }
 
@@ -60,7 +62,12 @@ func (s *Selection) analyze(spec *object.ImageBuildSpec) (*needs, error) {
 	if err != nil {
 		return nil, s.errorAt(object.CodeSyntaxError, lineOf(err), "%s", display.Shorten(display.OneLine(err.Error())))
 	}
-	a := analyzer{stages: stagesOf(parsed, spec.Args), visited: map[int]bool{}}
+	stages, err := s.stagesOf(parsed, spec.Args)
+	if err != nil {
+		return nil, err
+	}
+	a := analyzer{stages: stages, visited: make([]bool, len(stages))}
+	a.imageLines = map[string]int{}
 	a.special = `$"'\` + string(parsed.EscapeToken)
 	if len(a.stages) == 0 {
 		return nil, s.errorAt(object.CodeSyntaxError, 1, "the Dockerfile has no FROM: add one")
@@ -102,36 +109,14 @@ func wordsOf(n *parser.Node) (words []string) {
 	return words
 }
 
-// platformArg matches the arguments that the builder sets.
-var platformArg = regexp.MustCompile(`^(TARGET|BUILD)(PLATFORM|OS|OSVERSION|ARCH|VARIANT|STAGE)$`)
-
 // stagesOf splits a Dockerfile at each FROM.
-func stagesOf(parsed *parser.Result, args map[string]string) (stages []stage) {
-	lex := shell.NewLex(parsed.EscapeToken)
-	var known []string // the arguments before the first FROM, as NAME=VALUE
-	expand := func(word string) (string, bool) {
-		result, err := lex.ProcessWordWithMatches(word, shell.EnvsFromSlice(known))
-		return result.Result, err == nil && len(result.Unmatched) == 0
-	}
-	declare := func(arg string) {
-		name, written, hasDefault := strings.Cut(arg, "=")
-		value, isKnown := args[name]
-		if !isKnown && !hasDefault {
-			return
-		}
-		if !isKnown {
-			value, isKnown = expand(written)
-		}
-		known = slices.DeleteFunc(known, func(other string) bool { return strings.HasPrefix(other, name+"=") })
-		if isKnown && !platformArg.MatchString(name) {
-			known = append(known, name+"="+value)
-		}
-	}
+func (s *Selection) stagesOf(parsed *parser.Result, given map[string]string) (stages []stage, _ error) {
+	args := newArguments(parsed.EscapeToken, given)
 	for _, n := range parsed.AST.Children {
 		switch words := wordsOf(n); {
 		case strings.EqualFold(n.Value, command.From) && len(words) > 0:
-			var next stage
-			if base, isKnown := expand(words[0]); isKnown {
+			next := stage{line: n.StartLine}
+			if base, isKnown := args.expand(words[0]); isKnown {
 				next.base = base
 			}
 			if len(words) == 3 {
@@ -142,11 +127,19 @@ func stagesOf(parsed *parser.Result, args map[string]string) (stages []stage) {
 			stages[len(stages)-1].nodes = append(stages[len(stages)-1].nodes, n)
 		case strings.EqualFold(n.Value, command.Arg):
 			for _, arg := range words {
-				declare(arg)
+				args.declare(arg)
 			}
 		}
+		if args.isOverLimit() {
+			const format = "the arguments up to here may expand to more than %d MiB: shorten them"
+			return nil, s.errorAt(object.CodeLimitExceeded, n.StartLine, format, limits.BuildArgBytes>>20)
+		}
+		if len(stages) > limits.BuildStages {
+			const format = "the Dockerfile has more than %d stages: split it"
+			return nil, s.errorAt(object.CodeLimitExceeded, n.StartLine, format, limits.BuildStages)
+		}
 	}
-	return stages
+	return stages, nil
 }
 
 // analyzer follows the references between stages. BuildKit skips those that the target does not need.
@@ -154,14 +147,15 @@ type analyzer struct {
 	needs
 	stages     []stage
 	special    string // the characters that keep a word from being literal
-	visited    map[int]bool
+	visited    []bool
 	hasGuessed bool // it has visited stages that may not be built
 }
 
 // stageNamed returns the index of the last stage with a name before the index end, or -1.
 func (a *analyzer) stageNamed(name string, end int) int {
+	name = strings.ToLower(name)
 	for i, s := range slices.Backward(a.stages[:end]) {
-		if s.name != "" && s.name == strings.ToLower(name) {
+		if s.name != "" && s.name == name {
 			return i
 		}
 	}
@@ -173,7 +167,7 @@ func (a *analyzer) visit(i int) {
 		return
 	}
 	a.visited[i] = true
-	a.follow(a.stages[i].base, i)
+	a.follow(a.stages[i].base, i, a.stages[i].line)
 	for _, n := range a.stages[i].nodes {
 		switch strings.ToLower(n.Value) {
 		case command.Copy, command.Add:
@@ -184,8 +178,8 @@ func (a *analyzer) visit(i int) {
 	}
 }
 
-// follow visits what a name stands for: a stage before the index end, or an image.
-func (a *analyzer) follow(name string, end int) {
+// follow visits what a name in a line stands for: a stage before the index end, or an image.
+func (a *analyzer) follow(name string, end, line int) {
 	if name == "" || strings.ContainsAny(name, a.special) {
 		a.hasGuessed = a.hasGuessed || end > 0
 		for i := range end {
@@ -195,18 +189,19 @@ func (a *analyzer) follow(name string, end int) {
 	}
 	if i := a.stageNamed(name, end); i >= 0 {
 		a.visit(i)
-	} else if name != "scratch" && !slices.Contains(a.images, name) {
+	} else if name != "scratch" && a.imageLines[name] == 0 {
 		a.images = append(a.images, name)
+		a.imageLines[name] = line
 	}
 }
 
 // followFrom is follow for the option from, which may also be the number of a stage.
-func (a *analyzer) followFrom(from string) {
+func (a *analyzer) followFrom(from string, line int) {
 	if i, err := strconv.Atoi(from); err == nil && i >= 0 && i < len(a.stages) {
 		a.visit(i)
 		return
 	}
-	a.follow(from, len(a.stages))
+	a.follow(from, len(a.stages), line)
 }
 
 // flagsOf returns the values of an instruction's flags, by their names.
@@ -223,7 +218,7 @@ func (a *analyzer) flagsOf(n *parser.Node) map[string][]string {
 func (a *analyzer) addCopy(n *parser.Node) {
 	flags, words := a.flagsOf(n), wordsOf(n)
 	if from := flags["from"]; len(from) > 0 && from[0] != "" {
-		a.followFrom(from[0])
+		a.followFrom(from[0], n.StartLine)
 		return
 	}
 	for _, word := range words[:max(0, len(words)-1)] {
@@ -246,9 +241,9 @@ func (a *analyzer) addMounts(n *parser.Node) {
 		switch {
 		case err != nil || strings.ContainsAny(options["type"], a.special):
 			a.everything = true
-			a.follow("", len(a.stages))
+			a.follow("", len(a.stages), n.StartLine)
 		case options["from"] != "":
-			a.followFrom(options["from"])
+			a.followFrom(options["from"], n.StartLine)
 		case strings.EqualFold(options["type"], "bind"):
 			a.addSource(options["source"], n.StartLine, true)
 		}
@@ -256,7 +251,8 @@ func (a *analyzer) addMounts(n *parser.Node) {
 }
 
 func (a *analyzer) addSource(word string, line int, isRequired bool) {
-	if strings.ContainsAny(word, a.special) { // a variable may also come from the base image
+	isLiteral := !strings.ContainsAny(word, a.special) // a variable may also come from the base image
+	if !isLiteral || len(word) > maxPathBytes {
 		a.everything = true
 		return
 	}

@@ -31,8 +31,11 @@ const (
 type Summary struct {
 	object.BuildContext
 	// Images are those that the build starts or copies from, as far as they are known.
-	Images       []string      `json:"images,omitempty"`
-	Destinations []Destination `json:"destinations,omitempty"`
+	Images       []string       `json:"images,omitempty"`
+	ImageLines   map[string]int `json:"imageLines,omitempty"` // where the Dockerfile names each of them
+	Destinations []Destination  `json:"destinations,omitempty"`
+	// Mistake is set instead of the other fields if the files cannot be selected.
+	Mistake *Error `json:"mistake,omitempty"`
 }
 
 // Selection holds the names of the files that a build reads, but not their content.
@@ -116,7 +119,7 @@ func Select(
 		return nil, err
 	}
 	s.Images, s.Narrowed = needs.images, !wanted.all
-	s.Destinations = needs.destinations
+	s.ImageLines, s.Destinations = needs.imageLines, needs.destinations
 	s.Digest = s.digest()
 	s.chooseLayout(wanted)
 	return s, nil
@@ -199,6 +202,10 @@ func (s *Selection) readIgnoreFile(ctx context.Context, dockerfile string) (*pat
 		text, err := s.readText(ctx, contextField, entry)
 		if err != nil {
 			return nil, err
+		}
+		if bytes.Count(text, []byte("\n")) > limits.IgnorePatterns {
+			const format = "%s has more than %d lines: shorten it"
+			return nil, errorf(object.CodeLimitExceeded, contextField, format, s.show(name), limits.IgnorePatterns)
 		}
 		matcher, err := parseIgnoreFile(text)
 		if err != nil {

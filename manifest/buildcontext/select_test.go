@@ -142,9 +142,11 @@ func TestSelectAppliesIgnoreFile(t *testing.T) {
 
 func TestSelectFollowsOnlyLinksInSources(t *testing.T) {
 	for from, want := range map[string]string{
-		"dir":        "dir dir/link",
-		"dir/link":   "Dockerfile dir dir/link shortcut target target/a",
-		"shortcut/a": "Dockerfile dir dir/link shortcut target target/a",
+		"dir":          "dir dir/link",
+		"dir/link":     "Dockerfile dir dir/link shortcut target target/a",
+		"dir/link dir": "Dockerfile dir dir/link shortcut target target/a",
+		"dir/lin[k]":   "Dockerfile dir dir/link shortcut target target/a",
+		"shortcut/a":   "Dockerfile dir dir/link shortcut target target/a",
 	} {
 		f := files{"Dockerfile": "FROM a\nCOPY " + from + " .", "target/a": ""}
 		f["dir/link"], f["shortcut"] = "-> ../target/a", "-> target"

@@ -18,12 +18,15 @@ import (
 // wanted says which entries of a directory the sources of a Dockerfile may match. If in doubt, it includes more.
 type wanted struct {
 	all      bool
+	anyDepth bool       // a pattern may match any entry below
 	patterns [][]string // each has one element for each level
+	isSource bool       // a pattern may name the entry itself, and not just a directory above it
 }
 
 func (w *wanted) add(pattern []string) {
 	if len(pattern) == 0 || strings.Contains(pattern[0], "**") || strings.Contains(pattern[0], "[") {
 		w.all = true // these may match a slash
+		w.anyDepth = w.anyDepth || len(pattern) > 0
 		return
 	}
 	w.patterns = append(w.patterns, pattern)
@@ -31,10 +34,11 @@ func (w *wanted) add(pattern []string) {
 
 // below returns what is wanted of an entry, and whether that is anything.
 func (w wanted) below(name string) (inner wanted, ok bool) {
-	inner.all = w.all
+	inner = wanted{all: w.all, anyDepth: w.anyDepth, isSource: w.anyDepth}
 	for _, pattern := range w.patterns {
 		if matches, _ := path.Match(pattern[0], name); matches { // without [ and a backslash, every pattern is valid
 			inner.add(pattern[1:])
+			inner.isSource = true
 		}
 	}
 	return inner, inner.all || len(inner.patterns) > 0
@@ -50,6 +54,9 @@ func (s *Selection) walk(
 	want := wanted{all: needs.everything}
 	for _, src := range needs.sources {
 		want.add(strings.FieldsFunc(src.path, func(r rune) bool { return r == '/' }))
+	}
+	if want.all {
+		want = wanted{all: true} // the context has the target of any link
 	}
 	err := (&walker{Selection: s, ignored: ignored, cache: c}).walkDir(ctx, directory{entry: root, wanted: want})
 	if errors.Is(err, errLinkInSource) {
@@ -132,6 +139,9 @@ func (w *walker) walkDir(ctx context.Context, dir directory) error {
 }
 
 func (w *walker) visit(ctx context.Context, parent directory, name string, e filetree.Entry) error {
+	if ctx.Err() != nil { // each entry is compared with all patterns
+		return context.Cause(ctx)
+	}
 	want, isWanted := parent.wanted.below(name)
 	if !isWanted {
 		return nil
@@ -149,7 +159,7 @@ func (w *walker) visit(ctx context.Context, parent directory, name string, e fil
 	case isIgnored:
 	case e.Mode == filetree.ModeSubmodule:
 		return errorf(object.CodeInvalidFile, contextField, "%s is a submodule that is not available", w.show(e.Path))
-	case e.Mode == filetree.ModeSymlink && !parent.wanted.all:
+	case e.Mode == filetree.ModeSymlink && want.isSource:
 		return errLinkInSource
 	case e.Mode == filetree.ModeSymlink || want.all:
 		return w.addFile(ctx, name, e)

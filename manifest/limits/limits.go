@@ -23,6 +23,9 @@ const (
 	ContextBytes    = 1 << 30   // the files that one build reads
 	ContextEntries  = 100_000   // the files and directories that are looked at to find them
 	DockerfileBytes = 256 << 10 // a Dockerfile or a .dockerignore
+	BuildStages     = 1000      // of a Dockerfile
+	BuildArgBytes   = 1 << 20   // what its FROM lines, and the arguments before them, expand to
+	IgnorePatterns  = 10_000    // of a .dockerignore; each may become a regular expression
 
 	// DenseValues limits the values of a document that has fewer than DenseBytes for each. Parsing takes about 500
 	// bytes for each value. The largest ConfigMap stays below the limit, even with only digits and commas.
