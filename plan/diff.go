@@ -156,7 +156,7 @@ func (d *differ) diffMaps(p path, a, b reflect.Value) {
 		after := mapEntry(b, key)
 		equal := func() bool { return before.IsValid() == after.IsValid() && semanticEqual(before, after) }
 		entry := p.entry(name)
-		if p.text == "data" && isVariableName(name) {
+		if p.text == "spec.args" || p.text == "data" && isVariableName(name) {
 			entry = entry.named(name)
 		}
 		if entry.differs(equal) {

@@ -35,6 +35,12 @@ func HideBySecretName(manifest []byte) []byte {
 			data[key] = redact.HiddenField
 		}
 	}
+	args, _ := jsontree.At(root, "spec", "args").(map[string]any) // of an ImageBuild
+	for name, value := range args {
+		if redact.IsSecret(name, fmt.Sprint(value)) {
+			args[name] = redact.HiddenField
+		}
+	}
 	return marshal(hideSettings(root))
 }
 

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -110,12 +108,12 @@ func (h *Handler) reportBuild(ctx context.Context, id auth.Identity, req nodepro
 			return
 		}
 		values, _ := secretsOfBuild(tx, b) // the node has got no value that is missing
-		secrets := slices.Collect(maps.Values(values))
+		hide := redact.ForBuild(values, b.Spec.Inputs.Args)
 		reported := *b
-		reported.Status.Steps = cleanSteps(req.Steps, secrets)
+		reported.Status.Steps = cleanSteps(req.Steps, hide)
 		switch {
 		case req.Failure != nil:
-			failure := cleanFailure(*req.Failure, secrets)
+			failure := cleanFailure(*req.Failure, hide)
 			if failure.Line > 0 {
 				failure.File = cmp.Or(b.Spec.Inputs.Resolved.Context.DockerfilePath, "inline Dockerfile")
 			}
@@ -131,19 +129,19 @@ func (h *Handler) reportBuild(ctx context.Context, id auth.Identity, req nodepro
 }
 
 // cleanSteps returns reported steps that are bounded in size, printable, and free of secret values.
-func cleanSteps(reported []object.BuildStep, secrets [][]byte) (steps []object.BuildStep) {
+func cleanSteps(reported []object.BuildStep, hide func(string) string) (steps []object.BuildStep) {
 	for _, step := range reported[max(0, len(reported)-object.MaxBuildSteps):] {
-		step.Name = cleanText(redact.Values(step.Name, secrets...), object.MaxBuildStepBytes)
+		step.Name = cleanText(hide(step.Name), object.MaxBuildStepBytes)
 		steps = append(steps, step)
 	}
 	return steps
 }
 
 // cleanFailure is like cleanSteps for a failure. The node has hidden the secrets already, before it cut the output.
-func cleanFailure(reported object.BuildFailure, secrets [][]byte) object.BuildFailure {
-	message := cleanText(redact.Values(reported.Message, secrets...), object.MaxBuildMessageBytes)
+func cleanFailure(reported object.BuildFailure, hide func(string) string) object.BuildFailure {
+	message := cleanText(hide(reported.Message), object.MaxBuildMessageBytes)
 	var lines []string
-	for line := range strings.Lines(redact.Values(reported.Output, secrets...)) {
+	for line := range strings.Lines(hide(reported.Output)) {
 		lines = append(lines, display.OneLine(strings.TrimRight(line, "\r\n")))
 	}
 	output := strings.Join(lines, "\n")

@@ -15,26 +15,88 @@ const (
 // Parts is like Values, but also hides any part of a value: a value may be a command or a URL, of which a program
 // prints only the password. It hides harmless words too, so it is only for the output of containers.
 func Parts(text string, values ...string) string {
-	starts := map[string][]int{} // of each substring with the length minPart
-	for i := 0; i+minPart <= len(text); i++ {
-		starts[text[i:i+minPart]] = append(starts[text[i:i+minPart]], i)
-	}
-	whole, parts := make(mask, len(text)), make(mask, len(text))
+	var small []string
+	hidden := make(mask, len(text))
 	for _, value := range values {
+		if len(value) <= maxSplit {
+			small = append(small, value)
+			continue
+		}
 		for _, form := range formsOf(value) {
-			whole.setMatches(text, form)
-			if len(value) <= maxSplit {
-				parts.setParts(starts, form)
+			hidden.setMatches(text, form)
+		}
+	}
+	NewFilter(small...).mark(hidden, text)
+	return hidden.apply(text)
+}
+
+// Filter hides any part of some values in many texts. The cost of a text does not depend on the values.
+type Filter struct {
+	parts map[[minPart]byte]struct{}
+	short map[string]bool // the forms that have no parts
+}
+
+// NewFilter returns a Filter for values of any size.
+func NewFilter(values ...string) *Filter {
+	f := &Filter{parts: map[[minPart]byte]struct{}{}, short: map[string]bool{}}
+	for _, value := range values {
+		for _, form := range slices.Compact(formsOf(value)) {
+			if form != "" && len(form) < minPart {
+				f.short[form] = true
 			}
+			for i := 0; i+minPart <= len(form); i++ {
+				f.parts[partAt(form, i)] = struct{}{}
+			}
+		}
+	}
+	return f
+}
+
+func partAt(text string, i int) (part [minPart]byte) {
+	copy(part[:], text[i:])
+	return part
+}
+
+// Hide returns a text without the values.
+func (f *Filter) Hide(text string) string {
+	hidden := make(mask, len(text))
+	f.mark(hidden, text)
+	return hidden.apply(text)
+}
+
+// Cut splits a text that will be continued, near its end and outside any value. So Hide works on each piece. It splits
+// a value only if the whole second half of the text is hidden.
+func (f *Filter) Cut(text string) (head, rest string) {
+	hidden := make(mask, len(text))
+	f.mark(hidden, text)
+	i := max(0, len(text)-minPart)
+	for i > len(text)/2 && hidden[i] {
+		i--
+	}
+	return text[:i], text[i:]
+}
+
+// mark adds the bytes of a text that belong to a value.
+func (f *Filter) mark(hidden mask, text string) {
+	parts := make(mask, len(text))
+	for i := 0; i+minPart <= len(text); i++ {
+		if _, ok := f.parts[partAt(text, i)]; ok {
+			parts.set(i, minPart)
 		}
 	}
 	for start, end := range parts.runs {
 		word := strings.TrimSpace(text[start:end])
 		if len(word) >= minPart {
-			whole.set(start+strings.Index(text[start:end], word), len(word))
+			hidden.set(start+strings.Index(text[start:end], word), len(word))
 		}
 	}
-	return whole.apply(text)
+	for length := 1; length < minPart && len(f.short) > 0; length++ {
+		for i := 0; i+length <= len(text); i++ {
+			if f.short[text[i:i+length]] {
+				hidden.set(i, length)
+			}
+		}
+	}
 }
 
 // mask says which bytes of a text are hidden.
@@ -54,17 +116,6 @@ func (m mask) setMatches(text, form string) {
 		}
 		offset += i
 		m.set(offset, len(form))
-	}
-}
-
-// setParts hides the substrings that form has too, and deletes them from starts.
-func (m mask) setParts(starts map[string][]int, form string) {
-	for i := 0; i+minPart <= len(form); i++ {
-		part := form[i : i+minPart]
-		for _, start := range starts[part] {
-			m.set(start, minPart)
-		}
-		delete(starts, part)
 	}
 }
 

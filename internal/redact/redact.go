@@ -69,6 +69,10 @@ func (*Secret) Type() string { return "string" }
 // Values replaces every occurrence of the values in a text with Hidden, including their base64-encoded and URL-escaped
 // forms. Each line of a value is replaced separately, since the text may contain only some of the lines.
 func Values[T string | []byte](text string, values ...T) string {
+	return replacerOf(values).Replace(text)
+}
+
+func replacerOf[T string | []byte](values []T) *strings.Replacer {
 	var forms []string
 	for _, value := range values {
 		forms = append(forms, formsOf(string(value))...)
@@ -80,7 +84,7 @@ func Values[T string | []byte](text string, values ...T) string {
 			pairs = append(pairs, form, Hidden)
 		}
 	}
-	return strings.NewReplacer(pairs...).Replace(text)
+	return strings.NewReplacer(pairs...)
 }
 
 // formsOf returns how a value may appear in a text. Some forms may be empty.

@@ -60,7 +60,7 @@ func (a *attempt) run(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
-	out := newOutput(a.cfg.Logs.Create(a.request.Build.UID), details.Secrets)
+	out := newOutput(a.cfg.Logs.Create(a.request.Build.UID), details.Secrets, details.Spec.Inputs.Args)
 	report := nodeproto.BuildReport{BuildRequest: a.request}
 	if err == nil {
 		report.Digest, err = a.build(ctx, &details, out)

@@ -21,15 +21,13 @@ const (
 	maxLineBytes = 16 << 10
 	// minSecretLine is the length from which a line of a secret with several is hidden. Shorter ones are brackets.
 	minSecretLine = 4
-	// escapeFactor is how much longer a secret gets if it is escaped for a URL.
-	escapeFactor = 3
 )
 
 // output turns a build's progress into its steps and its log. Secret values are removed before anything is stored. It
 // is safe for concurrent use.
 type output struct {
-	secrets      []string
-	longestForm  int // of a secret in the output, in bytes
+	secrets      *redact.Filter      // for what the steps print
+	hide         func(string) string // for their names, and the error
 	stepsChanged wakeup.Signal
 
 	mu      sync.Mutex
@@ -48,22 +46,29 @@ type step struct {
 	tail    string                    // the end of its output
 }
 
-func newOutput(log io.WriteCloser, secrets map[string][]byte) *output {
-	o := &output{log: log, stepsChanged: wakeup.New(), byID: map[string]*step{}}
+func newOutput(log io.WriteCloser, secrets map[string][]byte, args map[string]string) *output {
+	return &output{
+		secrets:      filterOf(secrets),
+		hide:         redact.ForBuild(secrets, args),
+		stepsChanged: wakeup.New(),
+		log:          log,
+		byID:         map[string]*step{},
+	}
+}
+
+func filterOf(secrets map[string][]byte) *redact.Filter {
+	var values []string
 	for _, value := range secrets {
 		whole := strings.TrimSpace(string(value))
-		o.secrets = append(o.secrets, base64.RawStdEncoding.EncodeToString(value))
+		values = append(values, base64.RawStdEncoding.EncodeToString(value))
 		for line := range strings.Lines(whole) {
 			line = strings.TrimSpace(line)
 			if line == whole || len(line) >= minSecretLine {
-				o.secrets = append(o.secrets, line)
+				values = append(values, line)
 			}
 		}
 	}
-	for _, secret := range o.secrets {
-		o.longestForm = max(o.longestForm, escapeFactor*len(secret))
-	}
-	return o
+	return redact.NewFilter(values...)
 }
 
 func (o *output) add(p runtime.BuildProgress) {
@@ -83,8 +88,8 @@ func (o *output) add(p runtime.BuildProgress) {
 		return
 	}
 	if s.Name == "" {
-		s.Name = p.Name
-		o.writeLine(s, p.Name)
+		s.Name = o.hide(p.Name) // a shortened URL would no longer show that it has a password
+		o.writeLine(s, s.Name)
 		o.stepsChanged.Send()
 	}
 	if p.Done && !s.Done {
@@ -112,19 +117,16 @@ func (o *output) print(s *step, stream runtime.Stream, text string) {
 		o.printLine(s, line)
 		text = rest
 	}
-	if len(text) > maxLineBytes+o.longestForm {
-		text = redact.Values(text, o.secrets...)
-		cut := max(0, len(text)-o.longestForm) // only the rest can hold the beginning of a secret
-		o.printLine(s, text[:cut])
-		text = text[cut:]
+	if len(text) > maxLineBytes {
+		head, rest := o.secrets.Cut(text)
+		o.printLine(s, head)
+		text = rest
 	}
 	s.partial[stream] = text
 }
 
 func (o *output) printLine(s *step, line string) {
-	if len(o.secrets) > 0 {
-		line = redact.Parts(line, o.secrets...)
-	}
+	line = o.secrets.Hide(line)
 	o.writeLine(s, line)
 	s.tail += line + "\n"
 	if excess := len(s.tail) - object.MaxBuildOutputBytes; excess > 0 {
@@ -172,7 +174,7 @@ func (o *output) finish(failure *object.BuildFailure) *object.BuildFailure {
 	if failure == nil {
 		return nil
 	}
-	failure.Message = redact.Values(failure.Message, o.secrets...)
+	failure.Message = o.hide(failure.Message)
 	o.writeLine(&step{}, "ERROR: "+failure.Message)
 	for _, s := range o.printer {
 		if !s.Done {
