@@ -2,6 +2,7 @@ package apiserver_test
 
 import (
 	"bytes"
+	"io"
 	"strings"
 	"testing"
 
@@ -41,6 +42,23 @@ func TestExecAsAnotherUserStaysWithinThePodsPolicy(t *testing.T) {
 			t.Errorf("%s: got %q, %v", tc.query, &out, err)
 		case tc.refusal != "" && (err == nil || !strings.Contains(err.Error(), tc.refusal)):
 			t.Errorf("%s: got %v, want %q", tc.query, err, tc.refusal)
+		}
+	}
+}
+
+func TestExecCannotReplaceAUserThatIsDeclaredByName(t *testing.T) {
+	t.Parallel()
+	c := startShellCluster(t)
+	statetest.Update(t, c.store, func(tx *state.Txn) {
+		state.Edit(tx, state.Key{Namespace: "default", Name: "web"}, func(pod *corev1.Pod) {
+			pod.Annotations = map[string]string{pod.Spec.Containers[0].Name + ".docker.mainstay.dev/user": "app"}
+		})
+	})
+	for user, wantRefusal := range map[string]bool{"app": false, "root": true, "0&fresh=true": true, "app:0": true} {
+		err := c.stream(t.Context(), "SPDY", "run=echo&runAs="+user, remotecommand.StreamOptions{Stdout: io.Discard})
+		isRefused := err != nil && strings.Contains(err.Error(), "requires the escalate verb")
+		if isRefused != wantRefusal {
+			t.Errorf("%s: error = %v", user, err)
 		}
 	}
 }

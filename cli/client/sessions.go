@@ -71,12 +71,18 @@ func (c *Client) SessionError(ctx context.Context, pod *corev1.Pod, subresource 
 	if upgradeErr, ok := errors.AsType[*httpstream.UpgradeFailureError](err); ok {
 		err = upgradeErr.Cause
 	}
-	if apierrors.IsForbidden(err) {
+	if apierrors.IsForbidden(err) && c.lacksSessionPermission(ctx, pod.Name, subresource) {
 		const hint = "%w\nthe edit role grants this permission: ask for a RoleBinding to that role in namespace %s"
 		err = cmp.Or(c.DenialWithBinding(ctx, pod.Name, subresource), fmt.Errorf(hint, err, pod.Namespace))
 	}
 	action := map[string]string{"exec": "exec in", "portforward": "forward to"}[subresource]
 	return fmt.Errorf("%s pod %s: %w", action, pod.Name, err)
+}
+
+// lacksSessionPermission is false if the user may open a session, so that a denial has another reason.
+func (c *Client) lacksSessionPermission(ctx context.Context, pod, subresource string) bool {
+	allowed, _ := c.MayOpenSession(ctx, pod, subresource) // if that is unknown, the usual advice applies
+	return !allowed
 }
 
 // DisconnectReason finds out why the stream of a Pod's subresource was interrupted. The stream itself cannot carry a
