@@ -103,7 +103,7 @@ func validatePoolCapacity(at *field.Path, capacity corev1.ResourceList) (errs fi
 
 // validatePoolLabels allows the architecture, although the agent sets it: the first machine is not there to ask.
 func validatePoolLabels(at *field.Path, labels map[string]string) field.ErrorList {
-	errs := append(metavalidation.ValidateLabels(labels, at), reservedKeyErrors(at, labels)...)
+	errs := append(metavalidation.ValidateLabels(labels, at), reservedNodeLabelErrors(at, labels)...)
 	for _, key := range []string{corev1.LabelHostname, corev1.LabelOSStable} {
 		if _, declared := labels[key]; declared {
 			errs = append(errs, field.Forbidden(at.Key(key), "is set by the node's agent: remove it"))

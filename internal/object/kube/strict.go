@@ -43,6 +43,17 @@ func validateReservedKeys(at *field.Path, labels, annotations map[string]string)
 	return append(errs, reservedKeyErrors(at.Child("annotations"), annotations)...)
 }
 
+// reservedNodeLabelErrors is like reservedKeyErrors, but allows the label that chooses builders.
+func reservedNodeLabelErrors(at *field.Path, labels map[string]string) field.ErrorList {
+	others := maps.Clone(labels)
+	delete(others, object.BuilderLabel)
+	errs := reservedKeyErrors(at, others)
+	if value, isSet := labels[object.BuilderLabel]; isSet && value != "true" && value != "false" {
+		errs = append(errs, field.Invalid(at.Key(object.BuilderLabel), value, `must be "true" or "false"`))
+	}
+	return errs
+}
+
 func reservedKeyErrors(at *field.Path, keys map[string]string) (errs field.ErrorList) {
 	for key := range keys {
 		if strings.HasPrefix(key, reservedPrefix) {

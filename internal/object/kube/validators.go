@@ -196,7 +196,8 @@ func validateNodeCreate(n *core.Node) field.ErrorList {
 			err.Field = "spec.taints" + rest
 		}
 	}
-	errs = append(errs, validateReservedKeys(field.NewPath("metadata"), n.Labels, n.Annotations)...)
+	errs = append(errs, reservedNodeLabelErrors(field.NewPath("metadata", "labels"), n.Labels)...)
+	errs = append(errs, reservedKeyErrors(field.NewPath("metadata", "annotations"), n.Annotations)...)
 	for _, label := range agentLabels {
 		if _, declared := n.Labels[label]; declared {
 			at := field.NewPath("metadata", "labels").Key(label)
