@@ -193,6 +193,7 @@ func LoadNext(
 	deferrals, notes := upgrade.Accept(upgrade.Current(r).Deferrals, next.Accepted)
 	options := load.Options{Decrypt: next.Decrypt, Branch: next.Branch, Deferrals: deferrals}
 	options.Contexts = next.Contexts
+	options.ActiveBuilds = slices.Collect(state.List[*object.ImageBuild](r, ""))
 	if cluster := tables.Cluster(r); cluster != nil && next.Branch == "" {
 		options.Branch = cluster.Status.Branch
 	}

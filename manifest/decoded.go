@@ -34,12 +34,14 @@ type Decoded struct {
 // BuildInputs gives the same answers in both passes of a load, so that a plan names the images of its commit (P8).
 type BuildInputs interface {
 	// Context describes the files of an ImageBuild. version is "" unless they are in another repository. The error may
-	// be a *buildcontext.Error.
+	// be source.Problems.
 	Context(ctx context.Context, d decode.Located) (files buildcontext.Summary, version string, err error)
 	// Ciphertext identifies the encrypted or generated value of a key in a Secret. It is "" for any other value.
 	Ciphertext(secret decode.Identity, key string) string
 	// KeepsPulling reports whether an upgrade defers the builds of a workload. Call it only if the workload has one.
 	KeepsPulling(workload decode.Located) bool
+	// Active returns the ImageBuilds that the cluster has now. There are none without a cluster.
+	Active() []*object.ImageBuild
 }
 
 // Rendered is the manifest of a unit, or the problems that keep an application from having one.

@@ -27,6 +27,8 @@ type Objects struct {
 	Custom []decode.Located
 	// Generated are deployed too, but no check applies to their fields, since no user has written these.
 	Generated []decode.Located
+	// DroppedBuilds are the ImageBuilds that cannot work, and whose images are pulled instead.
+	DroppedBuilds []decode.Located
 	// Unparsed holds what may be declared in the parts of the tree that could not be read.
 	Unparsed decode.Unparsed
 	Defined  map[schema.GroupKind]bool // the kinds that have a CustomResourceDefinition

@@ -37,6 +37,7 @@ type Declaration struct {
 	Event     release.Event     // see source.Document
 
 	BuildProblems []object.Problem // see source.Document
+	MayBePulled   bool             // see source.Document
 
 	Pos   yamltree.Position
 	File  *source.File // shared by all objects of the file

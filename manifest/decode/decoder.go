@@ -53,7 +53,7 @@ func (d *Decoder) Decode(doc source.Document) {
 	for i := before; i < len(d.declarations); i++ {
 		d.declarations[i].Release, d.declarations[i].Generated = doc.Release, doc.Generated
 		d.declarations[i].Event, d.declarations[i].Kept = doc.Event, doc.Kept
-		d.declarations[i].BuildProblems = doc.BuildProblems
+		d.declarations[i].BuildProblems, d.declarations[i].MayBePulled = doc.BuildProblems, doc.MayBePulled
 		if doc.PlainValue != nil {
 			d.declarations[i].Facts.PlainValue = *doc.PlainValue
 		}

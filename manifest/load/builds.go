@@ -2,6 +2,7 @@ package load
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -76,16 +77,29 @@ func (b *buildInputs) Context(ctx context.Context, d decode.Located) (buildconte
 		summary, isKnown = b.selected[key]
 	}
 	if !isKnown {
-		selection, err := metered(chargedAt(ctx, at), func(ctx context.Context) (*buildcontext.Selection, error) {
-			return buildcontext.Select(ctx, root.repository, root.dir, spec, b.cache)
-		})
+		summary, err = b.summarize(chargedAt(ctx, at), root, spec)
 		if err != nil {
-			return buildcontext.Summary{}, "", err
+			return summary, "", err
 		}
-		summary, b.selected[key] = selection.Summary, selection.Summary
+		b.selected[key] = summary
 	}
 	b.found[d.ID.String()] = summary
 	return summary, root.version, nil
+}
+
+func (b *buildInputs) summarize(
+	ctx context.Context, root contextRoot, spec *object.ImageBuildSpec,
+) (buildcontext.Summary, error) {
+	selection, err := metered(ctx, func(ctx context.Context) (*buildcontext.Selection, error) {
+		return buildcontext.Select(ctx, root.repository, root.dir, spec, b.cache)
+	})
+	if mistake, ok := errors.AsType[*buildcontext.Error](err); ok {
+		return buildcontext.Summary{Mistake: mistake}, nil
+	}
+	if err != nil {
+		return buildcontext.Summary{}, err
+	}
+	return selection.Summary, nil
 }
 
 // contextRoot is where the files of a build are.
@@ -127,6 +141,9 @@ func (b *buildInputs) Ciphertext(secret decode.Identity, key string) string {
 func (b *buildInputs) KeepsPulling(workload decode.Located) bool {
 	return workload.IsFromCompose() && b.deferrer.usesRule(workload, upgrade.Builds)
 }
+
+// Active implements manifest.BuildInputs.
+func (b *buildInputs) Active() []*object.ImageBuild { return b.deferrer.ActiveBuilds }
 
 // BuildFiles returns the files that a build reads from a tree, which is given as for Load.
 func (l *Loader) BuildFiles(

@@ -196,7 +196,7 @@ func TestBuildProblems(t *testing.T) {
 		"shop/Dockerfile:2:1: service shop/web: shop/dist is not in Git": shopWith("  web: {build: .}").
 			with("shop/Dockerfile", "FROM a\nCOPY dist ."),
 		"has the same image name, but other inputs": shopWith(
-			"  a: {build: ., image: x}\n  b: {build: {target: app}, image: x}"),
+			"  a: {build: .}\n  b: {build: {target: app}, image: shop-a}"),
 		"a build cannot use another one's image": shopWith(
 			"  a: {build: ., image: x}\n  b: {build: {dockerfile_inline: FROM x}}"),
 		"compose.yaml:2:9: service shop/a: services.a.image: only Mainstay writes names below": shopWith(

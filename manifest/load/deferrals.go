@@ -34,6 +34,9 @@ type Options struct {
 	Accepted *Accepted
 	// Contexts stand for the files of builds, which the tree may then lack. An activation must not set them.
 	Contexts Contexts
+	// ActiveBuilds are those of the cluster. A mistake in one of them rejects the tree, even if its service names an
+	// image that could be pulled instead.
+	ActiveBuilds []*object.ImageBuild
 }
 
 // Accepted describes the version that has accepted a tree.

@@ -25,18 +25,23 @@ import (
 type imageName struct{ namespace, name string }
 
 func imageNameOf(d decode.Located, image string) imageName {
+	return imageName{d.ID.Namespace, normalized(image)}
+}
+
+func normalized(image string) string {
 	if named, err := reference.ParseNormalizedNamed(image); err == nil {
-		image = reference.TagNameOnly(named).String()
+		return reference.TagNameOnly(named).String()
 	}
-	return imageName{d.ID.Namespace, image}
+	return image
 }
 
 // buildResolver is the state of resolveBuilds.
 type buildResolver struct {
 	*manifest.Compilation
-	inputs manifest.BuildInputs
-	builds map[imageName]decode.Located    // the first ImageBuild of each name; it is resolved unless it has problems
-	files  map[string]buildcontext.Summary // by built image
+	inputs   manifest.BuildInputs
+	builds   map[imageName]decode.Located    // the first ImageBuild of each name; it is resolved unless it has problems
+	files    map[string]buildcontext.Summary // by built image
+	mistakes map[imageName][]object.Problem  // what keeps each image from being built
 }
 
 // resolveBuilds names the image of each ImageBuild after its inputs, and makes containers use that name.
@@ -46,27 +51,36 @@ func resolveBuilds(ctx context.Context, c *manifest.Compilation, t manifest.Deco
 	}
 	r := buildResolver{Compilation: c, inputs: t.Builds, builds: map[imageName]decode.Located{}}
 	r.files = map[string]buildcontext.Summary{}
+	r.mistakes = map[imageName][]object.Problem{}
 	for d, build := range manifest.OfType[*object.ImageBuild](c.All) {
 		r.builds[imageNameOf(d, build.Spec.Image)] = decode.Located{}
 	}
 	r.rejectBuiltNames()
-	if len(r.builds) == 0 {
-		return nil
+	if len(r.builds) > 0 {
+		if err := r.resolveAll(ctx); err != nil {
+			return err
+		}
 	}
+	r.noteOtherBuilds(t.Applications)
+	return nil
+}
+
+func (r buildResolver) resolveAll(ctx context.Context) error {
 	r.dropDeferred()
-	for i, d := range c.All {
+	for i, d := range r.All {
 		if _, ok := d.Object.(*object.ImageBuild); !ok || !d.IsValid() {
 			continue
 		}
-		if err := r.resolve(ctx, &c.All[i]); err != nil {
+		if err := r.resolve(ctx, &r.All[i]); err != nil {
 			return err
 		}
-		r.add(c.All[i])
+		r.add(r.All[i])
 	}
-	for i, d := range c.All {
+	r.reportMistakes()
+	for i, d := range r.All {
 		if d.IsValid() {
-			c.All[i].Declaration = d.WithBuiltImages(func(use decode.ImageUse) string { return r.imageFor(d, use) })
-			r.noteHiddenFiles(c.All[i])
+			r.All[i].Declaration = d.WithBuiltImages(func(use decode.ImageUse) string { return r.imageFor(d, use) })
+			r.noteHiddenFiles(r.All[i])
 		}
 	}
 	return nil
@@ -126,13 +140,13 @@ func resolvedImage(d decode.Located) string {
 
 // add indexes an ImageBuild. Several may have one name if they have the same inputs.
 func (r buildResolver) add(d decode.Located) {
-	name := imageNameOf(d, d.Object.(*object.ImageBuild).Spec.Image)
+	name := builtName(d)
 	switch first := r.builds[name]; {
 	case resolvedImage(first) == "":
 		r.builds[name] = d
 	case resolvedImage(d) != "" && resolvedImage(d) != resolvedImage(first):
 		const text = "the build at %s has the same image name, but other inputs: rename one of the images"
-		r.Reject(d.FieldProblem(object.CodeConflict, "spec.image", text, first.Location()))
+		r.addMistakes(d, d.FieldProblem(object.CodeConflict, "spec.image", text, first.Location()))
 	}
 }
 
@@ -140,12 +154,12 @@ func (r buildResolver) add(d decode.Located) {
 func (r buildResolver) resolve(ctx context.Context, d *decode.Located) error {
 	spec := d.Object.(*object.ImageBuild).Spec
 	if problems := buildProblems(*d, &spec); len(problems) > 0 {
-		r.Reject(problems...)
+		r.addMistakes(*d, problems...)
 		return nil
 	}
 	files, version, err := r.inputs.Context(ctx, *d)
-	if mistake, ok := errors.AsType[*buildcontext.Error](err); ok {
-		r.Reject(contextProblem(*d, mistake))
+	if files.Mistake != nil {
+		r.addMistakes(*d, contextProblem(*d, files.Mistake))
 		return nil
 	}
 	if problems, ok := errors.AsType[source.Problems](err); ok {
@@ -215,7 +229,8 @@ func (r buildResolver) checkBaseImages(d decode.Located, spec *object.ImageBuild
 		if object.IsBuiltImage(image) || isBuilt && name != imageNameOf(d, spec.Image) {
 			const text = "the Dockerfile uses %s, but a build cannot use another one's image: " +
 				"make both stages of one Dockerfile, and choose them with target"
-			r.Reject(d.FieldProblem(object.CodeUnsupportedValue, "spec.dockerfile", text, display.Printable(image)))
+			p := d.FieldProblem(object.CodeUnsupportedValue, "spec.dockerfile", text, display.Printable(image))
+			r.addMistakes(d, p)
 		}
 	}
 }

@@ -26,6 +26,10 @@ type Application struct {
 	TargetNamespace string // "" if it has none
 	Keys            string // the composeview.Keys of a Compose project, as JSON
 	CreateNamespace bool   // TargetNamespace is created unless something declares it
+	// DisabledBuilds has the images that the services of a project's other profiles would build, by service.
+	DisabledBuilds map[string]string
+	// VariableFiles are a project's env files, relative to the repository's root. Some may not exist.
+	VariableFiles []string
 	// DependsOn lists the applications whose workloads must have rolled out before its new Pods start.
 	DependsOn []Dependency
 	// NoWait means that its hooks and dependents do not wait for its workloads, as with Flux's disableWait.

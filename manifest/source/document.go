@@ -39,6 +39,8 @@ type Document struct {
 	PlainValue *yamltree.Position
 	// BuildProblems keep an ImageBuild from being built. They reject the tree unless an upgrade defers the build (P17).
 	BuildProblems []object.Problem
+	// MayBePulled is set for the ImageBuild of a service that also names an image, which may be built elsewhere.
+	MayBePulled bool
 }
 
 // Setting is a value that a user has written in a Compose project.

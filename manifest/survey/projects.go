@@ -3,7 +3,9 @@ package survey
 import (
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
@@ -16,6 +18,17 @@ func (s *Surveyor) addProjectNotes(rendered []manifest.Rendered) {
 		for _, note := range r.Notes {
 			s.Of(r.Application).addNote(note.Problem.Subject)
 		}
+	}
+}
+
+// addDroppedBuilds accounts for the images that cannot be built. No pipeline can publish one whose name has no owner.
+func (s *Surveyor) addDroppedBuilds(dropped []decode.Located) {
+	for d, build := range manifest.OfType[*object.ImageBuild](dropped) {
+		status := CannotRun
+		if strings.Contains(build.Spec.Image, "/") {
+			status = Runs
+		}
+		s.Of(d.Application).Raise(status, build.Spec.Image+" cannot be built: see `mainstay lint`")
 	}
 }
 

@@ -181,6 +181,7 @@ func Of(t manifest.Decoded, resolved *resolve.Result, problems, hidden []object.
 	s.markBuiltIn(t.Rendered)
 	s.addOmissions(t.Rendered)
 	s.addProjectNotes(t.Rendered)
+	s.addDroppedBuilds(resolved.DroppedBuilds)
 	s.addRoutes()
 	s.foldGroups()
 	return survey

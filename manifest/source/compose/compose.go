@@ -171,7 +171,8 @@ func newProject(r *rendering, used []filetree.Entry) *Project {
 		MadeOf: r.madeOf,
 	}
 	app := &source.Application{ID: id, Object: &source.Object{ID: id, Fragment: declaration}}
-	app.Keys = r.keys
+	app.Keys, app.DisabledBuilds = r.keys, r.disabledBuilds
+	app.VariableFiles = r.variableFiles
 	app.TargetNamespace, app.Artifacts = r.namespace, []source.Artifact{{Path: r.dir}}
 	return &Project{rendering: r, application: app, used: used}
 }

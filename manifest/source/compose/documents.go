@@ -91,7 +91,7 @@ func (o *Origins) add(p *project.Project, generated *convert.Object) (source.Doc
 		return documents
 	}
 	document := source.Document{File: &source.File{Text: text, Parse: parse, Renderer: o}}
-	document.BuildProblems = generated.BuildProblems
+	document.BuildProblems, document.MayBePulled = generated.BuildProblems, generated.MayBePulled
 	if _, isSecret := generated.Value.(*corev1.Secret); isSecret {
 		document.PlainValue = new(o.plainValue(p, parse(text, new(yamltree.Problems))))
 	}

@@ -37,7 +37,11 @@ type rendering struct {
 	contexts  []string // the directories in the repository that services are built from
 	isRead    bool     // the Compose files are valid, so mounted is known
 
-	keys      string            // see source.Application
+	// See source.Application for these.
+	keys           string
+	disabledBuilds map[string]string
+	variableFiles  []string
+
 	documents []source.Document // without their values
 	output    source.Output
 	exports   convert.Exports
@@ -64,7 +68,8 @@ func render(ctx context.Context, scope *source.Scope, v variant) (r *rendering, 
 		return r, err
 	}
 	r.isRead, r.mounted = true, mountedPaths(p)
-	r.contexts = p.BuildContexts()
+	r.contexts, r.disabledBuilds = p.BuildContexts(), disabledBuilds(p)
+	r.variableFiles = p.VariableFiles
 	r.output.Problems = r.checkNamespace()
 	if r.output.Problems != nil {
 		return r, nil
@@ -118,6 +123,16 @@ func (r *rendering) convert(
 		}
 	}
 	return nil
+}
+
+func disabledBuilds(p *project.Project) map[string]string {
+	images := map[string]string{}
+	for name, service := range p.DisabledServices {
+		if service.Image != "" {
+			images[name] = service.Image
+		}
+	}
+	return images
 }
 
 // mountedPaths returns the paths in the repository that a project mounts. It includes those that package convert does

@@ -77,6 +77,7 @@ func (m *mounter) addBuild(ctx context.Context, s *service) {
 	for field, name := range buildFields {
 		o.Origins["spec."+field] = key.Child(name)
 	}
+	o.MayBePulled = s.Image != ""
 	o.BuildProblems, m.problems = slices.Clone(m.problems[before:]), m.problems[:before]
 }
 

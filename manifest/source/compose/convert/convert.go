@@ -25,8 +25,9 @@ type Object struct {
 	// Origins has the key for a field path, as yamltree.Value.Lookup takes it. A field that is missing has the key of
 	// its closest ancestor. The path of the whole object is "".
 	Origins map[string]project.Key
-	// BuildProblems are those of an ImageBuild; see source.Document.
+	// These are set for an ImageBuild; see source.Document.
 	BuildProblems []object.Problem
+	MayBePulled   bool
 }
 
 // converter is the state of one call of Convert. Each step has a type of its own for its work.

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -80,15 +81,20 @@ func texts(list *node) (all []string) {
 	return all
 }
 
-// disableServices removes the services of other profiles. It returns them, with only their names and profiles.
+// disableServices removes the services of other profiles. It returns them with only their names and profiles, and
+// with the name of the image that they would build, if any.
 func (r *reader) disableServices(profiles []string) types.Services {
 	disabled, services := types.Services{}, r.root.get("services").fieldsOrNil()
 	for name, n := range services {
 		service := types.ServiceConfig{Name: name, Profiles: texts(n.get("profiles"))}
-		if !service.HasProfile(profiles) {
-			disabled[name] = service
-			delete(services, name)
+		if service.HasProfile(profiles) {
+			continue
 		}
+		if n.get("build") != nil {
+			service.Image = cmp.Or(n.get("image").text(), strings.ToLower(r.Name+"-"+name))
+		}
+		disabled[name] = service
+		delete(services, name)
 	}
 	if len(services) == 0 && len(disabled) > 0 {
 		r.note(object.CodeNoEffect, r.Place(Key{"services"}), "every service of this project has a profile that is "+
