@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 
@@ -49,7 +50,7 @@ func withIngressRoutes(r state.Reader, key string, parts []ingress.Host) []ingre
 	}
 	routes := slices.Collect(state.ListBy(r, tables.IngressRoutesByHost, name))
 	routes = slices.AppendSeq(routes, state.ListBy(r, tables.IngressRoutesByHost, ingress.AnyHost))
-	slices.SortFunc(routes, func(a, b *traefikapi.IngressRoute) int { return state.KeyOf(a).Compare(state.KeyOf(b)) })
+	slices.SortFunc(routes, oldestFirst)
 	exists := len(parts) > 0
 	for _, route := range slices.Compact(routes) {
 		part, needed := rules.RoutePart(route, name, port)
@@ -68,6 +69,11 @@ func withIngressRoutes(r state.Reader, key string, parts []ingress.Host) []ingre
 		return nil
 	}
 	return parts
+}
+
+// oldestFirst orders routes so that a copy of one does not take its requests.
+func oldestFirst(a, b *traefikapi.IngressRoute) int {
+	return cmp.Or(a.CreationTimestamp.Compare(b.CreationTimestamp.Time), state.KeyOf(a).Compare(state.KeyOf(b)))
 }
 
 // hasTLSOptions reports whether the TLS options that an IngressRoute names exist.

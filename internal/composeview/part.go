@@ -62,6 +62,9 @@ func PartOf(obj metav1.Object) *Part {
 	return &Part{Kind: Project, Project: project}
 }
 
+// HostRouteSuffix follows a service's name in that of the IngressRoute for its x-mainstay.host.
+const HostRouteSuffix = ".host"
+
 // IsMain reports whether an object of a kind stands for the part. Other objects only support it.
 func (p Part) IsMain(kind string) bool {
 	return slices.Contains(map[string][]string{

@@ -36,6 +36,7 @@ type middlewareChecker struct {
 // Check checks IngressRoutes, and the middlewares of all kinds of routes. If the repository declares the definition of
 // IngressRoutes, their problems are only notes, and routers reject the affected requests.
 func Check(c *manifest.Compilation) {
+	c.Reject(sharedHostProblems(c.All)...)
 	c.Note(sharedRuleNotes(c.All)...)
 	m := middlewareChecker{c, c.IngressClasses(), map[string]bool{}, definingProjects(c.All)}
 	for _, d := range c.All {

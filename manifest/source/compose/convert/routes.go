@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
@@ -134,7 +135,8 @@ func (r *routeBuilder) addHosts(s *service) {
 		}
 		return
 	}
-	site := &site{name: s.name + ".host", owner: s, origins: map[string]project.Key{"": key}, onHTTP: true}
+	site := &site{name: s.name + composeview.HostRouteSuffix, owner: s, onHTTP: true}
+	site.origins = map[string]project.Key{"": key}
 	var matchers []string
 	for _, host := range settings.Host {
 		host = strings.ToLower(host)

@@ -203,16 +203,26 @@ func TestSkippedTraefikKeepsItsFilesOutOfTheManifests(t *testing.T) {
 	}
 }
 
-func TestHostOfTwoServicesGetsANote(t *testing.T) {
+func TestHostOfTwoServicesIsRejected(t *testing.T) {
 	other := func(hosts string) string {
 		return "services:\n  app: {image: app, x-mainstay: {host: [" + hosts + "], port: 9}}\n"
 	}
-	const want = "services.web.x-mainstay.host: has the same rule as service app of project blog (blog/compose.yaml:2"
-	for hosts, notes := range map[string]int{"a.example.com": 1, "b.test, a.example.com": 1, "b.test": 0} {
-		set, problems := loadRoutes(t, hostedWeb("a.example.com"), "blog/compose.yaml", other(hosts))
-		if len(problems) > 0 || strings.Count(fmt.Sprint(set.Notes), want) != notes {
-			t.Errorf("%s: got the problems %q and the notes %v", hosts, problems, set.Notes)
+	const want = "x-mainstay.host: a.example.com is also the host of service"
+	for hosts, count := range map[string]int{"A.example.com": 2, "b.test, a.example.com": 2, "b.test, b.test": 0} {
+		_, problems := loadRoutes(t, hostedWeb("a.example.com"), "blog/compose.yaml", other(hosts))
+		if len(problems) != count || strings.Count(fmt.Sprint(problems), want) != count {
+			t.Errorf("%s: got the problems %q", hosts, problems)
 		}
+	}
+}
+
+func TestRuleOfTwoServicesGetsANote(t *testing.T) {
+	const other = "services:\n  app:\n    image: app\n    expose: [9]\n" +
+		"    labels: ['traefik.enable=true', 'traefik.http.routers.host.rule=Host(`a.example.com`)']"
+	const want = "has the same rule as service app of project blog"
+	set, problems := loadRoutes(t, hostedWeb("a.example.com"), "blog/compose.yaml", other)
+	if len(problems) > 0 || strings.Count(fmt.Sprint(set.Notes), want) != 1 {
+		t.Errorf("got the problems %q and the notes %v", problems, set.Notes)
 	}
 }
 
