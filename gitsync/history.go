@@ -4,6 +4,8 @@ import (
 	"context"
 	"maps"
 	"path"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
@@ -24,20 +26,20 @@ type lastChange struct {
 	age          int // position in the walk; timestamps cannot order commits made in the same second
 }
 
-// lastChanges returns the commit that last changed each file. It walks back from a head as far as the available history
-// and the limits allow. Files that were last changed further back are missing from the result. At a merge it follows
-// the parent in which the file is unchanged, so that the merge does not count as the change. It does not read subtrees
-// that are the same in both commits.
-func lastChanges(
-	ctx context.Context, head commit, paths map[string]bool, timeout time.Duration,
-) map[string]lastChange {
+// lastChanges returns the commits that last changed some files. It walks back from a head until it has found a change
+// in each group of files, as far as the available history and the limits allow. At a merge it follows the parent in
+// which a file is unchanged, so that the merge does not count as the change. It does not read subtrees that are the
+// same in both commits.
+func lastChanges(ctx context.Context, head commit, groups [][]string, timeout time.Duration) map[string]lastChange {
 	w := historyWalk{
 		objects: head.objects,
 		found:   map[string]lastChange{},
 		dirs:    map[string]bool{},
 		pending: map[plumbing.Hash]map[string]bool{},
 	}
-	for p := range paths {
+	paths := map[string]bool{}
+	for _, p := range slices.Concat(groups...) {
+		paths[p] = true
 		for dir := path.Dir(p); dir != "." && !w.dirs[dir]; dir = path.Dir(dir) {
 			w.dirs[dir] = true
 		}
@@ -47,7 +49,10 @@ func lastChanges(
 	}
 	deadline := time.Now().Add(timeout)
 	for len(w.queue) > 0 && w.steps < maxHistory {
-		if ctx.Err() != nil || time.Now().After(deadline) {
+		for len(groups) > 0 && w.isDone(groups[0]) {
+			groups = groups[1:]
+		}
+		if len(groups) == 0 || ctx.Err() != nil || time.Now().After(deadline) {
 			break
 		}
 		if w.step() != nil {
@@ -64,6 +69,11 @@ type historyWalk struct {
 	dirs    map[string]bool // the ancestor directories of the wanted files
 	queue   commitQueue
 	pending map[plumbing.Hash]map[string]bool // for each queued commit, the files to search for from there
+}
+
+// isDone reports whether the newest change of a group of files has been found.
+func (w *historyWalk) isDone(group []string) bool {
+	return len(group) == 0 || slices.ContainsFunc(group, func(name string) bool { return w.found[name].hash != "" })
 }
 
 // push queues a commit, from which the walk searches backwards for the last change of paths.
@@ -135,23 +145,40 @@ func (w *historyWalk) diffTrees(a, b plumbing.Hash, dir string, paths, out map[s
 	if err != nil {
 		return err
 	}
+	for name := range oldEntries {
+		if _, isKept := newEntries[name]; !isKept {
+			newEntries[name] = object.TreeEntry{}
+		}
+	}
 	for name, entry := range newEntries {
 		fullPath := path.Join(dir, name)
 		oldEntry := oldEntries[name]
+		if entry.Hash == oldEntry.Hash && entry.Mode == oldEntry.Mode {
+			continue
+		}
+		if paths[fullPath] {
+			out[fullPath] = true
+		}
 		switch {
-		case entry.Hash == oldEntry.Hash && entry.Mode == oldEntry.Mode:
-		case entry.Mode == filemode.Dir:
-			if !w.dirs[fullPath] {
-				continue
-			}
-			if err := w.diffTrees(entry.Hash, treeHash(oldEntry), fullPath, paths, out); err != nil {
+		case !w.dirs[fullPath]:
+		case entry.Mode == filemode.Submodule || oldEntry.Mode == filemode.Submodule:
+			addBelow(fullPath, paths, out)
+		default:
+			if err := w.diffTrees(treeHash(entry), treeHash(oldEntry), fullPath, paths, out); err != nil {
 				return err
 			}
-		case paths[fullPath]:
-			out[fullPath] = true
 		}
 	}
 	return nil
+}
+
+// addBelow adds the paths below a directory to out.
+func addBelow(dir string, paths, out map[string]bool) {
+	for p := range paths {
+		if strings.HasPrefix(p, dir+"/") {
+			out[p] = true
+		}
+	}
 }
 
 // treeHash returns the hash of a directory, or the zero hash if the entry is not a directory.

@@ -1,8 +1,6 @@
 package gitsync
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -72,7 +70,7 @@ type loadedCommit struct {
 	upgrade     upgrade.Record
 	fetchedAt   time.Time
 	lastChanges map[string]lastChange  // the last change of each file, as far as the history was read
-	sourceFiles map[state.Key][]string // the source files of each object that kustomize built, by the key of its Source
+	sourceFiles map[state.Key][]string // by the key of a Source; see sourceFiles
 	// unrelated is the full hash of the active commit if that commit shares no history with this one. See
 	// compareWithActive.
 	unrelated          string
@@ -169,22 +167,9 @@ func (f *follower) loadManifests(ctx context.Context, c *loadedCommit) error {
 		}
 	}
 	f.findBuildFiles(ctx, view, c, next.Tree)
-	c.sourceFiles = kustomizeSourceFiles(set)
+	c.sourceFiles = sourceFiles(set, c.desired, view)
 	c.lastChanges = f.findLastChanges(ctx, c)
 	return f.checkClusterKey(ctx, tree, c)
-}
-
-// findLastChanges finds the commits that last changed the files of objects whose declaration is new or changed.
-func (f *follower) findLastChanges(ctx context.Context, c *loadedCommit) map[string]lastChange {
-	paths := map[string]bool{}
-	for i, stored := range plan.SourcesOf(c.desired, f.store.View()) {
-		if d := &c.desired[i]; stored == nil || !bytes.Equal(stored.Spec.Declared, d.Declared) {
-			for _, path := range c.filesOf(tables.SourceKey(d.Kind, state.KeyOf(d.Object)), d.Path) {
-				paths[path] = true
-			}
-		}
-	}
-	return lastChanges(ctx, c.commit, paths, cmp.Or(f.historyTimeout, maxHistoryTime))
 }
 
 // syncResult is the result of processing a commit. The commit was rejected if problems is set, held if hold is set, and
@@ -285,41 +270,6 @@ func (f *follower) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) syn
 	result.effect = f.recordPlan(tx, c, &p, deleted)
 	result.counts = p.Counts // keeping the whole plan would hold it in memory until tx is stored
 	return result
-}
-
-// provenance returns the commit metadata to record in Source objects.
-func (c *loadedCommit) provenance() plan.Commit {
-	return plan.Commit{Hash: c.hash.String(), Author: c.author, LastChange: c.lastChange}
-}
-
-// lastChange returns the newest commit that changed any of an object's source files.
-func (c *loadedCommit) lastChange(source *object.Source) (hash, author string, ok bool) {
-	var last lastChange
-	for _, path := range c.filesOf(state.KeyOf(source), source.Spec.Path) {
-		if change, known := c.lastChanges[path]; known && (!ok || change.age < last.age) {
-			last, ok = change, true
-		}
-	}
-	return last.hash, last.author, ok
-}
-
-// filesOf returns an object's source files: its manifest or, if kustomize built it, the files that it was built from.
-func (c *loadedCommit) filesOf(source state.Key, manifest string) []string {
-	if files := c.sourceFiles[source]; len(files) > 0 {
-		return files
-	}
-	return []string{manifest}
-}
-
-// kustomizeSourceFiles returns the source files of each object that kustomize built.
-func kustomizeSourceFiles(set load.Set) map[state.Key][]string {
-	all := map[state.Key][]string{}
-	for i := range set.Objects {
-		if o := &set.Objects[i]; len(o.MadeOf) > 0 {
-			all[tables.SourceKey(o.Kind, state.KeyOf(o.Object))] = o.MadeOf
-		}
-	}
-	return all
 }
 
 // reportResult logs the outcome of a commit and updates the metrics. since is when its head was first seen.

@@ -169,3 +169,21 @@ func asComposeImage(f FieldChange) FieldChange {
 	}
 	return f
 }
+
+// The values of a folded change from one built image to another. Their names are hashes, which tell a reader nothing.
+const (
+	previousBuild = "(previous build)"
+	newBuild      = "(new build)"
+)
+
+// withoutHashes returns a copy of fields in which a change of a built image has words instead of its two names.
+func withoutHashes(fields []FieldChange) []FieldChange {
+	isBuilt := func(value string) bool { return object.IsBuiltImage(strings.Trim(value, `"`)) }
+	fields = slices.Clone(fields)
+	for i, f := range fields {
+		if isBuilt(f.Old) && isBuilt(f.New) {
+			fields[i].Old, fields[i].New = previousBuild, newBuild
+		}
+	}
+	return fields
+}

@@ -41,7 +41,7 @@ func Fold(changes []ObjectChange) (folded []ObjectChange) {
 		default:
 			c.Fields = nil
 			if c.Action == Update || c.Action == Replace {
-				c.Fields = slices.Clone(c.Compose.Fields)
+				c.Fields = withoutHashes(c.Compose.Fields)
 			}
 			folded = append(folded, c)
 		}

@@ -29,6 +29,9 @@ func Print(w io.Writer, r *plan.Report) error {
 		printPendingDeletions(w, r)
 		return err
 	}
+	if err := printImages(w, r.Images); err != nil {
+		return err
+	}
 	changes := plan.Fold(r.Objects)
 	rowsOf := func(i int) [][]output.Cell { return commits.FieldRows(changes[i].Fields) }
 	if err := commits.PrintChanges(w, changes, rowsOf); err != nil {
@@ -38,10 +41,6 @@ func Print(w io.Writer, r *plan.Report) error {
 	for _, c := range r.Charts {
 		chart := output.OneLine(c.Namespace + "/" + c.Release + ": " + c.String())
 		rows = append(rows, output.Labeled("Chart", output.Plain(chart))...)
-	}
-	for _, c := range r.Images {
-		image := output.OneLine(c.Text())
-		rows = append(rows, output.Labeled("Image", output.Plain(image))...)
 	}
 	rows = append(rows, countRows(r)...)
 	rows = append(rows, output.Labeled(r.Words().Pods, output.Plain(podCounts(r.Pods)))...)
@@ -73,6 +72,19 @@ func Print(w io.Writer, r *plan.Report) error {
 	_, err := fmt.Fprintf(w, "\n%s The commit would be held: %s.\n", output.Red.Paint(w, "✗"),
 		output.OneLine(r.Held.Reason()))
 	return cmp.Or(err, commits.PrintConfirm(w, r.Held.Confirm))
+}
+
+// printImages prints the built images that a commit introduces, and the files that cause them.
+func printImages(w io.Writer, images []plan.ImageChange) error {
+	if len(images) == 0 {
+		return nil
+	}
+	var rows [][]output.Cell
+	for _, c := range images {
+		rows = append(rows, output.Labeled("Image", output.Plain(output.OneLine(c.Text())))...)
+	}
+	defer fmt.Fprintln(w)
+	return output.WriteGrid(w, "", rows)
 }
 
 // printWarnings prints a section with a line for each item, or nothing if there are none.
