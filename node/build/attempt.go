@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"sync"
 	"time"
 
@@ -165,7 +166,7 @@ func buildConfig(details *nodeproto.BuildResponse) runtime.BuildConfig {
 		Dockerfile:    inputs.Resolved.Context.ArchiveDockerfile,
 		Dir:           inputs.Resolved.Context.ArchiveDir,
 		Target:        inputs.Target,
-		Args:          inputs.Args,
+		Args:          argumentsOf(&details.Spec, os.Getenv),
 		Labels:        inputs.Labels,
 		NoNetwork:     inputs.Network == object.BuildNetworkNone,
 		NoCache:       inputs.NoCache,

@@ -1,0 +1,33 @@
+package build
+
+import (
+	"cmp"
+	"maps"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// commitArgument tells a Dockerfile which commit it is built for.
+const commitArgument = "SOURCE_COMMIT"
+
+// proxyArguments are predefined in BuildKit, also in lower case. They change neither its cache nor the image's history.
+var proxyArguments = []string{"HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "ALL_PROXY", "NO_PROXY"}
+
+// argumentsOf returns the declared arguments of a build, and those that are not part of its hash: its commit, and the
+// proxies of the agent's environment.
+func argumentsOf(spec *object.BuildSpec, getenv func(string) string) map[string]string {
+	args := map[string]string{}
+	maps.Copy(args, spec.Inputs.Args)
+	args[commitArgument] = cmp.Or(args[commitArgument], spec.Inputs.Resolved.Commit, spec.Commit)
+	for _, upper := range proxyArguments {
+		lower := strings.ToLower(upper)
+		_, hasUpper := args[upper]
+		_, hasLower := args[lower]
+		proxy := cmp.Or(getenv(upper), getenv(lower))
+		if proxy != "" && !hasUpper && !hasLower {
+			args[upper], args[lower] = proxy, proxy
+		}
+	}
+	return args
+}
