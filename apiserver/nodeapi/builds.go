@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // maxDigestBytes has room for SHA-512.
@@ -114,6 +115,7 @@ func (h *Handler) reportBuild(ctx context.Context, id auth.Identity, req nodepro
 		switch {
 		case req.Failure != nil:
 			failure := cleanFailure(*req.Failure, hide)
+			failure.RegistryUnavailable = req.Failure.RegistryUnavailable && tables.Level(tx) >= object.OverlapLevel
 			if failure.Line > 0 {
 				failure.File = cmp.Or(b.Spec.Inputs.Resolved.Context.DockerfilePath, "inline Dockerfile")
 			}

@@ -69,6 +69,11 @@ func IsInProgress(b *object.Build) bool {
 	return b.Status.Phase == object.BuildRunning || b.Status.Waiting == object.BuildersBusy
 }
 
+// AwaitsRegistry reports whether a Build is between two attempts, because a registry was unavailable.
+func AwaitsRegistry(b *object.Build) bool {
+	return b.Status.Phase == object.BuildPending && b.Status.Failure != nil && b.Status.Failure.RegistryUnavailable
+}
+
 // Wait is a declared image that is not yet where it is needed.
 type Wait struct {
 	Declared *object.ImageBuild
@@ -121,7 +126,9 @@ func Fail(status *object.BuildStatus, failure object.BuildFailure, now time.Time
 	if !failure.Interrupted {
 		return
 	}
-	status.Interruptions++
+	if !failure.RegistryUnavailable {
+		status.Interruptions++
+	}
 	if status.Interruptions < MaxInterruptions {
 		status.Phase = object.BuildPending
 	}

@@ -57,6 +57,9 @@ func describeWait(b *object.Build) string {
 			"or disk, and is allowed by the label %s"
 		return fmt.Sprintf(format, b.Spec.Architecture, object.BuilderLabel)
 	}
+	if AwaitsRegistry(b) {
+		return "will be retried, because a registry is unavailable: " + b.Status.Failure.Message
+	}
 	return "is about to start"
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/cluster/event"
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -23,6 +24,9 @@ const (
 	// attemptTimeout fails an attempt whose agent keeps restarting. It is much longer than the agent's timeout.
 	attemptTimeout = 3 * time.Hour
 )
+
+// registryBackoff spares a registry that is unavailable. The builder is free for other builds meanwhile.
+var registryBackoff = backoff.Exponential{First: 5 * time.Second, Max: 2 * time.Minute}
 
 // simulatedDigest stands in for the result of a simulated build.
 const simulatedDigest = "simulated"
@@ -108,8 +112,7 @@ func (p *pass) start(b *object.Build) {
 	builder, why := p.chooseBuilder(b)
 	b.Status.Waiting = why
 	wasInterrupted := b.Status.Failure != nil && b.Status.FinishedAt != nil
-	isRetry := wasInterrupted && builder == b.Spec.Node
-	if builder == "" || isRetry && !p.hasPassed(b.Status.FinishedAt.Add(interruptionPause)) {
+	if builder == "" || wasInterrupted && p.isPaused(b, builder) {
 		return
 	}
 	if wasInterrupted && b.Spec.Reason != object.BuildCopiesLost {
@@ -123,6 +126,14 @@ func (p *pass) start(b *object.Build) {
 		Interruptions: b.Status.Interruptions,
 	}
 	p.hasPassed(p.now.Add(attemptTimeout))
+}
+
+// isPaused reports whether an interrupted Build must still wait before a builder tries it again.
+func (p *pass) isPaused(b *object.Build, builder string) bool {
+	if builds.AwaitsRegistry(b) {
+		return !p.hasPassed(b.Status.FinishedAt.Add(registryBackoff.Delay(int(b.Spec.Attempt))))
+	}
+	return builder == b.Spec.Node && !p.hasPassed(b.Status.FinishedAt.Add(interruptionPause))
 }
 
 // announceLoss writes an Event when an image is built a second time. before is nil for a new Build.

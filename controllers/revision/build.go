@@ -32,7 +32,7 @@ func (c *collector) buildFact(b *object.Build) verdict.Fact {
 	f.Text = func() string { return builds.Describe(b) }
 	failing := builds.FailingReceivers(c, b)
 	since := b.CreationTimestamp.Time
-	if b.Status.FinishedAt != nil {
+	if b.Status.FinishedAt != nil && !builds.AwaitsRegistry(b) { // a retry is no progress
 		since = b.Status.FinishedAt.Time
 	}
 	switch {

@@ -131,6 +131,8 @@ type BuildFailure struct {
 	Output string `json:"output,omitempty"`
 	// Interrupted means that the inputs are not at fault: the build gave way to Pods, or the engine went away.
 	Interrupted bool `json:"interrupted,omitempty"`
+	// RegistryUnavailable marks an interruption after which the build is retried without limit. It needs OverlapLevel.
+	RegistryUnavailable bool `json:"registryUnavailable,omitempty"`
 }
 
 // Place returns FILE:LINE, as far as it is known.

@@ -110,7 +110,12 @@ func failureOf(err error) *object.BuildFailure {
 		return nil
 	}
 	if failed, ok := errors.AsType[*runtime.BuildError](err); ok {
-		return &object.BuildFailure{Message: failed.Message, Line: int32(failed.Line)}
+		return &object.BuildFailure{
+			Message:             failed.Message,
+			Line:                int32(failed.Line),
+			Interrupted:         failed.RegistryUnavailable,
+			RegistryUnavailable: failed.RegistryUnavailable,
+		}
 	}
 	if refused, ok := errors.AsType[*apierrors.StatusError](err); ok && apierrors.IsBadRequest(err) {
 		return &object.BuildFailure{Message: refused.Error()}

@@ -25,6 +25,9 @@ var (
 	// imageStep matches the name of a step that asks a registry for an image. The group is the image.
 	imageStep = regexp.MustCompile(
 		`^(?:\[internal\] load metadata for |resolve image config for (?:docker-image://)?|\[.*\] FROM )(\S+)$`)
+	// outage matches the errors of a registry that is overloaded or unreachable. BuildKit reports them only as text.
+	outage = regexp.MustCompile(`[ (](408|429|5\d\d)( [A-Z<]|\)|:|$)|toomanyrequests|dial (tcp|udp)|i/o timeout|` +
+		`handshake timeout|Timeout exceeded|deadline exceeded|connection reset|\bEOF\b|stream error`)
 	// newerSyntax matches what needs version 1.3 or newer of the Dockerfile's syntax.
 	newerSyntax = regexp.MustCompile(`(?im)^\s*(RUN|COPY|ADD)\s(.*<<-?["']?\w|.*--(link|network|checksum)\b)`)
 	syntaxLine  = regexp.MustCompile(`(?im)^#\s*syntax\s*=`)
@@ -36,6 +39,12 @@ func (e *Error) Image() string {
 		return match[1]
 	}
 	return ""
+}
+
+// IsOutage reports whether a registry was unavailable. The step that first needs a layer may be the one to download it.
+func (e *Error) IsOutage() bool {
+	isPull := e.Image() != "" || strings.Contains(e.Message, "httpReadSeeker: ")
+	return isPull && outage.MatchString(e.Message)
 }
 
 // isTrigger reports whether a step's name shows that a base image has run an ONBUILD instruction that may read the

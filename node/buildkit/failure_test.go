@@ -62,3 +62,24 @@ func TestTriggersAreRecognized(t *testing.T) {
 		}
 	}
 }
+
+func TestOutageIsOnlyThatOfARegistry(t *testing.T) {
+	const metadata, run = "[internal] load metadata for example.com:500/base:503", "[2/2] RUN make"
+	for _, tc := range []struct {
+		step, message string
+		want          bool
+	}{
+		{metadata, "unexpected status from HEAD request to https://example.com/v2: 503 Service Unavailable", true},
+		{metadata, "unexpected status code [manifests 1]: 429 Too Many Requests", true},
+		{metadata, "failed to do request: dial tcp: lookup example.com: no such host", true},
+		{metadata, "net/http: TLS handshake timeout", true},
+		{run, "failed to copy: httpReadSeeker: failed open: unexpected status code: 502 Bad Gateway", true},
+		{metadata, "example.com:500/base:503: not found", false},
+		{metadata, "unexpected status from HEAD request: 401 Unauthorized", false},
+		{run, `process "/bin/sh -c cat <<EOF" did not complete successfully: exit code: 1`, false},
+	} {
+		if got := (&Error{Step: tc.step, Message: tc.message}).IsOutage(); got != tc.want {
+			t.Errorf("IsOutage = %t for %s", got, tc.message)
+		}
+	}
+}

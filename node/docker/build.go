@@ -122,7 +122,7 @@ func (b *builder) solve(ctx context.Context, c *runtime.BuildConfig, name string
 		message += fmt.Sprintf("; the build may use %d MiB of memory, which is what the node's Pods leave free",
 			c.MemoryLimit>>20)
 	}
-	return "", &runtime.BuildError{Message: message, Line: failure.Line}
+	return "", &runtime.BuildError{Message: message, Line: failure.Line, RegistryUnavailable: failure.IsOutage()}
 }
 
 // wasKilled reports whether the engine's error may mean that a step has run out of memory.

@@ -77,10 +77,11 @@ type BuildProgress struct {
 	IsTrigger bool
 }
 
-// BuildError is a build that has failed because of its inputs.
+// BuildError is a build that has failed because of its inputs, or of a registry.
 type BuildError struct {
-	Message string
-	Line    int // in the Dockerfile; 0 if it is unknown
+	Message             string
+	Line                int  // in the Dockerfile; 0 if it is unknown
+	RegistryUnavailable bool // a later attempt may succeed
 }
 
 func (e *BuildError) Error() string { return e.Message }
