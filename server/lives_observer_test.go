@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
@@ -133,6 +134,9 @@ func (o *observer) starting(node string, c runtime.ContainerConfig) {
 		}
 	}
 	for owner, volume := range c.Volumes {
+		if dockeropts.IsImageClaim(c.Pod.Annotations, &c.Pod.Spec, owner) {
+			continue // the image has no VOLUME
+		}
 		if app == "files" {
 			owner = app
 		}

@@ -25,7 +25,7 @@ type Simulator struct {
 // RefuseBackups makes all further backups of this machine fail.
 func (s *Simulator) RefuseBackups() { s.refusesBackups.Store(true) }
 
-// SetDelay makes each further backup take some time.
+// SetDelay makes each further backup and restore take some time.
 func (s *Simulator) SetDelay(d time.Duration) { s.delay.Store(int64(d)) }
 
 // SetClockError makes the machine's clock run ahead, or behind if d is negative.
@@ -52,6 +52,7 @@ func (s *Simulator) Run(cmd *exec.Cmd) error {
 	case "snapshots":
 		return r.list()
 	case "restore":
+		time.Sleep(time.Duration(s.delay.Load()))
 		return os.CopyFS(r.flags["--target"][0], os.DirFS(r.path("data", r.args[0])))
 	case "dump":
 		_, err := os.Stat(r.path("data", r.args[0]))
