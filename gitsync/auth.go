@@ -18,6 +18,8 @@ import (
 	gitssh "github.com/go-git/go-git/v5/plumbing/transport/ssh"
 	"github.com/skeema/knownhosts"
 	"golang.org/x/crypto/ssh"
+
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
 // httpAuth returns the credentials for http(s), nil if none are configured: a public repository needs none.
@@ -30,16 +32,18 @@ func (s *remoteRepository) httpAuth() (transport.AuthMethod, error) {
 		}
 		token = strings.TrimSpace(string(text))
 	}
-	token = cmp.Or(token, s.location.password.Reveal())
 	user := s.location.user
+	if name, rest, hasName := strings.Cut(token, ":"); hasName && (user == "" || user == name) {
+		user, token = name, rest
+	}
+	token = cmp.Or(token, s.location.password.Reveal())
 	if token == "" {
 		token, user = user, "" // https://TOKEN@host/path
 	}
 	if token == "" {
 		return nil, nil
 	}
-	user = cmp.Or(user, "git") // hosts ignore the name if the password is a token
-	return &githttp.BasicAuth{Username: user, Password: token}, nil
+	return &githttp.BasicAuth{Username: cmp.Or(user, remote.TokenUser(s.location.host)), Password: token}, nil
 }
 
 // connectSSH prepares a connection whose host key is always checked against known_hosts. go-git sets no deadline for

@@ -150,7 +150,8 @@ func (s *remoteRepository) wrapError(ctx context.Context, operation string, err 
 	remedy := sshRemedy(err)
 	switch {
 	case errors.Is(err, transport.ErrAuthenticationRequired), errors.Is(err, transport.ErrAuthorizationFailed):
-		remedy = "; the server rejected the credentials: check the token or the token file"
+		remedy = "; the server rejected the credentials: check the token or the token file; " +
+			"if the host also checks the name, write NAME:TOKEN"
 	case errors.Is(err, transport.ErrRepositoryNotFound):
 		remedy = "; check the URL, and that the credentials have read access"
 	case remedy == "" && !isNetworkError(err) && !isOverloaded(err):

@@ -74,7 +74,8 @@ func (s *session) authorize(req *http.Request) {
 	if token := s.secret.text("bearerToken"); token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	} else if password := s.secret.text("password"); password != "" {
-		req.SetBasicAuth(cmp.Or(s.secret.text("username"), s.url.User.Username(), "git"), password)
+		user := cmp.Or(s.secret.text("username"), s.url.User.Username(), remote.TokenUser(s.url.Host))
+		req.SetBasicAuth(user, password)
 	}
 }
 

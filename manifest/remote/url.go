@@ -114,3 +114,11 @@ func (r Ref) check() error {
 	}
 	return nil
 }
+
+// TokenUser returns the user name with which a Git host accepts a token. Most hosts accept any.
+func TokenUser(host string) string {
+	if strings.EqualFold(host, "bitbucket.org") {
+		return "x-token-auth"
+	}
+	return "git"
+}
