@@ -32,7 +32,8 @@ const (
 )
 
 // NewestImage returns the highest tag within a step of an image's tag, and the digest that it has now. For an image of
-// several architectures, that is the digest of the index. It downloads no manifest, because registries limit that.
+// several architectures, that is the digest of the index. Registries limit downloads of manifests, so it avoids
+// them.
 func (u *User) NewestImage(ctx context.Context, name, tag string, step Step) (newest, digest string, err error) {
 	named, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
@@ -101,6 +102,20 @@ func (s *session) resolveImage(ctx context.Context, repo *registry.Repository) (
 		}
 		tag = highestTag(tags, s.Version, s.Revision)
 	}
+	digest, err := digestOf(ctx, repo, tag)
+	return remote.Download{Resolved: tag, Source: digest}, err
+}
+
+// digestOf returns the digest of a tag. Like Docker, it computes one that the registry does not send.
+func digestOf(ctx context.Context, repo *registry.Repository, tag string) (string, error) {
 	descriptor, err := repo.Resolve(ctx, tag)
-	return remote.Download{Resolved: tag, Source: descriptor.Digest.String()}, err
+	lacksHeader := err != nil && strings.Contains(err.Error(), "Docker-Content-Digest") // the error has no type
+	if !lacksHeader {
+		return descriptor.Digest.String(), err
+	}
+	descriptor, manifest, err := repo.FetchReference(ctx, tag)
+	if err != nil {
+		return "", err
+	}
+	return descriptor.Digest.String(), manifest.Close()
 }

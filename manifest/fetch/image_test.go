@@ -1,8 +1,12 @@
 package fetch
 
 import (
+	"io"
+	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
 func TestStepKeepsTheFormOfATag(t *testing.T) {
@@ -26,5 +30,19 @@ func TestStepKeepsTheFormOfATag(t *testing.T) {
 		if got != want || SameTag.pattern(tag) != "" {
 			t.Errorf("%s: the patch and the minor step yield %v, want %v", tag, got, want)
 		}
+	}
+}
+
+func TestDigestIsComputedIfTheRegistrySendsNone(t *testing.T) {
+	t.Setenv("DOCKER_CONFIG", t.TempDir())
+	const manifest = `{"schemaVersion": 2}`
+	url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/vnd.oci.image.manifest.v1+json")
+		io.WriteString(w, manifest)
+	})
+	user := &User{Dir: t.TempDir()}
+	_, digest, err := user.NewestImage(t.Context(), strings.TrimPrefix(url, "http://")+"/app", "1.2.3", SameTag)
+	if want := remote.DigestOf([]byte(manifest)); err != nil || digest != want {
+		t.Errorf("digest = %q, %v; want %s", digest, err, want)
 	}
 }
