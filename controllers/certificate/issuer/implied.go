@@ -191,10 +191,6 @@ const noRecordMessage = " has no DNS record yet: create one that points to this 
 // retryAfter returns the backoff after a number of consecutive failures. Short-lived certificates are retried more
 // often than long-lived ones.
 func (t *implied) retryAfter(failures int32) time.Duration {
-	limit := retryMax
-	if t.Status.NotAfter != nil {
-		limit = min(limit, t.Status.NotAfter.Sub(t.Status.NotBefore.Time)/10)
-	}
-	wait := exponential(retryFirst, max(limit, retryFirst), failures)
+	wait := exponential(retryFirst, retryLimit(t.Status.NotBefore, t.Status.NotAfter), failures)
 	return wait + t.jitter(wait/10)
 }

@@ -87,6 +87,25 @@ func (t *task) recordRefusal(tx *state.Txn, message string) {
 	t.recordFailure(tx, message, minGap)
 }
 
+// waitAfter returns how long a failed attempt delays the next one at least. Let's Encrypt pauses a name that keeps
+// failing validation more than once a day.
+func (t *task) waitAfter(failure acme.Error) time.Duration {
+	wait := min(failure.RetryAfter, retryMax)
+	if failure.ValidationFailed {
+		limit := retryLimit(t.Status.NotBefore, t.Status.NotAfter)
+		wait = max(wait, exponential(retryFirst, limit, t.Status.FailedIssuanceAttempts))
+	}
+	return wait
+}
+
+// retryLimit returns the longest backoff. It is shorter for a short-lived certificate.
+func retryLimit(notBefore, notAfter *metav1.Time) time.Duration {
+	if notAfter == nil {
+		return retryMax
+	}
+	return max(retryFirst, min(retryMax, notAfter.Sub(notBefore.Time)/10))
+}
+
 // record writes the result of an attempt.
 func (t *task) record(tx *state.Txn, key crypto.Signer, result outcome) {
 	if result.NoAccount {
@@ -96,7 +115,7 @@ func (t *task) record(tx *state.Txn, key crypto.Signer, result outcome) {
 	}
 	if result.Message != "" {
 		t.setChallenges(tx, nil)
-		t.recordFailure(tx, result.Message, min(result.RetryAfter, retryMax))
+		t.recordFailure(tx, result.Message, t.waitAfter(result.Error))
 		return
 	}
 	t.writeHostStatus(tx, object.CertificateStatus{})

@@ -17,6 +17,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/controllers/certificate/acme"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -257,5 +258,18 @@ func TestRenewalFollowsRenewBefore(t *testing.T) {
 				t.Errorf("%s: renewal starts after %v, want %v", spec, got, want)
 			}
 		})
+	}
+}
+
+func TestFailedValidationBacksOffToADay(t *testing.T) {
+	failing := &task{ManagedCertificate: &certapi.ManagedCertificate{}}
+	for attempts, want := range map[int32]time.Duration{1: 2 * time.Minute, 7: 128 * time.Minute, 500: 24 * time.Hour} {
+		failing.Status.FailedIssuanceAttempts = attempts
+		if got := failing.waitAfter(acme.Error{ValidationFailed: true}); got != want {
+			t.Errorf("after %d attempts, the wait is %s, want %s", attempts, got, want)
+		}
+		if got := failing.waitAfter(acme.Error{CAProblem: true}); got != 0 {
+			t.Errorf("an outage of the CA adds a wait of %s", got)
+		}
 	}
 }
