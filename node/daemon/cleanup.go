@@ -33,7 +33,7 @@ type Leftovers struct {
 	Log        *slog.Logger
 	// DeleteVolumes makes Remove delete persistent volumes, too.
 	DeleteVolumes bool
-	// IsDrill says that the Pods work on copies, and so need no time to save their data.
+	// IsDrill says that the Pods work on copies, and so need no time to save their data. Built images go too.
 	IsDrill bool
 }
 
@@ -59,6 +59,7 @@ func (l Leftovers) Remove(ctx context.Context) error {
 		dns.StopFallback(ctx, l.Cluster), // only now, because Pods resolve names while they stop
 		l.stopPods(ctx, rt),              // the fallback restarts a container that its hook has ended
 		rt.Cleanup(ctx),
+		l.cleanUpImages(ctx, rt),
 		wireguard.Cleanup(podnet.WireGuardDevice(l.Cluster), wireGuardDir(filepath.Join(l.DataDir, "node"))),
 		os.RemoveAll(filepath.Join(l.DataDir, "node", logarchive.Dir)),
 		os.RemoveAll(filepath.Join(l.DataDir, "node", logarchive.BuildsDir)),
@@ -77,6 +78,14 @@ func (l Leftovers) Remove(ctx context.Context) error {
 	}
 	l.Log.Info("removed the cluster's resources from this host", "cluster", l.Cluster)
 	return nil
+}
+
+// cleanUpImages removes what a drill has built. A real cluster's images stay, because this host may have the only copy.
+func (l Leftovers) cleanUpImages(ctx context.Context, rt *docker.Runtime) error {
+	if !l.IsDrill {
+		return nil
+	}
+	return rt.RemoveBuiltImages(ctx)
 }
 
 func (l Leftovers) stopPods(ctx context.Context, rt *docker.Runtime) error {

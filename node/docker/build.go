@@ -216,8 +216,8 @@ func (b *builder) pruneCache(ctx context.Context, keep int64) error {
 	return client.Prune(ctx, excess)
 }
 
-// removeBuilds removes the cluster's built images and its part of the cache. Images that are in use stay.
-func (b *builder) removeBuilds(ctx context.Context) error {
+// RemoveBuiltImages removes the cluster's built images. Those that are in use stay.
+func (b *builder) RemoveBuiltImages(ctx context.Context) error {
 	list, err := b.listImages(ctx, object.BuiltImageHost+"/*")
 	errs := []error{err}
 	for i := range list {
@@ -227,7 +227,12 @@ func (b *builder) removeBuilds(ctx context.Context) error {
 			}
 		}
 	}
-	if err := errors.Join(append(errs, b.PruneBuildCache(ctx, 0))...); err != nil {
+	return errors.Join(errs...)
+}
+
+// removeBuildCache removes the cluster's part of the cache.
+func (b *builder) removeBuildCache(ctx context.Context) error {
+	if err := b.PruneBuildCache(ctx, 0); err != nil {
 		return err
 	}
 	return b.state.remove()

@@ -307,7 +307,9 @@ func TestP12CleanupRemovesOnlyOwnBuilds(t *testing.T) {
 	}
 	own := newBuild("own", from+"\nCOPY . /\nRUN --mount=type=cache,target=/cache touch /cache/file /file", nil)
 	own.mustRun(t, drill)
-	check(t, drill.removeBuilds(t.Context()))
+	check(t, drill.Cleanup(t.Context()))
+	fileIn(t, drill, own.Image, "/file") // it stays until it is removed by itself
+	check(t, drill.RemoveBuiltImages(t.Context()))
 
 	if got := fileIn(t, f.Runtime, shared.Image, "/file"); got != "original\n" {
 		t.Errorf("the other cluster's image has %q", got)
@@ -337,7 +339,8 @@ func TestP12PruningKeepsTheCacheHitsOfOthers(t *testing.T) {
 	if !slices.Contains(second.cached, "[2/2] RUN echo theirs >/file") {
 		t.Errorf("their step ran again; the cached ones are %q", second.cached)
 	}
-	check(t, other.removeBuilds(t.Context()))
+	check(t, other.RemoveBuiltImages(t.Context()))
+	check(t, other.removeBuildCache(t.Context()))
 	check(t, f.PruneBuildCache(t.Context(), 1))
 	client := f.engine.buildKit()
 	defer client.Close()

@@ -274,8 +274,8 @@ func (r *Runtime) recentPods(ctx context.Context) ([]runtime.Pod, error) {
 	return r.Pods(ctx)
 }
 
-// Cleanup removes every Pod and router of the cluster, its network, the sandbox image and what it has built from the
-// host. Pulled images stay, because other programs may use them. Volumes that outlive Pods stay with their data.
+// Cleanup removes every Pod and router of the cluster, its network, the sandbox image and its build cache from the
+// host. Other images stay, and so do the volumes that outlive Pods.
 func (r *Runtime) Cleanup(ctx context.Context) error {
 	pods, err := r.Pods(ctx)
 	if err != nil {
@@ -292,7 +292,7 @@ func (r *Runtime) Cleanup(ctx context.Context) error {
 		r.volumes.UnmountAll(ctx),
 		r.podNetwork.current().Cleanup(ctx),
 		r.pause.removeAllVersions(ctx),
-		r.removeBuilds(ctx),
+		r.removeBuildCache(ctx),
 		r.routerManager.removeFiles(),
 	)...)
 }
