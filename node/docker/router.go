@@ -164,6 +164,7 @@ func (rm *routerManager) routerConfig(number int, program string) (*container.Co
 	}
 	hostConfig := &container.HostConfig{
 		NetworkMode:    hostMode,
+		UsernsMode:     hostMode, // with userns-remap, the host's network needs this too
 		RestartPolicy:  container.RestartPolicy{Name: container.RestartPolicyAlways},
 		ReadonlyRootfs: true,
 		CapDrop:        []string{"ALL"},
