@@ -89,6 +89,8 @@ type Traffic struct {
 	Requests uint64 `json:"requests"`
 	Errors   uint64 `json:"errors,omitempty"`   // responses with a status from 500 to 599
 	Unrouted uint64 `json:"unrouted,omitempty"` // the errors for which the router had no Pod to try
+	// RedirectLoops counts other requests: those that were redirected to HTTPS, although they claimed to use it.
+	RedirectLoops uint64 `json:"redirectLoops,omitempty"`
 }
 
 // Volume returns the usage of a volume. ok is false if r is nil or lacks the volume. r must come from a Table.

@@ -209,7 +209,7 @@ func (x *exchange) finish(t *routingTable) {
 	}
 	took := time.Since(x.start)
 	x.router.metrics.observe(host, x.code, took)
-	if x.isForBackend {
+	if x.isForBackend || x.isRedirectLoop() {
 		x.router.traffic.add(x)
 	}
 	if t.settings.AccessLog {

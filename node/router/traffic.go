@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"net/http"
+	"strings"
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
@@ -37,6 +38,10 @@ func (c *trafficCounter) add(x *exchange) {
 		count.Namespace, count.Name = r.Origin.Namespace, r.Origin.Name
 		c.counts[key] = count
 	}
+	if !x.isForBackend {
+		count.RedirectLoops++
+		return
+	}
 	count.Requests++
 	if x.code/100 != 5 {
 		return
@@ -45,6 +50,13 @@ func (c *trafficCounter) add(x *exchange) {
 	if x.endpoint == nil {
 		count.Unrouted++
 	}
+}
+
+// isRedirectLoop reports whether a request was redirected to HTTPS, although an untrusted proxy says that its client
+// already uses that.
+func (x *exchange) isRedirectLoop() bool {
+	isRedirect := x.route != nil && strings.HasPrefix(x.Header().Get("Location"), "https://"+x.hostname+"/")
+	return isRedirect && x.scheme() == "http" && x.in.Header.Get("X-Forwarded-Proto") == "https"
 }
 
 // take returns the counts, and resets them.

@@ -26,12 +26,15 @@ func TestTrafficIsCountedByHostAndObject(t *testing.T) {
 		request := httptest.NewRequestWithContext(t.Context(), "GET", "http://a.example.com"+path, nil)
 		s.handle(s.port, httptest.NewRecorder(), request)
 	}
+	fromCDN := httptest.NewRequestWithContext(t.Context(), "GET", "http://a.example.com/old", nil)
+	fromCDN.Header.Set("X-Forwarded-Proto", "https")
+	s.handle(s.port, httptest.NewRecorder(), fromCDN)
 	host := func(name string) usage.Subject {
 		return usage.Subject{Kind: "Ingress", Namespace: "default", Name: name, Host: "*.example.com"}
 	}
 	want := []usage.Traffic{
 		{Subject: host("api"), Port: s.port, Requests: 1, Errors: 1},
-		{Subject: host("web"), Port: s.port, Requests: 3, Errors: 1, Unrouted: 1},
+		{Subject: host("web"), Port: s.port, Requests: 3, Errors: 1, Unrouted: 1, RedirectLoops: 1},
 	}
 	got := s.traffic.take()
 	slices.SortFunc(got, func(a, b usage.Traffic) int { return cmp.Compare(a.Name, b.Name) })

@@ -74,10 +74,15 @@ func (c *checker) forgetErrors(ref health.Ref, now time.Time) {
 	delete(c.failing, ref)
 }
 
+func hostOf(t usage.Traffic) health.Ref {
+	ref := health.Ref{Kind: t.Kind, Namespace: t.Namespace, Name: t.Name}
+	ref.Host = t.Host
+	return ref
+}
+
 func (c *checker) addTraffic(report *usage.Report, now time.Time) {
 	for _, t := range report.Traffic {
-		ref := health.Ref{Kind: t.Kind, Namespace: t.Namespace, Name: t.Name}
-		ref.Host = t.Host
+		ref := hostOf(t)
 		if _, isPaused := c.pauses[ref]; isPaused { // the host's other Pods must still work
 			t.Requests, t.Errors = t.Requests-t.Unrouted, t.Errors-t.Unrouted
 		}

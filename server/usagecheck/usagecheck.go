@@ -58,6 +58,7 @@ type checker struct {
 	windows map[health.Ref]*window     // the hosts that have had errors recently
 	outages map[health.Ref]time.Time   // when the store last showed that a host fails
 	pauses  map[health.Ref]time.Time   // when it last showed that some of a host's Pods are starting or scaled to zero
+	loops   redirectLoops
 }
 
 func newChecker(table *usage.Table, inherited []health.Check, now time.Time) *checker {
@@ -69,8 +70,13 @@ func newChecker(table *usage.Table, inherited []health.Check, now time.Time) *ch
 		windows: map[health.Ref]*window{},
 		outages: map[health.Ref]time.Time{},
 		pauses:  map[health.Ref]time.Time{},
+		loops:   redirectLoops{},
 	}
 	for _, check := range inherited {
+		if check.Reason == health.ReasonRedirectLoop {
+			c.loops[check.Subject] = redirectLoop{check, now}
+			continue
+		}
 		c.record(check)
 		if check.Subject.Host != "" {
 			c.windows[check.Subject] = &window{newest: c.intervalAt(now)}
@@ -85,7 +91,9 @@ func (c *checker) update(view state.Reader, reports []*usage.Report, all *health
 	for _, report := range reports {
 		c.addVolumes(view, report)
 		c.addTraffic(report, now)
+		c.loops.add(report, now)
 	}
+	c.loops.expire(now)
 	c.traceErrors(view, all, now)
 	c.judgeHosts(view, now)
 	return c.judgeClaims(view, now)
@@ -100,6 +108,10 @@ func (c *checker) record(check health.Check) {
 }
 
 func (c *checker) sorted() []health.Check {
-	bySubject := func(a, b health.Check) int { return a.Subject.Compare(b.Subject) }
-	return slices.SortedFunc(maps.Values(c.failing), bySubject)
+	checks := slices.Collect(maps.Values(c.failing))
+	for _, loop := range c.loops {
+		checks = append(checks, loop.check)
+	}
+	slices.SortFunc(checks, func(a, b health.Check) int { return a.Subject.Compare(b.Subject) })
+	return checks
 }

@@ -143,6 +143,29 @@ func TestFailingHostNamesItsServicesUntilItIsRemoved(t *testing.T) {
 	}
 }
 
+func TestRedirectLoopIsAnAdvisoryUntilItEnds(t *testing.T) {
+	now := time.Now()
+	c := newChecker(&usage.Table{}, nil, now)
+	view := newStore(t, siteObjects()...).View()
+	report := func(loops uint64) []health.Check {
+		reports := receive(c.table, '.')
+		reports[0].Traffic[0].RedirectLoops = loops
+		c.update(view, reports, ownCheck('.'), now)
+		return c.sorted()
+	}
+	if got := report(1); len(got) > 0 {
+		t.Errorf("after one request: %+v", got)
+	}
+	c = newChecker(c.table, report(20), now) // a new leader
+	if got := report(0); len(got) != 1 || got[0].Reason != health.ReasonRedirectLoop || !got[0].Advisory {
+		t.Errorf("after a loop: %+v", got)
+	}
+	now = now.Add(2 * loopMemory)
+	if got := report(0); len(got) > 0 {
+		t.Errorf("much later: %+v", got)
+	}
+}
+
 // lead runs a term until stop is called.
 func lead(t *testing.T, store *state.Store, monitor *health.Monitor) (table *usage.Table, stop func()) {
 	table = &usage.Table{}
