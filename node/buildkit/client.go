@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -23,18 +24,32 @@ type Dial func(ctx context.Context, path string, header http.Header) (net.Conn, 
 
 // Client calls BuildKit. It is safe for concurrent use. Close it after use.
 type Client struct {
-	dial      Dial
+	dial      Dial // nil if the engine serves gRPC on its socket
 	transport *http.Transport
 }
 
+// Connect opens a connection on which the engine serves gRPC.
+type Connect func(ctx context.Context) (net.Conn, error)
+
 // NewClient returns a client that connects when it is first used.
-func NewClient(dial Dial) *Client {
-	transport := &http.Transport{
+func NewClient(connect Connect) *Client {
+	return &Client{transport: &http.Transport{
 		Protocols:       unencryptedHTTP2(),
 		MaxConnsPerHost: 1,
-		DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, "/grpc", nil) },
-	}
-	return &Client{dial: dial, transport: transport}
+		DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return connect(ctx) },
+	}}
+}
+
+// NewLegacyClient is like NewClient, for an engine that serves gRPC only at its endpoints /grpc and /session.
+func NewLegacyClient(dial Dial) *Client {
+	c := NewClient(func(ctx context.Context) (net.Conn, error) { return dial(ctx, "/grpc", nil) })
+	c.dial = dial
+	return c
+}
+
+// Responds reports whether BuildKit can be called.
+func (c *Client) Responds(ctx context.Context) bool {
+	return c.call(ctx, "ListWorkers", nil, func(fields) {}) == nil
 }
 
 func unencryptedHTTP2() *http.Protocols {
@@ -69,12 +84,20 @@ const (
 
 // call calls a method of BuildKit's service Control, and passes each message of the response to receive.
 func (c *Client) call(ctx context.Context, method string, request message, receive func(fields)) error {
+	return c.stream(ctx, method, nil, bytes.NewReader(frame(request)), receive)
+}
+
+// stream is like call, for a request with metadata and any number of messages.
+func (c *Client) stream(
+	ctx context.Context, method string, metadata http.Header, frames io.Reader, receive func(fields),
+) error {
 	address := "http://buildkit/moby.buildkit.v1.Control/" + method
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(frame(request)))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, frames)
 	if err != nil {
 		return err
 	}
 	req.Header = http.Header{"Content-Type": {"application/grpc"}, "Te": {"trailers"}}
+	maps.Copy(req.Header, metadata)
 	resp, err := c.transport.RoundTrip(req)
 	if err != nil {
 		return fmt.Errorf("call BuildKit: %w", err)

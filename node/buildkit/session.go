@@ -37,9 +37,9 @@ type session struct {
 }
 
 // openSession connects to the engine, and serves its calls until close is called.
-func openSession(ctx context.Context, dial Dial, r *Request) (*session, error) {
+func (c *Client) openSession(ctx context.Context, r *Request) (*session, error) {
 	s := &session{id: strings.ToLower(rand.Text()), request: r}
-	conn, err := dial(ctx, "/session", http.Header{
+	conn, err := c.dialSession(ctx, http.Header{
 		"X-Docker-Expose-Session-Uuid":        {s.id},
 		"X-Docker-Expose-Session-Grpc-Method": {methodHealth, methodCredentials, methodSecret, methodUpload},
 	})

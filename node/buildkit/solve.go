@@ -32,7 +32,7 @@ type Request struct {
 // Solve builds an image, and returns the digest of its configuration. If the context could not be written, the error
 // wraps that of r.Context. Otherwise it is an *Error if the build has failed.
 func (c *Client) Solve(ctx context.Context, r Request) (digest string, err error) {
-	s, err := openSession(ctx, c.dial, &r)
+	s, err := c.openSession(ctx, &r)
 	if err != nil {
 		return "", err
 	}

@@ -23,6 +23,8 @@ import (
 const (
 	// minBuildCgroupAPIVersion is that of Docker Engine 23, the first whose BuildKit accepts a cgroup for a build.
 	minBuildCgroupAPIVersion = "1.42"
+	// minGRPCAPIVersion is the first that serves gRPC on the socket, and deprecates the endpoints for it.
+	minGRPCAPIVersion = "1.53"
 	// pruneTimeout is long because the engine measures each new record of the cache, file by file.
 	pruneTimeout = 10 * time.Minute
 )
@@ -55,8 +57,18 @@ func (r *Runtime) addBuilder(config Config) {
 }
 
 // buildKit returns a client, which the caller closes. It has the only code that knows how BuildKit is reached.
-func (e *engine) buildKit() *buildkit.Client {
-	return buildkit.NewClient(func(ctx context.Context, path string, header http.Header) (net.Conn, error) {
+func (e *engine) buildKit(ctx context.Context) *buildkit.Client {
+	ctx, cancel := withTimeout(ctx, readTimeout, "connect to BuildKit")
+	defer cancel()
+	ping, err := e.cli().Ping(ctx) // the client's own version may be lower
+	if err == nil && !versions.LessThan(ping.APIVersion, minGRPCAPIVersion) {
+		client := buildkit.NewClient(e.cli().Dialer())
+		if client.Responds(ctx) { // a proxy in front of the socket may not speak HTTP/2
+			return client
+		}
+		client.Close()
+	}
+	return buildkit.NewLegacyClient(func(ctx context.Context, path string, header http.Header) (net.Conn, error) {
 		ctx, endCall := beginCall(ctx, readTimeout, "connect to BuildKit")
 		conn, err := e.cli().DialHijack(ctx, path, "h2c", header)
 		return conn, endCall(err)
@@ -88,7 +100,7 @@ func (b *builder) Build(ctx context.Context, c runtime.BuildConfig) (string, err
 
 // solve builds an image under a temporary name.
 func (b *builder) solve(ctx context.Context, c *runtime.BuildConfig, name string) (digest string, err error) {
-	client := b.engine.buildKit()
+	client := b.engine.buildKit(ctx)
 	defer client.Close()
 	logins := registryauth.Node{Config: b.images.registryConfig}.ForBuild(registryauth.Secrets(c.PullSecrets))
 	request := buildkit.Request{
@@ -197,7 +209,7 @@ func (b *builder) pruneCache(ctx context.Context, keep int64) error {
 		return nil
 	}
 	host.RemoveCgroup(b.root, b.owner) // of an agent that was killed
-	client := b.engine.buildKit()
+	client := b.engine.buildKit(ctx)
 	defer client.Close()
 	records, err := client.Records(ctx)
 	if err != nil {

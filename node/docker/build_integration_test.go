@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/http"
 	"os/exec"
 	goruntime "runtime"
 	"slices"
@@ -21,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // testBuild is a build and what it has reported.
@@ -99,10 +101,12 @@ func TestBuilds(t *testing.T) {
 	f := newFixture(t)
 	t.Run("features", f.testBuildFeatures)
 	t.Run("failures", f.testBuildFailures)
+	t.Run("unavailable registry", f.testUnavailableRegistry)
 	t.Run("private base image", f.testPrivateBaseImage)
 	t.Run("interruptions", f.testBuildInterruptions)
 	t.Run("memory limit", f.testBuildMemoryLimit)
 	t.Run("large context", f.testLargeContext)
+	t.Run("gRPC on the socket", f.testGRPCOnTheSocket)
 }
 
 func (f *fixture) testBuildFeatures(t *testing.T) {
@@ -145,6 +149,17 @@ RUN false`
 	check(t, f.RemoveBuiltImage(t.Context(), b.Image))
 	if _, err := f.EnsureImage(t.Context(), b.Image, corev1.PullAlways, nil); !errors.Is(err, runtime.ErrNotBuilt) {
 		t.Errorf("a missing built image: %v, want no pull", err)
+	}
+}
+
+func (f *fixture) testUnavailableRegistry(t *testing.T) {
+	for status, want := range map[int]bool{429: true, 503: true, 404: false, 403: false} {
+		respond := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }
+		registry := testport.NewServer(t, http.HandlerFunc(respond))
+		dockerfile := "FROM " + strings.TrimPrefix(registry.URL, "http://") + "/base:1"
+		if got := newBuild(dockerfile, dockerfile, nil).mustFail(t, f.Runtime); got.RegistryUnavailable != want {
+			t.Errorf("status %d: %+v", status, *got)
+		}
 	}
 }
 
@@ -289,7 +304,7 @@ func TestP12CleanupRemovesOnlyOwnBuilds(t *testing.T) {
 	check(t, err)
 	defer drill.Close()
 	records := func() (ids []string) {
-		client := f.engine.buildKit()
+		client := f.engine.buildKit(t.Context())
 		defer client.Close()
 		list, err := client.Records(t.Context())
 		check(t, err)
@@ -342,7 +357,7 @@ func TestP12PruningKeepsTheCacheHitsOfOthers(t *testing.T) {
 	check(t, other.RemoveBuiltImages(t.Context()))
 	check(t, other.removeBuildCache(t.Context()))
 	check(t, f.PruneBuildCache(t.Context(), 1))
-	client := f.engine.buildKit()
+	client := f.engine.buildKit(t.Context())
 	defer client.Close()
 	records, err := client.Records(t.Context())
 	check(t, err)
