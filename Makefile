@@ -73,7 +73,7 @@ E2E_PARTS := e2e-data e2e-releases e2e-compose e2e-network e2e-apps e2e-rest e2e
 INTEGRATION_PARTS := integration-pure integration-commits integration-node integration-server integration-race
 PARTS ?= $(E2E_PARTS) installed-engine chaos-all $(INTEGRATION_PARTS) browser-test
 test-all: ## run the full test suite, as root; installs what it needs. PARTS="e2e-data chaos-all" runs only those
-	@$(STAGES) current-engine $(PARTS)
+	@$(STAGES) $(if $(filter installed,$(MAINSTAY_TEST_ENGINE)),,current-engine) $(PARTS)
 
 test-prerequisites:
 	@hack/prerequisites.sh test
@@ -209,7 +209,7 @@ vet-systems: ## vet for arm64; type-check the binary's packages for macOS and Wi
 	for system in $(filter-out linux/%,$(SYSTEMS)); do $(BIN)/crossvet $$system $(PORTABLE) || exit; done
 
 govulncheck: ## list known vulnerabilities in code that the binary calls; needs the internet
-	$(STATIC) $(TOOL) govulncheck ./cmd/mainstay
+	$(STATIC) GO=$(GO) hack/govulncheck.sh ./cmd/mainstay
 
 bench: ## run the benchmarks; docs/reference/benchmarks.md holds the results and how they were taken
 	hack/prerequisites.sh test

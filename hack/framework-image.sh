@@ -14,5 +14,5 @@ mmdebstrap --variant=apt --format=tar \
 	--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
 	--include=curl,python3-django,gunicorn,python3-psycopg2,python3-redis,python3-celery \
 	--include=postgresql,redis-server,nginx-light,nodejs,node-express,sqlite3 \
-	bookworm "$archive.new" "$mirror"
+	bookworm "$archive.new" ${mirror:+"$mirror"} # without one, it has a default
 mv "$archive.new" "$archive"

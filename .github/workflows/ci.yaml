@@ -8,6 +8,10 @@ on:
   workflow_dispatch:
 permissions:
   contents: read
+env:
+  # The variable is optional: see CONTRIBUTING.md.
+  DEBIAN_MIRROR: ${{ vars.DEBIAN_MIRROR }}
+  MAINSTAY_TEST_ENGINE: ${{ vars.DEBIAN_MIRROR && 'current' || 'installed' }}
 jobs:
   gate:
     runs-on: ubuntu-latest
@@ -18,7 +22,7 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version: "1.26"}
       - run: sudo apt-get install debian-archive-keyring
-      - run: sudo env "PATH=$PATH" "DEBIAN_MIRROR=${{ vars.DEBIAN_MIRROR }}" .ci/run
+      - run: sudo --preserve-env=DEBIAN_MIRROR,MAINSTAY_TEST_ENGINE env "PATH=$PATH" .ci/run
   without-root:
     name: make ${{ matrix.target }}
     runs-on: ubuntu-latest
@@ -42,4 +46,4 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version: "1.26"}
       - run: sudo apt-get install debian-archive-keyring
-      - run: sudo env "PATH=$PATH" "DEBIAN_MIRROR=${{ vars.DEBIAN_MIRROR }}" make test-all
+      - run: sudo --preserve-env=DEBIAN_MIRROR,MAINSTAY_TEST_ENGINE env "PATH=$PATH" make test-all
