@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
@@ -89,4 +91,19 @@ func TestIngressRouteBackendsHaveWeightsAndProtocols(t *testing.T) {
 	if diff := cmp.Diff(want, host.Rules[0].Backends); diff != "" {
 		t.Error(diff)
 	}
+}
+
+func TestCopyOfARouteDoesNotTakeItsHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		original := ingressRoute(t, "tls: {}", "")
+		copied := original.DeepCopy()
+		copied.Namespace = "copy"
+		store := statetest.Run(t, state.New(statetest.Schema(), time.Now), cluster(), original)
+		time.Sleep(time.Minute)
+		statetest.Put(t, store, copied)
+		host, _ := Get(store.View(), ingress.Key("a.test", rules.HTTPSPort))
+		if got := host.Rules[0].Origin.Namespace; got != original.Namespace {
+			t.Errorf("the requests go to %s", got)
+		}
+	})
 }
