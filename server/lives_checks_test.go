@@ -42,6 +42,7 @@ func (l *life) commit(next variables, message string) (verify func()) {
 			report.Problems, report.Held, rev.Status)
 	case strings.Contains(message, "Delete-Volume") && report.Empty():
 		l.t.Error("the plan of a commit that deletes data is empty")
+	case next.isBroken() && rev.Status.ActivatedAt == nil: // it keeps a change that was rolled back
 	case time.Since(planned) == 0: // otherwise the cluster may have changed since the plan
 		l.checkCounts(report.Counts, rev.Status)
 	}

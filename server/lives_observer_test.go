@@ -15,7 +15,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
@@ -134,11 +133,12 @@ func (o *observer) starting(node string, c runtime.ContainerConfig) {
 		}
 	}
 	for owner, volume := range c.Volumes {
-		if dockeropts.IsImageClaim(c.Pod.Annotations, &c.Pod.Spec, owner) {
-			continue // the image has no VOLUME
-		}
 		if app == "files" {
 			owner = app
+		}
+		_, err := os.Stat(filepath.Join(o.cluster.nodes[node].volumes, volume.Name))
+		if err != nil && o.writes[owner] == "" {
+			continue // the engine looks at the image before it creates a new volume
 		}
 		o.data[owner] = nodeVolume{node, volume.Name}
 		if got, _ := os.ReadFile(o.fileOf(owner)); string(got) != o.writes[owner] {
