@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
@@ -73,7 +74,7 @@ func (p Projects) ChangeOf(v Versions) *ComposeChange {
 	default:
 		c.Fields = changed.ofMain(c.Part, v)
 		if len(c.Fields) == 0 {
-			c.Fields = changed.explain(slices.DeleteFunc(fields, followsOtherService))
+			c.Fields = changed.explain(asUpdateOrder(slices.DeleteFunc(fields, followsOtherService)))
 		}
 	}
 	return c
@@ -90,10 +91,29 @@ func followsOtherService(f FieldChange) bool {
 		f.Path == "metadata.annotations["+dockeropts.ComposeSourceAnnotation+"]"
 }
 
+// updateOrders has Compose's words for the types of a strategy.
+var updateOrders = map[string]string{`"Recreate"`: `"stop-first"`, `"RollingUpdate"`: `"start-first"`}
+
+// asUpdateOrder replaces the fields that turn overlap on or off with the key that says the same in Compose.
+func asUpdateOrder(fields []FieldChange) []FieldChange {
+	i := slices.IndexFunc(fields, func(f FieldChange) bool { return f.Path == "spec.strategy.type" })
+	if i < 0 {
+		return fields
+	}
+	order := FieldChange{Path: "deploy.update_config.order"}
+	order.Old, order.New = updateOrders[fields[i].Old], updateOrders[fields[i].New]
+	return append(slices.DeleteFunc(fields, func(f FieldChange) bool {
+		return strings.HasPrefix(f.Path, "spec.strategy.") || f.Path == "metadata.annotations["+overlap.Annotation+"]"
+	}), order)
+}
+
 // addFields adds fields as they are. Those of a supporting object begin with that object.
 func (c *ComposeChange) addFields(v Versions, fields []FieldChange) {
 	obj := cmp.Or(v.After, v.Before)
 	kind := object.KindOf(obj).Kind
+	if !v.IsManifest {
+		fields = asUpdateOrder(fields)
+	}
 	if (v.Before == nil || v.After == nil) && !c.IsMain(kind) {
 		c.Fields = []FieldChange{presence(kind+" "+obj.GetName(), v.After != nil)}
 	}

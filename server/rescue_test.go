@@ -122,11 +122,13 @@ func TestPlanNamesARestoreThatIsRunning(t *testing.T) {
 }
 
 func TestPlanShowsSharedAsAKey(t *testing.T) {
-	onTeamCluster(t, strings.Replace(teamProject, "media: {}", "media:", 1), func(t *testing.T, c *teamCluster) {
-		c.files["shop/compose.yaml"] = []byte(sharedProject)
+	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
+		for _, volume := range []string{"static", "media"} {
+			c.edit("shop/compose.yaml", volume+": {}", volume+": {x-mainstay: {shared: true}}")
+		}
 		plan := c.cli("plan " + writeTree(t, c.files))
-		expectTexts(t, "the plan", plan, "x-mainstay.shared")
-		expectNoTexts(t, "the plan", plan, "annotations")
+		expectTexts(t, "the plan", plan, "x-mainstay.shared", `"stop-first" → "start-first"`)
+		expectNoTexts(t, "the plan", plan, "annotations", "spec.strategy")
 	})
 }
 
