@@ -27,6 +27,7 @@ const (
 // is safe for concurrent use.
 type output struct {
 	secrets      *redact.Filter      // for what the steps print
+	guess        func(string) string // likewise, for what only seems to be secret
 	hide         func(string) string // for their names, and the error
 	stepsChanged wakeup.Signal
 
@@ -49,6 +50,7 @@ type step struct {
 func newOutput(log io.WriteCloser, secrets map[string][]byte, args map[string]string) *output {
 	return &output{
 		secrets:      filterOf(secrets),
+		guess:        redact.ForBuild(nil, args),
 		hide:         redact.ForBuild(secrets, args),
 		stepsChanged: wakeup.New(),
 		log:          log,
@@ -126,7 +128,7 @@ func (o *output) print(s *step, stream runtime.Stream, text string) {
 }
 
 func (o *output) printLine(s *step, line string) {
-	line = o.secrets.Hide(line)
+	line = o.guess(o.secrets.Hide(line))
 	o.writeLine(s, line)
 	s.tail += line + "\n"
 	if excess := len(s.tail) - object.MaxBuildOutputBytes; excess > 0 {

@@ -41,6 +41,7 @@ func TestP11StepsAndFailureHidePasswords(t *testing.T) {
 	padding := strings.Repeat("x", object.MaxBuildStepBytes-strings.Index(address, "@"))
 	out.add(runtime.BuildProgress{Step: "1", Name: "RUN echo hunter2-a 1.2.3"})
 	out.add(runtime.BuildProgress{Step: "2", Name: padding + address})
+	out.add(runtime.BuildProgress{Step: "2", Output: []byte("using hunter2-a" + address + "\n")})
 	failure := out.finish(&object.BuildFailure{Message: `process "git clone` + address + `" did not complete`})
 	got := fmt.Sprint(out.currentSteps(), failure, log)
 	if strings.Contains(got, "hunter2") || !strings.Contains(got, "1.2.3") {
