@@ -87,7 +87,9 @@ func TestP7ServiceNamesTheCommitThatChangedWhatItRuns(t *testing.T) {
 func TestP15TypoDoesNotTurnABuildIntoAPull(t *testing.T) {
 	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
 		c.edit("shop/Dockerfile", "main.txt", "mian.txt")
-		expectTexts(t, "the plan", c.cli("plan "+writeTree(t, c.files)), "mian.txt is not in Git", "would reject")
+		plan := c.cli("plan " + writeTree(t, c.files))
+		expectTexts(t, "the plan", plan, "mian.txt is not in Git", "would reject")
+		expectNoTexts(t, "the plan", plan, "nodes pull it")
 		c.commit("a typo")
 		c.awaitPhase(object.RevisionRejected)
 	})
@@ -106,5 +108,17 @@ func TestP11BuildArgumentsAndStepsShowNoPassword(t *testing.T) {
 		c.commit("change the token")
 		c.awaitMessage("sleep 60")
 		expectNoTexts(t, "the message", c.head().Status.Message, "hunter2")
+	})
+}
+
+func TestServiceShowsTheStateOfABuildThatItShares(t *testing.T) {
+	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
+		c.edit("shop/Dockerfile", "echo compiled", "echo mistaken; sleep 30; exit 1")
+		c.commit("break the build")
+		c.awaitMessage("sleep 30")
+		expectTexts(t, "the service", c.cli("describe shop/web"), "not live yet")
+		c.awaitRollback()
+		expectNoTexts(t, "the service", c.cli("describe shop/web"), "not live yet")
+		expectTexts(t, "the log", c.cli("logs build/web -n shop"), "mistaken")
 	})
 }

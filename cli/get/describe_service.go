@@ -33,6 +33,7 @@ func (d *description) service(ctx context.Context, container string) (string, er
 	spec, _ := object.PodSpec(d.obj)
 	for c := range podspec.Containers(spec) {
 		if c.Name == container {
+			d.previousBuild(c, pods)
 			d.container(c)
 			d.lines("Mounts", mountLines(d.obj, c, pods))
 		}
@@ -57,6 +58,17 @@ func (d *description) service(ctx context.Context, container string) (string, er
 	}
 	err := d.noteIfForbidden("Events", d.serviceEvents(ctx, query))
 	return d.String(), err
+}
+
+// previousBuild warns if the commit that the description names is not yet what all replicas run.
+func (d *description) previousBuild(declared *corev1.Container, pods []*corev1.Pod) {
+	isOutdated := func(pod *corev1.Pod) bool {
+		isRunning := pod.Status.Phase == corev1.PodRunning && pod.DeletionTimestamp == nil
+		return isRunning && !slices.Contains(object.PodImages(&pod.Spec), declared.Image)
+	}
+	if object.IsBuiltImage(declared.Image) && slices.ContainsFunc(pods, isOutdated) {
+		d.row("Update", "not live yet: a replica still runs the previous image; see `mainstay status`")
+	}
 }
 
 func (d *description) container(c *corev1.Container) {

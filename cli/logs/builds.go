@@ -47,7 +47,7 @@ func (o *logsOptions) runBuild(cmd *cobra.Command, c *client.Client, name string
 	if err != nil {
 		return err
 	}
-	images := imagesOf(cmd.Context(), c, name)
+	images := withFailedSuccessors(imagesOf(cmd.Context(), c, name), all)
 	all = slices.DeleteFunc(all, func(b *object.Build) bool {
 		isNamed := b.Name == name || b.Spec.ImageBuild == name || b.Labels[object.ComposeServiceLabel] == name
 		return !isNamed && !slices.Contains(images, b.Spec.Image) || !strings.HasPrefix(b.Spec.Commit, o.commit)
@@ -77,6 +77,23 @@ func imagesOf(ctx context.Context, c *client.Client, name string) []string {
 		}
 	}
 	return object.PodImages(spec)
+}
+
+// withFailedSuccessors adds the images whose builds have failed to replace one of images. A shared build is named after
+// only one of its services, and after a rollback the others no longer name its image.
+func withFailedSuccessors(images []string, all []*object.Build) []string {
+	isShared := map[string]bool{} // by ImageBuild
+	for _, b := range all {
+		if b.Spec.ImageBuild != "" && slices.Contains(images, b.Spec.Image) {
+			isShared[b.Spec.ImageBuild] = true
+		}
+	}
+	for _, b := range all {
+		if b.Status.Phase == object.BuildFailed && isShared[b.Spec.ImageBuild] {
+			images = append(images, b.Spec.Image)
+		}
+	}
+	return images
 }
 
 // lastStart returns when a Build was last started, or else when it was created.

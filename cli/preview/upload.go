@@ -46,6 +46,7 @@ func requestPlan(ctx context.Context, c *client.Client, input planInput, target 
 	if slices.ContainsFunc(report.Problems, isUnavailable) { // the other problems may only follow from these
 		report.Problems = slices.DeleteFunc(report.Problems, func(p object.Problem) bool { return !isUnavailable(p) })
 	}
+	set.Notes = withoutRejected(set.Notes, report.Problems)
 	isKnown := func(note object.Problem) bool { return slices.Contains(set.Notes, note) }
 	report.Notes = append(slices.DeleteFunc(report.Notes, isKnown), set.Notes...) // the server has policies of its own
 	report.Notes = append(worktree.ExposedKeys(ctx, input.tree, input.root), report.Notes...)
@@ -54,6 +55,14 @@ func requestPlan(ctx context.Context, c *client.Client, input planInput, target 
 		report.Commit = input.head.Hash.String()
 	}
 	return report, nil
+}
+
+// withoutRejected removes the notes that something has no effect, if the cluster rejects it instead.
+func withoutRejected(notes, problems []object.Problem) []object.Problem {
+	return slices.DeleteFunc(notes, func(note object.Problem) bool {
+		isAtSameLine := func(p object.Problem) bool { return p.Path == note.Path && p.Line == note.Line }
+		return note.Code == object.CodeNoEffect && slices.ContainsFunc(problems, isAtSameLine)
+	})
 }
 
 func isUnavailable(p object.Problem) bool { return p.Code == object.CodeUnavailable }
