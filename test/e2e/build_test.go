@@ -86,3 +86,21 @@ func (c *cluster) rebuild(t *testing.T) {
 	c.up(t)
 	c.converge(t, c.head(t))
 }
+
+func TestBuildGetsItsCommit(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, map[string]string{
+		"mainstay.yaml":    rollsBack,
+		"app/compose.yaml": "services: {web: {build: ., init: true, x-mainstay: {host: app.test, port: 8080}}}",
+		"app/Dockerfile": "FROM busybox:1\nARG SOURCE_COMMIT\nRUN echo $SOURCE_COMMIT >/index.html\n" +
+			`CMD ["httpd", "-f", "-p", "8080"]`,
+	})
+	c.host.BusyboxImage(t, "busybox:1")
+	c.up(t)
+	c.converge(t, c.head(t))
+	c.awaitPage(t, c.siteClient(t, ""), "http://app.test/", "200 "+c.head(t))
+
+	// An engine with userns-remap needs this. Starting one would add a user to the machine.
+	router := strings.Fields(c.mustDocker(t, "ps", "--quiet", "--filter", "label=mainstay.dev/router"))[0]
+	check(t, findLine(c.mustDocker(t, "inspect", "--format", "{{.HostConfig.UsernsMode}}", router), "host"))
+}
