@@ -40,6 +40,9 @@ func TestImageThatCannotBeBuiltIsPulled(t *testing.T) {
 			if imagesOf(set)["web"] != "acme/web" || !strings.Contains(notes, reason) {
 				t.Errorf("images = %v, notes = %s", imagesOf(set), notes)
 			}
+			if strings.Contains(notes, "ImageBuild") {
+				t.Errorf("the notes name no service: %s", notes)
+			}
 			if set.Build(state.Key{Namespace: "shop", Name: "web"}) != nil {
 				t.Error("the build is still declared")
 			}

@@ -45,7 +45,7 @@ func (r *result) generatedObjects() generated {
 			g.parts[o.Title], g.rejected[o.Title] = part, o.ComposeKeys
 		}
 	}
-	for _, d := range r.Objects {
+	for _, d := range slices.Concat(r.Objects, r.resolved.DroppedBuilds) {
 		if d.IsFromCompose() && composeview.PartOf(d.Object) != nil {
 			g.parts[d.Title()], g.valid[d.Title()] = composeview.PartOf(d.Object), append(g.valid[d.Title()], d)
 		}
