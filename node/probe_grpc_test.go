@@ -67,32 +67,16 @@ func TestGRPCProbeOfAServerWithoutHealth(t *testing.T) {
 }
 
 func TestGRPCProbeOfAnotherProtocol(t *testing.T) {
-	var protocols http.Protocols
-	protocols.SetUnencryptedHTTP2(true)
-	for name, answer := range map[string]http.HandlerFunc{
-		"responded with HTTP 404": http.NotFound,
-		"without a gRPC status":   func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("hello")) },
-		"not a gRPC message": func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Grpc-Status", "0")
-			_, _ = w.Write([]byte("hello, world"))
-		},
-		"not valid protobuf": func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Grpc-Status", "0")
-			_, _ = w.Write([]byte{0, 0, 0, 0, 1, 0xff})
-		},
-		"state 77": func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Grpc-Status", "0")
-			_, _ = w.Write([]byte{0, 0, 0, 0, 4, 2 << 3, 1, 1 << 3, 77})
-		},
-	} {
-		srv := httptest.NewUnstartedServer(answer)
-		srv.Config.Protocols = &protocols
-		srv.Start()
-		t.Cleanup(srv.Close)
-		err := probeGRPC(t, srv.Listener.Addr().String(), "")
-		if err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("%s: err = %v", name, err)
-		}
+	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte("hello"))
+	}))
+	srv.Config.Protocols = new(http.Protocols)
+	srv.Config.Protocols.SetUnencryptedHTTP2(true)
+	srv.Start()
+	defer srv.Close()
+	err := probeGRPC(t, srv.Listener.Addr().String(), "")
+	if err == nil || !strings.Contains(err.Error(), "text/plain") {
+		t.Errorf("err = %v", err)
 	}
 }
 

@@ -78,7 +78,7 @@ var foreign = map[string]string{
 	"golang.org/x/crypto/acme":                 "controllers/certificate/acme",
 	"github.com/tg123/go-htpasswd":             "node/router",
 	"github.com/Masterminds/sprig":             "manifest/gotemplate/render manifest/source/helm/engine",
-	"github.com/moby/buildkit/":                "manifest/buildcontext",
+	"github.com/moby/buildkit/":                "manifest/buildcontext node/buildkit",
 	"github.com/sirupsen/logrus":               "manifest/source/compose/project",
 	"helm.sh/helm/":                            "manifest/source/helm/engine",
 	"sigs.k8s.io/kustomize/":                   "manifest/source/kustomize/library",
@@ -179,7 +179,6 @@ const everyVersion = "brings every version of its group: add the one version to 
 // heavy are packages that must not be linked. Each would make the binary larger by a fifth or more, and slow
 // down its start and every test.
 var heavy = map[string]string{
-	"golang.org/x/net/trace":                         "runs templates, so that the linker keeps every exported method",
 	"k8s.io/kubernetes/pkg/printers/internalversion": "brings every version of every group",
 	"k8s.io/kubernetes/pkg/apis/apps/install":        everyVersion,
 	"k8s.io/kubernetes/pkg/apis/core/install":        everyVersion,

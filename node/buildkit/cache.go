@@ -3,9 +3,12 @@ package buildkit
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	control "github.com/moby/buildkit/api/services/control"
 )
 
 // Record is an entry of the engine's build cache, which all users of the engine share.
@@ -20,39 +23,30 @@ type Record struct {
 	Used        time.Time // at least Created
 }
 
-// Fields of a UsageRecord.
-const (
-	recordID          = 1
-	recordInUse       = 3
-	recordSize        = 4
-	recordParent      = 5 // until BuildKit 0.9
-	recordCreated     = 6
-	recordUsed        = 7
-	recordDescription = 9
-	recordType        = 10
-	recordParents     = 12
-)
-
 // Records lists the build cache.
 func (c *Client) Records(ctx context.Context) (records []Record, err error) {
-	err = c.call(ctx, "DiskUsage", nil, func(response fields) {
-		for _, f := range response.messages(1) {
-			r := Record{
-				ID:          f.text(recordID),
-				Type:        f.text(recordType),
-				Description: f.text(recordDescription),
-				Bytes:       max(0, int64(f.numbers[recordSize])),
-				InUse:       f.flag(recordInUse),
-				Created:     f.time(recordCreated),
-			}
-			r.Used = later(r.Created, f.time(recordUsed))
-			for _, parent := range slices.Concat(f.values[recordParent], f.values[recordParents]) {
-				r.Parents = append(r.Parents, string(parent))
-			}
-			records = append(records, r)
+	usage, err := c.control.DiskUsage(ctx, &control.DiskUsageRequest{})
+	if err != nil {
+		return nil, fmt.Errorf("list the build cache: %w", err)
+	}
+	for _, u := range usage.Record {
+		r := Record{
+			ID:          u.ID,
+			Parents:     u.Parents,
+			Type:        u.RecordType,
+			Description: u.Description,
+			Bytes:       max(0, u.Size),
+			InUse:       u.InUse,
+			Created:     u.CreatedAt.AsTime(),
 		}
-	})
-	return records, err
+		r.Used = later(r.Created, u.LastUsedAt.AsTime())
+		//lint:ignore SA1019 Docker Engine 20.10 sends only this field.
+		if parent := u.Parent; parent != "" {
+			r.Parents = append(r.Parents, parent)
+		}
+		records = append(records, r)
+	}
+	return records, nil
 }
 
 func later(a, b time.Time) time.Time {
@@ -67,12 +61,15 @@ func (c *Client) Prune(ctx context.Context, ids []string) error {
 	if len(ids) == 0 {
 		return nil // without a filter, BuildKit would remove everything
 	}
-	const filterField, allField = 1, 2
-	var request message
+	request := &control.PruneRequest{All: true}
 	for _, id := range ids {
-		request = request.text(filterField, "id=="+id)
+		request.Filter = append(request.Filter, "id=="+id)
 	}
-	return c.call(ctx, "Prune", request.flag(allField), func(fields) {})
+	removed, err := c.control.Prune(ctx, request)
+	if err != nil {
+		return err
+	}
+	return receiveAll(removed, func(*control.UsageRecord) {})
 }
 
 // maxRecords bounds a Cache whose records are nearly empty.

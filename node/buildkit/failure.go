@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"google.golang.org/grpc/codes"
 )
 
 // maxDockerfileSize bounds what is read to find a line.
@@ -64,7 +66,7 @@ func isTrigger(name string) bool {
 // explain shortens the message. Engine 20.10 sends no line, so explain finds it in the Dockerfile.
 func (e *Error) explain(ctx context.Context, r *Request) {
 	e.Message = errorPreamble.ReplaceAllString(e.Message, "")
-	if e.code == codeUnimplemented {
+	if e.code == codes.Unimplemented {
 		e.Message += ": the node's Docker Engine cannot run this build; upgrade it"
 	}
 	if e.Line == 0 {

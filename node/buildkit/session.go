@@ -4,22 +4,21 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"io"
-	"log/slog"
 	"net"
 	"net/http"
-	"path"
 	"slices"
 	"strings"
 	"sync"
-)
 
-// The methods that BuildKit may call in a session.
-const (
-	methodHealth      = "/grpc.health.v1.Health/Check"
-	methodCredentials = "/moby.filesync.v1.Auth/Credentials"
-	methodSecret      = "/moby.buildkit.secrets.v1.Secrets/GetSecret"
-	methodUpload      = "/moby.upload.v1.Upload/Pull"
+	"github.com/moby/buildkit/session/auth"
+	"github.com/moby/buildkit/session/secrets"
+	"github.com/moby/buildkit/session/upload"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 )
 
 // uploadChunkSize keeps the messages with the context well below the 4 MiB that BuildKit accepts.
@@ -27,10 +26,12 @@ const uploadChunkSize = 256 << 10
 
 // session responds to BuildKit's calls during one build.
 type session struct {
+	auth.UnimplementedAuthServer // so the engine fetches tokens itself, through its own proxy
+
 	id      string
 	request *Request
-	stop    func()
-	calls   sync.RWMutex // each call holds it for reading, so that close can wait for all
+	server  *grpc.Server
+	cancel  context.CancelFunc
 
 	uploading  sync.Mutex
 	contextErr error // guarded by uploading
@@ -39,25 +40,30 @@ type session struct {
 // openSession connects to the engine, and serves its calls until close is called.
 func (c *Client) openSession(ctx context.Context, r *Request) (*session, error) {
 	s := &session{id: strings.ToLower(rand.Text()), request: r}
+	ctx, cancel := context.WithCancel(ctx)
 	conn, err := c.dialSession(ctx, http.Header{
-		"X-Docker-Expose-Session-Uuid":        {s.id},
-		"X-Docker-Expose-Session-Grpc-Method": {methodHealth, methodCredentials, methodSecret, methodUpload},
+		"X-Docker-Expose-Session-Uuid": {s.id},
+		"X-Docker-Expose-Session-Grpc-Method": {
+			healthpb.Health_Check_FullMethodName,
+			auth.Auth_Credentials_FullMethodName,
+			secrets.Secrets_GetSecret_FullMethodName,
+			upload.Upload_Pull_FullMethodName,
+		},
 	})
 	if err != nil {
+		cancel()
 		return nil, fmt.Errorf("open a session with BuildKit: %w", err)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	server := &http.Server{
-		Handler:     s,
-		Protocols:   unencryptedHTTP2(),
-		BaseContext: func(net.Listener) context.Context { return ctx },
-		ErrorLog:    slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
-	}
-	_ = server.Serve(&oneConnection{conn: conn}) // it returns once the connection is being served
-	s.stop = func() {
+	s.cancel = func() {
 		cancel()
 		conn.Close()
 	}
+	s.server = grpc.NewServer(grpc.WaitForHandlers(true))
+	healthpb.RegisterHealthServer(s.server, health.NewServer())
+	auth.RegisterAuthServer(s.server, s)
+	secrets.RegisterSecretsServer(s.server, s)
+	upload.RegisterUploadServer(s.server, s)
+	_ = s.server.Serve(&oneConnection{conn: conn}) // it returns once the connection is being served
 	return s, nil
 }
 
@@ -80,81 +86,52 @@ func (l *oneConnection) Addr() net.Addr { return l.conn.LocalAddr() }
 
 // close ends the session, and returns the error with which the request's Context has failed, if it has.
 func (s *session) close() error {
-	s.stop()
-	s.calls.Lock()
-	defer s.calls.Unlock()
+	s.cancel()
+	s.server.Stop()
 	return s.contextErr
 }
 
-func (s *session) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	s.calls.RLock()
-	defer s.calls.RUnlock()
-	if r.Context().Err() != nil {
-		return
-	}
-	w.Header().Set("Content-Type", "application/grpc")
-	w.Header().Set("Trailer", "Grpc-Status")
-	w.WriteHeader(http.StatusOK)
-	_ = http.NewResponseController(w).Flush() // a response that ends at once would get a length, and no trailer
-	if r.URL.Path == methodUpload {
-		w.Header().Set("Grpc-Status", s.upload(w, r))
-		return
-	}
-	response, code := s.respond(r)
-	if code == codeOK {
-		_, _ = w.Write(frame(response)) // it fails only if the engine has gone
-	}
-	w.Header().Set("Grpc-Status", code)
+// Credentials implements auth.AuthServer.
+func (s *session) Credentials(ctx context.Context, r *auth.CredentialsRequest) (*auth.CredentialsResponse, error) {
+	user, secret := s.request.Login(ctx, r.Host)
+	return &auth.CredentialsResponse{Username: user, Secret: secret}, nil
 }
 
-// respond returns the response to a call with one message each way, and its status.
-func (s *session) respond(r *http.Request) (response message, code string) {
-	request, err := readFrame(r.Body)
-	switch {
-	case err != nil:
-		return nil, codeUnknown
-	case r.URL.Path == methodHealth:
-		return message{}.flag(1), codeOK
-	case r.URL.Path == methodCredentials:
-		user, secret := s.request.Login(r.Context(), request.text(1))
-		return message{}.text(1, user).text(2, secret), codeOK
-	case r.URL.Path != methodSecret:
-		return nil, codeUnimplemented
-	}
-	value, ok := s.request.Secrets[request.text(1)]
+// GetSecret implements secrets.SecretsServer.
+func (s *session) GetSecret(_ context.Context, r *secrets.GetSecretRequest) (*secrets.GetSecretResponse, error) {
+	value, ok := s.request.Secrets[r.ID]
 	if !ok {
-		return nil, codeNotFound
+		return nil, status.Error(codes.NotFound, "the build has no such secret")
 	}
-	return message{}.bytes(1, value), codeOK
+	return &secrets.GetSecretResponse{Data: value}, nil
 }
 
-// upload sends the context, and returns the call's status. After an error, BuildKit discards what it has received.
-func (s *session) upload(w http.ResponseWriter, r *http.Request) (code string) {
-	if !strings.HasSuffix(path.Base(r.Header.Get("Urlpath")), s.id) {
-		return codeNotFound
+// Pull implements upload.UploadServer: it sends the context. After an error, BuildKit discards what it has received.
+func (s *session) Pull(stream upload.Upload_PullServer) error {
+	ctx := stream.Context()
+	paths := metadata.ValueFromIncomingContext(ctx, "urlpath")
+	if len(paths) == 0 || !strings.HasSuffix(paths[0], s.id) {
+		return status.Error(codes.NotFound, "the build has no such context")
 	}
 	s.uploading.Lock()
 	defer s.uploading.Unlock()
-	out := &uploadWriter{to: w}
-	err := s.request.Context(r.Context(), out)
-	if err == nil {
-		return codeOK
-	}
-	if !out.failed && r.Context().Err() == nil { // otherwise BuildKit has a reason of its own, such as a full disk
+	out := &uploadWriter{stream: stream}
+	err := s.request.Context(ctx, out)
+	if err != nil && !out.failed && ctx.Err() == nil { // otherwise BuildKit has its own reason, such as a full disk
 		s.contextErr = fmt.Errorf("read the build's context: %w", err)
 	}
-	return codeUnknown
+	return err
 }
 
-// uploadWriter sends data as messages of the type BytesMessage.
+// uploadWriter sends data as the messages of a stream.
 type uploadWriter struct {
-	to     io.Writer
+	stream upload.Upload_PullServer
 	failed bool
 }
 
 func (u *uploadWriter) Write(data []byte) (int, error) {
 	for chunk := range slices.Chunk(data, uploadChunkSize) {
-		if _, err := u.to.Write(frame(message{}.bytes(1, chunk))); err != nil {
+		if err := u.stream.Send(&upload.BytesMessage{Data: chunk}); err != nil {
 			u.failed = true
 			return 0, err
 		}

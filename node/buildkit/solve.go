@@ -1,6 +1,7 @@
 package buildkit
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -9,6 +10,10 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	control "github.com/moby/buildkit/api/services/control"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -37,32 +42,28 @@ func (c *Client) Solve(ctx context.Context, r Request) (digest string, err error
 		return "", err
 	}
 	ref := rand.Text()
-	status := &statusReader{progress: r.Progress}
+	steps := &statusReader{progress: r.Progress}
 	statusCtx, stopStatus := context.WithCancel(ctx)
 	defer stopStatus()
 	var following sync.WaitGroup
-	following.Go(func() { _ = c.call(statusCtx, "Status", message{}.text(1, ref), status.read) }) // Solve has the error
-	result := map[string]string{}
-	err = c.call(ctx, "Solve", solveRequest(ref, s.id, &r), func(response fields) {
-		for _, entry := range response.messages(1) {
-			result[entry.text(1)] = entry.text(2)
+	following.Go(func() {
+		if stream, err := c.control.Status(statusCtx, &control.StatusRequest{Ref: ref}); err == nil {
+			_ = receiveAll(stream, steps.read) // Solve has the error
 		}
 	})
+	response, err := c.control.Solve(ctx, solveRequest(ref, s.id, &r))
 	defer time.AfterFunc(statusGrace, stopStatus).Stop()
 	following.Wait()
-	if contextErr := s.close(); contextErr != nil && err != nil {
-		return "", contextErr
-	}
-	if failure, ok := errors.AsType[*Error](err); ok {
-		failure.Step = status.failed
-		failure.explain(ctx, &r)
-	}
+	contextErr := s.close()
 	if err != nil {
-		return "", err
+		if cause := cmp.Or(contextErr, ctx.Err()); cause != nil {
+			return "", cause
+		}
+		return "", solveError(ctx, status.Convert(err), steps.failed, &r)
 	}
-	if digest = result["containerimage.config.digest"]; digest == "" {
-		digest = result["containerimage.digest"] // the classic image store has no manifests
-	}
+	result := response.ExporterResponse
+	// The classic image store has no manifests, and reports only the second.
+	digest = cmp.Or(result["containerimage.config.digest"], result["containerimage.digest"])
 	if digest == "" {
 		return "", &Error{Message: "the build has not produced an image"}
 	}
@@ -72,53 +73,39 @@ func (c *Client) Solve(ctx context.Context, r Request) (digest string, err error
 // contextURL returns the address under which BuildKit asks the session for the context. It ends in the session's ID.
 func contextURL(owner string) string { return "http://buildkit-session/" + owner + "-" }
 
-// Fields of a SolveRequest.
-const (
-	solveRef             = 1
-	solveExporter        = 3 // until BuildKit 0.12
-	solveExporterOptions = 4
-	solveSession         = 5
-	solveFrontend        = 6
-	solveFrontendOptions = 7
-	solveInternal        = 11
-	solveExporters       = 13
-)
-
-func solveRequest(ref, session string, r *Request) message {
+func solveRequest(ref, session string, r *Request) *control.SolveRequest {
 	const exporter = "moby" // into the engine's images
 	output := map[string]string{"name": r.Image}
 	options := map[string]string{"context": contextURL(r.Owner) + session}
 	maps.Copy(options, r.Options)
-	return message{}.
-		text(solveRef, ref).
-		text(solveExporter, exporter).
-		textMap(solveExporterOptions, output).
-		text(solveSession, session).
-		text(solveFrontend, "dockerfile.v0").
-		textMap(solveFrontendOptions, options).
-		flag(solveInternal). // otherwise the engine's build history would keep the output, with any secret in it
-		bytes(solveExporters, message{}.text(1, exporter).textMap(2, output))
+	return &control.SolveRequest{
+		Ref:           ref,
+		Session:       session,
+		Frontend:      "dockerfile.v0",
+		FrontendAttrs: options,
+		Internal:      true, // otherwise the engine's build history would keep the output, with any secret in it
+		Exporters:     []*control.Exporter{{Type: exporter, Attrs: output}},
+
+		// BuildKit 0.12 and older read only these.
+		ExporterDeprecated:      exporter,
+		ExporterAttrsDeprecated: output,
+	}
 }
 
-// Fields of a StatusResponse, of a Vertex, of a VertexLog and of a VertexWarning.
-const (
-	statusVertexes = 1
-	statusLogs     = 3
-	statusWarnings = 4
-
-	vertexDigest    = 1
-	vertexName      = 3
-	vertexCached    = 4
-	vertexStarted   = 5
-	vertexCompleted = 6
-	vertexError     = 7
-
-	logVertex = 1
-	logStream = 3
-	logText   = 4
-
-	warningText = 3
-)
+// solveError returns an *Error, unless the engine is at fault.
+func solveError(ctx context.Context, s *status.Status, step string, r *Request) error {
+	if s.Code() == codes.Canceled || s.Code() == codes.Unavailable {
+		return errors.New("BuildKit has stopped: " + s.Message())
+	}
+	failure := &Error{
+		Message: s.Message(),
+		Line:    sourceLine(s),
+		Step:    step,
+		code:    s.Code(),
+	}
+	failure.explain(ctx, r)
+	return failure
+}
 
 // statusReader translates the messages of the call Status.
 type statusReader struct {
@@ -126,27 +113,27 @@ type statusReader struct {
 	failed   string // the name of the first step that has failed
 }
 
-func (s *statusReader) read(status fields) {
+func (s *statusReader) read(update *control.StatusResponse) {
 	var finished []runtime.BuildProgress // they follow their output
-	for _, vertex := range status.messages(statusVertexes) {
-		step := runtime.BuildProgress{Step: vertex.text(vertexDigest), Name: vertex.text(vertexName)}
+	for _, vertex := range update.Vertexes {
+		step := runtime.BuildProgress{Step: vertex.Digest, Name: vertex.Name}
 		step.IsTrigger = isTrigger(step.Name)
-		problem := vertex.text(vertexError)
+		problem := vertex.Error
 		if s.failed == "" && problem != "" && !strings.Contains(problem, context.Canceled.Error()) {
 			s.failed = step.Name
 		}
-		if !vertex.has(vertexStarted) || isContextCopy(step.Name) {
+		if vertex.Started == nil || isContextCopy(step.Name) {
 			continue
 		}
 		s.progress(step)
-		if vertex.has(vertexCompleted) && problem == "" {
-			step.Done, step.Cached = true, vertex.flag(vertexCached)
+		if vertex.Completed != nil && problem == "" {
+			step.Done, step.Cached = true, vertex.Cached
 			finished = append(finished, step)
 		}
 	}
-	for _, log := range status.messages(statusLogs) {
-		output := runtime.BuildProgress{Step: log.text(logVertex), Stream: runtime.Stdout, Output: log.bytes(logText)}
-		if log.numbers[logStream] != 1 {
+	for _, log := range update.Logs {
+		output := runtime.BuildProgress{Step: log.Vertex, Stream: runtime.Stdout, Output: log.Msg}
+		if log.Stream != 1 {
 			output.Stream = runtime.Stderr
 		}
 		if len(output.Output) > 0 {
@@ -156,8 +143,8 @@ func (s *statusReader) read(status fields) {
 	for _, step := range finished {
 		s.progress(step)
 	}
-	for _, warning := range status.messages(statusWarnings) {
-		s.progress(runtime.BuildProgress{Output: []byte("warning: " + warning.text(warningText) + "\n")})
+	for _, warning := range update.Warnings {
+		s.progress(runtime.BuildProgress{Output: []byte("warning: " + string(warning.Short) + "\n")})
 	}
 }
 
