@@ -112,10 +112,11 @@ func (b *builder) solve(ctx context.Context, c *runtime.BuildConfig, name string
 		Login:    logins.Login,
 		Progress: c.Progress,
 	}
-	isLimited := b.limitMemory(c)
+	cgroup, removeCgroup := b.limitMemory(c)
+	isLimited := cgroup != ""
 	if isLimited {
-		request.Options["cgroup-parent"] = "/" + b.owner
-		defer host.RemoveCgroup(b.root, b.owner)
+		request.Options["cgroup-parent"] = cgroup
+		defer removeCgroup()
 	}
 	var last error
 	err = logins.Run(ctx, func() (failedImage string, _ error) {
@@ -142,20 +143,21 @@ func wasKilled(message string) bool {
 	return strings.Contains(message, "exit code: 137") || strings.Contains(message, "cannot allocate memory")
 }
 
-// limitMemory creates the cgroup for a build's steps, and reports whether it has. If not, the output says why.
-func (b *builder) limitMemory(c *runtime.BuildConfig) bool {
+// limitMemory creates the cgroup for a build's steps. If it cannot, it returns "", and the output says why.
+func (b *builder) limitMemory(c *runtime.BuildConfig) (cgroup string, remove func()) {
 	if c.MemoryLimit == 0 {
-		return false
+		return "", nil
 	}
 	err := errors.New("that needs Docker Engine 23 or newer")
 	if !versions.LessThan(b.engine.cli().ClientVersion(), minBuildCgroupAPIVersion) {
-		err = host.CreateMemoryCgroup(b.root, b.owner, c.MemoryLimit)
+		cgroup, remove, err = host.CreateMemoryCgroup(b.root, b.owner, c.MemoryLimit)
 	}
 	if err != nil {
 		const note = "warning: the build's memory is not limited (%v), so it is cancelled if the node runs short\n"
 		c.Progress(runtime.BuildProgress{Output: fmt.Appendf(nil, note, err)})
+		return "", nil
 	}
-	return err == nil
+	return cgroup, remove
 }
 
 // frontendOptions returns the options for BuildKit's Dockerfile frontend.
