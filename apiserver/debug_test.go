@@ -3,12 +3,15 @@ package apiserver_test
 import (
 	"context"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
 func denyBannedImage(
@@ -44,6 +47,25 @@ func TestDebugRejectsUnsupportedContainers(t *testing.T) {
 			"Content-Type", "application/strategic-merge-patch+json")
 		if code == http.StatusOK || !strings.Contains(body, want) {
 			t.Errorf("%s: %d %s, want %q", container, code, body, want)
+		}
+	}
+}
+
+func TestDebugDoesNotReplaceANamedUserWithRoot(t *testing.T) {
+	t.Parallel()
+	c := startShellCluster(t)
+	statetest.Update(t, c.store, func(tx *state.Txn) {
+		state.Edit(tx, state.Key{Namespace: "default", Name: "web"}, func(pod *corev1.Pod) {
+			pod.Annotations = map[string]string{pod.Spec.Containers[0].Name + ".docker.mainstay.dev/user": "app"}
+		})
+	})
+	for security, want := range map[string]string{`"runAsUser":0`: "requires the escalate verb", ``: "65534"} {
+		patch := `{"spec":{"ephemeralContainers":[{"name":"d` + strconv.Itoa(len(security)) +
+			`","image":"tools:1","securityContext":{` + security + `}}]}}`
+		code, body := c.do("viewer", http.MethodPatch, shellPath+"/ephemeralcontainers", patch,
+			"Content-Type", "application/strategic-merge-patch+json")
+		if !strings.Contains(body, want) {
+			t.Errorf("%s: %d %s, want %q", security, code, body, want)
 		}
 	}
 }

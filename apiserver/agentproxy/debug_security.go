@@ -27,9 +27,13 @@ const ptrace corev1.Capability = "SYS_PTRACE"
 func (h *Handler) setDebugSecurityContext(
 	w http.ResponseWriter, r *http.Request, pod *corev1.Pod, c *corev1.EphemeralContainer,
 ) error {
-	current := effectiveSecurityContext(pod, targetContainer(pod, c))
+	target := targetContainer(pod, c)
+	current := effectiveSecurityContext(pod, target)
 	requested := cmp.Or(c.SecurityContext, &corev1.SecurityContext{}).DeepCopy()
 	escalate := escalateIn(pod)
+	if name := namedAccount(pod, target.Name); name != "" && !h.Authz.Allowed(auth.CallerOf(r), escalate) {
+		replaceNames(w, current, name)
+	}
 	added := addedPrivileges(current, requested)
 	if slices.Equal(added, []string{"capability " + string(ptrace)}) && !h.Authz.Allowed(auth.CallerOf(r), escalate) {
 		requested.Capabilities.Add = slices.DeleteFunc(requested.Capabilities.Add, func(c corev1.Capability) bool {
@@ -46,6 +50,29 @@ func (h *Handler) setDebugSecurityContext(
 	}
 	c.SecurityContext = mergeSecurityContexts(current, requested)
 	return nil
+}
+
+// namedAccount returns a container's USER[:GROUP] if that contains a name, which a security context cannot hold.
+func namedAccount(pod *corev1.Pod, container string) string {
+	options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, container) // validated before it was stored
+	isName := func(part string) bool { return part != "" && numericID(part) == nil }
+	if slices.ContainsFunc(strings.Split(options.User, ":"), isName) {
+		return options.User
+	}
+	return ""
+}
+
+// replaceNames makes a debug container run as nobody instead of as root. Its image does not know the target's names.
+func replaceNames(w http.ResponseWriter, c *corev1.SecurityContext, account string) {
+	const nobody int64 = 65534
+	user, _, _ := strings.Cut(account, ":")
+	if user == "root" {
+		return
+	}
+	c.RunAsUser = cmp.Or(numericID(user), new(nobody))
+	c.RunAsGroup = cmp.Or(c.RunAsGroup, new(nobody))
+	w.Header().Add("Warning", fmt.Sprintf(`299 - "the debug container runs as %d:%d, `+
+		`because it cannot inherit a user or a group that is declared by name"`, *c.RunAsUser, *c.RunAsGroup))
 }
 
 // escalateIn returns the permission to have more privileges in a Pod than it has itself.

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,7 +16,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/request"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
 // account matches USER[:GROUP]. Each is a number or a name, and cannot be taken for the other.
@@ -62,7 +60,8 @@ func (h *Handler) admitUser(w http.ResponseWriter, r *http.Request, pod *corev1.
 		return respond.Forbidden("container " + container + " has runAsNonRoot: choose a user by a number other than 0")
 	}
 	isAdmin := auth.CallerOf(r).InGroup(auth.GroupLocalAdmins)
-	isOther := len(addedPrivileges(current, requested)) > 0 || replacesNamedUser(pod, target.Name, user)
+	named := namedAccount(pod, target.Name)
+	isOther := len(addedPrivileges(current, requested)) > 0 || named != "" && named != user
 	if isOther && !isAdmin && h.Authz.Authorize(r, escalateIn(pod)) != nil {
 		const why = "container %s declares its user, so another one requires the escalate verb on pods/%s"
 		return respond.Forbidden(fmt.Sprintf(why, container, request.DebugSubresource))
@@ -73,12 +72,4 @@ func (h *Handler) admitUser(w http.ResponseWriter, r *http.Request, pod *corev1.
 		added.SecurityContext.ReadOnlyRootFilesystem = declared.ReadOnlyRootFilesystem
 	}
 	return h.admitDebug(w, r, pod, added, "a command as this user violates a policy")
-}
-
-// replacesNamedUser reports whether a container declares its user or group by name, and another account is requested. A
-// security context has only numbers, so it does not show that.
-func replacesNamedUser(pod *corev1.Pod, container, requested string) bool {
-	options, _ := dockeropts.ContainerOptionsOf(pod.Annotations, container) // validated before it was stored
-	isName := func(part string) bool { return part != "" && numericID(part) == nil }
-	return slices.ContainsFunc(strings.Split(options.User, ":"), isName) && requested != options.User
 }
