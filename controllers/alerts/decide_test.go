@@ -246,3 +246,11 @@ func TestAlertDelayBeginsAfterPlannedStopOfDependency(t *testing.T) {
 		f.expect("ops", "firing critical: shop/web")
 	})
 }
+
+func TestVisitorsCannotCauseAnAlert(t *testing.T) {
+	inCluster(t, sendTo(jsonReceiver("ops")), func(f *fixture) {
+		f.set(health.RedirectLoop(health.Ref{Kind: "Ingress", Name: "web", Host: "example.com"}, time.Now()))
+		f.wait(time.Hour)
+		f.expect("ops")
+	})
+}

@@ -38,6 +38,9 @@ func problemsOf(checks *health.Checks, visible health.Filter) (problems []*probl
 		if !f.State.IsFailing() && f.State != health.Progressing {
 			continue
 		}
+		if f.Reason == health.ReasonRedirectLoop { // any visitor can cause this finding
+			continue
+		}
 		isUnplanned := func(subject health.Ref) bool {
 			return checks.StateOf(subject).IsFailing() && !checks.FollowsPlannedStop(subject)
 		}
