@@ -33,7 +33,9 @@ func (s *remoteRepository) httpAuth() (transport.AuthMethod, error) {
 		token = strings.TrimSpace(string(text))
 	}
 	user := s.location.user
-	if name, rest, hasName := strings.Cut(token, ":"); hasName && (user == "" || user == name) {
+	name, rest, hasColon := strings.Cut(token, ":")
+	s.isTokenAmbiguous = hasColon && (user == "" || user == name)
+	if s.isTokenAmbiguous && !s.isTokenWhole {
 		user, token = name, rest
 	}
 	token = cmp.Or(token, s.location.password.Reveal())

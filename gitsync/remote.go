@@ -33,6 +33,9 @@ type remoteRepository struct {
 	uploadPackURL   string // the URL that serves version 2 of Git's protocol; "" if it is not known
 	lookupSucceeded bool   // lookUpRef has succeeded at least once
 	needsFullList   bool   // lookUpRef does not work with this host, only listAllRefs does
+
+	isTokenAmbiguous bool // it is either NAME:TOKEN, or a password with a colon
+	isTokenWhole     bool // the host has rejected it as NAME:TOKEN
 }
 
 // Close implements io.Closer.
@@ -83,6 +86,10 @@ func (s *remoteRepository) head(ctx context.Context, branch string) (head, error
 	// Fall back to go-git. It is slower because it lists all refs, but it works with more hosts and gives better
 	// errors.
 	refs, err := s.listAllRefs(ctx)
+	if errors.Is(err, errCredentials) && s.isTokenAmbiguous {
+		s.isTokenWhole = !s.isTokenWhole
+		refs, err = s.listAllRefs(ctx)
+	}
 	if err != nil {
 		return head{}, err
 	}
@@ -134,6 +141,9 @@ func (s *remoteRepository) listAllRefs(ctx context.Context) (*refList, error) {
 	return refs, nil
 }
 
+var errCredentials = errors.New("the server rejected the credentials: check the token or the token file; " +
+	"if the host also checks the name, write NAME:TOKEN")
+
 // unreachableError is a network or server error. Rebuilding the cache would not fix it.
 type unreachableError struct{ err error }
 
@@ -150,8 +160,7 @@ func (s *remoteRepository) wrapError(ctx context.Context, operation string, err 
 	remedy := sshRemedy(err)
 	switch {
 	case errors.Is(err, transport.ErrAuthenticationRequired), errors.Is(err, transport.ErrAuthorizationFailed):
-		remedy = "; the server rejected the credentials: check the token or the token file; " +
-			"if the host also checks the name, write NAME:TOKEN"
+		return &unreachableError{fmt.Errorf("%s: %s: %s; %w", s.location, operation, message, errCredentials)}
 	case errors.Is(err, transport.ErrRepositoryNotFound):
 		remedy = "; check the URL, and that the credentials have read access"
 	case remedy == "" && !isNetworkError(err) && !isOverloaded(err):

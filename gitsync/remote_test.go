@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/test/tier"
@@ -218,6 +219,20 @@ func TestTokenFileIsReread(t *testing.T) {
 	second := work.put("a", "2")
 	work.push("main")
 	c.awaitActive(second)
+}
+
+func TestTokenMayHaveANameOrAColon(t *testing.T) {
+	t.Parallel()
+	bare, work := newBareAndClone(t)
+	host := serveHTTP(t, bare)
+	for _, password := range []string{"word", "pass:word"} {
+		commit := work.put("a", password)
+		work.push("main")
+		host.set(password, nil)
+		config := remoteConfig(t, host.url(bare, ""))
+		config.Token = redact.NewSecret("pass:word")
+		follow(t, statetest.New(t), config).awaitActive(commit)
+	}
 }
 
 // The cache is disposable: if it is corrupt in any way, Mainstay fetches a new one.
