@@ -38,7 +38,7 @@ func declaringFiles(o *load.Object) []string {
 	case len(o.MadeOf) == 0:
 		return []string{o.Path}
 	case o.Application.IsProject():
-		return slices.Concat(o.MadeOf, o.Application.VariableFiles)
+		return slices.Concat(o.MadeOf, o.Application.VariableFiles, o.Application.Mounted)
 	}
 	return o.MadeOf
 }

@@ -68,6 +68,11 @@ func TestP7ServiceNamesTheCommitThatChangedWhatItRuns(t *testing.T) {
 			func() { c.files["shop/more.txt"] = []byte("new") },
 			func() { delete(c.files, "shop/more.txt") },
 			func() { c.files["shop/.env"] = []byte("MODE=b") },
+			func() {
+				c.files["shop/conf/a.conf"] = []byte("a")
+				c.edit("shop/compose.yaml", "restart:", "volumes: ['./conf:/conf:ro'], restart:")
+			},
+			func() { c.files["shop/conf/a.conf"] = []byte("b") },
 		} {
 			change()
 			c.git.commit(c.files, "the change")

@@ -151,5 +151,6 @@ func mountedPaths(p *project.Project) (paths []string) {
 	for _, config := range p.Configs {
 		paths = append(paths, config.File)
 	}
-	return slices.DeleteFunc(paths, func(name string) bool { return name == "" || strings.HasPrefix(name, "/") })
+	slices.Sort(paths)
+	return slices.DeleteFunc(slices.Compact(paths), func(name string) bool { return name == "" || strings.HasPrefix(name, "/") })
 }
