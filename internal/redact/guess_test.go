@@ -77,3 +77,13 @@ func TestP11SettingHidesPasswords(t *testing.T) {
 		}
 	}
 }
+
+func FuzzBuildText(f *testing.F) {
+	f.Add("RUN curl https://ci:pw@example.com -H 'Token: ", "' --password=x")
+	hide := ForBuild(nil, map[string]string{"NPM_TOKEN": "hunter2"})
+	f.Fuzz(func(t *testing.T, before, after string) {
+		if shown := hide(before + " hunter2 " + after); strings.Contains(shown, "hunter2") {
+			t.Errorf("the argument is in %q", shown)
+		}
+	})
+}

@@ -60,3 +60,15 @@ func TestP13QuotedLinesAreNoTrailers(t *testing.T) {
 		checkMention(t, name, "Remove the shop (#7)\n\n"+body, Mention{Key: "Delete-Volume", Value: "shop/data"})
 	}
 }
+
+func FuzzMessage(f *testing.F) {
+	f.Add("Remove the shop\n\n" + line + " (cluster a@main:b)\nSigned-off-by: Ada\n")
+	f.Fuzz(func(t *testing.T, message string) {
+		Mentions([]string{"Delete-Volume"}, message)
+		for _, value := range Values("Delete-Volume", message) {
+			if _, scope := CutScope(value); scope != (Scope{}) && scope.Matches(Scope{}) {
+				t.Errorf("%q has a scope, but is for any cluster", value)
+			}
+		}
+	})
+}
