@@ -23,8 +23,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/audit"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
-	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
+	"github.com/mainstay-cluster/mainstay/node/logs"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/session"
@@ -35,7 +35,7 @@ import (
 const dbPath = "/api/v1/namespaces/team/pods/db-0"
 
 // echoingEngine is an engine on which each container has printed its ID.
-type echoingEngine struct{ runtime.Runtime }
+type echoingEngine struct{ runtime.Engine }
 
 func (echoingEngine) Logs(_ context.Context, id string, _ runtime.LogOptions) (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader("Stdout 2000-01-01T00:00:00Z " + id + "\n")), nil
@@ -56,7 +56,7 @@ func (a *archiveAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 		a.lists.Add(1)
 	}
 	w, engine := httptest.NewRecorder(), runtimetest.NewFake()
-	node.LogHandler(engine, session.New(engine, "", nil), a.Archive).ServeHTTP(w, r)
+	logs.Handler(engine, session.New(engine, "", nil), a.Archive).ServeHTTP(w, r)
 	return w.Result(), nil
 }
 

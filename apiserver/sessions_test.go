@@ -26,6 +26,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node"
+	"github.com/mainstay-cluster/mainstay/node/features"
+	"github.com/mainstay-cluster/mainstay/node/logs"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/session"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -81,7 +83,7 @@ func startShellCluster(t *testing.T) *shellCluster {
 	sessions := session.New(c.engine, "", log)
 	mux := http.NewServeMux()
 	mux.Handle(nodeproto.PathSessions, sessions)
-	mux.Handle(nodeproto.PathLogs, node.LogHandler(c.engine, sessions, nil))
+	mux.Handle(nodeproto.PathLogs, logs.Handler(c.engine, sessions, nil))
 	agent := httptest.NewTLSServer(mux)
 	t.Cleanup(agent.Close)
 	toAgent := agentFunc(func(r *http.Request) (*http.Response, error) {
@@ -111,7 +113,7 @@ func startShellCluster(t *testing.T) *shellCluster {
 			Address:  agent.Listener.Addr().String(),
 			Client:   c.agent("n1"),
 			Runtime:  c.engine,
-			Sessions: sessions,
+			Features: features.Config{Runtime: c.engine, Sessions: sessions}.List,
 			Log:      log,
 		})
 		if err != nil {

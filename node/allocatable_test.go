@@ -42,7 +42,7 @@ func TestReservationLeavesRoomForPresentPods(t *testing.T) {
 
 func TestKubeletVersionIsSemantic(t *testing.T) {
 	for _, build := range []string{"", "(devel)", "05c2283+dirty", "v1.4.0", ".a..b."} {
-		got := newNode(&Config{Version: build}, nil, nodeState{}, time.Now()).Status.NodeInfo.KubeletVersion
+		got := newNode(&Config{Version: build}, nil, nodeState{}, nil, time.Now()).Status.NodeInfo.KubeletVersion
 		if _, err := version.ParseSemantic(got); err != nil {
 			t.Errorf("build %q: %v", build, err)
 		}

@@ -7,31 +7,12 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 const (
-	// The delay between restarts or image pulls doubles from firstBackoff up to maxBackoff. Both are Kubernetes'
-	// numbers.
-	firstBackoff = 10 * time.Second
-	maxBackoff   = 5 * time.Minute
 	// backoffResetAfter is how long a container must run before its earlier crashes are forgotten.
 	backoffResetAfter = 10 * time.Minute
-	// The delay between retries of calls to the engine and to servers doubles from firstRetry up to maxRetry. This
-	// delay is shorter because the engine and the servers recover sooner than applications do.
-	firstRetry = 500 * time.Millisecond
-	maxRetry   = 10 * time.Second
-	// A Pod that waits for somebody else asks more often: its users are waiting, too.
-	firstRecheck = 100 * time.Millisecond
-	maxRecheck   = time.Second
-)
-
-var (
-	// containerBackoff delays container restarts and image pulls.
-	containerBackoff = backoff.Exponential{First: firstBackoff, Max: maxBackoff}
-	// retryBackoff delays retries of calls to the engine and to servers.
-	retryBackoff = backoff.Exponential{First: firstRetry, Max: maxRetry}
-	// waitBackoff delays the next attempt after a runtime.WaitError.
-	waitBackoff = backoff.Exponential{First: firstRecheck, Max: maxRecheck}
 )
 
 // restartSchedule says how the delay between the restarts of a container grows. The first restart is immediate.
@@ -41,7 +22,7 @@ type restartSchedule struct {
 }
 
 var (
-	kubernetesRestarts = restartSchedule{containerBackoff, backoffResetAfter}
+	kubernetesRestarts = restartSchedule{runtime.ContainerBackoff, backoffResetAfter}
 	// dockerRestarts has Docker's numbers. Its first delay is 100 ms, which the agent needs to notice the exit.
 	dockerRestarts = restartSchedule{
 		Exponential: backoff.Exponential{First: 200 * time.Millisecond, Max: time.Minute},

@@ -22,8 +22,8 @@ func TestBackoff(t *testing.T) {
 	if got := b.delayAfter(backoffResetAfter); got != 0 {
 		t.Errorf("after a long run it waits %s, want 0", got)
 	}
-	if got := kubernetesRestarts.next(b, backoffResetAfter); got.Delay != firstBackoff {
-		t.Errorf("the crash after that waits %s, want %s", got.Delay, firstBackoff)
+	if got := kubernetesRestarts.next(b, backoffResetAfter); got.Delay != runtime.ContainerBackoff.First {
+		t.Errorf("the crash after that waits %s, want %s", got.Delay, runtime.ContainerBackoff.First)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestBackoffIsRestoredFromAttempts(t *testing.T) {
 		t.Errorf("back-off of a first instance = %s, want 0", got)
 	}
 	second := &containerInstance{Container: runtime.Container{Attempt: 1, Started: t0}}
-	if got := kubernetesRestarts.restore(nil, second).Delay; got != firstBackoff {
-		t.Errorf("back-off after an instance that is unknown = %s, want %s", got, firstBackoff)
+	if got := kubernetesRestarts.restore(nil, second).Delay; got != runtime.ContainerBackoff.First {
+		t.Errorf("back-off after an instance that is unknown = %s, want %s", got, runtime.ContainerBackoff.First)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/features"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
@@ -28,11 +29,12 @@ func BenchmarkAssignToStart(b *testing.B) {
 	done := make(chan error, 1)
 	go func() {
 		done <- Run(ctx, Config{
-			Name:    "n1",
-			Cluster: "c1",
-			Client:  nodeproto.NewWithTransport(s, "http://server"),
-			Runtime: engine,
-			Log:     quiet(),
+			Name:     "n1",
+			Cluster:  "c1",
+			Client:   nodeproto.NewWithTransport(s, "http://server"),
+			Runtime:  engine,
+			Features: features.Config{Runtime: engine}.List,
+			Log:      quiet(),
 		})
 	}()
 	pod := func(i int) *corev1.Pod { return aPod(fmt.Sprintf("p%d", i)) }

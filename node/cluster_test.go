@@ -15,6 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/build"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
+	"github.com/mainstay-cluster/mainstay/node/features"
+	"github.com/mainstay-cluster/mainstay/node/hook"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -33,6 +35,7 @@ type cluster struct {
 
 	deletedLogs *logarchive.Archive // of the running agent
 	shutdown    Shutdown
+	extra       hook.Feature       // used at the next start of the agent
 	tasks       *volumetask.Runner // used at the next start of the agent
 	eviction    eviction.Settings  // used at the next start of the agent
 
@@ -69,7 +72,7 @@ func (c *cluster) start() {
 
 // startOn starts an agent on an engine and sets stop, which stops the agent. To the engine and the server, it is as if
 // the agent was killed.
-func (c *cluster) startOn(engine runtime.Runtime) {
+func (c *cluster) startOn(engine runtime.Engine) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	deletedLogs := logarchive.Open(c.dir, logarchive.DefaultSize, slog.New(slog.DiscardHandler))
@@ -77,22 +80,24 @@ func (c *cluster) startOn(engine runtime.Runtime) {
 	if c.newBuilds != nil {
 		c.builds = c.newBuilds()
 	}
-	builds := c.builds
+	parts := features.Config{
+		Runtime:     engine,
+		Eviction:    c.eviction,
+		Tasks:       c.tasks,
+		Builds:      c.builds,
+		DeletedLogs: deletedLogs,
+		Host:        features.Host{ComposeContainers: c.composeContainers},
+	}
 	go func() {
 		done <- Run(ctx, Config{
 			Name:     "n1",
 			Cluster:  "c1",
 			Client:   nodeproto.NewWithTransport(c.server, "http://server"),
 			Runtime:  engine,
+			Features: func(n *hook.Node) []hook.Feature { return append(parts.List(n), c.extra) },
 			DataDir:  c.dir,
-			Eviction: c.eviction,
-			Tasks:    c.tasks,
-			Builds:   builds,
 			Shutdown: &c.shutdown,
 			Log:      slog.New(slog.NewTextHandler(io.Discard, nil)),
-
-			DeletedLogs:       deletedLogs,
-			ComposeContainers: c.composeContainers,
 		})
 	}()
 	c.stop = func() {

@@ -9,26 +9,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/checkpoint"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
-
-// completion is what the checkpoint keeps of an instance that has exited and is not restarted. It takes the place of a
-// container that a prune has removed, and holds no secret.
-type completion struct {
-	Name     string    `json:"name"`
-	Key      string    `json:"key"` // see containerInstance.key
-	Attempt  int       `json:"attempt,omitempty"`
-	ImageID  string    `json:"imageID,omitempty"`
-	Digest   string    `json:"digest,omitempty"`
-	Volumes  []string  `json:"volumes,omitempty"`
-	Created  time.Time `json:"created,omitzero"`
-	Started  time.Time `json:"started,omitzero"`
-	Finished time.Time `json:"finished,omitzero"`
-
-	ExitCode  int  `json:"exitCode,omitempty"`
-	OOMKilled bool `json:"oomKilled,omitempty"`
-	Retries   int  `json:"retries,omitempty"`
-}
 
 // recordCompletions adds the containers that stay exited to the checkpoint. It marks the one-shots that have completed,
 // because after a reboot the engine cannot tell them from those that the shutdown has stopped.
@@ -42,18 +25,18 @@ func (w *podWorker) recordCompletions() {
 		hasCompleted := last.ExitCode == 0 && o.exitedByItself(last) && dockeropts.IsOneShot(d.Pod, c.Name)
 		if hasCompleted && !slices.Contains(o.Completed, last.key()) {
 			o.Completed = append(slices.Clip(o.Completed), last.key())
-			w.checkpoint.recordCompleted(w.ref.UID, o.Completed)
+			w.checkpoint.RecordCompleted(w.ref.UID, o.Completed)
 		}
 		if staysExited(d, o, last) {
-			w.checkpoint.recordCompletion(w.ref.UID, completionOf(last))
+			w.checkpoint.RecordCompletion(w.ref.UID, completionOf(last))
 		} else {
-			w.checkpoint.forgetCompletion(w.ref.UID, c.Name)
+			w.checkpoint.ForgetCompletion(w.ref.UID, c.Name)
 		}
 	}
 }
 
-func completionOf(inst *containerInstance) completion {
-	return completion{
+func completionOf(inst *containerInstance) checkpoint.Completion {
+	return checkpoint.Completion{
 		Name:     inst.Name,
 		Key:      inst.key(),
 		Attempt:  inst.Attempt,
@@ -73,8 +56,8 @@ func completionOf(inst *containerInstance) completion {
 // restoreCompletions adds the recorded instances as lost ones. The first relist replaces those that still exist.
 func (w *podWorker) restoreCompletions() {
 	pod, o := w.desired.Pod, w.observed
-	o.Completed = w.checkpoint.completedIn(w.ref.UID)
-	completions := w.checkpoint.completionsIn(w.ref.UID)
+	o.Completed = w.checkpoint.CompletedIn(w.ref.UID)
+	completions := w.checkpoint.CompletionsIn(w.ref.UID)
 	if len(completions) == 0 {
 		completions = completionsFromKeys(pod, o.Completed)
 	}
@@ -93,10 +76,10 @@ func (w *podWorker) restoreCompletions() {
 
 // completionsFromKeys reads the checkpoint of an earlier release, which has only keys. They do not name their
 // container, so that must be the Pod's only one-shot.
-func completionsFromKeys(pod *corev1.Pod, keys []string) (found []completion) {
+func completionsFromKeys(pod *corev1.Pod, keys []string) (found []checkpoint.Completion) {
 	for c := range containers(pod) {
 		if len(keys) > 0 && dockeropts.IsOneShot(pod, c.Name) {
-			done := completion{Name: c.Name, Key: keys[len(keys)-1]}
+			done := checkpoint.Completion{Name: c.Name, Key: keys[len(keys)-1]}
 			_, attempt, _ := strings.Cut(done.Key, "/")
 			done.Attempt, _ = strconv.Atoi(attempt)
 			found = append(found, done)

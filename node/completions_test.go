@@ -9,12 +9,13 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/checkpoint"
 )
 
 // editCheckpoint changes the checkpoint of an agent that is stopped.
-func (c *cluster) editCheckpoint(edit func(*checkpointData)) {
-	var data checkpointData
-	path := filepath.Join(c.dir, checkpointFile)
+func (c *cluster) editCheckpoint(edit func(*checkpoint.Data)) {
+	var data checkpoint.Data
+	path := filepath.Join(c.dir, checkpoint.FileName)
 	if err := atomicfile.ReadJSON(path, &data); err != nil {
 		c.t.Fatal(err)
 	}
@@ -39,7 +40,7 @@ func TestP17PruneAndRestartDoNotRepeatAOneShot(t *testing.T) {
 			c.engine.Reboot()
 			c.engine.RemoveSandbox("uid-p")
 		},
-		"upgrade": func(c *cluster) { c.editCheckpoint(func(data *checkpointData) { data.Completions = nil }) },
+		"upgrade": func(c *cluster) { c.editCheckpoint(func(data *checkpoint.Data) { data.Completions = nil }) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, func(c *cluster) {
@@ -112,7 +113,7 @@ func testCompletionIsForgotten(t *testing.T, exit func(*cluster)) {
 		c.start()
 		c.advance(time.Minute)
 		c.stop()
-		c.editCheckpoint(func(data *checkpointData) {
+		c.editCheckpoint(func(data *checkpoint.Data) {
 			if len(data.Completed)+len(data.Completions) > 0 {
 				t.Errorf("the checkpoint has %+v", data)
 			}

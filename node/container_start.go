@@ -36,7 +36,7 @@ type startRequest struct {
 
 // startContainer starts one instance of a container.
 func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effect, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, errEngineUnresponsive)
+	ctx, cancel := context.WithTimeoutCause(ctx, runtime.CallTimeout, runtime.ErrTimeout)
 	defer cancel()
 	mountErr := w.volumes.mountFiles(ctx, req)
 	if mountErr != nil && req.isFirstStart {
@@ -52,15 +52,16 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		if cause := cancellationCause(ctx, err); cause != nil {
 			return nil, cause
 		}
-		w.recorder.warning(req.pod, req.container.Name, "Failed", "Error: "+err.Error())
+		w.recorder.Warning(req.pod, req.container.Name, "Failed", "Error: "+err.Error())
 		return func(o *observedState) {
 			o.Config = config
 			failure := syncFailure{Reason: reasonConfigError, Message: err.Error()}
-			recordFailure(o, &o.container(req.container.Name).Failure, failure, retryBackoff)
+			recordFailure(o, &o.container(req.container.Name).Failure, failure, runtime.RetryBackoff)
 		}, err
 	}
 	claims := ptr.Deref(config, nodeproto.ConfigResponse{}) // without any, the runtime reuses the Pod's volumes
-	if err := cmp.Or(w.checkClaimsReleased(req, claims), w.checkHostPathsReleased(req)); err != nil {
+	start := hookStart(req, claims)
+	if err := w.hooks.beforeCreate(ctx, start); err != nil {
 		return w.handleStartError(ctx, req, err)
 	}
 	if err := w.startLimiter.acquire(ctx, &w.startLimiter.containers); err != nil {
@@ -68,10 +69,10 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 	}
 	defer w.startLimiter.release()
 	for _, secret := range w.files.SecretsOf(req.pod) {
-		w.recorder.secrets.addSecret(req.pod, secret)
+		w.recorder.Secrets.AddSecret(req.pod, secret)
 	}
 	if config == nil { // the environment may be that of an earlier instance
-		w.recorder.secrets.addEnv(req.pod, req.container, env)
+		w.recorder.Secrets.AddEnv(req.pod, req.container, env)
 	}
 	command, args := expandCommand(req.container, env)
 	for name, value := range options.Labels {
@@ -96,7 +97,7 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 		Secrets: func(image string) runtime.PullSecrets {
 			return w.images.pullSecrets(req.pod, image).fetch
 		},
-		BeforeStart: func() { w.waitForNames(ctx, req) },
+		BeforeStart: func() { w.hooks.beforeStart(ctx, start) },
 		OnSaved:     func(folder string, saved []string) { w.reportSaved(req, folder, saved) },
 	})
 	if errors.Is(err, runtime.ErrNoFiles) && mountErr != nil {
@@ -105,6 +106,7 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 	if err != nil {
 		return w.handleStartError(ctx, req, err)
 	}
+	w.hooks.afterStart(start)
 	w.reportStarted(req)
 	return func(o *observedState) {
 		o.Config = config
@@ -112,34 +114,19 @@ func (w *podWorker) startContainer(ctx context.Context, req startRequest) (effec
 	}, nil
 }
 
-// reportStarted records the Events of a start, and has the volumes of its claims reported.
+// reportStarted records the Events of a start.
 func (w *podWorker) reportStarted(req startRequest) {
-	if usesClaim(req.pod, req.container) {
-		w.claimMounted.Send()
-	}
 	if req.restarts == "" {
-		w.recorder.normal(req.pod, req.container.Name, "Created", "Container created")
+		w.recorder.Normal(req.pod, req.container.Name, "Created", "Container created")
 	}
-	w.recorder.normal(req.pod, req.container.Name, "Started", "Container started")
+	w.recorder.Normal(req.pod, req.container.Name, "Started", "Container started")
 }
 
 // reportSaved warns that files of Git have replaced what a container had written.
 func (w *podWorker) reportSaved(req startRequest, folder string, saved []string) {
 	const text = "Files of Git have replaced what was written in %s. It is saved there as %s"
 	message := fmt.Sprintf(text, folder, display.Printable(display.FirstFew(saved)))
-	w.recorder.warning(req.pod, req.container.Name, "FilesReplaced", message)
-}
-
-// waitForNames delays a container on Compose's networks until its first query and its first connection can succeed.
-func (w *podWorker) waitForNames(ctx context.Context, req startRequest) {
-	if hasNetworkNames(req.pod) {
-		w.routes.WaitForNames(ctx, req.pod.UID, req.sandbox.IP.String())
-	}
-}
-
-func hasNetworkNames(pod *corev1.Pod) bool {
-	options, _ := dockeropts.PodOptionsOf(pod.Annotations)
-	return options.DockerDNS && !pod.Spec.HostNetwork
+	w.recorder.Warning(req.pod, req.container.Name, "FilesReplaced", message)
 }
 
 // recordStarted records the container instance before a relist shows it, so that the next step need not wait for a
@@ -190,10 +177,10 @@ func (w *podWorker) handleStartError(ctx context.Context, req startRequest, err 
 		failure.Reason = reasonConfigError
 	}
 	if mountErr := new(runtime.MountError); errors.As(err, &mountErr) {
-		failure = syncFailure{Reason: defaultWaitingReason(req.pod), Message: mountErr.Error()}
-		w.recorder.warning(req.pod, "", "FailedMount", failure.Message)
+		failure = syncFailure{Reason: runtime.DefaultWaitingReason(req.pod), Message: mountErr.Error()}
+		w.recorder.Warning(req.pod, "", "FailedMount", failure.Message)
 	} else {
-		w.recorder.warning(req.pod, req.container.Name, "Failed", "Error: "+failure.Message)
+		w.recorder.Warning(req.pod, req.container.Name, "Failed", "Error: "+failure.Message)
 	}
 	return func(o *observedState) {
 		state := o.container(req.container.Name)
@@ -201,17 +188,17 @@ func (w *podWorker) handleStartError(ctx context.Context, req startRequest, err 
 		if errors.Is(err, runtime.ErrImageGone) {
 			state.Unrestartable = req.restarts
 		}
-		recordFailure(o, &state.Failure, failure, retryBackoff)
+		recordFailure(o, &state.Failure, failure, runtime.RetryBackoff)
 	}, err
 }
 
 // recordWait records why a sandbox or a container waits. Only a new reason that needs a user gets an Event.
 func (w *podWorker) recordWait(o *observedState, pod *corev1.Pod, current *syncFailure, wait *runtime.WaitError) {
 	if needsOperator(wait.Reason) && current.Message != wait.Message {
-		w.recorder.warning(pod, "", wait.Reason, wait.Message)
+		w.recorder.Warning(pod, "", wait.Reason, wait.Message)
 	}
 	failure := syncFailure{Reason: wait.Reason, Message: wait.Message, ServedByCompose: wait.ServedByCompose}
-	recordFailure(o, current, failure, waitBackoff)
+	recordFailure(o, current, failure, runtime.WaitBackoff)
 }
 
 // containerEnv resolves the container's environment. If no server is reachable, it uses the last known ConfigMaps and
@@ -219,7 +206,7 @@ func (w *podWorker) recordWait(o *observedState, pod *corev1.Pod, current *syncF
 // container's spec, so a Service that is added later causes no restart.
 func (w *podWorker) containerEnv(ctx context.Context, req startRequest) ([]string, *nodeproto.ConfigResponse, error) {
 	config := req.config
-	if needsConfig(req.container) || usesClaim(req.pod, req.container) {
+	if needsConfig(req.container) || runtime.UsesClaim(req.pod, req.container) {
 		got, err := w.fetchConfig(ctx)
 		switch {
 		case err == nil:

@@ -32,7 +32,7 @@ func (s *stoppedClaims) includeClaimOf(pod *corev1.Pod) bool {
 	return false
 }
 
-// stopPodsForCopy implements volumetask.Agent.StopPods.
+// stopPodsForCopy implements hook.Agent.StopPods.
 func (a *agent) stopPodsForCopy(ctx context.Context, claim types.NamespacedName) (restart func(), err error) {
 	users := func() []*podWorker {
 		return slices.DeleteFunc(a.allWorkers(), func(w *podWorker) bool {
@@ -65,7 +65,7 @@ func (w *podWorker) checkCopyStop() {
 	w.observed.CopyStop = w.stoppedClaims.includeClaimOf(w.desired.Pod)
 }
 
-// recordCopyStop records the container instances that a task is about to stop.
+// RecordCopyStop records the container instances that a task is about to stop.
 func (w *podWorker) recordCopyStop(toKill []containerToKill) {
 	o := w.observed
 	var keys []string
@@ -82,10 +82,10 @@ func (w *podWorker) recordCopyStop(toKill []containerToKill) {
 		}
 	}
 	o.StoppedForCopy = keys
-	w.checkpoint.recordCopyStop(w.ref.UID, keys)
+	w.checkpoint.RecordCopyStop(w.ref.UID, keys)
 }
 
-// stoppedForCopy reports whether a task has stopped a container instance. That is not a crash.
+// StoppedForCopy reports whether a task has stopped a container instance. That is not a crash.
 func (o *observedState) stoppedForCopy(inst *containerInstance) bool {
 	return inst != nil && inst.State == runtime.Exited && slices.Contains(o.StoppedForCopy, inst.key())
 }

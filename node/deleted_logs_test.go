@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/logs"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/session"
@@ -19,7 +20,7 @@ import (
 func (c *cluster) deletedLog(query string) string {
 	w := httptest.NewRecorder()
 	path := nodeproto.PathLogs + "default/web/app?uid=uid-web&deleted=true&" + query
-	handler := LogHandler(c.engine, session.New(c.engine, "", nil), c.deletedLogs)
+	handler := logs.Handler(c.engine, session.New(c.engine, "", nil), c.deletedLogs)
 	handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
 	return fmt.Sprint(w.Code, " ", w.Body)
 }

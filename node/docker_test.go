@@ -18,6 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/features"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
@@ -30,11 +31,11 @@ const busybox = "busybox:1"
 var exitEvents sync.Map
 
 // exitRecorder fills exitEvents.
-type exitRecorder struct{ runtime.Runtime }
+type exitRecorder struct{ runtime.Engine }
 
 func (r exitRecorder) Events(ctx context.Context) iter.Seq2[runtime.Event, error] {
 	return func(yield func(runtime.Event, error) bool) {
-		for event, err := range r.Runtime.Events(ctx) {
+		for event, err := range r.Engine.Events(ctx) {
 			exitEvents.Store(event.Exited, true)
 			if !yield(event, err) {
 				return
@@ -60,13 +61,14 @@ func onDocker(t testing.TB, h *testhost.Host, s *server) (stop func()) {
 	done := make(chan error, 1)
 	go func() {
 		done <- Run(ctx, Config{
-			Name:    "n1",
-			Cluster: "c1",
-			NodeIP:  netip.MustParseAddr("192.0.2.7"),
-			DataDir: filepath.Join(h.Dir, "agent"),
-			Client:  nodeproto.NewWithTransport(s, "http://server"),
-			Runtime: exitRecorder{rt},
-			Log:     quiet(),
+			Name:     "n1",
+			Cluster:  "c1",
+			NodeIP:   netip.MustParseAddr("192.0.2.7"),
+			DataDir:  filepath.Join(h.Dir, "agent"),
+			Client:   nodeproto.NewWithTransport(s, "http://server"),
+			Runtime:  exitRecorder{rt},
+			Features: features.Config{Runtime: exitRecorder{rt}}.List,
+			Log:      quiet(),
 		})
 	}()
 	stopped := false
@@ -162,7 +164,7 @@ func TestPodLifecycleOnDocker(t *testing.T) {
 	s.bind(busyboxPod("web"))
 	t.Log("ready after", s.until(t, "ready", shows("Running app#0:Ready")))
 	idNow := func() string {
-		return strings.TrimPrefix(s.status("uid-web").ContainerStatuses[0].ContainerID, containerIDPrefix)
+		return strings.TrimPrefix(s.status("uid-web").ContainerStatuses[0].ContainerID, runtime.ContainerIDPrefix)
 	}
 	id := idNow()
 	h.API(t, "POST", "/containers/"+id+"/kill", nil, nil)
@@ -196,7 +198,7 @@ func TestHostPortPassesFromPodToPod(t *testing.T) {
 	}
 	s.bind(first)
 	s.until(t, "running", func() bool { return s.show(first.UID) == "Running app#0:Ready" })
-	id := strings.TrimPrefix(s.status(first.UID).ContainerStatuses[0].ContainerID, containerIDPrefix)
+	id := strings.TrimPrefix(s.status(first.UID).ContainerStatuses[0].ContainerID, runtime.ContainerIDPrefix)
 	s.delete(first.UID, 3600) // as process 1, sleep ignores SIGTERM
 	s.bind(second)
 	s.until(t, "waiting", func() bool { return slices.Contains(s.eventReasons("second"), "FailedCreatePodSandBox") })

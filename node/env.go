@@ -102,7 +102,7 @@ func resolveEnv(c *corev1.Container, s envData) ([]string, error) {
 	return env, nil
 }
 
-// addEnv adds a container's env to values, and returns the names that it added. A value may refer to earlier variables
+// AddEnv adds a container's env to values, and returns the names that it added. A value may refer to earlier variables
 // and to Service links.
 func (s *envData) addEnv(
 	c *corev1.Container, values map[string]string, links []corev1.EnvVar,

@@ -78,7 +78,9 @@ func (c *cluster) wantEvicted(uid types.UID, scarce string) {
 	pod := &corev1.Pod{Status: c.server.status(uid)}
 	s, target := pod.Status, podstatus.PodCondition(pod, corev1.DisruptionTarget)
 	explained := strings.HasPrefix(s.Message, "The node was low on resource: "+scarce)
-	if !podStopped(pod) || s.Reason != "Evicted" || !explained {
+	hasSandbox := findCondition(&pod.Status, corev1.PodReadyToStartContainers).Status == corev1.ConditionTrue
+	isStopped := podstatus.PodFinished(pod) && len(runtime.RunningIDs(pod)) == 0 && !hasSandbox
+	if !isStopped || s.Reason != "Evicted" || !explained {
 		c.t.Errorf("%s is %s, %s: %q; want it evicted for %s", uid, describe(&s), s.Reason, s.Message, scarce)
 	}
 	if target.Status != corev1.ConditionTrue || target.Reason != "TerminationByKubelet" || target.Message != s.Message {

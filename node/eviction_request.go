@@ -8,33 +8,24 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/node/checkpoint"
 )
 
-// evictionRequest asks a worker to evict its Pod. The zero value is no request.
-type evictionRequest struct {
-	Reason  string        `json:"reason,omitempty"` // "" means Evicted
-	Message string        `json:"message"`
-	Grace   time.Duration `json:"grace,omitzero"`
-	// DisruptedAt is when the Pod was evicted for node pressure. It is zero if the Pod exceeded a limit of its own.
-	DisruptedAt time.Time `json:"pressure,omitzero"`
-}
+// minEvictionGrace is how long the containers of an evicted Pod have to stop. Same value as in the kubelet.
+const minEvictionGrace = time.Second
 
 // evictedReason returns the reason in the status of a Pod that this node has evicted.
 func (o *observedState) evictedReason() string { return cmp.Or(o.Eviction.Reason, reasonEvicted) }
 
 // handleEviction accepts an eviction, unless the Pod has already terminated.
-func (w *podWorker) handleEviction(request evictionRequest) {
+func (w *podWorker) handleEviction(request checkpoint.Eviction) {
 	if podFinished(w.desired, w.observed) {
 		return
 	}
 	w.observed.Eviction = request
-	w.checkpoint.recordEviction(w.ref.UID, request)
-	w.recorder.warning(w.desired.Pod, "", w.observed.evictedReason(), request.Message)
+	w.checkpoint.RecordEviction(w.ref.UID, request)
+	w.recorder.Warning(w.desired.Pod, "", w.observed.evictedReason(), request.Message)
 }
-
-// isEvicted reports whether the Pod has been evicted. The Pod's phase does not show the eviction until its containers
-// have stopped.
-func (w *podWorker) isEvicted() bool { return w.checkpoint.eviction(w.ref.UID).Message != "" }
 
 // setDisruptionTarget adds the DisruptionTarget condition. It tells controllers that the Pod was disrupted and did not
 // fail on its own.

@@ -29,6 +29,6 @@ func (w *podWorker) trackStops(pod *corev1.Pod, a action) {
 		}
 		state.ExplainedStop = last.key()
 		message := wording.For(pod).Text(wording.StoppedExternally, a.Container)
-		w.recorder.warning(pod, a.Container, reasonStoppedExternally, message)
+		w.recorder.Warning(pod, a.Container, reasonStoppedExternally, message)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/node/checkpoint"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -80,10 +81,10 @@ func (f Fallback) follow(ctx context.Context, relister *relister, relists <-chan
 func (f Fallback) restartDue(
 	ctx context.Context, pods []runtime.Pod, observed map[types.UID]*observedState,
 ) (wakeAt time.Time) {
-	saved := loadCheckpoint(f.DataDir, f.Log)
+	saved := checkpoint.Load(f.DataDir, f.Log)
 	for _, p := range pods {
 		uid := p.Pod.UID
-		if !dockeropts.RestartsInPlace(p.Pod) || saved.isHeld(uid) {
+		if !dockeropts.RestartsInPlace(p.Pod) || saved.IsHeld(uid) {
 			continue
 		}
 		if observed[uid] == nil {
@@ -136,8 +137,8 @@ func (w *podWorker) recordHold() {
 	switch {
 	case !dockeropts.RestartsInPlace(w.desired.Pod):
 	case w.desired.terminating() || o.ShuttingDown || o.CopyStop || o.Eviction.Message != "":
-		w.checkpoint.hold(w.ref.UID)
+		w.checkpoint.Hold(w.ref.UID)
 	case o.anyAlive():
-		w.checkpoint.release(w.ref.UID)
+		w.checkpoint.Release(w.ref.UID)
 	}
 }

@@ -118,7 +118,7 @@ func TestRemovedContainersDoNotBackOff(t *testing.T) {
 		c.engine.Kill(c.containerID("uid-web", "app"), 137)
 		c.advance(time.Second)
 		c.wantStatus("uid-web", "Running app#5:CrashLoopBackOff")
-		c.advance(firstBackoff)
+		c.advance(runtime.ContainerBackoff.First)
 		c.wantStatus("uid-web", "Running app#6:Ready")
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
+	"github.com/mainstay-cluster/mainstay/node/checkpoint"
 )
 
 const (
@@ -36,7 +37,7 @@ func (w *podWorker) checkHostPorts() {
 		return
 	}
 	message := wording.For(w.desired.Pod).Sprintf("%s was rejected: %s", wording.Pod, conflict)
-	w.handleEviction(evictionRequest{Reason: reasonNodePorts, Message: message})
+	w.handleEviction(checkpoint.Eviction{Reason: reasonNodePorts, Message: message})
 }
 
 // reserveHostPorts reserves the Pod's host ports. It returns "" on success, or else a message that names the

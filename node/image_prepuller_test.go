@@ -3,14 +3,11 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -152,18 +149,4 @@ func TestPrePullRepeatsForRemovedImage(t *testing.T) {
 			t.Error("a removed image is still reported")
 		}
 	})
-}
-
-func TestPrePulledImagesAreAlwaysReported(t *testing.T) {
-	var all []corev1.ContainerImage
-	for i := range 2 * object.MaxListedImages {
-		all = append(all, corev1.ContainerImage{Names: []string{fmt.Sprint("i", i)}, SizeBytes: int64(1000 - i)})
-	}
-	var got []string
-	for _, i := range reportedImages(all, []string{"i3", "i99", "library/i98"})[object.MaxListedImages-1:] {
-		got = append(got, strings.Join(i.Names, "+"))
-	}
-	if diff := cmp.Diff([]string{"i49", "i99", "library/i98"}, got); diff != "" {
-		t.Errorf("the last images (-want +got):\n%s", diff)
-	}
 }

@@ -31,11 +31,6 @@ func (ip imagePuller) pullSecrets(pod *corev1.Pod, image string) *podSecrets {
 	return result
 }
 
-// prePullSecrets fetches the Secrets for an image that is pulled ahead of the Pods that need it.
-func (d *workerDeps) prePullSecrets(image string) runtime.PullSecrets {
-	return d.secretsFor(nodeproto.PullRequest{Node: d.node, Image: image})
-}
-
 func (d *workerDeps) secretsFor(r nodeproto.PullRequest) runtime.PullSecrets {
 	return func(ctx context.Context) ([]corev1.Secret, error) {
 		got, err := d.client.PullSecrets(ctx, r)

@@ -135,7 +135,7 @@ func TestPullSecretsAreOptionalOnOldServers(t *testing.T) {
 			t.Errorf("%s = %+v, want the image here", object.PullCondition, got)
 		}
 		shared := &workerDeps{client: nodeproto.NewWithTransport(c.server, "http://server"), node: "n1"}
-		secrets, err := shared.prePullSecrets("new:1")(context.Background())
+		secrets, err := shared.secretsFor(nodeproto.PullRequest{Node: "n1", Image: "new:1"})(context.Background())
 		if err != nil || len(secrets) > 0 {
 			t.Errorf("%d Secrets, %v, want none and no error", len(secrets), err)
 		}

@@ -14,8 +14,6 @@ import (
 )
 
 const (
-	// pullTimeout is longer than any pull takes. The runtime cancels pulls that stall.
-	pullTimeout = 6 * time.Hour
 	// pullingEventDelay is how long EnsureImage may take before a Pulling Event is recorded.
 	pullingEventDelay = time.Second
 	// messageEngineSlow is the prefix of a container's waiting message if the engine did not respond to an image
@@ -31,15 +29,15 @@ type imagePuller struct {
 
 // pull ensures that the image of a container's next instance is present.
 func (ip imagePuller) pull(ctx context.Context, pod *corev1.Pod, c *corev1.Container, n int) (effect, error) {
-	errTimeout := fmt.Errorf("pulling image %q took longer than %s", c.Image, pullTimeout)
-	ctx, cancel := context.WithTimeoutCause(ctx, pullTimeout, errTimeout)
+	errTimeout := fmt.Errorf("pulling image %q took longer than %s", c.Image, runtime.PullTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, runtime.PullTimeout, errTimeout)
 	defer cancel()
 	start := time.Now()
 	pullingEvent := time.AfterFunc(pullingEventDelay, func() {
-		ip.recorder.normal(pod, c.Name, "Pulling", fmt.Sprintf("Pulling image %q", c.Image))
+		ip.recorder.Normal(pod, c.Name, "Pulling", fmt.Sprintf("Pulling image %q", c.Image))
 	})
 	secrets := ip.pullSecrets(pod, c.Image)
-	ref, policy := imageToRun(pod, c)
+	ref, policy := runtime.ImageToRun(pod, c)
 	id, err := ip.ensureImage(ctx, ref, policy, secrets.fetch)
 	current := pullingEvent.Stop() && policy != corev1.PullAlways
 	if err != nil && secrets.failed && n > 0 {
@@ -50,7 +48,7 @@ func (ip imagePuller) pull(ctx context.Context, pod *corev1.Pod, c *corev1.Conta
 		}
 	}
 	if err == nil {
-		err = ip.ensureBuiltVolumes(ctx, pod)
+		err = ip.ensureMountedImages(ctx, pod)
 	}
 	if err != nil {
 		return ip.handlePullError(ctx, pod, c, err)
@@ -59,7 +57,7 @@ func (ip imagePuller) pull(ctx context.Context, pod *corev1.Pod, c *corev1.Conta
 	if !current {
 		message = fmt.Sprintf("Successfully pulled image %q in %s", c.Image, time.Since(start).Round(time.Millisecond))
 	}
-	ip.recorder.normal(pod, c.Name, "Pulled", message)
+	ip.recorder.Normal(pod, c.Name, "Pulled", message)
 	return func(o *observedState) {
 		state := o.container(c.Name)
 		state.Image = pulledImage{Ref: c.Image, ID: id, Attempt: n}
@@ -67,6 +65,27 @@ func (ip imagePuller) pull(ctx context.Context, pod *corev1.Pod, c *corev1.Conta
 			state.Failure = syncFailure{}
 		}
 	}, nil
+}
+
+// ensureImage is like the runtime's EnsureImage, but asks the feature that provides the image, if there is one.
+func (d *workerDeps) ensureImage(
+	ctx context.Context, ref string, policy corev1.PullPolicy, secrets runtime.PullSecrets,
+) (string, error) {
+	if source := d.hooks.sourceOf(ref); source != nil {
+		return source.EnsureImage(ctx, ref)
+	}
+	return d.rt.EnsureImage(ctx, ref, policy, secrets)
+}
+
+// ensureMountedImages ensures those that a feature provides. The runtime pulls the others itself.
+func (ip imagePuller) ensureMountedImages(ctx context.Context, pod *corev1.Pod) (err error) {
+	for i := range pod.Spec.Volumes {
+		if image := pod.Spec.Volumes[i].Image; image != nil && ip.hooks.sourceOf(image.Reference) != nil {
+			_, ensureErr := ip.ensureImage(ctx, image.Reference, image.PullPolicy, nil)
+			err = errors.Join(err, ensureErr)
+		}
+	}
+	return err
 }
 
 // handlePullError records that a pull has failed with err.
@@ -77,30 +96,32 @@ func (ip imagePuller) handlePullError(
 		return nil, cause
 	}
 	if wait, ok := errors.AsType[*runtime.WaitError](err); ok {
-		failure := syncFailure{Reason: defaultWaitingReason(pod), Message: wait.Message, AwaitsImage: true}
-		return func(o *observedState) { recordFailure(o, &o.container(c.Name).Failure, failure, waitBackoff) }, err
+		failure := syncFailure{Reason: runtime.DefaultWaitingReason(pod), Message: wait.Message, AwaitsImage: true}
+		return func(o *observedState) { recordFailure(o, &o.container(c.Name).Failure, failure, runtime.WaitBackoff) }, err
 	}
 	if errors.Is(err, runtime.ErrUnresponsive) {
 		failure := syncFailure{
-			Reason:     defaultWaitingReason(pod),
+			Reason:     runtime.DefaultWaitingReason(pod),
 			Message:    messageEngineSlow + err.Error(),
 			EngineSlow: true,
 		}
-		ip.recorder.warning(pod, c.Name, "EngineUnresponsive", failure.Message)
-		return func(o *observedState) { recordFailure(o, &o.container(c.Name).Failure, failure, retryBackoff) }, err
+		ip.recorder.Warning(pod, c.Name, "EngineUnresponsive", failure.Message)
+		return func(o *observedState) { recordFailure(o, &o.container(c.Name).Failure, failure, runtime.RetryBackoff) }, err
 	}
 	reader := wording.For(pod)
 	failure := pullFailure(reader, c, err)
-	switch ref, _ := imageToRun(pod, c); {
+	switch ref, _ := runtime.ImageToRun(pod, c); {
 	case ref != c.Image:
 		failure.Message += "; this is the image that ran before: if it has been deleted, `mainstay restart` takes " +
 			"the one that has the tag now"
 	case c.ImagePullPolicy == corev1.PullAlways && ip.hasImage(ctx, c.Image):
 		failure.Message += reader.Text(wording.ImageIsLocal) // for those who build images on the node itself
 	}
-	ip.recorder.warning(pod, c.Name, "Failed", fmt.Sprintf("Failed to pull image %q: %s", c.Image, failure.Message))
-	ip.recorder.warning(pod, c.Name, "Failed", "Error: "+reader.Reason(failure.Reason))
-	return func(o *observedState) { recordFailure(o, &o.container(c.Name).Failure, failure, containerBackoff) }, err
+	ip.recorder.Warning(pod, c.Name, "Failed", fmt.Sprintf("Failed to pull image %q: %s", c.Image, failure.Message))
+	ip.recorder.Warning(pod, c.Name, "Failed", "Error: "+reader.Reason(failure.Reason))
+	return func(o *observedState) {
+		recordFailure(o, &o.container(c.Name).Failure, failure, runtime.ContainerBackoff)
+	}, err
 }
 
 // hasImage reports whether the engine has an image.
@@ -118,13 +139,5 @@ func pullFailure(reader wording.Reader, c *corev1.Container, err error) syncFail
 	if errors.Is(err, runtime.ErrImageNeverPull) {
 		return syncFailure{Reason: reasonImageNeverPull, Message: reader.Text(wording.NeverPulled, c.Image)}
 	}
-	return syncFailure{Reason: reasonErrImagePull, Message: pullMessage(err)}
-}
-
-// pullMessage returns why a pull failed, in the engine's words.
-func pullMessage(err error) string {
-	if imageErr := new(runtime.ImageError); errors.As(err, &imageErr) {
-		return imageErr.Err.Error()
-	}
-	return err.Error()
+	return syncFailure{Reason: reasonErrImagePull, Message: runtime.PullMessage(err)}
 }

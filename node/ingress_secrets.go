@@ -8,8 +8,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 )
 
-// hostSecretsRouter returns a Router that tracks which Secrets the cluster's ingress hosts need, and requests them.
-func (a *agent) hostSecretsRouter() routing.Router {
+// hostSecretsSubscriber tracks which Secrets the cluster's ingress hosts need, and requests them.
+func (a *agent) hostSecretsSubscriber() routing.Subscriber {
 	apply := func(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 		if !changed.Full && len(changed.Hosts) == 0 {
 			return nil
@@ -21,5 +21,5 @@ func (a *agent) hostSecretsRouter() routing.Router {
 		a.deps.files.SetRouterSecrets(secrets)
 		return nil
 	}
-	return routing.Router{Name: "secrets of hosts", Apply: apply}
+	return routing.Subscriber{Name: "secrets of hosts", Apply: apply}
 }

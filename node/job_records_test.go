@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,6 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/hook"
+	"github.com/mainstay-cluster/mainstay/node/jobresults"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
@@ -26,30 +28,32 @@ func TestJobRecordsSurviveOutageAndRestart(t *testing.T) {
 			}
 			return nil
 		})
-		shared := &workerDeps{rt: engine, log: slog.New(slog.DiscardHandler)}
-		a := newJobRecordStore(shared)
-		if a.storedUIDs() != nil {
+		shared := &hook.Node{Log: quiet()}
+		a := jobresults.Feature(shared, engine)
+		var poll nodeproto.PodsRequest
+		if a.Request(&poll); poll.Records != nil {
 			t.Error("records are listed before they have been read")
 		}
-		if _, err := a.all(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		go func() { _ = a.run(t.Context()) }()
-		a.applyChanges(&nodeproto.RecordChanges{Keep: map[types.UID]string{"a": "1", "b": "2"}})
+		a.Register(t.Context(), &nodeproto.Registration{})
+		go func() { _ = a.Tasks[0](t.Context()) }()
+		respond := func(changes *nodeproto.RecordChanges) { a.Response(&nodeproto.PodsResponse{Records: changes}) }
+		respond(&nodeproto.RecordChanges{Keep: map[types.UID]string{"a": "1", "b": "2"}})
 		synctest.Wait()
 
 		down.Store(true)
-		a.applyChanges(&nodeproto.RecordChanges{Keep: map[types.UID]string{"c": "3"}, Drop: []types.UID{"a"}})
+		respond(&nodeproto.RecordChanges{Keep: map[types.UID]string{"c": "3"}, Drop: []types.UID{"a"}})
 		synctest.Wait()
-		if diff := cmp.Diff([]types.UID{"b", "c"}, a.storedUIDs().UIDs); diff != "" {
+		a.Request(&poll)
+		if diff := cmp.Diff([]types.UID{"b", "c"}, poll.Records.UIDs); diff != "" {
 			t.Errorf("the next poll lists (-want +got):\n%s", diff)
 		}
 		down.Store(false)
-		time.Sleep(2 * maxRetry)
+		time.Sleep(2 * runtime.RetryBackoff.Max)
 
-		got, err := newJobRecordStore(shared).all(t.Context())
-		if diff := cmp.Diff(map[types.UID]string{"b": "2", "c": "3"}, got); diff != "" || err != nil {
-			t.Errorf("a restarted agent finds (-want +got):\n%s%v", diff, err)
+		var got nodeproto.Registration
+		jobresults.Feature(shared, engine).Register(t.Context(), &got)
+		if diff := cmp.Diff(map[types.UID]string{"b": "2", "c": "3"}, got.Records); diff != "" {
+			t.Errorf("a restarted agent finds (-want +got):\n%s", diff)
 		}
 	})
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -23,8 +25,6 @@ const (
 	// maxDrain bounds the wait until Services send new connections to other Pods, so that unreachable servers cannot
 	// hold up a stop. Draining takes seconds on a node where dozens of processes compete for the CPU.
 	maxDrain = 10 * time.Second
-	// stopSlack is how long beyond the grace period the engine may take before the call is cancelled and retried.
-	stopSlack = 30 * time.Second
 )
 
 // runLifecycleHook runs a lifecycle handler. Processes that its command leaves in the background keep running, because
@@ -54,53 +54,61 @@ type containerToKill struct {
 	EventAction string // action of the Killing Event; may be empty
 }
 
+// podStopper stops the containers of one Pod. It is safe for concurrent use.
+type podStopper struct {
+	*workerDeps
+	log          *slog.Logger
+	uid          types.UID
+	overdueStops sync.Map // by container ID, the grace periods that a stop has used up
+}
+
 // killContainer stops one container instance gracefully: preStop and SIGTERM share the grace period, and SIGKILL
 // follows when the grace period expires.
-func (w *podWorker) killContainer(ctx context.Context, pod *corev1.Pod, k containerToKill, grace time.Duration) error {
-	w.recorder.killing(pod, k.Container.Name, k.EventAction, k.Message)
-	timeout := grace + stopSlack
+func (s *podStopper) killContainer(ctx context.Context, pod *corev1.Pod, k containerToKill, grace time.Duration) error {
+	s.recorder.Killing(pod, k.Container.Name, k.EventAction, k.Message)
+	timeout := grace + runtime.StopSlack
 	errTimeout := fmt.Errorf("the engine did not stop container %s within %s", k.Container.Name, timeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
 	defer cancel()
 	deadline := time.Now().Add(grace)
 	if k.State == runtime.Paused {
-		if err := w.rt.UnpauseContainer(ctx, k.ID); err != nil {
+		if err := s.rt.UnpauseContainer(ctx, k.ID); err != nil {
 			return err
 		}
 	}
-	w.runPreStopHook(ctx, pod, k, grace)
+	s.runPreStopHook(ctx, pod, k, grace)
 	remaining := max(minGrace, time.Until(deadline))
 	if seconds := k.Options.StopSeconds; seconds != nil {
 		remaining = min(remaining, object.Seconds(*seconds))
 	}
 	signaledAt := time.Now()
-	if err := w.rt.StopContainer(ctx, k.ID, remaining); err != nil {
+	if err := s.rt.StopContainer(ctx, k.ID, remaining); err != nil {
 		return fmt.Errorf("stop container %s: %w", k.Container.Name, err)
 	}
 	if pod.DeletionTimestamp != nil && time.Since(signaledAt) >= remaining.Truncate(time.Second) {
-		w.overdueStops.Store(k.ID, remaining.Round(time.Second))
+		s.overdueStops.Store(k.ID, remaining.Round(time.Second))
 	}
 	return nil
 }
 
 // runPreStopHook runs the container's preStop hook, if it has one. The container is stopped even if the hook fails.
-func (w *podWorker) runPreStopHook(ctx context.Context, pod *corev1.Pod, k containerToKill, grace time.Duration) {
+func (s *podStopper) runPreStopHook(ctx context.Context, pod *corev1.Pod, k containerToKill, grace time.Duration) {
 	if k.Container.Lifecycle == nil || k.Container.Lifecycle.PreStop == nil {
 		return
 	}
 	errTimeout := fmt.Errorf("preStop hook took longer than the grace period of %s", grace)
 	ctx, cancel := context.WithTimeoutCause(ctx, grace, errTimeout)
 	defer cancel()
-	if err := runLifecycleHook(ctx, w.rt, k.Container.Lifecycle.PreStop, k.probeTarget); err != nil {
-		w.recorder.warning(pod, k.Container.Name, "FailedPreStopHook", "PreStopHook failed")
-		w.log.Debug("preStop hook failed", "container", k.Container.Name) // err may quote a Secret
+	if err := runLifecycleHook(ctx, s.rt, k.Container.Lifecycle.PreStop, k.probeTarget); err != nil {
+		s.recorder.Warning(pod, k.Container.Name, "FailedPreStopHook", "PreStopHook failed")
+		s.log.Debug("preStop hook failed", "container", k.Container.Name) // err may quote a Secret
 	}
 }
 
 // drainConnections waits until new connections go to other Pods or are held, and until this Pod has responded to its
 // requests. It returns when the containers must have stopped. The wait takes at most half of the grace period, and the
 // rest is for the Pod itself. As in Docker, a Compose service gets its whole grace period after the signal.
-func (w *podWorker) drainConnections(
+func (s *podStopper) drainConnections(
 	ctx context.Context, pod *corev1.Pod, sandbox runtime.Sandbox, grace time.Duration,
 ) (deadline time.Time) {
 	isCompose := pod.Labels[object.ComposeProjectLabel] != ""
@@ -110,8 +118,8 @@ func (w *podWorker) drainConnections(
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(limit, maxDrain))
 	defer cancel()
-	w.routes.Drain(ctx, w.ref.UID)
-	w.routes.AwaitRequests(ctx, sandbox, w.rt.Connections)
+	s.routes.Drain(ctx, s.uid)
+	s.routes.AwaitRequests(ctx, sandbox, s.rt.Connections)
 	if isCompose {
 		return time.Now().Add(grace)
 	}
@@ -119,20 +127,20 @@ func (w *podWorker) drainConnections(
 }
 
 // killContainers stops app containers together, then sidecars one by one in reverse order.
-func (w *podWorker) killContainers(
+func (s *podStopper) killContainers(
 	ctx context.Context, pod *corev1.Pod, toKill []containerToKill, deadline time.Time,
 ) error {
 	var wg sync.WaitGroup
 	errs := make([]error, len(toKill))
 	for i, k := range toKill {
 		if !podstatus.IsSidecar(k.Container) {
-			wg.Go(func() { errs[i] = w.killContainer(ctx, pod, k, max(0, time.Until(deadline))) })
+			wg.Go(func() { errs[i] = s.killContainer(ctx, pod, k, max(0, time.Until(deadline))) })
 		}
 	}
 	wg.Wait()
 	for i, k := range slices.Backward(toKill) {
 		if podstatus.IsSidecar(k.Container) && errors.Join(errs...) == nil {
-			errs[i] = w.killContainer(ctx, pod, k, max(minGrace, time.Until(deadline)))
+			errs[i] = s.killContainer(ctx, pod, k, max(minGrace, time.Until(deadline)))
 		}
 	}
 	return errors.Join(errs...)
@@ -141,11 +149,11 @@ func (w *podWorker) killContainers(
 // restoreLimits restores a container's limits that were changed manually.
 func (w *podWorker) restoreLimits(ctx context.Context, pod *corev1.Pod, c *corev1.Container, id string) error {
 	if err := w.rt.RestoreLimits(ctx, id, c); err != nil {
-		w.recorder.warning(pod, c.Name, "FailedRestoreLimits",
+		w.recorder.Warning(pod, c.Name, "FailedRestoreLimits",
 			"Resource limits have drifted from the Pod's spec and cannot be restored: "+err.Error())
 		return err
 	}
-	w.recorder.normal(pod, c.Name, "LimitsRestored",
+	w.recorder.Normal(pod, c.Name, "LimitsRestored",
 		"Resource limits had drifted and were restored to the Pod's spec")
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/logs"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/session"
@@ -35,7 +36,7 @@ func TestLogHandler(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	srv := httptest.NewServer(LogHandler(engine, session.New(engine, "", nil), nil))
+	srv := httptest.NewServer(logs.Handler(engine, session.New(engine, "", nil), nil))
 	defer srv.Close()
 	for name, tc := range map[string]struct {
 		path, want string

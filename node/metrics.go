@@ -5,8 +5,6 @@ import (
 	"errors"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/mainstay-cluster/mainstay/node/eviction"
 )
 
 // metrics counts what the agent does. There are no per-object labels.
@@ -15,8 +13,6 @@ type metrics struct {
 	podStartDuration prometheus.Histogram
 	relistDuration   prometheus.Histogram
 	pods             prometheus.Gauge
-
-	evictions *prometheus.CounterVec // by signal
 }
 
 // newMetrics returns metrics that are registered on reg. If reg is nil, they are not registered.
@@ -40,16 +36,9 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 			Name: "mainstay_node_pods",
 			Help: "Number of Pods that this agent manages.",
 		}),
-		evictions: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "mainstay_node_evictions_total",
-			Help: "Pods evicted because of node pressure, by eviction signal.",
-		}, []string{"signal"}),
-	}
-	for _, signal := range eviction.Signals() { // so that an alert on an increase sees the first eviction
-		m.evictions.WithLabelValues(string(signal))
 	}
 	if reg != nil {
-		reg.MustRegister(m.actions, m.podStartDuration, m.relistDuration, m.pods, m.evictions)
+		reg.MustRegister(m.actions, m.podStartDuration, m.relistDuration, m.pods)
 	}
 	return m
 }

@@ -1,12 +1,16 @@
 package node
 
 import (
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/node/eviction"
+	"github.com/mainstay-cluster/mainstay/node/hook"
+	"github.com/mainstay-cluster/mainstay/node/pressure"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -27,9 +31,26 @@ func roomWith(change func(*runtime.Availability)) runtime.Availability {
 	return r
 }
 
-// newPressureState returns the pressure state of a node with the kubelet's thresholds that has not been measured yet.
-func newPressureState() pressureState {
-	return pressureState{Monitor: eviction.Monitor{Settings: kubeletSettings()}}
+// nodeWithPressure returns the Node of an agent with the kubelet's thresholds, as after each measurement.
+func nodeWithPressure() (measure func(runtime.Availability) *corev1.Node) {
+	all := hooks{pressure.New(&hook.Node{}, nil, kubeletSettings(), pressure.Reclaim{}).Feature()}
+	return func(available runtime.Availability) *corev1.Node {
+		all.measured(available)
+		return newNode(&Config{}, nil, nodeState{NetworkReady: true}, all, time.Now())
+	}
+}
+
+var pressures = []corev1.NodeConditionType{"MemoryPressure", "DiskPressure", "PIDPressure", "ConntrackPressure"}
+
+func TestPressureIsFalseIfNotMeasured(t *testing.T) {
+	measure := nodeWithPressure()
+	measure(runtime.Availability{})
+	n := measure(roomWith(func(*runtime.Availability) {}))
+	for _, condition := range pressures {
+		if got := conditionOf(n, condition); got != corev1.ConditionFalse {
+			t.Errorf("%s = %s, want False", condition, got)
+		}
+	}
 }
 
 func TestPressures(t *testing.T) {
@@ -43,36 +64,23 @@ func TestPressures(t *testing.T) {
 		"few inodes":       {func(r *runtime.Availability) { r.ImageFS.Inodes.Free-- }, corev1.NodeDiskPressure},
 		"inodes as needed": {func(r *runtime.Availability) { r.ImageFS.Inodes = runtime.Share{} }, ""},
 		"few PIDs":         {func(r *runtime.Availability) { r.PIDs.Free = 9 }, corev1.NodePIDPressure},
-		"few connections":  {func(r *runtime.Availability) { r.Conntrack.Free = 4 }, conditionConntrack},
+		"few connections":  {func(r *runtime.Availability) { r.Conntrack.Free = 4 }, "ConntrackPressure"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			info := runtime.Info{Available: roomWith(tc.change)}
-			v := nodeState{NetworkReady: true, Info: info, Pressure: newPressureState()}
-			v.Pressure.observe(v.Info.Available, t0)
-			n := newNode(&Config{}, nil, v, t0)
-			for _, p := range pressureConditions {
+			n := nodeWithPressure()(roomWith(tc.change))
+			for _, condition := range pressures {
 				want := corev1.ConditionFalse
-				if p.condition == tc.want {
+				if condition == tc.want {
 					want = corev1.ConditionTrue
 				}
-				if got := conditionOf(n, p.condition); got != want {
-					t.Errorf("%s = %s, want %s", p.condition, got, want)
+				if got := conditionOf(n, condition); got != want {
+					t.Errorf("%s = %s, want %s", condition, got, want)
 				}
 			}
 			if got := conditionOf(n, corev1.NodeReady); got != corev1.ConditionTrue {
 				t.Errorf("Ready = %s under pressure, want True", got)
 			}
 		})
-	}
-}
-
-func TestPressureIsFalseIfNotMeasured(t *testing.T) {
-	s := newPressureState()
-	s.observe(runtime.Availability{}, t0)
-	for _, c := range s.conditions(roomWith(func(*runtime.Availability) {}), t0) {
-		if c.Status != corev1.ConditionFalse {
-			t.Errorf("%s = %s, want False", c.Type, c.Status)
-		}
 	}
 }
 
@@ -90,10 +98,9 @@ func TestPressureIsExplained(t *testing.T) {
 			message: "less than 100 MiB of memory is available",
 		},
 	} {
-		s := newPressureState()
-		s.observe(tc.room, t0)
-		got := s.conditions(tc.room, t0)[0]
-		if got.Type != corev1.NodeMemoryPressure || got.Reason != tc.reason || got.Message != tc.message {
+		all := nodeWithPressure()(tc.room).Status.Conditions
+		got := all[slices.IndexFunc(all, func(c corev1.NodeCondition) bool { return c.Type == "MemoryPressure" })]
+		if got.Reason != tc.reason || got.Message != tc.message {
 			t.Errorf("%s: %+v, want %s %q", name, got, tc.reason, tc.message)
 		}
 	}
@@ -101,19 +108,21 @@ func TestPressureIsExplained(t *testing.T) {
 
 // Pods must not come and go while a disk is emptied and filled again and again.
 func TestPressureLastsForTransitionPeriod(t *testing.T) {
-	s := newPressureState()
 	full := roomWith(func(r *runtime.Availability) { r.ImageFS.Space.Free = 1 })
 	empty := roomWith(func(*runtime.Availability) {})
-	s.observe(full, t0)
-	s.observe(empty, t0.Add(time.Minute))
 	for after, want := range map[time.Duration]corev1.ConditionStatus{
 		time.Minute:                        "True",
 		eviction.Defaults().Transition - 1: "True",
 		eviction.Defaults().Transition:     "False",
 	} {
-		if got := s.conditions(empty, t0.Add(after))[1].Status; got != want {
-			t.Errorf("after %v: %s, want %s", after, got, want)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			measure := nodeWithPressure()
+			measure(full)
+			time.Sleep(after)
+			if got := conditionOf(measure(empty), corev1.NodeDiskPressure); got != want {
+				t.Errorf("after %v: %s, want %s", after, got, want)
+			}
+		})
 	}
 }
 

@@ -13,10 +13,10 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
-	"github.com/mainstay-cluster/mainstay/internal/object/responses"
-	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -26,14 +26,11 @@ const (
 	// Mainstay's own conditions on the Node.
 	conditionLiveRestore = "LiveRestore"
 	conditionEngine      = "EngineResponsive"
-	conditionConntrack   = "ConntrackPressure"
 )
 
 // nodeState holds the facts from which the node's status is computed.
 type nodeState struct {
 	Info            runtime.Info
-	Images          []corev1.ContainerImage // result of the last image listing
-	Pressure        pressureState
 	Reserved        corev1.ResourceList // see reservedResources
 	Shutdown        bool                // the node is shutting down
 	EngineError     string              // why the engine did not respond; "" if it did
@@ -41,17 +38,12 @@ type nodeState struct {
 	NetworkReady    bool                // the Pod range is in use
 	NetworkError    string              // why the Pod range cannot be applied; "" if there is no error
 	RoutingError    string              // what is wrong with the cluster's network here; "" if nothing is
-	PrePull         prePullStatus
-	Ports           portState
 	Overlap         rangeOverlap
-	RunsTwice       string // see agent.observeCompose; "" if no project does
 	Routing         []corev1.NodeCondition
-	Responses       responses.Report
-	Encryption      *encryption.Status // nil while encryption is off
 }
 
 // newNode returns the Node that the agent registers.
-func newNode(cfg *Config, ips []string, state nodeState, now time.Time) *corev1.Node {
+func newNode(cfg *Config, ips []string, state nodeState, features hooks, now time.Time) *corev1.Node {
 	labels := map[string]string{
 		corev1.LabelHostname:   cfg.Name,
 		corev1.LabelOSStable:   "linux",
@@ -60,21 +52,17 @@ func newNode(cfg *Config, ips []string, state nodeState, now time.Time) *corev1.
 	return &corev1.Node{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Node"},
 		ObjectMeta: metav1.ObjectMeta{Name: cfg.Name, Labels: labels},
-		Status:     nodeStatus(cfg, ips, state, now),
+		Status:     nodeStatus(cfg, ips, state, features, now),
 	}
 }
 
 // nodeStatus returns the node's status. All conditions get now as their timestamps; preserveConditionTimes restores the
 // timestamps of unchanged conditions.
-func nodeStatus(cfg *Config, ips []string, state nodeState, now time.Time) corev1.NodeStatus {
-	if cfg.Encryption != nil {
-		state.Encryption = cfg.Encryption.Status()
-	}
+func nodeStatus(cfg *Config, ips []string, state nodeState, features hooks, now time.Time) corev1.NodeStatus {
 	s := corev1.NodeStatus{
 		Capacity:    capacity(state.Info),
 		Allocatable: allocatable(state.Info, state.Reserved),
-		Conditions:  nodeConditions(state, metav1.NewTime(now.Truncate(time.Second))),
-		Images:      nodeImages(cfg, state),
+		Conditions:  nodeConditions(state),
 		NodeInfo: corev1.NodeSystemInfo{
 			MachineID:               readIDFile("/etc/machine-id"),
 			SystemUUID:              readIDFile("/sys/class/dmi/id/product_uuid"),
@@ -87,10 +75,6 @@ func nodeStatus(cfg *Config, ips []string, state nodeState, now time.Time) corev
 			Architecture:            state.Info.Architecture,
 		},
 	}
-	if !cfg.BootTime.IsZero() {
-		s.Conditions = append(s.Conditions, bootCondition(cfg.BootTime, state, now))
-	}
-	s.DeclaredFeatures = declaredFeatures(cfg)
 	for _, name := range state.Info.Runtimes {
 		s.RuntimeHandlers = append(s.RuntimeHandlers, corev1.NodeRuntimeHandler{Name: name})
 	}
@@ -98,10 +82,15 @@ func nodeStatus(cfg *Config, ips []string, state nodeState, now time.Time) corev
 		s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: ip})
 	}
 	s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeHostName, Address: cfg.Name})
-	if cfg.Networks != nil {
-		for _, network := range cfg.Networks() {
-			s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: traffic.NodeNetwork, Address: network})
-		}
+	s.DeclaredFeatures = append(agentfeature.Supported(), podspec.InPlaceImages, ingress.FeatureMiddlewares)
+	features.nodeStatus(&s)
+	slices.Sort(s.DeclaredFeatures)
+	for i := range s.Conditions {
+		s.Conditions[i].LastHeartbeatTime = apiTime(now)
+		s.Conditions[i].LastTransitionTime = apiTime(now)
+	}
+	if !cfg.BootTime.IsZero() {
+		s.Conditions = append(s.Conditions, bootCondition(cfg.BootTime, state, now))
 	}
 	return s
 }
@@ -124,26 +113,6 @@ func capacity(info runtime.Info) corev1.ResourceList {
 	}
 	list[corev1.ResourcePods] = *resource.NewQuantity(maxPods, resource.DecimalSI)
 	return list
-}
-
-// reportedImages returns the images to report: the largest ones, and all that were pre-pulled, under the names that
-// servers requested.
-func reportedImages(all []corev1.ContainerImage, pulled []string) []corev1.ContainerImage {
-	all = slices.Clone(all)
-	slices.SortStableFunc(all, func(a, b corev1.ContainerImage) int { return cmp.Compare(b.SizeBytes, a.SizeBytes) })
-	reported := all[:min(len(all), object.MaxListedImages)]
-	for _, name := range pulled {
-		hasName := func(i corev1.ContainerImage) bool { return slices.Contains(i.Names, name) }
-		if slices.ContainsFunc(reported, hasName) {
-			continue
-		}
-		image := corev1.ContainerImage{Names: []string{name}} // the engine knows it by another name
-		if i := slices.IndexFunc(all, hasName); i >= 0 {
-			image = all[i]
-		}
-		reported = append(reported[:len(reported):len(reported)], image)
-	}
-	return reported
 }
 
 // readyAndEngineConditions returns the conditions that say whether the node can accept Pods, and whether its engine is
@@ -178,8 +147,8 @@ func readyAndEngineConditions(state nodeState) (ready, engine corev1.NodeConditi
 	return ready, engine
 }
 
-// nodeConditions returns Kubernetes' conditions of a node and Mainstay's own, all with now as their timestamps.
-func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
+// nodeConditions returns those of the core, without timestamps.
+func nodeConditions(state nodeState) []corev1.NodeCondition {
 	ready, engine := readyAndEngineConditions(state)
 	liveRestore := corev1.NodeCondition{
 		Type:   conditionLiveRestore,
@@ -192,12 +161,6 @@ func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
 		liveRestore.Message = `containers stop when the engine restarts: ` +
 			`set "live-restore": true in /etc/docker/daemon.json`
 	}
-	pulled := corev1.NodeCondition{Type: object.PullCondition, Status: corev1.ConditionTrue, Reason: "NoPullFailed"}
-	if state.PrePull.Failures != "" {
-		pulled.Status = corev1.ConditionFalse
-		pulled.Reason = "PullFailed"
-		pulled.Message = state.PrePull.Failures
-	}
 	routed := corev1.NodeCondition{
 		Type:   corev1.NodeNetworkUnavailable,
 		Status: corev1.ConditionFalse,
@@ -208,44 +171,8 @@ func nodeConditions(state nodeState, now metav1.Time) []corev1.NodeCondition {
 		routed.Reason = "RoutingFailed"
 		routed.Message = state.RoutingError
 	}
-	all := []corev1.NodeCondition{ready, engine, liveRestore, pulled, routed}
-	if images := object.FailedPullsRecord.Encode(state.PrePull.Failed); images != "" {
-		all = append(all, corev1.NodeCondition{
-			Type:    object.FailedPullsCondition,
-			Status:  corev1.ConditionTrue,
-			Reason:  pulled.Reason,
-			Message: images,
-		})
-	}
-	all = append(all, state.Pressure.conditions(state.Info.Available, now.Time)...)
-	if len(state.Ports.conflicts) > 0 {
-		all = append(all, corev1.NodeCondition{
-			Type:    traffic.PortsInUse,
-			Status:  corev1.ConditionTrue,
-			Reason:  "WantedByLoadBalancer",
-			Message: traffic.PortList(state.Ports.conflicts).Encode(),
-		})
-	}
-	all = slices.Concat(all, state.Routing, state.Overlap.conditions(), runsTwiceConditions(state.RunsTwice))
-	if len(state.Ports.lasting) > 0 {
-		all = append(all, state.Ports.lasting.Condition())
-	}
-	if !state.Responses.IsZero() {
-		all = append(all, corev1.NodeCondition{
-			Type:    responses.Condition,
-			Status:  corev1.ConditionTrue,
-			Reason:  "RequestsSeen",
-			Message: responses.Record.Encode(state.Responses),
-		})
-	}
-	if state.Encryption != nil {
-		all = append(all, state.Encryption.Condition())
-	}
-	for i := range all {
-		all[i].LastHeartbeatTime = now
-		all[i].LastTransitionTime = now
-	}
-	return all
+	all := []corev1.NodeCondition{ready, engine, liveRestore, routed}
+	return slices.Concat(all, state.Routing, state.Overlap.conditions())
 }
 
 // preserveConditionTimes gives unchanged conditions their old times, so that a status in which nothing has changed

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/status"
 )
 
 // nodeStatusInterval is how often the node's own status is refreshed.
@@ -21,68 +22,53 @@ func (a *agent) requestNodeStatusSync() { a.statusDirty.Send() }
 func (a *agent) runNodeStatusSync(ctx context.Context) error {
 	ticker := time.NewTicker(nodeStatusInterval)
 	defer ticker.Stop()
-	var tunnelsChanged <-chan struct{}
-	if a.cfg.Encryption != nil {
-		tunnelsChanged = a.cfg.Encryption.Changed()
-	}
 	for {
-		u := routine
+		u := status.Routine
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-ticker.C:
 		case <-a.statusDirty:
-			u = urgent
-		case report := <-a.cfg.Responses:
-			a.mu.Lock()
-			a.state.Responses = report
-			a.mu.Unlock()
-			a.reportNodeStatus(urgent)
-			continue
-		case <-tunnelsChanged:
-			a.reportNodeStatus(urgent)
-			continue
+			u = status.Urgent
 		}
 		a.syncNodeStatus(ctx, u)
 	}
 }
 
 // syncNodeStatus measures the node, and reports the node's status if the status has changed.
-func (a *agent) syncNodeStatus(ctx context.Context, u urgency) {
+func (a *agent) syncNodeStatus(ctx context.Context, u status.Urgency) {
 	stopWatching := watchForSlowEngine(func(slowErr error) {
 		a.recordEngineHealth(slowErr)
-		a.reportNodeStatus(urgent)
+		a.reportNodeStatus(status.Urgent)
 	})
 	info, err := a.engineInfo(ctx)
 	if err == nil {
-		a.observePorts(ctx)
-		a.observeCompose(ctx)
+		a.deps.hooks.refresh(ctx)
 	}
 	stopWatching()
 	if ctx.Err() != nil {
 		return
 	}
 	a.recordEngineHealth(err)
-	a.mu.Lock()
 	if err == nil {
+		a.mu.Lock()
 		a.state.Info = info
-		a.observePressure(info.Available, time.Now())
+		a.mu.Unlock()
+		a.deps.hooks.measured(info.Available)
 	}
-	a.mu.Unlock()
 	a.reportNodeStatus(u)
 }
 
 // reportNodeStatus reports the node's status, computed from the current state, if it has changed.
-func (a *agent) reportNodeStatus(u urgency) {
+func (a *agent) reportNodeStatus(u status.Urgency) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.state.PrePull = a.prePuller.status()
 	a.state.RoutingError = a.deps.routes.Problem()
 	a.state.Routing = a.deps.routes.Conditions()
-	s := nodeStatus(&a.cfg, a.deps.hostIPs, a.state, time.Now())
+	s := nodeStatus(&a.cfg, a.deps.hostIPs, a.state, a.deps.hooks, time.Now())
 	preserveConditionTimes(&s, &a.lastNodeStatus)
 	if !apiequality.Semantic.DeepEqual(s, a.lastNodeStatus) {
-		a.deps.statusManager.setNodeStatus(&s, u)
+		a.deps.statusManager.SetNodeStatus(&s, u)
 	}
 	a.lastNodeStatus = s
 }
@@ -92,7 +78,7 @@ func (a *agent) reportNodeStatus(u urgency) {
 func (a *agent) resendNodeStatus() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.deps.statusManager.setNodeStatus(new(a.lastNodeStatus), routine)
+	a.deps.statusManager.SetNodeStatus(new(a.lastNodeStatus), status.Routine)
 }
 
 // reportEngineUnresponsive reports that the engine is not responding. The node cannot register without its engine, but

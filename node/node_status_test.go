@@ -14,10 +14,6 @@ func TestNodeStatus(t *testing.T) {
 	v := nodeState{
 		NetworkReady: true,
 		Reserved:     corev1.ResourceList{corev1.ResourceMemory: resource.MustParse("1Gi")},
-		Images: []corev1.ContainerImage{
-			{Names: []string{"small"}, SizeBytes: 1},
-			{Names: []string{"large"}, SizeBytes: 2},
-		},
 		Info: runtime.Info{
 			Engine:       "docker://20.10",
 			Architecture: "amd64",
@@ -27,7 +23,7 @@ func TestNodeStatus(t *testing.T) {
 			},
 		},
 	}
-	n := newNode(&Config{Name: "n1", Version: "v1"}, []string{"192.0.2.1"}, v, time.Now())
+	n := newNode(&Config{Name: "n1", Version: "v1"}, []string{"192.0.2.1"}, v, nil, time.Now())
 	if got := n.Status.Allocatable.Memory().String(); got != "3Gi" {
 		t.Errorf("allocatable memory = %s, want 3Gi", got)
 	}
@@ -43,8 +39,8 @@ func TestNodeStatus(t *testing.T) {
 			t.Errorf("label %s = %q, want %q", label, n.Labels[label], want)
 		}
 	}
-	if n.Status.Addresses[0].Address != "192.0.2.1" || n.Status.Images[0].Names[0] != "large" {
-		t.Errorf("addresses = %v, images = %v", n.Status.Addresses, n.Status.Images)
+	if n.Status.Addresses[0].Address != "192.0.2.1" {
+		t.Errorf("addresses = %v", n.Status.Addresses)
 	}
 	for condition, want := range map[corev1.NodeConditionType]corev1.ConditionStatus{
 		conditionLiveRestore: corev1.ConditionFalse,
@@ -84,7 +80,7 @@ func TestNodeReadiness(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := newNode(&Config{}, nil, tc.v, time.Now())
+			n := newNode(&Config{}, nil, tc.v, nil, time.Now())
 			if got := conditionOf(n, corev1.NodeReady); got != tc.ready {
 				t.Errorf("Ready = %s, want %s", got, tc.ready)
 			}
@@ -96,8 +92,8 @@ func TestNodeReadiness(t *testing.T) {
 }
 
 func TestUnchangedNodeConditionsKeepTheirTimes(t *testing.T) {
-	before := nodeStatus(&Config{}, nil, nodeState{NetworkReady: true}, t0)
-	after := nodeStatus(&Config{}, nil, nodeState{}, t0.Add(time.Hour))
+	before := nodeStatus(&Config{}, nil, nodeState{NetworkReady: true}, nil, t0)
+	after := nodeStatus(&Config{}, nil, nodeState{}, nil, t0.Add(time.Hour))
 	preserveConditionTimes(&after, &before)
 	for i, c := range after.Conditions {
 		old := before.Conditions[i].LastTransitionTime

@@ -137,7 +137,7 @@ func (a *agent) runNetworkRepair(ctx context.Context) error {
 
 // repairNetwork repairs the Pods' network once.
 func (a *agent) repairNetwork(ctx context.Context) {
-	timeoutCtx, cancel := context.WithTimeoutCause(ctx, relistTimeout, errEngineUnresponsive)
+	timeoutCtx, cancel := context.WithTimeoutCause(ctx, runtime.ListTimeout, runtime.ErrTimeout)
 	defer cancel()
 	if err := a.cfg.Runtime.RepairNetwork(timeoutCtx); err != nil && ctx.Err() == nil {
 		a.cfg.Log.Warn("cannot repair the Pod network", "err", err)

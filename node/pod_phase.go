@@ -8,17 +8,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/dockerjoin"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
-	"github.com/mainstay-cluster/mainstay/internal/object/lasting"
-	"github.com/mainstay-cluster/mainstay/internal/object/listening"
-	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/node/session"
 )
 
 // setPhase derives the Pod's phase from its containers. A Pod that has terminated stays in its phase.
@@ -137,7 +131,7 @@ func incompleteInitContainers(s *corev1.PodStatus, d desiredState) []string {
 // setConditions sets the conditions that the agent owns and keeps all others.
 func setConditions(s *corev1.PodStatus, d desiredState, o *observedState) {
 	for _, c := range o.LastStatus.Conditions {
-		if !agentOwnsCondition(c.Type) {
+		if !o.ownsCondition(c.Type) {
 			s.Conditions = append(s.Conditions, c)
 		}
 	}
@@ -157,16 +151,10 @@ func setConditions(s *corev1.PodStatus, d desiredState, o *observedState) {
 		ready,
 		{Type: corev1.PodScheduled, Status: corev1.ConditionTrue}, // implied: the Pod is on this node
 	}
-	if o.MoveReason != "" {
-		request := corev1.PodCondition{Type: podstatus.MoveRequested, Status: corev1.ConditionTrue}
-		request.Reason, request.Message = "NodePressure", o.MoveReason
-		own = append(own, request)
-	}
 	if isServedByCompose(d, o) {
 		own = append(own, corev1.PodCondition{Type: dockeropts.ServedByCompose, Status: corev1.ConditionTrue})
 	}
-	own = append(own, joinConditions(o)...)
-	for _, c := range slices.Concat(own, resizeConditions(d, o), exposedPortConditions(d.Pod, o)) {
+	for _, c := range slices.Concat(own, resizeConditions(d, o)) {
 		c.ObservedGeneration = d.Pod.Generation
 		c.LastTransitionTime = transitionTime(o, c)
 		s.Conditions = append(s.Conditions, c)
@@ -183,18 +171,15 @@ func isServedByCompose(d desiredState, o *observedState) bool {
 	return !o.Sandbox.Running && o.SandboxFailure.ServedByCompose
 }
 
-// agentOwnsCondition reports whether the agent owns a condition.
-func agentOwnsCondition(t corev1.PodConditionType) bool {
+// ownsCondition reports whether the agent owns a condition.
+func (o *observedState) ownsCondition(t corev1.PodConditionType) bool {
 	switch t {
 	case corev1.PodScheduled, corev1.PodReadyToStartContainers, corev1.PodInitialized,
 		corev1.ContainersReady, corev1.PodReady, corev1.PodResizePending, corev1.PodResizeInProgress,
-		session.Modified, listening.Type, podspec.ExposedPortCondition, dockeropts.ServedByCompose,
-		podstatus.MoveRequested, lasting.Written, object.PulledDigestsCondition,
-		dockeropts.ContainerNamesCondition, dockeropts.VolumePathsCondition, dockeropts.NetworkNotJoined,
-		dockerjoin.Condition:
+		dockeropts.ServedByCompose:
 		return true
 	default:
-		return false
+		return slices.Contains(o.HookConditions, t)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/checkpoint"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -142,8 +143,8 @@ type observedState struct {
 	Exited           map[string]bool                // by ID: containers that have exited since the newest relist
 	Config           *nodeproto.ConfigResponse      // last fetched ConfigMaps and Secrets, or nil
 	LastStatus       corev1.PodStatus               // the last status reported; initially the server's
-	Eviction         evictionRequest                // why this node evicted the Pod; zero if it did not
-	MoveReason       string                         // why the servers should move the Pod; "" if they need not
+	Eviction         checkpoint.Eviction            // why this node evicted the Pod; zero if it did not
+	HookConditions   []corev1.PodConditionType      // those that features own
 	AdmissionBlocked string                         // why the Pod must not start yet; "" if it may
 	RejectAt         time.Time                      // when a host port conflict rejects the Pod, or zero
 	ShuttingDown     bool                           // the Pod must stop now for a node shutdown

@@ -28,8 +28,6 @@ const (
 	reasonCreateError      = "CreateContainerError"
 	reasonRunError         = "RunContainerError"
 	reasonCrashLoop        = "CrashLoopBackOff"
-	reasonCreating         = "ContainerCreating"
-	reasonInitializing     = "PodInitializing"
 	reasonCompleted        = "Completed"
 	reasonError            = "Error"
 	reasonOOMKilled        = "OOMKilled"
@@ -46,9 +44,6 @@ const (
 	messageInitUnknown     = "Unable to get init container status from container runtime" +
 		" and pod has been initialized, treat it as exited normally"
 )
-
-// containerIDPrefix precedes an engine's container ID in the API.
-const containerIDPrefix = "docker://"
 
 // podStatus returns the status that a kubelet would report for the observed state. Conditions that are unchanged from
 // o.LastStatus keep their transition times.
@@ -155,7 +150,7 @@ func containerStatus(d desiredState, o *observedState, c *corev1.Container) core
 	default:
 		s.State.Terminated = o.terminatedState(last)
 		w := waitingState(d, o, c)
-		starting := w.Reason == reasonCreating || w.Reason == reasonInitializing
+		starting := w.Reason == runtime.ReasonCreating || w.Reason == runtime.ReasonInitializing
 		// After a reboot, a container starts whatever its option restart says. As Terminated, it would seem stopped.
 		seemsStopped := dockeropts.ForbidsRestart(d.Pod, c.Name, last.ExitCode, last.Attempt)
 		if (!starting || seemsStopped) && willRestart(d, o, c, last) {
@@ -174,7 +169,7 @@ func fillInstanceFields(s *corev1.ContainerStatus, inst *containerInstance) {
 		s.Image = inst.Image
 	}
 	if inst.ID != "" {
-		s.ContainerID = containerIDPrefix + inst.ID
+		s.ContainerID = runtime.ContainerIDPrefix + inst.ID
 	}
 }
 
@@ -237,7 +232,7 @@ func waitingState(d desiredState, o *observedState, c *corev1.Container) *corev1
 	case !o.Sandbox.Running && needsOperator(o.SandboxFailure.Reason):
 		return waitingStateForFailure(reader, o.SandboxFailure, c.Image, o.Now)
 	default:
-		return &corev1.ContainerStateWaiting{Reason: defaultWaitingReason(d.Pod), Message: sandboxMessage(o)}
+		return &corev1.ContainerStateWaiting{Reason: runtime.DefaultWaitingReason(d.Pod), Message: sandboxMessage(o)}
 	}
 }
 
@@ -245,14 +240,6 @@ func waitingState(d desiredState, o *observedState, c *corev1.Container) *corev1
 func needsOperator(reason string) bool {
 	return reason == dockeropts.WaitingForTakeover || reason == dockeropts.WaitingForNetwork ||
 		reason == hostport.InUse || reason == runtime.WaitingForFile
-}
-
-// defaultWaitingReason returns the waiting reason for containers that have not started and have had no error.
-func defaultWaitingReason(pod *corev1.Pod) string {
-	if len(pod.Spec.InitContainers) > 0 {
-		return reasonInitializing
-	}
-	return reasonCreating
 }
 
 // sandboxMessage returns why the Pod has no sandbox: "" if the sandbox is running, or if the agent has not tried to
@@ -296,7 +283,7 @@ func (o *observedState) terminatedState(inst *containerInstance) *corev1.Contain
 		FinishedAt: apiTime(inst.exitedAt()),
 	}
 	if inst.ID != "" {
-		t.ContainerID = containerIDPrefix + inst.ID
+		t.ContainerID = runtime.ContainerIDPrefix + inst.ID
 	}
 	switch {
 	case inst.Unknown:
@@ -336,7 +323,7 @@ func findContainerStatus(s *corev1.PodStatus, name string) *corev1.ContainerStat
 // statusIn returns the status of a container if it describes this instance, and otherwise nil.
 func (inst *containerInstance) statusIn(s *corev1.PodStatus) *corev1.ContainerStatus {
 	known := findContainerStatus(s, inst.Name)
-	if known == nil || known.ContainerID != containerIDPrefix+inst.ID {
+	if known == nil || known.ContainerID != runtime.ContainerIDPrefix+inst.ID {
 		return nil
 	}
 	if inst.Restarted && int(known.RestartCount) != inst.Attempt {
@@ -365,3 +352,21 @@ func lastTermination(s *corev1.ContainerStatus) corev1.ContainerState {
 
 // formatNames formats container names as in Kubernetes' messages.
 func formatNames(list []string) string { return "[" + strings.Join(list, " ") + "]" }
+
+// readyStatus returns the status of the Ready condition.
+func readyStatus(s *corev1.PodStatus) corev1.ConditionStatus {
+	return findCondition(s, corev1.PodReady).Status
+}
+
+// findCondition returns a condition of a status. A missing one is Unknown.
+func findCondition(s *corev1.PodStatus, t corev1.PodConditionType) corev1.PodCondition {
+	return podstatus.PodCondition(&corev1.Pod{Status: *s}, t)
+}
+
+// waitingReason returns why a container is waiting, or "" if it is not.
+func waitingReason(c *corev1.ContainerStatus) string {
+	if c.State.Waiting == nil {
+		return ""
+	}
+	return c.State.Waiting.Reason
+}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
+	"github.com/mainstay-cluster/mainstay/node/status"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
@@ -25,16 +27,8 @@ func (w *podWorker) syncStatus(ctx context.Context) {
 	if o.anyAwaitsRelist() {
 		return // the next relist provides the instance's ID
 	}
-	s := podStatus(w.desired, o)
-	debug := w.sessions.AddToStatus(w.ref.UID, &o.LastStatus, &s)
-	w.redactStatus(&s)
-	// The sockets are not redacted. A Secret may hold "0.0.0.0", and a gap in the list would give that away.
-	w.sockets.addToStatus(&s, w.desired.Pod, o)
-	w.writes.addToStatus(ctx, &s, w.desired, o)
-	addDigests(&s, w.desired.Pod, o)
-	w.addNames(&s)
-	addVolumePaths(&s, w.desired.Pod, o)
-	addAppliedJoins(&s, o)
+	full := w.fullStatus(ctx)
+	s := full.PodStatus
 	w.recordStartDuration(&s)
 	snapshot := *w.desired.Pod
 	snapshot.Status = s
@@ -56,10 +50,12 @@ func (w *podWorker) syncStatus(ctx context.Context) {
 		return
 	}
 	w.recordBackoff(&o.LastStatus, &s)
-	w.recordJoinProblem(&o.LastStatus, &s)
 	u := urgencyOf(&o.LastStatus, &s)
+	if full.IsUrgent {
+		u = status.Urgent
+	}
 	o.LastStatus = s
-	w.statusManager.setPodStatus(nodeproto.PodStatus{PodRef: w.ref, Status: s, Debug: debug}, u)
+	w.statusManager.SetPodStatus(nodeproto.PodStatus{PodRef: w.ref, Status: s, Debug: full.Debug}, u)
 }
 
 // localEndpoint returns what this node's own routes must know of a Pod. A Pod that has terminated no longer owns its
@@ -99,9 +95,9 @@ func (w *podWorker) recordBackoff(before, after *corev1.PodStatus) {
 		switch waitingReason(s) {
 		case reasonCrashLoop, reasonRunError:
 			message := wording.For(w.desired.Pod).Text(wording.RestartBackOff, c.Name, kubeletName(w.desired.Pod))
-			w.recorder.warning(w.desired.Pod, c.Name, "BackOff", message)
+			w.recorder.Warning(w.desired.Pod, c.Name, "BackOff", message)
 		case reasonImagePullBackOff:
-			w.recorder.normal(w.desired.Pod, c.Name, "BackOff", fmt.Sprintf("Back-off pulling image %q", c.Image))
+			w.recorder.Normal(w.desired.Pod, c.Name, "BackOff", fmt.Sprintf("Back-off pulling image %q", c.Image))
 		}
 	}
 }
@@ -133,4 +129,65 @@ func (w *podWorker) recordStartDuration(s *corev1.PodStatus) {
 	}
 	w.startRecorded = true
 	w.metrics.podStartDuration.Observe(time.Since(w.observed.StartTime).Seconds())
+}
+
+// urgencyOf returns how soon servers must learn of the change from one status to another.
+func urgencyOf(before, after *corev1.PodStatus) status.Urgency {
+	if before.Phase != after.Phase || before.PodIP != after.PodIP || readyStatus(before) != readyStatus(after) {
+		return status.Urgent
+	}
+	if !apiequality.Semantic.DeepEqual(before.EphemeralContainerStatuses, after.EphemeralContainerStatuses) {
+		return status.Urgent // a user is waiting for the debug container's prompt
+	}
+	if findCondition(before, corev1.ContainersReady).Reason != findCondition(after, corev1.ContainersReady).Reason {
+		return status.Urgent // a rollout may be waiting for the Pod to stay up
+	}
+	for i := range after.ContainerStatuses {
+		c := &after.ContainerStatuses[i]
+		old := findContainerStatus(before, c.Name)
+		if old == nil ||
+			old.Ready != c.Ready ||
+			(old.State.Running == nil) != (c.State.Running == nil) ||
+			!apiequality.Semantic.DeepEqual(old.State.Terminated, c.State.Terminated) ||
+			waitingReason(old) != waitingReason(c) {
+			return status.Urgent
+		}
+	}
+	return status.Routine
+}
+
+// redactStatus removes the Pod's secret values from the messages of its status.
+func (w *podWorker) redactStatus(s *corev1.PodStatus) {
+	secrets, pod := &w.recorder.Secrets, w.desired.Pod
+	for c := range containers(pod) {
+		for _, inst := range w.observed.Instances[c.Name] {
+			// The engine keeps the error, but an earlier agent had the Secrets.
+			if w.observed.Adopted && inst.failedStart() {
+				secrets.AddEnv(pod, c, slices.Concat(inst.Env, inst.HiddenEnv))
+			}
+		}
+	}
+	*s = *s.DeepCopy() // parts may be shared with a status that is being sent
+	for _, message := range messagesOf(s) {
+		*message = secrets.Redact(pod.UID, *message)
+	}
+}
+
+// messagesOf returns the messages of a status that no container wrote.
+func messagesOf(s *corev1.PodStatus) []*string {
+	messages := []*string{&s.Message}
+	for i := range s.Conditions {
+		messages = append(messages, &s.Conditions[i].Message)
+	}
+	for _, c := range slices.Concat(s.InitContainerStatuses, s.ContainerStatuses, s.EphemeralContainerStatuses) {
+		for _, state := range []corev1.ContainerState{c.State, c.LastTerminationState} {
+			if state.Waiting != nil {
+				messages = append(messages, &state.Waiting.Message)
+			}
+			if state.Terminated != nil && state.Terminated.Reason == reasonStartError {
+				messages = append(messages, &state.Terminated.Message)
+			}
+		}
+	}
+	return messages
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"maps"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -39,22 +38,4 @@ func enclosingMount(c *corev1.Container, path string) (found corev1.VolumeMount)
 		}
 	}
 	return found
-}
-
-// addVolumePaths adds the condition that says where a Pod's volumes are on this node. The paths outlast the containers.
-func addVolumePaths(s *corev1.PodStatus, pod *corev1.Pod, o *observedState) {
-	paths := map[string]string{}
-	maps.Copy(paths, dockeropts.VolumePaths(&corev1.Pod{Status: o.LastStatus}))
-	for c := range containers(pod) {
-		if last := o.latest(c.Name); last != nil {
-			maps.Copy(paths, last.DataPaths)
-		}
-	}
-	if len(paths) > 0 {
-		s.Conditions = append(s.Conditions, corev1.PodCondition{
-			Type:    dockeropts.VolumePathsCondition,
-			Status:  corev1.ConditionTrue,
-			Message: dockeropts.VolumePathsRecord.Encode(paths),
-		})
-	}
 }

@@ -11,13 +11,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
-	"github.com/mainstay-cluster/mainstay/node/build"
+	"github.com/mainstay-cluster/mainstay/node/checkpoint"
+	"github.com/mainstay-cluster/mainstay/node/events"
 	"github.com/mainstay-cluster/mainstay/node/files"
-	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/node/session"
+	"github.com/mainstay-cluster/mainstay/node/status"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
@@ -32,27 +31,22 @@ type workerDeps struct {
 	hostIPs       []string
 	allocatable   corev1.ResourceList
 	relister      *relister
-	recorder      *eventRecorder
-	statusManager *statusManager
+	recorder      *events.Recorder
+	statusManager *status.Manager
 	routes        *routing.Follower
 	files         *files.Follower
-	checkpoint    *checkpoint
-	sessions      *session.Manager
-	builds        *build.Runner // may be nil
-	admission     admissionGate
+	checkpoint    *checkpoint.File
+	hooks         hooks
+	shuttingDown  atomic.Bool // no new Pod may start
 	stoppedClaims stoppedClaims
 	startLimiter  *startLimiter
 	execSlots     chan struct{}
 	metrics       *metrics
 	log           *slog.Logger
 	workers       func() []*podWorker // returns the workers of all Pods on the node
-	claimMounted  wakeup.Signal       // a container has started with a volume that outlives it
 	released      chan struct{}       // closed once workers may act: a server has responded, or the wait timed out
 	allocating    sync.Mutex          // held while a worker allocates resources for a resize, or host ports
 
-	deletedLogs     *logarchive.Archive
-	moveRequests    moveRequests
-	hasDiskPressure func() bool
 }
 
 // podWorker brings one Pod to the desired state, one step at a time. run owns the worker's state; other goroutines
@@ -65,9 +59,9 @@ type podWorker struct {
 
 	images            imagePuller
 	volumes           podVolumes
-	hostPortsReserved atomic.Bool   // the Pod was admitted with its host ports
-	stoppedForCopy    atomic.Bool   // no container runs, and none starts while a claim is in stoppedClaims
-	overdueStops      sync.Map      // by container ID, the grace periods that a stop has used up
+	hostPortsReserved atomic.Bool // the Pod was admitted with its host ports
+	stoppedForCopy    atomic.Bool // no container runs, and none starts while a claim is in stoppedClaims
+	stopper           podStopper
 	shutdownDone      chan struct{} // closed once the Pod is ready for the node's shutdown
 
 	mu                sync.Mutex
@@ -79,8 +73,6 @@ type podWorker struct {
 	wake              wakeup.Signal
 	initialProbesDone chan struct{} // closed once the initial readiness probes have results
 
-	names map[string]dockeropts.AssignedName // by container; nil until the namer has run; guarded by mu
-
 	// The rest belongs to run.
 	desired       desiredState
 	observed      *observedState
@@ -90,8 +82,7 @@ type podWorker struct {
 	filesStale    bool          // the files of running containers may be out of date
 	startRecorded bool          // the Pod's start time has been recorded in the metrics
 	probes        probeManager
-	sockets       socketWatcher
-	writes        writeWatcher
+	statusHooks   statusHooks
 
 	beforeDeletion *corev1.Pod // the Pod with its last status before its deletion began; nil if that is unknown
 }
@@ -111,11 +102,12 @@ func newPodWorker(deps *workerDeps, pod *corev1.Pod) *podWorker {
 		desired:           desiredState{Pod: pod},
 		observed:          newObservedState(),
 		volumes:           podVolumes{workerDeps: deps},
-		sockets:           socketWatcher{rt: deps.rt},
-		writes:            writeWatcher{rt: deps.rt},
+		statusHooks:       newStatusHooks(deps.hooks),
 	}
+	w.stopper = podStopper{workerDeps: deps, log: w.log, uid: pod.UID}
 	w.images = imagePuller{workerDeps: deps, ref: w.ref}
 	w.probes = probeManager{workerDeps: deps, publish: w.postProbeResult, running: map[string]runningProbes{}}
+	w.observed.HookConditions = w.statusHooks.conditions
 	w.observed.HostIPs = deps.hostIPs
 	w.observed.StartTime = time.Now()
 	return w
@@ -230,8 +222,8 @@ func (w *podWorker) waitForChange(
 		case <-timerAt(wakeAt):
 		case <-timerAt(stayedUpAt):
 		case <-released:
-		case <-timerAt(w.sockets.readAt):
-			if !w.sockets.read(time.Now()) {
+		case <-timerAt(w.statusHooks.nextPoll()):
+			if !w.statusHooks.poll(time.Now()) {
 				continue
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/node/checkpoint"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -16,7 +17,7 @@ type inbox struct {
 	gone          bool        // the server no longer knows the Pod
 	probeResults  []probeResult
 	exits         []containerExit
-	evicted       evictionRequest
+	evicted       checkpoint.Eviction
 	shutdown      bool // the node is shutting down
 	filesChanged  bool // the content of volumes may have changed
 	claimsChanged bool // a server may now send a volume that it has withheld
@@ -111,7 +112,6 @@ func (w *podWorker) processUpdates(now time.Time) {
 	if in.shutdown {
 		w.handleShutdown()
 	}
-	o.MoveReason = w.moveRequests.reason(w.ref.UID)
 	w.checkCopyStop()
 	w.checkAdmission()
 	w.recordHold()
@@ -132,7 +132,7 @@ func (w *podWorker) handlePodUpdate(pod *corev1.Pod) {
 	w.filesStale = w.filesStale || !maps.Equal(old.Labels, pod.Labels) || !maps.Equal(old.Annotations, pod.Annotations)
 	w.desired = w.allocate(pod)
 	if w.assigned {
-		copyForeignConditions(&w.observed.LastStatus, &pod.Status)
+		w.observed.copyForeignConditions(&pod.Status)
 		return
 	}
 	w.assigned = true
@@ -163,20 +163,20 @@ func (w *podWorker) restoreHealth() {
 	}
 }
 
-// copyForeignConditions copies the conditions that the agent does not own from the server's status to last.
-func copyForeignConditions(last, server *corev1.PodStatus) {
+// copyForeignConditions copies the conditions that the agent does not own from the server's status.
+func (o *observedState) copyForeignConditions(server *corev1.PodStatus) {
 	var conditions []corev1.PodCondition
-	for _, c := range last.Conditions {
-		if agentOwnsCondition(c.Type) {
+	for _, c := range o.LastStatus.Conditions {
+		if o.ownsCondition(c.Type) {
 			conditions = append(conditions, c)
 		}
 	}
 	for _, c := range server.Conditions {
-		if !agentOwnsCondition(c.Type) {
+		if !o.ownsCondition(c.Type) {
 			conditions = append(conditions, c)
 		}
 	}
-	last.Conditions = conditions
+	o.LastStatus.Conditions = conditions
 }
 
 // trackNewInstances updates back-off and health of containers that a fresh relist shows with a new instance.
@@ -223,4 +223,15 @@ func newHealth(c *corev1.Container, inst *containerInstance, known *corev1.PodSt
 		h.Ready = h.Ready || s.Ready
 	}
 	return h
+}
+
+// withoutEphemeralContainers returns a Pod without the debug containers that servers show in its spec. Debug containers
+// are not part of the desired state, so they must not be stored in the labels from which a Pod is recovered.
+func withoutEphemeralContainers(pod *corev1.Pod) *corev1.Pod {
+	if len(pod.Spec.EphemeralContainers) == 0 {
+		return pod
+	}
+	plain := *pod
+	plain.Spec.EphemeralContainers = nil
+	return &plain
 }

@@ -12,12 +12,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/hook"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
-
-// engineTimeout bounds a step. If a step takes longer, the engine is assumed to be hung, and the step is cancelled and
-// retried.
-const engineTimeout = 2 * time.Minute
 
 // startStep starts an action in a goroutine. The outcome is sent to done, and podWorker.run receives it.
 func (w *podWorker) startStep(ctx context.Context, a action, done chan<- stepResult) {
@@ -63,12 +60,12 @@ func (w *podWorker) finishStep(s stepResult) {
 		w.retryLater()
 	}
 	w.log.Debug("sync step failed", "action", s.action.Verb, "container", s.action.Container,
-		"err", w.recorder.secrets.redact(w.ref.UID, s.err.Error()))
+		"err", w.recorder.Secrets.Redact(w.ref.UID, s.err.Error()))
 }
 
 // retryLater delays the next step, with exponential back-off.
 func (w *podWorker) retryLater() {
-	w.retryDelay = retryBackoff.Next(w.retryDelay)
+	w.retryDelay = runtime.RetryBackoff.Next(w.retryDelay)
 	w.retryAt = time.Now().Add(w.retryDelay)
 }
 
@@ -93,10 +90,7 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 		return w.prepareDisconnect(a)
 	case startContainer:
 		s := w.newStartRequest(pod, c, a.Attempt)
-		return func(ctx context.Context) (effect, error) {
-			w.deletedLogs.Remove(pod.UID) // restoring a backup brings deleted Pods back
-			return w.startContainer(ctx, s)
-		}
+		return func(ctx context.Context) (effect, error) { return w.startContainer(ctx, s) }
 	case runPostStart:
 		t := w.observed.targetOf(pod, c, a.ID)
 		return func(ctx context.Context) (effect, error) { return w.runPostStartHook(ctx, pod, t) }
@@ -107,7 +101,7 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 			Message:     a.Message,
 			EventAction: a.EventAction,
 		}
-		return w.thenRelist(func(ctx context.Context) error { return w.killContainer(ctx, pod, v, a.Grace) })
+		return w.thenRelist(func(ctx context.Context) error { return w.stopper.killContainer(ctx, pod, v, a.Grace) })
 	case killPod:
 		toKill, sandbox := w.containersToKill(), w.observed.Sandbox
 		forCopy := w.observed.CopyStop && !w.desired.terminating()
@@ -117,10 +111,10 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 		isOwnDecision := forCopy || w.observed.ShuttingDown
 		return w.thenRelist(func(ctx context.Context) error {
 			if isOwnDecision {
-				w.withdrawEndpoints(ctx)
+				w.stopper.withdrawEndpoints(ctx)
 			}
-			deadline := w.drainConnections(ctx, pod, sandbox, a.Grace)
-			return w.killContainers(ctx, pod, toKill, deadline)
+			deadline := w.stopper.drainConnections(ctx, pod, sandbox, a.Grace)
+			return w.stopper.killContainers(ctx, pod, toKill, deadline)
 		})
 	case unpauseContainer:
 		return w.thenRelist(func(ctx context.Context) error { return w.rt.UnpauseContainer(ctx, a.ID) })
@@ -131,10 +125,14 @@ func (w *podWorker) prepareStep(a action) func(context.Context) (effect, error) 
 	case removeContainer:
 		return w.thenRelist(func(ctx context.Context) error { return w.rt.RemoveContainer(ctx, a.ID) })
 	case removePod:
-		w.reportIgnoredSignals(pod)
-		saveLogs := w.prepareLogSaving()
+		w.stopper.reportIgnoredSignals(pod, w.observed)
+		removal := &hook.Removal{
+			Pod:            w.snapshot(),
+			BeforeDeletion: w.beforeDeletion,
+			Instances:      w.observed.instancesWithLogs(),
+		}
 		return func(ctx context.Context) (effect, error) {
-			saveLogs(ctx)
+			w.hooks.beforeRemoval(ctx, removal)
 			return w.removePod(ctx, pod)
 		}
 	default:
@@ -213,11 +211,9 @@ func cancellationCause(ctx context.Context, err error) error {
 
 // createSandbox ensures that the Pod's sandbox is running.
 func (w *podWorker) createSandbox(ctx context.Context, pod *corev1.Pod) (effect, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, errEngineUnresponsive)
+	ctx, cancel := context.WithTimeoutCause(ctx, runtime.CallTimeout, runtime.ErrTimeout)
 	defer cancel()
-	if hasNetworkNames(pod) {
-		w.routes.WaitForService(ctx, pod)
-	}
+	w.hooks.beforeSandbox(ctx, pod)
 	if err := w.startLimiter.acquire(ctx, &w.startLimiter.sandboxes); err != nil {
 		return nil, err
 	}
@@ -229,7 +225,7 @@ func (w *podWorker) createSandbox(ctx context.Context, pod *corev1.Pod) (effect,
 			o.SandboxFailure = syncFailure{}
 			w.cache.expire(w.relister.fence())
 			if o.anyAlive() { // the containers of the old sandbox are being killed
-				w.recorder.normal(pod, "", "SandboxChanged",
+				w.recorder.Normal(pod, "", "SandboxChanged",
 					"Pod sandbox changed: its containers were stopped and will restart in a new one"+
 						addressSuffix(sandbox.IP))
 				w.waitForRelist()
@@ -245,16 +241,16 @@ func (w *podWorker) createSandbox(ctx context.Context, pod *corev1.Pod) (effect,
 	if wait, ok := errors.AsType[*runtime.WaitError](err); ok {
 		return func(o *observedState) { w.recordWait(o, pod, &o.SandboxFailure, wait) }, err
 	}
-	w.recorder.warning(pod, "", "FailedCreatePodSandBox", "Failed to create pod sandbox: "+err.Error())
+	w.recorder.Warning(pod, "", "FailedCreatePodSandBox", "Failed to create pod sandbox: "+err.Error())
 	return func(o *observedState) {
 		failure := syncFailure{Reason: "FailedCreatePodSandBox", Message: err.Error()}
-		recordFailure(o, &o.SandboxFailure, failure, retryBackoff)
+		recordFailure(o, &o.SandboxFailure, failure, runtime.RetryBackoff)
 	}, err
 }
 
 // stopSandbox frees the processes, address and host ports of a terminated Pod's sandbox.
 func (w *podWorker) stopSandbox(ctx context.Context) (effect, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, errEngineUnresponsive)
+	ctx, cancel := context.WithTimeoutCause(ctx, runtime.CallTimeout, runtime.ErrTimeout)
 	defer cancel()
 	if err := w.rt.EndSandbox(ctx, w.ref.UID); err != nil {
 		return nil, err
@@ -276,12 +272,12 @@ func addressSuffix(address netip.Addr) string {
 
 // removePod removes all that is left of the Pod.
 func (w *podWorker) removePod(ctx context.Context, pod *corev1.Pod) (effect, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, errEngineUnresponsive)
+	ctx, cancel := context.WithTimeoutCause(ctx, runtime.CallTimeout, runtime.ErrTimeout)
 	defer cancel()
 	w.volumes.stopWrites()
 	if err := w.rt.RemovePod(ctx, w.ref.UID); err != nil {
 		if cancellationCause(ctx, err) == nil {
-			w.recorder.warning(pod, "", "FailedKillPod", "error killing pod: "+err.Error())
+			w.recorder.Warning(pod, "", "FailedKillPod", "error killing pod: "+err.Error())
 		}
 		return nil, err
 	}
@@ -296,7 +292,7 @@ func (w *podWorker) runPostStartHook(ctx context.Context, pod *corev1.Pod, t pro
 		if cause := cancellationCause(ctx, err); cause != nil {
 			return nil, cause
 		}
-		w.recorder.warning(pod, t.Container.Name, "FailedPostStartHook", "PostStartHook failed")
+		w.recorder.Warning(pod, t.Container.Name, "FailedPostStartHook", "PostStartHook failed")
 	}
 	return func(o *observedState) {
 		state := o.container(t.Container.Name)
@@ -336,7 +332,7 @@ func (w *podWorker) newStartRequest(pod *corev1.Pod, c *corev1.Container, n int)
 func (w *podWorker) fetchConfig(ctx context.Context) (nodeproto.ConfigResponse, error) {
 	config, err := w.client.Config(ctx, nodeproto.ConfigRequest{Node: w.node, Pod: w.ref})
 	for i := range config.Secrets {
-		w.recorder.secrets.addSecret(w.snapshot(), &config.Secrets[i])
+		w.recorder.Secrets.AddSecret(w.snapshot(), &config.Secrets[i])
 	}
 	return config, err
 }

@@ -19,6 +19,7 @@ func (a *agent) dispatchRelist(ctx context.Context, relist relistResult) {
 		a.cfg.Log.Debug("relist failed", "err", relist.Err)
 		return
 	}
+	defer a.deps.hooks.relisted(relist.Number, relist.Pods)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	listed := make(map[types.UID]bool, len(relist.Pods))
@@ -42,7 +43,6 @@ func (a *agent) dispatchRelist(ctx context.Context, relist relistResult) {
 			w.observeRelist(relist.Number, runtime.Pod{})
 		}
 	}
-	a.namer.observeRelist(relist)
 	maps.DeleteFunc(a.tombstones, func(_ types.UID, n uint64) bool { return relist.Number >= n })
 }
 
@@ -74,10 +74,10 @@ func (a *agent) cleanUpOrphanedPod(ctx context.Context, uid types.UID) {
 // startWorker starts a worker. The caller holds mu.
 func (a *agent) startWorker(ctx context.Context, w *podWorker) {
 	a.workers[w.ref.UID] = w
-	w.observed.Eviction = a.deps.checkpoint.eviction(w.ref.UID)
-	w.observed.StoppedForCopy = a.deps.checkpoint.stoppedForCopy(w.ref.UID)
+	w.observed.Eviction = a.deps.checkpoint.Eviction(w.ref.UID)
+	w.observed.StoppedForCopy = a.deps.checkpoint.StoppedForCopy(w.ref.UID)
 	w.restoreCompletions()
-	a.deps.checkpoint.releaseImages(imagesOf(w.desired.Pod))
+	a.deps.checkpoint.ReleaseImages(runtime.ImagesOf(w.desired.Pod))
 	a.deps.files.Add(w.desired.Pod)
 	if _, known := a.podVersions[w.ref.UID]; !known {
 		a.podVersions[w.ref.UID] = ""
@@ -105,17 +105,17 @@ func (a *agent) removeWorker(w *podWorker) {
 	}
 	a.mu.Unlock()
 	a.deps.files.Remove(w.ref.UID)
-	a.deps.recorder.secrets.forget(w.ref.UID)
-	a.deps.checkpoint.forgetPods(func(uid types.UID) bool { return uid == w.ref.UID })
+	a.deps.recorder.Secrets.Forget(w.ref.UID)
+	a.deps.checkpoint.ForgetPods(func(uid types.UID) bool { return uid == w.ref.UID })
 	a.cfg.Log.Info("pod removed", "pod", w.ref.Namespace+"/"+w.ref.Name, "uid", w.ref.UID)
 	if w.desired.Gone {
-		a.deps.statusManager.forget(w.ref.UID)
+		a.deps.statusManager.Forget(w.ref.UID)
 		return
 	}
 	if object.HasJobTrackingFinalizer(w.desired.Pod) {
-		a.deps.statusManager.setFinalStatus(nodeproto.PodStatus{PodRef: w.ref, Status: w.observed.LastStatus})
+		a.deps.statusManager.SetFinalStatus(nodeproto.PodStatus{PodRef: w.ref, Status: w.observed.LastStatus})
 	}
-	a.deps.statusManager.setPodRemoved(w.ref)
+	a.deps.statusManager.SetPodRemoved(w.ref)
 }
 
 // removalAcknowledged forgets a Pod whose removal a server has acknowledged.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 const (
@@ -51,7 +52,7 @@ func (a *agent) pollPods(ctx context.Context) error {
 		if delay == 0 {
 			a.cfg.Log.Warn("no server is reachable; Pods keep running, and the agent keeps trying", "err", err)
 		}
-		delay = retryBackoff.Next(delay)
+		delay = runtime.RetryBackoff.Next(delay)
 		wait = nodeproto.JitteredWait(pollWait)
 		backoff.Sleep(ctx, delay)
 	}
@@ -90,17 +91,14 @@ func (a *agent) pollPodsOnce(ctx context.Context, after uint64, wait metav1.Dura
 	a.mu.Lock()
 	have := maps.Clone(a.podVersions)
 	a.mu.Unlock()
-	resp, err := a.cfg.Client.Pods(ctx, nodeproto.PodsRequest{
-		Node:    a.cfg.Name,
-		After:   after,
-		Have:    have,
-		Pull:    a.prePuller.requested(),
-		Erase:   a.volumes.pendingErase(),
-		Tasks:   a.knownTasks(),
-		Builds:  a.knownBuildWork(),
-		Wait:    wait,
-		Records: a.jobRecords.storedUIDs(),
-	})
+	req := nodeproto.PodsRequest{
+		Node:  a.cfg.Name,
+		After: after,
+		Have:  have,
+		Wait:  wait,
+	}
+	a.deps.hooks.request(&req)
+	resp, err := a.cfg.Client.Pods(ctx, req)
 	if err != nil {
 		return after, fmt.Errorf("poll for pods: %w", err)
 	}
@@ -114,15 +112,8 @@ func (a *agent) pollPodsOnce(ctx context.Context, after uint64, wait metav1.Dura
 		a.cfg.ServerCAReported(resp.CAFingerprint)
 	}
 	a.deps.files.Tokens.SetServerCA(resp.CAFingerprint)
-	a.jobRecords.applyChanges(resp.Records)
 	a.dispatchPodUpdates(ctx, resp)
-	if a.cfg.Builds != nil {
-		a.cfg.Builds.SetWork(resp.Builds)
-	}
-	a.prePuller.setWanted(resp.Pull)
-	a.setTasks(resp.Tasks) // first, so that a cancelled task cannot publish a volume after it has been erased
-	a.volumes.setRequests(resp.Erase, resp.Grow)
-	a.volumes.setLineage(resp.Lineage)
+	a.deps.hooks.response(&resp)
 	a.releaseWorkers()
 	return resp.Version, nil
 }
@@ -139,7 +130,6 @@ func (a *agent) updateServers(servers []string) {
 func (a *agent) dispatchPodUpdates(ctx context.Context, resp nodeproto.PodsResponse) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	defer a.namer.wake.Send() // a terminating Pod gives up its names
 	a.podsSynced = true
 	for i := range resp.Pods {
 		pod := &resp.Pods[i]
@@ -159,7 +149,7 @@ func (a *agent) dispatchPodUpdates(ctx context.Context, resp nodeproto.PodsRespo
 			w.markGone()
 			continue
 		}
-		a.deps.statusManager.forget(uid)
+		a.deps.statusManager.Forget(uid)
 	}
-	a.deps.checkpoint.forgetCompleted(func(uid types.UID) bool { return a.workers[uid] == nil })
+	a.deps.checkpoint.ForgetCompleted(func(uid types.UID) bool { return a.workers[uid] == nil })
 }

@@ -56,9 +56,6 @@ func runNetworkProbe(ctx context.Context, h corev1.ProbeHandler, t probeTarget) 
 	}
 }
 
-// errEngineUnresponsive is the cause when a call to a hung engine times out.
-var errEngineUnresponsive = errors.New("the container engine is not responding")
-
 // errConntrackFull means that the host cannot open a connection, so a failed probe proves nothing.
 var errConntrackFull = errors.New("conntrack table is full")
 
@@ -89,7 +86,7 @@ func runExecProbe(ctx context.Context, rt runtime.Runtime, run func() (int, []by
 
 // engineResponds reports whether the engine responds. It works even if ctx is done.
 func engineResponds(ctx context.Context, rt runtime.Runtime) bool {
-	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), engineCheckTimeout, errEngineUnresponsive)
+	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(ctx), engineCheckTimeout, runtime.ErrTimeout)
 	defer cancel()
 	_, err := rt.Info(ctx)
 	return err == nil
@@ -99,7 +96,7 @@ func engineResponds(ctx context.Context, rt runtime.Runtime) bool {
 // connections of probes. Such a probe failure must not restart a container.
 func conntrackFull(rt runtime.Runtime) bool {
 	table := rt.Conntrack()
-	return table.Total > 0 && freeBelow(table, 1)
+	return table.Total > 0 && table.IsBelow(1)
 }
 
 // outputOrExitCode returns a command's output, or else its exit code.

@@ -18,6 +18,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/mainstay-cluster/mainstay/node/events"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/test/testport"
@@ -263,7 +264,7 @@ func TestProbesWithFullConntrackTable(t *testing.T) {
 			p := prober{
 				rt:        engine,
 				execSlots: make(chan struct{}, 1),
-				recorder:  newEventRecorder("n1", nil, nil),
+				recorder:  events.NewRecorder("n1", nil, nil),
 				pod:       aPod("p"),
 				target:    startTarget(t, engine, aPod("p")),
 			}

@@ -10,6 +10,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
+	"github.com/mainstay-cluster/mainstay/node/events"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -38,7 +40,7 @@ type probeResult struct {
 type prober struct {
 	rt             runtime.Runtime
 	execSlots      chan struct{} // one token per running command
-	recorder       *eventRecorder
+	recorder       *events.Recorder
 	pod            *corev1.Pod
 	target         probeTarget
 	mountedSecrets func() []*corev1.Secret // may be nil
@@ -213,5 +215,24 @@ func (p *prober) execProbe(ctx context.Context, command []string, timeout time.D
 }
 
 func (p *prober) recordWarning(reason, message string) {
-	p.recorder.warning(p.pod, p.target.Container.Name, reason, message)
+	p.recorder.Warning(p.pod, p.target.Container.Name, reason, message)
+}
+
+// minHidden is the length from which a hidden variable is removed from the output of a probe.
+const minHidden = 4
+
+// redactOutput removes secret values, and their parts, from what a probe's command has printed. It takes the variables
+// from the container, because their Secrets may have changed since, or were sent to an earlier agent.
+func (p *prober) redactOutput(output []byte) []byte {
+	var mounted []*corev1.Secret
+	if p.mountedSecrets != nil {
+		mounted = p.mountedSecrets()
+	}
+	values := events.SecretValues(p.pod, p.target.Container, p.target.Env, mounted)
+	for _, pair := range p.target.HiddenEnv {
+		if value := valueOf(pair); len(value) >= minHidden {
+			values = append(values, value)
+		}
+	}
+	return []byte(redact.Parts(string(output), values...))
 }

@@ -13,17 +13,11 @@ import (
 
 // register tells a server about this node and its Pods, and returns the store version that includes them.
 func (a *agent) register(ctx context.Context) (version uint64, err error) {
-	a.listBuiltImages(ctx, builtImagesWait)
 	a.waitForInitialStatus(ctx)
 	r := nodeproto.Registration{Cluster: a.cfg.Cluster, Address: a.cfg.Address, Pods: []corev1.Pod{}}
+	a.deps.hooks.register(ctx, &r)
 	for _, w := range a.allWorkers() {
 		r.Pods = append(r.Pods, *w.snapshot())
-	}
-	if r.Volumes, err = a.cfg.Runtime.Volumes(ctx); err != nil {
-		a.cfg.Log.Warn("cannot read some volumes of this node, so they are not registered", "err", err)
-	}
-	if r.Records, err = a.jobRecords.all(ctx); err != nil {
-		a.cfg.Log.Warn("cannot read the results of Jobs from the engine, so they are not registered", "err", err)
 	}
 	a.mu.Lock()
 	for uid := range a.podVersions {
@@ -32,12 +26,11 @@ func (a *agent) register(ctx context.Context) (version uint64, err error) {
 		}
 	}
 	state := a.state
-	state.PrePull = a.prePuller.status()
 	state.RoutingError = a.deps.routes.Problem()
 	state.Routing = a.deps.routes.Conditions()
 	// The Pod range in the response is applied before any Pod starts.
 	state.NetworkReady = state.NetworkError == "" && !state.Overlap.isRefused()
-	r.Node = newNode(&a.cfg, a.deps.hostIPs, state, time.Now())
+	r.Node = newNode(&a.cfg, a.deps.hostIPs, state, a.deps.hooks, time.Now())
 	if a.network.PodCIDR.IsValid() {
 		r.Node.Spec.PodCIDR = a.network.PodCIDR.String()
 	}
@@ -62,18 +55,13 @@ func (a *agent) register(ctx context.Context) (version uint64, err error) {
 	return resp.Version, nil
 }
 
-// waitForInitialStatus waits a moment for the list of images, and for the readiness probes of Pods that are already
-// running.
+// waitForInitialStatus waits a moment for the readiness probes of Pods that are already running.
 func (a *agent) waitForInitialStatus(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, initialStatusWait)
 	defer cancel()
-	awaited := []<-chan struct{}{a.imagesListed}
 	for _, w := range a.allWorkers() {
-		awaited = append(awaited, w.initialProbesDone)
-	}
-	for _, done := range awaited {
 		select {
-		case <-done:
+		case <-w.initialProbesDone:
 		case <-ctx.Done():
 			return
 		}

@@ -14,8 +14,6 @@ import (
 const (
 	// relistPeriod bounds how long a change can go unnoticed when its event was lost.
 	relistPeriod = 10 * time.Second
-	// relistTimeout bounds one relist: an engine that hangs must not hang the agent.
-	relistTimeout = time.Minute
 	// After each relist the relister sleeps relistSleepFactor times as long as a relist takes, within these bounds. So
 	// relists use about a sixth of a core while the engine is busy. The first relist after an idle period starts
 	// immediately.
@@ -36,12 +34,11 @@ type relistResult struct {
 // relister lists the engine's containers on request, when the engine reports a change, and periodically. One relist
 // serves all workers.
 type relister struct {
-	rt            runtime.Runtime
-	log           *slog.Logger
-	metrics       *metrics
-	wake          wakeup.Signal
-	imagesChanged wakeup.Signal // the engine's images have changed
-	imageEvents   wakeup.Signal // the same, for the built images
+	rt              runtime.Runtime
+	log             *slog.Logger
+	metrics         *metrics
+	wake            wakeup.Signal
+	onImagesChanged func()
 
 	mu   sync.Mutex
 	next uint64 // number of the relist that begins next; guarded by mu
@@ -49,13 +46,12 @@ type relister struct {
 
 func newRelister(rt runtime.Runtime, log *slog.Logger, m *metrics) *relister {
 	return &relister{
-		rt:            rt,
-		log:           log,
-		metrics:       m,
-		wake:          wakeup.New(),
-		imagesChanged: wakeup.New(),
-		imageEvents:   wakeup.New(),
-		next:          1,
+		rt:              rt,
+		log:             log,
+		metrics:         m,
+		wake:            wakeup.New(),
+		onImagesChanged: func() {},
+		next:            1,
 	}
 }
 
@@ -79,7 +75,7 @@ func (r *relister) relist(ctx context.Context, onSlow func(error)) relistResult 
 	n := r.next
 	r.next++
 	r.mu.Unlock()
-	ctx, cancel := context.WithTimeoutCause(ctx, relistTimeout, errEngineUnresponsive)
+	ctx, cancel := context.WithTimeoutCause(ctx, runtime.ListTimeout, runtime.ErrTimeout)
 	defer cancel()
 	defer watchForSlowEngine(onSlow)()
 	start := time.Now()
@@ -127,8 +123,7 @@ func (r *relister) watchEvents(ctx context.Context, onExit func(e runtime.Event,
 				break
 			}
 			if event.UID == "" {
-				r.imagesChanged.Send()
-				r.imageEvents.Send()
+				r.onImagesChanged()
 			}
 			if event.Images {
 				continue

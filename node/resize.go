@@ -82,11 +82,11 @@ func (w *podWorker) allocate(pod *corev1.Pod) desiredState {
 	}
 	if pending := checkResizeFits(current, pod, others, w.allocatable); pending.Pod != nil {
 		if pending.Reason != w.desired.PendingResize.Reason {
-			w.recorder.warning(pod, "", "Resize"+pending.Reason, "Pod cannot be resized: "+pending.Message)
+			w.recorder.Warning(pod, "", "Resize"+pending.Reason, "Pod cannot be resized: "+pending.Message)
 		}
 		return desiredState{Pod: podspec.WithSizesOf(pod, current), PendingResize: pending}
 	}
-	w.recorder.normal(pod, "", "ResizeStarted", "Pod resize started")
+	w.recorder.Normal(pod, "", "ResizeStarted", "Pod resize started")
 	w.filesStale = true // downwardAPI volumes may show the resources
 	w.retryAt = time.Time{}
 	w.observed.ResizeError = ""
@@ -148,7 +148,7 @@ func (w *podWorker) resizeContainer(
 ) (effect, error) {
 	err := w.rt.Resize(ctx, id, c)
 	if err == nil {
-		w.recorder.normal(pod, c.Name, "ResizeCompleted", "Container resized in place")
+		w.recorder.Normal(pod, c.Name, "ResizeCompleted", "Container resized in place")
 		return func(o *observedState) {
 			o.ResizeError = ""
 			w.waitForRelist()
@@ -157,7 +157,7 @@ func (w *podWorker) resizeContainer(
 	if cause := cancellationCause(ctx, err); cause != nil {
 		return nil, cause
 	}
-	w.recorder.warning(pod, c.Name, "ResizeError", "Error: "+err.Error())
+	w.recorder.Warning(pod, c.Name, "ResizeError", "Error: "+err.Error())
 	return func(o *observedState) {
 		o.ResizeError = err.Error()
 		w.retryLater()

@@ -140,7 +140,7 @@ func TestResizeFailureIsReportedAndRetried(t *testing.T) {
 		c.settle()
 		c.wantSize("uid-web", "1 1Gi PodResizeInProgress:Error")
 		c.engine.Intercept(nil)
-		c.advance(maxRetry)
+		c.advance(runtime.RetryBackoff.Max)
 		c.wantSize("uid-web", "1 64Mi")
 		c.wantStatus("uid-web", "Running app#0:Ready")
 	})
@@ -162,10 +162,10 @@ func TestNodeReportsHugePagesAndRuntimes(t *testing.T) {
 		"hugepages-1Gi": resource.MustParse("2Gi"),
 		podspec.GPU:     resource.MustParse("2"),
 	}}
-	s := nodeStatus(&Config{}, nil, nodeState{Info: info}, t0)
+	s := nodeStatus(&Config{}, nil, nodeState{Info: info}, nil, t0)
 	plain := nodeStatus(&Config{}, nil, nodeState{Info: runtime.Info{Capacity: corev1.ResourceList{
 		"memory": resource.MustParse("8Gi"),
-	}}}, t0)
+	}}}, nil, t0)
 	if less := plain.Allocatable.Memory().Value() - s.Allocatable.Memory().Value(); less != 3<<30 {
 		t.Errorf("huge pages take %d bytes of allocatable memory, want 3Gi", less)
 	}

@@ -40,10 +40,10 @@ func nextNetworkResetAction(d desiredState, o *observedState) (a action, ok bool
 	if !dockeropts.RestartsInPlace(d.Pod) || d.Pod.Spec.HostNetwork {
 		return action{}, false
 	}
-	owner := firstContainer(d.Pod)
+	owner := runtime.FirstContainer(d.Pod)
 	last := o.latest(owner.Name)
 	switch {
-	case !canChangeNetwork(owner) || last == nil || last.State != runtime.Exited || last.failedStart():
+	case !runtime.CanChangeNetwork(owner) || last == nil || last.State != runtime.Exited || last.failedStart():
 	case o.inCurrentSandbox(last) && willRestart(d, o, owner, last):
 		return action{Verb: disconnectSandbox, Container: owner.Name, Attempt: last.Attempt}, true
 	case o.causedDisconnect(last) && o.anyAlive():
@@ -62,7 +62,7 @@ func (w *podWorker) prepareDisconnect(a action) func(context.Context) (effect, e
 	sandbox := w.observed.Sandbox
 	w.observed.container(a.Container).DisconnectFor = a.Attempt + 1
 	return w.thenRelist(func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeoutCause(ctx, engineTimeout, errEngineUnresponsive)
+		ctx, cancel := context.WithTimeoutCause(ctx, runtime.CallTimeout, runtime.ErrTimeout)
 		defer cancel()
 		return w.rt.DisconnectSandbox(ctx, sandbox)
 	})

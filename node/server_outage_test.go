@@ -8,6 +8,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
@@ -217,7 +218,7 @@ func TestPollsAreJittered(t *testing.T) {
 		c.server.failRequests(unreachable)
 		c.advance(time.Minute)
 		c.server.failRequests(nil)
-		c.advance(maxRetry + 2*pollWait)
+		c.advance(runtime.RetryBackoff.Max + 2*pollWait)
 		c.server.mu.Lock()
 		defer c.server.mu.Unlock()
 		short := 0

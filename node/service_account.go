@@ -17,7 +17,7 @@ func (pv *podVolumes) mountServiceAccount(ctx context.Context, s startRequest) b
 		return false
 	}
 	if err := pv.writeServiceAccount(ctx, s.pod); err != nil {
-		pv.recorder.warning(s.pod, s.container.Name, "FailedMount",
+		pv.recorder.Warning(s.pod, s.container.Name, "FailedMount",
 			"the container starts without a service account token: "+err.Error())
 		return false
 	}

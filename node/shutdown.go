@@ -9,7 +9,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/checkpoint"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/status"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
@@ -40,11 +43,11 @@ func (s *Shutdown) StopPods(ctx context.Context) {
 	if a.cfg.ShutDownRouter != nil {
 		router.Go(func() { a.cfg.ShutDownRouter(ctx) })
 	}
-	a.deps.admission.shutdown.Store(true)
+	a.deps.shuttingDown.Store(true)
 	a.mu.Lock()
 	a.state.Shutdown = true
 	a.mu.Unlock()
-	a.reportNodeStatus(urgent)
+	a.reportNodeStatus(status.Urgent)
 	a.releaseWorkers()
 	for _, group := range shutdownOrder(a.allWorkers()) {
 		stopPodsForShutdown(ctx, group)
@@ -73,7 +76,7 @@ func stopPodsForShutdown(ctx context.Context, workers []*podWorker) {
 		longest = max(longest, desiredState{Pod: w.snapshot()}.gracePeriod())
 		w.post(func(in *inbox) { in.shutdown = true })
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxDrain+longest+stopSlack)
+	ctx, cancel := context.WithTimeout(ctx, maxDrain+longest+runtime.StopSlack)
 	defer cancel()
 	for _, w := range workers {
 		select {
@@ -95,7 +98,7 @@ func (w *podWorker) handleShutdown() {
 	o.ShuttingDown = true
 	w.retryAt = time.Time{}
 	if o.anyAlive() && failsAtShutdown(w.desired.Pod) && !w.desired.terminating() {
-		w.handleEviction(evictionRequest{
+		w.handleEviction(checkpoint.Eviction{
 			Reason:      reasonTerminated,
 			Message:     messageTerminated,
 			Grace:       w.desired.gracePeriod(),
@@ -112,10 +115,10 @@ func (w *podWorker) markShutdownDone() {
 }
 
 // withdrawEndpoints waits until the other nodes know that the Pod is not Ready. The grace period begins afterwards.
-func (w *podWorker) withdrawEndpoints(ctx context.Context) {
+func (s *podStopper) withdrawEndpoints(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxDrain)
 	defer cancel()
-	w.routes.Withdraw(ctx, w.ref.UID)
+	s.routes.Withdraw(ctx, s.uid)
 }
 
 // failsAtShutdown reports whether a shutdown terminates a running Pod as Failed. If the exit code decided the phase

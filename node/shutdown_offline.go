@@ -42,7 +42,7 @@ func StopPodsWithoutAgent(ctx context.Context, rt runtime.Runtime, log *slog.Log
 func (w *podWorker) stopWithoutAgent(ctx context.Context) error {
 	grace := w.desired.gracePeriod()
 	w.log.Info("stopping a pod", "grace", grace)
-	if err := w.killContainers(ctx, w.desired.Pod, w.containersToKill(), time.Now().Add(grace)); err != nil {
+	if err := w.stopper.killContainers(ctx, w.desired.Pod, w.containersToKill(), time.Now().Add(grace)); err != nil {
 		return fmt.Errorf("pod %s/%s: %w", w.ref.Namespace, w.ref.Name, err)
 	}
 	return nil

@@ -89,7 +89,7 @@ func TestShutdownKeepsPodsForTheNextBoot(t *testing.T) {
 			t.Errorf("the shutdown took %s, though all containers exit immediately", took)
 		}
 		c.restart()
-		c.advance(firstBackoff)
+		c.advance(runtime.ContainerBackoff.First)
 		c.wantStatus("uid-web", "Running app#1:Ready")
 		job := c.server.status("uid-job") // its container exited with 0 on SIGTERM
 		disrupted := slices.ContainsFunc(job.Conditions, func(c corev1.PodCondition) bool {

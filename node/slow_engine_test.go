@@ -30,19 +30,9 @@ func TestSlowEngineIsNotPullFailure(t *testing.T) {
 			t.Errorf("message = %q, want one that calls the engine slow", got)
 		}
 		c.engine.Intercept(nil)
-		c.advance(maxRetry + time.Second)
+		c.advance(runtime.RetryBackoff.Max + time.Second)
 		c.wantStatus("uid-web", "Running app#0:Ready")
 	})
-}
-
-func TestSlowEngineIsNotPrePullFailure(t *testing.T) {
-	var one prePull
-	for range 10 {
-		one.recordFailure(runtime.ErrUnresponsive, time.Now())
-	}
-	if one.Failure.Message != "" || one.Failure.Delay > maxRetry {
-		t.Errorf("problem = %+v, want no failure and a retry soon", one.Failure)
-	}
 }
 
 func TestSlowEngineStillRunsPods(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/node/status"
 )
 
 func mustPrefix(text string) netip.Prefix { return netip.MustParsePrefix(text) }
@@ -85,18 +86,18 @@ func advanceClock(d time.Duration) {
 }
 
 func TestStatusManagerLimitsRate(t *testing.T) {
-	var r *statusManager
+	var r *status.Manager
 	withSink(t, func(c *nodeproto.Client) (func(context.Context) error, func(*sink)) {
-		r = newStatusManager("n1", c, quiet())
-		return r.run, func(s *sink) {
+		r = status.NewManager("n1", c, quiet())
+		return r.Run, func(s *sink) {
 			advanceClock(5 * time.Second)
-			r.setPodStatus(statusNamed("a", "1"), routine) // the first report is sent immediately
+			r.SetPodStatus(statusNamed("a", "1"), status.Routine) // the first report is sent immediately
 			synctest.Wait()
-			r.setPodStatus(statusNamed("a", "2"), urgent) // sent 100ms after the first
+			r.SetPodStatus(statusNamed("a", "2"), status.Urgent) // sent 100ms after the first
 			advanceClock(150 * time.Millisecond)
-			r.setPodStatus(statusNamed("a", "3"), routine) // sent a second after the second
+			r.SetPodStatus(statusNamed("a", "3"), status.Routine) // sent a second after the second
 			advanceClock(300 * time.Millisecond)
-			r.setPodStatus(statusNamed("b", "4"), routine) // sent with the third
+			r.SetPodStatus(statusNamed("b", "4"), status.Routine) // sent with the third
 			advanceClock(2 * time.Second)
 			want := []time.Duration{5000 * time.Millisecond, 5100 * time.Millisecond, 6100 * time.Millisecond}
 			if diff := cmp.Diff(want, s.times); diff != "" {
@@ -110,20 +111,20 @@ func TestStatusManagerLimitsRate(t *testing.T) {
 }
 
 func TestStatusManagerRetriesNewestStatus(t *testing.T) {
-	var r *statusManager
+	var r *status.Manager
 	withSink(t, func(c *nodeproto.Client) (func(context.Context) error, func(*sink)) {
-		r = newStatusManager("n1", c, quiet())
+		r = status.NewManager("n1", c, quiet())
 		var acknowledged []types.UID
-		r.onAcknowledged = func(uid types.UID) { acknowledged = append(acknowledged, uid) }
-		return r.run, func(s *sink) {
+		r.OnAcknowledged = func(uid types.UID) { acknowledged = append(acknowledged, uid) }
+		return r.Run, func(s *sink) {
 			s.fail = true
-			r.setPodStatus(statusNamed("a", "old"), urgent)
-			r.setPodStatus(statusNamed("b", "only"), urgent)
-			r.setPodStatus(statusNamed("c", "dead"), urgent)
-			r.setPodRemoved(nodeproto.PodRef{UID: "c"})
-			r.setNodeStatus(&corev1.NodeStatus{Phase: "x"}, routine)
+			r.SetPodStatus(statusNamed("a", "old"), status.Urgent)
+			r.SetPodStatus(statusNamed("b", "only"), status.Urgent)
+			r.SetPodStatus(statusNamed("c", "dead"), status.Urgent)
+			r.SetPodRemoved(nodeproto.PodRef{UID: "c"})
+			r.SetNodeStatus(&corev1.NodeStatus{Phase: "x"}, status.Routine)
 			advanceClock(time.Second)
-			r.setPodStatus(statusNamed("a", "new"), urgent)
+			r.SetPodStatus(statusNamed("a", "new"), status.Urgent)
 			advanceClock(30 * time.Second)
 			if len(acknowledged) > 0 {
 				t.Error("a removal was acknowledged that no server has got")
@@ -157,16 +158,16 @@ func TestStatusUrgency(t *testing.T) {
 	running := podStatus(desiredState{Pod: aPod("p")}, observedWith(sandboxed, appInstance(0), healthy(0)))
 	for name, tc := range map[string]struct {
 		change func(*corev1.PodStatus)
-		want   urgency
+		want   status.Urgency
 	}{
-		"nothing":   {func(*corev1.PodStatus) {}, routine},
-		"message":   {func(s *corev1.PodStatus) { s.Message = "x" }, routine},
-		"phase":     {func(s *corev1.PodStatus) { s.Phase = corev1.PodFailed }, urgent},
-		"address":   {func(s *corev1.PodStatus) { s.PodIP = "10.0.0.1" }, urgent},
-		"readiness": {func(s *corev1.PodStatus) { s.ContainerStatuses[0].Ready = false }, urgent},
+		"nothing":   {func(*corev1.PodStatus) {}, status.Routine},
+		"message":   {func(s *corev1.PodStatus) { s.Message = "x" }, status.Routine},
+		"phase":     {func(s *corev1.PodStatus) { s.Phase = corev1.PodFailed }, status.Urgent},
+		"address":   {func(s *corev1.PodStatus) { s.PodIP = "10.0.0.1" }, status.Urgent},
+		"readiness": {func(s *corev1.PodStatus) { s.ContainerStatuses[0].Ready = false }, status.Urgent},
 		"end": {func(s *corev1.PodStatus) {
 			s.ContainerStatuses[0].State = corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}
-		}, urgent},
+		}, status.Urgent},
 	} {
 		t.Run(name, func(t *testing.T) {
 			after := running.DeepCopy()
@@ -175,21 +176,5 @@ func TestStatusUrgency(t *testing.T) {
 				t.Errorf("urgency = %v, want %v", got, tc.want)
 			}
 		})
-	}
-}
-
-func TestStatusManagerRequeueKeepsNewerStatus(t *testing.T) {
-	r := newStatusManager("n1", nil, quiet())
-	r.setPodStatus(statusNamed("a", "old"), routine)
-	r.setPodStatus(statusNamed("b", "old"), routine)
-	inFlight := r.takeReport()
-	r.setPodStatus(statusNamed("a", "new"), routine)
-	r.setPodRemoved(nodeproto.PodRef{UID: "b"})
-	r.requeue(inFlight)
-	if got := r.statuses["a"].Status.Message; got != "new" {
-		t.Errorf("status of a = %q, want the newer one", got)
-	}
-	if _, back := r.statuses["b"]; back {
-		t.Error("the status of a removed Pod came back")
 	}
 }

@@ -13,17 +13,17 @@ import (
 const exitCodeKilled = 128 + int(syscall.SIGKILL)
 
 // reportIgnoredSignals records an Event for each container of a deleted Pod that the engine had to kill.
-func (w *podWorker) reportIgnoredSignals(pod *corev1.Pod) {
+func (s *podStopper) reportIgnoredSignals(pod *corev1.Pod, o *observedState) {
 	for c := range containers(pod) {
-		last := w.observed.latest(c.Name)
+		last := o.latest(c.Name)
 		if last == nil {
 			continue
 		}
-		grace, isOverdue := w.overdueStops.LoadAndDelete(last.ID)
+		grace, isOverdue := s.overdueStops.LoadAndDelete(last.ID)
 		wasKilled := last.State == runtime.Exited && last.ExitCode == exitCodeKilled && !last.OOMKilled
 		if isOverdue && wasKilled {
 			message := wording.For(pod).Text(wording.StopSignalIgnored, c.Name, grace)
-			w.recorder.warning(pod, c.Name, string(wording.StopSignalIgnored), message)
+			s.recorder.Warning(pod, c.Name, string(wording.StopSignalIgnored), message)
 		}
 	}
 }

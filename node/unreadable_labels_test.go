@@ -12,10 +12,10 @@ import (
 )
 
 // unreadableLabelsEngine is an engine whose labels contain only a Pod's name and uid.
-type unreadableLabelsEngine struct{ runtime.Runtime }
+type unreadableLabelsEngine struct{ runtime.Engine }
 
 func (u unreadableLabelsEngine) Pods(ctx context.Context) ([]runtime.Pod, error) {
-	pods, err := u.Runtime.Pods(ctx)
+	pods, err := u.Engine.Pods(ctx)
 	for i, p := range pods {
 		pods[i].Pod = &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
 			Namespace: p.Pod.Namespace,

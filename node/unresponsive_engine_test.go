@@ -11,6 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
@@ -67,13 +68,13 @@ func TestNodeIsNotReadyWithoutEngine(t *testing.T) {
 		if got := conditionOf(c.node(), corev1.NodeReady); got != corev1.ConditionTrue {
 			t.Errorf("Ready = %s after a moment, want True", got)
 		}
-		c.advance(engineNotReadyAfter + maxRetry)
+		c.advance(engineNotReadyAfter + runtime.RetryBackoff.Max)
 		if got := conditionOf(c.node(), corev1.NodeReady); got != corev1.ConditionFalse {
 			t.Errorf("Ready = %s, want False", got)
 		}
 		c.wantStatus("uid-web", "Running app#0:Ready")
 		c.engine.Intercept(nil)
-		c.advance(maxRetry + time.Second)
+		c.advance(runtime.RetryBackoff.Max + time.Second)
 		if got := conditionOf(c.node(), corev1.NodeReady); got != corev1.ConditionTrue {
 			t.Errorf("Ready = %s with an engine, want True", got)
 		}

@@ -18,12 +18,13 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/meter"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 
 // sampled starts Pods on a real engine and stops their agent. It returns the Pods with their statuses, and a sampler
 // for that engine.
-func sampled(t testing.TB, pods ...*corev1.Pod) (*sampler, []*corev1.Pod) {
+func sampled(t testing.TB, pods ...*corev1.Pod) (*meter.Sampler, []*corev1.Pod) {
 	h := testhost.Local(t)
 	h.BusyboxImage(t, busybox)
 	s := newServer()
@@ -52,7 +53,7 @@ func sampled(t testing.TB, pods ...*corev1.Pod) (*sampler, []*corev1.Pod) {
 	for i, pod := range pods {
 		pods[i] = s.reportedPod(pod)
 	}
-	return &sampler{meter: rt, log: quiet()}, pods
+	return &meter.Sampler{Meter: rt, Log: quiet()}, pods
 }
 
 func TestUsageOfARealContainer(t *testing.T) {
@@ -66,7 +67,7 @@ func TestUsageOfARealContainer(t *testing.T) {
 	for got == nil || got.Total == nil || len(got.Pods) == 0 || !isBusy(got.Pods[0].Containers[0]) {
 		select {
 		case <-time.After(50 * time.Millisecond):
-			got = s.measure(t.Context(), pods)
+			got = s.Measure(t.Context(), pods)
 		case <-timeout:
 			t.Fatalf("a busy container shows no cpu usage or no throttling: %+v", got)
 		}
@@ -84,11 +85,11 @@ func BenchmarkMeasureHundredPodsOnDocker(b *testing.B) {
 		pods = append(pods, busyboxPod(fmt.Sprint("p", i)))
 	}
 	s, pods := sampled(b, pods...)
-	s.measure(b.Context(), pods)
+	s.Measure(b.Context(), pods)
 	before := cpuTime(b)
 	for b.Loop() {
 		time.Sleep(time.Second) // in real use, the processor's caches are cold, too
-		report := s.measure(b.Context(), pods)
+		report := s.Measure(b.Context(), pods)
 		if _, err := json.Marshal(report); err != nil || len(report.Pods) != len(pods) {
 			b.Fatalf("%d Pods measured: %v", len(report.Pods), err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
+	"github.com/mainstay-cluster/mainstay/node/meter"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 )
 
@@ -27,10 +28,10 @@ func TestUsageIsReportedFromSecondSample(t *testing.T) {
 		c.server.bind(pod)
 		c.settle()
 		c.engine.SetLoad(pod.UID, "app", runtimetest.Load{Millicores: 250, Memory: 1 << 20})
-		s := &sampler{meter: c.engine, log: quiet()}
+		s := &meter.Sampler{Meter: c.engine, Log: quiet()}
 		measure := func() *usage.Report {
 			c.advance(usage.ReportInterval)
-			return s.measure(context.Background(), []*corev1.Pod{c.server.reportedPod(pod)})
+			return s.Measure(context.Background(), []*corev1.Pod{c.server.reportedPod(pod)})
 		}
 		if got := measure(); got.Total != nil || len(got.Pods) > 0 {
 			t.Errorf("the first measurement yields %+v", got)

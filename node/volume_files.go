@@ -110,7 +110,7 @@ func (w *podWorker) handleFilesChanged() {
 // retryMounts ends the back-off of containers whose volumes could not be mounted.
 func (w *podWorker) retryMounts() {
 	for _, state := range w.observed.Containers {
-		if state.Failure.Reason == defaultWaitingReason(w.desired.Pod) {
+		if state.Failure.Reason == runtime.DefaultWaitingReason(w.desired.Pod) {
 			state.Failure = syncFailure{}
 			w.retryAt = time.Time{}
 		}
@@ -130,7 +130,7 @@ func (w *podWorker) syncFiles(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		w.recorder.warning(pod, "", "FailedMount", err.Error())
+		w.recorder.Warning(pod, "", "FailedMount", err.Error())
 		if backoff.Sleep(ctx, filesRetryDelay) {
 			w.post(func(in *inbox) { in.filesChanged = true })
 		}

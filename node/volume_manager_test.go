@@ -98,7 +98,7 @@ func TestVolumeInUseIsErasedLater(t *testing.T) {
 			t.Errorf("volumes %q, reported %+v, want pv untouched", got, c.server.volume("pv"))
 		}
 		c.server.delete("uid-web", 0)
-		c.advance(maxRetry + time.Second)
+		c.advance(runtime.RetryBackoff.Max + time.Second)
 		if got := c.volumes(); len(got) > 0 || !c.server.volume("pv").Erased {
 			t.Errorf("volumes %q, reported %+v, want that pv was erased", got, c.server.volume("pv"))
 		}
@@ -117,7 +117,7 @@ func TestContainersWithVolumesRestartWithoutServers(t *testing.T) {
 		c.engine.Kill(c.containerID("uid-web", "app"), 1)
 		c.advance(2 * time.Second)
 		c.server.failRequests(nil)
-		c.advance(maxRetry + time.Second)
+		c.advance(runtime.RetryBackoff.Max + time.Second)
 		c.wantStatus("uid-web", "Running app#1:Ready")
 	})
 }

@@ -30,7 +30,7 @@ func TestVolumeRepairRestartsOnlyItsUsers(t *testing.T) {
 				return outcome
 			})
 			c.abortData()
-			c.advance(repairBackoff.First)
+			c.advance(firstRepairDelay)
 			c.wantStatus("uid-db", "Running app#1:Ready")
 			c.wantStatus("uid-web", "Running app#0:Ready")
 			c.wantEvent("n1", event)

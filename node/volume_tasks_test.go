@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -11,7 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/node/status"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
 )
 
@@ -66,35 +65,20 @@ func TestPodStartsAsSoonAsItsClaimIsNoLongerHeld(t *testing.T) {
 	})
 }
 
-func TestVolumeListFromBeforeAPublishIsNotReported(t *testing.T) {
-	engine := runtimetest.NewFake()
-	engine.SetVolumeDir(t.TempDir())
-	var last []string
-	m := &volumeManager{rt: engine, reportAll: func(names []string) { last = names }}
-	before := m.countRelists(0)
-	pv := boundClaim("pv").Volumes["data"]
-	engine.PutVolume(&pv)
-	m.relist(t.Context())
-	m.reportNames(before, nil)
-	if !slices.Equal(last, []string{"pv"}) {
-		t.Errorf("the last list is %q, want pv", last)
-	}
-}
-
 func TestStatusFlushWaitsForDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer()
 		s.failRequests(unreachable)
-		m := newStatusManager("n1", nodeproto.NewWithTransport(s, "http://server"), slog.New(slog.DiscardHandler))
-		go m.run(t.Context())
-		m.setAllVolumes([]string{"pv"})
+		m := status.NewManager("n1", nodeproto.NewWithTransport(s, "http://server"), slog.New(slog.DiscardHandler))
+		go m.Run(t.Context())
+		m.SetAllVolumes([]string{"pv"})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if m.flush(ctx) == nil {
+		if m.Flush(ctx) == nil {
 			t.Error("flush returned although no server is reachable")
 		}
 		s.failRequests(nil)
-		if err := m.flush(t.Context()); err != nil || len(s.reports) == 0 || s.reports[0].AllVolumes == nil {
+		if err := m.Flush(t.Context()); err != nil || len(s.reports) == 0 || s.reports[0].AllVolumes == nil {
 			t.Errorf("error %v, reports %+v, want the list of volumes", err, s.reports)
 		}
 	})

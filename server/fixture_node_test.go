@@ -34,7 +34,7 @@ type testNode struct {
 	peers   []int // length of each node list received; guarded by mu
 }
 
-// Apply implements routing.Router.
+// Apply implements routing.Subscriber.
 func (m *testNode) Apply(_ context.Context, n *nodeproto.Network, _ nodeproto.NetworkChange) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -80,8 +80,8 @@ func (m *testNode) startAgentWithLog(t *testing.T, s *server, token string, log 
 		Version:  "test",
 		Log:      slog.New(slog.NewTextHandler(log, nil)),
 		Open: func(string, string) (daemon.Host, error) {
-			routers := []routing.Router{{Name: "nodes", Apply: m.Apply}}
-			return daemon.Host{Runtime: m.host, Routers: routers, Close: func() {}}, nil
+			routers := []routing.Subscriber{{Name: "nodes", Apply: m.Apply}}
+			return daemon.Host{Runtime: m.host, Subscribers: routers, Close: func() {}}, nil
 		},
 	}
 	ctx, cancel := context.WithCancel(context.Background())

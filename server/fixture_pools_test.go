@@ -29,6 +29,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/node"
+	"github.com/mainstay-cluster/mainstay/node/features"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
@@ -136,15 +137,16 @@ func (c *fakeCloud) powerOn(name string, m *fakeMachine, boot func(context.Conte
 			return
 		}
 		_ = node.Run(ctx, node.Config{ // it ends with ctx
-			Name:    name,
-			Cluster: "pools",
-			Version: "test",
-			NodeIP:  m.ip,
-			Address: netip.AddrPortFrom(m.ip, 7444).String(),
-			DataDir: m.dataDir,
-			Client:  nodeproto.NewWithTransport(c.cluster.transport(name, pki.GroupNodes), "server"),
-			Runtime: m.engine,
-			Log:     c.cluster.log(name),
+			Name:     name,
+			Cluster:  "pools",
+			Version:  "test",
+			NodeIP:   m.ip,
+			Address:  netip.AddrPortFrom(m.ip, 7444).String(),
+			DataDir:  m.dataDir,
+			Client:   nodeproto.NewWithTransport(c.cluster.transport(name, pki.GroupNodes), "server"),
+			Runtime:  m.engine,
+			Features: features.Config{Runtime: m.engine}.List,
+			Log:      c.cluster.log(name),
 		})
 	})
 }

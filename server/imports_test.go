@@ -50,6 +50,10 @@ var onlyFor = map[string][]string{
 	"state/raftlog": {"server", "cmd"},
 }
 
+// nodeCoreImports are the only packages below node that its core and its hooks import. Features attach by hooks.
+const nodeCoreImports = "node/checkpoint node/events node/eviction node/files node/hook node/network/routing " +
+	"node/runtime node/status node/wakeup"
+
 const netlinkUsers = "node/network/podnet node/network/proxy node/network/nft node/network/announce " +
 	"node/network/wireguard node/network/edge node/network/firewall node/network/redirect internal/hostnet " +
 	"node/network/ambassador"
@@ -118,6 +122,13 @@ func whyNot(importer, imported string) string {
 	case !isWithin(imported, folder) && layerOf(imported) <= layerOf(importer):
 		return "that is not in a lower layer"
 	}
+	isCore := importer == "node" || importer == "node/hook"
+	if isCore && isWithin(imported, "node") && !slices.Contains(strings.Fields(nodeCoreImports), imported) {
+		return "a feature attaches through node/hook"
+	}
+	if imported == "node" && folder == "node" && importer != "node/daemon" {
+		return "a feature knows the core only through node/hook"
+	}
 	for _, p := range prohibitions {
 		if isWithin(importer, p.importer) && isWithin(imported, p.imported) {
 			return p.why
@@ -154,6 +165,8 @@ func TestLayersRefuseUpwardImports(t *testing.T) {
 		"health":                "manifest/load",
 		"manifest/source/plain": "manifest/decode",
 		"gitsync":               "state/raftlog",
+		"node":                  "node/compose",
+		"node/images":           "node",
 		"newfolder":             "internal/object",
 	} {
 		if whyNot(importer, imported) == "" {

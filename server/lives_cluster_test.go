@@ -37,6 +37,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/build"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
+	"github.com/mainstay-cluster/mainstay/node/features"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
@@ -211,11 +212,10 @@ func (c *lifeCluster) startAgent(name string) {
 		Runtime: n.engine,
 		Log:     c.log(name),
 
-		Eviction:  eviction.Defaults(),
-		Shutdown:  &n.shutdown,
-		Responses: n.router,
+		Shutdown: &n.shutdown,
 	}
-	cfg.Tasks = volumetask.New(volumetask.Config{
+	parts := features.Config{Runtime: n.engine, Eviction: eviction.Defaults(), Host: features.Host{Responses: n.router}}
+	parts.Tasks = volumetask.New(volumetask.Config{
 		Node:     name,
 		Servers:  cfg.Client,
 		Runtime:  n.engine,
@@ -226,16 +226,17 @@ func (c *lifeCluster) startAgent(name string) {
 		HasRestic: func() bool { return true },
 		Simulator: &n.restic,
 	})
-	cfg.Builds = build.New(build.Config{
+	parts.Builds = build.New(build.Config{
 		Node:     name,
 		Servers:  cfg.Client,
 		Runtime:  n.engine,
 		DialPeer: c.dialPeerAs(name),
-		Eviction: cfg.Eviction,
+		Eviction: parts.Eviction,
 		Log:      cfg.Log,
 	})
-	n.builds.Store(cfg.Builds)
-	n.tasks.Store(cfg.Tasks)
+	cfg.Features = parts.List
+	n.builds.Store(parts.Builds)
+	n.tasks.Store(parts.Tasks)
 	n.stop = c.run(func(ctx context.Context) error {
 		defer n.tasks.Store(nil)
 		return node.Run(ctx, cfg)

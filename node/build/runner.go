@@ -42,7 +42,7 @@ type Servers interface {
 type Config struct {
 	Node    string
 	Servers Servers
-	Runtime runtime.Runtime
+	Runtime Runtime
 	// DialPeer opens a TLS connection to the agent at address, and checks that it is the agent of node.
 	DialPeer func(ctx context.Context, node, address string) (net.Conn, error)
 	Logs     *logarchive.Builds

@@ -27,6 +27,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/build"
 	"github.com/mainstay-cluster/mainstay/node/docker"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
+	"github.com/mainstay-cluster/mainstay/node/features"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/session"
@@ -50,7 +51,7 @@ type Config struct {
 	RegistryConfig string
 	// NoPacketCapture keeps the agent from reading the responses of Pods from packets; see package httptap.
 	NoPacketCapture bool
-	// Eviction is passed to node.Config.
+	// Eviction is passed to features.Config.
 	Eviction eviction.Settings
 	Limits   Limits
 	// Shutdown is passed to node.Config. Run sets it.
@@ -147,10 +148,26 @@ func (n *Node) Run(ctx context.Context) error {
 		g.Go(func() error { return task(ctx) })
 	}
 	config := n.nodeConfig(host, client, listener.Addr().String())
+	parts := n.featureConfig(host, dir)
+	config.Features = parts.List
+	handler := newHandler(&parts, n.metricsHandler(host, client))
+	serve := func(l net.Listener) { g.Go(func() error { return n.serve(ctx, l, handler) }) }
+	serve(listener)
+	if host.Encryption != nil {
+		port := listener.Addr().(*net.TCPAddr).AddrPort().Port()
+		config.Subscribers = append(config.Subscribers, n.gatewaySubscriber(port, serve))
+	}
+	g.Go(func() error { return n.renewCertificate(ctx, client) })
+	g.Go(func() error { return node.Run(ctx, config) })
+	return g.Wait()
+}
+
+func (n *Node) featureConfig(host Host, dir string) features.Config {
+	config := features.Config{Runtime: host.Runtime, Eviction: n.Eviction, Host: host.Host}
 	config.Sessions = session.New(host.Runtime, dir, n.Log)
 	config.Tasks = volumetask.New(volumetask.Config{
 		Node:      n.Name,
-		Servers:   client,
+		Servers:   n.client,
 		Runtime:   host.Runtime,
 		Dir:       filepath.Join(dir, tasksDir),
 		DialPeer:  n.Identity.DialNode,
@@ -161,16 +178,7 @@ func (n *Node) Run(ctx context.Context) error {
 	})
 	config.Builds = n.newBuildRunner(host, dir)
 	config.DeletedLogs = logarchive.Open(dir, n.Limits.deletedLogsSize(), n.Log)
-	handler := newHandler(&config, n.metricsHandler(host, client))
-	serve := func(l net.Listener) { g.Go(func() error { return n.serve(ctx, l, handler) }) }
-	serve(listener)
-	if host.Encryption != nil {
-		port := listener.Addr().(*net.TCPAddr).AddrPort().Port()
-		config.Routers = append(config.Routers, n.gatewayRouter(port, serve))
-	}
-	g.Go(func() error { return n.renewCertificate(ctx, client) })
-	g.Go(func() error { return node.Run(ctx, config) })
-	return g.Wait()
+	return config
 }
 
 func (n *Node) newBuildRunner(host Host, dir string) *build.Runner {
@@ -198,23 +206,15 @@ func (n *Node) nodeConfig(host Host, client *nodeproto.Client, address string) n
 		ServersChanged:   n.saveServers,
 		ServerCAReported: n.onCAAnnounced(),
 		Runtime:          host.Runtime,
-		Routers:          host.Routers,
+		Subscribers:      host.Subscribers,
 		Secrets:          host.Secrets,
 		ShutDownRouter:   host.ShutDownRouter,
-		Traffic:          host.Traffic,
-		Responses:        host.Responses,
 		Ping:             host.Ping,
-		Encryption:       host.Encryption,
 
-		ComposeContainers: host.ComposeContainers,
-
-		PortUsers: host.PortUsers,
-		Networks:  host.Networks,
-		BootTime:  host.BootTime,
-		ScanHost:  host.ScanHost,
-		Eviction:  n.Eviction,
-		Reserved:  n.Limits.reserved(),
-		Shutdown:  n.Shutdown,
+		BootTime: host.BootTime,
+		ScanHost: host.ScanHost,
+		Reserved: n.Limits.reserved(),
+		Shutdown: n.Shutdown,
 
 		Metrics: n.Registry,
 		Log:     n.Log,

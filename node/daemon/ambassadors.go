@@ -39,7 +39,7 @@ func (n *Node) addAmbassadors(host *Host, dir string, rt *docker.Runtime, names 
 		}
 		return nil // each Pod reports its own failure
 	}
-	host.Routers = append(host.Routers, routing.Router{Name: "Docker networks", Apply: apply})
+	host.Subscribers = append(host.Subscribers, routing.Subscriber{Name: "Docker networks", Apply: apply})
 	host.Tasks = append(host.Tasks, rt.RunAmbassadors)
 }
 

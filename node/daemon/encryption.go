@@ -37,7 +37,7 @@ func (n *Node) addEncryption(host *Host, cluster, dir string, rt *docker.Runtime
 		Log:             n.Log,
 	})
 	host.Encryption = tunnels
-	host.Routers = append(host.Routers, routing.Router{Name: "WireGuard", Apply: tunnels.Apply})
+	host.Subscribers = append(host.Subscribers, routing.Subscriber{Name: "WireGuard", Apply: tunnels.Apply})
 	host.Tasks = append(host.Tasks, tunnels.Run)
 }
 
@@ -103,9 +103,9 @@ func addHostNetworkEndpoints(
 	}
 }
 
-// gatewayRouter returns the router that opens the agent's port in the tunnels too, at the first address of the node's
+// gatewaySubscriber returns the subscriber that opens the agent's port in the tunnels too, at the first address of the node's
 // Pod range. The node's own address may be private, or ambiguous. serve must not block.
-func (n *Node) gatewayRouter(port uint16, serve func(net.Listener)) routing.Router {
+func (n *Node) gatewaySubscriber(port uint16, serve func(net.Listener)) routing.Subscriber {
 	opened := map[netip.Addr]bool{}
 	apply := func(ctx context.Context, network *nodeproto.Network, _ nodeproto.NetworkChange) error {
 		if !network.Settings.IsEncrypted() || n.Listen.IsLoopback() {
@@ -125,7 +125,7 @@ func (n *Node) gatewayRouter(port uint16, serve func(net.Listener)) routing.Rout
 		serve(listener)
 		return nil
 	}
-	return routing.Router{Name: "agent's port", Apply: apply}
+	return routing.Subscriber{Name: "agent's port", Apply: apply}
 }
 
 // allowMissingAddress lets a socket bind to an address that the host does not have yet.

@@ -12,17 +12,13 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/hostnet"
-	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
-	"github.com/mainstay-cluster/mainstay/internal/usage"
-	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/features"
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
 	"github.com/mainstay-cluster/mainstay/node/network/apirelay"
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
@@ -44,28 +40,20 @@ import (
 
 // Host holds the facilities that a node needs from its host. Only Runtime and Close are required.
 type Host struct {
-	Runtime runtime.Runtime
-	Routers []routing.Router
-	Ping    routing.Ping
-	// Encryption is passed to node.Config.
-	Encryption node.Encryption
-	Tasks      []func(context.Context) error // background tasks that run as long as the agent does
+	features.Host
+	Runtime     runtime.Engine
+	Subscribers []routing.Subscriber
+	Ping        routing.Ping
+	Tasks       []func(context.Context) error // background tasks that run as long as the agent does
 	// Secrets receives the Secrets that the HTTP router needs; see node.Config.
 	Secrets func(changed map[ingress.Secret]map[string][]byte)
 	// ShutDownRouter is passed to node.Config.
 	ShutDownRouter func(context.Context)
 	Metrics        prometheus.Gatherer // metrics of the background tasks; may be nil
 	Close          func()
-	// ComposeContainers is passed to node.Config.
-	ComposeContainers func(context.Context) (map[string][]string, error)
-	// PortUsers is passed to node.Config.
-	PortUsers func(context.Context, ...*corev1.Pod) (hostport.Users, error)
-	Networks  func() []string                       // as in node.Config
-	Traffic   func(context.Context) []usage.Traffic // as in node.Config
-	Responses <-chan responses.Report               // as in node.Config
-	ScanHost  func() (hostnet.Host, error)          // as in node.Config
-	BootTime  time.Time                             // as in node.Config
-	HasRestic func() bool                           // as in volumetask.Config
+	ScanHost       func() (hostnet.Host, error) // as in node.Config
+	BootTime       time.Time                    // as in node.Config
+	HasRestic      func() bool                  // as in volumetask.Config
 }
 
 // OpenHost opens the runtime and the network for a cluster's Pods on a host. State that must survive a restart is
@@ -119,7 +107,7 @@ func bootTime() time.Time {
 	return time.Now().Add(-time.Duration(info.Uptime) * time.Second)
 }
 
-// setUpNetwork returns a Host with the networking for rt's Pods: the routers and their background tasks.
+// setUpNetwork returns a Host with the networking for rt's Pods: the subscribers and their background tasks.
 func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 	dnsConfig := dns.Config{
 		Node:     n.Name,
@@ -142,7 +130,7 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 		Log:     n.Log,
 		IPv6:    rt,
 	})
-	services := servicesRouter(proxy.Config{
+	services := servicesSubscriber(proxy.Config{
 		Cluster: cluster,
 		Node:    n.Name,
 		Bridge:  rt.PodInterface(),
@@ -162,8 +150,8 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 		log:        n.Log,
 	}
 	host := Host{
-		Routers: []routing.Router{
-			{Name: "pods", Apply: podRouter(n.Name, rt)},
+		Subscribers: []routing.Subscriber{
+			{Name: "pods", Apply: podSubscriber(n.Name, rt)},
 			{Name: "services", Apply: apiRelay.Redirect(services), Drifted: servicesTable.damaged},
 			{Name: "redirects", Apply: redirects.Apply, Drifted: redirectsTable.damaged},
 			{Name: "policies", Apply: policies.Apply},
@@ -181,7 +169,7 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 	return host
 }
 
-// addExternalNetwork adds the routers and tasks that deal with clients outside the node's Pod network.
+// addExternalNetwork adds the subscribers and tasks that deal with clients outside the node's Pod network.
 func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime) {
 	firewallProbe := firewall.New(firewall.Config{
 		Node:     n.Name,
@@ -191,8 +179,8 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 		Log:      n.Log,
 	})
 	balancers := announce.New(announce.Config{Cluster: cluster, Node: n.Name, Log: n.Log})
-	loopbackRouter := relay.NewLoopback(n.Log)
-	rt.FilterPortUsers(loopbackRouter.OtherUsers)
+	loopback := relay.NewLoopback(n.Log)
+	rt.FilterPortUsers(loopback.OtherUsers)
 	httpRouter := feed.New(feed.Config{
 		Node:      n.Name,
 		Dir:       rt.RouterDir(),
@@ -205,11 +193,11 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 		ipv6Ports.SetPods(pods)
 		firewallProbe.SetPods(pods)
 	})
-	host.Routers = append(host.Routers,
-		routing.Router{Name: "firewall", Apply: firewallProbe.Apply, Condition: firewallProbe.Condition},
-		routing.Router{Name: "addresses", Apply: balancers.Apply},
-		routing.Router{Name: "loopback", Apply: loopbackRouter.Apply},
-		routing.Router{
+	host.Subscribers = append(host.Subscribers,
+		routing.Subscriber{Name: "firewall", Apply: firewallProbe.Apply, Condition: firewallProbe.Condition},
+		routing.Subscriber{Name: "addresses", Apply: balancers.Apply},
+		routing.Subscriber{Name: "loopback", Apply: loopback.Apply},
+		routing.Subscriber{
 			Name:           "http",
 			Apply:          httpRouter.Apply,
 			Drifted:        httpRouter.Started(),
@@ -217,14 +205,14 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 			AwaitRequests:  httpRouter.AwaitRequests,
 			AcceptsClients: true,
 		},
-		routing.Router{Name: "IPv6 ports", Apply: ipv6Ports.Apply, Drifted: ipv6Ports.Changed()},
-		routing.Router{
+		routing.Subscriber{Name: "IPv6 ports", Apply: ipv6Ports.Apply, Drifted: ipv6Ports.Changed()},
+		routing.Subscriber{
 			Name:  "holds",
 			Apply: hold.New(cluster, n.Name).Apply,
 			After: []string{"services", "redirects", "IPv6 ports"}, // a connection that is released needs its new route
 		},
 	)
-	host.Tasks = append(host.Tasks, firewallProbe.Run, balancers.Run, loopbackRouter.Run, httpRouter.Run)
+	host.Tasks = append(host.Tasks, firewallProbe.Run, balancers.Run, loopback.Run, httpRouter.Run)
 	host.Secrets = httpRouter.Secrets
 	host.ShutDownRouter = httpRouter.Shutdown
 	host.Traffic = httpRouter.TakeTraffic
@@ -232,7 +220,7 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 	n.addResponses(host, rt, httpRouter.Responses)
 }
 
-// addResponses adds the routers and tasks that report how Pods respond to requests.
+// addResponses adds the subscribers and tasks that report how Pods respond to requests.
 func (n *Node) addResponses(host *Host, rt *docker.Runtime, router responselog.Source) {
 	sources := []responselog.Source{router}
 	if n.NoPacketCapture {
@@ -241,11 +229,11 @@ func (n *Node) addResponses(host *Host, rt *docker.Runtime, router responselog.S
 		tap := httptap.New(n.Log)
 		rt.WatchAmbassadors(tap.Watch)
 		sources = append(sources, tap.Responses)
-		host.Routers = append(host.Routers, routing.Router{Name: "tap", Apply: tap.Apply})
+		host.Subscribers = append(host.Subscribers, routing.Subscriber{Name: "tap", Apply: tap.Apply})
 		host.Tasks = append(host.Tasks, tap.Run)
 	}
 	reports := responselog.NewWatcher(sources...)
-	host.Routers = append(host.Routers, routing.Router{Name: "responses", Apply: reports.Apply})
+	host.Subscribers = append(host.Subscribers, routing.Subscriber{Name: "responses", Apply: reports.Apply})
 	host.Tasks = append(host.Tasks, reports.Run)
 	host.Responses = reports.Reports()
 }
@@ -271,9 +259,9 @@ func pingOnce(ctx context.Context, hosts []netip.Addr, wait time.Duration) (map[
 	return pinger.Ping(ctx, hosts, wait)
 }
 
-// podRouter returns the router that sets the routes to other nodes' Pods, and the names that Pods' addresses follow.
+// podSubscriber returns the subscriber that sets the routes to other nodes' Pods, and the names that Pods' addresses follow.
 // The runtime rechecks the routes periodically.
-func podRouter(node string, rt *docker.Runtime) applyFunc {
+func podSubscriber(node string, rt *docker.Runtime) applyFunc {
 	var applied []podnet.Peer
 	return func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 		if changed.Full || len(changed.Services) > 0 {
@@ -314,12 +302,12 @@ func podPeers(n *nodeproto.Network) (peers []podnet.Peer, err error) {
 	return peers, nil
 }
 
-// applyFunc is the type of routing.Router's Apply.
+// applyFunc is the type of routing.Subscriber's Apply.
 type applyFunc func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error
 
-// servicesRouter returns the router for Services. It takes the cluster's address ranges from the network state, and
+// servicesSubscriber returns the subscriber for Services. It takes the cluster's address ranges from the network state, and
 // replaces the proxy whenever they change.
-func servicesRouter(config proxy.Config) applyFunc {
+func servicesSubscriber(config proxy.Config) applyFunc {
 	var current *proxy.Proxy
 	return func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 		pods, err := netip.ParsePrefix(n.Ranges.Pods)

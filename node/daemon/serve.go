@@ -14,8 +14,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
 	"github.com/mainstay-cluster/mainstay/internal/serve"
-	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/build"
+	"github.com/mainstay-cluster/mainstay/node/features"
+	"github.com/mainstay-cluster/mainstay/node/logs"
 	"github.com/mainstay-cluster/mainstay/node/session"
 )
 
@@ -51,11 +52,11 @@ func probeAgentPort(ctx context.Context, ip netip.Addr) bool {
 
 // newHandler serves metrics to all, logs and sessions to servers, and a volume or a built image to the node that it is
 // copied to.
-func newHandler(config *node.Config, metrics http.Handler) http.Handler {
+func newHandler(config *features.Config, metrics http.Handler) http.Handler {
 	handler := http.NewServeMux()
-	logs := serve.RequireGroups(node.LogHandler(config.Runtime, config.Sessions, config.DeletedLogs), pki.GroupServers)
-	handler.Handle("GET "+nodeproto.PathLogs, logs)
-	handler.Handle("GET "+podlog.AgentPath, logs)
+	output := serve.RequireGroups(logs.Handler(config.Runtime, config.Sessions, config.DeletedLogs), pki.GroupServers)
+	handler.Handle("GET "+nodeproto.PathLogs, output)
+	handler.Handle("GET "+podlog.AgentPath, output)
 	handler.Handle(nodeproto.PathSessions, serve.RequireGroups(config.Sessions, pki.GroupServers))
 	relay := serve.RequireGroups(http.HandlerFunc(session.ServeRelay), pki.GroupServers)
 	handler.Handle("POST "+nodeproto.PathRelay+"{address}", relay)

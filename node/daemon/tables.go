@@ -41,7 +41,7 @@ type tableGuard struct {
 	policies   *policy.Enforcer
 	pods       table
 	repairPods func(context.Context) error
-	others     []table // checked by routers; see routing.Router.Drifted
+	others     []table // checked by subscribers; see routing.Subscriber.Drifted
 	log        *slog.Logger
 
 	mu      sync.Mutex

@@ -154,7 +154,7 @@ func (e *engine) setGeneratedName(ctx context.Context, id, name string) error {
 	return e.rename(ctx, id, name)
 }
 
-// SetAlias implements runtime.Runtime.
+// SetAlias implements runtime.Engine.
 func (cm *containerManager) SetAlias(ctx context.Context, id, alias string) error {
 	e := cm.engine
 	defer e.names.locks.Lock(id)()

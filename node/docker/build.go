@@ -75,7 +75,7 @@ func (e *engine) buildKit(ctx context.Context) *buildkit.Client {
 	})
 }
 
-// Build implements runtime.Runtime. If another cluster has the name, as the original of a drill has, the build only
+// Build implements runtime.Engine. If another cluster has the name, as the original of a drill has, the build only
 // shows that it works.
 func (b *builder) Build(ctx context.Context, c runtime.BuildConfig) (string, error) {
 	b.building.Lock()
@@ -197,7 +197,7 @@ func frontendOptions(c *runtime.BuildConfig, cluster string) map[string]string {
 	return options
 }
 
-// PruneBuildCache implements runtime.Runtime. It also removes the images that an interrupted build or copy has left.
+// PruneBuildCache implements runtime.Engine. It also removes the images that an interrupted build or copy has left.
 func (b *builder) PruneBuildCache(ctx context.Context, keep int64) error {
 	b.building.Lock()
 	defer b.building.Unlock()

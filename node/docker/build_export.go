@@ -117,7 +117,7 @@ func describeLayer(header *tar.Header, content *bufio.Reader) ocispec.Descriptor
 	return layer
 }
 
-// ExportImage implements runtime.Runtime.
+// ExportImage implements runtime.Engine.
 func (b *builder) ExportImage(ctx context.Context, name string, skip int, w io.Writer) error {
 	found, err := b.engine.inspectImage(ctx, name)
 	if err != nil {

@@ -47,7 +47,7 @@ func (b *builder) listImages(ctx context.Context, pattern string) ([]image.Summa
 	return list, endCall(err)
 }
 
-// BuiltImages implements runtime.Runtime. It lists another cluster's image only once this cluster relies on it.
+// BuiltImages implements runtime.Engine. It lists another cluster's image only once this cluster relies on it.
 func (b *builder) BuiltImages(ctx context.Context) (images []runtime.BuiltImage, _ error) {
 	known := b.state.imageIDs()
 	list, err := b.listImages(ctx, object.BuiltImageHost+"/*")
@@ -140,7 +140,7 @@ func (b *builder) publish(ctx context.Context, temporary, name string, content i
 	return content.Digest, nil
 }
 
-// RemoveBuiltImage implements runtime.Runtime.
+// RemoveBuiltImage implements runtime.Engine.
 func (b *builder) RemoveBuiltImage(ctx context.Context, name string) error {
 	found, err := b.engine.inspectImage(ctx, name)
 	if err != nil {
@@ -178,7 +178,7 @@ func (b *builder) removeLeftovers(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// ImageLayers implements runtime.Runtime.
+// ImageLayers implements runtime.Engine.
 func (b *builder) ImageLayers(ctx context.Context, name string) ([]string, error) {
 	found, err := b.engine.inspectImage(ctx, name)
 	if cerrdefs.IsNotFound(err) {

@@ -28,7 +28,7 @@ var layerEntry = regexp.MustCompile(`^` + layersDir + `/([0-9a-f]{64})/([0-9a-f]
 // loadError is the engine's refusal of an archive that has arrived whole.
 type loadError struct{ error }
 
-// ImportImage implements runtime.Runtime.
+// ImportImage implements runtime.Engine.
 func (b *builder) ImportImage(ctx context.Context, source runtime.ImageSource) error {
 	have, err := b.localLayers(ctx, source.Layers)
 	if err != nil {

@@ -28,7 +28,7 @@ type containerManager struct {
 	root      string // see Config.Root
 }
 
-// StartContainer implements runtime.Runtime. It makes three calls to the engine if all goes well.
+// StartContainer implements runtime.Engine. It makes three calls to the engine if all goes well.
 func (cm *containerManager) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtime.ContainerConfig) error {
 	err := cm.startContainer(ctx, s, cfg)
 	if wait, ok := errors.AsType[*runtime.WaitError](err); ok && wait.Reason == dockeropts.WaitingForTakeover {
@@ -164,7 +164,7 @@ func (cm *containerManager) limitHugePages(ctx context.Context, id string, cfg r
 	}
 }
 
-// StopContainer implements runtime.Runtime.
+// StopContainer implements runtime.Engine.
 func (cm *containerManager) StopContainer(ctx context.Context, id string, grace time.Duration) error {
 	if err := cm.engine.freezes.AwaitThaw(ctx, id); err != nil {
 		return err
@@ -172,12 +172,12 @@ func (cm *containerManager) StopContainer(ctx context.Context, id string, grace 
 	return cm.engine.stop(ctx, id, grace)
 }
 
-// UnpauseContainer implements runtime.Runtime.
+// UnpauseContainer implements runtime.Engine.
 func (cm *containerManager) UnpauseContainer(ctx context.Context, id string) error {
 	return cm.engine.unpause(ctx, id)
 }
 
-// RemoveContainer implements runtime.Runtime.
+// RemoveContainer implements runtime.Engine.
 func (cm *containerManager) RemoveContainer(ctx context.Context, id string) error {
 	return cm.rescuer.rescueAndRemove(ctx, id)
 }

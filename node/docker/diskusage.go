@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
-// DiskUse implements runtime.Runtime. It looks at every file that the Pod has written, so it must not be called often.
+// DiskUse implements runtime.Engine. It looks at every file that the Pod has written, so it must not be called often.
 func (sp *statsProvider) DiskUse(ctx context.Context, p *corev1.Pod) (runtime.DiskUse, error) {
 	use := runtime.DiskUse{
 		Containers: map[string]int64{},

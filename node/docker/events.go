@@ -25,7 +25,7 @@ var followedActions = []events.Action{
 // reloadSignal is SIGHUP in an event. Scripts send it to a container that goes on running, so it explains no exit.
 const reloadSignal = "1"
 
-// Events implements runtime.Runtime.
+// Events implements runtime.Engine.
 func (pl *podLister) Events(ctx context.Context) iter.Seq2[runtime.Event, error] {
 	return func(yield func(runtime.Event, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)

@@ -41,12 +41,12 @@ type executor struct {
 	running sync.Map     // the marks of commands that are still running
 }
 
-// Exec implements runtime.Runtime.
+// Exec implements runtime.Engine.
 func (ex *executor) Exec(ctx context.Context, id string, command []string) (int, []byte, error) {
 	return ex.exec(ctx, id, command, hookEnv, 0)
 }
 
-// Probe implements runtime.Runtime.
+// Probe implements runtime.Engine.
 func (ex *executor) Probe(
 	ctx context.Context, id string, command []string, timeout time.Duration,
 ) (int, []byte, error) {

@@ -58,7 +58,7 @@ func TestRuntimeConformance(t *testing.T) {
 		Image:        busybox,
 		Timeout:      hangGuard,
 		PodCIDR:      netip.MustParsePrefix("10.244.3.0/24"),
-		Reopen:       func() runtime.Runtime { return f.reopen(t) },
+		Reopen:       func() runtime.Engine { return f.reopen(t) },
 		Kill:         func(id string) { f.host.API(t, "POST", "/containers/"+id+"/kill", nil, nil) },
 		Pause:        func(id string) { f.host.API(t, "POST", "/containers/"+id+"/pause", nil, nil) },
 		ChangeLimits: func(id string) { f.update(t, id, map[string]any{"PidsLimit": 100}) },

@@ -22,7 +22,7 @@ type freezer struct {
 	record string // the path of frozenFile
 }
 
-// Freeze implements runtime.Runtime.
+// Freeze implements runtime.Engine.
 func (f *freezer) Freeze(ctx context.Context, claim types.NamespacedName, limit time.Duration) (func() error, error) {
 	suspend := func(ctx context.Context, ids []string) (func() error, error) {
 		var groups []host.Cgroup
@@ -40,7 +40,7 @@ func (f *freezer) Freeze(ctx context.Context, claim types.NamespacedName, limit 
 	return f.engine.freezes.Freeze(ctx, claim, limit, runtime.FreezeBackend{Pods: f.lister.Pods, Suspend: suspend})
 }
 
-// FrozenSince implements runtime.Runtime.
+// FrozenSince implements runtime.Engine.
 func (f *freezer) FrozenSince(id string, since time.Time) bool {
 	return f.engine.freezes.FrozenSince(id, since)
 }

@@ -35,7 +35,7 @@ type imageManager struct {
 	builtInUse     sync.Map           // the names of the built images that this cluster has relied on
 }
 
-// EnsureImage implements runtime.Runtime.
+// EnsureImage implements runtime.Engine.
 func (im *imageManager) EnsureImage(
 	ctx context.Context, ref string, policy corev1.PullPolicy, secrets runtime.PullSecrets,
 ) (string, error) {
@@ -161,7 +161,7 @@ func shortenPullError(err error) error {
 	return shortenedError{err}
 }
 
-// Images implements runtime.Runtime. It sets no timeout of its own: engines with containerd's image store take one to
+// Images implements runtime.Engine. It sets no timeout of its own: engines with containerd's image store take one to
 // five seconds.
 func (im *imageManager) Images(ctx context.Context) ([]corev1.ContainerImage, error) {
 	listedAt := time.Now()

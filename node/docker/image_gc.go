@@ -17,7 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// UnusedImages implements runtime.Runtime. The sandbox image is loaded, never pulled, so it is never listed.
+// UnusedImages implements runtime.Engine. The sandbox image is loaded, never pulled, so it is never listed.
 func (im *imageManager) UnusedImages(ctx context.Context, needed []string) ([]runtime.UnusedImage, error) {
 	records := im.history.all()
 	if len(records) == 0 {
@@ -98,7 +98,7 @@ func (im *imageManager) ownedNames(
 	return slices.Concat(found.RepoTags, found.RepoDigests), owned, nil
 }
 
-// RemoveUnusedImage implements runtime.Runtime.
+// RemoveUnusedImage implements runtime.Engine.
 func (im *imageManager) RemoveUnusedImage(ctx context.Context, unused runtime.UnusedImage) error {
 	if err := im.removeUnusedImage(ctx, unused); err != nil {
 		return fmt.Errorf("remove image %s: %w", unused.ID, err)

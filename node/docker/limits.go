@@ -93,7 +93,7 @@ func limitsDrifted(current *container.InspectResponse, c *corev1.Container) bool
 		!got.RestartPolicy.IsNone()
 }
 
-// RestoreLimits implements runtime.Runtime.
+// RestoreLimits implements runtime.Engine.
 func (cm *containerManager) RestoreLimits(ctx context.Context, id string, c *corev1.Container) error {
 	defer cm.engine.cache.invalidate(id) // the next list may come before the update's event
 	if err := cm.restoreLimits(ctx, id, c); err != nil {

@@ -33,7 +33,7 @@ type podLister struct {
 	replay   time.Duration // see Config.EventReplay
 }
 
-// Pods implements runtime.Runtime. It lists the containers and inspects only those that are new or have changed. The
+// Pods implements runtime.Engine. It lists the containers and inspects only those that are new or have changed. The
 // returned Pods are shared and must not be modified.
 func (pl *podLister) Pods(ctx context.Context) ([]runtime.Pod, error) {
 	aliased := pl.engine.names.ids()

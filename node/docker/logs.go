@@ -25,7 +25,7 @@ type logReader struct {
 	engine *engine
 }
 
-// Logs implements runtime.Runtime. The engine splits long lines into chunks, and counts chunks instead of lines. Logs
+// Logs implements runtime.Engine. The engine splits long lines into chunks, and counts chunks instead of lines. Logs
 // joins the chunks again, so opts apply to whole lines.
 func (lr *logReader) Logs(ctx context.Context, id string, opts runtime.LogOptions) (io.ReadCloser, error) {
 	inspected, err := lr.engine.inspect(ctx, id)

@@ -24,7 +24,7 @@ func (rs *recordStore) recordVolume(uid types.UID) string {
 	return "ms_record_" + rs.engine.cluster + "_" + string(uid)
 }
 
-// Records implements runtime.Runtime.
+// Records implements runtime.Engine.
 func (rs *recordStore) Records(ctx context.Context) (map[types.UID]string, error) {
 	// The engine asks every volume plugin, which may be slow.
 	ctx, endCall := beginCall(ctx, changeTimeout, "list records")
@@ -41,7 +41,7 @@ func (rs *recordStore) Records(ctx context.Context) (map[types.UID]string, error
 	return records, nil
 }
 
-// SaveRecord implements runtime.Runtime.
+// SaveRecord implements runtime.Engine.
 func (rs *recordStore) SaveRecord(ctx context.Context, uid types.UID, text string) error {
 	labels := map[string]string{labelCluster: rs.engine.cluster, labelRecord: string(uid), labelRecordText: text}
 	ctx, endCall := beginCall(ctx, changeTimeout, "save record "+string(uid))
@@ -49,7 +49,7 @@ func (rs *recordStore) SaveRecord(ctx context.Context, uid types.UID, text strin
 	return endCall(err)
 }
 
-// DeleteRecord implements runtime.Runtime.
+// DeleteRecord implements runtime.Engine.
 func (rs *recordStore) DeleteRecord(ctx context.Context, uid types.UID) error {
 	ctx, endCall := beginCall(ctx, changeTimeout, "delete record "+string(uid))
 	return endCall(ignoreNotFound(rs.engine.cli().VolumeRemove(ctx, rs.recordVolume(uid), false)))

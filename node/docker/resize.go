@@ -59,7 +59,7 @@ func parseSizeSuffix(name string, labels map[string]string) (size corev1.Resourc
 	return corev1.ResourceRequirements{Requests: lists[0], Limits: lists[1]}, true
 }
 
-// Resize implements runtime.Runtime. If the agent dies between the update and the renaming, the container still counts
+// Resize implements runtime.Engine. If the agent dies between the update and the renaming, the container still counts
 // as having its old size, and is resized again after the agent restarts.
 func (cm *containerManager) Resize(ctx context.Context, id string, c *corev1.Container) error {
 	defer cm.engine.cache.invalidate(id)

@@ -171,7 +171,7 @@ func (sm *sandboxManager) restartSandbox(ctx context.Context, id string) (*conta
 	return sm.inspectStarted(ctx, id)
 }
 
-// DisconnectSandbox implements runtime.Runtime.
+// DisconnectSandbox implements runtime.Engine.
 func (sm *sandboxManager) DisconnectSandbox(ctx context.Context, s runtime.Sandbox) error {
 	defer sm.locks.Lock(string(s.UID))()
 	defer sm.external.leaveNetworks(ctx)

@@ -1,4 +1,4 @@
-// Package docker runs Pods on a Docker Engine. It is the real runtime.Runtime and the only importer of Docker's client.
+// Package docker runs Pods on a Docker Engine. It is the real runtime.Engine and the only importer of Docker's client.
 // A Pod consists of a sandbox container, which holds the network namespace that podnet connects, and one container per
 // instance of each of the Pod's containers. Containers are identified by their labels; their names are only for users.
 // Anything without the cluster's label is never touched. All state is in the engine, except for the Pods' files and the
@@ -50,7 +50,7 @@ type Config struct {
 	EventReplay time.Duration
 }
 
-// Runtime implements runtime.Runtime. Each embedded part implements one group of methods.
+// Runtime implements runtime.Engine. Each embedded part implements one group of methods.
 type Runtime struct {
 	*sandboxManager
 	*containerManager
@@ -74,7 +74,7 @@ type Runtime struct {
 	tokens        *volume.Tokens
 }
 
-var _ runtime.Runtime = (*Runtime)(nil)
+var _ runtime.Engine = (*Runtime)(nil)
 
 // New returns a runtime. The engine need not be running yet. Close the runtime after use.
 func New(config Config) (*Runtime, error) {
@@ -233,7 +233,7 @@ func (r *Runtime) Close() error {
 	return r.engine.cli().Close()
 }
 
-// Configure implements runtime.Runtime. It repairs the network of existing Pods.
+// Configure implements runtime.Engine. It repairs the network of existing Pods.
 func (r *Runtime) Configure(ctx context.Context, network runtime.Network) error {
 	if !network.PodCIDR.IsValid() {
 		return errors.New("the Pod address range is empty")
@@ -245,7 +245,7 @@ func (r *Runtime) Configure(ctx context.Context, network runtime.Network) error 
 	return errors.Join(r.RepairNetwork(ctx), r.ConnectPeers(ctx))
 }
 
-// RepairNetwork implements runtime.Runtime. It runs a few external programs and takes about a tenth of a second.
+// RepairNetwork implements runtime.Engine. It runs a few external programs and takes about a tenth of a second.
 func (r *Runtime) RepairNetwork(ctx context.Context) error {
 	network, err := r.podNetwork.configured()
 	if err != nil {

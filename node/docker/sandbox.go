@@ -51,7 +51,7 @@ type sandboxManager struct {
 	locks       keyedmutex.Map // by uid: only one call at a time changes a Pod's sandbox
 }
 
-// EnsureSandbox implements runtime.Runtime.
+// EnsureSandbox implements runtime.Engine.
 func (sm *sandboxManager) EnsureSandbox(ctx context.Context, p *corev1.Pod) (runtime.Sandbox, error) {
 	defer sm.locks.Lock(string(p.UID))()
 	defer sm.network.listed.Store(nil)
@@ -328,7 +328,7 @@ func (sm *sandboxManager) sandboxConfig(p *corev1.Pod) (*container.Config, *cont
 	return config, hostConfig, nil
 }
 
-// Listening implements runtime.Runtime.
+// Listening implements runtime.Engine.
 func (sm *sandboxManager) Listening(s runtime.Sandbox) ([]netip.AddrPort, error) {
 	ns, err := sm.reopenNetNS(s)
 	if err != nil {
@@ -338,7 +338,7 @@ func (sm *sandboxManager) Listening(s runtime.Sandbox) ([]netip.AddrPort, error)
 	return sockets.ListeningIn(ns)
 }
 
-// Connections implements runtime.Runtime.
+// Connections implements runtime.Engine.
 func (sm *sandboxManager) Connections(s runtime.Sandbox) ([]runtime.Connection, error) {
 	ns, err := sm.reopenNetNS(s)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // kernel.
 const removeParallel = 4
 
-// EndSandbox implements runtime.Runtime. The sandbox container is kept, because it records when the Pod arrived on this
+// EndSandbox implements runtime.Engine. The sandbox container is kept, because it records when the Pod arrived on this
 // node. It is stopped last. If the agent is killed during the cleanup, it finds a running sandbox after its restart and
 // repeats the cleanup.
 func (sm *sandboxManager) EndSandbox(ctx context.Context, uid types.UID) error {
@@ -58,7 +58,7 @@ func (sm *sandboxManager) endSandbox(ctx context.Context, uid types.UID) error {
 	return sm.volumes.ReleaseClaims(dir)
 }
 
-// RemovePod implements runtime.Runtime. It removes the Pod's containers first, then its network interface, then the
+// RemovePod implements runtime.Engine. It removes the Pod's containers first, then its network interface, then the
 // sandbox, and its files last.
 func (sm *sandboxManager) RemovePod(ctx context.Context, uid types.UID) error {
 	defer sm.locks.Lock(string(uid))()

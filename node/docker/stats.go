@@ -28,10 +28,10 @@ type statsProvider struct {
 	root     string // see Config.Root
 }
 
-// Conntrack implements runtime.Runtime.
+// Conntrack implements runtime.Engine.
 func (sp *statsProvider) Conntrack() runtime.Share { return host.Conntrack() }
 
-// Info implements runtime.Runtime.
+// Info implements runtime.Engine.
 func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 	engine, err := sp.engine.info(ctx)
 	if err != nil {
@@ -86,7 +86,7 @@ func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 	return info, nil
 }
 
-// Available implements runtime.Runtime.
+// Available implements runtime.Engine.
 func (sp *statsProvider) Available() runtime.Availability {
 	settings := sp.engine.settings.Load()
 	if settings == nil {
@@ -120,7 +120,7 @@ func (sp *statsProvider) ContainerUsage(ctx context.Context, id string) (usage.S
 	})
 }
 
-// HasExited implements runtime.Runtime.
+// HasExited implements runtime.Engine.
 func (sp *statsProvider) HasExited(c runtime.Container) bool {
 	return c.PID > 0 && host.HasExited(c.PID)
 }

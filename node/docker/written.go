@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
-// HasWritten implements runtime.Runtime.
+// HasWritten implements runtime.Engine.
 func (sp *statsProvider) HasWritten(
 	ctx context.Context, uid types.UID, id string, since time.Time, skipped []string,
 ) (bool, error) {

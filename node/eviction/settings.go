@@ -1,6 +1,6 @@
 // Package eviction decides when a node is low on memory, disk space or process IDs, and which Pod to evict. It
 // follows the kubelet, but never chooses a Pod whose eviction would not help. At a default threshold, a Pod is only
-// moved to another node. Everything here is pure: package node measures and acts. Start at Monitor and ChoosePod.
+// moved to another node. Everything here is pure: package pressure acts. Start at Monitor and ChoosePod.
 package eviction
 
 import (

@@ -21,7 +21,7 @@ import (
 
 // fixedLog is a runtime in which every container has the same log.
 type fixedLog struct {
-	runtime.Runtime
+	runtime.Engine
 	text string
 }
 

@@ -39,7 +39,7 @@ func (t logTail) content() content { return content{t.section, bytes.NewReader(t
 // collect reads the logs of the two newest instances of each container. It returns those that it could read, even with
 // an error.
 func collect(
-	ctx context.Context, rt runtime.Runtime, pod podlog.Pod, newestFirst []runtime.Container,
+	ctx context.Context, rt runtime.LogReader, pod podlog.Pod, newestFirst []runtime.Container,
 ) (tails []logTail, err error) {
 	newer := map[string]int{}
 	for _, c := range newestFirst {
@@ -59,7 +59,7 @@ func collect(
 }
 
 // readTail returns the last whole lines of a container's log.
-func readTail(ctx context.Context, rt runtime.Runtime, id string, keep tail) (logTail, error) {
+func readTail(ctx context.Context, rt runtime.LogReader, id string, keep tail) (logTail, error) {
 	t := logTail{id: id}
 	src, err := rt.Logs(ctx, id, runtime.LogOptions{Tail: &keep.lines, Timestamps: true, StreamNames: true})
 	if err != nil {

@@ -110,7 +110,7 @@ type Selection struct {
 	Previous  bool
 }
 
-// Read returns a log, like runtime.Runtime.Logs. The error is ErrNotKept if the archive does not have it.
+// Read returns a log, like runtime.LogReader.Logs. The error is ErrNotKept if the archive does not have it.
 func (a *Archive) Read(s Selection, opts runtime.LogOptions) (io.ReadCloser, error) {
 	if !a.Has(s.UID) {
 		return nil, ErrNotKept

@@ -41,7 +41,7 @@ func (l longLogs) close() {
 }
 
 // openLong opens the logs that are longer than their tails, and passes them to Run.
-func (a *Archive) openLong(ctx context.Context, rt runtime.Runtime, pod podlog.Pod, tails []logTail) {
+func (a *Archive) openLong(ctx context.Context, rt runtime.LogReader, pod podlog.Pod, tails []logTail) {
 	logs := longLogs{pod: pod, tails: tails, streams: map[int]openLog{}}
 	for i, t := range tails {
 		if !t.isCut {
@@ -62,7 +62,7 @@ func (a *Archive) openLong(ctx context.Context, rt runtime.Runtime, pod podlog.P
 }
 
 // openWhole opens a container's log, and waits until the engine has begun to send it. The log outlives ctx.
-func openWhole(ctx context.Context, rt runtime.Runtime, id string) (_ openLog, ok bool) {
+func openWhole(ctx context.Context, rt runtime.LogReader, id string) (_ openLog, ok bool) {
 	src, err := rt.Logs(context.WithoutCancel(ctx), id, runtime.LogOptions{Timestamps: true, StreamNames: true})
 	if err != nil {
 		return openLog{}, false

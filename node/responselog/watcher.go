@@ -44,7 +44,7 @@ func NewWatcher(sources ...Source) *Watcher {
 // Reports receives the combined report whenever it changes.
 func (w *Watcher) Reports() <-chan responses.Report { return w.reports }
 
-// Apply tells the Watcher of changed endpoints. See routing.Router.
+// Apply tells the Watcher of changed endpoints. See routing.Subscriber.
 func (w *Watcher) Apply(_ context.Context, _ *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	if changed.Full || len(changed.Services) > 0 {
 		w.servicesChanged.Send()

@@ -5,7 +5,6 @@ package runtime
 import (
 	"context"
 	"errors"
-	"io"
 	"iter"
 	"net/netip"
 	"os"
@@ -26,9 +25,6 @@ type Runtime interface {
 
 	// Conntrack returns the usage of the host's conntrack table. Unlike Info, it never waits for the engine.
 	Conntrack() Share
-
-	// Images lists all images on the node. That can take many seconds: call it only when Events report a change.
-	Images(ctx context.Context) ([]corev1.ContainerImage, error)
 
 	// Configure sets the address range of the node's Pods. EnsureSandbox fails before the first call. After a call with
 	// another range, sandboxes with an address outside the new range count as stopped, because their addresses may now
@@ -56,10 +52,7 @@ type Runtime interface {
 	// containers stay listed, with their logs. It does nothing if there is nothing to free.
 	EndSandbox(ctx context.Context, uid types.UID) error
 
-	// Listening returns the listening TCP sockets in a running sandbox's own network namespace, in no order. It never
-	// waits for the engine. After errors.ErrUnsupported, it is pointless to ask again while the same containers run.
-	Listening(s Sandbox) ([]netip.AddrPort, error)
-	// Connections returns the TCP connections of such a namespace to others. It costs more than Listening.
+	// Connections returns the TCP connections from a running sandbox's own network namespace to others.
 	Connections(s Sandbox) ([]Connection, error)
 
 	// EnsureImage pulls the image if the pull policy requires it, and returns its ID. The error is ErrImageNeverPull if
@@ -92,10 +85,6 @@ type Runtime interface {
 	// container as if it had been started from c. Resize fails if the container uses more memory than c allows.
 	Resize(ctx context.Context, id string, c *corev1.Container) error
 
-	// SetAlias changes the name that the engine shows for a container. With "", it gets its generated name back. The
-	// error is ErrNameInUse if another container has the name.
-	SetAlias(ctx context.Context, id, alias string) error
-
 	// RemoveContainer removes a container that is not running.
 	RemoveContainer(ctx context.Context, id string) error
 
@@ -103,17 +92,9 @@ type Runtime interface {
 	// that are still running.
 	RemovePod(ctx context.Context, uid types.UID) error
 
-	// DiskUse measures a Pod's disk usage. It is expensive.
-	DiskUse(ctx context.Context, p *corev1.Pod) (DiskUse, error)
-
 	// HasExited reports whether the process of a container that is listed as running is gone. A busy engine takes
 	// seconds to notice that. It never waits for the engine.
 	HasExited(c Container) bool
-
-	// HasWritten reports whether a file has changed since the given time, in the claims and host paths that a stopped
-	// container could write to. It skips the mounts at the given paths of the container, and may look at every other
-	// file.
-	HasWritten(ctx context.Context, uid types.UID, id string, since time.Time, skipped []string) (bool, error)
 
 	// Exec runs a command in a running container and returns its exit code and the first 10 KiB of its output. If ctx
 	// ends first, the command and all processes that it has started are killed.
@@ -123,22 +104,12 @@ type Runtime interface {
 	// ErrProbeTimeout if the command runs longer than timeout. The time to start the command does not count.
 	Probe(ctx context.Context, id string, command []string, timeout time.Duration) (code int, output []byte, err error)
 
-	// Logs streams a container's output. The caller closes it.
-	Logs(ctx context.Context, id string, opts LogOptions) (io.ReadCloser, error)
-
 	// Events yields a hint whenever something about a Pod has changed, until ctx ends. The first event has no UID.
 	// After that event, every change is reported, so a caller that lists the Pods and then follows the events misses
 	// nothing. An error ends the sequence. Events may have been lost then, so the caller must start over.
 	Events(ctx context.Context) iter.Seq2[Event, error]
 
-	Volumes
-	VolumeData
 	Freezer
-	Records
-	Cleaner
-	Builder
-	Meter
-	Sessions
 }
 
 // PullSecrets fetches the Secrets whose credentials may be used for a pull. It is called only if an image must be
@@ -221,6 +192,9 @@ type Availability struct {
 
 // Share is the free and the total amount of a resource.
 type Share struct{ Free, Total uint64 }
+
+// IsBelow reports whether less than the given percentage is free.
+func (s Share) IsBelow(percent uint64) bool { return s.Free*100 < s.Total*percent }
 
 // Pod is a Pod as recovered from labels.
 type Pod struct {

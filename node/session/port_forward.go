@@ -17,8 +17,6 @@ import (
 	"k8s.io/streaming/pkg/httpstream"
 	"k8s.io/streaming/pkg/httpstream/spdy"
 	"k8s.io/streaming/pkg/httpstream/wsstream"
-
-	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // maxConnections limits the connections that one session forwards at the same time.
@@ -26,7 +24,7 @@ const maxConnections = 256
 
 // forwarder connects the streams of one session to ports of a Pod.
 type forwarder struct {
-	rt      runtime.Runtime
+	rt      Runtime
 	session context.Context // the library passes a context that never ends
 	slots   chan struct{}
 }

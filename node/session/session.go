@@ -19,7 +19,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // maxSessions limits the open sessions of a node. Each costs the engine a process or a connection.
@@ -43,7 +42,7 @@ type Agent struct {
 
 // Manager owns the sessions and debug containers of a node. Safe for concurrent use.
 type Manager struct {
-	rt       runtime.Runtime
+	rt       Runtime
 	log      *slog.Logger
 	accesses *accessLog
 	running  sync.WaitGroup // sessions and debug containers
@@ -57,7 +56,7 @@ type Manager struct {
 
 // New returns a Manager that rejects sessions until Run is called. It saves its access records in dir. If dir is "",
 // they are kept only in memory.
-func New(rt runtime.Runtime, dir string, log *slog.Logger) *Manager {
+func New(rt Runtime, dir string, log *slog.Logger) *Manager {
 	return &Manager{rt: rt, log: log, accesses: loadAccessLog(dir, log)}
 }
 

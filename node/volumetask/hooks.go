@@ -61,7 +61,7 @@ func joinErrors(first, second error) error {
 
 // afterHooks are the after hooks of one claim that have yet to run. The user must hold the claim's lock.
 type afterHooks struct {
-	runtime runtime.Runtime
+	runtime Runtime
 	file    string
 }
 
@@ -125,7 +125,7 @@ func (r *Runner) resumeHooks(ctx context.Context) {
 }
 
 // runHook lets processes that the command has started run on, since one may hold a database's lock.
-func runHook(ctx context.Context, rt runtime.Runtime, command nodeproto.BackupCommand) error {
+func runHook(ctx context.Context, rt Runtime, command nodeproto.BackupCommand) error {
 	return runCommand(ctx, rt, command, func(ctx context.Context, id string) (int, error) {
 		code, _, err := rt.Exec(ctx, id, command.Command)
 		return code, err
@@ -135,7 +135,7 @@ func runHook(ctx context.Context, rt runtime.Runtime, command nodeproto.BackupCo
 // runCommand calls exec with the ID of a command's container. The error completes the sentence "the command ...". It
 // has none of the command's output, which may hold a secret.
 func runCommand(
-	ctx context.Context, rt runtime.Runtime, command nodeproto.BackupCommand,
+	ctx context.Context, rt Runtime, command nodeproto.BackupCommand,
 	exec func(ctx context.Context, id string) (exitCode int, err error),
 ) error {
 	place := fmt.Sprintf("in container %s of Pod %s", command.Container, command.Pod.Name)
@@ -160,7 +160,7 @@ func runCommand(
 	return nil
 }
 
-func runningContainer(ctx context.Context, rt runtime.Runtime, command nodeproto.BackupCommand) (string, error) {
+func runningContainer(ctx context.Context, rt Runtime, command nodeproto.BackupCommand) (string, error) {
 	pods, err := rt.Pods(ctx)
 	if err != nil {
 		return "", err

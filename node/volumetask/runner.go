@@ -15,7 +15,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
-	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
@@ -39,7 +38,7 @@ type Servers interface {
 type Config struct {
 	Node     string
 	Servers  Servers
-	Runtime  runtime.Runtime
+	Runtime  Runtime
 	Dir      string // for state and caches; shared by all jobs, and may not exist yet
 	DialPeer DialPeer
 	// HasRestic reports whether restic is installed. It is called every few seconds. nil means that it is not.

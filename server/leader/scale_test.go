@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/node"
+	"github.com/mainstay-cluster/mainstay/node/features"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 	"github.com/mainstay-cluster/mainstay/server/peers"
@@ -95,12 +96,13 @@ func runScaledCluster(t *testing.T, host *runtimetest.Fake, dir string) (store *
 	g.Go(func() error { return follower.Run(ctx) })
 	g.Go(func() error {
 		return node.Run(ctx, node.Config{
-			Name:    "n1",
-			Cluster: cluster.Name,
-			Client:  nodeproto.NewWithTransport(callAs{follower, auth.GroupNodes}, "follower"),
-			Runtime: host,
-			DataDir: dir,
-			Log:     log,
+			Name:     "n1",
+			Cluster:  cluster.Name,
+			Client:   nodeproto.NewWithTransport(callAs{follower, auth.GroupNodes}, "follower"),
+			Runtime:  host,
+			Features: features.Config{Runtime: host}.List,
+			DataDir:  dir,
+			Log:      log,
 		})
 	})
 	d.startControllers(ctx, g, beats)

@@ -83,7 +83,7 @@ func New(config Config) *Announcer {
 	}
 }
 
-// Apply records a change of the network; see routing.Router. It returns the problems that Run last found.
+// Apply records a change of the network; see routing.Subscriber. It returns the problems that Run last found.
 func (a *Announcer) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

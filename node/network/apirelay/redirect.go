@@ -17,7 +17,7 @@ import (
 
 var apiService = types.NamespacedName{Namespace: metav1.NamespaceDefault, Name: "kubernetes"}
 
-// Apply is the type of routing.Router's Apply.
+// Apply is the type of routing.Subscriber's Apply.
 type Apply = func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error
 
 // Redirect wraps the router for Services. If this node needs the relay, that router sees it as the API's only endpoint.

@@ -59,7 +59,7 @@ func NewStandby(cluster, node string, log *slog.Logger) *Standby {
 // Table returns the name of the nftables table, of family ip.
 func (s *Standby) Table() string { return s.table }
 
-// Apply updates the rules; see routing.Router. It is not an error if the kernel does not support rules that match
+// Apply updates the rules; see routing.Subscriber. It is not an error if the kernel does not support rules that match
 // sockets: Pods then wait until the agent is back.
 func (s *Standby) Apply(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	affected := changed.Full || changed.Peers || slices.Contains(changed.Services, dnsService)

@@ -72,7 +72,7 @@ func (e *Edge) SetPods(pods []runtime.Pod) {
 // Changed is signalled when Apply should be called because of SetPods.
 func (e *Edge) Changed() <-chan struct{} { return e.changed }
 
-// Apply opens and closes ports; see routing.Router. The error says what is not served.
+// Apply opens and closes ports; see routing.Subscriber. The error says what is not served.
 func (e *Edge) Apply(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	if !n.Settings.IPv6 && e.isClosed {
 		return nil

@@ -83,7 +83,7 @@ func New(config Config) *Monitor {
 	return &Monitor{config: config, cidrsChanged: wakeup.New()}
 }
 
-// Apply updates the addresses to probe; see routing.Router. It does not block, and returns the problem that Run last
+// Apply updates the addresses to probe; see routing.Subscriber. It does not block, and returns the problem that Run last
 // found.
 func (m *Monitor) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	m.mu.Lock()

@@ -17,7 +17,7 @@ import (
 // maxPortsInMessage is how many ports a message names for one rule.
 const maxPortsInMessage = 5
 
-// Condition says which traffic the rules of iptables drop, and which ports they miss; see routing.Router.
+// Condition says which traffic the rules of iptables drop, and which ports they miss; see routing.Subscriber.
 func (m *Monitor) Condition() corev1.NodeCondition {
 	m.mu.Lock()
 	defer m.mu.Unlock()

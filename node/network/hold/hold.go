@@ -41,7 +41,7 @@ func New(cluster, node string) *Holder {
 	}
 }
 
-// Apply updates what is held; see routing.Router. It must be called more often than a lease lasts.
+// Apply updates what is held; see routing.Subscriber. It must be called more often than a lease lasts.
 func (h *Holder) Apply(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	h.update(n, changed)
 	wanted, err := h.destinations(n)

@@ -39,7 +39,7 @@ func (s *service) addTo(report *responses.Report, name types.NamespacedName, now
 	}
 }
 
-// Apply updates the Pods whose responses are recorded. See routing.Router.
+// Apply updates the Pods whose responses are recorded. See routing.Subscriber.
 func (t *Tap) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	cidr, err := netip.ParsePrefix(n.Ranges.Pods)
 	if err != nil {

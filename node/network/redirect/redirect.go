@@ -63,7 +63,7 @@ func New(config Config) *Redirector {
 	}
 }
 
-// Apply updates the redirects; see routing.Router.
+// Apply updates the redirects; see routing.Subscriber.
 func (r *Redirector) Apply(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	if r.redirects == nil {
 		if err := r.adopt(); err != nil {

@@ -42,7 +42,7 @@ func NewLoopback(log *slog.Logger) *Loopback {
 	}
 }
 
-// Apply records the node ports of changed Services; see routing.Router. It never fails.
+// Apply records the node ports of changed Services; see routing.Subscriber. It never fails.
 func (l *Loopback) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

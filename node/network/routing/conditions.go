@@ -4,8 +4,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// recordCondition asks a router for its condition, after an Apply.
-func (f *Follower) recordCondition(r Router) {
+// recordCondition asks a subscriber for its condition, after an Apply.
+func (f *Follower) recordCondition(r Subscriber) {
 	if r.Condition == nil {
 		return
 	}
@@ -19,11 +19,11 @@ func (f *Follower) recordCondition(r Router) {
 	}
 }
 
-// Conditions returns the routers' conditions that have a message.
+// Conditions returns the subscribers' conditions that have a message.
 func (f *Follower) Conditions() (all []corev1.NodeCondition) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, r := range f.cfg.Routers {
+	for _, r := range f.cfg.Subscribers {
 		if c := f.conditions[r.Name]; c.Message != "" {
 			c.Status = corev1.ConditionTrue
 			all = append(all, c)

@@ -7,12 +7,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 )
 
-// repairRetryDelay is the minimum time between two repairs of a failing router. The router's own failed writes may look
+// repairRetryDelay is the minimum time between two repairs of a failing subscriber. The subscriber's own failed writes may look
 // like drift.
 const repairRetryDelay = time.Second
 
-// forwardDrift makes runSyncLoop call a router whenever the router reports drift, until ctx is done.
-func (f *Follower) forwardDrift(ctx context.Context, r Router) error {
+// forwardDrift makes runSyncLoop call a subscriber whenever the subscriber reports drift, until ctx is done.
+func (f *Follower) forwardDrift(ctx context.Context, r Subscriber) error {
 	var last time.Time
 	for {
 		select {
@@ -32,9 +32,9 @@ func (f *Follower) forwardDrift(ctx context.Context, r Router) error {
 	}
 }
 
-func (f *Follower) isFailing(router string) bool {
+func (f *Follower) isFailing(subscriber string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_, failing := f.failing[router]
+	_, failing := f.failing[subscriber]
 	return failing
 }

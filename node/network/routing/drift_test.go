@@ -25,7 +25,7 @@ func TestDriftIsCorrectedWithoutSpinning(t *testing.T) {
 			return errors.New("no memory")
 		}
 		s := &fakeServer{}
-		startFollower(t, Config{Routers: []Router{{Name: "table", Apply: apply, Drifted: damaged}}}, s)
+		startFollower(t, Config{Subscribers: []Subscriber{{Name: "table", Apply: apply, Drifted: damaged}}}, s)
 		s.send(fullResponse(5))
 		synctest.Wait()
 		calls.Store(0)

@@ -24,7 +24,7 @@ func TestRoutersGetFullNetwork(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeServer{}
-		startFollower(t, Config{Routers: []Router{{Name: "count", Apply: count}}}, s)
+		startFollower(t, Config{Subscribers: []Subscriber{{Name: "count", Apply: count}}}, s)
 		want := func(what string, want content) {
 			t.Helper()
 			synctest.Wait()
@@ -154,17 +154,17 @@ func TestRemovedPodExpires(t *testing.T) {
 func TestOnlyARouterThatComesAfterAnotherWaitsForIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		finished := make(chan string, 3)
-		router := func(name, after string, duration time.Duration) Router {
+		router := func(name, after string, duration time.Duration) Subscriber {
 			apply := func(context.Context, *nodeproto.Network, nodeproto.NetworkChange) error {
 				time.Sleep(duration) // virtual time
 				finished <- name
 				return nil
 			}
-			return Router{Name: name, After: []string{after}, Apply: apply}
+			return Subscriber{Name: name, After: []string{after}, Apply: apply}
 		}
 		s := &fakeServer{}
 		slow, other := router("slow", "", 2*time.Second), router("other", "", time.Second)
-		startFollower(t, Config{Routers: []Router{slow, router("next", "slow", 0), other}}, s)
+		startFollower(t, Config{Subscribers: []Subscriber{slow, router("next", "slow", 0), other}}, s)
 		s.send(fullResponse(5))
 		got := []string{<-finished, <-finished, <-finished}
 		if diff := cmp.Diff([]string{"other", "slow", "next"}, got); diff != "" {

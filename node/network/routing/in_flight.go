@@ -32,7 +32,7 @@ func (f *Follower) AwaitRequests(
 	if !pod.IP.IsValid() {
 		return
 	}
-	for _, r := range f.cfg.Routers {
+	for _, r := range f.cfg.Subscribers {
 		if r.AwaitRequests != nil {
 			r.AwaitRequests(ctx, pod.IP)
 		}

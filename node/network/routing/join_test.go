@@ -83,7 +83,7 @@ func TestP5NamesAndPoliciesFollowNewAddressesWithoutServers(t *testing.T) {
 			return nil
 		}
 		s := &fakeServer{}
-		f := startFollower(t, Config{Routers: []Router{{Name: "policies", Apply: apply}}}, s)
+		f := startFollower(t, Config{Subscribers: []Subscriber{{Name: "policies", Apply: apply}}}, s)
 		all := responseWithNames(slice("web-1", "10.0.0.2", "u1", true), slice("web-2", "10.0.0.3", "u2", true))
 		rules := []nodeproto.PolicyRule{{Addresses: []string{"10.0.0.3", "10.0.1.2"}}}
 		all.Policies = []nodeproto.Policy{{Namespace: "a", Name: "web", Pods: []string{"10.0.0.2"}, Ingress: &rules}}

@@ -6,10 +6,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics count what the routers do. No label names an object.
+// metrics count what the subscribers do. No label names an object.
 type metrics struct {
-	seconds *prometheus.HistogramVec // by router
-	errors  *prometheus.CounterVec   // by router
+	seconds *prometheus.HistogramVec // by subscriber
+	errors  *prometheus.CounterVec   // by subscriber
 }
 
 // newMetrics registers the metrics with reg unless it is nil.
@@ -31,9 +31,9 @@ func newMetrics(reg *prometheus.Registry) metrics {
 	return m
 }
 
-func (m metrics) observeApply(router string, took time.Duration, err error) {
-	m.seconds.WithLabelValues(router).Observe(took.Seconds())
+func (m metrics) observeApply(subscriber string, took time.Duration, err error) {
+	m.seconds.WithLabelValues(subscriber).Observe(took.Seconds())
 	if err != nil {
-		m.errors.WithLabelValues(router).Inc()
+		m.errors.WithLabelValues(subscriber).Inc()
 	}
 }

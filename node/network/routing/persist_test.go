@@ -133,7 +133,7 @@ func TestRestoreUsesOutdatedNetworkWithoutServers(t *testing.T) {
 	dir := killedBeforeSave(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := &fakeRouter{}
-		startFollower(t, Config{DataDir: dir, Routers: []Router{{Apply: r.apply}}}, &fakeServer{down: true})
+		startFollower(t, Config{DataDir: dir, Subscribers: []Subscriber{{Apply: r.apply}}}, &fakeServer{down: true})
 		time.Sleep(catchUpTimeout - time.Millisecond) // virtual time
 		r.want(t)
 		time.Sleep(time.Millisecond)

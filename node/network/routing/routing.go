@@ -1,6 +1,6 @@
 // Package routing holds what an agent knows about the cluster's network. It long-polls the servers, corrects
 // their data with fresher local knowledge, saves the network for a restart without servers, and hands each change to
-// the routers. It decides nothing about routes itself. Start at Follower.Run.
+// the subscribers. It decides nothing about routes itself. Start at Follower.Run.
 package routing
 
 import (
@@ -30,13 +30,13 @@ const (
 	pollWait   = 30 * time.Second
 	firstRetry = 200 * time.Millisecond
 	maxRetry   = 10 * time.Second
-	// resyncPeriod is how often routers check their rules for drift.
+	// resyncPeriod is how often subscribers check their rules for drift.
 	resyncPeriod = 5 * time.Second
 )
 
-// Router programs one part of the node's network: routes to other nodes' Pods, Service addresses, DNS or
+// Subscriber programs one part of the node's network: routes to other nodes' Pods, Service addresses, DNS or
 // NetworkPolicies.
-type Router struct {
+type Subscriber struct {
 	Name string // in logs and metrics
 	// Apply syncs this node with n. changed is what differs from the last call; changed.Full is set in the first call
 	// and after an error. Calls do not overlap. Apply must not keep references to the maps of n.
@@ -49,22 +49,22 @@ type Router struct {
 	Condition func() corev1.NodeCondition
 	// AwaitRequests, if not nil, waits until the requests that the router has sent to a drained Pod are finished.
 	AwaitRequests func(ctx context.Context, pod netip.Addr)
-	// AcceptsClients means that the first Apply comes after that of the other routers, so that clients find the
+	// AcceptsClients means that the first Apply comes after that of the other subscribers, so that clients find the
 	// network complete.
 	AcceptsClients bool
-	// After names earlier routers. Each Apply starts once theirs have returned.
+	// After names earlier subscribers. Each Apply starts once theirs have returned.
 	After []string
 }
 
 // Config configures a Follower.
 type Config struct {
-	Node    string
-	Client  *nodeproto.Client
-	Routers []Router
-	DataDir string // where the network is saved for a restart without servers; empty: it is not saved
-	Ping    Ping   // finds the nodes that cannot be reached from here; nil: all count as reachable
-	Log     *slog.Logger
-	Metrics *prometheus.Registry // may be nil
+	Node        string
+	Client      *nodeproto.Client
+	Subscribers []Subscriber
+	DataDir     string // where the network is saved for a restart without servers; empty: it is not saved
+	Ping        Ping   // finds the nodes that cannot be reached from here; nil: all count as reachable
+	Log         *slog.Logger
+	Metrics     *prometheus.Registry // may be nil
 	// OnProblemChange is called when the result of Problem or Conditions has changed. It may be nil.
 	OnProblemChange func()
 }
@@ -74,7 +74,7 @@ type Follower struct {
 	cfg       Config
 	metrics   metrics
 	responses chan nodeproto.NetworkResponse
-	drifted   chan Router
+	drifted   chan Subscriber
 	known     chan struct{} // closed once the network is known
 
 	mu          sync.Mutex
@@ -83,9 +83,9 @@ type Follower struct {
 	version     uint64             // version in the last response; guarded by mu
 	lastContact time.Time          // when a server last responded; guarded by mu
 	waiters     []*waiter          // guarded by mu
-	failing     map[string]string  // last error of each router that failed, by its name; guarded by mu
+	failing     map[string]string  // last error of each subscriber that failed, by its name; guarded by mu
 
-	conditions map[string]corev1.NodeCondition // by router; guarded by mu
+	conditions map[string]corev1.NodeCondition // by subscriber; guarded by mu
 
 	local        *localPods
 	reachability *reachability
@@ -96,9 +96,9 @@ type Follower struct {
 	marker  unsavedMarker
 
 	// The remaining fields are used only by runSyncLoop.
-	view     *nodeproto.Network                         // received, with local corrections; routers get this
+	view     *nodeproto.Network                         // received, with local corrections; subscribers get this
 	policies map[types.NamespacedName]*nodeproto.Policy // the result of withGateways
-	isSetUp  bool                                       // the routers have been called
+	isSetUp  bool                                       // the subscribers have been called
 	moves    addressMoves                               // the corrections in the policies of view
 	members  map[types.NamespacedName]bool              // the Services with endpoints and an dockeropts.NamesAnnotation
 
@@ -115,7 +115,7 @@ func New(cfg Config) *Follower {
 		cfg:          cfg,
 		metrics:      newMetrics(cfg.Metrics),
 		responses:    make(chan nodeproto.NetworkResponse),
-		drifted:      make(chan Router),
+		drifted:      make(chan Subscriber),
 		known:        make(chan struct{}),
 		received:     nodeproto.NewNetwork(),
 		local:        newLocalPods(wake),
@@ -132,7 +132,7 @@ func New(cfg Config) *Follower {
 	}
 }
 
-// Run follows the network until ctx is done. What the routers programmed stays in place.
+// Run follows the network until ctx is done. What the subscribers programmed stays in place.
 func (f *Follower) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	restored, err := f.restore()
@@ -143,7 +143,7 @@ func (f *Follower) Run(ctx context.Context) error {
 	g.Go(func() error { return f.runSyncLoop(ctx, restored) })
 	g.Go(func() error { return f.runPingLoop(ctx) })
 	g.Go(func() error { return f.runSaveLoop(ctx) })
-	for _, r := range f.cfg.Routers {
+	for _, r := range f.cfg.Subscribers {
 		if r.Drifted != nil {
 			g.Go(func() error { return f.forwardDrift(ctx, r) })
 		}
@@ -196,7 +196,7 @@ func (f *Follower) position() (store string, version uint64) {
 	return f.store, f.version
 }
 
-// runSyncLoop hands every change to the routers. Every resyncPeriod it makes them check for drift.
+// runSyncLoop hands every change to the subscribers. Every resyncPeriod it makes them check for drift.
 func (f *Follower) runSyncLoop(ctx context.Context, change nodeproto.NetworkChange) error {
 	if change.Full && f.marker.exists() {
 		f.catchUp(ctx)
@@ -212,7 +212,7 @@ func (f *Follower) runSyncLoop(ctx context.Context, change nodeproto.NetworkChan
 	return nil
 }
 
-// nextChange waits for a reason to call the routers. ok is false once ctx is done.
+// nextChange waits for a reason to call the subscribers. ok is false once ctx is done.
 func (f *Follower) nextChange(ctx context.Context, check <-chan time.Time) (change nodeproto.NetworkChange, ok bool) {
 	for {
 		select {
@@ -337,7 +337,7 @@ func (f *Follower) applyLocalChanges() (change nodeproto.NetworkChange) {
 	return change
 }
 
-// apply calls all routers concurrently, so that a slow one does not hold up the others.
+// apply calls all subscribers concurrently, so that a slow one does not hold up the others.
 func (f *Follower) apply(ctx context.Context, change nodeproto.NetworkChange) {
 	if f.correctPolicies() && change.Any() {
 		change.Policies = true
@@ -347,9 +347,9 @@ func (f *Follower) apply(ctx context.Context, change nodeproto.NetworkChange) {
 	f.view.LastContact = f.lastContact
 	f.mu.Unlock()
 	var wg sync.WaitGroup
-	var postponed []Router
+	var postponed []Subscriber
 	applied := map[string]chan struct{}{}
-	for _, r := range f.cfg.Routers {
+	for _, r := range f.cfg.Subscribers {
 		if r.AcceptsClients && !f.isSetUp {
 			postponed = append(postponed, r)
 			continue
@@ -377,7 +377,7 @@ func (f *Follower) apply(ctx context.Context, change nodeproto.NetworkChange) {
 	f.isSetUp = true
 }
 
-func (f *Follower) applyOne(ctx context.Context, r Router, change nodeproto.NetworkChange) {
+func (f *Follower) applyOne(ctx context.Context, r Subscriber, change nodeproto.NetworkChange) {
 	if f.isFailing(r.Name) {
 		change = nodeproto.NetworkChange{Full: true}
 	}
@@ -391,15 +391,15 @@ func (f *Follower) applyOne(ctx context.Context, r Router, change nodeproto.Netw
 	f.recordCondition(r)
 }
 
-// recordResult records the outcome of a router's Apply, and logs the outcome if it has changed.
-func (f *Follower) recordResult(router string, err error) {
+// recordResult records the outcome of a subscriber's Apply, and logs the outcome if it has changed.
+func (f *Follower) recordResult(subscriber string, err error) {
 	f.mu.Lock()
-	previous, wasFailing := f.failing[router]
-	delete(f.failing, router)
+	previous, wasFailing := f.failing[subscriber]
+	delete(f.failing, subscriber)
 	current := ""
 	if err != nil {
 		current = err.Error()
-		f.failing[router] = current
+		f.failing[subscriber] = current
 	}
 	f.mu.Unlock()
 	switch {
@@ -407,14 +407,14 @@ func (f *Follower) recordResult(router string, err error) {
 		return
 	case err != nil:
 		f.cfg.Log.Error("cannot sync the node's network; retrying",
-			"part", router, "err", err, "again", resyncPeriod)
+			"part", subscriber, "err", err, "again", resyncPeriod)
 	default:
-		f.cfg.Log.Info("node network sync recovered", "part", router)
+		f.cfg.Log.Info("node network sync recovered", "part", subscriber)
 	}
 	f.cfg.OnProblemChange()
 }
 
-// Problem returns the routers' last errors, or "" if all of them succeeded.
+// Problem returns the subscribers' last errors, or "" if all of them succeeded.
 func (f *Follower) Problem() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -149,7 +149,7 @@ func withFollowerConfig(t *testing.T, cfg Config, test func(t *testing.T, s *fak
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeServer{}
 		r := &fakeRouter{}
-		cfg.Routers = []Router{{Name: "table", Apply: r.apply}}
+		cfg.Subscribers = []Subscriber{{Name: "table", Apply: r.apply}}
 		test(t, s, startFollower(t, cfg, s), r)
 	})
 }

@@ -106,7 +106,7 @@ func (t *Tunnels) Status() *encryption.Status {
 // Changed returns a channel that is signalled when the result of Status has changed.
 func (t *Tunnels) Changed() <-chan struct{} { return t.changed }
 
-// Apply takes note of the network; see routing.Router. It does not block. It returns an error if traffic must be
+// Apply takes note of the network; see routing.Subscriber. It does not block. It returns an error if traffic must be
 // encrypted, and this node has no tunnel at all.
 func (t *Tunnels) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	t.mu.Lock()

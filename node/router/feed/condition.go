@@ -7,7 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
-// Condition lists the ports that the newest router has not opened, or all if none responds; see routing.Router.
+// Condition lists the ports that the newest router has not opened, or all if none responds; see routing.Subscriber.
 func (f *Feed) Condition() corev1.NodeCondition {
 	f.mu.Lock()
 	defer f.mu.Unlock()

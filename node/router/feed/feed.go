@@ -125,7 +125,7 @@ func (f *Feed) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Apply syncs the routers with the network; see routing.Router. When it returns, this node sends no more
+// Apply syncs the routers with the network; see routing.Subscriber. When it returns, this node sends no more
 // requests to removed endpoints. The error says what is not served.
 func (f *Feed) Apply(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	f.mu.Lock()

@@ -8,7 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// SetAlias implements runtime.Runtime.
+// SetAlias implements runtime.Engine.
 func (f *Fake) SetAlias(ctx context.Context, id, alias string) error {
 	if err := f.recordCall(ctx, newCall("SetAlias", f.find(id))); err != nil {
 		return err

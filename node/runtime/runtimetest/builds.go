@@ -20,7 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// Build implements runtime.Runtime. Each line of the Dockerfile is a step. The tiny shell that Behave describes runs
+// Build implements runtime.Engine. Each line of the Dockerfile is a step. The tiny shell that Behave describes runs
 // RUN, and also knows `cat /run/secrets/ID`. As on an engine, no two builds have the same result.
 func (f *Fake) Build(ctx context.Context, c runtime.BuildConfig) (string, error) {
 	if err := f.recordCall(ctx, Call{Method: "Build", Image: c.Image}); err != nil {
@@ -107,7 +107,7 @@ func (f *Fake) addBuilt(name, digest string) {
 	f.emit(runtime.Event{Images: true})
 }
 
-// BuiltImages implements runtime.Runtime.
+// BuiltImages implements runtime.Engine.
 func (f *Fake) BuiltImages(ctx context.Context) ([]runtime.BuiltImage, error) {
 	if err := f.recordCall(ctx, Call{Method: "BuiltImages"}); err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func (f *Fake) BuiltImages(ctx context.Context) ([]runtime.BuiltImage, error) {
 	return images, nil
 }
 
-// RemoveBuiltImage implements runtime.Runtime.
+// RemoveBuiltImage implements runtime.Engine.
 func (f *Fake) RemoveBuiltImage(ctx context.Context, name string) error {
 	if err := f.recordCall(ctx, Call{Method: "RemoveBuiltImage", Image: name}); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (f *Fake) RemoveBuiltImage(ctx context.Context, name string) error {
 	return nil
 }
 
-// ImageLayers implements runtime.Runtime. A Fake's image has one layer.
+// ImageLayers implements runtime.Engine. A Fake's image has one layer.
 func (f *Fake) ImageLayers(_ context.Context, name string) ([]string, error) {
 	digest, ok := f.builtDigest(name)
 	if !ok {
@@ -148,7 +148,7 @@ func (f *Fake) ImageLayers(_ context.Context, name string) ([]string, error) {
 	return []string{digest}, nil
 }
 
-// ExportImage implements runtime.Runtime.
+// ExportImage implements runtime.Engine.
 func (f *Fake) ExportImage(ctx context.Context, name string, _ int, w io.Writer) error {
 	if err := f.recordCall(ctx, Call{Method: "ExportImage", Image: name}); err != nil {
 		return err
@@ -161,7 +161,7 @@ func (f *Fake) ExportImage(ctx context.Context, name string, _ int, w io.Writer)
 	return err
 }
 
-// ImportImage implements runtime.Runtime.
+// ImportImage implements runtime.Engine.
 func (f *Fake) ImportImage(ctx context.Context, source runtime.ImageSource) error {
 	if err := f.recordCall(ctx, Call{Method: "ImportImage", Image: source.Name}); err != nil {
 		return err
@@ -181,12 +181,12 @@ func (f *Fake) ImportImage(ctx context.Context, source runtime.ImageSource) erro
 	return nil
 }
 
-// PruneBuildCache implements runtime.Runtime. A Fake has no cache.
+// PruneBuildCache implements runtime.Engine. A Fake has no cache.
 func (f *Fake) PruneBuildCache(ctx context.Context, _ int64) error {
 	return f.recordCall(ctx, Call{Method: "PruneBuildCache"})
 }
 
-// Available implements runtime.Runtime.
+// Available implements runtime.Engine.
 func (f *Fake) Available() runtime.Availability {
 	f.mu.Lock()
 	defer f.mu.Unlock()

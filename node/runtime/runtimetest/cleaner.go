@@ -18,7 +18,7 @@ func (f *Fake) recordPull(ref, id string) {
 	}
 }
 
-// UnusedImages implements runtime.Runtime. A Fake counts an image as last used when it was pulled.
+// UnusedImages implements runtime.Engine. A Fake counts an image as last used when it was pulled.
 func (f *Fake) UnusedImages(ctx context.Context, needed []string) ([]runtime.UnusedImage, error) {
 	if err := f.recordCall(ctx, Call{Method: "UnusedImages"}); err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func (f *Fake) hasContainerOf(imageID string) bool {
 	return false
 }
 
-// RemoveUnusedImage implements runtime.Runtime.
+// RemoveUnusedImage implements runtime.Engine.
 func (f *Fake) RemoveUnusedImage(ctx context.Context, image runtime.UnusedImage) error {
 	ref := image.Names[0]
 	if err := f.recordCall(ctx, Call{Method: "RemoveUnusedImage", Image: ref}); err != nil {
@@ -65,7 +65,7 @@ func (f *Fake) RemoveUnusedImage(ctx context.Context, image runtime.UnusedImage)
 	return nil
 }
 
-// RemoveEmptyDirs implements runtime.Runtime.
+// RemoveEmptyDirs implements runtime.Engine.
 func (f *Fake) RemoveEmptyDirs(ctx context.Context, p *corev1.Pod) error {
 	if err := f.recordCall(ctx, Call{Method: "RemoveEmptyDirs", UID: p.UID}); err != nil {
 		return err

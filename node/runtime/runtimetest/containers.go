@@ -23,7 +23,7 @@ const (
 	exitNotStarted = 128     // the engine could not start the container
 )
 
-// EnsureSandbox implements runtime.Runtime.
+// EnsureSandbox implements runtime.Engine.
 func (f *Fake) EnsureSandbox(ctx context.Context, p *corev1.Pod) (runtime.Sandbox, error) {
 	if err := f.recordCall(ctx, Call{Method: "EnsureSandbox", UID: p.UID}); err != nil {
 		return runtime.Sandbox{}, err
@@ -67,7 +67,7 @@ func (f *Fake) EnsureSandbox(ctx context.Context, p *corev1.Pod) (runtime.Sandbo
 	return pod.sandbox, nil
 }
 
-// DisconnectSandbox implements runtime.Runtime.
+// DisconnectSandbox implements runtime.Engine.
 func (f *Fake) DisconnectSandbox(ctx context.Context, s runtime.Sandbox) error {
 	if err := f.recordCall(ctx, Call{Method: "DisconnectSandbox", UID: s.UID}); err != nil {
 		return err
@@ -76,7 +76,7 @@ func (f *Fake) DisconnectSandbox(ctx context.Context, s runtime.Sandbox) error {
 	return nil
 }
 
-// EndSandbox implements runtime.Runtime.
+// EndSandbox implements runtime.Engine.
 func (f *Fake) EndSandbox(ctx context.Context, uid types.UID) error {
 	if err := f.recordCall(ctx, Call{Method: "EndSandbox", UID: uid}); err != nil {
 		return err
@@ -132,7 +132,7 @@ func (f *Fake) newID(kind string) string {
 	return kind + "-" + strconv.Itoa(f.nextID)
 }
 
-// StartContainer implements runtime.Runtime.
+// StartContainer implements runtime.Engine.
 func (f *Fake) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtime.ContainerConfig) error {
 	call := Call{Method: "StartContainer", UID: cfg.Pod.UID, Container: cfg.Container.Name}
 	if err := f.recordCall(ctx, call); err != nil {
@@ -275,7 +275,7 @@ func newCall(method string, c *fakeContainer) Call {
 	return Call{Method: method, UID: c.uid, Container: c.Name}
 }
 
-// StopContainer implements runtime.Runtime. A paused container is killed after grace, as it cannot see the signal.
+// StopContainer implements runtime.Engine. A paused container is killed after grace, as it cannot see the signal.
 func (f *Fake) StopContainer(ctx context.Context, id string, grace time.Duration) error {
 	c := f.find(id)
 	if err := f.recordCall(ctx, newCall("StopContainer", c)); err != nil {
@@ -310,7 +310,7 @@ func (f *Fake) markSignaled(id string) {
 	}
 }
 
-// UnpauseContainer implements runtime.Runtime.
+// UnpauseContainer implements runtime.Engine.
 func (f *Fake) UnpauseContainer(ctx context.Context, id string) error {
 	if err := f.recordCall(ctx, newCall("UnpauseContainer", f.find(id))); err != nil {
 		return err
@@ -324,7 +324,7 @@ func (f *Fake) UnpauseContainer(ctx context.Context, id string) error {
 	return nil
 }
 
-// RestoreLimits implements runtime.Runtime.
+// RestoreLimits implements runtime.Engine.
 func (f *Fake) RestoreLimits(ctx context.Context, id string, _ *corev1.Container) error {
 	if err := f.recordCall(ctx, newCall("RestoreLimits", f.find(id))); err != nil {
 		return err
@@ -342,7 +342,7 @@ func (f *Fake) setDrifted(id string, drifted bool) {
 	}
 }
 
-// RemoveContainer implements runtime.Runtime.
+// RemoveContainer implements runtime.Engine.
 func (f *Fake) RemoveContainer(ctx context.Context, id string) error {
 	if err := f.recordCall(ctx, newCall("RemoveContainer", f.find(id))); err != nil {
 		return err
@@ -375,7 +375,7 @@ func (f *Fake) forgetIfEmpty(uid types.UID) {
 	}
 }
 
-// RemovePod implements runtime.Runtime.
+// RemovePod implements runtime.Engine.
 func (f *Fake) RemovePod(ctx context.Context, uid types.UID) error {
 	if err := f.recordCall(ctx, Call{Method: "RemovePod", UID: uid}); err != nil {
 		return err

@@ -93,7 +93,7 @@ func (f *Fake) SetDiskUse(uid types.UID, use runtime.DiskUse) {
 	f.diskUse[uid] = use
 }
 
-// DiskUse implements runtime.Runtime.
+// DiskUse implements runtime.Engine.
 func (f *Fake) DiskUse(ctx context.Context, p *corev1.Pod) (runtime.DiskUse, error) {
 	if err := f.recordCall(ctx, Call{Method: "DiskUse", UID: p.UID}); err != nil {
 		return runtime.DiskUse{}, err
@@ -116,7 +116,7 @@ func (f *Fake) WriteToMount(path string) {
 	f.lastWrites[path] = time.Now()
 }
 
-// HasWritten implements runtime.Runtime.
+// HasWritten implements runtime.Engine.
 func (f *Fake) HasWritten(_ context.Context, _ types.UID, _ string, since time.Time, skipped []string) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -146,7 +146,7 @@ func (f *Fake) KillUnnoticed(id string) {
 	}
 }
 
-// HasExited implements runtime.Runtime.
+// HasExited implements runtime.Engine.
 func (f *Fake) HasExited(listed runtime.Container) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

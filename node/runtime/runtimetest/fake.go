@@ -1,4 +1,4 @@
-// Package runtimetest has the tests that every runtime.Runtime must pass (Run), and an in-memory runtime for tests of
+// Package runtimetest has the tests that every runtime.Engine must pass (Run), and an in-memory runtime for tests of
 // the agent (Fake). A Fake behaves like an engine instead of replaying calls: containers run, exit, ignore signals, and
 // can be killed without the agent. It works under testing/synctest. Start at NewFake.
 package runtimetest
@@ -46,7 +46,7 @@ type Behaviour struct {
 	Connects bool
 }
 
-// Call is a call of one of runtime.Runtime's methods, as Intercept and Calls see it.
+// Call is a call of one of runtime.Engine's methods, as Intercept and Calls see it.
 type Call struct {
 	Method    string
 	UID       types.UID // the Pod's UID, if the call is about a Pod or its container
@@ -55,7 +55,7 @@ type Call struct {
 	Volume    string    // the volume's name, if the call is about one
 }
 
-// Fake is an in-memory runtime.Runtime. It is safe for concurrent use.
+// Fake is an in-memory runtime.Engine. It is safe for concurrent use.
 type Fake struct {
 	Architecture string // defaults to amd64; set it before the Fake is used
 
@@ -160,14 +160,14 @@ func (f *Fake) SetAvailability(available runtime.Availability) {
 	f.available = available
 }
 
-// Conntrack implements runtime.Runtime.
+// Conntrack implements runtime.Engine.
 func (f *Fake) Conntrack() runtime.Share {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.available.Conntrack
 }
 
-// Info implements runtime.Runtime. The host has 4 cores, 8 GiB of memory and 100 GiB of disk.
+// Info implements runtime.Engine. The host has 4 cores, 8 GiB of memory and 100 GiB of disk.
 func (f *Fake) Info(ctx context.Context) (runtime.Info, error) {
 	if err := f.recordCall(ctx, Call{Method: "Info"}); err != nil {
 		return runtime.Info{}, err
@@ -190,7 +190,7 @@ func (f *Fake) Info(ctx context.Context) (runtime.Info, error) {
 	return info, nil
 }
 
-// Images implements runtime.Runtime.
+// Images implements runtime.Engine.
 func (f *Fake) Images(ctx context.Context) ([]corev1.ContainerImage, error) {
 	if err := f.recordCall(ctx, Call{Method: "Images"}); err != nil {
 		return nil, err
@@ -204,7 +204,7 @@ func (f *Fake) Images(ctx context.Context) ([]corev1.ContainerImage, error) {
 	return images, nil
 }
 
-// Configure implements runtime.Runtime.
+// Configure implements runtime.Engine.
 func (f *Fake) Configure(ctx context.Context, network runtime.Network) error {
 	if err := f.recordCall(ctx, Call{Method: "Configure"}); err != nil {
 		return err
@@ -218,12 +218,12 @@ func (f *Fake) Configure(ctx context.Context, network runtime.Network) error {
 	return nil
 }
 
-// RepairNetwork implements runtime.Runtime. A Fake's network never breaks.
+// RepairNetwork implements runtime.Engine. A Fake's network never breaks.
 func (f *Fake) RepairNetwork(ctx context.Context) error {
 	return f.recordCall(ctx, Call{Method: "RepairNetwork"})
 }
 
-// Pods implements runtime.Runtime.
+// Pods implements runtime.Engine.
 func (f *Fake) Pods(ctx context.Context) ([]runtime.Pod, error) {
 	if err := f.recordCall(ctx, Call{Method: "Pods"}); err != nil {
 		return nil, err
@@ -245,7 +245,7 @@ func (f *Fake) Pods(ctx context.Context) ([]runtime.Pod, error) {
 	return pods, nil
 }
 
-// EnsureImage implements runtime.Runtime.
+// EnsureImage implements runtime.Engine.
 func (f *Fake) EnsureImage(
 	ctx context.Context, ref string, policy corev1.PullPolicy, secrets runtime.PullSecrets,
 ) (string, error) {
@@ -296,12 +296,12 @@ func hasSecret(ctx context.Context, secrets runtime.PullSecrets, name string) bo
 	return err == nil && slices.ContainsFunc(given, func(s corev1.Secret) bool { return s.Name == name })
 }
 
-// Exec implements runtime.Runtime.
+// Exec implements runtime.Engine.
 func (f *Fake) Exec(ctx context.Context, id string, command []string) (int, []byte, error) {
 	return f.exec(ctx, "Exec", id, command)
 }
 
-// Probe implements runtime.Runtime. It has the same outcome as Exec.
+// Probe implements runtime.Engine. It has the same outcome as Exec.
 func (f *Fake) Probe(ctx context.Context, id string, command []string, timeout time.Duration) (int, []byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, runtime.ErrProbeTimeout)
 	defer cancel()
@@ -333,7 +333,7 @@ func (f *Fake) exec(ctx context.Context, method, id string, command []string) (i
 	}
 }
 
-// Logs implements runtime.Runtime. With Follow the output ends when the container does.
+// Logs implements runtime.Engine. With Follow the output ends when the container does.
 func (f *Fake) Logs(ctx context.Context, id string, opts runtime.LogOptions) (io.ReadCloser, error) {
 	c := f.find(id)
 	if err := f.recordCall(ctx, newCall("Logs", c)); err != nil {
@@ -345,7 +345,7 @@ func (f *Fake) Logs(ctx context.Context, id string, opts runtime.LogOptions) (io
 	return newLogReader(ctx, c, opts), nil
 }
 
-// Events implements runtime.Runtime.
+// Events implements runtime.Engine.
 func (f *Fake) Events(ctx context.Context) iter.Seq2[runtime.Event, error] {
 	return func(yield func(runtime.Event, error) bool) {
 		if err := f.recordCall(ctx, Call{Method: "Events"}); err != nil {

@@ -16,7 +16,7 @@ func TestFakeConformance(t *testing.T) {
 		Image:        "busybox",
 		Timeout:      2 * time.Minute,
 		PodCIDR:      netip.MustParsePrefix("10.88.0.0/24"),
-		Reopen:       func() runtime.Runtime { return f },
+		Reopen:       func() runtime.Engine { return f },
 		Kill:         func(id string) { f.Kill(id, exitKilled) },
 		Pause:        f.Pause,
 		ChangeLimits: f.ChangeLimits,

@@ -10,7 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// WriteFiles implements runtime.Runtime.
+// WriteFiles implements runtime.Engine.
 func (f *Fake) WriteFiles(ctx context.Context, p *corev1.Pod, volume string, files []runtime.File) error {
 	if err := f.recordCall(ctx, Call{Method: "WriteFiles", UID: p.UID}); err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Records implements runtime.Runtime.
+// Records implements runtime.Engine.
 func (f *Fake) Records(ctx context.Context) (map[types.UID]string, error) {
 	if err := f.recordCall(ctx, Call{Method: "Records"}); err != nil {
 		return nil, err
@@ -17,7 +17,7 @@ func (f *Fake) Records(ctx context.Context) (map[types.UID]string, error) {
 	return maps.Clone(f.records), nil
 }
 
-// SaveRecord implements runtime.Runtime.
+// SaveRecord implements runtime.Engine.
 func (f *Fake) SaveRecord(ctx context.Context, uid types.UID, text string) error {
 	if err := f.recordCall(ctx, Call{Method: "SaveRecord"}); err != nil {
 		return err
@@ -33,7 +33,7 @@ func (f *Fake) SaveRecord(ctx context.Context, uid types.UID, text string) error
 	return nil
 }
 
-// DeleteRecord implements runtime.Runtime.
+// DeleteRecord implements runtime.Engine.
 func (f *Fake) DeleteRecord(ctx context.Context, uid types.UID) error {
 	if err := f.recordCall(ctx, Call{Method: "DeleteRecord"}); err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// Resize implements runtime.Runtime.
+// Resize implements runtime.Engine.
 func (f *Fake) Resize(ctx context.Context, id string, spec *corev1.Container) error {
 	if err := f.recordCall(ctx, newCall("Resize", f.find(id))); err != nil {
 		return err

@@ -17,7 +17,7 @@ func Ports(ports ...uint16) func(time.Duration) []netip.AddrPort {
 	return func(time.Duration) []netip.AddrPort { return sockets }
 }
 
-// Listening implements runtime.Runtime. It is unsupported unless a running container of the Pod has Behaviour.Listens.
+// Listening implements runtime.Engine. It is unsupported unless a running container of the Pod has Behaviour.Listens.
 // Calls does not list it.
 func (f *Fake) Listening(s runtime.Sandbox) (sockets []netip.AddrPort, err error) {
 	f.mu.Lock()
@@ -36,7 +36,7 @@ func (f *Fake) Listening(s runtime.Sandbox) (sockets []netip.AddrPort, err error
 	return sockets, err
 }
 
-// Connections implements runtime.Runtime. Calls does not list it.
+// Connections implements runtime.Engine. Calls does not list it.
 func (f *Fake) Connections(s runtime.Sandbox) (all []runtime.Connection, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

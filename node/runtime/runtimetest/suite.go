@@ -16,9 +16,9 @@ import (
 
 // Subject is a runtime to test, with functions that act on its containers externally.
 type Subject struct {
-	Runtime      runtime.Runtime
+	Runtime      runtime.Engine
 	Image        string                 // an image on the node that has a shell, echo and sleep
-	Reopen       func() runtime.Runtime // returns a new runtime for the same engine and cluster
+	Reopen       func() runtime.Engine  // returns a new runtime for the same engine and cluster
 	Kill         func(id string)        // sends SIGKILL to a container's process
 	Pause        func(id string)        // pauses a container
 	ChangeLimits func(id string)        // changes a container's limits
@@ -28,7 +28,7 @@ type Subject struct {
 	PodCIDR      netip.Prefix           // Pod range to pass to Configure
 }
 
-// Run tests that a runtime fulfils the contract of runtime.Runtime. Every test has Pods of its own, so all share one
+// Run tests that a runtime fulfils the contract of runtime.Engine. Every test has Pods of its own, so all share one
 // subject.
 func Run(t *testing.T, s Subject) {
 	if err := s.Runtime.Configure(t.Context(), runtime.Network{PodCIDR: s.PodCIDR}); err != nil {
@@ -155,7 +155,7 @@ func (s *suite) sandbox(p *corev1.Pod) runtime.Sandbox {
 }
 
 // listedPod returns a Pod as rt lists it.
-func (s *suite) listedPod(rt runtime.Runtime, uid types.UID) (runtime.Pod, bool) {
+func (s *suite) listedPod(rt runtime.Engine, uid types.UID) (runtime.Pod, bool) {
 	s.Helper()
 	pods, err := rt.Pods(s.ctx)
 	s.must(err)

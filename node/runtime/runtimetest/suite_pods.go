@@ -118,7 +118,7 @@ func testEndSandbox(s *suite) {
 	for range 2 {
 		s.must(s.Runtime.EndSandbox(s.ctx, p.UID))
 	}
-	for _, rt := range []runtime.Runtime{s.Runtime, s.Reopen()} {
+	for _, rt := range []runtime.Engine{s.Runtime, s.Reopen()} {
 		got, _ := s.listedPod(rt, p.UID)
 		if got.Sandbox.Running || got.Sandbox.Held || !got.Sandbox.Created.Equal(ended.Sandbox.Created) {
 			s.Errorf("sandbox %+v after %+v", got.Sandbox, ended.Sandbox)

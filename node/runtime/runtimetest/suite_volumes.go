@@ -31,7 +31,7 @@ func volume(name string) map[string]corev1.PersistentVolume {
 }
 
 // capacity returns the capacity of a volume as the runtime lists it, or "" if it is not listed.
-func (s *suite) capacity(r runtime.Runtime, name string) string {
+func (s *suite) capacity(r runtime.Engine, name string) string {
 	s.Helper()
 	all, err := r.Volumes(s.ctx)
 	s.must(err)
@@ -46,7 +46,7 @@ func testVolumeOutlivesPods(s *suite) {
 	p := s.podWithClaim("volume-outlives")
 	s.must(s.start(p, 0, volume("pv-outlives")))
 	s.must(s.Runtime.RemovePod(s.ctx, p.UID))
-	for _, r := range []runtime.Runtime{s.Runtime, s.Reopen()} {
+	for _, r := range []runtime.Engine{s.Runtime, s.Reopen()} {
 		if got := s.capacity(r, "pv-outlives"); got != "16Mi" {
 			s.Errorf("after its Pod was removed, the volume has capacity %q", got)
 		}

@@ -74,7 +74,7 @@ func (d *fakeData) remove(name string) error {
 	return os.RemoveAll(d.dirOf(name))
 }
 
-// OpenVolume implements runtime.Runtime.
+// OpenVolume implements runtime.Engine.
 func (f *Fake) OpenVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, func(), error) {
 	if err := f.recordCall(ctx, Call{Method: "OpenVolume", Volume: pv.Name}); err != nil {
 		return "", nil, err
@@ -103,7 +103,7 @@ func (f *Fake) checkHasFiles(name string) error {
 	return nil
 }
 
-// SnapshotVolume implements runtime.Runtime.
+// SnapshotVolume implements runtime.Engine.
 func (f *Fake) SnapshotVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, func(), error) {
 	if err := f.recordCall(ctx, Call{Method: "SnapshotVolume", Volume: pv.Name}); err != nil {
 		return "", nil, err
@@ -128,7 +128,7 @@ func (f *Fake) SnapshotVolume(ctx context.Context, pv *corev1.PersistentVolume) 
 	return dir, release, nil
 }
 
-// CreateScratch implements runtime.Runtime. Its disk is the ImageFS of SetAvailability.
+// CreateScratch implements runtime.Engine. Its disk is the ImageFS of SetAvailability.
 func (f *Fake) CreateScratch(ctx context.Context) (runtime.Scratch, error) {
 	if err := f.recordCall(ctx, Call{Method: "CreateScratch"}); err != nil {
 		return runtime.Scratch{}, err
@@ -142,7 +142,7 @@ func (f *Fake) CreateScratch(ctx context.Context) (runtime.Scratch, error) {
 	return runtime.Scratch{Dir: dir, Disk: measure, Remove: func() error { return os.RemoveAll(dir) }}, err
 }
 
-// VolumeInUse implements runtime.Runtime.
+// VolumeInUse implements runtime.Engine.
 func (f *Fake) VolumeInUse(ctx context.Context, name string) (bool, error) {
 	if err := f.recordCall(ctx, Call{Method: "VolumeInUse", Volume: name}); err != nil {
 		return false, err
@@ -152,7 +152,7 @@ func (f *Fake) VolumeInUse(ctx context.Context, name string) (bool, error) {
 	return f.isInUse(name), nil
 }
 
-// SealVolume implements runtime.Runtime.
+// SealVolume implements runtime.Engine.
 func (f *Fake) SealVolume(ctx context.Context, pv *corev1.PersistentVolume, replacedBy string) error {
 	if err := f.recordCall(ctx, Call{Method: "SealVolume", Volume: pv.Name}); err != nil {
 		return err
@@ -174,7 +174,7 @@ func (f *Fake) SealVolume(ctx context.Context, pv *corev1.PersistentVolume, repl
 	return nil
 }
 
-// StageVolume implements runtime.Runtime.
+// StageVolume implements runtime.Engine.
 func (f *Fake) StageVolume(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
 	if err := f.recordCall(ctx, Call{Method: "StageVolume", Volume: pv.Name}); err != nil {
 		return "", err
@@ -191,7 +191,7 @@ func (f *Fake) StageVolume(ctx context.Context, pv *corev1.PersistentVolume) (st
 	return f.data.dirOf(pv.Name), nil
 }
 
-// PublishVolume implements runtime.Runtime.
+// PublishVolume implements runtime.Engine.
 func (f *Fake) PublishVolume(ctx context.Context, pv *corev1.PersistentVolume) error {
 	if err := f.recordCall(ctx, Call{Method: "PublishVolume", Volume: pv.Name}); err != nil {
 		return err
@@ -211,7 +211,7 @@ func (f *Fake) PublishVolume(ctx context.Context, pv *corev1.PersistentVolume) e
 	return nil
 }
 
-// DiscardStaged implements runtime.Runtime.
+// DiscardStaged implements runtime.Engine.
 func (f *Fake) DiscardStaged(ctx context.Context, keep []string) error {
 	if err := f.recordCall(ctx, Call{Method: "DiscardStaged"}); err != nil {
 		return err

@@ -79,7 +79,7 @@ func (f *Fake) recordMount(given *corev1.PersistentVolume) error {
 	return err
 }
 
-// Volumes implements runtime.Runtime.
+// Volumes implements runtime.Engine.
 func (f *Fake) Volumes(ctx context.Context) ([]corev1.PersistentVolume, error) {
 	if err := f.recordCall(ctx, Call{Method: "Volumes"}); err != nil {
 		return nil, err
@@ -94,12 +94,12 @@ func (f *Fake) Volumes(ctx context.Context) ([]corev1.PersistentVolume, error) {
 	return all, nil
 }
 
-// ProtectVolumes implements runtime.Runtime.
+// ProtectVolumes implements runtime.Engine.
 func (f *Fake) ProtectVolumes(ctx context.Context) error {
 	return f.recordCall(ctx, Call{Method: "ProtectVolumes"})
 }
 
-// GrowVolume implements runtime.Runtime.
+// GrowVolume implements runtime.Engine.
 func (f *Fake) GrowVolume(ctx context.Context, name string, size resource.Quantity) (resource.Quantity, error) {
 	if err := f.recordCall(ctx, Call{Method: "GrowVolume", Volume: name}); err != nil {
 		return size, err
@@ -125,14 +125,14 @@ func (f *Fake) AbortVolume(pv corev1.PersistentVolume) {
 	f.aborted = append(f.aborted, pv)
 }
 
-// RepairableVolumes implements runtime.Runtime.
+// RepairableVolumes implements runtime.Engine.
 func (f *Fake) RepairableVolumes() []corev1.PersistentVolume {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.aborted)
 }
 
-// RepairVolume implements runtime.Runtime.
+// RepairVolume implements runtime.Engine.
 func (f *Fake) RepairVolume(ctx context.Context, name string) error {
 	if err := f.recordCall(ctx, Call{Method: "RepairVolume", Volume: name}); err != nil {
 		return err
@@ -143,7 +143,7 @@ func (f *Fake) RepairVolume(ctx context.Context, name string) error {
 	return nil
 }
 
-// EraseVolume implements runtime.Runtime.
+// EraseVolume implements runtime.Engine.
 func (f *Fake) EraseVolume(ctx context.Context, name string) error {
 	if err := f.recordCall(ctx, Call{Method: "EraseVolume", Volume: name}); err != nil {
 		return err
@@ -177,7 +177,7 @@ func (f *Fake) RefuseOnlineResize() {
 	f.offlineResize = true
 }
 
-// RecordDataLosses implements runtime.Runtime.
+// RecordDataLosses implements runtime.Engine.
 func (f *Fake) RecordDataLosses(ctx context.Context, name string, losses []object.DataLoss) error {
 	if err := f.recordCall(ctx, Call{Method: "RecordDataLosses", Volume: name}); err != nil {
 		return err
