@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
-	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/server/drill"
 )
 
@@ -47,7 +47,7 @@ func checkDrill(ctx context.Context, cfg Config) (*object.Cluster, error) {
 	if err := datadir.CheckUnused(cfg.DataDir); err != nil {
 		return nil, err
 	}
-	other, err := docker.AnyCluster(ctx, cfg.DockerHost)
+	other, err := engine.AnyCluster(ctx, cfg.DockerHost)
 	if err != nil {
 		return nil, err
 	}

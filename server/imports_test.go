@@ -66,7 +66,7 @@ var foreign = map[string]string{
 	"k8s.io/kubernetes/pkg/kubelet/envvars":    "node",
 	"k8s.io/kubernetes/pkg/probe":              "node",
 	"k8s.io/kubernetes/pkg/credentialprovider": "node/registryauth",
-	"github.com/docker/docker/client":          "node/docker",
+	"github.com/docker/docker/client":          "node/docker/images node/docker/engine node/docker/logs",
 	"github.com/hashicorp/raft":                "state/raftlog",
 	"github.com/vishvananda/netlink":           netlinkUsers,
 	"github.com/coreos/go-oidc":                "server/oidc",

@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
-	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -20,7 +20,7 @@ import (
 // Up runs a whole cluster on this host, server and agent in one process, until ctx is done. Containers keep running
 // when it returns, unless the host is shutting down.
 func Up(ctx context.Context, cfg Config) error {
-	if err := docker.CheckHost(cfg.DockerHost); err != nil {
+	if err := engine.CheckHost(cfg.DockerHost); err != nil {
 		return err
 	}
 	if cfg.NodeIP.IsValid() && !isNodeIP(cfg.NodeIP, localAddresses()) {

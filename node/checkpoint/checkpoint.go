@@ -214,6 +214,7 @@ func (c *File) Release(uid types.UID) {
 	}
 }
 
+// IsHeld reports whether Hold is in effect for a Pod.
 func (c *File) IsHeld(uid types.UID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

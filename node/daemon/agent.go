@@ -25,7 +25,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/build"
-	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/features"
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
@@ -96,7 +96,7 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 func run(ctx context.Context, cfg Config) error {
-	if err := docker.CheckHost(cfg.DockerHost); err != nil {
+	if err := engine.CheckHost(cfg.DockerHost); err != nil {
 		return err // fail before the token is used up
 	}
 	cfg.Servers = joinclient.WithPorts(cfg.Servers)

@@ -12,18 +12,19 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/docker/networks"
 	"github.com/mainstay-cluster/mainstay/node/network/ambassador"
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 )
 
-// foreignNamesFile, in the node's directory, keeps docker.ForeignNames for the fallback server and the next agent.
+// foreignNamesFile, in the node's directory, keeps networks.ForeignNames for the fallback server and the next agent.
 const foreignNamesFile = "docker-names.json"
 
 // addAmbassadors lets Compose services join the networks of this host's engine.
 func (n *Node) addAmbassadors(host *Host, dir string, rt *docker.Runtime, names *dns.Server) {
 	names.SetForeignNames(savedForeignNames(dir))
-	rt.ObserveForeignNames(func(foreign docker.ForeignNames) {
+	rt.ObserveForeignNames(func(foreign networks.ForeignNames) {
 		names.SetForeignNames(foreign)
 		if err := saveForeignNames(dir, foreign); err != nil {
 			n.Log.Warn("cannot save the names on Docker's networks for when the agent is down", "err", err)
@@ -43,7 +44,7 @@ func (n *Node) addAmbassadors(host *Host, dir string, rt *docker.Runtime, names 
 	host.Tasks = append(host.Tasks, rt.RunAmbassadors)
 }
 
-func saveForeignNames(dir string, names docker.ForeignNames) error {
+func saveForeignNames(dir string, names networks.ForeignNames) error {
 	path := filepath.Join(dir, foreignNamesFile)
 	if len(names) > 0 {
 		return atomicfile.WriteJSON(path, names)
@@ -54,7 +55,7 @@ func saveForeignNames(dir string, names docker.ForeignNames) error {
 	return nil
 }
 
-func savedForeignNames(dir string) (names docker.ForeignNames) {
+func savedForeignNames(dir string) (names networks.ForeignNames) {
 	_ = atomicfile.ReadJSON(filepath.Join(dir, foreignNamesFile), &names) // most nodes have no such file
 	return names
 }

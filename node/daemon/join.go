@@ -22,7 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/node"
-	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 )
 
 // loadOrJoin returns this host's node. If the host is not a node yet, it joins the cluster first.
@@ -228,7 +228,7 @@ func ChooseCluster(ctx context.Context, cfg Config, id, alternative string) stri
 	if alternative == "" || cfg.Open != nil {
 		return id
 	}
-	found, err := docker.HasCluster(ctx, cfg.DockerHost, alternative)
+	found, err := engine.HasCluster(ctx, cfg.DockerHost, alternative)
 	if err != nil {
 		cfg.Log.Debug("cannot look for the containers of an earlier start", "err", err) // the agent reports the engine
 	}

@@ -43,10 +43,10 @@ func BenchmarkFirstPrompt(b *testing.B) {
 	for b.Loop() {
 		direct += untilPrompt(b, func(in io.Reader, out io.Writer) {
 			options := container.ExecOptions{Cmd: []string{"sh"}, Tty: true, AttachStdin: true, AttachStdout: true}
-			created, err := f.engine.cli().ContainerExecCreate(b.Context(), id, options)
+			created, err := f.engine.API().ContainerExecCreate(b.Context(), id, options)
 			check(b, err)
 			terminal := container.ExecAttachOptions{Tty: true}
-			conn, err := f.engine.cli().ContainerExecAttach(b.Context(), created.ID, terminal)
+			conn, err := f.engine.API().ContainerExecAttach(b.Context(), created.ID, terminal)
 			check(b, err)
 			defer conn.Close()
 			go func() { _, _ = io.Copy(conn.Conn, in) }()

@@ -21,7 +21,7 @@ const (
 // Pods consist of, on the same engine. ratio is the time for the Pods divided by that for the pairs.
 func BenchmarkStartPods(b *testing.B) {
 	f := newFixture(b)
-	check(b, f.pause.load(b.Context()))
+	check(b, f.pause.Load(b.Context()))
 	var bare, pods time.Duration
 	for round := 0; b.Loop(); round++ {
 		bare += inParallel(b, benchPods, func(ctx context.Context, i int) error {
@@ -56,7 +56,7 @@ func inParallel(b *testing.B, count int, do func(ctx context.Context, i int) err
 
 // startPair starts a sandbox and a container in it with as few settings as possible.
 func (f *fixture) startPair(ctx context.Context, name string) error {
-	sandbox, err := f.startBare(ctx, name+"-sandbox", &container.Config{Image: f.pause.name},
+	sandbox, err := f.startBare(ctx, name+"-sandbox", &container.Config{Image: f.pause.Name},
 		&container.HostConfig{NetworkMode: "none", IpcMode: container.IPCModeShareable})
 	if err != nil {
 		return err
@@ -71,22 +71,22 @@ func (f *fixture) startPair(ctx context.Context, name string) error {
 func (f *fixture) startBare(
 	ctx context.Context, name string, config *container.Config, host *container.HostConfig,
 ) (string, error) {
-	created, err := f.engine.cli().ContainerCreate(ctx, config, host, nil, nil, name)
+	created, err := f.engine.API().ContainerCreate(ctx, config, host, nil, nil, name)
 	if err != nil {
 		return "", err
 	}
-	return created.ID, f.engine.cli().ContainerStart(ctx, created.ID, container.StartOptions{})
+	return created.ID, f.engine.API().ContainerStart(ctx, created.ID, container.StartOptions{})
 }
 
 func (f *fixture) removeAll(b *testing.B) {
 	b.Helper()
-	list, err := f.engine.cli().ContainerList(b.Context(), container.ListOptions{All: true})
+	list, err := f.engine.API().ContainerList(b.Context(), container.ListOptions{All: true})
 	check(b, err)
 	var all errgroup.Group
 	all.SetLimit(benchParallel)
 	for _, c := range list {
 		all.Go(func() error {
-			return f.engine.cli().ContainerRemove(b.Context(), c.ID, container.RemoveOptions{Force: true})
+			return f.engine.API().ContainerRemove(b.Context(), c.ID, container.RemoveOptions{Force: true})
 		})
 	}
 	check(b, all.Wait())

@@ -19,7 +19,7 @@ import (
 func BenchmarkStartPodsWithVolumes(b *testing.B) {
 	const pods = 100
 	f := newFixture(b)
-	check(b, f.pause.load(b.Context()))
+	check(b, f.pause.Load(b.Context()))
 	var without, with time.Duration
 	plain := func(round int) {
 		without += inParallel(b, pods, func(_ context.Context, i int) error {

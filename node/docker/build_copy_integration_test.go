@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/build"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/docker/helper"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
@@ -79,10 +82,10 @@ func TestBuiltImagesAreCopiedBetweenStores(t *testing.T) {
 		}
 		for _, source := range []runtime.ImageSource{wrongDigest, damaged} {
 			err := r.ImportImage(t.Context(), source)
-			images, _ := r.listImages(t.Context(), "*/*")
+			images, _ := r.ListImages(t.Context(), "*/*")
 			for _, image := range images {
 				if tags := strings.Join(image.RepoTags, " "); strings.Contains(tags, third.Image) ||
-					strings.Contains(tags, incomingRepository) {
+					strings.Contains(tags, engine.IncomingRepository) {
 					t.Errorf("a bad copy (%v) has left %s", err, tags)
 				}
 			}
@@ -96,17 +99,17 @@ func TestBuiltImagesAreCopiedBetweenStores(t *testing.T) {
 // damageLayers replaces each layer with an empty one.
 func damageLayers(t *testing.T, archive io.Reader) io.ReadCloser {
 	t.Helper()
-	var files []tarFile
+	var files []helper.TarFile
 	in := tar.NewReader(archive)
 	for header, err := in.Next(); err == nil; header, err = in.Next() {
 		content, err := io.ReadAll(in)
 		check(t, err)
-		if header.Name != configEntry {
+		if header.Name != build.ConfigEntry {
 			content = make([]byte, 1024)
 		}
-		files = append(files, tarFile{header.Name, content})
+		files = append(files, helper.TarFile{header.Name, content})
 	}
-	damaged, err := tarArchive(files)
+	damaged, err := helper.TarArchive(files)
 	check(t, err)
 	return io.NopCloser(bytes.NewReader(damaged))
 }

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/node/docker/build"
 )
 
 // serveAsNewerEngine returns the address of a proxy that shows the fixture's engine with gRPC on its socket, and
@@ -24,13 +26,13 @@ func (f *fixture) serveAsNewerEngine(t *testing.T) string {
 		rewrite := func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "docker" }
 		return &httputil.ReverseProxy{Transport: transport, Rewrite: rewrite, FlushInterval: -1}
 	}
-	api := proxyTo(nil, f.engine.cli().Dialer())
+	api := proxyTo(nil, f.engine.API().Dialer())
 	api.ModifyResponse = func(r *http.Response) error {
-		r.Header.Set("Api-Version", minGRPCAPIVersion)
+		r.Header.Set("Api-Version", build.MinGRPCAPIVersion)
 		return nil
 	}
 	grpc := proxyTo(&h2c, func(ctx context.Context) (net.Conn, error) {
-		return f.engine.cli().DialHijack(ctx, "/grpc", "h2c", nil)
+		return f.engine.API().DialHijack(ctx, "/grpc", "h2c", nil)
 	})
 	server := &http.Server{Protocols: new(h2c)}
 	server.Protocols.SetHTTP1(true)

@@ -20,6 +20,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/docker/build"
+	"github.com/mainstay-cluster/mainstay/node/docker/helper"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 	"github.com/mainstay-cluster/mainstay/test/testport"
@@ -35,14 +37,14 @@ type testBuild struct {
 // newBuild returns a build whose Dockerfile is outside the context. Its image is named after key.
 func newBuild(key, dockerfile string, files map[string]string) *testBuild {
 	b := &testBuild{}
-	b.Image = object.BuiltImage("shop", sha256Hex([]byte(key))[:object.BuildHashLength])
+	b.Image = object.BuiltImage("shop", helper.SHA256Hex([]byte(key))[:object.BuildHashLength])
 	b.Dockerfile, b.Dir = "Dockerfile", "context"
 	b.Context = func(_ context.Context, w io.Writer) error {
-		all := []tarFile{{"Dockerfile", []byte(dockerfile)}, {"context/.keep", nil}}
+		all := []helper.TarFile{{"Dockerfile", []byte(dockerfile)}, {"context/.keep", nil}}
 		for _, name := range slices.Sorted(maps.Keys(files)) {
-			all = append(all, tarFile{"context/" + name, []byte(files[name])})
+			all = append(all, helper.TarFile{"context/" + name, []byte(files[name])})
 		}
-		archive, err := tarArchive(all)
+		archive, err := helper.TarArchive(all)
 		if err == nil {
 			_, err = w.Write(archive)
 		}
@@ -80,10 +82,10 @@ func (b *testBuild) mustFail(t *testing.T, r *Runtime) *runtime.BuildError {
 func fileIn(t *testing.T, r *Runtime, image, path string) string {
 	t.Helper()
 	config := &container.Config{Image: image, Cmd: []string{"none"}}
-	created, err := r.engine.cli().ContainerCreate(t.Context(), config, nil, nil, nil, "")
+	created, err := r.engine.API().ContainerCreate(t.Context(), config, nil, nil, nil, "")
 	check(t, err)
-	defer func() { check(t, r.engine.forceRemove(t.Context(), created.ID)) }()
-	archive, _, err := r.engine.cli().CopyFromContainer(t.Context(), created.ID, path)
+	defer func() { check(t, r.engine.ForceRemove(t.Context(), created.ID)) }()
+	archive, _, err := r.engine.API().CopyFromContainer(t.Context(), created.ID, path)
 	check(t, err)
 	defer archive.Close()
 	files := tar.NewReader(archive)
@@ -188,7 +190,7 @@ func (f *fixture) testBuildFailures(t *testing.T) {
 	}
 	parent := newBuild("parent", from+"\nONBUILD COPY . /app", nil)
 	parent.mustRun(t, f.Runtime)
-	check(t, f.engine.cli().ImageTag(t.Context(), parent.Image, "onbuild:1"))
+	check(t, f.engine.API().ImageTag(t.Context(), parent.Image, "onbuild:1"))
 	child, hasTrigger := newBuild("child", "FROM onbuild:1", nil), false
 	child.Progress = func(p runtime.BuildProgress) { hasTrigger = hasTrigger || p.IsTrigger }
 	child.mustRun(t, f.Runtime)
@@ -274,7 +276,7 @@ func (f *fixture) testLargeContext(t *testing.T) {
 	before := heapInUse()
 	b.Context = func(_ context.Context, w io.Writer) error {
 		out := tar.NewWriter(w)
-		errs := []error{writeEntry(out, "Dockerfile", int64(len(from)), strings.NewReader(from))}
+		errs := []error{build.WriteEntry(out, "Dockerfile", int64(len(from)), strings.NewReader(from))}
 		errs = append(errs, out.WriteHeader(&tar.Header{Name: "large", Size: size}))
 		for range size / chunkSize {
 			_, err := out.Write(make([]byte, chunkSize))
@@ -304,7 +306,7 @@ func TestP12CleanupRemovesOnlyOwnBuilds(t *testing.T) {
 	check(t, err)
 	defer drill.Close()
 	records := func() (ids []string) {
-		client := f.engine.buildKit(t.Context())
+		client := build.BuildKit(t.Context(), f.engine)
 		defer client.Close()
 		list, err := client.Records(t.Context())
 		check(t, err)
@@ -329,7 +331,7 @@ func TestP12CleanupRemovesOnlyOwnBuilds(t *testing.T) {
 	if got := fileIn(t, f.Runtime, shared.Image, "/file"); got != "original\n" {
 		t.Errorf("the other cluster's image has %q", got)
 	}
-	if images, err := f.listImages(t.Context(), ""); err != nil || len(images) != 2 {
+	if images, err := f.ListImages(t.Context(), ""); err != nil || len(images) != 2 {
 		t.Errorf("the images are %+v (%v), want only the base and the other cluster's", images, err)
 	}
 	if after := records(); !slices.Equal(before, after) {
@@ -355,9 +357,9 @@ func TestP12PruningKeepsTheCacheHitsOfOthers(t *testing.T) {
 		t.Errorf("their step ran again; the cached ones are %q", second.cached)
 	}
 	check(t, other.RemoveBuiltImages(t.Context()))
-	check(t, other.removeBuildCache(t.Context()))
+	check(t, other.RemoveBuildCache(t.Context()))
 	check(t, f.PruneBuildCache(t.Context(), 1))
-	client := f.engine.buildKit(t.Context())
+	client := build.BuildKit(t.Context(), f.engine)
 	defer client.Close()
 	records, err := client.Records(t.Context())
 	check(t, err)

@@ -5,25 +5,29 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
+	cerrdefs "github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/docker/logs"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // containerManager starts, stops and resizes the containers in sandboxes.
 type containerManager struct {
-	engine    *engine
+	engine    *engine.Client
 	sandboxes *sandboxManager
 	lister    *podLister
 	mounter   *mounter
 	gpus      *gpuAllocator
 	defaults  *containerDefaults
-	logs      *logReader
+	logs      *logs.Reader
 	rescuer   *rescuer
 	root      string // see Config.Root
 }
@@ -35,13 +39,13 @@ func (cm *containerManager) StartContainer(ctx context.Context, s runtime.Sandbo
 		err = cmp.Or(cm.sandboxes.yieldToCompose(ctx, cfg.Pod), err)
 	}
 	if err != nil {
-		return fmt.Errorf("start container %s of pod %s: %w", cfg.Container.Name, podName(cfg.Pod), err)
+		return fmt.Errorf("start container %s of pod %s: %w", cfg.Container.Name, engine.PodName(cfg.Pod), err)
 	}
 	return nil
 }
 
 func (cm *containerManager) startContainer(ctx context.Context, s runtime.Sandbox, cfg runtime.ContainerConfig) error {
-	if err := cm.sandboxes.external.joinNetworks(ctx, cfg.Pod, s); err != nil {
+	if err := cm.sandboxes.external.JoinNetworks(ctx, cfg.Pod, s); err != nil {
 		return err
 	}
 	user, err := cm.containerUser(ctx, cfg)
@@ -57,7 +61,7 @@ func (cm *containerManager) startContainer(ctx context.Context, s runtime.Sandbo
 		return err
 	}
 	config.User = user
-	hostConfig.LogConfig = cm.logs.containerLogConfig(ctx, s.ID)
+	hostConfig.LogConfig = cm.logs.ContainerLogConfig(ctx, s.ID)
 	applyLogOptions(&cfg.Options, hostConfig.LogConfig)
 	if err := cm.applyImageOptions(ctx, cfg, config); err != nil {
 		return err
@@ -75,14 +79,14 @@ func (cm *containerManager) startContainer(ctx context.Context, s runtime.Sandbo
 	if old != nil {
 		return cm.restartContainer(ctx, old, cfg)
 	}
-	id, adopted, err := cm.engine.createFromImage(ctx, cfg, *config, hostConfig)
+	id, adopted, err := createFromImage(ctx, cm.engine, cfg, *config, hostConfig)
 	if err != nil {
 		return err
 	}
 	if adopted != nil && describeContainer(*adopted).State != runtime.Created {
 		return nil // an earlier call already tried to start the container
 	}
-	defer cm.engine.cache.markStarting(id)()
+	defer cm.engine.Cache.MarkStarting(id)()
 	return cm.start(ctx, id, cfg)
 }
 
@@ -91,12 +95,12 @@ func (cm *containerManager) start(ctx context.Context, id string, cfg runtime.Co
 	if cfg.BeforeStart != nil {
 		cfg.BeforeStart()
 	}
-	endStart, err := cm.engine.freezes.BeginStart(ctx, cfg.Pod)
+	endStart, err := cm.engine.Freezes.BeginStart(ctx, cfg.Pod)
 	if err != nil {
 		return err
 	}
 	defer endStart()
-	if err := cm.engine.startContainerByID(ctx, id); err != nil {
+	if err := cm.engine.StartContainerByID(ctx, id); err != nil {
 		return startError(cfg, err)
 	}
 	cm.limitHugePages(ctx, id, cfg)
@@ -108,11 +112,11 @@ func (cm *containerManager) containerConfig(
 	s runtime.Sandbox, cfg runtime.ContainerConfig, mounts containerMounts,
 ) (*container.Config, *container.HostConfig, error) {
 	c := cfg.Container
-	labels, err := cm.engine.containerLabels(cfg.Pod, c.Name, cfg.Attempt)
+	labels, err := cm.engine.ContainerLabels(cfg.Pod, c.Name, cfg.Attempt)
 	if err != nil {
 		return nil, nil, err
 	}
-	labels[labelSpecHash] = runtime.ContainerHash(c)
+	labels[engine.LabelSpecHash] = runtime.ContainerHash(c)
 	config := &container.Config{
 		Image:       imageOf(cfg),
 		Labels:      labels,
@@ -124,7 +128,7 @@ func (cm *containerManager) containerConfig(
 		OpenStdin:   c.Stdin,
 		StdinOnce:   c.StdinOnce,
 		StopTimeout: ptr.To(graceSeconds(cfg.Pod)),
-		Healthcheck: &container.HealthConfig{Test: []string{noHealthCheck}},
+		Healthcheck: &container.HealthConfig{Test: []string{engine.NoHealthCheck}},
 	}
 	if c.Lifecycle != nil && c.Lifecycle.StopSignal != nil {
 		config.StopSignal = string(*c.Lifecycle.StopSignal)
@@ -135,7 +139,7 @@ func (cm *containerManager) containerConfig(
 		IpcMode:       container.IpcMode(shared),
 		Mounts:        mounts.all,
 		RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyDisabled},
-		Resources:     dockerResources(c.Resources),
+		Resources:     engine.DockerResources(c.Resources),
 		OomScoreAdj:   cm.defaults.oom.Score(cfg.Pod, c),
 	}
 	cm.defaults.apply(config, hostConfig)
@@ -159,25 +163,53 @@ func (cm *containerManager) limitHugePages(ctx context.Context, id string, cfg r
 	if len(host.HugePagePools(cm.root)) == 0 {
 		return
 	}
-	if started, err := cm.engine.inspect(ctx, id); err == nil { // otherwise the next relist retries
+	if started, err := cm.engine.Inspect(ctx, id); err == nil { // otherwise the next relist retries
 		cm.lister.applyCgroupLimits(&started, cfg.Pod, cfg.Container)
 	}
 }
 
 // StopContainer implements runtime.Engine.
 func (cm *containerManager) StopContainer(ctx context.Context, id string, grace time.Duration) error {
-	if err := cm.engine.freezes.AwaitThaw(ctx, id); err != nil {
+	if err := cm.engine.Freezes.AwaitThaw(ctx, id); err != nil {
 		return err
 	}
-	return cm.engine.stop(ctx, id, grace)
+	return cm.engine.Stop(ctx, id, grace)
 }
 
 // UnpauseContainer implements runtime.Engine.
 func (cm *containerManager) UnpauseContainer(ctx context.Context, id string) error {
-	return cm.engine.unpause(ctx, id)
+	return cm.engine.Unpause(ctx, id)
 }
 
 // RemoveContainer implements runtime.Engine.
 func (cm *containerManager) RemoveContainer(ctx context.Context, id string) error {
 	return cm.rescuer.rescueAndRemove(ctx, id)
+}
+
+// SetAlias implements runtime.Engine.
+func (cm *containerManager) SetAlias(ctx context.Context, id, alias string) error {
+	e := cm.engine
+	defer e.Names.Locks.Lock(id)()
+	c, err := e.InspectAsNamed(ctx, id)
+	if engine.IgnoreNotFound(err) != nil {
+		return err
+	}
+	if err != nil || c.Config.Labels[engine.LabelCluster] != e.Cluster {
+		return fmt.Errorf("rename container %s: %w", id, runtime.ErrNotFound)
+	}
+	generated := strings.TrimPrefix(e.GeneratedName(&c), "/")
+	name := alias
+	if alias == "" {
+		name = generated
+	} else if err := e.Names.Set(id, generated); err != nil {
+		return fmt.Errorf("save the name of container %s: %w", id, err)
+	}
+	if c.Name == "/"+name {
+		return nil
+	}
+	err = e.Rename(ctx, id, name)
+	if cerrdefs.IsConflict(err) {
+		return fmt.Errorf("rename container %s to %s: %w", id, name, runtime.ErrNameInUse)
+	}
+	return err
 }

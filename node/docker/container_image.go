@@ -10,6 +10,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -24,14 +25,14 @@ type imageConfig struct {
 	healthCheck *container.HealthConfig
 }
 
-// imageConfig returns the settings of a container's image.
+// imageConfigOf returns the settings of a container's image.
 //
 // containerd's image store drops an image when a build takes its tag, even if containers use it. Those can still be
 // started again, so the settings then come from the container, which has inherited them.
-func (e *engine) imageConfig(ctx context.Context, cfg runtime.ContainerConfig) (imageConfig, error) {
-	image, err := e.inspectImage(ctx, imageOf(cfg))
+func imageConfigOf(ctx context.Context, e *engine.Client, cfg runtime.ContainerConfig) (imageConfig, error) {
+	image, err := e.InspectImage(ctx, imageOf(cfg))
 	if isRestartWithoutImage(cfg, err) {
-		old, err := e.inspect(ctx, cfg.Restarts)
+		old, err := e.Inspect(ctx, cfg.Restarts)
 		if err != nil {
 			return imageConfig{}, err
 		}
@@ -62,24 +63,24 @@ func isRestartWithoutImage(cfg runtime.ContainerConfig, err error) bool {
 //
 // With containerd's image store, `docker image prune --all` keeps only the tags that containers were created from. So
 // the container is created from NAME:TAG@ID there. It falls back to the ID if that name no longer has the image.
-func (e *engine) createFromImage(
-	ctx context.Context, cfg runtime.ContainerConfig, config container.Config, hostConfig *container.HostConfig,
+func createFromImage(
+	ctx context.Context, e *engine.Client, cfg runtime.ContainerConfig, config container.Config, hostConfig *container.HostConfig,
 ) (id string, adopted *container.InspectResponse, err error) {
-	name := containerName(cfg.Pod, cfg.Container.Name, cfg.Attempt)
-	if id := e.names.find(name); id != "" { // the engine would report no conflict
-		if existing, err := e.inspect(ctx, id); !cerrdefs.IsNotFound(err) {
+	name := engine.ContainerName(cfg.Pod, cfg.Container.Name, cfg.Attempt)
+	if id := e.Names.Find(name); id != "" { // the engine would report no conflict
+		if existing, err := e.Inspect(ctx, id); !cerrdefs.IsNotFound(err) {
 			return id, &existing, err
 		}
 	}
-	if pinned := pinnedName(cfg); pinned != "" && e.currentSettings().hasContainerdStore {
+	if pinned := pinnedName(cfg); pinned != "" && e.CurrentSettings().HasContainerdStore {
 		byName := config
 		byName.Image = pinned
-		id, adopted, err = e.create(ctx, name, &byName, hostConfig)
+		id, adopted, err = e.Create(ctx, name, &byName, hostConfig)
 		if !cerrdefs.IsNotFound(err) {
 			return id, adopted, err
 		}
 	}
-	id, adopted, err = e.create(ctx, name, &config, hostConfig)
+	id, adopted, err = e.Create(ctx, name, &config, hostConfig)
 	if isRestartWithoutImage(cfg, err) {
 		err = fmt.Errorf("%w: %w", runtime.ErrImageGone, err)
 	}

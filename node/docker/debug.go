@@ -9,10 +9,11 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// labelDebug holds the name of a debug container on the engine. Such a container has no labelContainer, so it does not
+// labelDebug holds the name of a debug container on the engine. Such a container has no LabelContainer, so it does not
 // count as one of the Pod's containers.
 const labelDebug = "mainstay.dev/debug"
 
@@ -33,14 +34,14 @@ func (cm *containerManager) StartDebug(ctx context.Context, cfg runtime.DebugCon
 		return "", err
 	}
 	// If the call were canceled, the engine might still create the container, and its ID would be lost.
-	ctx, cancel := withTimeout(context.WithoutCancel(ctx), changeTimeout, "create debug container")
+	ctx, cancel := engine.WithTimeout(context.WithoutCancel(ctx), engine.ChangeTimeout, "create debug container")
 	defer cancel()
-	created, err := cm.engine.cli().ContainerCreate(ctx, config, hostConfig, nil, nil, config.Labels[labelDebug])
+	created, err := cm.engine.API().ContainerCreate(ctx, config, hostConfig, nil, nil, config.Labels[labelDebug])
 	if err != nil {
-		return "", fmt.Errorf("create debug container: %w", causeOr(ctx, err))
+		return "", fmt.Errorf("create debug container: %w", engine.CauseOr(ctx, err))
 	}
-	if err := cm.engine.startContainerByID(ctx, created.ID); err != nil {
-		return "", errors.Join(fmt.Errorf("start debug container: %w", err), cm.engine.forceRemove(ctx, created.ID))
+	if err := cm.engine.StartContainerByID(ctx, created.ID); err != nil {
+		return "", errors.Join(fmt.Errorf("start debug container: %w", err), cm.engine.ForceRemove(ctx, created.ID))
 	}
 	return created.ID, nil
 }
@@ -49,14 +50,14 @@ func (cm *containerManager) StartDebug(ctx context.Context, cfg runtime.DebugCon
 func (cm *containerManager) debugConfig(
 	ctx context.Context, cfg runtime.DebugConfig,
 ) (*container.Config, *container.HostConfig, error) {
-	if h, err := cm.engine.handlerOf(ctx, cfg.Pod); err != nil || h.ownKernel {
+	if h, err := handlerOf(ctx, cm.engine, cfg.Pod); err != nil || h.ownKernel {
 		return nil, nil, cmp.Or(err, errOwnKernel)
 	}
 	inspected, err := cm.sandboxes.runningSandbox(ctx, cfg.Pod.UID)
 	if err != nil {
 		return nil, nil, err
 	}
-	s := runtime.Sandbox{UID: cfg.Pod.UID, ID: inspected.ID, IP: parseAddr(cfg.Pod.Status.PodIP)}
+	s := runtime.Sandbox{UID: cfg.Pod.UID, ID: inspected.ID, IP: engine.ParseAddr(cfg.Pod.Status.PodIP)}
 	mounts, err := cm.mounter.prepareMounts(ctx, s, cfg.ContainerConfig)
 	if err != nil {
 		return nil, nil, err
@@ -69,13 +70,13 @@ func (cm *containerManager) debugConfig(
 		return nil, nil, err
 	}
 	config.Labels = map[string]string{
-		labelCluster:   cm.engine.cluster,
-		labelNamespace: cfg.Pod.Namespace,
-		labelPod:       cfg.Pod.Name,
-		labelUID:       string(cfg.Pod.UID),
-		labelDebug:     joinName(cfg.Container.Name, cfg.Pod.Name, cfg.Pod.Namespace, string(cfg.Pod.UID), "debug"),
+		engine.LabelCluster:   cm.engine.Cluster,
+		engine.LabelNamespace: cfg.Pod.Namespace,
+		engine.LabelPod:       cfg.Pod.Name,
+		engine.LabelUID:       string(cfg.Pod.UID),
+		labelDebug:            engine.JoinName(cfg.Container.Name, cfg.Pod.Name, cfg.Pod.Namespace, string(cfg.Pod.UID), "debug"),
 	}
-	hostConfig.LogConfig = cm.logs.containerLogConfig(ctx, s.ID)
+	hostConfig.LogConfig = cm.logs.ContainerLogConfig(ctx, s.ID)
 	if cfg.Target != "" && hostConfig.PidMode == "" {
 		hostConfig.PidMode = container.PidMode("container:" + cfg.Target)
 	}
@@ -84,7 +85,7 @@ func (cm *containerManager) debugConfig(
 
 // WaitDebug implements runtime.Sessions.
 func (cm *containerManager) WaitDebug(ctx context.Context, id string) (int, error) {
-	exited, errCh := cm.engine.cli().ContainerWait(ctx, id, container.WaitConditionNotRunning)
+	exited, errCh := cm.engine.API().ContainerWait(ctx, id, container.WaitConditionNotRunning)
 	select {
 	case result := <-exited:
 		return int(result.StatusCode), nil
@@ -95,11 +96,11 @@ func (cm *containerManager) WaitDebug(ctx context.Context, id string) (int, erro
 
 // CleanUpSessions implements runtime.Sessions.
 func (ex *executor) CleanUpSessions(ctx context.Context) error {
-	list, err := ex.engine.list(ctx, labelDebug)
+	list, err := ex.engine.List(ctx, labelDebug)
 	errs := []error{err}
 	for _, c := range list {
 		if isDebug(c) {
-			errs = append(errs, ex.engine.forceRemove(ctx, c.ID))
+			errs = append(errs, ex.engine.ForceRemove(ctx, c.ID))
 		}
 	}
 	return errors.Join(errs...)

@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/system"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 )
 
@@ -51,9 +52,9 @@ func pidsLimitOf(labels map[string]string) int64 {
 
 // useSlice makes new containers run in PodSlice if systemd manages the engine's cgroups. Otherwise the engine already
 // keeps containers in a top-level cgroup.
-func (d *containerDefaults) useSlice(ctx context.Context, root string, engine *system.Info) error {
+func (d *containerDefaults) useSlice(ctx context.Context, root string, info *system.Info) error {
 	d.mu.Lock()
-	managed := engine.CgroupDriver == "systemd"
+	managed := info.CgroupDriver == "systemd"
 	needed := managed && !d.checked
 	d.checked = managed
 	if !managed {
@@ -63,7 +64,7 @@ func (d *containerDefaults) useSlice(ctx context.Context, root string, engine *s
 	if !needed {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout) // this is never retried
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engine.ChangeTimeout) // this is never retried
 	defer cancel()
 	if err := host.CreateSlice(ctx, root); err != nil {
 		return fmt.Errorf("create %s: %w", host.PodSlice, err)

@@ -22,7 +22,7 @@ func TestContainersGetLimitsAndGracePeriod(t *testing.T) {
 	if string(out) != "2000\n5000\n" || c.Drifted {
 		t.Errorf("open files and processes = %q, altered = %t", out, c.Drifted)
 	}
-	inspected, err := f.engine.inspect(t.Context(), c.ID)
+	inspected, err := f.engine.Inspect(t.Context(), c.ID)
 	check(t, err)
 	if got := ptr.Deref(inspected.Config.StopTimeout, 0); got != 120 {
 		t.Errorf("the engine's stop timeout = %d s, want 120", got)

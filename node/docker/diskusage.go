@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -27,26 +28,26 @@ func (sp *statsProvider) DiskUse(ctx context.Context, p *corev1.Pod) (runtime.Di
 	for _, name := range volume.EmptyDirsOnDisk(p) {
 		files, device, err := host.DirUsage(ctx, volume.EmptyDirPath(dir, name))
 		if err != nil {
-			return use, fmt.Errorf("measure volume %s of pod %s: %w", name, podName(p), err)
+			return use, fmt.Errorf("measure volume %s of pod %s: %w", name, engine.PodName(p), err)
 		}
 		use.EmptyDirs[name] = files.Bytes
 		use.Files[device] = use.Files[device].Plus(files)
 	}
-	list, err := sp.engine.list(ctx, labelUID+"="+string(p.UID))
+	list, err := sp.engine.List(ctx, engine.LabelUID+"="+string(p.UID))
 	if err != nil {
 		return use, err
 	}
 	for i := range list {
-		id, ours := sp.engine.identify(list[i].Labels)
-		if !ours || id.container == sandboxName {
+		id, ours := sp.engine.Identify(list[i].Labels)
+		if !ours || id.Container == engine.SandboxName {
 			continue
 		}
 		written, err := sp.addContainerUsage(ctx, &use, list[i].ID)
 		if err != nil {
 			return use, err
 		}
-		if stateOf(string(list[i].State)) == runtime.Running {
-			use.Containers[id.container] = written
+		if engine.StateOf(string(list[i].State)) == runtime.Running {
+			use.Containers[id.Container] = written
 		}
 	}
 	return use, nil
@@ -54,18 +55,18 @@ func (sp *statsProvider) DiskUse(ctx context.Context, p *corev1.Pod) (runtime.Di
 
 // addContainerUsage adds a container's writable layer and logs to use, and returns their size in bytes.
 func (sp *statsProvider) addContainerUsage(ctx context.Context, use *runtime.DiskUse, id string) (int64, error) {
-	ctx, cancel := withTimeout(ctx, changeTimeout, "measure container "+id)
+	ctx, cancel := engine.WithTimeout(ctx, engine.ChangeTimeout, "measure container "+id)
 	defer cancel()
-	c, err := sp.engine.inspect(ctx, id)
+	c, err := sp.engine.Inspect(ctx, id)
 	if err != nil {
-		return 0, ignoreNotFound(err)
+		return 0, engine.IgnoreNotFound(err)
 	}
 	layer, err := sp.layerUsage(ctx, c)
 	if err != nil {
-		return 0, ignoreNotFound(causeOr(ctx, err))
+		return 0, engine.IgnoreNotFound(engine.CauseOr(ctx, err))
 	}
 	use.Layers = use.Layers.Plus(layer)
-	logs, device := sp.logs.logUsage(c)
+	logs, device := sp.logs.LogUsage(c)
 	use.Files[device] = use.Files[device].Plus(logs)
 	return layer.Bytes + logs.Bytes, nil
 }
@@ -82,7 +83,7 @@ func (sp *statsProvider) layerUsage(ctx context.Context, c container.InspectResp
 		return layer, err
 	}
 	const withSize = true
-	c, _, err := sp.engine.cli().ContainerInspectWithRaw(ctx, c.ID, withSize)
+	c, _, err := sp.engine.API().ContainerInspectWithRaw(ctx, c.ID, withSize)
 	if err != nil || c.SizeRw == nil {
 		return runtime.Footprint{}, err
 	}

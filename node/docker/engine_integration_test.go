@@ -7,9 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -64,7 +63,7 @@ func TestHungEngineTimesOut(t *testing.T) {
 	c := f.run(t, p)
 	f.host.FreezeEngine(t)
 	defer f.host.ThawEngine(t)
-	brief, stop := withTimeout(t.Context(), time.Second, "list Pods") // instead of readTimeout
+	brief, stop := engine.WithTimeout(t.Context(), time.Second, "list Pods") // instead of ReadTimeout
 	defer stop()
 	if _, err := f.Pods(brief); !errors.Is(err, runtime.ErrUnresponsive) {
 		t.Errorf("error = %v, want that the engine did not respond", err)
@@ -87,22 +86,22 @@ func TestForeignContainersAreUntouched(t *testing.T) {
 		check(t, err)
 		return id
 	}
-	foreign, err := f.engine.containerLabels(p, "main", 1)
+	foreign, err := f.engine.ContainerLabels(p, "main", 1)
 	check(t, err)
-	foreign[labelCluster] = "other" // all other labels are the same as ours
+	foreign[engine.LabelCluster] = "other" // all other labels are the same as ours
 	others := map[string]string{
 		"without labels":    create("bystander", nil),
-		"with our name":     create(containerName(p, "main", 0), nil),
+		"with our name":     create(engine.ContainerName(p, "main", 0), nil),
 		"another cluster's": create("neighbour", foreign),
-		"half our labels":   create("pretender", map[string]string{labelCluster: cluster}),
+		"half our labels":   create("pretender", map[string]string{engine.LabelCluster: cluster}),
 		"of a committed image": create("copy", map[string]string{
-			labelCluster:   cluster,
-			labelUID:       string(p.UID),
-			labelContainer: "main",
-			labelAttempt:   "2",
-			labelPod:       p.Name,
-			labelNamespace: p.Namespace,
-			labelCreated:   time.Now().Add(-time.Minute).UTC().Format(time.RFC3339Nano),
+			engine.LabelCluster:   cluster,
+			engine.LabelUID:       string(p.UID),
+			engine.LabelContainer: "main",
+			engine.LabelAttempt:   "2",
+			engine.LabelPod:       p.Name,
+			engine.LabelNamespace: p.Namespace,
+			engine.LabelCreated:   time.Now().Add(-time.Minute).UTC().Format(time.RFC3339Nano),
 		}),
 	}
 	before := map[string]string{}
@@ -130,7 +129,7 @@ func TestForeignContainersAreUntouched(t *testing.T) {
 func TestPodsRecoverFromCrashesAndDrift(t *testing.T) {
 	f := newFixture(t)
 	p := pod("crash", "sleep", "600")
-	check(t, f.pause.load(t.Context()))
+	check(t, f.pause.Load(t.Context()))
 	created, err := f.createSandbox(t.Context(), p)
 	check(t, err)
 
@@ -151,7 +150,7 @@ func TestPodsRecoverFromCrashesAndDrift(t *testing.T) {
 		check(t, err)
 		config, host, err := f.containerConfig(s, cfg, mounts)
 		check(t, err)
-		id, _, err := f.engine.create(t.Context(), containerName(p, "main", 0), config, host)
+		id, _, err := f.engine.Create(t.Context(), engine.ContainerName(p, "main", 0), config, host)
 		check(t, err)
 		if c := f.container(t, p); c.ID != id || c.State != runtime.Created {
 			t.Errorf("listed as %+v", c)
@@ -200,7 +199,7 @@ func TestPodsRecoverFromCrashesAndDrift(t *testing.T) {
 	})
 	t.Run("a pruned sandbox image", func(t *testing.T) {
 		check(t, f.RemovePod(t.Context(), p.UID))
-		f.host.API(t, "DELETE", "/images/"+f.pause.name+"?force=1", nil, nil)
+		f.host.API(t, "DELETE", "/images/"+f.pause.Name+"?force=1", nil, nil)
 		_, err := f.EnsureSandbox(t.Context(), p)
 		check(t, err)
 	})
@@ -223,13 +222,7 @@ func TestUnchangedContainersAreInspectedOnce(t *testing.T) {
 // inspections returns when each container was last inspected.
 func (f *fixture) inspections(t *testing.T) string {
 	t.Helper()
-	f.engine.cache.mu.Lock()
-	defer f.engine.cache.mu.Unlock()
-	out := ""
-	for _, id := range slices.Sorted(maps.Keys(f.engine.cache.entries)) {
-		out += fmt.Sprintln(id, f.engine.cache.entries[id].inspectedAt)
-	}
-	return out
+	return fmt.Sprint(f.engine.Cache.Inspections())
 }
 
 func TestRemovePodDeletesFiles(t *testing.T) {
@@ -255,13 +248,13 @@ func TestAdoptionRequiresAllMounts(t *testing.T) {
 	f := sharedFixture(t)
 	config := &container.Config{Image: busybox, Cmd: []string{"true"}}
 	host := &container.HostConfig{NetworkMode: "none"}
-	created, err := f.engine.cli().ContainerCreate(t.Context(), config, host, nil, nil, "")
+	created, err := f.engine.API().ContainerCreate(t.Context(), config, host, nil, nil, "")
 	check(t, err)
-	if got, err := f.engine.adopt(t.Context(), created.ID, config, host); got == nil || err != nil {
+	if got, err := f.engine.Adopt(t.Context(), created.ID, config, host); got == nil || err != nil {
 		t.Fatalf("the same container is not adopted: %v", err)
 	}
 	host.Mounts = []mount.Mount{{Type: mount.TypeBind, Source: t.TempDir(), Target: "/data"}}
-	if got, err := f.engine.adopt(t.Context(), created.ID, config, host); got != nil || err != nil {
+	if got, err := f.engine.Adopt(t.Context(), created.ID, config, host); got != nil || err != nil {
 		t.Errorf("a container without the mount is adopted, or: %v", err)
 	}
 }

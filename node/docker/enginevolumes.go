@@ -19,6 +19,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/docker/helper"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -51,8 +53,8 @@ func engineVolumeOf(pv *corev1.PersistentVolume) string {
 
 // engineVolumes manages Docker volumes. It implements volume.Drivers.
 type engineVolumes struct {
-	engine   *engine
-	helpers  *helperContainers
+	engine   *engine.Client
+	helpers  *helper.Containers
 	bindings volume.Bindings
 	dataDir  string
 	locks    keyedmutex.Map // by the name of a helper container
@@ -65,7 +67,7 @@ type engineVolumes struct {
 func (ev *engineVolumes) Create(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
 	name := engineVolumeOf(pv)
 	driver, options := driverOptions(pv)
-	switch existing, err := ev.engine.inspectVolume(ctx, name); {
+	switch existing, err := ev.engine.InspectVolume(ctx, name); {
 	case err != nil:
 		return "", err
 	case existing != nil:
@@ -92,23 +94,23 @@ func (ev *engineVolumes) Create(ctx context.Context, pv *corev1.PersistentVolume
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := withTimeout(ctx, changeTimeout, "create volume "+name)
+	ctx, cancel := engine.WithTimeout(ctx, engine.ChangeTimeout, "create volume "+name)
 	defer cancel()
-	created, err := ev.engine.cli().VolumeCreate(ctx, enginevolume.CreateOptions{
+	created, err := ev.engine.API().VolumeCreate(ctx, enginevolume.CreateOptions{
 		Name:       name,
 		Driver:     driver,
 		DriverOpts: options,
-		Labels:     map[string]string{labelCluster: ev.engine.cluster, labelVolume: string(raw)},
+		Labels:     map[string]string{engine.LabelCluster: ev.engine.Cluster, labelVolume: string(raw)},
 	})
 	if err != nil {
-		return "", fmt.Errorf("create volume %s with driver %s: %w", name, driver, causeOr(ctx, err))
+		return "", fmt.Errorf("create volume %s with driver %s: %w", name, driver, engine.CauseOr(ctx, err))
 	}
 	return name, ev.checkOwner(&created)
 }
 
 // DataDir implements volume.Drivers.
 func (ev *engineVolumes) DataDir(ctx context.Context, pv *corev1.PersistentVolume) (string, error) {
-	v, err := ev.engine.inspectVolume(ctx, engineVolumeOf(pv))
+	v, err := ev.engine.InspectVolume(ctx, engineVolumeOf(pv))
 	if v == nil || v.Mountpoint == "" {
 		return "", err
 	}
@@ -120,20 +122,10 @@ func (ev *engineVolumes) DataDir(ctx context.Context, pv *corev1.PersistentVolum
 
 // checkOwner returns an error if a Docker volume was not created for this cluster.
 func (ev *engineVolumes) checkOwner(v *enginevolume.Volume) error {
-	if v.Labels[labelCluster] != ev.engine.cluster {
+	if v.Labels[engine.LabelCluster] != ev.engine.Cluster {
 		return fmt.Errorf("the Docker volume %s exists and is not managed by Mainstay: remove or rename it", v.Name)
 	}
 	return nil
-}
-
-// inspectVolume returns a Docker volume, or nil if it does not exist.
-func (e *engine) inspectVolume(ctx context.Context, name string) (*enginevolume.Volume, error) {
-	ctx, endCall := beginCall(ctx, readTimeout, "inspect volume "+name)
-	v, err := e.cli().VolumeInspect(ctx, name)
-	if err != nil {
-		return nil, endCall(ignoreNotFound(err))
-	}
-	return &v, endCall(nil)
 }
 
 // driverOptions returns the driver of a PersistentVolume and its options.
@@ -167,17 +159,9 @@ func isShareable(driver string, options map[string]string) bool {
 	return driver == localDriver && options["device"] != "" && slices.Contains(sharedTypes, options["type"])
 }
 
-// listVolumes returns the cluster's Docker volumes that have a label.
-func (e *engine) listVolumes(ctx context.Context, label string) ([]*enginevolume.Volume, error) {
-	// The engine asks every volume plugin, which may be slow.
-	ctx, endCall := beginCall(ctx, changeTimeout, "list volumes")
-	list, err := e.cli().VolumeList(ctx, enginevolume.ListOptions{Filters: e.labelFilter(label)})
-	return list.Volumes, endCall(err)
-}
-
 // listByName returns the cluster's Docker volumes by name, each with the PersistentVolume that it was created for.
 func (ev *engineVolumes) listByName(ctx context.Context) (map[string]*corev1.PersistentVolume, error) {
-	list, err := ev.engine.listVolumes(ctx, labelVolume)
+	list, err := ev.engine.ListVolumes(ctx, labelVolume)
 	if err != nil {
 		return nil, err
 	}
@@ -205,7 +189,7 @@ func (ev *engineVolumes) List(ctx context.Context) (provisioned []corev1.Persist
 // removeShares removes all helpers, and the Docker volumes for the network shares that are declared in Git. The data on
 // the shares stays.
 func (ev *engineVolumes) removeShares(ctx context.Context) error {
-	if err := ev.helpers.removeAll(ctx, labelHelper); err != nil {
+	if err := ev.helpers.RemoveAll(ctx, engine.LabelHelper); err != nil {
 		return err
 	}
 	all, err := ev.listByName(ctx)
@@ -221,7 +205,7 @@ func (ev *engineVolumes) removeShares(ctx context.Context) error {
 // a share. The data of volumes that Git declares is never erased.
 func (ev *engineVolumes) Delete(ctx context.Context, volume string) error {
 	name := engineVolumeName(volume)
-	v, err := ev.engine.inspectVolume(ctx, name)
+	v, err := ev.engine.InspectVolume(ctx, name)
 	if v == nil || err != nil || ev.checkOwner(v) != nil {
 		return err
 	}
@@ -240,7 +224,7 @@ func (ev *engineVolumes) Delete(ctx context.Context, volume string) error {
 		}
 	}
 	for _, helper := range []string{protectorName(name), accessHelperName(name)} {
-		if err := ev.helpers.removeNamed(ctx, helper); err != nil {
+		if err := ev.helpers.RemoveNamed(ctx, helper); err != nil {
 			return err
 		}
 	}
@@ -251,8 +235,8 @@ func (ev *engineVolumes) Delete(ctx context.Context, volume string) error {
 }
 
 func (ev *engineVolumes) removeByName(ctx context.Context, name string) error {
-	ctx, endCall := beginCall(ctx, changeTimeout, "remove volume "+name)
-	return endCall(ignoreNotFound(ev.engine.cli().VolumeRemove(ctx, name, false)))
+	ctx, endCall := engine.BeginCall(ctx, engine.ChangeTimeout, "remove volume "+name)
+	return endCall(engine.IgnoreNotFound(ev.engine.API().VolumeRemove(ctx, name, false)))
 }
 
 // mountOf returns the mount for a Docker volume, or for its subdirectory sub. A source that begins with
@@ -261,7 +245,7 @@ func (ev *engineVolumes) mountOf(source, sub string) (mount.Mount, error) {
 	if image, ok := strings.CutPrefix(source, imagePrefix); ok {
 		return mount.Mount{Type: mount.TypeImage, Source: image, ImageOptions: &mount.ImageOptions{Subpath: sub}}, nil
 	}
-	if sub != "" && versions.LessThan(ev.engine.cli().ClientVersion(), minSubPathAPIVersion) {
+	if sub != "" && versions.LessThan(ev.engine.API().ClientVersion(), minSubPathAPIVersion) {
 		return mount.Mount{}, errors.New("subPath on a volume from a Docker volume driver " +
 			"requires Docker Engine 26 or newer")
 	}

@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"github.com/docker/docker/api/types/container"
+
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 )
 
 // withDataPath calls do with the path of a volume's data on this host. source is either that path or the name of a
@@ -22,7 +24,7 @@ func (ev *engineVolumes) withDataPath(
 	if filepath.IsAbs(source) {
 		return do(source, true)
 	}
-	v, err := ev.engine.inspectVolume(ctx, source)
+	v, err := ev.engine.InspectVolume(ctx, source)
 	switch {
 	case err != nil:
 		return err
@@ -42,15 +44,15 @@ func accessHelperName(volume string) string { return volume + "_open" }
 func (ev *engineVolumes) withHelperMount(ctx context.Context, volume string, do func(path string) error) error {
 	name := accessHelperName(volume)
 	defer ev.locks.Lock(name)()
-	id, err := ev.helpers.start(ctx, name, volume, container.RestartPolicyDisabled)
+	id, err := ev.helpers.Start(ctx, name, volume, container.RestartPolicyDisabled)
 	if err != nil {
 		return err
 	}
-	c, err := ev.engine.inspect(ctx, id)
+	c, err := ev.engine.Inspect(ctx, id)
 	if err == nil {
 		err = do(helperMountOf(c.State.Pid))
 	}
-	return errors.Join(err, ev.helpers.discard(ctx, id))
+	return errors.Join(err, ev.helpers.Discard(ctx, id))
 }
 
 // withShareMounted temporarily mounts the share that the local driver's options describe, and calls do with the mount
@@ -66,7 +68,7 @@ func (ev *engineVolumes) withShareMounted(
 		return err
 	}
 	defer os.Remove(dir)
-	ctx, cancel := withTimeout(ctx, changeTimeout, "mount "+options["device"])
+	ctx, cancel := engine.WithTimeout(ctx, engine.ChangeTimeout, "mount "+options["device"])
 	defer cancel()
 	flags, err := resolveServer(ctx, options["o"])
 	if err != nil {
@@ -77,7 +79,7 @@ func (ev *engineVolumes) withShareMounted(
 		args = append(args, "-o", flags)
 	}
 	if out, err := exec.CommandContext(ctx, "mount", args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("mount %s: %w: %s", options["device"], causeOr(ctx, err), strings.TrimSpace(string(out)))
+		return fmt.Errorf("mount %s: %w: %s", options["device"], engine.CauseOr(ctx, err), strings.TrimSpace(string(out)))
 	}
 	return errors.Join(do(dir), syscall.Unmount(dir, 0))
 }

@@ -14,6 +14,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/docker/helper"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -35,7 +37,7 @@ func (ev *engineVolumes) openVolume(ctx context.Context, v *enginevolume.Volume)
 	ev.readers.Store(name, nil)
 	release := func() error {
 		defer ev.readers.Delete(name)
-		return ev.helpers.removeNamed(context.WithoutCancel(ctx), name)
+		return ev.helpers.RemoveNamed(context.WithoutCancel(ctx), name)
 	}
 	dir, err := ev.startReader(ctx, name, v)
 	if err != nil {
@@ -54,7 +56,7 @@ func (ev *engineVolumes) existingVolume(
 			return nil, err
 		}
 	}
-	switch v, err := ev.engine.inspectVolume(ctx, engineVolumeOf(pv)); {
+	switch v, err := ev.engine.InspectVolume(ctx, engineVolumeOf(pv)); {
 	case err != nil:
 		return nil, err
 	case v != nil:
@@ -67,11 +69,11 @@ func (ev *engineVolumes) existingVolume(
 
 // startReader starts a helper with a volume, and returns the volume's directory.
 func (ev *engineVolumes) startReader(ctx context.Context, name string, v *enginevolume.Volume) (string, error) {
-	id, err := ev.helpers.start(ctx, name, v.Name, container.RestartPolicyDisabled)
+	id, err := ev.helpers.Start(ctx, name, v.Name, container.RestartPolicyDisabled)
 	if err != nil {
 		return "", err
 	}
-	c, err := ev.engine.inspect(ctx, id)
+	c, err := ev.engine.Inspect(ctx, id)
 	if err != nil {
 		return "", err
 	}
@@ -88,16 +90,16 @@ func (ev *engineVolumes) startReader(ctx context.Context, name string, v *engine
 
 // helperMountOf returns the path of the volume in the helper with that process.
 func helperMountOf(pid int) string {
-	return filepath.Join("/proc", strconv.Itoa(pid), "root", helperMount)
+	return filepath.Join("/proc", strconv.Itoa(pid), "root", helper.Mount)
 }
 
 // CloseAbandoned implements volume.Drivers.
 func (ev *engineVolumes) CloseAbandoned(ctx context.Context) error {
-	list, err := ev.engine.list(ctx, labelHelper)
+	list, err := ev.engine.List(ctx, engine.LabelHelper)
 	for _, c := range list {
-		name := c.Labels[labelHelper]
+		name := c.Labels[engine.LabelHelper]
 		if _, isLive := ev.readers.Load(name); strings.HasPrefix(name, readerPrefix) && !isLive {
-			err = errors.Join(err, ev.helpers.discard(ctx, c.ID))
+			err = errors.Join(err, ev.helpers.Discard(ctx, c.ID))
 		}
 	}
 	return err

@@ -9,16 +9,17 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 func TestShareIsOpenedWithoutAPod(t *testing.T) {
-	engine := newFixture(t)
-	share := filepath.Join(engine.host.Dir, "share")
+	base := newFixture(t)
+	share := filepath.Join(base.host.Dir, "share")
 	check(t, os.Mkdir(share, 0o755))
 	pv := localVolume("pv-share", "1Gi", map[string]string{"type": "none", "o": "bind", "device": share})
 	pv.Spec.CSI.Driver = provision.DockerVolumes
-	f := engine.withPV(pv)
+	f := base.withPV(pv)
 	if _, _, err := f.OpenVolume(t.Context(), &pv); !errors.Is(err, runtime.ErrNoData) {
 		t.Errorf("open a volume that no Pod has used: %v, want %v", err, runtime.ErrNoData)
 	}
@@ -28,7 +29,7 @@ func TestShareIsOpenedWithoutAPod(t *testing.T) {
 	}
 	wantHelpers := func(when string, want int) {
 		t.Helper()
-		if list, err := f.engine.list(t.Context(), labelHelper); len(list) != want || err != nil {
+		if list, err := f.engine.List(t.Context(), engine.LabelHelper); len(list) != want || err != nil {
 			t.Errorf("%s: %d helpers (%v), want %d", when, len(list), err, want)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
@@ -80,7 +81,7 @@ func (ef *etcFiles) writePodFile(p *corev1.Pod, name string, content []byte) (st
 		return "", writeErr
 	}
 	ef.log.Warn("cannot update a Pod's file; keeping its old content",
-		"pod", podName(p), "file", path, "err", writeErr)
+		"pod", engine.PodName(p), "file", path, "err", writeErr)
 	return path, nil
 }
 

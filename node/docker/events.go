@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -38,7 +39,7 @@ func (pl *podLister) Events(ctx context.Context) iter.Seq2[runtime.Event, error]
 
 // forwardEvents subscribes to the engine's events, and yields them until the stream fails or the caller stops.
 func (pl *podLister) forwardEvents(ctx context.Context, yield func(runtime.Event, error) bool) error {
-	if err := pl.engine.reconnect(ctx); err != nil {
+	if err := pl.engine.Reconnect(ctx); err != nil {
 		return err
 	}
 	filter := filters.NewArgs(
@@ -49,15 +50,15 @@ func (pl *podLister) forwardEvents(ctx context.Context, yield func(runtime.Event
 	}
 	// The engine sends its response a moment before the subscription starts. With Since, the engine replays the
 	// events in that gap.
-	since := timestamp(time.Now().Add(-pl.replay))
-	messages, errs := pl.engine.cli().Events(ctx, events.ListOptions{Filters: filter, Since: since})
+	since := engine.Timestamp(time.Now().Add(-pl.replay))
+	messages, errs := pl.engine.API().Events(ctx, events.ListOptions{Filters: filter, Since: since})
 	select {
 	case err := <-errs: // the subscription failed
 		return err
 	default:
 	}
-	pl.engine.foreign.invalidate(time.Now()) // events may have been missed
-	defer pl.engine.cache.followEvents()()
+	pl.engine.Foreign.Invalidate(time.Now()) // events may have been missed
+	defer pl.engine.Cache.FollowEvents()()
 	if !yield(runtime.Event{}, nil) {
 		return nil
 	}
@@ -67,7 +68,7 @@ func (pl *podLister) forwardEvents(ctx context.Context, yield func(runtime.Event
 			if e, ours := pl.translateEvent(m); ours && !yield(e, nil) {
 				return nil
 			}
-		case <-pl.external.statusChanged: // see runtime.Sandbox.JoinError
+		case <-pl.external.StatusChanged: // see runtime.Sandbox.JoinError
 			if !yield(runtime.Event{}, nil) {
 				return nil
 			}
@@ -82,18 +83,18 @@ func (pl *podLister) translateEvent(m events.Message) (e runtime.Event, ours boo
 	if m.Type == events.ImageEventType {
 		return runtime.Event{Images: true}, true
 	}
-	e.UID = types.UID(m.Actor.Attributes[labelUID])
-	if e.UID == "" || m.Actor.Attributes[labelCluster] != pl.engine.cluster {
-		pl.engine.foreign.invalidate(time.Now())
+	e.UID = types.UID(m.Actor.Attributes[engine.LabelUID])
+	if e.UID == "" || m.Actor.Attributes[engine.LabelCluster] != pl.engine.Cluster {
+		pl.engine.Foreign.Invalidate(time.Now())
 		return e, false
 	}
-	pl.engine.cache.invalidate(m.Actor.ID)
+	pl.engine.Cache.Invalidate(m.Actor.ID)
 	switch m.Action {
 	case events.ActionStart:
-		pl.engine.cache.clearSignaled(m.Actor.ID)
+		pl.engine.Cache.ClearSignaled(m.Actor.ID)
 	case events.ActionKill:
 		if m.Actor.Attributes["signal"] != reloadSignal {
-			pl.engine.cache.markSignaled(m.Actor.ID)
+			pl.engine.Cache.MarkSignaled(m.Actor.ID)
 		}
 	case events.ActionDie:
 		e.Exited = m.Actor.ID

@@ -19,6 +19,7 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -35,7 +36,7 @@ const (
 
 // executor runs probes, hooks and sessions in containers, and kills the processes that probes leave behind.
 type executor struct {
-	engine  *engine
+	engine  *engine.Client
 	agentID string       // random, and unique for this executor
 	count   atomic.Int64 // commands run so far
 	running sync.Map     // the marks of commands that are still running
@@ -57,7 +58,7 @@ func (ex *executor) Probe(
 func (ex *executor) exec(
 	ctx context.Context, id string, command []string, kind string, timeout time.Duration,
 ) (int, []byte, error) {
-	if err := ex.engine.freezes.AwaitThaw(ctx, id); err != nil {
+	if err := ex.engine.Freezes.AwaitThaw(ctx, id); err != nil {
 		return 0, nil, err
 	}
 	mark := strings.Join([]string{id, ex.agentID, strconv.FormatInt(ex.count.Add(1), 10)}, ".")
@@ -72,7 +73,7 @@ func (ex *executor) exec(
 	if result.ExecID != "" && (err != nil || kind == probeEnv) {
 		matches := func(p *host.Process) bool { return p.Getenv(kind) == mark || ex.isLeftover(id, p) }
 		if err := ex.killExec(context.WithoutCancel(ctx), id, matches, result); err != nil {
-			ex.engine.log.Warn("cannot kill a command's processes; they may still be running",
+			ex.engine.Log.Warn("cannot kill a command's processes; they may still be running",
 				"container", id, "err", err)
 		}
 	}
@@ -80,7 +81,7 @@ func (ex *executor) exec(
 		err = fmt.Errorf("%w: %s", runtime.ErrNotFound, id)
 	}
 	if err != nil {
-		return 0, nil, fmt.Errorf("exec in container %s: %w", id, causeOr(ctx, err))
+		return 0, nil, fmt.Errorf("exec in container %s: %w", id, engine.CauseOr(ctx, err))
 	}
 	return result.ExitCode, output, nil
 }
@@ -90,7 +91,7 @@ func (ex *executor) exec(
 func (ex *executor) runExec(
 	ctx context.Context, id string, timeout time.Duration, options container.ExecOptions,
 ) (last container.ExecInspect, output []byte, err error) {
-	created, err := ex.engine.cli().ContainerExecCreate(ctx, id, options)
+	created, err := ex.engine.API().ContainerExecCreate(ctx, id, options)
 	if err != nil {
 		return container.ExecInspect{}, nil, err
 	}
@@ -105,7 +106,7 @@ func (ex *executor) runExec(
 			cancel(runtime.ErrProbeTimeout)
 		})
 	}
-	conn, err := ex.engine.cli().ContainerExecAttach(ctx, created.ID, container.ExecAttachOptions{})
+	conn, err := ex.engine.API().ContainerExecAttach(ctx, created.ID, container.ExecAttachOptions{})
 	if err != nil {
 		return known, nil, err
 	}
@@ -143,10 +144,10 @@ const maxExecWait = 250 * time.Millisecond
 var execPolling = backoff.Exponential{First: time.Millisecond, Max: maxExecWait}
 
 func (ex *executor) inspectExec(ctx context.Context, execID string) (container.ExecInspect, error) {
-	ctx, cancel := withTimeout(ctx, readTimeout, "inspect exec")
+	ctx, cancel := engine.WithTimeout(ctx, engine.ReadTimeout, "inspect exec")
 	defer cancel()
-	inspected, err := ex.engine.cli().ContainerExecInspect(ctx, execID)
-	return inspected, causeOr(ctx, err)
+	inspected, err := ex.engine.API().ContainerExecInspect(ctx, execID)
+	return inspected, engine.CauseOr(ctx, err)
 }
 
 // isLeftover reports whether a process was started by a finished probe of this container. Such a process remains if the
@@ -186,16 +187,16 @@ func (ex *executor) killExec(
 
 // cgroupOf returns the directory of a container's cgroup.
 func (ex *executor) cgroupOf(ctx context.Context, id string) (string, error) {
-	if group := ex.engine.cache.cgroup(id); group != "" {
+	if group := ex.engine.Cache.Cgroup(id); group != "" {
 		return group, nil
 	}
-	c, err := ex.engine.inspect(ctx, id)
+	c, err := ex.engine.Inspect(ctx, id)
 	if err != nil {
 		return "", err
 	}
 	group, err := host.ProcessCgroup(id, c.State.Pid)
 	if err == nil {
-		ex.engine.cache.setCgroup(id, group)
+		ex.engine.Cache.SetCgroup(id, group)
 	}
 	return group, err
 }

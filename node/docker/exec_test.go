@@ -123,12 +123,12 @@ func TestProbeKillsEarlierLeftovers(t *testing.T) {
 		id + "." + f.agentID + ".0":            true,
 		"of-a-container-in-this-one.another.7": false,
 	} {
-		created, err := f.engine.cli().ContainerExecCreate(t.Context(), id, container.ExecOptions{
+		created, err := f.engine.API().ContainerExecCreate(t.Context(), id, container.ExecOptions{
 			Cmd: []string{"sleep", "1000"},
 			Env: []string{probeEnv + try},
 		})
 		check(t, err)
-		check(t, f.engine.cli().ContainerExecStart(t.Context(), created.ID, container.ExecStartOptions{Detach: true}))
+		check(t, f.engine.API().ContainerExecStart(t.Context(), created.ID, container.ExecStartOptions{Detach: true}))
 		if now := f.processList(t, id); now == before {
 			t.Fatalf("there is no other probe:\n%s", now)
 		}

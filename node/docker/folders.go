@@ -94,7 +94,7 @@ func (f folderMount) giveToUser(ctx context.Context, checkout *volume.Checkout) 
 		user = fmt.Sprint(*id)
 	}
 	if user == "" {
-		image, err := f.engine.imageConfig(ctx, f.cfg)
+		image, err := imageConfigOf(ctx, f.engine, f.cfg)
 		if err != nil {
 			return err
 		}

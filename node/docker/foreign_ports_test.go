@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/events"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -24,13 +25,13 @@ func TestForeignPortsCacheExpires(t *testing.T) {
 	}{
 		"listed before the event":        {listed: -time.Second, age: 2 * time.Second},
 		"listed right after the event":   {listed: time.Second, age: 10 * time.Second},
-		"listed well after the event":    {listed: 2 * listLag, age: 10 * time.Second, want: true},
-		"listed too long ago to be sure": {listed: 2 * listLag, age: foreignTTL},
+		"listed well after the event":    {listed: 2 * engine.ListLag, age: 10 * time.Second, want: true},
+		"listed too long ago to be sure": {listed: 2 * engine.ListLag, age: engine.ForeignTTL},
 	} {
-		var c foreignCache
-		c.invalidate(event)
-		c.set(nil, event.Add(tc.listed))
-		if _, got := c.get(event.Add(tc.listed + tc.age)); got != tc.want {
+		var c engine.ForeignCache
+		c.Invalidate(event)
+		c.Set(nil, event.Add(tc.listed))
+		if _, got := c.Get(event.Add(tc.listed + tc.age)); got != tc.want {
 			t.Errorf("%s: valid = %v, want %v", name, got, tc.want)
 		}
 	}
@@ -48,8 +49,8 @@ func engineWithLateContainer(t *testing.T) (rt *Runtime, stopEvents func()) {
 		}
 		respondJSON(w, list)
 	}))
-	stopEvents = rt.engine.cache.followEvents()
-	_, err := rt.engine.listForeignPorts(t.Context())
+	stopEvents = rt.engine.Cache.FollowEvents()
+	_, err := rt.engine.ListForeignPorts(t.Context())
 	check(t, err)
 	return rt, stopEvents
 }
@@ -64,7 +65,7 @@ func TestForeignPortsAreListedAgainOnlyIfTheyMayHaveChanged(t *testing.T) {
 		wantPorts int
 	}{
 		"a Pod starts": {happen: func(rt *Runtime, _ func()) {
-			rt.translateEvent(startOf(map[string]string{labelUID: "uid", labelCluster: rt.engine.cluster}))
+			rt.translateEvent(startOf(map[string]string{engine.LabelUID: "uid", engine.LabelCluster: rt.engine.Cluster}))
 		}},
 		"another container starts": {
 			happen:    func(rt *Runtime, _ func()) { rt.translateEvent(startOf(nil)) },
@@ -75,7 +76,7 @@ func TestForeignPortsAreListedAgainOnlyIfTheyMayHaveChanged(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			rt, stopEvents := engineWithLateContainer(t)
 			tc.happen(rt, stopEvents)
-			users, err := rt.engine.listForeignPorts(t.Context())
+			users, err := rt.engine.ListForeignPorts(t.Context())
 			check(t, err)
 			if len(users) != tc.wantPorts {
 				t.Errorf("ports = %v, want %d", users, tc.wantPorts)
@@ -96,7 +97,7 @@ func TestP12PodTakesNoPortWhoseEventIsLate(t *testing.T) {
 
 func TestComposeContainersAreThoseOfServices(t *testing.T) {
 	ofShop := func(name, oneOff string) container.Summary {
-		labels := map[string]string{composeProjectLabel: "shop", composeOneOffLabel: oneOff}
+		labels := map[string]string{engine.ComposeProjectLabel: "shop", engine.ComposeOneOffLabel: oneOff}
 		return container.Summary{Names: []string{"/" + name}, Labels: labels}
 	}
 	rt := stubEngine(t, newestAPI, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -6,6 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -16,7 +17,7 @@ const frozenFile = "frozen"
 // freezer implements runtime.Freezer. It writes to the containers' cgroups itself. Only the engine could undo a
 // `docker pause`, so a Pod would stay frozen for as long as the engine hangs.
 type freezer struct {
-	engine *engine
+	engine *engine.Client
 	lister *podLister
 	root   string // see Config.Root
 	record string // the path of frozenFile
@@ -27,7 +28,7 @@ func (f *freezer) Freeze(ctx context.Context, claim types.NamespacedName, limit 
 	suspend := func(ctx context.Context, ids []string) (func() error, error) {
 		var groups []host.Cgroup
 		for _, id := range ids {
-			c, err := f.engine.inspect(ctx, id)
+			c, err := f.engine.Inspect(ctx, id)
 			if err != nil {
 				return nil, err
 			}
@@ -37,10 +38,10 @@ func (f *freezer) Freeze(ctx context.Context, claim types.NamespacedName, limit 
 		}
 		return host.Freeze(ctx, groups, limit, f.record)
 	}
-	return f.engine.freezes.Freeze(ctx, claim, limit, runtime.FreezeBackend{Pods: f.lister.Pods, Suspend: suspend})
+	return f.engine.Freezes.Freeze(ctx, claim, limit, runtime.FreezeBackend{Pods: f.lister.Pods, Suspend: suspend})
 }
 
 // FrozenSince implements runtime.Engine.
 func (f *freezer) FrozenSince(id string, since time.Time) bool {
-	return f.engine.freezes.FrozenSince(id, since)
+	return f.engine.Freezes.FrozenSince(id, since)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -21,7 +22,6 @@ import (
 // of a container that has not exited. So all allocation state is in the engine.
 
 const (
-	labelGPUs = "mainstay.dev/gpus" // UUIDs, separated by commas
 	// visibleDevices is the variable by which NVIDIA's container toolkit selects GPUs. CUDA images set it to "all".
 	visibleDevices = "NVIDIA_VISIBLE_DEVICES"
 )
@@ -47,12 +47,12 @@ func gpuSpans(p *corev1.Pod) (spans map[string]gpuSpan, total int) {
 }
 
 func gpusIn(labels map[string]string) []string {
-	return strings.FieldsFunc(labels[labelGPUs], func(r rune) bool { return r == ',' })
+	return strings.FieldsFunc(labels[engine.LabelGPUs], func(r rune) bool { return r == ',' })
 }
 
 // gpuAllocator assigns GPUs to Pods and their containers.
 type gpuAllocator struct {
-	engine    *engine
+	engine    *engine.Client
 	root      string     // see Config.Root
 	reserving sync.Mutex // only one Pod at a time reserves GPUs
 }
@@ -66,15 +66,15 @@ func (ga *gpuAllocator) reserve(ctx context.Context, p *corev1.Pod, labels map[s
 	}
 	ga.reserving.Lock()
 	done = ga.reserving.Unlock
-	holders, err := ga.engine.list(ctx, labelGPUs)
+	holders, err := ga.engine.List(ctx, engine.LabelGPUs)
 	if err != nil {
 		return done, err
 	}
 	free, _ := host.FindGPUs(ga.root)
 	total := len(free)
 	for _, c := range holders {
-		mayRun := stateOf(string(c.State)) != runtime.Exited || c.State == stateUnlisted
-		if mayRun && c.Labels[labelUID] != string(p.UID) {
+		mayRun := engine.StateOf(string(c.State)) != runtime.Exited || c.State == engine.StateUnlisted
+		if mayRun && c.Labels[engine.LabelUID] != string(p.UID) {
 			taken := gpusIn(c.Labels)
 			free = slices.DeleteFunc(free, func(uuid string) bool { return slices.Contains(taken, uuid) })
 		}
@@ -83,7 +83,7 @@ func (ga *gpuAllocator) reserve(ctx context.Context, p *corev1.Pod, labels map[s
 		return done, fmt.Errorf("not enough GPUs: the Pod needs %d, and %d of the node's %d are free",
 			needed, len(free), total)
 	}
-	labels[labelGPUs] = strings.Join(free[:needed], ",")
+	labels[engine.LabelGPUs] = strings.Join(free[:needed], ",")
 	return done, nil
 }
 
@@ -105,7 +105,7 @@ func (ga *gpuAllocator) assign(
 		}
 		return nil
 	}
-	holder, err := ga.engine.inspect(ctx, sandbox)
+	holder, err := ga.engine.Inspect(ctx, sandbox)
 	if err != nil {
 		return err
 	}
@@ -114,8 +114,8 @@ func (ga *gpuAllocator) assign(
 		return fmt.Errorf("the sandbox was created without GPUs: remove container %s to get a new one", sandbox)
 	}
 	gpus := reserved[span.from:span.to]
-	config.Labels[labelGPUs] = strings.Join(gpus, ",")
-	config.Env = withVariable(config.Env, visibleDevices, config.Labels[labelGPUs])
+	config.Labels[engine.LabelGPUs] = strings.Join(gpus, ",")
+	config.Env = withVariable(config.Env, visibleDevices, config.Labels[engine.LabelGPUs])
 	hostConfig.DeviceRequests = []container.DeviceRequest{{
 		Driver:       "nvidia",
 		DeviceIDs:    gpus,

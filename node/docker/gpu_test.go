@@ -21,6 +21,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -112,20 +113,20 @@ func (e *recordingEngine) connect(t *testing.T, root string) *Runtime {
 // start starts an instance of one of the Pod's containers, and returns what the engine was asked for.
 func (e *recordingEngine) start(t *testing.T, r *Runtime, p *corev1.Pod, name string, attempt int) createRequest {
 	t.Helper()
-	s := runtime.Sandbox{ID: containerName(p, sandboxName, 0), IP: netip.MustParseAddr("10.244.3.7")}
+	s := runtime.Sandbox{ID: engine.ContainerName(p, engine.SandboxName, 0), IP: netip.MustParseAddr("10.244.3.7")}
 	env := []string{visibleDevices + "=all"}
 	if name == "none" {
 		env = nil
 	}
 	check(t, r.StartContainer(t.Context(), s, runtime.ContainerConfig{
 		Pod:       p,
-		Container: containerOf(p, name),
+		Container: engine.ContainerOf(p, name),
 		Attempt:   attempt,
 		Env:       env,
 	}))
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return *e.created[containerName(p, name, attempt)]
+	return *e.created[engine.ContainerName(p, name, attempt)]
 }
 
 func (e *recordingEngine) exit(id string) {
@@ -179,10 +180,10 @@ func TestGPUsAreSharedOnlySequentially(t *testing.T) {
 }
 
 func TestGPUIsReservedUntilPodStops(t *testing.T) {
-	engine, root := &recordingEngine{created: map[string]*createRequest{}}, hostWithGPUs(t)
+	stub, root := &recordingEngine{created: map[string]*createRequest{}}, hostWithGPUs(t)
 	first, second := gpuPod("first", 3), gpuPod("second", 2)
 	reserve := func(p *corev1.Pod) error {
-		_, err := engine.connect(t, root).createSandbox(t.Context(), p)
+		_, err := stub.connect(t, root).createSandbox(t.Context(), p)
 		return err
 	}
 	refused := func(when string) {
@@ -192,32 +193,32 @@ func TestGPUIsReservedUntilPodStops(t *testing.T) {
 		}
 	}
 	check(t, reserve(first))
-	before := engine.start(t, engine.connect(t, root), first, "main", 0)
-	engine.exit(containerName(first, "main", 0))
+	before := stub.start(t, stub.connect(t, root), first, "main", 0)
+	stub.exit(engine.ContainerName(first, "main", 0))
 	refused("between two instances")
-	after := engine.start(t, engine.connect(t, root), first, "main", 1)
+	after := stub.start(t, stub.connect(t, root), first, "main", 1)
 	if diff := cmp.Diff(before.HostConfig.DeviceRequests, after.HostConfig.DeviceRequests); diff != "" {
 		t.Errorf("GPUs of the next instance (-before +after):\n%s", diff)
 	}
-	engine.exit(containerName(first, sandboxName, 0))
+	stub.exit(engine.ContainerName(first, engine.SandboxName, 0))
 	refused("while a container outlives its sandbox")
-	engine.exit(containerName(first, "main", 1))
+	stub.exit(engine.ContainerName(first, "main", 1))
 	check(t, reserve(second))
 }
 
 func TestGPUsDifferForConcurrentPods(t *testing.T) {
-	engine := &recordingEngine{created: map[string]*createRequest{}}
-	r := engine.connect(t, hostWithGPUs(t))
+	stub := &recordingEngine{created: map[string]*createRequest{}}
+	r := stub.connect(t, hostWithGPUs(t))
 	var starting sync.WaitGroup
 	for i := range 8 {
 		starting.Go(func() { _, _ = r.createSandbox(t.Context(), gpuPod(fmt.Sprint("p", i), 1)) }) // half must fail
 	}
 	starting.Wait()
-	engine.mu.Lock()
-	defer engine.mu.Unlock()
+	stub.mu.Lock()
+	defer stub.mu.Unlock()
 	var given []string
-	for _, c := range engine.created {
-		given = append(given, c.Labels[labelGPUs])
+	for _, c := range stub.created {
+		given = append(given, c.Labels[engine.LabelGPUs])
 	}
 	slices.Sort(given)
 	if want := []string{"GPU-0", "GPU-1", "GPU-2", "GPU-3"}; !slices.Equal(given, want) {

@@ -17,7 +17,7 @@ import (
 // sockets belong to the engine, and without its userland proxy there may be none. Those who block a host port of
 // the Pods are recorded as its holders.
 func (sm *sandboxManager) PortUsers(ctx context.Context, pods ...*corev1.Pod) (hostport.Users, error) {
-	published, err := sm.engine.listForeignPorts(ctx)
+	published, err := sm.engine.ListForeignPorts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +31,7 @@ func (sm *sandboxManager) PortUsers(ctx context.Context, pods ...*corev1.Pod) (h
 		blocking = append(blocking, users.Blocking(p)...)
 	}
 	if err := sm.holders.record(blocking, time.Now()); err != nil {
-		sm.engine.log.Warn("cannot save the ports that Pods must leave to others after a reboot", "err", err)
+		sm.engine.Log.Warn("cannot save the ports that Pods must leave to others after a reboot", "err", err)
 	}
 	return users, nil
 }
@@ -68,7 +68,7 @@ func (sm *sandboxManager) checkHostPortsFree(ctx context.Context, p *corev1.Pod)
 	if !hostport.IsUsedBy(p) {
 		return nil
 	}
-	sm.engine.foreign.invalidate(time.Now()) // the event of a new container may still be on its way
+	sm.engine.Foreign.Invalidate(time.Now()) // the event of a new container may still be on its way
 	users, err := sm.PortUsers(ctx, p)
 	if err != nil {
 		return err

@@ -113,7 +113,7 @@ func TestImagePullUsesCredentials(t *testing.T) {
 				given := func(context.Context) ([]corev1.Secret, error) { return secrets, nil }
 				_, err := f.EnsureImage(t.Context(), r.ref, corev1.PullAlways, given)
 				if err == nil {
-					_, err = f.engine.cli().ImageRemove(t.Context(), r.ref, image.RemoveOptions{})
+					_, err = f.engine.API().ImageRemove(t.Context(), r.ref, image.RemoveOptions{})
 				}
 				return err
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/images"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -30,11 +31,11 @@ type testRegistry struct {
 // publish puts one new image into the registry under the given names, and leaves no trace of it on the engine.
 func (s *testRegistry) publish(names ...string) {
 	const source = "source:1"
-	s.host.BinaryImage(s.t, "pause/amd64.s", source) // it is never run, so any small file will do
+	s.host.BinaryImage(s.t, "helper/pause/amd64.s", source) // it is never run, so any small file will do
 	for _, name := range names {
 		s.push(s.t, source, s.prefix+name)
 	}
-	_, err := s.engine.cli().ImageRemove(s.t.Context(), source, image.RemoveOptions{})
+	_, err := s.engine.API().ImageRemove(s.t.Context(), source, image.RemoveOptions{})
 	check(s.t, err)
 }
 
@@ -49,9 +50,9 @@ func (s *testRegistry) ensure(policy corev1.PullPolicy, names ...string) {
 
 // pullManually pulls an image without Mainstay.
 func (s *testRegistry) pullManually(ref string) {
-	messages, err := s.engine.cli().ImagePull(s.t.Context(), ref, image.PullOptions{})
+	messages, err := s.engine.API().ImagePull(s.t.Context(), ref, image.PullOptions{})
 	check(s.t, err)
-	check(s.t, errors.Join(readProgress(messages, func(progress) {}), messages.Close()))
+	check(s.t, errors.Join(images.ReadProgress(messages, func(images.Progress) {}), messages.Close()))
 }
 
 func (s *testRegistry) has(id string) bool {
@@ -61,7 +62,7 @@ func (s *testRegistry) has(id string) bool {
 // digest returns the digest reference of an image in the registry that is not on the engine.
 func (s *testRegistry) digest(name string) string {
 	s.pullManually(s.prefix + name)
-	found, err := s.engine.inspectImage(s.t.Context(), s.prefix+name)
+	found, err := s.engine.InspectImage(s.t.Context(), s.prefix+name)
 	check(s.t, err)
 	s.host.API(s.t, "DELETE", "/images/"+s.prefix+name, nil, nil)
 	return found.RepoDigests[0]
@@ -94,9 +95,9 @@ func (f *fixture) testImageGC(t *testing.T) {
 	superseded := s.ids["moved:1"]
 	s.publish("moved:1") // also takes the tag from the old image
 	s.ensure(corev1.PullAlways, "moved:1")
-	check(t, s.engine.cli().ImageTag(ctx, s.ids["tagged:1"], "mine:1"))
+	check(t, s.engine.API().ImageTag(ctx, s.ids["tagged:1"], "mine:1"))
 	foreign := &container.Config{Image: s.prefix + "foreign:1"}
-	_, err := s.engine.cli().ContainerCreate(ctx, foreign, nil, nil, nil, "bystander")
+	_, err := s.engine.API().ContainerCreate(ctx, foreign, nil, nil, nil, "bystander")
 	check(t, err)
 	s.host.API(t, "DELETE", "/images/"+s.prefix+"again:1", nil, nil)
 	s.ensure(corev1.PullIfNotPresent, "recent:1")
@@ -121,7 +122,7 @@ func (f *fixture) testImageGC(t *testing.T) {
 			t.Errorf("%s was removed", name)
 		}
 	}
-	if !s.has(s.pause.name) || !s.has(busybox) {
+	if !s.has(s.pause.Name) || !s.has(busybox) {
 		t.Error("the sandbox image or an imported image was removed")
 	}
 

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/images"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/test/testport"
 )
@@ -21,12 +22,12 @@ import (
 // push pushes a local image as ref to a registry without authentication. Afterwards the engine does not have ref.
 func (f *fixture) push(t *testing.T, local, ref string) {
 	t.Helper()
-	check(t, f.engine.cli().ImageTag(t.Context(), local, ref))
+	check(t, f.engine.API().ImageTag(t.Context(), local, ref))
 	const noCredentials = "e30=" // {}
-	messages, err := f.engine.cli().ImagePush(t.Context(), ref, image.PushOptions{RegistryAuth: noCredentials})
+	messages, err := f.engine.API().ImagePush(t.Context(), ref, image.PushOptions{RegistryAuth: noCredentials})
 	check(t, err)
-	check(t, errors.Join(readProgress(messages, func(progress) {}), messages.Close()))
-	_, err = f.engine.cli().ImageRemove(t.Context(), ref, image.RemoveOptions{})
+	check(t, errors.Join(images.ReadProgress(messages, func(images.Progress) {}), messages.Close()))
+	_, err = f.engine.API().ImageRemove(t.Context(), ref, image.RemoveOptions{})
 	check(t, err)
 }
 
@@ -48,7 +49,7 @@ func TestImagePullPolicies(t *testing.T) {
 	if same, err := f.EnsureImage(t.Context(), ref, corev1.PullIfNotPresent, nil); err != nil || same != first {
 		t.Errorf("IfNotPresent gave %s (%v), want %s", same, err, first)
 	}
-	check(t, f.engine.cli().ImageTag(t.Context(), busybox, ref)) // now the engine's image differs from the registry's
+	check(t, f.engine.API().ImageTag(t.Context(), busybox, ref)) // now the engine's image differs from the registry's
 	second, err := f.EnsureImage(t.Context(), ref, corev1.PullAlways, nil)
 	if err != nil || second != first {
 		t.Errorf("Always gave %s (%v), want the registry's %s", second, err, first)

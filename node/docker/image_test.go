@@ -13,24 +13,25 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // Some engines take seconds to list their images. The list has its own call, and events tell when it has changed.
 func TestImagesAndTheirEvents(t *testing.T) {
-	engine := http.NewServeMux()
-	engine.HandleFunc("GET /images/json", func(w http.ResponseWriter, _ *http.Request) {
+	stub := http.NewServeMux()
+	stub.HandleFunc("GET /images/json", func(w http.ResponseWriter, _ *http.Request) {
 		respondJSON(w, []image.Summary{
 			{RepoTags: []string{"web:1"}, RepoDigests: []string{"web@sha256:11"}, Size: 7},
-			{RepoTags: []string{pauseRepository + ":0123"}, RepoDigests: []string{pauseRepository + "@sha256:22"}},
+			{RepoTags: []string{engine.PauseRepository + ":0123"}, RepoDigests: []string{engine.PauseRepository + "@sha256:22"}},
 			{RepoTags: []string{}, RepoDigests: []string{}, Size: 9}, // its name was given to another image
 		})
 	})
-	engine.HandleFunc("GET /events", func(w http.ResponseWriter, r *http.Request) {
+	stub.HandleFunc("GET /events", func(w http.ResponseWriter, r *http.Request) {
 		filter, err := filters.FromJSON(r.URL.Query().Get("filters"))
 		check(t, err)
 		died := func(id, of string) events.Message {
-			labels := map[string]string{labelUID: "u", labelCluster: of}
+			labels := map[string]string{engine.LabelUID: "u", engine.LabelCluster: of}
 			return events.Message{
 				Type:   events.ContainerEventType,
 				Action: events.ActionDie,
@@ -51,7 +52,7 @@ func TestImagesAndTheirEvents(t *testing.T) {
 		w.(http.Flusher).Flush()
 		<-r.Context().Done()
 	})
-	r := stubEngine(t, newestAPI, engine)
+	r := stubEngine(t, newestAPI, stub)
 	images, err := r.Images(t.Context())
 	check(t, err)
 	known := []corev1.ContainerImage{{Names: []string{"web@sha256:11", "web:1"}, SizeBytes: 7}}

@@ -70,7 +70,7 @@ func (d imageDirMounter) paths(ctx context.Context) ([]string, error) {
 	if paths, ok := d.imageDirs.Load(d.cfg.ImageID); ok {
 		return paths.([]string), nil
 	}
-	image, err := d.engine.imageConfig(ctx, d.cfg)
+	image, err := imageConfigOf(ctx, d.engine, d.cfg)
 	if err == nil && d.cfg.ImageID != "" {
 		d.imageDirs.Store(d.cfg.ImageID, image.volumes)
 	}
@@ -86,7 +86,7 @@ func volumePaths(volumes map[string]struct{}) (paths []string) {
 	return slices.Compact(paths)
 }
 
-// imageDir is a VOLUME of an image below a mount.
+// ImageDir is a VOLUME of an image below a mount.
 type imageDir struct {
 	volume  *corev1.Volume
 	outer   mount.Mount

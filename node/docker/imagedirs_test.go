@@ -25,19 +25,19 @@ func (f *fixture) addDatabaseImage(t *testing.T) string {
 	const script = "mkdir -p /v/data; echo seed >/v/data/seed; chown -R 999:999 /v/data; chmod 700 /v/data"
 	config := &container.Config{Image: busybox, Cmd: []string{"sh", "-c", script}}
 	host := &container.HostConfig{NetworkMode: "none"}
-	created, err := f.engine.cli().ContainerCreate(t.Context(), config, host, nil, nil, "")
+	created, err := f.engine.API().ContainerCreate(t.Context(), config, host, nil, nil, "")
 	check(t, err)
-	check(t, f.engine.startContainerByID(t.Context(), created.ID))
-	exited, failed := f.engine.cli().ContainerWait(t.Context(), created.ID, container.WaitConditionNotRunning)
+	check(t, f.engine.StartContainerByID(t.Context(), created.ID))
+	exited, failed := f.engine.API().ContainerWait(t.Context(), created.ID, container.WaitConditionNotRunning)
 	select {
 	case <-exited:
 	case err := <-failed:
 		t.Fatal(err)
 	}
 	options := container.CommitOptions{Reference: dbImage, Changes: []string{"VOLUME /v/data/"}}
-	image, err := f.engine.cli().ContainerCommit(t.Context(), created.ID, options)
+	image, err := f.engine.API().ContainerCommit(t.Context(), created.ID, options)
 	check(t, err)
-	check(t, f.engine.forceRemove(t.Context(), created.ID))
+	check(t, f.engine.ForceRemove(t.Context(), created.ID))
 	return image.ID
 }
 
@@ -174,9 +174,9 @@ func TestImageVolumeUsesEnclosingMount(t *testing.T) {
 
 	t.Run("unused volume survives a prune", func(t *testing.T) {
 		check(t, engine.ProtectVolumes(t.Context()))
-		_, err := engine.engine.cli().ContainersPrune(t.Context(), filters.NewArgs())
+		_, err := engine.engine.API().ContainersPrune(t.Context(), filters.NewArgs())
 		check(t, err)
-		_, err = engine.engine.cli().VolumesPrune(t.Context(), filters.NewArgs())
+		_, err = engine.engine.API().VolumesPrune(t.Context(), filters.NewArgs())
 		check(t, err)
 		f := engine.withPV(driverVolume("driver", nil))
 		if got := f.runScript(t, "pruned", "cat /v/data/rows"); got != "old\nnew\n" {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -34,27 +35,19 @@ var systemContainerd = containerdPaths{
 	root:   "/var/lib/containerd",
 }
 
-// snapshotter is the type of the containerd plugins that store images and containers' writable layers.
-const snapshotter = "io.containerd.snapshotter.v1"
-
-// usesContainerdStore reports whether the engine keeps its images in containerd's image store.
-func usesContainerdStore(engine *system.Info) bool {
-	return slices.Contains(engine.DriverStatus, [2]string{"driver-type", snapshotter})
-}
-
 // containerdImageDir returns the directory where containerd keeps images for the engine, or "" if the engine does not
 // use containerd's image store. The engine does not report this directory. It is below the root of the host's
 // containerd. If the engine runs a containerd of its own, it is below the engine's directory instead.
-func containerdImageDir(engine *system.Info, standalone containerdPaths) string {
-	if !usesContainerdStore(engine) {
+func containerdImageDir(info *system.Info, standalone containerdPaths) string {
+	if !engine.UsesContainerdStore(info) {
 		return ""
 	}
-	roots := []string{standalone.configuredRoot(), filepath.Join(engine.DockerRootDir, "containerd", "daemon")}
-	if engine.Containerd != nil && strings.TrimPrefix(engine.Containerd.Address, "/var") != standalone.socket {
+	roots := []string{standalone.configuredRoot(), filepath.Join(info.DockerRootDir, "containerd", "daemon")}
+	if info.Containerd != nil && strings.TrimPrefix(info.Containerd.Address, "/var") != standalone.socket {
 		slices.Reverse(roots)
 	}
 	for _, root := range roots {
-		dir := filepath.Join(root, snapshotter+"."+engine.Driver)
+		dir := filepath.Join(root, engine.Snapshotter+"."+info.Driver)
 		if _, err := os.Stat(dir); err == nil {
 			return dir
 		}

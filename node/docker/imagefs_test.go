@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/docker/docker/api/types/system"
+
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 )
 
 func TestImageStoreIsFound(t *testing.T) {
@@ -17,7 +19,7 @@ func TestImageStoreIsFound(t *testing.T) {
 	}
 	moved := "version = 2\nroot = '" + dir + "/moved' # new disk\n[grpc]\nroot = 'no'\n"
 	const engines = "/var/run/docker/containerd/containerd.sock"
-	const plugin = snapshotter + ".overlayfs"
+	const plugin = engine.Snapshotter + ".overlayfs"
 	for _, root := range []string{"usual", "moved", "engine/containerd/daemon"} {
 		check(t, os.MkdirAll(filepath.Join(dir, root, plugin), dirMode))
 	}
@@ -32,7 +34,7 @@ func TestImageStoreIsFound(t *testing.T) {
 		engine := &system.Info{
 			DockerRootDir: filepath.Join(dir, "engine"),
 			Driver:        "overlayfs",
-			DriverStatus:  [][2]string{{tc.driver, snapshotter}},
+			DriverStatus:  [][2]string{{tc.driver, engine.Snapshotter}},
 		}
 		if tc.socket != "" {
 			engine.Containerd = &system.ContainerdInfo{Address: tc.socket}

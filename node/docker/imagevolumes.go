@@ -27,7 +27,7 @@ func (mt *mounter) pullImageVolumes(ctx context.Context, cfg runtime.ContainerCo
 		if v.Image == nil || !volume.IsMounted(cfg.Container, v.Name) {
 			continue
 		}
-		if versions.LessThan(mt.engine.cli().ClientVersion(), minImageVolumeAPIVersion) {
+		if versions.LessThan(mt.engine.API().ClientVersion(), minImageVolumeAPIVersion) {
 			return &runtime.MountError{Volume: v.Name, Err: errNoImageVolumes}
 		}
 		var secrets runtime.PullSecrets

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -45,10 +46,10 @@ func TestP17ContainerWithManifestLabelIsRecognized(t *testing.T) {
 	f := sharedFixture(t)
 	p := pod("earlier", "sleep", "600")
 	f.started.Store(p.UID, true)
-	labels, err := f.engine.containerLabels(p, "main", 0)
+	labels, err := f.engine.ContainerLabels(p, "main", 0)
 	check(t, err)
-	labels[labelSpecHash] = runtime.ContainerHash(&p.Spec.Containers[0])
+	labels[engine.LabelSpecHash] = runtime.ContainerHash(&p.Spec.Containers[0])
 	config := map[string]any{"Image": busybox, "Cmd": []string{"true"}, "Labels": labels}
-	f.host.API(t, "POST", "/containers/create?name="+containerName(p, "main", 0), config, nil)
+	f.host.API(t, "POST", "/containers/create?name="+engine.ContainerName(p, "main", 0), config, nil)
 	f.wantRecovered(t, p)
 }

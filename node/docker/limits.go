@@ -9,53 +9,19 @@ import (
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 )
 
 const (
-	// These translate cores into the kernel's shares and quotas, as Kubernetes does.
-	sharesPerCPU = 1024
-	minShares    = 2
-	maxShares    = 262144
-	quotaPeriod  = 100_000 // µs
-	minQuota     = 1_000   // µs
-	milli        = 1000
-	// engineShares is the CPU weight that the engine gives a container by default.
-	engineShares = 1024
 	// unlimited is more memory than any host has.
 	unlimited = 1 << 60
 )
 
-// dockerResources translates requests and limits. Without a request, the limit is used in its place. The CPU period is
-// always set, because the engine then rejects `docker update --cpus`. No later update could undo that command.
-func dockerResources(r corev1.ResourceRequirements) container.Resources {
-	out := container.Resources{CPUShares: engineShares, CPUPeriod: quotaPeriod}
-	if cpu, ok := r.Limits[corev1.ResourceCPU]; ok && !cpu.IsZero() { // as in Kubernetes, zero is no limit
-		out.CPUQuota = max(minQuota, cpu.MilliValue()*quotaPeriod/milli)
-		out.CPUShares = cpuShares(cpu.MilliValue())
-	}
-	if cpu, ok := r.Requests[corev1.ResourceCPU]; ok {
-		out.CPUShares = cpuShares(cpu.MilliValue())
-	}
-	if memory, ok := r.Limits[corev1.ResourceMemory]; ok {
-		out.Memory = memory.Value()
-		out.MemorySwap = memory.Value() // no swap in addition to the memory limit
-	}
-	return out
-}
-
-// cpuShares returns the weight for a request. Kubernetes gives the lowest weight to a container without one, which
-// would starve it beside any busy neighbor.
-func cpuShares(milliCPU int64) int64 {
-	if milliCPU == 0 {
-		return engineShares
-	}
-	return min(maxShares, max(minShares, milliCPU*sharesPerCPU/milli))
-}
-
 // limitsUpdate returns the update that gives a running container the limits of its spec. The engine takes zero to mean
 // "unchanged", so a missing limit is given as an explicit value. labels holds the container's labels.
 func limitsUpdate(r corev1.ResourceRequirements, labels map[string]string) container.UpdateConfig {
-	out := dockerResources(r)
+	out := engine.DockerResources(r)
 	limitOptionsOf(labels).apply(&out)
 	out.PidsLimit = ptr.To(pidsLimitOf(labels))
 	if out.CPUQuota == 0 {
@@ -95,7 +61,7 @@ func limitsDrifted(current *container.InspectResponse, c *corev1.Container) bool
 
 // RestoreLimits implements runtime.Engine.
 func (cm *containerManager) RestoreLimits(ctx context.Context, id string, c *corev1.Container) error {
-	defer cm.engine.cache.invalidate(id) // the next list may come before the update's event
+	defer cm.engine.Cache.Invalidate(id) // the next list may come before the update's event
 	if err := cm.restoreLimits(ctx, id, c); err != nil {
 		return fmt.Errorf("restore limits of container %s: %w", id, err)
 	}
@@ -103,22 +69,22 @@ func (cm *containerManager) RestoreLimits(ctx context.Context, id string, c *cor
 }
 
 func (cm *containerManager) restoreLimits(ctx context.Context, id string, c *corev1.Container) error {
-	before, err := cm.engine.inspect(ctx, id)
+	before, err := cm.engine.Inspect(ctx, id)
 	if err != nil {
-		return ignoreNotFound(err)
+		return engine.IgnoreNotFound(err)
 	}
-	updateCtx, cancel := withTimeout(ctx, changeTimeout, "update container "+id)
+	updateCtx, cancel := engine.WithTimeout(ctx, engine.ChangeTimeout, "update container "+id)
 	defer cancel()
 	update := limitsUpdate(c.Resources, before.Config.Labels)
 	if before.HostConfig.Memory == 0 && update.Memory == unlimited { // programs size their caches by a limit
 		update.Memory, update.MemorySwap = 0, 0
 	}
-	if _, err := cm.engine.cli().ContainerUpdate(updateCtx, id, update); err != nil {
-		return ignoreNotFound(causeOr(updateCtx, err))
+	if _, err := cm.engine.API().ContainerUpdate(updateCtx, id, update); err != nil {
+		return engine.IgnoreNotFound(engine.CauseOr(updateCtx, err))
 	}
-	after, err := cm.engine.inspect(ctx, id)
+	after, err := cm.engine.Inspect(ctx, id)
 	if err != nil {
-		return ignoreNotFound(err)
+		return engine.IgnoreNotFound(err)
 	}
 	if limitsDrifted(&after, c) {
 		return errors.New("the engine accepted the update but reports different limits")

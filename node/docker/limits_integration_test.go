@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -74,7 +75,7 @@ func TestRestoredLimitsAreListedBeforeTheirEventArrives(t *testing.T) {
 	p := pod("late-event", "sleep", "600")
 	id := f.run(t, p).ID
 	f.update(t, id, map[string]any{"CpuShares": 7})
-	defer f.engine.cache.followEvents()() // inspections are now cached, but no event arrives
+	defer f.engine.Cache.FollowEvents()() // inspections are now cached, but no event arrives
 	if !f.container(t, p).Drifted {
 		t.Fatal("the change is not noticed")
 	}
@@ -94,17 +95,17 @@ func TestP18EarlierContainerGetsDockersWeightAndScore(t *testing.T) {
 	cfg := runtime.ContainerConfig{Pod: p, Container: spec, Command: spec.Command}
 	config, hostConfig, err := f.containerConfig(s, cfg, containerMounts{})
 	check(t, err)
-	hostConfig.CPUShares, hostConfig.OomScoreAdj = minShares, 1000
-	id, _, err := f.engine.create(t.Context(), containerName(p, spec.Name, 0), config, hostConfig)
+	hostConfig.CPUShares, hostConfig.OomScoreAdj = 2, 1000
+	id, _, err := f.engine.Create(t.Context(), engine.ContainerName(p, spec.Name, 0), config, hostConfig)
 	check(t, err)
-	check(t, f.engine.startContainerByID(t.Context(), id))
+	check(t, f.engine.StartContainerByID(t.Context(), id))
 	if !f.container(t, p).Drifted {
 		t.Error("the agent would not correct the weight")
 	}
 	check(t, f.RestoreLimits(t.Context(), id, spec))
-	after, err := f.engine.inspect(t.Context(), id)
+	after, err := f.engine.Inspect(t.Context(), id)
 	check(t, err)
-	if r := after.HostConfig; r.CPUShares != engineShares || r.Memory != 0 {
+	if r := after.HostConfig; r.CPUShares != engine.EngineShares || r.Memory != 0 {
 		t.Errorf("the weight is %d, and the memory limit %d", r.CPUShares, r.Memory)
 	}
 	_, score, err := f.Exec(t.Context(), id, []string{"cat", "/proc/1/oom_score_adj"})

@@ -7,6 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 )
 
 func resourceList(cpu, memory string) corev1.ResourceList {
@@ -59,7 +61,7 @@ func TestDockerResources(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := dockerResources(corev1.ResourceRequirements{Requests: tc.requests, Limits: tc.limits})
+			got := engine.DockerResources(corev1.ResourceRequirements{Requests: tc.requests, Limits: tc.limits})
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Error(diff)
 			}

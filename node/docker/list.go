@@ -14,6 +14,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/docker/images"
+	"github.com/mainstay-cluster/mainstay/node/docker/logs"
+	"github.com/mainstay-cluster/mainstay/node/docker/networks"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -21,12 +25,12 @@ import (
 
 // podLister reconstructs Pods from the engine's containers, and reports when they change.
 type podLister struct {
-	engine   *engine
+	engine   *engine.Client
 	network  *podNetwork
-	external *externalNetworks
+	external *networks.External
 	volumes  *volume.Manager
-	images   *imageManager
-	logs     *logReader
+	images   *images.Manager
+	logs     *logs.Reader
 	oom      host.OOMScorer
 	nodeIP   netip.Addr
 	root     string        // see Config.Root
@@ -36,31 +40,31 @@ type podLister struct {
 // Pods implements runtime.Engine. It lists the containers and inspects only those that are new or have changed. The
 // returned Pods are shared and must not be modified.
 func (pl *podLister) Pods(ctx context.Context) ([]runtime.Pod, error) {
-	aliased := pl.engine.names.ids()
-	list, err := pl.engine.list(ctx)
+	aliased := pl.engine.Names.IDs()
+	list, err := pl.engine.List(ctx)
 	if err != nil {
 		return nil, err
 	}
-	pl.engine.track(ctx, list)
+	pl.engine.Track(ctx, list)
 	addresses, err := pl.network.sandboxAddresses()
 	if err != nil {
 		return nil, err
 	}
 	pods := map[types.UID]*runtime.Pod{}
-	specs, err := pl.engine.storedSpecs(ctx, list)
+	specs, err := pl.engine.StoredSpecs(ctx, list)
 	if err != nil {
 		return nil, err
 	}
 	ids := make(map[string]bool, len(list))
 	for i := range list {
 		ids[list[i].ID] = true
-		pl.images.history.markUsed(list[i].ImageID)
+		pl.images.History.MarkUsed(list[i].ImageID)
 		if err := pl.addContainer(ctx, pods, &list[i], specs[list[i].ID], addresses); err != nil {
 			return nil, err
 		}
 	}
-	pl.engine.cache.retain(ids)
-	pl.engine.names.forgetMissing(aliased, ids)
+	pl.engine.Cache.Retain(ids)
+	pl.engine.Names.ForgetMissing(aliased, ids)
 	if err := pl.addLeftovers(pods); err != nil {
 		return nil, err
 	}
@@ -71,7 +75,7 @@ func (pl *podLister) Pods(ctx context.Context) ([]runtime.Pod, error) {
 		})
 		p.Pod = withCurrentImages(p, specs)
 		p.Pod = withCurrentSizes(p)
-		pl.engine.cache.setSandbox(p.Pod.UID, p.Sandbox.ID)
+		pl.engine.Cache.SetSandbox(p.Pod.UID, p.Sandbox.ID)
 		sorted = append(sorted, *p)
 	}
 	slices.SortFunc(sorted, func(a, b runtime.Pod) int { return cmp.Compare(a.Pod.UID, b.Pod.UID) })
@@ -99,20 +103,20 @@ func (pl *podLister) addLeftovers(pods map[types.UID]*runtime.Pod) error {
 
 // addContainer adds a listed container to its Pod in pods.
 func (pl *podLister) addContainer(
-	ctx context.Context, pods map[types.UID]*runtime.Pod, c *container.Summary, stored storedSpec,
+	ctx context.Context, pods map[types.UID]*runtime.Pod, c *container.Summary, stored engine.StoredSpec,
 	addresses map[string]netip.Addr,
 ) error {
-	id, ours := pl.engine.identify(c.Labels)
-	manifest := stored.pod
+	id, ours := pl.engine.Identify(c.Labels)
+	manifest := stored.Pod
 	if !ours || manifest == nil {
 		return nil
 	}
-	p := pods[id.uid]
+	p := pods[id.UID]
 	if p == nil {
 		p = &runtime.Pod{Pod: manifest}
-		pods[id.uid] = p
+		pods[id.UID] = p
 	}
-	if id.container != sandboxName {
+	if id.Container != engine.SandboxName {
 		found, err := pl.describeInstance(ctx, id, c, stored)
 		if err == nil && found.ID != "" {
 			p.Containers = append(p.Containers, found)
@@ -120,12 +124,12 @@ func (pl *podLister) addContainer(
 		return err
 	}
 	s := runtime.Sandbox{
-		UID:     id.uid,
+		UID:     id.UID,
 		ID:      c.ID,
-		Running: stateOf(string(c.State)) == runtime.Running,
-		Created: id.created,
+		Running: engine.StateOf(string(c.State)) == runtime.Running,
+		Created: id.Created,
 	}
-	s.Held = s.Running || c.State == container.StatePaused || c.State == stateUnlisted || addresses[c.ID].IsValid()
+	s.Held = s.Running || c.State == container.StatePaused || c.State == engine.StateUnlisted || addresses[c.ID].IsValid()
 	s.IP = pl.sandboxIP(manifest, addresses[c.ID])
 	// A sandbox without a network does not count as running, because no container may start in it.
 	s.Running = s.Running && (manifest.Spec.HostNetwork || s.IP.IsValid())
@@ -137,7 +141,7 @@ func (pl *podLister) addContainer(
 		s.Running = err == nil && hasOwnNetwork(details)
 		s.Created = cmp.Or(details.Created, s.Created)
 		s.PID = details.PID
-		pl.external.describeJoins(manifest, &s)
+		pl.external.DescribeJoins(manifest, &s)
 	}
 	if !p.Sandbox.Running || s.Running && s.Created.After(p.Sandbox.Created) {
 		p.Pod, p.Sandbox = manifest, s
@@ -154,9 +158,9 @@ func (pl *podLister) sandboxIP(p *corev1.Pod, attachedIP netip.Addr) netip.Addr 
 
 // describeInstance describes one listed container of a Pod. The result has no ID if the container is gone by now.
 func (pl *podLister) describeInstance(
-	ctx context.Context, id identity, c *container.Summary, stored storedSpec,
+	ctx context.Context, id engine.Identity, c *container.Summary, stored engine.StoredSpec,
 ) (runtime.Container, error) {
-	details, err := pl.inspectCached(ctx, c, id, stored.pod)
+	details, err := pl.inspectCached(ctx, c, id, stored.Pod)
 	if cerrdefs.IsNotFound(err) {
 		return runtime.Container{}, nil
 	}
@@ -164,58 +168,58 @@ func (pl *podLister) describeInstance(
 		return runtime.Container{}, err
 	}
 	details.ID = c.ID
-	details.Name, details.Alias = id.container, aliasOf(c)
+	details.Name, details.Alias = id.Container, engine.AliasOf(c)
 	if !details.Restarted {
-		details.Attempt, details.Created = id.attempt, id.created
+		details.Attempt, details.Created = id.Attempt, id.Created
 	}
-	details.SpecHash = cmp.Or(details.SpecHash, stored.hash)
+	details.SpecHash = cmp.Or(details.SpecHash, stored.Hash)
 	details.ImageID = c.ImageID
 	details.Image = c.Image
-	if isComposeContainer(c.Labels) && details.State != runtime.Created {
-		details.DataPaths = pl.dataPaths(ctx, c.ID, stored.pod)
+	if engine.IsComposeContainer(c.Labels) && details.State != runtime.Created {
+		details.DataPaths = pl.dataPaths(ctx, c.ID, stored.Pod)
 	}
-	details.Signaled = pl.engine.cache.wasSignaled(c.ID)
-	if spec := containerOf(stored.pod, id.container); spec != nil {
+	details.Signaled = pl.engine.Cache.WasSignaled(c.ID)
+	if spec := engine.ContainerOf(stored.Pod, id.Container); spec != nil {
 		details.Image = spec.Image
-		details.Digest = pl.images.registryDigest(ctx, c.ImageID, spec)
+		details.Digest = pl.images.RegistryDigest(ctx, c.ImageID, spec)
 	}
 	return details, nil
 }
 
-// dataPaths looks up the paths of a container's volumes once. They do not change while it exists.
+// DataPaths looks up the paths of a container's volumes once. They do not change while it exists.
 func (pl *podLister) dataPaths(ctx context.Context, id string, p *corev1.Pod) map[string]string {
-	paths := pl.engine.cache.dataPaths(id)
+	paths := pl.engine.Cache.DataPaths(id)
 	if paths == nil {
 		paths = pl.volumes.DataPaths(ctx, p)
-		pl.engine.cache.setDataPaths(id, paths)
+		pl.engine.Cache.SetDataPaths(id, paths)
 	}
 	return paths
 }
 
 // inspectCached returns the fields that only an inspection shows: state, exit code, times and environment.
 func (pl *podLister) inspectCached(
-	ctx context.Context, c *container.Summary, id identity, p *corev1.Pod,
+	ctx context.Context, c *container.Summary, id engine.Identity, p *corev1.Pod,
 ) (runtime.Container, error) {
-	if c.State == stateUnlisted {
-		return describeUnlisted(id), nil
+	if c.State == engine.StateUnlisted {
+		return engine.DescribeUnlisted(id), nil
 	}
-	ttl := cacheTTL
-	if id.container == sandboxName {
-		ttl = sandboxCacheTTL
+	ttl := engine.CacheTTL
+	if id.Container == engine.SandboxName {
+		ttl = engine.SandboxCacheTTL
 	}
-	if d, ok := pl.engine.cache.details(c.ID, stateOf(string(c.State)), ttl); ok {
+	if d, ok := pl.engine.Cache.Details(c.ID, engine.StateOf(string(c.State)), ttl); ok {
 		return d, nil
 	}
-	if stateOf(string(c.State)) == runtime.Created && pl.engine.cache.isStarting(c.ID) {
+	if engine.StateOf(string(c.State)) == runtime.Created && pl.engine.Cache.IsStarting(c.ID) {
 		return runtime.Container{State: runtime.Created}, nil // one slow start must not delay the list of all Pods
 	}
-	generation := pl.engine.cache.generation(c.ID)
-	inspected, err := pl.engine.inspect(ctx, c.ID)
+	generation := pl.engine.Cache.Generation(c.ID)
+	inspected, err := pl.engine.Inspect(ctx, c.ID)
 	if err != nil {
 		return runtime.Container{}, err
 	}
 	d := describeContainer(inspected)
-	spec := containerOf(p, id.container)
+	spec := engine.ContainerOf(p, id.Container)
 	if spec != nil {
 		describeLimits(&d, &inspected, spec)
 		pl.applyCgroupLimits(&inspected, p, spec)
@@ -228,19 +232,19 @@ func (pl *podLister) inspectCached(
 	if d.State == runtime.Exited && d.Message == "" {
 		d.Message = pl.terminationMessage(ctx, c.ID, id, p, d.ExitCode)
 	}
-	pl.engine.cache.setDetails(c.ID, generation, stateOf(string(c.State)), d)
+	pl.engine.Cache.SetDetails(c.ID, generation, engine.StateOf(string(c.State)), d)
 	return d, nil
 }
 
 // describeContainer translates an inspection. A container that was created but could not be started counts as exited.
 func describeContainer(c container.InspectResponse) runtime.Container {
 	d := runtime.Container{
-		State:     stateOf(string(c.State.Status)),
+		State:     engine.StateOf(string(c.State.Status)),
 		PID:       c.State.Pid,
 		ExitCode:  c.State.ExitCode,
 		OOMKilled: c.State.OOMKilled,
-		Started:   parseTime(c.State.StartedAt),
-		Finished:  parseTime(c.State.FinishedAt),
+		Started:   engine.ParseTime(c.State.StartedAt),
+		Finished:  engine.ParseTime(c.State.FinishedAt),
 	}
 	if c.Config != nil {
 		d.Env = c.Config.Env
@@ -274,20 +278,6 @@ func lowestExposedPort(config *container.Config) (lowest int32) {
 	return lowest
 }
 
-// parseTime parses a timestamp from the engine. The result is zero for the engine's zero time.
-func parseTime(s string) time.Time {
-	t, err := time.Parse(time.RFC3339Nano, s)
-	if err != nil || t.Year() <= 1 {
-		return time.Time{}
-	}
-	return t
-}
-
-func parseAddr(s string) netip.Addr {
-	address, _ := netip.ParseAddr(s)
-	return address
-}
-
 // applyCgroupLimits runs whenever a container is inspected, and so also restores settings that systemd has reset.
 func (pl *podLister) applyCgroupLimits(c *container.InspectResponse, p *corev1.Pod, spec *corev1.Container) {
 	if !c.State.Running {
@@ -298,7 +288,7 @@ func (pl *podLister) applyCgroupLimits(c *container.InspectResponse, p *corev1.P
 		kill = host.KillProcess
 	}
 	if err := host.ApplyCgroupLimits(pl.root, host.FindCgroup(pl.root, c.ID, c.State.Pid), spec, kill); err != nil {
-		pl.engine.log.Warn("cannot set some limits of a container", "container", c.Name, "err", err)
+		pl.engine.Log.Warn("cannot set some limits of a container", "container", c.Name, "err", err)
 	}
 }
 

@@ -48,7 +48,7 @@ func TestSecondSandboxGivesUpTheHostPort(t *testing.T) {
 	second, err := f.sandboxManager.createSandbox(t.Context(), p)
 	check(t, err)
 	f.host.API(t, "POST", "/containers/"+second+"/start", nil, nil)
-	f.sandboxManager.engine.cache.setSandbox(p.UID, second)
+	f.sandboxManager.engine.Cache.SetSandbox(p.UID, second)
 
 	if _, err := f.EnsureSandbox(t.Context(), p); err == nil {
 		t.Fatal("the first sandbox does not hold the port, so this test shows nothing")

@@ -36,12 +36,12 @@ func TestLogSizeIsAlwaysLimited(t *testing.T) {
 		p := pod(fmt.Sprint("p", i), "sh", "-c", "echo ready; exec sleep 600")
 		c := f.run(t, p)
 		f.awaitLine(t, p, "ready")
-		inspected, err := f.engine.inspect(t.Context(), c.ID)
+		inspected, err := f.engine.Inspect(t.Context(), c.ID)
 		check(t, err)
 		if diff := cmp.Diff(tc.want, inspected.HostConfig.LogConfig); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", tc.flags, diff)
 		}
-		if logs, _ := f.logUsage(inspected); logs.Bytes == 0 {
+		if logs, _ := f.LogUsage(inspected); logs.Bytes == 0 {
 			t.Errorf("%s: the log is not measured", tc.flags)
 		}
 		if tc.want.Config["max-size"] == "16k" {

@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/logs"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -81,8 +82,8 @@ func TestLogsJoinSplitLines(t *testing.T) {
 		stamp = "2026-01-01T00:00:0%d.000000000Z "
 	)
 	mixed := []storedChunk{{out, 1, "a"}, {err, 2, "x\n"}, {out, 1, "b"}, {err, 3, "y"}, {out, 1, "c\n"}, {err, 3, "z"}}
-	chunk := strings.Repeat("p", engineChunk)
-	endless := slices.Repeat([]storedChunk{{out, 1, chunk}}, maxLine/engineChunk)
+	chunk := strings.Repeat("p", logs.EngineChunk)
+	endless := slices.Repeat([]storedChunk{{out, 1, chunk}}, logs.MaxLine/logs.EngineChunk)
 	terminal := []storedChunk{{out, 1, "a\r\n"}, {out, 2, chunk}, {out, 2, "q\r\n"}}
 	growing := logEngine{chunks: mixed, later: []storedChunk{{err, 3, "\n"}, {out, 4, "new\n"}}}
 	gushing := logEngine{
@@ -113,7 +114,7 @@ func TestLogsJoinSplitLines(t *testing.T) {
 			strings.Repeat(chunk, len(endless)) + "\nx\nmore",
 		},
 		"grows meanwhile": {growing, last(1), "yz\nnew\n"},
-		"grows by a lot":  {gushing, last(1), strings.Repeat("new\n", 2+tailSlack)},
+		"grows by a lot":  {gushing, last(1), strings.Repeat("new\n", 2+logs.TailSlack)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := readLog(t, tc.log, tc.opts); got != tc.want {

@@ -15,14 +15,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/docker/images"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
 // mounter translates a container's volumes into Docker mounts, and prepares their sources.
 type mounter struct {
-	engine        *engine
-	images        *imageManager
+	engine        *engine.Client
+	images        *images.Manager
 	volumes       *volume.Manager
 	engineVolumes *engineVolumes
 	rescuer       *rescuer
@@ -40,7 +42,7 @@ type containerMounts struct {
 func (mt *mounter) prepareMounts(
 	ctx context.Context, s runtime.Sandbox, cfg runtime.ContainerConfig,
 ) (mounts containerMounts, _ error) {
-	if err := mt.engine.checkComposeStopped(ctx, cfg.Pod); err != nil {
+	if err := checkComposeStopped(ctx, mt.engine, cfg.Pod); err != nil {
 		return mounts, err
 	}
 	dir, err := mt.volumes.PodDir(string(cfg.Pod.UID))
@@ -55,7 +57,7 @@ func (mt *mounter) prepareMounts(
 	if mounts.all, err = mt.addPodFiles(v, s, cfg, mounts.all); err != nil {
 		return mounts, err
 	}
-	if mt.engine.currentSettings().hasSELinux {
+	if mt.engine.CurrentSettings().HasSELinux {
 		mounts.shared = mt.ownTargets(v, dir, cfg, mounts.all)
 	}
 	return mounts, mt.createMountPoints(ctx, v, cfg.Pod.UID, mounts.all)
@@ -91,8 +93,8 @@ func (mt *mounter) addPodFiles(
 	}
 	message, err := terminationMount(v, cfg)
 	if err != nil { // running without a termination message is better than not running
-		mt.engine.log.Warn("cannot create the termination message file; starting the container without it",
-			"pod", podName(cfg.Pod), "container", cfg.Container.Name, "err", err)
+		mt.engine.Log.Warn("cannot create the termination message file; starting the container without it",
+			"pod", engine.PodName(cfg.Pod), "container", cfg.Container.Name, "err", err)
 		return mounts, nil
 	}
 	return append(mounts, message), nil
@@ -137,7 +139,7 @@ func (mt *mounter) addShares(ctx context.Context, v volume.Pod, cfg runtime.Cont
 			continue
 		}
 		share := &corev1.PersistentVolume{}
-		share.Name, share.Spec.NFS = "nfs_"+mt.engine.cluster, declared.NFS
+		share.Name, share.Spec.NFS = "nfs_"+mt.engine.Cluster, declared.NFS
 		if v.Sources[declared.Name], err = mt.engineVolumes.Create(ctx, share); err != nil {
 			return &runtime.MountError{Volume: declared.Name, Err: err}
 		}

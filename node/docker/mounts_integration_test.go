@@ -98,7 +98,7 @@ func TestNestedMounts(t *testing.T) {
 		cfg := runtime.ContainerConfig{Pod: p, Container: &p.Spec.Containers[0]}
 		mounts, err := f.mounter.prepareMounts(t.Context(), runtime.Sandbox{}, cfg)
 		check(t, err)
-		made, err := f.engine.inspectVolume(t.Context(), mounts.all[0].Source)
+		made, err := f.engine.InspectVolume(t.Context(), mounts.all[0].Source)
 		check(t, err)
 		if o := made.Options; o["type"] != "nfs" || o["device"] != ":/media" || !mounts.all[0].ReadOnly {
 			t.Errorf("mount %+v of a volume with the options %v", mounts.all[0], o)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/storage"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -167,22 +168,22 @@ func (mt *mounter) withImageDir(
 	helpers := mt.engineVolumes.helpers
 	config := &container.Config{
 		Image:      imageOf(cfg),
-		Entrypoint: []string{"/never-started"},                       // the image may have no command
-		Labels:     map[string]string{labelUID: string(cfg.Pod.UID)}, // RemovePod removes what a crash has left
+		Entrypoint: []string{"/never-started"},                              // the image may have no command
+		Labels:     map[string]string{engine.LabelUID: string(cfg.Pod.UID)}, // RemovePod removes what a crash has left
 	}
 	hostConfig := &container.HostConfig{Mounts: []mount.Mount{{Type: mount.TypeVolume, Target: path}}}
-	id, err := helpers.createHelper(ctx, containerName(cfg.Pod, cfg.Container.Name, 0)+"_fill", config, hostConfig)
+	id, err := helpers.Create(ctx, engine.ContainerName(cfg.Pod, cfg.Container.Name, 0)+"_fill", config, hostConfig)
 	if isRestartWithoutImage(cfg, err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	c, err := mt.engine.inspect(ctx, id)
+	c, err := mt.engine.Inspect(ctx, id)
 	for _, m := range c.Mounts {
 		if containerPath(m.Destination) == path {
 			err = do(m.Source)
 		}
 	}
-	return errors.Join(err, helpers.discard(ctx, id))
+	return errors.Join(err, helpers.Discard(ctx, id))
 }

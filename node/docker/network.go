@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -31,9 +32,9 @@ type podNetwork struct {
 }
 
 // newPodNetwork returns a network that cannot connect Pods yet.
-func newPodNetwork(config Config, engine *engine) (pn *podNetwork, err error) {
+func newPodNetwork(config Config, engine *engine.Client) (pn *podNetwork, err error) {
 	pn = &podNetwork{cluster: config.Cluster, isolation: config.Isolation, ipv6: &podnet.IPv6Switch{}}
-	pn.dockerPool = engine.addressPool
+	pn.dockerPool = engine.AddressPool
 	pn.podnet, err = podnet.Open(podnet.Config{Cluster: pn.cluster, Isolation: pn.isolation, IPv6: pn.ipv6})
 	return pn, err
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/docker/docker/api/types/container"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -28,9 +29,9 @@ func (cm *containerManager) RunOneOff(
 	}
 	code, err := cm.serveOneOff(ctx, copyID, s)
 	cleanup := context.WithoutCancel(ctx)
-	stopErr := cm.engine.stop(cleanup, copyID, oneOffGrace)
-	if err := errors.Join(stopErr, cm.engine.forceRemove(cleanup, copyID)); err != nil {
-		cm.engine.log.Warn("cannot remove a one-off container; it goes with its Pod", "container", copyID, "err", err)
+	stopErr := cm.engine.Stop(cleanup, copyID, oneOffGrace)
+	if err := errors.Join(stopErr, cm.engine.ForceRemove(cleanup, copyID)); err != nil {
+		cm.engine.Log.Warn("cannot remove a one-off container; it goes with its Pod", "container", copyID, "err", err)
 	}
 	return code, err
 }
@@ -39,18 +40,18 @@ func (cm *containerManager) RunOneOff(
 func (cm *containerManager) createOneOff(
 	ctx context.Context, id string, command runtime.Command, s runtime.Streams,
 ) (string, error) {
-	original, err := cm.engine.inspect(ctx, id)
+	original, err := cm.engine.Inspect(ctx, id)
 	if err != nil {
 		return "", fmt.Errorf("copy container %s: %w", id, err)
 	}
-	defer cm.sandboxes.locks.Lock(original.Config.Labels[labelUID])() // RemovePod must not miss the copy
+	defer cm.sandboxes.locks.Lock(original.Config.Labels[engine.LabelUID])() // RemovePod must not miss the copy
 	config, hostConfig := oneOffConfig(original, command, s)
 	// If the call were canceled, the engine might still create the container, and its ID would be lost.
-	ctx, cancel := withTimeout(context.WithoutCancel(ctx), changeTimeout, "create one-off container")
+	ctx, cancel := engine.WithTimeout(context.WithoutCancel(ctx), engine.ChangeTimeout, "create one-off container")
 	defer cancel()
-	created, err := cm.engine.cli().ContainerCreate(ctx, config, hostConfig, nil, nil, config.Labels[labelDebug])
+	created, err := cm.engine.API().ContainerCreate(ctx, config, hostConfig, nil, nil, config.Labels[labelDebug])
 	if err != nil {
-		return "", fmt.Errorf("create one-off container: %w", causeOr(ctx, err))
+		return "", fmt.Errorf("create one-off container: %w", engine.CauseOr(ctx, err))
 	}
 	return created.ID, nil
 }
@@ -60,11 +61,11 @@ func oneOffConfig(
 	original container.InspectResponse, command runtime.Command, s runtime.Streams,
 ) (*container.Config, *container.HostConfig) {
 	labels := map[string]string{}
-	for _, key := range []string{labelCluster, labelNamespace, labelPod, labelUID} {
+	for _, key := range []string{engine.LabelCluster, engine.LabelNamespace, engine.LabelPod, engine.LabelUID} {
 		labels[key] = original.Config.Labels[key]
 	}
 	name := "one-off-" + strings.ToLower(rand.Text()[:8])
-	labels[labelDebug] = joinName(name, labels[labelPod], labels[labelNamespace], labels[labelUID], "debug")
+	labels[labelDebug] = engine.JoinName(name, labels[engine.LabelPod], labels[engine.LabelNamespace], labels[engine.LabelUID], "debug")
 	config := &container.Config{
 		Image:       original.Image,
 		Labels:      labels,
@@ -75,7 +76,7 @@ func oneOffConfig(
 		Tty:         s.TTY,
 		OpenStdin:   s.Stdin != nil,
 		StdinOnce:   s.Stdin != nil,
-		Healthcheck: &container.HealthConfig{Test: []string{noHealthCheck}},
+		Healthcheck: &container.HealthConfig{Test: []string{engine.NoHealthCheck}},
 	}
 	hostConfig := *original.HostConfig
 	hostConfig.RestartPolicy = container.RestartPolicy{Name: container.RestartPolicyDisabled}
@@ -85,7 +86,7 @@ func oneOffConfig(
 
 // serveOneOff starts a container, and serves its streams until it has exited or ctx ends.
 func (cm *containerManager) serveOneOff(ctx context.Context, id string, s runtime.Streams) (int, error) {
-	cli := cm.engine.cli()
+	cli := cm.engine.API()
 	options := container.AttachOptions{Stream: true, Stdin: s.Stdin != nil, DetachKeys: detachKeys}
 	options.Stdout, options.Stderr = true, true
 	conn, err := cli.ContainerAttach(ctx, id, options)
@@ -96,7 +97,7 @@ func (cm *containerManager) serveOneOff(ctx context.Context, id string, s runtim
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	exited, waitErr := cli.ContainerWait(ctx, id, container.WaitConditionNextExit) // its Pod may remove it at any time
-	if err := cm.engine.startContainerByID(ctx, id); err != nil {
+	if err := cm.engine.StartContainerByID(ctx, id); err != nil {
 		return 0, fmt.Errorf("%w: %w", runtime.ErrNotStarted, err)
 	}
 	s.Enter()

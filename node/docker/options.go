@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -22,12 +23,7 @@ import (
 const (
 	labelLimits      = "mainstay.dev/limits"       // limitOptions as JSON, if any is set
 	labelHealthCheck = "mainstay.dev/health-check" // the image's runtime.HealthCheck as JSON, if the container uses it
-	labelRetries     = "mainstay.dev/retries"      // runtime.Container.Retries, unless it is 0
 
-	// noHealthCheck keeps the engine from running the image's health check. The engine ignores the words after it, so
-	// they hold the hidden variables. There they last as long as the environment and are as private, whereas labels are
-	// in every list and event.
-	noHealthCheck = "NONE"
 )
 
 // applyOptions applies the options that need nothing but the container's configuration.
@@ -45,7 +41,7 @@ func (d *containerDefaults) applyOptions(
 	}
 	maps.Copy(config.Labels, composeLabels(cfg.Pod, cfg.Container.Name))
 	if cfg.Retries > 0 {
-		config.Labels[labelRetries] = strconv.Itoa(cfg.Retries)
+		config.Labels[engine.LabelRetries] = strconv.Itoa(cfg.Retries)
 	}
 	if o.OOMScoreAdj != nil {
 		hostConfig.OomScoreAdj = d.oom.Clamp(*o.OOMScoreAdj)
@@ -63,7 +59,7 @@ func (d *containerDefaults) applyOptions(
 	}
 	hostConfig.MemorySwappiness = o.MemorySwappiness
 	if limits := newLimitOptions(o); limits != (limitOptions{}) {
-		config.Labels[labelLimits] = jsonLabel(limits)
+		config.Labels[labelLimits] = engine.JSONLabel(limits)
 		limits.apply(&hostConfig.Resources)
 	}
 }
@@ -129,7 +125,7 @@ func (cm *containerManager) applyImageOptions(
 	if !dropsCommand && !usesHealthCheck {
 		return nil
 	}
-	image, err := cm.engine.imageConfig(ctx, cfg)
+	image, err := imageConfigOf(ctx, cm.engine, cfg)
 	if err != nil {
 		return err
 	}
@@ -137,7 +133,7 @@ func (cm *containerManager) applyImageOptions(
 		config.Entrypoint = image.entrypoint
 	}
 	if check := imageHealthCheck(image.healthCheck); usesHealthCheck && check != nil {
-		config.Labels[labelHealthCheck] = jsonLabel(check)
+		config.Labels[labelHealthCheck] = engine.JSONLabel(check)
 	}
 	return nil
 }
@@ -163,8 +159,8 @@ func imageHealthCheck(h *container.HealthConfig) *runtime.HealthCheck {
 
 // describeOptions sets the fields of d that applyOptions and applyImageOptions have stored in a container.
 func describeOptions(d *runtime.Container, config *container.Config) {
-	_, d.HiddenEnv = labelsAndHiddenEnv(config)
-	d.Retries, _ = strconv.Atoi(config.Labels[labelRetries])
+	_, d.HiddenEnv = engine.LabelsAndHiddenEnv(config)
+	d.Retries, _ = strconv.Atoi(config.Labels[engine.LabelRetries])
 	if text := config.Labels[labelHealthCheck]; text != "" && json.Unmarshal([]byte(text), &d.HealthCheck) != nil {
 		d.HealthCheck = nil
 	}
@@ -209,7 +205,7 @@ func limitOptionsOf(labels map[string]string) (l limitOptions) {
 	return l
 }
 
-// apply changes a result of dockerResources.
+// apply changes a result of DockerResources.
 func (l limitOptions) apply(out *container.Resources) {
 	out.CPUShares = cmp.Or(l.Shares, out.CPUShares)
 	out.CpusetCpus = l.CPUSet
@@ -217,9 +213,4 @@ func (l limitOptions) apply(out *container.Resources) {
 	if out.Memory > 0 && (l.Swap == -1 || l.Swap > out.Memory) {
 		out.MemorySwap = l.Swap
 	}
-}
-
-func jsonLabel(value any) string {
-	text, _ := json.Marshal(value) // the callers' types can always be encoded
-	return string(text)
 }

@@ -15,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -44,7 +45,7 @@ func (f *fixture) runWith(t *testing.T, p *corev1.Pod, options dockeropts.Contai
 func (f *fixture) createUnmanaged(t *testing.T, config *container.Config) string {
 	t.Helper()
 	config.Image = busybox
-	created, err := f.engine.cli().ContainerCreate(t.Context(), config, &container.HostConfig{NetworkMode: "none"},
+	created, err := f.engine.API().ContainerCreate(t.Context(), config, &container.HostConfig{NetworkMode: "none"},
 		nil, nil, "")
 	check(t, err)
 	t.Cleanup(func() { f.host.API(t, "DELETE", "/containers/"+created.ID+"?force=1", nil, nil) })
@@ -58,7 +59,7 @@ grep -E '^(Cap|Seccomp|NoNewPrivs)' /proc/1/status; awk '{print $2, $3, substr($
 df /dev/shm; cd /proc/sys/net/ipv4; cat ip_unprivileged_port_start ping_group_range
 cat /sys/fs/cgroup/cpu.weight /sys/fs/cgroup/cpu/cpu.shares 2>/dev/null`
 	id := f.createUnmanaged(t, &container.Config{Cmd: []string{"sleep", "600"}})
-	check(t, f.engine.startContainerByID(t.Context(), id))
+	check(t, f.engine.StartContainerByID(t.Context(), id))
 	ours := f.runWith(t, pod("plain", "sleep", "600"), dockeropts.ContainerOptions{Plain: true})
 	want := f.shell(t, runtime.Container{ID: id}, script)
 	if diff := cmp.Diff(want, f.shell(t, ours, script)); diff != "" || !strings.Contains(want, "CapEff") {
@@ -92,7 +93,7 @@ cd /proc/sys; echo $(cat net/ipv4/conf/eth0/src_valid_mark kernel/msgmax kernel/
 	if got != want {
 		t.Errorf("the container sees\n%swant\n%s", got, want)
 	}
-	inspected, err := f.engine.inspect(t.Context(), c.ID)
+	inspected, err := f.engine.Inspect(t.Context(), c.ID)
 	check(t, err)
 	if size := inspected.HostConfig.LogConfig.Config["max-size"]; size != "5000" || inspected.State.Health != nil {
 		t.Errorf("log size %s, health %+v", size, inspected.State.Health)
@@ -114,11 +115,11 @@ cd /proc/sys; echo $(cat net/ipv4/conf/eth0/src_valid_mark kernel/msgmax kernel/
 // replayEvent passes a past event of a container to the runtime, because no test may follow a shared engine's events.
 func (f *fixture) replayEvent(t *testing.T, c runtime.Container, action events.Action) {
 	t.Helper()
-	filter := f.engine.labelFilter()
+	filter := f.engine.LabelFilter()
 	filter.Add("container", c.ID)
 	filter.Add("event", string(action))
-	messages, errs := f.engine.cli().Events(t.Context(), events.ListOptions{
-		Filters: filter, Since: timestamp(c.Created), Until: timestamp(time.Now()),
+	messages, errs := f.engine.API().Events(t.Context(), events.ListOptions{
+		Filters: filter, Since: engine.Timestamp(c.Created), Until: engine.Timestamp(time.Now()),
 	})
 	select {
 	case m := <-messages:
@@ -140,7 +141,7 @@ func TestDriftCorrectionAndResizingKeepOptions(t *testing.T) {
 	})
 	expect := func(when string, drifted bool) {
 		t.Helper()
-		inspected, err := f.engine.inspect(t.Context(), c.ID)
+		inspected, err := f.engine.Inspect(t.Context(), c.ID)
 		check(t, err)
 		r := inspected.HostConfig.Resources
 		kept := r.CPUShares == 300 && r.CpusetCpus == "0" && *r.PidsLimit == 77 && r.MemoryReservation == 32<<20 &&
@@ -161,7 +162,7 @@ func TestDriftCorrectionAndResizingKeepOptions(t *testing.T) {
 
 func TestOptionsThatDependOnTheImage(t *testing.T) {
 	f := sharedFixture(t)
-	image, err := f.engine.cli().ContainerCommit(t.Context(), f.createUnmanaged(t, &container.Config{
+	image, err := f.engine.API().ContainerCommit(t.Context(), f.createUnmanaged(t, &container.Config{
 		Entrypoint:  []string{"echo", "entrypoint"},
 		Cmd:         []string{"echo", "command"},
 		Healthcheck: &container.HealthConfig{Test: []string{"CMD-SHELL", "exit 0"}, Interval: time.Minute},

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -31,7 +32,7 @@ func TestDeviceOptionsGetDockersDefaults(t *testing.T) {
 }
 
 func TestPidsLimitCannotExceedTheNodes(t *testing.T) {
-	cm := &containerManager{engine: &engine{}, defaults: &containerDefaults{limits: host.ProcessLimits{PIDs: 100}}}
+	cm := &containerManager{engine: &engine.Client{}, defaults: &containerDefaults{limits: host.ProcessLimits{PIDs: 100}}}
 	p := pod("pids")
 	for option, want := range map[int64]int64{-1: 100, 50: 50, 200: 100} {
 		cfg := runtime.ContainerConfig{Pod: p, Container: &p.Spec.Containers[0]}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/docker/docker/api/types/container"
+
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 )
 
 func TestPauseReapsOrphansAndExitsOnSIGTERM(t *testing.T) {
@@ -38,11 +40,11 @@ func TestPauseReapsOrphansAndExitsOnSIGTERM(t *testing.T) {
 func TestCleanupRemovesThePauseImageUnlessItIsInUse(t *testing.T) {
 	f := newFixture(t)
 	present := func() bool {
-		_, err := f.engine.inspectImage(t.Context(), f.pause.name)
+		_, err := f.engine.InspectImage(t.Context(), f.pause.Name)
 		return err == nil
 	}
-	check(t, f.pause.load(t.Context()))
-	config := &container.Config{Image: f.pause.name, Labels: map[string]string{labelCluster: "other"}}
+	check(t, f.pause.Load(t.Context()))
+	config := &container.Config{Image: f.pause.Name, Labels: map[string]string{engine.LabelCluster: "other"}}
 	neighbour, err := f.startBare(t.Context(), "neighbour", config, &container.HostConfig{})
 	check(t, err)
 	check(t, f.Cleanup(t.Context()))

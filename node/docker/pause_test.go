@@ -15,12 +15,14 @@ import (
 	"time"
 
 	"github.com/docker/docker/api/types/container"
+
+	"github.com/mainstay-cluster/mainstay/node/docker/helper"
 )
 
 // startPause runs the sandbox program as a process of this host.
 func startPause(t *testing.T) *exec.Cmd {
 	t.Helper()
-	program, err := pauseProgram(runtime.GOARCH)
+	program, err := helper.PauseProgram(runtime.GOARCH)
 	check(t, err)
 	path := filepath.Join(t.TempDir(), "pause")
 	check(t, os.WriteFile(path, program, 0o755))
@@ -65,13 +67,13 @@ func TestPauseImageKeepsItsName(t *testing.T) {
 		"amd64": "mainstay.dev/pause:756365ba979b",
 		"arm64": "mainstay.dev/pause:0c0b6ebf04d0",
 	} {
-		made, err := newPauseImage(goarch)
+		made, err := helper.NewPauseImage(goarch)
 		check(t, err)
-		if made.name != want {
-			t.Errorf("the image for %s is called %s, want %s", goarch, made.name, want)
+		if made.Name != want {
+			t.Errorf("the image for %s is called %s, want %s", goarch, made.Name, want)
 		}
 	}
-	if _, err := newPauseImage("mips"); err == nil {
+	if _, err := helper.NewPauseImage("mips"); err == nil {
 		t.Error("an image was made for an architecture without a program")
 	}
 }
@@ -97,7 +99,7 @@ func TestSandboxImageIsLoadedOnce(t *testing.T) {
 	var racing sync.WaitGroup
 	for range pods {
 		racing.Go(func() {
-			if id, err := r.pause.ensure(t.Context()); id != "sha256:1" || err != nil {
+			if id, err := r.pause.Ensure(t.Context()); id != "sha256:1" || err != nil {
 				t.Errorf("got %q, %v", id, err)
 			}
 		})
@@ -125,13 +127,13 @@ func TestSandboxImageIsLookedUpAgainOnlyIfItIsGone(t *testing.T) {
 		}
 	}))
 	create := func(id string) error {
-		_, _, err := r.engine.create(t.Context(), "sandbox", &container.Config{Image: id}, &container.HostConfig{})
+		_, _, err := r.engine.Create(t.Context(), "sandbox", &container.Config{Image: id}, &container.HostConfig{})
 		return err
 	}
 	for round := range int32(2) {
 		isPresent.Store(false) // as after `docker image prune --all`
 		for range 3 {
-			check(t, r.pause.use(t.Context(), create))
+			check(t, r.pause.Use(t.Context(), create))
 		}
 		if lookups.Load() != round+1 {
 			t.Errorf("the image was found %d times after %d removals", lookups.Load(), round+1)

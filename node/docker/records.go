@@ -6,6 +6,8 @@ import (
 
 	enginevolume "github.com/docker/docker/api/types/volume"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 )
 
 // A record is kept in the labels of an empty, named volume. Unlike a stopped container, a volume survives
@@ -17,18 +19,18 @@ const (
 
 // recordStore implements runtime.Records.
 type recordStore struct {
-	engine *engine
+	engine *engine.Client
 }
 
 func (rs *recordStore) recordVolume(uid types.UID) string {
-	return "ms_record_" + rs.engine.cluster + "_" + string(uid)
+	return "ms_record_" + rs.engine.Cluster + "_" + string(uid)
 }
 
 // Records implements runtime.Engine.
 func (rs *recordStore) Records(ctx context.Context) (map[types.UID]string, error) {
 	// The engine asks every volume plugin, which may be slow.
-	ctx, endCall := beginCall(ctx, changeTimeout, "list records")
-	list, err := rs.engine.cli().VolumeList(ctx, enginevolume.ListOptions{Filters: rs.engine.labelFilter(labelRecord)})
+	ctx, endCall := engine.BeginCall(ctx, engine.ChangeTimeout, "list records")
+	list, err := rs.engine.API().VolumeList(ctx, enginevolume.ListOptions{Filters: rs.engine.LabelFilter(labelRecord)})
 	if err := endCall(err); err != nil {
 		return nil, err
 	}
@@ -43,16 +45,16 @@ func (rs *recordStore) Records(ctx context.Context) (map[types.UID]string, error
 
 // SaveRecord implements runtime.Engine.
 func (rs *recordStore) SaveRecord(ctx context.Context, uid types.UID, text string) error {
-	labels := map[string]string{labelCluster: rs.engine.cluster, labelRecord: string(uid), labelRecordText: text}
-	ctx, endCall := beginCall(ctx, changeTimeout, "save record "+string(uid))
-	_, err := rs.engine.cli().VolumeCreate(ctx, enginevolume.CreateOptions{Name: rs.recordVolume(uid), Labels: labels})
+	labels := map[string]string{engine.LabelCluster: rs.engine.Cluster, labelRecord: string(uid), labelRecordText: text}
+	ctx, endCall := engine.BeginCall(ctx, engine.ChangeTimeout, "save record "+string(uid))
+	_, err := rs.engine.API().VolumeCreate(ctx, enginevolume.CreateOptions{Name: rs.recordVolume(uid), Labels: labels})
 	return endCall(err)
 }
 
 // DeleteRecord implements runtime.Engine.
 func (rs *recordStore) DeleteRecord(ctx context.Context, uid types.UID) error {
-	ctx, endCall := beginCall(ctx, changeTimeout, "delete record "+string(uid))
-	return endCall(ignoreNotFound(rs.engine.cli().VolumeRemove(ctx, rs.recordVolume(uid), false)))
+	ctx, endCall := engine.BeginCall(ctx, engine.ChangeTimeout, "delete record "+string(uid))
+	return endCall(engine.IgnoreNotFound(rs.engine.API().VolumeRemove(ctx, rs.recordVolume(uid), false)))
 }
 
 // deleteRecords deletes all records of this cluster.

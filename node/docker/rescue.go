@@ -19,6 +19,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
@@ -32,7 +33,7 @@ const savedDir = "saved"
 // rescuer saves the data of stray volumes onto the Pod's volumes. It does so after a stray volume's container has
 // stopped, and before that container is removed or another container uses the Pod's volume.
 type rescuer struct {
-	engine        *engine
+	engine        *engine.Client
 	volumes       *volume.Manager
 	engineVolumes *engineVolumes
 	locks         keyedmutex.Map // by storageKey
@@ -44,7 +45,7 @@ type rescuer struct {
 type strayVolume struct {
 	container.MountPoint
 	id      string // container ID
-	owner   identity
+	owner   engine.Identity
 	running bool
 	pod     *corev1.Pod
 	mount   *corev1.VolumeMount // the mount that contains the stray volume
@@ -91,20 +92,20 @@ func (r *rescuer) strays(ctx context.Context) (all []strayVolume, _ error) {
 	if r.noStrays.Load() {
 		return nil, nil
 	}
-	list, err := r.engine.list(ctx, labelUID)
+	list, err := r.engine.List(ctx, engine.LabelUID)
 	if err != nil {
 		return nil, err
 	}
 	list = slices.DeleteFunc(list, func(c container.Summary) bool { return len(c.Mounts) == 0 })
-	specs, err := r.engine.storedSpecs(ctx, list)
+	specs, err := r.engine.StoredSpecs(ctx, list)
 	if err != nil {
 		return nil, err
 	}
 	for i := range list {
-		all = append(all, r.straysOf(&list[i], specs[list[i].ID].pod)...)
+		all = append(all, r.straysOf(&list[i], specs[list[i].ID].Pod)...)
 	}
 	for i := range all { // lists of containers omit the paths of volumes
-		v, err := r.engine.inspectVolume(ctx, all[i].Name)
+		v, err := r.engine.InspectVolume(ctx, all[i].Name)
 		if err != nil {
 			return nil, err
 		}
@@ -117,15 +118,15 @@ func (r *rescuer) strays(ctx context.Context) (all []strayVolume, _ error) {
 		r.noStrays.Store(true)
 	}
 	slices.SortFunc(all, func(a, b strayVolume) int {
-		return cmp.Or(cmp.Compare(a.rank, b.rank), b.owner.created.Compare(a.owner.created),
+		return cmp.Or(cmp.Compare(a.rank, b.rank), b.owner.Created.Compare(a.owner.Created),
 			cmp.Compare(a.Destination, b.Destination))
 	})
 	return all, nil
 }
 
 func (r *rescuer) straysOf(c *container.Summary, p *corev1.Pod) (found []strayVolume) {
-	owner, ours := r.engine.identify(c.Labels)
-	state := stateOf(string(c.State))
+	owner, ours := r.engine.Identify(c.Labels)
+	state := engine.StateOf(string(c.State))
 	anonymous := slices.DeleteFunc(slices.Clone(c.Mounts), func(m container.MountPoint) bool {
 		return m.Type != mount.TypeVolume || strings.HasPrefix(m.Name, engineVolumeName(""))
 	})
@@ -133,7 +134,7 @@ func (r *rescuer) straysOf(c *container.Summary, p *corev1.Pod) (found []strayVo
 		return nil
 	}
 	containers := slices.Concat(p.Spec.Containers, p.Spec.InitContainers)
-	rank := slices.IndexFunc(containers, func(c corev1.Container) bool { return c.Name == owner.container })
+	rank := slices.IndexFunc(containers, func(c corev1.Container) bool { return c.Name == owner.Container })
 	if rank < 0 {
 		return nil
 	}
@@ -188,7 +189,7 @@ func (r *rescuer) beforeStart(ctx context.Context, cfg runtime.ContainerConfig) 
 // beforePodStop saves the stray volumes that hide a Pod's persistent volumes. It kills their containers if they are
 // still running.
 func (r *rescuer) beforePodStop(ctx context.Context, uid types.UID) (unsaved map[string]bool, _ error) {
-	isPersistent := func(s strayVolume) bool { return s.owner.uid == uid && s.volume.EmptyDir == nil }
+	isPersistent := func(s strayVolume) bool { return s.owner.UID == uid && s.volume.EmptyDir == nil }
 	all, err := r.strays(ctx)
 	if err != nil || !slices.ContainsFunc(all, isPersistent) {
 		return nil, err
@@ -200,7 +201,7 @@ func (r *rescuer) beforePodStop(ctx context.Context, uid types.UID) (unsaved map
 	err = host.UnmountBelow(volume.SubPathsDir(dir)) // so that volumes can grow
 	for _, s := range all {
 		if isPersistent(s) && s.running {
-			err = errors.Join(err, r.engine.stop(ctx, s.id, 0))
+			err = errors.Join(err, r.engine.Stop(ctx, s.id, 0))
 		}
 	}
 	if err != nil {
@@ -229,7 +230,7 @@ func (r *rescuer) saveAll(ctx context.Context, chosen func(strayVolume) bool) (u
 			unsaved[s.id] = unsaved[s.id] || !s.isEmpty()
 		case err != nil:
 			return nil, fmt.Errorf("cannot save data from container %s of pod %s (path %s, Docker volume %s) "+
-				"to volume %s: %w", s.owner.container, podName(s.pod), s.Destination, s.Name, s.volume.Name, err)
+				"to volume %s: %w", s.owner.Container, engine.PodName(s.pod), s.Destination, s.Name, s.volume.Name, err)
 		}
 	}
 	return unsaved, nil
@@ -243,8 +244,8 @@ func isOutranked(all []strayVolume, i int) bool {
 	runsToCompletion := s.pod.Spec.RestartPolicy == corev1.RestartPolicyNever ||
 		s.pod.Spec.RestartPolicy == corev1.RestartPolicyOnFailure
 	for j, other := range all {
-		outranks := other.owner.uid == s.owner.uid && j < i ||
-			other.owner.uid != s.owner.uid && runsToCompletion && other.running
+		outranks := other.owner.UID == s.owner.UID && j < i ||
+			other.owner.UID != s.owner.UID && runsToCompletion && other.running
 		if outranks && other.key() == s.key() && other.relativePath() == s.relativePath() && !other.isEmpty() {
 			return true
 		}
@@ -269,7 +270,7 @@ func (s strayVolume) isEmpty() bool {
 // save copies one stray volume, unless it has already been saved. The copy ignores ctx: a large copy would never finish
 // before the deadline.
 func (r *rescuer) save(ctx context.Context, s strayVolume, aside bool) error {
-	dir, err := r.volumes.PodDir(string(s.owner.uid))
+	dir, err := r.volumes.PodDir(string(s.owner.UID))
 	if err != nil {
 		return err
 	}
@@ -280,7 +281,7 @@ func (r *rescuer) save(ctx context.Context, s strayVolume, aside bool) error {
 	}
 	job, err := r.importOf(ctx, s)
 	if err != nil {
-		return ignoreNotFound(err)
+		return engine.IgnoreNotFound(err)
 	}
 	if err := os.MkdirAll(filepath.Dir(marker), dirMode); err != nil {
 		return err
@@ -300,7 +301,7 @@ func (r *rescuer) save(ctx context.Context, s strayVolume, aside bool) error {
 // importOf returns the Import for a stray volume, without its destination volume.
 func (r *rescuer) importOf(ctx context.Context, s strayVolume) (storage.Import, error) {
 	const shortID = 12
-	c, err := r.engine.inspect(ctx, s.id)
+	c, err := r.engine.Inspect(ctx, s.id)
 	if err != nil {
 		return storage.Import{}, err
 	}
@@ -350,11 +351,11 @@ func (r *rescuer) runImport(s strayVolume, job storage.Import, path string) (err
 	if err != nil {
 		return err
 	}
-	attrs := []any{"pod", podName(s.pod), "container", s.owner.container, "volume", s.volume.Name}
+	attrs := []any{"pod", engine.PodName(s.pod), "container", s.owner.Container, "volume", s.volume.Name}
 	if savedPath == job.Dir {
-		r.engine.log.Info("saved the data of an anonymous volume", append(attrs, "path", s.Destination)...)
+		r.engine.Log.Info("saved the data of an anonymous volume", append(attrs, "path", s.Destination)...)
 	} else {
-		r.engine.log.Warn(
+		r.engine.Log.Warn(
 			"saved the data of an anonymous volume next to its destination, which already holds other data",
 			append(attrs, "path", s.Destination+strings.TrimPrefix(savedPath, job.Dir))...)
 	}
@@ -367,5 +368,5 @@ func (r *rescuer) rescueAndRemove(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	return r.engine.remove(ctx, id, container.RemoveOptions{RemoveVolumes: !unsaved[id]})
+	return r.engine.Remove(ctx, id, container.RemoveOptions{RemoveVolumes: !unsaved[id]})
 }

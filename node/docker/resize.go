@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -17,37 +18,17 @@ import (
 // so the new size is appended to its name: ms_…_0_resized_250m_1_64Mi_none has a CPU request and limit, and a memory
 // request and limit. This distinguishes a resize from a manual change, even after the agent's data directory is lost.
 
-const (
-	resizedMark = "_resized_"
-	noAmount    = "none"
-)
-
-// sizeSuffix returns the end of the name of a container that was resized to r.
-func sizeSuffix(r corev1.ResourceRequirements) string {
-	var parts []string
-	for _, name := range podspec.ResizableResources() {
-		for _, list := range []corev1.ResourceList{r.Requests, r.Limits} {
-			if amount, set := list[name]; set {
-				parts = append(parts, amount.String())
-			} else {
-				parts = append(parts, noAmount)
-			}
-		}
-	}
-	return resizedMark + strings.Join(parts, "_")
-}
-
 // parseSizeSuffix returns the size at the end of a container's name. ok is false if the container was never resized.
 func parseSizeSuffix(name string, labels map[string]string) (size corev1.ResourceRequirements, ok bool) {
-	_, suffix, _ := parseName(name, labels)
-	suffix, ok = strings.CutPrefix(suffix, resizedMark)
+	_, suffix, _ := engine.ParseName(name, labels)
+	suffix, ok = strings.CutPrefix(suffix, engine.ResizedMark)
 	parts := strings.Split(suffix, "_")
 	if !ok || len(parts) != 2*len(podspec.ResizableResources()) {
 		return size, false
 	}
 	lists := []corev1.ResourceList{{}, {}}
 	for i, part := range parts {
-		if part == noAmount {
+		if part == engine.NoAmount {
 			continue
 		}
 		amount, err := podspec.ParseQuantity(part)
@@ -62,7 +43,7 @@ func parseSizeSuffix(name string, labels map[string]string) (size corev1.Resourc
 // Resize implements runtime.Engine. If the agent dies between the update and the renaming, the container still counts
 // as having its old size, and is resized again after the agent restarts.
 func (cm *containerManager) Resize(ctx context.Context, id string, c *corev1.Container) error {
-	defer cm.engine.cache.invalidate(id)
+	defer cm.engine.Cache.Invalidate(id)
 	if err := cm.resize(ctx, id, c); err != nil {
 		return fmt.Errorf("resize container %s: %w", c.Name, err)
 	}
@@ -70,9 +51,9 @@ func (cm *containerManager) Resize(ctx context.Context, id string, c *corev1.Con
 }
 
 func (cm *containerManager) resize(ctx context.Context, id string, c *corev1.Container) error {
-	current, err := cm.engine.inspect(ctx, id)
+	current, err := cm.engine.Inspect(ctx, id)
 	if err != nil {
-		return ignoreNotFound(err)
+		return engine.IgnoreNotFound(err)
 	}
 	group := host.FindCgroup(cm.root, current.ID, current.State.Pid)
 	if err := host.CheckMemoryLimit(group, c.Resources.Limits.Memory().Value()); err != nil {
@@ -81,12 +62,12 @@ func (cm *containerManager) resize(ctx context.Context, id string, c *corev1.Con
 	if err := cm.restoreLimits(ctx, id, c); err != nil {
 		return err
 	}
-	last, _, _ := parseName(current.Name, current.Config.Labels)
-	name := nameFromLabels(current.Config.Labels) + last.suffix() + sizeSuffix(c.Resources)
+	last, _, _ := engine.ParseName(current.Name, current.Config.Labels)
+	name := engine.NameFromLabels(current.Config.Labels) + last.Suffix() + engine.SizeSuffix(c.Resources)
 	if current.Name == "/"+name {
 		return nil
 	}
-	return ignoreNotFound(cm.engine.setGeneratedName(ctx, id, name))
+	return engine.IgnoreNotFound(cm.engine.SetGeneratedName(ctx, id, name))
 }
 
 // describeLimits sets the fields of d that depend on the container's size. spec is the spec from the container's
@@ -108,13 +89,13 @@ func describeLimits(d *runtime.Container, c *container.InspectResponse, spec *co
 func withCurrentSizes(p *runtime.Pod) *corev1.Pod {
 	pod := p.Pod
 	for _, attempt := range p.Containers { // oldest first
-		spec := containerOf(pod, attempt.Name)
+		spec := engine.ContainerOf(pod, attempt.Name)
 		if spec == nil || attempt.Resources == nil ||
 			len(podspec.ResizedResources(spec.Resources, *attempt.Resources)) == 0 {
 			continue
 		}
 		pod = pod.DeepCopy()
-		*containerOf(pod, attempt.Name) = *podspec.WithSize(spec, *attempt.Resources)
+		*engine.ContainerOf(pod, attempt.Name) = *podspec.WithSize(spec, *attempt.Resources)
 	}
 	return pod
 }

@@ -57,7 +57,7 @@ func TestDNSQueriesGoToTheNode(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "kubernetes"},
 		Spec:       corev1.ServiceSpec{ClusterIP: "10.96.0.1"},
 	}
-	s := dns.New(dns.Config{Node: "me", Log: f.engine.log})
+	s := dns.New(dns.Config{Node: "me", Log: f.engine.Log})
 	check(t, s.Apply(t.Context(), n, nodeproto.NetworkChange{Full: true}))
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)

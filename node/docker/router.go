@@ -20,11 +20,14 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/docker/helper"
+	"github.com/mainstay-cluster/mainstay/node/docker/logs"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
-// Labels of a router's container, besides labelCluster. It has no Pod labels.
+// Labels of a router's container, besides LabelCluster. It has no Pod labels.
 const (
 	labelRouter        = "mainstay.dev/router" // the router's number
 	labelRouterProgram = "mainstay.dev/router-program"
@@ -40,8 +43,8 @@ const (
 
 // routerManager runs the containers of the HTTP router.
 type routerManager struct {
-	engine   *engine
-	pause    *sandboxImage
+	engine   *engine.Client
+	pause    *helper.SandboxImage
 	defaults *containerDefaults
 	dataDir  string
 	binary   string                 // see Config.Program
@@ -72,7 +75,7 @@ const ownBinary = "/proc/self/exe"
 
 // Routers returns the routers of this cluster on this host.
 func (rm *routerManager) Routers(ctx context.Context) (routers []runtime.Router, err error) {
-	list, err := rm.engine.list(ctx, labelRouter)
+	list, err := rm.engine.List(ctx, labelRouter)
 	for _, c := range list {
 		if number, err := strconv.Atoi(c.Labels[labelRouter]); err == nil {
 			program := c.Labels[labelRouterProgram]
@@ -80,7 +83,7 @@ func (rm *routerManager) Routers(ctx context.Context) (routers []runtime.Router,
 			routers = append(routers, runtime.Router{
 				Number:  number,
 				Program: program,
-				Running: stateOf(string(c.State)) == runtime.Running && !rm.hasLost(program),
+				Running: engine.StateOf(string(c.State)) == runtime.Running && !rm.hasLost(program),
 				Relay:   relay,
 			})
 		}
@@ -107,7 +110,7 @@ func (rm *routerManager) StartRouter(ctx context.Context, number int, relay neti
 	if err := copySystemCAs(rm.RouterDir()); err != nil {
 		return fmt.Errorf("copy the system's CA certificates: %w", err)
 	}
-	image, err := rm.pause.ensure(ctx)
+	image, err := rm.pause.Ensure(ctx)
 	if err != nil {
 		return err
 	}
@@ -121,11 +124,11 @@ func (rm *routerManager) StartRouter(ctx context.Context, number int, relay neti
 	}
 	config.Image = image
 	hostConfig.Mounts = append(hostConfig.Mounts, libraries...)
-	id, _, err := rm.engine.create(ctx, "ms_router_"+rm.engine.cluster+"_"+strconv.Itoa(number), config, hostConfig)
+	id, _, err := rm.engine.Create(ctx, "ms_router_"+rm.engine.Cluster+"_"+strconv.Itoa(number), config, hostConfig)
 	if err != nil {
 		return err
 	}
-	return rm.engine.startContainerByID(ctx, id)
+	return rm.engine.StartContainerByID(ctx, id)
 }
 
 // routerCAFile holds the CAs by which a router verifies authentication services. Its image has none.
@@ -157,9 +160,9 @@ func (rm *routerManager) routerConfig(number int, program string) (*container.Co
 		Entrypoint: []string{binaryPath, "router", "--dir", sharedDir, "--number", text, "--program", hash},
 		Env:        []string{"SSL_CERT_FILE=" + sharedDir + "/" + routerCAFile},
 		Labels: map[string]string{
-			labelCluster:       rm.engine.cluster,
-			labelRouter:        text,
-			labelRouterProgram: hash,
+			engine.LabelCluster: rm.engine.Cluster,
+			labelRouter:         text,
+			labelRouterProgram:  hash,
 		},
 	}
 	hostConfig := &container.HostConfig{
@@ -170,7 +173,7 @@ func (rm *routerManager) routerConfig(number int, program string) (*container.Co
 		CapDrop:        []string{"ALL"},
 		CapAdd:         []string{"NET_BIND_SERVICE"},
 		SecurityOpt:    []string{"no-new-privileges", "label=disable"}, // SELinux would deny the directory
-		LogConfig:      routerLogConfig(),
+		LogConfig:      logs.RouterLogConfig(),
 		OomScoreAdj:    rm.defaults.oom.Clamp(host.GuaranteedOOMScore),
 		Mounts: []mount.Mount{
 			{Type: mount.TypeBind, Source: program, Target: binaryPath, ReadOnly: true},
@@ -253,11 +256,11 @@ func (rm *routerManager) RemoveRouter(ctx context.Context, number int) error {
 }
 
 func (rm *routerManager) removeRouters(ctx context.Context, label string) error {
-	list, err := rm.engine.list(ctx, label)
+	list, err := rm.engine.List(ctx, label)
 	errs := []error{err}
 	for _, c := range list {
-		err := rm.engine.stop(ctx, c.ID, routerGrace)
-		errs = append(errs, err, rm.engine.forceRemove(ctx, c.ID))
+		err := rm.engine.Stop(ctx, c.ID, routerGrace)
+		errs = append(errs, err, rm.engine.ForceRemove(ctx, c.ID))
 	}
 	return errors.Join(errs...)
 }

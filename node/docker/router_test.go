@@ -64,7 +64,7 @@ func TestRouterGetsLibrariesOnlyIfLinkedDynamically(t *testing.T) {
 	if err != nil || len(mounts) == 0 || mounts[0].Target != "/lib" || !mounts[0].ReadOnly {
 		t.Errorf("a dynamic program gets %+v, %v", mounts, err)
 	}
-	if mounts, err := libraryMounts("pause/amd64.elf"); err != nil || len(mounts) > 0 {
+	if mounts, err := libraryMounts("helper/pause/amd64.elf"); err != nil || len(mounts) > 0 {
 		t.Errorf("a static program gets %+v, %v", mounts, err)
 	}
 }

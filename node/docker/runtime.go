@@ -1,4 +1,4 @@
-// Package docker runs Pods on a Docker Engine. It is the real runtime.Engine and the only importer of Docker's client.
+// Package docker runs Pods on a Docker Engine. It is the real runtime.Engine, and only its folder imports Docker.
 // A Pod consists of a sandbox container, which holds the network namespace that podnet connects, and one container per
 // instance of each of the Pod's containers. Containers are identified by their labels; their names are only for users.
 // Anything without the cluster's label is never touched. All state is in the engine, except for the Pods' files and the
@@ -14,13 +14,16 @@ import (
 	"log/slog"
 	"net/netip"
 	"path/filepath"
-	goruntime "runtime"
 	"sync"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/mainstay-cluster/mainstay/internal/usage"
+	"github.com/mainstay-cluster/mainstay/node/docker/build"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/docker/helper"
+	"github.com/mainstay-cluster/mainstay/node/docker/images"
+	"github.com/mainstay-cluster/mainstay/node/docker/logs"
+	"github.com/mainstay-cluster/mainstay/node/docker/networks"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -55,20 +58,20 @@ type Runtime struct {
 	*sandboxManager
 	*containerManager
 	*podLister
-	*imageManager
-	*builder
+	*images.Manager
+	*build.Builder
 	*executor
-	*logReader
+	*logs.Reader
 	*statsProvider
 	*podNetwork
-	*externalNetworks
+	*networks.External
 	*routerManager
 	*recordStore
 	*freezer
 	runtime.VolumeData
 
-	engine        *engine
-	pause         *sandboxImage
+	engine        *engine.Client
+	pause         *helper.SandboxImage
 	volumes       *volume.Manager
 	engineVolumes *engineVolumes
 	tokens        *volume.Tokens
@@ -92,47 +95,43 @@ func New(config Config) (*Runtime, error) {
 	if err != nil {
 		return nil, err
 	}
-	engine, err := newEngine(config)
+	client, err := engine.New(config.Host, config.Cluster, dir, config.Log)
 	if err != nil {
 		return nil, err
 	}
-	pause, err := newPauseImage(goruntime.GOARCH)
+	helpers, err := helper.New(client)
 	if err != nil {
 		return nil, err
 	}
-	network, err := newPodNetwork(config, engine)
+	network, err := newPodNetwork(config, client)
 	if err != nil {
 		return nil, err
 	}
 	r := &Runtime{
-		engine:      engine,
-		pause:       &sandboxImage{pauseImage: pause, engine: engine},
+		engine:      client,
+		pause:       helpers.Pause,
 		podNetwork:  network,
-		executor:    &executor{engine: engine, agentID: rand.Text()},
-		logReader:   &logReader{engine: engine},
-		recordStore: &recordStore{engine: engine},
-		imageManager: &imageManager{
-			engine:         engine,
-			registryConfig: config.RegistryConfig,
-			history:        loadPullHistory(dir, config.Log),
-		},
+		executor:    &executor{engine: client, agentID: rand.Text()},
+		Reader:      logs.NewReader(client),
+		recordStore: &recordStore{engine: client},
+		Manager:     images.New(client, dir, config.RegistryConfig),
 	}
 	limits := host.ProcessLimits{PIDs: config.PIDs, OpenFiles: config.OpenFiles}
 	defaults := &containerDefaults{limits: limits.WithDefaults(config.Root, oom), oom: oom}
-	r.addVolumes(config)
-	r.addBuilder(config)
-	r.externalNetworks = newExternalNetworks(r, config.DataDir)
+	r.addVolumes(config, helpers)
+	r.Builder = build.New(client, r.Manager, helpers, dir, config.Root)
+	r.External = networks.New(client, helpers, networks.Pods{List: r.recentPods, Addresses: network.sandboxAddresses}, dir)
 	r.addPodManagers(config, defaults)
 	r.addNodeServices(config, defaults)
 	return r, nil
 }
 
 // addVolumes creates the parts that manage volumes.
-func (r *Runtime) addVolumes(config Config) {
-	r.tokens = volume.NewTokens(r.engine.cli().DaemonHost(), config.Cluster)
+func (r *Runtime) addVolumes(config Config, helpers *helper.Containers) {
+	r.tokens = volume.NewTokens(r.engine.API().DaemonHost(), config.Cluster)
 	r.engineVolumes = &engineVolumes{
 		engine:   r.engine,
-		helpers:  &helperContainers{engine: r.engine, pause: r.pause},
+		helpers:  helpers,
 		bindings: volume.NewBindings(config.DataDir),
 		dataDir:  config.DataDir,
 	}
@@ -154,7 +153,7 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 	rescuer := &rescuer{engine: r.engine, volumes: r.volumes, engineVolumes: r.engineVolumes}
 	mounter := &mounter{
 		engine:        r.engine,
-		images:        r.imageManager,
+		images:        r.Manager,
 		volumes:       r.volumes,
 		engineVolumes: r.engineVolumes,
 		rescuer:       rescuer,
@@ -163,10 +162,10 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 	r.podLister = &podLister{
 		engine:   r.engine,
 		network:  r.podNetwork,
-		external: r.externalNetworks,
+		external: r.External,
 		volumes:  r.volumes,
-		images:   r.imageManager,
-		logs:     r.logReader,
+		images:   r.Manager,
+		logs:     r.Reader,
 		nodeIP:   config.NodeIP,
 		root:     config.Root,
 		oom:      defaults.oom,
@@ -176,11 +175,11 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 		engine:   r.engine,
 		lister:   r.podLister,
 		network:  r.podNetwork,
-		external: r.externalNetworks,
+		external: r.External,
 		pause:    r.pause,
 		gpus:     gpus,
 		defaults: defaults,
-		logs:     r.logReader,
+		logs:     r.Reader,
 		etc:      etc,
 		volumes:  r.volumes,
 		rescuer:  rescuer,
@@ -194,7 +193,7 @@ func (r *Runtime) addPodManagers(config Config, defaults *containerDefaults) {
 		mounter:   mounter,
 		gpus:      gpus,
 		defaults:  defaults,
-		logs:      r.logReader,
+		logs:      r.Reader,
 		rescuer:   rescuer,
 		root:      config.Root,
 	}
@@ -211,7 +210,7 @@ func (r *Runtime) addNodeServices(config Config, defaults *containerDefaults) {
 	r.statsProvider = &statsProvider{
 		engine:   r.engine,
 		volumes:  r.volumes,
-		logs:     r.logReader,
+		logs:     r.Reader,
 		defaults: defaults,
 		meter:    usage.New("/"),
 		dataDir:  config.DataDir,
@@ -230,7 +229,7 @@ func (r *Runtime) addNodeServices(config Config, defaults *containerDefaults) {
 // Close releases connections. Pods keep running.
 func (r *Runtime) Close() error {
 	r.podNetwork.current().Close()
-	return r.engine.cli().Close()
+	return r.engine.API().Close()
 }
 
 // Configure implements runtime.Engine. It repairs the network of existing Pods.
@@ -258,7 +257,7 @@ func (r *Runtime) RepairNetwork(ctx context.Context) error {
 	var sandboxes []podnet.Sandbox
 	for _, p := range pods {
 		if p.Sandbox.Running && !p.Pod.Spec.HostNetwork {
-			s := podnet.Sandbox{Key: p.Sandbox.ID, Service: composeServiceOf(p.Pod), HostPorts: hostPorts(p.Pod)}
+			s := podnet.Sandbox{Key: p.Sandbox.ID, Service: composeServiceOf(p.Pod), HostPorts: engine.HostPorts(p.Pod)}
 			sandboxes = append(sandboxes, s)
 		}
 	}
@@ -291,13 +290,11 @@ func (r *Runtime) Cleanup(ctx context.Context) error {
 		r.engineVolumes.removeShares(ctx),
 		r.volumes.UnmountAll(ctx),
 		r.podNetwork.current().Cleanup(ctx),
-		r.pause.removeAllVersions(ctx),
-		r.removeBuildCache(ctx),
+		r.pause.RemoveAllVersions(ctx),
+		r.RemoveBuildCache(ctx),
 		r.routerManager.removeFiles(),
 	)...)
 }
 
 // VolumesDir is the directory in Config.DataDir for volumes that outlive Pods, with a subdirectory per cluster.
 const VolumesDir = volume.LocalDir
-
-func podName(p *corev1.Pod) string { return p.Namespace + "/" + p.Name }

@@ -246,7 +246,7 @@ func TestNFSVolumeFollowsChangedPath(t *testing.T) {
 		pv.Spec.NFS = &corev1.NFSVolumeSource{Server: "127.0.0.1", Path: path}
 		name, err := f.engineVolumes.Create(t.Context(), pv)
 		check(t, err)
-		made, err := f.engine.inspectVolume(t.Context(), name)
+		made, err := f.engine.InspectVolume(t.Context(), name)
 		check(t, err)
 		if got := made.Options["device"]; got != ":"+path {
 			t.Errorf("the engine mounts %s, want :%s", got, path)
@@ -265,7 +265,7 @@ func TestCleanupRemovesNFSVolumes(t *testing.T) {
 		name, err := f.engineVolumes.Create(t.Context(), pv)
 		check(t, err)
 		check(t, f.Cleanup(t.Context()))
-		left, err := f.engine.inspectVolume(t.Context(), name)
+		left, err := f.engine.InspectVolume(t.Context(), name)
 		check(t, err)
 		if (left != nil) != stays {
 			t.Errorf("volume %s stays: %t, want %t", name, !stays, stays)
@@ -282,7 +282,7 @@ func TestImageVolumeIsMountedTwice(t *testing.T) {
 	withVolume(source, corev1.VolumeMount{})(&p.Spec, c)
 	c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{Name: "v", MountPath: "/w", SubPath: "bin"})
 
-	if versions.LessThan(f.engine.cli().ClientVersion(), minImageVolumeAPIVersion) {
+	if versions.LessThan(f.engine.API().ClientVersion(), minImageVolumeAPIVersion) {
 		failed := new(runtime.MountError)
 		if err := f.start(t, p, 0); !errors.As(err, &failed) || !strings.Contains(err.Error(), "Docker Engine 28") {
 			t.Errorf("error = %v, want a MountError that names the engine's version", err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 )
@@ -62,12 +63,12 @@ func (h runtimeHandler) check(p *corev1.Pod) error {
 
 // handlerOf returns the runtime for the Pod's containers. It fails if the engine lacks that runtime, or if the runtime
 // cannot run the Pod.
-func (e *engine) handlerOf(ctx context.Context, p *corev1.Pod) (runtimeHandler, error) {
+func handlerOf(ctx context.Context, e *engine.Client, p *corev1.Pod) (runtimeHandler, error) {
 	name := p.Annotations[object.RuntimeHandlerAnnotation]
 	if name == "" {
 		return runtimeHandler{}, nil
 	}
-	engine, err := e.info(ctx)
+	engine, err := e.Info(ctx)
 	if err != nil {
 		return runtimeHandler{}, err
 	}
@@ -83,7 +84,7 @@ func (e *engine) handlerOf(ctx context.Context, p *corev1.Pod) (runtimeHandler, 
 func (cm *containerManager) useHandler(
 	ctx context.Context, sandbox string, p *corev1.Pod, config *container.Config, hostConfig *container.HostConfig,
 ) error {
-	h, err := cm.engine.handlerOf(ctx, p)
+	h, err := handlerOf(ctx, cm.engine, p)
 	if err != nil {
 		return err
 	}
@@ -100,7 +101,7 @@ func (cm *containerManager) useHandler(
 // restoreAddress gives a sandbox its address and route back. gVisor removes them when a container starts, and leaves
 // the next container without a network.
 func (sm *sandboxManager) restoreAddress(ctx context.Context, p *corev1.Pod, sandbox string) error {
-	c, err := sm.engine.inspect(ctx, sandbox)
+	c, err := sm.engine.Inspect(ctx, sandbox)
 	if err != nil {
 		return err
 	}

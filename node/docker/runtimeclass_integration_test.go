@@ -82,7 +82,7 @@ func (f *fixture) testSecondRuntime(t *testing.T) {
 		t.Errorf("runtimes = %v", info.Runtimes)
 	}
 	c := f.run(t, withHandler(pod("second", "sleep", "600"), "second"))
-	inspected, err := f.engine.inspect(t.Context(), c.ID)
+	inspected, err := f.engine.Inspect(t.Context(), c.ID)
 	check(t, err)
 	if inspected.HostConfig.Runtime != "second" || c.State != runtime.Running || c.Resources == nil {
 		t.Errorf("runtime %s runs %+v", inspected.HostConfig.Runtime, c)
@@ -98,7 +98,7 @@ func (f *fixture) testTakenAddress(t *testing.T) {
 	first := f.run(t, p)
 	const network = "ip -4 -o address; ip route"
 	want := f.shell(t, first, network)
-	inspected, err := f.engine.inspect(t.Context(), first.ID)
+	inspected, err := f.engine.Inspect(t.Context(), first.ID)
 	check(t, err)
 	ns, err := netns.GetFromPid(inspected.State.Pid)
 	check(t, err)

@@ -18,6 +18,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/docker/helper"
+	"github.com/mainstay-cluster/mainstay/node/docker/logs"
+	"github.com/mainstay-cluster/mainstay/node/docker/networks"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/sockets"
@@ -33,14 +37,14 @@ const (
 
 // sandboxManager creates, replaces and removes the sandboxes of Pods.
 type sandboxManager struct {
-	engine      *engine
+	engine      *engine.Client
 	lister      *podLister
 	network     *podNetwork
-	external    *externalNetworks
-	pause       *sandboxImage
+	external    *networks.External
+	pause       *helper.SandboxImage
 	gpus        *gpuAllocator
 	defaults    *containerDefaults
-	logs        *logReader
+	logs        *logs.Reader
 	etc         *etcFiles
 	volumes     *volume.Manager
 	rescuer     *rescuer
@@ -57,7 +61,7 @@ func (sm *sandboxManager) EnsureSandbox(ctx context.Context, p *corev1.Pod) (run
 	defer sm.network.listed.Store(nil)
 	s, err := sm.ensureSandbox(ctx, p)
 	if err != nil {
-		return runtime.Sandbox{}, fmt.Errorf("sandbox of pod %s: %w", podName(p), err)
+		return runtime.Sandbox{}, fmt.Errorf("sandbox of pod %s: %w", engine.PodName(p), err)
 	}
 	return s, nil
 }
@@ -79,8 +83,8 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		if err := sm.leaveUnlistedSandbox(ctx, p.UID); err != nil {
 			return runtime.Sandbox{}, err
 		}
-		if err := sm.engine.checkComposeStopped(ctx, p); err != nil {
-			return runtime.Sandbox{}, sm.external.warnOfNeighbors(ctx, p, err)
+		if err := checkComposeStopped(ctx, sm.engine, p); err != nil {
+			return runtime.Sandbox{}, sm.external.WarnOfNeighbors(ctx, p, err)
 		}
 		if err := sm.checkHostPortsFree(ctx, p); err != nil {
 			return runtime.Sandbox{}, err
@@ -93,18 +97,18 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		}
 	}
 	if c.State.Paused { // paused manually; Pods does not report a paused sandbox as running
-		if err := sm.engine.unpause(ctx, c.ID); err != nil {
+		if err := sm.engine.Unpause(ctx, c.ID); err != nil {
 			return runtime.Sandbox{}, err
 		}
 	}
-	id, _ := sm.engine.identify(c.Config.Labels)
+	id, _ := sm.engine.Identify(c.Config.Labels)
 	s := runtime.Sandbox{
 		UID:     p.UID,
 		ID:      c.ID,
 		PID:     c.State.Pid,
 		Running: true,
 		Held:    true,
-		Created: cmp.Or(describeContainer(*c).Created, id.created),
+		Created: cmp.Or(describeContainer(*c).Created, id.Created),
 		IP:      sm.network.hostNetworkIP(sm.nodeIP),
 	}
 	if p.Spec.HostNetwork {
@@ -120,7 +124,7 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		Key:       c.ID,
 		Service:   composeServiceOf(p),
 		NetNS:     "/proc/self/fd/" + strconv.Itoa(int(ns.Fd())),
-		HostPorts: hostPorts(p),
+		HostPorts: engine.HostPorts(p),
 		DockerDNS: options.DockerDNS,
 		NoIPv6:    disablesIPv6(p),
 	})
@@ -133,7 +137,7 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 // removeOtherSandboxes leaves a Pod only one sandbox. An engine that has lost track of its containers for a while can
 // bring back a second one, which may hold the Pod's host ports.
 func (sm *sandboxManager) removeOtherSandboxes(ctx context.Context, p *corev1.Pod, keptID string) error {
-	list, err := sm.engine.list(ctx, labelUID+"="+string(p.UID), labelContainer+"="+sandboxName)
+	list, err := sm.engine.List(ctx, engine.LabelUID+"="+string(p.UID), engine.LabelContainer+"="+engine.SandboxName)
 	if err != nil {
 		return err
 	}
@@ -141,12 +145,12 @@ func (sm *sandboxManager) removeOtherSandboxes(ctx context.Context, p *corev1.Po
 		if listed.ID == keptID {
 			continue
 		}
-		other, err := sm.engine.inspect(ctx, listed.ID)
+		other, err := sm.engine.Inspect(ctx, listed.ID)
 		if err == nil {
 			err = sm.leaveOldSandbox(ctx, p, &other)
 		}
 		if err == nil {
-			err = sm.engine.forceRemove(ctx, listed.ID)
+			err = sm.engine.ForceRemove(ctx, listed.ID)
 		}
 		if err != nil {
 			return fmt.Errorf("remove a second sandbox: %w", err)
@@ -197,17 +201,17 @@ func isSandboxUsable(network *podnet.Network, p *corev1.Pod, c *container.Inspec
 
 // findSandbox returns the Pod's sandbox, or nil if there is none.
 func (sm *sandboxManager) findSandbox(ctx context.Context, p *corev1.Pod) (*container.InspectResponse, error) {
-	id, listed := sm.engine.cache.sandbox(p.UID)
+	id, listed := sm.engine.Cache.Sandbox(p.UID)
 	if !listed {
 		if _, err := sm.lister.Pods(ctx); err != nil {
 			return nil, err
 		}
-		id, _ = sm.engine.cache.sandbox(p.UID)
+		id, _ = sm.engine.Cache.Sandbox(p.UID)
 	}
 	if id == "" {
 		return nil, nil
 	}
-	found, err := sm.engine.inspect(ctx, id)
+	found, err := sm.engine.Inspect(ctx, id)
 	if cerrdefs.IsNotFound(err) {
 		return nil, nil
 	}
@@ -231,7 +235,7 @@ func (sm *sandboxManager) replaceSandbox(
 		}
 	}
 	if old != nil {
-		if err := sm.engine.forceRemove(ctx, old.ID); err != nil {
+		if err := sm.engine.ForceRemove(ctx, old.ID); err != nil {
 			return nil, err
 		}
 	}
@@ -239,17 +243,17 @@ func (sm *sandboxManager) replaceSandbox(
 	if err != nil {
 		return nil, err
 	}
-	defer sm.engine.cache.markStarting(id)()
-	if err := sm.engine.startContainerByID(ctx, id); err != nil {
+	defer sm.engine.Cache.MarkStarting(id)()
+	if err := sm.engine.StartContainerByID(ctx, id); err != nil {
 		return nil, err
 	}
-	sm.engine.cache.setSandbox(p.UID, id)
+	sm.engine.Cache.SetSandbox(p.UID, id)
 	return sm.inspectStarted(ctx, id)
 }
 
 // inspectStarted inspects a sandbox that has just been started.
 func (sm *sandboxManager) inspectStarted(ctx context.Context, id string) (*container.InspectResponse, error) {
-	started, err := sm.engine.inspect(ctx, id)
+	started, err := sm.engine.Inspect(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -263,7 +267,7 @@ func (sm *sandboxManager) inspectStarted(ctx context.Context, id string) (*conta
 // createSandbox creates the sandbox container, or adopts a sandbox that an earlier call left behind, and returns its
 // ID.
 func (sm *sandboxManager) createSandbox(ctx context.Context, p *corev1.Pod) (string, error) {
-	if _, err := sm.engine.handlerOf(ctx, p); err != nil {
+	if _, err := handlerOf(ctx, sm.engine, p); err != nil {
 		return "", err
 	}
 	config, hostConfig, err := sm.sandboxConfig(p)
@@ -278,16 +282,16 @@ func (sm *sandboxManager) createSandbox(ctx context.Context, p *corev1.Pod) (str
 	var id string
 	// Use the ID rather than the name: engines with containerd's image store resolve the name of each container's image
 	// whenever they list containers. Those lookups take longer than the rest of the listing.
-	err = sm.pause.use(ctx, func(imageID string) (err error) {
+	err = sm.pause.Use(ctx, func(imageID string) (err error) {
 		config.Image = imageID
-		id, _, err = sm.engine.create(ctx, containerName(p, sandboxName, 0), config, hostConfig)
+		id, _, err = sm.engine.Create(ctx, engine.ContainerName(p, engine.SandboxName, 0), config, hostConfig)
 		return err
 	})
 	return id, err
 }
 
 func (sm *sandboxManager) sandboxConfig(p *corev1.Pod) (*container.Config, *container.HostConfig, error) {
-	labels, err := sm.engine.containerLabels(p, sandboxName, 0)
+	labels, err := sm.engine.ContainerLabels(p, engine.SandboxName, 0)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -300,7 +304,7 @@ func (sm *sandboxManager) sandboxConfig(p *corev1.Pod) (*container.Config, *cont
 		ShmSize:        shmSize(p),
 		ReadonlyRootfs: true,
 		CapDrop:        []string{"ALL"},
-		LogConfig:      sm.logs.sandboxLogConfig(),
+		LogConfig:      sm.logs.SandboxLogConfig(),
 		// The program is our own and makes only a few system calls. Setting up a seccomp filter for it would
 		// take a tenth of the time of a start.
 		SecurityOpt: []string{"no-new-privileges", "seccomp=unconfined"},
@@ -349,9 +353,9 @@ func (sm *sandboxManager) Connections(s runtime.Sandbox) ([]runtime.Connection, 
 }
 
 func (sm *sandboxManager) reopenNetNS(s runtime.Sandbox) (*os.File, error) {
-	ns, identity, err := host.ReopenNetNS(s.ID, s.PID, sm.engine.cache.netNS(s.ID))
+	ns, identity, err := host.ReopenNetNS(s.ID, s.PID, sm.engine.Cache.NetNS(s.ID))
 	if err == nil {
-		sm.engine.cache.setNetNS(s.ID, identity)
+		sm.engine.Cache.SetNetNS(s.ID, identity)
 	}
 	return ns, err
 }
@@ -375,13 +379,13 @@ func (sm *sandboxManager) DialPod(ctx context.Context, uid types.UID, port uint1
 
 // runningSandbox inspects the sandbox of a Pod. It fails if none is running.
 func (sm *sandboxManager) runningSandbox(ctx context.Context, uid types.UID) (container.InspectResponse, error) {
-	list, err := sm.engine.list(ctx, labelUID+"="+string(uid), labelContainer+"="+sandboxName)
+	list, err := sm.engine.List(ctx, engine.LabelUID+"="+string(uid), engine.LabelContainer+"="+engine.SandboxName)
 	if err != nil {
 		return container.InspectResponse{}, err
 	}
 	for _, c := range list {
-		if stateOf(string(c.State)) == runtime.Running {
-			return sm.engine.inspect(ctx, c.ID)
+		if engine.StateOf(string(c.State)) == runtime.Running {
+			return sm.engine.Inspect(ctx, c.ID)
 		}
 	}
 	return container.InspectResponse{}, errors.New("the Pod is not running")

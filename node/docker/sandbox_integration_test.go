@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
@@ -66,9 +67,9 @@ func TestSandboxWaitsForHostPort(t *testing.T) {
 // runs.
 func TestSandboxIsStoppedLast(t *testing.T) {
 	p := pod("last")
-	engine := http.NewServeMux()
-	r := stubEngine(t, newestAPI, engine)
-	labels, err := r.engine.containerLabels(p, sandboxName, 0)
+	stub := http.NewServeMux()
+	r := stubEngine(t, newestAPI, stub)
+	labels, err := r.engine.ContainerLabels(p, engine.SandboxName, 0)
 	check(t, err)
 	dir, err := r.volumes.PodDir(string(p.UID))
 	check(t, err)
@@ -77,7 +78,7 @@ func TestSandboxIsStoppedLast(t *testing.T) {
 	_, err = volume.ForPod(p, dir).Source("v")
 	check(t, err)
 	t.Cleanup(func() { check(t, host.UnmountAndRemove(dir)) })
-	engine.HandleFunc("GET /containers/json", func(w http.ResponseWriter, _ *http.Request) {
+	stub.HandleFunc("GET /containers/json", func(w http.ResponseWriter, _ *http.Request) {
 		respondJSON(w, []container.Summary{{
 			ID:      "s",
 			Labels:  labels,
@@ -86,7 +87,7 @@ func TestSandboxIsStoppedLast(t *testing.T) {
 		}})
 	})
 	stopped := false
-	engine.HandleFunc("POST /containers/s/stop", func(w http.ResponseWriter, _ *http.Request) {
+	stub.HandleFunc("POST /containers/s/stop", func(w http.ResponseWriter, _ *http.Request) {
 		stopped = true
 		if left, err := host.MountsBelow(dir); err != nil || len(left) > 0 {
 			t.Errorf("the sandbox is stopped before %v is unmounted (%v)", left, err)
@@ -117,7 +118,7 @@ func TestP13ContainerOfDeadSandboxStopsGracefully(t *testing.T) {
 	await := []string{"sh", "-c", "until [ -e /ready ]; do sleep .05; done"}
 	_, _, err := f.Probe(t.Context(), f.run(t, p).ID, await, hangGuard)
 	check(t, err)
-	check(t, f.engine.stop(t.Context(), f.listedPod(t, f.Runtime, p).Sandbox.ID, 0))
+	check(t, f.engine.Stop(t.Context(), f.listedPod(t, f.Runtime, p).Sandbox.ID, 0))
 	_, err = f.EnsureSandbox(t.Context(), p)
 	check(t, err)
 	if code := f.container(t, p).ExitCode; code != 7 {

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -25,7 +26,7 @@ const removeParallel = 4
 // repeats the cleanup.
 func (sm *sandboxManager) EndSandbox(ctx context.Context, uid types.UID) error {
 	defer sm.locks.Lock(string(uid))()
-	defer sm.external.leaveNetworks(ctx)
+	defer sm.external.LeaveNetworks(ctx)
 	if err := sm.endSandbox(ctx, uid); err != nil {
 		return fmt.Errorf("stop the sandbox of pod %s: %w", uid, err)
 	}
@@ -37,7 +38,7 @@ func (sm *sandboxManager) endSandbox(ctx context.Context, uid types.UID) error {
 	if err != nil {
 		return err
 	}
-	list, err := sm.engine.list(ctx, labelUID+"="+string(uid), labelContainer+"="+sandboxName)
+	list, err := sm.engine.List(ctx, engine.LabelUID+"="+string(uid), engine.LabelContainer+"="+engine.SandboxName)
 	if err != nil {
 		return err
 	}
@@ -51,7 +52,7 @@ func (sm *sandboxManager) endSandbox(ctx context.Context, uid types.UID) error {
 		if err := sm.network.current().Detach(ctx, c.ID); err != nil {
 			return err
 		}
-		if err := sm.engine.stop(ctx, c.ID, 0); err != nil {
+		if err := sm.engine.Stop(ctx, c.ID, 0); err != nil {
 			return err
 		}
 	}
@@ -62,7 +63,7 @@ func (sm *sandboxManager) endSandbox(ctx context.Context, uid types.UID) error {
 // sandbox, and its files last.
 func (sm *sandboxManager) RemovePod(ctx context.Context, uid types.UID) error {
 	defer sm.locks.Lock(string(uid))()
-	defer sm.external.leaveNetworks(ctx)
+	defer sm.external.LeaveNetworks(ctx)
 	if err := sm.removePod(ctx, uid); err != nil {
 		return fmt.Errorf("remove pod %s: %w", uid, err)
 	}
@@ -73,7 +74,7 @@ func (sm *sandboxManager) removePod(ctx context.Context, uid types.UID) error {
 	if _, err := sm.volumes.PodDir(string(uid)); err != nil {
 		return err
 	}
-	list, err := sm.engine.list(ctx, labelUID+"="+string(uid))
+	list, err := sm.engine.List(ctx, engine.LabelUID+"="+string(uid))
 	if err != nil {
 		return err
 	}
@@ -85,24 +86,24 @@ func (sm *sandboxManager) removePod(ctx context.Context, uid types.UID) error {
 	apps, appsCtx := errgroup.WithContext(ctx)
 	apps.SetLimit(removeParallel)
 	for _, c := range list {
-		switch id, ours := sm.engine.identify(c.Labels); {
-		case !ours && !isDebug(c) && c.Labels[labelHelper] == "":
-		case id.container == sandboxName:
+		switch id, ours := sm.engine.Identify(c.Labels); {
+		case !ours && !isDebug(c) && c.Labels[engine.LabelHelper] == "":
+		case id.Container == engine.SandboxName:
 			sandboxes = append(sandboxes, c.ID)
 		default:
 			options := container.RemoveOptions{RemoveVolumes: !unsaved[c.ID], Force: true}
-			apps.Go(func() error { return sm.engine.remove(appsCtx, c.ID, options) })
+			apps.Go(func() error { return sm.engine.Remove(appsCtx, c.ID, options) })
 		}
 	}
 	if err := apps.Wait(); err != nil {
 		return err
 	}
 	for _, id := range sandboxes {
-		if err := errors.Join(sm.network.current().Detach(ctx, id), sm.engine.forceRemove(ctx, id)); err != nil {
+		if err := errors.Join(sm.network.current().Detach(ctx, id), sm.engine.ForceRemove(ctx, id)); err != nil {
 			return err
 		}
 	}
-	sm.engine.cache.setSandbox(uid, "")
+	sm.engine.Cache.SetSandbox(uid, "")
 	return sm.volumes.RemovePod(uid)
 }
 
@@ -113,34 +114,61 @@ const maxGraceWithoutSandbox = time.Minute
 // removes the containers that were created for it but never started. A Pod that is new to this runtime has nothing to
 // clean up.
 func (sm *sandboxManager) leaveOldSandbox(ctx context.Context, p *corev1.Pod, old *container.InspectResponse) error {
-	if old == nil && !sm.engine.cache.hasPod(p.UID) {
+	if old == nil && !sm.engine.Cache.HasPod(p.UID) {
 		return nil
 	}
 	// An engine that shuts down stops the sandbox first. The engine still serves open connections, but accepts no new
 	// ones. Replacing the sandbox then would cut the containers' grace period short, or start a sandbox that outlives
 	// the engine.
-	if err := sm.engine.reconnect(ctx); err != nil {
+	if err := sm.engine.Reconnect(ctx); err != nil {
 		return err
 	}
-	list, err := sm.engine.list(ctx, labelUID+"="+string(p.UID))
+	list, err := sm.engine.List(ctx, engine.LabelUID+"="+string(p.UID))
 	if err != nil {
 		return err
 	}
 	grace := min(object.Seconds(int64(graceSeconds(p))), maxGraceWithoutSandbox)
 	var apps errgroup.Group
 	for _, c := range list {
-		if id, ours := sm.engine.identify(c.Labels); !ours || id.container == sandboxName {
+		if id, ours := sm.engine.Identify(c.Labels); !ours || id.Container == engine.SandboxName {
 			continue
 		}
-		switch stateOf(string(c.State)) {
+		switch engine.StateOf(string(c.State)) {
 		case runtime.Created:
 			apps.Go(func() error { return sm.rescuer.rescueAndRemove(ctx, c.ID) })
 		case runtime.Running, runtime.Paused:
-			apps.Go(func() error { return sm.engine.stop(ctx, c.ID, grace) })
+			apps.Go(func() error { return sm.engine.Stop(ctx, c.ID, grace) })
 		}
 	}
 	if err := apps.Wait(); err != nil || old == nil {
 		return err
 	}
 	return sm.network.current().Detach(ctx, old.ID)
+}
+
+// leaveUnlistedSandbox stops a Pod's unlisted containers, each within its grace period, and then their sandbox.
+func (sm *sandboxManager) leaveUnlistedSandbox(ctx context.Context, uid types.UID) error {
+	list, err := sm.engine.FindUnlisted(ctx, nil, engine.LabelUID+"="+string(uid))
+	if err != nil {
+		return err
+	}
+	var sandboxes []string
+	var apps errgroup.Group
+	for _, c := range list {
+		if c.Labels[engine.LabelContainer] == engine.SandboxName {
+			sandboxes = append(sandboxes, c.ID)
+		} else if tracked := sm.engine.Tracker.Get(c.ID); tracked != nil {
+			grace := time.Duration(tracked.StopSeconds) * time.Second
+			apps.Go(func() error { return sm.engine.StopUnlisted(ctx, c.ID, grace) })
+		}
+	}
+	if err := apps.Wait(); err != nil {
+		return err
+	}
+	for _, id := range sandboxes {
+		if err := errors.Join(sm.network.current().Detach(ctx, id), sm.engine.StopUnlisted(ctx, id, 0)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

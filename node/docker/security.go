@@ -129,7 +129,7 @@ func (cm *containerManager) containerUser(ctx context.Context, cfg runtime.Conta
 	case cfg.Options.User != "":
 		user = cfg.Options.User
 	case gid != nil || nonRoot:
-		image, err := cm.engine.imageConfig(ctx, cfg)
+		image, err := imageConfigOf(ctx, cm.engine, cfg)
 		if err != nil {
 			return "", err
 		}

@@ -16,9 +16,9 @@ import (
 // Without SELinux the engine ignores the option, so this shows only which labels are requested.
 func TestSELinuxLabelIsRequestedOnlyForOwnFiles(t *testing.T) {
 	f := newFixture(t).withPV(localVolume("labelled", "16Mi", nil))
-	settings := f.engine.currentSettings()
-	settings.hasSELinux = true
-	f.engine.settings.Store(&settings)
+	settings := f.engine.CurrentSettings()
+	settings.HasSELinux = true
+	f.engine.Settings.Store(&settings)
 	hostDir := t.TempDir()
 	check(t, os.Mkdir(filepath.Join(hostDir, "sub"), 0o755))
 	p := pod("labelled", "touch", "/claim/f", "/claim-part/f", "/scratch/f", "/host/f", "/host-part/f")
@@ -40,7 +40,7 @@ func TestSELinuxLabelIsRequestedOnlyForOwnFiles(t *testing.T) {
 	if out := f.output(t, p); out != "" {
 		t.Errorf("the mounts are not writable: %s", out)
 	}
-	inspected, err := f.engine.inspect(t.Context(), f.container(t, p).ID)
+	inspected, err := f.engine.Inspect(t.Context(), f.container(t, p).ID)
 	check(t, err)
 	var labelled []string
 	for _, m := range inspected.Mounts {

@@ -15,6 +15,7 @@ import (
 	"github.com/docker/docker/pkg/stdcopy"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -23,12 +24,12 @@ const detachKeys = "ctrl-@,ctrl-_,ctrl-@,ctrl-^"
 
 // ExecSession implements runtime.Sessions.
 func (ex *executor) ExecSession(ctx context.Context, id string, c runtime.Command, s runtime.Streams) (int, error) {
-	if err := ex.engine.freezes.AwaitThaw(ctx, id); err != nil {
+	if err := ex.engine.Freezes.AwaitThaw(ctx, id); err != nil {
 		return 0, err
 	}
-	createCtx, cancel := withTimeout(ctx, changeTimeout, "create exec")
+	createCtx, cancel := engine.WithTimeout(ctx, engine.ChangeTimeout, "create exec")
 	defer cancel()
-	created, err := ex.engine.cli().ContainerExecCreate(createCtx, id, container.ExecOptions{
+	created, err := ex.engine.API().ContainerExecCreate(createCtx, id, container.ExecOptions{
 		Cmd:          c.Args,
 		User:         c.User,
 		Env:          sessionEnviron(s),
@@ -39,7 +40,7 @@ func (ex *executor) ExecSession(ctx context.Context, id string, c runtime.Comman
 		DetachKeys:   detachKeys,
 	})
 	if err != nil {
-		return 0, fmt.Errorf("exec in container %s: %w", id, causeOr(createCtx, err))
+		return 0, fmt.Errorf("exec in container %s: %w", id, engine.CauseOr(createCtx, err))
 	}
 	enter := sync.OnceFunc(s.Enter)
 	result, err := ex.runSession(ctx, created.ID, s, enter)
@@ -68,7 +69,7 @@ func sessionEnviron(s runtime.Streams) []string {
 func (ex *executor) runSession(
 	ctx context.Context, execID string, s runtime.Streams, started func(),
 ) (container.ExecInspect, error) {
-	conn, err := ex.engine.cli().ContainerExecAttach(ctx, execID, container.ExecAttachOptions{Tty: s.TTY})
+	conn, err := ex.engine.API().ContainerExecAttach(ctx, execID, container.ExecAttachOptions{Tty: s.TTY})
 	if err != nil {
 		return container.ExecInspect{}, err
 	}
@@ -83,7 +84,7 @@ func (ex *executor) runSession(
 		}
 	})
 	resize := func(ctx context.Context, size container.ResizeOptions) error {
-		return ex.engine.cli().ContainerExecResize(ctx, execID, size)
+		return ex.engine.API().ContainerExecResize(ctx, execID, size)
 	}
 	if err := serveStreams(ctx, conn, s, resize); err != nil {
 		return container.ExecInspect{}, err
@@ -94,7 +95,7 @@ func (ex *executor) runSession(
 // awaitStart waits briefly for the process of an abandoned command. The engine starts the process even if the client
 // has gone, and then the container counts as entered.
 func (ex *executor) awaitStart(ctx context.Context, execID string) container.ExecInspect {
-	ctx, cancel := context.WithTimeout(ctx, shortTimeout)
+	ctx, cancel := context.WithTimeout(ctx, engine.ShortTimeout)
 	defer cancel()
 	started := func(e container.ExecInspect) bool { return e.Pid != 0 || !e.Running }
 	last, _ := ex.awaitExec(ctx, execID, started) // in doubt, the process exists
@@ -103,7 +104,7 @@ func (ex *executor) awaitStart(ctx context.Context, execID string) container.Exe
 
 // Attach implements runtime.Sessions.
 func (ex *executor) Attach(ctx context.Context, id string, s runtime.Streams) error {
-	conn, err := ex.engine.cli().ContainerAttach(ctx, id, container.AttachOptions{
+	conn, err := ex.engine.API().ContainerAttach(ctx, id, container.AttachOptions{
 		Stream:     true,
 		Stdin:      s.Stdin != nil,
 		Stdout:     true,
@@ -116,7 +117,7 @@ func (ex *executor) Attach(ctx context.Context, id string, s runtime.Streams) er
 	defer conn.Close()
 	// The engine also attaches to a container that has exited, and then waits for its next start. The output is
 	// guaranteed to end only if the container is still running after the attach.
-	inspected, err := ex.engine.inspect(ctx, id)
+	inspected, err := ex.engine.Inspect(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func (ex *executor) Attach(ctx context.Context, id string, s runtime.Streams) er
 	s.Enter()
 	s.TTY = inspected.Config.Tty // the container decides whether its output is framed
 	resize := func(ctx context.Context, size container.ResizeOptions) error {
-		return ex.engine.cli().ContainerResize(ctx, id, size)
+		return ex.engine.API().ContainerResize(ctx, id, size)
 	}
 	if err := serveStreams(ctx, conn, s, resize); err != nil {
 		return fmt.Errorf("attach to container %s: %w", id, err)

@@ -152,7 +152,7 @@ func (f *fixture) testDebug(t *testing.T, p *corev1.Pod, target string) {
 		t.Errorf("the Pod has %d containers, want only its own", len(listed))
 	}
 	check(t, f.reopen(t).CleanUpSessions(t.Context()))
-	if _, err := f.engine.inspect(t.Context(), id); err == nil {
+	if _, err := f.engine.Inspect(t.Context(), id); err == nil {
 		t.Error("the debug container is left after a restart")
 	}
 }

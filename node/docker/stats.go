@@ -12,6 +12,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/docker/logs"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/volume"
@@ -19,9 +21,9 @@ import (
 
 // statsProvider reports the capacity of the node, and the resource usage of the node and its Pods.
 type statsProvider struct {
-	engine   *engine
+	engine   *engine.Client
 	volumes  *volume.Manager
-	logs     *logReader
+	logs     *logs.Reader
 	defaults *containerDefaults
 	meter    *usage.Meter
 	dataDir  string
@@ -33,34 +35,34 @@ func (sp *statsProvider) Conntrack() runtime.Share { return host.Conntrack() }
 
 // Info implements runtime.Engine.
 func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
-	engine, err := sp.engine.info(ctx)
+	daemon, err := sp.engine.Info(ctx)
 	if err != nil {
 		return runtime.Info{}, err
 	}
 	info := runtime.Info{
-		Engine:          "docker://" + engine.ServerVersion,
-		OperatingSystem: engine.OperatingSystem,
-		Architecture:    goArch(engine.Architecture),
-		KernelVersion:   engine.KernelVersion,
-		LiveRestore:     engine.LiveRestoreEnabled,
-		Runtimes:        slices.Sorted(maps.Keys(engine.Runtimes)),
+		Engine:          "docker://" + daemon.ServerVersion,
+		OperatingSystem: daemon.OperatingSystem,
+		Architecture:    goArch(daemon.Architecture),
+		KernelVersion:   daemon.KernelVersion,
+		LiveRestore:     daemon.LiveRestoreEnabled,
+		Runtimes:        slices.Sorted(maps.Keys(daemon.Runtimes)),
 		Capacity: corev1.ResourceList{
-			corev1.ResourceCPU:    *resource.NewQuantity(int64(engine.NCPU), resource.DecimalSI),
-			corev1.ResourceMemory: *resource.NewQuantity(engine.MemTotal, resource.BinarySI),
+			corev1.ResourceCPU:    *resource.NewQuantity(int64(daemon.NCPU), resource.DecimalSI),
+			corev1.ResourceMemory: *resource.NewQuantity(daemon.MemTotal, resource.BinarySI),
 		},
 	}
-	info.ReservedOverhead = host.ReservedMemory(engine.MemTotal)
-	if err := sp.defaults.useSlice(ctx, sp.root, &engine); err != nil {
-		sp.engine.log.Warn("cannot create the systemd slice for Pods; Pods compete with host services for CPU",
+	info.ReservedOverhead = host.ReservedMemory(daemon.MemTotal)
+	if err := sp.defaults.useSlice(ctx, sp.root, &daemon); err != nil {
+		sp.engine.Log.Warn("cannot create the systemd slice for Pods; Pods compete with host services for CPU",
 			"err", err)
 	}
 	host.AddDevices(info.Capacity, sp.root)
-	engineDisk, err := host.DiskAt(engine.DockerRootDir)
+	engineDisk, err := host.DiskAt(daemon.DockerRootDir)
 	if err != nil {
-		return runtime.Info{}, fmt.Errorf("size of the engine's disk at %s: %w", engine.DockerRootDir, err)
+		return runtime.Info{}, fmt.Errorf("size of the engine's disk at %s: %w", daemon.DockerRootDir, err)
 	}
 	images := engineDisk // the disk with images and writable layers
-	imageDir := containerdImageDir(&engine, systemContainerd)
+	imageDir := containerdImageDir(&daemon, systemContainerd)
 	if imageDir != "" {
 		if images, err = host.DiskAt(imageDir); err != nil {
 			return runtime.Info{}, fmt.Errorf("size of the image filesystem at %s: %w", imageDir, err)
@@ -68,13 +70,13 @@ func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 	}
 	info.Capacity[corev1.ResourceEphemeralStorage] = *resource.NewQuantity(int64(images.Space.Total), resource.BinarySI)
 	info.Available = host.Available(images, sp.nodeDisks(engineDisk))
-	sp.engine.settings.Store(&engineSettings{
-		root:               engine.DockerRootDir,
-		imageDir:           cmp.Or(imageDir, engine.DockerRootDir),
-		logDriver:          engine.LoggingDriver,
-		hasContainerdStore: usesContainerdStore(&engine),
-		hasSELinux:         usesSELinux(&engine),
-		addressPool:        firstAddressPool(&engine),
+	sp.engine.Settings.Store(&engine.Settings{
+		Root:               daemon.DockerRootDir,
+		ImageDir:           cmp.Or(imageDir, daemon.DockerRootDir),
+		LogDriver:          daemon.LoggingDriver,
+		HasContainerdStore: engine.UsesContainerdStore(&daemon),
+		HasSELinux:         usesSELinux(&daemon),
+		AddressPool:        engine.FirstAddressPool(&daemon),
 	})
 	for _, dir := range []string{sp.volumes.LocalDir(), sp.dataDir} { // LocalDir exists if there are volumes
 		if volumes, err := host.DiskAt(dir); err == nil && volumes.Space.Total >= 1<<30 {
@@ -88,12 +90,12 @@ func (sp *statsProvider) Info(ctx context.Context) (runtime.Info, error) {
 
 // Available implements runtime.Engine.
 func (sp *statsProvider) Available() runtime.Availability {
-	settings := sp.engine.settings.Load()
+	settings := sp.engine.Settings.Load()
 	if settings == nil {
 		return runtime.Availability{}
 	}
-	images, _ := host.DiskAt(settings.imageDir) // a zero Disk counts as not measured
-	logs, _ := host.DiskAt(settings.root)
+	images, _ := host.DiskAt(settings.ImageDir) // a zero Disk counts as not measured
+	logs, _ := host.DiskAt(settings.Root)
 	return host.Available(images, sp.nodeDisks(logs))
 }
 
@@ -112,7 +114,7 @@ func goArch(machine string) string {
 // ContainerUsage implements runtime.Meter. Only the first call for a container involves the engine.
 func (sp *statsProvider) ContainerUsage(ctx context.Context, id string) (usage.Sample, error) {
 	return sp.meter.Container(id, func() (int, error) {
-		c, err := sp.engine.inspect(ctx, id)
+		c, err := sp.engine.Inspect(ctx, id)
 		if err != nil {
 			return 0, err
 		}

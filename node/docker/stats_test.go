@@ -11,6 +11,7 @@ import (
 
 	"github.com/docker/docker/api/types/system"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -36,7 +37,7 @@ func TestHostResourcesAreMeasured(t *testing.T) {
 func engineWithImageStore(t *testing.T) system.Info {
 	t.Helper()
 	root := t.TempDir()
-	images := filepath.Join(root, "containerd", "daemon", snapshotter+".overlayfs")
+	images := filepath.Join(root, "containerd", "daemon", engine.Snapshotter+".overlayfs")
 	check(t, os.MkdirAll(images, dirMode))
 	check(t, syscall.Mount("tmpfs", images, "tmpfs", 0, "size=1m"))
 	t.Cleanup(func() { _ = syscall.Unmount(images, syscall.MNT_DETACH) })
@@ -48,7 +49,7 @@ func engineWithImageStore(t *testing.T) system.Info {
 		MemTotal:      4 << 30,
 		DockerRootDir: root,
 		Driver:        "overlayfs",
-		DriverStatus:  [][2]string{{"driver-type", snapshotter}},
+		DriverStatus:  [][2]string{{"driver-type", engine.Snapshotter}},
 		Containerd:    &system.ContainerdInfo{Address: "/var/run/docker/containerd/containerd.sock"},
 	}
 }

@@ -17,20 +17,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
 // Labels that Compose gives its containers. Images that Compose has built have the first two, and pass them on.
-const (
-	composeProjectLabel = "com.docker.compose.project"
-	composeServiceLabel = "com.docker.compose.service"
-	composeOneOffLabel  = "com.docker.compose.oneoff" // "True" for `docker compose run`, else "False"
-)
-
-// projectSuffix follows the name of a project in the labels of our containers. Compose allows no dot in a name, so it
-// never takes them for its own: `docker-compose down` would stop all containers that have the project's label.
-const projectSuffix = ".mainstay"
 
 // composeLabels returns the labels by which programs such as log viewers group the containers of a project.
 func composeLabels(p *corev1.Pod, container string) map[string]string {
@@ -38,7 +30,7 @@ func composeLabels(p *corev1.Pod, container string) map[string]string {
 	if service == nil {
 		return nil
 	}
-	return map[string]string{composeProjectLabel: service.Project + projectSuffix, composeServiceLabel: service.Name}
+	return map[string]string{engine.ComposeProjectLabel: service.Project + engine.ProjectSuffix, engine.ComposeServiceLabel: service.Name}
 }
 
 // adoptAdvice is the setting that lets a project use the volumes of Compose.
@@ -51,48 +43,36 @@ func waitForTakeover(format string, args ...any) *runtime.WaitError {
 	return &runtime.WaitError{Reason: dockeropts.WaitingForTakeover, Message: fmt.Sprintf(format, args...)}
 }
 
-// listForeign returns the containers of others that match the filters, the newest first.
-func (e *engine) listForeign(ctx context.Context, options container.ListOptions) ([]container.Summary, error) {
-	ctx, endCall := beginCall(ctx, readTimeout, "list containers")
-	list, err := e.cli().ContainerList(ctx, options)
-	return slices.DeleteFunc(list, func(c container.Summary) bool {
-		return c.Labels[labelCluster] == e.cluster || c.Labels[labelHelper] != ""
-	}), endCall(err)
-}
-
 func ofComposeProject(project string) filters.Args {
-	return filters.NewArgs(filters.Arg("label", composeProjectLabel+"="+project),
-		filters.Arg("label", composeOneOffLabel))
+	return filters.NewArgs(filters.Arg("label", engine.ComposeProjectLabel+"="+project),
+		filters.Arg("label", engine.ComposeOneOffLabel))
 }
-
-// projectOf returns the name that Compose has for the project of a Pod, or "".
-func projectOf(p *corev1.Pod) string { return p.Annotations[dockeropts.PodOptionKey("project")] }
 
 // checkComposeStopped returns a *runtime.WaitError while Compose runs the project of a Pod. Both would write to the
 // same files, and the Pod would take the ports.
-func (e *engine) checkComposeStopped(ctx context.Context, p *corev1.Pod) error {
-	project := projectOf(p)
+func checkComposeStopped(ctx context.Context, e *engine.Client, p *corev1.Pod) error {
+	project := engine.ProjectOf(p)
 	if project == "" {
 		return nil
 	}
-	running, err := e.listForeign(ctx, container.ListOptions{Filters: ofComposeProject(project)})
+	running, err := e.ListForeign(ctx, container.ListOptions{Filters: ofComposeProject(project)})
 	if err != nil || len(running) == 0 {
 		return err
 	}
 	// Unlike down, stop keeps the containers, and only they know their anonymous volumes.
 	wait := waitForTakeover("Compose still runs project %s on this node (%s): run `docker compose -p %[1]s stop` there",
-		project, describeContainers(running))
+		project, engine.DescribeContainers(running))
 	wait.ServedByCompose = true
 	return wait
 }
 
 // ComposeContainers returns the names of the running containers that Compose has created for services, by project.
 func (sm *sandboxManager) ComposeContainers(ctx context.Context) (map[string][]string, error) {
-	foreign, err := sm.engine.listRunningForeign(ctx)
+	foreign, err := sm.engine.ListRunningForeign(ctx)
 	names := map[string][]string{}
 	for _, c := range foreign {
-		if project := c.Labels[composeProjectLabel]; project != "" && c.Labels[composeOneOffLabel] == "False" {
-			names[project] = append(names[project], foreignName(c))
+		if project := c.Labels[engine.ComposeProjectLabel]; project != "" && c.Labels[engine.ComposeOneOffLabel] == "False" {
+			names[project] = append(names[project], engine.ForeignName(c))
 		}
 	}
 	return names, err
@@ -101,35 +81,15 @@ func (sm *sandboxManager) ComposeContainers(ctx context.Context) (map[string][]s
 // yieldToCompose stops the sandbox of a waiting Pod if Compose runs its project again, and returns why. The sandbox
 // would otherwise receive the connections to the project's ports. A Pod that has started a container keeps it.
 func (sm *sandboxManager) yieldToCompose(ctx context.Context, p *corev1.Pod) error {
-	why := sm.engine.checkComposeStopped(ctx, p)
+	why := checkComposeStopped(ctx, sm.engine, p)
 	if _, isRunning := errors.AsType[*runtime.WaitError](why); !isRunning {
 		return why
 	}
-	containers, err := sm.engine.list(ctx, labelUID+"="+string(p.UID))
+	containers, err := sm.engine.List(ctx, engine.LabelUID+"="+string(p.UID))
 	if err == nil && len(containers) == 1 {
 		err = sm.EndSandbox(ctx, p.UID)
 	}
 	return cmp.Or(err, why)
-}
-
-// describeContainers names a few containers.
-func describeContainers(list []container.Summary) string {
-	names := make([]string, len(list))
-	for i, c := range list {
-		names[i] = foreignName(c)
-	}
-	slices.Sort(names)
-	return display.FirstFew(names)
-}
-
-// foreignName returns a container's own name. Each legacy link adds another one, with a second slash.
-func foreignName(c container.Summary) string {
-	for _, name := range c.Names {
-		if strings.LastIndex(name, "/") == 0 {
-			return name[1:]
-		}
-	}
-	return c.ID
 }
 
 // foreignVolumes implements volume.Foreign.
@@ -142,7 +102,7 @@ func (f foreignVolumes) Find(
 	if t.Name == "" {
 		return f.findUnnamed(ctx, t, service, path, gitFiles)
 	}
-	switch v, err := f.own.engine.inspectVolume(ctx, t.Name); {
+	switch v, err := f.own.engine.InspectVolume(ctx, t.Name); {
 	case err != nil:
 		return "", err
 	case v == nil && t.External:
@@ -151,7 +111,7 @@ func (f foreignVolumes) Find(
 		return "", errors.Join(wait, volume.ErrNoExternalVolume)
 	case v == nil:
 		return "", nil
-	case v.Labels[labelCluster] != "":
+	case v.Labels[engine.LabelCluster] != "":
 		return "", waitForTakeover("the Docker volume %s belongs to Mainstay: give the volume another name", t.Name)
 	case !t.Adopt && !t.External:
 		return "", waitForTakeover("the Docker volume %s on this node may hold the project's data: to use it, add %s "+
@@ -195,14 +155,14 @@ func (f foreignVolumes) findUnnamed(
 func (f foreignVolumes) oldMount(
 	ctx context.Context, project, service, path string,
 ) (name string, _ container.MountPoint, _ error) {
-	list, err := f.own.engine.listForeign(ctx, container.ListOptions{All: true, Filters: ofComposeProject(project)})
+	list, err := f.own.engine.ListForeign(ctx, container.ListOptions{All: true, Filters: ofComposeProject(project)})
 	for _, c := range list {
-		if c.Labels[composeOneOffLabel] == "True" || !isService(c, service) {
+		if c.Labels[engine.ComposeOneOffLabel] == "True" || !isService(c, service) {
 			continue
 		}
 		for _, m := range c.Mounts {
 			if containerPath(m.Destination) == path {
-				return foreignName(c), m, nil
+				return engine.ForeignName(c), m, nil
 			}
 		}
 	}
@@ -211,13 +171,13 @@ func (f foreignVolumes) oldMount(
 
 // isService reports whether a container of Compose belongs to the service after which a Pod's container is named.
 func isService(c container.Summary, name string) bool {
-	service := strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(c.Labels[composeServiceLabel]))
+	service := strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(c.Labels[engine.ComposeServiceLabel]))
 	return strings.Trim(service, "-") == name
 }
 
 // Source implements volume.Foreign.
 func (f foreignVolumes) Source(ctx context.Context, name string) (string, error) {
-	switch v, err := f.own.engine.inspectVolume(ctx, name); {
+	switch v, err := f.own.engine.InspectVolume(ctx, name); {
 	case v == nil:
 		return "", err
 	case isPrunable(v):
@@ -229,17 +189,17 @@ func (f foreignVolumes) Source(ctx context.Context, name string) (string, error)
 // CheckUnused implements volume.Foreign.
 func (f foreignVolumes) CheckUnused(ctx context.Context, name string) error {
 	byVolume := filters.NewArgs(filters.Arg("volume", name))
-	users, err := f.own.engine.listForeign(ctx, container.ListOptions{Filters: byVolume})
+	users, err := f.own.engine.ListForeign(ctx, container.ListOptions{Filters: byVolume})
 	if err != nil || len(users) == 0 {
 		return err
 	}
 	return waitForTakeover("the Docker volume %s is in use on this node (%s): run `docker stop %s` there",
-		name, describeContainers(users), foreignName(users[0]))
+		name, engine.DescribeContainers(users), engine.ForeignName(users[0]))
 }
 
 // Open implements volume.Foreign.
 func (f foreignVolumes) Open(ctx context.Context, name string) (string, func() error, error) {
-	v, err := f.own.engine.inspectVolume(ctx, name)
+	v, err := f.own.engine.InspectVolume(ctx, name)
 	if v == nil {
 		return "", nil, cmp.Or(err, runtime.ErrNoData)
 	}
@@ -251,13 +211,13 @@ func adoptedProtectorName(volume string) string { return protectorName("ms_adopt
 // Protect implements volume.Foreign. See engineVolumes.protectAll.
 func (f foreignVolumes) Protect(ctx context.Context, names ...string) error {
 	defer f.own.locks.Lock(adoptedProtectorName(""))() // Pods that share a volume start at the same time
-	helpers, err := f.own.engine.list(ctx, labelHelper)
+	helpers, err := f.own.engine.List(ctx, engine.LabelHelper)
 	if err != nil {
 		return err
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		if !slices.ContainsFunc(helpers, func(c container.Summary) bool {
-			return c.Labels[labelHelper] == adoptedProtectorName(name) && c.State == container.StateRunning
+			return c.Labels[engine.LabelHelper] == adoptedProtectorName(name) && c.State == container.StateRunning
 		}) {
 			err = errors.Join(err, f.protect(ctx, name))
 		}
@@ -266,9 +226,9 @@ func (f foreignVolumes) Protect(ctx context.Context, names ...string) error {
 }
 
 func (f foreignVolumes) protect(ctx context.Context, name string) error {
-	v, err := f.own.engine.inspectVolume(ctx, name)
+	v, err := f.own.engine.InspectVolume(ctx, name)
 	if v != nil && isPrunable(v) { // For a volume that is gone, the engine would create an empty one.
-		_, err = f.own.helpers.start(ctx, adoptedProtectorName(name), name, container.RestartPolicyAlways)
+		_, err = f.own.helpers.Start(ctx, adoptedProtectorName(name), name, container.RestartPolicyAlways)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot protect volume %s from docker volume prune: %w", name, err)
@@ -278,5 +238,5 @@ func (f foreignVolumes) protect(ctx context.Context, name string) error {
 
 // Unprotect implements volume.Foreign.
 func (f foreignVolumes) Unprotect(ctx context.Context, name string) error {
-	return f.own.helpers.removeNamed(ctx, adoptedProtectorName(name))
+	return f.own.helpers.RemoveNamed(ctx, adoptedProtectorName(name))
 }

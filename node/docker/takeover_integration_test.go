@@ -18,18 +18,19 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // composeUp starts a container of a project as Compose would, and waits until it has run a script.
 func (f *fixture) composeUp(t *testing.T, project, image, script string, binds ...string) (id string) {
 	t.Helper()
-	labels := map[string]string{composeProjectLabel: project, composeServiceLabel: "main", composeOneOffLabel: "False"}
+	labels := map[string]string{engine.ComposeProjectLabel: project, engine.ComposeServiceLabel: "main", engine.ComposeOneOffLabel: "False"}
 	config := &container.Config{Image: image, Cmd: []string{"sleep", "600"}, Labels: labels}
 	host := &container.HostConfig{NetworkMode: "none", Binds: binds}
-	created, err := f.engine.cli().ContainerCreate(t.Context(), config, host, nil, nil, project+"_main_1")
+	created, err := f.engine.API().ContainerCreate(t.Context(), config, host, nil, nil, project+"_main_1")
 	check(t, err)
-	check(t, f.engine.startContainerByID(t.Context(), created.ID))
+	check(t, f.engine.StartContainerByID(t.Context(), created.ID))
 	code, out, err := f.Exec(t.Context(), created.ID, []string{"sh", "-c", script})
 	if check(t, err); code != 0 {
 		t.Fatalf("%s: %s", script, out)
@@ -73,7 +74,7 @@ func (f *fixture) backedUp(t *testing.T, pv corev1.PersistentVolume, file string
 
 func (f *fixture) prune(t *testing.T) {
 	t.Helper()
-	_, err := f.engine.cli().VolumesPrune(t.Context(), filters.NewArgs())
+	_, err := f.engine.API().VolumesPrune(t.Context(), filters.NewArgs())
 	check(t, err)
 }
 
@@ -99,17 +100,17 @@ func (f *fixture) testNamedTakeover(t *testing.T) {
 	p.Annotations = map[string]string{dockeropts.PodOptionKey("project"): "shop"}
 	_, err := f.EnsureSandbox(ctx, p)
 	wantWait(t, err, dockeropts.WaitingForTakeover, "(shop_main_1): run `docker compose -p shop stop`")
-	check(t, f.engine.forceRemove(ctx, old))
+	check(t, f.engine.ForceRemove(ctx, old))
 	wantWait(t, f.withPV(plain).start(t, p, 0), dockeropts.WaitingForTakeover, "adopt: true")
 	other := f.composeUp(t, "other", busybox, "true", "shop_data:/v")
 	wantWait(t, f.withPV(adopting).start(t, p, 0), dockeropts.WaitingForTakeover, "docker stop other_main_1")
-	check(t, f.engine.forceRemove(ctx, other))
+	check(t, f.engine.ForceRemove(ctx, other))
 	f.prune(t)
 	if got := f.withPV(adopting).outputOf(t, p); got != "old\nnew\n" {
 		t.Errorf("the Pod has read %q", got)
 	}
 
-	check(t, f.engineVolumes.helpers.removeAll(ctx, labelHelper))
+	check(t, f.engineVolumes.helpers.RemoveAll(ctx, engine.LabelHelper))
 	check(t, f.ProtectVolumes(ctx))
 	f.prune(t)
 	if got := f.withPV(plain).runScript(t, "without-adopt", "cat /v/rows"); got != "old\nnew\n" {
@@ -121,8 +122,8 @@ func (f *fixture) testNamedTakeover(t *testing.T) {
 
 	f.testDockerVolumeIsNewerThanBackup(t, takingOver("restored", takeover))
 	check(t, f.EraseVolume(ctx, "named"))
-	check(t, f.engine.forceRemove(ctx, f.composeUp(t, "shop", busybox, "grep new /v/rows", "shop_data:/v")))
-	check(t, f.engine.cli().VolumeRemove(ctx, "shop_data", false)) // nothing holds it any more
+	check(t, f.engine.ForceRemove(ctx, f.composeUp(t, "shop", busybox, "grep new /v/rows", "shop_data:/v")))
+	check(t, f.engine.API().VolumeRemove(ctx, "shop_data", false)) // nothing holds it any more
 }
 
 // A cluster that has lost its data directory restores each claim, although the Docker volume is still there.
@@ -154,24 +155,24 @@ func keepingImageVolumes(name, script string) *corev1.Pod {
 func (f *fixture) testImageVolumeTakeover(t *testing.T) {
 	ctx := t.Context()
 	old := f.composeUp(t, "blog", dbImage, "echo old >/v/data/rows")
-	check(t, f.engine.stop(ctx, old, 0))
+	check(t, f.engine.Stop(ctx, old, 0))
 	p := keepingImageVolumes("unnamed", "echo new >>/v/data/rows")
 	plain := takingOver("unnamed", dockeropts.Takeover{Project: "blog"})
 	wantWait(t, f.withPV(plain).start(t, p, 0), dockeropts.WaitingForTakeover, "blog_main_1 on this node has the data")
 	f.withPV(takingOver("unnamed", dockeropts.Takeover{Project: "blog", Adopt: true})).outputOf(t, p)
 
-	check(t, f.engine.startContainerByID(ctx, old))
+	check(t, f.engine.StartContainerByID(ctx, old))
 	if _, out, err := f.Exec(ctx, old, []string{"cat", "/v/data/rows"}); string(out) != "old\nnew\n" {
 		t.Errorf("the old container has read %q, %v", out, err)
 	}
-	check(t, f.engine.forceRemove(ctx, old)) // with its anonymous volumes, unless they are in use
+	check(t, f.engine.ForceRemove(ctx, old)) // with its anonymous volumes, unless they are in use
 	f.prune(t)
 	if got := f.backedUp(t, plain, "v/data/rows"); got != "old\nnew\n" {
 		t.Errorf("a backup has read %q", got)
 	}
 
 	check(t, f.EraseVolume(ctx, "unnamed"))
-	if left, err := f.engine.cli().VolumeList(ctx, enginevolume.ListOptions{}); len(left.Volumes) != 1 {
+	if left, err := f.engine.API().VolumeList(ctx, enginevolume.ListOptions{}); len(left.Volumes) != 1 {
 		t.Errorf("%d Docker volumes are left (%v), want the anonymous one", len(left.Volumes), err)
 	}
 }
@@ -195,14 +196,14 @@ func (f *fixture) testExternalVolume(t *testing.T) {
 	wantWait(t, f.withPV(pv).start(t, p, 0), dockeropts.WaitingForTakeover, "docker volume create media")
 
 	options := map[string]string{"type": "none", "o": "bind", "device": dir} // only the engine mounts it
-	_, err := f.engine.cli().VolumeCreate(ctx, enginevolume.CreateOptions{Name: "media", DriverOpts: options})
+	_, err := f.engine.API().VolumeCreate(ctx, enginevolume.CreateOptions{Name: "media", DriverOpts: options})
 	check(t, err)
 	f.withPV(pv).outputOf(t, p)
 	if got := f.backedUp(t, pv, "rows"); got != "new\n" {
 		t.Errorf("a backup has read %q", got)
 	}
 
-	check(t, f.engine.cli().VolumeRemove(ctx, "media", false))
+	check(t, f.engine.API().VolumeRemove(ctx, "media", false))
 	listed, err := f.Volumes(ctx)
 	if slices.ContainsFunc(listed, func(v corev1.PersistentVolume) bool { return v.Name == pv.Name }) || err != nil {
 		t.Errorf("the volume is listed without its Docker volume (%v)", err)

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/network/ambassador"
 )
 
@@ -27,7 +28,7 @@ func TestTakeoverNamesTheContainersThatWouldLoseTheProject(t *testing.T) {
 		"another network":  {"blog_default", "blog", false, "stop Compose"},
 		"default bridge":   {"bridge", "blog", false, "stop Compose"},
 	} {
-		other := container.Summary{Names: []string{"/app"}, Labels: map[string]string{composeProjectLabel: tc.project}}
+		other := container.Summary{Names: []string{"/app"}, Labels: map[string]string{engine.ComposeProjectLabel: tc.project}}
 		other.NetworkSettings = &container.NetworkSettingsSummary{
 			Networks: map[string]*network.EndpointSettings{tc.network: {}},
 		}
@@ -39,7 +40,7 @@ func TestTakeoverNamesTheContainersThatWouldLoseTheProject(t *testing.T) {
 			{Namespace: "shop", Service: "web", Network: "bridge"}:      {},
 			{Namespace: "blog", Service: "db", Network: "blog_default"}: {},
 		})
-		got := rt.warnOfNeighbors(t.Context(), pod, waitForTakeover("stop Compose")).Error()
+		got := rt.WarnOfNeighbors(t.Context(), pod, waitForTakeover("stop Compose")).Error()
 		if !strings.HasPrefix(got, tc.want) || !strings.HasSuffix(got, "stop Compose") {
 			t.Errorf("%s: got %q, want it to begin with %q", name, got, tc.want)
 		}

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
@@ -34,20 +35,20 @@ func terminationMount(v volume.Pod, cfg runtime.ContainerConfig) (mount.Mount, e
 // terminationMessage returns what an exited container wrote to its terminationMessagePath. If that file is empty and
 // the container failed under the policy FallbackToLogsOnError, the result is the end of the log instead.
 func (pl *podLister) terminationMessage(
-	ctx context.Context, containerID string, id identity, p *corev1.Pod, exitCode int,
+	ctx context.Context, containerID string, id engine.Identity, p *corev1.Pod, exitCode int,
 ) string {
-	dir, err := pl.volumes.PodDir(string(id.uid))
+	dir, err := pl.volumes.PodDir(string(id.UID))
 	if err != nil {
 		return ""
 	}
-	if message := readHead(volume.TerminationFile(dir, id.container, id.attempt), maxMessageBytes); message != "" {
+	if message := readHead(volume.TerminationFile(dir, id.Container, id.Attempt), maxMessageBytes); message != "" {
 		return message
 	}
-	spec := containerOf(p, id.container)
+	spec := engine.ContainerOf(p, id.Container)
 	if spec == nil || exitCode == 0 || spec.TerminationMessagePolicy != corev1.TerminationMessageFallbackToLogsOnError {
 		return ""
 	}
-	ctx, cancel := withTimeout(ctx, readTimeout, "logs of container "+containerID)
+	ctx, cancel := engine.WithTimeout(ctx, engine.ReadTimeout, "logs of container "+containerID)
 	defer cancel()
 	stream, err := pl.logs.Logs(ctx, containerID, runtime.LogOptions{Tail: ptr.To(fallbackMessageTail)})
 	if err != nil {

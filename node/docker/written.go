@@ -22,7 +22,7 @@ func (sp *statsProvider) HasWritten(
 	if err != nil {
 		return false, err
 	}
-	c, err := sp.engine.inspect(ctx, id)
+	c, err := sp.engine.Inspect(ctx, id)
 	if err != nil {
 		return false, err
 	}

@@ -67,6 +67,7 @@ type Recorder struct {
 	wake    wakeup.Signal
 }
 
+// NewRecorder returns a Recorder that sends nothing before Run.
 func NewRecorder(node string, client *nodeproto.Client, log *slog.Logger) *Recorder {
 	return &Recorder{
 		node:    node,

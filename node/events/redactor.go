@@ -104,12 +104,14 @@ func isPartOfName(pod *corev1.Pod, text string) bool {
 	return strings.Contains(pod.Namespace, text) || strings.Contains(pod.Name, text)
 }
 
+// Forget drops the values of a Pod that has been removed.
 func (r *Redactor) Forget(pod types.UID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.texts, pod)
 }
 
+// Redact hides a Pod's secret values in a text.
 func (r *Redactor) Redact(pod types.UID, text string) string {
 	if text == "" {
 		return ""

@@ -70,9 +70,11 @@ func UsesClaim(pod *corev1.Pod, c *corev1.Container) bool {
 	return false
 }
 
-const ReasonCreating = "ContainerCreating"
-
-const ReasonInitializing = "PodInitializing"
+// The reasons of a container that waits without any failure.
+const (
+	ReasonCreating     = "ContainerCreating"
+	ReasonInitializing = "PodInitializing"
+)
 
 // DefaultWaitingReason returns the waiting reason for containers that have not started and have had no error.
 func DefaultWaitingReason(pod *corev1.Pod) string {

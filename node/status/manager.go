@@ -55,6 +55,7 @@ type Manager struct {
 	wake          wakeup.Signal
 }
 
+// NewManager returns a Manager that sends nothing before Run.
 func NewManager(node string, client *nodeproto.Client, log *slog.Logger) *Manager {
 	return &Manager{
 		node:           node,
