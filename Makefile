@@ -90,7 +90,7 @@ RACE_TAGS := kustomize_disable_go_plugin_support
 # These consist of pure functions, whose long simulations the detector would slow down tenfold. It still sees them run
 # concurrently, in the tests of server and manifest/load.
 PURE := ./controllers/... ./plan/... ./sched ./manifest/policy ./manifest/source/... ./internal/object/... \
-	./internal/ingress/...
+	./internal/ingress/... ./manifest/buildcontext
 NOT_PURE := ./controllers/engine ./controllers/autoscaler ./controllers/certificate/issuer \
 	./controllers/certificate/acme ./controllers/certificate/dnsprovider ./controllers/externalsecret \
 	./controllers/externalsecret/secretstore ./manifest/source/helm

@@ -12,7 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/gitsync"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/server/dryrun"
@@ -108,9 +108,9 @@ spec:
 func TestP14RecordsOfRunsAreNotServed(t *testing.T) {
 	meta := metav1.ObjectMeta{Namespace: "shop", Name: "backup", Annotations: map[string]string{"team": "storage"}}
 	cron, job := &batchv1.CronJob{ObjectMeta: meta}, &batchv1.Job{ObjectMeta: meta}
-	pod := object.FailedPod{Name: "hidden-pod"}
-	object.SetRuns(cron, object.CronRuns{Last: object.CronRun{Pod: pod}})
-	object.SetFailedPod(job, pod)
+	pod := cronspec.FailedPod{Name: "hidden-pod"}
+	cronspec.SetRuns(cron, cronspec.CronRuns{Last: cronspec.CronRun{Pod: pod}})
+	cronspec.SetFailedPod(job, pod)
 	g := newTestAPI(t, append(shopWithUsers(), cron, job)...)
 	for _, path := range []string{"cronjobs", "cronjobs/backup", "jobs", "jobs/backup"} {
 		_, body := g.call("root", "GET /apis/batch/v1/namespaces/shop/"+path, "")

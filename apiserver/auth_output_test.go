@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -91,7 +92,7 @@ func TestJobLogTailRequiresNamespaceLogPermission(t *testing.T) {
 	g := newTestAPI(t, append(logReaders(), &corev1.Event{
 		ObjectMeta:     metav1.ObjectMeta{Namespace: "shop", Name: "crash.2"},
 		InvolvedObject: corev1.ObjectReference{Kind: "Job", Namespace: "shop", Name: "crash"},
-		Reason:         object.ReasonLastLines,
+		Reason:         containeroutput.ReasonLastLines,
 		Message:        containerOutput,
 	})...)
 	for user := range seesOutput {
@@ -107,7 +108,7 @@ func TestRevisionsOfOlderServersAreServedWithoutOutput(t *testing.T) {
 	rev := &object.Revision{ObjectMeta: metav1.ObjectMeta{Name: "old"}}
 	rev.Status.Message = "Pod shop/tool failed: " + containerOutput
 	objects := shopWith(rev, bind("root", "cluster-admin", ""))
-	objects[0].(*object.Cluster).Status.Level = object.OutputLevel - 1
+	objects[0].(*object.Cluster).Status.Level = containeroutput.OutputLevel - 1
 	_, body := newTestAPI(t, objects...).call("root", "GET "+ownGroup+"/revisions/old", "")
 	if !strings.Contains(body, `"Pod shop/tool failed"`) {
 		t.Errorf("the Revision: %s", body)

@@ -28,6 +28,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -212,7 +213,7 @@ func TestP14HiddenEventsAreNotCountedAsRemaining(t *testing.T) {
 	}
 	g := newTestAPI(t, activeCluster(""), readerOf("events.k8s.io", "events"), bind("bob", "reader", "default"),
 		event("a", "v1", "Started"), event("b", "v1", "Started"),
-		event("of-cluster", object.GroupVersion.String(), "Started"), event("output", "v1", object.ReasonLastLines))
+		event("of-cluster", object.GroupVersion.String(), "Started"), event("output", "v1", containeroutput.ReasonLastLines))
 	_, out := g.call("bob", "GET /apis/events.k8s.io/v1/namespaces/default/events?limit=1", "")
 	if !strings.Contains(out, `"remainingItemCount":1`) {
 		t.Errorf("got %s, want one remaining Event", out)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -26,7 +25,7 @@ func TestNodeHasRuntimeLabelsAndDeclaredResources(t *testing.T) {
 			t.Fatal(err)
 		}
 		node, _ := state.Get[*corev1.Node](s.store.View(), state.Key{Name: "n1"})
-		want := []string{"kubernetes.io/hostname", object.RuntimeLabel(runtime)}
+		want := []string{"kubernetes.io/hostname", podspec.RuntimeLabel(runtime)}
 		if got := slices.Sorted(maps.Keys(node.Labels)); !slices.Equal(got, want) {
 			t.Errorf("labels = %v, want %v", got, want)
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/server/leader"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -122,7 +123,7 @@ func newBlogCluster(t *testing.T) *blogCluster {
 // plan returns what `mainstay plan` prints for a commit, and the comment on its pull request.
 func (c *blogCluster) plan(t *testing.T, e blogEdit) (printed, comment string) {
 	set, problems, err := c.loader.Load(t.Context(), load.Files(e.files(), ""))
-	report := plan.Report{Problems: problems}
+	report := effect.Report{Problems: problems}
 	if err == nil && len(problems) == 0 {
 		cluster := simulate.Cluster{Controllers: leader.Controllers(nil), Rules: gitsync.PlanRules}
 		commit := simulate.Commit{Deletes: plan.DeletedVolumes(e.Message), Transfers: plan.TransferTrailers(e.Message)}

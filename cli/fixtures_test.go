@@ -33,7 +33,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -44,7 +44,7 @@ type testCluster struct {
 	kubeconfig string
 	refusals   string                                // the audit log's file, if there is an audit log
 	logLines   string                                // the log of every container
-	plan       plan.Report                           // the response to every request for a plan
+	plan       effect.Report                         // the response to every request for a plan
 	planInput  atomic.Pointer[apiserver.PlanRequest] // the latest request for a plan; planRequest takes it
 }
 

@@ -7,10 +7,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/get"
 	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 func TestPlanOfHeldCommit(t *testing.T) {
-	report := &plan.Report{
+	report := &effect.Report{
 		Objects: []plan.ObjectChange{{Action: plan.Delete, Kind: "Namespace", Name: "shop"}},
 		Held:    &plan.Hold{Deleted: 34, Declared: 50, Confirm: "Delete-Objects: 34"},
 	}

@@ -9,11 +9,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // bigReport returns a plan with every kind of change.
-func bigReport() *plan.Report {
-	return &plan.Report{
+func bigReport() *effect.Report {
+	return &effect.Report{
 		Counts: plan.Counts{
 			Created:   1,
 			Changed:   2,
@@ -23,22 +25,22 @@ func bigReport() *plan.Report {
 			Moved:     2,
 		},
 		Objects: changesOfEveryKind(),
-		Pods: plan.PodReport{
+		Pods: effect.PodReport{
 			Kept:                12,
 			Replaced:            3,
 			Created:             3,
 			Unschedulable:       1,
 			ServicesWithoutPods: []string{"default/api"},
 			DownHosts:           []string{"shop.example.com"},
-			Workloads: []plan.Workload{
+			Workloads: []effect.Workload{
 				{
 					Kind:      "Deployment",
 					Namespace: "default",
 					Name:      "web",
 					Replaced:  2,
 					Created:   2,
-					Nodes:     []plan.NodePodCount{{Node: "n1", Pods: 2}, {Node: "n2", Pods: 1}},
-					Unschedulable: []plan.Unschedulable{
+					Nodes:     []effect.NodePodCount{{Node: "n1", Pods: 2}, {Node: "n2", Pods: 1}},
+					Unschedulable: []effect.Unschedulable{
 						{Reason: "0/2 nodes are available: 2 Insufficient cpu.", Pods: 1},
 					},
 				},
@@ -47,7 +49,7 @@ func bigReport() *plan.Report {
 					Namespace: "default",
 					Name:      "tool",
 					Replaced:  1,
-					Nodes:     []plan.NodePodCount{{Node: "n2", Pods: 1}},
+					Nodes:     []effect.NodePodCount{{Node: "n2", Pods: 1}},
 				},
 			},
 		},
@@ -73,7 +75,7 @@ func changesOfEveryKind() []plan.ObjectChange {
 			Name:       "web",
 			Path:       "apps/web.yaml",
 			Line:       12,
-			Fields: []plan.FieldChange{
+			Fields: []fielddiff.Change{
 				{Path: "spec.replicas", Old: "2", New: "4"},
 				{Path: "spec.template.spec.containers[name=web].image", Old: `"web:1"`, New: `"web:2"`},
 				{Path: "spec.paused", Old: "true"},
@@ -88,8 +90,8 @@ func changesOfEveryKind() []plan.ObjectChange {
 			Name:       "token",
 			Path:       "apps/web.yaml",
 			Line:       40,
-			Fields: []plan.FieldChange{
-				{Path: "data.key", Old: plan.Redacted, New: plan.Redacted},
+			Fields: []fielddiff.Change{
+				{Path: "data.key", Old: fielddiff.Redacted, New: fielddiff.Redacted},
 			},
 		},
 		{
@@ -100,7 +102,7 @@ func changesOfEveryKind() []plan.ObjectChange {
 			Name:       "tool",
 			Path:       "tool.yaml",
 			Line:       1,
-			Fields: []plan.FieldChange{
+			Fields: []fielddiff.Change{
 				{Path: "spec.nodeName", Old: `"n1"`, New: `"n2"`},
 			},
 		},
@@ -116,7 +118,7 @@ func changesOfEveryKind() []plan.ObjectChange {
 }
 
 func TestPrintPlan(t *testing.T) {
-	for name, r := range map[string]*plan.Report{
+	for name, r := range map[string]*effect.Report{
 		"plan-changes":  bigReport(),
 		"plan-nothing":  {Counts: plan.Counts{Untouched: 34, Moved: 1}},
 		"plan-secrets":  {Counts: plan.Counts{Untouched: 34, NotCompared: 2}},
@@ -134,8 +136,8 @@ func TestPrintPlan(t *testing.T) {
 
 func TestPlanShowsPreemptedAndGatedPods(t *testing.T) {
 	r := bigReport()
-	by := plan.Preemptor{Kind: "Deployment", Namespace: "shop", Name: "web"}
-	r.Pods.Preempted = []plan.Preemption{{Namespace: "ci", Pod: "build-1", Node: "n2", By: by}}
+	by := effect.Preemptor{Kind: "Deployment", Namespace: "shop", Name: "web"}
+	r.Pods.Preempted = []effect.Preemption{{Namespace: "ci", Pod: "build-1", Node: "n2", By: by}}
 	r.Pods.Workloads[0].Gated = 2
 	var b strings.Builder
 	if err := preview.Print(&b, r); err != nil {
@@ -229,7 +231,7 @@ func TestPlanExitCodes(t *testing.T) {
 		t.Errorf("changes: code %d: %s%s", got.code, got.out, got.err)
 	}
 	c.planRequest(t)
-	c.plan = plan.Report{Objects: []plan.ObjectChange{{
+	c.plan = effect.Report{Objects: []plan.ObjectChange{{
 		Action:     plan.Create,
 		APIVersion: "v1",
 		Kind:       "Secret",
@@ -239,7 +241,7 @@ func TestPlanExitCodes(t *testing.T) {
 		t.Errorf("only a Secret: code %d: %s%s", got.code, got.out, got.err)
 	}
 	c.planRequest(t)
-	c.plan = plan.Report{Problems: []object.Problem{{Path: "a.yaml", Message: "the server knows better"}}}
+	c.plan = effect.Report{Problems: []object.Problem{{Path: "a.yaml", Message: "the server knows better"}}}
 	if got := c.run(t, "plan", "-o", "json"); got.code != 2 || !strings.Contains(got.out, "the server knows better") {
 		t.Errorf("rejected by the server: code %d: %s%s", got.code, got.out, got.err)
 	}
@@ -300,7 +302,7 @@ func TestPlanUploadsKustomizeInputs(t *testing.T) {
 func TestPlanShowsJobRerun(t *testing.T) {
 	var b strings.Builder
 	change := plan.ObjectChange{Action: plan.Replace, Kind: "Job", Name: "migrate"}
-	if err := preview.Print(&b, &plan.Report{Objects: []plan.ObjectChange{change}}); err != nil {
+	if err := preview.Print(&b, &effect.Report{Objects: []plan.ObjectChange{change}}); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(b.String(), "± Job migrate (runs again)") {
@@ -310,7 +312,7 @@ func TestPlanShowsJobRerun(t *testing.T) {
 
 func TestPlanDiffsLongValues(t *testing.T) {
 	lines := strings.Repeat(`gzip on;\n`, 50)
-	report := &plan.Report{Objects: []plan.ObjectChange{{Kind: "ConfigMap", Name: "c", Fields: []plan.FieldChange{
+	report := &effect.Report{Objects: []plan.ObjectChange{{Kind: "ConfigMap", Name: "c", Fields: []fielddiff.Change{
 		{Path: "data.a", Old: `"` + lines + `listen 80;\n"`, New: `"` + lines + `listen 81;\n"`},
 		{Path: "data.b", Old: `"x y"`, New: `"x  y"`},
 	}}}}

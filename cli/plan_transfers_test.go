@@ -6,11 +6,11 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 func TestPlanPrintsTransfersAndHowToUndoThem(t *testing.T) {
-	report := &plan.Report{Transfers: []plan.Transfer{
+	report := &effect.Report{Transfers: []effect.Transfer{
 		{Type: object.TaskMove, Namespace: "shop", Claim: "a", FromNode: "n1", Capacity: "2Gi", Obstacle: "no room"},
 		{Type: object.TaskRebind, Namespace: "shop", Claim: "b", Source: "old/b", Used: new(int64(1024))},
 	}}

@@ -18,17 +18,17 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/status"
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 // serversReached returns one server per argument; the argument says whether it responds. The first server is the leader
 // if it responds.
-func serversReached(reached ...bool) []health.Member {
-	list := []health.Member{}
+func serversReached(reached ...bool) []quorum.Member {
+	list := []quorum.Member{}
 	for i, r := range reached {
-		list = append(list, health.Member{
+		list = append(list, quorum.Member{
 			Name:      fmt.Sprint("s", i+1),
 			Address:   fmt.Sprintf("10.0.0.%d:7443", i+1),
 			Role:      "Voter",

@@ -12,7 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -106,9 +106,9 @@ func unschedulable(name string) *corev1.Pod {
 // A cluster starts only once its repository can be read, so the status must show why it cannot.
 func TestStatusOfNewClusterShowsRepositoryError(t *testing.T) {
 	members := func(context.Context) (any, error) {
-		return []health.Member{{
+		return []quorum.Member{{
 			Name:      "s1",
-			Role:      health.Voter,
+			Role:      quorum.Voter,
 			Leader:    true,
 			Reachable: true,
 			Repository: &object.ClusterStatus{

@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -149,7 +149,7 @@ func TestWaitSaysWhyANewClusterCannotStart(t *testing.T) {
 	const problem = "the repository has no branch prod"
 	c := startWith(t, func(cfg *apiserver.Config) {
 		cfg.Members = func(context.Context) (any, error) {
-			return []health.Member{{Name: "s1", Repository: &object.ClusterStatus{Error: problem}}}, nil
+			return []quorum.Member{{Name: "s1", Repository: &object.ClusterStatus{Error: problem}}}, nil
 		}
 	})
 	ctx, cancel := context.WithCancel(t.Context())

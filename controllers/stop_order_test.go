@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -111,7 +112,7 @@ func TestRemovalCanBeRevertedWhilePodsStop(t *testing.T) {
 	r.run()
 	r.mustHavePhase(object.RevisionConverged)
 	svc, ok := state.Get[*corev1.Service](r.store.View(), state.Key{Namespace: "default", Name: "store"})
-	if !ok || object.IsRetained(svc) {
+	if !ok || retention.IsRetained(svc) {
 		t.Errorf("the Service is %+v", svc)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/exposure"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -203,6 +204,6 @@ func LoadNext(
 		return set, nil, problems, err
 	}
 	desired = plan.KeepDeferred(Desired(set), set.Deferrals, PlanRules, r)
-	set.Notes = append(set.Notes, plan.ExposureNotes(desired, set.Deferrals, r)...)
+	set.Notes = append(set.Notes, exposure.Notes(desired, set.Deferrals, r)...)
 	return set, desired, nil, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -19,7 +20,7 @@ const (
 )
 
 // Simulation predicts what a commit does to Pods and volumes.
-type Simulation func(ctx context.Context) (plan.Report, error)
+type Simulation func(ctx context.Context) (effect.Report, error)
 
 // effectJob is a recorded plan whose effect has not been simulated yet.
 type effectJob struct {
@@ -41,7 +42,7 @@ func (f *follower) recordPlan(tx *state.Txn, c loadedCommit, p *plan.Plan, delet
 	}
 	recorded := &object.RevisionPlan{}
 	recorded.Name = rev.Name
-	recorded.Spec = object.RevisionPlanSpec{Sequence: rev.Spec.Sequence, Objects: plan.RecordObjects(p, before)}
+	recorded.Spec = object.RevisionPlanSpec{Sequence: rev.Spec.Sequence, Objects: effect.RecordObjects(p, before)}
 	prunePlans(tx, recorded)
 	tx.Create(recorded)
 	if f.Simulator == nil {
@@ -109,7 +110,7 @@ func (f *follower) recordEffect(ctx context.Context, job effectJob) error {
 		return err
 	}
 	simulated := *job.recorded
-	simulated.Status.Effect = plan.RecordEffect(&report)
+	simulated.Status.Effect = effect.Record(&report)
 	return f.store.Mutate(ctx, func(tx *state.Txn) {
 		stored, ok := state.Get[*object.RevisionPlan](tx, state.KeyOf(&simulated))
 		if ok && stored.UID == simulated.UID {

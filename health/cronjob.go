@@ -8,6 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -47,7 +48,7 @@ func judgeCronJob(in *inputs, c *batchv1.CronJob) verdict {
 
 // runsOf returns a CronJob's finished runs, and the Jobs whose outcome still matters, oldest first. A Job that is
 // stopping its Pods after a failure counts as finished.
-func runsOf(view state.Reader, c *batchv1.CronJob) (runs object.CronRuns, active []*batchv1.Job) {
+func runsOf(view state.Reader, c *batchv1.CronJob) (runs cronspec.CronRuns, active []*batchv1.Job) {
 	runs = tables.RunsOf(view, c)
 	jobs := slices.Collect(state.ListBy(view, tables.JobsByOwner, string(c.UID)))
 	jobs = slices.DeleteFunc(jobs, object.JobFinished)
@@ -67,7 +68,7 @@ func runsOf(view state.Reader, c *batchv1.CronJob) (runs object.CronRuns, active
 }
 
 // failedRuns explains the last run, which has failed. Its Job and its Pods may be gone.
-func failedRuns(subject Ref, runs *object.CronRuns) Check {
+func failedRuns(subject Ref, runs *cronspec.CronRuns) Check {
 	last := &runs.Last
 	text := "the last run of " + subject.String() + " failed"
 	if runs.Failures > 1 {
@@ -75,12 +76,12 @@ func failedRuns(subject Ref, runs *object.CronRuns) Check {
 	}
 	reason := reasonRunFailed
 	switch last.Outcome {
-	case object.RunMissed:
+	case cronspec.RunMissed:
 		reason = reasonRunMissed
 		text += ": the run for " + formatMinute(last.StartedAt) + " was not started within startingDeadlineSeconds"
-	case object.RunReplaced:
+	case cronspec.RunReplaced:
 		text += ": Job " + last.Job + " had not finished when the next run replaced it"
-	case object.RunAbandoned:
+	case cronspec.RunAbandoned:
 		text += ": Job " + last.Job + " could not start"
 	}
 	v := newVerdict(subject, Degraded, reason, text, describeCommand(subject))
@@ -94,7 +95,7 @@ func failedRuns(subject Ref, runs *object.CronRuns) Check {
 	return v.Check
 }
 
-func failedPodStep(namespace string, pod object.FailedPod) Step {
+func failedPodStep(namespace string, pod cronspec.FailedPod) Step {
 	step := Step{Ref: Ref{Kind: kindPod, Namespace: namespace, Name: pod.Name}}
 	step.Text = withDetail("Pod "+pod.Name, pod.Problem)
 	if pod.Problem == "" {

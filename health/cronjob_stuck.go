@@ -10,7 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -31,7 +31,7 @@ const (
 
 // stuckRuns explains the oldest of the active runs that cannot start or does not end. lost is how many runs this has
 // cost so far; if it is 0, v only says when to check again.
-func stuckRuns(in *inputs, c *batchv1.CronJob, runs *object.CronRuns, active []*batchv1.Job) (v verdict, lost int) {
+func stuckRuns(in *inputs, c *batchv1.CronJob, runs *cronspec.CronRuns, active []*batchv1.Job) (v verdict, lost int) {
 	var recheckAt time.Time
 	for _, job := range active {
 		next := activeRun(in, c, runs, job)
@@ -44,8 +44,8 @@ func stuckRuns(in *inputs, c *batchv1.CronJob, runs *object.CronRuns, active []*
 		}
 	}
 	if lost > 0 && c.Spec.ConcurrencyPolicy == batchv1.ForbidConcurrent {
-		due := kube.NextRun(c, v.Since)
-		for ; lost < downAfterFailures && !due.IsZero() && !due.After(in.now); due = kube.NextRun(c, due) {
+		due := cronspec.NextRun(c, v.Since)
+		for ; lost < downAfterFailures && !due.IsZero() && !due.After(in.now); due = cronspec.NextRun(c, due) {
 			lost++
 		}
 		if due.After(in.now) {
@@ -58,7 +58,7 @@ func stuckRuns(in *inputs, c *batchv1.CronJob, runs *object.CronRuns, active []*
 }
 
 // activeRun checks a run that has not finished.
-func activeRun(in *inputs, c *batchv1.CronJob, runs *object.CronRuns, job *batchv1.Job) verdict {
+func activeRun(in *inputs, c *batchv1.CronJob, runs *cronspec.CronRuns, job *batchv1.Job) verdict {
 	var pods []*corev1.Pod
 	for pod := range tables.PodsOf(in.view, job) {
 		if !podstatus.PodFinished(pod) && pod.DeletionTimestamp == nil {
@@ -127,12 +127,12 @@ func blockedAt(in *inputs, pod *corev1.Pod) time.Time {
 }
 
 // overdueAt returns when a run has taken too long. It returns the zero time if the Job has a deadline of its own.
-func overdueAt(c *batchv1.CronJob, runs *object.CronRuns, job *batchv1.Job, pods []*corev1.Pod) time.Time {
+func overdueAt(c *batchv1.CronJob, runs *cronspec.CronRuns, job *batchv1.Job, pods []*corev1.Pod) time.Time {
 	if job.Spec.ActiveDeadlineSeconds != nil {
 		return time.Time{}
 	}
 	started := workBegan(job, pods)
-	longest, next := assumedRunTime, kube.NextRun(c, started)
+	longest, next := assumedRunTime, cronspec.NextRun(c, started)
 	if runs.LongestSeconds > 0 {
 		longest, next = object.Seconds(runs.LongestSeconds), earliest(next, started.Add(maxOverdueWait))
 	}
@@ -158,7 +158,7 @@ func workBegan(job *batchv1.Job, pods []*corev1.Pod) time.Time {
 }
 
 func overdueRun(
-	in *inputs, subject Ref, runs *object.CronRuns, job *batchv1.Job, pods []*corev1.Pod, since time.Time,
+	in *inputs, subject Ref, runs *cronspec.CronRuns, job *batchv1.Job, pods []*corev1.Pod, since time.Time,
 ) verdict {
 	text := "a run of " + subject.String() + " has not ended since " + formatMinute(job.CreationTimestamp.Time)
 	if runs.LongestSeconds > 0 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -36,7 +37,7 @@ var nodeProblems = []nodeProblem{
 	{hostport.RouterUnavailable, corev1.ConditionTrue, "does not serve HTTP", false},
 	{"EngineResponsive", corev1.ConditionFalse, "has a slow or stopped container engine", true},
 	{"ConntrackPressure", corev1.ConditionTrue, "has a nearly full conntrack table", true},
-	{object.DiskFilling, corev1.ConditionTrue, "has a disk that is filling up", true},
+	{nodestate.DiskFilling, corev1.ConditionTrue, "has a disk that is filling up", true},
 }
 
 // judgeNode checks a node.
@@ -114,7 +115,7 @@ func (p nodeProblem) symptom(node *corev1.Node, s State, reason string) *Symptom
 func firstProblem(node *corev1.Node, problems []nodeProblem) *nodeProblem {
 	for i := range problems {
 		c := object.NodeCondition(node, problems[i].condition)
-		if c.Status == problems[i].status && c.Reason != object.ReasonShortageEnded {
+		if c.Status == problems[i].status && c.Reason != nodestate.ReasonShortageEnded {
 			return &problems[i]
 		}
 	}

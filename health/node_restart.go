@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -24,7 +25,7 @@ const (
 
 // shutdownDeadline returns until when a node that has announced its shutdown may only be restarting, or the zero time.
 func shutdownDeadline(node *corev1.Node) time.Time {
-	if c := object.NodeCondition(node, object.NodeBooted); c.Status == corev1.ConditionFalse {
+	if c := object.NodeCondition(node, nodestate.NodeBooted); c.Status == corev1.ConditionFalse {
 		return c.LastTransitionTime.Add(restartGrace)
 	}
 	return time.Time{}
@@ -32,7 +33,7 @@ func shutdownDeadline(node *corev1.Node) time.Time {
 
 // recentBoot returns when a node has booted. ok is false if that is too long ago to explain anything.
 func recentBoot(node *corev1.Node, now time.Time) (at time.Time, ok bool) {
-	c := object.NodeCondition(node, object.NodeBooted)
+	c := object.NodeCondition(node, nodestate.NodeBooted)
 	at = c.LastTransitionTime.Time
 	return at, c.Status == corev1.ConditionTrue && now.Sub(at).Abs() < restartGrace
 }

@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 )
 
 // setBoot sets the conditions Ready and Booted of n1.
@@ -17,7 +17,7 @@ func (s *shop) setBoot(ready, booted corev1.ConditionStatus) {
 	change(s, "n1", func(n *corev1.Node) {
 		n.Status.Conditions = []corev1.NodeCondition{
 			{Type: corev1.NodeReady, Status: ready},
-			{Type: object.NodeBooted, Status: booted, LastTransitionTime: metav1.Now()},
+			{Type: nodestate.NodeBooted, Status: booted, LastTransitionTime: metav1.Now()},
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -211,7 +211,7 @@ func crashText(pod *corev1.Pod, c *corev1.ContainerStatus) string {
 	case last.Reason == "OOMKilled":
 		return text + ": " + container + " ran out of memory" + memoryAdvice(pod, c.Name)
 	}
-	nodeMessage, _ := object.SplitMessage(last)
+	nodeMessage, _ := containeroutput.SplitMessage(last)
 	return withDetail(text, cmp.Or(nodeMessage, fmt.Sprintf("%s exited with code %d", container, last.ExitCode)))
 }
 

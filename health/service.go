@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -29,7 +29,7 @@ const (
 // judgeService checks a Service. Without a ready Pod, it has the state of the workloads that it selects.
 func judgeService(in *inputs, svc *corev1.Service) verdict {
 	selectsPods := len(svc.Spec.Selector) > 0 && svc.Spec.Type != corev1.ServiceTypeExternalName &&
-		!object.IsRetained(svc)
+		!retention.IsRetained(svc)
 	var pods []*corev1.Pod
 	if selectsPods {
 		pods = backendsOf(in, svc)

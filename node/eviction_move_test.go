@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -47,7 +48,7 @@ func TestP18DefaultThresholdOnlyRequestsMoves(t *testing.T) {
 		c.advance(2 * nodeStatusInterval)
 		c.wantMoveRequests(map[string]bool{"db": false, "web": false})
 		c.wantCalls("StopContainer")
-		if got := object.NodeCondition(c.node(), corev1.NodeMemoryPressure); got.Reason != object.ReasonShortageEnded {
+		if got := object.NodeCondition(c.node(), corev1.NodeMemoryPressure); got.Reason != nodestate.ReasonShortageEnded {
 			t.Errorf("after the shortage: %+v", got)
 		}
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -96,7 +97,7 @@ func nodeStatus(cfg *Config, ips []string, state nodeState, features hooks, now 
 }
 
 func bootCondition(bootTime time.Time, state nodeState, now time.Time) corev1.NodeCondition {
-	c := corev1.NodeCondition{Type: object.NodeBooted, Status: corev1.ConditionTrue, Reason: "HostRunning"}
+	c := corev1.NodeCondition{Type: nodestate.NodeBooted, Status: corev1.ConditionTrue, Reason: "HostRunning"}
 	c.LastHeartbeatTime = metav1.NewTime(now.Truncate(time.Second))
 	c.LastTransitionTime = metav1.NewTime(bootTime.Truncate(time.Second))
 	if state.Shutdown {

@@ -9,8 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
@@ -145,7 +145,7 @@ func TestSocketsThatMisleadAreUnknown(t *testing.T) {
 	netAdmin := &corev1.Capabilities{Add: []corev1.Capability{"cap_net_admin"}}
 	for name, change := range map[string]func(*corev1.Pod){
 		"hostNetwork": func(p *corev1.Pod) { p.Spec.HostNetwork = true },
-		"gVisor":      func(p *corev1.Pod) { p.Annotations = map[string]string{object.RuntimeHandlerAnnotation: "gv"} },
+		"gVisor":      func(p *corev1.Pod) { p.Annotations = map[string]string{podspec.RuntimeHandlerAnnotation: "gv"} },
 		"privileged":  with(corev1.SecurityContext{Privileged: new(true)}),
 		"NET_ADMIN":   with(corev1.SecurityContext{Capabilities: netAdmin}),
 	} {

@@ -9,7 +9,7 @@ const (
 	// Servers that predate actionProbeRestart search Killing Events for " probe, ".
 	messageProbeRestart = "Container %s failed %s probe, will be restarted"
 
-	// A probe's output may contain secrets. object.EventWithoutOutput keeps only the texts that it recognizes.
+	// A probe's output may contain secrets. containeroutput.EventWithoutOutput keeps only the texts that it recognizes.
 	messageProbeFailed   = "%s probe failed: %s"
 	messageProbeWarning  = "%s probe warning: %s"
 	messageProbeTimeout  = "no response within %s"

@@ -8,7 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 )
 
 // eventsWithReason returns the Events with that reason that the server has received.
@@ -66,12 +66,12 @@ func TestProbeMessagesSurviveRedaction(t *testing.T) {
 		"connection refused":                               refused,
 		`service unhealthy (responded with "NOT_SERVING")`: fmt.Errorf(messageGRPCUnhealthy, "NOT_SERVING"),
 	} {
-		got := object.EventWithoutOutput("Unhealthy", fmt.Sprintf(messageProbeFailed, liveness, err))
+		got := containeroutput.EventWithoutOutput("Unhealthy", fmt.Sprintf(messageProbeFailed, liveness, err))
 		if want = "Liveness probe failed: " + want; got != want {
 			t.Errorf("redacted message = %q, want %q", got, want)
 		}
 	}
-	got := object.EventWithoutOutput("ProbeWarning", fmt.Sprintf(messageProbeWarning, readiness, "a secret"))
+	got := containeroutput.EventWithoutOutput("ProbeWarning", fmt.Sprintf(messageProbeWarning, readiness, "a secret"))
 	if want := "Readiness probe warning"; got != want {
 		t.Errorf("redacted message = %q, want %q", got, want)
 	}

@@ -6,6 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -13,7 +14,7 @@ import (
 // container can mount it. The container did not ask for this volume, so no failure here may keep the container from
 // starting. If there is no token yet, the volume stays as it is, and syncFiles fills it later.
 func (pv *podVolumes) mountServiceAccount(ctx context.Context, s startRequest) bool {
-	if !object.MountsAccount(s.pod) || !runtime.CanMountServiceAccount(s.pod, s.container) {
+	if !podspec.MountsAccount(s.pod) || !runtime.CanMountServiceAccount(s.pod, s.container) {
 		return false
 	}
 	if err := pv.writeServiceAccount(ctx, s.pod); err != nil {
@@ -28,7 +29,7 @@ func (pv *podVolumes) mountServiceAccount(ctx context.Context, s startRequest) b
 func (pv *podVolumes) writeServiceAccount(ctx context.Context, pod *corev1.Pod) error {
 	pv.mu.Lock()
 	defer pv.mu.Unlock()
-	if pv.removed || !object.MountsAccount(pod) {
+	if pv.removed || !podspec.MountsAccount(pod) {
 		return nil
 	}
 	return pv.rt.WriteFiles(ctx, pod, runtime.ServiceAccountVolume, pv.files.Tokens.ServiceAccountFiles(pod.UID))
@@ -38,7 +39,7 @@ func (pv *podVolumes) writeServiceAccount(ctx context.Context, pod *corev1.Pod) 
 func (pv *podVolumes) missingTokenError(pod *corev1.Pod) error {
 	tokenErr := pv.files.Tokens.Err(pod.UID)
 	for _, v := range object.MountedVolumes(&pod.Spec) {
-		if tokenErr != nil && len(object.VolumeTokens(v)) > 0 {
+		if tokenErr != nil && len(podspec.VolumeTokens(v)) > 0 {
 			return &runtime.MountError{Volume: v.Name, Err: tokenErr}
 		}
 	}

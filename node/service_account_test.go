@@ -10,7 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -24,7 +24,7 @@ func (s *server) tokens(req nodeproto.TokensRequest) any {
 		tokens := nodeproto.PodTokens{Denied: "no such Pod"}
 		if pod := s.pods[ref.UID]; pod != nil {
 			tokens = nodeproto.PodTokens{Mounted: now}
-			for _, source := range object.ProjectedTokens(&pod.Spec) {
+			for _, source := range podspec.ProjectedTokens(&pod.Spec) {
 				token := nodeproto.Token{TokenSpec: nodeproto.TokenSpecOf(source), Value: now}
 				tokens.Projected = append(tokens.Projected, token)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/files"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -69,7 +70,7 @@ func (pv *podVolumes) writeFiles(ctx context.Context, pod *corev1.Pod, skip map[
 		if _, skipped := skip[v.Name]; skipped {
 			continue
 		}
-		if !files.Supports(v) || !known && v.DownwardAPI == nil || !hasTokens && len(object.VolumeTokens(v)) > 0 {
+		if !files.Supports(v) || !known && v.DownwardAPI == nil || !hasTokens && len(podspec.VolumeTokens(v)) > 0 {
 			continue
 		}
 		content, err := pv.files.Project(pod, v, resource)

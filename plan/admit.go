@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -95,7 +96,7 @@ func (c *planner) checkRuntimes() {
 		}
 		handler := handlers[*spec.RuntimeClassName]
 		node, ok := state.Get[*corev1.Node](c.reader, state.Key{Name: spec.NodeName})
-		if ok && object.NodeJoined(node) && node.Labels[object.RuntimeLabel(handler)] != "true" && !c.isUnchanged(d) {
+		if ok && object.NodeJoined(node) && node.Labels[podspec.RuntimeLabel(handler)] != "true" && !c.isUnchanged(d) {
 			const text = "node %s does not report the runtime %s: " +
 				"add it to the node's Docker Engine, or choose another node"
 			c.addProblem(d, object.CodeAdmissionDenied, specPath+".nodeName", fmt.Sprintf(text, node.Name, handler))

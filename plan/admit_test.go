@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -66,7 +67,7 @@ func runAdmitted(t *testing.T) (*state.Store, *corev1.Pod) {
 
 func TestAdmissionUsesClassesOfSameCommit(t *testing.T) {
 	_, pod := runAdmitted(t)
-	got := fmt.Sprint(pod.Spec.PriorityClassName, " ", pod.Annotations[object.RuntimeHandlerAnnotation], " ",
+	got := fmt.Sprint(pod.Spec.PriorityClassName, " ", pod.Annotations[podspec.RuntimeHandlerAnnotation], " ",
 		pod.Spec.Containers[0].Resources.Requests.Cpu(), " ", pod.Status.QOSClass)
 	if want := "usual runsc 250m Burstable"; got != want {
 		t.Errorf("class, handler, request and QoS class = %q, want %q", got, want)
@@ -92,7 +93,7 @@ func TestAdmittedFieldsAreNotDrift(t *testing.T) {
 			if diff := cmp.Diff(before.Spec, after.Spec); diff != "" {
 				t.Errorf("spec of the running Pod (-before +after):\n%s", diff)
 			}
-			if handler := after.Annotations[object.RuntimeHandlerAnnotation]; handler != "runsc" {
+			if handler := after.Annotations[podspec.RuntimeHandlerAnnotation]; handler != "runsc" {
 				t.Errorf("handler = %q, want runsc", handler)
 			}
 		})
@@ -122,7 +123,7 @@ func TestRuntimeHandlerIsImmutableWhileInUse(t *testing.T) {
 }
 
 func TestRuntimeMustExistOnNamedNode(t *testing.T) {
-	s := storeOf(t, joinedNode("old", nil), joinedNode("new", map[string]string{object.RuntimeLabel("runsc"): "true"}))
+	s := storeOf(t, joinedNode("old", nil), joinedNode("new", map[string]string{podspec.RuntimeLabel("runsc"): "true"}))
 	problems := rejected(t, s, admittedPod.edited("runtimeClassName", "nodeName: old, runtimeClassName"))
 	if problems[0].Field != "spec.nodeName" || problems[0].Code != object.CodeAdmissionDenied {
 		t.Errorf("problems = %v, want one with spec.nodeName", problems)

@@ -16,6 +16,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
+	"github.com/mainstay-cluster/mainstay/plan/kindrules"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -89,7 +91,7 @@ func (c *Change) write(tx *state.Txn, retained retentionCache, now time.Time) {
 		switch {
 		case c.Before == nil:
 		case retained.mustRetain(tx, c.Before):
-			tx.Update(object.Retain(c.outliving()))
+			tx.Update(retention.Retain(c.outliving()))
 		default:
 			deleteObject(tx, c.outliving(), now)
 		}
@@ -109,7 +111,7 @@ func createObject(tx *state.Txn, declared object.Object, now time.Time) {
 		pod.Status.Phase = corev1.PodPending
 	}
 	if cron, ok := created.(*batchv1.CronJob); ok {
-		created = withoutEarlierRuns(tx, cron, now)
+		created = kindrules.WithoutEarlierRuns(tx, cron, now)
 	}
 	tx.Create(created)
 }

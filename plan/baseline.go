@@ -237,7 +237,7 @@ func (x *changeIndex) affectSpec(namespace string, spec *corev1.PodSpec) bool {
 			return true
 		}
 	}
-	return x.has("serviceaccounts", namespace, object.AccountOf(spec))
+	return x.has("serviceaccounts", namespace, podspec.AccountOf(spec))
 }
 
 // schedulingResources lists what decides whether and where an unscheduled Pod can run.

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -38,7 +39,7 @@ func ImageChanges(p Plan, r state.Reader) (changes []ImageChange) {
 	var updates []*Change
 	for i := range p.Changes {
 		c := &p.Changes[i]
-		if image := builtImageOf(c.After); image != "" && image != builtImageOf(c.Before) && c.Action != Record {
+		if image := fielddiff.BuiltImageOf(c.After); image != "" && image != fielddiff.BuiltImageOf(c.Before) && c.Action != Record {
 			updates = append(updates, c)
 		}
 	}
@@ -46,7 +47,7 @@ func ImageChanges(p Plan, r state.Reader) (changes []ImageChange) {
 		return cmp.Or(cmp.Compare(a.Key.Namespace, b.Key.Namespace), cmp.Compare(a.Key.Name, b.Key.Name))
 	})
 	for _, c := range updates {
-		i := slices.IndexFunc(changes, func(other ImageChange) bool { return other.Image == builtImageOf(c.After) })
+		i := slices.IndexFunc(changes, func(other ImageChange) bool { return other.Image == fielddiff.BuiltImageOf(c.After) })
 		if i < 0 {
 			i, changes = len(changes), append(changes, imageChangeOf(c, r))
 		}
@@ -59,14 +60,6 @@ func ImageChanges(p Plan, r state.Reader) (changes []ImageChange) {
 	return changes
 }
 
-// builtImageOf returns "" unless obj is an ImageBuild.
-func builtImageOf(obj object.Object) string {
-	if build, ok := obj.(*object.ImageBuild); ok {
-		return build.Spec.Resolved.Image
-	}
-	return ""
-}
-
 func imageChangeOf(c *Change, r state.Reader) ImageChange {
 	after := &c.After.(*object.ImageBuild).Spec
 	change := ImageChange{Namespace: c.Key.Namespace, ImageBuild: c.Key.Name, Image: after.Resolved.Image}
@@ -77,7 +70,7 @@ func imageChangeOf(c *Change, r state.Reader) ImageChange {
 	before := &c.Before.(*object.ImageBuild).Spec
 	change.FilesChange = before.Resolved.Context.Digest != after.Resolved.Context.Digest
 	if c.desired != nil {
-		change.setFiles(c.desired.BuildFiles)
+		change.SetFiles(c.desired.BuildFiles)
 	}
 	for name, isSame := range map[string]bool{
 		"args":       maps.Equal(before.Args, after.Args),
@@ -101,17 +94,8 @@ func isKept(r state.Reader, image string) bool {
 	return len(all) > 0 && !slices.ContainsFunc(all, func(b *object.Build) bool { return !builds.IsUsable(b) })
 }
 
-// AddFiles names the files that cause each build, for a caller that has the commits while the server does not. changed
-// returns the paths that differ for an ImageBuild, or nil if it cannot tell.
-func (r *Report) AddFiles(changed func(imageBuild state.Key) []string) {
-	for i := range r.Images {
-		if c := &r.Images[i]; c.FilesChange && !c.Kept {
-			c.setFiles(changed(state.Key{Namespace: c.Namespace, Name: c.ImageBuild}))
-		}
-	}
-}
-
-func (c *ImageChange) setFiles(files []string) {
+// SetFiles names the files that cause the build.
+func (c *ImageChange) SetFiles(files []string) {
 	c.Files, c.MoreFiles = files[:min(len(files), maxBuildFiles)], max(0, len(files)-maxBuildFiles)
 }
 
@@ -120,7 +104,7 @@ func (p *Plan) buildFiles() map[string][]string {
 	files := map[string][]string{}
 	for i := range p.Changes {
 		if c := &p.Changes[i]; c.desired != nil && len(c.desired.BuildFiles) > 0 {
-			files[builtImageOf(c.desired.Object)] = c.desired.BuildFiles
+			files[fielddiff.BuiltImageOf(c.desired.Object)] = c.desired.BuildFiles
 		}
 	}
 	return files
@@ -156,13 +140,8 @@ func (c *ImageChange) Describe(quote func(string) string) string {
 	return "will be built because of " + strings.Join(causes, ", ")
 }
 
-// followsInputs reports whether a field of an ImageBuild only repeats that its hash changes.
-func followsInputs(f FieldChange) bool {
-	return strings.HasPrefix(f.Path, "spec.resolved.") && f.Path != "spec.resolved.hash"
-}
-
 // asComposeImage gives the change of a container's built image the key that it has in Compose.
-func asComposeImage(f FieldChange) FieldChange {
+func asComposeImage(f fielddiff.Change) fielddiff.Change {
 	image, _ := strconv.Unquote(f.New)
 	if object.IsBuiltImage(image) && strings.HasSuffix(f.Path, "].image") {
 		f.Path = "image"
@@ -177,7 +156,7 @@ const (
 )
 
 // withoutHashes returns a copy of fields in which a change of a built image has words instead of its two names.
-func withoutHashes(fields []FieldChange) []FieldChange {
+func withoutHashes(fields []fielddiff.Change) []fielddiff.Change {
 	isBuilt := func(value string) bool { return object.IsBuiltImage(strings.Trim(value, `"`)) }
 	fields = slices.Clone(fields)
 	for i, f := range fields {

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // ComposeChange is the change of an object of a Compose project, in Compose's terms.
@@ -20,7 +21,7 @@ type ComposeChange struct {
 	composeview.Part
 	// Fields have keys of the Compose file or mounted files as their paths. For an object of a manifest, they are
 	// those of the ObjectChange.
-	Fields []FieldChange `json:"fields,omitempty"`
+	Fields []fielddiff.Change `json:"fields,omitempty"`
 	// Reloads is set if the service restarts because a mounted file or a secret value changes.
 	Reloads bool `json:"reloads,omitempty"`
 	// Uses lists the ConfigMaps and Secrets of a service, by name.
@@ -30,7 +31,7 @@ type ComposeChange struct {
 // Versions are two versions of an object, of which one may be nil.
 type Versions struct {
 	Before, After object.Object
-	Fields        []FieldChange // in which they differ
+	Fields        []fielddiff.Change // in which they differ
 	// IsManifest is set unless the object is generated from a Compose file. A manifest may have any field, even if it
 	// has the labels of a project.
 	IsManifest  bool
@@ -48,10 +49,10 @@ func (p Projects) ChangeOf(v Versions) *ComposeChange {
 	c, kind := &ComposeChange{Part: *composeview.PartOf(obj)}, object.KindOf(obj)
 	changed, fields := p[composeview.ObjectName(c.Project)], slices.Clone(v.Fields)
 	if kind.Workload != nil {
-		fields = slices.DeleteFunc(fields, func(f FieldChange) bool { return !v.IsManifest && isDerived(f) })
+		fields = slices.DeleteFunc(fields, func(f fielddiff.Change) bool { return !v.IsManifest && isDerived(f) })
 		c.Reloads, c.Uses = slices.ContainsFunc(v.Fields, isDerived), usedData(v.Before, v.After)
 		if c.Reloads && !v.IsManifest {
-			fields = slices.DeleteFunc(fields, func(f FieldChange) bool { return folderField.MatchString(f.Path) })
+			fields = slices.DeleteFunc(fields, func(f fielddiff.Change) bool { return folderField.MatchString(f.Path) })
 		}
 	}
 	for i := range fields {
@@ -65,7 +66,7 @@ func (p Projects) ChangeOf(v Versions) *ComposeChange {
 	case len(changed) == 0 || v.IsEncrypted:
 		c.addFields(v, fields)
 	case kind.Kind == "Namespace":
-		isFromKey := func(f FieldChange) bool { return composeview.IsProjectField(f.Path) }
+		isFromKey := func(f fielddiff.Change) bool { return composeview.IsProjectField(f.Path) }
 		c.Fields = slices.Concat(changed[""], slices.DeleteFunc(fields, isFromKey))
 	case v.IsManifest:
 		c.addFields(v, fields)
@@ -83,10 +84,10 @@ func (p Projects) ChangeOf(v Versions) *ComposeChange {
 // folderField matches the fields that change when Git's files in a mounted folder are added or removed.
 var folderField = regexp.MustCompile(`\.volumeMounts\[|\.volumes\[name=files--|/folders\]$`)
 
-func isDerived(f FieldChange) bool { return composeview.IsDerived(f.Path) }
+func isDerived(f fielddiff.Change) bool { return composeview.IsDerived(f.Path) }
 
 // followsOtherService reports whether a field changes with the deploy.mode of a dependency, or with a mounted path.
-func followsOtherService(f FieldChange) bool {
+func followsOtherService(f fielddiff.Change) bool {
 	return f.Path == "metadata.annotations["+object.AfterAnnotation+"]" ||
 		f.Path == "metadata.annotations["+dockeropts.ComposeSourceAnnotation+"]"
 }
@@ -95,27 +96,27 @@ func followsOtherService(f FieldChange) bool {
 var updateOrders = map[string]string{`"Recreate"`: `"stop-first"`, `"RollingUpdate"`: `"start-first"`}
 
 // asUpdateOrder replaces the fields that turn overlap on or off with the key that says the same in Compose.
-func asUpdateOrder(fields []FieldChange) []FieldChange {
-	i := slices.IndexFunc(fields, func(f FieldChange) bool { return f.Path == "spec.strategy.type" })
+func asUpdateOrder(fields []fielddiff.Change) []fielddiff.Change {
+	i := slices.IndexFunc(fields, func(f fielddiff.Change) bool { return f.Path == "spec.strategy.type" })
 	if i < 0 {
 		return fields
 	}
-	order := FieldChange{Path: "deploy.update_config.order"}
+	order := fielddiff.Change{Path: "deploy.update_config.order"}
 	order.Old, order.New = updateOrders[fields[i].Old], updateOrders[fields[i].New]
-	return append(slices.DeleteFunc(fields, func(f FieldChange) bool {
+	return append(slices.DeleteFunc(fields, func(f fielddiff.Change) bool {
 		return strings.HasPrefix(f.Path, "spec.strategy.") || f.Path == "metadata.annotations["+overlap.Annotation+"]"
 	}), order)
 }
 
 // addFields adds fields as they are. Those of a supporting object begin with that object.
-func (c *ComposeChange) addFields(v Versions, fields []FieldChange) {
+func (c *ComposeChange) addFields(v Versions, fields []fielddiff.Change) {
 	obj := cmp.Or(v.After, v.Before)
 	kind := object.KindOf(obj).Kind
 	if !v.IsManifest {
 		fields = asUpdateOrder(fields)
 	}
 	if (v.Before == nil || v.After == nil) && !c.IsMain(kind) {
-		c.Fields = []FieldChange{presence(kind+" "+obj.GetName(), v.After != nil)}
+		c.Fields = []fielddiff.Change{presence(kind+" "+obj.GetName(), v.After != nil)}
 	}
 	for _, f := range fields {
 		if !c.IsMain(kind) {
@@ -139,12 +140,14 @@ func usedData(workloads ...object.Object) (names []string) {
 	return slices.Compact(names)
 }
 
-func isRedacted(f FieldChange) bool { return f.Old == Redacted || f.New == Redacted }
+func isRedacted(f fielddiff.Change) bool {
+	return f.Old == fielddiff.Redacted || f.New == fielddiff.Redacted
+}
 
 // showSettings replaces the hidden changes of variables with those of their keys, which hold no secret value.
-func (c *ComposeChange) showSettings(keys []FieldChange) {
+func (c *ComposeChange) showSettings(keys []fielddiff.Change) {
 	for i, f := range c.Fields {
-		j := slices.IndexFunc(keys, func(key FieldChange) bool { return key.Path == f.Path })
+		j := slices.IndexFunc(keys, func(key fielddiff.Change) bool { return key.Path == f.Path })
 		if j >= 0 && isRedacted(f) && strings.HasPrefix(f.Path, "environment.") {
 			c.Fields[i] = keys[j]
 		}
@@ -153,7 +156,7 @@ func (c *ComposeChange) showSettings(keys []FieldChange) {
 
 // addData adds the changes of a ConfigMap or Secret. All values of a Secret are hidden, because its labels and
 // annotations may repeat its data.
-func (c *ComposeChange) addData(before, after object.Object, fields []FieldChange) {
+func (c *ComposeChange) addData(before, after object.Object, fields []fielddiff.Change) {
 	if before == nil || after == nil {
 		obj := cmp.Or(after, before)
 		for _, key := range slices.Sorted(maps.Keys(reload.DataOf(obj))) {
@@ -171,7 +174,7 @@ func (c *ComposeChange) addData(before, after object.Object, fields []FieldChang
 		isBinary := strings.HasPrefix(f.Path, "binaryData")
 		f.Path = cmp.Or(composeview.DataKeyOf(source, f.Path), source.GetName()+": "+f.Path)
 		if object.KindOf(source).Redact != nil || isBinary {
-			f.redact()
+			f.Redact()
 		}
 		c.Fields = append(c.Fields, f)
 	}

@@ -73,9 +73,6 @@ func CountParts(changes []ObjectChange, declared Declared) (counts []object.Part
 	return counts
 }
 
-// Parts is CountParts for a report.
-func (r *Report) Parts() []object.PartCount { return CountParts(r.Objects, r.Declared) }
-
 // Declared counts what the plan's tree declares. It is zero unless that has a Compose service.
 func (p *Plan) Declared() (declared Declared) {
 	for i := range p.desired {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // Title names the object, or the part of a Compose project that it belongs to.
@@ -15,14 +16,6 @@ func (c *ObjectChange) Title() string {
 		return c.Compose.String()
 	}
 	return c.Kind + " " + strings.TrimPrefix(c.Namespace+"/"+c.Name, "/")
-}
-
-// Title names the workload, or its Compose service.
-func (w *Workload) Title() string {
-	if w.Compose != nil {
-		return w.Compose.String()
-	}
-	return w.Kind + " " + w.Namespace + "/" + w.Name
 }
 
 // Fold returns changes as people read them. The objects for one part of a Compose project become one change, whose
@@ -90,8 +83,8 @@ func joinModeChanges(changes []ObjectChange) (joined []ObjectChange) {
 		if c.Action == Create {
 			old, current = current, old
 		}
-		mode := FieldChange{Path: "deploy.mode", Old: modeText(old.Kind), New: modeText(current.Kind)}
-		current.Action, current.Kind, current.Fields = Replace, "", []FieldChange{mode}
+		mode := fielddiff.Change{Path: "deploy.mode", Old: modeText(old.Kind), New: modeText(current.Kind)}
+		current.Action, current.Kind, current.Fields = Replace, "", []fielddiff.Change{mode}
 		current.addKeys(slices.Concat(old.Compose.Fields, current.Compose.Fields))
 		joined[i] = current
 	}
@@ -115,9 +108,9 @@ func (c *ObjectChange) absorb(other ObjectChange) {
 }
 
 // addKeys adds the changes of keys that are not listed yet. Several objects may follow one key.
-func (c *ObjectChange) addKeys(fields []FieldChange) {
+func (c *ObjectChange) addKeys(fields []fielddiff.Change) {
 	for _, f := range fields {
-		repeats := func(known FieldChange) bool {
+		repeats := func(known fielddiff.Change) bool {
 			isSame := f.Old == known.Old && f.New == known.New
 			return known.Path == f.Path && (isSame || isPresence(f) || isRedacted(f) && isRedacted(known))
 		}
@@ -130,11 +123,11 @@ func (c *ObjectChange) addKeys(fields []FieldChange) {
 // Present is the Old or New of a folded change for something that is added or removed, and has no value to show.
 const Present = "(present)"
 
-func presence(path string, isAdded bool) FieldChange {
+func presence(path string, isAdded bool) fielddiff.Change {
 	if isAdded {
-		return FieldChange{Path: path, New: Present}
+		return fielddiff.Change{Path: path, New: Present}
 	}
-	return FieldChange{Path: path, Old: Present}
+	return fielddiff.Change{Path: path, Old: Present}
 }
 
-func isPresence(f FieldChange) bool { return f.Old == Present || f.New == Present }
+func isPresence(f fielddiff.Change) bool { return f.Old == Present || f.New == Present }

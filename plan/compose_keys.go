@@ -13,13 +13,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // Projects holds the keys that a commit changes in Compose projects, by namespace.
 type Projects map[string]changedKeys
 
 // changedKeys has the sorted changes of each section of a composeview.Keys that has any.
-type changedKeys map[string][]FieldChange
+type changedKeys map[string][]fielddiff.Change
 
 // projects compares the keys in the Sources that a plan changes.
 func (p *Plan) projects() Projects {
@@ -67,28 +68,28 @@ func keysOfBoth[V any](a, b map[string]V) []string {
 }
 
 // compareKey returns the change of one key of a section. The value "" stands for a secret that is not kept.
-func compareKey(key string, before, after map[string]string) (change FieldChange, differs bool) {
+func compareKey(key string, before, after map[string]string) (change fielddiff.Change, differs bool) {
 	was, wasSet := before[key]
 	is, isSet := after[key]
 	change.Path = key
 	if wasSet {
-		change.Old = cmp.Or(was, Redacted)
+		change.Old = cmp.Or(was, fielddiff.Redacted)
 	}
 	if isSet {
-		change.New = cmp.Or(is, Redacted)
+		change.New = cmp.Or(is, fielddiff.Redacted)
 	}
 	variable, isVariable := strings.CutPrefix(key, "environment.")
 	if !isVariable {
 		variable = ""
 	}
-	change.hideSetting(variable)
+	change.HideSetting(variable)
 	// An earlier release may have kept a secret that this one does not. If it changes, its Secret shows that.
 	isNoLongerKept := isSet && is == "" && redact.IsSecret(key, was)
 	return change, wasSet != isSet || was != is && !isNoLongerKept
 }
 
 // ofMain returns the changes of a part. Those of the other services in its Pods begin with their section.
-func (k changedKeys) ofMain(part composeview.Part, v Versions) []FieldChange {
+func (k changedKeys) ofMain(part composeview.Part, v Versions) []fielddiff.Change {
 	fields := slices.Clone(k[part.Section()])
 	for _, section := range slices.Sorted(maps.Keys(k)) {
 		service, isService := strings.CutPrefix(section, "services.")
@@ -98,14 +99,14 @@ func (k changedKeys) ofMain(part composeview.Part, v Versions) []FieldChange {
 		}
 	}
 	if len(fields) > 0 && part.Kind == composeview.Service {
-		isOther := func(f FieldChange) bool { return !mountKey.MatchString(f.Path) }
+		isOther := func(f fielddiff.Change) bool { return !mountKey.MatchString(f.Path) }
 		fields = append(fields, slices.DeleteFunc(slices.Clone(k[""]), isOther)...)
 	}
 	return fields
 }
 
 // explain returns the project's own keys for the changed fields of a part whose keys stay, or else those fields.
-func (k changedKeys) explain(fields []FieldChange) []FieldChange {
+func (k changedKeys) explain(fields []fielddiff.Change) []fielddiff.Change {
 	if len(fields) > 0 && len(k[""]) > 0 {
 		return slices.Clone(k[""])
 	}
@@ -120,12 +121,12 @@ var routingKey = regexp.MustCompile(`^(networks|container_name|hostname|(externa
 	`(deploy\.)?labels\.traefik|x-mainstay\.(host|port))\b`)
 
 // ofSupporting returns the changes for a Service or a route. Whoever may read these need not see the other keys.
-func (k changedKeys) ofSupporting(part composeview.Part) []FieldChange {
-	isOther := func(f FieldChange) bool { return !routingKey.MatchString(f.Path) }
+func (k changedKeys) ofSupporting(part composeview.Part) []fielddiff.Change {
+	isOther := func(f fielddiff.Change) bool { return !routingKey.MatchString(f.Path) }
 	return slices.DeleteFunc(slices.Clone(k[part.Section()]), isOther)
 }
 
-func (k changedKeys) qualified(section string) (fields []FieldChange) {
+func (k changedKeys) qualified(section string) (fields []fielddiff.Change) {
 	for _, f := range k[section] {
 		f.Path = section + "." + f.Path
 		fields = append(fields, f)

@@ -18,6 +18,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/record"
 	"github.com/mainstay-cluster/mainstay/internal/object/release"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
+	"github.com/mainstay-cluster/mainstay/plan/kindrules"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -150,7 +152,7 @@ func (c *planner) mergeDeclaration(d *Desired, change *Change) {
 	switch {
 	case apiequality.Semantic.DeepEqual(change.Before, merged):
 		return
-	case podSpecChanged(change.Before, merged), annotationsNeedNewPod(change.Before, merged):
+	case podSpecChanged(change.Before, merged), kindrules.AnnotationsNeedNewPod(change.Before, merged):
 		change.Action, change.After = Replace, merged
 		return
 	}
@@ -162,12 +164,12 @@ func (c *planner) mergeDeclaration(d *Desired, change *Change) {
 
 // merged returns the live object of a change with a declaration merged into it.
 func (c *planner) merged(declared object.Object, change *Change) object.Object {
-	merged := Merge(c.mergeBase(change), declared, change.Before).DeepCopyObject().(object.Object)
+	merged := fielddiff.Merge(c.mergeBase(change), declared, change.Before).DeepCopyObject().(object.Object)
 	if service, ok := merged.(*corev1.Service); ok {
-		dropAllocations(service, declared.(*corev1.Service))
+		kindrules.DropAllocations(service, declared.(*corev1.Service))
 	}
-	dropAggregatedRules(merged, declared)
-	preserveClaimBinding(c.reader, merged, change.Before)
+	kindrules.DropAggregatedRules(merged, declared)
+	kindrules.PreserveClaimBinding(c.reader, merged, change.Before)
 	if c.isRollback {
 		copyRanges(merged, change.Before) // the nodes may have refused the earlier ones
 	}
@@ -248,7 +250,7 @@ func adoptedBase(live object.Object) object.Object {
 // podSpecChanged reports whether a Pod's spec changes in more than the removal of scheduling gates.
 func podSpecChanged(before, after object.Object) bool {
 	a, ok := before.(*corev1.Pod)
-	return ok && !apiequality.Semantic.DeepEqual(a.Spec, after.(*corev1.Pod).Spec) && !onlyRemovesGates(before, after)
+	return ok && !apiequality.Semantic.DeepEqual(a.Spec, after.(*corev1.Pod).Spec) && !kindrules.OnlyRemovesGates(before, after)
 }
 
 // addChange adds the change of a declared object, if it writes anything. countChanges counts it.

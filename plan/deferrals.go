@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -43,7 +44,7 @@ func DeferChanges(
 			return
 		}
 		change.Action, change.Object = string(action), upgrade.Title(d.Object)
-		change.Source = sourceKeyOf(d)
+		change.Source = SourceKeyOf(d)
 		if deferral := cmp.Or(known[change.Object], known[placeOf(d.Path, d.Line)]); deferral != nil {
 			deferral.Changes = append(deferral.Changes, change)
 			return
@@ -96,7 +97,7 @@ func compareWithRecord(d *Desired, source *object.Source, rules Rules) (change u
 	}
 	var fields []string
 	if len(d.Encrypted) == 0 && len(recorded.Encrypted) == 0 {
-		for _, field := range Diff(recorded.Object, d.Object) {
+		for _, field := range fielddiff.Diff(recorded.Object, d.Object) {
 			fields = append(fields, field.Path)
 		}
 	}
@@ -153,7 +154,7 @@ func KeepDeferred(desired []Desired, deferrals []upgrade.Deferral, rules Rules, 
 		}
 	}
 	releaseUsedClaims(desired, isDeferred, r)
-	return append(slices.DeleteFunc(desired, func(d Desired) bool { return isDeferred[sourceKeyOf(&d)] }), kept...)
+	return append(slices.DeleteFunc(desired, func(d Desired) bool { return isDeferred[SourceKeyOf(&d)] }), kept...)
 }
 
 // releaseUsedClaims ends the deferral of each new claim that a workload with the new behavior needs.
@@ -161,7 +162,7 @@ func releaseUsedClaims(desired []Desired, isDeferred map[state.Key]bool, r state
 	claims := object.KindFor[*corev1.PersistentVolumeClaim]()
 	for i := range desired {
 		spec, _ := object.PodSpec(desired[i].Object)
-		if spec == nil || isDeferred[sourceKeyOf(&desired[i])] {
+		if spec == nil || isDeferred[SourceKeyOf(&desired[i])] {
 			continue
 		}
 		for _, name := range provision.Claims(&corev1.Pod{Spec: *spec}) {
@@ -175,6 +176,6 @@ func releaseUsedClaims(desired []Desired, isDeferred map[state.Key]bool, r state
 
 // isUnchanged reports whether an object is declared as it was before.
 func (c *planner) isUnchanged(d *Desired) bool {
-	source, ok := state.Get[*object.Source](c.reader, sourceKeyOf(d))
+	source, ok := state.Get[*object.Source](c.reader, SourceKeyOf(d))
 	return ok && bytes.Equal(source.Spec.Declared, d.Declared)
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"encoding/json"
 	"slices"
 	"strconv"
 
@@ -44,4 +45,9 @@ func (d document) storedPath(path []string) []string {
 		return path
 	}
 	return slices.Concat([]string{"spec", "fields"}, path)
+}
+
+func marshal(v any) []byte {
+	encoded, _ := json.Marshal(v) // strings and numbers cannot fail
+	return encoded
 }

@@ -6,98 +6,20 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
-// encryptedAnnotation holds a declaration's encrypted fields, as the JSON of a fieldTree. It is set on Sources. It is
+// encryptedAnnotation holds a declaration's encrypted fields, as the JSON of a Tree. It is set on Sources. It is
 // also set on objects that outlive their declaration: retained ones, and Pods that wait to be replaced. It is about as
 // long as the fields' names plus 50 bytes each, which is less than they take in Git.
 const encryptedAnnotation = object.EncryptedAnnotation
-
-// fieldTree holds the encrypted fields at and below one value of a manifest. It is nil if there are none.
-type fieldTree struct {
-	digest   string                // set for a leaf
-	children map[string]*fieldTree // by map key or list index; nil for a leaf
-}
-
-func treeOf(fields []object.EncryptedField) *fieldTree {
-	if len(fields) == 0 {
-		return nil
-	}
-	root := &fieldTree{}
-	for _, f := range fields {
-		node := root
-		for _, step := range f.Path {
-			if node.children == nil {
-				node.children = map[string]*fieldTree{}
-			}
-			if node.children[step] == nil {
-				node.children[step] = &fieldTree{}
-			}
-			node = node.children[step]
-		}
-		node.digest = f.Digest
-	}
-	return root
-}
-
-// at returns the subtree at a path. A path that leads through an encrypted field returns that field.
-func (t *fieldTree) at(path ...string) *fieldTree {
-	for _, step := range path {
-		if t == nil || t.isLeaf() {
-			break
-		}
-		t = t.children[step]
-	}
-	return t
-}
-
-func (t *fieldTree) isLeaf() bool { return t != nil && t.children == nil }
-
-// has reports whether the tree has a field with the same ciphertext.
-func (t *fieldTree) has(f object.EncryptedField) bool {
-	found := t.at(f.Path...)
-	return found.isLeaf() && found.digest == f.Digest
-}
-
-// hasInItems reports whether any item of a list has an encrypted field of this name.
-func (t *fieldTree) hasInItems(name string) bool {
-	if t == nil {
-		return false
-	}
-	for _, item := range t.children {
-		if item.at(name) != nil {
-			return true
-		}
-	}
-	return false
-}
-
-// equal reports whether two trees have the same fields with the same ciphertexts.
-func (t *fieldTree) equal(other *fieldTree) bool {
-	if t == nil || other == nil {
-		return t == other
-	}
-	return t.digest == other.digest && maps.EqualFunc(t.children, other.children, (*fieldTree).equal)
-}
-
-// nested returns the tree as nested maps, with digests as leaves.
-func (t *fieldTree) nested() any {
-	if t.isLeaf() {
-		return t.digest
-	}
-	out := make(map[string]any, len(t.children))
-	for step, child := range t.children {
-		out[step] = child.nested()
-	}
-	return out
-}
 
 // encodeEncrypted returns the value of encryptedAnnotation, or "" if there are no fields.
 func encodeEncrypted(fields []object.EncryptedField) string {
 	if len(fields) == 0 {
 		return ""
 	}
-	return string(marshal(treeOf(fields).nested()))
+	return string(marshal(fielddiff.TreeOf(fields).Nested()))
 }
 
 // EncryptedFields returns the fields that a Source records as encrypted, sorted by path. source may be nil.
@@ -110,8 +32,8 @@ func EncryptedFields(source *object.Source) []object.EncryptedField {
 
 // HasOtherCiphertext reports whether any of the fields is missing from recorded, or has a different ciphertext there.
 func HasOtherCiphertext(fields, recorded []object.EncryptedField) bool {
-	old := treeOf(recorded)
-	return slices.ContainsFunc(fields, func(f object.EncryptedField) bool { return !old.has(f) })
+	old := fielddiff.TreeOf(recorded)
+	return slices.ContainsFunc(fields, func(f object.EncryptedField) bool { return !old.Has(f) })
 }
 
 // setEncrypted sets or removes encryptedAnnotation. It replaces the object's annotations, which may be shared.
@@ -129,16 +51,16 @@ func setEncrypted(obj object.Object, annotation string) {
 }
 
 // encryption returns the encrypted fields of a change's object before and after the change.
-func (c *Change) encryption() (before, after *fieldTree) {
-	before = treeOf(EncryptedFields(c.OldSource))
+func (c *Change) encryption() (before, after *fielddiff.Tree) {
+	before = fielddiff.TreeOf(EncryptedFields(c.OldSource))
 	switch {
 	case c.Source != nil:
-		after = treeOf(EncryptedFields(c.Source))
+		after = fielddiff.TreeOf(EncryptedFields(c.Source))
 	case !c.Undeclared:
 		after = before
 	}
 	if c.Before != nil && awaitsReplacement(c.Before) && c.Before.GetAnnotations()[encryptedAnnotation] != "" {
-		before = treeOf(conceal.Fields(c.Before.GetAnnotations()[encryptedAnnotation]))
+		before = fielddiff.TreeOf(conceal.Fields(c.Before.GetAnnotations()[encryptedAnnotation]))
 	}
 	return before, after
 }

@@ -1,10 +1,9 @@
 package plan
 
 import (
-	"slices"
-
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -17,24 +16,19 @@ func (c *Change) keepCopiesHidden(tx *state.Txn) {
 		return
 	}
 	_, after := c.encryption()
-	dropped := after.missing(recorded)
+	dropped := after.Missing(recorded)
 	if len(dropped) == 0 {
 		return
 	}
 	for _, dependent := range controlledBy(tx, c.Before) {
 		own := conceal.Fields(dependent.GetAnnotations()[encryptedAnnotation])
-		added := treeOf(own).missing(dropped)
+		added := fielddiff.TreeOf(own).Missing(dropped)
 		if len(added) > 0 {
 			marked := object.ShallowCopy(dependent)
 			setEncrypted(marked, encodeEncrypted(append(own, added...)))
 			tx.Update(marked)
 		}
 	}
-}
-
-// missing returns the fields whose paths are not in the tree.
-func (t *fieldTree) missing(fields []object.EncryptedField) []object.EncryptedField {
-	return slices.DeleteFunc(slices.Clone(fields), func(f object.EncryptedField) bool { return t.at(f.Path...) != nil })
 }
 
 // controlledBy returns the objects that hold a copy of an owner's template.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -102,16 +103,16 @@ func activateDecrypted(t *testing.T, s *state.Store, files tree) (p plan.Plan) {
 	return p
 }
 
-func planKeyless(t *testing.T, s *state.Store, files tree) plan.Report {
+func planKeyless(t *testing.T, s *state.Store, files tree) effect.Report {
 	t.Helper()
 	desired := files.load(t, withoutKey)
 	plan.MaskEncrypted(desired, rules, s.View())
 	p, problems := plan.Compute(desired, rules, s.View())
-	return plan.Report{Counts: p.Counts, Objects: plan.Describe(p), Problems: problems}
+	return effect.Report{Counts: p.Counts, Objects: plan.Describe(p), Problems: problems}
 }
 
 // summary lists a report's changes, such as "Secret: data.password (encrypted); placeholders".
-func summary(r plan.Report) (lines []string) {
+func summary(r effect.Report) (lines []string) {
 	for _, c := range r.Objects {
 		var parts []string
 		for _, f := range c.Fields {

@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -23,7 +23,7 @@ func TestP11PodThatAwaitsReplacementConfirmsNoGuess(t *testing.T) {
 		return tree{{"ns.yaml", namespaceShop}, {"pod.yaml", text}}
 	}
 	for _, active := range []string{"args: [x]", "tty: true", "args: [guess], tty: true"} {
-		var reports []plan.Report
+		var reports []effect.Report
 		for _, value := range []string{"guess", "other"} {
 			s, node := currentStore(t), &corev1.Node{}
 			node.Name = "n1"

@@ -12,7 +12,10 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -111,7 +114,7 @@ func TestKeylessPlanComparesCiphertexts(t *testing.T) {
 			if len(report.Problems) == 0 {
 				before := s.View()
 				p := activateDecrypted(t, s, tc.after)
-				shown += string(plan.RecordObjects(&p, before))
+				shown += string(effect.RecordObjects(&p, before))
 			}
 			for _, hidden := range []string{"hunter", "aHVudGVy", `placeholdera`, `placeholderb`} {
 				if strings.Contains(shown, hidden) {
@@ -157,7 +160,7 @@ func TestP11KeylessPlanDoesNotDependOnLiveValues(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var reports []plan.Report
+			var reports []effect.Report
 			for _, value := range []string{"guess", "other"} {
 				s := currentStore(t)
 				activateDecrypted(t, s, tc.live("ENC a "+value))
@@ -175,10 +178,10 @@ func TestKeylessPlanSeesChangeOfEncryptedBoolean(t *testing.T) {
 		s := currentStore(t)
 		activateDecrypted(t, s, withContainer("tty: ENC a "+live))
 		got := planKeyless(t, s, withContainer("tty: ENC b true"))
-		want := []plan.FieldChange{{
+		want := []fielddiff.Change{{
 			Path:      "spec.template.spec.containers[name=web].tty",
-			Old:       plan.Redacted,
-			New:       plan.Redacted,
+			Old:       fielddiff.Redacted,
+			New:       fielddiff.Redacted,
 			Encrypted: true,
 		}}
 		if len(got.Objects) != 1 || !cmp.Equal(got.Objects[0].Fields, want) {
@@ -239,7 +242,7 @@ func TestP11RetainedSecretFromStoreConfirmsNoGuess(t *testing.T) {
 	fetched := &corev1.Secret{Data: map[string][]byte{"password": []byte("hunter2")}}
 	fetched.Namespace, fetched.Name = "shop", "db"
 	fetched.Annotations = map[string]string{esapi.ExternalSecretAnnotation: "db"}
-	statetest.Update(t, s, func(tx *state.Txn) { tx.Create(object.Retain(fetched)) })
+	statetest.Update(t, s, func(tx *state.Txn) { tx.Create(retention.Retain(fetched)) })
 	right := summary(planKeyless(t, s, secretAndUser("data: {password: hunter2}")))
 	wrong := summary(planKeyless(t, s, secretAndUser("data: {password: hunter3}")))
 	if !slices.Equal(right, wrong) {

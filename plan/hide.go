@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/privilege"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // HideInManifest returns a manifest's JSON without the values of its encrypted fields.
@@ -31,7 +32,7 @@ func HideBySecretName(manifest []byte) []byte {
 	root := jsontree.Decode(manifest)
 	data, _ := jsontree.At(root, "data").(map[string]any)
 	for key, value := range data {
-		if isVariableName(key) && redact.IsSecret(key, fmt.Sprint(value)) {
+		if fielddiff.IsVariableName(key) && redact.IsSecret(key, fmt.Sprint(value)) {
 			data[key] = redact.HiddenField
 		}
 	}
@@ -85,12 +86,12 @@ func Hide(obj object.Object, fields, recorded []object.EncryptedField) object.Ob
 	if len(fields) == 0 {
 		return obj
 	}
-	old := treeOf(recorded)
+	old := fielddiff.TreeOf(recorded)
 	doc := parseDocument(object.KindOf(obj), marshal(obj))
 	_, isSecret := obj.(*corev1.Secret)
 	for _, f := range fields {
 		switch {
-		case !old.has(f):
+		case !old.Has(f):
 			doc.hide(f.Path, redact.ModifiedField)
 		case !isSecret || f.Path[0] != "data": // the API redacts the data of Secrets in its own way
 			doc.hide(f.Path, redact.HiddenField)
@@ -122,9 +123,9 @@ func (d document) hide(path []string, text string) {
 // KeepHidden prepares a declaration that was made by patching the result of HideInManifest. The fields that are still
 // hidden count as encrypted and unchanged. Call it before MaskEncrypted.
 func KeepHidden(d *Desired, recorded []object.EncryptedField) {
-	doc, declared := parseDocument(d.Kind, d.Declared), treeOf(d.Encrypted)
+	doc, declared := parseDocument(d.Kind, d.Declared), fielddiff.TreeOf(d.Encrypted)
 	for _, f := range recorded {
-		if declared.at(f.Path...) == nil && doc.get(f.Path) == redact.HiddenField {
+		if declared.At(f.Path...) == nil && doc.get(f.Path) == redact.HiddenField {
 			d.Encrypted = append(slices.Clip(d.Encrypted), f)
 		}
 	}
@@ -139,10 +140,10 @@ func WithoutEncryptedImages(images []string, desired []Desired) []string {
 		if spec == nil {
 			continue
 		}
-		encrypted := treeOf(desired[i].Encrypted)
+		encrypted := fielddiff.TreeOf(desired[i].Encrypted)
 		for at, c := range privilege.Containers(spec, specPath) {
 			hidden, seen := isHidden[c.Image]
-			isHidden[c.Image] = (hidden || !seen) && encrypted.at(at.To("image")...) != nil
+			isHidden[c.Image] = (hidden || !seen) && encrypted.At(at.To("image")...) != nil
 		}
 	}
 	return slices.DeleteFunc(images, func(image string) bool { return isHidden[image] })

@@ -11,6 +11,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
+	"github.com/mainstay-cluster/mainstay/plan/kindrules"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -36,7 +38,7 @@ func (c *planner) withMutableFields(live, after *corev1.Pod) *corev1.Pod {
 // canUpdateInPlace reports whether a live Pod can get the spec of after without a resize or a replacement.
 func (c *planner) canUpdateInPlace(live, after *corev1.Pod) bool {
 	return apiequality.Semantic.DeepEqual(c.withMutableFields(live, after).Spec, after.Spec) &&
-		!annotationsNeedNewPod(live, after)
+		!kindrules.AnnotationsNeedNewPod(live, after)
 }
 
 // canUpdateImages reports whether a Pod's images can be updated in place. A scheduled Pod needs restart policy Always:
@@ -58,8 +60,8 @@ func (c *planner) canUpdateImages(pod *corev1.Pod) bool {
 func (c *planner) hasEncryptedImage(pod *corev1.Pod) bool {
 	source := tables.SourceOf(c.reader, pod)
 	fields := slices.Concat(EncryptedFields(source), conceal.Fields(pod.Annotations[encryptedAnnotation]))
-	spec := treeOf(fields).at("spec")
-	return spec.at("containers").hasInItems("image") || spec.at("initContainers").hasInItems("image")
+	spec := fielddiff.TreeOf(fields).At("spec")
+	return spec.At("containers").HasInItems("image") || spec.At("initContainers").HasInItems("image")
 }
 
 // keepsTolerations reports whether after has every toleration of before, whatever its tolerationSeconds.
@@ -107,7 +109,7 @@ func (c *Change) restartedContainers() []string {
 
 // listsPendingImages reports whether a field is an annotation with the images that a Pod waits for. They may be
 // encrypted in Git.
-func listsPendingImages(f FieldChange) bool {
+func listsPendingImages(f fielddiff.Change) bool {
 	return f.Path == "metadata.annotations["+object.ReplaceAnnotation+"]" ||
 		f.Path == "metadata.annotations["+podspec.NewImagesRecord.Key+"]"
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -50,13 +52,13 @@ func MaskEncrypted(desired []Desired, rules Rules, r state.Reader) {
 			before:    parseDocument(d.Kind, recorded),
 			changed:   parseDocument(d.Kind, d.Declared),
 			unchanged: parseDocument(d.Kind, d.Declared),
-			oldFields: treeOf(fields),
-			newFields: treeOf(d.Encrypted),
+			oldFields: fielddiff.TreeOf(fields),
+			newFields: fielddiff.TreeOf(d.Encrypted),
 		}
 		if hasSameValues(recordOf(source, hiddenRecord)[d.Hidden.Application], d.Hidden.Digest) {
 			d.Encrypted = slices.Concat(d.Encrypted, m.unchangedRendered(d, fields))
 		}
-		m.newFields = treeOf(d.Encrypted)
+		m.newFields = fielddiff.TreeOf(d.Encrypted)
 		d.hasPlaceholders = m.maskEncrypted(d.Encrypted)
 		if decrypted := m.maskDecrypted(fields); len(decrypted) > 0 {
 			d.Encrypted, d.hasPlaceholders = slices.Concat(d.Encrypted, decrypted), true
@@ -74,7 +76,7 @@ func (d *Desired) markGenerated() {
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(d.Generated)) {
-		if treeOf(d.Encrypted).at("data", key) == nil {
+		if fielddiff.TreeOf(d.Encrypted).At("data", key) == nil {
 			generated := object.EncryptedField{Path: []string{"data", key}}
 			generated.Digest = object.RenderedDigest(configMap.Data[key])
 			d.Encrypted = append(slices.Clip(d.Encrypted), generated)
@@ -112,7 +114,7 @@ func recordedDeclaration(d *Desired, source *object.Source, r state.Reader) ([]b
 		return nil, nil
 	}
 	var fields []object.EncryptedField
-	if object.IsRetained(live) && !esapi.IsFetched(live) && !certapi.IsIssued(live) {
+	if retention.IsRetained(live) && !esapi.IsFetched(live) && !certapi.IsIssued(live) {
 		fields = conceal.Fields(live.GetAnnotations()[encryptedAnnotation])
 	} else if secret, ok := live.(*corev1.Secret); ok { // its values come from elsewhere, such as a secret store
 		for key := range secret.Data {
@@ -129,7 +131,7 @@ type masker struct {
 	// changed and unchanged are the new declaration. They differ in what they assume about the values that cannot be
 	// compared.
 	changed, unchanged   document
-	oldFields, newFields *fieldTree
+	oldFields, newFields *fielddiff.Tree
 }
 
 // unchangedRendered returns the recorded fields that a chart computes from secrets, and that it renders without the key
@@ -141,7 +143,7 @@ func (m *masker) unchangedRendered(d *Desired, recorded []object.EncryptedField)
 	}
 	for _, f := range recorded {
 		value := public.get(f.Path)
-		if value != nil && m.newFields.at(f.Path...) == nil && f.Digest == object.RenderedDigest(value) {
+		if value != nil && m.newFields.At(f.Path...) == nil && f.Digest == object.RenderedDigest(value) {
 			fields = append(fields, f)
 		}
 	}
@@ -152,7 +154,7 @@ func (m *masker) unchangedRendered(d *Desired, recorded []object.EncryptedField)
 func (m *masker) maskEncrypted(fields []object.EncryptedField) (hasPlaceholders bool) {
 	for _, f := range fields {
 		old := m.before.get(f.Path)
-		if m.oldFields.has(f) && old != nil {
+		if m.oldFields.Has(f) && old != nil {
 			m.changed.set(f.Path, old)
 			m.unchanged.set(f.Path, old)
 			continue
@@ -172,11 +174,11 @@ func (m *masker) maskEncrypted(fields []object.EncryptedField) (hasPlaceholders 
 // maskDecrypted sets the values of the recorded fields that are plain now, and returns those fields.
 func (m *masker) maskDecrypted(recorded []object.EncryptedField) (decrypted []object.EncryptedField) {
 	for _, f := range recorded {
-		if moved, ok := inOtherSection(f.Path); ok && m.newFields.at(moved...) == nil && m.changed.get(moved) != nil {
+		if moved, ok := inOtherSection(f.Path); ok && m.newFields.At(moved...) == nil && m.changed.get(moved) != nil {
 			decrypted = append(decrypted, object.EncryptedField{Path: moved, Digest: guessDigest})
 			m.changed.set(moved, altered(m.changed.get(moved)))
 		}
-		if m.newFields.at(f.Path...) != nil || !m.isSameField(f.Path) {
+		if m.newFields.At(f.Path...) != nil || !m.isSameField(f.Path) {
 			continue
 		}
 		decrypted = append(decrypted, object.EncryptedField{Path: f.Path, Digest: guessDigest})
@@ -203,7 +205,7 @@ func (m *masker) isSameField(path []string) bool {
 			continue
 		}
 		name := append(slices.Clone(path[:i+1]), "name")
-		isPlain := m.oldFields.at(name...) == nil && m.newFields.at(name...) == nil
+		isPlain := m.oldFields.At(name...) == nil && m.newFields.At(name...) == nil
 		if isPlain && !reflect.DeepEqual(m.before.get(name), m.changed.get(name)) {
 			return false
 		}

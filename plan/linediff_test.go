@@ -11,12 +11,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 func diffOf(kind string, before, after any) []string {
 	a, _ := json.Marshal(before)
 	b, _ := json.Marshal(after)
-	return (&plan.ObjectChange{Kind: kind}).DiffOf(plan.FieldChange{Old: string(a), New: string(b)})
+	return (&plan.ObjectChange{Kind: kind}).DiffOf(fielddiff.Change{Old: string(a), New: string(b)})
 }
 
 // numbered returns the lines PREFIX1 to PREFIXn.

@@ -9,7 +9,7 @@ import (
 func SourcesOf(desired []Desired, r state.Reader) []*object.Source {
 	keys := make([]state.Key, len(desired))
 	for i := range desired {
-		keys[i] = sourceKeyOf(&desired[i])
+		keys[i] = SourceKeyOf(&desired[i])
 	}
 	sources := make([]*object.Source, len(desired))
 	for i, source := range state.GetAll(r, object.KindFor[*object.Source](), keys) {

@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"pgregory.net/rapid"
 
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // randomDeployment draws each field from few values, so that two Deployments often agree in some of them.
@@ -62,16 +62,16 @@ func TestMergeProperties(t *testing.T) {
 		live := randomDeployment(t, "live")
 		untouched := [3]*appsv1.Deployment{base.DeepCopy(), want.DeepCopy(), live.DeepCopy()}
 
-		if got := plan.Merge(base, want, base); !cmp.Equal(want, got, ignoreOrderAndEmpty) {
+		if got := fielddiff.Merge(base, want, base); !cmp.Equal(want, got, ignoreOrderAndEmpty) {
 			t.Errorf("only Git changed the object, but the result is not what Git declares (-want +got):\n%s",
 				cmp.Diff(want, got, ignoreOrderAndEmpty))
 		}
-		if got := plan.Merge(base, base, live); !cmp.Equal(live, got, ignoreOrderAndEmpty) {
+		if got := fielddiff.Merge(base, base, live); !cmp.Equal(live, got, ignoreOrderAndEmpty) {
 			t.Errorf("Git changed nothing, but the live object changes (-want +got):\n%s",
 				cmp.Diff(live, got, ignoreOrderAndEmpty))
 		}
-		merged := plan.Merge(base, want, live)
-		if again := plan.Merge(want, want, merged); !cmp.Equal(merged, again, ignoreOrderAndEmpty) {
+		merged := fielddiff.Merge(base, want, live)
+		if again := fielddiff.Merge(want, want, merged); !cmp.Equal(merged, again, ignoreOrderAndEmpty) {
 			t.Errorf(
 				"merging a second time changes the result (-want +got):\n%s",
 				cmp.Diff(merged, again, ignoreOrderAndEmpty),
@@ -86,7 +86,7 @@ func TestMergeProperties(t *testing.T) {
 func TestDiffIsEmptyOnlyForEqualObjects(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := randomDeployment(t, "a"), randomDeployment(t, "b")
-		got := plan.Diff(a, b)
+		got := fielddiff.Diff(a, b)
 		equal := cmp.Equal(a, b, cmpopts.EquateEmpty())
 		if equal != (len(got) == 0) {
 			t.Errorf("equal = %v, but Diff returns %v", equal, got)

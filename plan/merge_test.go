@@ -12,7 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // declared returns the object that a manifest declares, with defaults.
@@ -58,7 +58,7 @@ func TestMergeKeepsFieldsThatGitNeverSet(t *testing.T) {
 		d.UID = "u"
 		d.Status.Replicas = 7
 	})
-	got := plan.Merge(base, want, live)
+	got := fielddiff.Merge(base, want, live)
 	expected := live.DeepCopy()
 	expected.Spec.Template.Spec.Containers[0].Image = "web:2"
 	if diff := cmp.Diff(expected, got); diff != "" {
@@ -78,7 +78,7 @@ func TestMergeRemovesFieldsThatGitNoLongerSets(t *testing.T) {
 	})
 	live := base.DeepCopy()
 	live.Labels["by-hand"] = "y"
-	got := plan.Merge(base, want, live).(*appsv1.Deployment)
+	got := fielddiff.Merge(base, want, live).(*appsv1.Deployment)
 	if diff := cmp.Diff(map[string]string{"app": "web", "by-hand": "y"}, got.Labels); diff != "" {
 		t.Errorf("labels (-want +got):\n%s", diff)
 	}
@@ -104,7 +104,7 @@ func TestMergeUpdatesDependentDefaults(t *testing.T) {
 	want := deployment(t, web, func(d *appsv1.Deployment) {
 		d.Spec.Strategy = appsv1.DeploymentStrategy{Type: appsv1.RecreateDeploymentStrategyType}
 	})
-	got := plan.Merge(base, want, base.DeepCopy())
+	got := fielddiff.Merge(base, want, base.DeepCopy())
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("merged (-want +got):\n%s", diff)
 	}
@@ -123,7 +123,7 @@ spec:
 	live := base.DeepCopy()
 	live.Spec.ClusterIP = "10.96.0.10"
 	live.Spec.Ports[0].NodePort, live.Spec.Ports[1].NodePort = 30053, 30054
-	got := plan.Merge(base, want, live)
+	got := fielddiff.Merge(base, want, live)
 	expected := live.DeepCopy()
 	expected.Spec.Ports[1].TargetPort.IntVal = 5353
 	if diff := cmp.Diff(expected, got); diff != "" {
@@ -139,7 +139,7 @@ func TestMergeDistinguishesTaintsByEffect(t *testing.T) {
 		}
 		return n
 	}
-	got := plan.Merge(node(), node(corev1.TaintEffectNoExecute), node(corev1.TaintEffectNoSchedule))
+	got := fielddiff.Merge(node(), node(corev1.TaintEffectNoExecute), node(corev1.TaintEffectNoSchedule))
 	if diff := cmp.Diff(node(corev1.TaintEffectNoExecute, corev1.TaintEffectNoSchedule), got); diff != "" {
 		t.Errorf("merged (-want +got):\n%s", diff)
 	}
@@ -154,7 +154,7 @@ func TestMergeAddsNoElementTwice(t *testing.T) {
 	live := deployment(t, web, func(d *appsv1.Deployment) {
 		d.Spec.Template.Spec.Containers[0].Env = []corev1.EnvVar{{Name: "A", Value: "2"}}
 	})
-	if diff := cmp.Diff(want, plan.Merge(base, want, live)); diff != "" {
+	if diff := cmp.Diff(want, fielddiff.Merge(base, want, live)); diff != "" {
 		t.Errorf("merged (-want +got):\n%s", diff)
 	}
 }
@@ -174,7 +174,7 @@ func TestMergeReplacesAListWithDuplicateKeys(t *testing.T) {
 		"declared before": {withEnv("A", "A"), withEnv("A"), withEnv("A", "B")},
 		"live":            {withEnv("A"), withEnv("B"), withEnv("A", "A")},
 	} {
-		if diff := cmp.Diff(tc.want, plan.Merge(tc.base, tc.want, tc.live)); diff != "" {
+		if diff := cmp.Diff(tc.want, fielddiff.Merge(tc.base, tc.want, tc.live)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}
@@ -187,7 +187,7 @@ func TestMergeKeepsOtherFieldsOfAnOptionalStruct(t *testing.T) {
 			d.Spec.Strategy.RollingUpdate.MaxUnavailable = new(intstr.FromInt32(unavailable))
 		})
 	}
-	got := plan.Merge(strategy(1, 1), strategy(1, 2), strategy(5, 1))
+	got := fielddiff.Merge(strategy(1, 1), strategy(1, 2), strategy(5, 1))
 	if diff := cmp.Diff(strategy(5, 2), got); diff != "" {
 		t.Errorf("merged (-want +got):\n%s", diff)
 	}
@@ -201,7 +201,7 @@ func TestMergeReplacesTheTypeOfAVolume(t *testing.T) {
 	}
 	base := deployment(t, web, volume(corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}))
 	want := deployment(t, web, volume(corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: "/data"}}))
-	got := plan.Merge(base, want, base.DeepCopy())
+	got := fielddiff.Merge(base, want, base.DeepCopy())
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("merged (-want +got):\n%s", diff)
 	}
@@ -212,7 +212,7 @@ func TestMergeKeepsEmptyEntriesOfMaps(t *testing.T) {
 	base := config(map[string]string{"a": "1"})
 	want := config(map[string]string{"a": "", "b": ""})
 	live := config(map[string]string{"a": "1", "b": "2", "c": "3"})
-	got := plan.Merge(base, want, live)
+	got := fielddiff.Merge(base, want, live)
 	if diff := cmp.Diff(config(map[string]string{"a": "", "b": "", "c": "3"}), got); diff != "" {
 		t.Errorf("merged (-want +got):\n%s", diff)
 	}
@@ -224,7 +224,7 @@ func TestMergeWithoutAPreviousDeclaration(t *testing.T) {
 		d.Spec.Template.Spec.Containers[0].Image = "other"
 		d.Spec.Paused = true
 	})
-	got := plan.Merge(nil, want, live).(*appsv1.Deployment)
+	got := fielddiff.Merge(nil, want, live).(*appsv1.Deployment)
 	if image := got.Spec.Template.Spec.Containers[0].Image; image != "web:1" || !got.Spec.Paused {
 		t.Errorf("image = %q, paused = %v; want the declared image, and paused as it was", image, got.Spec.Paused)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/reload"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -38,7 +39,7 @@ func (p *Plan) changedPasswords(r state.Reader) []string {
 	}
 	for i := range p.desired {
 		if d := &p.desired[i]; namespaces.Has(d.Object.GetNamespace()) {
-			c.desired[sourceKeyOf(d)] = d
+			c.desired[SourceKeyOf(d)] = d
 		}
 	}
 	for namespace := range namespaces {
@@ -154,8 +155,8 @@ func (c *passwordCheck) checkKept(workload object.Object) {
 
 // isGuessed reports whether a plan only assumes that an entry changes.
 func (d *Desired) isGuessed(entry string) bool {
-	field := treeOf(d.Encrypted).at("data", entry)
-	hasCiphertext := field != nil && field.digest != guessDigest || d.Hidden.Digest != ""
+	field := fielddiff.TreeOf(d.Encrypted).At("data", entry)
+	hasCiphertext := field != nil && field.Digest != guessDigest || d.Hidden.Digest != ""
 	return d.hasPlaceholders && (hasCiphertext || d.Generated[entry] != "")
 }
 

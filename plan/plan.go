@@ -1,5 +1,5 @@
 // Package plan computes what to write so that the cluster matches what a repository declares: Compute compares, Apply
-// writes, and Diff lists changed fields. The package is pure: it reads a snapshot and writes only to the transaction it
+// writes, and Describe lists the changes. The package is pure: it reads a snapshot and writes only to the transaction it
 // is given. It never decides when to apply a plan. Start at Compute.
 package plan
 

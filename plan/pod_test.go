@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -43,7 +44,7 @@ func TestPodRunsUntilReplacementCanStart(t *testing.T) {
 		t.Errorf("counts (-want +got):\n%s", diff)
 	}
 	change := plan.Describe(p)[0]
-	want := []plan.FieldChange{{Path: "spec.containers[name=job].image", Old: `"job:1"`, New: `"job:2"`}}
+	want := []fielddiff.Change{{Path: "spec.containers[name=job].image", Old: `"job:1"`, New: `"job:2"`}}
 	if diff := cmp.Diff(want, change.Fields); diff != "" {
 		t.Errorf("fields (-want +got):\n%s", diff)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/privilege"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // maxPrivileges limits the privileges that are listed for one object. Finding each one's line parses the manifest.
@@ -22,33 +23,11 @@ type Privilege struct {
 	Line    int    `json:"line,omitempty"`
 }
 
-// ObjectPrivilege is a Privilege with the object that gains it.
-type ObjectPrivilege struct {
-	Privilege
-	Object string // such as "Deployment shop/web"
-}
-
-// String returns the privilege in the format of a problem.
-func (p ObjectPrivilege) String() string {
-	return fmt.Sprintf("%s:%d: %s: %s", p.Path, p.Line, p.Object, p.Message)
-}
-
-// Privileges lists the privileges that the report's objects gain.
-func (r *Report) Privileges() (all []ObjectPrivilege) {
-	for i := range r.Objects {
-		c := &r.Objects[i]
-		for _, p := range c.Privileges {
-			all = append(all, ObjectPrivilege{p, c.Title()})
-		}
-	}
-	return all
-}
-
 // ciphertexts returns the digests of the encrypted fields that a grant depends on, or "" if there are none.
-func ciphertexts(g privilege.Grant, encrypted *fieldTree) (digests string) {
+func ciphertexts(g privilege.Grant, encrypted *fielddiff.Tree) (digests string) {
 	for _, field := range []privilege.Path{g.Field, g.Quotes} {
-		if t := encrypted.at(field...); t != nil && field != nil {
-			digests += string(marshal(t.nested()))
+		if t := encrypted.At(field...); t != nil && field != nil {
+			digests += string(marshal(t.Nested()))
 		}
 	}
 	return digests
@@ -108,9 +87,9 @@ func (c *Change) gainedGrants(described *ObjectChange) (gained []privilege.Grant
 }
 
 // changedEncryptedField returns a new or changed encrypted field that may affect privileges, or nil.
-func (c *Change) changedEncryptedField(oldFields *fieldTree) privilege.Path {
+func (c *Change) changedEncryptedField(oldFields *fielddiff.Tree) privilege.Path {
 	for _, f := range EncryptedFields(c.Source) {
-		if !oldFields.has(f) && privilege.DependsOn(c.After, f.Path) {
+		if !oldFields.Has(f) && privilege.DependsOn(c.After, f.Path) {
 			return f.Path
 		}
 	}
@@ -118,15 +97,15 @@ func (c *Change) changedEncryptedField(oldFields *fieldTree) privilege.Path {
 }
 
 // loweredPodSecurity returns a grant if a namespace's Pod Security level is lowered or removed.
-func (c *Change) loweredPodSecurity(oldFields, newFields *fieldTree) []privilege.Grant {
+func (c *Change) loweredPodSecurity(oldFields, newFields *fielddiff.Tree) []privilege.Grant {
 	field := privilege.Path{"metadata", "labels", privilege.EnforceLabel}
-	if _, ok := c.Before.(*corev1.Namespace); !ok || newFields.at(field...) != nil {
+	if _, ok := c.Before.(*corev1.Namespace); !ok || newFields.At(field...) != nil {
 		return nil
 	}
 	levels := []string{"baseline", "restricted"}
 	before, after := c.Before.GetLabels()[privilege.EnforceLabel], c.After.GetLabels()[privilege.EnforceLabel]
 	switch {
-	case oldFields.at(field...) != nil:
+	case oldFields.At(field...) != nil:
 		return []privilege.Grant{{Message: "Pod Security level may be lowered: it was encrypted", Field: field}}
 	case slices.Index(levels, after) >= slices.Index(levels, before):
 		return nil
@@ -138,7 +117,7 @@ func (c *Change) loweredPodSecurity(oldFields, newFields *fieldTree) []privilege
 
 // policyChange returns a grant if an admission policy or its binding is removed, or if its spec changes.
 func policyChange(c *ObjectChange) []privilege.Grant {
-	changesSpec := func(f FieldChange) bool { return strings.HasPrefix(f.Path, "spec.") }
+	changesSpec := func(f fielddiff.Change) bool { return strings.HasPrefix(f.Path, "spec.") }
 	switch {
 	case c.Action == Delete:
 		return []privilege.Grant{{Message: "is removed, so its rules no longer apply"}}

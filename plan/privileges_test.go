@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -210,7 +211,7 @@ func TestPrivilegesHaveLocationsAndLimit(t *testing.T) {
 	desired := tree{{"web.yaml", withSecurity("capabilities: {add: [A, B, C, D, E, F, G, H, I, J, K, L]}")}}.desired(t)
 	desired[0].Position = func(field string) (string, int, int) { return field, 7, 1 }
 	p, _ := plan.Compute(desired, rules, statetest.New(t).View())
-	report := plan.Report{Objects: plan.Describe(p)}
+	report := effect.Report{Objects: plan.Describe(p)}
 	got := report.Privileges()
 	const first = "spec.template.spec.containers[0].securityContext.capabilities.add[0]:7: " +
 		"Deployment shop/web: container web adds the capability A"

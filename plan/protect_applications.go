@@ -14,7 +14,7 @@ import (
 func RecordProtections(tx *state.Txn, desired []Desired) {
 	for i := range desired {
 		if d := &desired[i]; d.Protection != (object.Protection{}) {
-			state.Edit(tx, sourceKeyOf(d), func(source *object.Source) { source.SetProtection(d.Protection) })
+			state.Edit(tx, SourceKeyOf(d), func(source *object.Source) { source.SetProtection(d.Protection) })
 		}
 	}
 }

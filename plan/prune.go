@@ -4,6 +4,7 @@ import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -45,7 +46,7 @@ func (c *planner) revertDeclaredFields(change *Change) {
 	empty.SetName(change.Key.Name) // a Namespace's default label contains its name
 	c.rules.Default(empty)
 
-	merged := Merge(c.mergeBase(change), empty, change.Before)
+	merged := fielddiff.Merge(c.mergeBase(change), empty, change.Before)
 	change.Action = Record
 	if !apiequality.Semantic.DeepEqual(change.Before, merged) {
 		change.Action, change.After = Update, merged

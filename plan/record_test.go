@@ -12,6 +12,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -32,7 +34,7 @@ func dataChange(namespace string, before, after map[string]string) plan.Change {
 	return updateOf(&corev1.ConfigMap{ObjectMeta: meta, Data: before}, &corev1.ConfigMap{ObjectMeta: meta, Data: after})
 }
 
-func partsOf(t *testing.T, record []byte) (parts []plan.Section) {
+func partsOf(t *testing.T, record []byte) (parts []effect.Section) {
 	t.Helper()
 	if err := json.Unmarshal(record, &parts); err != nil {
 		t.Fatal(err)
@@ -54,13 +56,13 @@ func TestRecordRedactsSecretValues(t *testing.T) {
 		dataChange("shop", map[string]string{"copy": "hunter-one"}, map[string]string{"copy": "hunter-two"}),
 	}}
 	live := statetest.New(t, secret("hunter-one")).View()
-	got := string(plan.RecordObjects(p, live))
-	if strings.Contains(got, "hunter") || strings.Contains(got, "aHVudGVy") || strings.Count(got, plan.Redacted) != 6 {
+	got := string(effect.RecordObjects(p, live))
+	if strings.Contains(got, "hunter") || strings.Contains(got, "aHVudGVy") || strings.Count(got, fielddiff.Redacted) != 6 {
 		t.Errorf("record: %s", got)
 	}
 	for _, namespace := range []string{"other", ""} {
 		p.Changes = []plan.Change{dataChange(namespace, nil, map[string]string{"guess": "hunter-one"})}
-		if got := string(plan.RecordObjects(p, live)); strings.Contains(got, plan.Redacted) {
+		if got := string(effect.RecordObjects(p, live)); strings.Contains(got, fielddiff.Redacted) {
 			t.Errorf("the record confirms a guess from another namespace: %s", got)
 		}
 	}
@@ -74,8 +76,8 @@ func TestRecordShowsWhereLongValuesDiffer(t *testing.T) {
 	cut := func(middle string) string {
 		return "…" + strings.Repeat("é", 20) + middle + strings.Repeat("ü", 98) + "…"
 	}
-	want := []plan.FieldChange{{Path: "data.file", Old: cut("-old"), New: cut("-new")}}
-	got := partsOf(t, plan.RecordObjects(p, statetest.New(t).View()))[0].Entries[0].Object.Fields
+	want := []fielddiff.Change{{Path: "data.file", Old: cut("-old"), New: cut("-new")}}
+	got := partsOf(t, effect.RecordObjects(p, statetest.New(t).View()))[0].Entries[0].Object.Fields
 	if lines := got[0].Diff; len(lines) != 2 || !strings.Contains(lines[1], "é-newü") {
 		t.Errorf("the diff of lines is %q", lines)
 	}
@@ -92,7 +94,7 @@ func TestRecordOmitsDiffContainingSecret(t *testing.T) {
 		return map[string]string{"file": "password hunter-one-two-three\nport " + port}
 	}
 	p := &plan.Plan{Changes: []plan.Change{dataChange("shop", file("1"), file("2"))}}
-	if got := string(plan.RecordObjects(p, statetest.New(t, secret).View())); strings.Contains(got, "hunter") {
+	if got := string(effect.RecordObjects(p, statetest.New(t, secret).View())); strings.Contains(got, "hunter") {
 		t.Errorf("record: %s", got)
 	}
 }
@@ -106,7 +108,7 @@ func TestRecordIsBoundedAndCountsOmissions(t *testing.T) {
 	for i := range 100 {
 		p.Changes = append(p.Changes, dataChange(fmt.Sprint("wide-", i%20), nil, wide))
 	}
-	record := plan.RecordObjects(p, statetest.New(t).View())
+	record := effect.RecordObjects(p, statetest.New(t).View())
 	parts, counted := partsOf(t, record), 0
 	for _, part := range parts {
 		counted += len(part.Entries) + part.Omitted
@@ -121,17 +123,17 @@ func TestRecordIsBoundedAndCountsOmissions(t *testing.T) {
 }
 
 func TestRecordEffectGroupsByScope(t *testing.T) {
-	report := &plan.Report{Volumes: []plan.VolumeChange{{Namespace: "d", Claim: "db", Size: "1Gi"}}}
-	report.Pods = plan.PodReport{
-		Workloads: []plan.Workload{{Kind: "DaemonSet", Namespace: "a", Nodes: make([]plan.NodePodCount, 23)}},
-		Preempted: []plan.Preemption{
-			{Namespace: "b", Pod: "p", Node: "n", By: plan.Preemptor{Name: "of others"}},
+	report := &effect.Report{Volumes: []plan.VolumeChange{{Namespace: "d", Claim: "db", Size: "1Gi"}}}
+	report.Pods = effect.PodReport{
+		Workloads: []effect.Workload{{Kind: "DaemonSet", Namespace: "a", Nodes: make([]effect.NodePodCount, 23)}},
+		Preempted: []effect.Preemption{
+			{Namespace: "b", Pod: "p", Node: "n", By: effect.Preemptor{Name: "of others"}},
 		},
 		ServicesWithoutPods: []string{"c/web"},
 		Unfinished:          "Job e/migrate has failed",
 	}
 	var got []string
-	for _, part := range partsOf(t, plan.RecordEffect(report)) {
+	for _, part := range partsOf(t, effect.Record(report)) {
 		for _, e := range part.Entries {
 			got = append(got, fmt.Sprintf("%v %d %s", part.Scope, e.More, e.Warning))
 		}
@@ -157,6 +159,6 @@ func BenchmarkRecord(b *testing.B) {
 		p.Changes = append(p.Changes, updateOf(before[i].Object, after[i].Object))
 	}
 	for b.Loop() {
-		b.ReportMetric(float64(len(plan.RecordObjects(p, live)))/1000, "kB")
+		b.ReportMetric(float64(len(effect.RecordObjects(p, live)))/1000, "kB")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -52,8 +53,8 @@ func SecretFinder(secrets []*corev1.Secret) func(text string) bool {
 // somebody who can only read Git must search for no others: redacting a guess would confirm it.
 func PlainSecrets(desired []Desired, r state.Reader) (secrets []*corev1.Secret) {
 	add := func(secret *corev1.Secret, fields []object.EncryptedField) {
-		encrypted, plain := treeOf(fields), &corev1.Secret{Data: maps.Clone(secret.Data)}
-		maps.DeleteFunc(plain.Data, func(key string, _ []byte) bool { return encrypted.at("data", key) != nil })
+		encrypted, plain := fielddiff.TreeOf(fields), &corev1.Secret{Data: maps.Clone(secret.Data)}
+		maps.DeleteFunc(plain.Data, func(key string, _ []byte) bool { return encrypted.At("data", key) != nil })
 		secrets = append(secrets, plain)
 	}
 	for i := range desired {
@@ -99,7 +100,7 @@ func (r *redactor) redact(namespace, value string) string {
 		r.finders[namespace] = SecretFinder(secrets)
 	}
 	if r.finders[namespace](value) {
-		return Redacted
+		return fielddiff.Redacted
 	}
 	return value
 }

@@ -84,7 +84,7 @@ func KeepUnrendered(desired []Desired, rules Rules, r state.Reader) []Desired {
 	}
 	desired = slices.DeleteFunc(desired, func(d Desired) bool { return isUnchanged[d.Hidden.Application] })
 	isDeclared = sourceKeys(desired) // an object may have moved to another application
-	return append(desired, slices.DeleteFunc(recorded, func(d Desired) bool { return isDeclared[sourceKeyOf(&d)] })...)
+	return append(desired, slices.DeleteFunc(recorded, func(d Desired) bool { return isDeclared[SourceKeyOf(&d)] })...)
 }
 
 // isOnlyReal reports whether an object has fields that its chart rendered only with the hidden values.
@@ -97,12 +97,13 @@ func isOnlyReal(source *object.Source) bool {
 func sourceKeys(desired []Desired) map[state.Key]bool {
 	keys := make(map[state.Key]bool, len(desired))
 	for i := range desired {
-		keys[sourceKeyOf(&desired[i])] = true
+		keys[SourceKeyOf(&desired[i])] = true
 	}
 	return keys
 }
 
-func sourceKeyOf(d *Desired) state.Key {
+// SourceKeyOf returns the key of the Source that records a declaration.
+func SourceKeyOf(d *Desired) state.Key {
 	return tables.SourceKey(d.Kind, state.KeyOf(d.Object))
 }
 

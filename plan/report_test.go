@@ -8,6 +8,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -28,7 +30,7 @@ func TestDescribeListsObjectsLocationsAndFields(t *testing.T) {
 			Name:       "c",
 			Path:       "moved.yaml",
 			Line:       1,
-			Fields:     []plan.FieldChange{{Path: "data.a", Old: `"1"`, New: `"2"`}},
+			Fields:     []fielddiff.Change{{Path: "data.a", Old: `"1"`, New: `"2"`}},
 		},
 		{
 			Action:     plan.Create,
@@ -57,16 +59,16 @@ func TestDescribeListsObjectsLocationsAndFields(t *testing.T) {
 // `mainstay plan` exits with 0 only for an empty report.
 func TestReportEmpty(t *testing.T) {
 	secret := plan.ObjectChange{Kind: "Secret"}
-	pods := plan.PodReport{Workloads: []plan.Workload{{Name: "web"}}}
+	pods := effect.PodReport{Workloads: []effect.Workload{{Name: "web"}}}
 	for name, tc := range map[string]struct {
-		report plan.Report
+		report effect.Report
 		empty  bool
 	}{
-		"nothing changes": {plan.Report{}, true},
-		"a problem":       {plan.Report{Problems: []object.Problem{{}}}, false},
-		"a Secret":        {plan.Report{Objects: []plan.ObjectChange{secret}}, false},
-		"another object":  {plan.Report{Objects: []plan.ObjectChange{secret, {Kind: "Pod"}}}, false},
-		"only Pods":       {plan.Report{Pods: pods}, false},
+		"nothing changes": {effect.Report{}, true},
+		"a problem":       {effect.Report{Problems: []object.Problem{{}}}, false},
+		"a Secret":        {effect.Report{Objects: []plan.ObjectChange{secret}}, false},
+		"another object":  {effect.Report{Objects: []plan.ObjectChange{secret, {Kind: "Pod"}}}, false},
+		"only Pods":       {effect.Report{Pods: pods}, false},
 	} {
 		if got := tc.report.Empty(); got != tc.empty {
 			t.Errorf("%s: Empty = %t, want %t", name, got, tc.empty)

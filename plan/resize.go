@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/plan/kindrules"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -15,7 +16,7 @@ import (
 // preferInPlaceUpdate turns the replacement of a Pod into an update, if the Pod can get its new spec in place.
 func (c *planner) preferInPlaceUpdate(change *Change) {
 	before, isPod := change.Before.(*corev1.Pod)
-	if !isPod || change.Action != Replace || annotationsNeedNewPod(before, change.After) {
+	if !isPod || change.Action != Replace || kindrules.AnnotationsNeedNewPod(before, change.After) {
 		return
 	}
 	after := change.After.(*corev1.Pod)

@@ -6,6 +6,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -17,7 +18,7 @@ type retentionCache map[string]tables.Dependencies
 
 // mustRetain reports whether an object that the repository has removed must stay for now.
 func (cache retentionCache) mustRetain(r state.Reader, obj object.Object) bool {
-	if !object.IsRetainable(obj) || tables.Level(r) < object.RetainedLevel {
+	if !retention.IsRetainable(obj) || tables.Level(r) < retention.RetainedLevel {
 		return false
 	}
 	if _, isService := obj.(*corev1.Service); isService && tables.Level(r) < object.StopOrderLevel {
@@ -33,12 +34,12 @@ func (cache retentionCache) mustRetain(r state.Reader, obj object.Object) bool {
 // isReplaceable reports whether a new declaration overwrites a live object: one that is retained, or a Secret that an
 // ExternalSecret or a Certificate has created.
 func isReplaceable(live object.Object) bool {
-	return object.IsRetained(live) && object.IsRetainable(live) || esapi.IsFetched(live) || certapi.IsIssued(live)
+	return retention.IsRetained(live) && retention.IsRetainable(live) || esapi.IsFetched(live) || certapi.IsIssued(live)
 }
 
 // retainedObject returns the replaceable object with the same kind and name as a declared object, or nil.
 func retainedObject(r state.Reader, declared object.Object) object.Object {
-	if !object.IsRetainable(declared) {
+	if !retention.IsRetainable(declared) {
 		return nil
 	}
 	live, exists := state.GetKind(r, object.KindOf(declared), state.KeyOf(declared))

@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -27,9 +28,9 @@ func IsEncryptedSecret(obj object.Object, fields []object.EncryptedField) bool {
 	if !ok || len(fields) == 0 {
 		return false
 	}
-	encrypted := treeOf(fields)
+	encrypted := fielddiff.TreeOf(fields)
 	for key, value := range secret.Data {
-		if len(value) > 0 && encrypted.at("data", key) == nil {
+		if len(value) > 0 && encrypted.At("data", key) == nil {
 			return false
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -40,12 +41,12 @@ func TestMaskSecretsIgnoresDeclaredValues(t *testing.T) {
 		"an unused key": {map[string][]string{"shop/db": {"user"}}, []string{"Secret"}},
 		"a used key":    {map[string][]string{"shop/db": {"password"}}, []string{"Secret", "Deployment"}},
 	} {
-		var reports []plan.Report
+		var reports []effect.Report
 		for _, guess := range []string{correct, wrong} {
 			desired := withLogin(guess).desired(t)
 			plan.MaskSecrets(desired, tc.changed, s.View())
 			p, problems := plan.Compute(desired, rules, s.View())
-			reports = append(reports, plan.Report{Counts: p.Counts, Objects: plan.Describe(p), Problems: problems})
+			reports = append(reports, effect.Report{Counts: p.Counts, Objects: plan.Describe(p), Problems: problems})
 		}
 		if diff := cmp.Diff(reports[0], reports[1]); diff != "" {
 			t.Errorf("%s: the plan depends on the guess (-correct +wrong):\n%s", name, diff)

@@ -49,7 +49,8 @@ func (v *VolumeChange) SizeText() string {
 	return v.Size
 }
 
-func (v *VolumeChange) warning() string {
+// Warning says what happens to the data.
+func (v *VolumeChange) Warning() string {
 	released, deleted := "The volume of claim", "The data of claim"
 	if v.ComposeName != "" {
 		released, deleted = "Volume", "The data of volume"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -104,7 +104,7 @@ func bindPods(tx *state.Txn, v *clusterView, pods []*corev1.Pod, now time.Time) 
 		budgets:       podcontrol.NewBudgets(tx),
 		requiredNodes: make([]bool, len(v.nodes)),
 		expecting:     v.indexesOf(expectsPods),
-		underPressure: v.indexesOf(object.HasPressureTaint),
+		underPressure: v.indexesOf(nodestate.HasPressureTaint),
 		isBurst:       len(pods) >= maxPodsPerTxn,
 	}
 	for _, p := range pods {

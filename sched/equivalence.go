@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 )
 
@@ -115,7 +116,7 @@ func penaltyOf(p *corev1.Pod, node *corev1.Node) float64 {
 	if _, evicted := podcontrol.DrainTime(p, node); evicted { // once its tolerationSeconds have passed
 		return drainPenalty
 	}
-	repels := func(taint corev1.Taint) bool { return object.IsPressureTaint(taint) && !tolerates(p, &taint) }
+	repels := func(taint corev1.Taint) bool { return nodestate.IsPressureTaint(taint) && !tolerates(p, &taint) }
 	if slices.ContainsFunc(node.Spec.Taints, repels) && !podcontrol.UsesHost(p) { // its clients or files would stay
 		return pressurePenalty
 	}
@@ -195,7 +196,7 @@ func (n *nodeInfo) filterTaints(p *corev1.Pod) string {
 	}
 	for i := range n.object.Spec.Taints {
 		taint := &n.object.Spec.Taints[i]
-		isSoft := taint.Effect == corev1.TaintEffectPreferNoSchedule || object.IsPressureTaint(*taint)
+		isSoft := taint.Effect == corev1.TaintEffectPreferNoSchedule || nodestate.IsPressureTaint(*taint)
 		if !isSoft && !tolerates(p, taint) {
 			return reasonTaint
 		}

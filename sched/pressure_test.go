@@ -6,12 +6,13 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
 func TestP18NodeUnderPressureIsTheLastResort(t *testing.T) {
 	onHost := func(p *corev1.Pod) { p.Spec.HostNetwork = true }
-	for key := range object.PressureTaints {
+	for key := range nodestate.PressureTaints {
 		low := aNode("a-low", taint(key, corev1.TaintEffectNoSchedule))
 		for name, tc := range map[string]struct {
 			nodes []object.Object

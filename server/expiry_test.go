@@ -13,7 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -60,11 +60,11 @@ func (c *projectCluster) wantReasons(want ...string) {
 	}
 }
 
-func (c *projectCluster) planOf(files map[string][]byte) plan.Report {
+func (c *projectCluster) planOf(files map[string][]byte) effect.Report {
 	c.t.Helper()
 	answer, err := c.server.Load().plan(c.t.Context(), apiserver.PlanRequest{Files: files})
 	must(c.t, err)
-	return answer.(plan.Report)
+	return answer.(effect.Report)
 }
 
 func TestP13VolumeExpiresOnlyInSyncAndAfterWarning(t *testing.T) {

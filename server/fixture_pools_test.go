@@ -31,7 +31,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/features"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -250,14 +250,14 @@ func (p *poolCluster) await(what string, done func(state.Reader) bool) {
 	p.t.Fatalf("timed out: %s; revision %+v; health: %s", what, p.head(), p.report().Cause)
 }
 
-func (p *poolCluster) plan(files map[string][]byte) plan.PodReport {
+func (p *poolCluster) plan(files map[string][]byte) effect.PodReport {
 	p.t.Helper()
 	answer, err := p.server.Load().plan(p.t.Context(), apiserver.PlanRequest{Files: files})
 	must(p.t, err)
-	if problems := answer.(plan.Report).Problems; len(problems) > 0 {
+	if problems := answer.(effect.Report).Problems; len(problems) > 0 {
 		p.t.Fatal(problems)
 	}
-	return answer.(plan.Report).Pods
+	return answer.(effect.Report).Pods
 }
 
 // push commits files, and waits until the cluster has read them.

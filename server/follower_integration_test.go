@@ -15,7 +15,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/jointoken"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -117,7 +117,7 @@ func TestServerReportsLostQuorum(t *testing.T) {
 		t.Errorf("readyz: %d %s", code, body)
 	}
 	code, body := c.get(t, lone, "/mainstay/v1/servers")
-	var list []health.Member
+	var list []quorum.Member
 	if err := json.Unmarshal([]byte(body), &list); err != nil || code != http.StatusOK || len(list) != 3 {
 		t.Fatalf("servers: %d %s", code, body)
 	}

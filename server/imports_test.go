@@ -64,6 +64,7 @@ var foreign = map[string]string{
 	"k8s.io/kubernetes/pkg/registry/rbac":      "cluster/rbac",
 	"k8s.io/kubernetes/plugin/pkg/auth":        "cluster/rbac",
 	"k8s.io/kubernetes/pkg/kubelet/envvars":    "node",
+	"k8s.io/kubernetes/pkg/util/parsers":       "internal/object/kube internal/object/cronspec",
 	"k8s.io/kubernetes/pkg/probe":              "node",
 	"k8s.io/kubernetes/pkg/credentialprovider": "node/registryauth",
 	"github.com/docker/docker/client":          "node/docker/images node/docker/engine node/docker/logs",

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -74,11 +75,11 @@ func (l *life) commitMistake(next variables, message string) {
 }
 
 // push plans a commit, pushes it, and returns the plan and the new Revision. Both are empty during a rebuild.
-func (l *life) push(next variables, message string) (plan.Report, *object.Revision) {
+func (l *life) push(next variables, message string) (effect.Report, *object.Revision) {
 	files, s := l.files(next), l.cluster.server.Load()
 	if !l.isBuilt() {
 		l.repo.commit(files, message)
-		return plan.Report{}, nil
+		return effect.Report{}, nil
 	}
 	answer, err := s.plan(l.t.Context(), apiserver.PlanRequest{
 		Files:          files,
@@ -97,7 +98,7 @@ func (l *life) push(next variables, message string) (plan.Report, *object.Revisi
 	if rev == nil {
 		l.t.Error("the cluster ignores the commit")
 	}
-	return answer.(plan.Report), rev
+	return answer.(effect.Report), rev
 }
 
 // isBuilt reports whether the cluster has an active revision, and is not being rebuilt.
@@ -144,7 +145,7 @@ func (c podChanges) add(app, what string, n int) {
 	}
 }
 
-func plannedPods(report plan.Report) podChanges {
+func plannedPods(report effect.Report) podChanges {
 	changes := podChanges{}
 	for _, w := range report.Pods.Workloads {
 		changes.add(w.Name, "gone", w.Replaced+w.Deleted)

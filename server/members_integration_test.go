@@ -13,7 +13,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/recovery"
@@ -39,16 +39,16 @@ func TestClusterGrowsToFiveServers(t *testing.T) {
 	for _, s := range c.servers {
 		until(t, s, "five have a vote", voters("s1", "s2", "s3", "s4", "s5"))
 	}
-	var list []health.Member
+	var list []quorum.Member
 	eventually(t, "not every server is reachable", func() bool {
 		var err error
 		list, err = c.fixtures[4].admin().Servers(t.Context())
 		must(t, err)
-		return !slices.ContainsFunc(list, func(m health.Member) bool { return !m.Reachable })
+		return !slices.ContainsFunc(list, func(m quorum.Member) bool { return !m.Reachable })
 	})
 	leaders := 0
 	for _, m := range list {
-		if m.Role != health.Voter || !m.Reachable || m.Version != "test" {
+		if m.Role != quorum.Voter || !m.Reachable || m.Version != "test" {
 			t.Errorf("%+v", m)
 		}
 		if m.Leader {

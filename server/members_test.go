@@ -12,7 +12,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/jointoken"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
@@ -203,7 +203,7 @@ func TestStoredServersFollowRaftConfiguration(t *testing.T) {
 	statetest.Update(t, running.store, func(tx *state.Txn) { tx.Create(serverAt("gone", false)) })
 	list, err := running.members.List(t.Context())
 	if err != nil || len(list) != 2 || list[0].Name != "coming" ||
-		list[0].Role != health.Pending || list[1].Role != health.Voter {
+		list[0].Role != quorum.Pending || list[1].Role != quorum.Voter {
 		t.Errorf("during a removal the servers are %+v, %v", list, err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -28,7 +28,7 @@ func TestNodePoolGrowsForACommitAndShrinksAfterItsRevert(t *testing.T) {
 	withPools(t, func(t *testing.T, p *poolCluster) {
 		p.cloud.set(func() { p.cloud.bootTime = 90 * time.Second })
 		planned := p.plan(poolFiles(workers, 3))
-		want := []plan.AddedMachines{{Pool: "workers", Added: 2, Total: 2, Max: 4}}
+		want := []effect.AddedMachines{{Pool: "workers", Added: 2, Total: 2, Max: 4}}
 		if diff := cmp.Diff(want, planned.Machines); diff != "" || planned.Unschedulable > 0 {
 			t.Errorf("the plan has %d unschedulable Pods, and the machines:\n%s", planned.Unschedulable, diff)
 		}
@@ -339,7 +339,7 @@ func TestNodePoolGrowsForVerticalAutoscalerAsPlanned(t *testing.T) {
 		if unchanged := p.plan(files(2)); unchanged.Replaced > 0 || len(unchanged.Machines) > 0 {
 			t.Errorf("the plan of the active commit is %+v", unchanged)
 		}
-		want := []plan.AddedMachines{{Pool: "workers", Added: 1, Total: 2, Max: 4}}
+		want := []effect.AddedMachines{{Pool: "workers", Added: 1, Total: 2, Max: 4}}
 		if diff := cmp.Diff(want, p.plan(files(3)).Machines); diff != "" {
 			t.Errorf("the machines of the plan:\n%s", diff)
 		}

@@ -16,6 +16,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/exposure"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/server/leader"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -39,9 +41,9 @@ func (s *server) plan(ctx context.Context, req apiserver.PlanRequest) (any, erro
 		return nil, err
 	}
 	if len(problems) > 0 {
-		return plan.Report{Problems: problems}, nil
+		return effect.Report{Problems: problems}, nil
 	}
-	notes := plan.ExposureNotes(desired, set.Deferrals, view)
+	notes := exposure.Notes(desired, set.Deferrals, view)
 	notes = append(notes, upgrade.Notes(set.Deferrals, tables.Cluster(view))...)
 	plan.MaskSecrets(desired, req.ChangedSecrets, view)
 	desired = plan.KeepUnrendered(desired, gitsync.PlanRules, view)

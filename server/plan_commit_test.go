@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -130,7 +131,7 @@ func commitConverged(commit string, n int) func(state.Reader) bool {
 }
 
 // plan sends manifests to the server like `mainstay plan`.
-func (s *fixture) plan(t *testing.T, running *server, files map[string]string) plan.Report {
+func (s *fixture) plan(t *testing.T, running *server, files map[string]string) effect.Report {
 	t.Helper()
 	req := apiserver.PlanRequest{Files: map[string][]byte{}}
 	for name, content := range files {
@@ -140,7 +141,7 @@ func (s *fixture) plan(t *testing.T, running *server, files map[string]string) p
 	if err != nil {
 		t.Fatal(err)
 	}
-	report := answer.(plan.Report)
+	report := answer.(effect.Report)
 	if len(report.Problems) > 0 || report.Pods.Unfinished != "" {
 		t.Fatalf("the plan: %+v", report)
 	}
@@ -160,7 +161,7 @@ func TestPlanListsPodsRestartedBySecretChange(t *testing.T) {
 		Files:          map[string][]byte{"s.yaml": []byte(secret), "web.yaml": []byte(app)},
 		ChangedSecrets: map[string][]string{"default/db": {"password"}},
 	})
-	if report, _ := answer.(plan.Report); err != nil || report.Pods.Replaced != 2 || report.Counts.Changed != 2 {
+	if report, _ := answer.(effect.Report); err != nil || report.Pods.Replaced != 2 || report.Counts.Changed != 2 {
 		t.Errorf("the plan: %+v, error %v", answer, err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/webui"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/test/testport"
 )
@@ -67,8 +67,8 @@ func TestWebUIShowsRecordedPlan(t *testing.T) {
 	files := map[string]string{"web.yaml": strings.Replace(web, "1.0", "2.0", 1)}
 	predicted := first.plan(t, leader, files)
 	want := overview.Details{
-		Plan:   &overview.Section{Entries: []plan.Entry{{Object: &predicted.Objects[0]}}},
-		Effect: &overview.Section{Entries: []plan.Entry{{Workload: &predicted.Pods.Workloads[0]}}},
+		Plan:   &overview.Section{Entries: []effect.Entry{{Object: &predicted.Objects[0]}}},
+		Effect: &overview.Section{Entries: []effect.Entry{{Workload: &predicted.Pods.Workloads[0]}}},
 	}
 	first.commit(t, files)
 	commit := first.head(t)

@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/writes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -108,7 +108,7 @@ func TestPoliciesHoldForPlansDryRunsAndDebugContainers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		expect("a plan", messagesOf(report.(plan.Report).Problems), messagesOf(report.(plan.Report).Notes), nil)
+		expect("a plan", messagesOf(report.(effect.Report).Problems), messagesOf(report.(effect.Report).Notes), nil)
 	}
 }
 

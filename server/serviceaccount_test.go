@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -211,7 +212,7 @@ func TestServiceAccountsUseTheAPI(t *testing.T) {
 
 func testTokensAcrossRotation(t *testing.T, s *fixture, running *server, old podClient) {
 	published := func(r state.Reader) bool {
-		ca, ok := state.Get[*corev1.ConfigMap](r, state.Key{Namespace: "default", Name: object.RootCA})
+		ca, ok := state.Get[*corev1.ConfigMap](r, state.Key{Namespace: "default", Name: podspec.RootCA})
 		_, account := state.Get[*corev1.ServiceAccount](r, state.Key{Namespace: "default", Name: "default"})
 		return account && ok && ca.Data["ca.crt"] == string(running.ca.TrustPEM())
 	}

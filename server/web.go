@@ -16,7 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto/transport"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/serve"
 	"github.com/mainstay-cluster/mainstay/server/githost"
 	"github.com/mainstay-cluster/mainstay/server/mux"
@@ -104,7 +104,7 @@ func (s *server) addServiceNamesToCertificate(ctx context.Context) error {
 	// A commit can replace the range if the nodes refuse it.
 	var named netip.Prefix
 	return s.store.Await(ctx, func(r state.Reader) bool {
-		services, err := kube.ServiceRange(tables.Cluster(r))
+		services, err := object.ServiceRange(tables.Cluster(r))
 		if err == nil && services != named { // the controllers report an invalid range
 			s.self.AddHosts(services.Addr().Next().String())
 			named = services

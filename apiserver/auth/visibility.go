@@ -14,6 +14,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -110,8 +112,8 @@ func (f *VisibilityFilter) Apply(obj object.Object) object.Object {
 		if !f.Unredacted {
 			return withoutDetails(o)
 		}
-		if tables.Level(f.authz.authorizer.Store.View()) < object.OutputLevel {
-			return o.WithoutOldOutput()
+		if tables.Level(f.authz.authorizer.Store.View()) < containeroutput.OutputLevel {
+			return containeroutput.WithoutOldOutput(o)
 		}
 	}
 	return f.hideEncrypted(f.authz.RedactOutput(Redact(f.kind, obj)))
@@ -227,9 +229,9 @@ func Redact(k object.Kind, obj object.Object) object.Object {
 		b.Spec.Inputs = object.ImageBuildSpec{}
 		return &b
 	case *batchv1.CronJob: // so do the Jobs and Pods in these records, which only health and the web UI show
-		return withoutAnnotation(obj, object.RunsRecord.Key)
+		return withoutAnnotation(obj, cronspec.RunsRecord.Key)
 	case *batchv1.Job:
-		return withoutAnnotation(obj, object.FailedPodRecord.Key)
+		return withoutAnnotation(obj, cronspec.FailedPodRecord.Key)
 	}
 	return obj
 }

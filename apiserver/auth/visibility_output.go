@@ -7,19 +7,20 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 )
 
 // HasContainerOutput reports whether an object holds text that a container wrote.
 func HasContainerOutput(obj object.Object) bool {
 	switch o := obj.(type) {
 	case *corev1.Pod:
-		return object.PodHasOutput(o)
+		return containeroutput.PodHasOutput(o)
 	case *object.Build:
 		return builds.HasOutput(o)
 	case *corev1.Event:
-		return object.EventWithoutOutput(o.Reason, o.Message) != o.Message
+		return containeroutput.EventWithoutOutput(o.Reason, o.Message) != o.Message
 	case *eventsv1.Event:
-		return object.EventWithoutOutput(o.Reason, o.Note) != o.Note
+		return containeroutput.EventWithoutOutput(o.Reason, o.Note) != o.Note
 	}
 	return false
 }
@@ -53,7 +54,7 @@ func (ra *RequestAuthz) RedactOutput(obj object.Object) object.Object {
 	switch o := obj.(type) {
 	case *corev1.Pod:
 		if !ra.canReadLog(o.Namespace, o.Name) {
-			return object.PodWithoutOutput(o)
+			return containeroutput.PodWithoutOutput(o)
 		}
 	case *object.Build:
 		if !ra.canReadLog(o.Namespace, "") {
@@ -81,7 +82,7 @@ func (ra *RequestAuthz) redactEvent(e *corev1.Event) object.Object {
 		return e
 	}
 	redacted := *e
-	redacted.Message = object.EventWithoutOutput(e.Reason, e.Message)
+	redacted.Message = containeroutput.EventWithoutOutput(e.Reason, e.Message)
 	if redacted.Message == "" {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/backuphook"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -52,8 +52,8 @@ func addHooks(view state.Reader, resp *nodeproto.VolumeTaskResponse) {
 	}
 	for _, pod := range running {
 		if template := tables.DeclaredTemplate(view, pod); template != nil {
-			resp.Hooks.Before = append(resp.Hooks.Before, veleroCommands(pod, template, kube.VeleroPreHook)...)
-			resp.Hooks.After = append(resp.Hooks.After, veleroCommands(pod, template, kube.VeleroPostHook)...)
+			resp.Hooks.Before = append(resp.Hooks.Before, veleroCommands(pod, template, backuphook.VeleroPreHook)...)
+			resp.Hooks.After = append(resp.Hooks.After, veleroCommands(pod, template, backuphook.VeleroPostHook)...)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func claimHooks(claim *corev1.PersistentVolumeClaim, pods []*corev1.Pod) (hooks 
 		return suitability(a, container) - suitability(b, container)
 	})
 	commands := func(annotation string, timeout time.Duration) []nodeproto.BackupCommand {
-		command, err := kube.ClaimCommand(claim.Annotations[annotation])
+		command, err := backuphook.ClaimCommand(claim.Annotations[annotation])
 		if err != nil { // it is not set: validation rejects all other errors
 			return nil
 		}
@@ -112,7 +112,7 @@ func withPipefail(command []string) []string {
 // suitability ranks the Pods in which a claim's commands could run. A Job that shares the claim comes after a server.
 func suitability(pod *corev1.Pod, container string) (rank int) {
 	for _, isGood := range []bool{ // the most important first
-		kube.HasContainer(&pod.Spec, container),
+		backuphook.HasContainer(&pod.Spec, container),
 		!object.IsJobPod(pod),
 		pod.DeletionTimestamp == nil,
 		podstatus.PodReady(pod),
@@ -140,7 +140,7 @@ func mountingContainer(pod *corev1.Pod, claim string) string {
 }
 
 func veleroCommands(pod *corev1.Pod, template *corev1.PodTemplateSpec, prefix string) []nodeproto.BackupCommand {
-	hook, _ := kube.VeleroHook(template, prefix) // package check has reported the errors
+	hook, _ := backuphook.VeleroHook(template, prefix) // package check has reported the errors
 	if hook == nil {
 		return nil
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -189,8 +191,8 @@ func nodeAnnotations(svc *corev1.Service) map[string]string {
 	if dockeropts.HasServiceNames(svc) { // it is headless, so it is no LoadBalancer
 		named := &corev1.Service{}
 		named.Annotations = map[string]string{dockeropts.NamesAnnotation: svc.Annotations[dockeropts.NamesAnnotation]}
-		if object.IsRetained(svc) { // a renamed service may inherit the addresses of its Pods
-			return object.Retain(named).GetAnnotations()
+		if retention.IsRetained(svc) { // a renamed service may inherit the addresses of its Pods
+			return retention.Retain(named).GetAnnotations()
 		}
 		return named.Annotations
 	}
@@ -266,7 +268,7 @@ func peerOf(node *corev1.Node) (peer nodeproto.Peer, ok bool) {
 		peer.Networks = strings.Join(networks, " ")
 	}
 	peer.Name = node.Name
-	peer.Draining = object.NodeDraining(node)
+	peer.Draining = nodestate.NodeDraining(node)
 	peer.Zone = node.Labels[corev1.LabelTopologyZone]
 	peer.PodCIDR = node.Spec.PodCIDR
 	member := encryption.MemberOf(node)

@@ -10,7 +10,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -145,8 +144,8 @@ func (v *networkView) empty(store string) nodeproto.NetworkResponse {
 
 func (v *networkView) ranges() nodeproto.Ranges {
 	cluster := replica.Cluster(v.snap)
-	ranges := nodeproto.Ranges{Pods: kube.PodCIDR(cluster)}
-	if services, err := kube.ServiceRange(cluster); err == nil {
+	ranges := nodeproto.Ranges{Pods: object.PodCIDR(cluster)}
+	if services, err := object.ServiceRange(cluster); err == nil {
 		ranges.Services = services.String()
 	}
 	return ranges

@@ -7,7 +7,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -17,10 +16,10 @@ import (
 func setDerivedNodeFields(node *corev1.Node) {
 	labels := map[string]string{}
 	maps.Copy(labels, node.Labels)
-	maps.DeleteFunc(labels, func(key, _ string) bool { return strings.HasPrefix(key, object.RuntimeLabelPrefix) })
+	maps.DeleteFunc(labels, func(key, _ string) bool { return strings.HasPrefix(key, podspec.RuntimeLabelPrefix) })
 	for _, handler := range node.Status.RuntimeHandlers {
 		if len(validation.IsDNS1123Label(handler.Name)) == 0 { // no RuntimeClass can name any other handler
-			labels[object.RuntimeLabel(handler.Name)] = "true"
+			labels[podspec.RuntimeLabel(handler.Name)] = "true"
 		}
 	}
 	node.Labels = labels

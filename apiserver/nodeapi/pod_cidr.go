@@ -13,7 +13,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -153,6 +152,6 @@ func nextPrefix(p netip.Prefix) netip.Prefix {
 // hasPodCIDR reports whether a node keeps its Pod range. A commit can replace a range that the node has refused.
 func hasPodCIDR(node *corev1.Node, cluster *object.Cluster) bool {
 	own, err := netip.ParsePrefix(node.Spec.PodCIDR)
-	all, _ := netip.ParsePrefix(kube.PodCIDR(cluster)) // validated
+	all, _ := netip.ParsePrefix(object.PodCIDR(cluster)) // validated
 	return err == nil && all.Overlaps(own)
 }

@@ -7,7 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/conceal"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -33,7 +33,7 @@ func redactStatus(r state.Reader, pod *corev1.Pod, status *corev1.PodStatus) {
 				s.Waiting.Message = conceal.Message(r, s.Waiting.Message, pod)
 			}
 			if s.Terminated != nil {
-				message, output := object.SplitMessage(s.Terminated)
+				message, output := containeroutput.SplitMessage(s.Terminated)
 				s.Terminated.Message = conceal.Message(r, message+conceal.Output(r, output, pod), pod)
 			}
 		}
@@ -44,8 +44,8 @@ func redactStatus(r state.Reader, pod *corev1.Pod, status *corev1.PodStatus) {
 // those of Secrets.
 func redactEvent(r state.Reader, e *corev1.Event, pod *corev1.Pod) string {
 	message := e.Message
-	title, result := object.SplitProbeEvent(message)
-	isOutput := result != "" && object.EventWithoutOutput(e.Reason, message) == title
+	title, result := containeroutput.SplitProbeEvent(message)
+	isOutput := result != "" && containeroutput.EventWithoutOutput(e.Reason, message) == title
 	if isOutput {
 		message = title + ": " + conceal.Output(r, result, pod)
 	}

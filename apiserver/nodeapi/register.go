@@ -18,7 +18,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -202,11 +201,11 @@ func writeRegistration(tx *state.Txn, req nodeproto.Registration) (nodeproto.Reg
 // commonRegistrationResponse returns the part of the response that is the same for every node.
 func commonRegistrationResponse(r state.Reader, cluster *object.Cluster) nodeproto.RegisterResponse {
 	out := nodeproto.RegisterResponse{
-		ClusterCIDR: kube.PodCIDR(cluster),
+		ClusterCIDR: object.PodCIDR(cluster),
 		Store:       cluster.Status.Store,
 		Servers:     tables.ServerAddresses(r),
 	}
-	if services, err := kube.ServiceRange(cluster); err == nil {
+	if services, err := object.ServiceRange(cluster); err == nil {
 		out.ServiceCIDR = services.String()
 		out.DNS = object.DNSServiceAddress(services).String()
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -66,7 +66,7 @@ func podForToken(view state.Reader, node string, ref nodeproto.PodRef) (*corev1.
 	if metav1.GetControllerOfNoCopy(pod) == nil {
 		spec = declaredSpec(view, pod)
 	}
-	if account := object.AccountOf(&pod.Spec); spec == nil || object.AccountOf(spec) != account {
+	if account := podspec.AccountOf(&pod.Spec); spec == nil || podspec.AccountOf(spec) != account {
 		const text = "the repository does not assign ServiceAccount %s to Pod %s/%s"
 		return nil, nil, fmt.Errorf(text, account, pod.Namespace, pod.Name)
 	}
@@ -87,12 +87,12 @@ func issueTokens(
 		return tokens, err
 	}
 	now := time.Now()
-	if object.MountsAccount(pod) && ptr.Deref(spec.AutomountServiceAccountToken, true) {
+	if podspec.MountsAccount(pod) && ptr.Deref(spec.AutomountServiceAccountToken, true) {
 		if tokens.Mounted, err = keys.Sign(binding, serviceaccount.Issuer, now, mountedTokenTTL); err != nil {
 			return tokens, err
 		}
 	}
-	for _, source := range object.ProjectedTokens(spec) {
+	for _, source := range podspec.ProjectedTokens(spec) {
 		token := nodeproto.Token{TokenSpec: nodeproto.TokenSpecOf(source)}
 		ttl := time.Duration(token.Seconds) * time.Second
 		if token.Value, err = keys.Sign(binding, cmp.Or(token.Audience, serviceaccount.Issuer), now, ttl); err != nil {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -97,7 +99,7 @@ func hasReturned(all []record, after, before int64) bool {
 // entryOf returns what a plan did to an object, or nil. complete is false if the record may have omitted some of that.
 func entryOf(
 	o *Objects, recorded *object.RevisionPlan, kind object.Kind, source *object.Source,
-) (entry *plan.Entry, complete bool) {
+) (entry *effect.Entry, complete bool) {
 	if recorded == nil {
 		return nil, false
 	}
@@ -105,9 +107,9 @@ func entryOf(
 	if !bytes.Contains(text, []byte(`"`+source.Spec.Name+`"`)) && !bytes.Contains(text, []byte(`"leftOut"`)) {
 		return nil, true // most plans need not be decoded
 	}
-	var parts []plan.Section
+	var parts []effect.Section
 	complete = json.Unmarshal(text, &parts) == nil
-	own := plan.Scope{Group: kind.Group, Resource: kind.Resource, Namespace: source.Namespace}
+	own := effect.Scope{Group: kind.Group, Resource: kind.Resource, Namespace: source.Namespace}
 	for _, p := range parts {
 		if p.Omitted > 0 && (p.Scope == own || p.Resource == "*" && o.Allows("list", "*", "*", "")) {
 			complete = false
@@ -125,10 +127,10 @@ func entryOf(
 func (d *document) attribute(change *plan.ObjectChange, commit string) {
 	fields := change.Fields
 	if change.Action == plan.Create {
-		fields = []plan.FieldChange{{Path: "", New: "{}"}}
+		fields = []fielddiff.Change{{Path: "", New: "{}"}}
 	}
 	for _, f := range fields {
-		if f.New == "" || strings.HasPrefix(f.New, plan.OrderPrefix) { // only the order of a list has changed
+		if f.New == "" || strings.HasPrefix(f.New, fielddiff.OrderPrefix) { // only the order of a list has changed
 			continue
 		}
 		lines := d.linesOf(f.Path)

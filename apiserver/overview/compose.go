@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // completeService adds the details of a Compose service to its workload.
@@ -129,7 +130,7 @@ func completeEvent(o *Objects, out *Event, e *corev1.Event) {
 func (s *Section) foldCompose() {
 	var changes []plan.ObjectChange
 	more := map[string]int{} // by title
-	s.Entries = slices.DeleteFunc(s.Entries, func(e plan.Entry) bool {
+	s.Entries = slices.DeleteFunc(s.Entries, func(e effect.Entry) bool {
 		if e.Object == nil || e.Object.Compose == nil {
 			return false
 		}
@@ -138,6 +139,6 @@ func (s *Section) foldCompose() {
 		return true
 	})
 	for _, c := range plan.Fold(changes) {
-		s.Entries = append(s.Entries, plan.Entry{Object: &c, More: more[c.Title()]})
+		s.Entries = append(s.Entries, effect.Entry{Object: &c, More: more[c.Title()]})
 	}
 }

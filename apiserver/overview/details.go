@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -33,10 +34,10 @@ type Details struct {
 
 // Section is the entries of a record that the user may see.
 type Section struct {
-	Entries []plan.Entry `json:"entries,omitempty"`
-	Omitted int          `json:"leftOut,omitempty"`
+	Entries []effect.Entry `json:"entries,omitempty"`
+	Omitted int            `json:"leftOut,omitempty"`
 
-	folded []plan.Entry // the objects of Compose projects, which Entries has as services and volumes
+	folded []effect.Entry // the objects of Compose projects, which Entries has as services and volumes
 }
 
 func (s *Section) isEmpty() bool { return s == nil || len(s.Entries)+s.Omitted == 0 }
@@ -119,7 +120,7 @@ func sectionOf(o *Objects, record []byte, extraKind object.Kind) (*Section, erro
 	if len(record) == 0 {
 		return nil, nil
 	}
-	var parts []plan.Section
+	var parts []effect.Section
 	if err := json.Unmarshal(record, &parts); err != nil {
 		return nil, err
 	}
@@ -151,7 +152,7 @@ func declaredBy(o *Objects, prefix string) *Section {
 			Name:       source.Spec.Name,
 		}
 		c.Path, c.Line = source.ChangedAt()
-		s.Entries = append(s.Entries, plan.Entry{Object: c})
+		s.Entries = append(s.Entries, effect.Entry{Object: c})
 	}
 	return s
 }

@@ -84,7 +84,7 @@ func parseManifest(declared []byte) (*document, error) {
 	return doc, nil
 }
 
-// linesOf returns the lines of a field, whose path is written as in plan.FieldChange. It returns nil if the manifest
+// linesOf returns the lines of a field, whose path is written as in fielddiff.Change. It returns nil if the manifest
 // does not have the field.
 func (d *document) linesOf(path string) []Line {
 	node, first, end := d.root, 1, len(d.lines)+1

@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -195,11 +195,11 @@ func (v *Viewer) podsOf(workload object.Object) (pods []Pod) {
 // CronJob summarizes a CronJob. Its Status is its schedule.
 type CronJob struct {
 	Item
-	TimeZone string         `json:"timeZone"`
-	Running  int            `json:"running,omitempty"`
-	Last     object.CronRun `json:"last,omitzero"`      // the last run that has ended
-	Failures int            `json:"failures,omitempty"` // in a row
-	Next     time.Time      `json:"next,omitzero"`      // zero if it is suspended, or will never run
+	TimeZone string           `json:"timeZone"`
+	Running  int              `json:"running,omitempty"`
+	Last     cronspec.CronRun `json:"last,omitzero"`      // the last run that has ended
+	Failures int              `json:"failures,omitempty"` // in a row
+	Next     time.Time        `json:"next,omitzero"`      // zero if it is suspended, or will never run
 }
 
 // CronJobs is the view of many CronJobs.
@@ -224,22 +224,22 @@ func (v *Viewer) cronJobOf(c *batchv1.CronJob) CronJob {
 		Running:  len(c.Status.Active),
 		Last:     runs.Last,
 		Failures: runs.Failures,
-		Next:     kube.NextRun(c, v.Now),
+		Next:     cronspec.NextRun(c, v.Now),
 	}
 }
 
 // runsOf returns what the user may know about the runs of a visible CronJob.
-func runsOf(o *Objects, key state.Key) object.CronRuns {
+func runsOf(o *Objects, key state.Key) cronspec.CronRuns {
 	stored, _ := state.Get[*batchv1.CronJob](o.View, key) // the visible object lacks the record of runs
 	runs := tables.RunsOf(o.View, stored)
 	if !o.mayList(object.KindFor[*corev1.Pod](), key.Namespace) {
-		runs.Last.Pod = object.FailedPod{}
+		runs.Last.Pod = cronspec.FailedPod{}
 	}
 	if o.mayList(object.KindFor[*batchv1.Job](), key.Namespace) {
 		return runs
 	}
-	if _, isRecorded := object.RecordedRuns(stored); !isRecorded {
-		return object.CronRuns{} // they were read from the Jobs
+	if _, isRecorded := cronspec.RecordedRuns(stored); !isRecorded {
+		return cronspec.CronRuns{} // they were read from the Jobs
 	}
 	runs.Last.Message = ""
 	return runs

@@ -11,7 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/catalog"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/columns"
 )
 
 func referenceCell(obj object.Object) string {
@@ -22,7 +22,7 @@ func referenceCell(obj object.Object) string {
 // tableFunc returns a Table of objects of one kind.
 type tableFunc func(kind object.Kind, objs []object.Object) *metav1.Table
 
-// tableOf is like kube.Table, but also knows the columns of derived kinds and of applications.
+// tableOf is like columns.Table, but also knows the columns of derived kinds and of applications.
 func (h *Handler) tableOf(kind object.Kind, objs []object.Object) *metav1.Table {
 	if isApplicationKind(kind.GroupKind()) {
 		return applicationTable(h.Store.View(), h.Health.Current(), kind, objs)
@@ -33,7 +33,7 @@ func (h *Handler) tableOf(kind object.Kind, objs []object.Object) *metav1.Table 
 		for i, obj := range objs {
 			core[i] = catalog.ToCoreEvent(obj.(*eventsv1.Event))
 		}
-		return kube.Table(object.KindFor[*corev1.Event](), core)
+		return columns.Table(object.KindFor[*corev1.Event](), core)
 	case catalog.ScaleKind.GroupVersionKind:
 		return scaleTable(objs)
 	case catalog.AutoscalerV1Kind.GroupVersionKind:
@@ -43,14 +43,14 @@ func (h *Handler) tableOf(kind object.Kind, objs []object.Object) *metav1.Table 
 			return *obj.(*coordinationv1.Lease).Spec.HolderIdentity
 		})
 	}
-	return kube.Table(kind, objs)
+	return columns.Table(kind, objs)
 }
 
 // tableWithColumn returns a Table with one column between name and age.
 func tableWithColumn(
 	kind object.Kind, objs []object.Object, title string, cell func(object.Object) string,
 ) *metav1.Table {
-	table := kube.Table(kind, objs)
+	table := columns.Table(kind, objs)
 	column := metav1.TableColumnDefinition{Name: title, Type: "string"}
 	table.ColumnDefinitions = slices.Insert(slices.Clone(table.ColumnDefinitions), 1, column)
 	for i := range table.Rows {

@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -159,9 +159,9 @@ func checkHeldCommit(c *cluster, b *browser) {
 	b.waitForText("Signed by " + markup)
 	b.waitForText(`"</dd><hr>"`)
 	b.want(`document.querySelector('#plan dt').textContent`, "data["+markup+"]")
-	stopped := plan.Workload{Kind: "Deployment", Namespace: "data", Name: "search", Deleted: 3}
+	stopped := effect.Workload{Kind: "Deployment", Namespace: "data", Name: "search", Deleted: 3}
 	stuck := rollingUpdate("shop", markup)
-	stuck.Unschedulable = []plan.Unschedulable{{Reason: markup, Pods: 1}}
+	stuck.Unschedulable = []effect.Unschedulable{{Reason: markup, Pods: 1}}
 	report := effectOf(stopped, stuck)
 	report.Pods.Unfinished = markup
 	c.recordEffect(6, report)

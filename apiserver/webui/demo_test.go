@@ -20,6 +20,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
@@ -260,14 +261,14 @@ func cronJob(namespace, name string, hasFailed bool) *batchv1.CronJob {
 	c := &batchv1.CronJob{ObjectMeta: meta(namespace, name, nil)}
 	c.Spec.Schedule, c.Spec.JobTemplate.Spec.Template = "@every 12h", template(name, "1.2")
 	c.Status.LastScheduleTime = new(minutesAgo(42))
-	runs := object.CronRuns{Last: object.CronRun{Outcome: object.RunSucceeded, Job: name + "-29"}}
+	runs := cronspec.CronRuns{Last: cronspec.CronRun{Outcome: cronspec.RunSucceeded, Job: name + "-29"}}
 	runs.Last.StartedAt, runs.Last.EndedAt = minutesAgo(42).Time, minutesAgo(39).Time
 	if hasFailed {
-		runs.Last.Outcome = object.RunFailed
-		runs.Last.Pod = object.FailedPod{Name: name + "-29-x7k2p", Container: "main"}
+		runs.Last.Outcome = cronspec.RunFailed
+		runs.Last.Pod = cronspec.FailedPod{Name: name + "-29-x7k2p", Container: "main"}
 		runs.Last.Pod.Problem = "container main exited with code 1"
 		runs.Failures, runs.FailingSince = 3, minutesAgo(24*60).Time
 	}
-	object.SetRuns(c, runs)
+	cronspec.SetRuns(c, runs)
 	return c
 }

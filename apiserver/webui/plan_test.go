@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -52,28 +53,28 @@ func paymentKey(value string) *corev1.Secret {
 }
 
 // recordedPlan returns the plan of a commit as the leader records it. report may be nil.
-func recordedPlan(t testing.TB, sequence int, report *plan.Report, changes ...plan.Change) *object.RevisionPlan {
+func recordedPlan(t testing.TB, sequence int, report *effect.Report, changes ...plan.Change) *object.RevisionPlan {
 	r := &object.RevisionPlan{ObjectMeta: meta("", commitHash(sequence)[:12], nil)}
 	r.Spec.Sequence = int64(sequence)
-	r.Spec.Objects = plan.RecordObjects(&plan.Plan{Changes: changes}, statetest.New(t).View())
+	r.Spec.Objects = effect.RecordObjects(&plan.Plan{Changes: changes}, statetest.New(t).View())
 	if report != nil {
-		r.Status.Effect = plan.RecordEffect(report)
+		r.Status.Effect = effect.Record(report)
 	}
 	return r
 }
 
-func rollingUpdate(namespace, name string) plan.Workload {
-	return plan.Workload{
+func rollingUpdate(namespace, name string) effect.Workload {
+	return effect.Workload{
 		Kind:      "Deployment",
 		Namespace: namespace,
 		Name:      name,
 		Replaced:  3,
-		Nodes:     []plan.NodePodCount{{Node: "node-1", Pods: 2}, {Node: "node-2", Pods: 1}},
+		Nodes:     []effect.NodePodCount{{Node: "node-1", Pods: 2}, {Node: "node-2", Pods: 1}},
 	}
 }
 
-func effectOf(workloads ...plan.Workload) *plan.Report {
-	return &plan.Report{Pods: plan.PodReport{Workloads: workloads}}
+func effectOf(workloads ...effect.Workload) *effect.Report {
+	return &effect.Report{Pods: effect.PodReport{Workloads: workloads}}
 }
 
 // release returns the plan of the newest commit of shop, in which some Services lose their last Pod.
@@ -131,7 +132,7 @@ func TestPlanRevealsNothingAboutHiddenObjects(t *testing.T) {
 		})
 		return body
 	}
-	tooLarge := &plan.Report{Pods: plan.PodReport{Unfinished: "not simulated"}}
+	tooLarge := &effect.Report{Pods: effect.PodReport{Unfinished: "not simulated"}}
 	huge := recordedPlan(t, 5, tooLarge, append(others, own)...)
 	want := response("bob", recordedPlan(t, 5, effectOf(), own))
 	if got := response("bob", huge); got != want || !strings.Contains(got, "checkout:2.4") {
@@ -195,11 +196,11 @@ func TestCommitViewWaitsForEffect(t *testing.T) {
 }
 
 // recordEffect adds the effect to a recorded plan.
-func (c *cluster) recordEffect(sequence int, report *plan.Report) {
+func (c *cluster) recordEffect(sequence int, report *effect.Report) {
 	statetest.Update(c.t, c.store, func(tx *state.Txn) {
 		stored, _ := state.Get[*object.RevisionPlan](tx, state.Key{Name: commitHash(sequence)[:12]})
 		changed := stored.DeepCopy()
-		changed.Status.Effect = plan.RecordEffect(report)
+		changed.Status.Effect = effect.Record(report)
 		tx.SetStatus(changed)
 	})
 }

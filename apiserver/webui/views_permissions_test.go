@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/overview"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 )
 
@@ -159,11 +160,11 @@ func TestP14UsageAndServersNeedTheirPermissions(t *testing.T) {
 
 func TestP14LastRunNeedsPermissionsForJobsAndPods(t *testing.T) {
 	backup := cronJob("shop", "backup", true)
-	last := object.CronRun{Outcome: object.RunFailed, Message: "why", Pod: object.FailedPod{Name: "backup-1"}}
-	object.SetRuns(backup, object.CronRuns{Last: last, Failures: 1})
+	last := cronspec.CronRun{Outcome: cronspec.RunFailed, Message: "why", Pod: cronspec.FailedPod{Name: "backup-1"}}
+	cronspec.SetRuns(backup, cronspec.CronRuns{Last: last, Failures: 1})
 	c := startUpgraded(t, slices.Concat([]object.Object{backup},
 		grant("bob", "shop", "*"), grant("eve", "shop", "cronjobs"))...)
-	for user, want := range map[string]object.CronRun{"bob": last, "eve": {Outcome: object.RunFailed}} {
+	for user, want := range map[string]cronspec.CronRun{"bob": last, "eve": {Outcome: cronspec.RunFailed}} {
 		wantEqual(t, user, read[overview.CronJobs](c, user, "cronjobs").CronJobs.Items[0].Last, want)
 	}
 }

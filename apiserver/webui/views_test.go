@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/overview"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -243,7 +244,7 @@ func TestNetworkHasTheHostOfTheUI(t *testing.T) {
 func TestCronJobHasLastAndNextRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		got := read[overview.CronJobs](start(t, demo(t, "broken")...), "ada", "cronjobs").CronJobs.Items[0]
-		wantEqual(t, "the last run", got.Last.Outcome, object.RunFailed)
+		wantEqual(t, "the last run", got.Last.Outcome, cronspec.RunFailed)
 		wantEqual(t, "the next run", time.Until(got.Next), 12*time.Hour-42*time.Minute)
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // ObjectDifference is an object that differs. Its file and line refer to the second commit, or to the first if the
@@ -25,7 +26,7 @@ type ObjectDifference struct {
 // FieldDifference is a field that differs. File and Line refer to the second commit, or to the first if the field was
 // removed.
 type FieldDifference struct {
-	plan.FieldChange
+	fielddiff.Change
 	File string `json:"file"`
 	Line int    `json:"line"`
 }
@@ -34,7 +35,7 @@ type FieldDifference struct {
 func (d ObjectDifference) Change() plan.ObjectChange {
 	change := d.ObjectChange
 	for _, f := range d.Fields {
-		change.Fields = append(change.Fields, f.FieldChange)
+		change.Fields = append(change.Fields, f.Change)
 	}
 	return change
 }
@@ -131,7 +132,7 @@ func DiffObject(before, after *load.Object, projects plan.Projects) (d ObjectDif
 	}
 	d.Action = plan.Update
 	v.Before, v.After = before.Object, after.Object
-	v.Fields = plan.DiffEncrypted(before.Object, after.Object, before.Encrypted, after.Encrypted)
+	v.Fields = fielddiff.DiffEncrypted(before.Object, after.Object, before.Encrypted, after.Encrypted)
 	v.IsManifest = v.IsManifest || !before.IsFromCompose()
 	v.IsEncrypted = len(before.Encrypted) > 0 || len(after.Encrypted) > 0
 	d.Compose = projects.ChangeOf(v)

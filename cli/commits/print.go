@@ -8,6 +8,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
+	"github.com/mainstay-cluster/mainstay/plan/linediff"
 )
 
 // actionStyle is how an action is shown: a sign, a colour and, if the sign alone may be misunderstood, an explanation.
@@ -29,7 +31,7 @@ func StyleOf(a plan.Action) actionStyle {
 	return actionStyle{"~", output.Yellow, ""}
 }
 
-func FieldRows(fields []plan.FieldChange) (rows [][]output.Cell) {
+func FieldRows(fields []fielddiff.Change) (rows [][]output.Cell) {
 	for _, f := range fields {
 		rows = append(rows, []output.Cell{output.Plain(output.OneLine(f.Path)), output.Plain(FieldText(f))})
 	}
@@ -103,8 +105,8 @@ func changeLocation(c plan.ObjectChange) string {
 // encryptedText is shown in place of a value that is encrypted in Git.
 const encryptedText = "(encrypted)"
 
-func FieldText(f plan.FieldChange) string {
-	before, after := plan.Excerpts(display.Printable(f.Old), display.Printable(f.New))
+func FieldText(f fielddiff.Change) string {
+	before, after := linediff.Excerpts(display.Printable(f.Old), display.Printable(f.New))
 	if f.Encrypted {
 		before, after = encryptedText, encryptedText
 	}
@@ -117,7 +119,7 @@ func FieldText(f plan.FieldChange) string {
 		return "set to " + after
 	case f.New == "":
 		return "removed (was " + before + ")"
-	case f.Old == plan.Redacted && f.New == plan.Redacted:
+	case f.Old == fielddiff.Redacted && f.New == fielddiff.Redacted:
 		return "changes " + after
 	}
 	return before + " → " + after

@@ -17,7 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/columns"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -138,7 +138,7 @@ func declaredTable(k object.Kind, found []load.Object) *metav1.Table {
 	for _, o := range found {
 		objs = append(objs, withoutPlaceholders(&o))
 	}
-	table := kube.Table(k, objs)
+	table := columns.Table(k, objs)
 	for i := range table.Rows {
 		row := &table.Rows[i]
 		raw, _ := json.Marshal(metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{

@@ -20,7 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/columns"
 )
 
 func event(name, pod, kind string, ago time.Duration) *corev1.Event {
@@ -186,7 +186,7 @@ func TestGetAtLeavesStatusColumnsEmpty(t *testing.T) {
 		}
 		running := k.New()
 		fillNonZero(reflect.ValueOf(running).Elem().FieldByName("Status"))
-		table := kube.Table(k, []object.Object{k.New(), running})
+		table := columns.Table(k, []object.Object{k.New(), running})
 		for i, column := range table.ColumnDefinitions {
 			declared, live := table.Rows[0].Cells[i], table.Rows[1].Cells[i]
 			if declared != live && !isLiveCell(k, column.Name, declared) {

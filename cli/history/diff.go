@@ -123,7 +123,7 @@ func printDifference(w io.Writer, found Difference) error {
 			if f.New == "" {
 				location = "was at " + location
 			}
-			row := output.PlainCells(output.OneLine(f.Path), location, commits.FieldText(f.FieldChange))
+			row := output.PlainCells(output.OneLine(f.Path), location, commits.FieldText(f.Change))
 			row[1].Colour = output.Faint
 			rows = append(rows, row)
 		}

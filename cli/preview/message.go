@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // planTarget is the cluster that a plan is for.
@@ -113,7 +114,7 @@ func (in planInput) withPushedTrailers(ctx context.Context, target *planTarget, 
 
 // applyTrailers updates a report with the confirmations and deletion requests in the commit message of in.head. objects
 // are the objects that the planned tree declares.
-func (in planInput) applyTrailers(ctx context.Context, report *plan.Report, target *planTarget, objects []load.Object) {
+func (in planInput) applyTrailers(ctx context.Context, report *effect.Report, target *planTarget, objects []load.Object) {
 	report.Notes = slices.Concat(report.Notes, in.reading.Notes, plan.MessageNotes(in.newMessage(target)))
 	if in.head == nil || len(report.Problems) > 0 {
 		return
@@ -154,7 +155,7 @@ func (in planInput) isCommitted(ctx context.Context, target *planTarget, objects
 }
 
 // structuredReport returns the report as JSON and YAML show it: see plan.Hold.Requested.
-func structuredReport(report plan.Report) *plan.Report {
+func structuredReport(report effect.Report) *effect.Report {
 	if requested := report.RequestedDeletions(); requested != nil {
 		var hold plan.Hold
 		if report.Held != nil {
@@ -167,7 +168,7 @@ func structuredReport(report plan.Report) *plan.Report {
 }
 
 // printRequestedDeletions warns about deletions that a revert cannot undo.
-func printRequestedDeletions(w io.Writer, r *plan.Report) {
+func printRequestedDeletions(w io.Writer, r *effect.Report) {
 	requested := r.RequestedDeletions()
 	if requested == nil {
 		return

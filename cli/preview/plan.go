@@ -26,7 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // planOptions are the flags of `plan`.
@@ -250,7 +250,7 @@ func findCommit(ref string) (treeReader, error) {
 	}, nil
 }
 
-func (o *planOptions) print(cmd *cobra.Command, report *plan.Report, input planInput, cluster object.Cluster) error {
+func (o *planOptions) print(cmd *cobra.Command, report *effect.Report, input planInput, cluster object.Cluster) error {
 	if o.output.IsStructured() {
 		return o.output.Encode(cmd.OutOrStdout(), structuredReport(*report))
 	}

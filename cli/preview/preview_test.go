@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // fiveHoursAgo is when all fixtures were created. Their age is printed as 5h even if a test takes minutes.
@@ -98,10 +99,10 @@ func TestP8PlanUsesVersionsOfHeldHead(t *testing.T) {
 }
 
 func TestPlanPrintsMachines(t *testing.T) {
-	for want, pods := range map[string]plan.PodReport{
+	for want, pods := range map[string]effect.PodReport{
 		"": {},
 		"Pool workers gets 2 machines, and then has 3 of at most 10\n": {
-			Machines: []plan.AddedMachines{{Pool: "workers", Added: 2, Total: 3, Max: 10}},
+			Machines: []effect.AddedMachines{{Pool: "workers", Added: 2, Total: 3, Max: 10}},
 		},
 		"  ! the node pools cannot add machines: start every server with --node-provider\n": {NoNodeProvider: true},
 	} {

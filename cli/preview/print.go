@@ -10,10 +10,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // Print prints what a commit would do, or the problems that would cause it to be rejected.
-func Print(w io.Writer, r *plan.Report) error {
+func Print(w io.Writer, r *effect.Report) error {
 	switch {
 	case len(r.Problems) > 0:
 		output.PrintProblems(w, r.Problems, len(r.Problems))
@@ -97,11 +98,11 @@ func printWarnings[T fmt.Stringer](w io.Writer, heading string, colour output.Co
 	}
 }
 
-func untouchedText(r *plan.Report) string {
+func untouchedText(r *effect.Report) string {
 	return cmp.Or(wording.Untouched(r.Parts()), display.Plural(r.Counts.Untouched, "object"))
 }
 
-func countRows(r *plan.Report) [][]output.Cell {
+func countRows(r *effect.Report) [][]output.Cell {
 	if parts := r.Parts(); parts != nil {
 		text := wording.Summary(parts, wording.Planned) + notComparedText(r.Counts)
 		return output.Labeled("Changes", output.Plain(text))
@@ -133,7 +134,7 @@ func movedText(c plan.Counts) string {
 	return fmt.Sprintf(", %d of them moved in the repository", c.Moved)
 }
 
-func podCounts(p plan.PodReport) string {
+func podCounts(p effect.PodReport) string {
 	text := output.JoinCounts(changedPods(p.Created, p.Replaced, p.Deleted), fmt.Sprintf("%d kept", p.Kept))
 	if p.Unschedulable > 0 {
 		text += fmt.Sprintf("; %d would be unschedulable", p.Unschedulable)
@@ -146,7 +147,7 @@ func podCounts(p plan.PodReport) string {
 
 // printPods prints for each workload how many Pods are new, replaced, removed and kept, where new Pods would be
 // scheduled, and why any would be unschedulable.
-func printPods(w io.Writer, pods plan.PodReport) error {
+func printPods(w io.Writer, pods effect.PodReport) error {
 	var rows [][]output.Cell
 	var warnings []string
 	for _, wl := range pods.Workloads {
@@ -182,7 +183,7 @@ func printPods(w io.Writer, pods plan.PodReport) error {
 }
 
 // printGaps says what clients notice of the workloads that stop before they start again.
-func printGaps(w io.Writer, workloads []plan.Workload) {
+func printGaps(w io.Writer, workloads []effect.Workload) {
 	for _, wl := range workloads {
 		if wl.Gap == nil {
 			continue
@@ -201,7 +202,7 @@ func changedPods(created, replaced, deleted int) string {
 }
 
 // placementText says where a workload's new Pods would be scheduled.
-func placementText(w *plan.Workload) string {
+func placementText(w *effect.Workload) string {
 	var parts []string
 	for _, n := range w.Nodes {
 		parts = append(parts, fmt.Sprintf("%s ×%d", n.Node, n.Pods))
@@ -214,7 +215,7 @@ func placementText(w *plan.Workload) string {
 }
 
 // printMachines prints how many machines each node pool would get.
-func printMachines(w io.Writer, pods *plan.PodReport) {
+func printMachines(w io.Writer, pods *effect.PodReport) {
 	for _, m := range pods.Machines {
 		fmt.Fprintf(w, "%s gets %s, and then has %d of at most %d\n",
 			output.Cyan.Paint(w, "Pool "+output.OneLine(m.Pool)),

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // secretChanges says how the planned Secrets differ from those of the active commit. A server does not compare values,
@@ -90,7 +91,7 @@ func activeObjects(ctx context.Context, in planInput, target *planTarget) []load
 
 // addTo adds the local comparison to a server's report. Afterwards, NotCompared counts only the Secrets that could not
 // be compared locally either.
-func (s *secretChanges) addTo(r *plan.Report) {
+func (s *secretChanges) addTo(r *effect.Report) {
 	if len(r.Problems) > 0 {
 		return
 	}

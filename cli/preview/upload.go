@@ -18,12 +18,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // requestPlan validates the manifests and has the server plan them. Validation is local because the server receives
 // only names and contents, and so cannot see ignored files, for example.
-func requestPlan(ctx context.Context, c *client.Client, input planInput, target *planTarget) (*plan.Report, error) {
+func requestPlan(ctx context.Context, c *client.Client, input planInput, target *planTarget) (*effect.Report, error) {
 	input = input.withIntent(ctx, target).withConfirmation(target)
 	input.fetcher.Pins, input.fetcher.Verify = target.unlockedInputs(), true
 	loader := load.Loader{Fetcher: input.fetcher, OwnURLs: []string{target.cluster.Status.Repo}}
@@ -35,7 +36,7 @@ func requestPlan(ctx context.Context, c *client.Client, input planInput, target 
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, input.tree, &target.cluster, input.message())
 	}
-	report := &plan.Report{Problems: remote.OnePerHost(problems)}
+	report := &effect.Report{Problems: remote.OnePerHost(problems)}
 	if err == nil && len(problems) == 0 {
 		input = input.withPushedTrailers(ctx, target, set.Objects)
 		report, err = upload(ctx, c, input, target, &set)
@@ -89,7 +90,7 @@ type planRequest struct {
 // upload sends a valid tree to the server, and returns its plan.
 func upload(
 	ctx context.Context, c *client.Client, input planInput, target *planTarget, set *load.Set,
-) (*plan.Report, error) {
+) (*effect.Report, error) {
 	files, err := collectInputs(ctx, set.Tree)
 	if err != nil {
 		return nil, err
@@ -118,7 +119,7 @@ func upload(
 		Modes:     filetree.ModesOf(set.Sources),
 	}
 	body.Intent.RevertsActive = body.Intent.RevertsActive && input.isCommitted(ctx, target, set.Objects)
-	report := &plan.Report{}
+	report := &effect.Report{}
 	if err := c.Get(ctx, client.Request{Method: http.MethodPost, Path: planPath, Body: body}, report); err != nil {
 		return nil, err
 	}

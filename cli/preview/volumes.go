@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // markDeleted marks the volumes whose data is deleted immediately, because the commit message names their claims.
@@ -21,7 +22,7 @@ func markDeleted(volumes []plan.VolumeChange, claims []string) {
 }
 
 // printTransfers prints the claims that get another volume, and the commit message lines that would undo restores.
-func printTransfers(w io.Writer, r *plan.Report) {
+func printTransfers(w io.Writer, r *effect.Report) {
 	if len(r.Transfers) == 0 {
 		return
 	}
@@ -79,7 +80,7 @@ func printDeletionLines(w io.Writer, volumes []plan.VolumeChange, scope trailer.
 }
 
 // printPendingDeletions prints what becomes of the deletions that were decided before the commit.
-func printPendingDeletions(w io.Writer, r *plan.Report) {
+func printPendingDeletions(w io.Writer, r *effect.Report) {
 	printWarnings(w, "Pending deletions of earlier commits", output.Red, r.PendingDeletions)
 	if len(r.KeptClaims) > 0 {
 		fmt.Fprintf(w, "\nThe commit cancels the deletion of %s.\n", output.OneLine(strings.Join(r.KeptClaims, ", ")))

@@ -5,15 +5,15 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/hostnet"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // freeRanges returns the lines of spec that keep a new cluster off this machine's networks. Usually there are none.
 func freeRanges() string {
 	host, _ := hostnet.Scan() // each node checks again
 	defaults := hostnet.Ranges{
-		Pods:     netip.MustParsePrefix(kube.DefaultPodCIDR),
-		Services: netip.MustParsePrefix(kube.DefaultServiceCIDR),
+		Pods:     netip.MustParsePrefix(object.DefaultPodCIDR),
+		Services: netip.MustParsePrefix(object.DefaultServiceCIDR),
 	}
 	lines := host.FreeSettings(defaults)
 	if len(lines) == 0 || host.HasCluster { // the file may be for that cluster, whose ranges must stay

@@ -8,7 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -16,14 +16,14 @@ import (
 const minServers = 3
 
 // checklist returns the items of the production checklist that the cluster is known to lack.
-func (in *statusInput) checklist(servers []health.Member, backups *BackupSummary) (missing []string) {
+func (in *statusInput) checklist(servers []quorum.Member, backups *BackupSummary) (missing []string) {
 	if in.cluster.Name == "" || in.namespace != "" {
 		return nil
 	}
 	spec := in.cluster.Spec
 	alerts := ptr.Deref(spec.Alerts, object.AlertsSpec{})
 	hasDecidedOnRollback := spec.RollbackOnFailure != nil || in.cluster.RollsBackOnFailure()
-	voters := health.QuorumOf(servers).Voters
+	voters := quorum.Of(servers).Voters
 	var composePods, otherPods []*corev1.Pod
 	for _, pod := range in.pods {
 		if pod.Labels[object.ComposeProjectLabel] != "" {
@@ -54,7 +54,7 @@ func (in *statusInput) checklist(servers []health.Member, backups *BackupSummary
 	return missing
 }
 
-func isUnencrypted(server health.Member) bool {
+func isUnencrypted(server quorum.Member) bool {
 	return server.Reachable && len(server.EncryptedFor) == 0
 }
 

@@ -9,7 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -20,7 +20,7 @@ func TestChecklistShrinksAsTheClusterIsSetUp(t *testing.T) {
 	pod.Spec.Containers = []corev1.Container{{Ports: []corev1.ContainerPort{{ContainerPort: 80}}}}
 	in := &statusInput{nodes: []*corev1.Node{node, node, node}, pods: []*corev1.Pod{pod}}
 	in.cluster.Name = "prod"
-	servers := []health.Member{{Role: health.Voter, Reachable: true}}
+	servers := []quorum.Member{{Role: quorum.Voter, Reachable: true}}
 	spec, container := &in.cluster.Spec, &pod.Spec.Containers[0]
 	steps := []struct {
 		item string

@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -128,7 +129,7 @@ func (p *printer) withoutRepeats(s Status) Status {
 	s.Secrets = without(s.Secrets, func(issue Issue) bool {
 		return p.found(issue.ref("ExternalSecret"), health.ReasonRefreshFailed)
 	})
-	s.Servers = without(s.Servers, func(m health.Member) bool {
+	s.Servers = without(s.Servers, func(m quorum.Member) bool {
 		return !m.Reachable && p.explained(health.Ref{Kind: "Server", Name: m.Name})
 	})
 	s.Volumes = p.withoutExplainedClaims(s.Volumes, s.Transfers)

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 )
 
 func checkOf(kind, name string, state health.State, text string, dependsOn ...health.Ref) health.Check {
@@ -123,8 +124,8 @@ func TestStatusSaysEachProblemOnce(t *testing.T) {
 	} {
 		s := input.status(testNow)
 		s.Health = new(reportOf(checks...))
-		s.Servers = []health.Member{{Name: "s1", Leader: true, Reachable: true}, {Name: "s2", Reachable: true}}
-		s.Servers = append(s.Servers, health.Member{Name: "s3", Address: "10.0.0.3:7443"})
+		s.Servers = []quorum.Member{{Name: "s1", Leader: true, Reachable: true}, {Name: "s2", Reachable: true}}
+		s.Servers = append(s.Servers, quorum.Member{Name: "s3", Address: "10.0.0.3:7443"})
 		s.Volumes = &VolumeSummary{Bound: 1, Missing: []health.MissingVolume{{Claim: "default/data", Node: "n1"}}}
 		s.NotReady[0].LogTail = []string{"KeyError: 'DATABASE'"}
 		var b strings.Builder

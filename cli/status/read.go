@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -214,7 +215,7 @@ func terminationOutput(pod *corev1.Pod, container string) (written string) {
 	for _, s := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
 		terminated := cmp.Or(s.State.Terminated, s.LastTerminationState.Terminated)
 		if s.Name == container && terminated != nil {
-			_, written = object.SplitMessage(terminated)
+			_, written = containeroutput.SplitMessage(terminated)
 		}
 	}
 	return written

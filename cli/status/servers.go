@@ -5,16 +5,16 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 )
 
 // addServers adds the list of servers. Without a quorum, the cluster counts as not converged.
-func (s *Status) addServers(list []health.Member) {
+func (s *Status) addServers(list []quorum.Member) {
 	for i := range list {
 		list[i].EncryptedFor = nil // only `server list` shows the keys
 	}
 	s.Servers = list
-	if reason := health.WhyReadOnly(list); reason != "" {
+	if reason := quorum.WhyReadOnly(list); reason != "" {
 		s.setNoQuorum(reason)
 	}
 }
@@ -35,7 +35,7 @@ func serverCells(s Status) []output.Cell {
 	leader, others := "no leader", []string{}
 	for _, m := range s.Servers {
 		switch {
-		case m.Role == health.Pending:
+		case m.Role == quorum.Pending:
 			warnings = append(warnings, output.Yellow.Cell(fmt.Sprintf("%s at %s is joining", m.Name, m.Address)))
 		case !m.Reachable:
 			warnings = append(warnings, output.Yellow.Cell(fmt.Sprintf("%s at %s is unreachable", m.Name, m.Address)))

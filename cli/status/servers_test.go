@@ -7,16 +7,16 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // serversReached returns one server per argument; the argument says whether it responds. The first server is the leader
 // if it responds.
-func serversReached(reached ...bool) []health.Member {
-	list := []health.Member{}
+func serversReached(reached ...bool) []quorum.Member {
+	list := []quorum.Member{}
 	for i, r := range reached {
-		list = append(list, health.Member{
+		list = append(list, quorum.Member{
 			Name:      fmt.Sprint("s", i+1),
 			Address:   fmt.Sprintf("10.0.0.%d:7443", i+1),
 			Role:      "Voter",
@@ -39,7 +39,7 @@ func TestStatusOfServers(t *testing.T) {
 	allFull := serversReached(true)
 	allFull[0].Problem = diskFull
 	allFull[0].Leader = false
-	for name, servers := range map[string][]health.Member{
+	for name, servers := range map[string][]quorum.Member{
 		"status-calm":           serversReached(true),
 		"status-servers":        lagging,
 		"status-server-down":    serversReached(true, false, true),

@@ -19,7 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -100,7 +100,7 @@ func readStatus(ctx context.Context, c *client.Client) (Status, error) {
 		return Status{}, err
 	}
 	var query url.Values
-	if health.WhyReadOnly(servers) != "" || report != nil && report.Stale {
+	if quorum.WhyReadOnly(servers) != "" || report != nil && report.Stale {
 		// Accept any resource version: without a quorum, the server cannot find out whether its state is up to date.
 		query = url.Values{"resourceVersion": {"0"}}
 	}
@@ -112,7 +112,7 @@ func readStatus(ctx context.Context, c *client.Client) (Status, error) {
 		input.hidden = append(input.hidden, "servers")
 	}
 	// A server reports the repository's status if a new cluster cannot be started from that repository.
-	i := slices.IndexFunc(servers, func(m health.Member) bool { return m.Repository != nil })
+	i := slices.IndexFunc(servers, func(m quorum.Member) bool { return m.Repository != nil })
 	if i >= 0 && input.cluster.Name == "" {
 		input.cluster.Status = *servers[i].Repository
 	}

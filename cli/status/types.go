@@ -5,6 +5,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -31,7 +32,7 @@ type Status struct {
 	NotReady   []Workload      `json:"notReady"`
 	Warnings   []EventSummary  `json:"warnings"`         // recent warnings, newest first
 	Paused     []string        `json:"paused,omitempty"` // which cluster activities are paused, and why
-	Servers    []health.Member `json:"servers,omitempty"`
+	Servers    []quorum.Member `json:"servers,omitempty"`
 
 	Backups   *BackupSummary `json:"backups,omitempty"`
 	Transfers []Transfer     `json:"transfers,omitempty"`

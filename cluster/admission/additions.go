@@ -11,7 +11,6 @@ import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/kubectl/pkg/util/qos"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/record"
 )
@@ -86,7 +85,7 @@ func (a additions) addTo(pod *corev1.Pod) {
 	pod.Status.QOSClass = qos.ComputePodQOS(pod)
 	annotations := map[string]string{AdditionsRecord.Key: AdditionsRecord.Encode(a)}
 	if a.Handler != "" {
-		annotations[object.RuntimeHandlerAnnotation] = a.Handler
+		annotations[podspec.RuntimeHandlerAnnotation] = a.Handler
 	}
 	pod.Annotations = with(pod.Annotations, annotations)
 }
@@ -117,7 +116,7 @@ func (a additions) removeFrom(pod *corev1.Pod) *corev1.Pod {
 	if AdditionsRecord.Has(pod) {
 		AdditionsRecord.Delete(&bare)
 		if a.Handler != "" {
-			delete(bare.Annotations, object.RuntimeHandlerAnnotation)
+			delete(bare.Annotations, podspec.RuntimeHandlerAnnotation)
 		}
 	}
 	return &bare

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -93,7 +94,7 @@ func TestPodAdmissionAndUndo(t *testing.T) {
 			if diff := cmp.Diff(podOf(t, tc.want).Spec, pod.Spec); diff != "" {
 				t.Errorf("spec (-want +got):\n%s", diff)
 			}
-			if handler := pod.Annotations[object.RuntimeHandlerAnnotation]; handler != tc.handler {
+			if handler := pod.Annotations[podspec.RuntimeHandlerAnnotation]; handler != tc.handler {
 				t.Errorf("handler = %q, want %q", handler, tc.handler)
 			}
 			if diff := cmp.Diff(podOf(t, tc.spec), declared); diff != "" {

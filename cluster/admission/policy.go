@@ -167,7 +167,7 @@ func (p *Policy) addRuntimeClass(a *additions, name string) {
 		a.NodeSelector = maps.Clone(class.Scheduling.NodeSelector)
 		a.Tolerations = class.Scheduling.Tolerations
 	}
-	put(&a.NodeSelector, object.RuntimeLabel(class.Handler), "true")
+	put(&a.NodeSelector, podspec.RuntimeLabel(class.Handler), "true")
 }
 
 // defaultsOf returns the default requests and limits of containers. If several LimitRanges set the same default, the

@@ -8,6 +8,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -32,7 +33,7 @@ func PullSecrets(r state.Reader, namespace string, spec *corev1.PodSpec) []corev
 	if len(spec.ImagePullSecrets) > 0 || !SupportsServiceAccounts(r) {
 		return spec.ImagePullSecrets
 	}
-	key := state.Key{Namespace: namespace, Name: object.AccountOf(spec)}
+	key := state.Key{Namespace: namespace, Name: podspec.AccountOf(spec)}
 	if account, ok := state.Get[*corev1.ServiceAccount](r, key); ok {
 		return account.ImagePullSecrets
 	}
@@ -45,7 +46,7 @@ func (p *Policy) addAccountOf(r state.Reader, pod *corev1.Pod) {
 	if !p.Accounts {
 		return
 	}
-	key := state.Key{Namespace: pod.Namespace, Name: object.AccountOf(&pod.Spec)}
+	key := state.Key{Namespace: pod.Namespace, Name: podspec.AccountOf(&pod.Spec)}
 	if account, ok := state.Get[*corev1.ServiceAccount](r, key); ok {
 		p.Add(account)
 	}
@@ -56,7 +57,7 @@ func (p *Policy) accountFields(pod *corev1.Pod) AccountFields {
 	if !p.Accounts {
 		return AccountFields{}
 	}
-	a := AccountFields{AccountName: object.AccountOf(&pod.Spec), Automount: true}
+	a := AccountFields{AccountName: podspec.AccountOf(&pod.Spec), Automount: true}
 	if account := p.accounts[state.Key{Namespace: pod.Namespace, Name: a.AccountName}]; account != nil {
 		a.Automount = ptr.Deref(account.AutomountServiceAccountToken, true)
 		a.PullSecrets = account.ImagePullSecrets
@@ -72,7 +73,7 @@ func (a AccountFields) empty() bool {
 // together with automountServiceAccountToken: true. So only admission can have set these two values. This saves most
 // Pods an annotation.
 func (a AccountFields) toRecord() AccountFields {
-	if a.AccountName == object.DefaultAccount {
+	if a.AccountName == podspec.DefaultAccount {
 		a.AccountName, a.Automount = "", false
 	}
 	return a
@@ -80,8 +81,8 @@ func (a AccountFields) toRecord() AccountFields {
 
 // fromRecord is the inverse of toRecord.
 func (a AccountFields) fromRecord(pod *corev1.Pod) AccountFields {
-	if pod.Spec.ServiceAccountName == object.DefaultAccount {
-		a.AccountName, a.Automount = object.DefaultAccount, object.MountsAccount(pod)
+	if pod.Spec.ServiceAccountName == podspec.DefaultAccount {
+		a.AccountName, a.Automount = podspec.DefaultAccount, podspec.MountsAccount(pod)
 	}
 	return a
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/encryption"
 	"github.com/mainstay-cluster/mainstay/internal/object/jobbackoff"
@@ -49,9 +50,9 @@ var All = map[string][]record.Record{
 		dockeropts.ContainerNamesRecord, dockeropts.VolumePathsRecord,
 	},
 	"ConfigMap":        {dockeropts.FilesRecord, object.EncryptedRecord},
-	"CronJob":          {object.RunsRecord},
+	"CronJob":          {cronspec.RunsRecord},
 	"DaemonSet":        {object.DaemonSetRevisionRecord},
-	"Job":              {jobbackoff.Record, object.FailedPodRecord},
+	"Job":              {jobbackoff.Record, cronspec.FailedPodRecord},
 	"Namespace":        {dockeropts.DockerVolumesRecord, dockeropts.ExternalNetworksRecord},
 	"PersistentVolume": {dockeropts.TakeoverRecord, lineage.LossesRecord, release.PasswordsRecord},
 	"Secret":           {dockeropts.FilesRecord, object.EncryptedRecord},

@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/uuid"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -82,7 +82,7 @@ type Ref struct {
 func Bind(r state.Reader, pod *corev1.Pod) (Binding, error) {
 	b := Binding{
 		Namespace: pod.Namespace,
-		Account:   Ref{Name: object.AccountOf(&pod.Spec)},
+		Account:   Ref{Name: podspec.AccountOf(&pod.Spec)},
 		Pod:       Ref{Name: pod.Name, UID: pod.UID},
 		Node:      Ref{Name: pod.Spec.NodeName},
 	}
@@ -104,10 +104,10 @@ func (b Binding) accountKey() state.Key {
 // existing, because a new namespace may get its first Pods before its default account is created.
 func (b Binding) Check(r state.Reader) error {
 	pod, ok := state.Get[*corev1.Pod](r, state.Key{Namespace: b.Namespace, Name: b.Pod.Name})
-	if b.Pod != (Ref{}) && (!ok || pod.UID != b.Pod.UID || object.AccountOf(&pod.Spec) != b.Account.Name) {
+	if b.Pod != (Ref{}) && (!ok || pod.UID != b.Pod.UID || podspec.AccountOf(&pod.Spec) != b.Account.Name) {
 		return fmt.Errorf("the token's Pod %s/%s no longer exists", b.Namespace, b.Pod.Name)
 	}
-	if _, ok := state.Get[*corev1.ServiceAccount](r, b.accountKey()); !ok && b.Account.Name != object.DefaultAccount {
+	if _, ok := state.Get[*corev1.ServiceAccount](r, b.accountKey()); !ok && b.Account.Name != podspec.DefaultAccount {
 		return fmt.Errorf("the ServiceAccount %s does not exist", b.accountKey())
 	}
 	return nil

@@ -19,7 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
-	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/packaging/systemd"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 )
@@ -57,7 +57,7 @@ func installService(cmd *cobra.Command) error {
 		return err
 	}
 	if f := cmd.Flag("docker-host"); f != nil && (f.Changed || !host.IsInstalled(service)) {
-		if err := docker.Ping(cmd.Context(), f.Value.String()); err != nil {
+		if err := engine.Ping(cmd.Context(), f.Value.String()); err != nil {
 			return fmt.Errorf("the service needs Docker: install or start it, or correct --docker-host: %w", err)
 		}
 	}

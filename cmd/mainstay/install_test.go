@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mainstay-cluster/mainstay/node/docker"
+	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/packaging/systemd"
 )
 
@@ -61,7 +61,7 @@ func TestServiceNeverCleansUp(t *testing.T) {
 }
 
 func TestMissingEngineIsNoticed(t *testing.T) {
-	if err := docker.Ping(t.Context(), "unix://"+filepath.Join(t.TempDir(), "none")); err == nil {
+	if err := engine.Ping(t.Context(), "unix://"+filepath.Join(t.TempDir(), "none")); err == nil {
 		t.Error("a socket that does not exist has responded")
 	}
 }

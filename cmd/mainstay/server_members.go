@@ -16,7 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 )
@@ -62,12 +62,12 @@ Run this command on a server, as root or as the user that the server runs as.`,
 	return printsResponse(cmd, &client, admin.Client.Servers, printServers)
 }
 
-func printServers(out io.Writer, list []health.Member) error {
+func printServers(out io.Writer, list []quorum.Member) error {
 	if err := printMemberTable(out, list); err != nil {
 		return err
 	}
 	printEncryption(out, list)
-	if q := health.QuorumOf(list); q.IsLost() {
+	if q := quorum.Of(list); q.IsLost() {
 		fmt.Fprintf(out, "\nNo quorum: %d of %d voters are reachable, %d are required. The cluster is read-only; "+
 			"running Pods are not affected.\nRestart the missing servers. If they are permanently lost, "+
 			"see `mainstay server recover --help`.\n",
@@ -77,8 +77,8 @@ func printServers(out io.Writer, list []health.Member) error {
 }
 
 // printEncryption says whom each reachable server's data directory is encrypted for, if any is encrypted.
-func printEncryption(out io.Writer, list []health.Member) {
-	if !slices.ContainsFunc(list, func(m health.Member) bool { return len(m.EncryptedFor) > 0 }) {
+func printEncryption(out io.Writer, list []quorum.Member) {
+	if !slices.ContainsFunc(list, func(m quorum.Member) bool { return len(m.EncryptedFor) > 0 }) {
 		return
 	}
 	fmt.Fprintln(out)
@@ -91,7 +91,7 @@ func printEncryption(out io.Writer, list []health.Member) {
 	}
 }
 
-func printMemberTable(out io.Writer, list []health.Member) error {
+func printMemberTable(out io.Writer, list []quorum.Member) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "NAME\tADDRESS\tROLE\tLEADER\tREACHABLE\tLAG\tVERSION\tLEVEL")
 	for _, m := range list {

@@ -8,23 +8,23 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 )
 
 func TestServerList(t *testing.T) {
 	var out strings.Builder
-	if err := printServers(&out, []health.Member{
+	if err := printServers(&out, []quorum.Member{
 		{
 			Name:      "s1",
 			Address:   "10.0.0.1:7443",
-			Role:      health.Voter,
+			Role:      quorum.Voter,
 			Leader:    true,
 			Reachable: true,
 			Version:   "1.1",
 			Level:     2,
 		},
-		{Name: "s2", Address: "10.0.0.2:7443", Role: health.Voter, Version: "1.0", Level: 1},
-		{Name: "s3", Address: "10.0.0.3:7443", Role: health.Pending},
+		{Name: "s2", Address: "10.0.0.2:7443", Role: quorum.Voter, Version: "1.0", Level: 1},
+		{Name: "s3", Address: "10.0.0.3:7443", Role: quorum.Pending},
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ s3     10.0.0.3:7443   Pending   no       no          -               -`, table)
 
 func TestServerListShowsEncryption(t *testing.T) {
 	var out strings.Builder
-	printEncryption(&out, []health.Member{
+	printEncryption(&out, []quorum.Member{
 		{Name: "s1", Reachable: true, EncryptedFor: []string{"age1old", "age1new"}},
 		{Name: "s2", Reachable: true},
 		{Name: "s3"},

@@ -20,7 +20,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/jointoken"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -149,14 +149,14 @@ func downloadHint(binary join.Binary, token jointoken.Token) string {
 var joinCommands = map[string]string{"agent": "agent --server", "server": "server --join"}
 
 // joinHint returns the command to run with a token of that role.
-func joinHint(role string, servers []health.Member) string {
+func joinHint(role string, servers []quorum.Member) string {
 	address, unreachable := leaderAddress(servers)
 	if unreachable {
 		address = "HOST:7443"
 	}
 	text := "# to join, run on the new host:  mainstay " + joinCommands[role] + " " + output.ShellWord(address) +
 		" --token TOKEN"
-	isEncrypted := slices.ContainsFunc(servers, func(s health.Member) bool { return len(s.EncryptedFor) > 0 })
+	isEncrypted := slices.ContainsFunc(servers, func(s quorum.Member) bool { return len(s.EncryptedFor) > 0 })
 	if role == object.RoleServer && isEncrypted {
 		text += " --key-file KEY"
 	}
@@ -167,7 +167,7 @@ func joinHint(role string, servers []health.Member) string {
 }
 
 // leaderAddress returns the leader's address, and whether that address is unreachable from other hosts.
-func leaderAddress(servers []health.Member) (address string, unreachable bool) {
+func leaderAddress(servers []quorum.Member) (address string, unreachable bool) {
 	address = "HOST:7443"
 	for _, s := range servers {
 		if s.Leader {
@@ -183,7 +183,7 @@ func isLoopback(address string) bool {
 }
 
 // cloneHint returns the instructions for cloning the repository with a Git token.
-func cloneHint(dataDir string, servers []health.Member) string {
+func cloneHint(dataDir string, servers []quorum.Member) string {
 	address, unreachable := leaderAddress(servers)
 	caFile := filepath.Join(dataDir, kubeconfig.CAFile)
 	text := "# clone with a copy of " + caFile + " (not secret), and the token as the password:\n" +

@@ -16,7 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/server/join"
 )
@@ -69,11 +69,11 @@ func listTokens(t *testing.T, args ...string) string {
 }
 
 func TestTokenCreatePrintsJoinHint(t *testing.T) {
-	at := func(address string) []health.Member {
-		return []health.Member{{Address: "other:7443"}, {Address: address, Leader: true}}
+	at := func(address string) []quorum.Member {
+		return []quorum.Member{{Address: "other:7443"}, {Address: address, Leader: true}}
 	}
 	for name, tc := range map[string]struct {
-		servers []health.Member
+		servers []quorum.Member
 		want    string
 	}{
 		"reached by others": {at("m1:7443"),

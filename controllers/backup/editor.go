@@ -12,7 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -83,10 +83,10 @@ func (e *Editor) Schedule(history, schedule string) (err error) {
 	spec := tables.Backups(e.tx)
 	schedule = cmp.Or(schedule, spec.Schedule, object.DefaultBackupSchedule)
 	verifySchedule := cmp.Or(spec.VerifySchedule, object.DefaultVerifySchedule)
-	if e.backups, err = kube.BackupSchedule(schedule, spec.TimeZone); err != nil {
+	if e.backups, err = cronspec.BackupSchedule(schedule, spec.TimeZone); err != nil {
 		return fmt.Errorf("the schedule %w", err)
 	}
-	if e.verifications, err = kube.BackupSchedule(verifySchedule, spec.TimeZone); err != nil {
+	if e.verifications, err = cronspec.BackupSchedule(verifySchedule, spec.TimeZone); err != nil {
 		return fmt.Errorf("the verifySchedule %w", err)
 	}
 	s := &e.Status

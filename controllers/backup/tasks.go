@@ -11,7 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/backuphook"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -94,7 +94,7 @@ func (s *claimSync) canDoWithoutStop(name string) bool {
 func (s *claimSync) runsCommandsIn(pod *corev1.Pod) bool {
 	return s.claim.Annotations[object.BackupDumpAnnotation] != "" ||
 		s.claim.Annotations[object.BackupBeforeAnnotation] != "" ||
-		pod.Annotations[kube.VeleroPreHook+"command"] != ""
+		pod.Annotations[backuphook.VeleroPreHook+"command"] != ""
 }
 
 // boundFor returns how long the claim has had its volume.

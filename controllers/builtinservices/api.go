@@ -13,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -38,7 +37,7 @@ func reconcileAPI(tx *state.Txn, _ state.Key, _ time.Time) (time.Duration, error
 	if state.Len[*object.Server](tx) == 0 {
 		return 0, nil // No server has registered yet.
 	}
-	serviceCIDR, err := kube.ServiceRange(tables.Cluster(tx))
+	serviceCIDR, err := object.ServiceRange(tables.Cluster(tx))
 	if err != nil {
 		return 0, err
 	}

@@ -9,7 +9,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -29,7 +28,7 @@ var (
 )
 
 func reconcileDNS(tx *state.Txn, _ state.Key, _ time.Time) (time.Duration, error) {
-	serviceCIDR, err := kube.ServiceRange(tables.Cluster(tx))
+	serviceCIDR, err := object.ServiceRange(tables.Cluster(tx))
 	if err != nil {
 		return 0, err
 	}

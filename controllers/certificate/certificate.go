@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -172,7 +173,7 @@ func syncSecret(tx *state.Txn, c *object.Certificate) {
 	switch {
 	case !ok:
 		tx.Create(want)
-	case object.IsRetained(live), esapi.IsFetched(live), certapi.IsIssued(live): // Git no longer provides it.
+	case retention.IsRetained(live), esapi.IsFetched(live), certapi.IsIssued(live): // Git no longer provides it.
 		want.ResourceVersion = live.ResourceVersion
 		tx.Update(want)
 	case live.Type != want.Type || !maps.EqualFunc(live.Data, want.Data, bytes.Equal):

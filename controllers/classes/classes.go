@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -81,7 +82,7 @@ func addPodsOfClass(r state.Reader, class *schedulingv1.PriorityClass, add func(
 // addPodsOfAccount adds the Pods that use the ServiceAccount, unless they are up to date.
 func addPodsOfAccount(r state.Reader, account *corev1.ServiceAccount, add func(state.Key)) {
 	for pod := range state.List[*corev1.Pod](r, account.Namespace) {
-		if object.AccountOf(&pod.Spec) == account.Name {
+		if podspec.AccountOf(&pod.Spec) == account.Name {
 			addIfOutdated(r, pod, add)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -119,7 +120,7 @@ func TestRuntimeClassAndLimitRangeUpdateOnlyUnscheduledPods(t *testing.T) {
 	c.expect("with a new handler",
 		"[typo map[runtime.mainstay.dev/typo:true] runsc map[runtime.mainstay.dev/runsc:true]]",
 		func(pod *corev1.Pod) string {
-			return fmt.Sprint(pod.Annotations[object.RuntimeHandlerAnnotation], " ", pod.Spec.NodeSelector)
+			return fmt.Sprint(pod.Annotations[podspec.RuntimeHandlerAnnotation], " ", pod.Spec.NodeSelector)
 		})
 	remove(c, limits)
 	c.expect("without the LimitRange", "[99 Guaranteed 0 BestEffort]", func(pod *corev1.Pod) string {

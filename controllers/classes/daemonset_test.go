@@ -13,13 +13,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 func TestDaemonSetFollowsRuntimeClass(t *testing.T) {
 	node := func(handler string) *corev1.Node {
 		n := &corev1.Node{}
-		n.Name, n.Labels = "with-"+handler, map[string]string{object.RuntimeLabel(handler): "true"}
+		n.Name, n.Labels = "with-"+handler, map[string]string{podspec.RuntimeLabel(handler): "true"}
 		n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 		return n
 	}
@@ -33,7 +34,7 @@ func TestDaemonSetFollowsRuntimeClass(t *testing.T) {
 	c := newCluster(t, object.Level, sandbox, node("runsc"), node("kata"))
 	c.settler = engine.NewSerialRunner(c.store, append(classes.Controllers(), daemonset.Controller(nil)))
 	c.change(func(tx *state.Txn) { tx.Create(set) })
-	c.expect("at first", "[with-runsc]", object.PinnedNode)
+	c.expect("at first", "[with-runsc]", podspec.PinnedNode)
 	edit(c, sandbox, func(class *nodev1.RuntimeClass) { class.Handler = "kata" })
-	c.expect("with a new handler", "[with-kata]", object.PinnedNode)
+	c.expect("with a new handler", "[with-kata]", podspec.PinnedNode)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -32,7 +33,7 @@ func (r *cronJobSync) deleteBlockedJobs() (rerun bool) {
 		for _, pod := range pods {
 			r.tx.Require(pod) // Conflict if the node concurrently reports that the Pod has started.
 		}
-		r.recordUnfinished(job, object.RunAbandoned)
+		r.recordUnfinished(job, cronspec.RunAbandoned)
 		r.tx.Delete(job)
 		const format = "Deleted job %s: it cannot start, and the template has changed"
 		r.events().Normal("SuccessfulDelete", fmt.Sprintf(format, job.Name))

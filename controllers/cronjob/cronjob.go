@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -58,7 +59,7 @@ type cronJobSync struct {
 	tx   *state.Txn
 	now  time.Time
 	cron *batchv1.CronJob // a copy; only its status and its records of runs may change
-	runs object.CronRuns
+	runs cronspec.CronRuns
 }
 
 func reconcile(

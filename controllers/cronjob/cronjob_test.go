@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -253,7 +254,7 @@ func TestCronJobTimeZonesAndDST(t *testing.T) {
 func TestCronJobMostRecentScheduleTime(t *testing.T) {
 	since := at("2030-10-20T10:17:31Z")
 	for _, text := range []string{"* * * * *", "0,1,59 9-16 * * 1-5", "30 2 * * *", "0 0 1 * *", "@every 7m"} {
-		schedule, err := kube.Schedule(cronJobOf(batchv1.CronJobSpec{Schedule: text, TimeZone: new("Europe/Berlin")}))
+		schedule, err := cronspec.Schedule(cronJobOf(batchv1.CronJobSpec{Schedule: text, TimeZone: new("Europe/Berlin")}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,15 +7,15 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // saveRuns puts the record of runs into the CronJob. It is written in the same transaction that removes finished Jobs
 // from status.active, so each run counts once.
 func (r *cronJobSync) saveRuns() {
-	if r.runs != (object.CronRuns{}) && tables.Level(r.tx) >= object.HealthLevel {
-		object.SetRuns(r.cron, r.runs)
+	if r.runs != (cronspec.CronRuns{}) && tables.Level(r.tx) >= object.HealthLevel {
+		cronspec.SetRuns(r.cron, r.runs)
 	}
 }
 
@@ -32,14 +32,14 @@ func (r *cronJobSync) recordSuspension() {
 // another run was at work: a long run may outlast the next run's starting deadline.
 func (r *cronJobSync) recordMissed(scheduled time.Time) {
 	if scheduled.After(r.runs.ResumedAt) && scheduled.After(r.runs.Last.EndedAt) && len(r.activeJobs()) == 0 {
-		r.runs.Add(object.CronRun{Outcome: object.RunMissed, StartedAt: scheduled.UTC(), EndedAt: r.timestamp()})
+		r.runs.Add(cronspec.CronRun{Outcome: cronspec.RunMissed, StartedAt: scheduled.UTC(), EndedAt: r.timestamp()})
 	}
 }
 
 // recordReplaced records the Jobs that a run replaces, if they have had at least half of an interval to finish. A
 // manual run or a late run may have had only a moment.
 func (r *cronJobSync) recordReplaced(jobs []*batchv1.Job, due time.Time) {
-	schedule, err := kube.Schedule(r.cron)
+	schedule, err := cronspec.Schedule(r.cron)
 	if err != nil {
 		return // startIfDue reports it
 	}
@@ -47,14 +47,14 @@ func (r *cronJobSync) recordReplaced(jobs []*batchv1.Job, due time.Time) {
 	interval := schedule.Next(next).Sub(next)
 	for _, job := range jobs {
 		if r.now.Sub(job.CreationTimestamp.Time) >= interval/2 {
-			r.recordUnfinished(job, object.RunReplaced)
+			r.recordUnfinished(job, cronspec.RunReplaced)
 		}
 	}
 }
 
 // recordUnfinished records a run whose Job is about to be deleted.
-func (r *cronJobSync) recordUnfinished(job *batchv1.Job, outcome object.RunOutcome) {
-	r.runs.Add(object.CronRun{
+func (r *cronJobSync) recordUnfinished(job *batchv1.Job, outcome cronspec.RunOutcome) {
+	r.runs.Add(cronspec.CronRun{
 		Outcome:   outcome,
 		Job:       job.Name,
 		StartedAt: job.CreationTimestamp.UTC(),

@@ -9,7 +9,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 )
 
 const (
@@ -36,7 +36,7 @@ func (r *cronJobSync) startIfDue() (time.Duration, error) {
 	if r.awaitsAdoption() {
 		return adoptionCheckInterval, nil
 	}
-	schedule, err := kube.Schedule(r.cron)
+	schedule, err := cronspec.Schedule(r.cron)
 	if err != nil {
 		return 0, fmt.Errorf("parse schedule: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -53,7 +54,7 @@ func (r *daemonSetSync) classifyNodes() {
 func (r *daemonSetSync) podsByNode() map[string][]*corev1.Pod {
 	byNode := make(map[string][]*corev1.Pod, r.set.Status.CurrentNumberScheduled)
 	for pod := range state.ListBy(r.Tx, tables.PodsByOwner, string(r.set.UID)) {
-		node := cmp.Or(pod.Spec.NodeName, object.PinnedNode(pod))
+		node := cmp.Or(pod.Spec.NodeName, podspec.PinnedNode(pod))
 		byNode[node] = append(byNode[node], pod)
 	}
 	return byNode

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -76,7 +77,7 @@ func usesDockerNetwork(r state.Reader, namespace *corev1.Namespace) bool {
 	}
 	isAboutNetwork := func(c corev1.PodCondition) bool { return c.Type == dockeropts.NetworkNotJoined }
 	for pod := range state.List[*corev1.Pod](r, namespace.Name) {
-		if object.PinnedNode(pod) == "" && slices.ContainsFunc(pod.Status.Conditions, isAboutNetwork) {
+		if podspec.PinnedNode(pod) == "" && slices.ContainsFunc(pod.Status.Conditions, isAboutNetwork) {
 			return true
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -15,7 +15,7 @@ import (
 // another controller.
 const (
 	manager      = "endpointslice-controller.k8s.io"
-	oldManager   = kube.EndpointSliceManager
+	oldManager   = traffic.EndpointSliceManager
 	managerLevel = 4
 )
 

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -200,7 +201,7 @@ func TestSwitchBetweenDeclaredAndExternal(t *testing.T) {
 		e.vault.Unseal()
 		e.pass(time.Minute)
 		e.want("hunter2", 0)
-		if object.IsRetained(e.secret()) || !esapi.IsFetched(e.secret()) {
+		if retention.IsRetained(e.secret()) || !esapi.IsFetched(e.secret()) {
 			e.Errorf("annotations are %v", e.secret().Annotations)
 		}
 		e.commit(web, declaredDB)

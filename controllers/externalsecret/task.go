@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -111,7 +112,7 @@ func (t *task) reload(r state.Reader) *task {
 
 // ownsSecret reports whether the target holds this ExternalSecret's values.
 func (t *task) ownsSecret() bool {
-	return t.secret != nil && !object.IsRetained(t.secret) &&
+	return t.secret != nil && !retention.IsRetained(t.secret) &&
 		t.secret.Annotations[esapi.ExternalSecretAnnotation] == t.Name
 }
 

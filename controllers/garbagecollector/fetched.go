@@ -6,8 +6,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -30,7 +30,7 @@ func fetchedSecretGC() engine.Controller {
 func retainIfUnowned(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {
 	secret, ok := state.Get[*corev1.Secret](tx, key)
 	if ok && esapi.IsFetched(secret) && tables.ExternalSecretOf(tx, key) == nil {
-		tx.Update(object.Retain(secret))
+		tx.Update(retention.Retain(secret))
 	}
 	return 0, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -94,5 +95,5 @@ func namesTerminatingPods(r state.Reader, o object.Object) bool {
 		return false
 	}
 	svc, ok := state.Get[*corev1.Service](r, key)
-	return ok && object.IsRetained(svc)
+	return ok && retention.IsRetained(svc)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -44,7 +45,7 @@ func addIfRetaining[T object.Object](r state.Reader, o T, add func(state.Key)) {
 }
 
 func namespaceIfRetained[T object.Object](o T) (state.Key, bool) {
-	return state.Key{Name: o.GetNamespace()}, object.IsRetained(o)
+	return state.Key{Name: o.GetNamespace()}, retention.IsRetained(o)
 }
 
 func deleteUnneeded(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/release"
@@ -170,7 +171,7 @@ func (r *jobSync) finishAndRecordResult() {
 // emitLogTail emits an Event with the last log lines of the most recently failed Pod. The Event outlives the Pod.
 func (r *jobSync) emitLogTail() {
 	if lines := podcontrol.LogTail(r.tx, r.job); lines != "" {
-		r.events().Warning(object.ReasonLastLines, lines)
+		r.events().Warning(containeroutput.ReasonLastLines, lines)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -123,7 +124,7 @@ func (r *jobSync) recordFailedPod() {
 	if !isRun || r.interimCondition().Type != batchv1.JobFailureTarget || tables.Level(r.tx) < object.HealthLevel {
 		return
 	}
-	object.SetFailedPod(r.job, tables.FailedPodOf(r.tx, r.job))
+	cronspec.SetFailedPod(r.job, tables.FailedPodOf(r.tx, r.job))
 }
 
 // finish stops the remaining Pods once the outcome is known, and finishes the Job once they are gone.

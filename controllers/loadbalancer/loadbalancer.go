@@ -13,7 +13,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -68,7 +67,7 @@ func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error)
 	if len(balancers)+len(former) == 0 {
 		return 0, nil
 	}
-	ranges, err := kube.BalancerRanges(tables.Cluster(tx))
+	ranges, err := traffic.BalancerRanges(tables.Cluster(tx))
 	if err != nil {
 		return 0, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -88,7 +89,7 @@ func countNodes(r state.Reader) (c nodeCounts) {
 		if !object.NodeReady(node) && hasPods(r, node.Name) {
 			c.notReady++
 		}
-		if object.HasPressureTaint(node) && object.NodeReady(node) {
+		if nodestate.HasPressureTaint(node) && object.NodeReady(node) {
 			c.underPressure = append(c.underPressure, node)
 		}
 		if hasNoExecute(node) {

@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -53,7 +54,7 @@ func (p *evictionPass) move(pod *corev1.Pod) bool {
 	}
 	destination := p.destinationOf(pod)
 	next, ok := state.Get[*corev1.Node](p.tx, state.Key{Name: destination.Node})
-	hasRoom := ok && !destination.MayWait && !object.HasPressureTaint(next)
+	hasRoom := ok && !destination.MayWait && !nodestate.HasPressureTaint(next)
 	if !hasRoom || !p.prePull(pod, next.Name) {
 		return false
 	}

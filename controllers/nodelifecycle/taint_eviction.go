@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -67,7 +67,7 @@ func (l *lifecycle) taintEvictionController() engine.Controller {
 // addIfNodeTainted adds the key for Pods on nodes with a NoExecute taint, or under pressure.
 func addIfNodeTainted(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
 	node, ok := state.Get[*corev1.Node](r, state.Key{Name: pod.Spec.NodeName})
-	if ok && (hasNoExecute(node) || object.HasPressureTaint(node)) {
+	if ok && (hasNoExecute(node) || nodestate.HasPressureTaint(node)) {
 		add(evictionsKey)
 	}
 }
@@ -151,7 +151,7 @@ func evictAfter(r state.Reader) time.Duration {
 	if cluster := tables.Cluster(r); cluster != nil && cluster.Spec.EvictAfter != nil {
 		return cluster.Spec.EvictAfter.Duration
 	}
-	return kube.DefaultEvictAfter
+	return object.DefaultEvictAfter
 }
 
 // evictionPass evicts the Pods of tainted nodes whose tolerations have expired, in one transaction.

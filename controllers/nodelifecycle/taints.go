@@ -10,13 +10,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 )
 
 // withPressureTaints replaces the pressure taints in a list with the ones that the node's conditions require.
 func withPressureTaints(node *corev1.Node, all []corev1.Taint) []corev1.Taint {
-	out := slices.DeleteFunc(all, object.IsPressureTaint)
-	for _, key := range slices.Sorted(maps.Keys(object.PressureTaints)) {
-		if object.NodeCondition(node, object.PressureTaints[key]).Status == corev1.ConditionTrue {
+	out := slices.DeleteFunc(all, nodestate.IsPressureTaint)
+	for _, key := range slices.Sorted(maps.Keys(nodestate.PressureTaints)) {
+		if object.NodeCondition(node, nodestate.PressureTaints[key]).Status == corev1.ConditionTrue {
 			out = append(out, corev1.Taint{Key: key, Effect: corev1.TaintEffectNoSchedule})
 		}
 	}

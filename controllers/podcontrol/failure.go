@@ -11,7 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -41,7 +41,7 @@ func LastFailure(r state.Reader, job *batchv1.Job) string {
 }
 
 // LogTail names the Job's Pod that failed last, with the end of its output. It returns "" if there is no output. The
-// result may be stored only in an Event with the reason object.ReasonLastLines.
+// result may be stored only in an Event with the reason containeroutput.ReasonLastLines.
 func LogTail(r state.Reader, job *batchv1.Job) string {
 	last := lastFailure(r, job)
 	if lines := tailLines(last.output); lines != "" {
@@ -113,7 +113,7 @@ func describeExit(terminated *corev1.ContainerStateTerminated) (description, out
 	if terminated.Reason != "" && terminated.Reason != "Error" { // "Error" says nothing that the code does not
 		description += " (" + display.Shorten(terminated.Reason) + ")"
 	}
-	nodeMessage, output := object.SplitMessage(terminated)
+	nodeMessage, output := containeroutput.SplitMessage(terminated)
 	if nodeMessage != "" {
 		description += ": " + tailLines(nodeMessage)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -110,7 +111,7 @@ func isTargetPort(r state.Reader, pod *corev1.Pod, port int32) bool {
 	for svc := range state.List[*corev1.Service](r, pod.Namespace) {
 		selector := labels.SelectorFromValidatedSet(svc.Spec.Selector)
 		isSelected := !selector.Empty() && selector.Matches(labels.Set(pod.Labels))
-		if isSelected && !object.IsRetained(svc) && slices.ContainsFunc(svc.Spec.Ports, leadsThere) {
+		if isSelected && !retention.IsRetained(svc) && slices.ContainsFunc(svc.Spec.Ports, leadsThere) {
 			return true
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/controllers/quota"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -37,8 +38,8 @@ func TestResourceQuotaStatusTracksUsage(t *testing.T) {
 		want     string
 	}{
 		{"cpu", nil, running, "250m"},
-		{"configmaps", nil, &corev1.ConfigMap{ObjectMeta: named(object.RootCA)}, "1"},
-		{"count/serviceaccounts", nil, &corev1.ServiceAccount{ObjectMeta: named(object.DefaultAccount)}, "1"},
+		{"configmaps", nil, &corev1.ConfigMap{ObjectMeta: named(podspec.RootCA)}, "1"},
+		{"count/serviceaccounts", nil, &corev1.ServiceAccount{ObjectMeta: named(podspec.DefaultAccount)}, "1"},
 		{"cpu", nil, pod("other", corev1.PodRunning), "0"},
 		{"pods", nil, pod("shop", corev1.PodSucceeded), "0"},
 		{"count/pods", nil, pod("shop", corev1.PodSucceeded), "1"},

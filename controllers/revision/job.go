@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -65,7 +66,7 @@ func jobFailure(r state.Reader, job state.Key, result *object.JobResult) string 
 	failure := result.Spec.Failure
 	if !result.Spec.Interrupted {
 		// The result may have been written by any Mainstay version: a rebuilt cluster recovers it from a node.
-		failure = object.OldTextWithoutOutput(failure)
+		failure = containeroutput.OldTextWithoutOutput(failure)
 	}
 	name := tables.Name(r, "Job", job)
 	if result.Spec.FinishedAt.Time.Before(activatedAt(r)) {

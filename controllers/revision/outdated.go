@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -71,7 +72,7 @@ func (c *collector) matchesStatus(workload object.Object) bool {
 func (c *collector) coversNodes(set *appsv1.DaemonSet, minReady time.Duration) bool {
 	available := map[string]bool{} // by node; false if the node's Pods are only active
 	for pod := range state.ListBy(c, tables.PodsByOwner, string(set.UID)) {
-		if node := cmp.Or(pod.Spec.NodeName, object.PinnedNode(pod)); podcontrol.Active(pod) {
+		if node := cmp.Or(pod.Spec.NodeName, podspec.PinnedNode(pod)); podcontrol.Active(pod) {
 			available[node] = available[node] || c.isAvailable(pod, minReady)
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -40,7 +39,7 @@ func Controller() engine.Controller {
 }
 
 func reconcile(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, error) {
-	cidr, err := kube.ServiceRange(tables.Cluster(tx))
+	cidr, err := object.ServiceRange(tables.Cluster(tx))
 	if err != nil {
 		return 0, err
 	}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
@@ -63,7 +62,7 @@ func allocated700(t *testing.T) map[string]string {
 	for svc := range state.List[*corev1.Service](store.View(), "") {
 		spec := svc.Spec
 		addr, err := netip.ParseAddr(spec.ClusterIP)
-		if err != nil || !netip.MustParsePrefix(kube.DefaultServiceCIDR).Contains(addr) {
+		if err != nil || !netip.MustParsePrefix(object.DefaultServiceCIDR).Contains(addr) {
 			t.Fatalf("%s has address %q", svc.Name, spec.ClusterIP)
 		}
 		if other, taken := found[spec.ClusterIP]; taken {

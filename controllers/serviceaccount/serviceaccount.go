@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/admission"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -25,8 +26,8 @@ func Controller() engine.Controller {
 			engine.Each(engine.Self[*corev1.Namespace]),
 			engine.Any[*object.Cluster](addNamespacesWithoutAccount),
 			engine.Any[*object.Authority](engine.All[*corev1.Namespace]),
-			engine.Each(namespaceOf[*corev1.ServiceAccount](object.DefaultAccount)),
-			engine.Each(namespaceOf[*corev1.ConfigMap](object.RootCA)),
+			engine.Each(namespaceOf[*corev1.ServiceAccount](podspec.DefaultAccount)),
+			engine.Each(namespaceOf[*corev1.ConfigMap](podspec.RootCA)),
 		},
 		Reconcile: reconcile,
 	}
@@ -48,7 +49,7 @@ func addNamespacesWithoutAccount(r state.Reader, add func(state.Key)) {
 }
 
 func hasDefaultAccount(r state.Reader, namespace string) bool {
-	_, ok := state.Get[*corev1.ServiceAccount](r, state.Key{Namespace: namespace, Name: object.DefaultAccount})
+	_, ok := state.Get[*corev1.ServiceAccount](r, state.Key{Namespace: namespace, Name: podspec.DefaultAccount})
 	return ok
 }
 
@@ -56,7 +57,7 @@ func reconcile(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error)
 	if _, exists := state.Get[*corev1.Namespace](tx, key); !exists || !admission.SupportsServiceAccounts(tx) {
 		return 0, nil
 	}
-	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: key.Name, Name: object.DefaultAccount}}
+	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: key.Name, Name: podspec.DefaultAccount}}
 	if !hasDefaultAccount(tx, key.Name) && !tables.IsDeclared(tx, account) {
 		tx.Create(account)
 	}
@@ -69,7 +70,7 @@ func reconcile(tx *state.Txn, key state.Key, _ time.Time) (time.Duration, error)
 // publishRootCA writes the CA's certificates to a namespace.
 func publishRootCA(tx *state.Txn, namespace, certificates string) {
 	wanted := &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: object.RootCA},
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: podspec.RootCA},
 		Data:       map[string]string{corev1.ServiceAccountRootCAKey: certificates},
 	}
 	live, exists := state.Get[*corev1.ConfigMap](tx, state.KeyOf(wanted))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -26,8 +27,8 @@ type Notification struct {
 
 // notificationFor returns the current state of a commit. all lists every Revision in the store.
 func notificationFor(r state.Reader, rev *object.Revision, all []*object.Revision) Notification {
-	if tables.Level(r) < object.OutputLevel {
-		rev = rev.WithoutOldOutput()
+	if tables.Level(r) < containeroutput.OutputLevel {
+		rev = containeroutput.WithoutOldOutput(rev)
 	}
 	n := Notification{Revision: rev}
 	if cluster := tables.Cluster(r); cluster != nil {

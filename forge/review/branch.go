@@ -13,11 +13,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // branchPlan is the plan of the branch's head alone.
 type branchPlan struct {
-	plan.Report
+	effect.Report
 	isUnknown bool // it could not be planned
 }
 
@@ -59,7 +60,7 @@ func (r *Review) setPending(ctx context.Context, objects storer.EncodedObjectSto
 
 // separateFromBranch tells what the branch already has from what the pull request adds. branch is the plan of the
 // branch's head alone. Call it after applyTrailers.
-func (r *Review) separateFromBranch(branch *plan.Report) {
+func (r *Review) separateFromBranch(branch *effect.Report) {
 	r.Report.Notes = without(r.Report.Notes, branch.Notes, problemKey)
 	if r.Pending == nil {
 		return
@@ -78,7 +79,7 @@ func (r *Review) separateFromBranch(branch *plan.Report) {
 func problemKey(p object.Problem) [4]string { return [4]string{p.Path, p.Object, p.Field, p.Message} }
 
 // subtractChanges removes from a report what the branch would do without the pull request.
-func subtractChanges(report, branch *plan.Report) {
+func subtractChanges(report, branch *effect.Report) {
 	report.Objects = without(report.Objects, branch.Objects, func(c plan.ObjectChange) string {
 		return fmt.Sprint(c.Action, c.Kind, c.Namespace, "/", c.Name, c.Fields)
 	})
@@ -87,17 +88,17 @@ func subtractChanges(report, branch *plan.Report) {
 	report.Volumes = without(report.Volumes, branch.Volumes, func(v plan.VolumeChange) string {
 		return fmt.Sprint(v.Name(), v.Deleted)
 	})
-	report.Transfers = without(report.Transfers, branch.Transfers, func(t plan.Transfer) string { return t.Name() })
+	report.Transfers = without(report.Transfers, branch.Transfers, func(t effect.Transfer) string { return t.Name() })
 	report.Renames = without(report.Renames, branch.Renames, identity)
 	report.UnpulledImages = without(report.UnpulledImages, branch.UnpulledImages, identity)
 	subtractPods(&report.Pods, &branch.Pods)
 }
 
-func subtractPods(pods, branch *plan.PodReport) {
+func subtractPods(pods, branch *effect.PodReport) {
 	pods.ServicesWithoutPods = without(pods.ServicesWithoutPods, branch.ServicesWithoutPods, identity)
 	pods.DownHosts = without(pods.DownHosts, branch.DownHosts, identity)
 	pods.DegradedHosts = without(pods.DegradedHosts, branch.DegradedHosts, identity)
-	pods.Workloads = without(pods.Workloads, branch.Workloads, func(w plan.Workload) string {
+	pods.Workloads = without(pods.Workloads, branch.Workloads, func(w effect.Workload) string {
 		return w.Title() + ": " + podChanges(&w)
 	})
 	pods.Replaced, pods.Created = 0, 0

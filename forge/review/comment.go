@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // CommentLimits describes the limits of a forge's comments.
@@ -107,7 +108,7 @@ func (r *Review) writeOutages(b *commentBuilder) {
 	b.list("Stops working", items)
 }
 
-func workloadName(w *plan.Workload) string { return titleSpan(w.Title()) }
+func workloadName(w *effect.Workload) string { return titleSpan(w.Title()) }
 
 // writePods lists which Pods restart, and where new ones go.
 func (r *Review) writePods(b *commentBuilder) {
@@ -129,7 +130,7 @@ func (r *Review) writePods(b *commentBuilder) {
 }
 
 // podChanges describes what happens to a workload's Pods.
-func podChanges(w *plan.Workload) string {
+func podChanges(w *effect.Workload) string {
 	var parts []string
 	for _, part := range []struct {
 		n    int
@@ -151,7 +152,7 @@ func podChanges(w *plan.Workload) string {
 // maxListedNodes is how many nodes are named for one workload.
 const maxListedNodes = 5
 
-func placement(w *plan.Workload) string {
+func placement(w *effect.Workload) string {
 	var nodes []string
 	for _, n := range w.Nodes[:min(len(w.Nodes), maxListedNodes)] {
 		text := codeSpan(n.Node)
@@ -181,7 +182,7 @@ func placement(w *plan.Workload) string {
 	return " → " + strings.Join(nodes, ", ")
 }
 
-func unschedulablePods(w *plan.Workload) (n int) {
+func unschedulablePods(w *effect.Workload) (n int) {
 	for _, u := range w.Unschedulable {
 		n += u.Pods
 	}
@@ -190,18 +191,18 @@ func unschedulablePods(w *plan.Workload) (n int) {
 
 func conflictText(c merge.Conflict) string { return codeSpan(c.Path) + ": " + c.Reason }
 
-func (r *Review) privilegeText(p plan.ObjectPrivilege) string {
+func (r *Review) privilegeText(p effect.ObjectPrivilege) string {
 	return codeSpan(p.Object) + " in " + r.links.declared(p.Path, p.Line, 0) + ": " + messageSpan(p.Message)
 }
 
-func hostPathsText(left plan.LeftHostPaths) string { return messageSpan(left.String()) }
+func hostPathsText(left effect.LeftHostPaths) string { return messageSpan(left.String()) }
 
-func preemptionText(v plan.Preemption) string {
+func preemptionText(v effect.Preemption) string {
 	by := v.By.Kind + " " + codeSpan(v.By.Namespace+"/"+v.By.Name)
 	return fmt.Sprintf("%s on %s, for %s", codeSpan(v.Namespace+"/"+v.Pod), codeSpan(v.Node), by)
 }
 
-func transferText(t plan.Transfer) string {
+func transferText(t effect.Transfer) string {
 	return codeSpan(t.Name()) + ": " + messageSpan(t.Describe())
 }
 

@@ -13,6 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 var update = flag.Bool("update", false, "write the comments in testdata")
@@ -20,7 +22,7 @@ var update = flag.Bool("update", false, "write the comments in testdata")
 var github = CommentLimits{MaxBytes: 65536, SupportsDetails: true}
 
 // reviewOf returns a review with a report.
-func reviewOf(report plan.Report) *Review {
+func reviewOf(report effect.Report) *Review {
 	return &Review{
 		Cluster: "home",
 		Branch:  "main",
@@ -31,26 +33,26 @@ func reviewOf(report plan.Report) *Review {
 }
 
 // imageChangeReport returns the report of a typical pull request, which changes an image.
-func imageChangeReport() plan.Report {
-	return plan.Report{
+func imageChangeReport() effect.Report {
+	return effect.Report{
 		Counts: plan.Counts{Changed: 1, Untouched: 41},
 		Objects: []plan.ObjectChange{{
 			Action: plan.Update, Kind: "Deployment", Namespace: "default", Name: "web", Path: "apps/web.yaml", Line: 1,
-			Fields: []plan.FieldChange{{
+			Fields: []fielddiff.Change{{
 				Path: "spec.template.spec.containers[name=web].image",
 				Old:  `"example.com/web:1.4.0"`,
 				New:  `"example.com/web:1.5.0"`,
 			}},
 		}},
-		Pods: plan.PodReport{Kept: 37, Replaced: 3, Workloads: []plan.Workload{{
+		Pods: effect.PodReport{Kept: 37, Replaced: 3, Workloads: []effect.Workload{{
 			Kind: "Deployment", Namespace: "default", Name: "web", Replaced: 3,
-			Nodes: []plan.NodePodCount{{Node: "n1", Pods: 2}, {Node: "n2", Pods: 1}},
+			Nodes: []effect.NodePodCount{{Node: "n1", Pods: 2}, {Node: "n2", Pods: 1}},
 		}}},
 	}
 }
 
 // inShop returns a change of an object in the namespace shop.
-func inShop(action plan.Action, kind, name string, fields ...plan.FieldChange) plan.ObjectChange {
+func inShop(action plan.Action, kind, name string, fields ...fielddiff.Change) plan.ObjectChange {
 	return plan.ObjectChange{
 		Action:    action,
 		Kind:      kind,
@@ -63,24 +65,24 @@ func inShop(action plan.Action, kind, name string, fields ...plan.FieldChange) p
 }
 
 // fullReport returns a report in which every section is filled.
-func fullReport() plan.Report {
+func fullReport() effect.Report {
 	r := imageChangeReport()
 	r.Counts = plan.Counts{Changed: 2, Created: 1, Deleted: 3, Untouched: 38}
 	r.Objects = append(r.Objects,
 		inShop(plan.Create, "Deployment", "search"),
 		inShop(plan.Delete, "StatefulSet", "db"),
-		inShop(plan.Update, "Secret", "login", plan.FieldChange{
+		inShop(plan.Update, "Secret", "login", fielddiff.Change{
 			Path: "data.password",
-			Old:  plan.Redacted,
-			New:  plan.Redacted,
+			Old:  fielddiff.Redacted,
+			New:  fielddiff.Redacted,
 		}),
 	)
 	const reason = "0/3 nodes are available: 3 Insufficient memory"
 	r.Pods.Workloads = append(r.Pods.Workloads,
-		plan.Workload{Kind: "Deployment", Namespace: "shop", Name: "search", Created: 2,
-			Nodes:         []plan.NodePodCount{{Node: "n3", Pods: 1}},
-			Unschedulable: []plan.Unschedulable{{Reason: reason, Pods: 1}}},
-		plan.Workload{Kind: "StatefulSet", Namespace: "shop", Name: "db", Deleted: 3},
+		effect.Workload{Kind: "Deployment", Namespace: "shop", Name: "search", Created: 2,
+			Nodes:         []effect.NodePodCount{{Node: "n3", Pods: 1}},
+			Unschedulable: []effect.Unschedulable{{Reason: reason, Pods: 1}}},
+		effect.Workload{Kind: "StatefulSet", Namespace: "shop", Name: "db", Deleted: 3},
 	)
 	r.Pods.Created, r.Pods.Deleted, r.Pods.Unschedulable = 2, 3, 1
 	r.Pods.ServicesWithoutPods = []string{"shop/db"}
@@ -96,9 +98,9 @@ func fullReport() plan.Report {
 }
 
 func TestCommentsMatchGoldenFiles(t *testing.T) {
-	conflict := reviewOf(plan.Report{})
+	conflict := reviewOf(effect.Report{})
 	conflict.Conflicts = []merge.Conflict{{Path: "apps/web.yaml", Reason: "both sides change the same lines"}}
-	refused := reviewOf(plan.Report{})
+	refused := reviewOf(effect.Report{})
 	refused.SkipReason = "it changes more than 4 MiB of files"
 	held := imageChangeReport()
 	held.Held = &plan.Hold{
@@ -111,10 +113,10 @@ func TestCommentsMatchGoldenFiles(t *testing.T) {
 		"held":       reviewOf(held),
 		"image":      reviewOf(imageChangeReport()),
 		"everything": reviewOf(fullReport()),
-		"nothing":    reviewOf(plan.Report{Counts: plan.Counts{Untouched: 42}}),
+		"nothing":    reviewOf(effect.Report{Counts: plan.Counts{Untouched: 42}}),
 		"conflict":   conflict,
 		"refused":    refused,
-		"rejected": reviewOf(plan.Report{Problems: []object.Problem{{
+		"rejected": reviewOf(effect.Report{Problems: []object.Problem{{
 			Path: "apps/web.yaml", Line: 12, Column: 3, Object: "Deployment default/web", Field: "spec.replica",
 			Message: `unknown field; did you mean "replicas"?`,
 		}}}),
@@ -182,9 +184,9 @@ func TestVerdictFailsOnlyHarmfulPlans(t *testing.T) {
 		"Conflicts with the branch in 1 file": func(r *Review) { r.Conflicts = make([]merge.Conflict, 1) },
 		"Not planned: it is too large":        func(r *Review) { r.SkipReason = "it is too large" },
 		"a rollout would never complete":      func(r *Review) { r.Report.Pods.Unfinished = "no" },
-		"1 object changes, no Pod restarts":   func(r *Review) { r.Report.Pods = plan.PodReport{} },
+		"1 object changes, no Pod restarts":   func(r *Review) { r.Report.Pods = effect.PodReport{} },
 		"3 Pods restart, 1 starts, 2 stop":    func(r *Review) { r.Report.Pods.Created, r.Report.Pods.Deleted = 1, 2 },
-		"Changes nothing":                     func(r *Review) { r.Report = plan.Report{} },
+		"Changes nothing":                     func(r *Review) { r.Report = effect.Report{} },
 	} {
 		r := reviewOf(imageChangeReport())
 		change(r)
@@ -198,7 +200,7 @@ func TestVerdictFailsOnlyHarmfulPlans(t *testing.T) {
 
 func TestCommentNamesTransfers(t *testing.T) {
 	r := imageChangeReport()
-	r.Transfers = []plan.Transfer{
+	r.Transfers = []effect.Transfer{
 		{Type: object.TaskMove, Namespace: "shop", Claim: "a", FromNode: "n1", ToNode: "n2", Capacity: "2Gi"},
 		{Type: object.TaskRestore, Namespace: "shop", Claim: "b", Undo: "Restore-Volume: shop/b@pvc-1"},
 	}
@@ -220,8 +222,8 @@ func TestCommentNamesTransfers(t *testing.T) {
 
 func TestCommentNamesPreemptedAndGatedPods(t *testing.T) {
 	r := imageChangeReport()
-	by := plan.Preemptor{Kind: "Deployment", Namespace: "shop", Name: "web"}
-	r.Pods.Preempted = []plan.Preemption{{Namespace: "ci", Pod: "build-1", Node: "n2", By: by}}
+	by := effect.Preemptor{Kind: "Deployment", Namespace: "shop", Name: "web"}
+	r.Pods.Preempted = []effect.Preemption{{Namespace: "ci", Pod: "build-1", Node: "n2", By: by}}
 	r.Pods.Workloads[0].Gated = 2
 	got := reviewOf(r).Comment(CommentLimits{MaxBytes: 10_000})
 	for _, want := range []string{

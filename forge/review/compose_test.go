@@ -10,13 +10,15 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 func composeUpdate(before, after object.Object) plan.ObjectChange {
 	labels := map[string]string{object.ComposeProjectLabel: "shop", object.ComposeServiceLabel: "web"}
 	before.SetLabels(labels)
 	after.SetLabels(labels)
-	c := inShop(plan.Update, object.KindOf(after).Kind, after.GetName(), plan.Diff(before, after)...)
+	c := inShop(plan.Update, object.KindOf(after).Kind, after.GetName(), fielddiff.Diff(before, after)...)
 	const keys = `{"services.web": {"image": "\"web:%d\"", "environment.NOTE": "\"%s\""}}`
 	projects := plan.Projects{}
 	projects.Compare("shop", fmt.Sprintf(keys, 1, "none"), fmt.Sprintf(keys, 2, "hunter3"))
@@ -36,7 +38,7 @@ func TestP11CommentOnComposeServiceUsesKeysAndHidesValues(t *testing.T) {
 		s.Name, s.Annotations = "web.env", map[string]string{"copy": password}
 		return s
 	}
-	report := plan.Report{Objects: []plan.ObjectChange{
+	report := effect.Report{Objects: []plan.ObjectChange{
 		composeUpdate(env("hunter1"), env("hunter2")),
 		composeUpdate(web("web:1", "none"), web("web:2", "hunter3")),
 	}}

@@ -7,6 +7,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // hostile lists texts that try to inject markup, a mention, a link or an image.
@@ -94,26 +96,26 @@ func TestCommentEscapesUntrustedText(t *testing.T) {
 }
 
 // reportOf returns a report in which every name, value and message is this text.
-func reportOf(text string) plan.Report {
+func reportOf(text string) effect.Report {
 	problem := object.Problem{Path: text, Line: 1, Object: text, Field: text, Message: text}
-	return plan.Report{
+	return effect.Report{
 		Objects: []plan.ObjectChange{{
 			Kind: "ConfigMap", Namespace: text, Name: text, Path: text, Line: 1,
-			Fields: []plan.FieldChange{
+			Fields: []fielddiff.Change{
 				{Path: text, Old: text, New: text},
 				{Path: text, Old: text},
 				{Path: text, New: text},
 			},
 		}},
-		Pods: plan.PodReport{
+		Pods: effect.PodReport{
 			ServicesWithoutPods: []string{text},
 			DownHosts:           []string{text},
 			DegradedHosts:       []string{text},
 			Unfinished:          text,
-			Workloads: []plan.Workload{{
+			Workloads: []effect.Workload{{
 				Kind: "Deployment", Namespace: text, Name: text, Replaced: 1,
-				Nodes:         []plan.NodePodCount{{Node: text, Pods: 1}},
-				Unschedulable: []plan.Unschedulable{{Reason: text, Pods: 1}},
+				Nodes:         []effect.NodePodCount{{Node: text, Pods: 1}},
+				Unschedulable: []effect.Unschedulable{{Reason: text, Pods: 1}},
 			}},
 		},
 		Volumes:        []plan.VolumeChange{{Namespace: text, Claim: text, Size: text, Node: text, KeptUntil: text}},
@@ -126,9 +128,9 @@ func reportOf(text string) plan.Report {
 }
 
 func TestSecretFieldsAreRedacted(t *testing.T) {
-	report := plan.Report{Objects: []plan.ObjectChange{{
+	report := effect.Report{Objects: []plan.ObjectChange{{
 		Kind: "Secret", Name: "login",
-		Fields: []plan.FieldChange{{Path: "metadata.annotations.last", Old: "hunter2", New: "hunter3"}},
+		Fields: []fielddiff.Change{{Path: "metadata.annotations.last", Old: "hunter2", New: "hunter3"}},
 	}}}
 	got := reviewOf(report).Comment(github)
 	if strings.Contains(got, "hunter") || !strings.Contains(got, "changes (hidden)") {

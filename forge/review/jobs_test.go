@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 func TestCommentListsJobReruns(t *testing.T) {
-	report := plan.Report{Objects: []plan.ObjectChange{
+	report := effect.Report{Objects: []plan.ObjectChange{
 		inShop(plan.Replace, "Job", "migrate"),
 		inShop(plan.Update, "Job", "seed"),
 		inShop(plan.Replace, "Pod", "shell"),

@@ -14,6 +14,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // Limits on the manifests in a comment. Each object also has a link to its file.
@@ -24,7 +26,7 @@ const (
 
 // newManifests returns the YAML of the objects that a report creates, by title. It omits Secrets and kinds like
 // SealedSecret, the generated objects of Compose projects, and whatever was rendered from encrypted values.
-func newManifests(report *plan.Report, desired []plan.Desired, secrets []*corev1.Secret) map[string]string {
+func newManifests(report *effect.Report, desired []plan.Desired, secrets []*corev1.Secret) map[string]string {
 	isNew := map[string]bool{}
 	for _, c := range report.Objects {
 		isNew[c.Title()] = c.Action == plan.Create && !strings.HasSuffix(c.Kind, "Secret")
@@ -60,13 +62,13 @@ func redactTree(node any, containsSecret func(string) bool) any {
 	case map[string]any:
 		for key, value := range node {
 			if isSecret(key) {
-				return plan.Redacted
+				return fielddiff.Redacted
 			}
 			node[key] = redactTree(value, containsSecret)
 		}
 	case string, json.Number:
 		if isSecret(node) {
-			return plan.Redacted
+			return fielddiff.Redacted
 		}
 	}
 	return node

@@ -12,6 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
+	"github.com/mainstay-cluster/mainstay/plan/linediff"
 )
 
 const (
@@ -175,7 +177,7 @@ func fieldItems(c *plan.ObjectChange, budget *int) (items []string) {
 	return items
 }
 
-func fieldText(f plan.FieldChange) string {
+func fieldText(f fielddiff.Change) string {
 	switch {
 	case f.New == plan.Present:
 		return "added"
@@ -183,14 +185,14 @@ func fieldText(f plan.FieldChange) string {
 		return "removed"
 	case f.Encrypted:
 		return "changes (encrypted)"
-	case f.Old == plan.Redacted || f.New == plan.Redacted:
+	case f.Old == fielddiff.Redacted || f.New == fielddiff.Redacted:
 		return redactedChange
 	case f.Old == "":
 		return "set to " + codeSpan(f.New)
 	case f.New == "":
 		return "removed, was " + codeSpan(f.Old)
 	}
-	before, after := plan.Excerpts(f.Old, f.New)
+	before, after := linediff.Excerpts(f.Old, f.New)
 	return codeSpan(before) + " → " + codeSpan(after)
 }
 

@@ -6,19 +6,21 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 func TestLongValuesAreShownWhereTheyDiffer(t *testing.T) {
 	lines := strings.Repeat(`größe 1;\n`, 50)
-	got := fieldText(plan.FieldChange{Old: lines + "listen 80;" + lines, New: lines + "listen 8080;" + lines})
+	got := fieldText(fielddiff.Change{Old: lines + "listen 80;" + lines, New: lines + "listen 8080;" + lines})
 	if !strings.HasPrefix(got, "`…") || !strings.Contains(got, "listen 80;") || !strings.Contains(got, "listen 8080;") {
 		t.Errorf("the change reads %s", got)
 	}
 }
 
 func TestDiffCannotEscapeCodeBlock(t *testing.T) {
-	field := plan.FieldChange{Path: "data.a", Old: "\"```\\nold\"", New: "\"```\\n@team\""}
-	report := plan.Report{Objects: []plan.ObjectChange{{Kind: "ConfigMap", Fields: []plan.FieldChange{field}}}}
+	field := fielddiff.Change{Path: "data.a", Old: "\"```\\nold\"", New: "\"```\\n@team\""}
+	report := effect.Report{Objects: []plan.ObjectChange{{Kind: "ConfigMap", Fields: []fielddiff.Change{field}}}}
 	const want = "  - `data.a`:\n    ````diff\n    @@ line 1\n      ```\n    - old\n    + @team\n    ````\n"
 	if got := reviewOf(report).Comment(github); !strings.Contains(got, want) {
 		t.Errorf("the comment:\n%s", got)
@@ -26,11 +28,11 @@ func TestDiffCannotEscapeCodeBlock(t *testing.T) {
 }
 
 func TestTruncationNeverCutsTheOnlyChange(t *testing.T) {
-	var report plan.Report
+	var report effect.Report
 	for i := range 3000 {
 		name := fmt.Sprintf("app-%d", i)
 		report.Objects = append(report.Objects, inShop(plan.Create, "Role", name), inShop(plan.Delete, "Job", name))
-		report.Pods.Workloads = append(report.Pods.Workloads, plan.Workload{Kind: "Pod", Name: name, Created: 1})
+		report.Pods.Workloads = append(report.Pods.Workloads, effect.Workload{Kind: "Pod", Name: name, Created: 1})
 	}
 	report.Objects = append(report.Objects, imageChangeReport().Objects...)
 	for _, limits := range []CommentLimits{github, {MaxBytes: 32767}} {

@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -143,7 +144,7 @@ func skipReason(err error) string {
 
 // planResult is the plan of a commit, without the values of Secrets.
 type planResult struct {
-	report    plan.Report
+	report    effect.Report
 	manifests map[string]string // see newManifests
 }
 
@@ -168,7 +169,7 @@ func (r *reviewer) plan(
 			Message: "would be deleted, but the cluster syncs from this directory",
 			Code:    object.CodeNoObjects,
 		}
-		return planResult{report: plan.Report{Problems: []object.Problem{problem}}}, nil
+		return planResult{report: effect.Report{Problems: []object.Problem{problem}}}, nil
 	}
 	if err != nil {
 		return planResult{}, err
@@ -187,7 +188,7 @@ func (r *reviewer) plan(
 	secrets := plan.PlainSecrets(desired, snap)
 	defer redactSecrets(&result.report, secrets)
 	if err != nil || len(problems) > 0 {
-		return planResult{report: plan.Report{Problems: problems, Notes: set.Notes}}, err
+		return planResult{report: effect.Report{Problems: problems, Notes: set.Notes}}, err
 	}
 	if desiredPods(desired) > int64(state.Len[*corev1.Pod](snap))+maxNewPods {
 		return planResult{}, &merge.LimitError{Exceeds: fmt.Sprintf("it requests more than %d new Pods", maxNewPods)}

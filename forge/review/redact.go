@@ -8,20 +8,22 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
+	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
 
 // redactSecrets redacts the parts of a report that contain the value of one of the Secrets. Kustomize's replacements
 // can copy such values into any field, and forges forward comments by email.
-func redactSecrets(report *plan.Report, secrets []*corev1.Secret) {
+func redactSecrets(report *effect.Report, secrets []*corev1.Secret) {
 	containsSecret := plan.SecretFinder(secrets)
 	redact := func(text *string) {
 		if containsSecret(*text) {
-			*text = plan.Redacted
+			*text = fielddiff.Redacted
 		}
 	}
 	for _, change := range report.Objects {
 		compose := cmp.Or(change.Compose, &plan.ComposeChange{})
-		for _, fields := range [][]plan.FieldChange{change.Fields, compose.Fields} {
+		for _, fields := range [][]fielddiff.Change{change.Fields, compose.Fields} {
 			for i := range fields {
 				redact(&fields[i].Old)
 				redact(&fields[i].New)

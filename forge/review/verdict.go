@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // Review is the result of reviewing a pull request.
@@ -19,11 +20,11 @@ type Review struct {
 	Base    string // the commit of the branch that the pull request was merged with
 	Head    string // the newest commit of the pull request
 
-	Report     plan.Report
+	Report     effect.Report
 	Conflicts  []merge.Conflict // if there are any, nothing was planned
 	SkipReason string           // why planning was skipped, or ""; never contains untrusted text
 	// Pending is the plan of Base alone, if Base has changes that are not active.
-	Pending *plan.Report
+	Pending *effect.Report
 	// Blocked means that the merge would be rejected or held for Pending. Report then has only what Head adds.
 	Blocked bool
 	// Behind means that Head cannot confirm anything, because it lacks Base, which may have deletions of its own.
@@ -111,7 +112,7 @@ func (r *Review) losses() []string {
 
 // transferSummary counts the claims that get another volume. stuck reports whether one cannot get the data that it asks
 // for. A volume that cannot move keeps its data, and its Pods tell whether that is an outage.
-func transferSummary(transfers []plan.Transfer, claim string) (parts []string, stuck bool) {
+func transferSummary(transfers []effect.Transfer, claim string) (parts []string, stuck bool) {
 	var moved, replaced, blocked, accepted int
 	for i := range transfers {
 		switch t := &transfers[i]; {
@@ -120,7 +121,7 @@ func transferSummary(transfers []plan.Transfer, claim string) (parts []string, s
 			stuck = stuck || t.Type != object.TaskMove
 		case t.Type == object.TaskMove:
 			moved++
-		case t.Type == plan.LossAccepted:
+		case t.Type == effect.LossAccepted:
 			accepted++
 		default:
 			replaced++
@@ -153,17 +154,17 @@ func heldVerdict(h *plan.Hold) string {
 }
 
 // lostData describes how many volumes lose their data because of the commit message. It returns nil if none do.
-func lostData(report *plan.Report) []string {
+func lostData(report *effect.Report) []string {
 	n := count(report.Volumes, func(v plan.VolumeChange) bool { return v.Deleted })
 	return counted(n, "volume loses its data", "volumes lose their data")
 }
 
-func releasedVolumes(report *plan.Report) []string {
+func releasedVolumes(report *effect.Report) []string {
 	n := count(report.Volumes, func(v plan.VolumeChange) bool { return !v.Deleted })
 	return counted(n, "volume is released", "volumes are released")
 }
 
-func deletedObjects(report *plan.Report) []string {
+func deletedObjects(report *effect.Report) []string {
 	deleted := slices.DeleteFunc(plan.Fold(report.Objects), func(c plan.ObjectChange) bool { return !isDeletion(c) })
 	return counted(len(deleted), nounFor(deleted)+" is deleted", nounFor(deleted)+"s are deleted")
 }
@@ -191,8 +192,8 @@ func counted(n int, singular, plural string) []string {
 }
 
 // hostOutage is like pods.HostOutage, with each host formatted by quote.
-func hostOutage(pods *plan.PodReport, quote func(string) string) string {
-	var quoted plan.PodReport
+func hostOutage(pods *effect.PodReport, quote func(string) string) string {
+	var quoted effect.PodReport
 	for _, host := range pods.DownHosts {
 		quoted.DownHosts = append(quoted.DownHosts, quote(host))
 	}
@@ -203,7 +204,7 @@ func hostOutage(pods *plan.PodReport, quote func(string) string) string {
 }
 
 // outages lists what would stop working. It counts Services only if no host goes down.
-func outages(report *plan.Report, quote func(string) string) (out []string) {
+func outages(report *effect.Report, quote func(string) string) (out []string) {
 	pods, pod := &report.Pods, report.Words().Pod
 	if hosts := hostOutage(pods, quote); hosts != "" {
 		out = append(out, "this "+hosts)
@@ -221,7 +222,7 @@ func outages(report *plan.Report, quote func(string) string) (out []string) {
 }
 
 // changeSummary summarises what happens to Pods, or to the objects that remain if no Pod changes.
-func changeSummary(report *plan.Report) string {
+func changeSummary(report *effect.Report) string {
 	pods, pod := report.Pods, report.Words().Pod
 	var parts []string
 	for _, part := range []struct {

@@ -6,15 +6,16 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
 // A commit status and the output of a push show only the verdict.
 func TestVerdictReportsDataLoss(t *testing.T) {
-	for want, report := range map[string]plan.Report{
+	for want, report := range map[string]effect.Report{
 		"1 volume loses its data":                 {},
 		"1 volume loses its data, 3 Pods restart": imageChangeReport(),
 		"1 volume loses its data, 1 Service loses all Pods": {
-			Pods: plan.PodReport{ServicesWithoutPods: []string{"shop/db"}},
+			Pods: effect.PodReport{ServicesWithoutPods: []string{"shop/db"}},
 		},
 	} {
 		report.Volumes = []plan.VolumeChange{{Claim: "old", Deleted: true}}
@@ -29,8 +30,8 @@ func TestVerdictNamesDeletionsAndReleasedVolumes(t *testing.T) {
 	restart := imageChangeReport()
 	restart.Objects = append(restart.Objects, deletions[0])
 	restart.Volumes = []plan.VolumeChange{{Claim: "a"}, {Claim: "b"}}
-	mixed := plan.Report{Objects: []plan.ObjectChange{deletions[0], inShop(plan.Create, "ConfigMap", "d")}}
-	for want, report := range map[string]plan.Report{
+	mixed := effect.Report{Objects: []plan.ObjectChange{deletions[0], inShop(plan.Create, "ConfigMap", "d")}}
+	for want, report := range map[string]effect.Report{
 		"50 objects are deleted, no Pod restarts":                     {Objects: deletions},
 		"1 object is deleted, 2 volumes are released, 3 Pods restart": restart,
 		"1 object is deleted, 1 object changes, no Pod restarts":      mixed,
@@ -42,7 +43,7 @@ func TestVerdictNamesDeletionsAndReleasedVolumes(t *testing.T) {
 }
 
 func TestVerdictNamesHostsInsteadOfCountingServices(t *testing.T) {
-	r := reviewOf(plan.Report{Pods: plan.PodReport{
+	r := reviewOf(effect.Report{Pods: effect.PodReport{
 		ServicesWithoutPods: []string{"shop/web"},
 		DownHosts:           []string{"shop.example.com"},
 		DegradedHosts:       []string{"*.example.org"},

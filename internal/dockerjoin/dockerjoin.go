@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 )
 
 const (
@@ -38,7 +39,7 @@ type Join struct {
 
 // Owner returns the Compose service whose Pods get the names in a Service, or "".
 func Owner(svc *corev1.Service) string {
-	if !dockeropts.HasServiceNames(svc) || object.IsRetained(svc) {
+	if !dockeropts.HasServiceNames(svc) || retention.IsRetained(svc) {
 		return ""
 	}
 	return svc.Spec.Selector[object.ComposeServiceLabel]

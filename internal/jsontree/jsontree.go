@@ -5,6 +5,7 @@ package jsontree
 import (
 	"bytes"
 	"encoding/json"
+	"math"
 	"strconv"
 	"strings"
 )
@@ -56,4 +57,26 @@ func JoinKey(parent, key string) string {
 		return parent + "[" + key + "]"
 	}
 	return strings.TrimPrefix(parent+"."+key, ".")
+}
+
+// TypeOf returns a value's type, as JSON Schema names it.
+func TypeOf(value any) string {
+	switch value := value.(type) {
+	case string:
+		return "string"
+	case bool:
+		return "boolean"
+	case int64:
+		return "integer"
+	case float64:
+		if value == math.Trunc(value) && math.Abs(value) < 1<<53 {
+			return "integer"
+		}
+		return "number"
+	case []any:
+		return "array"
+	case map[string]any:
+		return "object"
+	}
+	return "null"
 }

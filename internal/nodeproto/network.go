@@ -93,7 +93,7 @@ type Peer struct {
 	Router   bool   `json:"router,omitempty"` // the node runs an HTTP router once a Host exists
 	Zone     string `json:"zone,omitempty"`   // the node's label topology.kubernetes.io/zone
 
-	Draining bool `json:"draining,omitempty"` // see object.NodeDraining
+	Draining bool `json:"draining,omitempty"` // see nodestate.NodeDraining
 
 	WireGuard *encryption.Status `json:"wireGuard,omitempty"`
 	Down      bool               `json:"down,omitempty"` // see encryption.Member

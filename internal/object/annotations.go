@@ -11,3 +11,7 @@ func WithAnnotation[T Object](obj T, key, value string) T {
 	changed.SetAnnotations(annotations)
 	return changed
 }
+
+// UsesAnnotation on a Pod or a Pod template lists the Services that the Pods need, as NAME or NAME.NAMESPACE, separated
+// by commas. Health follows it to find root causes. It is for addresses that are in a Secret, a file or the image.
+const UsesAnnotation = "mainstay.dev/uses"

@@ -2,6 +2,8 @@ package object
 
 import (
 	"cmp"
+	"fmt"
+	"net/netip"
 	"time"
 
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
@@ -332,4 +334,34 @@ func UndeclaredWorkloads(cluster *Cluster) int {
 		return count
 	}
 	return legacyUndeclaredWorkloads(apimeta.FindStatusCondition(cluster.Status.Conditions, Recovering).Message)
+}
+
+// ClusterDomain is the DNS domain of all Services and Pods.
+const ClusterDomain = "cluster.local"
+
+// DefaultServiceCIDR is that of kubeadm, so that examples written for such clusters work.
+const DefaultServiceCIDR = "10.96.0.0/16"
+
+// DefaultEvictAfter is Kubernetes' default.
+const DefaultEvictAfter = 5 * time.Minute
+
+// PodCIDR returns the range of a cluster's Pod addresses. c is nil while there is no Cluster.
+func PodCIDR(c *Cluster) string {
+	if c == nil || c.Spec.PodCIDR == "" {
+		return DefaultPodCIDR
+	}
+	return c.Spec.PodCIDR
+}
+
+// ServiceRange returns the range of a cluster's Service addresses. c is nil while there is no Cluster.
+func ServiceRange(c *Cluster) (netip.Prefix, error) {
+	text := DefaultServiceCIDR
+	if c != nil && c.Spec.ServiceCIDR != "" {
+		text = c.Spec.ServiceCIDR
+	}
+	services, err := netip.ParsePrefix(text)
+	if err != nil || !services.Addr().Is4() {
+		return netip.Prefix{}, fmt.Errorf("the Cluster's serviceCIDR %q is not an IPv4 CIDR: fix mainstay.yaml", text)
+	}
+	return services.Masked(), nil
 }

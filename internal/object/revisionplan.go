@@ -17,7 +17,7 @@ type RevisionPlan struct {
 // RevisionPlanSpec is written together with the Revision. Only a rollback changes it.
 type RevisionPlanSpec struct {
 	Sequence int64  `json:"sequence"` // the Revision's Spec.Sequence when the plan was recorded
-	Objects  []byte `json:"objects"`  // from plan.RecordObjects
+	Objects  []byte `json:"objects"`  // from effect.RecordObjects
 	// Failure is set once the commit has been rolled back. It needs SafeguardsLevel.
 	Failure *Failure `json:"failure,omitempty"`
 }
@@ -31,5 +31,5 @@ type Failure struct {
 
 // RevisionPlanStatus is written once the commit has been simulated.
 type RevisionPlanStatus struct {
-	Effect []byte `json:"effect,omitempty"` // from plan.RecordEffect
+	Effect []byte `json:"effect,omitempty"` // from effect.Record
 }

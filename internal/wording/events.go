@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 )
 
 // EventLabels returns the labels for an Event about an object. They tell its reader, even when the object is gone.
@@ -47,7 +48,7 @@ func (r Reader) Event(reason, message string) string {
 	if !r.isCompose || reason != "Unhealthy" {
 		return message
 	}
-	if _, result := object.SplitProbeEvent(message); result != "" {
+	if _, result := containeroutput.SplitProbeEvent(message); result != "" {
 		return "healthcheck failed: " + result
 	}
 	return "healthcheck failed"

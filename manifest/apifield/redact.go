@@ -12,7 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // Missing quotes, a missing space or a wrong indentation can turn a password into a key, an alias, a tag or a field.
@@ -73,7 +73,7 @@ func DescribeKey(key string) string {
 // Redact returns the path of a field as messages may show it. User-defined names are omitted if they
 // may be secrets: data[…] instead of data[hunter2].
 func Redact(kind, path string) string {
-	if !kube.IsSensitive(kind, path) {
+	if !redact.IsSensitiveField(kind, path) {
 		return path
 	}
 	var shown strings.Builder

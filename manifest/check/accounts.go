@@ -5,6 +5,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -17,13 +18,13 @@ func checkAccount(c *manifest.Compilation, d decode.Located) {
 		return
 	}
 	id := decode.Identity{Kind: decode.AccountKind, Namespace: d.ID.Namespace, Name: f.Name}
-	if f.Name != object.DefaultAccount && c.IsMissing(id) {
+	if f.Name != podspec.DefaultAccount && c.IsMissing(id) {
 		const text = "ServiceAccount %s is not declared in the repository: %s"
 		c.RejectUndeclared(id, d.ProblemAt(object.CodeUndeclaredReference, f.Pos, f.Field, text, id,
 			c.Advice(id, "add it, or remove this field")))
 	}
 	account := manifest.Find[*corev1.ServiceAccount](&c.Objects, id)
-	if f.Name == object.DefaultAccount && account != nil && !ptr.Deref(account.AutomountServiceAccountToken, true) {
+	if f.Name == podspec.DefaultAccount && account != nil && !ptr.Deref(account.AutomountServiceAccountToken, true) {
 		const text = "ServiceAccount %s (%s) disables tokens, and Pods cannot override that " +
 			"for the default account: give this Pod a ServiceAccount of its own"
 		c.Reject(d.ProblemAt(object.CodeInvalidReference, f.Pos, f.Field, text, id, c.ByID[id].Location()))

@@ -6,7 +6,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -65,7 +64,7 @@ func checkClusterIP(c *manifest.Compilation, d decode.Located, address string, s
 // clusterCIDRs returns the cluster's address ranges for Services and for Pods. An invalid range is returned as the zero
 // Prefix. Validation reports invalid ranges.
 func clusterCIDRs(all []decode.Located) (services, pods netip.Prefix) {
-	spec := object.ClusterSpec{ServiceCIDR: kube.DefaultServiceCIDR, PodCIDR: kube.DefaultPodCIDR}
+	spec := object.ClusterSpec{ServiceCIDR: object.DefaultServiceCIDR, PodCIDR: object.DefaultPodCIDR}
 	for _, d := range all {
 		if c, ok := d.Object.(*object.Cluster); ok {
 			spec = c.Spec

@@ -8,7 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
+	"github.com/mainstay-cluster/mainstay/internal/object/backuphook"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
@@ -68,8 +68,8 @@ func checkVeleroHooks(c *manifest.Compilation, d decode.Located) {
 	if template == nil {
 		return
 	}
-	for _, prefix := range []string{kube.VeleroPreHook, kube.VeleroPostHook} {
-		_, errs := kube.VeleroHook(template, prefix)
+	for _, prefix := range []string{backuphook.VeleroPreHook, backuphook.VeleroPostHook} {
+		_, errs := backuphook.VeleroHook(template, prefix)
 		for _, err := range errs {
 			c.Reject(d.FieldProblem(object.CodeInvalidValue, path+err.Field, "%s", err.Detail))
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -37,7 +38,7 @@ func apiClients(c *manifest.Compilation) (clients []*apiClient) {
 		if spec == nil || !getsToken(c, d.ID.Namespace, spec) {
 			continue
 		}
-		subjects := accountSubjects(d.ID.Namespace, object.AccountOf(spec))
+		subjects := accountSubjects(d.ID.Namespace, podspec.AccountOf(spec))
 		if bySubject[subjects[0]] != nil {
 			continue
 		}
@@ -80,11 +81,11 @@ func subjectName(s rbacv1.Subject, namespace string) string {
 
 // getsToken reports whether Pods with this spec get a token of their account.
 func getsToken(c *manifest.Compilation, namespace string, spec *corev1.PodSpec) bool {
-	if slices.ContainsFunc(spec.Volumes, func(v corev1.Volume) bool { return len(object.VolumeTokens(&v)) > 0 }) {
+	if slices.ContainsFunc(spec.Volumes, func(v corev1.Volume) bool { return len(podspec.VolumeTokens(&v)) > 0 }) {
 		return true
 	}
 	automount := spec.AutomountServiceAccountToken
-	id := decode.Identity{Kind: decode.AccountKind, Namespace: namespace, Name: object.AccountOf(spec)}
+	id := decode.Identity{Kind: decode.AccountKind, Namespace: namespace, Name: podspec.AccountOf(spec)}
 	declared, ok := c.ByID[id]
 	if ok && automount == nil {
 		automount = declared.Object.(*corev1.ServiceAccount).AutomountServiceAccountToken

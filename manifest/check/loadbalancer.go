@@ -12,7 +12,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
@@ -22,7 +21,7 @@ import (
 // checkLoadBalancerIP reports a loadBalancerIP that is outside the cluster's load balancer address ranges.
 func checkLoadBalancerIP(c *manifest.Compilation, d decode.Located, claim decode.Claim) {
 	ip, err := netip.ParseAddr(claim.LoadBalancerIP)
-	ranges, _ := kube.BalancerRanges(&object.Cluster{Spec: c.Settings}) // validation reports invalid ranges
+	ranges, _ := traffic.BalancerRanges(&object.Cluster{Spec: c.Settings}) // validation reports invalid ranges
 	if err == nil && slices.ContainsFunc(ranges, func(r traffic.AddressRange) bool { return r.Contains(ip) }) {
 		return
 	}
@@ -36,7 +35,7 @@ func checkLoadBalancerIP(c *manifest.Compilation, d decode.Located, claim decode
 // so do the Service's cluster IP and node ports.
 func loadBalancerNotes(c *manifest.Compilation) (notes []object.Problem) {
 	services, others := nodePortUsers(c)
-	ranges, _ := kube.BalancerRanges(&object.Cluster{Spec: c.Settings})
+	ranges, _ := traffic.BalancerRanges(&object.Cluster{Spec: c.Settings})
 	taken := map[string]decode.Located{}
 	for _, d := range services {
 		svc := d.Object.(*corev1.Service)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -78,6 +79,6 @@ func (f *Facts) addReference(ref Reference, name string, v *yamltree.Value) {
 
 // IsRootCA reports whether the reference names the root CA ConfigMap, which the cluster itself provides.
 func (ref Reference) IsRootCA() bool {
-	return ref.Kind == "ConfigMap" && ref.Name == object.RootCA &&
+	return ref.Kind == "ConfigMap" && ref.Name == podspec.RootCA &&
 		(ref.Key == "" || ref.Key == corev1.ServiceAccountRootCAKey)
 }

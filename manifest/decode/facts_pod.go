@@ -30,9 +30,9 @@ func accountOf(obj object.Object, manifest *yamltree.Value) *AccountFacts {
 	if spec == nil {
 		return nil
 	}
-	f := &AccountFacts{Name: object.AccountOf(spec), Field: specPath + ".serviceAccountName"}
+	f := &AccountFacts{Name: podspec.AccountOf(spec), Field: specPath + ".serviceAccountName"}
 	switch {
-	case f.Name == object.DefaultAccount:
+	case f.Name == podspec.DefaultAccount:
 		if v, _, found := manifest.Lookup(specPath); !found || scalarText(v.Get(automountField)) != "true" {
 			return nil
 		}

@@ -4,6 +4,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
@@ -46,7 +47,7 @@ func undeclaredDependencies(all []decode.Located) map[decode.Identity]bool {
 		}
 		need("Namespace", d.Object.GetNamespace())
 		if spec, _ := object.PodSpec(d.Object); spec != nil {
-			need(decode.AccountKind, object.AccountOf(spec))
+			need(decode.AccountKind, podspec.AccountOf(spec))
 		}
 		for _, ref := range d.Facts.Refs {
 			need(ref.Kind, ref.Name)

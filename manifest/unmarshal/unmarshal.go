@@ -14,8 +14,8 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -142,7 +142,7 @@ func (d *Decoder) reportUnknownField(k yamltree.Key, known []string) {
 	}
 	field := d.field()
 	best := display.Closest(k.Name, known)
-	shown := !kube.IsSensitive(d.Kind, field) && (best != "" || apifield.IsKnown(k.Name))
+	shown := !redact.IsSensitiveField(d.Kind, field) && (best != "" || apifield.IsKnown(k.Name))
 	redacted := apifield.Redact(d.Kind, field)
 	if !shown {
 		redacted = strings.TrimSuffix(strings.TrimSuffix(redacted, k.Name), ".")
@@ -154,7 +154,7 @@ func (d *Decoder) reportUnknownField(k yamltree.Key, known []string) {
 
 // quoteValue formats the offending value for a message. It returns "" if the value may be a secret.
 func (d *Decoder) quoteValue(format, text string) string {
-	if kube.IsSensitive(d.Kind, d.field()) {
+	if redact.IsSensitiveField(d.Kind, d.field()) {
 		return ""
 	}
 	return fmt.Sprintf(format, display.Shorten(text))

@@ -13,9 +13,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/node/hook"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -125,7 +125,7 @@ func (n *containerNamer) isAffected(network *nodeproto.Network, changed []types.
 
 // namedServiceOf returns the zero value for a Service that is nil, has no names for containers, or is only retained.
 func namedServiceOf(svc *corev1.Service) namedService {
-	if !dockeropts.HasServiceNames(svc) || object.IsRetained(svc) {
+	if !dockeropts.HasServiceNames(svc) || retention.IsRetained(svc) {
 		return namedService{}
 	}
 	names, _ := dockeropts.ServiceNamesOf(svc) // servers have validated them

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 )
 
 const (
@@ -40,7 +41,7 @@ func (n *serviceNames) SetServices(services map[types.NamespacedName]*corev1.Ser
 	current := map[string][]networkName{}
 	for _, svc := range services {
 		owner := svc.Spec.Selector[object.ComposeServiceLabel]
-		if owner != "" && dockeropts.HasServiceNames(svc) && !object.IsRetained(svc) {
+		if owner != "" && dockeropts.HasServiceNames(svc) && !retention.IsRetained(svc) {
 			service := svc.Namespace + "/" + owner
 			current[service] = append(current[service], namesOf(svc)...)
 		}

@@ -13,7 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/host"
@@ -64,7 +64,7 @@ func (h runtimeHandler) check(p *corev1.Pod) error {
 // handlerOf returns the runtime for the Pod's containers. It fails if the engine lacks that runtime, or if the runtime
 // cannot run the Pod.
 func handlerOf(ctx context.Context, e *engine.Client, p *corev1.Pod) (runtimeHandler, error) {
-	name := p.Annotations[object.RuntimeHandlerAnnotation]
+	name := p.Annotations[podspec.RuntimeHandlerAnnotation]
 	if name == "" {
 		return runtimeHandler{}, nil
 	}

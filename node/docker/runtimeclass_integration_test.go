@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -71,7 +71,7 @@ func (f *fixture) testResizing(t *testing.T) {
 }
 
 func withHandler(p *corev1.Pod, name string) *corev1.Pod {
-	p.Annotations = map[string]string{object.RuntimeHandlerAnnotation: name}
+	p.Annotations = map[string]string{podspec.RuntimeHandlerAnnotation: name}
 	return p
 }
 

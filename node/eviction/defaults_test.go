@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -20,7 +20,7 @@ func TestP18DefaultThresholdsAreCapped(t *testing.T) {
 	} {
 		disk := runtime.Disk{Space: runtime.Share{Free: free, Total: 500 * gibi}}
 		m := Monitor{Settings: Defaults()}.Observe(runtime.Availability{ImageFS: disk}, t0)
-		_, filling := m.Pressure(object.DiskFilling, t0)
+		_, filling := m.Pressure(nodestate.DiskFilling, t0)
 		shortage, pressure := m.Pressure(corev1.NodeDiskPressure, t0)
 		if filling != want.filling || pressure != want.pressure {
 			t.Errorf("%d bytes free: filling %t and pressure %t, want %+v", free, filling, pressure, want)
@@ -58,7 +58,7 @@ func TestEarlyWarningEndsOnceTheDiskHasAmpleRoom(t *testing.T) {
 		disk := runtime.Disk{Space: runtime.Share{Free: free * gibi, Total: 100 * gibi}}
 		now := t0.Add(time.Duration(i) * time.Second)
 		m = m.Observe(runtime.Availability{ImageFS: disk}, now)
-		if _, warns := m.Pressure(object.DiskFilling, now); warns != (free < 17) {
+		if _, warns := m.Pressure(nodestate.DiskFilling, now); warns != (free < 17) {
 			t.Errorf("%d %% free: warning %t", free, warns)
 		}
 	}

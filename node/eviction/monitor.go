@@ -9,7 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -156,9 +156,9 @@ func (m Monitor) Observe(available runtime.Availability, now time.Time) Monitor 
 		next.seen[s.Signal.Condition()] = lastShortage{Shortage: next.current[i], at: now}
 	}
 	if filling := m.Settings.fillingDisks(warnBelow, available); len(filling) > 0 {
-		next.seen[object.DiskFilling] = lastShortage{Shortage: filling[0], at: now}
+		next.seen[nodestate.DiskFilling] = lastShortage{Shortage: filling[0], at: now}
 	} else if len(m.Settings.fillingDisks(warnUntil, available)) == 0 {
-		delete(next.seen, object.DiskFilling)
+		delete(next.seen, nodestate.DiskFilling)
 	}
 	return next
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
@@ -75,7 +75,7 @@ func newTokens(cfg Config) *Tokens {
 
 // add starts fetching a Pod's tokens, if it needs any.
 func (t *Tokens) add(p *corev1.Pod) {
-	if !object.MountsAccount(p) && len(object.ProjectedTokens(&p.Spec)) == 0 {
+	if !podspec.MountsAccount(p) && len(podspec.ProjectedTokens(&p.Spec)) == 0 {
 		return
 	}
 	t.mu.Lock()

@@ -230,5 +230,5 @@ func socketsMislead(pod *corev1.Pod) bool {
 			return true
 		}
 	}
-	return pod.Spec.HostNetwork || pod.Annotations[object.RuntimeHandlerAnnotation] != ""
+	return pod.Spec.HostNetwork || pod.Annotations[podspec.RuntimeHandlerAnnotation] != ""
 }

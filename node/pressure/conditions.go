@@ -6,7 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/node/eviction"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -92,7 +92,7 @@ func (s pressureState) conditions(available runtime.Availability, now time.Time)
 			c.Reason = "NotMeasured"
 		case why != "" && p.condition != conditionConntrack && s.HasEnded(p.condition):
 			c.Status = corev1.ConditionTrue
-			c.Reason = object.ReasonShortageEnded
+			c.Reason = nodestate.ReasonShortageEnded
 			c.Message = "the shortage has ended, and the condition clears after the transition period"
 		case why != "":
 			c.Status = corev1.ConditionTrue
@@ -101,9 +101,9 @@ func (s pressureState) conditions(available runtime.Availability, now time.Time)
 		}
 		all = append(all, c)
 	}
-	if why := s.pressureMessage(object.DiskFilling, now); why != "" {
+	if why := s.pressureMessage(nodestate.DiskFilling, now); why != "" {
 		all = append(all, corev1.NodeCondition{
-			Type:    object.DiskFilling,
+			Type:    nodestate.DiskFilling,
 			Status:  corev1.ConditionTrue,
 			Reason:  "DiskFilling",
 			Message: why,

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -20,7 +21,7 @@ func sandboxNodes() []object.Object {
 	for _, obj := range objects[:2] {
 		obj.(*corev1.Node).Status.Allocatable[corev1.ResourceCPU] = resource.MustParse("8")
 	}
-	objects[1].SetLabels(map[string]string{object.RuntimeLabel("runsc"): "true"})
+	objects[1].SetLabels(map[string]string{podspec.RuntimeLabel("runsc"): "true"})
 	return objects
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -37,7 +37,7 @@ func blockedByJob(r state.Reader) string {
 }
 
 // markWaiting records what the workloads with new Pods wait for when their commit has just become active.
-func markWaiting(workloads []plan.Workload, activated state.Reader) {
+func markWaiting(workloads []effect.Workload, activated state.Reader) {
 	for i := range workloads {
 		w := &workloads[i]
 		kind, _ := object.ByName(w.Kind)

@@ -10,6 +10,7 @@ import (
 	jobs "github.com/mainstay-cluster/mainstay/controllers/job"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -55,7 +56,7 @@ func TestPlanRespectsJobOrdering(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			waits := slices.ContainsFunc(report.Pods.Workloads, func(w plan.Workload) bool {
+			waits := slices.ContainsFunc(report.Pods.Workloads, func(w effect.Workload) bool {
 				return w.Name == "web" && w.Waits == "waits for Job migrate to succeed"
 			})
 			if want := tc.again && tc.replaced > 0; waits != want {

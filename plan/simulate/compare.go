@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -23,21 +23,21 @@ type owner struct{ namespace, kind, name string }
 
 // podCounts counts what happens to the Pods of one owner.
 type podCounts struct {
-	plan.Workload // has Kept and Gated, but no other counts yet
-	removed       int
-	nodes         map[string]int // new Pods by node
-	unschedulable map[string]int // new Pods by reason
-	obstacle      string         // why old Pods stay: no node could run their successors
+	effect.Workload // has Kept and Gated, but no other counts yet
+	removed         int
+	nodes           map[string]int // new Pods by node
+	unschedulable   map[string]int // new Pods by reason
+	obstacle        string         // why old Pods stay: no node could run their successors
 }
 
 // comparePods reports what happened to every Pod between two snapshots. Pods are matched by UID.
-func comparePods(before, after *state.Snapshot) plan.PodReport {
+func comparePods(before, after *state.Snapshot) effect.PodReport {
 	byOwner := map[owner]*podCounts{}
 	countsFor := func(r state.Reader, pod *corev1.Pod) *podCounts {
 		o := ownerOf(r, pod)
 		if byOwner[o] == nil {
 			byOwner[o] = &podCounts{nodes: map[string]int{}, unschedulable: map[string]int{}}
-			byOwner[o].Workload = plan.Workload{Kind: o.kind, Namespace: o.namespace, Name: o.name}
+			byOwner[o].Workload = effect.Workload{Kind: o.kind, Namespace: o.namespace, Name: o.name}
 			if _, top := tables.Owners(r, pod); top != nil {
 				byOwner[o].Compose = composeview.PartOf(top)
 			}
@@ -107,8 +107,8 @@ func ownerOf(r state.Reader, pod *corev1.Pod) owner {
 	return owner{pod.Namespace, ref.Kind, ref.Name}
 }
 
-func reportOf(byOwner map[owner]*podCounts) plan.PodReport {
-	report := plan.PodReport{Workloads: []plan.Workload{}}
+func reportOf(byOwner map[owner]*podCounts) effect.PodReport {
+	report := effect.PodReport{Workloads: []effect.Workload{}}
 	owners := slices.SortedFunc(maps.Keys(byOwner), func(a, b owner) int {
 		return cmp.Or(cmp.Compare(a.namespace, b.namespace), cmp.Compare(a.kind, b.kind), cmp.Compare(a.name, b.name))
 	})
@@ -129,18 +129,18 @@ func reportOf(byOwner map[owner]*podCounts) plan.PodReport {
 }
 
 // workload pairs removed Pods with new ones, and counts each pair as a replacement.
-func (c *podCounts) workload() plan.Workload {
+func (c *podCounts) workload() effect.Workload {
 	w, added := c.Workload, c.Gated
 	for _, node := range slices.Sorted(maps.Keys(c.nodes)) {
-		w.Nodes = append(w.Nodes, plan.NodePodCount{Node: node, Pods: c.nodes[node]})
+		w.Nodes = append(w.Nodes, effect.NodePodCount{Node: node, Pods: c.nodes[node]})
 		added += c.nodes[node]
 	}
 	for _, reason := range slices.Sorted(maps.Keys(c.unschedulable)) {
-		w.Unschedulable = append(w.Unschedulable, plan.Unschedulable{Reason: reason, Pods: c.unschedulable[reason]})
+		w.Unschedulable = append(w.Unschedulable, effect.Unschedulable{Reason: reason, Pods: c.unschedulable[reason]})
 		added += c.unschedulable[reason]
 	}
 	if c.obstacle != "" && len(w.Unschedulable) == 0 {
-		w.Unschedulable = []plan.Unschedulable{{Reason: c.obstacle, Pods: 1}} // only the first one was tried
+		w.Unschedulable = []effect.Unschedulable{{Reason: c.obstacle, Pods: 1}} // only the first one was tried
 	}
 	w.Replaced = min(added, c.removed)
 	w.Created, w.Deleted = added-w.Replaced, c.removed-w.Replaced

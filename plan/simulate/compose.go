@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -42,7 +42,7 @@ func composeName(r state.Reader, key state.Key) string {
 }
 
 // leftHostPaths lists the projects that get another node, with the host paths that they mount on both.
-func leftHostPaths(before, after state.Reader) (all []plan.LeftHostPaths) {
+func leftHostPaths(before, after state.Reader) (all []effect.LeftHostPaths) {
 	for namespace := range state.List[*corev1.Namespace](after, "") {
 		old, ok := state.Get[*corev1.Namespace](before, state.KeyOf(namespace))
 		to := namespace.Annotations[dockeropts.ProjectNodeAnnotation]
@@ -59,7 +59,7 @@ func leftHostPaths(before, after state.Reader) (all []plan.LeftHostPaths) {
 		})
 		if len(paths) > 0 {
 			project := composeview.PartOf(namespace).Project
-			all = append(all, plan.LeftHostPaths{Project: project, FromNode: from, ToNode: to, Paths: paths})
+			all = append(all, effect.LeftHostPaths{Project: project, FromNode: from, ToNode: to, Paths: paths})
 		}
 	}
 	return all

@@ -9,7 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/daemonset"
 	"github.com/mainstay-cluster/mainstay/controllers/replicaset"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 )
 
@@ -31,12 +31,12 @@ func TestPlanShowsDaemonSetAndReplicationControllerPods(t *testing.T) {
 		if err != nil || len(got.Problems) > 0 {
 			t.Fatal(err, got.Problems)
 		}
-		want := []plan.Workload{{
+		want := []effect.Workload{{
 			Kind:      kind,
 			Namespace: "default",
 			Name:      "a",
 			Replaced:  2,
-			Nodes:     []plan.NodePodCount{{Node: "n1", Pods: 1}, {Node: "n2", Pods: 1}},
+			Nodes:     []effect.NodePodCount{{Node: "n1", Pods: 1}, {Node: "n2", Pods: 1}},
 		}}
 		if diff := cmp.Diff(want, got.Pods.Workloads, cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", kind, diff)

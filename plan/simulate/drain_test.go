@@ -9,14 +9,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/disruption"
 	"github.com/mainstay-cluster/mainstay/controllers/nodelifecycle"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // planDrain returns a cluster of two nodes that runs the manifests, and the plan of a drain of n1.
-func planDrain(t *testing.T, manifests ...string) (*state.Store, plan.Report) {
+func planDrain(t *testing.T, manifests ...string) (*state.Store, effect.Report) {
 	t.Helper()
 	const drain = "{apiVersion: v1, kind: Node, metadata: {name: n1}, " +
 		"spec: {taints: [{key: repair, effect: NoExecute}]}}"
@@ -70,14 +70,14 @@ containers: [{name: main, image: p}], tolerations: [{key: repair, effect: NoExec
 // The plan of a drain shows which Pods move, although the budget allows only one disruption at a time.
 func TestPlanShowsWhereDrainedPodsGo(t *testing.T) {
 	s, got := planDrain(t, deploy("web", "web:1", 4), webBudget("maxUnavailable: 1"))
-	want := plan.PodReport{Kept: 2, Replaced: 2, Workloads: []plan.Workload{
+	want := effect.PodReport{Kept: 2, Replaced: 2, Workloads: []effect.Workload{
 		{
 			Kind:      "Deployment",
 			Namespace: "default",
 			Name:      "web",
 			Kept:      2,
 			Replaced:  2,
-			Nodes:     []plan.NodePodCount{{Node: "n2", Pods: 2}},
+			Nodes:     []effect.NodePodCount{{Node: "n2", Pods: 2}},
 		},
 	}}
 	if diff := cmp.Diff(want, got.Pods, cmpopts.EquateEmpty()); diff != "" {

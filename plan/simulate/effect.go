@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -22,12 +23,12 @@ const (
 // Pods.Unfinished. Only the returned function calls cluster, so that the activation does not wait for it.
 func Effect(
 	snap *state.Snapshot, cluster func() Cluster, desired []plan.Desired, p *plan.Plan, deletes []string,
-) func(context.Context) (plan.Report, error) {
+) func(context.Context) (effect.Report, error) {
 	deletes = undeclaredClaims(deletes, desired)
 	commit := Commit{Deletes: deletes, Transfers: p.TransferTrailers(), Intent: p.Intent()}
 	pending, images := pendingDeletions(snap, p), plan.ImageChanges(*p, snap)
-	skipped := func(reason string) func(context.Context) (plan.Report, error) {
-		return func(context.Context) (plan.Report, error) {
+	skipped := func(reason string) func(context.Context) (effect.Report, error) {
+		return func(context.Context) (effect.Report, error) {
 			report := reportWithoutSimulation(snap, deletes, reason)
 			report.PendingDeletions, report.Images = pending, images
 			return report, nil
@@ -41,7 +42,7 @@ func Effect(
 	case state.Len[*corev1.Pod](snap) > maxForecastPods:
 		return skipped(fmt.Sprintf("the cluster has more than %d Pods", maxForecastPods))
 	}
-	return func(ctx context.Context) (report plan.Report, err error) {
+	return func(ctx context.Context) (report effect.Report, err error) {
 		limited, cancel := context.WithTimeout(ctx, maxEffectTime)
 		defer cancel()
 		err = runOnFork(limited, snap, cluster(), func(ctx context.Context, f *fork) error {
@@ -60,8 +61,8 @@ func Effect(
 }
 
 // reportWithoutSimulation returns what is known without a simulation. reason is "" if there is nothing to simulate.
-func reportWithoutSimulation(snap *state.Snapshot, deletes []string, reason string) plan.Report {
-	report := plan.Report{Volumes: releasedVolumes(snap, snap, deletes)}
+func reportWithoutSimulation(snap *state.Snapshot, deletes []string, reason string) effect.Report {
+	report := effect.Report{Volumes: releasedVolumes(snap, snap, deletes)}
 	if reason != "" {
 		report.Pods.Unfinished = "The commit was not simulated: " + reason
 	}

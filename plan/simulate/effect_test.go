@@ -7,11 +7,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
-func effectOn(t *testing.T, s *state.Store, manifests ...string) plan.PodReport {
+func effectOn(t *testing.T, s *state.Store, manifests ...string) effect.PodReport {
 	t.Helper()
 	wanted := desired(t, manifests...)
 	p, problems := plan.Compute(wanted, liveCluster().Rules, s.View())

@@ -14,7 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -36,7 +36,7 @@ func (f *fork) recordStop(r state.Reader, pod *corev1.Pod) {
 }
 
 // markGaps sets the Gap of each workload that has lost all its Pods before it got new ones.
-func (f *fork) markGaps(workloads []plan.Workload, after state.Reader) {
+func (f *fork) markGaps(workloads []effect.Workload, after state.Reader) {
 	if len(f.lastStopped) == 0 {
 		return
 	}
@@ -52,8 +52,8 @@ func (f *fork) markGaps(workloads []plan.Workload, after state.Reader) {
 func isUDP(port corev1.ServicePort) bool { return port.Protocol == corev1.ProtocolUDP }
 
 // gapOf returns nil if no client connects to a Pod.
-func gapOf(r state.Reader, pod *corev1.Pod, hosts map[state.Key][]string) *plan.Gap {
-	gap := &plan.Gap{}
+func gapOf(r state.Reader, pod *corev1.Pod, hosts map[state.Key][]string) *effect.Gap {
+	gap := &effect.Gap{}
 	for c := range podspec.Containers(&pod.Spec) {
 		for _, port := range c.Ports {
 			gap.PublishesPorts = gap.PublishesPorts || port.HostPort != 0

@@ -7,7 +7,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -32,14 +32,14 @@ func (f *fork) convergeWithMachines(ctx context.Context) error {
 }
 
 // reportMachines reports the machines that were added between two snapshots.
-func reportMachines(report *plan.PodReport, before, after state.Reader) {
+func reportMachines(report *effect.PodReport, before, after state.Reader) {
 	cluster := tables.Cluster(after)
 	if cluster == nil {
 		return
 	}
 	report.NoNodeProvider = report.Unschedulable > 0 && len(cluster.Spec.NodePools) > 0 && !cluster.HasNodeProvider()
 	for _, pool := range cluster.Spec.NodePools {
-		machines := plan.AddedMachines{Pool: pool.Name, Max: int(ptr.Deref(pool.Max, 0))}
+		machines := effect.AddedMachines{Pool: pool.Name, Max: int(ptr.Deref(pool.Max, 0))}
 		for m := range state.List[*object.Machine](after, "") {
 			if m.Spec.Pool != pool.Name || m.Status.Phase != object.MachineRunning {
 				continue

@@ -16,13 +16,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // overlapNotes says what would let the old Pods of the replaced workloads stay until the new ones work.
-func overlapNotes(before, after state.Reader, workloads []plan.Workload, now time.Time) (notes []object.Problem) {
+func overlapNotes(before, after state.Reader, workloads []effect.Workload, now time.Time) (notes []object.Problem) {
 	for _, w := range workloads {
 		key := state.Key{Namespace: w.Namespace, Name: w.Name}
 		d, exists := state.Get[*appsv1.Deployment](after, key)

@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -29,7 +29,7 @@ func TestPendingReportsWhatControllersHaveLeftToDo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := plan.PodReport{Kept: 1, Deleted: 2, Workloads: []plan.Workload{
+	want := effect.PodReport{Kept: 1, Deleted: 2, Workloads: []effect.Workload{
 		{Kind: "Deployment", Namespace: "default", Name: "web", Deleted: 2},
 	}}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -140,7 +141,7 @@ type outcome struct {
 	Released   []string
 }
 
-func predictedOutcome(report plan.Report) outcome {
+func predictedOutcome(report effect.Report) outcome {
 	pods := report.Pods
 	out := outcome{Kept: pods.Kept, Gone: pods.Replaced + pods.Deleted, New: map[string]int{}}
 	for _, w := range pods.Workloads {

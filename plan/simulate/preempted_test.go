@@ -8,7 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -26,11 +26,11 @@ func TestPlanListsPreemptedPods(t *testing.T) {
 	got := runPlan(t, s, urgentClass, batch, api).Pods
 
 	applyAndConverge(t, s, urgentClass, batch, api)
-	var want []plan.Preemption
+	var want []effect.Preemption
 	for pod := range state.List[*corev1.Pod](before, "") {
 		if _, kept := state.Get[*corev1.Pod](s.View(), state.KeyOf(pod)); !kept {
-			by := plan.Preemptor{Kind: "Deployment", Namespace: "default", Name: "api"}
-			want = append(want, plan.Preemption{Namespace: "default", Pod: pod.Name, Node: "n1", By: by})
+			by := effect.Preemptor{Kind: "Deployment", Namespace: "default", Name: "api"}
+			want = append(want, effect.Preemption{Namespace: "default", Pod: pod.Name, Node: "n1", By: by})
 		}
 	}
 	if diff := cmp.Diff(want, got.Preempted); diff != "" || len(want) != 2 {

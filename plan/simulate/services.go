@@ -5,12 +5,12 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // reportOutages lists the Services and hosts that lose all their Pods.
-func reportOutages(report *plan.PodReport, before, after state.Reader) {
+func reportOutages(report *effect.PodReport, before, after state.Reader) {
 	podsBefore, podsAfter := podsByLabel(before), podsByLabel(after)
 	for service := range state.List[*corev1.Service](after, "") {
 		earlier, ok := state.Get[*corev1.Service](before, state.KeyOf(service))

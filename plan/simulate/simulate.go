@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -59,13 +60,13 @@ func (c Commit) plan(r state.Reader, rules plan.Rules, desired []plan.Desired) (
 // returns an error only if the simulation fails. Invalid declarations are reported in the report's Problems.
 func Run(
 	ctx context.Context, snap *state.Snapshot, cluster Cluster, desired []plan.Desired, commit Commit,
-) (plan.Report, error) {
-	report := plan.Report{
+) (effect.Report, error) {
+	report := effect.Report{
 		Commit:  commit.Hash,
 		Subject: commit.Subject,
 		Version: uint64(snap.Version),
 		Objects: []plan.ObjectChange{},
-		Pods:    plan.PodReport{Workloads: []plan.Workload{}},
+		Pods:    effect.PodReport{Workloads: []effect.Workload{}},
 	}
 	p, problems := commit.plan(snap, cluster.Rules, desired)
 	if len(problems) > 0 {
@@ -93,8 +94,8 @@ func Run(
 
 // Pending reports how the cluster's Pods would still change if nothing new were declared: what controllers and
 // scheduler have left to do.
-func Pending(ctx context.Context, snap *state.Snapshot, cluster Cluster) (plan.PodReport, error) {
-	var report plan.PodReport
+func Pending(ctx context.Context, snap *state.Snapshot, cluster Cluster) (effect.PodReport, error) {
+	var report effect.PodReport
 	err := runOnFork(ctx, snap, cluster, func(ctx context.Context, f *fork) error {
 		err := f.converge(ctx)
 		report = comparePods(snap, f.store.View())
@@ -163,7 +164,7 @@ func (m *memoryLog) Append(_ context.Context, entry []byte) ([]error, error) {
 
 // reportEffects lets the fork converge without the plan, then with it, and reports the difference: a rollout that is
 // already in progress is not caused by the plan.
-func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit Commit, report *plan.Report) error {
+func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit Commit, report *effect.Report) error {
 	real := f.store.View()
 	// A rollout with very many steps may not finish here. The second call of converge then reports that rollout as
 	// unfinished.

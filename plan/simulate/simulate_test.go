@@ -29,6 +29,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/sched"
@@ -128,7 +129,7 @@ func applyAndConverge(t testing.TB, s *state.Store, manifests ...string) {
 }
 
 // runPlan simulates a commit of manifests. It fails the test if that changes the store or does not converge.
-func runPlan(t testing.TB, s *state.Store, manifests ...string) plan.Report {
+func runPlan(t testing.TB, s *state.Store, manifests ...string) effect.Report {
 	t.Helper()
 	before := s.View()
 	report, err := simulate.Run(t.Context(), before, liveCluster(), desired(t, manifests...), simulate.Commit{
@@ -151,82 +152,82 @@ func TestSimulate(t *testing.T) {
 	two := nodes("n1", "n2")
 	for name, tc := range map[string]struct {
 		before, manifests []string // what is declared before and after the commit
-		want              plan.PodReport
+		want              effect.PodReport
 	}{
 		"a new deployment": {
 			manifests: []string{deploy("web", "web:1", 6)},
-			want: plan.PodReport{Created: 6, Workloads: []plan.Workload{
+			want: effect.PodReport{Created: 6, Workloads: []effect.Workload{
 				{
 					Kind:      "Deployment",
 					Namespace: "default",
 					Name:      "web",
 					Created:   6,
-					Nodes:     []plan.NodePodCount{{Node: "n1", Pods: 3}, {Node: "n2", Pods: 3}},
+					Nodes:     []effect.NodePodCount{{Node: "n1", Pods: 3}, {Node: "n2", Pods: 3}},
 				},
 			}},
 		},
 		"another image": {
 			before:    []string{deploy("web", "web:1", 2), deploy("db", "db:1", 1)},
 			manifests: []string{deploy("web", "web:2", 2), deploy("db", "db:1", 1)},
-			want: plan.PodReport{Kept: 1, Replaced: 2, Workloads: []plan.Workload{
+			want: effect.PodReport{Kept: 1, Replaced: 2, Workloads: []effect.Workload{
 				{
 					Kind:      "Deployment",
 					Namespace: "default",
 					Name:      "web",
 					Replaced:  2,
-					Nodes:     []plan.NodePodCount{{Node: "n1", Pods: 1}, {Node: "n2", Pods: 1}},
+					Nodes:     []effect.NodePodCount{{Node: "n1", Pods: 1}, {Node: "n2", Pods: 1}},
 				},
 			}},
 		},
 		"another configuration": {
 			before:    []string{settings("1"), configured("web"), deploy("db", "db:1", 1)},
 			manifests: []string{settings("2"), configured("web"), deploy("db", "db:1", 1)},
-			want: plan.PodReport{Kept: 1, Replaced: 2, Workloads: []plan.Workload{
+			want: effect.PodReport{Kept: 1, Replaced: 2, Workloads: []effect.Workload{
 				{
 					Kind:      "Deployment",
 					Namespace: "default",
 					Name:      "web",
 					Replaced:  2,
-					Nodes:     []plan.NodePodCount{{Node: "n1", Pods: 1}, {Node: "n2", Pods: 1}},
+					Nodes:     []effect.NodePodCount{{Node: "n1", Pods: 1}, {Node: "n2", Pods: 1}},
 				},
 			}},
 		},
 		"a StatefulSet with a partition": {
 			before:    []string{stateful("db", "db:1", 3, 1)},
 			manifests: []string{stateful("db", "db:2", 3, 1)},
-			want: plan.PodReport{Kept: 1, Replaced: 2, Workloads: []plan.Workload{
+			want: effect.PodReport{Kept: 1, Replaced: 2, Workloads: []effect.Workload{
 				{
 					Kind:      "StatefulSet",
 					Namespace: "default",
 					Name:      "db",
 					Kept:      1,
 					Replaced:  2,
-					Nodes:     []plan.NodePodCount{{Node: "n1", Pods: 1}, {Node: "n2", Pods: 1}},
+					Nodes:     []effect.NodePodCount{{Node: "n1", Pods: 1}, {Node: "n2", Pods: 1}},
 				},
 			}},
 		},
 		"more replicas than fit": {
 			before:    []string{deploy("web", "web:1", 6)},
 			manifests: []string{deploy("web", "web:1", 11)},
-			want: plan.PodReport{
+			want: effect.PodReport{
 				Kept:          6,
 				Created:       5,
 				Unschedulable: 3,
-				Workloads: []plan.Workload{{
+				Workloads: []effect.Workload{{
 					Kind:          "Deployment",
 					Namespace:     "default",
 					Name:          "web",
 					Kept:          6,
 					Created:       5,
-					Nodes:         []plan.NodePodCount{{Node: "n1", Pods: 1}, {Node: "n2", Pods: 1}},
-					Unschedulable: []plan.Unschedulable{{Reason: "0/2 nodes are available: 2 Too many pods.", Pods: 3}},
+					Nodes:         []effect.NodePodCount{{Node: "n1", Pods: 1}, {Node: "n2", Pods: 1}},
+					Unschedulable: []effect.Unschedulable{{Reason: "0/2 nodes are available: 2 Too many pods.", Pods: 3}},
 				}},
 			},
 		},
 		"fewer replicas and a Pod that is no longer declared": {
 			before:    []string{deploy("web", "web:1", 3), job},
 			manifests: []string{deploy("web", "web:1", 1)},
-			want: plan.PodReport{Kept: 1, Deleted: 3, Workloads: []plan.Workload{
+			want: effect.PodReport{Kept: 1, Deleted: 3, Workloads: []effect.Workload{
 				{Kind: "Deployment", Namespace: "default", Name: "web", Kept: 1, Deleted: 2},
 				{Kind: "Pod", Namespace: "default", Name: "job", Deleted: 1},
 			}},
@@ -234,13 +235,13 @@ func TestSimulate(t *testing.T) {
 		"a bare Pod with another image": {
 			before:    []string{job},
 			manifests: []string{strings.Replace(job, "job:1", "job:2", 1)},
-			want: plan.PodReport{Replaced: 1, Workloads: []plan.Workload{
+			want: effect.PodReport{Replaced: 1, Workloads: []effect.Workload{
 				{
 					Kind:      "Pod",
 					Namespace: "default",
 					Name:      "job",
 					Replaced:  1,
-					Nodes:     []plan.NodePodCount{{Node: "n1", Pods: 1}},
+					Nodes:     []effect.NodePodCount{{Node: "n1", Pods: 1}},
 				},
 			}},
 		},
@@ -249,12 +250,12 @@ func TestSimulate(t *testing.T) {
 			manifests: []string{
 				strings.Replace(deploy("web", "web:1", 3), "default}", "default, labels: {a: b}}", 1),
 			},
-			want: plan.PodReport{Kept: 3, Workloads: []plan.Workload{}},
+			want: effect.PodReport{Kept: 3, Workloads: []effect.Workload{}},
 		},
 		"nothing": {
 			before:    []string{deploy("web", "web:1", 3)},
 			manifests: []string{deploy("web", "web:1", 3)},
-			want:      plan.PodReport{Kept: 3, Workloads: []plan.Workload{}},
+			want:      effect.PodReport{Kept: 3, Workloads: []effect.Workload{}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -390,17 +391,17 @@ func TestNodesThatAreNotReadyRunNoPods(t *testing.T) {
 		tx.SetStatus(node)
 	})
 	got := runPlan(t, s, deploy("web", "web:2", 1))
-	want := plan.PodReport{
+	want := effect.PodReport{
 		Kept:          1,
 		Created:       1,
 		Unschedulable: 1,
-		Workloads: []plan.Workload{{
+		Workloads: []effect.Workload{{
 			Kind:      "Deployment",
 			Namespace: "default",
 			Name:      "web",
 			Kept:      1,
 			Created:   1,
-			Unschedulable: []plan.Unschedulable{{
+			Unschedulable: []effect.Unschedulable{{
 				Reason: "0/1 nodes are available: 1 node(s) were not ready.",
 				Pods:   1,
 			}},

@@ -20,12 +20,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // reportTransfers lists the claims that the commit gives another volume, and those that newly need one in vain.
-func (f *fork) reportTransfers(before, after state.Reader) (all []plan.Transfer) {
+func (f *fork) reportTransfers(before, after state.Reader) (all []effect.Transfer) {
 	for _, task := range f.transfers {
 		if t, ok := f.describeTransfer(before, after, task); ok {
 			all = append(all, t)
@@ -33,7 +34,7 @@ func (f *fork) reportTransfers(before, after state.Reader) (all []plan.Transfer)
 	}
 	for claim := range state.List[*corev1.PersistentVolumeClaim](after, "") {
 		if hasLostData(before, claim.Spec.VolumeName) && !hasLostData(after, claim.Spec.VolumeName) {
-			t := plan.Transfer{Type: plan.LossAccepted, Namespace: claim.Namespace, Claim: claim.Name}
+			t := effect.Transfer{Type: effect.LossAccepted, Namespace: claim.Namespace, Claim: claim.Name}
 			t.ComposeName = composeName(after, state.KeyOf(claim))
 			all = append(all, t)
 		}
@@ -42,13 +43,13 @@ func (f *fork) reportTransfers(before, after state.Reader) (all []plan.Transfer)
 			continue
 		}
 		if old := claimOf(before, state.KeyOf(claim)); old == nil || podcontrol.MoveOf(before, old).Reason == "" {
-			t := plan.Transfer{Type: object.TaskMove, Namespace: claim.Namespace, Claim: claim.Name}
+			t := effect.Transfer{Type: object.TaskMove, Namespace: claim.Namespace, Claim: claim.Name}
 			f.setSource(&t, volumes.BoundVolume(after, claim))
 			t.Obstacle, t.ComposeName = move.Obstacle, composeName(after, state.KeyOf(claim))
 			all = append(all, t)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b plan.Transfer) int { return strings.Compare(a.Name(), b.Name()) })
+	slices.SortStableFunc(all, func(a, b effect.Transfer) int { return strings.Compare(a.Name(), b.Name()) })
 	return all
 }
 
@@ -85,9 +86,9 @@ func volumeOf(r state.Reader, key state.Key) string {
 
 // describeTransfer describes the outcome of a task. ok is false if the task was cancelled, was already stuck before the
 // commit, or only gives a new claim its empty volume.
-func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeTask) (t plan.Transfer, ok bool) {
+func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeTask) (t effect.Transfer, ok bool) {
 	key := volumes.ClaimOfTask(task)
-	t = plan.Transfer{Type: task.Spec.Type, Namespace: key.Namespace, Claim: key.Name, ToNode: task.Spec.Node}
+	t = effect.Transfer{Type: task.Spec.Type, Namespace: key.Namespace, Claim: key.Name, ToNode: task.Spec.Node}
 	t.ComposeName = composeName(after, key)
 	previous := volumeOf(before, key)
 	if left := tables.Transfer(after, key); left != nil && left.UID == task.UID {
@@ -145,7 +146,7 @@ func hasCompleted(r state.Reader, task *object.VolumeTask) bool {
 }
 
 // setSource describes the volume whose data a transfer takes. The volume may be nil.
-func (f *fork) setSource(t *plan.Transfer, volume *corev1.PersistentVolume) {
+func (f *fork) setSource(t *effect.Transfer, volume *corev1.PersistentVolume) {
 	if volume == nil {
 		return
 	}
@@ -165,7 +166,7 @@ func (f *fork) setSource(t *plan.Transfer, volume *corev1.PersistentVolume) {
 }
 
 // backupFor returns the backup that a restore selects among those that the cluster knows, or nil.
-func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *plan.RestoredBackup {
+func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *effect.RestoredBackup {
 	backup, ok := state.Get[*object.Backup](r, state.Key{Namespace: source.Namespace, Name: source.Claim})
 	if !ok {
 		return nil
@@ -178,7 +179,7 @@ func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *plan.Res
 		hasID := strings.HasPrefix(s.ID, source.ID) || strings.HasPrefix(source.ID, s.ID)
 		if hasID && (source.At == nil || !s.Time.After(source.At.Time)) {
 			age := f.started.Sub(s.Time.Time)
-			return &plan.RestoredBackup{
+			return &effect.RestoredBackup{
 				ID:         s.ID,
 				Time:       s.Time.UTC(),
 				AgeSeconds: int64(max(age, 0).Seconds()),
@@ -191,9 +192,9 @@ func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *plan.Res
 }
 
 // withoutReplaced omits the volumes that a transfer releases, unless their data is deleted. Their claims stay.
-func withoutReplaced(released []plan.VolumeChange, transfers []plan.Transfer) []plan.VolumeChange {
+func withoutReplaced(released []plan.VolumeChange, transfers []effect.Transfer) []plan.VolumeChange {
 	return slices.DeleteFunc(released, func(v plan.VolumeChange) bool {
-		releases := func(t plan.Transfer) bool { return t.Released == v.Volume }
+		releases := func(t effect.Transfer) bool { return t.Released == v.Volume }
 		return !v.Deleted && slices.ContainsFunc(transfers, releases)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/server/leader"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -48,7 +49,7 @@ func dataVolume(s *state.Store) string {
 	return claim.Spec.VolumeName
 }
 
-func mustTransfer(t *testing.T, report plan.Report, err error, want ...string) {
+func mustTransfer(t *testing.T, report effect.Report, err error, want ...string) {
 	t.Helper()
 	if err != nil || len(report.Problems) > 0 || report.Pods.Unfinished != "" {
 		t.Fatal(err, report.Problems, report.Pods.Unfinished)

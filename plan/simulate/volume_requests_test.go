@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -105,7 +106,7 @@ func (r *repository) commit(message string, apps ...string) {
 	}
 }
 
-func (r *repository) plan(message string, apps ...string) plan.Report {
+func (r *repository) plan(message string, apps ...string) effect.Report {
 	r.t.Helper()
 	cluster, wanted, commit := r.input(message, apps)
 	report, err := simulate.Run(r.t.Context(), r.store.View(), cluster, wanted, commit)

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 )
 
@@ -74,8 +75,8 @@ func TestPlanListsVolumesDeletedByTrailer(t *testing.T) {
 		}
 		wanted := desired(t, tc.manifests...)
 		p, _ := plan.Compute(wanted, liveCluster().Rules, s.View())
-		effect, err := simulate.Effect(s.View(), liveCluster, wanted, &p, tc.deletes)(t.Context())
-		recorded := string(plan.RecordEffect(&effect))
+		report, err := simulate.Effect(s.View(), liveCluster, wanted, &p, tc.deletes)(t.Context())
+		recorded := string(effect.Record(&report))
 		if err != nil || strings.Count(recorded, "The data of claim default/a") != tc.want {
 			t.Errorf("%s: the effect is recorded as %s, %v", name, recorded, err)
 		}
@@ -111,9 +112,9 @@ func TestPlanNamesPodUsingDeletedVolume(t *testing.T) {
 	huge := desired(t, deploy("web", "web:1", 2001))
 	p, _ := plan.Compute(huge, cluster.Rules, s.View())
 	sameCluster := func() simulate.Cluster { return cluster }
-	effect, err := simulate.Effect(s.View(), sameCluster, huge, &p, deletes.Deletes)(t.Context())
-	if err != nil || len(effect.Volumes) != 1 || !effect.Volumes[0].Deleted {
-		t.Errorf("without a simulation: volumes %+v, %v; want one that is deleted", effect.Volumes, err)
+	report, err := simulate.Effect(s.View(), sameCluster, huge, &p, deletes.Deletes)(t.Context())
+	if err != nil || len(report.Volumes) != 1 || !report.Volumes[0].Deleted {
+		t.Errorf("without a simulation: volumes %+v, %v; want one that is deleted", report.Volumes, err)
 	}
 	if len(got.Oversized) > 0 {
 		t.Errorf("what exists already is called too large: %v", got.Oversized)

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/vpaapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -382,7 +383,7 @@ func TestScaleDownGivesLoadBalancersTimeToNotice(t *testing.T) {
 	w.addMachines(first)
 	w.after(0)
 	w.after(object.DefaultScaleDownAfter)
-	w.after(object.LoadBalancerDelay - time.Second)
+	w.after(nodestate.LoadBalancerDelay - time.Second)
 	w.wantPhase(first, object.MachineDraining)
 	w.after(time.Second)
 	w.wantPhase(first, object.MachineDeleting)

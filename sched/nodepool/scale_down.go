@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/sched"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -198,7 +199,7 @@ func (s *shrinker) continueDrain(o occupancy) {
 		}
 	}
 	mayHaveLoadBalancer := s.cluster.Spec.Router != nil && len(s.cluster.Spec.Router.TrustedProxies) > 0
-	if mayHaveLoadBalancer && s.since(o.machine.Status.Since) < object.LoadBalancerDelay {
+	if mayHaveLoadBalancer && s.since(o.machine.Status.Since) < nodestate.LoadBalancerDelay {
 		return
 	}
 	s.tx.Require(o.node)

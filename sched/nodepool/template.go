@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/agentfeature"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -35,7 +36,7 @@ func templateHash(spec *object.NodePoolSpec) string {
 func observe(node *corev1.Node) *object.ObservedMachine {
 	labels := maps.Clone(node.Labels)
 	maps.DeleteFunc(labels, func(key, _ string) bool {
-		return !strings.HasSuffix(key, corev1.LabelArchStable) && !strings.HasPrefix(key, object.RuntimeLabelPrefix)
+		return !strings.HasSuffix(key, corev1.LabelArchStable) && !strings.HasPrefix(key, podspec.RuntimeLabelPrefix)
 	})
 	return &object.ObservedMachine{
 		Allocatable: node.Status.Allocatable,

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/trust"
@@ -49,7 +49,7 @@ func (c Client) Binary(ctx context.Context) (binary join.Binary, err error) {
 }
 
 // Servers lists the servers as seen by the server on this host.
-func (c Client) Servers(ctx context.Context) (list []health.Member, err error) {
+func (c Client) Servers(ctx context.Context) (list []quorum.Member, err error) {
 	return list, c.call(ctx, http.MethodGet, "/servers", nil, &list)
 }
 

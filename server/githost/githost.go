@@ -18,7 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/server/join"
 )
 
@@ -57,7 +57,7 @@ type Config struct {
 	Peers  http.RoundTripper
 
 	Validate func(context.Context, gitsync.Proposal) (gitsync.DryRunResult, error)
-	Predict  func(context.Context, gitsync.DryRunResult) (plan.Report, error)
+	Predict  func(context.Context, gitsync.DryRunResult) (effect.Report, error)
 }
 
 // Host is an http.Handler for Path. Create one with New.

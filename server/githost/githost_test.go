@@ -21,7 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -41,7 +41,7 @@ func newHost(t *testing.T) *Host {
 		Validate: func(context.Context, gitsync.Proposal) (gitsync.DryRunResult, error) {
 			return gitsync.DryRunResult{}, nil
 		},
-		Predict: func(context.Context, gitsync.DryRunResult) (plan.Report, error) { return plan.Report{}, nil },
+		Predict: func(context.Context, gitsync.DryRunResult) (effect.Report, error) { return effect.Report{}, nil },
 	})
 }
 
@@ -107,9 +107,9 @@ func TestPushNamesTheHostThatGoesDown(t *testing.T) {
 	statetest.Update(t, h.Origin.Store, func(tx *state.Txn) {
 		tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) { s.Branch, s.Revision = "main", "abc" })
 	})
-	h.Predict = func(context.Context, gitsync.DryRunResult) (plan.Report, error) {
-		pods := plan.PodReport{ServicesWithoutPods: []string{"shop/web"}, DownHosts: []string{"shop.example.com"}}
-		return plan.Report{Pods: pods}, nil
+	h.Predict = func(context.Context, gitsync.DryRunResult) (effect.Report, error) {
+		pods := effect.PodReport{ServicesWithoutPods: []string{"shop/web"}, DownHosts: []string{"shop.example.com"}}
+		return effect.Report{Pods: pods}, nil
 	}
 	c := newClone(t, serve(t, h))
 	c.commit("a", "1")

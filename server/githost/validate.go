@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge/review"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -95,7 +96,7 @@ func (t *pendingPush) printDeletions(ctx context.Context, v gitsync.DryRunResult
 	return "the commit must be confirmed: see above"
 }
 
-func (t *pendingPush) predict(ctx context.Context, v gitsync.DryRunResult) (plan.Report, error) {
+func (t *pendingPush) predict(ctx context.Context, v gitsync.DryRunResult) (effect.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, predictTimeout)
 	defer cancel()
 	return t.Predict(ctx, v)
@@ -130,7 +131,7 @@ func (t *pendingPush) printPrediction(ctx context.Context, v gitsync.DryRunResul
 }
 
 // printPrivileges lists the changes that gain access to nodes or Secrets.
-func (t *pendingPush) printPrivileges(privileges []plan.ObjectPrivilege) {
+func (t *pendingPush) printPrivileges(privileges []effect.ObjectPrivilege) {
 	if len(privileges) > 0 {
 		t.out.printf("New privileges:")
 	}

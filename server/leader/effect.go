@@ -7,6 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -17,12 +18,12 @@ func (r *Runner) simulateEffect(
 	before *state.Snapshot, desired []plan.Desired, p *plan.Plan, deletes []string,
 ) gitsync.Simulation {
 	cluster := func() simulate.Cluster { return MeasuredSimulation(r.Usage) }
-	effect := simulate.Effect(before, cluster, desired, p, deletes)
+	run := simulate.Effect(before, cluster, desired, p, deletes)
 	start := time.Now().Add(simulate.MaxForecastTime)
-	return func(ctx context.Context) (plan.Report, error) {
+	return func(ctx context.Context) (effect.Report, error) {
 		if !backoff.Sleep(ctx, time.Until(start)) {
-			return plan.Report{}, context.Cause(ctx)
+			return effect.Report{}, context.Cause(ctx)
 		}
-		return effect(ctx)
+		return run(ctx)
 	}
 }

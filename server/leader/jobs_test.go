@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -20,7 +21,7 @@ import (
 const jobTemplate = "template: {spec: {restartPolicy: Never, containers: [{name: main, image: 'work:1'}]}}"
 
 // planOn returns what a commit of manifests would do to the Pods of a cluster with one node for four Pods.
-func planOn(t *testing.T, live []object.Object, manifests ...string) plan.PodReport {
+func planOn(t *testing.T, live []object.Object, manifests ...string) effect.PodReport {
 	t.Helper()
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
 	node.Spec.PodCIDR = "10.244.0.0/24"

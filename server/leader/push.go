@@ -7,7 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -40,7 +40,7 @@ func (r *Runner) ValidatePush(ctx context.Context, pushed gitsync.Proposal) (git
 }
 
 // PredictPush simulates what applying a validated commit would do to the cluster's Pods and data.
-func (r *Runner) PredictPush(ctx context.Context, v gitsync.DryRunResult) (plan.Report, error) {
+func (r *Runner) PredictPush(ctx context.Context, v gitsync.DryRunResult) (effect.Report, error) {
 	commit := simulate.Commit{Deletes: v.Deletes, Transfers: v.Transfers, Intent: v.Intent}
 	return simulate.Run(ctx, r.Store.View(), MeasuredSimulation(r.Usage), v.Desired, commit)
 }

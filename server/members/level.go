@@ -7,6 +7,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -40,7 +41,7 @@ func (m *Members) raiseOnce(ctx context.Context) error {
 		if cluster := tables.Cluster(tx); cluster != nil && commonLevel(tx) > tables.Level(tx) {
 			upgrade.RecordLevel(tx)
 			tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) { s.Level = commonLevel(tx) })
-			if cluster.Status.Level < object.OutputLevel && tables.Level(tx) >= object.OutputLevel {
+			if cluster.Status.Level < containeroutput.OutputLevel && tables.Level(tx) >= containeroutput.OutputLevel {
 				dropOldOutput(tx)
 			}
 		}
@@ -57,7 +58,7 @@ func (m *Members) raiseOnce(ctx context.Context) error {
 func dropOldOutput(tx *state.Txn) {
 	for _, rev := range slices.Collect(state.List[*object.Revision](tx, "")) {
 		tx.Require(rev) // conflict if its message has changed concurrently
-		if cleaned := rev.WithoutOldOutput(); cleaned != rev {
+		if cleaned := containeroutput.WithoutOldOutput(rev); cleaned != rev {
 			tx.Update(cleaned)
 			tx.SetStatus(cleaned)
 		}

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
@@ -42,7 +43,7 @@ func TestFormatLevelWaitsForEveryServer(t *testing.T) {
 func TestFormatLevelRaiseRemovesOutputFromRevisions(t *testing.T) {
 	const how = "Job a/migrate failed: Pod migrate-1 exited with code 3"
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
-	cluster.Status.Level = object.OutputLevel - 1
+	cluster.Status.Level = containeroutput.OutputLevel - 1
 	server := &object.Server{ObjectMeta: metav1.ObjectMeta{Name: "s1"}, Spec: object.ServerSpec{Level: object.Level}}
 	rev := &object.Revision{ObjectMeta: metav1.ObjectMeta{Name: "r1"}}
 	rev.Status.Message = how + ": hunter2"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -18,7 +18,7 @@ import (
 const listTimeout = time.Second
 
 // List returns the known servers, sorted by name. It asks each server for its last log index.
-func (m *Members) List(ctx context.Context) ([]health.Member, error) {
+func (m *Members) List(ctx context.Context) ([]quorum.Member, error) {
 	servers, err := m.Raft.Servers(ctx)
 	if err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func (m *Members) List(ctx context.Context) ([]health.Member, error) {
 	for member := range state.List[*object.Server](m.Store.View(), "") {
 		recorded[member.Name] = member.Spec
 	}
-	all := []health.Member{}
+	all := []quorum.Member{}
 	for _, s := range servers {
 		all = append(all, m.describe(s, recorded[s.ID], lastIndex))
 		delete(recorded, s.ID)
@@ -40,29 +40,29 @@ func (m *Members) List(ctx context.Context) ([]health.Member, error) {
 		if !spec.Pending {
 			continue // being removed: Raft has already dropped it
 		}
-		all = append(all, health.Member{
+		all = append(all, quorum.Member{
 			Name:    name,
 			Address: spec.Address,
-			Role:    health.Pending,
+			Role:    quorum.Pending,
 			Version: spec.Version,
 			Level:   spec.Level,
 		})
 	}
-	slices.SortFunc(all, func(a, b health.Member) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(all, func(a, b quorum.Member) int { return cmp.Compare(a.Name, b.Name) })
 	return all, nil
 }
 
 // describe combines a server's Raft state with its record in the store. lastIndex is the highest log index of any
 // server.
-func (m *Members) describe(s raftlog.Server, spec object.ServerSpec, lastIndex uint64) health.Member {
-	role := health.Voter
+func (m *Members) describe(s raftlog.Server, spec object.ServerSpec, lastIndex uint64) quorum.Member {
+	role := quorum.Voter
 	if !s.Voter {
-		role = health.NonVoter
+		role = quorum.NonVoter
 	}
 	if !s.Voter && spec.Pending {
-		role = health.Pending
+		role = quorum.Pending
 	}
-	member := health.Member{
+	member := quorum.Member{
 		Name:         s.ID,
 		Address:      s.Address,
 		Role:         role,
@@ -90,7 +90,7 @@ func (m *Members) ListWithTimeout(ctx context.Context) (any, error) {
 
 // ListUnlessRemoved is like List, but returns peers.ErrRemoved if this server was removed from the cluster. It has to
 // ask the others, because a removed server cannot tell its removal from a lost quorum.
-func (m *Members) ListUnlessRemoved(ctx context.Context) ([]health.Member, error) {
+func (m *Members) ListUnlessRemoved(ctx context.Context) ([]quorum.Member, error) {
 	if leader, _ := m.Raft.Leader(); leader == "" && m.wasRemoved(ctx) {
 		return nil, peers.ErrRemoved
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
@@ -22,7 +22,7 @@ import (
 // Survey is what the data directory of a stopped server says about the cluster's servers.
 type Survey struct {
 	Server  string          `json:"server"` // the server that owns the data directory
-	Members []health.Member `json:"members"`
+	Members []quorum.Member `json:"members"`
 	Index   uint64          `json:"index"` // last log index; recover the server with the highest
 }
 
@@ -30,7 +30,7 @@ type Survey struct {
 // reachable.
 func (s Survey) countVoters() (total, reachable int) {
 	for _, m := range s.Members {
-		if m.Role != health.Voter {
+		if m.Role != quorum.Voter {
 			continue
 		}
 		total++

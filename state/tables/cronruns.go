@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -20,9 +21,9 @@ const maxProblemRunes = 500
 
 // RunsOf summarizes the finished runs of a CronJob, including those that its controller has yet to record. Below
 // object.HealthLevel nothing is recorded, so only the Jobs that still exist count.
-func RunsOf(r state.Reader, cron *batchv1.CronJob) object.CronRuns {
-	runs, recorded := object.RecordedRuns(cron)
-	var finished []object.CronRun
+func RunsOf(r state.Reader, cron *batchv1.CronJob) cronspec.CronRuns {
+	runs, recorded := cronspec.RecordedRuns(cron)
+	var finished []cronspec.CronRun
 	for job := range state.ListBy(r, JobsByOwner, string(cron.UID)) {
 		isJob := func(ref corev1.ObjectReference) bool { return ref.UID == job.UID }
 		if recorded && !slices.ContainsFunc(cron.Status.Active, isJob) {
@@ -32,7 +33,7 @@ func RunsOf(r state.Reader, cron *batchv1.CronJob) object.CronRuns {
 			finished = append(finished, run)
 		}
 	}
-	slices.SortFunc(finished, func(a, b object.CronRun) int {
+	slices.SortFunc(finished, func(a, b cronspec.CronRun) int {
 		return cmp.Or(a.EndedAt.Compare(b.EndedAt), a.StartedAt.Compare(b.StartedAt))
 	})
 	for _, run := range finished {
@@ -42,7 +43,7 @@ func RunsOf(r state.Reader, cron *batchv1.CronJob) object.CronRuns {
 }
 
 // runOf describes the run of a Job. ok is false if the Job has not finished, or its outcome is unknown.
-func runOf(r state.Reader, job *batchv1.Job) (run object.CronRun, ok bool) {
+func runOf(r state.Reader, job *batchv1.Job) (run cronspec.CronRun, ok bool) {
 	if failed := object.JobCondition(job, batchv1.JobFailed); failed != nil {
 		return FailedRun(r, job, failed)
 	}
@@ -50,7 +51,7 @@ func runOf(r state.Reader, job *batchv1.Job) (run object.CronRun, ok bool) {
 	if complete == nil {
 		return run, false
 	}
-	run = object.CronRun{Outcome: object.RunSucceeded, Job: job.Name, StartedAt: job.CreationTimestamp.UTC()}
+	run = cronspec.CronRun{Outcome: cronspec.RunSucceeded, Job: job.Name, StartedAt: job.CreationTimestamp.UTC()}
 	run.EndedAt = complete.LastTransitionTime.UTC()
 	if isRestoredHistory(job) { // The condition is as old as the rebuild.
 		run.EndedAt = run.StartedAt
@@ -60,9 +61,9 @@ func runOf(r state.Reader, job *batchv1.Job) (run object.CronRun, ok bool) {
 
 // FailedRun describes the run of a Job with the condition Failed or FailureTarget. ok is false if the outcome is
 // unknown: the Job was restored after a rebuild, and no Pod shows a failure.
-func FailedRun(r state.Reader, job *batchv1.Job, failed *batchv1.JobCondition) (run object.CronRun, ok bool) {
-	return object.CronRun{
-		Outcome:   object.RunFailed,
+func FailedRun(r state.Reader, job *batchv1.Job, failed *batchv1.JobCondition) (run cronspec.CronRun, ok bool) {
+	return cronspec.CronRun{
+		Outcome:   cronspec.RunFailed,
 		Job:       job.Name,
 		StartedAt: job.CreationTimestamp.UTC(),
 		EndedAt:   failed.LastTransitionTime.UTC(),
@@ -78,8 +79,8 @@ func isRestoredHistory(job *batchv1.Job) bool {
 
 // FailedPodOf returns the Pod that best explains why a Job has not succeeded: the newest Pod with a problem, or else
 // the newest that has not succeeded. The result is empty if there is none.
-func FailedPodOf(r state.Reader, job *batchv1.Job) object.FailedPod {
-	found, recorded := object.RecordedFailedPod(job)
+func FailedPodOf(r state.Reader, job *batchv1.Job) cronspec.FailedPod {
+	found, recorded := cronspec.RecordedFailedPod(job)
 	if recorded {
 		return found
 	}
@@ -97,11 +98,11 @@ func FailedPodOf(r state.Reader, job *batchv1.Job) object.FailedPod {
 	return found
 }
 
-func describeFailedPod(pod *corev1.Pod) object.FailedPod {
+func describeFailedPod(pod *corev1.Pod) cronspec.FailedPod {
 	asItWas := *pod
 	asItWas.DeletionTimestamp = nil // a terminating Pod has no diagnosis
 	problem := fmt.Sprintf("%.*s", maxProblemRunes, display.OneLine(podproblem.DiagnosePod(&asItWas).Summary()))
-	return object.FailedPod{Name: pod.Name, Container: containerToBlame(pod), Problem: problem}
+	return cronspec.FailedPod{Name: pod.Name, Container: containerToBlame(pod), Problem: problem}
 }
 
 // containerToBlame returns a container that has failed, or else one that has run, or "". Init containers come last:

@@ -88,7 +88,7 @@ func podDependencies(r state.Reader, namespace string, spec *corev1.PodSpec) ite
 				return
 			}
 		}
-		key := state.Key{Namespace: namespace, Name: object.AccountOf(spec)}
+		key := state.Key{Namespace: namespace, Name: podspec.AccountOf(spec)}
 		pullSecrets := spec.ImagePullSecrets
 		if account, ok := state.Get[*corev1.ServiceAccount](r, key); ok && len(pullSecrets) == 0 {
 			pullSecrets = account.ImagePullSecrets

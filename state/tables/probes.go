@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -22,7 +22,7 @@ func LastProbeFailure(r state.Reader, pod *corev1.Pod) string {
 	if last == nil {
 		return ""
 	}
-	return wording.For(pod).Event(last.Reason, object.EventWithoutOutput(last.Reason, last.Message))
+	return wording.For(pod).Event(last.Reason, containeroutput.EventWithoutOutput(last.Reason, last.Message))
 }
 
 // actionProbeRestart is the action that agents set on a Killing Event whose cause is a failed probe.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -33,7 +34,7 @@ func ProjectOf(r state.Reader, pod *corev1.Pod) *corev1.Namespace {
 func ProjectNode(r state.Reader, pod *corev1.Pod) (node string, isPinned bool) {
 	namespace := ProjectOf(r, pod)
 	switch {
-	case namespace == nil || object.PinnedNode(pod) != "": // a DaemonSet has chosen the node
+	case namespace == nil || podspec.PinnedNode(pod) != "": // a DaemonSet has chosen the node
 		return "", false
 	case !dockeropts.LacksNode(namespace):
 		node = cmp.Or(namespace.Annotations[dockeropts.ProjectNodeAnnotation], NetworkNode(namespace))
@@ -65,7 +66,7 @@ func KnownProjectNode(r state.Reader, namespace *corev1.Namespace) string {
 	found := ""
 	for pod := range state.List[*corev1.Pod](r, namespace.Name) {
 		switch node := pod.Spec.NodeName; {
-		case node == "" || ProjectName(pod) == "" || object.PinnedNode(pod) != "":
+		case node == "" || ProjectName(pod) == "" || podspec.PinnedNode(pod) != "":
 		case found != "" && node != found:
 			return ""
 		default:

@@ -4,6 +4,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -16,7 +17,7 @@ var (
 )
 
 func retainedKeys[T object.Object](o T) []string {
-	if !object.IsRetained(o) {
+	if !retention.IsRetained(o) {
 		return nil
 	}
 	return []string{o.GetNamespace()}

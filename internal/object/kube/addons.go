@@ -2,7 +2,6 @@ package kube
 
 import (
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -36,17 +35,4 @@ func validateAddon(k *addon.Kind, obj object.Object) field.ErrorList {
 func isWorkload(kind schema.GroupKind) bool {
 	_, ok := object.WorkloadKind(kind)
 	return ok
-}
-
-func addonRow(r *row, k *addon.Kind) {
-	r.name()
-	for i, cell := range k.Cells(r.obj) {
-		if t, ok := cell.(metav1.Time); ok {
-			cell = age(t)
-		}
-		r.text(k.Columns[i].Name, k.Columns[i].Description, cell)
-		if k.Columns[i].Wide {
-			r.wide()
-		}
-	}
 }

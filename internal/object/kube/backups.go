@@ -2,21 +2,20 @@ package kube
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/robfig/cron/v3"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/kubernetes/pkg/util/parsers"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/backuphook"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
@@ -45,26 +44,6 @@ func CopyClaimSettings(claim *metav1.ObjectMeta, template map[string]string) {
 			delete(claim.Annotations, key)
 		}
 	}
-}
-
-// BackupSchedule parses a schedule of backups. The default time zone is UTC, so that all servers agree.
-func BackupSchedule(text, zone string) (cron.Schedule, error) {
-	if strings.Contains(text, "TZ") {
-		return nil, errors.New("must not name a time zone: set spec.backups.timeZone in mainstay.yaml")
-	}
-	schedule, err := parsers.ParseCronScheduleWithPanicRecovery("TZ=" + cmp.Or(zone, "UTC") + " " + text)
-	if err != nil {
-		return nil, errors.New(`must be a cron schedule, such as "0 3 * * *" or "@every 6h"`)
-	}
-	if interval, ok := strings.CutPrefix(strings.TrimSpace(text), "@every "); ok {
-		if every, _ := time.ParseDuration(interval); every < time.Second {
-			return nil, errors.New("must have an interval of at least 1s")
-		}
-	}
-	if schedule.Next(time.Unix(0, 0)).IsZero() {
-		return nil, errors.New("names a date that does not exist: correct the day or the month")
-	}
-	return schedule, nil
 }
 
 func defaultBackups(s *object.BackupsSpec) {
@@ -100,7 +79,7 @@ func validateBackups(at *field.Path, s *object.BackupsSpec) (errs field.ErrorLis
 }
 
 func validateBackupSchedule(at *field.Path, text string) field.ErrorList {
-	if _, err := BackupSchedule(text, ""); err != nil {
+	if _, err := cronspec.BackupSchedule(text, ""); err != nil {
 		return field.ErrorList{field.Invalid(at, text, err.Error())}
 	}
 	return nil
@@ -163,7 +142,7 @@ func validateClaimSettings(at *field.Path, annotations map[string]string) (errs 
 				errs = append(errs, field.Invalid(at.Key(key), value, "must be the name of a container"))
 			}
 		case object.BackupBeforeAnnotation, object.BackupAfterAnnotation, object.BackupDumpAnnotation:
-			if _, err := ClaimCommand(value); err != nil {
+			if _, err := backuphook.ClaimCommand(value); err != nil {
 				errs = append(errs, field.Forbidden(at.Key(key), err.Error()))
 			}
 		default:

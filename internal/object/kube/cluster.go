@@ -15,18 +15,12 @@ import (
 	corevalidation "k8s.io/kubernetes/pkg/apis/core/validation"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
-)
-
-// The default address ranges. They match kubeadm with flannel, so that examples written for such clusters work.
-const (
-	DefaultPodCIDR     = object.DefaultPodCIDR
-	DefaultServiceCIDR = "10.96.0.0/16"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 const (
-	DefaultEvictAfter = 5 * time.Minute    // Kubernetes' default
-	maxEvictAfter     = 7 * 24 * time.Hour // anything longer is probably a typo
-	maxKeepVolumes    = 10 * 365 * 24 * time.Hour
+	maxEvictAfter  = 7 * 24 * time.Hour // anything longer is probably a typo
+	maxKeepVolumes = 10 * 365 * 24 * time.Hour
 
 	minProgressDeadline  = 10 * time.Second
 	maxProgressDeadline  = 24 * time.Hour
@@ -38,38 +32,17 @@ const nodeBits = 24
 
 func defaultCluster(c *object.Cluster) {
 	if c.Spec.PodCIDR == "" {
-		c.Spec.PodCIDR = DefaultPodCIDR
+		c.Spec.PodCIDR = object.DefaultPodCIDR
 	}
 	if c.Spec.ServiceCIDR == "" {
-		c.Spec.ServiceCIDR = DefaultServiceCIDR
+		c.Spec.ServiceCIDR = object.DefaultServiceCIDR
 	}
 	if c.Spec.EvictAfter == nil {
-		c.Spec.EvictAfter = &metav1.Duration{Duration: DefaultEvictAfter}
+		c.Spec.EvictAfter = &metav1.Duration{Duration: object.DefaultEvictAfter}
 	}
 	defaultAlerts(c.Spec.Alerts)
 	defaultBackups(c.Spec.Backups)
 	defaultNodePools(c.Spec.NodePools)
-}
-
-// PodCIDR returns the range of a cluster's Pod addresses. c is nil while there is no Cluster.
-func PodCIDR(c *object.Cluster) string {
-	if c == nil || c.Spec.PodCIDR == "" {
-		return DefaultPodCIDR
-	}
-	return c.Spec.PodCIDR
-}
-
-// ServiceRange returns the range of a cluster's Service addresses. c is nil while there is no Cluster.
-func ServiceRange(c *object.Cluster) (netip.Prefix, error) {
-	text := DefaultServiceCIDR
-	if c != nil && c.Spec.ServiceCIDR != "" {
-		text = c.Spec.ServiceCIDR
-	}
-	services, err := netip.ParsePrefix(text)
-	if err != nil || !services.Addr().Is4() {
-		return netip.Prefix{}, fmt.Errorf("the Cluster's serviceCIDR %q is not an IPv4 CIDR: fix mainstay.yaml", text)
-	}
-	return services.Masked(), nil
 }
 
 func validateCluster(c *object.Cluster) field.ErrorList {
@@ -108,7 +81,7 @@ func validateCluster(c *object.Cluster) field.ErrorList {
 	if c.Spec.TakeBackFailures && !c.RollsBackOnFailure() {
 		errs = append(errs, rollbackConflict())
 	}
-	errs = append(errs, validateBalancer(spec.Child("loadBalancer", "addresses"), c, pods, services)...)
+	errs = append(errs, traffic.ValidateBalancer(spec.Child("loadBalancer", "addresses"), c, pods, services)...)
 	errs = append(errs, validateEncryption(spec.Child("network", "encryption"), c.Network().Encryption)...)
 	errs = append(errs, validatePullRequests(spec.Child("pullRequests"), c.Spec.PullRequests)...)
 	if c.Spec.Router != nil {

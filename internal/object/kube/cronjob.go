@@ -9,16 +9,15 @@ import (
 
 	"github.com/robfig/cron/v3"
 	batchv1 "k8s.io/api/batch/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/kubernetes/pkg/api/pod"
 	"k8s.io/kubernetes/pkg/apis/batch"
 	batchvalidation "k8s.io/kubernetes/pkg/apis/batch/validation"
-	"k8s.io/kubernetes/pkg/util/parsers"
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 )
 
 func validateCronJobCreate(c *batch.CronJob) field.ErrorList {
@@ -56,16 +55,10 @@ func strictCronJobMeta(c *batchv1.CronJob) field.ErrorList {
 	return errs
 }
 
-// Schedule parses a CronJob's schedule. The default time zone is UTC, so that all servers agree.
-func Schedule(c *batchv1.CronJob) (cron.Schedule, error) {
-	zone := ptr.Deref(c.Spec.TimeZone, "UTC")
-	return parsers.ParseCronScheduleWithPanicRecovery("TZ=" + zone + " " + c.Spec.Schedule)
-}
-
 // strictSchedule rejects intervals under a minute. Job names contain only the minute of the run, so most runs would be
 // dropped.
 func strictSchedule(c *batchv1.CronJob) field.ErrorList {
-	schedule, _ := Schedule(c) // Kubernetes' validation reports errors.
+	schedule, _ := cronspec.Schedule(c) // Kubernetes' validation reports errors.
 	if every, ok := schedule.(cron.ConstantDelaySchedule); ok && every.Delay < time.Minute {
 		const detail = "a CronJob runs at most once a minute: use a longer interval"
 		return field.ErrorList{field.Invalid(field.NewPath("spec", "schedule"), c.Spec.Schedule, detail)}
@@ -90,40 +83,4 @@ func strictHostnames(c *batchv1.CronJob) field.ErrorList {
 		return field.ErrorList{field.Invalid(field.NewPath("metadata", "name"), c.Name, detail)}
 	}
 	return nil
-}
-
-func cronJobRow(r *row, c *batchv1.CronJob) {
-	last, suspend := "<none>", "<unset>"
-	if c.Status.LastScheduleTime != nil {
-		last = age(*c.Status.LastScheduleTime)
-	}
-	if c.Spec.Suspend != nil {
-		suspend = map[bool]string{true: "True", false: "False"}[*c.Spec.Suspend]
-	}
-	r.name()
-	r.text("Schedule", "The schedule, in cron format.", c.Spec.Schedule)
-	r.text("Timezone", "The time zone of the schedule.", ptr.Deref(c.Spec.TimeZone, "<none>"))
-	r.boolean("Suspend", "Whether new runs are suspended.", suspend)
-	r.integer("Active", "Jobs that are running.", int64(len(c.Status.Active)))
-	r.text("Last Schedule", "Time since the last run was due.", last)
-	r.age()
-	r.containers(&c.Spec.JobTemplate.Spec.Template)
-	r.selector(metav1.FormatLabelSelector(c.Spec.JobTemplate.Spec.Selector))
-}
-
-// NextRun returns the first scheduled time of a CronJob after a given time. It returns the zero time if the CronJob is
-// suspended, or its schedule names no date that exists.
-func NextRun(c *batchv1.CronJob, after time.Time) time.Time {
-	schedule, err := Schedule(c)
-	if err != nil || ptr.Deref(c.Spec.Suspend, false) {
-		return time.Time{}
-	}
-	if every, ok := schedule.(cron.ConstantDelaySchedule); ok { // An interval counts from the last run.
-		since := ptr.Deref(c.Status.LastScheduleTime, c.CreationTimestamp).Time
-		if changed := object.RescheduledAt(c); changed.After(since) {
-			since = changed
-		}
-		after = since.Add(max(after.Sub(since), 0).Truncate(every.Delay))
-	}
-	return schedule.Next(after)
 }

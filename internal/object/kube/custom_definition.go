@@ -151,15 +151,3 @@ func isLinear(n jsonpath.Node) bool {
 	}
 	return true
 }
-
-func definitionRow(r *row, d *object.Definition) {
-	var served []string
-	for _, k := range object.CustomKinds(d) {
-		served = append(served, k.Version)
-	}
-	r.name()
-	r.text("Scope", "Whether its objects have a namespace.", string(d.Spec.Scope))
-	r.text("Versions", "The versions in which its objects are served.", orNone(strings.Join(served, ",")))
-	r.age()
-	r.text("Kind", "The kind that it defines.", d.Spec.Names.Kind).wide()
-}

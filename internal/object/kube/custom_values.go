@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 )
 
 // This file checks values against a schema. The validator of kube-openapi is not used, because its work cannot be
@@ -50,7 +51,7 @@ func (c *schemaChecker) checkValue(at *field.Path, s *schemaProps, value any) {
 
 // wantedType describes the type that a schema requires. It returns "" if value has that type.
 func wantedType(s *schemaProps, value any) string {
-	actual := typeOf(value)
+	actual := jsontree.TypeOf(value)
 	switch {
 	case s.XIntOrString && actual != "integer" && actual != "string":
 		return "an integer or a string"
@@ -65,27 +66,6 @@ func wantedType(s *schemaProps, value any) string {
 var typeNames = map[string]string{
 	"array": "a list", "boolean": "true or false", "integer": "an integer",
 	"number": "a number", "object": "an object", "string": "a string",
-}
-
-func typeOf(value any) string {
-	switch value := value.(type) {
-	case string:
-		return "string"
-	case bool:
-		return "boolean"
-	case int64:
-		return "integer"
-	case float64:
-		if value == math.Trunc(value) && math.Abs(value) < 1<<53 {
-			return "integer"
-		}
-		return "number"
-	case []any:
-		return "array"
-	case map[string]any:
-		return "object"
-	}
-	return "null"
 }
 
 func (c *schemaChecker) checkString(at *field.Path, s *schemaProps, text string) {

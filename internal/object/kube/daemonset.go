@@ -4,8 +4,6 @@ import (
 	"strconv"
 
 	appsv1 "k8s.io/api/apps/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/kubernetes/pkg/api/pod"
 	"k8s.io/kubernetes/pkg/apis/apps"
@@ -44,18 +42,4 @@ func checkTemplateGeneration(obj object.Object) field.ErrorList {
 
 func strictDaemonSet(d *appsv1.DaemonSet) field.ErrorList {
 	return append(strictRollingMeta(d), strictTemplate(&d.Spec.Template)...)
-}
-
-func daemonSetRow(r *row, d *appsv1.DaemonSet) {
-	s := &d.Status
-	r.name()
-	r.integer("Desired", "Nodes that should run its Pod.", int64(s.DesiredNumberScheduled))
-	r.integer("Current", "Eligible nodes that are running its Pod.", int64(s.CurrentNumberScheduled))
-	r.integer("Ready", "Nodes on which its Pod is ready.", int64(s.NumberReady))
-	r.integer("Up-to-date", "Nodes whose Pod has the newest template.", int64(s.UpdatedNumberScheduled))
-	r.integer("Available", "Nodes on which its Pod has been ready for long enough.", int64(s.NumberAvailable))
-	r.text("Node Selector", "The labels that a node must have.", labels.FormatLabels(d.Spec.Template.Spec.NodeSelector))
-	r.age()
-	r.containers(&d.Spec.Template)
-	r.selector(metav1.FormatLabelSelector(d.Spec.Selector))
 }

@@ -79,8 +79,8 @@ func TestDefaultOfCluster(t *testing.T) {
 	Default(c)
 	want := object.ClusterSpec{
 		PodCIDR:     "10.1.0.0/16",
-		ServiceCIDR: DefaultServiceCIDR,
-		EvictAfter:  &metav1.Duration{Duration: DefaultEvictAfter},
+		ServiceCIDR: object.DefaultServiceCIDR,
+		EvictAfter:  &metav1.Duration{Duration: object.DefaultEvictAfter},
 	}
 	if diff := cmp.Diff(want, c.Spec); diff != "" {
 		t.Errorf("spec (-want +got):\n%s", diff)

@@ -10,12 +10,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // Message explains a validation error in one line: the rule and, in parentheses, the offending value. It does not name
 // the field, and omits the value if the field is sensitive.
 func Message(kind string, err *field.Error) string {
-	sensitive, got := IsSensitive(kind, err.Field), ""
+	sensitive, got := redact.IsSensitiveField(kind, err.Field), ""
 	if !sensitive {
 		got = gotSuffix(err.BadValue)
 	}
@@ -81,19 +82,6 @@ func shortenDetail(detail string) string {
 	return display.Printable(detail)
 }
 
-// IsSensitive reports whether a field may be secret, in which case messages must not quote its value or unknown keys in
-// it. Environment variables and HTTP headers are sensitive, and so is everything in a Secret except its name and
-// namespace.
-func IsSensitive(kind, path string) bool {
-	if kind == "Secret" {
-		return path != "metadata.name" && path != "metadata.namespace"
-	}
-	return sensitiveField.MatchString(path)
-}
-
-var sensitiveField = regexp.MustCompile(`\.(env|envFrom|httpHeaders|requestHeaderModifier|` +
-	`(vault|openBao|webhook)\.(headers|body)|target\.template\.data)(\[|\.|$)`)
-
 func joinDetail(what, detail string) string {
 	if detail == "" {
 		return what
@@ -124,16 +112,3 @@ func gotSuffix(value any) string {
 }
 
 var imageDigest = regexp.MustCompile(`^sha(256|512):[0-9a-fA-F]*$`)
-
-// authorName returns the name in "name <address>".
-func authorName(author string) string {
-	name, _, _ := strings.Cut(author, " <")
-	return display.Shorten(name)
-}
-
-func orNone(s string) string {
-	if s == "" {
-		return "<none>"
-	}
-	return s
-}

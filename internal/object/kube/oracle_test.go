@@ -28,6 +28,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/columns"
 )
 
 // kubernetesTable returns the table that Kubernetes' own code prints for obj.
@@ -55,7 +56,7 @@ func kubernetesTable(t testing.TB, obj object.Object) *metav1.Table {
 func diffTables(t testing.TB, obj object.Object) string {
 	t.Helper()
 	want := kubernetesTable(t, obj)
-	got := Table(object.KindOf(obj), []object.Object{obj})
+	got := columns.Table(object.KindOf(obj), []object.Object{obj})
 	return cmp.Diff(want, got,
 		cmpopts.EquateEmpty(),
 		cmpopts.IgnoreFields(metav1.TableColumnDefinition{}, "Description"),
@@ -297,7 +298,7 @@ func TestCellsMatchKubernetes(t *testing.T) {
 // A node that Git declares has the status NotJoined until its agent registers. Kubernetes has no such status.
 func TestNodeStatusIsNotJoinedUntilItJoins(t *testing.T) {
 	declared := &corev1.Node{ObjectMeta: named("n"), Spec: corev1.NodeSpec{Unschedulable: true}}
-	cells := Table(object.KindOf(declared), []object.Object{declared}).Rows[0].Cells
+	cells := columns.Table(object.KindOf(declared), []object.Object{declared}).Rows[0].Cells
 	if want := "NotJoined,SchedulingDisabled"; cells[1] != want {
 		t.Errorf("status = %q, want %q", cells[1], want)
 	}

@@ -1,12 +1,10 @@
 package kube
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
 
-	admissionv1 "k8s.io/api/admissionregistration/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -108,29 +106,4 @@ func validateResourceRules(at *field.Path, rules []admissionregistration.NamedRu
 		}
 	}
 	return errs
-}
-
-func policyRow(r *row, p *admissionv1.ValidatingAdmissionPolicy) {
-	paramKind := unset
-	if kind := p.Spec.ParamKind; kind != nil {
-		paramKind = kind.APIVersion + "/" + kind.Kind
-	}
-	r.name()
-	r.integer("Validations", "How many validations it has.", int64(len(p.Spec.Validations)))
-	r.text("ParamKind", "The kind of its parameters.", paramKind)
-	r.age()
-}
-
-func policyBindingRow(r *row, b *admissionv1.ValidatingAdmissionPolicyBinding) {
-	params := unset
-	switch ref := b.Spec.ParamRef; {
-	case ref != nil && ref.Name != "":
-		params = cmp.Or(ref.Namespace, "*") + "/" + ref.Name
-	case ref != nil && ref.Selector != nil:
-		params = ref.Selector.String()
-	}
-	r.name()
-	r.text("PolicyName", "The policy that it binds.", b.Spec.PolicyName)
-	r.text("ParamRef", "The objects that hold the policy's parameters.", params)
-	r.age()
 }

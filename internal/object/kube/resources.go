@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/kubernetes/pkg/apis/core"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
@@ -41,7 +40,7 @@ func validateDeclaredNodeCreate(node *core.Node) field.ErrorList {
 		errs = append(errs, field.Invalid(at, offered, err.Error()))
 	}
 	for _, key := range slices.Sorted(maps.Keys(node.Labels)) {
-		if strings.HasPrefix(key, object.RuntimeLabelPrefix) {
+		if strings.HasPrefix(key, podspec.RuntimeLabelPrefix) {
 			errs = append(errs, field.Forbidden(metadata.Child("labels").Key(key),
 				"is set by the agent for each Docker runtime: remove it, and add the runtime to daemon.json"))
 		}

@@ -70,6 +70,6 @@ func TestNodeExtendedResourcesValidation(t *testing.T) {
 		node.Annotations = map[string]string{podspec.ResourcesAnnotation: offered}
 		wantOneError(t, offered, Validate(node), want)
 	}
-	node.Annotations, node.Labels = nil, map[string]string{object.RuntimeLabel("runsc"): "true"}
+	node.Annotations, node.Labels = nil, map[string]string{podspec.RuntimeLabel("runsc"): "true"}
 	wantOneError(t, "a runtime's label", Validate(node), "daemon.json")
 }

@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/kubernetes/pkg/apis/core"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 )
 
 // dropDefaultServiceAccount drops the fields of a Pod spec that only restate the defaults for the account "default".
@@ -16,7 +16,7 @@ func (r *review) dropDefaultServiceAccount(at *field.Path, spec map[string]any) 
 	if name == nil || name == "" {
 		name = spec["serviceAccount"]
 	}
-	if name != nil && name != "" && name != object.DefaultAccount {
+	if name != nil && name != "" && name != podspec.DefaultAccount {
 		return
 	}
 	for _, key := range []string{"serviceAccountName", "serviceAccount"} {
@@ -32,5 +32,5 @@ func (r *review) dropDefaultServiceAccount(at *field.Path, spec map[string]any) 
 // setDefaultAccount sets the default account in a copy of a Pod. In Kubernetes, admission sets the account before
 // validation, and validation rejects a projected token in a Pod without an account.
 func setDefaultAccount(p *core.Pod) {
-	p.Spec.ServiceAccountName = cmp.Or(p.Spec.ServiceAccountName, object.DefaultAccount)
+	p.Spec.ServiceAccountName = cmp.Or(p.Spec.ServiceAccountName, podspec.DefaultAccount)
 }

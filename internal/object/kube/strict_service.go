@@ -9,10 +9,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
-
-// EndpointSliceManager is the value of the managed-by label on the EndpointSlices that a cluster below level 4 creates.
-const EndpointSliceManager = "endpointslice.mainstay.dev"
 
 // ReservedServiceReason returns why a repository may declare neither a Service nor its endpoints. Only the built-in
 // Services are reserved; for all others the result is "".
@@ -60,8 +58,8 @@ func strictEndpointSlice(s *discoveryv1.EndpointSlice) field.ErrorList {
 	if why := ReservedServiceReason(s.Namespace, s.Labels[discoveryv1.LabelServiceName]); why != "" {
 		errs = append(errs, field.Forbidden(serviceName, why))
 	}
-	if s.Labels[discoveryv1.LabelManagedBy] == EndpointSliceManager {
-		const detail = EndpointSliceManager + " is reserved: use another value, or remove the label"
+	if s.Labels[discoveryv1.LabelManagedBy] == traffic.EndpointSliceManager {
+		const detail = traffic.EndpointSliceManager + " is reserved: use another value, or remove the label"
 		errs = append(errs, field.Forbidden(labels.Key(discoveryv1.LabelManagedBy), detail))
 	}
 	return errs

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
 // Review checks a manifest of kind k against the fields that Mainstay supports. rejected has an error for every
@@ -48,7 +49,7 @@ func Classify(kind string, err *field.Error) (code object.ProblemCode, subject s
 	case err.Origin == unsupportedOrigin && err.Type == field.ErrorTypeForbidden:
 		return object.CodeUnsupportedField, ""
 	case err.Origin == unsupportedOrigin:
-		if text, ok := err.BadValue.(string); ok && !IsSensitive(kind, err.Field) && gotSuffix(text) != "" {
+		if text, ok := err.BadValue.(string); ok && !redact.IsSensitiveField(kind, err.Field) && gotSuffix(text) != "" {
 			subject = display.Shorten(text)
 		}
 		return object.CodeUnsupportedValue, subject

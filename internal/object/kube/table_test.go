@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/columns"
 )
 
 // header returns the titles that a table always has, and those that only a wide one has.
@@ -29,7 +30,7 @@ func TestTableCoversAllKinds(t *testing.T) {
 	for _, k := range object.Kinds() {
 		obj := k.New()
 		obj.SetName("a")
-		table := Table(k, []object.Object{obj, obj})
+		table := columns.Table(k, []object.Object{obj, obj})
 		if len(table.Rows) != 2 || len(table.Rows[1].Cells) != len(table.ColumnDefinitions) ||
 			table.Rows[1].Object.Object != obj {
 			t.Errorf("%s: %d columns, rows %+v", k.Kind, len(table.ColumnDefinitions), table.Rows)
@@ -48,7 +49,7 @@ func TestTableOfPods(t *testing.T) {
 		RestartCount: 3,
 		State:        corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}},
 	}}
-	table := Table(object.KindFor[*corev1.Pod](), []object.Object{p})
+	table := columns.Table(object.KindFor[*corev1.Pod](), []object.Object{p})
 	if diff := cmp.Diff([]any{"web", "0/1", "CrashLoopBackOff", "3", "5m"}, table.Rows[0].Cells[:5]); diff != "" {
 		t.Errorf("cells (-want +got):\n%s", diff)
 	}
@@ -78,7 +79,7 @@ func TestTableOfRevisions(t *testing.T) {
 		ActivatedAt: &activated,
 		EndedAt:     &ended,
 	}
-	table := Table(object.KindFor[*object.Revision](), []object.Object{r})
+	table := columns.Table(object.KindFor[*object.Revision](), []object.Object{r})
 	subject := strings.Repeat("long ", 12) + "lon…"
 	want := []any{
 		"0123456789ab",
@@ -98,7 +99,7 @@ func TestTableOfRevisions(t *testing.T) {
 		t.Errorf("cells (-want +got):\n%s", diff)
 	}
 	r.Status.Phase = object.RevisionFailed
-	if took := Table(object.KindFor[*object.Revision](), []object.Object{r}).Rows[0].Cells[9]; took != "<none>" {
+	if took := columns.Table(object.KindFor[*object.Revision](), []object.Object{r}).Rows[0].Cells[9]; took != "<none>" {
 		t.Errorf("a failed revision shows %v as the time it took to converge, want <none>", took)
 	}
 }
@@ -112,7 +113,7 @@ func TestP17StoredObjectOfForeignToolIsListed(t *testing.T) {
 		stored := &object.Custom{Resource: builtIn.Resource}
 		stored.SetGroupVersionKind(builtIn.GroupVersionKind)
 		stored.Name = "a"
-		if table := Table(object.KindOf(stored), []object.Object{stored}); table.Rows[0].Cells[0] != "a" {
+		if table := columns.Table(object.KindOf(stored), []object.Object{stored}); table.Rows[0].Cells[0] != "a" {
 			t.Errorf("%s has the rows %v", builtIn.Kind, table.Rows)
 		}
 	}

@@ -50,9 +50,3 @@ func validateMeta(meta *metav1.ObjectMeta) field.ErrorList {
 	errs := corevalidation.ValidateObjectMeta(meta, false, corevalidation.ValidatePodName, at)
 	return append(errs, validateReservedKeys(at, meta.Labels, meta.Annotations)...)
 }
-
-func webhooksRow(r *row, count int) {
-	r.name()
-	r.integer("Webhooks", "How many webhooks it lists. None of them is called.", int64(count))
-	r.age()
-}

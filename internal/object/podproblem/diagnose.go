@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -99,7 +100,7 @@ func diagnoseContainer(pod *corev1.Pod, c *corev1.ContainerStatus) PodProblem {
 	waiting := c.State.Waiting
 	switch {
 	case IsCrashing(c) && last != nil:
-		nodeMessage, output := object.SplitMessage(last)
+		nodeMessage, output := containeroutput.SplitMessage(last)
 		exited := fmt.Sprintf("%s exited with code %d", ContainerTitle(pod, c.Name), last.ExitCode)
 		problem := PodProblem{
 			Severity:     Broken,

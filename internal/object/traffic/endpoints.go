@@ -28,3 +28,6 @@ func PausedAddresses(s *discoveryv1.EndpointSlice) []string {
 func StartingAddresses(s *discoveryv1.EndpointSlice) []string {
 	return strings.Fields(s.Annotations[StartingAnnotation])
 }
+
+// EndpointSliceManager is the value of the managed-by label on the EndpointSlices that a cluster below level 4 creates.
+const EndpointSliceManager = "endpointslice.mainstay.dev"

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
@@ -228,7 +229,7 @@ func (x *checker) checkStoreReference(store decode.Located, ref esapi.StoreRefer
 	switch {
 	case isFetched && storeOf(creator.Object.(*esapi.ExternalSecret)) == store.ID:
 		invalid("Secret %s comes from this store (%s), so it can never be fetched: declare it", id, creator.Location())
-	case isFetched, key.IsRootCA(), ref.Kind == decode.AccountKind && ref.Name == object.DefaultAccount:
+	case isFetched, key.IsRootCA(), ref.Kind == decode.AccountKind && ref.Name == podspec.DefaultAccount:
 	case !declared && x.Unparsed.MayDeclare(ref.Kind, ref.Name):
 	case !declared && ref.Kind == "Secret":
 		x.report.Add(manifest.MissingSecret(store, ref.Field+".name", id, manifest.LiteralFlags(ref.Key)))

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
-	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/nodestate"
 	"github.com/mainstay-cluster/mainstay/node/router"
 )
 
@@ -26,7 +26,7 @@ func (f *Feed) Shutdown(ctx context.Context) {
 	isChecked := slices.ContainsFunc(f.statuses, func(s router.Status) bool { return s.HasLoadBalancer })
 	f.mu.Unlock()
 	if isChecked {
-		f.Log.Info("waiting for load balancers to notice the shutdown", "for", object.LoadBalancerDelay)
-		backoff.Sleep(ctx, object.LoadBalancerDelay)
+		f.Log.Info("waiting for load balancers to notice the shutdown", "for", nodestate.LoadBalancerDelay)
+		backoff.Sleep(ctx, nodestate.LoadBalancerDelay)
 	}
 }
