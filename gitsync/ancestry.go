@@ -28,8 +28,8 @@ const maxSkipped = 20
 // spec.holdDeletions is enabled, unrelated is the full hash of the active commit. Otherwise it is "". skipped lists the
 // earlier commits of the same push that no Revision mentions. If the histories cannot be compared, they count as
 // related.
-func (f *follower) compareWithActive(ctx context.Context, c commit) (unrelated string, skipped []string) {
-	snap := f.store.View()
+func (l *commitLoader) compareWithActive(ctx context.Context, c commit) (unrelated string, skipped []string) {
+	snap := l.store.View()
 	revision, ok := state.Get[*own.Revision](snap, state.Key{Name: tables.LastGoodRevision(snap)})
 	if !ok {
 		return "", nil
@@ -38,9 +38,9 @@ func (f *follower) compareWithActive(ctx context.Context, c commit) (unrelated s
 	if c.hash == active || slices.Contains(c.parents, active) {
 		return "", nil
 	}
-	found, err := f.repository.compareHistory(ctx, c, active)
+	found, err := l.repository.compareHistory(ctx, c, active)
 	if err != nil {
-		f.log.Warn("cannot tell whether the commit shares history with the active commit; assuming that it does",
+		l.log.Warn("cannot tell whether the commit shares history with the active commit; assuming that it does",
 			"commit", shortHash(c.hash), "active", shortHash(active), "err", err)
 		return "", nil
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // findBuildFiles sets the changed files of each ImageBuild, if the active commit can still be read. It fetches nothing.
-func (f *follower) findBuildFiles(ctx context.Context, view state.Reader, c *loadedCommit, tree load.Tree) {
+func (l *commitLoader) findBuildFiles(ctx context.Context, view state.Reader, c *loadedCommit, tree load.Tree) {
 	byImage := map[string][]string{}
 	for i := range c.desired {
 		next, isBuild := c.desired[i].Object.(*object.ImageBuild)
@@ -26,12 +26,12 @@ func (f *follower) findBuildFiles(ctx context.Context, view state.Reader, c *loa
 		}
 		files, isKnown := byImage[next.Spec.Resolved.Image]
 		if !isKnown {
-			active, err := load.Git(c.objects, plumbing.NewHash(builds.ActiveCommit(view)), f.Path)
+			active, err := load.Git(c.objects, plumbing.NewHash(builds.ActiveCommit(view)), l.Path)
 			if err != nil {
 				return
 			}
 			before := load.BuildIn{Tree: remote.WithFetcher(active, storedInputs{view: view}), Build: live}
-			files = f.loader.ChangedBuildFiles(ctx, before, load.BuildIn{Tree: tree, Build: next})
+			files = l.loader.ChangedBuildFiles(ctx, before, load.BuildIn{Tree: tree, Build: next})
 		}
 		c.desired[i].BuildFiles, byImage[next.Spec.Resolved.Image] = files, files
 	}

@@ -15,34 +15,34 @@ import (
 
 // checkClusterKey sets the fingerprint of a commit's cluster key. It rejects the commit if this server cannot decrypt
 // that key, or if the commit changes it without the confirming trailer.
-func (f *follower) checkClusterKey(ctx context.Context, tree load.Tree, c *loadedCommit) error {
+func (l *commitLoader) checkClusterKey(ctx context.Context, tree load.Tree, c *loadedCommit) error {
 	file, err := clusterkey.Read(ctx, tree)
 	if err != nil {
 		return err
 	}
-	c.problems = append(f.openClusterKey(file), file.Check(tables.Cluster(f.store.View()), c.message)...)
+	c.problems = append(l.openClusterKey(file), file.Check(tables.Cluster(l.store.View()), c.message)...)
 	c.clusterKey = file.Fingerprint
 	return nil
 }
 
-func (f *follower) openClusterKey(file clusterkey.File) []object.Problem {
+func (l *commitLoader) openClusterKey(file clusterkey.File) []object.Problem {
 	var key *agekey.Key
-	if f.loader.Server != nil {
-		key = f.loader.Server.Key
+	if l.loader.Server != nil {
+		key = l.loader.Server.Key
 	}
 	opened, problems := file.Open(key)
-	f.ClusterKeys.Add(opened)
+	l.ClusterKeys.Add(opened)
 	return problems
 }
 
 // recallClusterKey reads the cluster's key from the local copy of the repository, unless this server has it. So a new
 // leader has the key even if the Git host is down, or the newest commit is rejected. Any commit will do, because only a
 // key with the recorded fingerprint is used. Those who need the key report that it is missing.
-func (f *follower) recallClusterKey(ctx context.Context) {
-	view := f.store.View()
+func (l *commitLoader) recallClusterKey(ctx context.Context) {
+	view := l.store.View()
 	cluster := tables.Cluster(view)
-	isMissing := func() bool { return f.ClusterKeys.Get(cluster.Status.ClusterKey) == nil }
-	if f.ClusterKeys == nil || ClusterKeyOf(view) == "" || !isMissing() {
+	isMissing := func() bool { return l.ClusterKeys.Get(cluster.Status.ClusterKey) == nil }
+	if l.ClusterKeys == nil || ClusterKeyOf(view) == "" || !isMissing() {
 		return
 	}
 	commits := []string{cluster.Status.Head}
@@ -51,19 +51,19 @@ func (f *follower) recallClusterKey(ctx context.Context) {
 	}
 	for _, hash := range commits {
 		if isMissing() {
-			f.readClusterKey(ctx, head{branch: cluster.Status.Branch, hash: plumbing.NewHash(hash)})
+			l.readClusterKey(ctx, head{branch: cluster.Status.Branch, hash: plumbing.NewHash(hash)})
 		}
 	}
 }
 
-func (f *follower) readClusterKey(ctx context.Context, tip head) {
-	objects, err := f.repository.objects(ctx, tip, cacheOnly)
+func (l *commitLoader) readClusterKey(ctx context.Context, tip head) {
+	objects, err := l.repository.objects(ctx, tip, cacheOnly)
 	if err != nil {
 		return
 	}
-	if tree, err := load.Git(objects, tip.hash, f.Path); err == nil {
+	if tree, err := load.Git(objects, tip.hash, l.Path); err == nil {
 		if file, err := clusterkey.Read(ctx, tree); err == nil {
-			f.openClusterKey(file)
+			l.openClusterKey(file)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 // observeRevisions measures the time to convergence of each revision that is activated after the given store version.
 // It reads the clock at each change, because the times in a Revision are whole seconds. It runs until ctx is done and
 // returns the cause.
-func (f *follower) observeRevisions(ctx context.Context, after state.Version) error {
+func (e *syncEnv) observeRevisions(ctx context.Context, after state.Version) error {
 	var active string // the revision that is being measured, or ""
 	var activatedAt time.Time
 	observe := func(c state.Change[*object.Revision]) {
@@ -21,22 +21,22 @@ func (f *follower) observeRevisions(ctx context.Context, after state.Version) er
 		case c.New.Status.Phase == object.RevisionActive && !wasActive:
 			active, activatedAt = c.New.Name, time.Now()
 		case c.New.Status.Phase == object.RevisionConverged && c.New.Name == active:
-			f.metrics.converge.Observe(time.Since(activatedAt).Seconds())
+			e.metrics.converge.Observe(time.Since(activatedAt).Seconds())
 			active = ""
 		}
-		f.reportRollback(c)
+		e.reportRollback(c)
 	}
 	skipGap := func(*state.Snapshot) { active = "" }
-	return state.Follow(ctx, f.store, after, observe, skipGap)
+	return state.Follow(ctx, e.store, after, observe, skipGap)
 }
 
 // reportRollback logs and counts a revision that has just been rolled back.
-func (f *follower) reportRollback(c state.Change[*object.Revision]) {
+func (e *syncEnv) reportRollback(c state.Change[*object.Revision]) {
 	wasRolledBack := c.Old != nil && c.Old.Status.RolledBack
 	if c.New == nil || !c.New.Status.RolledBack || c.New.RepeatsFailure() || wasRolledBack {
 		return
 	}
-	f.metrics.revisions.WithLabelValues("taken_back").Inc()
-	f.log.Warn("commit failed and was rolled back", "commit", c.New.Name, "active", c.New.Status.Fallback,
+	e.metrics.revisions.WithLabelValues("taken_back").Inc()
+	e.log.Warn("commit failed and was rolled back", "commit", c.New.Name, "active", c.New.Status.Fallback,
 		"reason", c.New.Status.Message)
 }

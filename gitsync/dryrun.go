@@ -63,8 +63,8 @@ func (p Proposal) DryRun(
 		return DryRunResult{}, err
 	}
 	loaded := loadedCommit{commit: proposed, fetchedAt: time.Now(), isProposal: true}
-	loaded.fetcher = f.ProposalInputs(store.View(), Pusher, f.loader.Network())
-	if err := f.loadManifests(ctx, &loaded); err != nil {
+	loaded.fetcher = f.ProposalInputs(store.View(), Pusher, f.commits.loader.Network())
+	if err := f.commits.loadManifests(ctx, &loaded); err != nil {
 		return DryRunResult{}, err
 	}
 	if problem, ok := Unavailable(loaded.problems); ok {
@@ -81,7 +81,7 @@ func (p Proposal) DryRun(
 			tx.Create(outcome.NewCluster.DeepCopy())
 		}
 		earlier, known := state.Get[*object.Revision](tx, state.Key{Name: shortHash(loaded.hash)})
-		result := f.applyCommit(tx, loaded, time.Now())
+		result := f.applier.applyCommit(tx, loaded, time.Now())
 		if !known || earlier.IsRejectedOrHeld() { // a commit message takes effect only once
 			kept := func(claim string) bool { return slices.Contains(result.keptClaims, claim) }
 			outcome.Deletes = slices.DeleteFunc(slices.Clone(loaded.deletes), kept)

@@ -2,6 +2,7 @@ package gitsync
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/state"
@@ -15,16 +16,13 @@ func (c Config) WithHistoryTimeout(d time.Duration) Config {
 
 // WarmOnce does what WarmCache does for the current head, and returns.
 func WarmOnce(ctx context.Context, c Config, store *state.Store) error {
-	src, err := openRepository(c)
+	f, err := newFollower(c, store, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
-	defer src.Close()
-	f := &follower{Config: c, repository: src, store: store}
-	if f.repo, err = c.Location(); err == nil {
-		f.warmHead(ctx)
-	}
-	return err
+	defer f.repository.Close()
+	f.warmHead(ctx)
+	return nil
 }
 
 // WithCacheLimit returns a Config whose cache holds fewer bytes.

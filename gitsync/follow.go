@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -65,24 +63,31 @@ func Follow(ctx context.Context, c Config, store *state.Store, metrics *Metrics,
 	g.Go(func() error { return f.forwardPollRequests(ctx) })
 	before := store.View().Version
 	g.Go(func() error { return f.observeRevisions(ctx, before) })
-	g.Go(func() error { return f.recordEffects(ctx) })
-	g.Go(func() error { return f.watchBranches(ctx) })
+	g.Go(func() error { return f.applier.recordEffects(ctx) })
+	g.Go(func() error { return f.branchWatcher.watchBranches(ctx) })
 	g.Go(func() error { return f.run(ctx) })
 	return g.Wait()
 }
 
-// follower is the state of one call of Follow. Its channels, watching and branchRequests may be used from any
-// goroutine. Only run's goroutine may use the other mutable fields.
-type follower struct {
+// syncEnv is what all stages of one call of Follow share. It never changes.
+type syncEnv struct {
 	Config
+	repo    string // the location for display, without credentials
+	store   *state.Store
+	metrics *Metrics
+	log     *slog.Logger
+}
+
+// follower chooses the commit to deploy, and when. It passes that to commits, and the result to applier. RollBack needs
+// none of them. Any goroutine may use wake and watching, but only run's may use the other mutable fields.
+type follower struct {
+	*syncEnv
+	commits       *commitLoader
+	applier       *applier
+	branchWatcher *branchWatcher
+
 	repository   repository
-	repo         string // the location for display, without credentials
-	store        *state.Store
-	metrics      *Metrics
-	log          *slog.Logger
-	loader       *load.Loader
-	wake         chan struct{}  // capacity 1: a token, not a queue
-	effects      chan effectJob // capacity maxEffectJobs
+	wake         chan struct{} // capacity 1: a token, not a queue
 	startedAt    time.Time
 	watching     atomic.Bool
 	limiter      activationLimiter
@@ -93,8 +98,6 @@ type follower struct {
 	failingSince time.Time       // when the first of those failures occurred
 	inSyncAt     time.Time       // of the last poll; zero if it did not find the active commit
 	loggedError  string          // the last error logged; "" after a success
-
-	branchRequests sync.Map // a branchRequest by the key of its input
 
 	keyScanner  keyscan.Scanner
 	scannedHead plumbing.Hash
@@ -115,18 +118,23 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 		return nil, err
 	}
 	c.ClusterLock = cmp.Or(c.ClusterLock, semaphore.NewWeighted(1))
+	env := &syncEnv{
+		Config:  c,
+		repo:    repo,
+		store:   store,
+		metrics: metrics,
+		log:     log.With("repo", repo),
+	}
+	branches := &branchWatcher{syncEnv: env, loader: cmp.Or(c.Loader, &load.Loader{})}
 	return &follower{
-		Config:     c,
-		repository: src,
-		repo:       repo,
-		store:      store,
-		metrics:    metrics,
-		log:        log.With("repo", repo),
-		loader:     cmp.Or(c.Loader, &load.Loader{}),
-		downloader: downloader{config: c},
-		wake:       make(chan struct{}, 1),
-		effects:    make(chan effectJob, maxEffectJobs),
-		startedAt:  time.Now(),
+		syncEnv:       env,
+		commits:       &commitLoader{syncEnv: env, repository: src, loader: branches.loader, branchWatcher: branches},
+		applier:       &applier{syncEnv: env, effects: make(chan effectJob, maxEffectJobs)},
+		branchWatcher: branches,
+		repository:    src,
+		downloader:    downloader{config: c},
+		wake:          make(chan struct{}, 1),
+		startedAt:     time.Now(),
 	}, nil
 }
 
@@ -196,7 +204,7 @@ func (f *follower) run(ctx context.Context) error {
 
 // syncOnce looks up the head, processes it if it is new, and returns how long to wait for the next poll.
 func (f *follower) syncOnce(ctx context.Context) time.Duration {
-	f.recallClusterKey(ctx)
+	f.commits.recallClusterKey(ctx)
 	tip, err := f.repository.head(ctx, f.branch())
 	f.reportInSync(ctx, tip)
 	switch {
@@ -311,22 +319,33 @@ func (l *activationLimiter) reserve(now time.Time) time.Duration {
 
 func shortHash(hash plumbing.Hash) string { return hash.String()[:RevisionNameLen] }
 
-// withCommit calls fn with the commit of a head. If that fails, it opens or fetches the repository again and calls fn
-// once more: the repository may have been repacked meanwhile, or its cache may be corrupt.
-func (f *follower) withCommit(ctx context.Context, tip head, fn func(commit) error) error {
-	err := errors.New("not read")
-	for _, mode := range []cacheMode{useCache, rebuildCache} {
-		objects, openErr := f.repository.objects(ctx, tip, mode)
-		if openErr != nil {
-			return openErr
-		}
-		c, readErr := readCommit(objects, tip)
-		if err = readErr; err == nil {
-			err = fn(c)
-		}
-		if err == nil || ctx.Err() != nil || isUnverifiable(err) || isHostError(err) || errors.Is(err, errSuperseded) {
-			return err
-		}
+// syncCommit activates the commit at the branch's head, or records why it is rejected. If it returns an error, nothing
+// has been written, and step names the step that failed.
+func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (step string, err error) {
+	isActive, upgradeNotes, err := f.recheckActive(ctx, tip)
+	if isActive {
+		f.rejectedBy = nil
 	}
-	return fmt.Errorf("read commit %s: %w", shortHash(tip.hash), err)
+	if err != nil || isActive {
+		return "activate", err
+	}
+	var loaded loadedCommit
+	if err := f.commits.withCommit(ctx, tip, func(c commit) error {
+		loaded = loadedCommit{commit: c, fetchedAt: time.Now(), fetcher: f.headInputs(ctx, tip)}
+		return f.loadHead(ctx, &loaded)
+	}); err != nil {
+		if errors.As(err, new(*unreachableError)) {
+			return "fetch", err
+		}
+		return "load", err
+	}
+	loaded.notes = append(upgradeNotes, loaded.notes...)
+	result, err := f.applier.storeCommit(ctx, loaded)
+	if err != nil {
+		return "activate", err
+	}
+	f.rejectedBy = loaded.rejectedBy
+	f.applier.reportResult(loaded, result, since)
+	f.applier.queueEffect(result.effect)
+	return "", nil
 }

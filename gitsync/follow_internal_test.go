@@ -62,12 +62,11 @@ func TestRetriesBackOff(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store := statetest.New(t)
-				f := &follower{
-					repository: tc.repository,
-					store:      store,
-					metrics:    NewMetrics(prometheus.NewRegistry()),
-					log:        slog.New(slog.DiscardHandler),
-				}
+				f := &follower{repository: tc.repository, syncEnv: &syncEnv{
+					store:   store,
+					metrics: NewMetrics(prometheus.NewRegistry()),
+					log:     slog.New(slog.DiscardHandler),
+				}}
 				for i, want := range tc.want {
 					wait := f.handleFailure(t.Context(), "look", errors.New("no response"))
 					if wait != want {

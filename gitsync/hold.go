@@ -59,8 +59,8 @@ func uncheckedPasswordNotes(cluster *object.Cluster, c loadedCommit) []object.Pr
 }
 
 // addConfirmation adds to the message of a verified commit the trailers that confirmed its pull request.
-func (f *follower) addConfirmation(c *loadedCommit) {
-	view := f.store.View()
+func (l *commitLoader) addConfirmation(c *loadedCommit) {
+	view := l.store.View()
 	cluster := tables.Cluster(view)
 	if cluster == nil {
 		return
@@ -68,22 +68,22 @@ func (f *follower) addConfirmation(c *loadedCommit) {
 	previous, _ := state.Get[*object.Revision](view, state.Key{Name: RevisionName(cluster.Status.Head)})
 	head := trailer.NewHead{Hash: c.hash.String(), Tree: c.tree.String(), Message: c.message}
 	confirmation, ok := trailer.ConfirmationOf(head, previous, cluster.Status.Revision)
-	if !ok || f.Signers != "" && !confirmation.Signed {
+	if !ok || l.Signers != "" && !confirmation.Signed {
 		return
 	}
 	c.message = confirmation.AddTo(c.message)
-	f.log.Info("commit is confirmed by its pull request",
+	l.log.Info("commit is confirmed by its pull request",
 		"commit", shortHash(c.hash), "pull", confirmation.Pull, "confirm", confirmation.Trailers)
 }
 
 // recordHeld records what a commit would delete and how to confirm it, and changes nothing else.
-func (f *follower) recordHeld(tx *state.Txn, c loadedCommit, p *plan.Plan, hold *plan.Hold, now time.Time) {
+func (a *applier) recordHeld(tx *state.Txn, c loadedCommit, p *plan.Plan, hold *plan.Hold, now time.Time) {
 	deletions := p.Deletions()
 	message := hold.Reason()
 	if len(p.TransferTrailers()) > 0 {
 		message += "; the confirming commit must repeat the lines that restore or rename volumes"
 	}
-	f.recordNotApplied(tx, c, tables.LastGoodRevision(tx), object.RevisionStatus{
+	a.recordNotApplied(tx, c, tables.LastGoodRevision(tx), object.RevisionStatus{
 		Phase:         object.RevisionHeld,
 		Message:       message,
 		Confirm:       hold.Confirm,

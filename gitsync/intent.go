@@ -27,23 +27,23 @@ func TargetOf(r state.Reader) intent.Target {
 }
 
 // scopeOf returns the scope of this cluster once it follows a branch.
-func (f *follower) scopeOf(branch string) trailer.Scope {
-	cluster := cmp.Or(tables.Cluster(f.store.View()), &object.Cluster{})
-	return intent.ScopeOf(cluster.Name, branch, f.Path)
+func (e *syncEnv) scopeOf(branch string) trailer.Scope {
+	cluster := cmp.Or(tables.Cluster(e.store.View()), &object.Cluster{})
+	return intent.ScopeOf(cluster.Name, branch, e.Path)
 }
 
 // printedScope is like scopeOf, for the lines that are printed. The stored branch may be an earlier one.
-func (f *follower) printedScope(branch string) trailer.Scope {
-	scope := trailer.For(tables.Cluster(f.store.View()))
+func (e *syncEnv) printedScope(branch string) trailer.Scope {
+	scope := trailer.For(tables.Cluster(e.store.View()))
 	scope.Branch = branch
 	return scope
 }
 
 // readIntent reduces the message of a verified commit to what it asks of this cluster.
-func (f *follower) readIntent(ctx context.Context, c *loadedCommit) {
-	view := f.store.View()
+func (l *commitLoader) readIntent(ctx context.Context, c *loadedCommit) {
+	view := l.store.View()
 	target := TargetOf(view)
-	target.Cluster = f.scopeOf(c.branch)
+	target.Cluster = l.scopeOf(c.branch)
 	commit := intent.Commit{
 		Hash:    c.hash,
 		Tree:    c.tree,
@@ -51,16 +51,16 @@ func (f *follower) readIntent(ctx context.Context, c *loadedCommit) {
 		Objects: c.objects,
 		History: intent.LocalHistory(ctx, c.objects),
 	}
-	if remote, ok := f.repository.(*remoteRepository); ok {
+	if remote, ok := l.repository.(*remoteRepository); ok {
 		commit.History = remote.history(ctx)
 	}
 	isNew := isNewCommit(view, *c)
 	if isNew {
-		commit.Branches = func() (map[string]plumbing.Hash, error) { return f.branches(ctx) }
+		commit.Branches = func() (map[string]plumbing.Hash, error) { return l.branches(ctx) }
 	}
 	reading := intent.Read(commit, target)
 	c.message, c.intent = reading.Message, reading.Intent
-	c.intent.Scope = cmp.Or(c.intent.Scope, f.printedScope(c.branch))
+	c.intent.Scope = cmp.Or(c.intent.Scope, l.printedScope(c.branch))
 	c.deletes = plan.DeletedVolumes(c.message)
 	c.ignored = append(c.ignored, reading.Notes...)
 	if !isNew {
@@ -68,8 +68,8 @@ func (f *follower) readIntent(ctx context.Context, c *loadedCommit) {
 	}
 }
 
-func (f *follower) branches(ctx context.Context) (map[string]plumbing.Hash, error) {
-	refs, err := f.repository.listRefs(ctx)
+func (l *commitLoader) branches(ctx context.Context) (map[string]plumbing.Hash, error) {
+	refs, err := l.repository.listRefs(ctx)
 	heads := map[string]plumbing.Hash{}
 	for name, hash := range refs {
 		if name.IsBranch() {

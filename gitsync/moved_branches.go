@@ -3,10 +3,12 @@ package gitsync
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -16,12 +18,19 @@ import (
 // somebody else's repository.
 const pollsPerBranchCheck = 20
 
+// branchWatcher reports when a branch has moved that the active commit reads from another repository.
+type branchWatcher struct {
+	*syncEnv
+	loader         *load.Loader
+	branchRequests sync.Map // a branchRequest by the key of its input
+}
+
 // rememberBranches tells watchBranches what the inputs of a valid commit ask for. The store has only their results.
-func (f *follower) rememberBranches(inputs []remote.Input) {
+func (w *branchWatcher) rememberBranches(inputs []remote.Input) {
 	for _, in := range inputs {
 		if request := in.Request(); fetch.MayBeBranch(request.Ref) {
 			request.Secrets = nil // they hold the whole load
-			f.branchRequests.Store(in.Key, branchRequest{request, in.Request().Input().Secrets})
+			w.branchRequests.Store(in.Key, branchRequest{request, in.Request().Input().Secrets})
 		}
 	}
 }
@@ -33,31 +42,31 @@ type branchRequest struct {
 }
 
 // watchBranches records which branches have left the commits that the active revision pins. It deploys nothing (P1).
-func (f *follower) watchBranches(ctx context.Context) error {
-	for backoff.Sleep(ctx, pollsPerBranchCheck*f.pollInterval()) {
-		view := f.store.View()
+func (w *branchWatcher) watchBranches(ctx context.Context) error {
+	for backoff.Sleep(ctx, pollsPerBranchCheck*w.pollInterval()) {
+		view := w.store.View()
 		active, ok := state.Get[*object.Revision](view, state.Key{Name: tables.LastGoodRevision(view)})
 		if !ok || tables.Level(view) < object.SafeguardsLevel {
 			continue
 		}
-		moved := f.findMovedBranches(ctx, view, active.Spec.Inputs)
+		moved := w.findMovedBranches(ctx, view, active.Spec.Inputs)
 		if slices.Equal(moved, tables.Cluster(view).Status.MovedBranches) {
 			continue
 		}
-		if err := f.recordMovedBranches(ctx, moved); err != nil {
-			f.log.Debug("record the moved branches", "err", err) // the next check tries again
+		if err := w.recordMovedBranches(ctx, moved); err != nil {
+			w.log.Debug("record the moved branches", "err", err) // the next check tries again
 		}
 	}
 	return context.Cause(ctx)
 }
 
 // findMovedBranches asks the hosts of inputs. For one that does not answer, it keeps what is known.
-func (f *follower) findMovedBranches(
+func (w *branchWatcher) findMovedBranches(
 	ctx context.Context, view state.Reader, inputs []object.RemoteInput,
 ) (moved []object.MovedBranch) {
 	known := tables.Cluster(view).Status.MovedBranches
 	for _, in := range inputs {
-		head, ok := f.branchHead(ctx, view, in)
+		head, ok := w.branchHead(ctx, view, in)
 		if i := slices.IndexFunc(known, func(m object.MovedBranch) bool { return m.Describes(in) }); !ok && i >= 0 {
 			head = known[i].Head
 		}
@@ -69,8 +78,8 @@ func (f *follower) findMovedBranches(
 }
 
 // branchHead returns the commit of an input's branch. ok is false if that is not known.
-func (f *follower) branchHead(ctx context.Context, view state.Reader, in object.RemoteInput) (head string, ok bool) {
-	remembered, ok := f.branchRequests.Load(in.Key)
+func (w *branchWatcher) branchHead(ctx context.Context, view state.Reader, in object.RemoteInput) (head string, ok bool) {
+	remembered, ok := w.branchRequests.Load(in.Key)
 	if !ok {
 		return "", false
 	}
@@ -78,17 +87,17 @@ func (f *follower) branchHead(ctx context.Context, view state.Reader, in object.
 	for _, name := range request.secretNames {
 		request.Secrets = append(request.Secrets, liveSecret(view, name))
 	}
-	head, err := f.newServerFetcher(f.loader.Network()).branchHead(ctx, request.Request)
+	head, err := w.newServerFetcher(w.loader.Network()).branchHead(ctx, request.Request)
 	if err != nil {
-		f.log.Debug("look up a pinned branch", "url", in.URL, "err", withoutUserinfo(err.Error()))
+		w.log.Debug("look up a pinned branch", "url", in.URL, "err", withoutUserinfo(err.Error()))
 	}
 	return head, err == nil
 }
 
-func (f *follower) recordMovedBranches(ctx context.Context, moved []object.MovedBranch) error {
-	if err := f.ClusterLock.Acquire(ctx, 1); err != nil {
+func (w *branchWatcher) recordMovedBranches(ctx context.Context, moved []object.MovedBranch) error {
+	if err := w.ClusterLock.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer f.ClusterLock.Release(1)
-	return f.updateStatus(ctx, func(status *object.ClusterStatus) { status.MovedBranches = moved })
+	defer w.ClusterLock.Release(1)
+	return w.updateStatus(ctx, func(status *object.ClusterStatus) { status.MovedBranches = moved })
 }

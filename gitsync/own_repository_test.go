@@ -74,7 +74,7 @@ func TestOwnRepositoryWarningClearsOnSwitch(t *testing.T) {
 		cluster.Status.Conditions = []metav1.Condition{full}
 		store := statetest.New(t, cluster)
 		statetest.Update(t, store, func(tx *state.Txn) {
-			(&follower{repo: repo}).recordHead(tx, tables.Cluster(tx), head{}, "")
+			(&syncEnv{repo: repo}).recordHead(tx, tables.Cluster(tx), head{}, "")
 		})
 		if got := tables.Cluster(store.View()).Status.Conditions; len(got) != want {
 			t.Errorf("following %s, the conditions are %v", repo, got)

@@ -86,14 +86,14 @@ func (c buildChanges) filesOf(obj object.Object) (files []string, isKnown bool) 
 }
 
 // findLastChanges finds the commits that last changed the files of objects whose declaration is new or changed.
-func (f *follower) findLastChanges(ctx context.Context, c *loadedCommit) map[string]lastChange {
+func (l *commitLoader) findLastChanges(ctx context.Context, c *loadedCommit) map[string]lastChange {
 	var groups [][]string
-	for i, stored := range plan.SourcesOf(c.desired, f.store.View()) {
+	for i, stored := range plan.SourcesOf(c.desired, l.store.View()) {
 		if d := &c.desired[i]; stored == nil || !bytes.Equal(stored.Spec.Declared, d.Declared) {
 			groups = append(groups, c.filesOf(tables.SourceKey(d.Kind, state.KeyOf(d.Object)), d.Path))
 		}
 	}
-	return lastChanges(ctx, c.commit, groups, cmp.Or(f.historyTimeout, maxHistoryTime))
+	return lastChanges(ctx, c.commit, groups, cmp.Or(l.historyTimeout, maxHistoryTime))
 }
 
 // provenance returns the commit metadata to record in Source objects.

@@ -24,7 +24,7 @@ import (
 
 // recheckActive loads the active commit again, and records both. It reports whether that commit is the head.
 func (f *follower) recheckActive(ctx context.Context, tip head) (isHead bool, notes []object.Problem, err error) {
-	notes, err = f.checkUpgrade(ctx)
+	notes, err = f.commits.checkUpgrade(ctx)
 	if err != nil || !f.isActive(tip) {
 		return false, notes, err
 	}
@@ -32,19 +32,19 @@ func (f *follower) recheckActive(ctx context.Context, tip head) (isHead bool, no
 }
 
 // reload opens a commit that the cluster knows, with the inputs that are in the store.
-func (f *follower) reload(ctx context.Context, known head, mode cacheMode) (loadedCommit, error) {
-	objects, err := f.repository.objects(ctx, known, mode)
+func (l *commitLoader) reload(ctx context.Context, known head, mode cacheMode) (loadedCommit, error) {
+	objects, err := l.repository.objects(ctx, known, mode)
 	if err != nil {
 		return loadedCommit{}, err
 	}
 	c, err := readCommit(objects, known)
-	return loadedCommit{commit: c, fetcher: storedInputs{view: f.store.View()}}, err
+	return loadedCommit{commit: c, fetcher: storedInputs{view: l.store.View()}}, err
 }
 
 // checkPolicies records the violations of the active head. It also fills the loader's cache, so that only changed files
 // are decoded for the next commit. It never fetches, and its only error is errSuperseded.
 func (f *follower) checkPolicies(ctx context.Context, tip head) error {
-	c, err := f.reload(ctx, tip, cacheOnly)
+	c, err := f.commits.reload(ctx, tip, cacheOnly)
 	if err == nil {
 		err = f.loadUnlessSuperseded(ctx, &c)
 	}
@@ -72,30 +72,30 @@ func (c *loadedCommit) storeViolations(rev *object.Revision) {
 
 // checkUpgrade records what this version would do differently to the active commit, if another one has activated it.
 // The notes say why that cannot be deferred. The error is that of the store.
-func (f *follower) checkUpgrade(ctx context.Context) (notes []object.Problem, err error) {
-	view := f.store.View()
+func (l *commitLoader) checkUpgrade(ctx context.Context) (notes []object.Problem, err error) {
+	view := l.store.View()
 	active, ok := state.Get[*object.Revision](view, state.Key{Name: tables.LastGoodRevision(view)})
 	previous := upgrade.Current(view)
-	isChecked := previous.Level >= object.Level && previous.Version == f.Version && !previous.Incomplete
+	isChecked := previous.Level >= object.Level && previous.Version == l.Version && !previous.Incomplete
 	needsCheck := ok && !isChecked && previous.Err == nil // no comparison finds the rules that were deferred
-	if !needsCheck || tables.Cluster(view).Status.Path != f.Path {
+	if !needsCheck || tables.Cluster(view).Status.Path != l.Path {
 		return nil, nil
 	}
-	record := upgrade.Record{Level: object.Level, Version: f.Version}
+	record := upgrade.Record{Level: object.Level, Version: l.Version}
 	var desired []plan.Desired
-	record.Deferrals, desired, err = f.findDeferrals(ctx, view, active, previous)
+	record.Deferrals, desired, err = l.findDeferrals(ctx, view, active, previous)
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case err != nil:
-		notes = f.reportIncomplete(active, err)
+		notes = l.reportIncomplete(active, err)
 		record = previous
 		record.Incomplete = true
 	case len(record.Deferrals) > 0:
-		f.log.Warn("the upgrade would change objects; they stay as they are, and `mainstay status` lists them",
+		l.log.Warn("the upgrade would change objects; they stay as they are, and `mainstay status` lists them",
 			"objects", len(record.Deferrals))
 	}
-	return notes, f.store.Mutate(ctx, func(tx *state.Txn) {
+	return notes, l.store.Mutate(ctx, func(tx *state.Txn) {
 		state.Edit(tx, state.KeyOf(active), record.StoreIn)
 		plan.RecordProtections(tx, desired)
 	})
@@ -103,23 +103,23 @@ func (f *follower) checkUpgrade(ctx context.Context) (notes []object.Problem, er
 
 // findDeferrals loads the commit of a revision, waives the problems of its objects, and compares them with the store.
 // It also returns those objects.
-func (f *follower) findDeferrals(
+func (l *commitLoader) findDeferrals(
 	ctx context.Context, view *state.Snapshot, rev *object.Revision, record upgrade.Record,
 ) ([]upgrade.Deferral, []plan.Desired, error) {
 	commit := head{branch: rev.Spec.Branch, hash: plumbing.NewHash(rev.Spec.Commit)}
-	c, err := f.reload(ctx, commit, useCache)
+	c, err := l.reload(ctx, commit, useCache)
 	if err != nil {
-		c, err = f.reload(ctx, commit, rebuildWithHistory) // the branch may have moved on
+		c, err = l.reload(ctx, commit, rebuildWithHistory) // the branch may have moved on
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	tree, err := load.Git(c.objects, c.hash, f.Path)
+	tree, err := load.Git(c.objects, c.hash, l.Path)
 	if err != nil {
 		return nil, nil, err
 	}
-	inputs := storedInputs{view, fetcherFunc(f.fetchCommit)}
-	set, problems, err := f.loader.LoadWith(ctx, remote.WithFetcher(tree, inputs), load.Options{
+	inputs := storedInputs{view, fetcherFunc(l.fetchCommit)}
+	set, problems, err := l.loader.LoadWith(ctx, remote.WithFetcher(tree, inputs), load.Options{
 		Decrypt:   true,
 		Branch:    rev.Spec.Branch,
 		Deferrals: record.Deferrals,
@@ -137,12 +137,12 @@ func (f *follower) findDeferrals(
 }
 
 // fetchCommit fetches an input that is not stored, if it names one commit. An older version has not read submodules.
-func (f *follower) fetchCommit(ctx context.Context, request remote.Request) (remote.Download, error) {
+func (l *commitLoader) fetchCommit(ctx context.Context, request remote.Request) (remote.Download, error) {
 	if request.Type != remote.Git || !plumbing.IsHash(request.Revision) {
 		return remote.Download{}, remote.Unavailable(remote.HostOf(request.URL), "the cluster has no copy of the input")
 	}
-	request.Secrets = readSecrets(ctx, f.store.View(), request.Secrets)
-	return f.newServerFetcher(f.loader.Network()).Fetch(ctx, request)
+	request.Secrets = readSecrets(ctx, l.store.View(), request.Secrets)
+	return l.newServerFetcher(l.loader.Network()).Fetch(ctx, request)
 }
 
 // withoutViolations removes the waivers for what the older version has rejected too, and then all empty deferrals.
@@ -160,17 +160,17 @@ func withoutViolations(deferrals []upgrade.Deferral, violations []object.Problem
 	return kept
 }
 
-func (f *follower) reportIncomplete(active *object.Revision, err error) []object.Problem {
+func (l *commitLoader) reportIncomplete(active *object.Revision, err error) []object.Problem {
 	reason := sanitizeText(withoutUserinfo(err.Error()))
-	f.log.Warn("cannot defer the changes of the upgrade; the next commit must accept them",
+	l.log.Warn("cannot defer the changes of the upgrade; the next commit must accept them",
 		"commit", active.Name, "err", reason)
 	const text = "this version cannot defer its changes to commit %s: %s"
 	return []object.Problem{{Code: object.CodeSkipped, Message: fmt.Sprintf(text, active.Name, reason)}}
 }
 
 // staysActive reports whether the branch has returned to the active commit, and its only problems are violations.
-func (f *follower) staysActive(r state.Reader, c loadedCommit) bool {
-	return f.isActiveCommit(r, c.head) && len(c.problems) > 0 && len(Violations(c.problems)) == len(c.problems)
+func (a *applier) staysActive(r state.Reader, c loadedCommit) bool {
+	return a.isActiveCommit(r, c.head) && len(c.problems) > 0 && len(Violations(c.problems)) == len(c.problems)
 }
 
 // Violations returns the problems or notes that come from policies.

@@ -17,8 +17,8 @@ const redactedMessage = "begins with * or !, which YAML takes for an alias or a 
 
 // redactOldRevisions replaces the messages that match leakedValuePattern in stored Revisions. It writes nothing if no
 // message matches.
-func (f *follower) redactOldRevisions(ctx context.Context) error {
-	return f.store.Mutate(ctx, func(tx *state.Txn) {
+func (e *syncEnv) redactOldRevisions(ctx context.Context) error {
+	return e.store.Mutate(ctx, func(tx *state.Txn) {
 		for _, rev := range slices.Collect(state.List[*object.Revision](tx, "")) {
 			if !slices.ContainsFunc(rev.Status.Problems, leaksValue) {
 				continue

@@ -51,10 +51,10 @@ func repeatedFailure(r state.Reader, c loadedCommit) (first *object.Revision) {
 }
 
 // recordRepeated records that a commit is not deployed, because it would fail as an earlier one did.
-func (f *follower) recordRepeated(tx *state.Txn, c loadedCommit, earlier *object.Revision, now time.Time) {
+func (a *applier) recordRepeated(tx *state.Txn, c loadedCommit, earlier *object.Revision, now time.Time) {
 	const format = "it was not deployed, because it keeps the change with which commit %s has failed: " +
 		"fix or revert that, or push an empty commit to try again. The failure was: %s"
-	f.recordHead(tx, tables.Cluster(tx), c.head, earlier.Status.Fallback)
+	a.recordHead(tx, tables.Cluster(tx), c.head, earlier.Status.Fallback)
 	putRevision(tx, c, object.RevisionStatus{
 		Phase:      object.RevisionFailed,
 		Message:    fmt.Sprintf(format, display.ShortCommit(earlier.Spec.Commit), earlier.Status.Message),

@@ -28,15 +28,15 @@ func RevisionName(commit string) string { return commit[:min(len(commit), Revisi
 
 // isActive reports whether the head has been activated already, by this leader or an earlier one. A rejected or held
 // head is tried again: it may be accepted after an upgrade of Mainstay, or after the cluster's state has changed.
-func (f *follower) isActive(tip head) bool {
-	view := f.store.View()
-	return f.isActiveCommit(view, tip) && tables.Cluster(view).Status.Head == tip.hash.String()
+func (e *syncEnv) isActive(tip head) bool {
+	view := e.store.View()
+	return e.isActiveCommit(view, tip) && tables.Cluster(view).Status.Head == tip.hash.String()
 }
 
 // isActiveCommit is like isActive, but the last head may have been another commit.
-func (f *follower) isActiveCommit(r state.Reader, tip head) bool {
+func (e *syncEnv) isActiveCommit(r state.Reader, tip head) bool {
 	cluster := tables.Cluster(r)
-	if cluster == nil || cluster.Status.Repo != f.repo || cluster.Status.Path != f.Path {
+	if cluster == nil || cluster.Status.Repo != e.repo || cluster.Status.Path != e.Path {
 		return false
 	}
 	rev, ok := state.Get[*object.Revision](r, state.Key{Name: shortHash(tip.hash)})
@@ -44,15 +44,15 @@ func (f *follower) isActiveCommit(r state.Reader, tip head) bool {
 }
 
 // recordActive records that a commit is active. The commit's plan must already be applied in tx.
-func (f *follower) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now time.Time) {
-	cluster := f.getOrCreateCluster(tx).DeepCopy()
+func (a *applier) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now time.Time) {
+	cluster := a.getOrCreateCluster(tx).DeepCopy()
 	name := shortHash(c.hash)
 	old, known := state.Get[*object.Revision](tx, state.Key{Name: name})
 	if p.Empty() && known && cluster.Status.Revision == old.Name && !old.IsRejectedOrHeld() {
-		f.recordHead(tx, cluster, c.head, name) // the branch came back to the active commit
+		a.recordHead(tx, cluster, c.head, name) // the branch came back to the active commit
 		return
 	}
-	activation := PrepareActivation(tx, f.store.View(), name, p, now)
+	activation := PrepareActivation(tx, a.store.View(), name, p, now)
 	c.baseline = activation.Baseline
 	supersedeOthers(tx, name, now)
 	upgrade.DropDeferrals(tx, name, activation.Fallback)
@@ -70,7 +70,7 @@ func (f *follower) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now
 		Fallback:    activation.Fallback,
 		Untried:     activation.Untried,
 	})
-	f.recordHead(tx, cluster, c.head, name)
+	a.recordHead(tx, cluster, c.head, name)
 }
 
 // partsToStore returns RevisionStatus.Parts, if every server of the cluster knows that field.
@@ -82,9 +82,9 @@ func partsToStore(r state.Reader, p *plan.Plan) []object.PartCount {
 }
 
 // recordRejected records why a commit is rejected, and changes nothing else.
-func (f *follower) recordRejected(tx *state.Txn, c loadedCommit, problems []object.Problem, now time.Time) {
-	active := f.getOrCreateCluster(tx).Status.Revision
-	f.recordNotApplied(tx, c, active, object.RevisionStatus{
+func (a *applier) recordRejected(tx *state.Txn, c loadedCommit, problems []object.Problem, now time.Time) {
+	active := a.getOrCreateCluster(tx).Status.Revision
+	a.recordNotApplied(tx, c, active, object.RevisionStatus{
 		Phase:         object.RevisionRejected,
 		FetchedAt:     timestamp(c.fetchedAt),
 		EndedAt:       timestamp(now),
@@ -95,8 +95,8 @@ func (f *follower) recordRejected(tx *state.Txn, c loadedCommit, problems []obje
 
 // recordNotApplied records a rejected or held commit; the revision named active stays active. It does not rewrite an
 // identical Revision.
-func (f *follower) recordNotApplied(tx *state.Txn, c loadedCommit, active string, outcome object.RevisionStatus) {
-	f.recordHead(tx, f.getOrCreateCluster(tx), c.head, active)
+func (a *applier) recordNotApplied(tx *state.Txn, c loadedCommit, active string, outcome object.RevisionStatus) {
+	a.recordHead(tx, a.getOrCreateCluster(tx), c.head, active)
 	old, known := state.Get[*object.Revision](tx, state.Key{Name: shortHash(c.hash)})
 	if known && old.Status.Phase == outcome.Phase && old.Status.Confirm == outcome.Confirm &&
 		slices.EqualFunc(old.Status.Problems, outcome.Problems, sameLocation) {
@@ -221,12 +221,12 @@ func supersedeOthers(tx *state.Txn, current string, now time.Time) {
 }
 
 // getOrCreateCluster returns the stored Cluster. It creates one if there is none.
-func (f *follower) getOrCreateCluster(tx *state.Txn) *object.Cluster {
+func (e *syncEnv) getOrCreateCluster(tx *state.Txn) *object.Cluster {
 	if cluster := tables.Cluster(tx); cluster != nil {
 		return cluster
 	}
 	cluster := &object.Cluster{}
-	cluster.Name = DerivedClusterID(f.Config)
+	cluster.Name = DerivedClusterID(e.Config)
 	kube.Default(cluster)
 	tx.Create(cluster)
 	return cluster
@@ -241,10 +241,10 @@ func requireCluster(tx *state.Txn) {
 }
 
 // recordHead writes the status of cluster, with the repository's head and the name of the active revision.
-func (f *follower) recordHead(tx *state.Txn, cluster *object.Cluster, tip head, active string) {
+func (e *syncEnv) recordHead(tx *state.Txn, cluster *object.Cluster, tip head, active string) {
 	changed := cluster.DeepCopy()
 	s := &changed.Status
-	s.Repo, s.Path = f.repo, f.Path
+	s.Repo, s.Path = e.repo, e.Path
 	s.Branch, s.Head = tip.branch, tip.hash.String()
 	s.Revision = active
 	s.Error, s.ErrorAt = "", nil
@@ -256,19 +256,19 @@ func (f *follower) recordHead(tx *state.Txn, cluster *object.Cluster, tip head, 
 }
 
 // updateStatus changes what the Cluster's status says about the repository. It writes nothing if that stays the same.
-func (f *follower) updateStatus(ctx context.Context, change func(*object.ClusterStatus)) error {
-	return f.store.Mutate(ctx, func(tx *state.Txn) {
-		f.getOrCreateCluster(tx)
+func (e *syncEnv) updateStatus(ctx context.Context, change func(*object.ClusterStatus)) error {
+	return e.store.Mutate(ctx, func(tx *state.Txn) {
+		e.getOrCreateCluster(tx)
 		tables.UpdateClusterStatus(tx, change)
 	})
 }
 
 // clearError clears the Cluster's error once the repository can be read again.
-func (f *follower) clearError(ctx context.Context, tip head) error {
-	if c := tables.Cluster(f.store.View()); c == nil || c.Status.Error == "" && c.Status.Waiting == nil {
+func (e *syncEnv) clearError(ctx context.Context, tip head) error {
+	if c := tables.Cluster(e.store.View()); c == nil || c.Status.Error == "" && c.Status.Waiting == nil {
 		return nil
 	}
-	return f.updateStatus(ctx, func(status *object.ClusterStatus) {
+	return e.updateStatus(ctx, func(status *object.ClusterStatus) {
 		status.Error, status.ErrorAt = "", nil
 		status.Waiting = nil
 		status.Head = tip.hash.String()
@@ -276,12 +276,12 @@ func (f *follower) clearError(ctx context.Context, tip head) error {
 }
 
 // recordError records why the repository cannot be read.
-func (f *follower) recordError(ctx context.Context, text string) error {
-	return f.updateStatus(ctx, func(status *object.ClusterStatus) {
+func (e *syncEnv) recordError(ctx context.Context, text string) error {
+	return e.updateStatus(ctx, func(status *object.ClusterStatus) {
 		if status.Repo == "" {
-			status.Repo = f.repo
-			status.Branch = f.Branch
-			status.Path = f.Path
+			status.Repo = e.repo
+			status.Branch = e.Branch
+			status.Path = e.Path
 		}
 		if status.Error == "" {
 			status.ErrorAt = timestamp(time.Now())

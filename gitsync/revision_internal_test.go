@@ -19,7 +19,7 @@ func TestSyncKeepsConcurrentStatusUpdate(t *testing.T) {
 	for name, problems := range map[string][]object.Problem{"good": nil, "bad": {{Path: "a.yaml", Message: "no"}}} {
 		t.Run(name, func(t *testing.T) {
 			store := statetest.New(t, &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "c"}})
-			f := &follower{store: store, repo: "r"}
+			f := &applier{syncEnv: &syncEnv{store: store, repo: "r"}}
 			tries := 0
 			statetest.Update(t, store, func(tx *state.Txn) {
 				f.applyCommit(tx, loadedCommit{problems: problems}, time.Now())
@@ -64,7 +64,7 @@ func TestPasswordsInOldRevisionsAreRedacted(t *testing.T) {
 		{Path: "c.yaml", Line: 4, Message: "is not YAML"},
 	}
 	store := statetest.New(t, old)
-	f := &follower{store: store}
+	f := &syncEnv{store: store}
 	if err := f.redactOldRevisions(t.Context()); err != nil {
 		t.Fatal(err)
 	}

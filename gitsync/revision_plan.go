@@ -31,8 +31,8 @@ type effectJob struct {
 // recordPlan stores a commit's plan alongside its Revision, which must already exist in tx. It stores nothing until the
 // storage format level supports RevisionPlans. deletes names the claims whose data the commit deletes. It returns the
 // pending simulation, or nil.
-func (f *follower) recordPlan(tx *state.Txn, c loadedCommit, p *plan.Plan, deletes []string) *effectJob {
-	before := f.store.View()
+func (a *applier) recordPlan(tx *state.Txn, c loadedCommit, p *plan.Plan, deletes []string) *effectJob {
+	before := a.store.View()
 	rev, ok := state.Get[*object.Revision](tx, state.Key{Name: shortHash(c.hash)})
 	if !ok {
 		return nil // tx has failed
@@ -45,10 +45,10 @@ func (f *follower) recordPlan(tx *state.Txn, c loadedCommit, p *plan.Plan, delet
 	recorded.Spec = object.RevisionPlanSpec{Sequence: rev.Spec.Sequence, Objects: effect.RecordObjects(p, before)}
 	prunePlans(tx, recorded)
 	tx.Create(recorded)
-	if f.Simulator == nil {
+	if a.Simulator == nil {
 		return nil
 	}
-	return &effectJob{recorded, f.Simulator(before, c.desired, p, deletes)}
+	return &effectJob{recorded, a.Simulator(before, c.desired, p, deletes)}
 }
 
 // isRepeated reports whether a commit is processed again and nothing has changed, as after an election or a restore.
@@ -75,43 +75,43 @@ func prunePlans(tx *state.Txn, next *object.RevisionPlan) {
 
 // queueEffect queues a simulation without blocking. If commits come faster than they can be simulated, the oldest ones
 // are not simulated.
-func (f *follower) queueEffect(job *effectJob) {
+func (a *applier) queueEffect(job *effectJob) {
 	if job == nil {
 		return
 	}
-	if len(f.effects) == cap(f.effects) {
+	if len(a.effects) == cap(a.effects) {
 		select {
-		case old := <-f.effects:
-			f.log.Info("commits arrive too fast to simulate each one; skipping", "revision", old.recorded.Name)
+		case old := <-a.effects:
+			a.log.Info("commits arrive too fast to simulate each one; skipping", "revision", old.recorded.Name)
 		default:
 		}
 	}
-	f.effects <- *job // there is room, because nobody else sends
+	a.effects <- *job // there is room, because nobody else sends
 }
 
 // recordEffects simulates commits after they are stored, so that activation never waits for a simulation. It runs until
 // ctx is done.
-func (f *follower) recordEffects(ctx context.Context) error {
+func (a *applier) recordEffects(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case job := <-f.effects:
-			if err := f.recordEffect(ctx, job); err != nil && ctx.Err() == nil {
-				f.log.Warn("cannot record the simulated effect of a commit", "revision", job.recorded.Name, "err", err)
+		case job := <-a.effects:
+			if err := a.recordEffect(ctx, job); err != nil && ctx.Err() == nil {
+				a.log.Warn("cannot record the simulated effect of a commit", "revision", job.recorded.Name, "err", err)
 			}
 		}
 	}
 }
 
-func (f *follower) recordEffect(ctx context.Context, job effectJob) error {
+func (a *applier) recordEffect(ctx context.Context, job effectJob) error {
 	report, err := job.simulate(ctx)
 	if err != nil {
 		return err
 	}
 	simulated := *job.recorded
 	simulated.Status.Effect = effect.Record(&report)
-	return f.store.Mutate(ctx, func(tx *state.Txn) {
+	return a.store.Mutate(ctx, func(tx *state.Txn) {
 		stored, ok := state.Get[*object.RevisionPlan](tx, state.KeyOf(&simulated))
 		if ok && stored.UID == simulated.UID {
 			tx.SetStatus(&simulated)

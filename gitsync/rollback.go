@@ -118,11 +118,11 @@ func continuesObservation(active *object.Revision, p *plan.Plan) bool {
 }
 
 // wasRolledBack reports whether a commit has failed and must not be tried again.
-func (f *follower) wasRolledBack(r state.Reader, c loadedCommit) bool {
+func (a *applier) wasRolledBack(r state.Reader, c loadedCommit) bool {
 	rev, ok := state.Get[*object.Revision](r, state.Key{Name: shortHash(c.hash)})
 	if !ok || !rev.Status.RolledBack {
 		return false
 	}
 	cluster := tables.Cluster(r)
-	return cluster.Status.Repo == f.repo && cluster.Status.Path == f.Path
+	return cluster.Status.Repo == a.repo && cluster.Status.Path == a.Path
 }

@@ -55,15 +55,15 @@ func (c Config) CheckSignature(
 
 // verifyCommit sets c.verification. If the commit is untrusted or replayed, it also sets c.problems, and the caller
 // must not read the commit's files.
-func (f *follower) verifyCommit(ctx context.Context, c *loadedCommit) error {
-	if f.Signers == "" {
+func (l *commitLoader) verifyCommit(ctx context.Context, c *loadedCommit) error {
+	if l.Signers == "" {
 		return nil
 	}
-	signers, err := verify.Load(f.Signers)
+	signers, err := verify.Load(l.Signers)
 	if err != nil {
 		return err
 	}
-	snap := f.store.View()
+	snap := l.store.View()
 	known, isKnown := state.Get[*object.Revision](snap, state.Key{Name: shortHash(c.hash)})
 	if isKnown && known.Spec.Commit != c.hash.String() {
 		return fmt.Errorf("commit %s: %w", c.hash, errNameTaken)
@@ -92,7 +92,7 @@ func (f *follower) verifyCommit(ctx context.Context, c *loadedCommit) error {
 	if isActive {
 		return nil
 	}
-	return f.checkReplay(ctx, c)
+	return l.checkReplay(ctx, c)
 }
 
 // lastVerifiedCommit returns the commit from which a head must descend, or "" in a new cluster. Until a head has been
@@ -108,15 +108,15 @@ func lastVerifiedCommit(r state.Reader) string {
 }
 
 // checkReplay rejects a trusted commit that neither descends from the last verified commit nor names it in a trailer.
-func (f *follower) checkReplay(ctx context.Context, c *loadedCommit) error {
-	replaced := intent.OwnValues(plan.ReplaceHistory, c.message, f.scopeOf(c.branch))
+func (l *commitLoader) checkReplay(ctx context.Context, c *loadedCommit) error {
+	replaced := intent.OwnValues(plan.ReplaceHistory, c.message, l.scopeOf(c.branch))
 	if last := c.lastVerified; last != "" && !slices.Contains(replaced, last) {
 		descends, err := verify.Descends(ctx, c.objects, c.hash, plumbing.NewHash(last))
 		if err != nil {
 			return err
 		}
 		if !descends {
-			line := f.printedScope(c.branch).Line(plan.ReplaceHistory, last)
+			line := l.printedScope(c.branch).Line(plan.ReplaceHistory, last)
 			c.rejectAsUntrusted(fmt.Sprintf("the commit does not descend from the last verified commit %s, so it may "+
 				"be a replay: if the force push or change of branch is intended, push a signed commit with the line "+
 				"%q in its message", RevisionName(last), line))
@@ -165,13 +165,13 @@ func (f *follower) signersChanged() bool { return f.rejectedBy != nil && f.rejec
 
 // mayBeUntrusted reports whether the leader may have rejected a head without parsing it. Problems have no code while
 // older servers are in the cluster.
-func (f *follower) mayBeUntrusted(r state.Reader, tip head) bool {
+func (e *syncEnv) mayBeUntrusted(r state.Reader, tip head) bool {
 	rev, ok := state.Get[*object.Revision](r, state.Key{Name: shortHash(tip.hash)})
 	if !ok || rev.Status.Phase != object.RevisionRejected {
 		return false
 	}
 	isUntrusted := func(p object.Problem) bool { return p.Code == object.CodeUntrustedCommit }
-	return f.Signers != "" || slices.ContainsFunc(rev.Status.Problems, isUntrusted)
+	return e.Signers != "" || slices.ContainsFunc(rev.Status.Problems, isUntrusted)
 }
 
 // isUnverifiable reports whether a head could not be verified for a reason that fetching it again does not fix.

@@ -48,7 +48,7 @@ func (f *follower) loadUnlessSuperseded(ctx context.Context, c *loadedCommit) er
 			cancel(errSuperseded)
 		}
 	})
-	err := f.loadManifests(loading, c)
+	err := f.commits.loadManifests(loading, c)
 	cancel(nil)
 	observer.Wait()
 	if errors.Is(context.Cause(loading), errSuperseded) {

@@ -18,7 +18,7 @@ import (
 
 // requestTransfers adds the restores and renames of a commit message to the commit's plan. It returns the problems of
 // invalid lines, and adds a note for each line that has no effect. Call it before the commit's new Revision is stored.
-func (f *follower) requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan) []object.Problem {
+func (a *applier) requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan) []object.Problem {
 	lines := slices.DeleteFunc(plan.TransferTrailers(c.message), func(line string) bool {
 		return plan.WasApplied(r, line, c.hash.String())
 	})
@@ -28,7 +28,7 @@ func (f *follower) requestTransfers(r state.Reader, c *loadedCommit, p *plan.Pla
 		}
 		return p.RequestTransfers(r, c.desired, nil, nil)
 	}
-	skipped := skippedTransfers(r, c, f.scopeOf(c.branch))
+	skipped := skippedTransfers(r, c, a.scopeOf(c.branch))
 	c.notes = append(skipped, c.notes...) // A Revision keeps only the first notes.
 	return p.RequestTransfers(r, c.desired, lines, c.deletes)
 }

@@ -44,7 +44,7 @@ func (f *follower) warmHead(ctx context.Context) {
 	if tip.hash == f.syncedHead || f.mayBeUntrusted(snap, tip) {
 		return
 	}
-	err := f.withCommit(ctx, tip, func(c commit) error {
+	err := f.commits.withCommit(ctx, tip, func(c commit) error {
 		tree, err := load.Git(c.objects, c.hash, f.Path)
 		if err == nil {
 			next := Next{Tree: remote.WithFetcher(tree, storedInputs{view: snap}), Decrypt: true}

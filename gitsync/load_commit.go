@@ -1,0 +1,127 @@
+package gitsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
+	"github.com/mainstay-cluster/mainstay/plan"
+	"github.com/mainstay-cluster/mainstay/state"
+)
+
+// commitLoader turns a commit into the objects that it declares. It does not know why that commit was chosen. Only one
+// goroutine may use it.
+type commitLoader struct {
+	*syncEnv
+	repository    repository
+	loader        *load.Loader
+	branchWatcher *branchWatcher
+}
+
+// loadedCommit is a commit with the objects that it declares, or the problems for which it is rejected.
+type loadedCommit struct {
+	commit
+	verification
+	intent      plan.Intent
+	deletes     []string // the claims whose data the message asks to delete, as namespace/name
+	desired     []plan.Desired
+	problems    []object.Problem
+	notes       []object.Problem
+	upgrade     upgrade.Record
+	fetchedAt   time.Time
+	lastChanges map[string]lastChange  // the last change of each file, as far as the history was read
+	sourceFiles map[state.Key][]string // by the key of a Source; see sourceFiles
+	// unrelated is the full hash of the active commit if that commit shares no history with this one. See
+	// compareWithActive.
+	unrelated          string
+	skipped            []string                  // full hashes of the earlier commits of the same push
+	requestedDeletions object.RequestedDeletions // what the commit message deletes; set on activation
+	baseline           object.Baseline           // set on activation
+	clusterKey         string                    // the fingerprint of the commit's cluster key, or ""
+	isEmpty            bool                      // it changes no file
+	isProposal         bool                      // it is only checked, so nothing may be decrypted
+
+	fetcher   remote.Fetcher
+	inputs    []object.RemoteInput
+	downloads map[string][]byte // the inputs that the store lacks, by digest
+}
+
+// loadManifests verifies a commit, loads its manifests, and finds out who last changed the files of new and changed
+// objects.
+func (l *commitLoader) loadManifests(ctx context.Context, c *loadedCommit) error {
+	if err := l.verifyCommit(ctx, c); err != nil || len(c.problems) > 0 {
+		return err
+	}
+	l.readIntent(ctx, c)
+	l.addConfirmation(c)
+	start, parsed := time.Now(), l.loader.Stats().Parsed
+	defer func() {
+		l.metrics.load.Observe(time.Since(start).Seconds())
+		l.metrics.decoded.Add(float64(l.loader.Stats().Parsed - parsed))
+	}()
+	tree, err := load.Git(c.objects, c.hash, l.Path)
+	if errors.Is(err, load.ErrNoPath) {
+		// The commit is readable but does not contain the directory. This must reject the commit, not delete
+		// everything.
+		const message = "is not a directory in this commit, so nothing was applied: check --path"
+		c.problems = []object.Problem{{Path: l.Path, Message: message, Code: object.CodeNoObjects}}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	c.unrelated, c.skipped = l.compareWithActive(ctx, c.commit)
+	view := l.store.View()
+	c.isEmpty = changesNoFile(view, c.commit)
+	next := Next{Tree: remote.WithFetcher(tree, c.fetcher), Branch: c.branch, Decrypt: !c.isProposal}
+	if isNewCommit(view, *c) {
+		next.Accepted = upgrade.Accepted(c.message)
+	}
+	set, desired, problems, err := LoadNext(ctx, l.loader, next, view)
+	c.notes = append(c.ignored, set.Notes...)
+	if err != nil || len(problems) > 0 {
+		c.problems = problems
+		return err
+	}
+	if err := c.keepInputs(ctx, l.store.View(), set.Inputs); err != nil {
+		return err
+	}
+	l.branchWatcher.rememberBranches(set.Inputs)
+	c.desired = desired
+	c.upgrade = upgrade.Record{Level: object.Level, Version: l.Version, Deferrals: set.Deferrals}
+	if l.Rewrite != nil {
+		c.desired, err = l.Rewrite(c.desired)
+		if err != nil {
+			return err
+		}
+	}
+	l.findBuildFiles(ctx, view, c, next.Tree)
+	c.sourceFiles = sourceFiles(set, c.desired, view)
+	c.lastChanges = l.findLastChanges(ctx, c)
+	return l.checkClusterKey(ctx, tree, c)
+}
+
+// withCommit calls fn with the commit of a head. If that fails, it opens or fetches the repository again and calls fn
+// once more: the repository may have been repacked meanwhile, or its cache may be corrupt.
+func (l *commitLoader) withCommit(ctx context.Context, tip head, fn func(commit) error) error {
+	err := errors.New("not read")
+	for _, mode := range []cacheMode{useCache, rebuildCache} {
+		objects, openErr := l.repository.objects(ctx, tip, mode)
+		if openErr != nil {
+			return openErr
+		}
+		c, readErr := readCommit(objects, tip)
+		if err = readErr; err == nil {
+			err = fn(c)
+		}
+		if err == nil || ctx.Err() != nil || isUnverifiable(err) || isHostError(err) || errors.Is(err, errSuperseded) {
+			return err
+		}
+	}
+	return fmt.Errorf("read commit %s: %w", shortHash(tip.hash), err)
+}
