@@ -57,6 +57,9 @@ func toYAML(n *node) (*yaml.Node, error) {
 			if last, err = scalarToYAML(child.key); err != nil {
 				return nil, err
 			}
+			if child.key == "<<" { // the library would quote it, and so end the merge
+				last.Tag, last.Style = "!!merge", yaml.TaggedStyle
+			}
 			out.Content = append(out.Content, last)
 		}
 		out.Content = append(out.Content, value)
