@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/releases"
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/dockerjoin"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -47,7 +48,7 @@ var All = map[string][]record.Record{
 	"Pod": {
 		admission.AdditionsRecord, admission.SizeRecord, object.EncryptedRecord, podspec.NewImagesRecord,
 		listening.Record, podspec.ExposedPortRecord, object.PinnedDigestsRecord, object.PulledDigestsRecord,
-		dockeropts.ContainerNamesRecord, dockeropts.VolumePathsRecord,
+		dockeropts.ContainerNamesRecord, dockeropts.VolumePathsRecord, dockerjoin.Record,
 	},
 	"ConfigMap":        {dockeropts.FilesRecord, object.EncryptedRecord},
 	"CronJob":          {cronspec.RunsRecord},

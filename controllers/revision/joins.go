@@ -25,7 +25,7 @@ func (c *collector) pendingJoins() (pending []verdict.Fact) {
 	}
 	declared := map[string]map[string]map[string]dockerjoin.Join{} // by namespace
 	for pod := range state.List[*corev1.Pod](c, "") {
-		applied := podstatus.PodCondition(pod, dockerjoin.Condition).Message
+		applied := dockerjoin.Applied(pod)
 		if applied == "" || !podcontrol.Active(pod) {
 			continue
 		}

@@ -4,6 +4,7 @@ package dockerjoin
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -14,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/record"
 	"github.com/mainstay-cluster/mainstay/internal/object/retention"
 )
 
@@ -23,13 +25,33 @@ const (
 	Condition corev1.PodConditionType = "mainstay.dev/NetworksApplied"
 	// Failed replaces the digest while a join fails. dockeropts.NetworkNotJoined then says why.
 	Failed = "failed"
+	// noJoins is the Digest of a service that joins no network.
+	noJoins = "none"
 	// AddressChanged is the reason of dockeropts.NetworkNotJoined if the Pod has joined, but other containers may still
 	// use an address that its service has lost.
 	AddressChanged = "AddressChanged"
 )
 
+// Record is the message of Condition.
+var Record = &record.Condition[string]{Type: string(Condition), Format: record.Format[string]{
+	Syntax: "DIGEST|none|failed",
+	Print:  func(applied string) string { return applied },
+	Parse: func(text string) (string, error) {
+		if text == noJoins || text == Failed {
+			return text, nil
+		}
+		_, err := hex.DecodeString(text)
+		return text, err
+	},
+}}
+
+// Applied returns the Record of a Pod, or "".
+func Applied(pod *corev1.Pod) string {
+	return Record.OrZero(podstatus.PodCondition(pod, Condition).Message)
+}
+
 // HasFailed reports whether the node of a Pod cannot apply one of its joins.
-func HasFailed(pod *corev1.Pod) bool { return podstatus.PodCondition(pod, Condition).Message == Failed }
+func HasFailed(pod *corev1.Pod) bool { return Applied(pod) == Failed }
 
 // Join is what a service asks of one network.
 type Join struct {
@@ -85,7 +107,7 @@ func Declared(namespace *corev1.Namespace, services []*corev1.Service) map[strin
 // Digest identifies the joins of a service, given by network. It must stay the same in all releases.
 func Digest(joins map[string]Join) string {
 	if len(joins) == 0 {
-		return "none"
+		return noJoins
 	}
 	hash := sha256.New()
 	for _, network := range slices.Sorted(maps.Keys(joins)) {
