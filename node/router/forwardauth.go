@@ -52,69 +52,72 @@ func newAuthTransports() *authTransports {
 	return t
 }
 
+// authRequest is the request of its own with which an exchange asks an authentication service.
+type authRequest struct{ *exchange }
+
 // forwardAuth asks an authentication service about the request. Unless the service allows it, forwardAuth responds and
 // returns false.
-func (x *exchange) forwardAuth(m *middleware) bool {
+func (a authRequest) forwardAuth(m *middleware) bool {
 	auth := m.ForwardAuth
-	response, body, err := x.askAuthService(m)
+	response, body, err := a.askAuthService(m)
 	switch {
-	case err != nil && x.in.Context().Err() != nil:
-		x.handleProxyError(x, x.in, err)
+	case err != nil && a.in.Context().Err() != nil:
+		a.handleProxyError(a.exchange, a.in, err)
 	case err != nil:
-		x.failAuth(err)
+		a.failAuth(err)
 	case response.StatusCode/100 == 2:
-		x.adoptAuthResponse(m, response)
+		a.adoptAuthResponse(m, response)
 		return true
 	case response.StatusCode == http.StatusUnauthorized && auth.SignIn != "":
-		x.Header()["Set-Cookie"] = response.Header["Set-Cookie"]
-		x.Header().Set("Location", x.expand(auth, auth.SignIn))
-		x.respond(http.StatusFound)
+		a.Header()["Set-Cookie"] = response.Header["Set-Cookie"]
+		a.Header().Set("Location", a.expand(auth, auth.SignIn))
+		a.respond(http.StatusFound)
 	case !auth.Nginx && response.StatusCode >= http.StatusOK:
-		x.relayAuthResponse(auth, response, body)
+		a.relayAuthResponse(auth, response, body)
 	case response.StatusCode == http.StatusUnauthorized, response.StatusCode == http.StatusForbidden:
-		x.Header()["Www-Authenticate"] = response.Header["Www-Authenticate"]
+		a.Header()["Www-Authenticate"] = response.Header["Www-Authenticate"]
 		if auth.AlwaysCookies {
-			x.Header()["Set-Cookie"] = response.Header["Set-Cookie"]
+			a.Header()["Set-Cookie"] = response.Header["Set-Cookie"]
 		}
-		x.respond(response.StatusCode)
+		a.respond(response.StatusCode)
 	default:
-		x.failAuth(fmt.Errorf("unexpected status %d", response.StatusCode))
+		a.failAuth(fmt.Errorf("unexpected status %d", response.StatusCode))
 	}
 	return false
 }
 
 // failAuth responds to a request about which the authentication service has not decided.
-func (x *exchange) failAuth(err error) {
-	x.err = fmt.Errorf("authentication service: %w", err)
-	x.isForBackend = true // the host's health must show it
-	x.respond(http.StatusInternalServerError)
+func (a authRequest) failAuth(err error) {
+	a.err = fmt.Errorf("authentication service: %w", err)
+	a.isForBackend = true // the host's health must show it
+	a.respond(http.StatusInternalServerError)
 }
 
 // askAuthService returns the response of the authentication service, and its body.
-func (x *exchange) askAuthService(m *middleware) (response *http.Response, body []byte, err error) {
+func (a authRequest) askAuthService(m *middleware) (response *http.Response, body []byte, err error) {
 	auth := m.ForwardAuth
-	if len(x.in.Header[authDepthHeader]) >= maxAuthDepth {
+	if len(a.in.Header[authDepthHeader]) >= maxAuthDepth {
 		return nil, nil, errAuthLoop
 	}
-	ctx, cancel := context.WithTimeout(x.withTimeouts(x.in).Context(), authTimeout)
+	ctx, cancel := context.WithTimeout(a.withTimeouts(a.in).Context(), authTimeout)
 	defer cancel()
-	out, err := http.NewRequestWithContext(ctx, cmp.Or(auth.Method, x.in.Method), x.expand(auth, auth.URL), nil)
+	out, err := http.NewRequestWithContext(ctx, cmp.Or(auth.Method, a.in.Method), a.expand(auth, auth.URL), nil)
 	if err != nil {
 		return nil, nil, errors.New("invalid URL") // the error would repeat the request's query
 	}
-	x.setAuthHeaders(out, auth)
+	a.setAuthHeaders(out, auth)
 	address := *out.URL
 	switch {
 	case m.auth != nil:
-		call := &exchange{router: x.router, in: x.in, route: &route{Rule: &ingress.Rule{}}, backend: m.auth}
+		call := &exchange{router: a.router, in: a.in, route: &route{Rule: &ingress.Rule{}}, backend: m.auth}
 		response, err = call.RoundTrip(out)
 		if call.endpoint != nil {
 			defer call.endpoint.release()
 		}
 	case auth.Insecure:
-		response, err = x.router.authTransports.insecure.RoundTrip(out)
+		response, err = a.router.authTransports.insecure.RoundTrip(out)
 	default:
-		response, err = x.router.authTransports.verified.RoundTrip(out)
+		response, err = a.router.authTransports.verified.RoundTrip(out)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -129,8 +132,8 @@ func (x *exchange) askAuthService(m *middleware) (response *http.Response, body 
 
 // setAuthHeaders describes the request to an authentication service. What the service decides by never comes from a
 // header of the client, not even through a trusted proxy, which may pass such headers on.
-func (x *exchange) setAuthHeaders(out *http.Request, auth *ingress.ForwardAuth) {
-	h := x.in.Header.Clone()
+func (a authRequest) setAuthHeaders(out *http.Request, auth *ingress.ForwardAuth) {
+	h := a.in.Header.Clone()
 	out.Header = h
 	for _, name := range connectionHeaders {
 		delete(h, name)
@@ -141,64 +144,64 @@ func (x *exchange) setAuthHeaders(out *http.Request, auth *ingress.ForwardAuth) 
 		return isForwardingHeader(name) && !auth.TrustForwarded || strings.HasPrefix(name, "X-Original-") ||
 			len(auth.RequestHeaders) > 0 && !slices.ContainsFunc(auth.RequestHeaders, isSame)
 	})
-	x.setForwardedHeaders(out)
+	a.setForwardedHeaders(out)
 	if !auth.TrustForwarded {
-		h.Set("X-Forwarded-For", x.client.String())
+		h.Set("X-Forwarded-For", a.client.String())
 		h.Del("Forwarded")
 	}
-	x.applyRequestEdits(h)
-	h.Set("X-Forwarded-Proto", x.scheme())
-	h.Set("X-Forwarded-Method", x.in.Method)
-	h.Set("X-Forwarded-Host", x.authority())
-	h.Set("X-Forwarded-Uri", x.requestURI())
+	a.applyRequestEdits(h)
+	h.Set("X-Forwarded-Proto", a.scheme())
+	h.Set("X-Forwarded-Method", a.in.Method)
+	h.Set("X-Forwarded-Host", a.authority())
+	h.Set("X-Forwarded-Uri", a.requestURI())
 	if auth.Nginx {
-		h.Set("X-Original-Url", x.scheme()+"://"+x.authority()+x.requestURI())
-		h.Set("X-Original-Uri", x.requestURI())
-		h.Set("X-Original-Method", x.in.Method)
-		h.Set("X-Auth-Request-Redirect", x.requestURI())
-		h.Set("X-Scheme", x.scheme())
+		h.Set("X-Original-Url", a.scheme()+"://"+a.authority()+a.requestURI())
+		h.Set("X-Original-Uri", a.requestURI())
+		h.Set("X-Original-Method", a.in.Method)
+		h.Set("X-Auth-Request-Redirect", a.requestURI())
+		h.Set("X-Scheme", a.scheme())
 		h.Set("X-Sent-From", "nginx-ingress-controller")
 	}
 	for _, header := range auth.Set {
 		if h.Del(header.Name); header.Value != "" {
-			h.Set(header.Name, x.expand(auth, header.Value))
+			h.Set(header.Name, a.expand(auth, header.Value))
 		}
 	}
 	if auth.Nginx && slices.ContainsFunc(auth.Set, isHostHeader) {
 		out.Host = h.Get("Host")
 	}
 	if auth.Backend == nil { // the request may come back to a router
-		h[authDepthHeader] = append(slices.Clone(x.in.Header[authDepthHeader]), "1")
+		h[authDepthHeader] = append(slices.Clone(a.in.Header[authDepthHeader]), "1")
 	}
 }
 
 func isHostHeader(h ingress.Header) bool { return strings.EqualFold(h.Name, "Host") }
 
 // adoptAuthResponse passes the identity in a 2xx response on to the backend, and its cookies to the client.
-func (x *exchange) adoptAuthResponse(m *middleware, response *http.Response) {
+func (a authRequest) adoptAuthResponse(m *middleware, response *http.Response) {
 	auth := m.ForwardAuth
 	for _, pattern := range m.patterns {
 		ignoringCase := func(name string) bool {
 			name = hyphenate(name)
 			return pattern.MatchString(http.CanonicalHeaderKey(name)) || pattern.MatchString(strings.ToLower(name))
 		}
-		for _, h := range []http.Header{x.in.Header, response.Header} {
+		for _, h := range []http.Header{a.in.Header, response.Header} {
 			for name := range h {
 				if ignoringCase(name) && !slices.Contains(connectionHeaders, name) {
-					x.setRequestHeader(name, response.Header[name]...)
+					a.setRequestHeader(name, response.Header[name]...)
 				}
 			}
 		}
 	}
 	for _, name := range auth.ResponseHeaders {
-		x.setRequestHeader(name, response.Header.Values(name)...)
+		a.setRequestHeader(name, response.Header.Values(name)...)
 	}
 	cookies := slices.DeleteFunc(slices.Clone(response.Header["Set-Cookie"]), func(cookie string) bool {
 		name, _, _ := strings.Cut(cookie, "=")
 		return !auth.Nginx && !slices.Contains(auth.Cookies, name)
 	})
 	if len(cookies) > 0 {
-		x.responseEdits = append(x.responseEdits, func(h http.Header, status int) {
+		a.responseEdits = append(a.responseEdits, func(h http.Header, status int) {
 			if status < http.StatusBadRequest || !auth.Nginx || auth.AlwaysCookies {
 				h["Set-Cookie"] = append(h["Set-Cookie"], cookies...) // a browser keeps the last one of a name
 			}
@@ -207,53 +210,53 @@ func (x *exchange) adoptAuthResponse(m *middleware, response *http.Response) {
 }
 
 // relayAuthResponse sends the client the response with which the authentication service has refused the request.
-func (x *exchange) relayAuthResponse(auth *ingress.ForwardAuth, response *http.Response, body []byte) {
+func (a authRequest) relayAuthResponse(auth *ingress.ForwardAuth, response *http.Response, body []byte) {
 	if location, err := response.Location(); err == nil && !auth.KeepLocation {
 		response.Header.Set("Location", location.String())
 	}
 	for name, values := range response.Header {
 		if !slices.Contains(connectionHeaders, name) {
-			x.Header()[name] = values
+			a.Header()[name] = values
 		}
 	}
-	x.isForBackend = response.StatusCode >= http.StatusInternalServerError
-	x.WriteHeader(response.StatusCode)
-	_, _ = x.Write(body) // fails if the client has disconnected, or the status allows no body
+	a.isForBackend = response.StatusCode >= http.StatusInternalServerError
+	a.WriteHeader(response.StatusCode)
+	_, _ = a.Write(body) // fails if the client has disconnected, or the status allows no body
 }
 
 // expand replaces the variables of nginx in text, if auth has any.
-func (x *exchange) expand(auth *ingress.ForwardAuth, text string) string {
+func (a authRequest) expand(auth *ingress.ForwardAuth, text string) string {
 	if !auth.Nginx {
 		return text
 	}
-	return ingress.ExpandVariables(text, x.variable)
+	return ingress.ExpandVariables(text, a.variable)
 }
 
 // variable returns the value of one of ingress.Variables.
-func (x *exchange) variable(name string) string {
+func (a authRequest) variable(name string) string {
 	switch name {
 	case "host":
-		return x.hostname
+		return a.hostname
 	case "http_host", "best_http_host":
-		return x.authority()
+		return a.authority()
 	case "scheme", "pass_access_scheme":
-		return x.scheme()
+		return a.scheme()
 	case "server_port", "pass_port":
-		return strconv.Itoa(int(x.clientPort()))
+		return strconv.Itoa(int(a.clientPort()))
 	case "remote_addr", "proxy_add_x_forwarded_for":
-		return x.client.String()
+		return a.client.String()
 	case "request_method":
-		return x.in.Method
+		return a.in.Method
 	case "uri":
-		return x.editedPath
+		return a.editedPath
 	case "request_uri":
-		return x.requestURI()
+		return a.requestURI()
 	case "escaped_request_uri":
-		return url.QueryEscape(x.requestURI())
+		return url.QueryEscape(a.requestURI())
 	}
 	header := http.CanonicalHeaderKey(hyphenate(strings.TrimPrefix(name, "http_")))
-	if isForwardingHeader(header) && !x.viaTrustedProxy {
+	if isForwardingHeader(header) && !a.viaTrustedProxy {
 		return ""
 	}
-	return x.requestHeader(header)
+	return a.requestHeader(header)
 }

@@ -94,7 +94,7 @@ func (x *exchange) pass(r *route, m *middleware) bool {
 	case m.Login != nil:
 		return x.logIn(m)
 	case m.ForwardAuth != nil:
-		return x.forwardAuth(m)
+		return authRequest{x}.forwardAuth(m)
 	case m.Quota != nil:
 		return require(x.withinQuota(r, m), http.StatusTooManyRequests)
 	case m.Redirect != nil:

@@ -42,33 +42,36 @@ func (w *portWatch) record(reachable, unreachable int) bool {
 	return true
 }
 
+// portChecker gives the leadership away if the other servers cannot connect to this one.
+type portChecker struct{ *Log }
+
 // watchPort checks this server's port while it is the leader, until ctx is done.
-func (l *Log) watchPort(ctx context.Context, interval time.Duration) {
+func (pc portChecker) watchPort(ctx context.Context, interval time.Duration) {
 	watch := &portWatch{}
 	for backoff.Sleep(ctx, interval) {
-		if l.raft.State() != raft.Leader {
+		if pc.raft.State() != raft.Leader {
 			watch.failures = 0
 			continue
 		}
-		if !watch.record(l.countProbeResults(ctx)) || ctx.Err() != nil {
+		if !watch.record(pc.countProbeResults(ctx)) || ctx.Err() != nil {
 			continue
 		}
-		if err := l.transferToReachable(ctx); err != nil {
+		if err := pc.transferToReachable(ctx); err != nil {
 			const message = "no other server can reach the leader at its address: " +
 				"check --advertise, the listener and the firewall"
-			l.log.Error(message, "address", l.streams.address.String(), "stays", err)
+			pc.log.Error(message, "address", pc.streams.address.String(), "stays", err)
 		}
 	}
 }
 
 // countProbeResults returns how many other voters can open a new connection to this server and how many cannot. Voters
 // that do not respond count as neither.
-func (l *Log) countProbeResults(ctx context.Context) (reachable, unreachable int) {
-	voters, err := l.otherVoters(ctx)
+func (pc portChecker) countProbeResults(ctx context.Context) (reachable, unreachable int) {
+	voters, err := pc.otherVoters(ctx)
 	if err != nil {
 		return 0, 0
 	}
-	for _, err := range l.probeFromAll(ctx, voters, Server{ID: l.id, Address: l.streams.address.String()}) {
+	for _, err := range pc.probeFromAll(ctx, voters, Server{ID: pc.id, Address: pc.streams.address.String()}) {
 		switch {
 		case err == nil:
 			reachable++
@@ -81,45 +84,45 @@ func (l *Log) countProbeResults(ctx context.Context) (reachable, unreachable int
 
 // transferToReachable transfers leadership to another voter. That voter must have a working port, and must be able to
 // reach enough voters to be elected.
-func (l *Log) transferToReachable(ctx context.Context) error {
-	voters, err := l.otherVoters(ctx)
+func (pc portChecker) transferToReachable(ctx context.Context) error {
+	voters, err := pc.otherVoters(ctx)
 	if err != nil {
 		return err
 	}
 	for _, transferee := range voters {
-		if l.probe(ctx, transferee) != nil {
+		if pc.probe(ctx, transferee) != nil {
 			continue
 		}
 		votes := 1
 		for _, other := range voters {
-			if other.member != transferee.member && l.probeFrom(ctx, transferee, other) == nil {
+			if other.member != transferee.member && pc.probeFrom(ctx, transferee, other) == nil {
 				votes++
 			}
 		}
 		if votes < (len(voters)+1)/2+1 {
 			continue
 		}
-		l.log.Warn("no other server can reach the leader at its address: transferring leadership",
-			"address", l.streams.address.String(), "to", transferee.ID)
-		return l.transferTo(ctx, transferee)
+		pc.log.Warn("no other server can reach the leader at its address: transferring leadership",
+			"address", pc.streams.address.String(), "to", transferee.ID)
+		return pc.transferTo(ctx, transferee)
 	}
 	return ErrNoTransferee
 }
 
-func (l *Log) otherVoters(ctx context.Context) ([]Server, error) {
-	servers, err := l.Members(ctx)
-	return slices.DeleteFunc(servers, func(s Server) bool { return !s.Voter || s.member == l.member }), err
+func (pc portChecker) otherVoters(ctx context.Context) ([]Server, error) {
+	servers, err := pc.Members(ctx)
+	return slices.DeleteFunc(servers, func(s Server) bool { return !s.Voter || s.member == pc.member }), err
 }
 
 // errUnreachable means that the asked server could not connect to the other one.
 var errUnreachable = errors.New("unreachable")
 
 // probeFromAll asks each of servers whether it can connect to other. It returns the errors of probeFrom.
-func (l *Log) probeFromAll(ctx context.Context, servers []Server, other Server) []error {
+func (pc portChecker) probeFromAll(ctx context.Context, servers []Server, other Server) []error {
 	results := make([]error, len(servers))
 	var probes sync.WaitGroup
 	for i, s := range servers {
-		probes.Go(func() { results[i] = l.probeFrom(ctx, s, other) })
+		probes.Go(func() { results[i] = pc.probeFrom(ctx, s, other) })
 	}
 	probes.Wait()
 	return results
@@ -127,10 +130,10 @@ func (l *Log) probeFromAll(ctx context.Context, servers []Server, other Server) 
 
 // probeFrom asks server whether it can connect to other. The error is errUnreachable if it cannot, and a different
 // error if server does not respond.
-func (l *Log) probeFrom(ctx context.Context, server, other Server) error {
+func (pc portChecker) probeFrom(ctx context.Context, server, other Server) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*probeTimeout)
 	defer cancel()
-	resp, err := l.client.call(ctx, server.Address, peerRequest{Op: opProbe, Server: other.ID, Address: other.Address})
+	resp, err := pc.client.call(ctx, server.Address, peerRequest{Op: opProbe, Server: other.ID, Address: other.Address})
 	switch {
 	case err != nil:
 		return err

@@ -174,7 +174,7 @@ func (l *Log) startBackground(cfg Config) {
 			return member
 		})
 	})
-	l.goroutines.Go(func() { l.watchPort(ctx, portCheckInterval*cfg.ElectionTimeout) })
+	l.goroutines.Go(func() { portChecker{l}.watchPort(ctx, portCheckInterval*cfg.ElectionTimeout) })
 	if l.disk.identity.get().Lost && !cfg.InspectOnly {
 		l.goroutines.Go(func() { l.rejoin(ctx) })
 	}
