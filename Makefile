@@ -56,7 +56,7 @@ PACKAGES ?= $(shell echo $$(($$(nproc) + 1)))
 
 # The slowest packages start first, so that no core is idle at the end.
 test: ## run the quick tests; they need only Go and Git
-	$(TEST) -timeout 30m -p $(PACKAGES) ./server ./gitsync ./...
+	$(TEST) -timeout 30m -p $(PACKAGES) ./server/simulation ./server ./gitsync ./...
 
 stale: ## find stale golden files, lists and generated pages
 	$(TEST) -p $(PACKAGES) $$(hack/stale-tests.sh)
@@ -102,7 +102,7 @@ CONCURRENT = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE '$(STARTS_GOROUTINE)
 # Most rows of the table of verdicts repeat the same interleavings, so only integration-server has all of them.
 REPEATED_VERDICTS := TestP15Verdicts/.*/^(good|wrong)
 race: test-prerequisites ## run the quick tests of concurrent packages with the race detector
-	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 30m -skip '$(REPEATED_VERDICTS)' ./server \
+	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 30m -skip '$(REPEATED_VERDICTS)' ./server/simulation ./server \
 		$(filter-out $(PURE:/...=%) ./manifest/load ./manifest/addon/sealed,$(CONCURRENT)) \
 		$(filter $(NOT_PURE),$(CONCURRENT))
 
@@ -113,8 +113,8 @@ integration-pure: test-prerequisites
 	$(TEST) -tags integration $(PURE)
 
 integration-commits:
-	$(TEST) ./server -run TestHealthyClusterRollsCommitsWithoutAnAlert -quick-commits 100
-	$(TEST) ./server -run TestGoodCommitsNeverFail -good-commits 200 -timeout 30m
+	$(TEST) ./server/simulation -run TestHealthyClusterRollsCommitsWithoutAnAlert -quick-commits 100
+	$(TEST) ./server/simulation -run TestGoodCommitsNeverFail -good-commits 200 -timeout 30m
 
 # A test of node/docker builds this program in a network namespace, where Go cannot download its modules.
 frontend-modules:
@@ -125,11 +125,11 @@ integration-node: test-prerequisites frontend-modules
 	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./node/docker ./node/...
 
 integration-server: test-prerequisites
-	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./server
+	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./server/simulation ./server
 
 integration-race: test-prerequisites
 	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m $(NOT_PURE) \
-		$$($(GO) list -tags integration ./... | grep -vxF "$$($(GO) list $(PURE) $(E2E) ./node/... ./server)")
+		$$($(GO) list -tags integration ./... | grep -vxF "$$($(GO) list $(PURE) $(E2E) ./node/... ./server ./server/simulation)")
 
 e2e: $(E2E_PARTS) ## run the real binary on several hosts
 
@@ -245,7 +245,7 @@ sops-test: ## exchange encrypted files with the real sops, version 3.13 or newer
 LIVES ?= 2000
 FIRST ?= 0
 lives: ## run a simulated cluster through LIVES=2000 random scenarios, starting at the seed FIRST=0
-	$(STATIC) $(GO) test -count=1 -timeout 0 -exec 'env TMPDIR=/dev/shm' ./server -run TestRandomLives \
+	$(STATIC) $(GO) test -count=1 -timeout 0 -exec 'env TMPDIR=/dev/shm' ./server/simulation -run TestRandomLives \
 		-lives $(LIVES) -first-life $(FIRST)
 
 # Options of `make chaos`:

@@ -213,7 +213,8 @@ func TestP14HiddenEventsAreNotCountedAsRemaining(t *testing.T) {
 	}
 	g := newTestAPI(t, activeCluster(""), readerOf("events.k8s.io", "events"), bind("bob", "reader", "default"),
 		event("a", "v1", "Started"), event("b", "v1", "Started"),
-		event("of-cluster", object.GroupVersion.String(), "Started"), event("output", "v1", containeroutput.ReasonLastLines))
+		event("of-cluster", object.GroupVersion.String(), "Started"),
+		event("output", "v1", containeroutput.ReasonLastLines))
 	_, out := g.call("bob", "GET /apis/events.k8s.io/v1/namespaces/default/events?limit=1", "")
 	if !strings.Contains(out, `"remainingItemCount":1`) {
 		t.Errorf("got %s, want one remaining Event", out)

@@ -78,7 +78,9 @@ func (w *branchWatcher) findMovedBranches(
 }
 
 // branchHead returns the commit of an input's branch. ok is false if that is not known.
-func (w *branchWatcher) branchHead(ctx context.Context, view state.Reader, in object.RemoteInput) (head string, ok bool) {
+func (w *branchWatcher) branchHead(
+	ctx context.Context, view state.Reader, in object.RemoteInput,
+) (head string, ok bool) {
 	remembered, ok := w.branchRequests.Load(in.Key)
 	if !ok {
 		return "", false

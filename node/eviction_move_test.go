@@ -48,7 +48,8 @@ func TestP18DefaultThresholdOnlyRequestsMoves(t *testing.T) {
 		c.advance(2 * nodeStatusInterval)
 		c.wantMoveRequests(map[string]bool{"db": false, "web": false})
 		c.wantCalls("StopContainer")
-		if got := object.NodeCondition(c.node(), corev1.NodeMemoryPressure); got.Reason != nodestate.ReasonShortageEnded {
+		got := object.NodeCondition(c.node(), corev1.NodeMemoryPressure)
+		if got.Reason != nodestate.ReasonShortageEnded {
 			t.Errorf("after the shortage: %+v", got)
 		}
 	})

@@ -97,7 +97,9 @@ func (ip imagePuller) handlePullError(
 	}
 	if wait, ok := errors.AsType[*runtime.WaitError](err); ok {
 		failure := syncFailure{Reason: runtime.DefaultWaitingReason(pod), Message: wait.Message, AwaitsImage: true}
-		return func(o *observedState) { recordFailure(o, &o.container(c.Name).Failure, failure, runtime.WaitBackoff) }, err
+		return func(o *observedState) {
+			recordFailure(o, &o.container(c.Name).Failure, failure, runtime.WaitBackoff)
+		}, err
 	}
 	if errors.Is(err, runtime.ErrUnresponsive) {
 		failure := syncFailure{
@@ -106,7 +108,9 @@ func (ip imagePuller) handlePullError(
 			EngineSlow: true,
 		}
 		ip.recorder.Warning(pod, c.Name, "EngineUnresponsive", failure.Message)
-		return func(o *observedState) { recordFailure(o, &o.container(c.Name).Failure, failure, runtime.RetryBackoff) }, err
+		return func(o *observedState) {
+			recordFailure(o, &o.container(c.Name).Failure, failure, runtime.RetryBackoff)
+		}, err
 	}
 	reader := wording.For(pod)
 	failure := pullFailure(reader, c, err)

@@ -145,9 +145,11 @@ func TestSocketsThatMisleadAreUnknown(t *testing.T) {
 	netAdmin := &corev1.Capabilities{Add: []corev1.Capability{"cap_net_admin"}}
 	for name, change := range map[string]func(*corev1.Pod){
 		"hostNetwork": func(p *corev1.Pod) { p.Spec.HostNetwork = true },
-		"gVisor":      func(p *corev1.Pod) { p.Annotations = map[string]string{podspec.RuntimeHandlerAnnotation: "gv"} },
-		"privileged":  with(corev1.SecurityContext{Privileged: new(true)}),
-		"NET_ADMIN":   with(corev1.SecurityContext{Capabilities: netAdmin}),
+		"gVisor": func(p *corev1.Pod) {
+			p.Annotations = map[string]string{podspec.RuntimeHandlerAnnotation: "gv"}
+		},
+		"privileged": with(corev1.SecurityContext{Privileged: new(true)}),
+		"NET_ADMIN":  with(corev1.SecurityContext{Capabilities: netAdmin}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, func(c *cluster) {

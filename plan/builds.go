@@ -39,7 +39,8 @@ func ImageChanges(p Plan, r state.Reader) (changes []ImageChange) {
 	var updates []*Change
 	for i := range p.Changes {
 		c := &p.Changes[i]
-		if image := fielddiff.BuiltImageOf(c.After); image != "" && image != fielddiff.BuiltImageOf(c.Before) && c.Action != Record {
+		image := fielddiff.BuiltImageOf(c.After)
+		if image != "" && image != fielddiff.BuiltImageOf(c.Before) && c.Action != Record {
 			updates = append(updates, c)
 		}
 	}
@@ -47,7 +48,9 @@ func ImageChanges(p Plan, r state.Reader) (changes []ImageChange) {
 		return cmp.Or(cmp.Compare(a.Key.Namespace, b.Key.Namespace), cmp.Compare(a.Key.Name, b.Key.Name))
 	})
 	for _, c := range updates {
-		i := slices.IndexFunc(changes, func(other ImageChange) bool { return other.Image == fielddiff.BuiltImageOf(c.After) })
+		i := slices.IndexFunc(changes, func(other ImageChange) bool {
+			return other.Image == fielddiff.BuiltImageOf(c.After)
+		})
 		if i < 0 {
 			i, changes = len(changes), append(changes, imageChangeOf(c, r))
 		}

@@ -250,7 +250,8 @@ func adoptedBase(live object.Object) object.Object {
 // podSpecChanged reports whether a Pod's spec changes in more than the removal of scheduling gates.
 func podSpecChanged(before, after object.Object) bool {
 	a, ok := before.(*corev1.Pod)
-	return ok && !apiequality.Semantic.DeepEqual(a.Spec, after.(*corev1.Pod).Spec) && !kindrules.OnlyRemovesGates(before, after)
+	return ok && !apiequality.Semantic.DeepEqual(a.Spec, after.(*corev1.Pod).Spec) &&
+		!kindrules.OnlyRemovesGates(before, after)
 }
 
 // addChange adds the change of a declared object, if it writes anything. countChanges counts it.

@@ -1,6 +1,6 @@
 // Package plan computes what to write so that the cluster matches what a repository declares: Compute compares, Apply
-// writes, and Describe lists the changes. The package is pure: it reads a snapshot and writes only to the transaction it
-// is given. It never decides when to apply a plan. Start at Compute.
+// writes, and Describe lists the changes. The package is pure: it reads a snapshot and writes only to the transaction
+// it is given. It never decides when to apply a plan. Start at Compute.
 package plan
 
 import (

@@ -57,7 +57,8 @@ func TestRecordRedactsSecretValues(t *testing.T) {
 	}}
 	live := statetest.New(t, secret("hunter-one")).View()
 	got := string(effect.RecordObjects(p, live))
-	if strings.Contains(got, "hunter") || strings.Contains(got, "aHVudGVy") || strings.Count(got, fielddiff.Redacted) != 6 {
+	if strings.Contains(got, "hunter") || strings.Contains(got, "aHVudGVy") ||
+		strings.Count(got, fielddiff.Redacted) != 6 {
 		t.Errorf("record: %s", got)
 	}
 	for _, namespace := range []string{"other", ""} {

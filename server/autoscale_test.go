@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const webAutoscaler = `apiVersion: autoscaling/v2
@@ -30,7 +31,7 @@ func TestRebuildKeepsAutoscaledReplicas(t *testing.T) {
 		"scale.yaml": webAutoscaler,
 	})
 	running, stop := s.startUp(t)
-	until(t, running, "minReplicas Pods run", converged(2))
+	until(t, running, "minReplicas Pods run", servertest.Converged(2))
 	key := state.Key{Namespace: "default", Name: "web"}
 	statetest.Update(t, running.store, func(tx *state.Txn) { // as the autoscaler does under load
 		d, _ := state.Get[*appsv1.Deployment](tx, key)
@@ -41,7 +42,7 @@ func TestRebuildKeepsAutoscaledReplicas(t *testing.T) {
 		return ok && d.Status.AvailableReplicas == 5
 	}
 	until(t, running, "5 Pods run", fiveRun)
-	before, calls := uids(running.store.View()), len(s.containerCalls())
+	before, calls := servertest.UIDs(running.store.View()), len(s.containerCalls())
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -50,9 +51,10 @@ func TestRebuildKeepsAutoscaledReplicas(t *testing.T) {
 	}
 	running, _ = s.startUp(t)
 	until(t, running, "the commit has converged", func(r state.Reader) bool {
-		return converged(2)(r) || converged(5)(r)
+		return servertest.Converged(2)(r) || servertest.Converged(5)(r)
 	})
-	if after := uids(running.store.View()); !slices.Equal(after, before) || len(s.containerCalls()) != calls {
+	after := servertest.UIDs(running.store.View())
+	if !slices.Equal(after, before) || len(s.containerCalls()) != calls {
 		t.Errorf("Pods %v became %v, by the calls %v", before, after, s.containerCalls()[calls:])
 	}
 }

@@ -218,7 +218,7 @@ func TestChecksumChangesWithTheRealConfiguration(t *testing.T) {
 					"values.yaml":                      text,
 				})
 				c.await(object.RevisionConverged)
-				if got := c.take(); !slices.Equal(got, want) {
+				if got := c.Take(); !slices.Equal(got, want) {
 					t.Fatalf("%s at %s has started %q, want %q", password, host, got, want)
 				}
 			}

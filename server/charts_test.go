@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const chartRelease = `apiVersion: helm.toolkit.fluxcd.io/v2
@@ -132,10 +133,10 @@ func TestP11EncryptedValuesReachOnlyTheChart(t *testing.T) {
 	}
 	c.expectPlan(t, "No changes") // although the encrypted values enable one ConfigMap, and disable another
 
-	pods, before := uids(c.running.store.View()), checksum()
+	pods, before := servertest.UIDs(c.running.store.View()), checksum()
 	c.files["other.yaml"] = "{apiVersion: v1, kind: ConfigMap, metadata: {name: other}}"
 	c.commit(t, c.files)
-	if c.push(t); !slices.Equal(pods, uids(c.running.store.View())) {
+	if c.push(t); !slices.Equal(pods, servertest.UIDs(c.running.store.View())) {
 		t.Error("P4: an unrelated commit has replaced the Pod")
 	}
 

@@ -11,11 +11,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const namedProd = "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: prod}\n"
 
-func convergedAsProd(r state.Reader) bool { return converged(3)(r) && tables.Cluster(r).Name == "prod" }
+func convergedAsProd(r state.Reader) bool {
+	return servertest.Converged(3)(r) && tables.Cluster(r).Name == "prod"
+}
 
 // loseStore leaves only the id that the node has saved.
 func (s *fixture) loseStore(t *testing.T, id string) {
@@ -36,7 +39,7 @@ func TestP16ClusterGetsItsNameLaterAndTouchesNoContainer(t *testing.T) {
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	id := gitsync.DerivedClusterID(s.config().Git)
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	calls := len(s.containerCalls())
 	s.commit(t, map[string]string{"mainstay.yaml": namedProd})
 	until(t, running, "the cluster is named", convergedAsProd)
@@ -74,7 +77,7 @@ func TestRollbackKeepsFirstName(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	before := tables.Cluster(running.store.View())
 	broken := strings.NewReplacer(
 		"hello:1.0", "missing:1.0",

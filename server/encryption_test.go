@@ -28,6 +28,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/backup"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // plantedValue repeats nothing, so the log's compression leaves it as it is.
@@ -106,13 +107,6 @@ func (s *fixture) configureKey(repo string, key *agekey.Key) {
 	s.configure = func(c *Config) { c.Git.Repo, c.Key = repo, key }
 }
 
-func newServerKey(t *testing.T) (*agekey.Key, string) {
-	t.Helper()
-	key, secret, err := agekey.Generate()
-	must(t, err)
-	return key, secret
-}
-
 // caKeyLine returns a line from the middle of the CA's private key.
 func caKeyLine(t *testing.T, running *server) string {
 	t.Helper()
@@ -167,7 +161,7 @@ func TestP11KeyLeavesNoPlantedValueOnDisk(t *testing.T) {
 				must(t, os.CopyFS(filepath.Join(s.data, leftover), os.DirFS(filepath.Dir(plainFile))))
 			}
 
-			key, _ := newServerKey(t)
+			key, _ := servertest.NewKey(t)
 			s.commit(t, map[string]string{"db.yaml": plantedManifest + "# changed\n"})
 			start(key)
 			file := s.save(t)
@@ -192,8 +186,8 @@ func TestP11KeyLeavesNoPlantedValueOnDisk(t *testing.T) {
 func TestRotatedKeyOpensNothingAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"db.yaml": plantedManifest})
-	old, oldSecret := newServerKey(t)
-	next, nextSecret := newServerKey(t)
+	old, oldSecret := servertest.NewKey(t)
+	next, nextSecret := servertest.NewKey(t)
 	both, err := agekey.Parse([]byte(oldSecret + "\n" + nextSecret))
 	must(t, err)
 	var file string
@@ -239,16 +233,16 @@ func TestRotatedKeyOpensNothingAndChangesNothing(t *testing.T) {
 func TestDataDirectoryWithAPlainOldStoreIsNotCalledEncrypted(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"db.yaml": plantedManifest})
-	key, _ := newServerKey(t)
+	key, _ := servertest.NewKey(t)
 	s.configureKey(s.repo, key)
 	claimsEncryption := func() bool {
-		var log lockedBuffer
+		var log servertest.LockedBuffer
 		cfg := s.config()
 		cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 		started, err := newServer(t.Context(), cfg, addressOnly{})
 		must(t, err)
 		started.raft.Close()
-		return strings.Contains(log.drain(), "the data directory is encrypted")
+		return strings.Contains(log.Drain(), "the data directory is encrypted")
 	}
 	if !claimsEncryption() {
 		t.Error("a new data directory is not called encrypted")

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/esapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const externalDB = `apiVersion: v1
@@ -114,7 +115,7 @@ func TestExternalSecretFromFirstValueToRebuild(t *testing.T) {
 		return waiting == 2
 	})
 	vault.Unseal()
-	until(t, running, "both Pods run", converged(2))
+	until(t, running, "both Pods run", servertest.Converged(2))
 	pod, _ := state.Get[*corev1.Pod](running.store.View(), state.Key{Namespace: "default", Name: "files"})
 	mounted := func() string { return s.host.Files(pod.UID, "db")["password"] }
 
@@ -123,7 +124,7 @@ func TestExternalSecretFromFirstValueToRebuild(t *testing.T) {
 	until(t, running, "the Deployment has rolled out", func(r state.Reader) bool {
 		for pod := range state.List[*corev1.Pod](r, "") {
 			if object.ConfigChanges(pod.Annotations) == 1 && podstatus.PodReady(pod) {
-				return converged(2)(r)
+				return servertest.Converged(2)(r)
 			}
 		}
 		return false
@@ -141,7 +142,7 @@ func TestExternalSecretFromFirstValueToRebuild(t *testing.T) {
 	isReady := func(want metav1.ConditionStatus) func(state.Reader) bool {
 		return func(r state.Reader) bool {
 			e, ok := state.Get[*esapi.ExternalSecret](r, state.Key{Namespace: "default", Name: "db"})
-			return ok && e.Ready().Status == want && converged(2)(r)
+			return ok && e.Ready().Status == want && servertest.Converged(2)(r)
 		}
 	}
 	until(t, running, "the rebuilt cluster converges without Vault", isReady(metav1.ConditionFalse))

@@ -9,12 +9,8 @@ import (
 	"testing"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto/agenttest"
-	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
-	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
@@ -72,13 +68,4 @@ func fleet(t testing.TB, s *server, n int, through *agentNetwork) []*agenttest.A
 		all.Wait()
 	})
 	return agents
-}
-
-func readyCount(r state.Reader) (n int) {
-	for pod := range state.List[*corev1.Pod](r, "") {
-		if podstatus.PodReady(pod) {
-			n++
-		}
-	}
-	return n
 }

@@ -3,55 +3,31 @@ package server
 import (
 	"cmp"
 	"context"
-	"flag"
 	"log/slog"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/mainstay-cluster/mainstay/gitsync"
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/uptime"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
-	"github.com/mainstay-cluster/mainstay/manifest/child"
-	"github.com/mainstay-cluster/mainstay/manifest/load"
-	"github.com/mainstay-cluster/mainstay/manifest/source/helm/engine"
-	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/server/admin"
 	"github.com/mainstay-cluster/mainstay/state"
-	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 	"github.com/mainstay-cluster/mainstay/test/testport"
-	"github.com/mainstay-cluster/mainstay/test/tier"
 )
 
 // hangTimeout is the timeout for things that must happen. Only a hang takes that long, however busy the machine is.
 const hangTimeout = 2 * time.Minute
 
-func TestMain(m *testing.M) {
-	load.ServeChild()
-	child.Serve(map[string]child.Job{job.Name: engine.Serve})
-	// Servers tune the garbage collector for a small footprint unless $GOGC is set. Here, CPU time matters more.
-	if os.Getenv("GOGC") == "" {
-		os.Setenv("GOGC", "200")
-		debug.SetGCPercent(200)
-	}
-	// Most tests wait for timers rather than for the CPU, so more of them run in parallel than there are cores.
-	if err := flag.Set("test.parallel", strconv.Itoa(tier.Size(10, 4))); err != nil { // -parallel overrides it
-		panic(err)
-	}
-	m.Run()
-}
+func TestMain(m *testing.M) { servertest.Main(m) }
 
 const web = `apiVersion: apps/v1
 kind: Deployment
@@ -244,26 +220,6 @@ func background(run func() error) <-chan error {
 	ended := make(chan error, 1)
 	go func() { ended <- run() }()
 	return ended
-}
-
-// converged reports whether the active revision has converged with n Pods.
-func converged(n int) func(state.Reader) bool {
-	return func(r state.Reader) bool {
-		cluster := tables.Cluster(r)
-		if cluster == nil || cluster.Status.Revision == "" || state.Len[*corev1.Pod](r) != n {
-			return false
-		}
-		rev, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
-		return ok && rev.Status.Phase == object.RevisionConverged
-	}
-}
-
-func uids(r state.Reader) []string {
-	var all []string
-	for pod := range state.List[*corev1.Pod](r, "") {
-		all = append(all, pod.Name+" "+string(pod.UID))
-	}
-	return all
 }
 
 // containerCalls lists the calls that started or stopped something.

@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 func (c *agentNetwork) partition() {
@@ -122,7 +123,7 @@ func TestFleetReportsEachPodReadyOnce(t *testing.T) {
 	s, running, _ := newFleet(t, &agentNetwork{})
 	seen := watchReadyTransitions(t, running)
 	s.commit(t, map[string]string{"web.yaml": webWithReplicas(fleetPods)})
-	until(t, running, "all Pods run", converged(fleetPods))
+	until(t, running, "all Pods run", servertest.Converged(fleetPods))
 	eventually(t, "the watch has not seen every Pod", func() bool {
 		seen.mu.Lock()
 		defer seen.mu.Unlock()
@@ -150,7 +151,7 @@ func TestAgentsCatchUpAfterPartition(t *testing.T) {
 	var line agentNetwork
 	s, running, agents := newFleet(t, &line)
 	s.commit(t, map[string]string{"web.yaml": webWithReplicas(fleetPods)})
-	until(t, running, "all Pods run", converged(fleetPods))
+	until(t, running, "all Pods run", servertest.Converged(fleetPods))
 	line.partition()
 	changed := 0
 	for _, a := range agents {
@@ -167,7 +168,7 @@ func TestAgentsCatchUpAfterPartition(t *testing.T) {
 	}
 	line.heal()
 	until(t, running, "all but those that changed are Ready", func(r state.Reader) bool {
-		return readyCount(r) == scaled-changed && reportedAfterPartition(r) == changed
+		return servertest.ReadyCount(r) == scaled-changed && reportedAfterPartition(r) == changed
 	})
 }
 

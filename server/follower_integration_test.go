@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // An agent that only knows a follower works like any other. Its token is created there and it joins there, its reports
@@ -36,7 +37,7 @@ func TestAgentWorksThroughFollower(t *testing.T) {
 		return runtimetest.Behaviour{Output: "hello\n"}
 	})
 	m.startAgent(t, c.servers[near], c.fixtures[near].token(t, join.TokenRequest{Role: object.RoleAgent}))
-	until(t, c.servers[near], "3 Pods run", converged(3))
+	until(t, c.servers[near], "3 Pods run", servertest.Converged(3))
 	before, _ := state.Get[*corev1.Node](c.servers[near].store.View(), state.Key{Name: "n1"})
 	c.makeLeader(t, next)
 	began := time.Now()
@@ -49,7 +50,7 @@ func TestAgentWorksThroughFollower(t *testing.T) {
 		return ok && at.After(began)
 	})
 	c.fixtures[near].commit(t, map[string]string{"web.yaml": webWithReplicas(4)})
-	until(t, c.servers[near], "4 Pods run", converged(4))
+	until(t, c.servers[near], "4 Pods run", servertest.Converged(4))
 	after, _ := state.Get[*corev1.Node](c.servers[near].store.View(), state.Key{Name: "n1"})
 	was := object.NodeCondition(before, corev1.NodeReady)
 	is := object.NodeCondition(after, corev1.NodeReady)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 func TestForgeGetsCommitStatus(t *testing.T) {
@@ -20,7 +21,7 @@ func TestForgeGetsCommitStatus(t *testing.T) {
 		"kind: Cluster\nmetadata: {name: prod}\nspec: {forge: {kind: gitea, url: " + gitea.URL() + "/ops/deploy}}\n"})
 	s.configure = func(c *Config) { c.ForgeToken, c.ForgeURL = gitea.Access.TokenFile, gitea.URL() }
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	ended := func() (ends []forgetest.Check) {
 		for _, c := range gitea.Checks() {
 			if c.State != "pending" {
@@ -45,7 +46,7 @@ func TestForgeWebhookRequiresValidSecret(t *testing.T) {
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	s.configure = func(c *Config) { c.ForgeHookSecret = secret }
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	post := func(token string) int {
 		ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // On a full disk, the server starts with the state that it has, and the node still manages its containers.
@@ -24,7 +25,7 @@ func TestUpStartsOnAFullDisk(t *testing.T) {
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	s.data = filepath.Join(mount, "data")
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}

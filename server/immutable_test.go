@@ -38,7 +38,7 @@ func (c *releaseCluster) writeDatabase(changes ...string) {
 func (c *releaseCluster) expectStarts(want int) {
 	c.t.Helper()
 	c.await(object.RevisionConverged)
-	if got := c.take(); len(got) != want {
+	if got := c.Take(); len(got) != want {
 		c.t.Fatalf("these containers have started: %q, want %d", got, want)
 	}
 }
@@ -100,7 +100,7 @@ func TestP6OldPodServesNewSelectorUntilItsSuccessorCanStart(t *testing.T) {
 			ready++
 		}
 	}
-	if started := c.take(); ready != 1 || len(started) > 0 {
+	if started := c.Take(); ready != 1 || len(started) > 0 {
 		t.Errorf("the Service has %d ready endpoints, and %q have started", ready, started)
 	}
 }

@@ -46,7 +46,7 @@ var prohibitions = []struct{ importer, imported, why string }{
 
 // onlyFor confines one of our packages to its users, and to the packages below them.
 var onlyFor = map[string][]string{
-	"node":          {"node", "server", "cmd"},
+	"node":          {"node", "server", "cmd", "test/servertest"},
 	"state/raftlog": {"server", "cmd"},
 }
 
@@ -54,8 +54,8 @@ var onlyFor = map[string][]string{
 const nodeCoreImports = "node/checkpoint node/events node/eviction node/files node/hook node/network/routing " +
 	"node/runtime node/status node/wakeup"
 
-const netlinkUsers = "node/network/podnet node/network/proxy node/network/nft node/network/announce " +
-	"node/network/wireguard node/network/edge node/network/firewall node/network/redirect internal/hostnet " +
+const netlinkUsers = "node/network/podnet node/network/servicenat node/network/nft node/network/announce " +
+	"node/network/wireguard node/network/ipv6ports node/network/firewall node/network/staleips internal/hostnet " +
 	"node/network/ambassador"
 
 // foreign confines a library to one package, so that replacing it is one package's change.

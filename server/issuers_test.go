@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const (
@@ -53,7 +54,7 @@ func TestCertificateReplacesItsCustomResourceAndReachesThePod(t *testing.T) {
 	until(t, running, "it is stored", func(r state.Reader) bool { return state.Len[*object.CustomObject](r) == 1 })
 
 	s.commit(t, map[string]string{"db.yaml": selfSignedCertificate, "pod.yaml": certificateUser})
-	until(t, running, "the Pod runs", converged(1))
+	until(t, running, "the Pod runs", servertest.Converged(1))
 	view := running.store.View()
 	pod, _ := state.Get[*corev1.Pod](view, state.Key{Namespace: "default", Name: "app"})
 	if got := s.host.Files(pod.UID, "db")["tls.crt"]; !strings.Contains(got, "BEGIN CERTIFICATE") {

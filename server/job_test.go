@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const shards = `apiVersion: batch/v1
@@ -40,7 +41,7 @@ func TestJobRecordsExitCodesOfDrainedPods(t *testing.T) {
 		return runtimetest.Behaviour{}
 	})
 	running, _ := s.startUp(t)
-	until(t, running, "both Pods run", func(r state.Reader) bool { return readyCount(r) == 2 })
+	until(t, running, "both Pods run", func(r state.Reader) bool { return servertest.ReadyCount(r) == 2 })
 	s.commit(t, map[string]string{"node.yaml": "{apiVersion: v1, kind: Node, metadata: {name: n1}, " +
 		"spec: {taints: [{key: drain, effect: NoExecute}]}}"})
 	var job *batchv1.Job

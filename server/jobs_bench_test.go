@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan/plantest"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const (
@@ -67,7 +68,7 @@ func benchmarkJobs(b *testing.B, create func(*fixture, *server)) {
 	until(b, running, "the cluster is known", func(r state.Reader) bool { return state.Len[*object.Cluster](r) == 1 })
 	fleet(b, running, manyJobNodes, &agentNetwork{})
 	until(b, running, "every node is there", func(r state.Reader) bool {
-		return state.Len[*corev1.Node](r) == manyJobNodes && converged(0)(r)
+		return state.Len[*corev1.Node](r) == manyJobNodes && servertest.Converged(0)(r)
 	})
 	b.ReportMetric(heapMiB(), "before-MiB")
 

@@ -25,6 +25,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 func TestNodesJoinAndRunPods(t *testing.T) {
@@ -37,7 +38,7 @@ func TestNodesJoinAndRunPods(t *testing.T) {
 		newTestNode(t, name).startAgent(t, running, token)
 	}
 	until(t, running, "three nodes are Ready", nodesReady("n1", "n2", "n3"))
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	for pod := range state.List[*corev1.Pod](running.store.View(), "") {
 		if pod.Status.Phase != corev1.PodRunning {
 			t.Errorf("pod %s on %s is %s", pod.Name, pod.Spec.NodeName, pod.Status.Phase)
@@ -53,7 +54,7 @@ func TestAgentRestartsWithoutToken(t *testing.T) {
 	until(t, running, "the cluster is known", func(r state.Reader) bool { return state.Len[*object.Cluster](r) == 1 })
 	m := newTestNode(t, "n1")
 	stop := m.startAgent(t, running, s.token(t, join.TokenRequest{Role: object.RoleAgent, Once: true}))
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	before := len(containerCalls(m.host))
 	if err := stop(); err != nil {
 		t.Fatal(err)
@@ -61,7 +62,7 @@ func TestAgentRestartsWithoutToken(t *testing.T) {
 	m.startAgent(t, running, "")
 	until(t, running, "it is Ready again", nodesReady("n1"))
 	s.commit(t, map[string]string{"web.yaml": strings.Replace(web, "replicas: 3", "replicas: 4", 1)})
-	until(t, running, "4 Pods run", converged(4))
+	until(t, running, "4 Pods run", servertest.Converged(4))
 	started := 0
 	for _, call := range containerCalls(m.host)[before:] {
 		if call.Method == "StopContainer" || call.Method == "RemovePod" {

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -13,31 +12,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/join"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
-
-func TestP11CommittedKeyIsReportedUntilItIsRotated(t *testing.T) {
-	runProject(t, withoutPhotos, func(t *testing.T, c *projectCluster) {
-		key, secret := newServerKey(t)
-		files := projectFiles(withoutPhotos, "")
-		files[".sops.yaml"] = []byte("creation_rules: [{age: " + key.Recipients()[0] + "}]")
-		files["shop.key"] = []byte(secret)
-		c.commit(files, "add everything")
-		c.wantReasons("KeyExposed")
-		delete(files, "shop.key")
-		c.commit(files, "remove the file")
-		c.wantReasons("KeyExposed")
-		next, _ := newServerKey(t)
-		files[".sops.yaml"] = fmt.Appendf(nil, "creation_rules: [{age: %v}] # was %v", next, key)
-		c.commit(files, "rotate")
-		c.wantReasons()
-	})
-}
 
 func TestP11ServerWithoutKeyNeitherJoinsNorLeads(t *testing.T) {
 	t.Parallel()
 	c := newThreeServers(t, map[string]string{"web.yaml": web})
 	until(t, c.servers[0], "three have a vote", voters("s1", "s2", "s3"))
-	key, _ := newServerKey(t)
+	key, _ := servertest.NewKey(t)
 	_, followers := c.followers(t)
 	keyed := followers[0]
 	c.stop(t, keyed)
@@ -56,7 +38,7 @@ func TestP11ServerWithoutKeyNeitherJoinsNorLeads(t *testing.T) {
 	token, err := jointoken.Parse(text)
 	must(t, err)
 	client := joinclient.New(token, []string{c.fixtures[keyed].at})
-	wrong, _ := newServerKey(t)
+	wrong, _ := servertest.NewKey(t)
 	for _, other := range []*agekey.Key{nil, wrong} {
 		joining := &nodeproto.JoiningServer{Name: "s4", Address: "127.0.0.1:1", Level: object.Level}
 		joining.Recipients = other.Recipients()

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 func requestedBackups(requests ...time.Time) map[string]string {
@@ -57,7 +58,7 @@ func TestManualRunsAreNotRepeatedByRebuild(t *testing.T) {
 		}
 	}
 	running, stop := s.startUp(t)
-	until(t, running, "the CronJob exists", converged(0))
+	until(t, running, "the CronJob exists", servertest.Converged(0))
 	first := time.Now()
 	second := first.Add(time.Second)
 	s.commit(t, requestedBackups(first, second))
@@ -81,7 +82,7 @@ func TestLocalAdminOpensShellButCopyOfKubeconfigDoesNot(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	exec := func(kubeconfig string) string {
 		var out, errOut bytes.Buffer
 		root := &cobra.Command{Use: "mainstay"}

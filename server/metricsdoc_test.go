@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 var update = flag.Bool("update", false, "write "+metricsPage+" instead of comparing it")
@@ -69,7 +71,7 @@ func TestMetricsReferenceMatchesRunningServer(t *testing.T) {
 	t.Parallel()
 	declared := declaredMetrics(t)
 	running, _ := newFixture(t, map[string]string{"web.yaml": web}).startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	families, err := running.registry.Gather()
 	must(t, err)
 	standard := regexp.MustCompile(`^(go|process)_`)

@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // twoNodeCluster starts a cluster with a Pod on each of n1 and n2. evil is n2's certificate in the hands of an
@@ -36,7 +37,7 @@ func twoNodeCluster(t *testing.T) (s *fixture, running *server, victim *corev1.P
 	n1, n2 := newTestNode(t, "n1"), newTestNode(t, "n2")
 	n1.startAgent(t, running, token)
 	until(t, running, "n1 is Ready", nodesReady("n1"))
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	n2.startAgent(t, running, token)
 	until(t, running, "both are Ready", nodesReady("n1", "n2"))
 	for pod := range state.List[*corev1.Pod](running.store.View(), "") {

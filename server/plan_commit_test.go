@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // P8: a commit does what `mainstay plan` said: the same objects change, and as many Pods are made, kept and deleted.
@@ -31,7 +32,7 @@ func TestP8ThePlanIsTheChange(t *testing.T) {
 	}
 	s := newFixture(t, base)
 	running, _ := s.startUp(t)
-	until(t, running, "10 Pods run", converged(10))
+	until(t, running, "10 Pods run", servertest.Converged(10))
 	for _, change := range []map[string]string{
 		{"web.yaml": strings.Replace(web, "1.0", "2.0", 1), "old.yaml": "# nothing any more\n"},
 		{"db.yaml": strings.Replace(base["db.yaml"], "replicas: 3", "replicas: 5", 1)},
@@ -40,13 +41,13 @@ func TestP8ThePlanIsTheChange(t *testing.T) {
 	} {
 		maps.Copy(base, change)
 		predicted := s.plan(t, running, base)
-		before := uids(running.store.View())
+		before := servertest.UIDs(running.store.View())
 		s.commit(t, change)
 		pods := predicted.Pods
 		until(t, running, "a commit converges", commitConverged(s.head(t), pods.Kept+pods.Created+pods.Replaced))
 
 		kept := 0
-		for _, uid := range uids(running.store.View()) {
+		for _, uid := range servertest.UIDs(running.store.View()) {
 			if slices.Contains(before, uid) {
 				kept++
 			}
@@ -78,7 +79,7 @@ func TestP11PlanDoesNotRevealSecretValues(t *testing.T) {
 	right := "stringData: {password: mail42}"
 	s := newFixture(t, map[string]string{"login.yaml": secret(right), "a.yaml": config})
 	running, _ := s.startUp(t)
-	until(t, running, "the commit converges", converged(0))
+	until(t, running, "the commit converges", servertest.Converged(0))
 
 	for name, declare := range map[string]func(string) string{
 		"as it is":        func(data string) string { return secret(data) },
@@ -115,7 +116,7 @@ func TestPlanListsCreatedAndDeletedSecrets(t *testing.T) {
 	secret := "apiVersion: v1\nkind: Secret\nmetadata: {name: NAME}\nstringData: {password: mail42}\n"
 	s := newFixture(t, map[string]string{"s.yaml": strings.ReplaceAll(secret, "NAME", "old")})
 	running, _ := s.startUp(t)
-	until(t, running, "the commit converges", converged(0))
+	until(t, running, "the commit converges", servertest.Converged(0))
 	got := s.plan(t, running, map[string]string{"s.yaml": strings.ReplaceAll(secret, "NAME", "new")})
 	if got.Counts != (plan.Counts{Created: 1, Deleted: 1}) || len(got.Objects) != 2 || got.Empty() {
 		t.Errorf("the plan: %+v", got)
@@ -156,7 +157,7 @@ func TestPlanListsPodsRestartedBySecretChange(t *testing.T) {
   spec: {replicas: 2, selector: {matchLabels: {app: web}}, template: {metadata: {labels: {app: web}},
     spec: {containers: [{name: web, image: "hello:1.0", envFrom: [{secretRef: {name: db}}]}]}}}}`
 	running, _ := newFixture(t, map[string]string{"s.yaml": secret, "web.yaml": app}).startUp(t)
-	until(t, running, "2 Pods run", converged(2))
+	until(t, running, "2 Pods run", servertest.Converged(2))
 	answer, err := running.plan(t.Context(), apiserver.PlanRequest{
 		Files:          map[string][]byte{"s.yaml": []byte(secret), "web.yaml": []byte(app)},
 		ChangedSecrets: map[string][]string{"default/db": {"password"}},

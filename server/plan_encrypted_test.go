@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // encryptedApp returns an encrypted Secret, an encrypted ConfigMap, and a Deployment that restarts when they change.
@@ -71,7 +72,7 @@ func TestP11PlansHideEncryptedValues(t *testing.T) {
 	running, _ := s.startUp(t)
 	ada := s.gitUser(t, running, s.repo, object.RolePush)
 	shown := ada.must(t, words("push CLUSTER main"))
-	until(t, running, "2 Pods run", converged(2))
+	until(t, running, "2 Pods run", servertest.Converged(2))
 	expectPlan := func(wantCode int, flags string, says ...string) {
 		t.Helper()
 		code, out := s.runPlan(t, files, words(flags)...)
@@ -91,11 +92,11 @@ func TestP11PlansHideEncryptedValues(t *testing.T) {
 	}
 	expectPlan(0, "", "No changes: 3 objects")
 
-	pods := uids(running.store.View())
+	pods := servertest.UIDs(running.store.View())
 	maps.Copy(files, encryptedApp(t, key, "planted-password-1"))
 	expectPlan(1, "", "data.password   changes (encrypted)", "planned with placeholders", "2 replaced")
 	push()
-	if after := uids(running.store.View()); !slices.Equal(pods, after) {
+	if after := servertest.UIDs(running.store.View()); !slices.Equal(pods, after) {
 		t.Errorf("P4: encrypting the same values again has replaced the Pods %v with %v", pods, after)
 	}
 	expectPlan(0, "", "No changes: 3 objects")

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/pki"
 	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
@@ -63,7 +64,7 @@ func TestWebUIShowsRecordedPlan(t *testing.T) {
 	first := newFixture(t, map[string]string{"web.yaml": web})
 	first.at = testport.Reserve(t).String()
 	leader, stop := first.startUp(t)
-	until(t, leader, "3 Pods run", converged(3))
+	until(t, leader, "3 Pods run", servertest.Converged(3))
 	files := map[string]string{"web.yaml": strings.Replace(web, "1.0", "2.0", 1)}
 	predicted := first.plan(t, leader, files)
 	want := overview.Details{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 func TestNodeGetsNoTokenForAnotherNodesPod(t *testing.T) {
@@ -65,7 +66,7 @@ func TestImagePullUsesServiceAccountSecrets(t *testing.T) {
 	running, _ := s.startUp(t)
 	until(t, running, "only the Pods whose account has the Secret run", func(r state.Reader) bool {
 		waiting, ok := state.Get[*corev1.Pod](r, state.Key{Namespace: "default", Name: "waiting"})
-		return ok && readyCount(r) == 2 && strings.Contains(fmt.Sprint(waiting.Status), "unauthorized")
+		return ok && servertest.ReadyCount(r) == 2 && strings.Contains(fmt.Sprint(waiting.Status), "unauthorized")
 	})
 	const account = "{apiVersion: v1, kind: ServiceAccount, metadata: {name: default}, " +
 		"imagePullSecrets: [{name: registry}]}"

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const webWithHostPID = web + "      hostPID: true\n"
@@ -51,7 +52,7 @@ func TestPoliciesHoldForPlansDryRunsAndDebugContainers(t *testing.T) {
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	s.configure = func(c *Config) { c.Minimum = load.MinimumFlags{PodSecurity: "baseline", Policies: dir} }
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	s.commit(t, map[string]string{"policy.yaml": imagePolicy("git", "unwanted", "Deny")})
 	until(t, running, "the policy is active", func(r state.Reader) bool {
 		return revisionOf(r, s.head(t)).Status.Phase == object.RevisionConverged
@@ -123,7 +124,7 @@ func TestNewMinimumStopsNoPod(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": webWithHostPID})
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	restart := func(prepare func() error) {
 		t.Helper()
 		if err := stop(); err != nil {
@@ -137,10 +138,10 @@ func TestNewMinimumStopsNoPod(t *testing.T) {
 	s.configure = func(c *Config) { c.Minimum.PodSecurity = "baseline" }
 	restart(func() error { return nil })
 	until(t, running, "the violation is recorded", func(r state.Reader) bool {
-		return len(revisionOf(r, s.head(t)).Violations()) > 0 && converged(3)(r)
+		return len(revisionOf(r, s.head(t)).Violations()) > 0 && servertest.Converged(3)(r)
 	})
 
-	before, calls := uids(running.store.View()), len(s.containerCalls())
+	before, calls := servertest.UIDs(running.store.View()), len(s.containerCalls())
 	restart(func() error { return os.RemoveAll(s.data) })
 	until(t, running, "the rebuilt server rejects the commit", func(r state.Reader) bool {
 		return revisionOf(r, s.head(t)).Status.Phase == object.RevisionRejected && state.Len[*corev1.Pod](r) == 3
@@ -149,8 +150,9 @@ func TestNewMinimumStopsNoPod(t *testing.T) {
 		s.configure = func(c *Config) { c.Minimum.PodSecurity, c.Minimum.Exempt = "baseline", []string{"default"} }
 		return nil
 	})
-	until(t, running, "the commit is active", converged(3))
-	if after := uids(running.store.View()); !slices.Equal(before, after) || len(s.containerCalls()) != calls {
+	until(t, running, "the commit is active", servertest.Converged(3))
+	after := servertest.UIDs(running.store.View())
+	if !slices.Equal(before, after) || len(s.containerCalls()) != calls {
 		t.Errorf("Pods %q run, want %q; calls: %v", after, before, s.containerCalls()[calls:])
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // A pull request gets a plan from the cluster that would apply it. The cluster itself does not change.
@@ -22,7 +23,7 @@ func TestPullRequestGetsPlanComment(t *testing.T) {
 		"  forge: {kind: gitea, url: " + gitea.URL() + "/ops/deploy}\n"})
 	s.configure = func(c *Config) { c.ForgeToken, c.ForgeURL = gitea.Access.TokenFile, gitea.URL() }
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	until(t, running, "pull requests are followed", func(r state.Reader) bool {
 		_, ok := state.Get[*corev1.ConfigMap](r, state.Key{
 			Namespace: metav1.NamespaceSystem,

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 func TestPushSupportsCommonGitWorkflows(t *testing.T) {
@@ -30,7 +31,7 @@ func TestPushSupportsCommonGitWorkflows(t *testing.T) {
 	ada.must(t, words("tag v0"))
 	ada.mustFail(t, words("push CLUSTER v0"), "the cluster must be initialized from branch main")
 	ada.must(t, words("push -q CLUSTER main"))
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 
 	// Other branches and tags are not validated.
 	ada.must(t, words("checkout -q -b draft"))
@@ -104,7 +105,7 @@ func TestPushOfDeletionRequiresConfirmation(t *testing.T) {
 		"remote: Delete-Objects: 2")
 	ada.must(t, []string{"commit", "-q", "--amend", "-m", "smaller\n\nDelete-Objects: 2"})
 	ada.must(t, words("push CLUSTER main"), "3 Pods stop")
-	until(t, running, "3 Pods are left", converged(3))
+	until(t, running, "3 Pods are left", servertest.Converged(3))
 }
 
 func TestPushChecksLinesOnVolumes(t *testing.T) {
@@ -129,14 +130,15 @@ func TestClusterMigratesToHostedRepository(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
-	before, calls := uids(running.store.View()), len(s.containerCalls())
+	until(t, running, "3 Pods run", servertest.Converged(3))
+	before, calls := servertest.UIDs(running.store.View()), len(s.containerCalls())
 	must(t, stop())
 	s.configure = func(c *Config) { c.Git.Repo = gitsync.OwnRepository }
 	running, _ = s.startUp(t)
 	ada := s.gitUser(t, running, s.repo, object.RolePush)
 	ada.must(t, words("push -o wait CLUSTER main"), "Changes nothing.", "Rollout complete.")
-	if after := uids(running.store.View()); !slices.Equal(before, after) || len(s.containerCalls()) != calls {
+	after := servertest.UIDs(running.store.View())
+	if !slices.Equal(before, after) || len(s.containerCalls()) != calls {
 		t.Errorf("pods = %v, want %v; calls: %v", after, before, s.containerCalls()[calls:])
 	}
 }
@@ -148,12 +150,12 @@ func TestRestoredRepositoryWaitsForPush(t *testing.T) {
 	running, stop := s.startUp(t)
 	ada := s.gitUser(t, running, s.repo, object.RolePush)
 	ada.must(t, words("push -q CLUSTER main"))
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	file := s.save(t)
 	ada.write(t, "more.yaml", strings.ReplaceAll(web, "web", "more"))
 	ada.must(t, words("push -q CLUSTER main"))
-	until(t, running, "6 Pods run", converged(6))
-	before, calls := uids(running.store.View()), len(s.containerCalls())
+	until(t, running, "6 Pods run", servertest.Converged(6))
+	before, calls := servertest.UIDs(running.store.View()), len(s.containerCalls())
 	must(t, stop())
 	s.restore(t, file)
 	running, _ = s.startUp(t)
@@ -164,7 +166,8 @@ func TestRestoredRepositoryWaitsForPush(t *testing.T) {
 	ada = s.gitUser(t, running, s.repo, object.RolePush)
 	ada.must(t, words("push CLUSTER main"), "[new branch]")
 	until(t, running, "the newest commit is active", activeAndConverged(s.head(t), 6))
-	if after := uids(running.store.View()); !slices.Equal(before, after) || len(s.containerCalls()) != calls {
+	after := servertest.UIDs(running.store.View())
+	if !slices.Equal(before, after) || len(s.containerCalls()) != calls {
 		t.Errorf("pods = %v, want %v; calls: %v", after, before, s.containerCalls()[calls:])
 	}
 	if refs := ada.remote(t); strings.Contains(refs, "restored") {

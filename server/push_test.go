@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/kubeconfig"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // newHostedRepoFixture returns a fixture whose cluster hosts its own repository. The fixture's local repository acts as
@@ -130,7 +131,7 @@ func TestPushOfInvalidCommitIsRejected(t *testing.T) {
 	}
 	ada.write(t, "web.yaml", web)
 	ada.must(t, words("push -o wait CLUSTER main"), "Declared objects: 1.", "Rollout complete.")
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 
 	ada.write(t, "web.yaml", strings.Replace(web, "containers", "container", 1))
 	ada.mustFail(t, words("push CLUSTER main"), "remote: web.yaml:")

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // blocksMassDeletion reports whether a rebuilt server is refusing to stop workloads for the active commit.
@@ -53,7 +54,7 @@ func TestRebuildAtHeldCommitStopsNothing(t *testing.T) {
 			}
 			s := newFixture(t, files)
 			running, stop := s.startUp(t)
-			until(t, running, "two Pods of each run", converged(2*(others+1)))
+			until(t, running, "two Pods of each run", servertest.Converged(2*(others+1)))
 			s.commit(t, none)
 			until(t, running, "the commit is held", func(r state.Reader) bool {
 				return revisionOf(r, s.head(t)).Status.Phase == object.RevisionHeld
@@ -77,7 +78,7 @@ func TestRebuildAtHeldCommitStopsNothing(t *testing.T) {
 				t.Errorf("%d Pods are left; calls: %v", n, s.containerCalls()[calls:])
 			}
 			left := then(s)
-			until(t, running, "the next commit runs", converged(left))
+			until(t, running, "the next commit runs", servertest.Converged(left))
 			for _, call := range s.containerCalls()[calls:] {
 				if call.Method == "StartContainer" {
 					t.Errorf("the rebuild started %v", call)

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const webWithSecret = `apiVersion: apps/v1
@@ -61,12 +62,12 @@ func TestRebuildWithOrWithoutKeyTouchesNoContainer(t *testing.T) {
 		until(t, running, what, wanted)
 		view := running.store.View()
 		if before == nil {
-			before, calls = uids(view), len(s.containerCalls())
+			before, calls = servertest.UIDs(view), len(s.containerCalls())
 		}
 		if err := stop(); err != nil {
 			t.Fatal(err)
 		}
-		if after := uids(view); !slices.Equal(before, after) || len(s.containerCalls()) != calls {
+		if after := servertest.UIDs(view); !slices.Equal(before, after) || len(s.containerCalls()) != calls {
 			t.Fatalf("%s: Pods %q, want %q; calls: %v", what, after, before, s.containerCalls()[calls:])
 		}
 		for pod := range state.List[*corev1.Pod](view, "") {
@@ -80,15 +81,15 @@ func TestRebuildWithOrWithoutKeyTouchesNoContainer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	run("first start", key, converged(2))
+	run("first start", key, servertest.Converged(2))
 	loseData()
-	run("rebuild with the key", key, converged(2))
+	run("rebuild with the key", key, servertest.Converged(2))
 	loseData()
 	run("rebuild with another key", loadtest.NewKey(t), lacksKeyFor(key, s.head(t), 2))
 	loseData()
 	run("rebuild without a key", nil, lacksKeyFor(key, s.head(t), 2))
 	run("restart without a key", nil, lacksKeyFor(key, s.head(t), 2))
-	run("restart with the key", key, converged(2))
+	run("restart with the key", key, servertest.Converged(2))
 }
 
 func TestCommitForAnotherKeyStopsNothing(t *testing.T) {
@@ -97,7 +98,7 @@ func TestCommitForAnotherKeyStopsNothing(t *testing.T) {
 	key := loadtest.NewKey(t)
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	calls := len(s.containerCalls())
 	s.commit(t, map[string]string{"db.yaml": loadtest.Encrypt(t, key, "db.yaml", loadtest.SecretValues, secret)})
 	head := s.head(t)
@@ -112,7 +113,7 @@ func TestCommitForAnotherKeyStopsNothing(t *testing.T) {
 	running, _ = s.startUp(t)
 	until(t, running, "the same commit is accepted with the key", func(r state.Reader) bool {
 		db, ok := state.Get[*corev1.Secret](r, state.Key{Namespace: "default", Name: "db"})
-		return ok && string(db.Data["password"]) == "hunter2" && converged(3)(r)
+		return ok && string(db.Data["password"]) == "hunter2" && servertest.Converged(3)(r)
 	})
 	if len(s.containerCalls()) != calls {
 		t.Errorf("calls: %v", s.containerCalls()[calls:])

@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // The first node to report reveals nothing about the others, especially if it is idle. A server that restarts in the
@@ -30,8 +31,8 @@ func TestRebuildWaitsForUndeclaredNodes(t *testing.T) {
 	token := s.token(t, join.TokenRequest{Role: object.RoleAgent})
 	busy, idle := newTestNode(t, "busy"), newTestNode(t, "idle")
 	stopBusy := busy.startAgent(t, running, token)
-	until(t, running, "3 Pods run", converged(3))
-	before := uids(running.store.View())
+	until(t, running, "3 Pods run", servertest.Converged(3))
+	before := servertest.UIDs(running.store.View())
 	stopIdle := idle.startAgent(t, running, token)
 	until(t, running, "both nodes are Ready", nodesReady("busy", "idle"))
 	ranges := podRanges(running)
@@ -64,8 +65,8 @@ func TestRebuildWaitsForUndeclaredNodes(t *testing.T) {
 	s.quiet = 10 * time.Millisecond
 	running, _ = s.startServer(t)
 	busy.startAgent(t, running, "")
-	until(t, running, "the same 3 Pods run", converged(3))
-	if after := uids(running.store.View()); !slices.Equal(before, after) {
+	until(t, running, "the same 3 Pods run", servertest.Converged(3))
+	if after := servertest.UIDs(running.store.View()); !slices.Equal(before, after) {
 		t.Errorf("Pods %q, want the same as before: %q", after, before)
 	}
 	idle.startAgent(t, running, "")

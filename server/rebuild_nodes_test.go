@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const twoNodes = `apiVersion: v1
@@ -73,8 +74,8 @@ func TestRebuildWaitsForDeclaredNodes(t *testing.T) {
 	}
 	until(t, running, "two nodes are Ready", nodesReady("n1", "n2"))
 	s.commit(t, map[string]string{"web.yaml": web}) // only now, or the faster node would get all Pods
-	until(t, running, "3 Pods run", converged(3))
-	before := uids(running.store.View())
+	until(t, running, "3 Pods run", servertest.Converged(3))
+	before := servertest.UIDs(running.store.View())
 	untilPeerCount(t, machines[0], 2)
 	s.rebuild(t, append(stops, stop)...)
 	calls := []int{len(machines[0].containerCalls()), len(machines[1].containerCalls())}
@@ -86,8 +87,8 @@ func TestRebuildWaitsForDeclaredNodes(t *testing.T) {
 		t.Errorf("%d Pods are known, want those of the first node: the test proves nothing", n)
 	}
 	machines[1].startAgent(t, running, "")
-	until(t, running, "the same 3 Pods run", converged(3))
-	if after := uids(running.store.View()); !slices.Equal(before, after) {
+	until(t, running, "the same 3 Pods run", servertest.Converged(3))
+	if after := servertest.UIDs(running.store.View()); !slices.Equal(before, after) {
 		t.Errorf("Pods %q, want the same as before: %q", after, before)
 	}
 	told := machines[0].peerCounts()

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/recovery"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 func TestForceNewClusterRecoversFromLostQuorum(t *testing.T) {
@@ -59,7 +60,7 @@ func TestForceNewClusterRecoversFromLostQuorum(t *testing.T) {
 // mustRecoverWithKey forces a new cluster on a plain data directory, which must then need the key, CA first.
 func mustRecoverWithKey(t *testing.T, dataDir string) {
 	t.Helper()
-	key, _ := newServerKey(t)
+	key, _ := servertest.NewKey(t)
 	_, err := recovery.ForceNewCluster(t.Context(), dataDir, key)
 	must(t, err)
 	if survey, err := recovery.TakeSurvey(t.Context(), dataDir, key); err != nil || len(survey.Members) != 1 {

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 var recordHelm = flag.Bool("record-helm", false, "write "+helmResults)
@@ -37,7 +38,7 @@ func TestRecordedHelmResultsAreCurrent(t *testing.T) {
 				templates[name] = runtime.DeepCopyJSONValue(template)
 			}
 		}
-		results = append(results, stepResult{sortServers(started), comparableObjects(applied, passwords)})
+		results = append(results, stepResult{servertest.SortServers(started), comparableObjects(applied, passwords)})
 	}
 	got, err := json.MarshalIndent(results, "", " ")
 	must(t, err)
@@ -58,7 +59,7 @@ func argsOf(template any) string {
 
 // runHelm returns the objects that Helm applies in each step, in order.
 func runHelm(t *testing.T) (applied [][]map[string]any) {
-	text, err := os.ReadFile("testdata/release/existing.yaml")
+	text, err := os.ReadFile("../test/servertest/testdata/existing.yaml")
 	must(t, err)
 	var existing []any
 	for document := range bytes.SplitSeq(text, []byte("---\n")) {

@@ -3,109 +3,28 @@ package server
 import (
 	"encoding/json"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
-	"github.com/mainstay-cluster/mainstay/node/runtime"
-	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
-
-// releaseStep is an install or an upgrade of the chart in testdata/release.
-type releaseStep struct {
-	Files  map[string]string
-	Values map[string]any
-}
-
-func newReleaseStep(t *testing.T, version string, values map[string]any) releaseStep {
-	files := map[string]string{"Chart.yaml": "{apiVersion: v2, name: app, version: " + version + "}\n"}
-	chart := os.DirFS("testdata/release/chart")
-	must(t, fs.WalkDir(chart, ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		text, err := fs.ReadFile(chart, name)
-		files[name] = string(text)
-		return err
-	}))
-	return releaseStep{files, values}
-}
-
-// repository returns the files that declare the step. spec has more entries for the HelmRelease.
-func (s releaseStep) repository(t *testing.T, spec string) map[string]string {
-	const release = `{apiVersion: helm.toolkit.fluxcd.io/v2, kind: HelmRelease, metadata: {name: app},
-spec: {chart: {spec: {chart: ./chart, sourceRef: {kind: GitRepository, name: flux-system}}}, values: %s, %s}}`
-	values, err := json.Marshal(s.Values)
-	must(t, err)
-	existing, err := os.ReadFile("testdata/release/existing.yaml")
-	must(t, err)
-	files := map[string]string{"release.yaml": fmt.Sprintf(release, values, spec), "existing.yaml": string(existing)}
-	for name, text := range s.Files {
-		files["chart/"+name] = text
-	}
-	return files
-}
-
-// startLog records the arguments of the containers that start. A Job fails if the variable FAILING names it.
-type startLog struct {
-	mu      sync.Mutex
-	started []string
-}
-
-func (l *startLog) behave(c runtime.ContainerConfig) runtimetest.Behaviour {
-	if len(c.Args) == 0 {
-		return runtimetest.Behaviour{}
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.started = append(l.started, strings.Join(c.Args, " "))
-	if slices.Contains(c.Env, "FAILING="+c.Args[0]) {
-		return runtimetest.Behaviour{Exits: true, ExitCode: 1}
-	}
-	return runtimetest.Behaviour{Exits: !isServer(c.Args[0])}
-}
-
-// take returns what has started since the last call.
-func (l *startLog) take() []string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	started := sortServers(l.started)
-	l.started = nil
-	return started
-}
-
-func isServer(args string) bool { return strings.HasPrefix(args, "serve") }
-
-// sortServers sorts the containers that start together.
-func sortServers(started []string) []string {
-	first := max(0, slices.IndexFunc(started, isServer))
-	last := first
-	for last < len(started) && isServer(started[last]) {
-		last++
-	}
-	slices.Sort(started[first:last])
-	return started
-}
 
 // releaseCluster is a cluster with a key, and with the Secret and the Service that the chart looks up.
 type releaseCluster struct {
 	*fixture
-	startLog
+	servertest.StartLog
 	t       *testing.T
 	key     *agekey.Key
 	running *server
@@ -121,7 +40,7 @@ func newReleaseCluster(t *testing.T, settings string) *releaseCluster {
 	files := map[string]string{clusterkey.Path: string(keyFile), "mainstay.yaml": cluster}
 	files["other.yaml"] = "{apiVersion: v1, kind: ConfigMap, metadata: {name: other}}"
 	c := &releaseCluster{fixture: newFixture(t, files), t: t, key: key}
-	c.host.Behave(c.behave)
+	c.host.Behave(c.Behave)
 	c.configure = func(config *Config) { config.Key = key }
 	c.running, c.stop = c.startUp(t)
 	c.await(object.RevisionConverged)
@@ -142,7 +61,7 @@ func (c *releaseCluster) await(phase string) {
 
 func (c *releaseCluster) deploy(version string, values map[string]any) {
 	c.t.Helper()
-	c.commit(c.t, newReleaseStep(c.t, version, values).repository(c.t, ""))
+	c.commit(c.t, servertest.NewReleaseStep(c.t, version, values).Repository(c.t, ""))
 	c.await(object.RevisionConverged)
 }
 
@@ -180,7 +99,7 @@ func (c *releaseCluster) awaitResultsOnNode() {
 // expectJobs checks which Jobs have run since the last check, in order.
 func (c *releaseCluster) expectJobs(want ...string) {
 	c.t.Helper()
-	got := slices.DeleteFunc(c.take(), isServer)
+	got := slices.DeleteFunc(c.Take(), servertest.IsServer)
 	if !slices.Equal(want, got) {
 		c.t.Fatalf("these Jobs have run: %q, want %q", got, want)
 	}
@@ -191,8 +110,6 @@ const unheld = "holdDeletions: false"
 var (
 	installJobs = []string{"prepare 1.0.0", "seed 1.0.0", "users", "schema", "notify install"}
 	upgradeJobs = []string{"migrate 1.1.0", "schema", "users", "flush", "notify upgrade"}
-	// Without a previous version, the hooks that would run before an upgrade wait for the workloads.
-	restoreJobs = []string{"migrate 1.0.0", "users", "schema", "flush", "notify upgrade"}
 )
 
 // stepResult is what a step has done.
@@ -201,12 +118,12 @@ type stepResult struct {
 	Objects map[string]any // all but hooks, by kind and name
 }
 
-func releaseSteps(t *testing.T) []releaseStep {
-	return []releaseStep{
-		newReleaseStep(t, "1.0.0", nil),
-		newReleaseStep(t, "1.1.0", nil),
-		newReleaseStep(t, "1.2.0", nil),
-		newReleaseStep(t, "1.2.0", map[string]any{"user": "bob"}),
+func releaseSteps(t *testing.T) []servertest.ReleaseStep {
+	return []servertest.ReleaseStep{
+		servertest.NewReleaseStep(t, "1.0.0", nil),
+		servertest.NewReleaseStep(t, "1.1.0", nil),
+		servertest.NewReleaseStep(t, "1.2.0", nil),
+		servertest.NewReleaseStep(t, "1.2.0", map[string]any{"user": "bob"}),
 	}
 }
 
@@ -240,7 +157,7 @@ func TestReleaseLivesAsUnderHelm(t *testing.T) {
 	var got, want []stepResult
 	passwords := map[any]int{}
 	for _, step := range releaseSteps(t) {
-		c.commit(t, step.repository(t, ""))
+		c.commit(t, step.Repository(t, ""))
 		c.await(object.RevisionConverged)
 		var objects []map[string]any
 		for source := range state.List[*object.Source](c.running.store.View(), "default") {
@@ -250,7 +167,7 @@ func TestReleaseLivesAsUnderHelm(t *testing.T) {
 				objects = append(objects, declared)
 			}
 		}
-		got = append(got, stepResult{c.take(), comparableObjects(objects, passwords)})
+		got = append(got, stepResult{c.Take(), comparableObjects(objects, passwords)})
 	}
 	recorded, err := os.ReadFile(helmResults)
 	must(t, err)
@@ -261,7 +178,7 @@ func TestReleaseLivesAsUnderHelm(t *testing.T) {
 
 	c.commit(t, map[string]string{"other.yaml": "{apiVersion: v1, kind: ConfigMap, metadata: {name: another}}"})
 	c.await(object.RevisionConverged)
-	if started := c.take(); len(started) > 0 {
+	if started := c.Take(); len(started) > 0 {
 		t.Errorf("P4: an unrelated commit has started %q", started)
 	}
 }
@@ -269,7 +186,7 @@ func TestReleaseLivesAsUnderHelm(t *testing.T) {
 func TestP8PlanSaysWhichHooksRun(t *testing.T) {
 	c := newReleaseCluster(t, "")
 	c.deploy("1.0.0", nil)
-	c.write(newReleaseStep(t, "1.1.0", nil).repository(t, ""))
+	c.write(servertest.NewReleaseStep(t, "1.1.0", nil).Repository(t, ""))
 	_, out := c.planDirectory(t, c.repo)
 	var again []string
 	for line := range strings.Lines(out) {
@@ -293,19 +210,19 @@ func TestRebuildThatFindsPodsIsNoInstall(t *testing.T) {
 		c.awaitResultsOnNode()
 		must(t, c.stop())
 		must(t, os.RemoveAll(c.data))
-		files := newReleaseStep(t, version, nil).repository(t, "")
+		files := servertest.NewReleaseStep(t, version, nil).Repository(t, "")
 		files["README.md"] = version
 		c.commit(t, files)
 		c.running, c.stop = c.startUp(t)
 		c.await(object.RevisionConverged)
 	}
 	rebuild("1.0.0")
-	if started := c.take(); len(started) > 0 {
+	if started := c.Take(); len(started) > 0 {
 		t.Fatalf("the rebuild has started %q", started)
 	}
 	rebuild("1.1.0")
 	want := slices.Insert(slices.Clone(upgradeJobs), 2, "serve random", "serve revision", "serve time", "serve version")
-	if diff := cmp.Diff(want, c.take()); diff != "" {
+	if diff := cmp.Diff(want, c.Take()); diff != "" {
 		t.Errorf("a rebuild from a later commit is no upgrade (-want +got):\n%s", diff)
 	}
 }
@@ -316,14 +233,14 @@ func TestP13ReleaseThatReturnsToItsVolumeIsNoInstall(t *testing.T) {
 	c.expectJobs(installJobs...)
 	c.remove()
 	c.deploy("1.0.0", nil)
-	c.expectJobs(restoreJobs...)
+	c.expectJobs(servertest.RestoreJobs...)
 	c.deploy("1.1.0", nil)
 	c.expectJobs(upgradeJobs...)
 }
 
 func TestFailedInstallContinuesWithNextCommit(t *testing.T) {
 	c := newReleaseCluster(t, "")
-	c.commit(t, newReleaseStep(t, "1.0.0", map[string]any{"failing": "users"}).repository(t, ""))
+	c.commit(t, servertest.NewReleaseStep(t, "1.0.0", map[string]any{"failing": "users"}).Repository(t, ""))
 	c.await(object.RevisionFailed)
 	c.expectJobs("prepare 1.0.0", "seed 1.0.0", "users")
 	c.deploy("1.0.0", nil)
@@ -332,13 +249,13 @@ func TestFailedInstallContinuesWithNextCommit(t *testing.T) {
 
 func TestP8PlanKnowsThatAnInstallHasNotFinished(t *testing.T) {
 	c := newReleaseCluster(t, "")
-	broken := newReleaseStep(t, "1.0.0", nil).repository(t, "")
+	broken := servertest.NewReleaseStep(t, "1.0.0", nil).Repository(t, "")
 	const helpers = "chart/templates/_helpers.tpl"
 	const onlyForHooks = `{{ empty .hook | ternary "missing" "hello:1.0" }}`
 	broken[helpers] = strings.Replace(broken[helpers], `"hello:1.0"`, onlyForHooks, 1)
 	c.commit(t, broken)
 	until(t, c.running, "the workloads have Pods", func(r state.Reader) bool { return state.Len[*corev1.Pod](r) == 7 })
-	c.write(newReleaseStep(t, "1.0.0", nil).repository(t, ""))
+	c.write(servertest.NewReleaseStep(t, "1.0.0", nil).Repository(t, ""))
 	_, out := c.planDirectory(t, c.repo)
 	if !strings.Contains(out, "Job default/migrate (does not run now)") {
 		t.Errorf("the plan does not say that the install continues:\n%s", out)
@@ -347,7 +264,7 @@ func TestP8PlanKnowsThatAnInstallHasNotFinished(t *testing.T) {
 
 func TestRolledBackInstallIsRepeated(t *testing.T) {
 	c := newReleaseCluster(t, "rollbackOnFailure: true")
-	c.commit(t, newReleaseStep(t, "1.0.0", map[string]any{"failing": "seed"}).repository(t, ""))
+	c.commit(t, servertest.NewReleaseStep(t, "1.0.0", map[string]any{"failing": "seed"}).Repository(t, ""))
 	until(t, c.running, "the commit is rolled back", func(r state.Reader) bool {
 		return state.Len[*corev1.PersistentVolume](r) == 1 && state.Len[*corev1.Pod](r) == 0 &&
 			state.Len[*object.Inventory](r) == 0
@@ -367,49 +284,8 @@ func TestHooksCanBeDisabledForOneEvent(t *testing.T) {
 		{"1.1.0", "install: {disableHooks: true}", upgradeJobs},
 		{"1.2.0", "upgrade: {disableHooks: true}", nil},
 	} {
-		c.commit(t, newReleaseStep(t, step.version, nil).repository(t, step.spec))
+		c.commit(t, servertest.NewReleaseStep(t, step.version, nil).Repository(t, step.spec))
 		c.await(object.RevisionConverged)
 		c.expectJobs(step.want...)
 	}
-}
-
-func TestP13RebuildFromBackupsIsNoInstall(t *testing.T) {
-	inDataLife(t, 0, func(l *dataLife) {
-		var log startLog
-		l.behave = log.behave
-		awaitHead := func() {
-			isConverged := func() bool {
-				head := l.headIn(l.view())
-				return head != nil && head.Status.Phase == object.RevisionConverged
-			}
-			if !l.await(recoveryLimit, isConverged) {
-				l.t.Fatal("the commit does not converge")
-			}
-		}
-		l.moreFiles = newReleaseStep(t, "1.0.0", nil).repository(t, "")
-		for name, text := range l.moreFiles {
-			l.moreFiles[name] = strings.ReplaceAll(text, "hello:1.0", "app:1")
-		}
-		l.pushChange("install the release")
-		awaitHead()
-		claim := state.Key{Namespace: "default", Name: "store"}
-		must(l.t, os.WriteFile(l.fileInUse("store"), []byte("data"), 0o600))
-		if !l.await(time.Hour, func() bool { return len(volumes.ListedBackups(l.view(), claim)) > 0 }) {
-			l.t.Fatal("the release has no backup")
-		}
-		log.take()
-
-		l.stopAll()
-		for _, name := range dataNodes {
-			l.replaceMachine(name)
-		}
-		l.loseServer(".")
-		l.rebuildWith(dataNodes, time.Second)
-		awaitHead()
-		// No node looks for a backup until a Pod needs the claim, so a hook without one runs before that is known.
-		want := append([]string{"prepare 1.0.0"}, restoreJobs...)
-		if got := slices.DeleteFunc(log.take(), isServer); !slices.Equal(got, want) {
-			l.t.Errorf("these Jobs have run: %q, want %q", got, want)
-		}
-	})
 }

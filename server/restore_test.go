@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/backup"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
@@ -48,7 +49,8 @@ func (s *fixture) restore(t *testing.T, file string) {
 func activeAndConverged(commit string, n int) func(state.Reader) bool {
 	return func(r state.Reader) bool {
 		cluster := tables.Cluster(r)
-		return converged(n)(r) && strings.HasPrefix(commit, cluster.Status.Revision) && !object.IsRecovering(cluster)
+		return servertest.Converged(n)(r) && strings.HasPrefix(commit, cluster.Status.Revision) &&
+			!object.IsRecovering(cluster)
 	}
 }
 
@@ -58,7 +60,7 @@ func TestRestoreOfOlderSnapshotKeepsDeclaredPods(t *testing.T) {
 	s := newFixture(t, map[string]string{"web.yaml": web, "stay.yaml": strings.ReplaceAll(web, "web", "stay"),
 		"old.yaml": strings.ReplaceAll(web, "web", "old")})
 	running, stop := s.startUp(t)
-	until(t, running, "9 Pods run", converged(9))
+	until(t, running, "9 Pods run", servertest.Converged(9))
 	token := s.token(t, join.TokenRequest{Role: object.RoleAgent})
 	file, storeID := s.save(t), tables.Cluster(running.store.View()).Status.Store
 	s.commit(t, map[string]string{
@@ -67,7 +69,7 @@ func TestRestoreOfOlderSnapshotKeepsDeclaredPods(t *testing.T) {
 		"old.yaml": "# nothing any more\n",
 	})
 	until(t, running, "the second commit runs", activeAndConverged(s.head(t), 9))
-	before := uids(running.store.View())
+	before := servertest.UIDs(running.store.View())
 	calls := len(s.containerCalls())
 	authority := running.ca.Pin()
 	told := running.store.View().Version
@@ -77,7 +79,7 @@ func TestRestoreOfOlderSnapshotKeepsDeclaredPods(t *testing.T) {
 	s.restore(t, file)
 	running, _ = s.startUp(t)
 	until(t, running, "the branch's head runs", activeAndConverged(s.head(t), 9))
-	if after := uids(running.store.View()); !slices.Equal(before, after) {
+	if after := servertest.UIDs(running.store.View()); !slices.Equal(before, after) {
 		t.Errorf("pods = %v, want %v", after, before)
 	}
 	if got := s.containerCalls(); len(got) != calls {
@@ -128,7 +130,7 @@ func TestRestoreWithoutTheRepositoryStopsNothing(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	file := s.save(t)
 	s.commit(t, map[string]string{"new.yaml": strings.ReplaceAll(web, "web", "new")})
 	until(t, running, "6 Pods run", activeAndConverged(s.head(t), 6))
@@ -162,7 +164,7 @@ func TestRestoreNeverReusesVersions(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	file, last := s.save(t), running.store.View().Version
 	if err := stop(); err != nil {
 		t.Fatal(err)
@@ -215,7 +217,7 @@ func TestSnapshotIsPrivateAndDescribesCluster(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	file := s.save(t)
 	info, err := os.Stat(file)
 	if err != nil {
@@ -242,7 +244,7 @@ func TestRestoreRequiresEmptyUnusedDirectory(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	file := s.save(t)
 	release, err := datadir.Lock(s.data) // as a process does, before it makes its server
 	if err != nil {

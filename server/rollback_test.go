@@ -9,6 +9,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // revisionOf returns the revision of a commit, an empty one if there is none.
@@ -30,8 +31,8 @@ func TestRollbackWorksWithoutRepository(t *testing.T) {
 			"spec: {takeBackFailures: true}\n",
 	})
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
-	good, before, calls := s.head(t), uids(running.store.View()), len(s.containerCalls())
+	until(t, running, "3 Pods run", servertest.Converged(3))
+	good, before, calls := s.head(t), servertest.UIDs(running.store.View()), len(s.containerCalls())
 	broken := strings.Replace(web, "replicas: 3", "replicas: 3\n  progressDeadlineSeconds: 1", 1)
 	s.commit(t, map[string]string{"web.yaml": strings.Replace(broken, "hello:1.0", "missing:1.0", 1)})
 	bad := s.head(t)
@@ -42,13 +43,13 @@ func TestRollbackWorksWithoutRepository(t *testing.T) {
 		t.Fatal(err)
 	}
 	until(t, running, "the good commit is active again, and runs", func(r state.Reader) bool {
-		return revisionOf(r, bad).Status.RolledBack && converged(3)(r)
+		return revisionOf(r, bad).Status.RolledBack && servertest.Converged(3)(r)
 	})
 	view := running.store.View()
 	if got := tables.Cluster(view).Status.Revision; got != revisionOf(view, good).Name {
 		t.Errorf("%s is active, want %s", got, good)
 	}
-	if after := uids(view); !slices.Equal(before, after) {
+	if after := servertest.UIDs(view); !slices.Equal(before, after) {
 		t.Errorf("Pods %q run, want %q, as before", after, before)
 	}
 	for _, call := range s.containerCalls()[calls:] {
@@ -65,6 +66,6 @@ func TestRollbackWorksWithoutRepository(t *testing.T) {
 	s.commit(t, map[string]string{"web.yaml": strings.Replace(web, "hello:1.0", "hello:2.0", 1)})
 	running, _ = s.startUp(t)
 	until(t, running, "the next commit runs", func(r state.Reader) bool {
-		return revisionOf(r, s.head(t)).Status.Phase == object.RevisionConverged && converged(3)(r)
+		return revisionOf(r, s.head(t)).Status.Phase == object.RevisionConverged && servertest.Converged(3)(r)
 	})
 }

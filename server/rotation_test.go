@@ -24,6 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // reader reads the API with a copy of a kubeconfig, on a new connection each time, and notes errors.
@@ -119,7 +120,7 @@ func TestCARotationCausesNoOutage(t *testing.T) {
 		m.startAgent(t, running, before)
 	}
 	until(t, running, "three nodes are Ready", nodesReady("n1", "n2", "n3"))
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	kubeconfig := filepath.Join(t.TempDir(), "copy")
 	copyFile(t, s.kubeconfig(t), kubeconfig)
 	reading, former := readContinuously(t, kubeconfig), running.ca.Pin()
@@ -157,7 +158,7 @@ func TestCARotationCausesNoOutage(t *testing.T) {
 		t.Fatalf("the end: %+v, %v", status, err)
 	}
 	s.commit(t, map[string]string{"web.yaml": strings.Replace(web, "replicas: 3", "replicas: 5", 1)})
-	until(t, running, "5 Pods run", converged(5))
+	until(t, running, "5 Pods run", servertest.Converged(5))
 	until(t, running, "nobody is lost", nodesReady("n1", "n2", "n3", "n4"))
 	for _, m := range append(machines, late) {
 		held, err := pki.OpenNodeCertificate(filepath.Join(m.data, "identity"))

@@ -9,13 +9,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 func TestAgentMetricsAcceptUserTokens(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	until(t, running, "users can be stored", knowsUsers)
 	ada, _ := s.newUser(t, "ada")
 	address, err := agentproxy.AgentAddress(running.store.View(), "n1")

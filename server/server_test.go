@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // This is the main job from end to end: the real git and the real store on Raft, the controllers, the scheduler and an
@@ -34,17 +35,17 @@ func TestCommitToRunningPods(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	checkRunningContainers(t, s.host, "hello:1.0", 3)
-	before := uids(running.store.View())
+	before := servertest.UIDs(running.store.View())
 	s.commit(t, map[string]string{"web.yaml": strings.Replace(web, "1.0", "2.0", 1)})
 	until(t, running, "3 new Pods run", func(r state.Reader) bool {
-		for _, uid := range uids(r) {
+		for _, uid := range servertest.UIDs(r) {
 			if slices.Contains(before, uid) {
 				return false
 			}
 		}
-		return converged(3)(r)
+		return servertest.Converged(3)(r)
 	})
 	checkRunningContainers(t, s.host, "hello:2.0", 3)
 }
@@ -71,14 +72,14 @@ func TestRestartTouchesNothingAndWritesNoRevision(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
-	before, calls := uids(running.store.View()), len(s.containerCalls())
+	until(t, running, "3 Pods run", servertest.Converged(3))
+	before, calls := servertest.UIDs(running.store.View()), len(s.containerCalls())
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
 	running, _ = s.startUp(t)
-	until(t, running, "3 Pods run again", converged(3))
-	if after := uids(running.store.View()); !slices.Equal(before, after) {
+	until(t, running, "3 Pods run again", servertest.Converged(3))
+	if after := servertest.UIDs(running.store.View()); !slices.Equal(before, after) {
 		t.Errorf("pods = %v, want %v", after, before)
 	}
 	if got := s.containerCalls(); len(got) != calls {
@@ -107,8 +108,8 @@ func TestRebuildAdoptsDeclaredPodsAndPrunesOthers(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web, "old.yaml": strings.ReplaceAll(web, "web", "old")})
 	running, stop := s.startUp(t)
-	until(t, running, "6 Pods run", converged(6))
-	before, calls := uids(running.store.View()), len(s.containerCalls())
+	until(t, running, "6 Pods run", servertest.Converged(6))
+	before, calls := servertest.UIDs(running.store.View()), len(s.containerCalls())
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -117,8 +118,8 @@ func TestRebuildAdoptsDeclaredPodsAndPrunesOthers(t *testing.T) {
 	}
 	s.commit(t, map[string]string{"old.yaml": "# nothing any more\n"})
 	running, _ = s.startUp(t)
-	until(t, running, "3 Pods are left", converged(3))
-	for _, uid := range uids(running.store.View()) {
+	until(t, running, "3 Pods are left", servertest.Converged(3))
+	for _, uid := range servertest.UIDs(running.store.View()) {
 		if !slices.Contains(before, uid) {
 			t.Errorf("pod %s is new", uid)
 		}
@@ -137,7 +138,7 @@ func TestRebuildWithoutItsRepositoryStopsNothing(t *testing.T) {
 	s := newFixture(t, map[string]string{"web.yaml": web,
 		"mainstay.yaml": "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: prod}\n"})
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	calls := len(s.containerCalls())
 	if err := stop(); err != nil {
 		t.Fatal(err)
@@ -157,7 +158,7 @@ func TestRebuildWithoutItsRepositoryStopsNothing(t *testing.T) {
 		t.Errorf("%d Pods are known, want the 3 that run", got)
 	}
 	s.commit(t, map[string]string{"web.yaml": web})
-	until(t, running, "the next good commit adopts them", converged(3))
+	until(t, running, "the next good commit adopts them", servertest.Converged(3))
 	if got := s.containerCalls(); len(got) != calls {
 		t.Errorf("adoption made these calls: %v", got[calls:])
 	}
@@ -167,7 +168,7 @@ func TestAPIRequiresClusterCertificate(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	config, err := clientcmd.BuildConfigFromFlags("", s.kubeconfig(t))
 	if err != nil {
 		t.Fatal(err)
@@ -210,7 +211,7 @@ func TestMetricsContainNoObjectNames(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": strings.ReplaceAll(web, "name: web", "name: very-own-name")})
 	running, _ := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	families, err := running.registry.Gather()
 	if err != nil {
 		t.Fatal(err)

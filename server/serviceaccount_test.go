@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const accountPod = `apiVersion: v1
@@ -153,7 +154,7 @@ func TestServiceAccountsUseTheAPI(t *testing.T) {
 	}
 	s := newFixture(t, serviceAccountFiles(roles))
 	running, _ := s.startUp(t)
-	until(t, running, "the Pods run", converged(len(roles)))
+	until(t, running, "the Pods run", servertest.Converged(len(roles)))
 	viewer, proxy := s.clientInPod(t, running, "viewer"), s.clientInPod(t, running, "proxy")
 
 	t.Run("with the permissions of their account", func(t *testing.T) {
@@ -205,7 +206,7 @@ func TestServiceAccountsUseTheAPI(t *testing.T) {
 		viewer = s.clientInPod(t, running, "viewer")
 		viewer.expect(t, "/api", nil, 200, "v1")
 		s.commit(t, map[string]string{"viewer.yaml": "# removed\n"})
-		until(t, running, "the Pod is gone", converged(len(roles)-1))
+		until(t, running, "the Pod is gone", servertest.Converged(len(roles)-1))
 		viewer.expect(t, "/api", nil, 401, "no longer exists")
 	})
 }

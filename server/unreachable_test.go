@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // nodeUnreachable reports whether a node and all its Pods were marked unreachable.
@@ -58,8 +59,8 @@ func TestUnreachableNodeKeepsItsPods(t *testing.T) {
 	stop := m.startAgent(t, running, token)
 	until(t, running, "three nodes are Ready", nodesReady("n1", "n2", "n3"))
 	s.commit(t, map[string]string{"web.yaml": web}) // by now there are three nodes to spread over
-	until(t, running, "3 Pods run", converged(3))
-	before, calls := uids(running.store.View()), len(m.containerCalls())
+	until(t, running, "3 Pods run", servertest.Converged(3))
+	before, calls := servertest.UIDs(running.store.View()), len(m.containerCalls())
 	if calls == 0 {
 		t.Fatal("the machine runs nothing: the test proves nothing")
 	}
@@ -80,7 +81,7 @@ func TestUnreachableNodeKeepsItsPods(t *testing.T) {
 			return len(n.Spec.Taints) > 0
 		})
 	})
-	if after := uids(running.store.View()); !slices.Equal(before, after) {
+	if after := servertest.UIDs(running.store.View()); !slices.Equal(before, after) {
 		t.Errorf("Pods %q, want the same as before: %q", after, before)
 	}
 	if again := m.containerCalls()[calls:]; len(again) > 0 {

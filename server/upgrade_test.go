@@ -4,15 +4,14 @@ import (
 	"os"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // The snapshot was saved by `mainstay snapshot save` of commit 05c2283, from a throwaway cluster that ran the
@@ -52,39 +51,11 @@ func TestCustomResourcesOfLevel5TakeEffect(t *testing.T) {
 		}
 	}
 	check("after the upgrade")
-	pods := uids(running.store.View())
+	pods := servertest.UIDs(running.store.View())
 
 	s.commit(t, map[string]string{"crds.yaml": "# The kinds are built in.\n"})
 	check("without the definitions")
-	if got := uids(running.store.View()); !slices.Equal(got, pods) {
+	if got := servertest.UIDs(running.store.View()); !slices.Equal(got, pods) {
 		t.Errorf("Pods = %v, want %v", got, pods)
 	}
-}
-
-func TestP17TaintFromBeforeUpgradeMovesNoVolume(t *testing.T) {
-	inDataLife(t, 0, func(l *dataLife) {
-		node := l.nodeOf("db")
-		l.cluster.nodes[node].stop() // so that nothing moves before the upgrade
-		l.current[node] = drainedSpec
-		l.pushChange("drain")
-		_, err := l.cluster.server.Load().store.Update(l.t.Context(), func(tx *state.Txn) error {
-			active := l.headIn(tx).DeepCopy()
-			upgrade.Record{Level: 5}.StoreIn(active)
-			tx.Update(active)
-			return nil
-		})
-		must(l.t, err)
-		l.powerOn(node)
-		time.Sleep(time.Minute)
-		l.pushChange("nothing")
-		time.Sleep(time.Minute)
-		if l.nodeOf("db") != node {
-			l.t.Fatal("the volume has moved")
-		}
-		l.pushChange("accept", upgrade.Trailer+": Node "+node)
-		if !l.await(time.Minute, func() bool { return l.nodeOf("db") != node }) {
-			l.t.Fatal("the volume does not move")
-		}
-		l.expectAllWrites()
-	})
 }

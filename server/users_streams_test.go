@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/server/users"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 const shellManifest = `apiVersion: v1
@@ -51,7 +52,7 @@ func TestUsersAndServiceAccountsUseEveryServer(t *testing.T) {
 	m.host = c.fixtures[leader].host
 	m.startAgent(t, c.servers[leader], c.fixtures[leader].token(t, join.TokenRequest{Role: object.RoleAgent}))
 	for _, s := range c.servers {
-		until(t, s, "the Pods run", converged(2))
+		until(t, s, "the Pods run", servertest.Converged(2))
 	}
 	t.Run("streams end with the permissions of their user", func(t *testing.T) { testStreamsEnd(t, c) })
 	t.Run("service accounts outlive the leader", func(t *testing.T) { testServiceAccountsSurviveFailover(t, c) })

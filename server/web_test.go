@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
+	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 // A read on a server that has just started waits until there is a leader.
@@ -31,7 +32,7 @@ func TestServerIsNotReadyDuringLogReplay(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, map[string]string{"web.yaml": web})
 	running, stop := s.startUp(t)
-	until(t, running, "3 Pods run", converged(3))
+	until(t, running, "3 Pods run", servertest.Converged(3))
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}

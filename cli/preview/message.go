@@ -114,7 +114,9 @@ func (in planInput) withPushedTrailers(ctx context.Context, target *planTarget, 
 
 // applyTrailers updates a report with the confirmations and deletion requests in the commit message of in.head. objects
 // are the objects that the planned tree declares.
-func (in planInput) applyTrailers(ctx context.Context, report *effect.Report, target *planTarget, objects []load.Object) {
+func (in planInput) applyTrailers(
+	ctx context.Context, report *effect.Report, target *planTarget, objects []load.Object,
+) {
 	report.Notes = slices.Concat(report.Notes, in.reading.Notes, plan.MessageNotes(in.newMessage(target)))
 	if in.head == nil || len(report.Problems) > 0 {
 		return

@@ -254,7 +254,8 @@ func TestCronJobTimeZonesAndDST(t *testing.T) {
 func TestCronJobMostRecentScheduleTime(t *testing.T) {
 	since := at("2030-10-20T10:17:31Z")
 	for _, text := range []string{"* * * * *", "0,1,59 9-16 * * 1-5", "30 2 * * *", "0 0 1 * *", "@every 7m"} {
-		schedule, err := cronspec.Schedule(cronJobOf(batchv1.CronJobSpec{Schedule: text, TimeZone: new("Europe/Berlin")}))
+		spec := batchv1.CronJobSpec{Schedule: text, TimeZone: new("Europe/Berlin")}
+		schedule, err := cronspec.Schedule(cronJobOf(spec))
 		if err != nil {
 			t.Fatal(err)
 		}

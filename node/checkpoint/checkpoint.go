@@ -42,9 +42,9 @@ type File struct {
 	stopped     map[types.UID][]string          // keys of instances; guarded by mu
 	completed   map[types.UID][]string          // keys of instances; guarded by mu
 	completions map[types.UID][]Completion      // the newest of each container; guarded by mu
-	held        map[types.UID]bool              // see podWorker.recordHold; guarded by mu
+	held        map[types.UID]bool              // see Hold; guarded by mu
 	prePulled   map[string]time.Time            // when a server last asked for each image; guarded by mu
-	nameOwners  map[string]types.NamespacedName // see containerNamer.reserveNames; guarded by mu
+	nameOwners  map[string]types.NamespacedName // see ReserveNames; guarded by mu
 }
 
 // Data is the content of FileName.

@@ -16,12 +16,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/logarchive"
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
-	"github.com/mainstay-cluster/mainstay/node/network/edge"
 	"github.com/mainstay-cluster/mainstay/node/network/hold"
+	"github.com/mainstay-cluster/mainstay/node/network/ipv6ports"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
-	"github.com/mainstay-cluster/mainstay/node/network/proxy"
-	"github.com/mainstay-cluster/mainstay/node/network/redirect"
+	"github.com/mainstay-cluster/mainstay/node/network/servicenat"
+	"github.com/mainstay-cluster/mainstay/node/network/staleips"
 	"github.com/mainstay-cluster/mainstay/node/network/wireguard"
 )
 
@@ -65,11 +65,11 @@ func (l Leftovers) Remove(ctx context.Context) error {
 		os.RemoveAll(filepath.Join(l.DataDir, "node", logarchive.BuildsDir)),
 		l.cleanUpVolumes(ctx, rt),
 		node.ForgetRanges(filepath.Join(l.DataDir, "node")),
-		proxy.Cleanup(ctx, l.Cluster),
-		redirect.Cleanup(ctx, l.Cluster),
+		servicenat.Cleanup(ctx, l.Cluster),
+		staleips.Cleanup(ctx, l.Cluster),
 		hold.Cleanup(ctx, l.Cluster),
 		announce.Cleanup(l.Cluster),
-		edge.Cleanup(l.Cluster),
+		ipv6ports.Cleanup(l.Cluster),
 		policy.New(policy.Config{Cluster: l.Cluster, Log: l.Log}).Cleanup(ctx),
 		dns.NewStandby(l.Cluster, "", l.Log).Cleanup(ctx),
 	)

@@ -103,8 +103,8 @@ func addHostNetworkEndpoints(
 	}
 }
 
-// gatewaySubscriber returns the subscriber that opens the agent's port in the tunnels too, at the first address of the node's
-// Pod range. The node's own address may be private, or ambiguous. serve must not block.
+// gatewaySubscriber returns the subscriber that opens the agent's port in the tunnels too, at the first address of the
+// node's Pod range. The node's own address may be private, or ambiguous. serve must not block.
 func (n *Node) gatewaySubscriber(port uint16, serve func(net.Listener)) routing.Subscriber {
 	opened := map[netip.Addr]bool{}
 	apply := func(ctx context.Context, network *nodeproto.Network, _ nodeproto.NetworkChange) error {

@@ -22,17 +22,17 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/announce"
 	"github.com/mainstay-cluster/mainstay/node/network/apirelay"
 	"github.com/mainstay-cluster/mainstay/node/network/dns"
-	"github.com/mainstay-cluster/mainstay/node/network/edge"
 	"github.com/mainstay-cluster/mainstay/node/network/firewall"
 	"github.com/mainstay-cluster/mainstay/node/network/hold"
 	"github.com/mainstay-cluster/mainstay/node/network/httptap"
+	"github.com/mainstay-cluster/mainstay/node/network/ipv6ports"
 	"github.com/mainstay-cluster/mainstay/node/network/ping"
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/network/policy"
-	"github.com/mainstay-cluster/mainstay/node/network/proxy"
-	"github.com/mainstay-cluster/mainstay/node/network/redirect"
 	"github.com/mainstay-cluster/mainstay/node/network/relay"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
+	"github.com/mainstay-cluster/mainstay/node/network/servicenat"
+	"github.com/mainstay-cluster/mainstay/node/network/staleips"
 	"github.com/mainstay-cluster/mainstay/node/responselog"
 	"github.com/mainstay-cluster/mainstay/node/router/feed"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
@@ -130,7 +130,7 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 		Log:     n.Log,
 		IPv6:    rt,
 	})
-	services := servicesSubscriber(proxy.Config{
+	services := servicesSubscriber(servicenat.Config{
 		Cluster: cluster,
 		Node:    n.Name,
 		Bridge:  rt.PodInterface(),
@@ -138,10 +138,10 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 	})
 	apiRelay := apirelay.New(apirelay.Config{Node: n.Name, Servers: n.Servers})
 	standby := dns.NewStandby(cluster, n.Name, n.Log)
-	servicesTable, standbyTable := newTable(proxy.TableName(cluster)), newTable(standby.Table())
+	servicesTable, standbyTable := newTable(servicenat.TableName(cluster)), newTable(standby.Table())
 	ipv6Table := newTable(rt.IPv6Table())
-	redirects := redirect.New(redirect.Config{Cluster: cluster, Node: n.Name, Claim: rt.ClaimAddress})
-	redirectsTable := newTable(redirect.TableName(cluster))
+	redirects := staleips.New(staleips.Config{Cluster: cluster, Node: n.Name, Claim: rt.ClaimAddress})
+	redirectsTable := newTable(staleips.TableName(cluster))
 	tables := &tableGuard{
 		policies:   policies,
 		pods:       newTable(rt.PodInterface()), // the table is named after the interface
@@ -188,7 +188,7 @@ func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime
 		Processes: rt,
 		Log:       n.Log,
 	})
-	ipv6Ports := edge.New(edge.Config{Cluster: cluster, Node: n.Name, SetPorts: httpRouter.SetRelayPorts})
+	ipv6Ports := ipv6ports.New(ipv6ports.Config{Cluster: cluster, Node: n.Name, SetPorts: httpRouter.SetRelayPorts})
 	rt.ObservePods(func(pods []runtime.Pod) {
 		ipv6Ports.SetPods(pods)
 		firewallProbe.SetPods(pods)
@@ -259,8 +259,8 @@ func pingOnce(ctx context.Context, hosts []netip.Addr, wait time.Duration) (map[
 	return pinger.Ping(ctx, hosts, wait)
 }
 
-// podSubscriber returns the subscriber that sets the routes to other nodes' Pods, and the names that Pods' addresses follow.
-// The runtime rechecks the routes periodically.
+// podSubscriber returns the subscriber that sets the routes to other nodes' Pods, and the names that Pods' addresses
+// follow. The runtime rechecks the routes periodically.
 func podSubscriber(node string, rt *docker.Runtime) applyFunc {
 	var applied []podnet.Peer
 	return func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
@@ -305,10 +305,10 @@ func podPeers(n *nodeproto.Network) (peers []podnet.Peer, err error) {
 // applyFunc is the type of routing.Subscriber's Apply.
 type applyFunc func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error
 
-// servicesSubscriber returns the subscriber for Services. It takes the cluster's address ranges from the network state, and
-// replaces the proxy whenever they change.
-func servicesSubscriber(config proxy.Config) applyFunc {
-	var current *proxy.Proxy
+// servicesSubscriber returns the subscriber for Services. It takes the cluster's address ranges from the network state,
+// and replaces the proxy whenever they change.
+func servicesSubscriber(config servicenat.Config) applyFunc {
+	var current *servicenat.Proxy
 	return func(ctx context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 		pods, err := netip.ParsePrefix(n.Ranges.Pods)
 		if err != nil {
@@ -320,7 +320,7 @@ func servicesSubscriber(config proxy.Config) applyFunc {
 		}
 		if current == nil || pods != config.Pods || services != config.Services {
 			config.Pods, config.Services = pods, services
-			current = proxy.New(config)
+			current = servicenat.New(config)
 			changed.Full = true
 		}
 		return current.Apply(ctx, n, changed)

@@ -64,7 +64,8 @@ func isRestartWithoutImage(cfg runtime.ContainerConfig, err error) bool {
 // With containerd's image store, `docker image prune --all` keeps only the tags that containers were created from. So
 // the container is created from NAME:TAG@ID there. It falls back to the ID if that name no longer has the image.
 func createFromImage(
-	ctx context.Context, e *engine.Client, cfg runtime.ContainerConfig, config container.Config, hostConfig *container.HostConfig,
+	ctx context.Context, e *engine.Client, cfg runtime.ContainerConfig, config container.Config,
+	hostConfig *container.HostConfig,
 ) (id string, adopted *container.InspectResponse, err error) {
 	name := engine.ContainerName(cfg.Pod, cfg.Container.Name, cfg.Attempt)
 	if id := e.Names.Find(name); id != "" { // the engine would report no conflict

@@ -74,7 +74,8 @@ func (cm *containerManager) debugConfig(
 		engine.LabelNamespace: cfg.Pod.Namespace,
 		engine.LabelPod:       cfg.Pod.Name,
 		engine.LabelUID:       string(cfg.Pod.UID),
-		labelDebug:            engine.JoinName(cfg.Container.Name, cfg.Pod.Name, cfg.Pod.Namespace, string(cfg.Pod.UID), "debug"),
+		labelDebug: engine.JoinName(cfg.Container.Name, cfg.Pod.Name, cfg.Pod.Namespace,
+			string(cfg.Pod.UID), "debug"),
 	}
 	hostConfig.LogConfig = cm.logs.ContainerLogConfig(ctx, s.ID)
 	if cfg.Target != "" && hostConfig.PidMode == "" {

@@ -79,7 +79,8 @@ func (ev *engineVolumes) withShareMounted(
 		args = append(args, "-o", flags)
 	}
 	if out, err := exec.CommandContext(ctx, "mount", args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("mount %s: %w: %s", options["device"], engine.CauseOr(ctx, err), strings.TrimSpace(string(out)))
+		return fmt.Errorf("mount %s: %w: %s", options["device"], engine.CauseOr(ctx, err),
+			strings.TrimSpace(string(out)))
 	}
 	return errors.Join(do(dir), syscall.Unmount(dir, 0))
 }

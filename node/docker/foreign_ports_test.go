@@ -65,7 +65,10 @@ func TestForeignPortsAreListedAgainOnlyIfTheyMayHaveChanged(t *testing.T) {
 		wantPorts int
 	}{
 		"a Pod starts": {happen: func(rt *Runtime, _ func()) {
-			rt.translateEvent(startOf(map[string]string{engine.LabelUID: "uid", engine.LabelCluster: rt.engine.Cluster}))
+			rt.translateEvent(startOf(map[string]string{
+				engine.LabelUID:     "uid",
+				engine.LabelCluster: rt.engine.Cluster,
+			}))
 		}},
 		"another container starts": {
 			happen:    func(rt *Runtime, _ func()) { rt.translateEvent(startOf(nil)) },

@@ -23,7 +23,10 @@ func TestImagesAndTheirEvents(t *testing.T) {
 	stub.HandleFunc("GET /images/json", func(w http.ResponseWriter, _ *http.Request) {
 		respondJSON(w, []image.Summary{
 			{RepoTags: []string{"web:1"}, RepoDigests: []string{"web@sha256:11"}, Size: 7},
-			{RepoTags: []string{engine.PauseRepository + ":0123"}, RepoDigests: []string{engine.PauseRepository + "@sha256:22"}},
+			{
+				RepoTags:    []string{engine.PauseRepository + ":0123"},
+				RepoDigests: []string{engine.PauseRepository + "@sha256:22"},
+			},
 			{RepoTags: []string{}, RepoDigests: []string{}, Size: 9}, // its name was given to another image
 		})
 	})

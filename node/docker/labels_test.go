@@ -50,7 +50,8 @@ func TestHostPorts(t *testing.T) {
 			Protocol: corev1.ProtocolUDP,
 		}, {HostPort: 8081, Port: 81},
 	}
-	if diff := cmp.Diff(want, engine.HostPorts(p), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
+	diff := cmp.Diff(want, engine.HostPorts(p), cmp.Comparer(func(a, b netip.Addr) bool { return a == b }))
+	if diff != "" {
 		t.Error(diff)
 	}
 	p.Spec.HostNetwork = true

@@ -129,7 +129,8 @@ func (pl *podLister) addContainer(
 		Running: engine.StateOf(string(c.State)) == runtime.Running,
 		Created: id.Created,
 	}
-	s.Held = s.Running || c.State == container.StatePaused || c.State == engine.StateUnlisted || addresses[c.ID].IsValid()
+	hasProcess := s.Running || c.State == container.StatePaused || c.State == engine.StateUnlisted
+	s.Held = hasProcess || addresses[c.ID].IsValid()
 	s.IP = pl.sandboxIP(manifest, addresses[c.ID])
 	// A sandbox without a network does not count as running, because no container may start in it.
 	s.Running = s.Running && (manifest.Spec.HostNetwork || s.IP.IsValid())

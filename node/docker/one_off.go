@@ -65,7 +65,8 @@ func oneOffConfig(
 		labels[key] = original.Config.Labels[key]
 	}
 	name := "one-off-" + strings.ToLower(rand.Text()[:8])
-	labels[labelDebug] = engine.JoinName(name, labels[engine.LabelPod], labels[engine.LabelNamespace], labels[engine.LabelUID], "debug")
+	labels[labelDebug] = engine.JoinName(name, labels[engine.LabelPod], labels[engine.LabelNamespace],
+		labels[engine.LabelUID], "debug")
 	config := &container.Config{
 		Image:       original.Image,
 		Labels:      labels,

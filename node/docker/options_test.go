@@ -32,7 +32,10 @@ func TestDeviceOptionsGetDockersDefaults(t *testing.T) {
 }
 
 func TestPidsLimitCannotExceedTheNodes(t *testing.T) {
-	cm := &containerManager{engine: &engine.Client{}, defaults: &containerDefaults{limits: host.ProcessLimits{PIDs: 100}}}
+	cm := &containerManager{
+		engine:   &engine.Client{},
+		defaults: &containerDefaults{limits: host.ProcessLimits{PIDs: 100}},
+	}
 	p := pod("pids")
 	for option, want := range map[int64]int64{-1: 100, 50: 50, 200: 100} {
 		cfg := runtime.ContainerConfig{Pod: p, Container: &p.Spec.Containers[0]}

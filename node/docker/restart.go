@@ -128,7 +128,8 @@ func (sm *sandboxManager) restartSandbox(ctx context.Context, id string) (*conta
 	if err != nil {
 		return nil, err
 	}
-	if err := sm.engine.RecordRestart(ctx, started, engine.Restart{At: engine.ParseTime(started.State.StartedAt)}); err != nil {
+	restart := engine.Restart{At: engine.ParseTime(started.State.StartedAt)}
+	if err := sm.engine.RecordRestart(ctx, started, restart); err != nil {
 		return nil, err
 	}
 	return sm.inspectStarted(ctx, id)

@@ -120,7 +120,8 @@ func New(config Config) (*Runtime, error) {
 	defaults := &containerDefaults{limits: limits.WithDefaults(config.Root, oom), oom: oom}
 	r.addVolumes(config, helpers)
 	r.Builder = build.New(client, r.Manager, helpers, dir, config.Root)
-	r.External = networks.New(client, helpers, networks.Pods{List: r.recentPods, Addresses: network.sandboxAddresses}, dir)
+	pods := networks.Pods{List: r.recentPods, Addresses: network.sandboxAddresses}
+	r.External = networks.New(client, helpers, pods, dir)
 	r.addPodManagers(config, defaults)
 	r.addNodeServices(config, defaults)
 	return r, nil

@@ -30,7 +30,10 @@ func composeLabels(p *corev1.Pod, container string) map[string]string {
 	if service == nil {
 		return nil
 	}
-	return map[string]string{engine.ComposeProjectLabel: service.Project + engine.ProjectSuffix, engine.ComposeServiceLabel: service.Name}
+	return map[string]string{
+		engine.ComposeProjectLabel: service.Project + engine.ProjectSuffix,
+		engine.ComposeServiceLabel: service.Name,
+	}
 }
 
 // adoptAdvice is the setting that lets a project use the volumes of Compose.
@@ -71,7 +74,8 @@ func (sm *sandboxManager) ComposeContainers(ctx context.Context) (map[string][]s
 	foreign, err := sm.engine.ListRunningForeign(ctx)
 	names := map[string][]string{}
 	for _, c := range foreign {
-		if project := c.Labels[engine.ComposeProjectLabel]; project != "" && c.Labels[engine.ComposeOneOffLabel] == "False" {
+		project := c.Labels[engine.ComposeProjectLabel]
+		if project != "" && c.Labels[engine.ComposeOneOffLabel] == "False" {
 			names[project] = append(names[project], engine.ForeignName(c))
 		}
 	}

@@ -25,7 +25,11 @@ import (
 // composeUp starts a container of a project as Compose would, and waits until it has run a script.
 func (f *fixture) composeUp(t *testing.T, project, image, script string, binds ...string) (id string) {
 	t.Helper()
-	labels := map[string]string{engine.ComposeProjectLabel: project, engine.ComposeServiceLabel: "main", engine.ComposeOneOffLabel: "False"}
+	labels := map[string]string{
+		engine.ComposeProjectLabel: project,
+		engine.ComposeServiceLabel: "main",
+		engine.ComposeOneOffLabel:  "False",
+	}
 	config := &container.Config{Image: image, Cmd: []string{"sleep", "600"}, Labels: labels}
 	host := &container.HostConfig{NetworkMode: "none", Binds: binds}
 	created, err := f.engine.API().ContainerCreate(t.Context(), config, host, nil, nil, project+"_main_1")

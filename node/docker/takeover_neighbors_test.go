@@ -28,7 +28,10 @@ func TestTakeoverNamesTheContainersThatWouldLoseTheProject(t *testing.T) {
 		"another network":  {"blog_default", "blog", false, "stop Compose"},
 		"default bridge":   {"bridge", "blog", false, "stop Compose"},
 	} {
-		other := container.Summary{Names: []string{"/app"}, Labels: map[string]string{engine.ComposeProjectLabel: tc.project}}
+		other := container.Summary{
+			Names:  []string{"/app"},
+			Labels: map[string]string{engine.ComposeProjectLabel: tc.project},
+		}
 		other.NetworkSettings = &container.NetworkSettingsSummary{
 			Networks: map[string]*network.EndpointSettings{tc.network: {}},
 		}

@@ -85,6 +85,6 @@ type Start struct {
 // Removal describes a Pod that is about to be removed from the engine.
 type Removal struct {
 	Pod            *corev1.Pod
-	BeforeDeletion *corev1.Pod                    // with its last status before its deletion began; nil if that is unknown
+	BeforeDeletion *corev1.Pod                    // with its last status before that; nil if it is unknown
 	Instances      map[string][]runtime.Container // those that have run and still exist, by container; newest first
 }

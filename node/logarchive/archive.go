@@ -97,7 +97,9 @@ func (a *Archive) Run(ctx context.Context) error {
 // Save saves the logs of a Pod's stopped containers, which are given newest first. It keeps the logs that it can read
 // before ctx ends. Of a long one it saves only the end, because a successor may be waiting, and leaves the rest to Run.
 // It does nothing if the Pod is saved already, because its containers may be partly removed by now.
-func (a *Archive) Save(ctx context.Context, rt runtime.LogReader, pod podlog.Pod, containers []runtime.Container) error {
+func (a *Archive) Save(
+	ctx context.Context, rt runtime.LogReader, pod podlog.Pod, containers []runtime.Container,
+) error {
 	if a == nil || a.limit <= 0 || len(containers) == 0 || a.Has(pod.UID) {
 		return nil
 	}

@@ -20,7 +20,9 @@ func (r *Report) IsCompose() bool {
 	case len(r.Pods.Workloads)+len(r.Volumes)+len(r.Transfers) > 0:
 		return true
 	}
-	return len(r.Objects) > 0 && !slices.ContainsFunc(r.Objects, func(c plan.ObjectChange) bool { return c.Compose == nil })
+	return len(r.Objects) > 0 && !slices.ContainsFunc(r.Objects, func(c plan.ObjectChange) bool {
+		return c.Compose == nil
+	})
 }
 
 // Words are the nouns for a report's Pods and claims.

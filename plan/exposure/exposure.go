@@ -51,7 +51,9 @@ func gatewayNotes(desired []plan.Desired, deferrals []upgrade.Deferral, r state.
 }
 
 // routeNotes returns a note on each selected route of a Gateway, which says what becomes of its hosts.
-func routeNotes(desired []plan.Desired, parent *plan.Desired, selects func(*plan.Desired) bool, text string) (notes []object.Problem) {
+func routeNotes(
+	desired []plan.Desired, parent *plan.Desired, selects func(*plan.Desired) bool, text string,
+) (notes []object.Problem) {
 	for i := range desired {
 		d := &desired[i]
 		route, ok := traffic.RouteOf(d.Object)

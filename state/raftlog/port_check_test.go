@@ -38,21 +38,22 @@ func TestPortCheckKeepsLeaderWithoutTransferee(t *testing.T) {
 		network := newNetwork(t)
 		first := network.start(t, "s1")
 		first.awaitLeadership(t)
-		if reached, unreached := (portChecker{first.Log}).countProbeResults(t.Context()); reached != 0 || unreached != 0 {
+		checker := portChecker{first.Log}
+		if reached, unreached := checker.countProbeResults(t.Context()); reached != 0 || unreached != 0 {
 			t.Errorf("a single server: %d voters reach it, %d do not; want 0 and 0", reached, unreached)
 		}
 		second := network.start(t, "s2")
 		if err := first.AddVoter(t.Context(), "s2", second.address()); err != nil {
 			t.Fatal(err)
 		}
-		if reached, unreached := (portChecker{first.Log}).countProbeResults(t.Context()); reached != 1 || unreached != 0 {
+		if reached, unreached := checker.countProbeResults(t.Context()); reached != 1 || unreached != 0 {
 			t.Errorf("with an open port: %d voters reach it, %d do not; want 1 and 0", reached, unreached)
 		}
 		network.closePort(t, first.address())
-		if reached, unreached := (portChecker{first.Log}).countProbeResults(t.Context()); reached != 0 || unreached != 1 {
+		if reached, unreached := checker.countProbeResults(t.Context()); reached != 0 || unreached != 1 {
 			t.Errorf("with a closed port: %d voters reach it, %d do not; want 0 and 1", reached, unreached)
 		}
-		if err := (portChecker{first.Log}).transferToReachable(t.Context()); !errors.Is(err, ErrNoTransferee) {
+		if err := checker.transferToReachable(t.Context()); !errors.Is(err, ErrNoTransferee) {
 			t.Errorf("err = %v, want ErrNoHeir", err)
 		}
 		first.write(t, "after", 1)

@@ -48,7 +48,8 @@ func TestOldTextsAreCutWhereOutputMayBegin(t *testing.T) {
 		"it was interrupted: Pod j-1: node n1 is lost":       "",
 		"it would delete 30 of 40 objects":                   "",
 	} {
-		if got := containeroutput.OldTextWithoutOutput(kept + cut); got != kept || containeroutput.OldTextWithoutOutput(got) != got {
+		got := containeroutput.OldTextWithoutOutput(kept + cut)
+		if got != kept || containeroutput.OldTextWithoutOutput(got) != got {
 			t.Errorf("%q becomes %q, want %q", kept+cut, got, kept)
 		}
 	}

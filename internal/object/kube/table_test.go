@@ -99,7 +99,8 @@ func TestTableOfRevisions(t *testing.T) {
 		t.Errorf("cells (-want +got):\n%s", diff)
 	}
 	r.Status.Phase = object.RevisionFailed
-	if took := columns.Table(object.KindFor[*object.Revision](), []object.Object{r}).Rows[0].Cells[9]; took != "<none>" {
+	took := columns.Table(object.KindFor[*object.Revision](), []object.Object{r}).Rows[0].Cells[9]
+	if took != "<none>" {
 		t.Errorf("a failed revision shows %v as the time it took to converge, want <none>", took)
 	}
 }

@@ -152,5 +152,7 @@ func mountedPaths(p *project.Project) (paths []string) {
 		paths = append(paths, config.File)
 	}
 	slices.Sort(paths)
-	return slices.DeleteFunc(slices.Compact(paths), func(name string) bool { return name == "" || strings.HasPrefix(name, "/") })
+	return slices.DeleteFunc(slices.Compact(paths), func(name string) bool {
+		return name == "" || strings.HasPrefix(name, "/")
+	})
 }

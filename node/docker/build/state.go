@@ -17,7 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/buildkit"
 )
 
-// buildStateFile, in Config.DataDir, holds a buildState.
+// buildStateFile, in the data directory, holds a buildState.
 const buildStateFile = "builds.json"
 
 // imageContent is what containerd's image store reveals only by exporting the whole image.

@@ -19,7 +19,7 @@ import (
 // generated name. The file is written before the rename, and counts only while the container has an alias. So an agent
 // may die between the two.
 
-// namesDir is the directory in Config.DataDir with these files, named by the IDs of their containers.
+// namesDir is the directory in the data directory with these files, named by the IDs of their containers.
 const namesDir = "names"
 
 // nameFiles stores generated names. It caches nothing, because node.Fallback writes them too.

@@ -29,8 +29,8 @@ const (
 	ComposeProjectLabel = "com.docker.compose.project"
 	ComposeServiceLabel = "com.docker.compose.service"
 	ComposeOneOffLabel  = "com.docker.compose.oneoff" // "True" for `docker compose run`, else "False"
-	// ProjectSuffix follows the name of a project in the labels of our containers. Compose allows no dot in a name, so it
-	// never takes them for its own: `docker-compose down` would stop all containers that have the project's label.
+	// ProjectSuffix follows the name of a project in the labels of our containers. Compose allows no dot in a name, so
+	// it never takes them for its own: `docker-compose down` would stop all containers that have the project's label.
 	ProjectSuffix = ".mainstay"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/host"
 )
 
-// trackedDir is the directory in Config.DataDir with a file for each trackedContainer, named by its ID.
+// trackedDir is the directory in the data directory with a file for each trackedContainer, named by its ID.
 const trackedDir = "containers"
 
 // trackedContainer is enough to find and stop a container without the engine. It holds no secret.

@@ -13,8 +13,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 )
 
-// pullHistoryFile is the file in Config.DataDir that records which images Mainstay has pulled. The engine cannot label
-// a pulled image, so without this record Mainstay could not tell its own images from images that somebody else pulled.
+// pullHistoryFile is the file in the data directory that records which images Mainstay has pulled. The engine cannot
+// label a pulled image, so without this record Mainstay could not tell its own images from images that somebody else
+// pulled.
 const pullHistoryFile = "images.json"
 
 // pullRecord is the record of an image that was not on the engine before Mainstay pulled it.

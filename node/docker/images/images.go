@@ -174,7 +174,8 @@ func (im *Manager) Images(ctx context.Context) ([]corev1.ContainerImage, error) 
 	var images []corev1.ContainerImage
 	for _, i := range list {
 		names := slices.DeleteFunc(slices.Concat(i.RepoDigests, i.RepoTags), func(name string) bool {
-			isInternal := strings.HasPrefix(name, engine.PauseRepository) || strings.HasPrefix(name, engine.IncomingRepository)
+			isInternal := strings.HasPrefix(name, engine.PauseRepository) ||
+				strings.HasPrefix(name, engine.IncomingRepository)
 			return name == "<none>:<none>" || name == "<none>@<none>" || isInternal
 		})
 		if len(names) > 0 {

@@ -16,7 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/ambassador"
 )
 
-// addressBookFile, in Config.DataDir, keeps the addressBook for the next agent.
+// addressBookFile, in the data directory, keeps the addressBook for the next agent.
 const addressBookFile = "docker-addresses.json"
 
 // unnoticedFor is how long an ambassador may have another address before somebody may have reloaded a proxy.

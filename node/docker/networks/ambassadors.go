@@ -80,7 +80,11 @@ func (as *ambassadorSync) startOnNetwork(
 	if err := as.helpers.RemoveNamed(ctx, name); err != nil {
 		return "", err
 	}
-	labels := map[string]string{engine.LabelCluster: as.engine.Cluster, engine.LabelHelper: name, labelAmbassador: label}
+	labels := map[string]string{
+		engine.LabelCluster: as.engine.Cluster,
+		engine.LabelHelper:  name,
+		labelAmbassador:     label,
+	}
 	hostConfig := &container.HostConfig{
 		NetworkMode:    container.NetworkMode(networkName),
 		RestartPolicy:  container.RestartPolicy{Name: container.RestartPolicyAlways},

@@ -52,7 +52,8 @@ type networkInspector struct {
 func (ni *networkInspector) inspect(ctx context.Context, name string) (*dockerNetwork, error) {
 	callCtx, endCall := engine.BeginCall(ctx, engine.ReadTimeout, "inspect network "+name)
 	found, err := ni.engine.API().NetworkInspect(callCtx, name, network.InspectOptions{})
-	if err := endCall(engine.IgnoreNotFound(err)); err != nil || found.Name != name { // it also matches the start of an ID
+	err = endCall(engine.IgnoreNotFound(err))
+	if err != nil || found.Name != name { // it also matches the start of an ID
 		delete(ni.known, name)
 		return nil, err
 	}
@@ -127,7 +128,8 @@ func (n *dockerNetwork) find(matches func(endpoint) bool) *endpoint {
 // composeContainer returns a container in which Compose runs a service, or nil.
 func (n *dockerNetwork) composeContainer(key ambassador.Key, project string) *endpoint {
 	return n.find(func(e endpoint) bool {
-		isService := e.labels[engine.ComposeProjectLabel] == project && e.labels[engine.ComposeServiceLabel] == key.Service
+		isService := e.labels[engine.ComposeProjectLabel] == project &&
+			e.labels[engine.ComposeServiceLabel] == key.Service
 		return isService && e.labels[engine.ComposeOneOffLabel] == "False"
 	})
 }

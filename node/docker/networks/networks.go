@@ -188,7 +188,8 @@ func (en *External) followEvents(ctx context.Context) {
 	} {
 		filter.Add("event", string(action))
 	}
-	messages, errs := en.engine.API().Events(ctx, events.ListOptions{Filters: filter, Since: engine.Timestamp(time.Now())})
+	options := events.ListOptions{Filters: filter, Since: engine.Timestamp(time.Now())}
+	messages, errs := en.engine.API().Events(ctx, options)
 	en.wake.Send() // events may have been missed
 	for {
 		select {

@@ -74,8 +74,8 @@ func New(config Config) *Server {
 	return s
 }
 
-// Apply replaces the names with those in n; see routing.Subscriber. It does not disturb lookups in progress. If Run cannot
-// listen, Apply also returns the listen error, so that the caller can report it.
+// Apply replaces the names with those in n; see routing.Subscriber. It does not disturb lookups in progress. If Run
+// cannot listen, Apply also returns the listen error, so that the caller can report it.
 func (s *Server) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	next := newTable()
 	if current := s.table.Load(); current != nil {

@@ -83,8 +83,8 @@ func New(config Config) *Monitor {
 	return &Monitor{config: config, cidrsChanged: wakeup.New()}
 }
 
-// Apply updates the addresses to probe; see routing.Subscriber. It does not block, and returns the problem that Run last
-// found.
+// Apply updates the addresses to probe; see routing.Subscriber. It does not block, and returns the problem that Run
+// last found.
 func (m *Monitor) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/node/network/iptables"
-	"github.com/mainstay-cluster/mainstay/node/network/proxy"
+	"github.com/mainstay-cluster/mainstay/node/network/servicenat"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -59,7 +59,7 @@ func servicePortsOf(n *nodeproto.Network, node string) (ports []publishedPort) {
 		if svc.Spec.Type == corev1.ServiceTypeClusterIP {
 			continue
 		}
-		for _, p := range proxy.PortsOnNode(svc, n.EndpointSlicesOf(name), node, n.Peers[node].Zone) {
+		for _, p := range servicenat.PortsOnNode(svc, n.EndpointSlicesOf(name), node, n.Peers[node].Zone) {
 			isRestricted := p.IsBalancer && len(svc.Spec.LoadBalancerSourceRanges) > 0
 			if len(p.Endpoints) > 0 && !isRestricted {
 				ports = append(ports, publishedPort{port: portOf(int(p.Number), p.Protocol), target: p.Endpoints[0]})

@@ -11,7 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/iptables"
 )
 
-// serviceMark is the bit of connections that node/network/proxy has translated for a Service; see DESIGN.md.
+// serviceMark is the bit of connections that node/network/servicenat has translated for a Service; see DESIGN.md.
 const serviceMark = "0x4000"
 
 // commentPrefix starts the comment of our rules in the chains of others.

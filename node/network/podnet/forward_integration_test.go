@@ -26,7 +26,7 @@ func (m *labHost) dropForwarded(t *testing.T) {
 }
 
 // A host that drops all other forwarded packets still sends connections to a Service on to Pods of other hosts, through
-// the link they came in by. The test makes its own table in place of node/network/proxy's.
+// the link they came in by. The test makes its own table in place of node/network/servicenat's.
 func TestServicesAreForwardedToOtherHosts(t *testing.T) {
 	l, a, b, c := threeHosts(t)
 	podA, ipA := a.attachSandbox(t, "a")

@@ -13,7 +13,7 @@ import (
 const (
 	setNodes   = "nodes"   // addresses of other nodes that have a route to this node's Pods
 	mapSources = "sources" // address of another node → the address by which it sees this node
-	// masqueradedService matches the connections that node/network/proxy wants masqueraded; see DESIGN.md.
+	// masqueradedService matches the connections that node/network/servicenat wants masqueraded; see DESIGN.md.
 	masqueradedService = "ct mark and 0xc000 == 0xc000 ct status dnat "
 )
 

@@ -67,8 +67,8 @@ type waiter struct {
 	done  chan struct{} // closed once isMet has returned true
 }
 
-// await waits until a condition holds for the network that the subscribers have applied. It returns false if ctx is done
-// first. The sync loop calls isMet, and holds mu meanwhile.
+// await waits until a condition holds for the network that the subscribers have applied. It returns false if ctx is
+// done first. The sync loop calls isMet, and holds mu meanwhile.
 func (f *Follower) await(ctx context.Context, isMet func() bool) bool {
 	w := &waiter{isMet: isMet, done: make(chan struct{})}
 	f.mu.Lock()

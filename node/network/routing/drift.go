@@ -7,8 +7,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 )
 
-// repairRetryDelay is the minimum time between two repairs of a failing subscriber. The subscriber's own failed writes may look
-// like drift.
+// repairRetryDelay is the minimum time between two repairs of a failing subscriber. The subscriber's own failed writes
+// may look like drift.
 const repairRetryDelay = time.Second
 
 // forwardDrift makes runSyncLoop call a subscriber whenever the subscriber reports drift, until ctx is done.

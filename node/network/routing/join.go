@@ -26,8 +26,8 @@ func (f *Follower) WaitForNames(ctx context.Context, uid types.UID, address stri
 	f.await(ctx, func() bool { return f.memberAddresses(f.view)[uid] == address })
 }
 
-// WaitForService waits until the subscribers know a Service that gives a Pod names on Docker's networks, but at most for
-// joinTimeout. The Pod's address may depend on them.
+// WaitForService waits until the subscribers know a Service that gives a Pod names on Docker's networks, but at most
+// for joinTimeout. The Pod's address may depend on them.
 func (f *Follower) WaitForService(ctx context.Context, pod *corev1.Pod) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
