@@ -8,24 +8,25 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 // clusterWithData returns a converged cluster with the claim default/data.
 func clusterWithData(backups *object.BackupsSpec) []object.Object {
-	cluster := clusterAt(commit1, commit1[:12])
+	cluster := clitest.ClusterAt(commit1, commit1[:12])
 	cluster.Spec.Backups, cluster.Status.Level = backups, object.Level
-	claim := &corev1.PersistentVolumeClaim{ObjectMeta: meta("default", "data")}
+	claim := &corev1.PersistentVolumeClaim{ObjectMeta: clitest.Meta("default", "data")}
 	claim.UID, claim.Spec.VolumeName, claim.Status.Phase = "claim", "v-data", corev1.ClaimBound
-	volume := volumeFor("data", "", corev1.VolumeBound, "")
+	volume := clitest.VolumeFor("data", "", corev1.VolumeBound, "")
 	volume.Spec.ClaimRef.Namespace, volume.Spec.ClaimRef.UID = "default", claim.UID
-	return []object.Object{cluster, claim, volume, revision(commit1, 1, object.RevisionConverged)}
+	return []object.Object{cluster, claim, volume, clitest.Revision(commit1, 1, object.RevisionConverged)}
 }
 
 func backupOfData() *object.Backup {
 	hoursAgo := func(n time.Duration) metav1.Time { return metav1.NewTime(time.Now().Add(-n * time.Hour)) }
-	b := &object.Backup{ObjectMeta: meta("default", "data")}
+	b := &object.Backup{ObjectMeta: clitest.Meta("default", "data")}
 	b.Status.Snapshots = []object.BackupSnapshot{
 		{ID: "4f2a91c0", Time: hoursAgo(10), Bytes: 3 << 29, Consistency: object.ConsistencyHooks},
 		{ID: "9be01d77", Time: hoursAgo(34), Bytes: 1 << 30, Consistency: object.ConsistencyLive},
@@ -36,7 +37,7 @@ func backupOfData() *object.Backup {
 }
 
 func TestBackupsAndTransfersAreShown(t *testing.T) {
-	move := &object.VolumeTask{ObjectMeta: meta("default", "transfer.data")}
+	move := &object.VolumeTask{ObjectMeta: clitest.Meta("default", "transfer.data")}
 	move.Spec = object.VolumeTaskSpec{Type: object.TaskMove, Claim: "data", Step: object.StepCopy, Node: "n2"}
 	move.Status = object.VolumeTaskStatus{DoneBytes: 1 << 30, TotalBytes: 2 << 30}
 	c := startCluster(t, append(clusterWithData(&object.BackupsSpec{Repository: "/b"}), backupOfData(), move)...)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/go-git/go-git/v5"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
@@ -39,8 +40,8 @@ func webBuildIn(t *testing.T, tree load.Tree, err error) *object.ImageBuild {
 }
 
 func TestP8WorktreeNamesTheImageOfItsCommit(t *testing.T) {
-	newClone(t)
-	shell(t, `git rm -qr a c; put shop/old shop/bin/run shop/logs/a.log shop/gone shop/edited
+	clitest.NewClone(t)
+	clitest.Shell(t, `git rm -qr a c; put shop/old shop/bin/run shop/logs/a.log shop/gone shop/edited
 		echo 'services: {web: {build: .}}' >shop/compose.yaml; printf 'FROM a\nCOPY . .' >shop/Dockerfile
 		echo '*.log' >.gitignore; echo '* text=auto' >.gitattributes; printf 'a\r\n' >shop/crlf
 		touch -t 202001010000 shop/old shop/crlf; git add -A; git commit -qm second
@@ -49,7 +50,7 @@ func TestP8WorktreeNamesTheImageOfItsCommit(t *testing.T) {
 	tree, err := worktree.Read(".", "")
 	planned := webBuildIn(t, tree, err)
 
-	shell(t, "git add -A; git commit -qm third")
+	clitest.Shell(t, "git add -A; git commit -qm third")
 	repo, err := git.PlainOpen(".")
 	if err != nil {
 		t.Fatal(err)
@@ -64,9 +65,9 @@ func TestPlanNamesChangedFilesOfBuildWithoutUploadingThem(t *testing.T) {
 	repo := repository(t, builtShop("FROM a\nCOPY src /src\n"))
 	head := currentCommit()
 	tree, err := load.Git(repo.Storer, head, "")
-	cluster := clusterAt(head.String(), head.String()[:12])
+	cluster := clitest.ClusterAt(head.String(), head.String()[:12])
 	cluster.Status.Level = object.Level
-	c := startCluster(t, cluster, revision(head.String(), 1, object.RevisionConverged))
+	c := startCluster(t, cluster, clitest.Revision(head.String(), 1, object.RevisionConverged))
 	statetest.Update(t, c.store, func(tx *state.Txn) { tx.Create(webBuildIn(t, tree, err).DeepCopy()) })
 	c.plan.Objects = []plan.ObjectChange{{Action: plan.Update, Kind: "ImageBuild", Namespace: "shop", Name: "web"}}
 	c.plan.Images = []plan.ImageChange{{Namespace: "shop", ImageBuild: "web", Titles: []string{"service shop/web"}}}
@@ -122,6 +123,6 @@ func TestLintRefusesAContextAboveTheLimit(t *testing.T) {
 	}
 	expectRun(t, 1, "lint", "shop/compose.yaml:3:",
 		"with shop/src/main.sh, the files of the build have more than 1024 MiB")
-	shell(t, "git init -q")
+	clitest.Shell(t, "git init -q")
 	expectRun(t, 1, "lint", "more than 1024 MiB: exclude some in .dockerignore")
 }

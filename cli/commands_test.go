@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
@@ -28,12 +29,12 @@ import (
 )
 
 func TestHistory(t *testing.T) {
-	failed := converged(testNow)
+	failed := clitest.Converged(testNow)
 	failed.Status.Phase = object.RevisionFailed
 	commits := []history.Commit{
-		history.CommitOf(held(testNow), ""),
-		history.CommitOf(rejected(testNow), ""),
-		history.CommitOf(converged(testNow), commit1[:12]),
+		history.CommitOf(clitest.Held(testNow), ""),
+		history.CommitOf(clitest.Rejected(testNow), ""),
+		history.CommitOf(clitest.Converged(testNow), commit1[:12]),
 		history.CommitOf(failed, ""),
 	}
 	var b strings.Builder
@@ -44,9 +45,9 @@ func TestHistory(t *testing.T) {
 }
 
 func TestHistoryShowsTheImageThatRan(t *testing.T) {
-	rev := converged(testNow)
+	rev := clitest.Converged(testNow)
 	rev.Status.Images = []object.RevisionImage{{Container: "web", Digest: "sha256:0123456789abcdef0123"}}
-	got := startCluster(t, clusterAt(commit1, commit1[:12]), rev).run(t, "history")
+	got := startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), rev).run(t, "history")
 	if !strings.Contains(got.out, "IMAGE") || !strings.Contains(got.out, " 0123456789ab ") {
 		t.Errorf("got %+v", got)
 	}
@@ -54,9 +55,9 @@ func TestHistoryShowsTheImageThatRan(t *testing.T) {
 
 func TestHistoryOrderAndLimit(t *testing.T) {
 	c := startCluster(t,
-		clusterAt(commit2, commit2[:12]),
-		revision(commit1, 1, object.RevisionSuperseded),
-		revision(commit2, 2, object.RevisionConverged),
+		clitest.ClusterAt(commit2, commit2[:12]),
+		clitest.Revision(commit1, 1, object.RevisionSuperseded),
+		clitest.Revision(commit2, 2, object.RevisionConverged),
 	)
 	got := c.run(t, "history", "--limit", "1", "-o", "json")
 	var commits []history.Commit
@@ -71,22 +72,10 @@ func TestHistoryOrderAndLimit(t *testing.T) {
 	}
 }
 
-func event(name, pod, kind string, ago time.Duration) *corev1.Event {
-	e := &corev1.Event{
-		ObjectMeta:     meta("default", name),
-		Type:           kind,
-		Reason:         "Because",
-		Message:        "message of " + name,
-		InvolvedObject: corev1.ObjectReference{Kind: "Pod", Namespace: "default", Name: pod},
-	}
-	e.LastTimestamp.Time = time.Now().Add(-ago)
-	return e
-}
-
 func TestEvents(t *testing.T) {
 	c := startCluster(t,
-		event("e1", "web", corev1.EventTypeNormal, 5*time.Minute),
-		event("e2", "db", corev1.EventTypeWarning, 10*time.Minute),
+		clitest.Event("e1", "web", corev1.EventTypeNormal, 5*time.Minute),
+		clitest.Event("e2", "db", corev1.EventTypeWarning, 10*time.Minute),
 	)
 	for name, tc := range map[string]struct {
 		args []string
@@ -110,14 +99,14 @@ func TestEvents(t *testing.T) {
 }
 
 func TestEventsWatch(t *testing.T) {
-	c := startCluster(t, event("e1", "web", corev1.EventTypeNormal, 0))
+	c := startCluster(t, clitest.Event("e1", "web", corev1.EventTypeNormal, 0))
 	ctx, cancel := context.WithCancel(t.Context())
 	out := &lineRecorder{wanted: 3, done: cancel}
 	out.each = func(n int) {
 		if n == 2 {
 			statetest.Put(t, c.store,
-				event("e2", "db", corev1.EventTypeNormal, 0),
-				event("e3", "web", corev1.EventTypeNormal, 0),
+				clitest.Event("e2", "db", corev1.EventTypeNormal, 0),
+				clitest.Event("e3", "web", corev1.EventTypeNormal, 0),
 			)
 		}
 	}
@@ -128,9 +117,9 @@ func TestEventsWatch(t *testing.T) {
 }
 
 func TestLogsErrors(t *testing.T) {
-	pod := readyPod("default", "web-1")
+	pod := clitest.ReadyPod("default", "web-1")
 	pod.Spec.Containers = append(pod.Spec.Containers, corev1.Container{Name: "sidecar"})
-	startCluster(t, pod, unschedulable("late"), node("n1")).check(t, map[string]outcome{
+	startCluster(t, pod, clitest.Unschedulable("late"), clitest.Node("n1")).check(t, map[string]outcome{
 		"logs":                 {2, "", "a Pod is required"},
 		"logs x":               {1, "", "pod \"x\" not found in namespace default\n"},
 		"logs deploy/x":        {1, "", "deployment \"x\" not found in namespace default\n"},
@@ -161,9 +150,9 @@ func TestConnectionErrorsSuggestRemedy(t *testing.T) {
 		"server down":         {unreachable, "Is `mainstay up` running there?"},
 		"wrong credentials":   {wrongPath, "does not accept the credentials in " + wrongPath},
 		"another program":     {html, "to /api/v1/pods (is it a Mainstay server?)"},
-		"broken kubeconfig":   {fileOf(t, "clusters: 7"), "it must be YAML with clusters, users and contexts"},
-		"broken key":          {fileOf(t, brokenKey), "has no usable credentials"},
-		"empty kubeconfig":    {fileOf(t, ""), "defines no cluster"},
+		"broken kubeconfig":   {clitest.FileOf(t, "clusters: 7"), "it must be YAML with clusters, users and contexts"},
+		"broken key":          {clitest.FileOf(t, brokenKey), "has no usable credentials"},
+		"empty kubeconfig":    {clitest.FileOf(t, ""), "defines no cluster"},
 		"another CA":          {withOtherCA(t, up.kubeconfig), "its certificate was issued by another CA"},
 		"kubeconfig is a dir": {t.TempDir(), "kubeconfig "},
 	} {
@@ -216,15 +205,6 @@ func mustRead(t *testing.T, path string) string {
 	return string(data)
 }
 
-func fileOf(t *testing.T, text string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "kubeconfig")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 // withOtherCA copies a kubeconfig, but replaces the CA with one that has not issued the server's certificate.
 func withOtherCA(t *testing.T, kubeconfig string) string {
 	t.Helper()
@@ -241,11 +221,11 @@ func withOtherCA(t *testing.T, kubeconfig string) string {
 	text := mustRead(t, kubeconfig)
 	before, after, _ := strings.Cut(text, "certificate-authority:")
 	_, after, _ = strings.Cut(after, "}")
-	return fileOf(t, before+"certificate-authority-data: "+base64.StdEncoding.EncodeToString(ca)+"}"+after)
+	return clitest.FileOf(t, before+"certificate-authority-data: "+base64.StdEncoding.EncodeToString(ca)+"}"+after)
 }
 
 func TestWaitWithoutCommit(t *testing.T) {
-	c := startCluster(t, clusterAt(commit1, commit1[:12]), converged(testNow))
+	c := startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), clitest.Converged(testNow))
 	t.Chdir(t.TempDir())
 	if got := c.run(t, "wait", "--timeout", "2m"); got.code != 0 || !strings.Contains(got.out, "1111111") {
 		t.Errorf("outside of a repository: code %d: %s%s", got.code, got.out, got.err)
@@ -283,10 +263,10 @@ func TestProgressDeduplicatesPullErrors(t *testing.T) {
 }
 
 func TestEventsBreakTiesByVersion(t *testing.T) {
-	scheduled := event("b", "web", corev1.EventTypeNormal, 0)
+	scheduled := clitest.Event("b", "web", corev1.EventTypeNormal, 0)
 	scheduled.LastTimestamp.Time = testNow
 	scheduled.ResourceVersion = "9"
-	pulled := event("a", "web", corev1.EventTypeNormal, 0)
+	pulled := clitest.Event("a", "web", corev1.EventTypeNormal, 0)
 	pulled.LastTimestamp.Time = testNow
 	pulled.ResourceVersion = "10"
 	if output.CompareEvents(scheduled, pulled) >= 0 {

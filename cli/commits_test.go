@@ -12,6 +12,7 @@ import (
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -352,9 +353,9 @@ func TestBlameAndHistoryDefaultToActiveCommit(t *testing.T) {
 	repo := emptyRepository(t)
 	first := commitAs(t, repo, 1, "Ada", map[string]string{"deploy/web.yaml": webV1})
 	commitAs(t, repo, 2, "Bob", map[string]string{"deploy/web.yaml": webV2})
-	cluster := clusterAt(first, first[:12])
+	cluster := clitest.ClusterAt(first, first[:12])
 	cluster.Status.Path = "deploy"
-	c := startCluster(t, cluster, revision(first, 1, object.RevisionConverged), deployment("web", 1, 1))
+	c := startCluster(t, cluster, clitest.Revision(first, 1, object.RevisionConverged), clitest.Deployment("web", 1, 1))
 	const image = "spec.template.spec.containers[0].image"
 	blamed := blameByField(t, c.run(t, "blame", "deploy/web", image, "-o", "json"))
 	if blamed[image] != "Ada@deploy/web.yaml:12" {

@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -221,7 +222,7 @@ volumes: {data: {}}
 func runningProject(t *testing.T, name string) (objects []object.Object) {
 	for _, obj := range loadFiles(t, shopFiles("services:", "name: "+name+"\nservices:")) {
 		if d, ok := obj.(*appsv1.Deployment); ok {
-			pod := owned(readyPod(name, d.Name+"-1"), "ReplicaSet", "apps/v1", d.Name, name+d.Name)
+			pod := clitest.Owned(clitest.ReadyPod(name, d.Name+"-1"), "ReplicaSet", "apps/v1", d.Name, name+d.Name)
 			pod.Labels, pod.Spec.Containers = d.Spec.Template.Labels, d.Spec.Template.Spec.Containers
 			pod.Spec.InitContainers = d.Spec.Template.Spec.InitContainers
 			objects = append(objects, d.DeepCopy(), pod)
@@ -229,13 +230,13 @@ func runningProject(t *testing.T, name string) (objects []object.Object) {
 			objects = append(objects, service.DeepCopy())
 		}
 	}
-	return append(objects, &corev1.Namespace{ObjectMeta: meta("", name)})
+	return append(objects, &corev1.Namespace{ObjectMeta: clitest.Meta("", name)})
 }
 
 func TestHintNamesServiceOfProjectThatIsCalledLikeAKind(t *testing.T) {
-	cluster := clusterAt(commit1, commit1[:12])
+	cluster := clitest.ClusterAt(commit1, commit1[:12])
 	cluster.Status.Level = object.Level
-	c := startCluster(t, cluster, node("n1"))
+	c := startCluster(t, cluster, clitest.Node("n1"))
 	statetest.Put(t, c.store, append(runningProject(t, "shop"), runningProject(t, "ingress")...)...)
 	c.check(t, map[string]outcome{"logs web": {code: 2, err: "specify web -n ingress or shop/web"}})
 }
@@ -253,9 +254,9 @@ func TestDiffListsOnlyTheFileThatAFolderGets(t *testing.T) {
 }
 
 func TestCommandsFindComposeServicesByName(t *testing.T) {
-	cluster := clusterAt(commit1, commit1[:12])
+	cluster := clitest.ClusterAt(commit1, commit1[:12])
 	cluster.Status.Level = object.Level
-	n := node("n1")
+	n := clitest.Node("n1")
 	n.Annotations = map[string]string{agentproxy.AddressAnnotation: "n1:7444"}
 	c := startCluster(t, cluster, n)
 	statetest.Put(t, c.store, append(runningProject(t, "shop"), runningProject(t, "blog")...)...)

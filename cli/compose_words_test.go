@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/cli/backup"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/forge/review"
@@ -91,7 +92,7 @@ type blogCluster struct {
 }
 
 func newBlogCluster(t *testing.T) *blogCluster {
-	cluster := &object.Cluster{ObjectMeta: meta("", "test")}
+	cluster := &object.Cluster{ObjectMeta: clitest.Meta("", "test")}
 	cluster.Status = object.ClusterStatus{Revision: "one", Level: object.Level}
 	gitsync.PlanRules.Default(cluster)
 	objects := []object.Object{cluster}

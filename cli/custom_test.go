@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
@@ -61,7 +62,7 @@ func TestCustomKindsFromCluster(t *testing.T) {
 	if err != nil || len(problems) > 0 {
 		t.Fatal(err, problems)
 	}
-	cluster := clusterAt(commit1, commit1)
+	cluster := clitest.ClusterAt(commit1, commit1)
 	cluster.Status.Level = object.Level
 	objects := []object.Object{cluster}
 	for _, declared := range set.Objects {

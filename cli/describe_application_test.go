@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -18,7 +19,7 @@ func TestHelmReleasesShowChartAndHealth(t *testing.T) {
 	if err := yaml.Unmarshal([]byte(rename.Replace(widgetDefinition)), definition); err != nil {
 		t.Fatal(err)
 	}
-	cluster := clusterAt(commit1, commit1)
+	cluster := clitest.ClusterAt(commit1, commit1)
 	cluster.Status.Level = object.Level
 	db := &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "postgres"}}
 	db.Spec.Selector = &metav1.LabelSelector{}

@@ -12,7 +12,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/get"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -20,7 +22,7 @@ import (
 // declared returns the Source of an object.
 func declared(k object.Kind, namespace, name string) *object.Source {
 	return &object.Source{
-		ObjectMeta: meta(namespace, object.SourceName(k, name)),
+		ObjectMeta: clitest.Meta(namespace, object.SourceName(k, name)),
 		Spec: object.SourceSpec{
 			APIVersion: k.GroupVersion().String(),
 			Kind:       k.Kind,
@@ -34,14 +36,14 @@ func declared(k object.Kind, namespace, name string) *object.Source {
 }
 
 func TestDescribeTracesAPodToItsCommit(t *testing.T) {
-	web, set := deployment("web", 1, 1), replicaSet("web-abc")
+	web, set := clitest.Deployment("web", 1, 1), clitest.ReplicaSet("web-abc")
 	set.Spec.Template = web.Spec.Template
 	c := startCluster(t,
 		web,
-		owned(set, "Deployment", "apps/v1", "web", "uid-web"),
-		owned(readyPod("default", "web-abc-1"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"),
+		clitest.Owned(set, "Deployment", "apps/v1", "web", "uid-web"),
+		clitest.Owned(clitest.ReadyPod("default", "web-abc-1"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"),
 		declared(object.KindOf(web), "default", "web"),
-		revision(commit1, 1, object.RevisionConverged),
+		clitest.Revision(commit1, 1, object.RevisionConverged),
 	)
 	got := c.run(t, "describe", "pod", "web-abc-1")
 	want := `Source:            apps/web.yaml:12 · commit 1111111 by Ada Lovelace
@@ -57,7 +59,7 @@ Controlled By:     ReplicaSet/web-abc
 }
 
 func TestDescribeMovedObject(t *testing.T) {
-	web := deployment("web", 1, 1)
+	web := clitest.Deployment("web", 1, 1)
 	source := declared(object.KindOf(web), "default", "web")
 	source.Move("apps/all.yaml", 40)
 	c := startCluster(t, web, source)
@@ -71,13 +73,13 @@ func TestDescribeMovedObject(t *testing.T) {
 }
 
 func TestDescribeNodeListsPodsInAllNamespaces(t *testing.T) {
-	n1 := node("n1")
+	n1 := clitest.Node("n1")
 	n1.Status.NodeInfo.ContainerRuntimeVersion = "docker://20.10"
 	c := startCluster(t,
 		n1,
-		&corev1.Namespace{ObjectMeta: meta("", "shop")},
-		readyPod("default", "here"),
-		readyPod("shop", "there"),
+		&corev1.Namespace{ObjectMeta: clitest.Meta("", "shop")},
+		clitest.ReadyPod("default", "here"),
+		clitest.ReadyPod("shop", "there"),
 	)
 	for _, command := range []string{"describe node n1", "describe node", "describe node n1 -n shop"} {
 		got := c.run(t, strings.Fields(command)...)
@@ -95,19 +97,19 @@ func TestDescribeNodeListsPodsInAllNamespaces(t *testing.T) {
 
 // A description asks the API for related objects, which must all be of kinds that Mainstay serves.
 func TestDescribeWorksForEveryKind(t *testing.T) {
-	cluster := clusterAt(commit1, commit1[:12])
+	cluster := clitest.ClusterAt(commit1, commit1[:12])
 	cluster.Status.Level = object.Level // so that the newest kinds can be stored
 	objects := []object.Object{
-		readyPod("default", "x"),
-		deployment("x", 1, 1),
-		replicaSet("x"),
-		node("x"),
+		clitest.ReadyPod("default", "x"),
+		clitest.Deployment("x", 1, 1),
+		clitest.ReplicaSet("x"),
+		clitest.Node("x"),
 		cluster,
-		revision(commit1, 1, object.RevisionConverged),
+		clitest.Revision(commit1, 1, object.RevisionConverged),
 		declared(object.KindFor[*corev1.Pod](), "default", "x"),
-		&corev1.ConfigMap{ObjectMeta: meta("default", "x"), Data: map[string]string{"k": "v"}},
-		&corev1.Secret{ObjectMeta: meta("default", "x"), Data: map[string][]byte{"k": []byte("topsecret")}},
-		&discoveryv1.EndpointSlice{ObjectMeta: meta("default", "x"), AddressType: discoveryv1.AddressTypeIPv4},
+		&corev1.ConfigMap{ObjectMeta: clitest.Meta("default", "x"), Data: map[string]string{"k": "v"}},
+		&corev1.Secret{ObjectMeta: clitest.Meta("default", "x"), Data: map[string][]byte{"k": []byte("topsecret")}},
+		&discoveryv1.EndpointSlice{ObjectMeta: clitest.Meta("default", "x"), AddressType: discoveryv1.AddressTypeIPv4},
 	}
 	for _, k := range object.Kinds() {
 		if slices.ContainsFunc(objects, func(o object.Object) bool { return object.KindOf(o).Kind == k.Kind }) {
@@ -140,11 +142,11 @@ func TestDescribeNotFound(t *testing.T) {
 
 func TestDescribeRevisionListsProblems(t *testing.T) {
 	now := time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
-	golden(t, "describe-revision", get.DescribeRevision(rejected(now), now))
+	golden(t, "describe-revision", get.DescribeRevision(clitest.Rejected(now), now))
 }
 
 func TestDescribeFailedRevisionHasNoDuration(t *testing.T) {
-	failed := converged(testNow)
+	failed := clitest.Converged(testNow)
 	failed.Status.Phase = object.RevisionFailed
 	if got := get.DescribeRevision(failed, testNow); !strings.Contains(got, "Took:              -\n") {
 		t.Errorf("got:\n%s", got)
@@ -152,34 +154,37 @@ func TestDescribeFailedRevisionHasNoDuration(t *testing.T) {
 }
 
 func TestDescribeShowsRelatedObjects(t *testing.T) {
-	web := deployment("web", 1, 1)
-	other := replicaSet("web-other")
+	web := clitest.Deployment("web", 1, 1)
+	other := clitest.ReplicaSet("web-other")
 	other.UID = "uid-other"
-	ended := readyPod("default", "ended")
+	ended := clitest.ReadyPod("default", "ended")
 	ended.Status.Phase = corev1.PodSucceeded
-	slice := &discoveryv1.EndpointSlice{ObjectMeta: meta("default", "web-1"), AddressType: discoveryv1.AddressTypeIPv4}
+	slice := &discoveryv1.EndpointSlice{
+		ObjectMeta:  clitest.Meta("default", "web-1"),
+		AddressType: discoveryv1.AddressTypeIPv4,
+	}
 	slice.Labels = map[string]string{discoveryv1.LabelServiceName: "web"}
-	mine := owned(replicaSet("web-mine"), "Deployment", "apps/v1", "web", "uid-web")
+	mine := clitest.Owned(clitest.ReplicaSet("web-mine"), "Deployment", "apps/v1", "web", "uid-web")
 	for _, set := range []*appsv1.ReplicaSet{mine, other} {
 		set.Labels = map[string]string{"app": "web"}
 	}
-	user := readyPod("default", "a")
+	user := clitest.ReadyPod("default", "a")
 	user.Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{
 		PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"},
 	}}}
-	service := &corev1.Service{ObjectMeta: meta("default", "web")}
+	service := &corev1.Service{ObjectMeta: clitest.Meta("default", "web")}
 	service.Spec.Ports = []corev1.ServicePort{{Port: 80, NodePort: 30080}}
-	cluster := clusterAt(commit1, commit1[:12])
+	cluster := clitest.ClusterAt(commit1, commit1[:12])
 	cluster.Status.Level = object.Level // so that claims can be stored
 	c := startCluster(t,
 		cluster,
-		node("n1"),
+		clitest.Node("n1"),
 		web,
 		mine,
 		other,
 		user,
-		&corev1.PersistentVolumeClaim{ObjectMeta: meta("default", "data")},
-		readyPod("default", "b"),
+		&corev1.PersistentVolumeClaim{ObjectMeta: clitest.Meta("default", "data")},
+		clitest.ReadyPod("default", "b"),
 		ended,
 		service,
 		slice,
@@ -220,15 +225,18 @@ func TestDescribeShowsRelatedObjects(t *testing.T) {
 
 // All events have the same timestamp. One is about an earlier Pod of the same name.
 func TestDescribeShowsEventsOfAnObjectInOrder(t *testing.T) {
-	pod := readyPod("default", "web")
+	pod := clitest.ReadyPod("default", "web")
 	pod.UID = "uid-now"
 	event := func(name, reason, uid string) *corev1.Event {
-		e := &corev1.Event{ObjectMeta: meta("default", name), Reason: reason, LastTimestamp: metav1.NewTime(testNow)}
+		e := &corev1.Event{
+			ObjectMeta: clitest.Meta("default", name), Reason: reason,
+			LastTimestamp: metav1.NewTime(testNow),
+		}
 		e.InvolvedObject = corev1.ObjectReference{
 			Kind:      "Pod",
 			Namespace: "default",
 			Name:      "web",
-			UID:       typesUID(uid),
+			UID:       types.UID(uid),
 		}
 		return e
 	}
@@ -251,7 +259,7 @@ func TestDescribeShowsEventsOfAnObjectInOrder(t *testing.T) {
 }
 
 func TestDescribeNamesTheCommitOfAnOldPodsTemplate(t *testing.T) {
-	web, old := deployment("web", 1, 1), replicaSet("web-abc")
+	web, old := clitest.Deployment("web", 1, 1), clitest.ReplicaSet("web-abc")
 	old.Spec.Template.Spec.Hostname = "old"
 	source := declared(object.KindOf(web), "default", "web")
 	first := source.OriginOf(old)
@@ -265,8 +273,8 @@ func TestDescribeNamesTheCommitOfAnOldPodsTemplate(t *testing.T) {
 		source := source.DeepCopy()
 		source.SetTemplates(templates)
 		c := startCluster(t, web.DeepCopy(), source,
-			owned(old.DeepCopy(), "Deployment", "apps/v1", "web", "uid-web"),
-			owned(readyPod("default", "web-abc-1"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"))
+			clitest.Owned(old.DeepCopy(), "Deployment", "apps/v1", "web", "uid-web"),
+			clitest.Owned(clitest.ReadyPod("default", "web-abc-1"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"))
 		got := c.run(t, "describe", "pod", "web-abc-1").out
 		if !strings.Contains(got, want) || !strings.Contains(got, "the manifest last changed in 1111111") {
 			t.Errorf("got\n%s\nwant %s", got, want)

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 )
 
 func backupCronJob(namespace string) string {
@@ -17,7 +19,7 @@ spec: {schedule: "@daily", jobTemplate: {spec: {template: {spec: {
 }
 
 func TestEditCommandsWriteFilesAndSayWhatToCommit(t *testing.T) {
-	newClone(t)
+	clitest.NewClone(t)
 	writeFile(t, "deploy/mainstay.yaml", "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: home}}\n")
 	writeFile(t, "deploy/my jobs.yaml", backupCronJob("shop")+backupCronJob("blog"))
 	writeFile(t, "other.yaml", "kind: Unknown\n")
@@ -51,15 +53,15 @@ func TestEditCommandsWriteFilesAndSayWhatToCommit(t *testing.T) {
 }
 
 func TestRunRequestsOneRunPerCommit(t *testing.T) {
-	newClone(t)
-	shell(t, "rm -r a c")
+	clitest.NewClone(t)
+	clitest.Shell(t, "rm -r a c")
 	writeFile(t, "backup.yaml", backupCronJob("shop"))
 	for _, commit := range []bool{false, true, false, false} {
 		if got := run(t, "run", "cronjob/backup"); got.code != 0 {
 			t.Fatalf("%+v", got)
 		}
 		if commit {
-			shell(t, "git add . && git commit -qm run")
+			clitest.Shell(t, "git add . && git commit -qm run")
 		}
 	}
 	if got, _ := os.ReadFile("backup.yaml"); strings.Count(string(got), "Z") != 2 {

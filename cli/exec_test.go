@@ -22,6 +22,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/session"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -72,16 +73,8 @@ func startAgent(t *testing.T, pod *corev1.Pod) http.RoundTripper {
 	})
 }
 
-func echoPod() *corev1.Pod {
-	ports := []corev1.ContainerPort{{Name: "echo", ContainerPort: runtimetest.EchoPort}}
-	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "web", UID: "u1"},
-		Spec:       corev1.PodSpec{NodeName: "n1", Containers: []corev1.Container{{Name: "app", Ports: ports}}},
-	}
-}
-
 func TestExecAndPortForward(t *testing.T) {
-	pod := echoPod()
+	pod := clitest.EchoPod()
 	agent := startAgent(t, pod)
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
 	node.Annotations = map[string]string{agentproxy.AddressAnnotation: "n1:7444"}

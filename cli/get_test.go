@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -30,20 +31,20 @@ func (c *testCluster) checkGolden(t *testing.T, commands map[string]string) {
 }
 
 func TestGet(t *testing.T) {
-	labelled := readyPod("default", "web-2")
+	labelled := clitest.ReadyPod("default", "web-2")
 	labelled.Labels = map[string]string{"app": "web"}
 	service := &corev1.Service{
-		ObjectMeta: meta("default", "web"),
+		ObjectMeta: clitest.Meta("default", "web"),
 		Spec:       corev1.ServiceSpec{Type: corev1.ServiceTypeClusterIP, ClusterIPs: []string{"10.96.0.7"}},
 	}
 	c := startCluster(t,
-		node("n1"),
+		clitest.Node("n1"),
 		service,
-		deployment("web", 2, 1),
-		replicaSet("web-abc"),
-		readyPod("default", "web-1"),
+		clitest.Deployment("web", 2, 1),
+		clitest.ReplicaSet("web-abc"),
+		clitest.ReadyPod("default", "web-1"),
 		labelled,
-		readyPod("other", "db-1"),
+		clitest.ReadyPod("other", "db-1"),
 	)
 	c.checkGolden(t, map[string]string{
 		"get-pods":      "get pods",
@@ -58,16 +59,16 @@ func TestGet(t *testing.T) {
 }
 
 func TestGetNodes(t *testing.T) {
-	n1 := node("n1")
+	n1 := clitest.Node("n1")
 	n1.Spec.PodCIDR = "10.244.0.0/24"
 	n1.Spec.Taints = []corev1.Taint{
 		{Key: "gpu", Value: "yes", Effect: corev1.TaintEffectNoSchedule},
 		{Key: "a", Effect: corev1.TaintEffectNoExecute},
 	}
-	notJoined := &corev1.Node{ObjectMeta: meta("", "n2")}
+	notJoined := &corev1.Node{ObjectMeta: clitest.Meta("", "n2")}
 	notJoined.Spec.Taints = []corev1.Taint{{Key: "repair", Effect: corev1.TaintEffectNoExecute}}
 	pod := func(name, node string, phase corev1.PodPhase) *corev1.Pod {
-		p := readyPod("default", name)
+		p := clitest.ReadyPod("default", name)
 		p.Spec.NodeName = node
 		p.Status.Phase = phase
 		return p
@@ -75,7 +76,7 @@ func TestGetNodes(t *testing.T) {
 	c := startCluster(t,
 		n1,
 		notJoined,
-		node("n3"),
+		clitest.Node("n3"),
 		pod("a", "n1", corev1.PodRunning),
 		pod("b", "n1", corev1.PodPending),
 		pod("ended", "n1", corev1.PodSucceeded),
@@ -90,7 +91,7 @@ func TestGetNodes(t *testing.T) {
 }
 
 func TestGetJSONMatchesKubectl(t *testing.T) {
-	c := startCluster(t, readyPod("default", "web-1"))
+	c := startCluster(t, clitest.ReadyPod("default", "web-1"))
 	var single struct{ Kind, APIVersion string }
 	var many struct {
 		Kind  string
@@ -112,9 +113,9 @@ func TestGetJSONMatchesKubectl(t *testing.T) {
 
 func TestGetSuggestsOtherNamespaces(t *testing.T) {
 	c := startCluster(t,
-		&corev1.Namespace{ObjectMeta: meta("", "quiet")},
-		readyPod("default", "web-1"),
-		event("e1", "web-1", corev1.EventTypeNormal, time.Minute),
+		&corev1.Namespace{ObjectMeta: clitest.Meta("", "quiet")},
+		clitest.ReadyPod("default", "web-1"),
+		clitest.Event("e1", "web-1", corev1.EventTypeNormal, time.Minute),
 	)
 	const (
 		elsewhere = "; use -A to see those in other namespaces\n"
@@ -135,7 +136,7 @@ func TestGetSuggestsOtherNamespaces(t *testing.T) {
 }
 
 func TestGetNotFound(t *testing.T) {
-	c := startCluster(t, readyPod("default", "web-1"))
+	c := startCluster(t, clitest.ReadyPod("default", "web-1"))
 	const (
 		noNamespace = "namespace \"nope\" not found\n"
 		noPod       = "pod \"x\" not found in namespace default\n"
@@ -155,7 +156,7 @@ func TestGetNotFound(t *testing.T) {
 }
 
 func TestGetSuggestsWorkloadForMissingPod(t *testing.T) {
-	c := startCluster(t, deployment("web", 1, 1), replicaSet("db"))
+	c := startCluster(t, clitest.Deployment("web", 1, 1), clitest.ReplicaSet("db"))
 	c.check(t, map[string]outcome{
 		"get pod web": {1, "", "pod \"web\" not found in namespace default; did you mean deployment/web?\n"},
 		"logs db":     {1, "", "pod \"db\" not found in namespace default; did you mean replicaset/db?\n"},
@@ -187,12 +188,12 @@ func TestUsageErrors(t *testing.T) {
 }
 
 func TestGetWatchPrintsARowPerChange(t *testing.T) {
-	c := startCluster(t, readyPod("default", "web-1"))
+	c := startCluster(t, clitest.ReadyPod("default", "web-1"))
 	ctx, cancel := context.WithCancel(t.Context())
 	out := &lineRecorder{wanted: 3, done: cancel}
 	out.each = func(n int) {
 		if n == 2 { // the header and web-1 are printed, so the watch begins
-			statetest.Put(t, c.store, readyPod("default", "web-2-with-a-longer-name"))
+			statetest.Put(t, c.store, clitest.ReadyPod("default", "web-2-with-a-longer-name"))
 		}
 	}
 	root := testRoot(out, out)
@@ -206,7 +207,7 @@ func TestGetWatchPrintsARowPerChange(t *testing.T) {
 }
 
 func TestGetWatchOfOneObjectSeesItsDeletion(t *testing.T) {
-	c := startCluster(t, readyPod("default", "web-1"), readyPod("default", "web-2"))
+	c := startCluster(t, clitest.ReadyPod("default", "web-1"), clitest.ReadyPod("default", "web-2"))
 	ctx, cancel := context.WithCancel(t.Context())
 	out := &lineRecorder{wanted: 3, done: cancel}
 	out.each = func(n int) {
@@ -228,8 +229,8 @@ func TestGetWatchOfOneObjectSeesItsDeletion(t *testing.T) {
 
 func TestRevisionsAreFoundByAnyUniqueAbbreviation(t *testing.T) {
 	c := startCluster(t,
-		revision(commit1, 1, object.RevisionConverged),
-		revision("1111999"+commit2[7:], 2, object.RevisionActive),
+		clitest.Revision(commit1, 1, object.RevisionConverged),
+		clitest.Revision("1111999"+commit2[7:], 2, object.RevisionActive),
 	)
 	for _, command := range []string{"get", "describe"} {
 		for _, name := range []string{commit1, commit1[:12], "11111"} {

@@ -12,57 +12,18 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
-
-func checkOf(kind, name string, state health.State, text string, dependsOn ...health.Ref) health.Check {
-	subject := health.Ref{Kind: kind, Namespace: "default", Name: name}
-	if kind == "Node" || kind == "Server" || kind == "Revision" {
-		subject.Namespace = ""
-	}
-	command := "mainstay describe " + strings.ToLower(kind) + " " + name
-	return health.Check{
-		Subject:   subject,
-		State:     state,
-		Since:     testNow.Add(-5 * time.Minute),
-		Steps:     []health.Step{{Ref: subject, Text: text, Command: command}},
-		DependsOn: dependsOn,
-	}
-}
-
-func advisory(check health.Check) health.Check {
-	check.Advisory = true
-	return check
-}
-
-func reportOf(checks ...health.Check) health.Report {
-	return health.NewChecks("demo", testNow.Add(-3*time.Hour), checks...).Report(nil)
-}
-
-// outage returns the checks of a database that is down and takes other things with it, and of some lesser problems.
-func outage() []health.Check {
-	drained := checkOf("Node", "old1", health.Suspended, "node old1 is drained")
-	db := checkOf("StatefulSet", "db", health.Down, "Pod db-0 is Pending", drained.Subject)
-	return []health.Check{
-		drained,
-		db,
-		checkOf("Deployment", "web", health.Down, "Deployment default/web has 0 of 2 Pods ready", db.Subject),
-		checkOf("Service", "db", health.Down, "Service default/db has no ready Pod", db.Subject),
-		checkOf("CronJob", "backup", health.Degraded, "its last 3 runs\nfailed\x1b[2J"),
-		checkOf("Deployment", "api", health.Progressing, "Deployment default/api has 1 of 3 Pods updated"),
-		checkOf("Deployment", "old", health.Suspended, "Deployment default/old is scaled to zero"),
-	}
-}
 
 // startWithChecks starts a converged cluster whose health has some checks.
 func startWithChecks(t *testing.T, checks ...health.Check) *testCluster {
@@ -70,11 +31,11 @@ func startWithChecks(t *testing.T, checks ...health.Check) *testCluster {
 	return startWith(t, func(cfg *apiserver.Config) {
 		cfg.Health = health.NewMonitor(cfg.Store)
 		cfg.Health.Observe("test", checks)
-	}, clusterAt(commit1, commit1[:12]), revision(commit1, 1, object.RevisionConverged))
+	}, clitest.ClusterAt(commit1, commit1[:12]), clitest.Revision(commit1, 1, object.RevisionConverged))
 }
 
 func TestP15HealthAndStatusExitCodes(t *testing.T) {
-	backup := func(state health.State) health.Check { return checkOf("CronJob", "backup", state, "the cause") }
+	backup := func(state health.State) health.Check { return clitest.CheckOf("CronJob", "backup", state, "the cause") }
 	for name, tc := range map[string]struct {
 		check                  health.Check
 		firstLine              string
@@ -82,9 +43,9 @@ func TestP15HealthAndStatusExitCodes(t *testing.T) {
 	}{
 		"suspended":   {backup(health.Suspended), "✓ Healthy", command.ExitOK, command.ExitOK},
 		"progressing": {backup(health.Progressing), "● Progressing", command.ExitOK, command.ExitOK},
-		"advisory":    {advisory(backup(health.Degraded)), "✗ Degraded", command.ExitNegative, command.ExitOK},
+		"advisory":    {clitest.Advisory(backup(health.Degraded)), "✗ Degraded", command.ExitNegative, command.ExitOK},
 		"degraded":    {backup(health.Degraded), "✗ Degraded", command.ExitNegative, command.ExitNegative},
-		"flapping":    {advisory(backup(health.Down)), "✗ Down", command.ExitNegative, command.ExitOK},
+		"flapping":    {clitest.Advisory(backup(health.Down)), "✗ Down", command.ExitNegative, command.ExitOK},
 		"down":        {backup(health.Down), "✗ Down", command.ExitNegative, command.ExitNegative},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -104,7 +65,7 @@ func TestP15HealthAndStatusExitCodes(t *testing.T) {
 }
 
 func TestHealthOfOneNamespace(t *testing.T) {
-	c := startAsGrace(t, graceIn("shop", "view"), crashing("alone"))
+	c := startAsGrace(t, graceIn("shop", "view"), clitest.Crashing("alone"))
 	c.says(t, "health", command.ExitOK, " in namespace shop\n",
 		"lack permission to list them: clusters, nodepools, nodes")
 	c.says(t, "health -n default", command.ExitError, "cannot see the health of namespace default", "with -n")
@@ -115,14 +76,14 @@ func TestHealthOfOneNamespace(t *testing.T) {
 }
 
 func TestStatusHealthCoversOnlyItsNamespace(t *testing.T) {
-	c := startAsGrace(t, graceIn("shop", "view"), graceIn("default", "view"), crashing("alone"))
+	c := startAsGrace(t, graceIn("shop", "view"), graceIn("default", "view"), clitest.Crashing("alone"))
 	c.says(t, "status -n shop", command.ExitOK, "✓ Healthy")
 	c.says(t, "status -n default", command.ExitNegative, "Pod alone keeps crashing")
 }
 
 func TestP15UserWhoCannotSeeServersLearnsOfLostQuorum(t *testing.T) {
 	var lost atomic.Bool
-	cluster := clusterAt(commit1, commit1[:12])
+	cluster := clitest.ClusterAt(commit1, commit1[:12])
 	cluster.Status.Level = object.Level
 	c := startWith(t, func(cfg *apiserver.Config) {
 		cfg.Tokens = []auth.TokenAuthenticator{func(context.Context, string) (auth.Identity, bool, error) {
@@ -145,8 +106,8 @@ func TestP15UserWhoCannotSeeServersLearnsOfLostQuorum(t *testing.T) {
 // startOlderServer starts a server that responds to requests for health with code, and is otherwise converged.
 func startOlderServer(t *testing.T, code int) *testCluster {
 	lists := map[string]object.Object{
-		"clusters":  clusterAt(commit1, commit1[:12]),
-		"revisions": revision(commit1, 1, object.RevisionConverged),
+		"clusters":  clitest.ClusterAt(commit1, commit1[:12]),
+		"revisions": clitest.Revision(commit1, 1, object.RevisionConverged),
 	}
 	return &testCluster{kubeconfig: startForeignServer(t, func(w http.ResponseWriter, r *http.Request) {
 		switch item := lists[path.Base(r.URL.Path)]; {
@@ -181,10 +142,10 @@ func TestP15UnknownHealthIsAnError(t *testing.T) {
 
 // The server ends the first watch, is unavailable for the second, repeats its report, and then denies access.
 func TestHealthWatchReconnects(t *testing.T) {
-	restarted := reportOf()
+	restarted := clitest.ReportOf()
 	restarted.Since = testNow
-	down := reportOf(outage()...)
-	responses := [][]health.Report{{reportOf()}, {restarted, down, down}, nil, {down, reportOf()}}
+	down := clitest.ReportOf(clitest.Outage()...)
+	responses := [][]health.Report{{clitest.ReportOf()}, {restarted, down, down}, nil, {down, clitest.ReportOf()}}
 	var requests atomic.Int32
 	c := &testCluster{kubeconfig: startForeignServer(t, func(w http.ResponseWriter, _ *http.Request) {
 		switch i := int(requests.Add(1)) - 1; {
@@ -232,7 +193,7 @@ func TestHealthWatchFollowsTheCluster(t *testing.T) {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		switch text += lines.Text() + "\n"; {
 		case strings.HasPrefix(lines.Text(), "✓ Healthy"):
-			statetest.Put(t, c.store, crashing("alone"))
+			statetest.Put(t, c.store, clitest.Crashing("alone"))
 		case strings.HasPrefix(lines.Text(), "✗ Down"):
 			interrupt()
 		}

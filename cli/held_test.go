@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/get"
 	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -27,5 +28,5 @@ func TestPlanOfHeldCommit(t *testing.T) {
 }
 
 func TestDescribeHeldCommit(t *testing.T) {
-	golden(t, "describe-held", get.DescribeRevision(held(testNow), testNow))
+	golden(t, "describe-held", get.DescribeRevision(clitest.Held(testNow), testNow))
 }

@@ -6,41 +6,24 @@ import (
 	"time"
 
 	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-// finishedJob returns a Job with the given outcome, and its Pod.
-func finishedJob(name string, outcome batchv1.JobConditionType) (*batchv1.Job, *corev1.Pod) {
-	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, UID: types.UID(name)}}
-	job.Spec.Selector = &metav1.LabelSelector{MatchLabels: map[string]string{batchv1.ControllerUidLabel: name}}
-	job.Status.Conditions = []batchv1.JobCondition{{Type: outcome, Status: corev1.ConditionTrue, Message: "why"}}
-	pod := owned(readyPod("default", name+"-x"), "Job", "batch/v1", name, name)
-	pod.OwnerReferences[0].UID = job.UID
-	pod.Labels = object.GeneratedJobLabels(job)
-	pod.Labels[object.JobHashLabel] = "1"
-	pod.Status.Phase, pod.Status.Conditions = corev1.PodFailed, nil
-	if outcome == batchv1.JobComplete {
-		job.Status.Succeeded, pod.Status.Phase = 1, corev1.PodSucceeded
-	}
-	return job, pod
-}
-
 func TestJobsInGetDescribeAndLogs(t *testing.T) {
 	cron := &batchv1.CronJob{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "backup", UID: "cron"}}
 	cron.Spec.Schedule = "@daily"
-	run, pod := finishedJob("backup-2", batchv1.JobComplete)
-	older, _ := finishedJob("backup-1", batchv1.JobFailed)
+	run, pod := clitest.FinishedJob("backup-2", batchv1.JobComplete)
+	older, _ := clitest.FinishedJob("backup-1", batchv1.JobFailed)
 	run.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(cron, object.KindOf(cron).GroupVersionKind)}
 	older.OwnerReferences = run.OwnerReferences
-	n := node("n1")
+	n := clitest.Node("n1")
 	n.Annotations = map[string]string{agentproxy.AddressAnnotation: "n1:7444"}
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "c"}}
 	cluster.Status.Level = object.Level
@@ -74,7 +57,7 @@ func TestLogsOfCronJobChoosesNewestRun(t *testing.T) {
 	// The name of a manual run sorts before the name of an earlier scheduled run.
 	for hour, nameOf := range []func(string, time.Time) string{object.CronRunName, object.ManualRunName} {
 		at := time.Date(2025, 1, 1, hour, 0, 0, 0, time.UTC)
-		job, pod := finishedJob(nameOf(cron.Name, at), batchv1.JobComplete)
+		job, pod := clitest.FinishedJob(nameOf(cron.Name, at), batchv1.JobComplete)
 		job.CreationTimestamp = metav1.NewTime(at)
 		job.OwnerReferences = append(job.OwnerReferences,
 			*metav1.NewControllerRef(cron, object.KindOf(cron).GroupVersionKind))

@@ -6,14 +6,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 )
 
 func TestKubeconfigsAreTriedInOrder(t *testing.T) {
 	// Each cluster has one Pod, named after the way in which its kubeconfig is found.
-	byFlag := startCluster(t, readyPod("default", "by-flag"))
-	byEnvironment := startCluster(t, readyPod("default", "by-environment"))
-	inDataDir := startCluster(t, readyPod("default", "in-data-dir"))
-	kubectls := startCluster(t, readyPod("default", "kubectls"))
+	byFlag := startCluster(t, clitest.ReadyPod("default", "by-flag"))
+	byEnvironment := startCluster(t, clitest.ReadyPod("default", "by-environment"))
+	inDataDir := startCluster(t, clitest.ReadyPod("default", "in-data-dir"))
+	kubectls := startCluster(t, clitest.ReadyPod("default", "kubectls"))
 	dir := t.TempDir()
 	t.Setenv("MAINSTAY_DATA_DIR", dir)
 	expect := func(want string, args ...string) {
@@ -38,7 +40,7 @@ func TestKubeconfigsAreTriedInOrder(t *testing.T) {
 }
 
 func TestKubeconfigShadowingPrintsNote(t *testing.T) {
-	c := startCluster(t, readyPod("default", "web"))
+	c := startCluster(t, clitest.ReadyPod("default", "web"))
 	dir := t.TempDir()
 	t.Setenv("MAINSTAY_DATA_DIR", dir)
 	foreign := strings.NewReplacer("name: u,", "name: ada,", "user: u}", "user: ada}")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-git/go-git/v5"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
@@ -85,7 +86,7 @@ func TestLockPinsUpdatesAndRemovesInputs(t *testing.T) {
 }
 
 func TestP8PlanTakesClusterRepositoryForOwnAddress(t *testing.T) {
-	cluster := clusterAt(commit1, "")
+	cluster := clitest.ClusterAt(commit1, "")
 	cluster.Status.Repo = "https://example.com/ops.git"
 	c := startCluster(t, cluster)
 	inDirectory(t, ownRepository(cluster.Status.Repo))
@@ -130,9 +131,9 @@ spec: {destination: {namespace: default}, source: {repoURL: "` + host.URL + `", 
 	input := remote.Request{Ref: remote.Ref{Type: remote.Chart, URL: host.URL, Name: "db", Version: "*"}}.Input()
 	input.Resolved, input.Digest = "1.10.0", remote.DigestOf(archive("1.10.0", running))
 	input.Secrets = []string{"default/login"}
-	active := revision(commit1, 1, object.RevisionConverged)
+	active := clitest.Revision(commit1, 1, object.RevisionConverged)
 	active.Spec.Inputs = []object.RemoteInput{input}
-	return startCluster(t, clusterAt(commit1, active.Name), active)
+	return startCluster(t, clitest.ClusterAt(commit1, active.Name), active)
 }
 
 func TestLockPinsTheVersionThatRuns(t *testing.T) {

@@ -11,9 +11,11 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/podlog"
@@ -37,15 +39,15 @@ func describingAgent(r *http.Request) (*http.Response, error) {
 // afterRollback starts a cluster in which all Pods but the second db-0 are deleted. Commit bad0123 has created crashed.
 func afterRollback(t *testing.T) *testCluster {
 	hourAgo := metav1.NewTime(time.Now().Add(-time.Hour))
-	bad := &object.Revision{ObjectMeta: meta("", "bad")}
+	bad := &object.Revision{ObjectMeta: clitest.Meta("", "bad")}
 	bad.Spec.Commit = "bad0123456"
 	bad.Status = object.RevisionStatus{ActivatedAt: &hourAgo, EndedAt: &hourAgo, RolledBack: true}
-	n := node("n1")
+	n := clitest.Node("n1")
 	n.Annotations = map[string]string{agentproxy.AddressAnnotation: "n1:7444"}
 	c := startWith(t, func(cfg *apiserver.Config) { cfg.Agents = roundTrip(describingAgent) }, n, bad)
 
 	web := func(name string) *corev1.Pod {
-		p := owned(readyPod("default", name), "ReplicaSet", "apps/v1", "web-5c7d", "uid-rs")
+		p := clitest.Owned(clitest.ReadyPod("default", name), "ReplicaSet", "apps/v1", "web-5c7d", "uid-rs")
 		p.Labels = map[string]string{"pod-template-hash": "5c7d"}
 		return p
 	}
@@ -53,16 +55,16 @@ func afterRollback(t *testing.T) *testCluster {
 	crashed.Spec.InitContainers = []corev1.Container{{Name: "init"}}
 	crashed.Status.InitContainerStatuses = []corev1.ContainerStatus{{Name: "init", RestartCount: 3}}
 	crashed.Status.InitContainerStatuses[0].State.Waiting = &corev1.ContainerStateWaiting{Reason: podproblem.CrashLoop}
-	_, run := finishedJob("backup-31557810", batchv1.JobFailed)
-	for i, p := range []*corev1.Pod{crashed, web("lost"), run, readyPod("default", "db-0")} {
-		p.UID, p.CreationTimestamp = typesUID(p.Name), metav1.NewTime(hourAgo.Add(time.Duration(i)*time.Minute))
+	_, run := clitest.FinishedJob("backup-31557810", batchv1.JobFailed)
+	for i, p := range []*corev1.Pod{crashed, web("lost"), run, clitest.ReadyPod("default", "db-0")} {
+		p.UID, p.CreationTimestamp = types.UID(p.Name), metav1.NewTime(hourAgo.Add(time.Duration(i)*time.Minute))
 		statetest.Put(t, c.store, p)
 		statetest.Update(t, c.store, func(tx *state.Txn) {
 			stored, _ := state.Get[*corev1.Pod](tx, state.KeyOf(p))
 			tx.Delete(stored)
 		})
 	}
-	db := readyPod("default", "db-0")
+	db := clitest.ReadyPod("default", "db-0")
 	db.UID = "new-db"
 	statetest.Put(t, c.store, db)
 	return c

@@ -9,15 +9,16 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 )
 
 // twoPods starts a cluster with two Pods: web-1 has two containers and an init container, web-2 has one container. Each
 // container has logged two lines.
 func twoPods(t *testing.T) *testCluster {
 	t.Helper()
-	first := readyPod("default", "web-1")
-	second := readyPod("default", "web-2")
-	n := node("n1")
+	first := clitest.ReadyPod("default", "web-1")
+	second := clitest.ReadyPod("default", "web-2")
+	n := clitest.Node("n1")
 	first.Spec.Containers = append(first.Spec.Containers, corev1.Container{Name: "sidecar"})
 	first.Spec.InitContainers = []corev1.Container{{Name: "init"}}
 	for _, pod := range []*corev1.Pod{first, second} {
@@ -92,11 +93,12 @@ func TestLogsExplainsWhyItPrintsNothing(t *testing.T) {
 // Two Deployments may select the same labels, but each has its own Pods.
 func TestLogsSelectsOnlyOwnedPods(t *testing.T) {
 	pod := func(name, workload string) *corev1.Pod {
-		p := owned(readyPod("default", name), "ReplicaSet", "apps/v1", workload+"-5c7d", "uid-"+workload)
+		p := clitest.Owned(clitest.ReadyPod("default", name), "ReplicaSet", "apps/v1", workload+"-5c7d",
+			"uid-"+workload)
 		p.Labels = map[string]string{"app": "redis", "pod-template-hash": "5c7d"}
 		return p
 	}
-	follower, leader := deployment("redis-follower", 1, 1), deployment("redis-leader", 1, 1)
+	follower, leader := clitest.Deployment("redis-follower", 1, 1), clitest.Deployment("redis-leader", 1, 1)
 	follower.Spec.Selector.MatchLabels = map[string]string{"app": "redis"}
 	leader.Spec.Selector.MatchLabels = map[string]string{"app": "redis"}
 	c := startCluster(t, follower, leader, pod("f", "redis-follower"))

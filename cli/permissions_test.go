@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/apiserver/audit"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
@@ -28,16 +29,22 @@ func clusterRoleRef(name string) rbacv1.RoleRef {
 }
 
 func graceIn(namespace, role string) *rbacv1.RoleBinding {
-	return &rbacv1.RoleBinding{ObjectMeta: meta(namespace, role), RoleRef: clusterRoleRef(role), Subjects: graceOnly}
+	return &rbacv1.RoleBinding{
+		ObjectMeta: clitest.Meta(namespace, role), RoleRef: clusterRoleRef(role),
+		Subjects: graceOnly,
+	}
 }
 
 func graceEverywhere(role string) *rbacv1.ClusterRoleBinding {
-	return &rbacv1.ClusterRoleBinding{ObjectMeta: meta("", role), RoleRef: clusterRoleRef(role), Subjects: graceOnly}
+	return &rbacv1.ClusterRoleBinding{
+		ObjectMeta: clitest.Meta("", role), RoleRef: clusterRoleRef(role),
+		Subjects: graceOnly,
+	}
 }
 
 func reading(name, group string, resources ...string) *rbacv1.ClusterRole {
 	rule := rbacv1.PolicyRule{Verbs: []string{"get", "list", "watch"}, APIGroups: []string{group}, Resources: resources}
-	return &rbacv1.ClusterRole{ObjectMeta: meta("", name), Rules: []rbacv1.PolicyRule{rule}}
+	return &rbacv1.ClusterRole{ObjectMeta: clitest.Meta("", name), Rules: []rbacv1.PolicyRule{rule}}
 }
 
 // startAsGrace starts a converged cluster with the namespaces shop and bank. Its kubeconfig has Grace's token.
@@ -61,13 +68,14 @@ func startAsGraceAt(t *testing.T, head string, permissions ...object.Object) *te
 		cfg.Tokens = []auth.TokenAuthenticator{authenticate}
 		cfg.Usage = &usage.Table{}
 	}
-	cluster := clusterAt(head, commit1[:12])
+	cluster := clitest.ClusterAt(head, commit1[:12])
 	cluster.Status.Level = object.Level
-	n1 := node("n1")
+	n1 := clitest.Node("n1")
 	n1.Annotations = map[string]string{agentproxy.AddressAnnotation: "127.0.0.1:1"} // c.agent responds instead
 	objects := []object.Object{
-		cluster, revision(commit1, 1, object.RevisionConverged), &corev1.Namespace{ObjectMeta: meta("", "shop")},
-		n1, readyPod("shop", "cart"), readyPod("bank", "vault"),
+		cluster, clitest.Revision(commit1, 1, object.RevisionConverged),
+		&corev1.Namespace{ObjectMeta: clitest.Meta("", "shop")},
+		n1, clitest.ReadyPod("shop", "cart"), clitest.ReadyPod("bank", "vault"),
 	}
 	c := startWith(t, change, append(objects, permissions...)...)
 	c.logLines = "hello\n"
@@ -131,7 +139,7 @@ func TestHintsAndDetailsNeedNoExtraPermissions(t *testing.T) {
 }
 
 func TestStatusOfANamespaceFailsWhileAWorkloadIsNotReady(t *testing.T) {
-	c := startAsGrace(t, graceIn("default", "view"), deployment("web", 2, 1))
+	c := startAsGrace(t, graceIn("default", "view"), clitest.Deployment("web", 2, 1))
 	c.says(t, "status", command.ExitNegative, "● Namespace default: 1 workload not ready", "web")
 }
 
@@ -181,7 +189,7 @@ func TestHiddenProblemsAreCountedAndExplained(t *testing.T) {
 		object.RevisionRejected: "1 problem that you lack permission to see: run `mainstay lint` in the repository",
 		object.RevisionHeld:     "1 deletion that you lack permission to see",
 	} {
-		head := revision(commit2, 2, phase)
+		head := clitest.Revision(commit2, 2, phase)
 		head.Status.Problems, head.Status.ProblemsTotal = []object.Problem{{Object: "Pod bank/vault"}}, 1
 		commits := reading("commits", "mainstay.dev", "revisions", "clusters")
 		c := startAsGraceAt(t, commit2, graceIn("shop", "view"), commits, graceEverywhere("commits"), head)

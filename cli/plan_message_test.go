@@ -11,6 +11,7 @@ import (
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -21,9 +22,9 @@ import (
 // clusterAtHead starts a cluster whose active commit is the HEAD of the local repository.
 func clusterAtHead(t *testing.T, conditions ...metav1.Condition) *testCluster {
 	head := currentCommit().String()
-	cluster := clusterAt(head, head[:12])
+	cluster := clitest.ClusterAt(head, head[:12])
 	cluster.Status.Conditions = conditions
-	return startCluster(t, cluster, revision(head, 1, object.RevisionConverged))
+	return startCluster(t, cluster, clitest.Revision(head, 1, object.RevisionConverged))
 }
 
 // commitMessage creates an empty commit, and returns its hash.
@@ -61,7 +62,7 @@ func TestPlanWarnsOfDataThatAMessageDeletes(t *testing.T) {
 	if err := json.Unmarshal([]byte(got.out), &report); err != nil || got.code != 1 || report.Held == nil {
 		t.Errorf("JSON: %+v, error %v", got, err)
 	}
-	statetest.Put(t, c.store, revision(head, 2, object.RevisionConverged))
+	statetest.Put(t, c.store, clitest.Revision(head, 2, object.RevisionConverged))
 	if c.run(t, "plan", "HEAD"); len(c.planRequest(t).Deletes) > 0 {
 		t.Error("the plan obeys a message that has taken effect before")
 	}
@@ -90,7 +91,7 @@ func TestPlanSendsRestoresOnceAndPrintsRenames(t *testing.T) {
 	if sent := c.planRequest(t).Transfers; len(sent) != 1 || sent[0] != restore {
 		t.Errorf("the plan asks about %q", sent)
 	}
-	statetest.Put(t, c.store, revision(head, 2, object.RevisionConverged))
+	statetest.Put(t, c.store, clitest.Revision(head, 2, object.RevisionConverged))
 	if c.run(t, "plan", "HEAD"); len(c.planRequest(t).Transfers) > 0 {
 		t.Error("the plan obeys a message that has taken effect before")
 	}
@@ -118,7 +119,7 @@ func TestP8PlanAppliesTheConfirmationOfAPullRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	hash := base.Hash.String()
-	reviewed := revision(hash, 1, object.RevisionConverged)
+	reviewed := clitest.Revision(hash, 1, object.RevisionConverged)
 	trailer.SetConfirmations(reviewed, []trailer.Confirmation{{
 		Pull:        7,
 		Trailers:    []string{"Delete-Objects: 1"},
@@ -126,7 +127,7 @@ func TestP8PlanAppliesTheConfirmationOfAPullRequest(t *testing.T) {
 		Active:      reviewed.Name,
 		NeedsNumber: true,
 	}})
-	c := startCluster(t, clusterAt(hash, reviewed.Name), reviewed)
+	c := startCluster(t, clitest.ClusterAt(hash, reviewed.Name), reviewed)
 	c.plan.Objects = []plan.ObjectChange{{Action: plan.Delete, Kind: "ConfigMap", Name: "old"}}
 	c.plan.Held = &plan.Hold{Deleted: 1, Confirm: "Delete-Objects: 1"}
 	for message, wantHeld := range map[string]bool{"Remove it (#7)": false, "Remove it": true} {
@@ -154,9 +155,9 @@ func TestPlanWarnsOfWorkloadsThatAMessageStops(t *testing.T) {
 }
 
 func TestDeletedDataIsReported(t *testing.T) {
-	rev := revision(commit1, 1, object.RevisionConverged)
+	rev := clitest.Revision(commit1, 1, object.RevisionConverged)
 	rev.SetRequestedDeletions(object.RequestedDeletions{ClaimCount: 1, Claims: []string{"shop/db"}})
-	c := startCluster(t, clusterAt(commit1, rev.Name), rev)
+	c := startCluster(t, clitest.ClusterAt(commit1, rev.Name), rev)
 	for command, want := range map[string]string{
 		"history":                       "DELETES DATA",
 		"history -o json":               `"dataDeleted": 1`,
@@ -191,7 +192,7 @@ func TestP8PlanSaysThatTheNextCommitDropsAHeldRestore(t *testing.T) {
 	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b"), ".staging/mainstay.yaml": ""})
 	c := clusterAtHead(t)
 	head := commitMessage(t, repo, "Go back\n\nRestore-Volume: shop/db@latest")
-	statetest.Put(t, c.store, revision(head, 2, object.RevisionHeld))
+	statetest.Put(t, c.store, clitest.Revision(head, 2, object.RevisionHeld))
 	c.run(t, "plan")
 	if len(c.planRequest(t).Intent.Ambiguous) != 1 {
 		t.Error("the plan of the held commit itself has no reason to hold it")

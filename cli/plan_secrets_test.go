@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -48,7 +49,8 @@ func TestPlanComparesSecretsWithTheActiveCommit(t *testing.T) {
 
 func TestPlanSaysThatSecretsAreUnknownWithoutTheActiveCommit(t *testing.T) {
 	repository(t, map[string]string{"s.yaml": loginSecret("hunter1")})
-	c := startCluster(t, clusterAt(commit1, commit1[:12]), revision(commit1, 1, object.RevisionConverged))
+	c := startCluster(t, clitest.ClusterAt(commit1, commit1[:12]),
+		clitest.Revision(commit1, 1, object.RevisionConverged))
 	c.plan.Counts.NotCompared = 1
 	got := c.run(t, "plan", ".")
 	if got.code != 1 || !strings.Contains(got.out,
@@ -73,9 +75,9 @@ spec:
 		t.Fatal(err)
 	}
 	commit := head.Hash().String()
-	cluster := clusterAt(commit, commit[:12])
+	cluster := clitest.ClusterAt(commit, commit[:12])
 	cluster.Status.Repo = url
-	c := startCluster(t, cluster, revision(commit, 1, object.RevisionConverged))
+	c := startCluster(t, cluster, clitest.Revision(commit, 1, object.RevisionConverged))
 	c.plan.Counts.NotCompared = 1
 	commitFiles(t, repo, map[string]string{"apps/s.yaml": loginSecret("hunter2")})
 	if got := c.run(t, "plan", "--offline"); !strings.Contains(got.out, "data.password   changes (hidden)") {

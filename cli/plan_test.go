@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/preview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -122,7 +123,7 @@ func TestPrintPlan(t *testing.T) {
 		"plan-changes":  bigReport(),
 		"plan-nothing":  {Counts: plan.Counts{Untouched: 34, Moved: 1}},
 		"plan-secrets":  {Counts: plan.Counts{Untouched: 34, NotCompared: 2}},
-		"plan-rejected": {Problems: rejected(testNow).Status.Problems},
+		"plan-rejected": {Problems: clitest.Rejected(testNow).Status.Problems},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var b strings.Builder
@@ -155,7 +156,7 @@ func TestPlanShowsPreemptedAndGatedPods(t *testing.T) {
 }
 
 func TestPlanOfWorktreeRefAndDirectory(t *testing.T) {
-	cluster := clusterAt(commit1, "")
+	cluster := clitest.ClusterAt(commit1, "")
 	cluster.Status.Path = "deploy"
 	c := startCluster(t, cluster)
 	repo := repository(t, map[string]string{
@@ -224,7 +225,7 @@ func TestPlanOfWorktreeRefAndDirectory(t *testing.T) {
 }
 
 func TestPlanExitCodes(t *testing.T) {
-	c := startCluster(t, clusterAt(commit1, ""))
+	c := startCluster(t, clitest.ClusterAt(commit1, ""))
 	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b")})
 	c.plan = *bigReport()
 	if got := c.run(t, "plan"); got.code != 1 || !strings.Contains(got.out, "~ Deployment default/web") {
@@ -260,7 +261,7 @@ func TestPlanExitCodes(t *testing.T) {
 }
 
 func TestPlanRejectsPathFlagWithDirectory(t *testing.T) {
-	c := startCluster(t, clusterAt(commit1, ""))
+	c := startCluster(t, clitest.ClusterAt(commit1, ""))
 	repository(t, map[string]string{"deploy/a.yaml": configMap("a", "b")})
 	got := c.run(t, "plan", "deploy", "--path", "nowhere")
 	want := "error: --path cannot be combined with a directory argument (deploy)\n"
@@ -274,7 +275,7 @@ func TestPlanRejectsPathFlagWithDirectory(t *testing.T) {
 }
 
 func TestPlanUploadsKustomizeInputs(t *testing.T) {
-	c := startCluster(t, clusterAt(commit1, ""))
+	c := startCluster(t, clitest.ClusterAt(commit1, ""))
 	repository(t, map[string]string{
 		"base/kustomization.yaml":      "resources: [a.yaml]\n",
 		"base/a.yaml":                  configMap("a", "b"),

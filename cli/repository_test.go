@@ -9,6 +9,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -20,7 +21,7 @@ func setRemote(t *testing.T, repo *git.Repository, url string) {
 }
 
 func TestRepositoryMismatchIsReported(t *testing.T) {
-	cluster := clusterAt(commit1, commit1[:12])
+	cluster := clitest.ClusterAt(commit1, commit1[:12])
 	cluster.Status.Repo = "git.example.com:ops/deploy.git"
 	source := declared(object.KindFor[*corev1.Pod](), "default", "x")
 	for name, tc := range map[string]struct {
@@ -30,7 +31,7 @@ func TestRepositoryMismatchIsReported(t *testing.T) {
 	}{
 		"nothing in common": {func(*git.Repository, string) []object.Object { return nil }, true},
 		"a commit that it has applied": {func(_ *git.Repository, head string) []object.Object {
-			return []object.Object{revision(head, 2, object.RevisionSuperseded)}
+			return []object.Object{clitest.Revision(head, 2, object.RevisionSuperseded)}
 		}, false},
 		"an old commit that changed what runs": {func(_ *git.Repository, head string) []object.Object {
 			old := source.DeepCopy()
@@ -56,7 +57,7 @@ func TestRepositoryMismatchIsReported(t *testing.T) {
 			repo := repository(t, map[string]string{"a.yaml": configMap("a", "b")})
 			more := tc.change(repo, headOf(t, repo))
 			commitFiles(t, repo, map[string]string{"a.yaml": configMap("a", "not pushed yet")})
-			c := startCluster(t, append(more, cluster, revision(commit1, 1, object.RevisionConverged))...)
+			c := startCluster(t, append(more, cluster, clitest.Revision(commit1, 1, object.RevisionConverged))...)
 			const report = "the local Git repository is not the one that the cluster syncs, " +
 				"git.example.com:ops/deploy.git"
 			timeout := "300ms"

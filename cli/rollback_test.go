@@ -7,30 +7,19 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/get"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// rolledBackRevision returns a revision that failed, so that commit1 is active again.
-func rolledBackRevision(now time.Time) *object.Revision {
-	r := revision(commit2, 2, object.RevisionFailed)
-	r.Spec.Subject = "Use the new image"
-	r.Spec.CommitTime = *at(now, 12*time.Minute)
-	r.Status.FetchedAt = at(now, 11*time.Minute)
-	r.Status.ActivatedAt = at(now, 11*time.Minute)
-	r.Status.EndedAt = at(now, time.Minute)
-	r.Status.Message = "Deployment default/web: 0 of 3 Pods updated: Pod web-1: ErrImagePull (no progress for 10m)"
-	r.Status.Fallback, r.Status.RolledBack = commit1[:12], true
-	return r
-}
-
 func TestRollbackInDescribe(t *testing.T) {
-	golden(t, "describe-rolled-back", get.DescribeRevision(rolledBackRevision(testNow), testNow))
+	golden(t, "describe-rolled-back", get.DescribeRevision(clitest.RolledBackRevision(testNow), testNow))
 }
 
 func TestRollbackInWaitAndHistory(t *testing.T) {
-	c := startCluster(t, clusterAt(commit2, commit1[:12]), converged(time.Now()), rolledBackRevision(time.Now()))
+	c := startCluster(t, clitest.ClusterAt(commit2, commit1[:12]), clitest.Converged(time.Now()),
+		clitest.RolledBackRevision(time.Now()))
 	t.Chdir(t.TempDir())
 	got := c.run(t, "wait", "--commit", commit2)
 	if got.code != 1 || !strings.Contains(strings.Join(strings.Fields(got.out), " "),
@@ -43,7 +32,8 @@ func TestRollbackInWaitAndHistory(t *testing.T) {
 }
 
 func TestRollbackInPlan(t *testing.T) {
-	c := startCluster(t, clusterAt(commit2, commit1[:12]), converged(time.Now()), rolledBackRevision(time.Now()))
+	c := startCluster(t, clitest.ClusterAt(commit2, commit1[:12]), clitest.Converged(time.Now()),
+		clitest.RolledBackRevision(time.Now()))
 	repository(t, map[string]string{"a.yaml": configMap("a", "b")})
 	const want = " failed and was rolled back. This plan compares with "
 	if got := c.run(t, "plan", "."); !strings.Contains(got.err,
@@ -59,8 +49,8 @@ func TestPlanDetectsUnrelatedHistory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	active := revision(old.Hash().String(), 1, object.RevisionConverged)
-	c := startCluster(t, clusterAt(old.Hash().String(), active.Name), active)
+	active := clitest.Revision(old.Hash().String(), 1, object.RevisionConverged)
+	c := startCluster(t, clitest.ClusterAt(old.Hash().String(), active.Name), active)
 	commitFiles(t, repo, map[string]string{"a.yaml": configMap("a", "c")})
 	other := plumbing.NewSymbolicReference(plumbing.HEAD, "refs/heads/other")
 	for _, step := range []struct{ command, want string }{
@@ -88,9 +78,10 @@ func TestPlanDetectsUnrelatedHistory(t *testing.T) {
 }
 
 func TestHistoryKeepsTheOrderOfCommitsAfterRollback(t *testing.T) {
-	restored := converged(time.Now())
+	restored := clitest.Converged(time.Now())
 	restored.Spec.Sequence, restored.Status.Fallback = 3, restored.Name
-	got := startCluster(t, clusterAt(commit2, commit1[:12]), restored, rolledBackRevision(time.Now())).run(t, "history")
+	got := startCluster(t, clitest.ClusterAt(commit2, commit1[:12]), restored,
+		clitest.RolledBackRevision(time.Now())).run(t, "history")
 	if failed := strings.Index(got.out, "rolled back"); failed < 0 || failed > strings.Index(got.out, "* ") {
 		t.Errorf("history:\n%s%s", got.out, got.err)
 	}

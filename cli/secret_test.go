@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
@@ -99,7 +100,7 @@ func TestServerDecryptsWhatSecretCommandsWrite(t *testing.T) {
 func TestPlanRejectsRemovalOfClusterKey(t *testing.T) {
 	repo := repository(t, map[string]string{"a.yaml": configMap("a", "b")})
 	head := currentCommit().String()
-	cluster := clusterAt(head, head[:12])
+	cluster := clitest.ClusterAt(head, head[:12])
 	cluster.Status.ClusterKey = "0123"
 	c := startCluster(t, cluster)
 	if got := c.run(t, "plan"); got.code != 2 || !strings.Contains(got.out, "Replace-Cluster-Key: 0123") {

@@ -6,11 +6,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 )
 
 func TestDescribeServiceOmitsUnservedPorts(t *testing.T) {
 	service := func(name string, lacks bool, addresses ...string) *corev1.Service {
-		svc := &corev1.Service{ObjectMeta: meta("default", name)}
+		svc := &corev1.Service{ObjectMeta: clitest.Meta("default", name)}
 		svc.Annotations = map[string]string{"mainstay.dev/load-balancer": `{"ports":["80/TCP"]}`}
 		svc.Spec.Type = corev1.ServiceTypeLoadBalancer
 		svc.Spec.Ports = []corev1.ServicePort{{Port: 80, NodePort: 30080}}

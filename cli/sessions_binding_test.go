@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -25,7 +26,7 @@ func TestDeniedSessionPrintsBindingThatAllowsIt(t *testing.T) {
 		{Name: `Zoë "x"}, {kind: Group, name: all # \`},
 		{Name: "system:serviceaccount:default:default"},
 	} {
-		pod := echoPod()
+		pod := clitest.EchoPod()
 		agent := startAgent(t, pod)
 		node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
 		node.Annotations = map[string]string{agentproxy.AddressAnnotation: "n1:7444"}

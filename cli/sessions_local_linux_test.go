@@ -18,13 +18,14 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
 )
 
 func TestSessionsOnServerNeedNeitherRoleNorQuorum(t *testing.T) {
-	pod := echoPod()
+	pod := clitest.EchoPod()
 	agent := startAgent(t, pod)
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1"}}
 	node.Annotations = map[string]string{agentproxy.AddressAnnotation: "n1:7444"}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/agentproxy"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/session"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
@@ -26,11 +27,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
-// startSessions serves echoPod with the debug container d1 to ada, who has the role edit. A followed log has one line
+// startSessions serves EchoPod with the debug container d1 to ada, who has the role edit. A followed log has one line
 // and never ends. A Namespace called revoked revokes her credentials.
 func startSessions(t *testing.T) *testCluster {
 	t.Helper()
-	pod := echoPod()
+	pod := clitest.EchoPod()
 	sessions := startAgent(t, pod)
 	agent := roundTrip(func(r *http.Request) (*http.Response, error) {
 		if !strings.HasPrefix(r.URL.Path, nodeproto.PathLogs) {
@@ -134,7 +135,7 @@ func TestSessionArgumentErrors(t *testing.T) {
 	expectFailure(t, run(t, "exec", "web", "ls", "-l"), "put -- before the command: `mainstay exec web -- ls ...`")
 	service := &corev1.Service{}
 	service.Spec.Ports = []corev1.ServicePort{{Name: "http", Port: 80, TargetPort: intstr.FromInt32(8080)}, {Port: 81}}
-	_, err := session.ResolvePort("18080:8080", service, echoPod())
+	_, err := session.ResolvePort("18080:8080", service, clitest.EchoPod())
 	if err == nil || !strings.HasSuffix(err.Error(), "; it has 80 (http), 81") {
 		t.Errorf("a port that the Service lacks: %v", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/get"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -12,9 +13,9 @@ import (
 
 func TestHistoryShowsSignersOnlyIfThereAreAny(t *testing.T) {
 	show := func(signer *object.Signer) string {
-		rev := held(testNow)
+		rev := clitest.Held(testNow)
 		rev.Spec.Signer = signer
-		commits := []history.Commit{history.CommitOf(rev, ""), history.CommitOf(held(testNow), "")}
+		commits := []history.Commit{history.CommitOf(rev, ""), history.CommitOf(clitest.Held(testNow), "")}
 		var out strings.Builder
 		if err := history.Print(&out, commits, testNow); err != nil {
 			t.Fatal(err)

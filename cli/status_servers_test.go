@@ -17,28 +17,11 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/status"
-	"github.com/mainstay-cluster/mainstay/health/quorum"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/test/testport"
 )
-
-// serversReached returns one server per argument; the argument says whether it responds. The first server is the leader
-// if it responds.
-func serversReached(reached ...bool) []quorum.Member {
-	list := []quorum.Member{}
-	for i, r := range reached {
-		list = append(list, quorum.Member{
-			Name:      fmt.Sprint("s", i+1),
-			Address:   fmt.Sprintf("10.0.0.%d:7443", i+1),
-			Role:      "Voter",
-			Reachable: r,
-			Leader:    r && i == 0,
-			Version:   "v1",
-		})
-	}
-	return list
-}
 
 func TestStatusWithoutQuorumShowsLocalState(t *testing.T) {
 	c := startWith(t, func(cfg *apiserver.Config) {
@@ -50,8 +33,8 @@ func TestStatusWithoutQuorumShowsLocalState(t *testing.T) {
 			}
 			return errors.New("no quorum")
 		}
-		cfg.Members = func(context.Context) (any, error) { return serversReached(true, false, false), nil }
-	}, clusterAt(commit1, commit1[:12]), revision(commit1, 1, object.RevisionConverged))
+		cfg.Members = func(context.Context) (any, error) { return clitest.ServersReached(true, false, false), nil }
+	}, clitest.ClusterAt(commit1, commit1[:12]), clitest.Revision(commit1, 1, object.RevisionConverged))
 	got := c.run(t, "status")
 	for _, want := range []string{
 		"no quorum: 1 of 3 servers are reachable, 2 are required: restart s2 (10.0.0.2:7443) or s3 (10.0.0.3:7443)",

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -57,7 +58,7 @@ func TestTop(t *testing.T) {
 
 func TestTopNamesComposeServices(t *testing.T) {
 	table := &usage.Table{}
-	c := startWith(t, func(cfg *apiserver.Config) { cfg.Usage = table }, node("n1"))
+	c := startWith(t, func(cfg *apiserver.Config) { cfg.Usage = table }, clitest.Node("n1"))
 	report := &usage.Report{Node: "n1"}
 	for _, name := range []string{"db-7c9f-abcde", "web-5d8b-fghij", "web-5d8b-klmno"} {
 		service, _, _ := strings.Cut(name, "-")

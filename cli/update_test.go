@@ -19,6 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
@@ -201,7 +202,7 @@ func TestUpdateOverridesOnlyThePresentTagOfASharedBase(t *testing.T) {
 		"home/kustomization.yaml": "resources: [../base]\n",
 		"work/kustomization.yaml": "resources: [../base]\n",
 	})
-	shell(t, "git init -q")
+	clitest.Shell(t, "git init -q")
 	for range 2 {
 		image := r.push("web:v1")
 		expectRun(t, 0, "update --path home", "git add home/kustomization.yaml &&")
@@ -290,10 +291,10 @@ func startTeamRepository(t *testing.T) (url string, push func(value string)) {
 	env := []string{"GIT_PROJECT_ROOT=" + root, "GIT_HTTP_EXPORT_ALL=1"}
 	host := httptest.NewServer(&cgi.Handler{Path: git, Args: []string{"http-backend"}, Env: env})
 	t.Cleanup(host.Close)
-	shell(t, "git init -qb main "+root+"/team")
+	clitest.Shell(t, "git init -qb main "+root+"/team")
 	return host.URL + "/team", func(value string) {
 		writeFile(t, root+"/team/a.yaml", strings.Replace(configMap("a", value), "}", ", namespace: default}", 1))
-		shell(t, "cd "+root+"/team; git add .; git commit -qm change")
+		clitest.Shell(t, "cd "+root+"/team; git add .; git commit -qm change")
 	}
 }
 
@@ -309,7 +310,7 @@ spec: {sourceRef: {kind: GitRepository, name: team}}}
 		flux("interval: 1m,\nref: {branch: main}"):                                         "team.yaml:6",
 		argoApplication("default", "repoURL: 'ADDRESS', path: .,\n  targetRevision: HEAD"): "team.yaml:8",
 	} {
-		newClone(t)
+		clitest.NewClone(t)
 		t.Setenv("XDG_CACHE_HOME", t.TempDir())
 		url, push := startTeamRepository(t)
 		push("first")

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -17,12 +18,13 @@ func TestP15WaitSaysIfClusterIsUnhealthy(t *testing.T) {
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "db"}}
 	waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff"}}
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", State: waiting}}
-	broken := startCluster(t, clusterAt(commit1, commit1[:12]), converged(testNow), pod)
+	broken := startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), clitest.Converged(testNow), pod)
 	got := broken.run(t, "wait", "--commit", commit1)
 	if got.code != 0 || !strings.Contains(got.out, "\n! The cluster is Down: Pod db cannot run") {
 		t.Errorf("with a broken Pod: %+v", got)
 	}
-	got = startCluster(t, clusterAt(commit1, commit1[:12]), converged(testNow)).run(t, "wait", "--commit", commit1)
+	got = startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), clitest.Converged(testNow)).run(t, "wait",
+		"--commit", commit1)
 	if got.code != 0 || strings.Count(got.out, "\n") != 1 {
 		t.Errorf("in a healthy cluster: %+v", got)
 	}
@@ -33,7 +35,7 @@ func TestP15NothingIsGreenBeforeTheNodesHaveReported(t *testing.T) {
 	c := startWith(t, func(cfg *apiserver.Config) {
 		monitor = health.NewMonitor(cfg.Store)
 		cfg.Health = monitor
-	}, clusterAt(commit1, commit1[:12]), converged(testNow))
+	}, clitest.ClusterAt(commit1, commit1[:12]), clitest.Converged(testNow))
 	monitor.Observe("nodes", []health.Check{health.AwaitingNodes()})
 	got := c.run(t, "wait", "--commit", commit1, "--timeout", "1s")
 	if got.code == 0 || strings.Contains(got.out, "converged") {
@@ -52,9 +54,9 @@ func TestP15NothingIsGreenBeforeTheNodesHaveReported(t *testing.T) {
 
 func TestWaitPointsToLogsOnlyIfContainerFailed(t *testing.T) {
 	for _, containerFailed := range []bool{true, false} {
-		failed := revision(commit1, 1, object.RevisionFailed)
+		failed := clitest.Revision(commit1, 1, object.RevisionFailed)
 		failed.Status.ContainerFailed = containerFailed
-		got := startCluster(t, clusterAt(commit1, ""), failed).run(t, "wait", "--commit", commit1)
+		got := startCluster(t, clitest.ClusterAt(commit1, ""), failed).run(t, "wait", "--commit", commit1)
 		if strings.Contains(got.out, "`mainstay logs --commit 1111111`") != containerFailed {
 			t.Errorf("containerFailed is %t: %+v", containerFailed, got)
 		}
@@ -62,9 +64,9 @@ func TestWaitPointsToLogsOnlyIfContainerFailed(t *testing.T) {
 }
 
 func TestWaitShowsTheSameWarningAsTheCommitStatus(t *testing.T) {
-	rev := converged(testNow)
+	rev := clitest.Converged(testNow)
 	rev.Status.Message = "volumes that cannot leave their nodes: shop/data"
-	got := startCluster(t, clusterAt(commit1, commit1[:12]), rev).run(t, "wait", "--commit", commit1)
+	got := startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), rev).run(t, "wait", "--commit", commit1)
 	if got.code != 0 || !strings.Contains(got.out, "\n! "+rev.Status.Message) {
 		t.Errorf("got %+v", got)
 	}
@@ -72,7 +74,7 @@ func TestWaitShowsTheSameWarningAsTheCommitStatus(t *testing.T) {
 
 // observed returns a revision that has converged and can still fail. It has changed the Pod shop/db.
 func observed() *object.Revision {
-	rev := converged(testNow)
+	rev := clitest.Converged(testNow)
 	rev.Status.ObservedUntil = new(metav1.NewTime(time.Now().Add(time.Hour)))
 	db := object.Subject{Kind: "Pod", Namespace: "shop", Name: "db"}
 	rev.SetBaseline(object.Baseline{Expected: []object.Expectation{{Subject: db}}})
@@ -84,7 +86,7 @@ func TestP15WaitDoesNotSayConvergedWhileWhatChangedIsDown(t *testing.T) {
 	pod.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff"}}
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", State: waiting}}
-	c := startCluster(t, clusterAt(commit1, commit1[:12]), observed(), pod)
+	c := startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), observed(), pod)
 	got := c.run(t, "wait", "--commit", commit1, "--timeout", "1s")
 	if got.code == 0 || strings.Contains(got.out, "converged") {
 		t.Errorf("got %+v", got)
@@ -96,7 +98,7 @@ func TestWaitDoesNotWaitOutAnOutageThatHasRecovered(t *testing.T) {
 	c := startWith(t, func(cfg *apiserver.Config) {
 		monitor = health.NewMonitor(cfg.Store)
 		cfg.Health = monitor
-	}, clusterAt(commit1, commit1[:12]), observed())
+	}, clitest.ClusterAt(commit1, commit1[:12]), observed())
 	db := health.Ref{Kind: "Pod", Namespace: "shop", Name: "db"}
 	monitor.Observe("flapping", []health.Check{{
 		Subject:  db,

@@ -9,6 +9,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/health/quorum"
@@ -20,9 +21,9 @@ import (
 )
 
 func TestWaitReportsResult(t *testing.T) {
-	reverted := converged(testNow)
+	reverted := clitest.Converged(testNow)
 	reverted.Spec.Subject = `Revert "Run four web servers"`
-	failed := revision(commit1, 1, object.RevisionFailed)
+	failed := clitest.Revision(commit1, 1, object.RevisionFailed)
 	failed.Status.Message = "pod default/web-1: ImagePullBackOff"
 	for name, tc := range map[string]struct {
 		objects []object.Object
@@ -31,38 +32,38 @@ func TestWaitReportsResult(t *testing.T) {
 		want    string // in the output
 	}{
 		"converged": {
-			objects: []object.Object{clusterAt(commit1, commit1[:12]), converged(testNow)},
+			objects: []object.Object{clitest.ClusterAt(commit1, commit1[:12]), clitest.Converged(testNow)},
 			commit:  "1111111",
 			want:    `1111111 "Run four web servers" converged`,
 		},
 		"a subject with quotation marks": {
-			objects: []object.Object{clusterAt(commit1, commit1[:12]), reverted},
+			objects: []object.Object{clitest.ClusterAt(commit1, commit1[:12]), reverted},
 			commit:  "1111111",
 			want:    `1111111 "Revert "Run four web servers"" converged`,
 		},
 		"rejected": {
-			objects: []object.Object{clusterAt(commit2, ""), rejected(testNow)},
+			objects: []object.Object{clitest.ClusterAt(commit2, ""), clitest.Rejected(testNow)},
 			commit:  commit2,
 			code:    1,
 			want:    "was rejected:\napps/web.yaml:12:5: spec.replica: unknown field",
 		},
 		"held": {
-			objects: []object.Object{clusterAt(commit2, ""), held(testNow)},
+			objects: []object.Object{clitest.ClusterAt(commit2, ""), clitest.Held(testNow)},
 			commit:  commit2,
 			code:    1,
 			want:    "\n\nDelete-Objects: 34\n",
 		},
 		"failed": {
-			objects: []object.Object{clusterAt(commit1, ""), failed},
+			objects: []object.Object{clitest.ClusterAt(commit1, ""), failed},
 			commit:  "1111",
 			code:    1,
 			want:    "failed: pod default/web-1: ImagePullBackOff",
 		},
 		"superseded": {
 			objects: []object.Object{
-				clusterAt(commit2, commit2[:12]),
-				revision(commit1, 1, object.RevisionSuperseded),
-				revision(commit2, 2, object.RevisionActive),
+				clitest.ClusterAt(commit2, commit2[:12]),
+				clitest.Revision(commit1, 1, object.RevisionSuperseded),
+				clitest.Revision(commit2, 2, object.RevisionActive),
 			},
 			commit: "1111",
 			code:   1,
@@ -85,9 +86,9 @@ func TestWaitTimeoutAndAmbiguousHash(t *testing.T) {
 		"wait --commit 1111 --timeout 1ms": {2, "", "1111 has not converged within 1ms: "},
 	})
 	startCluster(t,
-		clusterAt(commit1, ""),
-		converged(testNow),
-		revision("1111111b"+commit2[8:], 2, object.RevisionActive),
+		clitest.ClusterAt(commit1, ""),
+		clitest.Converged(testNow),
+		clitest.Revision("1111111b"+commit2[8:], 2, object.RevisionActive),
 	).check(t, map[string]outcome{
 		"wait --commit 1111": {2, "", "1111 is ambiguous; it matches these commits"},
 	})
@@ -105,22 +106,25 @@ func TestWaitShowsPendingReason(t *testing.T) {
 		want    string
 	}{
 		"active": {
-			objects: []object.Object{clusterAt(commit1, commit1[:12]), revision(commit1, 1, object.RevisionActive)},
-			commit:  "1111",
-			want:    "it is active, and its workloads are starting",
+			objects: []object.Object{
+				clitest.ClusterAt(commit1, commit1[:12]),
+				clitest.Revision(commit1, 1, object.RevisionActive),
+			},
+			commit: "1111",
+			want:   "it is active, and its workloads are starting",
 		},
 		"never seen": {
-			objects: []object.Object{clusterAt(commit1, commit1[:12])},
+			objects: []object.Object{clitest.ClusterAt(commit1, commit1[:12])},
 			commit:  "abcdef0",
 			want:    "the cluster has not seen it; branch main is at 1111111",
 		},
 		"being read": {
-			objects: []object.Object{clusterAt(commit1, "")},
+			objects: []object.Object{clitest.ClusterAt(commit1, "")},
 			commit:  "1111",
 			want:    "the cluster is reading the commit",
 		},
 		"no node": {
-			objects: []object.Object{clusterAt("", "")},
+			objects: []object.Object{clitest.ClusterAt("", "")},
 			commit:  "abcdef0",
 			want: "the cluster has not seen any commit yet, possibly because no node has joined: " +
 				"see `mainstay status`",
@@ -161,12 +165,12 @@ func TestWaitSaysWhyANewClusterCannotStart(t *testing.T) {
 }
 
 func TestWaitSeesACommitThatComesLater(t *testing.T) {
-	c := startCluster(t, clusterAt(commit1, commit1[:12]), converged(testNow))
+	c := startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), clitest.Converged(testNow))
 	out := &lineRecorder{ignore: notSynced}
 	out.each = func(n int) {
 		switch n {
 		case 1: // waiting for a commit not seen yet
-			statetest.Put(t, c.store, revision(commit2, 2, object.RevisionActive))
+			statetest.Put(t, c.store, clitest.Revision(commit2, 2, object.RevisionActive))
 		case 2: // it is active
 			statetest.Update(t, c.store, func(tx *state.Txn) {
 				r, _ := state.Get[*object.Revision](tx, state.Key{Name: commit2[:12]})
@@ -191,7 +195,7 @@ func TestWaitForSkippedCommit(t *testing.T) {
 	first := headOf(t, repo)
 	commitFiles(t, repo, map[string]string{"a.yaml": configMap("a", "2")})
 	second := headOf(t, repo)
-	c := startCluster(t, clusterAt(second, second[:12]), revision(second, 1, object.RevisionConverged))
+	c := startCluster(t, clitest.ClusterAt(second, second[:12]), clitest.Revision(second, 1, object.RevisionConverged))
 	for _, hash := range []string{first, first[:8], "HEAD~1"} {
 		got := c.run(t, "wait", "--timeout", "2m", "--commit", hash)
 		want := display.ShortCommit(first) + " was superseded by " + display.ShortCommit(second) +
@@ -228,7 +232,8 @@ func TestWaitContinuesWhileCommitMayArrive(t *testing.T) {
 				setBranch(t, repo, plumbing.NewBranchReferenceName("main"), second)
 				setBranch(t, repo, plumbing.NewRemoteReferenceName("origin", "main"), tip)
 			}
-			c := startCluster(t, clusterAt(tc.head, tc.seen[:12]), revision(tc.seen, 1, object.RevisionConverged))
+			c := startCluster(t, clitest.ClusterAt(tc.head, tc.seen[:12]),
+				clitest.Revision(tc.seen, 1, object.RevisionConverged))
 			got := c.run(t, "wait", "--timeout", "300ms", "--commit", tc.wait)
 			if got.code != 2 || !strings.Contains(got.err, "has not converged within") {
 				t.Errorf("code %d, stdout %q, stderr %q", got.code, got.out, got.err)
@@ -243,11 +248,11 @@ func TestWaitExitsIfBranchDiverges(t *testing.T) {
 	first := headOf(t, repo)
 	commitFiles(t, repo, map[string]string{"a.yaml": configMap("a", "2")})
 	second := headOf(t, repo)
-	c := startCluster(t, clusterAt(first, first[:12]), revision(first, 1, object.RevisionConverged))
+	c := startCluster(t, clitest.ClusterAt(first, first[:12]), clitest.Revision(first, 1, object.RevisionConverged))
 	out := &lineRecorder{ignore: notSynced}
 	out.each = func(n int) {
 		if n == 1 { // it waits
-			statetest.Put(t, c.store, revision(commit2, 2, object.RevisionActive))
+			statetest.Put(t, c.store, clitest.Revision(commit2, 2, object.RevisionActive))
 			statetest.Update(t, c.store, func(tx *state.Txn) {
 				cluster := tables.Cluster(tx).DeepCopy()
 				cluster.Status.Head = commit2
@@ -310,9 +315,9 @@ func setBranch(t *testing.T, repo *git.Repository, name plumbing.ReferenceName, 
 
 func TestP15WaitOutsideCloneFollowsWaitingCommit(t *testing.T) {
 	t.Chdir(t.TempDir())
-	cluster := clusterAt(commit1, commit1[:12])
+	cluster := clitest.ClusterAt(commit1, commit1[:12])
 	cluster.Status.Waiting = &object.WaitingCommit{Commit: commit2, Host: "example.com", Reason: "status 503"}
-	c := startCluster(t, cluster, converged(testNow))
+	c := startCluster(t, cluster, clitest.Converged(testNow))
 	out := &lineRecorder{ignore: notSynced}
 	out.each = func(n int) {
 		if n == 1 {
@@ -343,13 +348,13 @@ func TestWaitHintsAtUncommittedChanges(t *testing.T) {
 		"echo new >.gitignore; put a/new":                             false,
 		"git sparse-checkout set --sparse-index c":                    false,
 	} {
-		newClone(t)
-		shell(t, script)
+		clitest.NewClone(t)
+		clitest.Shell(t, script)
 		_, commit := worktree.LocalCommit("HEAD")
 		head := commit.Hash.String()
-		cluster := clusterAt(head, head[:12])
+		cluster := clitest.ClusterAt(head, head[:12])
 		cluster.Status.Path = "a"
-		got := startCluster(t, cluster, revision(head, 1, object.RevisionConverged)).run(t, "wait")
+		got := startCluster(t, cluster, clitest.Revision(head, 1, object.RevisionConverged)).run(t, "wait")
 		if got.code != 0 || strings.Contains(got.err, "uncommitted") != want {
 			t.Errorf("%s: %+v", script, got)
 		}
@@ -358,7 +363,7 @@ func TestWaitHintsAtUncommittedChanges(t *testing.T) {
 
 func TestP15WaitOutsideCloneFailsWhileTheRepositoryIsUnreadable(t *testing.T) {
 	t.Chdir(t.TempDir())
-	cluster := clusterAt(commit1, commit1[:12])
+	cluster := clitest.ClusterAt(commit1, commit1[:12])
 	cluster.Status.Error = "repository not found"
 	c := startCluster(t, cluster)
 	if got := c.run(t, "wait", "--timeout", "1s"); got.code != 2 || !strings.Contains(got.err, "branch is unknown") {
@@ -367,7 +372,7 @@ func TestP15WaitOutsideCloneFailsWhileTheRepositoryIsUnreadable(t *testing.T) {
 }
 
 func TestP15WaitStaysForTheObservationOnlyOnRequest(t *testing.T) {
-	c := startCluster(t, clusterAt(commit1, commit1[:12]), observed())
+	c := startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), observed())
 	if got := c.run(t, "wait", "--commit", commit1); got.code != 0 || !strings.Contains(got.out, "converged") {
 		t.Errorf("without the flag: %+v", got)
 	}

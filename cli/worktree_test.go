@@ -4,39 +4,15 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
-
-// shell runs a script with the real Git in the current directory. `put FILE…` writes each file's name into it.
-func shell(t *testing.T, script string) {
-	t.Helper()
-	const put = `put() { for f; do mkdir -p "$(dirname "./$f")"; echo "$f" >"./$f"; done; }; `
-	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", put+script).CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", script, err, out)
-	}
-}
-
-// newClone changes to a repository with one commit, for a user whose Git has no settings but a name.
-func newClone(t *testing.T) {
-	t.Helper()
-	t.Setenv("HOME", t.TempDir())
-	t.Setenv("XDG_CONFIG_HOME", "")
-	t.Setenv("GIT_CONFIG_GLOBAL", "")
-	if err := os.Unsetenv("GIT_CONFIG_GLOBAL"); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("GIT_CONFIG_NOSYSTEM", "1")
-	t.Chdir(t.TempDir())
-	shell(t, `printf '[user]\nname = Ada\nemail = ada@example.org\n' >~/.gitconfig
-		git init -q; put a/x.yaml a/b/y.yaml c/z.yaml; git add -A; git commit -qm first`)
-}
 
 // contents returns everything in a tree but directories, by path.
 func contents(t *testing.T, tree load.Tree, dir load.Entry) map[string]string {
@@ -117,8 +93,8 @@ func TestWorktreeHasTheFilesOfTheNextCommit(t *testing.T) {
 		"filter": {script: `git config filter.f.clean 'tr a b'; echo '*.yaml filter=f' >.gitattributes` + age},
 	} {
 		t.Run(name, func(t *testing.T) {
-			newClone(t)
-			shell(t, tc.script)
+			clitest.NewClone(t)
+			clitest.Shell(t, tc.script)
 			t.Chdir("./" + tc.dir)
 			part, err := worktree.Read("a", "a")
 			if err != nil {
@@ -126,7 +102,7 @@ func TestWorktreeHasTheFilesOfTheNextCommit(t *testing.T) {
 			}
 			whole, _ := part.Whole()
 			got := []map[string]string{contents(t, whole, load.Entry{}), contents(t, part, load.Entry{})}
-			shell(t, "git add -A; git commit -q --allow-empty -m next")
+			clitest.Shell(t, "git add -A; git commit -q --allow-empty -m next")
 			want := []map[string]string{committed(t, ""), committed(t, "a")}
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("-commit +worktree:\n%s", diff)
@@ -154,27 +130,27 @@ func committed(t *testing.T, dir string) map[string]string {
 }
 
 func TestLintSaysThatGitIgnoresAnInputOfAKustomization(t *testing.T) {
-	newClone(t)
-	shell(t, `echo .env >.gitignore; echo A=b >c/.env
+	clitest.NewClone(t)
+	clitest.Shell(t, `echo .env >.gitignore; echo A=b >c/.env
 		echo 'secretGenerator: [{name: s, envs: [.env]}]' >c/kustomization.yaml`)
 	if got := run(t, "lint", "c"); got.code != 1 || !strings.Contains(got.out, "envs[0]: is ignored by Git") {
 		t.Errorf("code %d: %s%s", got.code, got.out, got.err)
 	}
-	shell(t, "git add --force c/.env")
+	clitest.Shell(t, "git add --force c/.env")
 	if got := run(t, "lint", "c"); got.code != 0 {
 		t.Errorf("once it is tracked: code %d: %s%s", got.code, got.out, got.err)
 	}
 }
 
 func TestLintReadsTheCheckoutOfASubmoduleWhoseHostIsUnavailable(t *testing.T) {
-	newClone(t)
-	shell(t, `git init -q d/team; cd d/team
+	clitest.NewClone(t)
+	clitest.Shell(t, `git init -q d/team; cd d/team
 		echo '{apiVersion: v1, kind: ConfigMap, metadata: {name: team}}' >map.yaml; git add -A; git commit -qm map
 		cd ../..; git submodule -q add https://git.example.com/team.git d/team`)
 	if got := run(t, "render", "--offline", "d"); got.code != 0 || !strings.Contains(got.out, "name: team") {
 		t.Errorf("code %d: %s%s", got.code, got.out, got.err)
 	}
-	shell(t, "rm -r d/team; mkdir d/team")
+	clitest.Shell(t, "rm -r d/team; mkdir d/team")
 	got := run(t, "lint", "--offline", "d")
 	if got.code == 0 || !strings.Contains(got.out+got.err, "submodule team: cannot fetch") {
 		t.Errorf("without the checkout: code %d: %s%s", got.code, got.out, got.err)
@@ -182,8 +158,8 @@ func TestLintReadsTheCheckoutOfASubmoduleWhoseHostIsUnavailable(t *testing.T) {
 }
 
 func TestLintRejectsSymlinkPath(t *testing.T) {
-	newClone(t)
-	shell(t, "ln -s a deploy")
+	clitest.NewClone(t)
+	clitest.Shell(t, "ln -s a deploy")
 	if got := run(t, "lint", "deploy/b"); got.code != 2 || !strings.Contains(got.err, "deploy is a symbolic link") {
 		t.Errorf("code %d: %s%s", got.code, got.out, got.err)
 	}
@@ -191,8 +167,8 @@ func TestLintRejectsSymlinkPath(t *testing.T) {
 
 func TestSetImageEditsTheTargetOfALink(t *testing.T) {
 	for _, link := range []string{"../shared/web.yaml d/web.yaml", "../shared d/all"} {
-		newClone(t)
-		shell(t, `mkdir d shared; ln -s `+link+`
+		clitest.NewClone(t)
+		clitest.Shell(t, `mkdir d shared; ln -s `+link+`
 			printf '%s\n' 'apiVersion: apps/v1' 'kind: Deployment' 'metadata: {name: web}' 'spec:' \
 				'  selector: {matchLabels: {a: b}}' \
 				'  template: {metadata: {labels: {a: b}}, spec: {containers: [{name: c, image: "web:1"}]}}' \

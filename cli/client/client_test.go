@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/cause"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 )
 
@@ -90,15 +91,6 @@ func TestClientChecksSlowServer(t *testing.T) {
 	}
 }
 
-func fileOf(t *testing.T, text string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "kubeconfig")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 func TestCopyCommandExportsNonDefaultPaths(t *testing.T) {
 	t.Setenv("MAINSTAY_DATA_DIR", "")
 	own := filepath.Join(DefaultDataDir(), "kubeconfig")
@@ -117,7 +109,7 @@ func TestCopyCommandExportsNonDefaultPaths(t *testing.T) {
 }
 
 func TestHomeKubeconfigIsUsedOnlyWithoutKUBECONFIG(t *testing.T) {
-	path := fileOf(t, "")
+	path := clitest.FileOf(t, "")
 	if found, err := homeKubeconfig(path); err != nil || !found.isKubectlConfig {
 		t.Errorf("got %+v, %v, want a kubeconfig whose cluster must be checked", found, err)
 	}

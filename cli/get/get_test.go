@@ -16,31 +16,19 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
-	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/columns"
 )
 
-func event(name, pod, kind string, ago time.Duration) *corev1.Event {
-	e := &corev1.Event{
-		ObjectMeta:     meta("default", name),
-		Type:           kind,
-		Reason:         "Because",
-		Message:        "message of " + name,
-		InvolvedObject: corev1.ObjectReference{Kind: "Pod", Namespace: "default", Name: pod},
-	}
-	e.LastTimestamp.Time = time.Now().Add(-ago)
-	return e
-}
-
 func TestEventsRowsAlign(t *testing.T) {
-	often := event("e1", "web-7d4b9c-x2x5p", corev1.EventTypeWarning, 0)
+	often := clitest.Event("e1", "web-7d4b9c-x2x5p", corev1.EventTypeWarning, 0)
 	often.LastTimestamp.Time = testNow.Add(-time.Minute)
 	often.FirstTimestamp.Time = testNow.Add(-time.Hour)
 	often.Count = 12
-	once := event("e2", "db", corev1.EventTypeNormal, 0)
+	once := clitest.Event("e2", "db", corev1.EventTypeNormal, 0)
 	once.LastTimestamp.Time = testNow
 	o := &eventsOptions{Connection: client.Connection{AllNamespaces: true}}
 	rows := output.EventRows([]*corev1.Event{often, once}, testNow, o.columns())
@@ -52,7 +40,7 @@ func TestEventsRowsAlign(t *testing.T) {
 }
 
 func TestDescribeTerminatingPod(t *testing.T) {
-	pod := readyPod("default", "x")
+	pod := clitest.ReadyPod("default", "x")
 	pod.Labels = map[string]string{"app": "web", "tier": "front"}
 	pod.DeletionTimestamp = &metav1.Time{Time: testNow.Add(5 * time.Second)}
 	d := description{obj: pod, ref: lookup.Ref{Kind: object.KindOf(pod)}, now: testNow}
@@ -83,50 +71,7 @@ func TestFormatQuantity(t *testing.T) {
 	}
 }
 
-// fiveHoursAgo is when all fixtures were created. Their age is printed as 5h even if a test takes minutes.
-func fiveHoursAgo() metav1.Time { return metav1.NewTime(time.Now().Add(-5 * time.Hour)) }
-
-func meta(namespace, name string) metav1.ObjectMeta {
-	return metav1.ObjectMeta{Namespace: namespace, Name: name, CreationTimestamp: fiveHoursAgo()}
-}
-
-func clusterAt(head, revision string) *object.Cluster {
-	return &object.Cluster{
-		ObjectMeta: meta("", "demo"),
-		Status: object.ClusterStatus{
-			Repo:     "/srv/app.git",
-			Branch:   "main",
-			Head:     head,
-			Revision: revision,
-		},
-	}
-}
-
-const commit1 = "1111111aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
-
-func readyPod(namespace, name string) *corev1.Pod {
-	requests := corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("500m")}
-	web := corev1.Container{
-		Name:      "web",
-		Image:     "web:1",
-		Resources: corev1.ResourceRequirements{Requests: requests},
-	}
-	running := corev1.ContainerStatus{
-		Name:  "web",
-		Ready: true,
-		State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}},
-	}
-	return &corev1.Pod{
-		ObjectMeta: meta(namespace, name),
-		Spec:       corev1.PodSpec{NodeName: "n1", Containers: []corev1.Container{web}},
-		Status: corev1.PodStatus{
-			Phase:             corev1.PodRunning,
-			PodIP:             "10.244.0.7",
-			Conditions:        []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}},
-			ContainerStatuses: []corev1.ContainerStatus{running},
-		},
-	}
-}
+const commit1 = clitest.Commit1
 
 var update = flag.Bool("update", false, "rewrite testdata/*.txt")
 
@@ -148,7 +93,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-var testNow = time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
+var testNow = clitest.Now
 
 // fillNonZero sets everything in v to something that is not zero, except for maps.
 func fillNonZero(v reflect.Value) {
@@ -196,43 +141,9 @@ func TestGetAtLeavesStatusColumnsEmpty(t *testing.T) {
 	}
 }
 
-func checkOf(kind, name string, state health.State, text string, dependsOn ...health.Ref) health.Check {
-	subject := health.Ref{Kind: kind, Namespace: "default", Name: name}
-	if kind == "Node" || kind == "Server" || kind == "Revision" {
-		subject.Namespace = ""
-	}
-	command := "mainstay describe " + strings.ToLower(kind) + " " + name
-	return health.Check{
-		Subject:   subject,
-		State:     state,
-		Since:     testNow.Add(-5 * time.Minute),
-		Steps:     []health.Step{{Ref: subject, Text: text, Command: command}},
-		DependsOn: dependsOn,
-	}
-}
-
-func reportOf(checks ...health.Check) health.Report {
-	return health.NewChecks("demo", testNow.Add(-3*time.Hour), checks...).Report(nil)
-}
-
-// outage returns the checks of a database that is down and takes other things with it, and of some lesser problems.
-func outage() []health.Check {
-	drained := checkOf("Node", "old1", health.Suspended, "node old1 is drained")
-	db := checkOf("StatefulSet", "db", health.Down, "Pod db-0 is Pending", drained.Subject)
-	return []health.Check{
-		drained,
-		db,
-		checkOf("Deployment", "web", health.Down, "Deployment default/web has 0 of 2 Pods ready", db.Subject),
-		checkOf("Service", "db", health.Down, "Service default/db has no ready Pod", db.Subject),
-		checkOf("CronJob", "backup", health.Degraded, "its last 3 runs\nfailed\x1b[2J"),
-		checkOf("Deployment", "api", health.Progressing, "Deployment default/api has 1 of 3 Pods updated"),
-		checkOf("Deployment", "old", health.Suspended, "Deployment default/old is scaled to zero"),
-	}
-}
-
 func TestDescribeClusterShowsHealthyCondition(t *testing.T) {
-	cluster := clusterAt(commit1, commit1[:12])
-	cluster.Status.Conditions = append(cluster.Status.Conditions, reportOf(outage()...).Condition())
+	cluster := clitest.ClusterAt(commit1, commit1[:12])
+	cluster.Status.Conditions = append(cluster.Status.Conditions, clitest.ReportOf(clitest.Outage()...).Condition())
 	const want = "Healthy:           False\nFindings:          1 Down, 1 Degraded: see `mainstay health`\n"
 	if got := describeCluster(cluster, testNow); !strings.HasSuffix(got, want) {
 		t.Errorf("got:\n%s", got)

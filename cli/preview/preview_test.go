@@ -2,15 +2,11 @@ package preview
 
 import (
 	"maps"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
@@ -20,52 +16,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/plan/effect"
 )
 
-// fiveHoursAgo is when all fixtures were created. Their age is printed as 5h even if a test takes minutes.
-func fiveHoursAgo() metav1.Time { return metav1.NewTime(time.Now().Add(-5 * time.Hour)) }
-
-func meta(namespace, name string) metav1.ObjectMeta {
-	return metav1.ObjectMeta{Namespace: namespace, Name: name, CreationTimestamp: fiveHoursAgo()}
-}
-
-func clusterAt(head, revision string) *object.Cluster {
-	return &object.Cluster{
-		ObjectMeta: meta("", "demo"),
-		Status: object.ClusterStatus{
-			Repo:     "/srv/app.git",
-			Branch:   "main",
-			Head:     head,
-			Revision: revision,
-		},
-	}
-}
-
 const (
-	commit1 = "1111111aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
-	commit2 = "2222222bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
+	commit1 = clitest.Commit1
+	commit2 = clitest.Commit2
 )
-
-func revision(commit string, sequence int64, phase string) *object.Revision {
-	at := fiveHoursAgo()
-	return &object.Revision{
-		ObjectMeta: meta("", commit[:12]),
-		Spec: object.RevisionSpec{
-			Commit:     commit,
-			Author:     "Ada Lovelace <ada@example.org>",
-			Subject:    "Change " + commit[:2],
-			CommitTime: at,
-			Branch:     "main",
-			Sequence:   sequence,
-		},
-		Status: object.RevisionStatus{
-			Phase:       phase,
-			FetchedAt:   &at,
-			ActivatedAt: &at,
-			Created:     2,
-			Changed:     1,
-			Untouched:   7,
-		},
-	}
-}
 
 func TestPlanUploadsInputsThatServerMayNotShow(t *testing.T) {
 	ref := remote.Ref{Type: remote.File, URL: "https://example.com/a.yaml"}
@@ -90,9 +44,9 @@ func TestPlanUploadsInputsThatServerMayNotShow(t *testing.T) {
 }
 
 func TestP8PlanUsesVersionsOfHeldHead(t *testing.T) {
-	old, head := revision(commit1, 1, object.RevisionHeld), revision(commit2, 2, object.RevisionHeld)
+	old, head := clitest.Revision(commit1, 1, object.RevisionHeld), clitest.Revision(commit2, 2, object.RevisionHeld)
 	old.Spec.Inputs, head.Spec.Inputs = []object.RemoteInput{{Key: "old"}}, []object.RemoteInput{{Key: "head"}}
-	target := planTarget{cluster: *clusterAt(commit2, ""), revisions: []*object.Revision{old, head}}
+	target := planTarget{cluster: *clitest.ClusterAt(commit2, ""), revisions: []*object.Revision{old, head}}
 	if pins := target.unlockedInputs(); len(pins) != 1 || pins[0].Key != "head" {
 		t.Errorf("pins = %+v", pins)
 	}
@@ -142,34 +96,10 @@ Delete-Volume: shop/data
 	}
 }
 
-// shell runs a script with the real Git in the current directory. `put FILE…` writes each file's name into it.
-func shell(t *testing.T, script string) {
-	t.Helper()
-	const put = `put() { for f; do mkdir -p "$(dirname "./$f")"; echo "$f" >"./$f"; done; }; `
-	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", put+script).CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", script, err, out)
-	}
-}
-
-// newClone changes to a repository with one commit, for a user whose Git has no settings but a name.
-func newClone(t *testing.T) {
-	t.Helper()
-	t.Setenv("HOME", t.TempDir())
-	t.Setenv("XDG_CONFIG_HOME", "")
-	t.Setenv("GIT_CONFIG_GLOBAL", "")
-	if err := os.Unsetenv("GIT_CONFIG_GLOBAL"); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("GIT_CONFIG_NOSYSTEM", "1")
-	t.Chdir(t.TempDir())
-	shell(t, `printf '[user]\nname = Ada\nemail = ada@example.org\n' >~/.gitconfig
-		git init -q; put a/x.yaml a/b/y.yaml c/z.yaml; git add -A; git commit -qm first`)
-}
-
 // Other files must not count towards the limit of an upload, and may hold secrets.
 func TestPlanUploadsOnlyWhatTheClusterReads(t *testing.T) {
-	newClone(t)
-	shell(t, "echo b/ >a/.mainstayignore; echo 'resources: [z.yaml]' >c/kustomization.yaml; put c/unused.yaml")
+	clitest.NewClone(t)
+	clitest.Shell(t, "echo b/ >a/.mainstayignore; echo 'resources: [z.yaml]' >c/kustomization.yaml; put c/unused.yaml")
 	tree, err := worktree.Read(".", "")
 	if err != nil {
 		t.Fatal(err)

@@ -6,20 +6,11 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/streaming/pkg/httpstream"
 
-	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 )
-
-func echoPod() *corev1.Pod {
-	ports := []corev1.ContainerPort{{Name: "echo", ContainerPort: runtimetest.EchoPort}}
-	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "web", UID: "u1"},
-		Spec:       corev1.PodSpec{NodeName: "n1", Containers: []corev1.Container{{Name: "app", Ports: ports}}},
-	}
-}
 
 func TestPortForwardResolvesPorts(t *testing.T) {
 	service := &corev1.Service{}
@@ -38,7 +29,7 @@ func TestPortForwardResolvesPorts(t *testing.T) {
 		{"8080:http", service, "8080:7"},
 		{"7", service, ""},
 	} {
-		if got, err := ResolvePort(tc.arg, tc.service, echoPod()); got != tc.want {
+		if got, err := ResolvePort(tc.arg, tc.service, clitest.EchoPod()); got != tc.want {
 			t.Errorf("%s (of a Service: %t) = %q, %v, want %q", tc.arg, tc.service != nil, got, err, tc.want)
 		}
 	}

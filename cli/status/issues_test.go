@@ -8,8 +8,8 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -61,25 +61,9 @@ func TestStatusDoesNotWarnOfKindsThatMainstayReads(t *testing.T) {
 	}
 }
 
-// finishedJob returns a Job with the given outcome, and its Pod.
-func finishedJob(name string, outcome batchv1.JobConditionType) (*batchv1.Job, *corev1.Pod) {
-	job := &batchv1.Job{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name, UID: types.UID(name)}}
-	job.Spec.Selector = &metav1.LabelSelector{MatchLabels: map[string]string{batchv1.ControllerUidLabel: name}}
-	job.Status.Conditions = []batchv1.JobCondition{{Type: outcome, Status: corev1.ConditionTrue, Message: "why"}}
-	pod := owned(readyPod("default", name+"-x"), "Job", "batch/v1", name, name)
-	pod.OwnerReferences[0].UID = job.UID
-	pod.Labels = object.GeneratedJobLabels(job)
-	pod.Labels[object.JobHashLabel] = "1"
-	pod.Status.Phase, pod.Status.Conditions = corev1.PodFailed, nil
-	if outcome == batchv1.JobComplete {
-		job.Status.Succeeded, pod.Status.Phase = 1, corev1.PodSucceeded
-	}
-	return job, pod
-}
-
 func TestStatusReportsOnlyJobsThatFailed(t *testing.T) {
-	good, succeeded := finishedJob("good", batchv1.JobComplete)
-	bad, failed := finishedJob("bad", batchv1.JobFailed)
+	good, succeeded := clitest.FinishedJob("good", batchv1.JobComplete)
+	bad, failed := clitest.FinishedJob("bad", batchv1.JobFailed)
 	f := statusInput{workloads: []object.Object{good, bad}, pods: []*corev1.Pod{succeeded, failed}}
 	if got := f.notReady(); len(got) != 1 || got[0].Pod != "bad-x" {
 		t.Errorf("not ready: %+v, want only the Job that failed", got)
@@ -89,23 +73,10 @@ func TestStatusReportsOnlyJobsThatFailed(t *testing.T) {
 	}
 }
 
-// rolledBackRevision returns a revision that failed, so that commit1 is active again.
-func rolledBackRevision(now time.Time) *object.Revision {
-	r := revision(commit2, 2, object.RevisionFailed)
-	r.Spec.Subject = "Use the new image"
-	r.Spec.CommitTime = *at(now, 12*time.Minute)
-	r.Status.FetchedAt = at(now, 11*time.Minute)
-	r.Status.ActivatedAt = at(now, 11*time.Minute)
-	r.Status.EndedAt = at(now, time.Minute)
-	r.Status.Message = "Deployment default/web: 0 of 3 Pods updated: Pod web-1: ErrImagePull (no progress for 10m)"
-	r.Status.Fallback, r.Status.RolledBack = commit1[:12], true
-	return r
-}
-
 func TestRollbackInStatus(t *testing.T) {
 	f := &statusInput{
-		cluster:   *clusterAt(commit2, commit1[:12]),
-		revisions: []*object.Revision{converged(testNow), rolledBackRevision(testNow)},
+		cluster:   *clitest.ClusterAt(commit2, commit1[:12]),
+		revisions: []*object.Revision{clitest.Converged(testNow), clitest.RolledBackRevision(testNow)},
 	}
 	var out strings.Builder
 	if err := printStatus(&out, f.status(testNow), testNow); err != nil {
@@ -119,10 +90,10 @@ func TestRollbackInStatus(t *testing.T) {
 }
 
 func TestRollbackObstacleInStatus(t *testing.T) {
-	stuck := rolledBackRevision(testNow)
+	stuck := clitest.RolledBackRevision(testNow)
 	stuck.Status.Fallback, stuck.Status.RolledBack = "", false
 	stuck.Status.Problems = []object.Problem{{Path: "a.yaml", Line: 3, Message: "the name is taken"}}
-	f := &statusInput{cluster: *clusterAt(commit2, stuck.Name), revisions: []*object.Revision{stuck}}
+	f := &statusInput{cluster: *clitest.ClusterAt(commit2, stuck.Name), revisions: []*object.Revision{stuck}}
 	if why := f.status(testNow).Why; !strings.HasSuffix(why,
 		"; it cannot be rolled back: a.yaml:3: the name is taken") {
 		t.Error(why)

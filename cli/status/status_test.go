@@ -9,132 +9,48 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 )
 
-var testNow = time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
-
-// at returns the time that lies the given duration before now.
-func at(now time.Time, before time.Duration) *metav1.Time {
-	t := metav1.NewTime(now.Add(-before))
-	return &t
-}
-
-func converged(now time.Time) *object.Revision {
-	r := revision(commit1, 1, object.RevisionConverged)
-	r.Spec.Subject = "Run four web servers"
-	r.Spec.CommitTime = *at(now, time.Hour)
-	r.Status.FetchedAt = at(now, time.Hour)
-	r.Status.ActivatedAt = at(now, time.Hour)
-	r.Status.EndedAt = at(now, time.Hour-12*time.Second)
-	return r
-}
-
-func rejected(now time.Time) *object.Revision {
-	r := revision(commit2, 2, object.RevisionRejected)
-	r.Spec.Subject = "Raise the limit"
-	r.Spec.CommitTime = *at(now, 2*time.Minute)
-	r.Status.FetchedAt = at(now, time.Minute)
-	r.Status.ActivatedAt = nil
-	r.Status.EndedAt = at(now, time.Minute)
-	r.Status.Problems = []object.Problem{
-		{
-			Path:    "apps/web.yaml",
-			Line:    12,
-			Column:  5,
-			Object:  "Deployment default/web",
-			Field:   "spec.replica",
-			Message: `unknown field; did you mean "replicas"?`,
-		},
-		{Path: "big.yaml", Message: "is 2097152 bytes large; at most 1048576 are read"},
-	}
-	r.Status.ProblemsTotal = 7
-	return r
-}
-
-func held(now time.Time) *object.Revision {
-	r := revision(commit2, 2, object.RevisionHeld)
-	r.Spec.Subject = "Tidy up"
-	r.Spec.CommitTime = *at(now, 2*time.Minute)
-	r.Status.FetchedAt = at(now, time.Minute)
-	r.Status.ActivatedAt = nil
-	r.Status.EndedAt = at(now, time.Minute)
-	r.Status.Message = "it would delete 34 of 50 objects, with namespace shop and all that is in it"
-	r.Status.Confirm = "Delete-Objects: 34"
-	r.Status.Deleted = 34
-	r.Status.Problems = []object.Problem{
-		{Path: "shop/namespace.yaml", Line: 1, Object: "Namespace shop", Message: "would be deleted"},
-		{Path: "shop/web.yaml", Line: 12, Object: "Deployment shop/web", Message: "would be deleted"},
-	}
-	r.Status.ProblemsTotal = 34
-	return r
-}
-
-func crashing(name string) *corev1.Pod {
-	p := readyPod("default", name)
-	p.Status.Conditions[0].Status = corev1.ConditionFalse
-	waiting := &corev1.ContainerStateWaiting{
-		Reason:  "CrashLoopBackOff",
-		Message: "back-off 40s restarting failed container",
-	}
-	p.Status.ContainerStatuses[0] = corev1.ContainerStatus{
-		Name:                 "web",
-		RestartCount:         3,
-		State:                corev1.ContainerState{Waiting: waiting},
-		LastTerminationState: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{ExitCode: 137}},
-	}
-	return p
-}
-
-func unschedulable(name string) *corev1.Pod {
-	p := readyPod("default", name)
-	p.Spec.NodeName = ""
-	scheduled := corev1.PodCondition{
-		Type:    corev1.PodScheduled,
-		Status:  corev1.ConditionFalse,
-		Reason:  "Unschedulable",
-		Message: "0/2 nodes are available: 2 Insufficient cpu.",
-	}
-	p.Status = corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{scheduled}}
-	return p
-}
+var testNow = clitest.Now
 
 // busyFacts returns a cluster with many problems: a node that is not ready, a Deployment with one crashing and one
 // unschedulable Pod, and an unschedulable bare Pod.
 func busyFacts(now time.Time) *statusInput {
-	web := deployment("web", 4, 2)
-	broken := node("n2")
+	web := clitest.Deployment("web", 4, 2)
+	broken := clitest.Node("n2")
 	broken.Status.Conditions[0] = corev1.NodeCondition{
 		Type:    corev1.NodeReady,
 		Status:  corev1.ConditionUnknown,
 		Message: "the agent has not been heard of for 40s",
 	}
 	warning := &corev1.Event{
-		ObjectMeta:     meta("default", "e1"),
+		ObjectMeta:     clitest.Meta("default", "e1"),
 		Type:           corev1.EventTypeWarning,
 		Reason:         "BackOff",
 		Count:          3,
 		Message:        "back-off 40s restarting failed container",
-		LastTimestamp:  *at(now, 20*time.Second),
+		LastTimestamp:  *clitest.At(now, 20*time.Second),
 		InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: "web-abc-3"},
 	}
 	old := warning.DeepCopy()
-	old.LastTimestamp = *at(now, 3*time.Hour)
+	old.LastTimestamp = *clitest.At(now, 3*time.Hour)
 	return &statusInput{
-		cluster:   *clusterAt(commit1, commit1[:12]),
-		revisions: []*object.Revision{converged(now)},
-		nodes:     []*corev1.Node{node("n1"), broken},
+		cluster:   *clitest.ClusterAt(commit1, commit1[:12]),
+		revisions: []*object.Revision{clitest.Converged(now)},
+		nodes:     []*corev1.Node{clitest.Node("n1"), broken},
 		workloads: []object.Object{
 			web,
-			deployment("api", 1, 1),
-			owned(replicaSet("web-abc"), "Deployment", "apps/v1", "web", "uid-web"),
+			clitest.Deployment("api", 1, 1),
+			clitest.Owned(clitest.ReplicaSet("web-abc"), "Deployment", "apps/v1", "web", "uid-web"),
 		},
 		pods: []*corev1.Pod{
-			owned(readyPod("default", "web-abc-1"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"),
-			owned(unschedulable("web-abc-2"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"),
-			owned(crashing("web-abc-3"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"),
-			unschedulable("alone"),
+			clitest.Owned(clitest.ReadyPod("default", "web-abc-1"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"),
+			clitest.Owned(clitest.Unschedulable("web-abc-2"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"),
+			clitest.Owned(clitest.Crashing("web-abc-3"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"),
+			clitest.Unschedulable("alone"),
 		},
 		events: []*corev1.Event{old, warning},
 	}
@@ -142,30 +58,30 @@ func busyFacts(now time.Time) *statusInput {
 
 func TestStatusOutput(t *testing.T) {
 	calm := &statusInput{
-		cluster:   *clusterAt(commit1, commit1[:12]),
-		revisions: []*object.Revision{converged(testNow)},
-		nodes:     []*corev1.Node{node("n1")},
-		pods:      []*corev1.Pod{readyPod("default", "web-1")},
+		cluster:   *clitest.ClusterAt(commit1, commit1[:12]),
+		revisions: []*object.Revision{clitest.Converged(testNow)},
+		nodes:     []*corev1.Node{clitest.Node("n1")},
+		pods:      []*corev1.Pod{clitest.ReadyPod("default", "web-1")},
 	}
 	refused := busyFacts(testNow)
 	refused.cluster.Status.Head = commit2
-	refused.revisions = append(refused.revisions, rejected(testNow))
+	refused.revisions = append(refused.revisions, clitest.Rejected(testNow))
 	waiting := &statusInput{
-		cluster:   *clusterAt(commit2, commit1[:12]),
-		revisions: []*object.Revision{converged(testNow), held(testNow)},
+		cluster:   *clitest.ClusterAt(commit2, commit1[:12]),
+		revisions: []*object.Revision{clitest.Converged(testNow), clitest.Held(testNow)},
 		nodes:     calm.nodes,
 		pods:      calm.pods,
 	}
 	unreadable := busyFacts(testNow)
 	unreadable.cluster.Status.Error = "the branch main is gone"
-	unreadable.cluster.Status.ErrorAt = at(testNow, time.Minute)
+	unreadable.cluster.Status.ErrorAt = clitest.At(testNow, time.Minute)
 	rolling := busyFacts(testNow)
 	rolling.revisions[0].Status.Phase = object.RevisionActive
 	rolling.revisions[0].Status.EndedAt = nil
 	rolling.revisions[0].Status.Message = "deployment default/web: 2 of 4 replicas are ready"
 	noted := &statusInput{
 		cluster:   calm.cluster,
-		revisions: []*object.Revision{converged(testNow)},
+		revisions: []*object.Revision{clitest.Converged(testNow)},
 		nodes:     calm.nodes,
 		pods:      calm.pods,
 	}
@@ -194,11 +110,11 @@ func TestStatusOutput(t *testing.T) {
 }
 
 func TestStatusIgnoresTerminatingPods(t *testing.T) {
-	deleted := crashing("alone")
-	deleted.DeletionTimestamp = at(testNow, time.Second)
+	deleted := clitest.Crashing("alone")
+	deleted.DeletionTimestamp = clitest.At(testNow, time.Second)
 	f := &statusInput{
-		cluster:   *clusterAt(commit1, commit1[:12]),
-		revisions: []*object.Revision{converged(testNow)},
+		cluster:   *clitest.ClusterAt(commit1, commit1[:12]),
+		revisions: []*object.Revision{clitest.Converged(testNow)},
 		pods:      []*corev1.Pod{deleted},
 	}
 	if got := f.status(testNow); !got.Converged || len(got.NotReady) != 0 {
@@ -211,7 +127,7 @@ func TestStatusIgnoresTerminatingPods(t *testing.T) {
 }
 
 func TestStatusOfANodeWhoseEngineIsDown(t *testing.T) {
-	n := node("n1")
+	n := clitest.Node("n1")
 	n.Status.Conditions = append(n.Status.Conditions, corev1.NodeCondition{
 		Type:    "EngineResponsive",
 		Status:  corev1.ConditionFalse,
@@ -226,7 +142,7 @@ func TestStatusOfANodeWhoseEngineIsDown(t *testing.T) {
 
 // The node is Ready, but a firewall blocks some of its Pods' connections.
 func TestStatusOfFirewalledNode(t *testing.T) {
-	n := node("n1")
+	n := clitest.Node("n1")
 	const why = "firewall: ufw keeps Pods of this node from its nameserver: run `ufw allow from 10.244.0.0/16`"
 	n.Status.Conditions = append(n.Status.Conditions, corev1.NodeCondition{
 		Type:    corev1.NodeNetworkUnavailable,
@@ -240,10 +156,10 @@ func TestStatusOfFirewalledNode(t *testing.T) {
 }
 
 func TestStatusNamesServicesThatLackAPort(t *testing.T) {
-	svc := &corev1.Service{ObjectMeta: meta("default", "web")}
+	svc := &corev1.Service{ObjectMeta: clitest.Meta("default", "web")}
 	const why = "port 80/TCP is used by nginx on n1"
 	svc.Status.Conditions = []metav1.Condition{{Type: corev1.LoadBalancerPortsError, Message: why}}
-	fine := &corev1.Service{ObjectMeta: meta("default", "api")}
+	fine := &corev1.Service{ObjectMeta: clitest.Meta("default", "api")}
 	s := (&statusInput{services: []*corev1.Service{svc, fine}}).status(testNow)
 	var b strings.Builder
 	if err := printStatus(&b, s, testNow); err != nil {
@@ -257,9 +173,9 @@ func TestStatusNamesServicesThatLackAPort(t *testing.T) {
 }
 
 func TestStatusCountsPodsBeingDeletedSeparately(t *testing.T) {
-	deleted := readyPod("default", "web-1")
-	deleted.DeletionTimestamp = at(testNow, time.Second)
-	got := podsText(podSummary([]*corev1.Pod{deleted, readyPod("default", "web-2")}))
+	deleted := clitest.ReadyPod("default", "web-1")
+	deleted.DeletionTimestamp = clitest.At(testNow, time.Second)
+	got := podsText(podSummary([]*corev1.Pod{deleted, clitest.ReadyPod("default", "web-2")}))
 	if want := "1 of 1 ready · 1 Running, 1 Terminating"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -267,33 +183,36 @@ func TestStatusCountsPodsBeingDeletedSeparately(t *testing.T) {
 
 // unready returns a running Pod of web's ReplicaSet that is not ready, and the event of its failed probe.
 func unready(name string) (*corev1.Pod, *corev1.Event) {
-	p := readyPod("default", name)
+	p := clitest.ReadyPod("default", name)
 	p.Status.Conditions[0].Status = corev1.ConditionFalse
 	e := &corev1.Event{
-		ObjectMeta:     meta("default", "probe."+name),
+		ObjectMeta:     clitest.Meta("default", "probe."+name),
 		Type:           corev1.EventTypeWarning,
 		Reason:         "Unhealthy",
 		Message:        "Readiness probe failed: HTTP 503",
-		LastTimestamp:  *at(testNow, time.Second),
+		LastTimestamp:  *clitest.At(testNow, time.Second),
 		InvolvedObject: corev1.ObjectReference{Kind: "Pod", Name: name},
 	}
-	return owned(p, "ReplicaSet", "apps/v1", "web-abc", "uid-rs"), e
+	return clitest.Owned(p, "ReplicaSet", "apps/v1", "web-abc", "uid-rs"), e
 }
 
 func TestStatusOfARolloutWhoseProbeFails(t *testing.T) {
-	web := deployment("web", 3, 3)
+	web := clitest.Deployment("web", 3, 3)
 	web.Status.Replicas = 4
 	web.Status.UpdatedReplicas = 1
 	pod, event := unready("web-abc-1")
-	active := revision(commit1, 1, object.RevisionActive)
+	active := clitest.Revision(commit1, 1, object.RevisionActive)
 	active.Status.Message = "Deployment default/web: 1 of 3 Pods updated: " +
 		"Pod web-abc-1: running, not ready: Readiness probe failed: HTTP 503 (and 1 more)"
 	f := &statusInput{
-		cluster:   *clusterAt(commit1, commit1[:12]),
+		cluster:   *clitest.ClusterAt(commit1, commit1[:12]),
 		revisions: []*object.Revision{active},
-		workloads: []object.Object{web, owned(replicaSet("web-abc"), "Deployment", "apps/v1", "web", "uid-web")},
-		pods:      []*corev1.Pod{pod},
-		events:    []*corev1.Event{event},
+		workloads: []object.Object{
+			web, clitest.Owned(clitest.ReplicaSet("web-abc"), "Deployment", "apps/v1",
+				"web", "uid-web"),
+		},
+		pods:   []*corev1.Pod{pod},
+		events: []*corev1.Event{event},
 	}
 	var b strings.Builder
 	if err := printStatus(&b, f.status(testNow), testNow); err != nil {
@@ -310,20 +229,20 @@ func TestStatusOfARolloutWhoseProbeFails(t *testing.T) {
 }
 
 func TestStatusExplainsNewPodsRatherThanOldOnes(t *testing.T) {
-	web := deployment("web", 1, 0)
+	web := clitest.Deployment("web", 1, 0)
 	web.Status.Replicas = 2
 	web.Annotations = map[string]string{object.RolloutAnnotation: "2"}
-	oldSet := owned(replicaSet("web-abc"), "Deployment", "apps/v1", "web", "uid-web")
+	oldSet := clitest.Owned(clitest.ReplicaSet("web-abc"), "Deployment", "apps/v1", "web", "uid-web")
 	oldSet.Annotations = map[string]string{object.RolloutAnnotation: "1"}
-	newSet := owned(replicaSet("web-def"), "Deployment", "apps/v1", "web", "uid-web")
+	newSet := clitest.Owned(clitest.ReplicaSet("web-def"), "Deployment", "apps/v1", "web", "uid-web")
 	newSet.Annotations = web.Annotations
 	newSet.UID = "uid-new"
-	starting := owned(readyPod("default", "web-def-1"), "ReplicaSet", "apps/v1", "web-def", "uid-new")
+	starting := clitest.Owned(clitest.ReadyPod("default", "web-def-1"), "ReplicaSet", "apps/v1", "web-def", "uid-new")
 	starting.Status = corev1.PodStatus{Phase: corev1.PodPending}
 	f := &statusInput{
 		workloads: []object.Object{web, oldSet, newSet},
 		pods: []*corev1.Pod{
-			owned(crashing("web-abc-1"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"),
+			clitest.Owned(clitest.Crashing("web-abc-1"), "ReplicaSet", "apps/v1", "web-abc", "uid-rs"),
 			starting,
 		},
 	}
@@ -336,7 +255,7 @@ func TestStatusSaysWhichImageARolloutWaitsFor(t *testing.T) {
 	const why = "image web:2 is not yet on node n1 (denied)"
 	progressing := appsv1.DeploymentCondition{Type: appsv1.DeploymentProgressing, Status: corev1.ConditionTrue}
 	progressing.Message = object.AwaitingImagesMessage(why)
-	web := deployment("web", 1, 1)
+	web := clitest.Deployment("web", 1, 1)
 	web.Status.UpdatedReplicas = 0
 	web.Status.Conditions = []appsv1.DeploymentCondition{progressing}
 	got := (&statusInput{workloads: []object.Object{web}}).notReady()
@@ -366,8 +285,8 @@ func TestStatusOmitsOutdatedWarnings(t *testing.T) {
 // Without a report, as from an older server, the status still says what keeps a Pod from being replaced.
 func TestStatusSaysThatAPodMayStillRun(t *testing.T) {
 	const why = "it may still be running on node n1"
-	pod := crashing("db")
-	pod.DeletionTimestamp = at(testNow, time.Minute)
+	pod := clitest.Crashing("db")
+	pod.DeletionTimestamp = clitest.At(testNow, time.Minute)
 	mayStillRun := corev1.PodCondition{Type: podproblem.MayStillRun, Status: corev1.ConditionTrue, Message: why}
 	pod.Status.Conditions = append(pod.Status.Conditions, mayStillRun)
 	got := (&statusInput{pods: []*corev1.Pod{pod}}).notReady()
@@ -377,8 +296,8 @@ func TestStatusSaysThatAPodMayStillRun(t *testing.T) {
 }
 
 func TestStatusCountsAnOverdueBackupAsFailing(t *testing.T) {
-	b := &object.Backup{ObjectMeta: meta("default", "data")}
-	b.Status.Backup.Next = at(testNow, 7*time.Hour)
+	b := &object.Backup{ObjectMeta: clitest.Meta("default", "data")}
+	b.Status.Backup.Next = clitest.At(testNow, 7*time.Hour)
 	in := &statusInput{}
 	in.backups = []*object.Backup{b}
 	in.claims = map[string]*corev1.PersistentVolumeClaim{"default/data": {}}

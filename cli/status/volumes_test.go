@@ -6,36 +6,22 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 )
 
-func volumeFor(claim, node string, phase corev1.PersistentVolumePhase, until string) *corev1.PersistentVolume {
-	v := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v-" + claim}}
-	if until != "" {
-		v.Annotations = map[string]string{provision.KeptUntilAnnotation: until}
-	}
-	v.Spec.Capacity = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("2Gi")}
-	v.Spec.ClaimRef = &corev1.ObjectReference{Namespace: "shop", Name: claim}
-	if node != "" {
-		v.Spec.NodeAffinity = provision.VolumeAffinityFor(node)
-	}
-	v.Status.Phase = phase
-	return v
-}
-
 func TestStatusShowsVolumeLocationAndRetention(t *testing.T) {
 	summary := (&statusInput{volumes: []*corev1.PersistentVolume{
-		volumeFor("a", "n1", corev1.VolumeBound, ""),
-		volumeFor("b", "n2", corev1.VolumeBound, ""),
-		volumeFor("c", "n2", corev1.VolumeBound, ""),
-		volumeFor("shared", "", corev1.VolumeBound, ""),
-		volumeFor("forever", "", corev1.VolumeReleased, ""),
-		volumeFor("late", "n1", corev1.VolumeReleased, "2027-02-01T08:00:00Z"),
-		volumeFor("soon", "n1", corev1.VolumeReleased, "2027-01-01T08:00:00Z"),
-		volumeFor("last", "n1", corev1.VolumeReleased, "2027-03-01T08:00:00Z"),
+		clitest.VolumeFor("a", "n1", corev1.VolumeBound, ""),
+		clitest.VolumeFor("b", "n2", corev1.VolumeBound, ""),
+		clitest.VolumeFor("c", "n2", corev1.VolumeBound, ""),
+		clitest.VolumeFor("shared", "", corev1.VolumeBound, ""),
+		clitest.VolumeFor("forever", "", corev1.VolumeReleased, ""),
+		clitest.VolumeFor("late", "n1", corev1.VolumeReleased, "2027-02-01T08:00:00Z"),
+		clitest.VolumeFor("soon", "n1", corev1.VolumeReleased, "2027-01-01T08:00:00Z"),
+		clitest.VolumeFor("last", "n1", corev1.VolumeReleased, "2027-03-01T08:00:00Z"),
 	}}).volumeSummary()
 	var out strings.Builder
 	p := &printer{w: &out}
@@ -54,19 +40,19 @@ func TestStatusShowsVolumeLocationAndRetention(t *testing.T) {
 }
 
 func TestStatusShowsVolumeWarnings(t *testing.T) {
-	unwanted := volumeFor("data-db-0", "n1", corev1.VolumeBound, "")
+	unwanted := clitest.VolumeFor("data-db-0", "n1", corev1.VolumeBound, "")
 	unwanted.Annotations = map[string]string{provision.PendingDeletionAnnotation: "true"}
-	huge := volumeFor("huge", "n1", corev1.VolumeBound, "")
+	huge := clitest.VolumeFor("huge", "n1", corev1.VolumeBound, "")
 	huge.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
-	small := node("n1")
+	small := clitest.Node("n1")
 	small.Status.Capacity = corev1.ResourceList{provision.VolumesDisk: resource.MustParse("1Gi")}
-	db := readyPod("shop", "db-0")
+	db := clitest.ReadyPod("shop", "db-0")
 	db.Spec.Volumes = []corev1.Volume{{Name: "data"}}
 	db.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data-db-0"}
 	volumes := []*corev1.PersistentVolume{unwanted, huge}
 	var out strings.Builder
 	p := &printer{w: &out}
-	in := &statusInput{volumes: volumes, nodes: []*corev1.Node{small, node("n2")}, pods: []*corev1.Pod{db}}
+	in := &statusInput{volumes: volumes, nodes: []*corev1.Node{small, clitest.Node("n2")}, pods: []*corev1.Pod{db}}
 	p.grid("", output.Labeled("Volumes", volumeCells(in.volumeSummary())...))
 	const want = `Volumes   2 bound (2 on n1)
           shop/data-db-0 2Gi on n1 will be deleted once Pod db-0 has stopped
@@ -78,7 +64,7 @@ func TestStatusShowsVolumeWarnings(t *testing.T) {
 }
 
 func TestStatusShowsNodeOfDeclaredVolume(t *testing.T) {
-	v := volumeFor("a", "", corev1.VolumeBound, "")
+	v := clitest.VolumeFor("a", "", corev1.VolumeBound, "")
 	host := corev1.NodeSelectorRequirement{Key: corev1.LabelHostname, Operator: "In", Values: []string{"n1"}}
 	v.Spec.NodeAffinity = &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{
 		NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: []corev1.NodeSelectorRequirement{host}}},
@@ -90,9 +76,9 @@ func TestStatusShowsNodeOfDeclaredVolume(t *testing.T) {
 }
 
 func TestStatusNamesMissingVolumes(t *testing.T) {
-	pruned := volumeFor("pruned", "n1", corev1.VolumeFailed, "")
+	pruned := clitest.VolumeFor("pruned", "n1", corev1.VolumeFailed, "")
 	pruned.Annotations = map[string]string{provision.MissingAnnotation: "true"}
-	db := readyPod("shop", "db")
+	db := clitest.ReadyPod("shop", "db")
 	db.Spec.NodeName = "n2"
 	db.Spec.Volumes = []corev1.Volume{{Name: "data"}}
 	db.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "forgotten"}
@@ -116,9 +102,9 @@ func TestStatusNamesMissingVolumes(t *testing.T) {
 
 // A volume keeps its size when its claim requests less again.
 func TestStatusOmitsAnOversizedRequestThatWasTakenBack(t *testing.T) {
-	volume := volumeFor("huge", "n1", corev1.VolumeBound, "")
+	volume := clitest.VolumeFor("huge", "n1", corev1.VolumeBound, "")
 	volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{Driver: provision.LocalVolumes}
-	small := node("n1")
+	small := clitest.Node("n1")
 	small.Status.Capacity = corev1.ResourceList{provision.VolumesDisk: resource.MustParse("1Gi")}
 	in := &statusInput{volumes: []*corev1.PersistentVolume{volume}, nodes: []*corev1.Node{small}}
 	for request, want := range map[string]int{"2Gi": 1, "1Gi": 0} {

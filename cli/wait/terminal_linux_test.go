@@ -1,58 +1,23 @@
 package wait
 
 import (
-	"fmt"
-	"io"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// onTerminal returns what write prints to a terminal with the given number of columns.
-func onTerminal(t *testing.T, columns uint16, write func(tty *os.File)) string {
-	t.Helper()
-	t.Setenv("TERM", "xterm")
-	t.Setenv("NO_COLOR", "")
-	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer screen.Close()
-	number, err := unix.IoctlGetInt(int(screen.Fd()), unix.TIOCGPTN)
-	if err == nil {
-		err = unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	tty, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := unix.IoctlSetWinsize(int(tty.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Col: columns, Row: 24}); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		defer tty.Close()
-		write(tty)
-	}()
-	printed, _ := io.ReadAll(screen) // ends with an error when the other side is closed
-	return strings.ReplaceAll(string(printed), "\r\n", "\n")
-}
-
 var colours = regexp.MustCompile(`\x1b\[[0-9]*m`)
 
 func TestWaitWrapsOnNarrowTerminal(t *testing.T) {
-	failed := revision(commit1, 1, object.RevisionFailed)
+	failed := clitest.Revision(commit1, 1, object.RevisionFailed)
 	failed.Status.Message = strings.Repeat("amiss ", 30) + "end"
 	w := &waiter{hash: commit1, revisions: map[string]*object.Revision{failed.Name: failed}}
-	got := onTerminal(t, 80, func(tty *os.File) { _ = w.printResult(tty, health.Report{}, testNow) })
+	got := clitest.OnTerminal(t, 80, func(tty *os.File) { _ = w.printResult(tty, health.Report{}, testNow) })
 	lines := strings.Split(colours.ReplaceAllString(got, ""), "\n")
 	if len(lines) != 4 || !strings.HasPrefix(lines[1], "  amiss ") {
 		t.Errorf("want 3 lines, and whole words:\n%s", got)

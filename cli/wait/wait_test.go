@@ -10,44 +10,15 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// fiveHoursAgo is when all fixtures were created. Their age is printed as 5h even if a test takes minutes.
-func fiveHoursAgo() metav1.Time { return metav1.NewTime(time.Now().Add(-5 * time.Hour)) }
+const commit1 = clitest.Commit1
 
-func meta(namespace, name string) metav1.ObjectMeta {
-	return metav1.ObjectMeta{Namespace: namespace, Name: name, CreationTimestamp: fiveHoursAgo()}
-}
-
-const commit1 = "1111111aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
-
-func revision(commit string, sequence int64, phase string) *object.Revision {
-	at := fiveHoursAgo()
-	return &object.Revision{
-		ObjectMeta: meta("", commit[:12]),
-		Spec: object.RevisionSpec{
-			Commit:     commit,
-			Author:     "Ada Lovelace <ada@example.org>",
-			Subject:    "Change " + commit[:2],
-			CommitTime: at,
-			Branch:     "main",
-			Sequence:   sequence,
-		},
-		Status: object.RevisionStatus{
-			Phase:       phase,
-			FetchedAt:   &at,
-			ActivatedAt: &at,
-			Created:     2,
-			Changed:     1,
-			Untouched:   7,
-		},
-	}
-}
-
-var testNow = time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
+var testNow = clitest.Now
 
 const pushQuestion = ". Has it been pushed?"
 
@@ -66,7 +37,7 @@ func TestWaitAsksAboutThePushOnlyAfterAWhile(t *testing.T) {
 
 func TestWaitSkipsShortLivedStates(t *testing.T) {
 	var out strings.Builder
-	active := revision(commit1, 1, object.RevisionActive)
+	active := clitest.Revision(commit1, 1, object.RevisionActive)
 	w := &waiter{
 		hash:      commit1,
 		revisions: map[string]*object.Revision{active.Name: active},
@@ -87,8 +58,8 @@ func TestWaitSkipsShortLivedStates(t *testing.T) {
 
 func TestWaitSaysThatAnotherCommitIsActiveOnlyIfItIsNewer(t *testing.T) {
 	for sequence, want := range map[int64]bool{1: false, 3: true} {
-		awaited := revision(commit1, 2, object.RevisionConverged)
-		other := revision(strings.Repeat("2", 40), sequence, object.RevisionConverged)
+		awaited := clitest.Revision(commit1, 2, object.RevisionConverged)
+		other := clitest.Revision(strings.Repeat("2", 40), sequence, object.RevisionConverged)
 		w := &waiter{hash: commit1, revisions: map[string]*object.Revision{awaited.Name: awaited, other.Name: other}}
 		w.cluster.Status.Revision = other.Name
 		var out strings.Builder
@@ -100,7 +71,8 @@ func TestWaitSaysThatAnotherCommitIsActiveOnlyIfItIsNewer(t *testing.T) {
 }
 
 func TestP15WaitStaysUntilTheRollbackHasAVerdict(t *testing.T) {
-	good, bad := revision(commit1, 1, object.RevisionConverged), revision(strings.Repeat("2", 40), 2, "")
+	good, bad := clitest.Revision(commit1, 1, object.RevisionConverged),
+		clitest.Revision(strings.Repeat("2", 40), 2, "")
 	bad.Status.ActivatedAt, bad.Status.Fallback = &metav1.Time{Time: time.Now()}, good.Name
 	w := &waiter{hash: bad.Spec.Commit, revisions: map[string]*object.Revision{good.Name: good, bad.Name: bad}}
 	for i, step := range []func() *object.Revision{
