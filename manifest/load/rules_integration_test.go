@@ -21,7 +21,7 @@ func TestRuleThatExceedsProcessLimitsIsNamed(t *testing.T) {
 		time           time.Duration
 	}{
 		"a huge text":   {"self.a.replace('x', self.a) != ''", long, inObject, celrules.MaxTime},
-		"growing lists": {"[[1]]" + strings.Repeat(".map(x, x+x)", 35) + ".size() > 0", "{}", inObject, short},
+		"growing lists": {"[[1]]" + strings.Repeat(".map(x, x+x)", 35) + ".all(x, [x]==[x])", "{}", inObject, short},
 		"growing types": {"[1]" + strings.Repeat(".map(x, {x: x})", 30) + " == []", "{}", inDefinition, short},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -211,7 +211,8 @@ func TestPartsCostGrowsLinearly(t *testing.T) {
 }
 
 // The graph describes what this version of kustomize does. For another one, compare its kusttarget.go, its built-in
-// transformers and its nameReference configuration, and run the test below with -seeds 5000.
+// transformers and its nameReference configuration, and run the test below with -seeds 5000. Version 0.21.2 would
+// also need a deferral (P17): includeTemplates no longer labels the claim templates of a StatefulSet.
 func TestPartsWereReviewedForThisKustomize(t *testing.T) {
 	text, err := os.ReadFile("../../../../go.mod")
 	if err != nil || !strings.Contains(string(text), "sigs.k8s.io/kustomize/api v0.21.1\n") {
