@@ -130,7 +130,7 @@ func TestP15BusyPodIsSampledEachSecond(t *testing.T) {
 	inNetwork(t, func() {
 		rel, r, c := afterRollout(t)
 		for range maxOutcomes {
-			c.say(get, ok)
+			c.say(get, "<HTTP/1.1 404 Not Found||") // a page that it has served could not fail it
 		}
 		must(t, r.readBatch(rel.now))
 		c.say(get, broken)
