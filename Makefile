@@ -3,7 +3,8 @@ GO ?= go
 # sudo forgets where Go's own installation is.
 export PATH := $(PATH):/usr/local/go/bin
 # Builds, vet and tests without the race detector use the same settings, so that they share the build cache.
-STATIC := CGO_ENABLED=0 GOFLAGS='$(strip $(GOFLAGS) -trimpath)'
+# The linker drops all debug information, so the compiler need not write it.
+STATIC := CGO_ENABLED=0 GOFLAGS='$(strip $(GOFLAGS) -trimpath -gcflags=all=-dwarf=false)'
 TOOL := $(GO) tool -modfile=hack/tools/go.mod
 
 .PHONY: build install uninstall deb release publish test test-all integration e2e check lint vet-systems govulncheck bench fuzz mutate
@@ -83,9 +84,9 @@ current-engine: test-prerequisites ## get the Docker Engine and Compose of Debia
 	$(TEST) -tags integration -count=1 ./test/testhost -run '^TestCurrentEngine'
 
 # The race detector needs cgo. With cgo, kustomize would import the package plugin, which makes linking far slower.
-# The detector would also sleep for a second whenever a process exits. Its reports need no debug information.
+# The detector would also sleep for a second whenever a process exits.
 RACE_TEST = $(GOTESTSUM) --format standard-quiet --raw-command -- env CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 \
-	$(GO) test -json -vet=off -race -gcflags=all=-dwarf=false -p $(PACKAGES) -parallel 4
+	$(GO) test -json -vet=off -race -p $(PACKAGES) -parallel 4
 RACE_TAGS := kustomize_disable_go_plugin_support
 # These consist of pure functions, whose long simulations the detector would slow down tenfold. It still sees them run
 # concurrently, in the tests of server and manifest/load.
@@ -145,7 +146,7 @@ COMPOSE_TESTS := Compose|Traefik
 NETWORK_TESTS := NAT|IPv6|Encryption|Tunnel|Ingress|LoadBalancer|NetworkPolic|Partition
 
 upgrade-test: test-prerequisites ## build earlier releases from Git's history, and upgrade real clusters of them
-	hack/build-releases.sh 05c2283 f03c61f7 ce728bd3 $(LAST_RELEASE)
+	$(STATIC) hack/build-releases.sh 05c2283 f03c61f7 ce728bd3 $(LAST_RELEASE)
 	$(E2E_TEST) ./test/e2e -run '$(UPGRADE_TESTS)'
 
 e2e-manual: test-prerequisites
@@ -179,7 +180,7 @@ installed-engine: test-prerequisites frontend-modules ## run the tests of node/d
 	$(E2E_TEST) ./test/e2e -run '^(TestPushDeploysAndRollsOut|TestP5ServiceRestartsAfter|TestP6ServiceOutlives)'
 
 e2e-gate: test-prerequisites ## run the tests in test/e2e/gate.txt, and those of test/compat
-	hack/build-releases.sh $(LAST_RELEASE)
+	$(STATIC) hack/build-releases.sh $(LAST_RELEASE)
 	$(E2E_TEST) ./test/e2e ./test/compat \
 		-run "^TestCompat|$$(awk '/^Test/ { sub(/\/|$$/, "$$&", $$1); print "^" $$1 }' test/e2e/gate.txt | paste -sd '|')"
 
@@ -274,13 +275,13 @@ chaos-gate:
 	$(MAKE) chaos-all ONLY=ThreeServers
 
 demo: build ## start Mainstay on this machine's Docker Engine with a Git copy of examples/repo
-	hack/demo.sh start
+	$(STATIC) hack/demo.sh start
 
 demo-stop: build ## stop the demo and remove everything it created
 	hack/demo.sh stop
 
 demo-cluster: build ## start three servers and three nodes on this machine, move a volume, and kill one of each
-	hack/demo-cluster.sh start
+	$(STATIC) hack/demo-cluster.sh start
 
 demo-cluster-stop: build ## remove the cluster demo's hosts
 	hack/demo-cluster.sh stop

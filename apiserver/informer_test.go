@@ -12,12 +12,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/informers"
+	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
@@ -30,8 +31,7 @@ import (
 func TestInformerFollowsAndResumesAfterABrokenConnection(t *testing.T) {
 	s := serve(t, apiserver.Config{}, shop()...)
 	ctx, cancel := context.WithCancel(t.Context())
-	factory := informers.NewSharedInformerFactory(s.clientset(), 0)
-	informer := factory.Core().V1().Pods().Informer()
+	informer := coreinformers.NewPodInformer(s.clientset(), "", 0, nil)
 	seen := make(chan string, 64)
 	if _, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(obj any) { seen <- "add " + obj.(*corev1.Pod).Name },
@@ -40,10 +40,11 @@ func TestInformerFollowsAndResumesAfterABrokenConnection(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	factory.StartWithContext(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { informer.RunWithContext(ctx) })
 	t.Cleanup(func() {
 		cancel()
-		factory.Shutdown()
+		running.Wait()
 	})
 	expect := func(want ...string) {
 		t.Helper()

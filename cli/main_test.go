@@ -9,10 +9,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/child"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/engine"
 	"github.com/mainstay-cluster/mainstay/manifest/source/helm/job"
+	"github.com/mainstay-cluster/mainstay/test/tier"
 )
 
 func TestMain(m *testing.M) {
 	child.Serve(map[string]child.Job{job.Name: engine.Serve})
+	tier.PreferSpeed()
 	const hangGuard = 2 * time.Minute
 	client.ConnectTimeout = hangGuard
 	client.VersionTimeout = hangGuard

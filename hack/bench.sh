@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 which=${1:-.}
-export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath"
+export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath -gcflags=all=-dwarf=false"
 # Earlier commits know only the installed engine, and a comparison needs the same one on both sides.
 export MAINSTAY_TEST_ENGINE=installed
 

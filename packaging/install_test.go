@@ -82,7 +82,7 @@ func TestInstallUpgradeAndRemove(t *testing.T) {
 // pack builds a package of the binary in bin, and returns its path.
 func pack(t *testing.T, format, bin string) string {
 	t.Helper()
-	lines := strings.Fields(run(t, "env", "BIN="+bin, "CGO_ENABLED=0", "GOFLAGS=-trimpath",
+	lines := strings.Fields(run(t, "env", "BIN="+bin, "CGO_ENABLED=0", "GOFLAGS=-trimpath -gcflags=all=-dwarf=false",
 		"./package.sh", format, runtime.GOARCH, bin+"/mainstay", t.TempDir()))
 	return lines[len(lines)-1]
 }

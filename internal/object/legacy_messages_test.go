@@ -1,15 +1,17 @@
-package object
+package object_test
 
 import (
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 func TestCommonMessageOmitsTheTemplate(t *testing.T) {
-	for name, p := range map[string]Problem{
+	for name, p := range map[string]object.Problem{
 		"none":         {Message: "is required"},
-		"field":        Problem{Message: "is required"}.InTemplate("my chart/templates/a.yaml:3"),
+		"field":        object.Problem{Message: "is required"}.InTemplate("my chart/templates/a.yaml:3"),
 		"older server": {Message: "is required (in web/templates/a.yaml:3)"},
 	} {
 		if got := p.CommonMessage(); got != "is required" {
@@ -23,12 +25,12 @@ func TestRolloutNamesAwaitedImages(t *testing.T) {
 	for name, conditions := range map[string][]appsv1.DeploymentCondition{
 		"condition": {
 			{Type: appsv1.DeploymentProgressing, Message: "any"},
-			{Type: AwaitingImages, Message: missing},
+			{Type: object.AwaitingImages, Message: missing},
 		},
 		"older server": {{Type: appsv1.DeploymentProgressing, Message: "Old Pods keep running: " + missing}},
 	} {
 		d := &appsv1.Deployment{Status: appsv1.DeploymentStatus{Conditions: conditions}}
-		if got := deploymentRollout(d).WaitingFor; got != missing {
+		if got := object.KindOf(d).Workload.Rollout(d).WaitingFor; got != missing {
 			t.Errorf("%s: got %q", name, got)
 		}
 	}

@@ -1,9 +1,13 @@
-package object
+package object_test
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
 
 func TestProblemOmitsUnknownParts(t *testing.T) {
-	for want, p := range map[string]Problem{
+	for want, p := range map[string]object.Problem{
 		"a.yaml:3:5: Pod web: spec.x: unknown": {
 			Path:    "a.yaml",
 			Line:    3,
@@ -22,12 +26,13 @@ func TestProblemOmitsUnknownParts(t *testing.T) {
 }
 
 func TestProblemCodesAreStoredOnlyFromTheirLevel(t *testing.T) {
-	problems := []Problem{{Path: "a.yaml", Message: "m", Code: CodeUnsupportedKind, Subject: "Widget"}}
-	want := Problem{Path: "a.yaml", Message: "m"}
-	if got := StorableProblems(problems, ProblemCodesLevel-1)[0]; got != want {
+	problems := []object.Problem{{Path: "a.yaml", Message: "m", Code: object.CodeUnsupportedKind, Subject: "Widget"}}
+	want := object.Problem{Path: "a.yaml", Message: "m"}
+	if got := object.StorableProblems(problems, object.ProblemCodesLevel-1)[0]; got != want {
 		t.Errorf("below the level: got %#v, want %#v", got, want)
 	}
-	if got := StorableProblems(problems, ProblemCodesLevel)[0]; got.Code != CodeUnsupportedKind || got.Subject == "" {
+	got := object.StorableProblems(problems, object.ProblemCodesLevel)[0]
+	if got.Code != object.CodeUnsupportedKind || got.Subject == "" {
 		t.Errorf("at the level: got %#v, want its code and subject", got)
 	}
 }

@@ -1,21 +1,22 @@
-package filetree
+package filetree_test
 
 import (
 	"fmt"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 )
 
 func TestDirCacheIsBounded(t *testing.T) {
-	var c DirCache
+	var c filetree.DirCache
 	for i := range 100 {
-		c.Put(Entry{ID: "x", Path: fmt.Sprint(i)}, make([]Entry, limits.Entries/4))
+		c.Put(filetree.Entry{ID: "x", Path: fmt.Sprint(i)}, make([]filetree.Entry, limits.Entries/4))
 	}
-	if _, ok := c.Get(Entry{ID: "x", Path: "79"}); ok {
+	if _, ok := c.Get(filetree.Entry{ID: "x", Path: "79"}); ok {
 		t.Error("more than 20 lists of a quarter of a tree are kept")
 	}
-	if _, ok := c.Get(Entry{ID: "x", Path: "99"}); !ok {
+	if _, ok := c.Get(filetree.Entry{ID: "x", Path: "99"}); !ok {
 		t.Error("the newest list is gone")
 	}
 }

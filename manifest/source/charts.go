@@ -66,7 +66,7 @@ func IsBelow(name string, dirs map[string]bool) bool {
 // unusedChartNotes returns a note for each chart that no unit uses.
 func (l *Listing) unusedChartNotes(prefix string) (notes []object.Problem) {
 	const text = "is a Helm chart that nothing installs: declare a HelmRelease for it, or list it in .mainstayignore"
-	for _, e := range l.UnusedCharts[:min(len(l.UnusedCharts), maxSkippedNotes)] {
+	for _, e := range l.UnusedCharts[:min(len(l.UnusedCharts), MaxSkippedNotes)] {
 		notes = append(notes, object.Problem{Code: object.CodeSkipped, Path: path.Join(prefix, e.Path), Message: text})
 	}
 	return notes

@@ -12,8 +12,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 )
 
-// maxSkippedNotes limits the notes on skipped files. A few are enough to see the pattern.
-const maxSkippedNotes = 10
+// MaxSkippedNotes limits the notes on skipped files. A few are enough to see the pattern.
+const MaxSkippedNotes = 10
 
 // ClusterFile holds the cluster's own settings, at the root of the tree.
 const ClusterFile = "mainstay.yaml"
@@ -42,7 +42,8 @@ func Extension(name string) string { return strings.ToLower(path.Ext(name)) }
 // (web.yaml~), and through typos (web.yalm).
 var nearManifest = regexp.MustCompile(`(?i)\.(ya?ml|json)[^a-z0-9].*$|\.(ya?ml\d|ya?mls|ya?mll|yaaml|yam|ymal|yalm)$`)
 
-const skippedFileMessage = "is skipped because its name does not end in .yaml, .yml or .json: " +
+// SkippedFileMessage is the note on a file that is no manifest.
+const SkippedFileMessage = "is skipped because its name does not end in .yaml, .yml or .json: " +
 	"rename it if it is a manifest, otherwise list it in .mainstayignore"
 
 // recordSkipped records a skipped file if its name resembles that of a manifest.
@@ -54,9 +55,9 @@ func (l *Listing) recordSkipped(name string) {
 
 // Notes returns the notes on skipped files, with paths from the repository's root.
 func (l *Listing) Notes(prefix string) (notes []object.Problem) {
-	for _, name := range l.Skipped[:min(len(l.Skipped), maxSkippedNotes)] {
+	for _, name := range l.Skipped[:min(len(l.Skipped), MaxSkippedNotes)] {
 		shown := path.Join(prefix, display.Printable(name))
-		notes = append(notes, object.Problem{Code: object.CodeSkipped, Path: shown, Message: skippedFileMessage})
+		notes = append(notes, object.Problem{Code: object.CodeSkipped, Path: shown, Message: SkippedFileMessage})
 	}
 	if more := len(l.Skipped) - len(notes); more > 0 {
 		message := fmt.Sprintf("%d more files with such names are skipped", more)

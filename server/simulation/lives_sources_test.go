@@ -17,6 +17,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/controllers/externalsecret/secretstore/vaulttest"
@@ -54,7 +55,7 @@ spec: {encryptedData: {SEALED: %q}}
 
 // sealedFiles returns a SealedSecret with the planted password, and the key that opens it.
 func sealedFiles(t *testing.T) map[string][]byte {
-	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	key, err := sealingKey()
 	must(t, err)
 	keyText := pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})
 	return map[string][]byte{
@@ -76,3 +77,6 @@ func seal(t *testing.T, key *rsa.PrivateKey, scope, value string) string {
 	ciphertext := gcm.Seal(nil, make([]byte, gcm.NonceSize()), []byte(value), nil)
 	return base64.StdEncoding.EncodeToString(slices.Concat(length, wrapped, ciphertext))
 }
+
+// sealingKey is shared, because generating it takes as long as a short test.
+var sealingKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })

@@ -2,8 +2,6 @@ package servertest
 
 import (
 	"flag"
-	"os"
-	"runtime/debug"
 	"strconv"
 	"testing"
 
@@ -18,11 +16,7 @@ import (
 func Main(m *testing.M) {
 	load.ServeChild()
 	child.Serve(map[string]child.Job{job.Name: engine.Serve})
-	// Servers tune the garbage collector for a small footprint unless $GOGC is set. Here, CPU time matters more.
-	if os.Getenv("GOGC") == "" {
-		os.Setenv("GOGC", "200")
-		debug.SetGCPercent(200)
-	}
+	tier.PreferSpeed()
 	// Most tests wait for timers rather than for the CPU, so more of them run in parallel than there are cores.
 	if err := flag.Set("test.parallel", strconv.Itoa(tier.Size(10, 4))); err != nil { // -parallel overrides it
 		panic(err)

@@ -1,6 +1,0 @@
-package source
-
-const (
-	SkippedFileMessage = skippedFileMessage
-	MaxSkippedNotes    = maxSkippedNotes
-)
