@@ -46,7 +46,7 @@ var prohibitions = []struct{ importer, imported, why string }{
 
 // onlyFor confines one of our packages to its users, and to the packages below them.
 var onlyFor = map[string][]string{
-	"node":          {"node", "server", "cmd", "test/servertest"},
+	"node":          {"node", "server", "cmd", "cli/clitest", "test/servertest"},
 	"state/raftlog": {"server", "cmd"},
 }
 
