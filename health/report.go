@@ -77,7 +77,7 @@ func (c *Checks) Report(visible Filter) Report {
 	}
 	slices.SortFunc(report.Findings, compareFindings)
 	report.Since = c.lastRecovery(visible)
-	if len(report.Findings) > 0 && report.Findings[0].State != Suspended {
+	if len(report.Findings) > 0 && report.Findings[0].State != Suspended && !report.Findings[0].IsNote() {
 		worst := &report.Findings[0]
 		report.State, report.Since = worst.State, worst.Since
 		report.Cause, report.Command = worst.Cause, worst.Command
@@ -89,6 +89,8 @@ func (c *Checks) Report(visible Filter) Report {
 func compareFindings(a, b Finding) int {
 	isSite := func(f Finding) bool { return len(f.Steps) > 0 && f.Steps[0].Host != "" }
 	return cmp.Or(
+		compareBools(a.State == Suspended, b.State == Suspended),
+		compareBools(a.IsNote(), b.IsNote()),
 		b.State.Compare(a.State),
 		compareBools(a.Advisory, b.Advisory),
 		compareBools(isSite(b), isSite(a)),

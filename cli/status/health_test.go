@@ -98,3 +98,13 @@ func TestStatusSaysEachProblemOnce(t *testing.T) {
 		golden(t, name, b.String())
 	}
 }
+
+func TestRedirectLoopIsShownButLeavesTheClusterHealthy(t *testing.T) {
+	host := health.Ref{Kind: "Ingress", Name: "web", Host: "example.com"}
+	report := clitest.ReportOf(health.RedirectLoop(host, testNow))
+	var out strings.Builder
+	err := printHealth(&out, report, testNow)
+	if err != nil || report.State != health.Healthy || !strings.Contains(out.String(), "keeps redirecting") {
+		t.Errorf("the cluster is %s (%v):\n%s", report.State, err, &out)
+	}
+}

@@ -38,7 +38,7 @@ func problemsOf(checks *health.Checks, visible health.Filter) (problems []*probl
 		if !f.State.IsFailing() && f.State != health.Progressing {
 			continue
 		}
-		if f.Reason == health.ReasonRedirectLoop { // any visitor can cause this finding
+		if f.IsNote() {
 			continue
 		}
 		isUnplanned := func(subject health.Ref) bool {
