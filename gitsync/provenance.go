@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -38,9 +40,22 @@ func declaringFiles(o *load.Object) []string {
 	case len(o.MadeOf) == 0:
 		return []string{o.Path}
 	case o.Application.IsProject():
-		return slices.Concat(o.MadeOf, o.Application.VariableFiles, o.Application.Mounted)
+		return slices.Concat(o.MadeOf, o.Application.VariableFiles, mountedFiles(o))
 	}
 	return o.MadeOf
+}
+
+// mountedFiles returns the files of its project that a workload mounts, or that a ConfigMap or a Secret may hold.
+func mountedFiles(o *load.Object) (files []string) {
+	if o.Kind.Kind == "ConfigMap" || o.Kind.Kind == "Secret" {
+		return slices.Concat(slices.Collect(maps.Values(o.Application.Mounted))...)
+	}
+	if spec, _ := object.PodSpec(o.Object); spec != nil {
+		for c := range podspec.Containers(spec) {
+			files = append(files, o.Application.Mounted[c.Name]...)
+		}
+	}
+	return files
 }
 
 // buildChanges has the files that cause each new built image. The list is empty if they are not known.

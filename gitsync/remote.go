@@ -156,7 +156,7 @@ func (s *remoteRepository) wrapError(ctx context.Context, operation string, err 
 	if cause := context.Cause(ctx); cause != nil {
 		return &unreachableError{fmt.Errorf("%s: %s: %w", s.location, operation, cause)}
 	}
-	message := strings.TrimSpace(withoutUserinfo(err.Error())) // hosts end their responses with a newline
+	message := strings.TrimRight(withoutUserinfo(err.Error()), ": \r\n") // a host's response follows, if it has one
 	remedy := sshRemedy(err)
 	switch {
 	case errors.Is(err, transport.ErrAuthenticationRequired), errors.Is(err, transport.ErrAuthorizationFailed):

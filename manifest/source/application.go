@@ -30,8 +30,8 @@ type Application struct {
 	DisabledBuilds map[string]string
 	// VariableFiles are a project's env files, relative to the repository's root. Some may not exist.
 	VariableFiles []string
-	// Mounted are the files and directories that a project's services mount, relative to the repository's root.
-	Mounted []string
+	// Mounted has the files and directories that each container of a project mounts, from the repository's root.
+	Mounted map[string][]string
 	// DependsOn lists the applications whose workloads must have rolled out before its new Pods start.
 	DependsOn []Dependency
 	// NoWait means that its hooks and dependents do not wait for its workloads, as with Flux's disableWait.

@@ -28,7 +28,7 @@ func (s *Surveyor) addDroppedBuilds(dropped []decode.Located) {
 		if strings.Contains(build.Spec.Image, "/") {
 			status = Runs
 		}
-		s.Of(d.Application).Raise(status, build.Spec.Image+" cannot be built: see `mainstay lint`")
+		s.Of(d.Application).Raise(status, build.Spec.Image+" cannot be built, so it must come from elsewhere")
 	}
 }
 

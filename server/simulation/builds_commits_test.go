@@ -90,6 +90,22 @@ func TestP7ServiceNamesTheCommitThatChangedWhatItRuns(t *testing.T) {
 	})
 }
 
+func TestP7ServiceDoesNotNameTheChangeOfAnotherOnesFile(t *testing.T) {
+	onTeamCluster(t, "services: {web: {build: ., restart: always}}", func(t *testing.T, c *teamCluster) {
+		c.files["shop/a.conf"] = []byte("a")
+		c.edit("shop/compose.yaml", "always}", "always, volumes: ['./a.conf:/a.conf:ro']}, db: {image: 'app:1'}")
+		c.git.commit(c.files, "add the database")
+		want := c.git.head.String()
+		c.files["shop/a.conf"] = []byte("b")
+		c.git.commit(c.files, "in the same push")
+		c.awaitPhase(object.RevisionConverged)
+		db, _ := state.Get[*appsv1.Deployment](c.view(), state.Key{Namespace: "shop", Name: "db"})
+		if got := tables.SourceOf(c.view(), db).Spec.Commit; got != want {
+			t.Errorf("the database names commit %s, want %s", got, want)
+		}
+	})
+}
+
 func TestP15TypoDoesNotTurnABuildIntoAPull(t *testing.T) {
 	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
 		c.edit("shop/Dockerfile", "main.txt", "mian.txt")

@@ -172,7 +172,7 @@ func newProject(r *rendering, used []filetree.Entry) *Project {
 	}
 	app := &source.Application{ID: id, Object: &source.Object{ID: id, Fragment: declaration}}
 	app.Keys, app.DisabledBuilds = r.keys, r.disabledBuilds
-	app.VariableFiles, app.Mounted = r.variableFiles, r.mounted
+	app.VariableFiles, app.Mounted = r.variableFiles, r.mountedBy
 	app.TargetNamespace, app.Artifacts = r.namespace, []source.Artifact{{Path: r.dir}}
 	return &Project{rendering: r, application: app, used: used}
 }

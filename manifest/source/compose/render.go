@@ -41,6 +41,7 @@ type rendering struct {
 	keys           string
 	disabledBuilds map[string]string
 	variableFiles  []string
+	mountedBy      map[string][]string
 
 	documents []source.Document // without their values
 	output    source.Output
@@ -69,7 +70,7 @@ func render(ctx context.Context, scope *source.Scope, v variant) (r *rendering, 
 	}
 	r.isRead, r.mounted = true, mountedPaths(p)
 	r.contexts, r.disabledBuilds = p.BuildContexts(), disabledBuilds(p)
-	r.variableFiles = p.VariableFiles
+	r.variableFiles, r.mountedBy = p.VariableFiles, mountsByContainer(p)
 	r.output.Problems = r.checkNamespace()
 	if r.output.Problems != nil {
 		return r, nil
@@ -139,11 +140,7 @@ func disabledBuilds(p *project.Project) map[string]string {
 // not read, such as the configuration of a service that is built in.
 func mountedPaths(p *project.Project) (paths []string) {
 	for _, service := range p.Services {
-		for _, v := range service.Volumes {
-			if v.Type == types.VolumeTypeBind {
-				paths = append(paths, v.Source)
-			}
-		}
+		paths = append(paths, mountsOf(p, service)...)
 	}
 	for _, secret := range p.Secrets {
 		paths = append(paths, secret.File)
@@ -151,8 +148,31 @@ func mountedPaths(p *project.Project) (paths []string) {
 	for _, config := range p.Configs {
 		paths = append(paths, config.File)
 	}
-	slices.Sort(paths)
-	return slices.DeleteFunc(slices.Compact(paths), func(name string) bool {
-		return name == "" || strings.HasPrefix(name, "/")
-	})
+	return slices.DeleteFunc(paths, isOutsideRepository)
 }
+
+func mountsByContainer(p *project.Project) map[string][]string {
+	all := map[string][]string{}
+	for name, service := range p.Services {
+		all[composeview.ObjectName(name)] = mountsOf(p, service)
+	}
+	return all
+}
+
+// mountsOf returns the paths in the repository that one service mounts.
+func mountsOf(p *project.Project, service types.ServiceConfig) (paths []string) {
+	for _, v := range service.Volumes {
+		if v.Type == types.VolumeTypeBind {
+			paths = append(paths, v.Source)
+		}
+	}
+	for _, secret := range service.Secrets {
+		paths = append(paths, p.Secrets[secret.Source].File)
+	}
+	for _, config := range service.Configs {
+		paths = append(paths, p.Configs[config.Source].File)
+	}
+	return slices.DeleteFunc(paths, isOutsideRepository)
+}
+
+func isOutsideRepository(name string) bool { return name == "" || strings.HasPrefix(name, "/") }
