@@ -107,7 +107,7 @@ func damageLayers(t *testing.T, archive io.Reader) io.ReadCloser {
 		if header.Name != build.ConfigEntry {
 			content = make([]byte, 1024)
 		}
-		files = append(files, helper.TarFile{header.Name, content})
+		files = append(files, helper.TarFile{Name: header.Name, Content: content})
 	}
 	damaged, err := helper.TarArchive(files)
 	check(t, err)

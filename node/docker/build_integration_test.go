@@ -40,9 +40,9 @@ func newBuild(key, dockerfile string, files map[string]string) *testBuild {
 	b.Image = object.BuiltImage("shop", helper.SHA256Hex([]byte(key))[:object.BuildHashLength])
 	b.Dockerfile, b.Dir = "Dockerfile", "context"
 	b.Context = func(_ context.Context, w io.Writer) error {
-		all := []helper.TarFile{{"Dockerfile", []byte(dockerfile)}, {"context/.keep", nil}}
+		all := []helper.TarFile{{Name: "Dockerfile", Content: []byte(dockerfile)}, {Name: "context/.keep"}}
 		for _, name := range slices.Sorted(maps.Keys(files)) {
-			all = append(all, helper.TarFile{"context/" + name, []byte(files[name])})
+			all = append(all, helper.TarFile{Name: "context/" + name, Content: []byte(files[name])})
 		}
 		archive, err := helper.TarArchive(all)
 		if err == nil {

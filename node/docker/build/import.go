@@ -220,11 +220,11 @@ func (l *imageLayout) writeManifests(out *tar.Writer, config []byte) error {
 		return err
 	}
 	for _, f := range []helper.TarFile{
-		{saved.Config, config},
-		{blobsDir + helper.SHA256Hex(manifest), manifest},
-		{ocispec.ImageLayoutFile, []byte(`{"imageLayoutVersion":"` + ocispec.ImageLayoutVersion + `"}`)},
-		{ocispec.ImageIndexFile, index},
-		{"manifest.json", savedJSON},
+		{Name: saved.Config, Content: config},
+		{Name: blobsDir + helper.SHA256Hex(manifest), Content: manifest},
+		{Name: ocispec.ImageLayoutFile, Content: []byte(`{"imageLayoutVersion":"` + ocispec.ImageLayoutVersion + `"}`)},
+		{Name: ocispec.ImageIndexFile, Content: index},
+		{Name: "manifest.json", Content: savedJSON},
 	} {
 		if err := WriteEntry(out, f.Name, int64(len(f.Content)), bytes.NewReader(f.Content)); err != nil {
 			return err
