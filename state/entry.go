@@ -85,6 +85,7 @@ func (v entryVersion) encode(t entryType, body []byte) []byte {
 	if v == compressed {
 		buffer := compressBuffers.Get().(*[]byte)
 		defer compressBuffers.Put(buffer)
+		//lint:ignore SA1019 S2 is part of the stored format.
 		*buffer = s2.Encode(*buffer, body)
 		body = *buffer
 	}

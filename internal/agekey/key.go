@@ -36,6 +36,7 @@ type identity struct {
 
 // Generate returns a new key, and the line of an identity file that holds it.
 func Generate() (key *Key, secret string, err error) {
+	//lint:ignore SA1019 Older versions of sops and age cannot use a post-quantum key.
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
 		return nil, "", fmt.Errorf("generate a key: %w", err)

@@ -15,6 +15,7 @@ func CheckRecipient(text string) error {
 }
 
 func parseRecipient(text string) (age.Recipient, error) {
+	//lint:ignore SA1019 Existing repositories have such recipients.
 	if r, err := age.ParseX25519Recipient(text); err == nil {
 		return r, nil
 	}

@@ -60,6 +60,7 @@ func measureLargeContext(b *testing.B, files int, location string) {
 		repo = f.serveRepository(b)
 	}
 	if location == "encrypted" { // the server's copy of the remote repository
+		//lint:ignore SA1019 Servers generate such keys.
 		key, err := age.GenerateX25519Identity()
 		check(b, err)
 		file := filepath.Join(b.TempDir(), "mainstay.key")

@@ -1,5 +1,7 @@
 package columns
 
+//lint:file-ignore SA1019 Endpoints are deprecated, but repositories still declare them
+
 import (
 	"net"
 	"strconv"
