@@ -25,7 +25,9 @@ func argumentsOf(spec *object.BuildSpec, getenv func(string) string) map[string]
 		_, hasUpper := args[upper]
 		_, hasLower := args[lower]
 		proxy := cmp.Or(getenv(upper), getenv(lower))
-		if proxy != "" && !hasUpper && !hasLower {
+		isDeclared := hasUpper || hasLower
+		hasCredentials := strings.Contains(proxy, "@") // they are the host's, and every step could read them
+		if proxy != "" && !isDeclared && !hasCredentials {
 			args[upper], args[lower] = proxy, proxy
 		}
 	}

@@ -32,3 +32,11 @@ func TestArgumentsHaveTheCommitAndTheProxies(t *testing.T) {
 		}
 	}
 }
+
+func TestP11BuildDoesNotGetTheCredentialsOfTheHostsProxy(t *testing.T) {
+	args := argumentsOf(&object.BuildSpec{}, func(string) string { return "http://ada:hunter2@proxy:3128" })
+	delete(args, commitArgument)
+	if len(args) > 0 {
+		t.Errorf("the build gets %v", args)
+	}
+}
