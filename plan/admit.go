@@ -161,7 +161,7 @@ type quotaField struct {
 
 // activeOverruns returns the quotas that the active revision already exceeds.
 func (c *planner) activeOverruns(claims []*corev1.PersistentVolumeClaim) map[quotaField]admission.ExceededQuota {
-	active, _ := RecordedDeclarations(slices.Collect(state.List[*object.Source](c.reader, "")), c.rules)
+	active, _ := RecordedDeclarations(slices.Collect(activeSources(c.reader, "")), c.rules)
 	found := map[quotaField]admission.ExceededQuota{}
 	for _, o := range exceededQuotas(active, admission.LiveState{Nodes: c.joinedNodes(nil), Claims: claims}) {
 		found[quotaField{state.KeyOf(active[o.Index].Object), o.Field}] = o

@@ -65,7 +65,7 @@ func (c *planner) compute() (Plan, []object.Problem) {
 
 // hasExistingState reports whether a cluster has declared objects, or objects that nodes have reported after a rebuild.
 func hasExistingState(r state.Reader) bool {
-	return state.Len[*object.Source](r)+state.Len[*corev1.Pod](r)+state.Len[*corev1.PersistentVolume](r) > 0
+	return countActiveSources(r)+state.Len[*corev1.Pod](r)+state.Len[*corev1.PersistentVolume](r) > 0
 }
 
 // objectID identifies a declared object.

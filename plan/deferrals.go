@@ -69,7 +69,7 @@ func DeferChanges(
 		}
 	}
 	isDeclared := sourceKeys(desired)
-	for source := range state.List[*object.Source](r, "") {
+	for source := range activeSources(r, "") {
 		if isDeclared[state.KeyOf(source)] {
 			continue
 		}

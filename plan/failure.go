@@ -17,7 +17,7 @@ import (
 // that have failed, and what they depend on.
 func DigestOfSources(r state.Reader, culprits []object.Subject) string {
 	d := newFailureDigest(culprits)
-	for source := range state.List[*object.Source](r, "") {
+	for source := range activeSources(r, "") {
 		subject := object.Subject{Kind: source.Spec.Kind, Namespace: source.Namespace, Name: source.Spec.Name}
 		d.add(subject, source.Spec.Declared)
 	}

@@ -43,7 +43,7 @@ func (p *Plan) changedPasswords(r state.Reader) []string {
 		}
 	}
 	for namespace := range namespaces {
-		for source := range state.List[*object.Source](r, namespace) {
+		for source := range activeSources(r, namespace) {
 			c.checkSecret(source)
 			c.checkWorkload(source)
 		}

@@ -3,17 +3,16 @@ package plan
 import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 
-	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // prune deletes objects that are no longer declared.
 func (c *planner) prune() {
-	if c.numWithSource == state.Len[*object.Source](c.reader) {
+	if c.numWithSource == countActiveSources(c.reader) {
 		return // every object that was declared before is still declared
 	}
-	for source := range state.List[*object.Source](c.reader, "") {
+	for source := range activeSources(c.reader, "") {
 		kind, key, ok := DeclaredObject(source)
 		if !ok || c.isDeclared(kind.Resource, key) {
 			continue

@@ -72,7 +72,7 @@ func KeepUnrendered(desired []Desired, rules Rules, r state.Reader) []Desired {
 	isDeclared := sourceKeys(desired)
 	var recorded []Desired
 	isUnchanged := map[string]bool{} // by application
-	for source := range state.List[*object.Source](r, "") {
+	for source := range activeSources(r, "") {
 		for app, digest := range recordOf(source, hiddenRecord) {
 			isUnchanged[app] = digest == digests[app]
 			isMissing := digests[app] != "" && !isDeclared[state.KeyOf(source)] && isOnlyReal(source)

@@ -56,7 +56,7 @@ func RollBack(tx *state.Txn, rules Rules, now time.Time) (Plan, []object.Problem
 // declareLastGood fills desired from the Sources, using the saved declaration for each object that has changed since.
 // The new objects in preserved remain declared.
 func (c *planner) declareLastGood(preserved map[state.Key]bool) {
-	for source := range state.List[*object.Source](c.reader, "") {
+	for source := range activeSources(c.reader, "") {
 		key := state.KeyOf(source)
 		if _, changed := state.Get[*object.LastGood](c.reader, key); !changed || preserved[key] {
 			c.addRecordedDeclaration(source.Namespace, &source.Spec)
