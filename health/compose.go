@@ -29,6 +29,11 @@ func (in *inputs) name(subject Ref) wording.Ref {
 	return wording.Missing(subject.Kind, subject.Namespace, subject.Name)
 }
 
+// serviceOf returns the Compose service that a workload stands for, or nil.
+func (in *inputs) serviceOf(workload Ref) *composeview.Part {
+	return composeview.NamedPart(objectOf(in.view, workload))
+}
+
 // namedAfter returns the object whose name users know a subject by, or nil. Backups and tasks have that of their claim.
 func namedAfter(view state.Reader, subject Ref) object.Object {
 	if subject.Host != "" {

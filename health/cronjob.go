@@ -30,12 +30,12 @@ const (
 func judgeCronJob(in *inputs, c *batchv1.CronJob) verdict {
 	subject := RefOf(c)
 	if ptr.Deref(c.Spec.Suspend, false) {
-		return newVerdict(subject, Suspended, reasonCronJobSuspended, subject.String()+" is suspended", "")
+		return newVerdict(subject, Suspended, reasonCronJobSuspended, in.name(subject).String()+" is suspended", "")
 	}
 	runs, active := runsOf(in.view, c)
 	v, lost := stuckRuns(in, c, &runs, active)
 	if lost == 0 && runs.Failures > 0 {
-		v.Check = failedRuns(subject, &runs)
+		v.Check = failedRuns(in, subject, &runs)
 	}
 	if runs.Failures > 0 {
 		v.Since = runs.FailingSince
@@ -68,13 +68,16 @@ func runsOf(view state.Reader, c *batchv1.CronJob) (runs cronspec.CronRuns, acti
 }
 
 // failedRuns explains the last run, which has failed. Its Job and its Pods may be gone.
-func failedRuns(subject Ref, runs *cronspec.CronRuns) Check {
+func failedRuns(in *inputs, subject Ref, runs *cronspec.CronRuns) Check {
 	last := &runs.Last
-	text := "the last run of " + subject.String() + " failed"
+	text := "the last run of " + in.name(subject).String() + " failed"
 	if runs.Failures > 1 {
-		text = fmt.Sprintf("the last %d runs of %s failed", runs.Failures, subject)
+		text = fmt.Sprintf("the last %d runs of %s failed", runs.Failures, in.name(subject))
 	}
-	reason := reasonRunFailed
+	reason, run := reasonRunFailed, "Job "+last.Job
+	if in.serviceOf(subject) != nil {
+		run = "it"
+	}
 	switch last.Outcome {
 	case cronspec.RunMissed:
 		reason = reasonRunMissed
@@ -82,27 +85,35 @@ func failedRuns(subject Ref, runs *cronspec.CronRuns) Check {
 	case cronspec.RunReplaced:
 		text += ": Job " + last.Job + " had not finished when the next run replaced it"
 	case cronspec.RunAbandoned:
-		text += ": Job " + last.Job + " could not start"
+		text += ": " + run + " could not start"
 	}
-	v := newVerdict(subject, Degraded, reason, text, describeCommand(subject))
+	v := newVerdict(subject, Degraded, reason, text, in.command("describe", subject))
 	if last.Message != "" && last.Pod.Problem == "" {
 		job := Ref{Kind: kindJob, Namespace: subject.Namespace, Name: last.Job}
-		v.Steps = append(v.Steps, Step{Ref: job, Text: withDetail("Job "+last.Job, last.Message)})
+		v.Steps = append(v.Steps, Step{Ref: job, Text: withDetail(run, last.Message)})
 	}
 	if last.Pod.Name != "" {
-		v.Steps = append(v.Steps, failedPodStep(subject.Namespace, last.Pod))
+		v.Steps = append(v.Steps, failedPodStep(in, subject, last.Pod))
 	}
 	return v.Check
 }
 
-func failedPodStep(namespace string, pod cronspec.FailedPod) Step {
+func failedPodStep(in *inputs, cronJob Ref, pod cronspec.FailedPod) Step {
+	namespace, name := cronJob.Namespace, "Pod "+pod.Name
+	service := in.serviceOf(cronJob)
+	if service != nil {
+		name = "service " + service.Name
+	}
 	step := Step{Ref: Ref{Kind: kindPod, Namespace: namespace, Name: pod.Name}}
-	step.Text = withDetail("Pod "+pod.Name, pod.Problem)
+	step.Text = withDetail(name, pod.Problem)
 	if pod.Problem == "" {
 		step.Text += " did not finish"
 	}
 	if pod.Container != "" {
 		step.setLog(Log{Namespace: namespace, Pod: pod.Name, Container: pod.Container})
+	}
+	if step.Command != "" && service.Argument() != "" {
+		step.Command = in.command("logs", cronJob)
 	}
 	return step
 }

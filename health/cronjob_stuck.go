@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/cronspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
@@ -51,7 +52,11 @@ func stuckRuns(in *inputs, c *batchv1.CronJob, runs *cronspec.CronRuns, active [
 		if due.After(in.now) {
 			recheckAt = earliest(recheckAt, due)
 		}
-		v.Steps[0].Text += ", and concurrencyPolicy Forbid blocks later runs"
+		blocker := "concurrencyPolicy Forbid"
+		if composeview.PartOf(c) != nil {
+			blocker = "that"
+		}
+		v.Steps[0].Text += ", and " + blocker + " blocks later runs"
 	}
 	v.recheckAt = recheckAt
 	return v, lost
@@ -78,8 +83,8 @@ func activeRun(in *inputs, c *batchv1.CronJob, runs *cronspec.CronRuns, job *bat
 
 // blockedRun checks whether a run can start. pods are its unfinished Pods.
 func blockedRun(in *inputs, subject Ref, job *batchv1.Job, pods []*corev1.Pod) verdict {
-	text := "a run of " + subject.String() + " cannot start"
-	v := newVerdict(subject, Degraded, reasonRunCannotStart, text, describeCommand(RefOf(job)))
+	text := "a run of " + in.name(subject).String() + " cannot start"
+	v := newVerdict(subject, Degraded, reasonRunCannotStart, text, in.command("describe", RefOf(job)))
 	switch {
 	case ptr.Deref(job.Spec.Suspend, false) || ptr.Deref(job.Spec.Parallelism, 1) == 0:
 		v.Steps[0].Text += ": its jobTemplate has suspend: true or parallelism: 0"
@@ -160,14 +165,14 @@ func workBegan(job *batchv1.Job, pods []*corev1.Pod) time.Time {
 func overdueRun(
 	in *inputs, subject Ref, runs *cronspec.CronRuns, job *batchv1.Job, pods []*corev1.Pod, since time.Time,
 ) verdict {
-	text := "a run of " + subject.String() + " has not ended since " + formatMinute(job.CreationTimestamp.Time)
+	text := "a run of " + in.name(subject).String() + " has not ended since " + formatMinute(job.CreationTimestamp.Time)
 	if runs.LongestSeconds > 0 {
 		text += " (earlier runs took at most " + duration.HumanDuration(object.Seconds(runs.LongestSeconds)) + ")"
 	}
-	v := newVerdict(subject, Degraded, reasonRunOverdue, text, describeCommand(RefOf(job)))
+	v := newVerdict(subject, Degraded, reasonRunOverdue, text, in.command("describe", RefOf(job)))
 	v.Since = since
 	if pod := tables.FailedPodOf(in.view, job); pod.Name != "" {
-		v.Steps = append(v.Steps, failedPodStep(job.Namespace, pod))
+		v.Steps = append(v.Steps, failedPodStep(in, subject, pod))
 	}
 	for _, pod := range pods {
 		if node := in.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {

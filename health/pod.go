@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
@@ -256,7 +257,7 @@ func judgeBarePod(in *inputs, pod *corev1.Pod) verdict {
 		h = task.podHealth(h)
 	}
 	switch deadline := updateDeadline(in, pod, h); {
-	case metav1.GetControllerOfNoCopy(pod) != nil:
+	case metav1.GetControllerOfNoCopy(pod) != nil, object.IsOneOff(pod):
 		return verdict{}
 	case in.now.Before(deadline):
 		subject := RefOf(pod)

@@ -109,7 +109,7 @@ func workloadsIn(view state.Reader, namespace string) iter.Seq[object.Object] {
 			}
 		}
 		for pod := range state.ListBy(view, tables.OrphanPods, namespace) {
-			if metav1.GetControllerOfNoCopy(pod) == nil && !yield(pod) {
+			if metav1.GetControllerOfNoCopy(pod) == nil && !object.IsOneOff(pod) && !yield(pod) {
 				return
 			}
 		}

@@ -93,7 +93,8 @@ func joinModeChanges(changes []ObjectChange) (joined []ObjectChange) {
 
 // modeText returns the deploy.mode of a kind of workload.
 func modeText(kind string) string {
-	return strconv.Quote(cmp.Or(map[string]string{"DaemonSet": "global", "Job": "replicated-job"}[kind], "replicated"))
+	modes := map[string]string{"DaemonSet": "global", "Job": "replicated-job", "CronJob": "scheduled"}
+	return strconv.Quote(cmp.Or(modes[kind], "replicated"))
 }
 
 // absorb adds the change of another object of the same part.

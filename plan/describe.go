@@ -124,6 +124,8 @@ func (c *ObjectChange) Remark() string {
 		return "retained while Pods need it"
 	case len(c.Restarted) > 0:
 		return "changed in place, restarts " + strings.Join(c.Restarted, ", ")
+	case len(c.StartsJobs) > 0 && c.Compose != nil:
+		return "runs now"
 	case len(c.StartsJobs) > 0:
 		return "starts Job " + strings.Join(c.StartsJobs, ", ")
 	case c.Resized:

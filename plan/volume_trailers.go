@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -91,7 +90,7 @@ func parseTransferTrailer(line string) (t transferTrailer, err error) {
 	}
 	claim, when, _ := strings.Cut(value, "@")
 	t.claim = parseClaim(claim)
-	switch t.at = parseWhen(when); {
+	switch t.at = trailer.ParseWhen(when); {
 	case t.claim.Name == "":
 		return t, errRestoreSyntax
 	case t.at != nil, when == "latest":
@@ -141,17 +140,6 @@ func claimNamed(claims []*corev1.PersistentVolumeClaim, name string) (found stri
 		}
 	}
 	return found
-}
-
-// parseWhen returns a time, or the last second of a date in UTC, or nil.
-func parseWhen(text string) *metav1.Time {
-	if at, err := time.Parse(time.RFC3339, text); err == nil {
-		return &metav1.Time{Time: at.UTC().Truncate(time.Second)}
-	}
-	if day, err := time.Parse(time.DateOnly, text); err == nil {
-		return &metav1.Time{Time: day.AddDate(0, 0, 1).Add(-time.Second)}
-	}
-	return nil
 }
 
 // SkippedTrailer returns the note on a line that acts on data, in a commit that the cluster has passed over.

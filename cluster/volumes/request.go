@@ -9,8 +9,10 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -139,4 +141,30 @@ func leftoverVolume(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1
 		}
 	}
 	return nil
+}
+
+// recordInRevision tells the commit that has requested a restore what it did. old is the replaced volume, or nil.
+func recordInRevision(
+	tx *state.Txn, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim, old *corev1.PersistentVolume,
+) {
+	if task.Spec.Commit == "" || tables.Level(tx) < object.RestoresLevel {
+		return
+	}
+	done := object.CompletedRestore{Volume: composeview.VolumeName(claim)}
+	switch backup := task.Status.Snapshot; {
+	case task.Spec.Type == object.TaskRestore && backup != nil:
+		done.Backup, done.BackupTime = backup.ID, backup.Time.UTC().Format(time.RFC3339)
+	case task.Spec.Type != object.TaskRebind || old == nil: // a rename gives its data to a claim that had none
+		return
+	}
+	if old != nil {
+		done.Undo = trailer.For(tables.Cluster(tx)).Line(trailer.RestoreVolume, done.Volume+"@"+old.Name)
+	}
+	for _, revision := range slices.Collect(state.List[*object.Revision](tx, "")) {
+		if revision.Spec.Commit == task.Spec.Commit {
+			recorded := revision.DeepCopy()
+			recorded.Status.Restores = append(recorded.Status.Restores, done)
+			tx.SetStatus(recorded)
+		}
+	}
 }

@@ -132,6 +132,7 @@ func CompleteTransfer(
 	tx *state.Txn, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim, now time.Time,
 ) *corev1.PersistentVolume {
 	old := BoundVolume(tx, claim)
+	recordInRevision(tx, task, claim, old)
 	volume := storeSuccessor(tx, task, claim, now)
 	Bind(tx, claim, volume, now)
 	if old != nil && old.Name != volume.Name {

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
@@ -69,7 +71,7 @@ const HostRouteSuffix = ".host"
 func (p Part) IsMain(kind string) bool {
 	return slices.Contains(map[string][]string{
 		Project: {"Namespace"},
-		Service: {"Deployment", "Job", "DaemonSet"},
+		Service: {"Deployment", "Job", "CronJob", "DaemonSet"},
 		Volume:  {"PersistentVolumeClaim"},
 		Network: {"NetworkPolicy"},
 		Secret:  {"Secret"},
@@ -94,6 +96,9 @@ func ContainerOf(workload object.Object, service string) string {
 	if part == nil || part.Kind != Service || spec == nil {
 		return ""
 	}
+	if IsScheduledRun(workload) {
+		return "" // its CronJob stands for the service
+	}
 	if part.Name == service {
 		return workload.GetName()
 	}
@@ -116,4 +121,27 @@ func ServiceIn(obj metav1.Object, container string) *Part {
 		part.Name = container
 	}
 	return part
+}
+
+// IsScheduledRun reports whether an object is one run of a scheduled service.
+func IsScheduledRun(obj metav1.Object) bool {
+	owner := metav1.GetControllerOfNoCopy(obj)
+	return owner != nil && owner.Kind == "CronJob" && PartOf(obj) != nil
+}
+
+// KeepsRunning reports whether the workload of a service is meant to have a Pod at all times.
+func KeepsRunning(workload object.Object) bool {
+	if d, ok := workload.(*appsv1.Deployment); ok {
+		return ptr.Deref(d.Spec.Replicas, 1) > 0
+	}
+	_, isGlobal := workload.(*appsv1.DaemonSet)
+	return isGlobal
+}
+
+// PodTitle names a Pod in a message: as "service shop/web" if it runs one, or else as "pod NAME".
+func PodTitle(pod metav1.Object) string {
+	if service := ServiceIn(pod, ""); service != nil {
+		return service.String()
+	}
+	return "pod " + pod.GetName()
 }

@@ -13,7 +13,7 @@ var (
 	// hiddenWord matches the variable that holds a secret word of a command.
 	hiddenWord = regexp.MustCompile(`^MAINSTAY_(COMMAND|ENTRYPOINT|HEALTHCHECK|POST_START|PRE_STOP)_\d+_*$`)
 	// derivedField matches the fields of a workload that change only because a mounted file or a secret value does.
-	derivedField = regexp.MustCompile(`^spec\.template\.(` +
+	derivedField = regexp.MustCompile(`^spec\.(jobTemplate\.spec\.)?template\.(` +
 		`metadata\.annotations\[(checksum/files|mainstay\.dev/config-change|.*\.mainstay\.dev/files)\]|` +
 		`spec\.volumes\[.*\]\.(configMap|secret|projected)\b)`)
 )

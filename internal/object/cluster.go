@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"path"
 	"time"
 
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
@@ -93,13 +94,36 @@ type ClusterSpec struct {
 	// Restarts holds the time of a workload's last restart, by its RestartKey. It is for workloads whose manifest
 	// cannot be edited, such as those of a remote chart.
 	Restarts map[string]string `json:"restarts,omitempty"`
+	// Runs holds the times at which runs of a scheduled Compose service were requested, by its RestartKey. The Compose
+	// file cannot hold them, because several projects may share it. It needs EnvironmentsLevel.
+	Runs map[string]string `json:"runs,omitempty"`
 }
 
-// ComposeProjectSpec says what the flags --file and --project-name say to Compose.
+// EnvironmentsLevel is the minimum storage format level for several Compose projects in one directory, for their
+// EnvFile, and for one-off Pods.
+const EnvironmentsLevel = 9
+
+// ComposeProjectSpec says what the flags --file, --project-name and --env-file say to Compose.
 type ComposeProjectSpec struct {
 	Name string `json:"name,omitempty"`
 	// Files are relative to --path. The directory of the first one is the project's.
 	Files []string `json:"files"`
+	// EnvFile is read instead of .env, also where a service names that. It is relative to --path.
+	EnvFile string `json:"envFile,omitempty"`
+}
+
+// Dir returns the project's directory, relative to --path.
+func (p ComposeProjectSpec) Dir() string { return path.Dir(cmp.Or(p.Files...)) }
+
+func usesEnvironments(projects []ComposeProjectSpec) bool {
+	dirs := map[string]bool{}
+	for _, p := range projects {
+		if p.EnvFile != "" || dirs[p.Dir()] {
+			return true
+		}
+		dirs[p.Dir()] = true
+	}
+	return false
 }
 
 // RestartKey returns the key of a workload in ClusterSpec.Restarts.
@@ -225,6 +249,7 @@ func clusterRequiredLevel(obj Object) int {
 		level  int // the highest first
 		isUsed bool
 	}{
+		{EnvironmentsLevel, usesEnvironments(spec.Compose) || spec.Runs != nil},
 		{SafeguardsLevel, usesSafeguards || spec.Restarts != nil || spec.Compose != nil},
 		{networkLevel, spec.Network != nil},
 		{ClusterIDLevel, spec.ID != "" || status.ID != ""},

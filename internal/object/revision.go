@@ -91,6 +91,21 @@ type RevisionStatus struct {
 	Writers []RevisionPod `json:"writers,omitempty"`
 	// Parts repeats the counts in the terms of Compose. It is empty if no Compose project is declared.
 	Parts []PartCount `json:"parts,omitempty"`
+
+	// Restores are those of the commit message that have completed. They need RestoresLevel.
+	Restores []CompletedRestore `json:"restores,omitempty"`
+}
+
+// RestoresLevel is the minimum storage format level at which a Revision records its restores.
+const RestoresLevel = 9
+
+// CompletedRestore says which data a commit has given to a volume.
+type CompletedRestore struct {
+	Volume string `json:"volume"` // as commit messages name it
+	// Backup and BackupTime are empty if the volume has got back the data that an earlier restore had replaced.
+	Backup     string `json:"backup,omitempty"`
+	BackupTime string `json:"backupTime,omitempty"` // RFC 3339
+	Undo       string `json:"undo,omitempty"`       // the line of a commit message that brings back the replaced data
 }
 
 // PartCount counts what a commit does to one kind of part of Compose projects, or to the objects outside of them.

@@ -34,6 +34,8 @@ type Summary struct {
 	Images       []string       `json:"images,omitempty"`
 	ImageLines   map[string]int `json:"imageLines,omitempty"` // where the Dockerfile names each of them
 	Destinations []Destination  `json:"destinations,omitempty"`
+	// EncryptedEnvFiles are the encrypted files of variables that the build gets.
+	EncryptedEnvFiles []CopiedFile `json:"encryptedEnvFiles,omitempty"`
 	// Mistake is set instead of the other fields if the files cannot be selected.
 	Mistake *Error `json:"mistake,omitempty"`
 }
@@ -41,6 +43,7 @@ type Summary struct {
 // Selection holds the names of the files that a build reads, but not their content.
 type Selection struct {
 	Summary
+	IgnoreFile string // the path of the one that applies, which need not exist
 	repository *source.Repository
 	dir        string // the context's path in the repository, without links
 	dockerfile []byte
@@ -122,7 +125,7 @@ func Select(
 	s.ImageLines, s.Destinations = needs.imageLines, needs.destinations
 	s.Digest = s.digest()
 	s.chooseLayout(wanted)
-	return s, nil
+	return s, s.findEncryptedEnvFiles(ctx, needs)
 }
 
 // show returns a path of the repository for a message.
@@ -192,6 +195,7 @@ func (s *Selection) readIgnoreFile(ctx context.Context, dockerfile string) (*pat
 		names = slices.Insert(names, 0, dockerfile+ignoreFile)
 	}
 	for _, name := range names {
+		s.IgnoreFile = name
 		entry, err := s.repository.Follow(ctx, name)
 		if missing, ok := errors.AsType[*source.PathError](err); ok && missing.NotExist {
 			continue
@@ -259,6 +263,9 @@ func (s *Selection) checkSources(ctx context.Context, needs *needs) error {
 		_, err := s.repository.Find(ctx, path.Join(s.dir, src.path))
 		if _, isMissing := errors.AsType[*source.PathError](err); isMissing {
 			why = "is not in Git, and a build gets only the files of its commit: commit it, or generate it in a stage"
+			if path.Base(src.path) == ".env" { // committing it would publish a developer's passwords
+				why = "is not in Git: remove it here, and pass its variables with env_file, or as a build secret"
+			}
 		} else if err != nil {
 			return err
 		}

@@ -74,16 +74,22 @@ func (d *Declaration) PodTemplate() (template *corev1.PodTemplateSpec, prefix st
 	return nil, ""
 }
 
+// WithAnnotation returns a copy of a declaration, with an annotation on the object itself.
+func (d *Declaration) WithAnnotation(key, text string) *Declaration {
+	changed := *d
+	changed.Object = object.WithAnnotation(d.Object, key, text)
+	changed.Declared = d.declaredValue().WithMetadata("annotations", key, text).AppendJSON(nil)
+	return &changed
+}
+
 // WithPodAnnotation returns a copy of a declaration, with an annotation on the Pod or in its Pod template.
 func (d *Declaration) WithPodAnnotation(key, text string) *Declaration {
+	if _, isPod := d.Object.(*corev1.Pod); isPod {
+		return d.WithAnnotation(key, text)
+	}
 	changed := *d
 	changed.Object = d.Object.DeepCopyObject().(object.Object)
 	v := d.declaredValue()
-	if pod, isPod := changed.Object.(*corev1.Pod); isPod {
-		metav1.SetMetaDataAnnotation(&pod.ObjectMeta, key, text)
-		changed.Declared = v.WithMetadata("annotations", key, text).AppendJSON(nil)
-		return &changed
-	}
 	metav1.SetMetaDataAnnotation(&d.Kind.Workload.Template(changed.Object).ObjectMeta, key, text)
 	if template := v.Get("spec").Get("template"); template != nil {
 		if template.Get("metadata") == nil || template.Get("metadata").Type == yamltree.Null {

@@ -37,6 +37,8 @@ type Options struct {
 	// ActiveBuilds are those of the cluster. A mistake in one of them rejects the tree, even if its service names an
 	// image that could be pulled instead.
 	ActiveBuilds []*object.ImageBuild
+	// EnabledService is a Compose service that is loaded although its profile is off, as NAMESPACE/SERVICE.
+	EnabledService string
 }
 
 // Accepted describes the version that has accepted a tree.

@@ -3,6 +3,7 @@ package load
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"path"
 	"runtime"
@@ -21,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
 	"github.com/mainstay-cluster/mainstay/manifest/source/flux"
 	"github.com/mainstay-cluster/mainstay/manifest/source/kustomize"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // pass renders and decodes one tree. Load takes one pass, with placeholders. LoadDecrypted may add a second one.
@@ -105,6 +107,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, options Options, d *decryp
 		p.scope.OwnURLs = append(p.scope.OwnURLs, l.Server.Repository)
 	}
 	p.scope.Branch, p.scope.LocalBranch = options.Branch, l.LocalBranch
+	p.scope.EnabledService = options.EnabledService
 	p.resetRootLookups()
 	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {
 		return nil, err
@@ -167,6 +170,10 @@ func (p *pass) readSettings(ctx context.Context, tree Tree) error {
 	declared := manifests[0].Locate(nil, decode.Located{Path: path.Join(p.prefix, source.ClusterFile)})
 	for d, cluster := range manifest.OfType[*object.Cluster](declared) {
 		p.cluster, p.scope.Cluster = d, cluster.Spec
+		p.scope.ComposeEntries = map[int]yamltree.Position{}
+		for i := range cluster.Spec.Compose {
+			p.scope.ComposeEntries[i] = d.FieldPlace(fmt.Sprintf("spec.compose[%d]", i)).Position
+		}
 		break
 	}
 	return nil

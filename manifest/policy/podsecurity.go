@@ -204,3 +204,9 @@ func failedChecks(level api.LevelVersion, pod *corev1.PodTemplateSpec) (reasons 
 	}
 	return reasons
 }
+
+// MeetsBaseline reports whether a Pod has no access to its node, by the Pod Security Standard of that name.
+func MeetsBaseline(pod *corev1.PodTemplateSpec) bool {
+	level := api.LevelVersion{Level: api.LevelBaseline, Version: api.LatestVersion()}
+	return len(failedChecks(level, pod)) == 0 && len(optionViolations(level, pod, "")) == 0
+}

@@ -41,6 +41,7 @@ type buildResolver struct {
 	inputs   manifest.BuildInputs
 	builds   map[imageName]decode.Located    // the first ImageBuild of each name; it is resolved unless it has problems
 	files    map[string]buildcontext.Summary // by built image
+	noted    map[buildcontext.Error]bool     // several services may have the same Dockerfile
 	mistakes map[imageName][]object.Problem  // what keeps each image from being built
 }
 
@@ -51,6 +52,7 @@ func resolveBuilds(ctx context.Context, c *manifest.Compilation, t manifest.Deco
 	}
 	r := buildResolver{Compilation: c, inputs: t.Builds, builds: map[imageName]decode.Located{}}
 	r.files = map[string]buildcontext.Summary{}
+	r.noted = map[buildcontext.Error]bool{}
 	r.mistakes = map[imageName][]object.Problem{}
 	for d, build := range manifest.OfType[*object.ImageBuild](c.All) {
 		r.builds[imageNameOf(d, build.Spec.Image)] = decode.Located{}
@@ -170,6 +172,7 @@ func (r buildResolver) resolve(ctx context.Context, d *decode.Located) error {
 		return err
 	}
 	r.checkBaseImages(*d, &spec, files.Images)
+	r.noteEncryptedFiles(*d, files)
 	spec.Resolved = object.ResolvedBuild{Context: files.BuildContext, Commit: version}
 	spec.Resolved.SecretsDigest = r.secretsDigest(*d, spec.Secrets)
 	spec.Resolved.Hash = buildcontext.Hash(&spec)

@@ -46,3 +46,18 @@ func (r buildResolver) noteMount(d decode.Located, field, dir string, files buil
 	r.Note(d.FieldProblem(object.CodeSuspiciousValue, field, text,
 		display.Printable(dockerfile), to.Line, display.Printable(to.Path)))
 }
+
+// noteEncryptedFiles notes each encrypted file of variables that a build copies.
+func (r buildResolver) noteEncryptedFiles(d decode.Located, files buildcontext.Summary) {
+	const text = "copies %s into the image, where it stays encrypted: list it in .dockerignore, " +
+		"and pass its variables with env_file, or as a build secret"
+	for _, file := range files.EncryptedEnvFiles {
+		note := buildcontext.Error{Code: object.CodeSuspiciousValue, Field: "spec.dockerfile"}
+		note.Path, note.Line = display.Printable(files.DockerfilePath), file.Line
+		note.Message = fmt.Sprintf(text, display.Printable(file.Path))
+		if !r.noted[note] {
+			r.Note(contextProblem(d, &note))
+		}
+		r.noted[note] = true
+	}
+}

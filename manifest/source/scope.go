@@ -7,6 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // Scope is everything that the units of one application, or those of --path itself, may depend on.
@@ -17,6 +18,10 @@ type Scope struct {
 	Remotes    *remote.Resolver
 	Dirs       *filetree.DirCache
 	Program    string // the executable for child processes; see load.Loader.Program
+	// ComposeEntries has the position of each entry of Cluster.Compose, by its index.
+	ComposeEntries map[int]yamltree.Position
+	EnabledService string // see load.Options
+
 	// OwnURLs are the addresses of the loaded repository; see IsOwn.
 	OwnURLs []string
 	// Branch is the one that the cluster follows, or "" if that is not known. LocalBranch is a client's guess at it.

@@ -28,7 +28,9 @@ func (s *Surveyor) addDroppedBuilds(dropped []decode.Located) {
 		if strings.Contains(build.Spec.Image, "/") {
 			status = Runs
 		}
-		s.Of(d.Application).Raise(status, build.Spec.Image+" cannot be built, so it must come from elsewhere")
+		v := s.Of(d.Application) // only the builds of projects are dropped
+		v.Raise(status, build.Spec.Image+" cannot be built, so it must come from elsewhere")
+		v.UnbuildableImages = append(v.UnbuildableImages, build.Spec.Image)
 	}
 }
 

@@ -78,6 +78,8 @@ type Verdict struct {
 	Objects     int
 	// FileMiddlewares are the middlewares that a project's labels name as NAME@file, and that no manifest declares.
 	FileMiddlewares []string
+	// UnbuildableImages are pulled, because their builds cannot work.
+	UnbuildableImages []string
 	// GuessedDatabases are the databases that nothing creates, and that it may use. They do not block it.
 	GuessedDatabases []source.ID
 	// IsGroup is set if the application only declares other applications, whose verdicts say everything.

@@ -45,28 +45,28 @@ func DependenciesOf(r state.Reader, namespace string) Dependencies {
 	for c := range state.List[*certapi.ManagedCertificate](r, namespace) {
 		deps[dependency{"Secret", c.Spec.SecretName}] = reference{required: true}
 	}
-	for _, name := range servicesOfTerminatingPods(r, namespace) {
+	for _, name := range servicesOfUndeclaredPods(r, namespace) {
 		deps[dependency{"Service", name}] = reference{required: true}
 	}
 	return deps
 }
 
-// servicesOfTerminatingPods returns the headless Services through which Pods find each other until they have stopped.
-func servicesOfTerminatingPods(r state.Reader, namespace string) (names []string) {
-	var terminating []*corev1.Pod
+// servicesOfUndeclaredPods returns the headless Services through which terminating and one-off Pods find others.
+func servicesOfUndeclaredPods(r state.Reader, namespace string) (names []string) {
+	var pods []*corev1.Pod
 	for pod := range state.List[*corev1.Pod](r, namespace) {
-		if pod.DeletionTimestamp != nil && !podstatus.PodFinished(pod) {
-			terminating = append(terminating, pod)
+		if (pod.DeletionTimestamp != nil || object.IsOneOff(pod)) && !podstatus.PodFinished(pod) {
+			pods = append(pods, pod)
 		}
 	}
-	if len(terminating) == 0 {
+	if len(pods) == 0 {
 		return nil
 	}
 	for svc := range state.List[*corev1.Service](r, namespace) {
 		selector := labels.SelectorFromValidatedSet(svc.Spec.Selector)
 		isSelected := func(pod *corev1.Pod) bool { return selector.Matches(labels.Set(pod.Labels)) }
 		namesAll := svc.Spec.ClusterIP == corev1.ClusterIPNone && svc.Spec.PublishNotReadyAddresses
-		if namesAll && !selector.Empty() && slices.ContainsFunc(terminating, isSelected) {
+		if namesAll && !selector.Empty() && slices.ContainsFunc(pods, isSelected) {
 			names = append(names, svc.Name)
 		}
 	}

@@ -80,6 +80,8 @@ type ContainerOptions struct {
 	HealthCheck *HealthCheck `json:"healthCheck,omitempty"`
 	// AwaitReady on a sidecar makes the containers after it wait until it is ready.
 	AwaitReady bool `json:"awaitReady,omitempty"`
+	// CreateOnly creates the container, but never starts it. `exec --fresh` runs copies of it.
+	CreateOnly bool `json:"createOnly,omitempty"`
 
 	// Tmpfs maps absolute paths to mount options such as "size=64m,mode=1777", or to "". Unlike an emptyDir, a tmpfs is
 	// noexec by default, and empty after each restart.

@@ -26,6 +26,7 @@ func validateLoadFields(at *field.Path, spec *object.ClusterSpec) field.ErrorLis
 		validateEntries(at.Child("repositoryURLs"), spec.RepositoryURLs, checkRepositoryURL),
 		validateEntries(at.Child("charts"), spec.Charts, checkChartPattern),
 		validateComposeProjects(at.Child("compose"), spec.Compose),
+		validateRuns(at.Child("runs"), spec.Runs),
 		validateEntries(at.Child("namespaces"), spec.Namespaces, validation.IsDNS1123Label),
 		validateEntries(at.Child("ingressClasses"), spec.IngressClasses, validation.IsDNS1123Subdomain),
 		validateEntries(at.Child("skip"), spec.Skip, checkSkipRule),
@@ -37,18 +38,26 @@ func validateLoadFields(at *field.Path, spec *object.ClusterSpec) field.ErrorLis
 var composeProjectName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]*$`)
 
 func validateComposeProjects(at *field.Path, projects []object.ComposeProjectSpec) field.ErrorList {
-	dirs := map[string]bool{}
+	byDir := map[string][]object.ComposeProjectSpec{}
 	return validateEntries(at, projects, func(p object.ComposeProjectSpec) []string {
 		isOutside := func(name string) bool { return path.Clean(name) == "." || !fs.ValidPath(path.Clean(name)) }
+		earlier := byDir[p.Dir()]
+		byDir[p.Dir()] = append(earlier, p)
+		hasSameEnvFile := func(other object.ComposeProjectSpec) bool {
+			return p.EnvFile != "" && path.Clean(other.EnvFile) == path.Clean(p.EnvFile)
+		}
 		switch {
 		case len(p.Files) == 0 || slices.ContainsFunc(p.Files, isOutside):
 			return []string{"must list files below --path, such as {files: [compose.yaml, compose.prod.yaml]}"}
 		case p.Name != "" && !composeProjectName.MatchString(p.Name):
 			return []string{"must have a name of lower-case letters, digits, - and _"}
-		case dirs[path.Dir(p.Files[0])]:
-			return []string{"starts in the same directory as an earlier entry: a directory has one project"}
+		case p.EnvFile != "" && isOutside(p.EnvFile):
+			return []string{"must have an envFile below --path, such as production.sops.env"}
+		case len(earlier) > 0 && p.Name == "":
+			return []string{"starts in the same directory as an earlier entry: give it a name of its own"}
+		case slices.ContainsFunc(earlier, hasSameEnvFile):
+			return []string{"has the variables of an earlier entry for the same directory: give it its own envFile"}
 		}
-		dirs[path.Dir(p.Files[0])] = true
 		return nil
 	})
 }
@@ -62,6 +71,18 @@ func validateRestarts(at *field.Path, restarts map[string]string) (errs field.Er
 		} else if _, err := time.Parse(time.RFC3339, restarts[key]); err != nil {
 			const text = "must be a time such as 2030-01-31T12:00:00Z"
 			errs = append(errs, field.Invalid(at.Key(key), field.OmitValueType{}, text))
+		}
+	}
+	return errs
+}
+
+func validateRuns(at *field.Path, runs map[string]string) (errs field.ErrorList) {
+	for _, key := range slices.Sorted(maps.Keys(runs)) {
+		if !strings.HasPrefix(key, "CronJob/") {
+			const text = "must name a scheduled service, as in CronJob/PROJECT/SERVICE"
+			errs = append(errs, field.Invalid(at.Key(key), field.OmitValueType{}, text))
+		} else if _, err := object.ParseRunRequests(runs[key]); err != nil {
+			errs = append(errs, field.Invalid(at.Key(key), field.OmitValueType{}, err.Error()))
 		}
 	}
 	return errs

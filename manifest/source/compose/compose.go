@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
@@ -61,7 +62,9 @@ func (s *Source) Applications(
 		apps = append(apps, p.application)
 	}
 	checkNames(projects)
-	return apps, filesOf(scope, projects), nil
+	files := filesOf(scope, projects)
+	files.Notes = checkEnvironments(projects)
+	return apps, files, nil
 }
 
 // treeRenderer renders the projects of one tree.
@@ -80,9 +83,11 @@ func (s *Source) projects(
 	cluster, _ := json.Marshal(scope.Cluster) // it was decoded from JSON
 	t := &treeRenderer{Source: s, scope: scope, settings: encrypted.Digest(string(cluster))}
 	t.all = map[string]*rendering{}
-	variants := make([]variant, len(files))
-	for i, file := range files {
-		variants[i].file = file
+	var variants []variant
+	for _, file := range files {
+		for _, choice := range project.ChoicesOf(scope, file) {
+			variants = append(variants, variant{choice: choice})
+		}
 	}
 	projects, err := t.renderAll(ctx, variants)
 	if err != nil {
@@ -105,7 +110,8 @@ func (t *treeRenderer) renderAll(ctx context.Context, variants []variant) ([]*Pr
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			ctx := limits.At(ctx, limits.Place{Path: t.scope.Repository.DisplayPath(v.file), Line: 1, Column: 1})
+			name := t.scope.Repository.DisplayPath(v.choice.File)
+			ctx := limits.At(ctx, limits.Place{Path: name, Line: 1, Column: 1})
 			defer child.MeterCaller(ctx)()
 			projects[i], err = t.project(ctx, v)
 			if err != nil {
@@ -128,7 +134,7 @@ func (t *treeRenderer) project(ctx context.Context, v variant) (*Project, error)
 	check := func(r *rendering) (key string, used []filetree.Entry, err error) {
 		files := t.scope.Repository.Fork()
 		digest, err := files.Digest(ctx, r.lookups)
-		key = strings.Join([]string{"compose", digest, t.settings, files.DisplayPath(v.file), r.id}, " ")
+		key = strings.Join([]string{"compose", digest, t.settings, files.DisplayPath(v.choice.File), r.id}, " ")
 		return key, files.Used(), err
 	}
 	for _, r := range t.candidates(v.id()) {

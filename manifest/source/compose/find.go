@@ -12,7 +12,7 @@ import (
 )
 
 // Find returns the path in the repository of each project's main file, and removes these from listing.Files. A
-// directory has at most one: the one that choices name, one with a default name, or the one that its .env names.
+// directory has those that choices name, or else one: with a default name, or the one that its .env names.
 func Find(
 	ctx context.Context, r *source.Repository, listing *source.Listing, choices []object.ComposeProjectSpec,
 ) ([]string, error) {
@@ -24,9 +24,10 @@ func Find(
 	if err != nil {
 		return nil, err
 	}
+	isChosen := map[string]bool{}
 	for _, choice := range choices {
 		if name := project.MainFile(r, choice); name != "" {
-			mains[path.Dir(name)] = name
+			mains[path.Dir(name)], isChosen[name] = name, true
 			names = append(names, name) // the listing lacks it if it is ignored or missing
 		}
 	}
@@ -39,7 +40,7 @@ func Find(
 				return nil, err
 			}
 		}
-		if mains[dir] == name && !isFound[name] {
+		if (mains[dir] == name || isChosen[name]) && !isFound[name] {
 			files, isFound[name] = append(files, name), true
 		}
 	}

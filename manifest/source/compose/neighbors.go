@@ -6,22 +6,23 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/manifest/skip"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/convert"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
 // maxRounds limits how often projects are rendered with what they need from each other. Each round resolves one level
 // of a chain of middlewares. A reference that is still open then is refused.
 const maxRounds = 8
 
-// variant is a project's main file, with what it needs from other projects.
+// variant is a project's files and name, with what it needs from other projects.
 type variant struct {
-	file    string
+	choice  project.Choice
 	imports convert.Imports
 }
 
 // id returns a text that differs for each variant.
 func (v variant) id() string {
-	imports, _ := json.Marshal(v.imports) // it has only texts and numbers
-	return v.file + " " + string(imports)
+	text, _ := json.Marshal([]any{v.choice, v.imports}) // they have only texts and numbers
+	return string(text)
 }
 
 // connect replaces the projects that use the middlewares or services of others, and those that provide them.
@@ -36,7 +37,7 @@ func (t *treeRenderer) connect(ctx context.Context, projects []*Project, middlew
 		var stale []variant
 		var indexes []int
 		for i, imports := range convert.Connect(exports, middlewares) {
-			if v := (variant{projects[i].file, imports}); v.id() != projects[i].id {
+			if v := (variant{projects[i].choice, imports}); v.id() != projects[i].id {
 				stale, indexes = append(stale, v), append(indexes, i)
 			}
 		}

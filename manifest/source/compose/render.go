@@ -25,6 +25,7 @@ import (
 type rendering struct {
 	*Origins
 	file, dir string // in the repository
+	choice    project.Choice
 	id        string // see variant
 	lookups   source.Lookups
 	key       string // see source.Unit.CacheKey
@@ -46,12 +47,14 @@ type rendering struct {
 	documents []source.Document // without their values
 	output    source.Output
 	exports   convert.Exports
+	resources []convert.Resource
 }
 
 // render reads and converts a project. An error means that the repository could not be read.
 func render(ctx context.Context, scope *source.Scope, v variant) (r *rendering, err error) {
-	files, file := scope.Repository.Tracing(), v.file
+	files, file := scope.Repository.Tracing(), v.choice.File
 	r = &rendering{Origins: &Origins{root: files.DisplayPath(file)}, file: file, dir: path.Dir(file)}
+	r.choice = v.choice
 	r.id, r.nameAt = v.id(), r.at(noOrigin).place
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -59,7 +62,7 @@ func render(ctx context.Context, scope *source.Scope, v variant) (r *rendering, 
 		}
 		r.lookups = files.Lookups()
 	}()
-	p, err := project.ReadChosen(ctx, files, file, scope.Cluster.Compose)
+	p, err := project.ReadChosen(ctx, files, v.choice)
 	r.describe(p)
 	if problems, ok := errors.AsType[source.Problems](err); ok {
 		r.output.Problems = problems
@@ -106,7 +109,7 @@ func (r *rendering) convert(
 	}
 	r.output = source.Output{Problems: result.Problems, Encrypted: p.Encrypted}
 	r.output.Notes = slices.Concat(p.Notes, result.Notes)
-	r.exports = result.Exports
+	r.exports, r.resources = result.Exports, result.Resources
 	r.addSettings(p)
 	keys, _ := json.Marshal(result.Keys) // it has only texts
 	r.keys = string(keys)

@@ -21,6 +21,7 @@ func (m *mounter) adoptVolume(claim, name string) dockeropts.DockerVolume {
 	}
 	m.dockerVolumes = withEntry(m.dockerVolumes, claim, volume)
 	m.exportVolume(claim, volume)
+	m.use(volumeResource, volume.Name, project.Key{"volumes", name, "name"})
 	return volume
 }
 

@@ -46,6 +46,9 @@ func (s *service) whyPulled() string {
 
 func (s *service) isBuilt() bool { return s.Build != nil && s.whyPulled() == "" }
 
+// IsBuilt reports whether a service asks for its image to be built.
+func IsBuilt(s types.ServiceConfig) bool { return (&service{ServiceConfig: s}).isBuilt() }
+
 // imageOf returns the name of a service's image. It defaults as in Compose.
 func (o *output) imageOf(s *service, projectName string) string {
 	if s.Image != "" {

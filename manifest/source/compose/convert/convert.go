@@ -12,11 +12,12 @@ import (
 
 // Result is what a project becomes.
 type Result struct {
-	Objects  []*Object
-	Problems []object.Problem
-	Notes    []source.Note
-	Keys     composeview.Keys
-	Exports  Exports
+	Objects   []*Object
+	Problems  []object.Problem
+	Notes     []source.Note
+	Keys      composeview.Keys
+	Exports   Exports
+	Resources []Resource
 }
 
 // Object is a generated object, with the keys that it comes from.
@@ -59,12 +60,14 @@ func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec
 	c.addWorkloads()
 	c.noteWhatCannotWork()
 	c.noteTrustedRanges()
+	c.notePublishedDatabases()
 	c.checkKeys()
 	return Result{
-		Objects:  c.objects,
-		Problems: c.problems,
-		Notes:    c.notes,
-		Keys:     c.keptKeys(),
-		Exports:  c.exports,
+		Objects:   c.objects,
+		Problems:  c.problems,
+		Notes:     c.notes,
+		Keys:      c.keptKeys(),
+		Exports:   c.exports,
+		Resources: c.resources,
 	}, nil
 }

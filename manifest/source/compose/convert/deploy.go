@@ -73,6 +73,9 @@ func (s *service) restartPolicy(r *report) (policy restartPolicy) {
 		return restartPolicy{condition: condition}
 	case condition != "always" && condition != "unless-stopped" && condition != "any":
 		r.refuse(object.CodeInvalidValue, key, `must be "no", always, unless-stopped, on-failure or on-failure:RETRIES`)
+	case s.isScheduled():
+		r.note(object.CodeNoEffect, key, `has no effect on a scheduled service: write "no", or on-failure:RETRIES`)
+		return restartPolicy{condition: dockeropts.RestartNo}
 	case s.mustComplete:
 		r.note(object.CodeNoEffect, key, "the service is restarted only after a failure, because another one waits "+
 			"for it to complete")

@@ -234,6 +234,7 @@ func (m *mounter) attach(s *service, mounted mount) {
 		s.hostPath = mounted.key
 	}
 	s.pod.recordWrites(mounted)
+	m.useMount(mounted)
 	m.noteSharedDatabase(mounted)
 	s.origins[fmt.Sprintf("volumeMounts[%d]", len(s.container.VolumeMounts))] = mounted.key
 	s.container.VolumeMounts = append(s.container.VolumeMounts, corev1.VolumeMount{

@@ -63,6 +63,7 @@ func (c *converter) addNetworks() {
 func (b *networkBuilder) connect(s *service) {
 	networks := b.networksOf(s.pod.owner)
 	b.checkStaticAddresses(s)
+	b.useNetworks(s, networks)
 	b.addNames(s, networks)
 	if s != s.pod.owner {
 		b.checkGuestNetwork(s)

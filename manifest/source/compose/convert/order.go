@@ -40,7 +40,7 @@ func setOrder(r *report, all serviceList) {
 			}
 			for _, d := range s.dependencies {
 				switch {
-				case !d.canBeMet(r) || d.on.pod == s.pod:
+				case !d.canBeMet(r) || d.on.pod == s.pod || s.isScheduled():
 				case !isOwner && reaches(after, d.on.pod, s.pod, map[*pod]bool{}):
 					r.note(object.CodeNoEffect, d.key, "has no effect: %s starts together with %s, which %s waits for",
 						s.Name, s.pod.owner.Name, d.on.Name)
@@ -65,6 +65,9 @@ func reaches(after map[*pod][]*pod, from, to *pod, visited map[*pod]bool) bool {
 func (d dependency) canBeMet(r *report) bool {
 	isMain := func(s *service) bool { return !s.isInit() }
 	switch shared := d.on.pod.services; {
+	case d.on.isScheduled():
+		r.refuse(object.CodeInvalidReference, d.key, "cannot wait for %s, because that runs on a schedule: "+
+			"remove this entry", d.on.Name)
 	case d.Condition == types.ServiceConditionHealthy && d.on.isHealthCheckDisabled():
 		r.refuse(object.CodeInvalidReference, d.key, "%s cannot become healthy, because its healthcheck is disabled: "+
 			"enable it, or use service_started", d.on.Name)

@@ -13,11 +13,12 @@ import (
 
 // report collects the problems and notes about the keys of a project.
 type report struct {
-	project  *project.Project
-	ranges   trustedRanges
-	problems []object.Problem
-	notes    []source.Note
-	reported []project.Key // the keys with a problem or a note
+	project   *project.Project
+	ranges    trustedRanges
+	problems  []object.Problem
+	notes     []source.Note
+	resources []Resource
+	reported  []project.Key // the keys with a problem or a note
 }
 
 // refuse rejects the project because of a key. The message follows the key, and says what to do.

@@ -77,6 +77,7 @@ func (c *converter) addRoutes(traefik *traefikSetup) {
 	secure := map[string]bool{}
 	for _, site := range r.sites {
 		for _, host := range site.hosts {
+			r.use(hostResource, host, site.origins[""])
 			if site.needsTLS() {
 				secure[host] = true
 			}

@@ -20,6 +20,7 @@ import (
 func (c *converter) addWorkloads() {
 	for _, s := range c.all {
 		containerBuilder{c.report, c.output, s}.build()
+		c.checkSchedule(s)
 	}
 	setOrder(c.report, c.all)
 	for _, s := range c.all {
@@ -33,6 +34,8 @@ func (c *converter) addWorkloads() {
 // kind returns the kind of a Pod's workload.
 func (p *pod) kind() string {
 	switch {
+	case p.owner.isScheduled():
+		return "CronJob"
 	case p.isJob():
 		return "Job"
 	case p.owner.deploy().Mode == "global" && !p.hasClaim():
@@ -43,7 +46,8 @@ func (p *pod) kind() string {
 
 // isJob reports whether a Pod runs to completion.
 func (p *pod) isJob() bool {
-	return len(p.services) == 1 && (p.owner.mustComplete || p.owner.deploy().Mode == "replicated-job")
+	completes := p.owner.mustComplete || p.owner.isScheduled() || p.owner.deploy().Mode == "replicated-job"
+	return len(p.services) == 1 && completes
 }
 
 // workloadBuilder adds the workload of a Pod.
@@ -59,6 +63,8 @@ func (b workloadBuilder) build(origins map[string]project.Key) {
 	meta.Labels, meta.Annotations = b.selector(b.owner), b.annotations
 	var workload object.Object
 	switch b.kind() {
+	case "CronJob":
+		workload, origins = b.cronJob(meta), b.owner.cronJobOrigins(origins)
 	case "Job":
 		workload = b.job(meta)
 	case "DaemonSet":

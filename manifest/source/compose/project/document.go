@@ -56,7 +56,7 @@ func (r *reader) prepare(d *document, v *yamltree.Value) {
 		r.inheritEnvironment(d, name, service.get("environment"))
 		r.prepareBuild(d, service.get("build"))
 	}
-	d.resolvePaths(r.slashed)
+	r.resolvePaths(d)
 }
 
 // build returns an interpolated copy of a value, or nil if it is left out.
@@ -137,14 +137,28 @@ func parseNumber(text string) any {
 	return text
 }
 
-const encryptedMessage = "uses an encrypted value, but must be readable without a key: keep that variable in a " +
-	"plain .env, and the encrypted ones in a file that x-mainstay.env_file lists; " +
-	"or encrypt only some with `mainstay secret encrypt --keys`"
+// ReadableComment is the line that keeps the next variable unencrypted, in an envFile that `init` has created.
+const ReadableComment = "# not secret"
+
+// encryptedMessage says what to do about a value that must not be encrypted.
+func (r *reader) encryptedMessage() string {
+	const fact = "uses an encrypted value, but must be readable without a key: "
+	if r.choice.EnvFile != "" {
+		const remedy = "run `mainstay secret edit %s`, and put the line `%s` above the variable " +
+			"(if `mainstay init` did not create that file, encrypt it with --keys instead)"
+		return fact + fmt.Sprintf(remedy, r.displayPath(r.chosenEnvFile()), ReadableComment)
+	}
+	return fact + "keep that variable in a plain .env, and the encrypted ones in a file that x-mainstay.env_file " +
+		"lists; or encrypt only some with `mainstay secret encrypt --keys`"
+}
 
 // interpolate fills in the variables of a string. It returns nil if that fails.
 func (r *reader) interpolate(n *node, key Key, s scope, service string) *node {
-	e := expansion{lookup: s.variables.lookup}
-	if err := e.expand(r.withoutShellDirectory(n.text(), key, s), 0); err != nil {
+	e, template := expansion{lookup: s.variables.lookup}, r.withoutShellDirectory(n.text(), key, s)
+	if r.draft != nil {
+		return r.draft.interpolate(n, key, template, s.variables)
+	}
+	if err := e.expand(template, 0); err != nil {
 		r.refuse(object.CodeSyntaxError, key, n, "%s", err)
 		return nil
 	}
@@ -157,7 +171,7 @@ func (r *reader) interpolate(n *node, key Key, s scope, service string) *node {
 		return nil
 	}
 	if len(v.places) > 0 && encrypted.HasPlaceholder(v.value) && !mayBeEncrypted(key, v.value) {
-		r.refuse(object.CodeInvalidValue, key, n, "%s", encryptedMessage)
+		r.refuse(object.CodeInvalidValue, key, n, "%s", r.encryptedMessage())
 		return nil
 	}
 	n.scalar, n.variables = v.value, v.places
@@ -179,7 +193,7 @@ func (s scope) unsetProblem(m missing, key Key, n *node) object.Problem {
 	case m.isEmpty:
 		state, remedy = "empty", "give it a value"
 	case s.isIgnored:
-		remedy = fmt.Sprintf("Git ignores %s: %s", s.envFile, s.commitRemedy())
+		remedy = fmt.Sprintf("Git ignores %s: %s", s.envFile, envFileRemedy)
 	case m.name == "PWD":
 		remedy = "write . for the project's directory in a path of Git, and otherwise the path on the node"
 	case !m.isBraced:
@@ -276,6 +290,9 @@ func (r *reader) expandPorts(key Key, list *node) {
 // inheritEnvironment gives the entries without a value that of the variable with their name.
 func (r *reader) inheritEnvironment(d *document, service string, environment *node) {
 	for name, n := range environment.fieldsOrNil() {
+		if n.scalar == nil {
+			r.draft.addUse(Use{Name: name, service: service})
+		}
 		if v, ok := d.scope.variables[name]; ok && n.scalar == nil {
 			n.scalar, n.variables = v.value, v.places
 			r.addUnset(d.serviceOf(Key{"services", service, "environment"}), v.unset)
@@ -284,8 +301,8 @@ func (r *reader) inheritEnvironment(d *document, service string, environment *no
 }
 
 // resolvePaths makes the paths of files relative to the repository's root.
-// It adds those that end in a slash to slashed.
-func (d *document) resolvePaths(slashed map[string]bool) {
+// It adds those that end in a slash to r.slashed.
+func (r *reader) resolvePaths(d *document) {
 	var paths []*node
 	for _, service := range d.get("services").fieldsOrNil() {
 		for _, volume := range service.get("volumes").list() {
@@ -310,8 +327,8 @@ func (d *document) resolvePaths(slashed map[string]bool) {
 	}
 	for _, n := range paths {
 		if written := n.text(); written != "" {
-			name := resolve(d.scope.dir, written)
-			n.scalar, slashed[name] = name, slashed[name] || strings.HasSuffix(written, "/")
+			name := r.replaceDotEnv(resolve(d.scope.dir, written))
+			n.scalar, r.slashed[name] = name, r.slashed[name] || strings.HasSuffix(written, "/")
 		}
 	}
 }

@@ -27,6 +27,10 @@ type ServiceSettings struct {
 	// Port is the container's port for Host. It may be omitted if the service lists only one.
 	Port int `json:"port,omitempty"`
 
+	// Schedule is a cron expression. The service then runs only at those times.
+	Schedule string `json:"schedule,omitempty"`
+	// Timezone is that of Schedule, such as Europe/Berlin. The default is UTC.
+	Timezone string `json:"timezone,omitempty"`
 	// RestartedAt restarts the service when it changes. `mainstay restart` sets it.
 	RestartedAt string `json:"restarted_at,omitempty"`
 }

@@ -13,11 +13,15 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/compose-spec/compose-go/v2/validation"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // finish turns the merged document into the Project.
 func (r *reader) finish(ctx context.Context) {
+	if r.lacksEnvFile && r.draft == nil {
+		return
+	}
 	profiles := r.profiles()
 	disabled := r.disableServices(profiles)
 	for _, service := range slices.Sorted(maps.Keys(r.unset)) {
@@ -29,7 +33,7 @@ func (r *reader) finish(ctx context.Context) {
 		r.addEnvFiles(ctx, name, r.root.get("services", name))
 	}
 	r.spendOnText()
-	if len(r.problems) > 0 || r.err != nil {
+	if len(r.problems) > 0 && r.draft == nil || r.err != nil {
 		return
 	}
 	if _, ok := r.try(r.root, r.decode); !ok {
@@ -87,7 +91,14 @@ func (r *reader) disableServices(profiles []string) types.Services {
 	disabled, services := types.Services{}, r.root.get("services").fieldsOrNil()
 	for name, n := range services {
 		service := types.ServiceConfig{Name: name, Profiles: texts(n.get("profiles"))}
-		if service.HasProfile(profiles) {
+		// A profile keeps `docker compose up` from starting a scheduled service, and says nothing about its schedule.
+		isScheduled := n.get(ExtensionKey, "schedule").text() != ""
+		isEnabled := r.choice.Enabled == composeview.ObjectName(r.Name)+"/"+name
+		if isEnabled && !isScheduled {
+			delete(n.get(ExtensionKey).fieldsOrNil(), "schedule")
+			delete(n.get(ExtensionKey).fieldsOrNil(), "timezone")
+		}
+		if service.HasProfile(profiles) || isScheduled || isEnabled {
 			continue
 		}
 		if n.get("build") != nil {
@@ -170,9 +181,10 @@ func (r *reader) setTexts() {
 func (r *reader) content(key Key) string {
 	n := r.root.get(key...)
 	v, ok := envFile{outer: r.variables, into: r.included}.lookup(n.text())
+	r.draft.addUse(Use{Name: n.text(), IsRequired: true})
 	if !ok {
-		name := shown(n, n.text())
-		problem := problemAt(object.CodeUndeclaredReference, key, n, "variable %s is not set: set it in .env", name)
+		name, file := shown(n, n.text()), cmp.Or(r.choice.EnvFile, DotEnv)
+		problem := problemAt(object.CodeUndeclaredReference, key, n, "variable %s is not set: set it in %s", name, file)
 		problem.Subject = "variable " + name
 		r.addProblem(problem)
 		return ""

@@ -32,6 +32,8 @@ type expansion struct {
 	text    strings.Builder
 	used    []variable
 	missing []missing
+
+	keepsMissing bool // a missing variable stays in the text
 }
 
 // missing is a variable that has neither a value nor a default.
@@ -85,7 +87,7 @@ func (e *expansion) expandBraced(text string, depth int) (rest string, err error
 	case hasValue:
 		e.substitute(missing{name: name})
 	default:
-		e.missing = append(e.missing, missing{name: name, isBraced: true, isEmpty: isSet})
+		e.addMissing(missing{name: name, isBraced: true, isEmpty: isSet})
 	}
 	return text[end+1:], err
 }
@@ -96,7 +98,14 @@ func (e *expansion) substitute(m missing) {
 		e.text.WriteString(v.value)
 		e.used = append(e.used, v)
 	} else {
-		e.missing = append(e.missing, m)
+		e.addMissing(m)
+	}
+}
+
+func (e *expansion) addMissing(m missing) {
+	e.missing = append(e.missing, m)
+	if e.keepsMissing {
+		e.text.WriteString("${" + m.name + "}")
 	}
 }
 

@@ -25,7 +25,7 @@ func ListedFile(ctx context.Context, repository *source.Repository, dir string) 
 	if !bytes.Contains(text, []byte(consts.ComposeFilePath)) {
 		return "", nil
 	}
-	r := newReader(repository, entry.Path)
+	r := newReader(repository, Choice{File: entry.Path})
 	s := r.newScope(ctx, r.Dir, r.variables)
 	if r.setting(consts.ComposeFilePath) == nil {
 		return "", r.err

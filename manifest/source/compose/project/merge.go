@@ -142,10 +142,11 @@ func (r *reader) readInclude(ctx context.Context, d *document, key Key, include 
 	r.spend(include.place, len(s.variables))
 	if include.get("env_file") == nil {
 		s = r.newScope(ctx, dir, s.variables)
+		r.noteIgnoredEnvFile(s)
 	}
 	own := variables{}
 	for _, n := range include.get("env_file").list() {
-		if name := resolve(d.scope.dir, n.text()); name != "/dev/null" {
+		if name := r.replaceDotEnv(resolve(d.scope.dir, n.text())); name != "/dev/null" {
 			r.checkFile(r.readEnvFile(ctx, envFile{name: name, into: own, outer: s.variables}), key, n, name)
 		}
 	}

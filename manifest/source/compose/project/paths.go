@@ -131,6 +131,7 @@ func (r *reader) readServiceEnvFile(ctx context.Context, f envFile, key Key, ite
 		}
 		r.note(object.CodeSubstituted, item.place, "env_file: "+text+": to silence this note, write a relative path")
 	}
+	f.name = r.replaceMissingDotEnv(ctx, r.replaceDotEnv(f.name))
 	err := r.readEnvFile(ctx, f)
 	if isRequired || !isNotExist(err) {
 		r.checkFile(err, key, item, f.name)

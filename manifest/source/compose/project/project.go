@@ -40,11 +40,14 @@ type Project struct {
 	Home      string   // the variable HOME, if it is an absolute path in plain text
 	IsUnnamed bool     // its Name is DefaultName for want of another
 	Files     []string // its Compose files, relative to the repository's root; the main file is first
+	MainFiles []string // those that Compose would get with --file
 	// Included are those of Files that belong to the project as a whole, rather than through extends.
 	Included []string
 	// VariableFiles are the paths of the env files that it refers to, even if they are missing or ignored by Git.
 	VariableFiles []string
-	Notes         []source.Note
+	// EmptyVariables are those of its envFile that have no value.
+	EmptyVariables []string
+	Notes          []source.Note
 	// Encrypted are the SOPS files that have been read, and Placeholders stand for their values.
 	Encrypted    []source.EncryptedFile
 	Placeholders encrypted.Placeholders

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -20,7 +19,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
-	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -50,38 +48,39 @@ var silenceLog = sync.OnceFunc(func() { logrus.SetOutput(io.Discard) })
 // reader is the state of one call of Read.
 type reader struct {
 	*Project
-	choice    object.ComposeProjectSpec // empty unless mainstay.yaml chooses the files
-	variables variables                 // those of the project itself
-	included  variables                 // those that only its includes have
+	choice    Choice
+	draft     *Draft    // nil unless ReadDraft is reading
+	variables variables // those of the project itself
+	included  variables // those that only its includes have
 	documents map[string][]*yamltree.Value
 	work      int
 
-	problems []object.Problem
-	unset    map[string][]object.Problem // unset variables by service, or "". A disabled service may have some.
-	err      error                       // the repository could not be read
+	lacksEnvFile bool // that is the only problem then, rather than each variable
+	problems     []object.Problem
+	unset        map[string][]object.Problem // unset variables by service, or "". A disabled service may have some.
+	err          error                       // the repository could not be read
 }
 
 // Read reads the project whose main file has this path in the repository. The error may be source.Problems. The project
 // then has only its Name, Dir, Root, Files, Included and VariableFiles, as far as they are known.
 func Read(ctx context.Context, repository *source.Repository, file string) (*Project, error) {
-	return ReadChosen(ctx, repository, file, nil)
+	return ReadChosen(ctx, repository, Choice{File: file})
 }
 
-// ReadChosen is like Read, but an entry of choices whose first file is file decides the project's files and name.
-func ReadChosen(
-	ctx context.Context, repository *source.Repository, file string, choices []object.ComposeProjectSpec,
-) (*Project, error) {
-	silenceLog()
-	r := newReader(repository, file)
-	for _, choice := range choices {
-		if MainFile(repository, choice) == file {
-			r.choice = choice
-		}
-	}
+// ReadChosen is like Read, for a project that mainstay.yaml may have an entry for.
+func ReadChosen(ctx context.Context, repository *source.Repository, choice Choice) (*Project, error) {
+	return newReader(repository, choice).read(ctx)
+}
 
+func (r *reader) read(ctx context.Context) (*Project, error) {
+	silenceLog()
 	s := r.newScope(ctx, r.Dir, r.variables)
-	files := r.mainFiles(ctx, file, s)
+	files := r.mainFiles(ctx, r.choice.File, s)
+	for _, file := range files {
+		r.MainFiles = append(r.MainFiles, file.name)
+	}
 	r.readSettingsEnvFiles(ctx, files, s)
+	r.noteIgnoredEnvFile(s)
 	r.setName(ctx, files, s)
 	r.setHome()
 	r.root = r.readFiles(ctx, files, s)
@@ -95,31 +94,24 @@ func ReadChosen(
 	return r.Project, source.Problems(r.problems)
 }
 
-func newReader(repository *source.Repository, file string) *reader {
+func newReader(repository *source.Repository, choice Choice) *reader {
+	file := choice.File
 	p := &Project{Project: &types.Project{}, Root: repository.DisplayPath(file), Repository: repository}
 	p.Placeholders, p.root = encrypted.Placeholders{}, &node{}
 	p.defined, p.links = map[source.Place]Variable{}, map[string]string{}
 	p.slashed = map[string]bool{}
 	p.foreign = map[string]source.Place{}
 	p.Dir, _ = source.Join(file, "..")
-	r := &reader{Project: p, variables: variables{}, included: variables{}}
+	r := &reader{Project: p, choice: choice, variables: variables{}, included: variables{}}
 	r.documents, r.unset = map[string][]*yamltree.Value{}, map[string][]object.Problem{}
 	return r
-}
-
-// MainFile returns the path in the repository of a choice's first file, or "" if it has no valid one.
-func MainFile(repository *source.Repository, choice object.ComposeProjectSpec) string {
-	if len(choice.Files) == 0 || !fs.ValidPath(path.Clean(choice.Files[0])) {
-		return ""
-	}
-	return path.Join(repository.Subdir(), choice.Files[0])
 }
 
 // scope is what the files of a project or of an include have in common.
 type scope struct {
 	dir       string // relative paths start here
 	variables variables
-	envFile   string   // the path of .env, as problems show it
+	envFile   string   // the path of .env or of the file that replaces it, as problems show it
 	isIgnored bool     // Git ignores .env
 	stack     []string // the files that are being included
 }
@@ -131,41 +123,12 @@ type reference struct {
 	at   *node
 }
 
-// newScope adds the variables of a directory's .env to those that are not set yet.
-func (r *reader) newScope(ctx context.Context, dir string, vars variables) scope {
-	name := path.Join(dir, ".env")
-	entry, err := r.Find(ctx, name)
-	s := scope{dir: dir, variables: vars, envFile: r.displayPath(name)}
-	at := &node{place: source.Place{Path: s.envFile, Position: yamltree.Start()}}
-	switch {
-	case entry.Mode == filetree.ModeIgnored:
-		s.isIgnored = true
-		r.VariableFiles = append(r.VariableFiles, name)
-		r.note(object.CodeSkipped, at.place, "is ignored by Git, so its variables do not count: "+s.commitRemedy())
-	case !isNotExist(err) && entry.Mode != filetree.ModeDir:
-		own := variables{}
-		r.checkFile(r.readEnvFile(ctx, envFile{name: name, into: own, outer: vars}), nil, at, name)
-		addMissing(vars, own)
-	}
-	return s
-}
-
 func addMissing(to, from variables) {
 	for name, v := range from {
 		if _, ok := to[name]; !ok {
 			to[name] = v
 		}
 	}
-}
-
-func (s scope) commitRemedy() string {
-	return fmt.Sprintf("encrypt its secrets with `mainstay secret encrypt`, and run `git add --force %s`", s.envFile)
-}
-
-// chosenAt returns a value of the project's entry in mainstay.yaml.
-func (r *reader) chosenAt(text string) *node {
-	name := r.Repository.DisplayPath(path.Join(r.Repository.Subdir(), source.ClusterFile))
-	return &node{scalar: text, place: source.Place{Path: name, Position: yamltree.Start()}}
 }
 
 // mainFiles returns the files that mainstay.yaml or COMPOSE_FILE lists, or else file and its override.
@@ -203,7 +166,7 @@ func (r *reader) setting(name string) *node {
 	}
 	n := &node{scalar: v.value, place: v.places[0]}
 	if encrypted.HasPlaceholder(v.value) {
-		r.refuse(object.CodeInvalidValue, Key{name}, n, "%s", encryptedMessage)
+		r.refuse(object.CodeInvalidValue, Key{name}, n, "%s", r.encryptedMessage())
 		return nil
 	}
 	return n
@@ -226,7 +189,7 @@ func (r *reader) readSettingsEnvFiles(ctx context.Context, files []reference, s 
 	list, at := r.last(ctx, files, ExtensionKey+".env_file")
 	for i, item := range list.Items {
 		at.Position = item.Position
-		name := resolve(s.dir, item.Text)
+		name := r.replaceDotEnv(resolve(s.dir, item.Text))
 		err := r.readEnvFile(ctx, envFile{name: name, into: s.variables})
 		r.checkFile(err, Key{ExtensionKey, "env_file"}.Child(i), &node{place: at}, name)
 	}
@@ -339,7 +302,11 @@ func (r *reader) checkFile(err error, key Key, n *node, name string) bool {
 		problem = problemAt(object.CodeInvalidFile, key, n, "%s: %s", name, failure.Message)
 		problem.Subject = "file " + name
 	}
-	if failure.IsUnknown {
+	if failure.NotExist && path.Base(name) == DotEnv {
+		problem.Message = fmt.Sprintf("%s: %s is not in Git: %s", key, shown(n, name), envFileRemedy)
+	} else if failure.IsUnknown && slices.Contains(key, "env_file") {
+		problem.Message += ": commit it, encrypted; if Git ignores it, name .env here, and give the project an envFile"
+	} else if failure.IsUnknown {
 		problem.Message += ": commit it, with `git add --force` if Git ignores it"
 	}
 	r.addProblem(problem)

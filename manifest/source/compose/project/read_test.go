@@ -255,7 +255,7 @@ func TestProblems(t *testing.T) {
 		}},
 		"env syntax": {with(web(""), "shop/.env", "A=1\nB=\"hunter2"), []string{"shop/.env:2:1: is not a line"}},
 		"missing file": {web("env_file: .env"), []string{
-			at + "5: services.web.env_file[0]: shop/.env: there is no such",
+			at + "5: services.web.env_file[0]: shop/.env is not in Git",
 		}},
 		"settings": {web("x-mainstay: {prot: 1, host: {}}\nx-mainstya: {}"), []string{
 			at + `18: services.web.x-mainstay: unknown key "prot" (did you mean "port"?)`,
