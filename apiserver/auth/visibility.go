@@ -178,7 +178,8 @@ func withoutDetails(revision *object.Revision) *object.Revision {
 		r.SetRequestedDeletions(*deletions)
 	}
 	r.Status.Problems, r.Status.Confirm = nil, ""
-	r.Status.Untried, r.Status.Images, r.Status.Writers = nil, nil, nil
+	r.Status.Untried, r.Status.Images = nil, nil
+	r.Status.Writers, r.Status.Restores = nil, nil
 	if r.Status.Message != "" || len(revision.Status.Problems) > 0 {
 		r.Status.Message = detailsHidden
 	}

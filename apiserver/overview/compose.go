@@ -1,9 +1,7 @@
 package overview
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -24,11 +22,7 @@ func completeService(o *Objects, w *Workload, spec *corev1.PodSpec) {
 		if c.Name != w.Name {
 			w.With = append(w.With, composeview.ServiceOf(w.Namespace, c.Name, o.find))
 		}
-		for _, port := range c.Ports {
-			if port.HostPort != 0 {
-				w.Ports = append(w.Ports, publishedText(port))
-			}
-		}
+		w.Ports = append(w.Ports, composeview.PublishedPorts(c)...)
 	}
 }
 
@@ -49,15 +43,6 @@ func countOf(workload object.Object) int {
 		return 1
 	}
 	return len(spec.InitContainers) + len(spec.Containers)
-}
-
-// publishedText formats a port in Compose's short syntax.
-func publishedText(p corev1.ContainerPort) string {
-	text := strings.TrimPrefix(fmt.Sprintf("%s:%d:%d", p.HostIP, p.HostPort, p.ContainerPort), ":")
-	if p.Protocol == corev1.ProtocolUDP {
-		text += "/udp"
-	}
-	return text
 }
 
 // isInternal reports whether a Service only gives a Compose service its name or its route, and has no problem of its

@@ -106,7 +106,7 @@ func (o *Objects) topLevel(app string) iter.Seq[object.Object] {
 func (o *Objects) topLevelPods(app string) iter.Seq[*corev1.Pod] {
 	return func(yield func(*corev1.Pod) bool) {
 		for pod := range state.ListBy(o.View, tables.PodsByOwner, "") {
-			if !yield(pod) {
+			if !object.IsOneOff(pod) && !yield(pod) {
 				return
 			}
 		}

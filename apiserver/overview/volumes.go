@@ -29,6 +29,8 @@ type Volume struct {
 	Node  string       `json:"node,omitempty"` // where its data is; needs permission to list PersistentVolumes
 	Pods  List[string] `json:"pods"`
 
+	Services []Item `json:"services,omitempty"` // the Compose services of those Pods
+
 	Backup   *Backup   `json:"backup,omitempty"`   // needs permission to list Backups
 	Transfer *Transfer `json:"transfer,omitempty"` // needs permission to list VolumeTasks
 }
@@ -70,9 +72,19 @@ func (v *Viewer) volumeOf(claim *corev1.PersistentVolumeClaim) Volume {
 	var pods []string
 	for pod := range listBy(v.Objects, tables.PodsByClaim, state.KeyOf(claim).String()) {
 		pods = append(pods, pod.Name)
+		volume.addService(v.Objects.ownerOf(pod))
 	}
 	volume.Pods = firstOf(pods, maxUsers)
 	return volume
+}
+
+// addService adds a workload once, if it is a Compose service. workload may be nil.
+func (volume *Volume) addService(workload object.Object) {
+	part := composeview.NamedPart(workload)
+	isListed := func(other Item) bool { return other.Ref == health.RefOf(workload) }
+	if part != nil && !slices.ContainsFunc(volume.Services, isListed) {
+		volume.Services = append(volume.Services, Item{Ref: health.RefOf(workload), Compose: part})
+	}
 }
 
 // Backup summarizes the backups of a claim.

@@ -18,13 +18,14 @@ const maxPods = 250
 
 // WorkloadPage is the view of one workload or Pod.
 type WorkloadPage struct {
-	Workload    *Workload   `json:"workload,omitempty"` // nil if it is hidden or does not exist
-	Application string      `json:"application,omitempty"`
-	Owner       *Item       `json:"owner,omitempty"` // of a Pod
-	Pods        List[Pod]   `json:"pods"`
-	Events      List[Event] `json:"events"`
-	CronJob     *CronJob    `json:"cronJob,omitempty"`
-	Manifest    *Manifest   `json:"manifest,omitempty"`
+	Workload    *Workload       `json:"workload,omitempty"` // nil if it is hidden or does not exist
+	Application string          `json:"application,omitempty"`
+	Owner       *Item           `json:"owner,omitempty"` // of a Pod
+	Pods        List[Pod]       `json:"pods"`
+	Events      List[Event]     `json:"events"`
+	CronJob     *CronJob        `json:"cronJob,omitempty"`
+	Manifest    *Manifest       `json:"manifest,omitempty"`
+	Service     *ServiceDetails `json:"service,omitempty"` // set for a Compose service
 	Findings
 }
 
@@ -53,6 +54,9 @@ func (v *Viewer) WorkloadPage(ref health.Ref) WorkloadPage {
 		}
 	}
 	addTemplateCommits(v.Objects, top, page.Pods.Items)
+	if w.Compose != nil {
+		page.Service = v.serviceDetails(obj, page.Pods.Items)
+	}
 	return page
 }
 

@@ -37,6 +37,8 @@ func (h *Handler) serveData(w http.ResponseWriter, r *http.Request, name string)
 		})
 	case "log":
 		return h.serveLog(w, r)
+	case "build-log":
+		return h.serveBuildLog(w, r)
 	case "usage":
 		return h.serveUsage(w, r)
 	case "traffic":
@@ -73,6 +75,8 @@ func viewsFor(r *http.Request) map[string]func(*overview.Viewer) any {
 		"network":   func(v *overview.Viewer) any { return v.Network(app, dnsNames(r, v)) },
 		"host":      func(v *overview.Viewer) any { return v.HostPage(ref, dnsNames(r, v)) },
 		"volumes":   func(v *overview.Viewer) any { return v.Volumes(app) },
+		"volume":    func(v *overview.Viewer) any { return v.VolumePage(ref.Namespace, ref.Name) },
+		"build":     func(v *overview.Viewer) any { return v.BuildPage(ref.Namespace, ref.Name) },
 		"cronjobs":  func(v *overview.Viewer) any { return v.CronJobs(app) },
 		"events":    func(v *overview.Viewer) any { return v.Events(app) },
 		"nodes":     func(v *overview.Viewer) any { return v.Nodes() },

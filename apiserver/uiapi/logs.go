@@ -58,6 +58,17 @@ func (h *Handler) serveLog(w http.ResponseWriter, r *http.Request) error {
 	return stream.run(view, list)
 }
 
+// serveBuildLog streams the output of a Build as text. It needs the same permissions as in the API (P14).
+func (h *Handler) serveBuildLog(w http.ResponseWriter, r *http.Request) error {
+	ref := refOf(r.URL.Query())
+	access := auth.AccessToGet(object.KindFor[*object.Build](), ref.Namespace, ref.Name)
+	access.Subresource = "log"
+	if err := h.Authz.Authorize(r, access); err != nil {
+		return err
+	}
+	return h.Agents.ServeBuildLog(w, r, state.Key{Namespace: ref.Namespace, Name: ref.Name})
+}
+
 func parseLogRequest(values url.Values) (logRequest, error) {
 	q := podlogs.Query{
 		Namespace: values.Get("namespace"),

@@ -52,3 +52,15 @@ func TestBrowserFollowsABuildUntilItFails(t *testing.T) {
 	s.want(`document.querySelector('main').innerText.match(/checkout.Dockerfile:5/g).length`, 1.0)
 	s.inspectEverywhere("build-failed")
 }
+
+func TestBrowserShowsAServiceWithItsBuildAndVolume(t *testing.T) {
+	s := startDemo(t, "healthy", builtProject(t)...)
+	s.show("workload/Deployment/blog/my-web", "volume web_data")
+	s.waitForText("SITE_TITLE")
+	s.want(`/unlisted|mainstay.invalid/.test(document.querySelector('main').innerHTML)`, false)
+	s.inspectEverywhere("service")
+	s.show("build/blog/3f3f-amd64", "panic: "+markup)
+	s.inspectEverywhere("build-log")
+	s.show("volume/blog/web-data", "4f1c9a2e")
+	s.inspectEverywhere("volume")
+}

@@ -1,10 +1,12 @@
 package webui_test
 
 import (
+	"net/http"
 	"slices"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/overview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -72,4 +74,42 @@ func TestClusterOfComposeProjectsCountsServices(t *testing.T) {
 	wantEqual(t, "only Compose", isCompose(c), true)
 	c = start(t, append(demo(t, "healthy"), composeProject(t)...)...)
 	wantEqual(t, "with other workloads", isCompose(c), false)
+}
+
+// builtProject is composeProject with variables, a mount, a backup and a running build.
+func builtProject(t *testing.T) []object.Object {
+	objects := composeProject(t)
+	spec, _ := object.PodSpec(objects[0])
+	c := &spec.Containers[0]
+	c.Name, c.Image = "my-web", object.BuiltImage("blog", "3f3f")
+	c.Env = []corev1.EnvVar{{Name: "SITE_TITLE", Value: "unlisted"}}
+	c.VolumeMounts = []corev1.VolumeMount{{Name: "data", MountPath: "/var/lib/blog"}}
+	spec.Volumes = []corev1.Volume{{Name: "data"}}
+	spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "web-data"}
+	build := &object.Build{ObjectMeta: meta("blog", "3f3f-amd64", nil)}
+	build.Spec = object.BuildSpec{ImageBuild: "my-web", Commit: commitHash(6), Node: "node-1", Attempt: 1}
+	build.Spec.Image, build.Status.Phase = c.Image, object.BuildRunning
+	backups := &object.Backup{ObjectMeta: meta("blog", "web-data", nil)}
+	backups.Status.Snapshots = []object.BackupSnapshot{{ID: "4f1c9a2e", Time: metav1.Now(), Bytes: 5 << 20}}
+	return append(objects, build, backups)
+}
+
+func TestP14ServicePageLeadsOnlyToWhatItsReaderMaySee(t *testing.T) {
+	const service = "workload?kind=Deployment&namespace=blog&name=my-web"
+	const volume = "volume?namespace=blog&name=web-data"
+	role := grant("bob", "blog", "deployments", "persistentvolumeclaims", "builds")
+	c := start(t, slices.Concat(demo(t, "healthy"), builtProject(t), role)...)
+	details := read[overview.WorkloadPage](c, "ada", service).Service
+	wantEqual(t, "variables", details.Variables, []string{"SITE_TITLE"})
+	mount := overview.Mount{Path: "/var/lib/blog", Source: "volume web_data", Claim: "web-data"}
+	wantEqual(t, "mounts", details.Mounts, []overview.Mount{mount})
+	wantEqual(t, "build", details.Build.Name, "3f3f-amd64")
+	for user, want := range map[string]int{"ada": 1, "bob": 0} {
+		wantEqual(t, "deploys for "+user, len(read[overview.WorkloadPage](c, user, service).Service.Deploys), want)
+		wantEqual(t, "backups for "+user, len(read[overview.VolumePage](c, user, volume).Backups), want)
+	}
+	for user, want := range map[string]int{"ada": http.StatusOK, "bob": http.StatusForbidden} {
+		log := c.get("/ui/data/build-log?namespace=blog&name=3f3f-amd64", c.signIn(user))
+		wantEqual(t, "the log for "+user, log.Code, want)
+	}
 }

@@ -36,6 +36,7 @@ var views = map[string]string{
 	"search?text=checkout":     "shop/checkout.yaml",
 	"search?text=e":            "storefront",
 	"object?kind=Service&namespace=shop&name=checkout":                    "kind: Service",
+	"volume?namespace=shop&name=data-db-0":                                "shop/data-db-0",
 	"commit?hash=" + commitHash(5):                                        "checkout:2.3",
 	"host?kind=Ingress&namespace=shop&name=checkout&host=pay.example.com": "https://pay.example.com/",
 }

@@ -1,7 +1,8 @@
 // The timeline of commits, and one commit.
 import {h} from './dom.js';
-import {badge, countOf, foldedText, formatDuration, heading, healthIcon, link, logButton, metaLine, nameOf, note,
-  objectLink, pagedList, pluralize, reason, timeAgo, toggleButton, toneOf, total} from './components.js';
+import {badge, buildHealth, buildLogButton, countOf, foldedText, formatDuration, heading, healthIcon, link, logButton,
+  metaLine, nameOf, note, objectLink, pagedList, pluralize, reason, timeAgo, toggleButton, toneOf,
+  total} from './components.js';
 import {views, workloadNoun} from './frame.js';
 import {commandLine} from './findings.js';
 import {commitLink, editLink, fileLink, gitHostName, hostedCommit} from './git.js';
@@ -114,8 +115,6 @@ function commitView(state, hash) {
   ];
 }
 
-const buildHealth = ({phase}) => ({Succeeded: 'Healthy', Failed: 'Down'})[phase] ?? 'Progressing';
-
 const buildList = (state, builds) => [
   h('h2', {class: 'section'}, 'Builds'),
   h('ul', {class: 'card rows', role: 'list'}, builds.map(build => buildRow(state, build))),
@@ -128,7 +127,8 @@ const buildRow = (state, build) => h('li', {'data-key': `${build.namespace}/${bu
     !state.data.commits?.[0]?.message?.includes(build.text) && metaLine(build.text),
     build.steps && h('pre', {class: 'build'}, build.steps.join('\n')),
     build.output && [metaLine('The output ends with:'), h('pre', {class: 'build'}, build.output)],
-    build.command && commandLine(state, build.command))));
+    build.command && commandLine(state, build.command)),
+  buildLogButton(build, 'Log')));
 
 const revertKey = commit => `revert/${commit.commit}`;
 

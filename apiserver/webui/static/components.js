@@ -4,6 +4,7 @@ import {h, svg} from './dom.js';
 // states lists the states of package health, from the most urgent to the least.
 export const states = ['Down', 'Degraded', 'Progressing', 'Healthy', 'Suspended'];
 export const isFailing = health => health === 'Down' || health === 'Degraded';
+export const buildHealth = ({phase}) => ({Succeeded: 'Healthy', Failed: 'Down'})[phase] ?? 'Progressing';
 export const toneOf = health => (health ?? 'Unknown').toLowerCase();
 
 const circle = 'M12 3a9 9 0 1 0 0 18 9 9 0 0 0 0-18z';
@@ -88,6 +89,13 @@ export const withQuery = (url, parameters) =>
 export const logButton = (which, text = 'Log') => which &&
   h('a', {class: 'button', href: withQuery('#/logs', which)}, icon('log'), text);
 
+export const buildLogButton = (build, text) => build &&
+  h('a', {class: 'button', href: linkTo(build)}, icon('log'), text);
+
+// detailList shows some values side by side, by their titles. It omits those that are falsy.
+export const detailList = details => h('dl', {class: 'card details'},
+  Object.entries(details).map(([title, value]) => value && h('div', {}, h('dt', {}, title), h('dd', {}, value))));
+
 // toggleButton adds a key to state.open, or removes it.
 export const toggleButton = (state, key, text, style) => h('button',
   {class: style, 'data-action': 'toggle', 'data-target': key, 'aria-expanded': String(state.open.has(key))}, text);
@@ -114,7 +122,8 @@ export function linkTo(ref) {
     case 'Deployment': case 'StatefulSet': case 'DaemonSet': case 'ReplicaSet': case 'Job': case 'CronJob': case 'Pod':
       return link('workload', kind, namespace, name);
     case 'Service': return compose ? link('network', namespace) : objectPage(ref);
-    case 'PersistentVolumeClaim': return compose ? link('volumes', namespace) : objectPage(ref);
+    case 'PersistentVolumeClaim': return compose ? link('volume', namespace, name) : objectPage(ref);
+    case 'Build': return link('build', namespace, name);
     case 'Backup': case 'VolumeTask': return link('volumes', namespace);
     case 'Node': return link('nodes', name);
     case 'Server': case 'NodePool': return link('nodes');
@@ -143,8 +152,11 @@ export function objectLink(ref, text = nameOf(ref), style = 'name') {
 export const siteLink = (url, text, style = 'site') => /^https?:\/\//.test(url ?? '') &&
   h('a', {class: style, href: url, target: '_blank', rel: 'noopener noreferrer'}, text, icon('external'));
 
+const builtImageHost = 'build.mainstay.invalid/'; // the rest of such a name is only a hash
+
 // imageTag shows the last part of an image's name with its tag. The tooltip has the whole reference.
 export function imageTag(image) {
+  if (image.startsWith(builtImageHost)) return h('span', {class: 'image'}, h('span', {}, 'built from source'));
   const [reference, digest] = image.split('@');
   const [name, tag] = reference.split('/').at(-1).split(':');
   return h('span', {class: 'image', title: image},

@@ -70,7 +70,7 @@ function navigation({failing = {}, compose}) {
   return Object.entries(tabs).map(([tab, [title, ...kinds]]) => {
     const count = kinds.reduce((sum, kind) => sum + (failing[kind] ?? 0), 0);
     return h('a', {href: `#/${tab}`, 'aria-current': tab === current && 'page'}, icon(tab),
-      compose && tab === 'workloads' ? 'Services' : title,
+      compose && {workloads: 'Services', cronjobs: 'Schedules'}[tab] || title,
       count > 0 && h('span', {class: 'count'}, formatNumber(count), h('span', {class: 'sr-only'}, ' failing')));
   });
 }

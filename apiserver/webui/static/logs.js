@@ -11,7 +11,7 @@ const maxLogErrors = 5;
 const logColors = 6; // as in logs.css
 // logPaintInterval limits how often a busy log is drawn, in milliseconds.
 const logPaintInterval = 100;
-const escapeSequences = /\x1b\[[0-9;?]*[A-Za-z]/g;
+export const escapeSequences = /\x1b\[[0-9;?]*[A-Za-z]/g;
 
 const logsHref = parameters =>
   '#/logs?' + new URLSearchParams(Object.entries(parameters).filter(([, value]) => value));
@@ -210,7 +210,7 @@ async function followLogs(logs, parameters, signal) {
 
 // abortWhenHidden returns a signal that ends when the tab is hidden, if the tab would hold one of the browser's six
 // HTTP/1.1 connections.
-function abortWhenHidden(signal) {
+export function abortWhenHidden(signal) {
   const hidden = new AbortController();
   if (performance.getEntriesByType('navigation')[0]?.nextHopProtocol !== 'h2') {
     document.addEventListener('visibilitychange', () => document.hidden && hidden.abort(), {signal});

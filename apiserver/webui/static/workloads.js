@@ -1,12 +1,14 @@
 // Workloads and CronJobs, and the page of one workload.
 import {h} from './dom.js';
-import {areCompose, badge, empty, formatDuration, heading, imageTag, kindOf, link, logButton, metaLine, nameOf, note,
-  objectLink, objectPage, pluralize, section, timeAgo, timeUntil, toggleButton, withQuery} from './components.js';
+import {areCompose, badge, buildLogButton, detailList, empty, formatDuration, heading, imageTag, kindOf, link,
+  logButton, metaLine, nameOf, note, objectLink, objectPage, pluralize, section, timeAgo, timeUntil, toggleButton,
+  withQuery} from './components.js';
 import {views} from './frame.js';
 import {eventTable} from './events.js';
 import {commandLine, findingCards} from './findings.js';
 import {commitLink, editLink, fileLink} from './git.js';
 import {graphs} from './graphs.js';
+import {serviceSections, serviceSummary} from './service.js';
 import {appLink, breadcrumbs, listHeader, omittedNote, subjectCell, table} from './tables.js';
 
 const imageTags = images => h('span', {class: 'images'}, images?.map(imageTag));
@@ -60,12 +62,12 @@ const scheduleOf = cronJob => [h('code', {}, cronJob.status), metaLine(cronJob.t
 views.cronjobs = {
   data: app => withQuery('data/cronjobs', {app}),
   render: (state, app) => [
-    listHeader(state, 'CronJobs', app, state.data.cronJobs.items),
+    listHeader(state, state.frame.compose ? 'Schedules' : 'CronJobs', app, state.data.cronJobs.items),
     table(state, {
       noun: 'CronJobs',
       list: state.data.cronJobs,
       columns: {
-        CronJob: item => subjectCell(item, [appLink(item.namespace)]),
+        [state.frame.compose ? 'Service' : 'CronJob']: item => subjectCell(item, [appLink(item.namespace)]),
         Schedule: scheduleOf,
         'Last run': lastRun,
         'Next run': nextRun,
@@ -92,7 +94,7 @@ export const podTable = (state, list, columns, noun = 'Pod') => table(state, {
 });
 
 function workloadView(state, kind, namespace, name) {
-  const {workload, application, owner, pods, events, cronJob, manifest, health} = state.data;
+  const {workload, application, owner, pods, events, cronJob, manifest, health, service} = state.data;
   if (!workload) return missingWorkload(kind, namespace, name);
   const isPod = workload.kind === 'Pod';
   const podNoun = (owner ?? workload).compose ? 'Replica' : 'Pod';
@@ -104,18 +106,20 @@ function workloadView(state, kind, namespace, name) {
       h('div', {class: 'buttons'},
         editLink(workload.file, 'button'),
         !(owner ?? workload).compose && h('a', {class: 'button', href: objectPage(workload)}, 'YAML'),
+        buildLogButton(service?.build, 'Build log'),
         logButton(isPod ? {namespace, pod: name} : logs, 'Logs'))),
     metaLine(isPod ? podNoun : kindOf(workload), !cronJob && workload.status, imageTags(workload.images),
       ...composeFacts(workload), fileLink(workload.file), workload.commit && commitLink(workload.commit)),
     findingCards(state, health.findings),
-    cronJob && section('Runs', null, h('dl', {class: 'card details'},
-      [['Schedule', scheduleOf], ['Last run', lastRun], ['Next run', nextRun]].map(([title, cell]) =>
-        h('div', {}, h('dt', {}, title), h('dd', {}, cell(cronJob)))))),
+    service && serviceSummary(service),
+    cronJob && section('Runs', null,
+      detailList({Schedule: scheduleOf(cronJob), 'Last run': lastRun(cronJob), 'Next run': nextRun(cronJob)})),
     !owner && graphs(state, 'cpu', 'memory'),
     section(isPod ? podNoun : `${podNoun}s`, null, podTable(state, pods, {
       Node: pod => pod.node && h('a', {class: 'quiet', href: link('nodes', pod.node)}, pod.node),
       Commit: pod => pod.commit && commitLink(pod.commit),
     }, podNoun)),
+    service && serviceSections(state, namespace, service),
     events.items.length > 0 && section('Events', null, eventTable(state, events)),
     manifest && (workload.compose ? composeSource(state, workload, manifest)
       : section('Manifest', null, manifestView(state, workload, manifest))),
