@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/healthapi"
 	"github.com/mainstay-cluster/mainstay/apiserver/metricsapi"
 	"github.com/mainstay-cluster/mainstay/apiserver/nodeapi"
+	"github.com/mainstay-cluster/mainstay/apiserver/oneoffapi"
 	"github.com/mainstay-cluster/mainstay/apiserver/openapi"
 	"github.com/mainstay-cluster/mainstay/apiserver/podlogs"
 	"github.com/mainstay-cluster/mainstay/apiserver/provenance"
@@ -76,6 +77,8 @@ type Config struct {
 	Agents http.RoundTripper
 	// AdmitDebug applies policies to debug containers. If nil, none apply.
 	AdmitDebug agentproxy.AdmitFunc
+	// Profiles lets `exec --fresh` run the services whose profile is off. It may be zero.
+	Profiles oneoffapi.Profiles
 	// Join admits a machine that has a join token. If nil, no machine can join.
 	Join nodeapi.JoinFunc
 	// Binary sends the server's binary to a machine that is about to join, and authorizes that itself. It may be nil.
@@ -137,6 +140,7 @@ type API struct {
 	usage      *metricsapi.Handler
 	nodes      *nodeapi.Handler
 	ui         *uiapi.Handler
+	oneOffs    *oneoffapi.Handler
 }
 
 // New returns an API that can serve immediately. Nodes are notified of changes only while Run is running.
@@ -236,6 +240,7 @@ func (a *API) addClientHandlers(cfg Config, forwarder *forward.Forwarder) {
 		DryRun:  cfg.DryRun,
 	})
 	a.traces = &provenance.Handler{Store: cfg.Store, Replica: a.replica, Authz: a.authz}
+	a.oneOffs = &oneoffapi.Handler{Store: cfg.Store, Authz: a.authz, Forwarder: forwarder, Profiles: cfg.Profiles}
 	a.reports = &healthapi.Handler{Replica: a.replica, Monitor: a.health}
 	a.ui = &uiapi.Handler{
 		Store:        cfg.Store,

@@ -159,13 +159,21 @@ func TestP11ForgedPodGetsNoConfig(t *testing.T) {
 	forged := runningPod("forged", "n3", "forged", "")
 	forged.Namespace = "shop"
 	forged.Spec = webSpec("n3")
-	req := registration("n3", forged)
+	oneOff := *forged.DeepCopy()
+	oneOff.Name, oneOff.UID = "one-off", "one-off"
+	oneOff.Annotations = map[string]string{object.OneOffAnnotation: "2999-01-01T00:00:00Z"}
+	req := registration("n3", forged, oneOff)
 	if _, err := s.agent("n3").Register(t.Context(), req); err != nil {
 		t.Fatal(err)
 	}
 	ask := nodeproto.ConfigRequest{Node: "n3", Pod: nodeproto.PodRef{Namespace: "shop", Name: "forged", UID: "forged"}}
 	if got, err := s.agent("n3").Config(t.Context(), ask); !apierrors.IsServiceUnavailable(err) {
 		t.Errorf("a made-up Pod: %+v, %v, want the request rejected", got, err)
+	}
+	askAsOneOff := ask
+	askAsOneOff.Pod.Name, askAsOneOff.Pod.UID = oneOff.Name, oneOff.UID
+	if got, err := s.agent("n3").Config(t.Context(), askAsOneOff); !apierrors.IsForbidden(err) {
+		t.Errorf("a made-up one-off Pod: %+v, %v, want forbidden", got, err)
 	}
 	// If a ReplicaSet adopts the Pod, it gets what the ReplicaSet's template refers to, and nothing else.
 	statetest.Update(t, s.store, func(tx *state.Txn) {

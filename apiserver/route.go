@@ -24,7 +24,7 @@ var mainstayEndpoints = []string{
 	"health", "plan", "trace", "servers", "hosts", "custom-resources", "scrape-targets", "join", "binary", "page-link",
 	"node/register", "node/renew", "node/pods", "node/report",
 	"node/config", "node/files", "node/pull", "node/network", "node/events", "node/usage", "node/tokens",
-	"node/scrape", "logs", "recommendations",
+	"node/scrape", "logs", "recommendations", "one-off",
 }
 
 // noImpersonation is the response to `kubectl --as`.
@@ -74,6 +74,9 @@ func (a *API) route(w http.ResponseWriter, r *http.Request) error {
 	}
 	if r.URL.Path == provenance.TracePath {
 		return a.traces.Serve(w, r) // the handler authorizes access to the object in the query
+	}
+	if r.URL.Path == nodeproto.PathOneOff {
+		return a.oneOffs.Serve(w, r) // the handler authorizes access to the namespace in the body
 	}
 	if r.URL.Path == podlog.ListPath {
 		return a.logs.ServeList(w, r) // the handler authorizes access to the Pods in the query

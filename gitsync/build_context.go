@@ -22,11 +22,20 @@ import (
 
 // WriteBuildContext writes the tar of a Build's context from the Build's commit. It may run beside Follow.
 func WriteBuildContext(ctx context.Context, c Config, view state.Reader, w io.Writer, b *object.Build) error {
+	return c.withTree(ctx, view, b.Spec.Commit, func(loader *load.Loader, tree load.Tree) error {
+		return loader.WriteBuildContext(ctx, w, tree, &b.Spec.Inputs)
+	})
+}
+
+// withTree calls fn with the files of a commit that has been activated.
+func (c Config) withTree(
+	ctx context.Context, view state.Reader, commit string, fn func(*load.Loader, load.Tree) error,
+) error {
 	dir, err := c.directory()
 	if err != nil {
 		return err
 	}
-	tip := head{branch: c.Branch, hash: plumbing.NewHash(b.Spec.Commit)}
+	tip := head{branch: c.Branch, hash: plumbing.NewHash(commit)}
 	if cluster := tables.Cluster(view); cluster != nil {
 		tip.branch = cmp.Or(tip.branch, cluster.Status.Branch)
 	}
@@ -40,7 +49,7 @@ func WriteBuildContext(ctx context.Context, c Config, view state.Reader, w io.Wr
 			r.Secrets = readSecrets(ctx, view, r.Secrets)
 			return c.newServerFetcher(loader.Network()).Fetch(ctx, r)
 		})}
-		return loader.WriteBuildContext(ctx, w, remote.WithFetcher(tree, inputs), &b.Spec.Inputs)
+		return fn(loader, remote.WithFetcher(tree, inputs))
 	})
 }
 

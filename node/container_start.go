@@ -170,6 +170,9 @@ func (w *podWorker) handleStartError(ctx context.Context, req startRequest, err 
 	if wait, ok := errors.AsType[*runtime.WaitError](err); ok {
 		return func(o *observedState) {
 			w.recordWait(o, req.pod, &o.container(req.container.Name).Failure, wait)
+			if errors.Is(err, runtime.ErrCreatedOnly) {
+				w.cache.expire(w.relister.request()) // so that the status gets its ID
+			}
 		}, err
 	}
 	failure := syncFailure{Reason: reasonCreateError, Message: err.Error()}

@@ -128,8 +128,10 @@ func initDone(pod *corev1.Pod, o *observedState, c *corev1.Container, last *cont
 // wantsStart reports whether an app container should be running but is not.
 func wantsStart(d desiredState, o *observedState, last *containerInstance) bool {
 	switch {
-	case last == nil, last.State == runtime.Created:
+	case last == nil:
 		return true
+	case last.State == runtime.Created:
+		return !optionsOf(d.Pod, last.Name).CreateOnly
 	case last.alive():
 		return !o.inCurrentSandbox(last) && d.Pod.Spec.RestartPolicy != corev1.RestartPolicyNever
 	default:

@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/apiserver/audit"
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
+	"github.com/mainstay-cluster/mainstay/apiserver/oneoffapi"
 	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/cluster/serviceaccount"
 	"github.com/mainstay-cluster/mainstay/controllers/alerts"
@@ -30,6 +31,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/manifest/gotemplate"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/node/daemon"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool/operator"
 	"github.com/mainstay-cluster/mainstay/server/admin"
@@ -356,6 +358,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) apiserver.Config {
 		PublicHost:      s.publicHost,
 		BackupPassword:  s.backupPassword,
 		BuildContext:    s.writeBuildContext,
+		Profiles:        oneoffapi.Profiles{Load: s.loadDisabledService, IsConfined: policy.MeetsBaseline},
 		SignIn:          s.signInConfig(),
 		Servers:         s.peers.Requests(),
 		Members:         s.members.ListWithTimeout,

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/server/githost"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // configureHostedRepository configures the cluster to host its own repository if ServeGit is set.
@@ -43,4 +44,10 @@ func (s *server) gitHost(toPeers http.RoundTripper) *githost.Host {
 
 func (s *server) writeBuildContext(ctx context.Context, w io.Writer, b *object.Build) error {
 	return gitsync.WriteBuildContext(ctx, s.cfg.Git, s.store.View(), w, b)
+}
+
+func (s *server) loadDisabledService(
+	ctx context.Context, view state.Reader, service state.Key,
+) ([]object.Object, []object.Problem, error) {
+	return gitsync.LoadDisabledService(ctx, s.cfg.Git, view, service)
 }

@@ -31,6 +31,9 @@ func (h *Handler) addRunOptions(w http.ResponseWriter, r *http.Request, pod *cor
 	if request.IsTrue(query.Get(nodeproto.ParamFresh)) {
 		agent.Set(nodeproto.ParamFresh, "true")
 	}
+	if request.IsTrue(query.Get(nodeproto.ParamEntrypoint)) {
+		agent.Set(nodeproto.ParamEntrypoint, "true")
+	}
 	user := query.Get(nodeproto.ParamRunAs)
 	if user == "" {
 		return nil

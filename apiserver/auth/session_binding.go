@@ -60,6 +60,7 @@ func (a *Authorizer) addSessionBinding(r *http.Request, err error, access Access
 	manifests := fmt.Sprintf(sessionManifests,
 		access.Subresource+"-"+nameFor(id.Name), access.Namespace, access.Subresource, extraRule, subjectOf(id))
 	advice := "Root on a server needs no role for `mainstay exec` and `mainstay port-forward`.\n" +
+		"If that server has a --data-dir, set MAINSTAY_DATA_DIR to it.\n" +
 		"To grant the permission, commit this and push."
 	if id.Name == "viewer" {
 		advice += "\nIt applies to every copy of a server's kubeconfig. `mainstay user create` creates a personal one."

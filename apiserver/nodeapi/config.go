@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/provenance"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -70,10 +71,11 @@ func declaredSpecOnNode(view state.Reader, node string, ref nodeproto.PodRef) (*
 
 // trustedSpec returns the spec that Git declares for a Pod: the template of the workload that created it, or the Pod's
 // own spec for a standalone Pod. The stored Pod alone cannot be trusted. During a rebuild, Pods are adopted from the
-// nodes' reports, and a node could report a Pod that references any Secret.
+// nodes' reports, and a node could report a Pod that references any Secret. A one-off Pod is never adopted: a
+// server has copied its spec from Git.
 func trustedSpec(view state.Reader, pod *corev1.Pod) (*corev1.PodSpec, bool) {
 	if metav1.GetControllerOfNoCopy(pod) == nil {
-		return &pod.Spec, provenance.TraceOf(view, pod).IsDeclared()
+		return &pod.Spec, object.IsOneOff(pod) || provenance.TraceOf(view, pod).IsDeclared()
 	}
 	owner, _ := tables.Owners(view, pod)
 	if owner == nil {

@@ -305,6 +305,9 @@ func adoptPods(tx *state.Txn, cluster *object.Cluster, node *corev1.Node, req no
 		if pod.Name == "" || pod.Namespace == "" || pod.UID == "" {
 			continue
 		}
+		if object.IsOneOff(pod) { // see trustedSpec; its session has ended with the old server anyway
+			continue
+		}
 		if existing, ok := state.Get[*corev1.Pod](tx, state.KeyOf(pod)); ok {
 			if !isPlaceholderFor(existing, pod, req.Node.Name) {
 				continue // it is known, and runs here or elsewhere

@@ -26,6 +26,7 @@ func Controllers() []engine.Controller {
 		dependentGC("garbage-jobs", tables.JobsByOwner),
 		namespaceGC(),
 		orphanGC(),
+		oneOffGC(),
 		retainedConfigGC(),
 		fetchedSecretGC(),
 		finishedPodGC[*appsv1.ReplicaSet]("garbage-finished"),

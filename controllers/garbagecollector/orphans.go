@@ -46,7 +46,7 @@ func deleteOrphans(tx *state.Txn, _ state.Key, now time.Time) (time.Duration, er
 	}
 	var unwanted []*corev1.Pod
 	for pod := range state.ListBy(tx, tables.PodsByOwner, "") {
-		if pod.DeletionTimestamp == nil && !tables.IsDeclared(tx, pod) {
+		if pod.DeletionTimestamp == nil && !tables.IsDeclared(tx, pod) && !object.IsOneOff(pod) {
 			unwanted = append(unwanted, pod)
 		}
 	}

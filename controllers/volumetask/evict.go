@@ -42,7 +42,8 @@ func (p *pass) users(task *object.VolumeTask) []*corev1.Pod {
 	}
 	// A nodeName puts a new Pod on the node without the scheduler. It waits there, because it is sent no volume.
 	return slices.DeleteFunc(pods, func(pod *corev1.Pod) bool {
-		return pod.DeletionTimestamp == nil && pod.Status.Phase == corev1.PodPending && podcontrol.IsPinned(p.tx, pod)
+		isNew := pod.Status.Phase == corev1.PodPending && !object.IsOneOff(pod) // which stays Pending while it is used
+		return pod.DeletionTimestamp == nil && isNew && podcontrol.IsPinned(p.tx, pod)
 	})
 }
 

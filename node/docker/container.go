@@ -86,6 +86,9 @@ func (cm *containerManager) startContainer(ctx context.Context, s runtime.Sandbo
 	if adopted != nil && describeContainer(*adopted).State != runtime.Created {
 		return nil // an earlier call already tried to start the container
 	}
+	if cfg.Options.CreateOnly {
+		return runtime.ErrCreatedOnly
+	}
 	defer cm.engine.Cache.MarkStarting(id)()
 	return cm.start(ctx, id, cfg)
 }

@@ -79,6 +79,15 @@ func oneOffConfig(
 		StdinOnce:   s.Stdin != nil,
 		Healthcheck: &container.HealthConfig{Test: []string{engine.NoHealthCheck}},
 	}
+	if command.UsesEntrypoint {
+		config.Entrypoint, config.Cmd = original.Config.Entrypoint, command.Args
+		if len(command.Args) == 0 {
+			config.Cmd = original.Config.Cmd
+		}
+		if len(config.Entrypoint) == 0 {
+			config.Entrypoint = []string{""} // the service may have turned off the image's
+		}
+	}
 	hostConfig := *original.HostConfig
 	hostConfig.RestartPolicy = container.RestartPolicy{Name: container.RestartPolicyDisabled}
 	hostConfig.LogConfig = container.LogConfig{Type: "none"} // as with exec, only the user sees the output

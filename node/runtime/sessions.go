@@ -13,6 +13,8 @@ import (
 var (
 	// ErrNotStarted is returned by ExecSession and RunOneOff for a command that the engine could not start.
 	ErrNotStarted = errors.New("the command did not start")
+	// ErrCreatedOnly is returned by StartContainer once it has created a container with the option createOnly.
+	ErrCreatedOnly error = &WaitError{Reason: "Created", Message: "only one-off commands run in this container"}
 	// ErrExited is returned by Attach for a container that has exited.
 	ErrExited = errors.New("the container has exited")
 )
@@ -48,6 +50,8 @@ type Sessions interface {
 type Command struct {
 	Args []string
 	User string // USER[:GROUP], by name or number; "" for the container's own
+	// UsesEntrypoint passes Args to the entrypoint of a one-off copy. Without Args, the copy has the original's.
+	UsesEntrypoint bool
 }
 
 // Streams are the input and output of a session. Streams that the client has not asked for are nil.

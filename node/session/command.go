@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -35,11 +36,14 @@ func (m *Manager) serveCommand(w http.ResponseWriter, req request, kind string) 
 	if kind == nodeproto.SessionRun {
 		kind, command.User = "exec", query.Get(nodeproto.ParamRunAs)
 		if query.Get(nodeproto.ParamFresh) == "true" {
-			find = findOriginal
+			find, command.UsesEntrypoint = findOriginal, query.Get(nodeproto.ParamEntrypoint) == "true"
 		}
 	}
 	if kind == "exec" && len(command.Args) == 0 {
 		return apierrors.NewBadRequest(nodeproto.MessageNoCommand)
+	}
+	if command.UsesEntrypoint && slices.Equal(command.Args, []string{""}) {
+		command.Args = nil
 	}
 	target, err := find(req.pod, name)
 	if err != nil {

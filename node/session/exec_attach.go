@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -71,7 +72,7 @@ func (m *Manager) exec(
 		return code, err
 	}
 	message := fmt.Sprintf("%q did not start in container %s", command.Args[0], target.name)
-	if target.debugger != nil || command.User != "" {
+	if target.debugger != nil || command.User != "" || composeview.PartOf(target.pod) != nil {
 		return 0, errors.New(message)
 	}
 	return 0, fmt.Errorf("%s. If its image lacks the binary, use a debug container:\n"+
@@ -87,8 +88,8 @@ func (m *Manager) isStopping(pod *corev1.Pod) bool {
 // reportStop tells the user that a command has ended because its Pod was stopped. An exit code cannot carry a reason,
 // so that goes to the command's output. err is the session's own error, and may be nil.
 func reportStop(pod *corev1.Pod, streams runtime.Streams, err error) error {
-	const format = "the command was ended because pod %s is being replaced or removed: see `mainstay history`"
-	message := fmt.Sprintf(format, pod.Name)
+	const format = "the command was ended because %s is being replaced or removed: see `mainstay history`"
+	message := fmt.Sprintf(format, composeview.PodTitle(pod))
 	switch { // a write fails only if the client has gone
 	case err != nil:
 		return errors.New(message)

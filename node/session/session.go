@@ -18,6 +18,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 )
 
@@ -148,6 +149,9 @@ func runningID(pod *corev1.Pod, name string) (string, error) {
 		if s.Name == name && s.State.Running != nil {
 			return strings.TrimPrefix(s.ContainerID, containerIDPrefix), nil
 		}
+	}
+	if composeview.PartOf(pod) != nil {
+		return "", apierrors.NewBadRequest("it is not running: `mainstay exec --fresh` runs a command in a copy of it")
 	}
 	const format = "container %q in pod %q is not running: `mainstay exec --fresh` runs a command in a copy of it"
 	return "", apierrors.NewBadRequest(fmt.Sprintf(format, name, pod.Name))

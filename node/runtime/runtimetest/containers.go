@@ -151,7 +151,11 @@ func (f *Fake) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtim
 			cfg.Container.Name, cfg.Pod.Namespace, cfg.Pod.Name, s.ID)
 	}
 	for _, c := range pod.containers {
-		if c.Name == cfg.Container.Name && c.Attempt == cfg.Attempt {
+		switch {
+		case c.Name != cfg.Container.Name || c.Attempt != cfg.Attempt:
+		case cfg.Options.CreateOnly:
+			return runtime.ErrCreatedOnly
+		default:
 			return nil
 		}
 	}
@@ -196,6 +200,10 @@ func (f *Fake) StartContainer(ctx context.Context, s runtime.Sandbox, cfg runtim
 	pod.setSize(c, cfg.Container)
 	pod.containers = append(pod.containers, c)
 	f.emitChange(c.uid)
+	if cfg.Options.CreateOnly {
+		c.State = runtime.Created
+		return runtime.ErrCreatedOnly
+	}
 	return f.start(c)
 }
 
