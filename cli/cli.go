@@ -13,6 +13,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lint"
 	"github.com/mainstay-cluster/mainstay/cli/logs"
 	"github.com/mainstay-cluster/mainstay/cli/preview"
+	"github.com/mainstay-cluster/mainstay/cli/ps"
+	"github.com/mainstay-cluster/mainstay/cli/revert"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
 	"github.com/mainstay-cluster/mainstay/cli/session"
 	"github.com/mainstay-cluster/mainstay/cli/setup"
@@ -27,12 +29,14 @@ func Commands() []*cobra.Command {
 	return []*cobra.Command{
 		status.Command(), status.HealthCommand(), status.HostsCommand(),
 		get.Command(), get.DescribeCommand(), get.EventsCommand(),
+		ps.Command(),
 		logs.Command(),
 		top.Command(),
 		session.ExecCommand(), session.PortForwardCommand(), session.OpenCommand(),
 		history.Command(), history.DiffCommand(), history.BlameCommand(),
 		preview.Command(),
 		wait.Command(),
+		revert.Command(),
 		lint.Command(), lint.RenderCommand(), lint.LockCommand(),
 		setup.Command(),
 		edit.RestartCommand(), edit.RunCommand(), edit.SetCommand(), edit.UpdateCommand(),

@@ -120,7 +120,7 @@ func TestLogsErrors(t *testing.T) {
 	pod := clitest.ReadyPod("default", "web-1")
 	pod.Spec.Containers = append(pod.Spec.Containers, corev1.Container{Name: "sidecar"})
 	startCluster(t, pod, clitest.Unschedulable("late"), clitest.Node("n1")).check(t, map[string]outcome{
-		"logs":                 {2, "", "a Pod is required"},
+		"logs":                 {2, "", "name services of one project"},
 		"logs x":               {1, "", "pod \"x\" not found in namespace default\n"},
 		"logs deploy/x":        {1, "", "deployment \"x\" not found in namespace default\n"},
 		"logs web-1 -c x":      {1, "", "pod \"web-1\" has no container \"x\"; it has web, sidecar\n"},

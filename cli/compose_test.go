@@ -168,7 +168,7 @@ func TestEditCommandsChangeComposeFiles(t *testing.T) {
 		{"restart web", "Restart service shop/web", 0},
 		{"restart deployment/web -n shop", "Restart service shop/web", 0},
 		{"restart wbe", "no Compose project has the service wbe", 2},
-		{"run web", "`mainstay exec --fresh web -- COMMAND`", 2},
+		{"run web", "has no x-mainstay.schedule", 2},
 	} {
 		if got := run(t, strings.Fields(tc.command)...); got.code != tc.code || !strings.Contains(got.err, tc.err) {
 			t.Errorf("%s: %+v", tc.command, got)
@@ -266,14 +266,29 @@ func TestCommandsFindComposeServicesByName(t *testing.T) {
 		"logs log_shipper -n blog": {out: "hello\n"},
 		"logs shop":                {out: "log-shipper: hello\ndb: hello\nweb: hello\n"},
 		"logs web":                 {code: 2, err: "specify blog/web or shop/web"},
+		"logs shop/web db":         {out: "log-shipper: hello\ndb: hello\nweb: hello\n"},
+		"logs":                     {code: 2, err: "choose one with -n blog or -n shop"},
+		"logs shop/wbe":            {code: 1, err: "there is no service"},
+		"ps wbe":                   {code: 1, err: "there is no service or project"},
+		"exec --fresh shop/db":     {code: 2, err: "its own command would run twice"},
 		"port-forward shop 80":     {code: 2, err: "specify one of its services"},
 	})
 	for command, want := range map[string]string{
 		"describe service shop/web": "example.com/web:1",
+		"ps shop":                   "log_shipper",
+		"get services":              "log_shipper",
+		"get shop/log_shipper":      "log_shipper",
+		"get svc -A":                "ClusterIP",
+		"get services -A -o json":   `"kind": "Service"`,
+		"get projects":              "3 waiting",
 		"status":                    "shop: db (not ready), log_shipper (not ready), web (not ready)",
 	} {
 		if got := c.run(t, strings.Fields(command)...); !strings.Contains(got.out, want) {
 			t.Errorf("%s: %+v", command, got)
 		}
 	}
+	inDirectory(t, shopFiles())
+	t.Chdir("shop")
+	wantParts(t, c.run(t, "logs", "web").out, "hello")
+	wantParts(t, c.run(t, "logs").out, "db: hello")
 }

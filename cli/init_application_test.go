@@ -61,9 +61,9 @@ func TestInitDeploysTheProductionFilesOfAnApplication(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			files["test/fixtures/docker-compose.yml"] = database
 			summary, objects := initAndRender(t, files)
-			wantParts(t, summary, "an application's repository", "will be public: 80 of ", "in test are not deployed")
+			wantParts(t, summary, "an application's repository", "web shop:2 port 80 -", "in test are not deployed")
 			wantParts(t, objects, "image: shop:2", "hostPort: 80\n")
-			for _, unwanted := range []string{"9229", "5432", "9100 of", "namespace: default"} {
+			for _, unwanted := range []string{"9229", "5432", "port 9100", "namespace: default"} {
 				if strings.Contains(summary+objects, unwanted) {
 					t.Errorf("the output has %q:\n%s\n%s", unwanted, summary, objects)
 				}
@@ -111,7 +111,7 @@ func TestInitWritesComposeForADockerfile(t *testing.T) {
 		"config/cable.yml":  "production: {adapter: <%= ENV['ADAPTER'] %>\n",
 		"config/token.json": `{"kind": "keyword"}`,
 	})
-	wantParts(t, summary, "Wrote compose.yaml", "will be public: 3000 of ")
+	wantParts(t, summary, "Wrote compose.yaml", "web built from Dockerfile port 3000 -", "lost with each deploy")
 	wantParts(t, objects, "kind: ImageBuild", "hostPort: 3000")
 }
 

@@ -28,7 +28,7 @@ func TestInitSaysWhatComposeProjectsNeed(t *testing.T) {
 	wantParts(t, got, "This is a repository of Compose projects",
 		"db Project needs variables DB_PASSWORD", "runs 2, needs variables 1",
 		"cannot run Middleware default/lan is not declared", "for each NAME@file (lan)",
-		"mainstay key create", "secret variables in db/.env, shop/.env", "git add --force db/.env",
+		"secret variables in shop/.env", "secret edit db/production.sops.env",
 		"{adopt: true}", "stays on one node (shop)", "init --acme-email")
 	if settings := textOfFile(t, "mainstay.yaml"); strings.Contains(settings, "namespaces") {
 		t.Errorf("the projects declare their namespaces:\n%s", settings)
@@ -62,7 +62,6 @@ func TestInitSaysRunsOnlyOfWhatWillWork(t *testing.T) {
 func TestP11InitFindsEveryFileOfVariables(t *testing.T) {
 	for name, tc := range map[string]struct{ project, envFile, file, ignored, other string }{
 		"at the root":           {file: ".env"},
-		"ignored at the root":   {file: ".env", ignored: ".env"},
 		"with a suffix":         {project: "shop/", envFile: ".env.production", file: "shop/.env.production"},
 		"with any name":         {project: "shop/", envFile: "../config/vars", file: "config/vars"},
 		"in an ignored folder":  {envFile: "private/db.env", file: "private/db.env", ignored: "private/"},
@@ -82,10 +81,11 @@ func TestP11InitFindsEveryFileOfVariables(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := strings.Join(strings.Fields(run(t, "init").out), " ")
-			wantParts(t, got, "secret variables in "+tc.file+",")
 			if tc.ignored != "" {
-				wantParts(t, got, "git add --force "+tc.file)
+				wantParts(t, got, "Git ignores "+tc.file+",", "Leave such a file out of Git")
+				return
 			}
+			wantParts(t, got, "secret variables in "+tc.file+",")
 			run(t, "key", "create", "--file", filepath.Join(t.TempDir(), "key"))
 			result := run(t, "secret", "encrypt", "--keys", "PASS", tc.file)
 			if !strings.Contains(textOfFile(t, tc.file), "DB_PASSWORD=ENC[") {

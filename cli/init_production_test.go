@@ -11,11 +11,9 @@ const shopProject = "services:\n  web: {image: 'nginx:1.28', expose: [80], x-mai
 
 // inShop makes a directory with a Compose project the current one, and returns the user's empty home directory.
 func inShop(t *testing.T) (home string) {
-	home = t.TempDir()
-	t.Setenv("HOME", home)
 	inDirectory(t, map[string]string{"shop/compose.yaml": shopProject})
 	t.Chdir("shop")
-	return home
+	return os.Getenv("HOME")
 }
 
 func mustInit(t *testing.T, args ...string) outcome {

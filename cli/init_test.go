@@ -17,6 +17,7 @@ import (
 // inDirectory makes a new directory with these files the current one.
 func inDirectory(t *testing.T, files map[string]string) {
 	t.Helper()
+	t.Setenv("HOME", t.TempDir()) // init may create a key there
 	t.Chdir(t.TempDir())
 	for name, text := range files {
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {

@@ -132,7 +132,14 @@ func TestLogsOfDebugContainer(t *testing.T) {
 }
 
 func TestSessionArgumentErrors(t *testing.T) {
-	expectFailure(t, run(t, "exec", "web", "ls", "-l"), "put -- before the command: `mainstay exec web -- ls ...`")
+	for line, want := range map[string]string{
+		"exec web":                            "and a command are required",
+		"exec --entrypoint sh web":            "--entrypoint requires --fresh",
+		"exec web ls -l":                      "no cluster found",
+		"exec --fresh --entrypoint ls web -l": "no cluster found",
+	} {
+		expectFailure(t, run(t, strings.Fields(line)...), want)
+	}
 	service := &corev1.Service{}
 	service.Spec.Ports = []corev1.ServicePort{{Name: "http", Port: 80, TargetPort: intstr.FromInt32(8080)}, {Port: 81}}
 	_, err := session.ResolvePort("18080:8080", service, clitest.EchoPod())

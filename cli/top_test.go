@@ -71,7 +71,8 @@ func TestTopNamesComposeServices(t *testing.T) {
 		report.Pods = append(report.Pods, used)
 	}
 	table.Put(report)
-	const want = "NAME CPU MEMORY db 0m 0Mi web-1 0m 0Mi web-2 0m 0Mi"
+	const want = "PROJECT SERVICE CPU MEMORY default db 0.0% 0MiB " +
+		"default web-1 0.0% 0MiB default web-2 0.0% 0MiB"
 	if got := strings.Join(strings.Fields(c.run(t, "top").out), " "); got != want {
 		t.Errorf("top printed %q, want %q", got, want)
 	}

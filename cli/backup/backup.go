@@ -24,25 +24,29 @@ const clusterBackupArg = "cluster"
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "backup",
-		GroupID: command.GroupGit,
-		Short:   "Make and list backups, and open them with restic",
-		Long: `Make and list the backups of a claim, or of the cluster itself. "password" and "repository" print what
-restic needs to open them. These two read a clone of the repository, and need no cluster.
-A volume of a Compose project is PROJECT/VOLUME.`,
+		GroupID: command.GroupDaily,
+		Short:   "Make, list and restore backups",
+		Long: `Make, list and restore the backups of a volume. "cluster" stands for the cluster's own state.
+"password" and "repository" print what restic needs to open them. These two read a clone of the
+repository, and need no cluster.
+
+A volume is PROJECT/VOLUME, or NAMESPACE/CLAIM outside of Compose projects.`,
 		Example: `  mainstay backup now shop/data
   mainstay backup list shop/data
+  mainstay backup restore shop/data
 
   export RESTIC_REPOSITORY=$(mainstay backup repository shop/data)
   export RESTIC_PASSWORD=$(mainstay backup password shop/data --key-file ~/mainstay.key)
   restic snapshots`,
 	}
-	return command.Parent(cmd, backupListCommand(), backupPasswordCommand(), backupRepositoryCommand())
+	return command.Parent(cmd,
+		backupListCommand(), backupRestoreCommand(), backupPasswordCommand(), backupRepositoryCommand())
 }
 
 func backupPasswordCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "password NAMESPACE/CLAIM|cluster",
-		Short: "Print the password of a claim's restic repository",
+		Short: "Print the password of a volume's restic repository",
 		Long: `Print the password of a claim's restic repository, or of that with the cluster's own snapshots.
 It derives from the cluster key and the names, so the claim need not exist any more.
 
@@ -66,7 +70,7 @@ The key is read from ` + secrets.KeyLocations,
 func backupRepositoryCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "repository NAMESPACE/CLAIM|cluster",
-		Short:   "Print the location of a claim's restic repository",
+		Short:   "Print the location of a volume's restic repository",
 		Example: `  mainstay backup repository shop/data`,
 		Args:    command.OneArg("NAMESPACE/CLAIM or " + clusterBackupArg),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -87,7 +91,7 @@ func ParseArg(arg string) (namespace, claim string, err error) {
 	}
 	namespace, claim, ok := composeview.ParseVolume(arg)
 	if !ok {
-		return "", "", fmt.Errorf("%q is neither NAMESPACE/CLAIM, such as shop/data, nor %s", arg, clusterBackupArg)
+		return "", "", fmt.Errorf("%q is neither a volume, such as shop/data, nor %s", arg, clusterBackupArg)
 	}
 	return namespace, claim, nil
 }
@@ -104,9 +108,9 @@ type Server interface {
 // NowCommand returns `backup now`. The caller adds the flags that configure server.
 func NowCommand(server Server) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "now NAMESPACE/CLAIM|cluster",
-		Short: "Back up a claim now, and wait for the result",
-		Long: `Back up a claim or the cluster itself, and wait for the result. No Pod is stopped outside the schedule,
+		Use:   "now [PROJECT/]VOLUME|cluster",
+		Short: "Back up a volume now, and wait for the result",
+		Long: `Back up a volume or the cluster itself, and wait for the result. Nothing is stopped outside the schedule,
 even with mainstay.dev/backup-stop. The backup continues if you interrupt the command.
 The command also accepts that earlier backups have vanished or shrunk, which ends those findings.
 
@@ -115,7 +119,7 @@ Run it on any server, as root or as the user that the server runs as. It uses th
 
 Exit codes:
   0  the backup has succeeded
-  1  it has failed, or the claim does not exist or is skipped
+  1  it has failed, or the volume does not exist or is skipped
   2  error: the result is unknown`,
 		Example: `  mainstay backup now shop/data && git push
   mainstay backup now shop/data -o json | jq -r .id`,
@@ -123,7 +127,7 @@ Exit codes:
 	}
 	format := output.AddFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		namespace, claim, err := ParseArg(args[0])
+		namespace, claim, err := findClaimOnServer(cmd, args[0])
 		if err != nil {
 			return command.UsageError(cmd, err)
 		}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/url"
@@ -21,7 +22,8 @@ import (
 
 // ListedBackup is one backup in the output of `backup list` and `backup now`.
 type ListedBackup struct {
-	Claim string `json:"claim"` // namespace/name
+	Claim  string `json:"claim"` // namespace/name
+	Volume string `json:"-"`     // its name in a Compose project, or ""
 	object.BackupSnapshot
 	Current bool `json:"current,omitempty"` // the claim would get this one if its volume were lost now
 	// BeforeCommit is the abbreviated commit whose update has waited for this backup, if any.
@@ -37,15 +39,15 @@ type backupListOptions struct {
 func backupListCommand() *cobra.Command {
 	o := &backupListOptions{}
 	cmd := &cobra.Command{
-		Use:   "list [NAMESPACE/CLAIM|cluster]",
-		Short: "List the backups of a claim, or of all claims",
-		Long: `List the newest 100 backups of each claim, as the cluster last saw them on the target. "current" marks
-the one that the claim would get if its volume were lost now.
+		Use:   "list [[PROJECT/]VOLUME|cluster]",
+		Short: "List the backups of a volume, or of all volumes",
+		Long: `List the newest 100 backups of each volume, as the cluster last saw them on the target. "current" marks
+the one that the volume would get if it were lost now.
 
-The command exits with 1 if a claim is named and has no backup.`,
+The command exits with 1 if a volume is named and has no backup.`,
 		Example: `  mainstay backup list
   mainstay backup list shop/data -o json`,
-		Args: command.AtMostOneArg("NAMESPACE/CLAIM or " + clusterBackupArg),
+		Args: command.AtMostOneArg("a volume or " + clusterBackupArg),
 		RunE: o.run,
 	}
 	o.AddFlags(cmd)
@@ -56,22 +58,13 @@ The command exits with 1 if a claim is named and has no backup.`,
 }
 
 func (o *backupListOptions) run(cmd *cobra.Command, args []string) error {
-	query := url.Values{}
-	if len(args) > 0 {
-		namespace, claim, err := ParseArg(args[0])
-		if err != nil {
-			return command.UsageError(cmd, err)
-		}
-		o.Namespace = namespace
-		query.Set("fieldSelector", "metadata.name="+claim)
-	}
 	c, err := o.Open()
 	if err != nil {
 		return err
 	}
 	var backups []*object.Backup
 	if len(args) > 0 {
-		backups, _, err = client.List[*object.Backup](cmd.Context(), c, o.Namespace, query)
+		backups, err = backupsOf(cmd.Context(), c, args[0])
 	} else {
 		backups, err = readableBackups(cmd, c)
 	}
@@ -82,6 +75,7 @@ func (o *backupListOptions) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	listed := listedBackups(backups)
+	nameVolumes(cmd.Context(), c, listed)
 	err = o.output.Write(cmd.OutOrStdout(), listed, func(w io.Writer) error { return printBackups(w, listed) })
 	switch {
 	case err != nil || len(listed) > 0:
@@ -91,6 +85,17 @@ func (o *backupListOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	_, err = fmt.Fprintln(cmd.ErrOrStderr(), "No backups found.")
 	return err
+}
+
+// backupsOf returns the Backup of the volume that arg names, if it has one.
+func backupsOf(ctx context.Context, c *client.Client, arg string) ([]*object.Backup, error) {
+	namespace, claim, err := findClaim(ctx, c, arg)
+	if err != nil {
+		return nil, err
+	}
+	query := url.Values{"fieldSelector": {"metadata.name=" + claim}}
+	backups, _, err := client.List[*object.Backup](ctx, c, namespace, query)
+	return backups, err
 }
 
 // readableBackups returns all Backups. If the user may not list them, it returns those of the client's namespace.
@@ -119,21 +124,11 @@ func listedBackups(backups []*object.Backup) []ListedBackup {
 				Claim:          b.Namespace + "/" + b.Name,
 				BackupSnapshot: s,
 				Current:        last != nil && last.ID == s.ID,
-				BeforeCommit:   firstUpdateAfter(&b.Status, s.ID),
+				BeforeCommit:   volumes.FirstUpdateAfter(&b.Status, s.ID),
 			})
 		}
 	}
 	return listed
-}
-
-// firstUpdateAfter returns the first revision that has waited for a backup, or "".
-func firstUpdateAfter(status *object.BackupStatus, id string) string {
-	for _, update := range slices.Backward(status.BeforeUpdates) {
-		if update.Snapshot == id {
-			return update.Revision
-		}
-	}
-	return ""
 }
 
 // note returns the last column of a backup's row.
@@ -153,10 +148,10 @@ func printBackups(w io.Writer, backups []ListedBackup) error {
 	if len(backups) == 0 {
 		return nil
 	}
-	rows := [][]output.Cell{output.PlainCells("CLAIM", "ID", "TIME", "AGE", "SIZE", "DUMP", "CONSISTENCY", "NOTE")}
+	rows := [][]output.Cell{output.PlainCells("VOLUME", "ID", "TIME", "AGE", "SIZE", "DUMP", "CONSISTENCY", "NOTE")}
 	for _, b := range backups {
 		rows = append(rows, output.PlainCells(
-			b.Claim,
+			output.OneLine(b.name()),
 			output.OneLine(b.ID),
 			b.Time.UTC().Format(time.RFC3339),
 			output.Ago(b.Time.Time, time.Now()),

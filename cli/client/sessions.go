@@ -24,6 +24,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/cause"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/unixsock"
 )
@@ -76,7 +78,7 @@ func (c *Client) SessionError(ctx context.Context, pod *corev1.Pod, subresource 
 		err = cmp.Or(c.DenialWithBinding(ctx, pod.Name, subresource), fmt.Errorf(hint, err, pod.Namespace))
 	}
 	action := map[string]string{"exec": "exec in", "portforward": "forward to"}[subresource]
-	return fmt.Errorf("%s pod %s: %w", action, pod.Name, err)
+	return fmt.Errorf("%s %s: %w", action, composeview.PodTitle(pod), err)
 }
 
 // lacksSessionPermission is false if the user may open a session, so that a denial has another reason.
@@ -100,6 +102,9 @@ func (c *Client) DisconnectReason(ctx context.Context, pod *corev1.Pod, subresou
 	}
 	current, err := Get[*corev1.Pod](WithOptionalReads(ctx), c, pod.Namespace, pod.Name)
 	if IsNotFound(err) || err == nil && (current.UID != pod.UID || current.DeletionTimestamp != nil) {
+		if composeview.PartOf(pod) != nil {
+			return errors.New("the container has been removed")
+		}
 		return errors.New("the Pod has been deleted")
 	}
 	return fmt.Errorf("the connection was lost; the server or the agent of node %s may have stopped", pod.Spec.NodeName)
@@ -154,4 +159,29 @@ func withoutQuorum(r Request) Request {
 	maps.Copy(query, r.Query)
 	r.Query = query
 	return r
+}
+
+// RequestOneOff sends a request for a one-off Pod, with the credentials of sessions. It returns the Pod's name.
+func (c *Client) RequestOneOff(ctx context.Context, req nodeproto.OneOffRequest) (string, error) {
+	sender := c
+	if c.localAdmin != nil {
+		config := rest.AnonymousClientConfig(c.config)
+		config.BearerToken = localSessionToken(ctx, filepath.Dir(c.kubeconfig)) // the first one may have expired
+		var err error
+		if sender, err = New(config, c.kubeconfig, c.Namespace); err != nil {
+			return "", err
+		}
+	}
+	err := sender.Get(ctx, Request{Method: http.MethodPost, Path: nodeproto.PathOneOff, Body: req}, &req)
+	if refusal, ok := errors.AsType[apiError](err); ok && refusal.code == http.StatusMethodNotAllowed {
+		return "", errors.New("the server is too old to run a service that is stopped: upgrade it")
+	}
+	return req.Pod, err
+}
+
+// RenewSessionToken replaces the short-lived credentials of OpenForSession. Call it after a long wait.
+func (c *Client) RenewSessionToken(ctx context.Context) {
+	if c.localAdmin != nil {
+		c.localAdmin.BearerToken = localSessionToken(ctx, filepath.Dir(c.kubeconfig))
+	}
 }

@@ -26,7 +26,8 @@ const (
 
 // The IDs of the groups in which the root command's help lists commands. The root must add the groups with these IDs.
 const (
-	GroupBasic      = "basic"
+	GroupDaily      = "daily"
+	GroupSetup      = "setup"
 	GroupInspect    = "cluster"
 	GroupGit        = "commit"
 	GroupManagement = "run"
@@ -35,7 +36,8 @@ const (
 // Groups returns the groups of the root command's help, in order.
 func Groups() []*cobra.Group {
 	return []*cobra.Group{
-		{ID: GroupBasic, Title: "Basic Commands:"},
+		{ID: GroupDaily, Title: "Daily Commands:"},
+		{ID: GroupSetup, Title: "Setup Commands:"},
 		{ID: GroupGit, Title: "Git Workflow Commands:"},
 		{ID: GroupInspect, Title: "Inspection and Debugging Commands:"},
 		{ID: GroupManagement, Title: "Cluster Management Commands:"},

@@ -27,18 +27,19 @@ var ForeignCommands = []foreignCommand{
 	{"create secret", "`mainstay secret create` writes an encrypted manifest to commit and push"},
 	{"create job", "commit the manifest and push; `mainstay run` starts a run of a CronJob"},
 	{
-		"apply, create, replace, expose, deploy",
+		"apply, create, replace, expose",
 		"commit the manifest and push; preview the change with `mainstay plan`",
 	},
+	{"deploy, build", "commit and push; `mainstay plan` previews the change, and `mainstay wait` waits for it"},
 	editManifest,
 	{
 		"delete, remove, rm",
 		"remove the manifest from the repository and push; `mainstay describe KIND NAME` shows its file and line",
 	},
-	{"rollback, revert, undo, rollout undo", "run `git revert COMMIT` and push; `mainstay history` lists the commits"},
+	{"rollback, undo, rollout undo", "`mainstay revert` returns to the last good commit; then commit and push"},
 	{
 		"restore, recover",
-		"a commit restores a volume: `mainstay describe backup CLAIM` prints the line for its message. " +
+		"`mainstay backup restore VOLUME` shows what would be restored, and prints the commit that does it. " +
 			"On a new machine, `mainstay up` restores the whole cluster from the repository, the key and the backups",
 	},
 	{"rollout restart", "`mainstay restart KIND NAME` edits the manifest; then commit and push"},
@@ -50,7 +51,7 @@ var ForeignCommands = []foreignCommand{
 		"the cluster syncs its branch automatically; `mainstay status` shows the progress, " +
 			"and `mainstay wait` waits for a commit",
 	},
-	{"shell, ssh", "`mainstay exec -it NAME -- sh` opens a shell in a Pod"},
+	{"shell, ssh", "`mainstay exec -it NAME -- sh` opens a shell in a container"},
 	{"attach, debug, cp", "use kubectl with the same kubeconfig; `mainstay exec NAME -- COMMAND` runs a command"},
 	{"proxy", "`mainstay port-forward NAME 8080:PORT` forwards localhost:8080 to a Pod"},
 	{
@@ -58,11 +59,21 @@ var ForeignCommands = []foreignCommand{
 		"`mainstay describe KIND NAME` shows an object's commit, author, file, line and owner",
 	},
 	{"validate, check, verify, test", "`mainstay lint` validates manifests"},
-	{"ps, ls, list", "`mainstay get pods -A` lists all Pods"},
-	{"ui, dashboard, web", "`mainstay open` opens the web UI"},
-	{"start, install, bootstrap", "`mainstay up --repo PATH` runs a cluster on this host"},
+	{"ls, list", "`mainstay ps` lists the services"},
+	{"stats", "`mainstay top` shows what each service uses"},
+	{"volume, volumes", "`mainstay get volumes` lists the volumes"},
+	{"inspect", "`mainstay describe NAME` shows a service's settings and containers"},
 	{
-		"stop, down, uninstall, destroy",
+		"stop, kill, pause",
+		"to stop a service, give it `scale: 0` in its Compose file, or `replicas: 0` in its manifest; then commit " +
+			"and push. Its data stays",
+	},
+	{"down", "to remove a project, remove it from the repository; then commit and push. Its volumes stay"},
+	{"ui, dashboard, web", "`mainstay open` opens the web UI"},
+	{"start", "to start a stopped service, remove its `scale: 0`; `mainstay up --repo PATH` runs a cluster"},
+	{"install, bootstrap", "`mainstay up --repo PATH` runs a cluster on this host"},
+	{
+		"uninstall, destroy",
 		"containers keep running when `mainstay up` exits; `mainstay up --cleanup` removes everything that it created",
 	},
 	{
@@ -126,7 +137,8 @@ func foreignCommandHint(args []string) string {
 			"or merge it into the node's existing one, and push:\n\n"+
 			"---\napiVersion: v1\nkind: Node\nmetadata:\n  name: %s\n%s", words[0], name, spec)
 	}
-	if _, isKind := object.ByName(words[0]); isKind {
+	isVerb := words[0] == "deploy" && len(rest) < 2 // and not short for deployment
+	if _, isKind := object.ByName(words[0]); isKind && !isVerb {
 		return kindCommandHint(words[0], rest)
 	}
 	for _, entry := range ForeignCommands {

@@ -28,6 +28,9 @@ func (e *Editor) candidates(ctx context.Context, a assignment) []candidate {
 	if a.container != "" {
 		return slices.Concat(e.imageRewrites(a), e.valueAdditions(ctx, a), imageAdditions(o, a, overlays))
 	}
+	if a.isRun() && o.IsFromCompose() {
+		return e.runInSettings(a)
+	}
 	current := a.field.valueIn(o)
 	var edits, last []candidate
 	switch {
@@ -61,6 +64,15 @@ func (e *Editor) withRestartInSettings(a assignment, edits []candidate) []candid
 		return []candidate{entry}
 	}
 	return append(edits, entry)
+}
+
+// runInSettings returns the edit that requests a run of a scheduled service, if the tree has a mainstay.yaml.
+func (e *Editor) runInSettings(a assignment) []candidate {
+	if e.settings() == nil {
+		return nil
+	}
+	key := object.RestartKey(a.target.Kind, a.target.Namespace, a.target.Name)
+	return []candidate{inPlace(e.settings(), assignment{field: fieldPath{"spec", "runs", key}, value: a.value})}
 }
 
 // settings returns the Cluster in mainstay.yaml, or nil.

@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
-	"github.com/mainstay-cluster/mainstay/cli/output"
 )
 
 const editHelp = `
@@ -32,7 +31,7 @@ func RestartCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "restart KIND/NAME... | [PROJECT/]SERVICE...",
 		GroupID: command.GroupGit,
-		Short:   "Edit a workload's manifest so that its Pods are replaced",
+		Short:   "Write the edit that restarts a service or a workload",
 		Long: `Set a timestamp in a workload's Pod template, or on a standalone Pod, so that the Pods are replaced.
 A Job runs again. For a Compose service, the timestamp is x-mainstay.restarted_at.` +
 			editHelp,
@@ -56,21 +55,18 @@ A Job runs again. For a Compose service, the timestamp is x-mainstay.restarted_a
 func RunCommand() *cobra.Command {
 	e := &editSession{}
 	cmd := &cobra.Command{
-		Use:     "run cronjob/NAME...",
+		Use:     "run [PROJECT/]SERVICE... | cronjob/NAME...",
 		GroupID: command.GroupGit,
-		Short:   "Edit a CronJob's manifest so that it runs once now",
-		Long: `Set a timestamp on a CronJob, so that the commit starts one Job, even if the CronJob is suspended.
+		Short:   "Write the edit that runs a scheduled service or a CronJob now",
+		Long: `Write a timestamp whose commit starts one run of a service with x-mainstay.schedule, or of a CronJob,
+even a suspended one. For a service, the timestamp is under spec.runs in mainstay.yaml.
 The commit must reach the cluster within a day.` + editHelp,
-		Example: `  mainstay run cronjob/backup -n shop`,
+		Example: `  mainstay run shop/report
+  mainstay run cronjob/backup -n shop`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			targets, err := e.parseTargets(cmd, args, checkRunnable)
 			if err != nil {
 				return err
-			}
-			if i := slices.IndexFunc(targets, func(t Target) bool { return t.Kind == "" }); i >= 0 {
-				const text = "`mainstay run` requires cronjob/NAME; for a Compose service, " +
-					"use `mainstay exec --fresh %s -- COMMAND`, or `mainstay restart %[1]s` to run it again"
-				return fmt.Errorf(text, output.OneLine(targets[i].Name))
 			}
 			return e.run(cmd, "Run", targets, func() error {
 				return e.Run(cmd.Context(), e.targets, time.Now(), e.isCommitted)

@@ -17,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
@@ -34,6 +35,9 @@ func (e *Editor) Restart(ctx context.Context, targets []Target, now time.Time) e
 	upgraded := map[Target]bool{}
 	for _, t := range targets {
 		o := e.declared(t)
+		if t.Kind == "CronJob" { // only a Compose service gets here unchecked
+			return fmt.Errorf("%s runs on a schedule: `mainstay run` starts it now", titleOf(o))
+		}
 		if err := checkRollsOut(o.Object); err != nil {
 			return fmt.Errorf("cannot restart %s (%s:%d): %w", t, o.Path, o.Line, err)
 		}
@@ -118,16 +122,22 @@ func checkRollsOut(obj object.Object) error {
 	return nil
 }
 
+var runField = fieldPath{"metadata", "annotations", object.RunRequestedAnnotation}
+
 // Run requests a run of each CronJob. isCommitted reports whether one of the files has a text in the last commit. An
 // earlier request that was never committed is replaced, so that each commit starts one run.
 func (e *Editor) Run(
 	ctx context.Context, targets []Target, now time.Time, isCommitted func(text string, files []string) bool,
 ) error {
 	var wanted []assignment
-	field := fieldPath{"metadata", "annotations", object.RunRequestedAnnotation}
 	for _, t := range targets {
 		o := e.declared(t)
-		earlier, _ := object.ParseRunRequests(field.valueIn(o)) // nil if there are none
+		if t.Kind != "CronJob" { // only a Compose service gets here unchecked
+			const text = "%s has no x-mainstay.schedule: use `mainstay exec --fresh %s COMMAND`, " +
+				"or `mainstay restart %[2]s` to run it again"
+			return fmt.Errorf(text, titleOf(o), cmp.Or(composeview.PartOf(o.Object).Argument(), t.Name))
+		}
+		earlier, _ := object.ParseRunRequests(runField.valueIn(o)) // nil if there are none
 		var requests []string
 		var last time.Time
 		for _, at := range earlier {
@@ -141,7 +151,7 @@ func (e *Editor) Run(
 		}
 		requests = append(requests, formatTime(after(last, now)))
 		requests = requests[max(len(requests)-object.MaxRunRequests, 0):]
-		wanted = append(wanted, assignment{target: t, field: field, value: strings.Join(requests, ", ")})
+		wanted = append(wanted, assignment{target: t, field: runField, value: strings.Join(requests, ", ")})
 	}
 	return e.assign(ctx, wanted)
 }

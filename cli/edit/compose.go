@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
@@ -28,6 +29,8 @@ func keyOf(o *load.Object, a assignment) string {
 	switch {
 	case !o.IsFromCompose():
 		return a.field.String()
+	case a.isRun():
+		return "spec.runs[" + object.RestartKey(a.target.Kind, a.target.Namespace, a.target.Name) + "]"
 	case a.container == "":
 		return restartKey(o).String()
 	}

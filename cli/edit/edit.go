@@ -121,6 +121,7 @@ type assignment struct {
 	container string
 }
 
+func (a assignment) isRun() bool     { return slices.Equal(a.field, runField) }
 func (a assignment) isRestart() bool { return slices.Equal(a.field, restartField(a.target.Kind)) }
 
 // assign gives fields their values. One edit may set several of them, as with an anchor or an entry in a
@@ -206,6 +207,8 @@ func (e *Editor) explain(a assignment, reasons []string) string {
 	switch {
 	case a.isRestart() && e.settings() == nil:
 		remedy = "Run `mainstay init`, and try again: the restart is then recorded in " + source.ClusterFile
+	case a.isRun() && o.IsFromCompose() && e.settings() == nil:
+		return "a run is requested in " + source.ClusterFile + ", which is missing\nRun `mainstay init`, and try again"
 	case o.Release != "":
 		remedy = fmt.Sprintf("To do it by hand, find the chart's value that sets %s to %q", a.field, a.value)
 	case err != nil:

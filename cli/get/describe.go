@@ -105,7 +105,7 @@ func (o *describeOptions) describeService(cmd *cobra.Command, args []string, not
 		return err
 	}
 	if s.Workload == nil {
-		claim, err := composeVolume(cmd.Context(), c, args[0])
+		claim, err := lookup.Volume(cmd.Context(), c, args[0])
 		if claim == nil {
 			return cmp.Or(err, notAKind)
 		}

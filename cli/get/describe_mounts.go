@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
-	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
@@ -101,17 +100,4 @@ func claimPaths(claim string, pods []*corev1.Pod) (lines []string) {
 func (d *description) volumePaths(ctx context.Context, claim *corev1.ObjectReference) {
 	pods, _, _ := client.List[*corev1.Pod](client.WithOptionalReads(ctx), d.client, claim.Namespace, nil)
 	d.lines("Path", claimPaths(claim.Name, pods))
-}
-
-// composeVolume returns the claim that VOLUME or PROJECT/VOLUME names, or nil.
-func composeVolume(ctx context.Context, c *client.Client, arg string) (object.Object, error) {
-	ctx, kind := client.WithOptionalReads(ctx), object.KindFor[*corev1.PersistentVolumeClaim]()
-	claims, err := client.ListKind(ctx, c, kind, "", nil)
-	if client.IsForbidden(err) {
-		claims, err = client.ListKind(ctx, c, kind, c.Namespace, nil)
-	}
-	if err != nil {
-		return nil, client.FirstUnexpected(err)
-	}
-	return lookup.FindVolumeOrProject(claims, arg)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/ps"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -42,9 +43,15 @@ func Command() *cobra.Command {
 		Long: `Display one or many objects, like "kubectl get". KIND can be singular, plural or a short name; "all"
 selects the most common kinds. The exit code is 1 if a named object is not found.
 
+"get projects" and "get volumes" list those of Compose. So does "get services", as a table, if all
+that runs is from Compose; "get svc" always lists Kubernetes' Services.
+
 With --at, objects are shown as they are declared in a commit of the local repository. Columns that
 only a cluster can fill, such as the number of ready Pods, are empty.`,
-		Example: `  # List Pods in all namespaces
+		Example: `  # List the volumes of a Compose project
+  mainstay get volumes shop
+
+  # List Pods in all namespaces
   mainstay get pods -A
 
   # List several kinds by label, with more columns
@@ -80,6 +87,9 @@ only a cluster can fill, such as the number of ready Pods, are empty.`,
 func (o *getOptions) run(cmd *cobra.Command, args []string) error {
 	targets, err := lookup.WithCustomKinds(lookup.ParseTargets, args, o.customKinds(cmd.Context()))
 	if err != nil {
+		if isCompose, err := o.printCompose(cmd, args); isCompose {
+			return err
+		}
 		return err
 	}
 	if err := o.validate(targets); err != nil {
@@ -96,6 +106,8 @@ func (o *getOptions) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	switch {
+	case o.meansComposeServices(cmd.Context(), c, args):
+		return ps.NewLister(cmd, c, &o.Connection, o.output).Services(args[1:])
 	case o.watch:
 		return o.watchTable(cmd, c, targets[0])
 	case o.output.IsStructured():

@@ -37,7 +37,7 @@ func Command() *cobra.Command {
 	o := &historyOptions{}
 	cmd := &cobra.Command{
 		Use:     "history [KIND/NAME]",
-		GroupID: command.GroupGit,
+		GroupID: command.GroupDaily,
 		Short:   "List deployed commits, or the commits that changed an object",
 		Long: `List the cluster's revisions, newest first: the commits that it has synced, and their results. The
 active revision is marked with an asterisk. "mainstay describe revision COMMIT" shows the details of
@@ -165,7 +165,19 @@ func Print(w io.Writer, commits []Commit, now time.Time) error {
 		}
 		rows = append(rows, row)
 	}
-	return output.WriteList(w, "", rows)
+	err := output.WriteList(w, "", rows)
+	printRecentRestores(w, commits)
+	return err
+}
+
+// printRecentRestores describes the last few commits that have restored data. The JSON has all of them.
+func printRecentRestores(w io.Writer, commits []Commit) {
+	const shown = 3
+	restoring := slices.DeleteFunc(slices.Clone(commits), func(c Commit) bool { return len(c.Restores) == 0 })
+	for _, c := range restoring[:min(shown, len(restoring))] {
+		fmt.Fprintln(w)
+		PrintRestores(w, c)
+	}
 }
 
 // imagesText abbreviates the first of a commit's digests as `docker images` does, and counts the others.

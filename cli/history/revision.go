@@ -3,6 +3,7 @@ package history
 import (
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -51,6 +52,8 @@ type Commit struct {
 	Images        []object.RevisionImage `json:"images,omitempty"`        // the digests of the affected workloads
 	Parts         []object.PartCount     `json:"parts,omitempty"`         // the counts, in the terms of Compose
 
+	Restores []object.CompletedRestore `json:"restores,omitempty"`
+
 	isRestored bool // a rollback has activated it again, so the counts and times are those of the rollback
 }
 
@@ -92,6 +95,7 @@ func CommitOf(r *object.Revision, active string) Commit {
 		ObservedUntil: s.ObservedUntil,
 		Images:        s.Images,
 		Parts:         s.Parts,
+		Restores:      s.Restores,
 
 		isRestored: isRestored,
 	}
@@ -125,6 +129,9 @@ func CommitCounts(c Commit) string {
 	text := fmt.Sprintf("+%d ~%d -%d", c.Created, c.Changed, c.Deleted)
 	if c.isRestored {
 		text = "restored"
+	}
+	if len(c.Restores) > 0 {
+		text = strings.TrimPrefix(text+" restores data", "+0 ~0 -0 ")
 	}
 	if c.Requested != nil && c.Requested.ClaimCount > 0 {
 		text += " DELETES DATA"
@@ -194,4 +201,20 @@ func PrintHeld(w io.Writer, c Commit) error {
 		fmt.Fprintf(w, "  … and %d more: `mainstay describe revision %s`\n", remaining, c.Name)
 	}
 	return commits.PrintConfirm(w, c.Confirm)
+}
+
+// PrintRestores says which data a commit has restored, and how to undo that.
+func PrintRestores(w io.Writer, c Commit) {
+	for _, r := range c.Restores {
+		text := fmt.Sprintf("restored %s from backup %s, taken at %s.", r.Volume, r.Backup, r.BackupTime)
+		if r.Backup == "" {
+			text = fmt.Sprintf("gave %s its earlier data back.", r.Volume)
+		}
+		fmt.Fprintln(w, display.ShortCommit(c.Commit), output.OneLine(text))
+		if r.Undo != "" {
+			const undo = "  To undo that, while the replaced data is kept:\n" +
+				"    git commit --allow-empty -m 'Undo the restore' -m %s && git push\n"
+			fmt.Fprintf(w, undo, output.ShellQuote(output.OneLine(r.Undo)))
+		}
+	}
 }

@@ -39,23 +39,25 @@ type logsOptions struct {
 	list          bool
 	commit        string
 
-	uid types.UID // selects one of the Pods that have had a name; "" means the newest
+	services string    // names the selected Compose services in a message; "" if the user has selected Pods
+	uid      types.UID // selects one of the Pods that have had a name; "" means the newest
 }
 
 func Command() *cobra.Command {
 	o := &logsOptions{}
 	cmd := &cobra.Command{
-		Use:     "logs POD | KIND/NAME | [PROJECT/]SERVICE | -l SELECTOR | --commit HASH",
-		GroupID: command.GroupBasic,
-		Short:   "Print the logs of a container",
-		Long: `Print the standard output and standard error of a container in a Pod.
+		Use:     "logs [[PROJECT/]SERVICE... | POD | KIND/NAME | -l SELECTOR | --commit HASH]",
+		GroupID: command.GroupDaily,
+		Short:   "Print the logs of services or containers",
+		Long: `Print the standard output and standard error of containers.
+
+A service of a Compose project is selected by its name, or as PROJECT/SERVICE if several projects
+have it. The name of a project selects all of its services. Without a name, that project is the one
+of the working directory, or the only one.
 
 With KIND/NAME, such as deployment/web or service/web, one of its Pods is selected, preferably a
 ready one. Without --container, the container is the one named by the annotation
 kubectl.kubernetes.io/default-container, or else the first.
-
-A service of a Compose project is selected by its name, or as PROJECT/SERVICE if several projects
-have it. The name of a project selects all of its services.
 
 --selector and --all-containers can select several logs. They are printed one after another or, with
 --follow, interleaved. Each line is then prefixed with its Pod and container, or its Compose service.
@@ -69,7 +71,10 @@ If POD no longer exists, or KIND/NAME has no Pods, the newest deleted Pod is sel
 
 build/NAME prints the output of a build. NAME is a Build, or an ImageBuild or Compose service for its
 newest one. If a build has failed a commit, --commit prints its output.`,
-		Example: `  # Print the logs of a Pod
+		Example: `  # Stream the logs of two services
+  mainstay logs -f web worker
+
+  # Print the logs of a Pod
   mainstay logs web-7d4b9c-x2x5p
 
   # Stream the logs of a Deployment's Pod, starting with the last 20 lines
@@ -120,9 +125,6 @@ newest one. If a build has failed a commit, --commit prints its output.`,
 func (o *logsOptions) checkArgs(cmd *cobra.Command, args []string) error {
 	_, selectorErr := labels.Parse(o.selector)
 	switch {
-	case o.selector == "" && (len(args) > 1 || len(args) == 0 && !o.list && o.commit == ""):
-		return command.UsageError(cmd, errors.New("a Pod is required: `mainstay logs POD`, "+
-			"or KIND/NAME such as deployment/web"))
 	case o.selector != "" && len(args) > 0:
 		return command.UsageError(cmd, errors.New("a Pod cannot be combined with --selector"))
 	case selectorErr != nil:
@@ -147,7 +149,7 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 	if name := buildNamed(cmd.Context(), c, args); name != "" {
 		return o.runBuild(cmd, c, name)
 	}
-	if args, err = o.resolveCompose(cmd.Context(), c, args); err != nil {
+	if args, err = o.resolveCompose(cmd, c, args); err != nil {
 		return err
 	}
 	if o.asksForList() {
@@ -158,12 +160,13 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	pods, err := o.pods(cmd.Context(), c, args, cmd.ErrOrStderr())
 	if err != nil {
-		return err
+		return o.explainMissing(cmd.Context(), c, args, err)
 	}
 	if len(pods) == 1 && pods[0].Spec.NodeName == "" {
 		problem := podproblem.DiagnosePod(pods[0])
 		reason := output.OneLine(cmp.Or(problem.Message, problem.Reason, "starting"))
-		return command.Negativef("pod %q has no logs: it is not scheduled yet: %s", pods[0].Name, reason)
+		name := cmp.Or(o.services, "pod "+strconv.Quote(pods[0].Name))
+		return command.Negativef("%s has no logs: it is not scheduled yet: %s", name, reason)
 	}
 	containers, err := o.containers(cmd.ErrOrStderr(), pods)
 	if err != nil {
@@ -177,24 +180,6 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 		noteReplacement(cmd, c, containers[0].pod)
 	}
 	return err
-}
-
-// resolveCompose turns the name of a Compose service into its workload and container, and that of a project into a
-// selector. It returns the remaining arguments.
-func (o *logsOptions) resolveCompose(ctx context.Context, c *client.Client, args []string) ([]string, error) {
-	if len(args) == 0 {
-		return nil, nil
-	}
-	s, err := lookup.Service(ctx, c, args[0])
-	switch {
-	case s.Workload != nil:
-		o.container = cmp.Or(o.container, s.Container)
-		return []string{s.Arg()}, nil
-	case s.Project != "":
-		o.selector, o.allContainers = object.ComposeProjectLabel+"="+s.Project, o.container == ""
-		return nil, nil
-	}
-	return args, err
 }
 
 // stream copies the log of one container to w, until the log ends or ctx is done.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -36,6 +37,9 @@ func (o *logsOptions) pods(
 		return []*corev1.Pod{pod}, err
 	}
 	pods, _, err := client.List[*corev1.Pod](ctx, c, c.Namespace, url.Values{"labelSelector": {o.selector}})
+	if o.services != "" {
+		pods = slices.DeleteFunc(pods, lacksLog)
+	}
 	if err == nil && len(pods) == 0 {
 		err = command.Negativef("no Pod in namespace %s matches %s", c.Namespace, o.selector)
 	}

@@ -3,6 +3,7 @@ package lookup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -51,9 +53,9 @@ func (s composeService) Arg() string {
 }
 
 // FindIn returns the service among some objects. A namespace other than "default" limits the search, unless the name
-// has a project.
+// has a project. If several projects have the service, that of the working directory counts.
 func (n serviceName) FindIn(objects []object.Object, namespace string) (found composeService, err error) {
-	var names []string
+	var names, projects []string
 	for _, obj := range objects {
 		container := composeview.ContainerOf(obj, n.Service)
 		if container == "" {
@@ -63,10 +65,14 @@ func (n serviceName) FindIn(objects []object.Object, namespace string) (found co
 		isAnywhere := n.project == "" && cmp.Or(namespace, metav1.NamespaceDefault) == metav1.NamespaceDefault
 		if isAnywhere || n.project == project || cmp.Or(n.project, namespace) == obj.GetNamespace() {
 			found = composeService{Workload: obj, Container: container}
+			projects = append(projects, project)
 			names = append(names, fullName(project, n.Service, obj.GetNamespace()))
 		}
 	}
 	if len(names) > 1 {
+		if working := WorkingProject(); n.project == "" && slices.Contains(projects, working) {
+			return serviceName{working, n.Service}.FindIn(objects, namespace)
+		}
 		const text = "several projects have a service %s: specify %s"
 		return composeService{}, fmt.Errorf(text, n.Service, strings.Join(names, " or "))
 	}
@@ -95,6 +101,9 @@ func FindVolumeOrProject(objects []object.Object, arg string) (found object.Obje
 		}
 	}
 	if len(names) > 1 {
+		if working := WorkingProject() + "/" + arg; slices.Contains(names, working) {
+			return FindVolumeOrProject(objects, working)
+		}
 		return nil, fmt.Errorf("several projects have a volume %s: specify %s", arg, strings.Join(names, " or "))
 	}
 	return found, nil
@@ -149,7 +158,9 @@ func composeWorkloads(ctx context.Context, c *client.Client, namespace string) (
 	deployments, err1 := client.ListKind(ctx, c, object.KindFor[*appsv1.Deployment](), namespace, query)
 	daemonSets, err2 := client.ListKind(ctx, c, object.KindFor[*appsv1.DaemonSet](), namespace, query)
 	jobs, err3 := client.ListKind(ctx, c, object.KindFor[*batchv1.Job](), namespace, query)
-	return slices.Concat(deployments, daemonSets, jobs), cmp.Or(err1, err2, err3)
+	cronJobs, err4 := client.ListKind(ctx, c, object.KindFor[*batchv1.CronJob](), namespace, query)
+	all := slices.Concat(deployments, daemonSets, jobs, cronJobs)
+	return all, cmp.Or(err1, err2, err3, client.IgnoreForbidden(err4))
 }
 
 // ResolveService returns the workload and the container of the Compose service that arg names, or else arg itself and
@@ -186,4 +197,61 @@ func NumberReplicas(services []*composeview.Part) []string {
 		}
 	}
 	return names
+}
+
+// Volume returns the claim that VOLUME or PROJECT/VOLUME names, or nil.
+func Volume(ctx context.Context, c *client.Client, arg string) (object.Object, error) {
+	ctx, kind := client.WithOptionalReads(ctx), object.KindFor[*corev1.PersistentVolumeClaim]()
+	claims, err := client.ListKind(ctx, c, kind, "", nil)
+	if client.IsForbidden(err) {
+		claims, err = client.ListKind(ctx, c, kind, c.Namespace, nil)
+	}
+	if err != nil {
+		return nil, client.FirstUnexpected(err)
+	}
+	return FindVolumeOrProject(claims, arg)
+}
+
+// StoppedService returns the name of the Compose service that arg names, unless that has a Pod at all times. It makes
+// the service's namespace the client's. The cluster stores nothing about a service whose profile is off, so any unknown
+// name may be one. The result is "" if arg names something else.
+func StoppedService(ctx context.Context, c *client.Client, arg string) (string, error) {
+	name, isService := ParseServiceName(arg)
+	s, err := OneService(ctx, c, arg)
+	switch {
+	case err != nil || !isService:
+		return "", err
+	case s.Workload != nil && !composeview.KeepsRunning(s.Workload):
+		return s.Container, nil
+	case s.Workload != nil || s.Project != "":
+		return "", nil
+	case name.project != "":
+		c.Namespace = composeview.NameOf(name.project)
+		return name.Service, nil
+	}
+	if _, err := client.Get[*corev1.Pod](client.WithOptionalReads(ctx), c, c.Namespace, arg); !client.IsNotFound(err) {
+		return "", nil
+	}
+	if project, err := DefaultProject(ctx, c); project == "" {
+		return "", err
+	}
+	return name.Service, nil
+}
+
+// ExplainUnknownService replaces a negative result about arg with one in Compose's terms, if the user seems to have
+// meant a service. It returns any other error unchanged.
+func ExplainUnknownService(ctx context.Context, c *client.Client, arg string, err error) error {
+	_, isUnknownKind := errors.AsType[unknownKindError](err)
+	name, isService := ParseServiceName(arg)
+	if !isService || !command.IsNegative(err) && !isUnknownKind {
+		return err
+	}
+	ctx = client.WithOptionalReads(ctx)
+	workloads, _ := composeWorkloads(ctx, c, composeview.NameOf(name.project)) // without them, err is all that is known
+	others := url.Values{"labelSelector": {"!" + object.ComposeProjectLabel}}
+	hasOthers, _ := c.Exists(ctx, object.KindFor[*corev1.Pod](), others)
+	if len(workloads) == 0 || hasOthers && name.project == "" {
+		return err
+	}
+	return command.Negativef("there is no service %q: `mainstay ps` lists the services", arg)
 }

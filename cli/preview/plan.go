@@ -39,7 +39,7 @@ func Command() *cobra.Command {
 	o := &planOptions{}
 	cmd := &cobra.Command{
 		Use:     "plan [REF|PATH]",
-		GroupID: command.GroupBasic,
+		GroupID: command.GroupDaily,
 		Short:   "Preview the changes that a commit would make",
 		Long: `Preview the changes that a commit would make to the cluster: which objects would be created, changed
 and deleted, which Pods would be replaced or kept, where new Pods would be scheduled, and which

@@ -15,7 +15,7 @@ import (
 func SecretCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "secret",
-		GroupID: command.GroupGit,
+		GroupID: command.GroupDaily,
 		Short:   "Create and edit encrypted Secrets in the working tree",
 		Long: `Create and edit encrypted Secrets in the working tree. These commands write files and never contact
 the cluster: commit and push the files to deploy them. The files have the SOPS format.
@@ -281,7 +281,7 @@ Without FILE, the key is read from ` + KeyLocations,
 	return cmd
 }
 
-const KeyLocations = `--key-file, or else from where sops looks:
+const KeyLocations = `--key-file, or else from ~/mainstay-NAME.key and from where sops looks:
 $SOPS_AGE_KEY_FILE, $SOPS_AGE_KEY, and sops/age/keys.txt in your configuration directory.`
 
 func AddKeyFileFlag(cmd *cobra.Command) {

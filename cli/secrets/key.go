@@ -14,8 +14,11 @@ import (
 	"strings"
 	"time"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // newSopsConfig is the initial .sops.yaml. Its two rules make sops encrypt the same values as Mainstay.
@@ -261,7 +264,8 @@ func (w *Workspace) PrintPublicKeys() error {
 	return err
 }
 
-// Key returns the key in KeyFile, or else all keys that sops would find. It returns nil if there is none.
+// Key returns the key in KeyFile, or else all keys that sops would find and the one that `init` has created. It returns
+// nil if there is none.
 func (w *Workspace) Key() (*agekey.Key, error) {
 	if w.KeyFile != "" {
 		return agekey.Load(w.KeyFile)
@@ -271,8 +275,10 @@ func (w *Workspace) Key() (*agekey.Key, error) {
 		sources["$SOPS_AGE_KEY"] = []byte(strings.ReplaceAll(text, " AGE-SECRET-KEY-", "\nAGE-SECRET-KEY-"))
 	}
 	files := map[string]string{"$SOPS_AGE_KEY_FILE": os.Getenv("SOPS_AGE_KEY_FILE")}
-	if path := sopsKeyFile(); exists(path) {
-		files[path] = path
+	for _, path := range []string{sopsKeyFile(), w.initKeyFile()} {
+		if exists(path) {
+			files[path] = path
+		}
 	}
 	for name, path := range files {
 		if path == "" {
@@ -285,6 +291,26 @@ func (w *Workspace) Key() (*agekey.Key, error) {
 		sources[name] = text
 	}
 	return joinKeys(sources)
+}
+
+// DefaultKeyFile returns where `init` creates the key of a cluster.
+func DefaultKeyFile(cluster string) (string, error) {
+	home, err := os.UserHomeDir()
+	return filepath.Join(home, "mainstay-"+filepath.Base(cluster)+".key"), err
+}
+
+// initKeyFile returns the DefaultKeyFile of the working directory's cluster if that has the cluster's key, or else "".
+func (w *Workspace) initKeyFile() string {
+	dir, _ := w.clusterDir(resolve(".")) // any error here means that there is no such file
+	text, _ := readFile(filepath.Join(dir, source.ClusterFile))
+	docs, _ := parseDocuments(text)
+	for _, doc := range docs {
+		name := cmp.Or(field(doc, "metadata", "name"), &yaml.Node{}).Value
+		if file, err := DefaultKeyFile(name); err == nil && w.IsKeyOf(dir, file) {
+			return file
+		}
+	}
+	return ""
 }
 
 // joinKeys merges identity files, which are keyed by the name to use in errors. It returns nil if there are none.

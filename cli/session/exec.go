@@ -13,7 +13,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/term"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/tools/remotecommand"
 	utilexec "k8s.io/client-go/util/exec"
 
@@ -21,84 +23,148 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 )
 
 // execOptions are the flags of `exec`.
 type execOptions struct {
 	client.Connection
-	container string
-	stdin     bool
-	tty       bool
-	fresh     bool
-	user      string
+	container  string
+	stdin      bool
+	tty        bool
+	fresh      bool
+	user       string
+	noTTY      bool
+	entrypoint string
+
+	args           []string // the command
+	usesEntrypoint bool
 }
 
 func ExecCommand() *cobra.Command {
 	o := &execOptions{}
 	cmd := &cobra.Command{
-		Use:     "exec POD | KIND/NAME | [PROJECT/]SERVICE -- COMMAND...",
-		GroupID: command.GroupInspect,
+		Use:     "exec [PROJECT/]SERVICE | POD | KIND/NAME [--] COMMAND...",
+		GroupID: command.GroupDaily,
 		Short:   "Run a command in a container",
-		Long: `Run a command in a container of a Pod, and exit with its exit code. This requires permission for
-pods/exec, except for root on a server. The audit log records every session.
+		Long: `Run a command in a container, and exit with its exit code. This requires permission for pods/exec,
+except for root on a server. The audit log records every session.
 
-The Pod and container are selected as in "mainstay logs". If the connection is lost, the command
-keeps running. "mainstay describe pod" shows who has run a command in a container, until the
-container is replaced.
+The container is selected as in "mainstay logs". Without --, the command gets your input and your
+terminal, as with Compose. With --, it gets them only with -i and -t, as with kubectl. If the
+connection is lost, the command keeps running. "mainstay describe" shows who has run a command in a
+container, until the container is replaced.
 
-With --fresh, the command runs in a new container with the same image, variables and mounts, even if
-the original keeps crashing. The image's entrypoint does not run. The new container is removed when
-the command exits or the connection is lost.`,
-		Example: `  # Run a command in a Pod
-  mainstay exec web-7d4b9c-x2x5p -- ls /data
+--fresh is like "docker compose run --rm": the command runs in a new container with the same image,
+variables and mounts. That container is removed when the command exits or the connection is lost.
+The service may be crashing, finished, scheduled, or in a profile that is off. If it is not running,
+COMMAND defaults to its own. A service's entrypoint runs first; that of a Pod or KIND/NAME does not.`,
+		Example: `  # Open a shell in a service
+  mainstay exec web sh
 
-  # Open a shell in a Pod of a Deployment
-  mainstay exec -it deploy/web -- sh
-
-  # Pass a file to a command in a specific container
-  mainstay exec -i db-0 -c postgres -- psql < query.sql
+  # Pass a file to a command
+  mainstay exec shop/db psql -U shop < query.sql
 
   # Repair the schema of a service that keeps crashing
-  mainstay exec --fresh web -- ./manage.py migrate shop 0041`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
-				return command.UsageError(cmd,
-					errors.New("a Pod and a command are required: `mainstay exec POD -- COMMAND`"))
-			}
-			return nil
-		},
-		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0], args[1:]) },
+  mainstay exec --fresh web ./manage.py migrate shop 0041
+
+  # Open a shell in a specific container of a Deployment's Pod
+  mainstay exec -it deploy/web -c proxy -- sh`,
+		Args: o.parseArgs,
+		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
 	}
-	cmd.SetFlagErrorFunc(execFlagError)
 	o.AddFlags(cmd)
 	o.AddNamespace(cmd)
 	f := cmd.Flags()
+	f.SetInterspersed(false) // see parseArgs
 	f.StringVarP(&o.container, "container", "c", "", "`NAME` of a container, init container or debug container")
 	f.BoolVarP(&o.stdin, "stdin", "i", false, "pass standard input to the container")
 	f.BoolVarP(&o.tty, "tty", "t", false, "allocate a TTY; requires --stdin")
+	f.BoolVarP(&o.noTTY, "no-tty", "T", false, "allocate no TTY, even on a terminal")
+	f.StringVar(&o.entrypoint, "entrypoint", "", "with --fresh, another `PROGRAM` as the entrypoint; '' for none")
 	f.BoolVar(&o.fresh, "fresh", false, "run the command in a one-off copy of the container")
 	f.StringVarP(&o.user, "user", "u", "", "run the command as this `USER[:GROUP]`, by name or number")
 	return cmd
 }
 
-func (o *execOptions) run(cmd *cobra.Command, target string, args []string) error {
-	c, err := o.OpenForSession(cmd.Context())
+var errNoCommand = errors.New("a service or a Pod, and a command are required: `mainstay exec NAME COMMAND`")
+
+// parseArgs reads the flags between the target and the command. Those after the command's first word are its own.
+func (o *execOptions) parseArgs(cmd *cobra.Command, args []string) error {
+	flags := cmd.Flags()
+	if len(args) == 0 || flags.ArgsLenAtDash() == 0 {
+		return command.UsageError(cmd, errNoCommand)
+	}
+	if o.entrypoint != "" && len(args) > 1 && args[1] != "--" { // the entrypoint is the command's first word
+		o.args = args[1:]
+	} else if len(args) > 1 {
+		if err := flags.Parse(args[1:]); err != nil {
+			return command.UsageError(cmd, err)
+		}
+		o.args = flags.Args()
+	}
+	if o.entrypoint != "" {
+		o.args = append([]string{o.entrypoint}, o.args...)
+	}
+	switch {
+	case flags.Changed("help"):
+		return pflag.ErrHelp
+	case flags.Changed("entrypoint") && !o.fresh:
+		return command.UsageError(cmd, errors.New("--entrypoint requires --fresh"))
+	case len(o.args) == 0 && (!o.fresh || flags.Changed("entrypoint")):
+		return command.UsageError(cmd, errNoCommand)
+	}
+	if flags.ArgsLenAtDash() < 0 && !flags.Changed("stdin") {
+		in, isFile := cmd.InOrStdin().(*os.File)
+		isOnTerminal := isFile && output.WidthOf(in) > 0 && output.WidthOf(cmd.OutOrStdout()) > 0
+		o.stdin, o.tty = true, o.tty || isOnTerminal
+	}
+	o.tty = o.tty && !o.noTTY
+	return nil
+}
+
+func (o *execOptions) run(cmd *cobra.Command, target string) error {
+	ctx := cmd.Context()
+	c, err := o.OpenForSession(ctx)
 	if err != nil {
 		return err
 	}
-	target, container, err := lookup.ResolveService(cmd.Context(), c, target)
+	o.usesEntrypoint = o.fresh && !cmd.Flags().Changed("entrypoint")
+	if o.fresh {
+		stopped, err := lookup.StoppedService(ctx, c, target)
+		if err != nil {
+			return err
+		}
+		if stopped != "" {
+			return o.runOneOff(cmd, c, stopped)
+		}
+	}
+	if len(o.args) == 0 { // a second database on the same files would corrupt them
+		return fmt.Errorf("%s is running, so its own command would run twice: name another one", output.OneLine(target))
+	}
+	target, container, err := lookup.ResolveService(ctx, c, target)
 	if err != nil {
 		return err
 	}
-	pod, err := lookup.SessionPod(cmd.Context(), c, target, "exec")
+	o.usesEntrypoint = o.usesEntrypoint && container != ""
+	pod, err := lookup.SessionPod(ctx, c, target, "exec")
+	if container != "" && (command.IsNegative(err) || err == nil && podstatus.PodFinished(pod)) {
+		return fmt.Errorf("service %s has no running container: --fresh runs the command in a new one", container)
+	}
 	if err != nil {
-		return err
+		return lookup.ExplainUnknownService(ctx, c, target, err)
 	}
 	container, err = lookup.SelectContainer(cmd.ErrOrStderr(), pod, cmp.Or(o.container, container))
 	if err != nil {
 		return err
 	}
+	return o.stream(cmd, c, pod, container)
+}
+
+// stream runs the command, and copies its input and output until it has exited.
+func (o *execOptions) stream(cmd *cobra.Command, c *client.Client, pod *corev1.Pod, container string) error {
 	ctx, cancel := context.WithCancel(cmd.Context())
 	defer cancel()
 	streams, restore, err := o.streams(ctx, cmd)
@@ -107,7 +173,7 @@ func (o *execOptions) run(cmd *cobra.Command, target string, args []string) erro
 	}
 	defer restore()
 	execURL := c.SessionURL(pod, "exec")
-	execURL.RawQuery = o.query(container, args, streams).Encode()
+	execURL.RawQuery = o.query(container, streams).Encode()
 	executor, err := remotecommand.NewWebSocketExecutor(c.SessionConfig(), http.MethodGet, execURL.String())
 	if err == nil {
 		err = executor.StreamWithContext(ctx, streams)
@@ -117,7 +183,8 @@ func (o *execOptions) run(cmd *cobra.Command, target string, args []string) erro
 	}
 	// client-go has no error type for a connection that ends before the command's result has arrived.
 	if err != nil && strings.HasPrefix(err.Error(), "error reading from error stream") {
-		return fmt.Errorf("the session in pod %s was disconnected: %w", pod.Name, c.DisconnectReason(ctx, pod, "exec"))
+		reason := c.DisconnectReason(ctx, pod, "exec")
+		return fmt.Errorf("the session in %s was disconnected: %w", composeview.PodTitle(pod), reason)
 	}
 	if err != nil && strings.HasSuffix(err.Error(), nodeproto.MessageNoCommand) {
 		return errors.New("the server is too old for --fresh and --user: upgrade it")
@@ -125,7 +192,7 @@ func (o *execOptions) run(cmd *cobra.Command, target string, args []string) erro
 	return c.SessionError(ctx, pod, "exec", err)
 }
 
-func (o *execOptions) query(container string, args []string, streams remotecommand.StreamOptions) url.Values {
+func (o *execOptions) query(container string, streams remotecommand.StreamOptions) url.Values {
 	query := url.Values{
 		"container": {container},
 		"stdin":     {strconv.FormatBool(o.stdin)},
@@ -134,22 +201,19 @@ func (o *execOptions) query(container string, args []string, streams remotecomma
 		"tty":       {strconv.FormatBool(streams.Tty)},
 	}
 	if !o.fresh && o.user == "" {
-		query["command"] = args
+		query["command"] = o.args
 		return query
 	}
-	query[nodeproto.ParamRun] = args
+	query[nodeproto.ParamRun] = o.args
+	if len(o.args) == 0 {
+		query.Set(nodeproto.ParamRun, "")
+	}
+	if o.usesEntrypoint {
+		query.Set(nodeproto.ParamEntrypoint, "true")
+	}
 	query.Set(nodeproto.ParamFresh, strconv.FormatBool(o.fresh))
 	query.Set(nodeproto.ParamRunAs, o.user)
 	return query
-}
-
-// execFlagError explains a flag that was meant for the command in the container.
-func execFlagError(cmd *cobra.Command, err error) error {
-	if words := cmd.Flags().Args(); len(words) > 1 { // the arguments before the flag
-		const hint = "%s; put -- before the command: `mainstay exec %s -- %s ...`"
-		err = fmt.Errorf(hint, err.Error(), words[0], strings.Join(words[1:], " "))
-	}
-	return command.UsageError(cmd, err)
 }
 
 // streams returns the standard streams for the command in the container. With --tty, the terminal is in raw mode until

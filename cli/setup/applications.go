@@ -27,6 +27,7 @@ type Application struct {
 	Objects   int           `json:"objects"`
 	Group     bool          `json:"group,omitempty"` // it only declares other applications; the table omits it
 
+	isEmpty    bool // it is a valid project, but none of its services is enabled
 	lacksRoute bool
 }
 
@@ -43,8 +44,8 @@ var statusTexts = map[survey.Status]output.Cell{
 }
 
 // ApplicationsOf returns the applications of a tree, sorted by status.
-func ApplicationsOf(survey *survey.Survey) (apps []Application) {
-	for _, v := range survey.Applications {
+func ApplicationsOf(tree *survey.Survey) (apps []Application) {
+	for _, v := range tree.Applications {
 		apps = append(apps, Application{
 			Kind:      v.Kind,
 			Namespace: v.Namespace,
@@ -55,6 +56,7 @@ func ApplicationsOf(survey *survey.Survey) (apps []Application) {
 			Group:     v.IsGroup,
 
 			lacksRoute: v.LacksRoute,
+			isEmpty:    v.IsProject() && v.Status == survey.Runs && v.Workloads == 0,
 		})
 	}
 	slices.SortStableFunc(apps, func(a, b Application) int { return a.Status.Compare(b.Status) })
@@ -75,6 +77,9 @@ func PrintApplications(w io.Writer, apps []Application) error {
 				row[0].Text = output.OneLine(app.Name)
 			}
 			row[2] = statusTexts[app.Status]
+			if app.isEmpty {
+				row[2] = output.Yellow.Cell("has no services")
+			}
 			rows = append(rows, row)
 		}
 	}
@@ -88,7 +93,10 @@ func PrintApplications(w io.Writer, apps []Application) error {
 
 // countApplications returns a line such as "3 applications: runs 2, built in 1". apps must be sorted by status.
 func countApplications(apps []Application) string {
-	apps = slices.DeleteFunc(slices.Clone(apps), func(app Application) bool { return app.Group })
+	apps = slices.DeleteFunc(slices.Clone(apps), func(app Application) bool { return app.Group || app.isEmpty })
+	if len(apps) == 0 {
+		return "No application has anything to run."
+	}
 	var counts []string
 	n, unrouted := 0, 0
 	for i, app := range apps {

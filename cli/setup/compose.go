@@ -1,95 +1,106 @@
 package setup
 
 import (
-	"cmp"
 	"context"
 	"path"
-	"regexp"
 	"slices"
-	"strings"
 
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
-	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
+	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
 
-// EnvFiles are the files with the variables of Compose projects.
-type EnvFiles struct {
-	Ignored   []string // by Git, so a cluster would not get them
-	Plain     []string // they would be committed in plain text
-	Encrypted []string
+// readDraft reads the project of an entry of spec.compose from the working tree, as it is now.
+func (in *initializer) readDraft(ctx context.Context, entry object.ComposeProjectSpec) (*project.Draft, error) {
+	files, err := in.readRepository()
+	if err != nil {
+		return nil, err
+	}
+	return project.ReadDraft(ctx, files, choiceOf(files, entry))
 }
 
-// scanProjects records the files of variables of the projects in top that would be deployed.
-func (r *Repository) scanProjects(ctx context.Context, files []filetree.Entry, top string) error {
-	own := cmp.Or(r.OwnProject, &OwnProject{})
-	for _, file := range files {
-		holds := func(dir string) bool { return isWithin(file.Path, dir) }
-		isDeployed := holds(top) && !slices.ContainsFunc(slices.Concat(own.Foreign, own.Unused), holds)
-		if compose.IsFileName(file.Path) && isDeployed || slices.Contains(own.Files, file.Path) {
-			if err := r.scanEnvFiles(ctx, r.files, file.Path); err != nil {
-				return err
-			}
+func (in *initializer) readRepository() (*source.Repository, error) {
+	tree, err := worktree.Read(in.dir, in.dir)
+	if err != nil {
+		return nil, err
+	}
+	return source.NewRepository(tree, new(filetree.DirCache)), nil
+}
+
+func choiceOf(files *source.Repository, entry object.ComposeProjectSpec) project.Choice {
+	return project.Choice{File: project.MainFile(files, entry), ComposeProjectSpec: entry}
+}
+
+// deployedProject is a Compose project that the last load has found, and that is not skipped.
+type deployedProject struct {
+	*project.Draft
+	entry   object.ComposeProjectSpec // zero if it has none
+	verdict *survey.Verdict
+}
+
+// readProjects sets in.projects and in.envFiles.
+func (in *initializer) readProjects(ctx context.Context) error {
+	files, err := in.readRepository()
+	if err != nil {
+		return err
+	}
+	in.projects, in.envFiles = nil, envFiles{}
+	scope := &source.Scope{Repository: files, Cluster: in.cluster().Spec}
+	for _, v := range in.set.Survey.Applications {
+		if !v.IsProject() || v.Skipped != nil {
+			continue
+		}
+		choices := project.ChoicesOf(scope, in.inRepository(v.Object.Place("").Path))
+		isOwn := func(c project.Choice) bool { return composeview.ObjectName(c.Name) == v.Namespace }
+		choice := choices[max(0, slices.IndexFunc(choices, isOwn))] // only the first may lack a name
+		draft, err := project.ReadDraft(ctx, files, choice)
+		if err != nil {
+			return err
+		}
+		in.projects = append(in.projects, deployedProject{draft, choice.ComposeProjectSpec, v})
+		for _, name := range draft.VariableFiles {
+			in.envFiles.add(ctx, files, name)
+		}
+		if !in.needsEnvFile(ctx, draft) {
+			isOwn := func(name string) bool { return name == path.Join(draft.Dir, project.DotEnv) }
+			in.envFiles.ignored = slices.DeleteFunc(in.envFiles.ignored, isOwn)
 		}
 	}
 	return nil
 }
 
-// scanEnvFiles records the files of variables that a project reads. It adds those beside it that have such a name,
-// because an invalid project or a disabled service is not read to the end.
-func (r *Repository) scanEnvFiles(ctx context.Context, repository *source.Repository, composeFile string) error {
-	p, _ := project.Read(ctx, repository, composeFile) // lint reports its problems
-	names := p.VariableFiles
-	dir, err := repository.Find(ctx, filetree.Parent(composeFile))
-	if err != nil {
-		return err
-	}
-	files, err := repository.List(ctx, dir)
-	for _, file := range files {
-		name := path.Base(file.Path)
-		// An ignored .env.local that nothing reads is where it belongs.
-		isVariant := strings.HasPrefix(name, ".env.") && file.Mode != filetree.ModeIgnored
-		if (isVariant || strings.HasSuffix(name, ".env")) && !templateName.MatchString(name) {
-			names = append(names, file.Path)
-		}
-	}
-	for _, link := range names {
-		if name, err := repository.RealPath(ctx, link); err == nil {
-			file, _ := repository.Find(ctx, name) // its mode says what is wrong
-			file.Path = name                      // Git may ignore one of its directories
-			r.EnvFiles.add(ctx, repository, file)
-		}
-	}
-	return err
+// envFiles are the files that Compose projects read variables from.
+type envFiles struct {
+	ignored   []string // by Git, so a cluster would not get them
+	plain     []string // they would be committed in plain text
+	encrypted []string
 }
-
-var templateName = regexp.MustCompile(`sample|example|template|\.dist$`)
 
 // add records a file once, although several links may lead to it.
-func (e *EnvFiles) add(ctx context.Context, repository *source.Repository, file filetree.Entry) {
-	if slices.Contains(slices.Concat(e.Ignored, e.Plain, e.Encrypted), file.Path) {
+func (e *envFiles) add(ctx context.Context, repository *source.Repository, link string) {
+	name, err := repository.RealPath(ctx, link)
+	if err != nil || slices.Contains(slices.Concat(e.ignored, e.plain, e.encrypted), name) {
 		return
 	}
-	switch file.Mode {
+	switch file, _ := repository.Find(ctx, name); file.Mode { // its mode says what is wrong
 	case filetree.ModeIgnored:
-		e.Ignored = append(e.Ignored, file.Path)
+		e.ignored = append(e.ignored, name)
 	case filetree.ModeFile:
 		if text, _ := repository.Read(ctx, file); encrypted.IsEncrypted(text) {
-			e.Encrypted = append(e.Encrypted, file.Path)
+			e.encrypted = append(e.encrypted, name)
 		} else if len(text) > 0 {
-			e.Plain = append(e.Plain, file.Path)
+			e.plain = append(e.plain, name)
 		}
 	}
 }
 
-// deployedEnvFiles returns nothing for a repository whose Compose files the cluster does not read.
-func (in *initializer) deployedEnvFiles() EnvFiles {
-	isProject := func(app Application) bool { return app.Kind == object.ComposeKind }
-	if in.sort != Compose && !slices.ContainsFunc(ApplicationsOf(in.set.Survey), isProject) {
-		return EnvFiles{}
-	}
-	return in.envFiles
+// ownDotEnv returns what sort of file a project's .env is.
+func ownDotEnv(ctx context.Context, d *project.Draft) (found envFiles) {
+	found.add(ctx, d.Repository, path.Join(d.Dir, project.DotEnv))
+	return found
 }

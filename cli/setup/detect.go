@@ -40,8 +40,8 @@ type Repository struct {
 	Sort  Sort
 	Paths []string // the candidates for --path
 	URLs  []string // the addresses under which its manifests seem to refer to it
-	// EnvFiles are those of the Compose projects at or below the tree's own directory.
-	EnvFiles EnvFiles
+	// LacksDockerfile is set if it has source code, but nothing that says how to build it.
+	LacksDockerfile bool
 	// OwnProject is nil unless this is an application's repository.
 	OwnProject *OwnProject
 
@@ -49,6 +49,7 @@ type Repository struct {
 	dirs      map[string]bool
 	charts    []string
 	manifests []string
+	all       []string            // its files, without hidden and ignored ones
 	declaring map[string]Sort     // the directories with applications
 	targets   map[string][]string // the directories that the applications in each directory deploy
 	bootstrap []string            // the directories that Flux itself starts at
@@ -86,6 +87,9 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 		for dir := path.Dir(file.Path); !r.dirs[dir]; dir = path.Dir(dir) {
 			r.dirs[dir] = true
 		}
+		if file.Mode == filetree.ModeFile {
+			r.all = append(r.all, file.Path)
+		}
 		if path.Base(file.Path) == "Chart.yaml" {
 			r.charts = append(r.charts, path.Dir(file.Path))
 		}
@@ -100,9 +104,10 @@ func Detect(ctx context.Context, tree filetree.Tree) (*Repository, error) {
 			r.scan(file.Path, text)
 		}
 	}
+	r.LacksDockerfile = r.hasSourceCode(own) && !slices.ContainsFunc(r.all, isDockerfile)
 	r.OwnProject = r.findOwnProject(ctx, own)
 	r.classify(own)
-	return r, r.scanProjects(ctx, files, own)
+	return r, nil
 }
 
 func isWithin(name, dir string) bool {

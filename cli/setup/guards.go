@@ -199,7 +199,7 @@ func (it item) guards(other item) bool {
 		return level != "" && level != "privileged" && other.isWorkload && other.Namespace == it.Name
 	case it.Kind == "GatewayClass": // its parameters may keep Gateways private
 		return other.Kind == "Gateway" && textAt(other.content, "spec", "gatewayClassName") == it.Name
-	case it.Namespace != other.Namespace:
+	case it.Namespace != other.Namespace, it.Kind == "TCPRoute", it.Kind == "UDPRoute": // those only open a port
 		return false
 	case survey.IsRoute(it.Kind): // it may ask for a password on a path that the other would then serve
 		theirs := backendsOf(other.Namespace, other.content)

@@ -35,7 +35,7 @@ func Command() *cobra.Command {
 	in := &initializer{}
 	cmd := &cobra.Command{
 		Use:     "init [PATH]",
-		GroupID: command.GroupBasic,
+		GroupID: command.GroupSetup,
 		Short:   "Set up a repository for Mainstay",
 		Long: `Find out what sort of repository PATH is, and which directory the server's --path should name. In
 that directory, write mainstay.yaml and, if needed, .mainstayignore. Then list what is left to do.
@@ -45,16 +45,21 @@ fetches nothing, and replaces nothing, so you can run it again. In a directory w
 manifests, it also writes a small example.
 
 In an application's own repository, the first run chooses the Compose files for production, and
-leaves out those for development and tests. If there is only a Dockerfile, it writes compose.yaml.
+leaves out those for development and tests. If there is only a Dockerfile, it writes compose.yaml,
+with the volumes, variables, port and host of Kamal's or Fly's file. Without a Dockerfile, it writes
+nothing, and exits with 1.
+
+It never changes a .env. A project that needs variables gets an encrypted envFile instead, and so
+does any entry of spec.compose whose envFile is missing. The output ends with what will run.
 
 On a terminal, the first run asks about certificates, backups and alerts. Flags can answer instead.
-Either way, it creates a key unless the repository has one.
+For those, or for an envFile, it creates a key unless the repository has one.
 
 With --skip-blocked, it also skips each application that cannot run, all that needs it, and all that
 it may guard. It lists each with its reason, so that the rest passes "mainstay lint". For that, it
 fetches charts as lint does. If a skipped policy guards the whole cluster, it warns, and keeps the
 rest. It exits with 1 if a problem remains.`,
-		Example: `  # Set up the repository that Flux or Argo CD reads
+		Example: `  # Set up an application's repository, or one that Flux or Argo CD reads
   mainstay init
 
   # Set it up for production, without questions
@@ -95,15 +100,20 @@ type initializer struct {
 	// skipsUnfetched is set if skipsBlocked has met a remote input that is not available.
 	skipsUnfetched bool
 
+	isFirstRun    bool
 	isApplication bool     // the repository has an OwnProject
 	proposals     []string // the steps that ask the user to check what was chosen for an application
-	envFiles      EnvFiles
+	warnings      []string // they follow the table of services
+	offersDotEnv  bool     // a service that is only offered loads .env
+	wroteProject  bool     // this run has written its Compose file
 	hasNewKey     bool
 
 	// The results of the last load:
 	set       load.Set
 	problems  []object.Problem
 	decisions []string
+	projects  []deployedProject
+	envFiles  envFiles
 }
 
 func (in *initializer) run(cmd *cobra.Command, dir string) error {
@@ -128,27 +138,21 @@ func (in *initializer) run(cmd *cobra.Command, dir string) error {
 		return err
 	}
 	in.dir = onDisk(in.path)
-	in.envFiles = found.EnvFiles
+	in.isFirstRun = in.isNew()
+	if in.isFirstRun && found.LacksDockerfile && found.runsNothing(in.path) {
+		return command.Negativef("%s, and run this command again. Nothing was written.", needsDockerfile)
+	}
 	in.isApplication = found.OwnProject != nil
 	if err := in.askIfNew(cmd); err != nil {
 		return err
 	}
-	if err := in.createFiles(found); err != nil {
+	if err := in.createFiles(cmd.Context(), found); err != nil {
 		return err
 	}
 	if err := in.setUpProduction(cmd); err != nil {
 		return err
 	}
-	in.loader = &load.Loader{LocalBranch: worktree.CurrentBranch(in.dir)}
-	if in.skipsBlocked {
-		in.loader = worktree.NewLoader(in.fetcher, in.dir)
-	}
-	in.loader.Survey = true
-	err = in.settle(cmd.Context(), found, firstSettings(found, in.dir, in.path))
-	if err == nil && in.skipsBlocked {
-		err = in.skipBlocked(cmd.Context(), found)
-	}
-	if err != nil {
+	if err := in.examine(cmd, found); err != nil {
 		return err
 	}
 	if err := in.print(cmd.OutOrStdout()); err != nil || !in.skipsBlocked || len(in.problems) == 0 {
@@ -156,6 +160,46 @@ func (in *initializer) run(cmd *cobra.Command, dir string) error {
 	}
 	output.PrintCauses(cmd.ErrOrStderr(), in.problems)
 	return command.Negativef("%s could not be skipped.", display.Plural(len(in.problems), "problem"))
+}
+
+// examine loads the tree, and adds the settings and the files of variables that it lacks.
+func (in *initializer) examine(cmd *cobra.Command, found *Repository) error {
+	ctx := cmd.Context()
+	in.loader = &load.Loader{LocalBranch: worktree.CurrentBranch(in.dir)}
+	if in.skipsBlocked {
+		in.loader = worktree.NewLoader(in.fetcher, in.dir)
+	}
+	in.loader.Survey = true
+	err := in.settle(ctx, found, firstSettings(found, in.dir, in.path))
+	switch {
+	case err != nil:
+	case in.skipsBlocked: // a project with empty variables would count as one that runs
+		err = in.skipBlocked(ctx, found)
+	default:
+		err = in.setUpEnvFiles(cmd, found)
+	}
+	if err == nil {
+		err = in.readProjects(ctx)
+	}
+	if err == nil {
+		in.addWarnings(ctx, found)
+	}
+	return err
+}
+
+func (in *initializer) setUpEnvFiles(cmd *cobra.Command, found *Repository) error {
+	ctx := cmd.Context()
+	err := in.readProjects(ctx)
+	if err == nil && in.isFirstRun {
+		err = in.addEnvFileEntries(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if createdAny, err := in.createEnvFiles(ctx, workspaceOf(cmd)); !createdAny {
+		return err
+	}
+	return in.settle(ctx, found, nil)
 }
 
 // choosePath returns the directory to set up. If there are several, it asks on a terminal, and fails otherwise.
@@ -251,8 +295,7 @@ func (in *initializer) isNew() bool {
 }
 
 // createFiles creates mainstay.yaml, and what an empty directory or an application needs. It replaces no file.
-func (in *initializer) createFiles(found *Repository) error {
-	isNew := in.isNew()
+func (in *initializer) createFiles(ctx context.Context, found *Repository) error {
 	const text = "# yaml-language-server: $schema=" + schemaURL + "\n" +
 		"# The cluster's settings. Its name cannot be changed once it has started.\n" +
 		"apiVersion: %s\nkind: Cluster\nmetadata:\n  name: %q\n" +
@@ -263,8 +306,8 @@ func (in *initializer) createFiles(found *Repository) error {
 	if err == nil && in.sort == Empty {
 		err = in.create("web.yaml", exampleManifest)
 	}
-	if err == nil && isNew && found.OwnProject != nil {
-		err = in.setUpOwnProject(found)
+	if err == nil && in.isFirstRun && found.OwnProject != nil {
+		err = in.setUpOwnProject(ctx, found)
 	}
 	return err
 }

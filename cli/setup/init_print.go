@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/secrets"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -23,6 +24,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
+
+// textWidth is where steps and warnings are wrapped.
+const textWidth = 100
 
 func (in *initializer) print(w io.Writer) error {
 	switch {
@@ -44,22 +48,35 @@ func (in *initializer) print(w io.Writer) error {
 	if err := output.WriteGrid(w, "  ", in.addedRows()); err != nil {
 		return err
 	}
-	if apps := ApplicationsOf(in.set.Survey); in.sort == Compose {
-		if err := PrintApplications(w, in.withSkipReasons(apps)); err != nil {
-			return err
-		}
-	} else if len(apps) > 0 {
-		fmt.Fprintf(w, "\n%s\n", countApplications(apps))
+	if err := in.printApplications(w); err != nil {
+		return err
 	}
 	fmt.Fprintln(w, "\nNext:")
 	for _, step := range in.steps() {
 		text, command, _ := strings.Cut(step, "\n")
-		fmt.Fprintln(w, "- "+strings.Join(output.Wrap(output.OneLine(text), 100), "\n  "))
+		fmt.Fprintln(w, "- "+strings.Join(output.Wrap(output.OneLine(text), textWidth), "\n  "))
 		if command != "" {
 			fmt.Fprintln(w, "    "+command)
 		}
 	}
-	return nil
+	return in.printSummary(w)
+}
+
+// printApplications says which applications run. In an application's own repository, the summary says more.
+func (in *initializer) printApplications(w io.Writer) error {
+	for _, p := range in.projects {
+		if len(p.EmptyVariables) > 0 && !in.isApplication {
+			p.verdict.Raise(survey.NeedsVariables, display.FirstFew(p.EmptyVariables))
+		}
+	}
+	apps := slices.DeleteFunc(ApplicationsOf(in.set.Survey), func(app Application) bool {
+		return in.isApplication && app.Status == survey.Runs && app.Reasons == nil
+	})
+	if in.sort == Compose || len(apps) == 0 {
+		return PrintApplications(w, in.withSkipReasons(apps))
+	}
+	_, err := fmt.Fprintf(w, "\n%s\n", countApplications(apps))
+	return err
 }
 
 // withSkipReasons adds to each application why this run has skipped it.
@@ -105,13 +122,13 @@ func (in *initializer) addedRows() (rows [][]output.Cell) {
 // steps returns what is left to do. A step's second line is a command.
 func (in *initializer) steps() (steps []string) {
 	dir, keys := output.ShellWord(in.dir), output.ShellWord(filepath.Join(in.dir, "sealed-secrets-keys.yaml"))
-	steps = slices.Concat(in.proposals, in.publicPortSteps())
+	steps = slices.Concat(in.proposals, in.emptyVariableSteps())
 	if in.hasProblem(object.CodeUnavailable) {
 		steps = append(steps, "Fetch the charts and other remote inputs, and look at them too:\n"+
 			"mainstay lock "+dir+" && mainstay init "+dir)
 	}
-	env := in.deployedEnvFiles()
-	isEncrypted := len(env.Encrypted) > 0
+	env := in.envFiles
+	isEncrypted := len(env.encrypted) > 0
 	for _, d := range in.set.Survey.Objects {
 		isEncrypted = isEncrypted || d.HasPlaceholders() && d.File.IsEncrypted(d.Place().Path)
 	}
@@ -128,11 +145,11 @@ func (in *initializer) steps() (steps []string) {
 		isEncrypted = true
 		steps = append(steps, "Keep a copy of "+in.keyFile+" in a password manager, never in Git. "+
 			"Without it, nobody can read the Secrets or the backups.")
-	} else if isEncrypted {
+	} else if isEncrypted && !in.isApplication {
 		steps = append(steps, "Give the servers the age key of the SOPS files, with --key-file.",
 			"Optionally, let Git merge branches that change the same SOPS file:\nmainstay secret merge --install")
 	}
-	toEncrypt := len(secrets) + len(in.set.Survey.Unopened) + len(env.Ignored) + len(env.Plain)
+	toEncrypt := len(secrets) + len(in.set.Survey.Unopened) + len(env.ignored) + len(in.filesToEncrypt())
 	if in.hasProblem(object.CodeMissingKey) && isEncrypted {
 		steps = append(steps, "Create the cluster key for generated passwords:\nmainstay key create")
 	} else if in.hasProblem(object.CodeMissingKey) || toEncrypt > 0 && !isEncrypted {
@@ -149,7 +166,7 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "Save the keys of the Sealed Secrets controller, and encrypt them before you commit:\n"+
 			"kubectl get secret -A -l "+sealed.KeyLabel+" -o yaml >"+keys+" && mainstay secret encrypt "+keys)
 	}
-	steps = append(steps, in.envFileSteps(env)...)
+	steps = append(steps, in.envFileSteps()...)
 	if in.sort == Compose {
 		steps = slices.Concat(steps, in.problemSteps(), in.projectSteps(), overlapSteps(in.set.Survey.Objects))
 	}
@@ -162,6 +179,12 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "Work through what is skipped. Each entry in "+source.ClusterFile+" and "+
 			source.IgnoreFile+" has its reason. Remove one, and see what it needs:\nmainstay lint "+dir)
 	}
+	return append(steps, in.lastSteps(in.startStep(isEncrypted))...)
+}
+
+// lastSteps returns the step start, or what keeps the user from taking it.
+func (in *initializer) lastSteps(start string) (steps []string) {
+	dir := output.ShellWord(in.dir)
 	if in.skipsBlocked && len(in.problems) > 0 {
 		return append(steps, "Fix what could not be skipped, and run this command again.")
 	}
@@ -169,13 +192,20 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "No workload is left, so the cluster starts empty.")
 	}
 	if len(in.problems) > 0 || len(in.set.Survey.Blockers) > 0 && !in.skipsBlocked {
+		if in.isApplication { // skipping it would leave nothing
+			return []string{"Fix what this reports, and run `mainstay init` again:\nmainstay lint " + dir}
+		}
 		return append(steps, "See what cannot run, and fix it:\nmainstay lint "+dir,
 			"Or skip it for now, with all that needs it:\nmainstay init --skip-blocked "+dir)
+	}
+	if !in.hasWorkloads() && !in.skipsBlocked && (in.sort == Plain || in.sort == Compose) {
+		return append(steps, "Nothing in this repository would run. Add a Dockerfile and a Compose file that builds "+
+			"it, or a manifest of a workload. Then run this command again.")
 	}
 	if root, _ := worktree.WorktreeRoot(in.dir); root == "" {
 		steps = append(steps, "Create a Git repository:\ngit init -b main")
 	}
-	return append(steps, in.startStep(isEncrypted))
+	return append(steps, start)
 }
 
 // guardSteps names the policies that --skip-blocked has removed, or may have, although what they guard stays.
@@ -219,21 +249,49 @@ func (in *initializer) missingSecrets() (secrets []string) {
 	return slices.Compact(slices.Sorted(slices.Values(secrets)))
 }
 
-// envFileSteps says how the variables get into Git.
-func (in *initializer) envFileSteps(env EnvFiles) (steps []string) {
-	ignored := in.onDisk(env.Ignored)
-	if files := slices.Concat(ignored, in.onDisk(env.Plain)); len(files) > 0 {
+// emptyVariableSteps lists the variables of each envFile that have no value.
+func (in *initializer) emptyVariableSteps() (steps []string) {
+	const text = "These variables of %s have no value yet: %s. Set them, or delete their lines. " +
+		"The cluster reads this file instead of .env, which stays the developers' own:\nmainstay secret edit %s"
+	for _, p := range in.projects {
+		file := output.ShellWord(filepath.Join(in.dir, p.entry.EnvFile))
+		if usual, _ := secrets.DefaultKeyFile(in.clusterName()); in.keyFile != "" && in.keyFile != usual {
+			file += " --key-file " + output.ShellWord(in.keyFile)
+		}
+		if len(p.EmptyVariables) > 0 {
+			steps = append(steps, fmt.Sprintf(text, p.Name, display.ListSome(p.EmptyVariables, 20, ", "), file))
+		}
+	}
+	return steps
+}
+
+func (in *initializer) isEmptyVariable(name string) bool {
+	has := func(p deployedProject) bool { return slices.Contains(p.EmptyVariables, name) }
+	return slices.ContainsFunc(in.projects, has)
+}
+
+// filesToEncrypt returns the plain files of variables. In an application's repository, the developers need most of
+// those as they are.
+func (in *initializer) filesToEncrypt() []string {
+	return slices.DeleteFunc(slices.Clone(in.envFiles.plain), func(name string) bool {
+		return in.isApplication && !strings.Contains(name, "prod")
+	})
+}
+
+// envFileSteps says how the variables get into Git. It never advises adding a file that Git ignores.
+func (in *initializer) envFileSteps() (steps []string) {
+	if files := in.onDisk(in.filesToEncrypt()); len(files) > 0 {
 		steps = append(steps, fmt.Sprintf("Encrypt the secret variables in %s, and check that you have missed none. "+
-			"Images, ports, paths and hosts must stay readable. Compose itself needs a plain copy:\n"+
+			"Images, ports, paths and hosts must stay readable. Compose itself can then no longer read the file:\n"+
 			"mainstay secret encrypt --keys '%s' %s", display.ListSome(files, 3, ", "),
 			secretKeysPattern(files), output.ShellWord(files[0])))
 	}
-	if len(ignored) > 0 {
-		steps = append(steps, fmt.Sprintf("Git ignores %s, so the cluster would lack those variables. "+
-			"Once a file is encrypted, add it:\ngit add --force %s", display.ListSome(ignored, 3, ", "),
-			output.ShellWord(ignored[0])))
-		steps = append(steps, "Then run this command again, so that it can look at the services:\n"+
-			"mainstay init "+output.ShellWord(in.dir))
+	if ignored := in.onDisk(in.envFiles.ignored); len(ignored) > 0 {
+		steps = append(steps, fmt.Sprintf("Git ignores %s, so the cluster lacks those variables. Leave such a file "+
+			"out of Git, which would overwrite each colleague's copy. Instead let the services read .env, give the "+
+			"project an entry like this under spec.compose in %s, and run this command again:\n"+
+			"- {files: [compose.yaml], envFile: %s}",
+			display.ListSome(ignored, 3, ", "), source.ClusterFile, productionEnvFile))
 	}
 	return steps
 }
@@ -264,12 +322,13 @@ func (in *initializer) subjects(prefix string) (names []string) {
 }
 
 func (in *initializer) problemSteps() (steps []string) {
-	if names := in.subjects("variable "); len(names) > 0 {
-		steps = append(steps, fmt.Sprintf("Set %s (%s) in the .env beside each Compose file. Mainstay does not read "+
+	if names := slices.DeleteFunc(in.subjects("variable "), in.isEmptyVariable); len(names) > 0 {
+		steps = append(steps, fmt.Sprintf("Set %s (%s) in each project's envFile or .env. Mainstay does not read "+
 			"your shell's environment.", display.Plural(len(names), "variable"), display.ListSome(names, 3, ", ")))
 	}
 	if names := in.subjects("file "); len(names) > 0 {
-		steps = append(steps, fmt.Sprintf("Add the missing files (%s).", display.ListSome(names, 3, ", ")))
+		steps = append(steps, fmt.Sprintf("Add the missing files (%s). Encrypt those with secrets first, with "+
+			"`mainstay secret encrypt`.", display.ListSome(names, 3, ", ")))
 	}
 	waits := func(v *survey.Verdict) bool { return v.Status == survey.WaitsForFiles }
 	if slices.ContainsFunc(in.set.Survey.Applications, waits) {
@@ -304,7 +363,7 @@ func (in *initializer) projectSteps() (steps []string) {
 			}
 		}
 	}
-	if mayRun {
+	if mayRun && !in.wroteProject {
 		steps = append(steps, "If Compose runs a project today, take over its volumes. Add this to its Compose file, "+
 			"and stop its containers when `mainstay status` asks for it:\nx-mainstay: {adopt: true}")
 	}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose"
 	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
@@ -18,19 +17,25 @@ import (
 // OwnProject is the Compose project of an application's repository, as `init` proposes to deploy it. Paths are relative
 // to the repository's root.
 type OwnProject struct {
-	Files      []string // in the order in which they are merged; none if there is only a Dockerfile
-	Unused     []string // the other Compose files beside them
-	Dockerfile string   // the one in the top directory, or ""
-	Contexts   []string // the directories that Files build from
-	IsNamed    bool     // Files name the project
+	Files       []string // in the order in which they are merged; none if there is only a Dockerfile
+	Unused      []string // the other Compose files beside them
+	Dockerfiles []string // see findDockerfiles
+	Contexts    []string // the directories that Files build from
+	IsNamed     bool     // Files name the project
 	// Foreign are the files and directories that must not be read: source code, tests and other main files.
 	Foreign []string
+
+	candidates map[string]composeFile // Files and Unused
+	// script is the file of the repository that runs Compose with Files, or "".
+	script string
 }
 
 var (
 	productionName = regexp.MustCompile(`^((docker-)?compose[._-]prod(uction)?|prod(uction)?[._-](docker-)?compose|` +
 		`production)\.ya?ml$`)
-	overrideName  = regexp.MustCompile(`^(docker-)?compose\.override\.ya?ml$`)
+	overrideName    = regexp.MustCompile(`^(docker-)?compose\.override\.ya?ml$`)
+	developmentName = regexp.MustCompile(`(?i)(^|[/._-])(dev|devel|develop|development|` +
+		`local|debug|tests?|ci|override)($|[/._-])`)
 	sharedName    = regexp.MustCompile(`(^|[._-])(base|common|shared)[._-]`)
 	deployDirName = regexp.MustCompile(`^(docker|compose|deploy|deployment|infra|ops)$`)
 	testDirPrefix = regexp.MustCompile(`^(.*?/)??(tests?|__tests__|e2e|spec|fixtures|testdata|examples?)/`)
@@ -90,31 +95,73 @@ func (f composeFile) contexts() (dirs []string) {
 
 // findOwnProject returns nil unless top is an application's directory, or has a Compose file for production.
 func (r *Repository) findOwnProject(ctx context.Context, top string) *OwnProject {
-	p := &OwnProject{}
-	if e, err := r.files.Find(ctx, path.Join(top, "Dockerfile")); err == nil && e.Mode == filetree.ModeFile {
-		p.Dockerfile = e.Path
-	}
-	candidates := r.composeCandidates(ctx, top)
-	names := slices.SortedFunc(maps.Keys(candidates), func(a, b string) int {
-		return cmp.Or(strings.Count(a, "/")-strings.Count(b, "/"), strings.Compare(a, b))
+	p := &OwnProject{candidates: r.composeCandidates(ctx, top)}
+	isAlone := !r.deploysOtherwise(top, p.candidates)
+	p.Dockerfiles = slices.DeleteFunc(r.findDockerfiles(top), func(name string) bool {
+		return path.Dir(name) != top && !isAlone // it belongs to one of several projects
 	})
-	p.Files = chooseFiles(names, candidates)
-	for _, name := range p.Files {
-		for _, dir := range candidates[name].contexts() {
-			p.Contexts = append(p.Contexts, path.Join(path.Dir(p.Files[0]), dir))
-		}
-		p.IsNamed = p.IsNamed || candidates[name]["name"] != nil
+	files := chooseFiles(p.names(), p.candidates)
+	if listed, script := r.findComposeCommand(ctx, top, files, p.candidates); listed != nil {
+		files, p.script = listed, script
 	}
-	if len(p.Files) == 0 && p.Dockerfile != "" && !r.deploysOtherwise(top) {
-		p.Contexts = []string{top}
+	r.useFiles(p, top, files)
+	hasProductionFile := slices.ContainsFunc(files, isProductionFile)
+	buildsNothing := len(p.Contexts) == 0 && len(p.Dockerfiles) > 0
+	if buildsNothing && !hasProductionFile && r.readHosting(ctx, top).File != "" {
+		r.useFiles(p, top, nil) // that file describes production
 	}
-	isApplication := len(p.Contexts) > 0 || p.Dockerfile != "" && len(p.Files) > 0
-	if !isApplication && !slices.ContainsFunc(p.Files, isProductionFile) {
+	hasCode := len(p.Dockerfiles) > 0 || isAlone && r.hasSourceCode(top)
+	switch {
+	case len(p.Files) == 0 && len(p.Dockerfiles) > 0 && isAlone:
+	case len(p.Files) == 0:
+		return nil
+	case !hasCode && len(p.Contexts) == 0 && !hasProductionFile:
 		return nil
 	}
-	p.Unused = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(p.Files, name) })
-	p.Foreign = r.foreignPaths(p, top)
 	return p
+}
+
+// names returns the paths of all Compose files, the outermost first.
+func (p *OwnProject) names() []string {
+	return slices.SortedFunc(maps.Keys(p.candidates), func(a, b string) int {
+		return cmp.Or(strings.Count(a, "/")-strings.Count(b, "/"), strings.Compare(a, b))
+	})
+}
+
+// useFiles sets p.Files, and all that follows from them.
+func (r *Repository) useFiles(p *OwnProject, top string, files []string) {
+	p.Files, p.Contexts = files, nil
+	p.IsNamed = false
+	for _, name := range files {
+		for _, dir := range p.candidates[name].contexts() {
+			p.Contexts = append(p.Contexts, path.Join(path.Dir(files[0]), dir))
+		}
+		p.IsNamed = p.IsNamed || p.candidates[name]["name"] != nil
+	}
+	p.Unused = slices.DeleteFunc(p.names(), func(name string) bool { return slices.Contains(files, name) })
+	p.Foreign = r.foreignPaths(p, top)
+}
+
+// alternatives returns the lists of files that make up a whole project. The first one is p.Files.
+func (p *OwnProject) alternatives() [][]string {
+	all := [][]string{p.Files}
+	add := func(files ...string) {
+		if !slices.ContainsFunc(all, func(other []string) bool { return slices.Equal(other, files) }) {
+			all = append(all, files)
+		}
+	}
+	for _, name := range slices.DeleteFunc(p.names(), isForDevelopment) {
+		if p.candidates[name].isCompletedBy(nil) {
+			add(name)
+		}
+		for _, base := range p.names() {
+			isBase := compose.IsFileName(base) && !compose.IsFileName(name) && path.Dir(base) == path.Dir(name)
+			if isBase && p.candidates[name].isCompletedBy(p.candidates[base]) {
+				add(base, name)
+			}
+		}
+	}
+	return all
 }
 
 // composeCandidates returns the Compose files in top and in those of its children that are named for deployment.
@@ -138,6 +185,7 @@ func (r *Repository) composeCandidates(ctx context.Context, top string) map[stri
 	return candidates
 }
 
+func isForDevelopment(name string) bool { return developmentName.MatchString(name) }
 func isProductionFile(name string) bool { return productionName.MatchString(path.Base(name)) }
 func isOverrideFile(name string) bool   { return overrideName.MatchString(path.Base(name)) }
 
@@ -171,11 +219,17 @@ func chooseFiles(names []string, files map[string]composeFile) []string {
 	return slices.DeleteFunc([]string{base, production}, func(name string) bool { return name == "" })
 }
 
-// deploysOtherwise reports whether top has workloads, charts or Compose projects, apart from those of tests.
-func (r *Repository) deploysOtherwise(top string) bool {
+// deploysOtherwise reports whether top has workloads, charts or Compose projects, apart from those of tests and own.
+func (r *Repository) deploysOtherwise(top string, own map[string]composeFile) bool {
 	return slices.ContainsFunc(r.manifests, func(name string) bool {
-		return isWithin(name, top) && testDirOf(name, top) == "" && r.deploys(name)
+		isOwnOrTest := own[name] != nil || testDirOf(name, top) != ""
+		return isWithin(name, top) && !isOwnOrTest && r.deploys(name)
 	})
+}
+
+// runsNothing reports whether top has no file that would run something.
+func (r *Repository) runsNothing(top string) bool {
+	return (r.Sort == Empty || r.Sort == Plain) && !r.deploysOtherwise(top, nil)
 }
 
 // deploys reports whether a file would run something.
@@ -193,8 +247,9 @@ func testDirOf(name, top string) string {
 
 // foreignPaths returns the value of OwnProject.Foreign.
 func (r *Repository) foreignPaths(p *OwnProject, top string) (paths []string) {
+	isAllSource := slices.Contains(p.Contexts, top) || len(p.Files) == 0 || r.hasSourceCode(top)
 	for dir := range r.dirs {
-		isSource := slices.Contains(p.Contexts, dir) || path.Dir(dir) == top && slices.Contains(p.Contexts, top)
+		isSource := slices.Contains(p.Contexts, dir) || path.Dir(dir) == top && isAllSource
 		if isSource && dir != top && isWithin(dir, top) {
 			paths = append(paths, dir)
 		}

@@ -1,17 +1,16 @@
 package setup
 
 import (
+	"context"
 	"fmt"
-	"net/netip"
-	"os"
 	"path"
-	"regexp"
+	"path/filepath"
 	"slices"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	sigsyaml "sigs.k8s.io/yaml"
 
+	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -19,71 +18,152 @@ import (
 
 // setUpOwnProject records which files of an application's repository are deployed, and which are not read. It is only
 // for a new cluster, because another choice would change what runs.
-func (in *initializer) setUpOwnProject(found *Repository) error {
+func (in *initializer) setUpOwnProject(ctx context.Context, found *Repository) error {
 	p := found.OwnProject
-	var err error
+	in.askForFiles(found)
+	prepare := in.offerProductionFile
 	if len(p.Files) == 0 {
-		err = in.writeComposeFile(p)
-	} else {
-		err = in.addSettings([]Setting{in.composeSetting(p)})
+		prepare = in.writeComposeFile
 	}
+	if err := prepare(ctx, found); err != nil {
+		return err
+	}
+	entry := in.entryFor(p.Files)
+	if !p.IsNamed && (in.path == "." || path.Dir(p.Files[0]) != in.path) {
+		entry.Name = in.clusterName() // rather than default or docker
+	}
+	draft, err := in.readDraft(ctx, entry)
 	if err != nil {
 		return err
 	}
-	in.proposals = in.describeOwnProject(found)
+	if in.needsEnvFile(ctx, draft) {
+		entry.EnvFile = path.Join(entry.Dir(), productionEnvFile)
+	}
+	if err := in.addSettings([]Setting{composeSetting(entry)}); err != nil {
+		return err
+	}
+	in.proposals = slices.Concat(in.choiceSteps(found), in.proposals)
+	in.warnAboutUnusedFiles(p, draft)
 	const comment = "The application's own files. Builds still use them, but they are not read as manifests."
 	_, err = in.ignore(in.onDisk(p.Foreign), comment)
 	return err
 }
 
-// composeSetting returns the project's entry of spec.compose.
-func (in *initializer) composeSetting(p *OwnProject) Setting {
-	var choice object.ComposeProjectSpec
-	for _, name := range p.Files {
-		choice.Files = append(choice.Files, strings.TrimPrefix(name, in.path+"/"))
+// askForFiles lets a user at a terminal choose the Compose files, unless the repository says which it deploys.
+func (in *initializer) askForFiles(found *Repository) {
+	p := found.OwnProject
+	all := p.alternatives()
+	if len(p.Files) == 0 || p.script != "" || len(all) < 2 {
+		return
 	}
-	if !p.IsNamed && (in.path == "." || path.Dir(p.Files[0]) != in.path) {
-		choice.Name = in.clusterName() // rather than default or docker
+	var options []string
+	for _, files := range all {
+		options = append(options, strings.Join(in.onDisk(files), " + "))
 	}
-	text, _ := sigsyaml.Marshal(choice) // it has only texts
-	return Setting{Field: "compose", Value: string(text), label: strings.Join(choice.Files, " + ")}
+	chosen, _ := in.choose("Which Compose files does production run?", options...)
+	found.useFiles(p, in.path, all[chosen])
 }
 
-var exposedPort = regexp.MustCompile(`(?im)^\s*EXPOSE\s+(\d+)(/tcp)?(\s|$)`)
+// entryFor returns an entry of spec.compose with files of the repository.
+func (in *initializer) entryFor(files []string) (entry object.ComposeProjectSpec) {
+	for _, name := range files {
+		entry.Files = append(entry.Files, relativePath(in.path, name))
+	}
+	return entry
+}
 
-// writeComposeFile writes a project that builds and runs the Dockerfile.
-func (in *initializer) writeComposeFile(p *OwnProject) error {
-	dockerfile, err := os.ReadFile(in.onDisk([]string{p.Dockerfile})[0])
-	if err != nil {
+func composeSetting(entry object.ComposeProjectSpec) Setting {
+	var text string
+	if entry.Name != "" {
+		text = "name: " + yamlText(entry.Name)
+	}
+	text += "files:\n" + yamlText(entry.Files)
+	if entry.EnvFile != "" {
+		text += "envFile: " + yamlText(entry.EnvFile)
+	}
+	return Setting{Field: "compose", Value: text, label: strings.Join(entry.Files, " + ")}
+}
+
+func yamlText(value any) string {
+	text, _ := sigsyaml.Marshal(value) // it has only texts
+	return string(text)
+}
+
+// writeComposeFile writes a project that builds and runs the Dockerfiles.
+func (in *initializer) writeComposeFile(ctx context.Context, found *Repository) error {
+	p, name := found.OwnProject, "compose.yaml"
+	if len(p.candidates) > 0 { // `docker compose up` must keep finding the developers' file
+		name = productionFile
+	}
+	p.Files, p.IsNamed = []string{path.Join(in.path, name)}, true
+	services := in.newServices(ctx, found, in.path)
+	const lost = "Check %s. Files that a service writes, such as uploads or SQLite, are lost with each deploy unless " +
+		"they are on a volume. The file has the lines for that, and for env_file. Add a database if you need one."
+	in.proposals, in.wroteProject = append(in.proposals, fmt.Sprintf(lost, filepath.Join(in.dir, name))), true
+	for _, s := range services {
+		if len(s.Omitted) > 0 {
+			const text = "%s has its variables, volumes and port from %s. Not taken over: %s."
+			in.warnings = append(in.warnings, fmt.Sprintf(text, s.name, s.File, strings.Join(s.Omitted, ", ")))
+		}
+	}
+	return in.create(name, fmt.Sprintf("name: %q\n", in.clusterName())+composeText(services, ""))
+}
+
+// offerProductionFile writes an override for a project that looks like the developers' own. It rests on guesses, so it
+// is deployed only if the user says so.
+func (in *initializer) offerProductionFile(ctx context.Context, found *Repository) error {
+	p := found.OwnProject
+	draft, err := in.readDraft(ctx, in.entryFor(p.Files))
+	if err != nil || slices.ContainsFunc(p.names(), isProductionFile) {
 		return err
 	}
-	text := fmt.Sprintf("name: %q\nservices:\n  web:\n    build: .\n    restart: unless-stopped\n", in.clusterName())
-	const host = "    # x-mainstay: {host: www.example.com, port: %s}\n"
-	if all := exposedPort.FindAllSubmatch(dockerfile, -1); all != nil {
-		port := all[len(all)-1][1] // the last stage is the one that runs
-		text += fmt.Sprintf("    ports: [\"%s:%[1]s\"]\n", port)
-		text += "    # With a host name instead of ports, it gets HTTPS, and a deploy fails no request:\n"
-		text += fmt.Sprintf(host, port)
-	} else {
-		text += "    # To serve it, give it a host name, and name the port that it listens on:\n"
-		text += fmt.Sprintf(host, "8080")
+	facts, overrides := developmentSigns(ctx, draft)
+	if overrides == "" {
+		return nil
 	}
-	return in.create("compose.yaml", text)
+	var added []newService
+	if len(p.Contexts) == 0 {
+		isTaken := func(s newService) bool { return slices.Contains(draft.ServiceNames(), s.name) }
+		added = slices.DeleteFunc(in.newServices(ctx, found, draft.Dir), isTaken)
+	}
+	name := path.Join(draft.Dir, productionFile)
+	question := fmt.Sprintf("%s looks like a file for development: %s.", p.Files[0], strings.Join(facts, "; "))
+	answer, isAnswered := in.choose(question, "reset that in a new "+name, "deploy it as it is")
+	step := "Check " + name + ", which resets settings for development."
+	if strings.Contains(overrides, "volumes:") {
+		step += " It no longer mounts the source code, so files that the application writes there, such as uploads " +
+			"or SQLite, are lost with each deploy unless you give them a volume."
+	}
+	for _, s := range added {
+		step += " It also builds the service " + s.name + "."
+		in.offersDotEnv = in.offersDotEnv || s.dotEnv != ""
+	}
+	switch {
+	case !isAnswered:
+		step += " It is not used yet: add it to the project's files in " + source.ClusterFile + ".\n" +
+			"mainstay init " + output.ShellWord(in.dir) + "   # then shows what will run"
+	case answer == 0:
+		p.Files = append(p.Files, name)
+	default:
+		return nil
+	}
+	in.proposals = append(in.proposals, step)
+	header := "# What differs in production. Only Mainstay reads this file, once " + source.ClusterFile + " lists it.\n"
+	return in.create(relativePath(in.path, name), header+composeText(added, overrides))
 }
 
-// describeOwnProject returns the steps that ask the user to check the proposal.
-func (in *initializer) describeOwnProject(found *Repository) (steps []string) {
+// choiceSteps asks the user to check which files are deployed.
+func (in *initializer) choiceSteps(found *Repository) (steps []string) {
 	p := found.OwnProject
 	list := func(names []string) string { return display.ListSome(in.onDisk(names), 5, ", ") }
-	if len(p.Files) > 0 && len(p.Unused) > 0 {
+	if len(p.Unused) > 0 {
 		const text = "Check the choice of Compose files in %s. Deployed: %s. Not used: %s."
 		steps = append(steps, fmt.Sprintf(text, source.ClusterFile, list(p.Files), list(p.Unused)))
 	}
-	if len(p.Contexts) == 0 && p.Dockerfile != "" {
-		steps = append(steps, "No service is built from the Dockerfile. To deploy each push, give one `build: .`")
-	}
 	withWorkloads := slices.DeleteFunc(slices.Clone(p.Foreign), func(dir string) bool {
-		deploys := func(name string) bool { return name != dir && isWithin(name, dir) && found.deploys(name) }
+		deploys := func(name string) bool {
+			return p.candidates[name] == nil && isWithin(name, dir) && found.deploys(name)
+		}
 		return !slices.ContainsFunc(found.manifests, deploys)
 	})
 	if len(withWorkloads) > 0 {
@@ -91,50 +171,4 @@ func (in *initializer) describeOwnProject(found *Repository) (steps []string) {
 		steps = append(steps, fmt.Sprintf(text, list(withWorkloads), source.IgnoreFile))
 	}
 	return steps
-}
-
-// publicPortSteps lists the ports that Compose projects publish on other addresses than loopback.
-func (in *initializer) publicPortSteps() []string {
-	var ports []string
-	for _, d := range in.set.Survey.Objects {
-		project := d.Object.GetLabels()[object.ComposeProjectLabel]
-		if project == "" {
-			continue
-		}
-		service := d.Object.GetLabels()[object.ComposeServiceLabel]
-		for _, port := range publicPorts(d.Object) {
-			ports = append(ports, fmt.Sprintf("%s of %s/%s", port, project, service))
-		}
-	}
-	if len(ports) == 0 {
-		return nil
-	}
-	const text = "Check the ports that will be public: %s. To keep one private, remove it, or put 127.0.0.1: before it."
-	return []string{fmt.Sprintf(text, strings.Join(slices.Compact(ports), ", "))}
-}
-
-func publicPorts(obj object.Object) (ports []string) {
-	add := func(port int32, protocol corev1.Protocol) {
-		ports = append(ports, strings.TrimSuffix(strings.ToLower(fmt.Sprintf("%d/%s", port, protocol)), "/tcp"))
-	}
-	if service, ok := obj.(*corev1.Service); ok && service.Spec.Type == corev1.ServiceTypeLoadBalancer {
-		for _, p := range service.Spec.Ports {
-			add(p.Port, p.Protocol)
-		}
-	}
-	spec, _ := object.PodSpec(obj)
-	if spec == nil {
-		return ports
-	}
-	if spec.HostNetwork {
-		return []string{"all"}
-	}
-	for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
-		for _, p := range c.Ports {
-			if address, _ := netip.ParseAddr(p.HostIP); p.HostPort != 0 && !address.IsLoopback() {
-				add(p.HostPort, p.Protocol)
-			}
-		}
-	}
-	return ports
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -38,7 +39,9 @@ type production struct {
 	acmeEmail, backups, alerts string
 	keyFile                    string
 
-	isInteractive bool // the choices were asked for on a terminal
+	isInteractive bool           // the choices were asked for on a terminal
+	answers       *bufio.Scanner // set if isInteractive is
+	questions     io.Writer
 }
 
 // choice is a flag of `init` that is also a question.
@@ -125,6 +128,7 @@ func (p *production) ask(in io.Reader, out io.Writer) error {
 	p.isInteractive = true
 	fmt.Fprintln(out, "Three questions set up the cluster for production. Press Enter to skip one.")
 	lines := bufio.NewScanner(in)
+	p.answers, p.questions = lines, out
 	for _, c := range p.choices() {
 		for {
 			fmt.Fprintf(out, "%s:\n> ", c.question)
@@ -140,6 +144,27 @@ func (p *production) ask(in io.Reader, out io.Writer) error {
 		}
 	}
 	return nil
+}
+
+// choose asks for one of several options, and returns its index. ok is false unless somebody has answered.
+func (p *production) choose(question string, options ...string) (index int, ok bool) {
+	if p.answers == nil {
+		return 0, false
+	}
+	fmt.Fprintln(p.questions, strings.Join(output.Wrap(output.OneLine(question), textWidth), "\n"))
+	for i, option := range options {
+		fmt.Fprintf(p.questions, "%3d  %s\n", i+1, output.OneLine(option))
+	}
+	for {
+		fmt.Fprint(p.questions, "Which one? [1] ")
+		if !p.answers.Scan() {
+			return 0, false
+		}
+		n, err := strconv.Atoi(cmp.Or(strings.TrimSpace(p.answers.Text()), "1"))
+		if err == nil && n >= 1 && n <= len(options) {
+			return n - 1, true
+		}
+	}
 }
 
 // askIfNew asks the questions if the command runs on a terminal, for the first time, and without their flags.
@@ -158,7 +183,7 @@ func (in *initializer) setUpProduction(cmd *cobra.Command) error {
 	if !in.hasChoices() && !in.isInteractive && in.keyFile == "" {
 		return nil
 	}
-	w := &secrets.Workspace{In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(), OmitsAdvice: true}
+	w := workspaceOf(cmd)
 	if err := in.ensureKey(w); err != nil {
 		return err
 	}
@@ -174,14 +199,15 @@ func (in *initializer) setUpProduction(cmd *cobra.Command) error {
 	return in.setUpBackups(cmd.Context(), w)
 }
 
-// defaultKeyFile returns where the key is created without --key-file.
-func (in *initializer) defaultKeyFile() (string, error) {
-	home, err := os.UserHomeDir()
-	return filepath.Join(home, "mainstay-"+in.clusterName()+".key"), err
+func workspaceOf(cmd *cobra.Command) *secrets.Workspace {
+	return &secrets.Workspace{In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr(), OmitsAdvice: true}
 }
 
 func (in *initializer) ensureKey(w *secrets.Workspace) error {
-	usual, err := in.defaultKeyFile()
+	if in.hasNewKey {
+		return nil
+	}
+	usual, err := secrets.DefaultKeyFile(in.clusterName())
 	if err != nil && in.keyFile == "" {
 		return fmt.Errorf("choose a file for the key with --key-file: %w", err)
 	}

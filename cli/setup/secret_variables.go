@@ -9,10 +9,13 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 )
 
+// assignedValue spans lines if it is quoted. The last line of a key in base64 must not be taken for a variable's name.
+const assignedValue = `((?:"(?:[^"\\]|\\.)*"|'[^']*')?.*)`
+
 var (
 	// usualSecretName begins the suggested pattern, so that it also covers variables that are added later.
 	usualSecretName = regexp.MustCompile(`PASS|SECRET|TOKEN|KEY`)
-	assignment      = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*=(.*)$`)
+	assignment      = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*=` + assignedValue + `$`)
 )
 
 // secretKeysPattern returns the value of `secret encrypt --keys` for files of variables. It reads them from the disk,

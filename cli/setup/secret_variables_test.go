@@ -23,7 +23,8 @@ IMAGE=app:1@sha256:abc
 	if err := os.WriteFile(filepath.Join(in.dir, ".env"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	step := in.envFileSteps(EnvFiles{Ignored: []string{".env"}})[0]
+	in.envFiles.plain = []string{".env"}
+	step := in.envFileSteps()[0]
 	keys := regexp.MustCompile(strings.Split(step, "'")[1])
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(line, "=")

@@ -60,7 +60,7 @@ const unknownKeyFile = "KEY"
 
 // earlierKeyFile returns the file in which an earlier run has created the repository's key, or unknownKeyFile.
 func (in *initializer) earlierKeyFile() string {
-	file, err := in.defaultKeyFile()
+	file, err := secrets.DefaultKeyFile(in.clusterName())
 	if err != nil || !new(secrets.Workspace).IsKeyOf(in.dir, file) {
 		return unknownKeyFile
 	}

@@ -35,6 +35,9 @@ func (in *statusInput) composeProjects(notReady []Workload, find composeview.Fin
 		if part == nil || part.Kind != composeview.Service || !part.IsMain(object.KindOf(obj).Kind) {
 			continue
 		}
+		if composeview.IsScheduledRun(obj) {
+			continue
+		}
 		p := cmp.Or(byName[part.Project], &ComposeProject{Name: part.Project})
 		byName[p.Name] = p
 		spec, _ := object.PodSpec(obj)

@@ -45,6 +45,7 @@ func readStatusInput(ctx context.Context, c *client.Client, query url.Values) (*
 	if err != nil {
 		return nil, err
 	}
+	in.pods = slices.DeleteFunc(in.pods, func(pod *corev1.Pod) bool { return object.IsOneOff(pod) })
 	g, ctx := errgroup.WithContext(client.WithOptionalReads(ctx))
 	g.Go(func() (err error) {
 		in.cluster, err = client.Cluster(ctx, c, query)

@@ -36,7 +36,7 @@ func Command() *cobra.Command {
 	o := &statusOptions{}
 	cmd := &cobra.Command{
 		Use:     "status",
-		GroupID: command.GroupBasic,
+		GroupID: command.GroupDaily,
 		Short:   "Show health and sync status",
 		Long: `Show the cluster's health and sync status: what is failing and why, the head of the branch, the
 active commit, servers, nodes and Pods, the workloads that are not ready, and recent warnings.

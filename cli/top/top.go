@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	metricsv1beta1 "k8s.io/metrics/pkg/apis/metrics/v1beta1"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
@@ -56,14 +57,14 @@ func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "top [pods|nodes] [NAME] | PROJECT | [PROJECT/]SERVICE",
 		GroupID: command.GroupInspect,
-		Short:   "Show CPU and memory usage of Pods or nodes",
-		Long: `Show the CPU and memory usage of Pods or nodes. CPU is the average over the last ten seconds, in
-millicores. Memory is the working set, which excludes reclaimable file cache. Autoscalers and
-"kubectl top" use the same metrics.
+		Short:   "Show CPU and memory usage of services, Pods or nodes",
+		Long: `Show the CPU and memory usage of services, Pods or nodes. CPU is the average over the last ten seconds:
+in percent of one core for Compose services, and otherwise in millicores. Memory is the working set,
+which excludes reclaimable file cache. Autoscalers and "kubectl top" use the same metrics.
 
 With --recommend, print the requests to commit for each workload, or for the one named as KIND/NAME.
 They are the 90th percentile of its usage plus 15%, and more after an OOM kill.`,
-		Example: `  # Show Pods in the default namespace
+		Example: `  # Show all Compose projects, or without any, the Pods in the default namespace
   mainstay top
 
   # Show Pods in all namespaces, sorted by memory
@@ -115,6 +116,9 @@ func (o *topOptions) parse(args []string) (resource string, query url.Values, er
 
 // resolveCompose turns the name of a Compose service or project into flags. It returns the remaining arguments.
 func (o *topOptions) resolveCompose(ctx context.Context, args []string) ([]string, error) {
+	if len(args) == 0 && !o.output.IsStructured() {
+		o.selectAllProjects(ctx)
+	}
 	if len(args) != 1 {
 		return args, nil
 	}
@@ -134,6 +138,18 @@ func (o *topOptions) resolveCompose(ctx context.Context, args []string) ([]strin
 	}
 	o.Namespace, o.containers = c.Namespace, true
 	return nil, nil
+}
+
+// selectAllProjects looks beyond the namespace default if the cluster has Compose projects, since each has its own.
+func (o *topOptions) selectAllProjects(ctx context.Context) {
+	c, err := o.Open() // run reports the error
+	if err != nil || o.Namespace != "" || c.Namespace != metav1.NamespaceDefault {
+		return
+	}
+	query := url.Values{"labelSelector": {object.ComposeProjectLabel}}
+	if hasProjects, _ := c.Exists(ctx, object.KindFor[*corev1.Pod](), query); hasProjects {
+		o.AllNamespaces, o.containers = true, true
+	}
 }
 
 func (o *topOptions) run(cmd *cobra.Command, args []string) error {
@@ -171,6 +187,9 @@ func (o *topOptions) run(cmd *cobra.Command, args []string) error {
 		return o.output.Encode(cmd.OutOrStdout(), rows)
 	}
 	if len(rows) == 0 {
+		if o.containers {
+			resource = "containers"
+		}
 		const text = "No %s found with metrics. The first metrics take 20 seconds.\n"
 		_, err = fmt.Fprintf(cmd.ErrOrStderr(), text, resource)
 		return err
@@ -228,14 +247,26 @@ func (o *topOptions) podRows(pods []metricsv1beta1.PodMetrics) []usageRow {
 	return rows
 }
 
+// serviceGrid shows usage as `docker compose stats` does.
+func serviceGrid(rows []usageRow) [][]output.Cell {
+	grid := [][]output.Cell{output.PlainCells("PROJECT", "SERVICE", "CPU", "MEMORY")}
+	for _, r := range rows {
+		cpu := fmt.Sprintf("%.1f%%", float64(r.Millicores)/10)
+		grid = append(grid, output.PlainCells(r.Namespace, output.OneLine(r.Service), cpu, r.memoryText()+"B"))
+	}
+	return grid
+}
+
 func (o *topOptions) podGrid(_ context.Context, _ *client.Client, rows []usageRow) ([][]output.Cell, error) {
-	hasPods := slices.ContainsFunc(rows, func(r usageRow) bool { return r.Service == "" })
+	if !slices.ContainsFunc(rows, func(r usageRow) bool { return r.Service == "" }) {
+		return serviceGrid(rows), nil
+	}
 	line := func(namespace, name, container, cpu, memory string) []output.Cell {
 		texts := []string{name}
 		if o.AllNamespaces {
 			texts = []string{namespace, name}
 		}
-		if o.containers && hasPods { // a service is one container
+		if o.containers {
 			texts = append(texts, container)
 		}
 		return output.PlainCells(append(texts, cpu, memory)...)

@@ -34,6 +34,7 @@ func (w *waiter) printResult(out io.Writer, report health.Report, now time.Time)
 	if commit.Requested != nil {
 		printLine(output.Red, "!", display.ShortCommit(r.Spec.Commit)+" "+output.OneLine(commit.Requested.String()))
 	}
+	history.PrintRestores(out, commit)
 	switch r.Status.Phase {
 	case object.RevisionConverged:
 		text := fmt.Sprintf("%s converged %s", name, output.AgeText(r.Status.EndedAt, now)+" ago")

@@ -48,11 +48,14 @@ func TestHelpListsEachFlagOnceInAGroup(t *testing.T) {
 	}
 }
 
-func TestHelpBeginsWithWhatANewUserNeeds(t *testing.T) {
-	help := helpOf(t)
-	for _, name := range []string{"init", "up", "plan", "status"} {
-		if i := strings.Index(help, "\n  "+name+" "); i < 0 || i > strings.Index(help, "\n  backup ") {
-			t.Errorf("%s is not in the first group:\n%s", name, help)
+func TestHelpBeginsWithTheCommandsOfANormalDay(t *testing.T) {
+	start, _, _ := strings.Cut(helpOf(t), "\n  init ")
+	for _, name := range strings.Fields("ps logs exec status plan wait history backup secret revert") {
+		if !strings.Contains(start, "\n  "+name+" ") {
+			t.Errorf("%s is not in the first group:\n%s", name, start)
 		}
+	}
+	if !strings.Contains(start, "compose.yaml") {
+		t.Errorf("there is no example for Compose:\n%s", start)
 	}
 }

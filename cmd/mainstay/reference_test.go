@@ -103,6 +103,9 @@ func visibleTree(cmd *cobra.Command) []*cobra.Command {
 // renderDescription writes a command's description and examples. Paragraphs with indented lines keep their layout.
 func renderDescription(b *strings.Builder, cmd *cobra.Command) {
 	description := cmd.Long
+	if !cmd.HasParent() {
+		description += "\n\n" + commonRules
+	}
 	if description == "" {
 		description = cmd.Short + "."
 	}

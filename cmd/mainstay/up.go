@@ -70,7 +70,7 @@ func upCommand() *cobra.Command {
 	var nodeIP string
 	cmd := &cobra.Command{
 		Use:     "up --repo PATH|URL | --serve-git",
-		GroupID: command.GroupBasic,
+		GroupID: command.GroupSetup,
 		Short:   managementSummaries["up"],
 		Long:    upHelp,
 		Example: upExamples,

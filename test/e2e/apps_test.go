@@ -18,6 +18,8 @@ import (
 // appVisitInterval is longer than visitInterval, because a request costs these applications far more.
 const appVisitInterval = 250 * time.Millisecond
 
+const productionEnvFile = "production.sops.env"
+
 // team deploys one of the applications in testdata/apps, while visitors use it.
 type team struct {
 	*cluster
@@ -51,7 +53,7 @@ func newTeam(t *testing.T, app string) *team {
 	}
 	m.key = keys[0]
 	m.args = []string{"--key-file", m.key}
-	m.encryptVariables(t)
+	m.setVariables(t, productionEnvFile)
 	m.advice = m.shell(t, "mainstay init")
 	t.Logf("init:\n%s", m.advice)
 	return m
@@ -65,8 +67,14 @@ func (m *team) shell(t *testing.T, line string) string {
 	return out
 }
 
-func (m *team) encryptVariables(t *testing.T) {
-	m.shell(t, "mainstay secret encrypt --keys 'PASSWORD|KEY|SECRET' .env && git add --force .env")
+// setVariables fills in an envFile with the application's variables. The pairs replace text in them.
+func (m *team) setVariables(t *testing.T, file string, pairs ...string) {
+	plain, err := os.ReadFile("testdata/apps/" + m.app + "/env")
+	check(t, err)
+	text := strings.NewReplacer(pairs...).Replace(string(plain) + "# not secret\nSITE_HOST=blog.test\n")
+	filled := filepath.Join(m.host.Dir, "variables")
+	check(t, os.WriteFile(filled, []byte(text), 0o600))
+	m.shell(t, "export VISUAL='cp "+filled+"' && mainstay secret edit "+file)
 }
 
 // edit replaces a text in a file of the worktree.
@@ -78,14 +86,6 @@ func (m *team) edit(t *testing.T, name, old, replacement string) {
 		t.Fatalf("%s lacks %q", name, old)
 	}
 	m.write(t, map[string]string{name: strings.Replace(string(content), old, replacement, 1)})
-}
-
-// changeSecret gives a variable another value, and encrypts the file again.
-func (m *team) changeSecret(t *testing.T, old, replacement string) {
-	plain, err := os.ReadFile("testdata/apps/" + m.app + "/env")
-	check(t, err)
-	m.write(t, map[string]string{".env": strings.Replace(string(plain), old, replacement, 1)})
-	m.encryptVariables(t)
 }
 
 // open starts the cluster, and then the visitors.
@@ -235,7 +235,7 @@ func (m *team) pushGoodDjangoCommits(t *testing.T) {
 	m.deploy(t, "static files, and nginx")
 	m.awaitText(t, "static/notes/app.css", "teal")
 
-	m.changeSecret(t, "example-first-key", "example-second-key")
+	m.setVariables(t, productionEnvFile, "example-first-key", "example-second-key")
 	m.deploy(t, "a secret")
 	m.awaitText(t, "", "keyc89c")
 
@@ -301,7 +301,7 @@ func (m *team) shareDatabaseByMistake(t *testing.T) {
 func TestAppsExpressTeamsDay(t *testing.T) {
 	const server = "src/server.js"
 	m := newTeam(t, "express")
-	m.edit(t, "compose.yaml", `ports: ["3000:3000"]`, "env_file: .env\n    x-mainstay: {host: blog.test, port: 3000}")
+	m.edit(t, "compose.yaml", `ports: ["3000:3000"]`, "x-mainstay: {host: blog.test, port: 3000}")
 	m.open(t, "messages")
 	withoutColumn := m.backUp(t, "repo/web.image")
 
@@ -316,7 +316,7 @@ func TestAppsExpressTeamsDay(t *testing.T) {
 	m.write(t, map[string]string{"migrations/002_tag.sql": "alter table messages add column tag text;\n"})
 	m.edit(t, server, "messages(text) values(", "messages(tag, text) values(1, ")
 	m.deploy(t, "a migration")
-	m.changeSecret(t, "example-session-1", "example-session-2")
+	m.setVariables(t, productionEnvFile, "example-session-1", "example-session-2")
 	m.deploy(t, "a secret")
 	m.awaitText(t, "", "keyd1ea")
 	m.pushTwice(t, server, "'v2'", "'v3'", "'v4'")

@@ -1,0 +1,141 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/lookup"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
+)
+
+// Restore is the output of `backup restore -o json`, which is stable.
+type Restore struct {
+	Volume string       `json:"volume"`
+	Backup ListedBackup `json:"backup"`
+	Stops  []string     `json:"stops,omitempty"` // the services or Pods that use the volume
+	Line   string       `json:"line"`            // for the commit message
+}
+
+func backupRestoreCommand() *cobra.Command {
+	connection := &client.Connection{}
+	cmd := &cobra.Command{
+		Use:   "restore [PROJECT/]VOLUME[@WHEN]",
+		Short: "Show what a restore would do, and print its commit",
+		Long: `Show which backup a volume would get, and which writes it would lose. Then print the commit that
+restores it. The command itself changes nothing.
+
+WHEN is "latest", which is the default, or the ID of a backup. It may also be a date or a time, for
+the newest backup until then, or a commit, for the backup that was made before its update.
+
+The command exits with 1 if there is no such backup.`,
+		Example: `  mainstay backup restore shop/db
+  mainstay backup restore shop/db@2026-03-01T10:00:00Z
+  mainstay backup restore db@05148cb`,
+		Args: command.OneArg("the volume"),
+	}
+	connection.AddFlags(cmd)
+	format := output.AddFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c, err := connection.Open()
+		if err != nil {
+			return err
+		}
+		restore, err := planRestore(cmd.Context(), c, args[0])
+		if err != nil {
+			return err
+		}
+		return format.Write(cmd.OutOrStdout(), restore, func(w io.Writer) error { return restore.print(w, time.Now()) })
+	}
+	return cmd
+}
+
+func planRestore(ctx context.Context, c *client.Client, arg string) (*Restore, error) {
+	name, when, _ := strings.Cut(arg, "@")
+	if name == clusterBackupArg {
+		return nil, errors.New("the cluster's own state is restored on a server: see `mainstay snapshot --help`")
+	}
+	backups, err := backupsOf(ctx, c, name)
+	if err != nil {
+		return nil, err
+	}
+	listed := listedBackups(backups)
+	nameVolumes(ctx, c, listed)
+	i := slices.IndexFunc(listed, func(b ListedBackup) bool { return b.matches(when, backups[0]) })
+	if i < 0 {
+		return nil, command.Negativef("No backup matches %s: see `mainstay backup list %s`.", arg, name)
+	}
+	cluster, err := client.Cluster(ctx, c, nil)
+	if err != nil {
+		return nil, err
+	}
+	r := &Restore{Volume: listed[i].name(), Backup: listed[i]}
+	r.Stops = usersOf(ctx, c, backups[0].Namespace, backups[0].Name)
+	r.Line = trailer.For(&cluster).Line(trailer.RestoreVolume, r.Volume+"@"+r.Backup.ID)
+	return r, nil
+}
+
+// matches reports whether a backup is one that WHEN may mean. Of several, the newest counts.
+func (b *ListedBackup) matches(when string, all *object.Backup) bool {
+	if when == "" || when == "latest" {
+		return b.Current
+	}
+	if at := trailer.ParseWhen(when); at != nil {
+		return b.Time.Unix() <= at.Unix()
+	}
+	abbreviates := func(id string) bool {
+		return lookup.IsHash(when) && (strings.HasPrefix(id, when) || strings.HasPrefix(when, id))
+	}
+	for _, update := range all.Status.BeforeUpdates {
+		if update.Snapshot == b.ID && abbreviates(update.Revision) {
+			return true
+		}
+	}
+	return abbreviates(b.ID)
+}
+
+// usersOf returns the services or Pods that use a claim, as far as the user may see them.
+func usersOf(ctx context.Context, c *client.Client, namespace, claim string) (names []string) {
+	pods, _, _ := client.List[*corev1.Pod](client.WithOptionalReads(ctx), c, namespace, nil)
+	users := lookup.PodsUsingClaim(namespace, claim, pods)
+	for _, pod := range pods {
+		if slices.Contains(users, pod.Name) {
+			names = append(names, cmp.Or(pod.Labels[object.ComposeServiceLabel], pod.Name))
+		}
+	}
+	return slices.Compact(names)
+}
+
+func (r *Restore) print(w io.Writer, now time.Time) error {
+	b := r.Backup
+	b.Current = false // the note is about the backup's content
+	taken := b.Time.UTC().Format(time.RFC3339)
+	details := fmt.Sprintf("%s, %s, %s", output.Ago(b.Time.Time, now), volumes.FormatBytes(b.Bytes), b.note())
+	rows := [][]output.Cell{
+		output.PlainCells("Volume", output.OneLine(r.Volume)),
+		output.PlainCells("Gets", output.OneLine("backup "+b.ID+" ("+strings.TrimSuffix(details, ", ")+")")),
+		{output.Plain("Loses"), output.Yellow.Cell("everything that was written to it after " + taken)},
+		output.PlainCells("Restarts", output.OrDash(output.OneLine(strings.Join(r.Stops, ", ")))),
+		output.PlainCells("Undo", "the present data is set aside, and `mainstay wait` says how to get it back"),
+	}
+	if err := output.WriteGrid(w, "", rows); err != nil {
+		return err
+	}
+	const advice = "\nNothing has changed yet. To restore, run:\n\n  git commit --allow-empty -m %s -m %s && git push\n"
+	subject := output.OneLine("Restore " + r.Volume)
+	_, err := fmt.Fprintf(w, advice, output.ShellQuote(subject), output.ShellQuote(output.OneLine(r.Line)))
+	return err
+}

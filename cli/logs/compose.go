@@ -1,0 +1,84 @@
+package logs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/lookup"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+var errNoTarget = errors.New("name services of one project, or one Pod, or KIND/NAME such as deployment/web")
+
+// resolveCompose turns the name of a Compose service into its workload and container, and a project or several
+// services into a selector. It returns the remaining arguments.
+func (o *logsOptions) resolveCompose(cmd *cobra.Command, c *client.Client, args []string) ([]string, error) {
+	switch {
+	case len(args) > 1:
+		return nil, o.selectServices(cmd, c, args)
+	case len(args) == 0 && (o.selector != "" || o.list || o.commit != ""):
+		return nil, nil
+	case len(args) == 0:
+		project, err := lookup.DefaultProject(cmd.Context(), c)
+		if project == "" {
+			return nil, cmp.Or(err, command.UsageError(cmd, errNoTarget))
+		}
+		o.selectProject(project)
+		return nil, nil
+	}
+	s, err := lookup.Service(cmd.Context(), c, args[0])
+	switch {
+	case s.Workload != nil:
+		o.container, o.services = cmp.Or(o.container, s.Container), "service "+args[0]
+		return []string{s.Arg()}, nil
+	case s.Project != "":
+		o.selectProject(s.Project)
+		return nil, nil
+	}
+	return args, err
+}
+
+func (o *logsOptions) selectProject(name string) {
+	o.selector, o.allContainers = object.ComposeProjectLabel+"="+name, o.container == ""
+	o.services = "project " + name
+}
+
+// selectServices selects several services. The first one decides the project.
+func (o *logsOptions) selectServices(cmd *cobra.Command, c *client.Client, args []string) error {
+	var names []string
+	for i, arg := range args {
+		namespace := c.Namespace
+		s, err := lookup.OneService(cmd.Context(), c, arg)
+		if s.Workload == nil || i > 0 && c.Namespace != namespace {
+			return cmp.Or(err, command.UsageError(cmd, errNoTarget))
+		}
+		names = append(names, composeview.PartOf(s.Workload).Name)
+	}
+	o.selector = object.ComposeServiceLabel + " in (" + strings.Join(names, ",") + ")"
+	o.allContainers, o.services = o.container == "", "service "+strings.Join(args, " or ")
+	return nil
+}
+
+// explainMissing says in Compose's terms that there is no Pod to read from. It returns any other error unchanged.
+func (o *logsOptions) explainMissing(ctx context.Context, c *client.Client, args []string, err error) error {
+	switch {
+	case o.services != "" && command.IsNegative(err):
+		return command.Negativef("no container of %s has run recently: see `mainstay ps`", o.services)
+	case len(args) == 1:
+		return lookup.ExplainUnknownService(ctx, c, args[0], err)
+	}
+	return err
+}
+
+// lacksLog reports whether a Pod has not started yet. It must not keep the other services' logs from being printed.
+func lacksLog(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodPending && len(pod.Status.InitContainerStatuses) == 0
+}

@@ -1,0 +1,182 @@
+package ps
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
+)
+
+// Service is a row of `ps`. Its JSON is stable.
+type Service struct {
+	ID
+	State      State        `json:"state"`
+	Running    int          `json:"running"` // its containers that are in the state "running"
+	Containers int          `json:"containers"`
+	ExitCode   *int32       `json:"exitCode,omitempty"` // of its last run, unless it is running
+	Commit     string       `json:"commit,omitempty"`
+	Created    *metav1.Time `json:"created,omitempty"`
+	Restarts   int32        `json:"restarts"`
+	Ports      []string     `json:"ports,omitempty"`
+	Hosts      []string     `json:"hosts,omitempty"`
+	NextRun    time.Time    `json:"nextRun,omitzero"`
+
+	traced object.Object // the Pod or the workload that Commit is about
+}
+
+// Services prints the services.
+func (l *Lister) Services(names []string) error {
+	services, err := l.readServices()
+	if err == nil {
+		services, err = named(services, names, "service or project")
+	}
+	if err == nil {
+		err = l.addCommits(services)
+	}
+	if err != nil {
+		return err
+	}
+	return printRows(l, services, "service", "PROJECT", "SERVICE", "STATE", "COMMIT", "AGE", "RESTARTS", "PORTS")
+}
+
+func (s *Service) cells(now time.Time) []output.Cell {
+	cells := output.PlainCells(s.Project, s.Name, s.stateText(now), display.ShortCommit(s.Commit),
+		output.AgeText(s.Created, now), fmt.Sprint(s.Restarts), strings.Join(slices.Concat(s.Ports, s.Hosts), ", "))
+	if s.needsAttention() {
+		cells[2].Colour = output.Yellow
+	}
+	return cells
+}
+
+// objects are those that services are made of.
+type objects struct {
+	workloads []object.Object
+	pods      []*corev1.Pod
+	services  []*corev1.Service
+	routes    []*traefikapi.IngressRoute
+}
+
+func (l *Lister) readServices() ([]*Service, error) {
+	var in objects
+	ctx, optional := l.cmd.Context(), client.WithOptionalReads(l.cmd.Context())
+	for _, kind := range object.Workloads() {
+		found, err := l.list(optional, kind)
+		if client.IgnoreForbidden(err) != nil {
+			return nil, err
+		}
+		if err != nil {
+			fmt.Fprintf(l.cmd.ErrOrStderr(), "Not shown, because you lack permission to list them: %s.\n", kind.Resource)
+		}
+		in.workloads = append(in.workloads, found...)
+	}
+	var podsErr, servicesErr, routesErr error
+	in.pods, podsErr = listOf[*corev1.Pod](ctx, l)
+	in.services, servicesErr = listOf[*corev1.Service](optional, l)
+	in.routes, routesErr = listOf[*traefikapi.IngressRoute](optional, l)
+	return in.summarize(time.Now()), cmp.Or(podsErr, client.FirstUnexpected(servicesErr, routesErr))
+}
+
+// summarize returns a Service for each top-level workload, or in a Compose project for each of its containers.
+func (in *objects) summarize(now time.Time) (all []*Service) {
+	pods, hosts, balanced := in.podsByWorkload(), in.hostsByService(), in.balancedPorts()
+	names := map[types.NamespacedName]ID{}
+	for _, svc := range in.services {
+		names[types.NamespacedName{Namespace: svc.Namespace, Name: svc.Name}] = idOf(svc)
+	}
+	for _, w := range in.workloads {
+		if metav1.GetControllerOfNoCopy(w) != nil {
+			continue
+		}
+		spec, _ := object.PodSpec(w)
+		containers := spec.Containers[:min(1, len(spec.Containers))]
+		if composeview.PartOf(w) != nil {
+			containers = slices.Concat(spec.InitContainers, spec.Containers)
+		}
+		for _, c := range containers {
+			s := &Service{ID: idOf(w), traced: w}
+			if len(containers) > 1 && c.Name != w.GetName() { // it uses another service's network
+				s.Name = cmp.Or(names[types.NamespacedName{Namespace: w.GetNamespace(), Name: c.Name}].Name, c.Name)
+			}
+			s.Ports, s.Hosts = append(composeview.PublishedPorts(&c), balanced[s.ID]...), hosts[s.ID]
+			s.observe(w, c.Name, pods[w.GetUID()], now)
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// podsByWorkload returns the Pods of each top-level workload, oldest first, without those that are being removed.
+func (in *objects) podsByWorkload() map[types.UID][]*corev1.Pod {
+	byUID := map[types.UID]object.Object{}
+	for _, w := range in.workloads {
+		byUID[w.GetUID()] = w
+	}
+	byAge := func(a, b *corev1.Pod) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) }
+	found := map[types.UID][]*corev1.Pod{}
+	for _, pod := range slices.SortedStableFunc(slices.Values(in.pods), byAge) {
+		_, top := object.Owners(pod, func(ref *metav1.OwnerReference) object.Object { return byUID[ref.UID] })
+		if top != nil && pod.DeletionTimestamp == nil {
+			found[top.GetUID()] = append(found[top.GetUID()], pod)
+		}
+	}
+	return found
+}
+
+func (in *objects) hostsByService() map[ID][]string {
+	hosts := map[ID][]string{}
+	for _, route := range in.routes {
+		all := append(hosts[idOf(route)], traefikapi.RouteHosts(route)...)
+		hosts[idOf(route)] = slices.Compact(slices.Sorted(slices.Values(all)))
+	}
+	return hosts
+}
+
+// balancedPorts returns the published ports of the services that have several replicas.
+func (in *objects) balancedPorts() map[ID][]string {
+	ports := map[ID][]string{}
+	for _, svc := range in.services {
+		if svc.Spec.Type != corev1.ServiceTypeLoadBalancer || composeview.PartOf(svc) == nil {
+			continue
+		}
+		for _, p := range svc.Spec.Ports {
+			port := corev1.ContainerPort{HostPort: p.Port, ContainerPort: p.TargetPort.IntVal, Protocol: p.Protocol}
+			ports[idOf(svc)] = append(ports[idOf(svc)], composeview.PortText(port))
+		}
+	}
+	return ports
+}
+
+// addCommits sets the Commit of each service, if the user may know it.
+func (l *Lister) addCommits(services []*Service) error {
+	const requestsAtOnce = 8
+	group, ctx := errgroup.WithContext(client.WithOptionalReads(l.cmd.Context()))
+	group.SetLimit(requestsAtOnce)
+	for _, s := range services {
+		group.Go(func() error {
+			query := url.Values{
+				"kind":      {object.KindOf(s.traced).Kind},
+				"namespace": {s.traced.GetNamespace()},
+				"name":      {s.traced.GetName()},
+			}
+			var trace struct{ Commit string }
+			err := l.client.Get(ctx, client.Request{Path: "/mainstay/v1/trace", Query: query}, &trace)
+			s.Commit = trace.Commit
+			return client.FirstUnexpected(err)
+		})
+	}
+	return group.Wait()
+}

@@ -1,0 +1,190 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/format"
+	"github.com/compose-spec/compose-go/v2/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/convert"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
+)
+
+const needsDockerfile = "Mainstay builds only from a Dockerfile, and this repository has none: add one"
+
+// addWarnings says where the table of services may differ from what the owner expects.
+func (in *initializer) addWarnings(ctx context.Context, found *Repository) {
+	var databases []string
+	for i, p := range in.projects {
+		for _, name := range p.ServiceNames() {
+			if publishesDatabase(p.Draft, p.Services[name]) {
+				databases = append(databases, p.Name+"/"+name)
+			}
+		}
+		hasSameFiles := func(other deployedProject) bool { return slices.Equal(other.MainFiles, p.MainFiles) }
+		if found.OwnProject != nil && !slices.ContainsFunc(in.projects[:i], hasSameFiles) {
+			in.warnAboutProject(ctx, p)
+			in.warnAboutServices(ctx, p)
+		}
+	}
+	for _, name := range in.envFiles.plain {
+		hasSecrets := slices.ContainsFunc(in.readVariables(name), envEntry.seemsSecret)
+		if hasSecrets && !slices.Contains(in.filesToEncrypt(), name) {
+			in.warn("Production would use the passwords in %s, which Git has in plain text.", name)
+		}
+	}
+	if len(databases) > 0 {
+		const text = "A database would be open to everyone who can reach the server: %s. " +
+			"Remove its ports, or put 127.0.0.1: before them."
+		in.warn(text, strings.Join(databases, ", "))
+	}
+	if found.OwnProject != nil && in.countServices() > 0 {
+		in.warnAboutBuilds(ctx, found)
+	}
+}
+
+func (in *initializer) warn(format string, args ...any) {
+	in.warnings = append(in.warnings, fmt.Sprintf(format, args...))
+}
+
+func (in *initializer) warnAboutProject(ctx context.Context, p deployedProject) {
+	if facts, _ := developmentSigns(ctx, p.Draft); len(facts) > 0 {
+		in.warn("%s has settings that look like those for development: %s.", p.Name, display.ListSome(facts, 8, "; "))
+	}
+	if off := p.DisabledServiceNames(); len(off) > 0 {
+		in.warn("Not deployed, because their profiles are off: %s.", strings.Join(off, ", "))
+	} else if len(p.Services) == 0 {
+		in.warn("It is not known what %s would run: see `mainstay lint`.", p.Root)
+	}
+	for _, name := range p.ServiceNames() {
+		if s := p.Services[name]; convert.IsDatabase(s) && len(in.keptData(p, s)) == 0 && !isCache(s) {
+			in.warn("%s has no volume, so its data is kept only if its image declares one. Give it a named one.", name)
+		}
+	}
+}
+
+// warnAboutServices points out the empty cells of the table, and the values of a developer's machine.
+func (in *initializer) warnAboutServices(ctx context.Context, p deployedProject) {
+	var stateless, local []string
+	isPublic, copiesDotEnv := false, false
+	dotEnv := path.Join(p.Dir, project.DotEnv)
+	for _, name := range p.ServiceNames() {
+		s := p.Services[name]
+		isPublic = isPublic || len(hostsOf(p.Draft, s))+len(publicPorts(p.Draft, s)) > 0
+		if in.isBuilt(p, s) && len(in.keptData(p, s)) == 0 {
+			stateless = append(stateless, name)
+		}
+		for variable, value := range s.Environment {
+			if strings.Contains(ptr.Deref(value, ""), "localhost") {
+				local = append(local, variable)
+			}
+		}
+		if files := buildFiles(ctx, p.Repository, s); files != nil && files.Has(dotEnv) {
+			copiesDotEnv = true
+		}
+	}
+	if len(stateless) > 0 {
+		const text = "Without a volume, uploads or SQLite files of %s would be lost with each deploy."
+		in.warn(text, strings.Join(stateless, " or "))
+	}
+	if len(local) > 0 {
+		in.warn("Check the variables that name localhost: %s.", listNames(local))
+	}
+	if copiesDotEnv && p.entry.EnvFile != "" {
+		in.warn("An image gets %s as Git has it. If the application reads that file, it has those values, "+
+			"unless its service has `env_file: .env` and %s overrides them.", dotEnv, p.entry.EnvFile)
+	}
+	if !isPublic && len(p.Services) > 0 {
+		in.warn("Nothing is public. To serve a service, give it `x-mainstay: {host: NAME, port: PORT}`.")
+	}
+}
+
+// warnAboutUnusedFiles names the services and the named volumes that only an unused file has.
+func (in *initializer) warnAboutUnusedFiles(p *OwnProject, d *project.Draft) {
+	for _, file := range p.Unused {
+		var lacking []string
+		for name, unused := range p.candidates[file].services() {
+			s, isKnown := d.AllServices()[name]
+			if !isKnown && !isForDevelopment(file) {
+				lacking = append(lacking, name)
+			}
+			for _, entry := range listAt(unused, "volumes") {
+				v, _ := format.ParseVolume(fmt.Sprint(entry))
+				isNamed := v.Type == types.VolumeTypeVolume && plainWord.MatchString(v.Source)
+				isMounted := func(other types.ServiceVolumeConfig) bool { return isWithin(v.Target, other.Target) }
+				if isKnown && isNamed && !slices.ContainsFunc(s.Volumes, isMounted) {
+					lacking = append(lacking, fmt.Sprintf("the volume of %s at %s", name, v.Target))
+				}
+			}
+		}
+		slices.Sort(lacking)
+		if len(lacking) > 0 {
+			in.warn("Not deployed, because only %s has them: %s.", file, strings.Join(lacking, ", "))
+		}
+	}
+}
+
+func isCache(s types.ServiceConfig) bool {
+	return strings.Contains(s.Image, "redis") || strings.Contains(s.Image, "valkey")
+}
+
+// warnAboutBuilds says which of the application's code a push would not deploy.
+func (in *initializer) warnAboutBuilds(ctx context.Context, found *Repository) {
+	const pipeline = "If a pipeline builds the image, let it run `mainstay set image` or `mainstay update`."
+	p, own := in.projects[0], found.OwnProject
+	var additions []string
+	for _, name := range p.ServiceNames() {
+		if line := own.unusedBuild(name, p.Dir); line != "" && !in.isBuilt(p, in.builderOf(p, p.Services[name])) {
+			additions = append(additions, fmt.Sprintf("give %s `%s`", name, line))
+		}
+	}
+	builds := func(p deployedProject) bool {
+		return slices.ContainsFunc(p.ServiceNames(), func(name string) bool { return in.isBuilt(p, p.Services[name]) })
+	}
+	const nothing = "A push of new code deploys nothing, because no service is built."
+	switch {
+	case len(additions) > 0:
+		in.warn("A push does not update an image that is pulled. To build it, %s. "+pipeline,
+			strings.Join(additions, ", and "))
+	case slices.ContainsFunc(in.projects, builds):
+	case len(own.Dockerfiles) > 0:
+		context := found.contextOf(ctx, own.Dockerfiles[0], in.path)
+		line := buildLine(relativePath(p.Dir, context), relativePath(context, own.Dockerfiles[0]))
+		in.warn(nothing+" To build %s, give a service a line such as `%s`. "+pipeline,
+			display.FirstFew(own.Dockerfiles), line)
+	case found.LacksDockerfile:
+		in.warn(nothing + " " + needsDockerfile + ", and a service with `build: .`")
+	default:
+		in.warn(nothing + " " + pipeline)
+	}
+}
+
+// builderOf returns the service that builds the image of s. That is s itself unless another one does.
+func (in *initializer) builderOf(p deployedProject, s types.ServiceConfig) types.ServiceConfig {
+	for _, name := range p.ServiceNames() {
+		if other := p.Services[name]; s.Build == nil && other.Image == s.Image && in.isBuilt(p, other) {
+			return other
+		}
+	}
+	return s
+}
+
+// unusedBuild returns the line with which an unused file builds a service, for a Compose file in dir, or "".
+func (p *OwnProject) unusedBuild(service, dir string) string {
+	for _, name := range p.Unused {
+		s := p.candidates[name].services()[service]
+		context := cmp.Or(textAt(s, "build"), textAt(s, "build", "context"), ".")
+		dockerfile := textAt(s, "build", "dockerfile")
+		if s["build"] != nil && !strings.ContainsAny(context, ":$") && !isForDevelopment(dockerfile) {
+			return buildLine(relativePath(dir, path.Join(path.Dir(name), context)), dockerfile)
+		}
+	}
+	return ""
+}
