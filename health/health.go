@@ -109,6 +109,8 @@ type Check struct {
 	Since   time.Time `json:"since,omitzero"`
 	// Advisory marks a problem that makes no workload fail yet, such as a certificate that is about to expire.
 	Advisory bool `json:"advisory,omitempty"`
+	// RecoveredAt is when the subject began to work again, if State only waits for that to last.
+	RecoveredAt time.Time `json:"-"`
 	// Steps lead from the subject to the cause. The first one is about the subject itself.
 	Steps []Step `json:"steps,omitempty"`
 	// DependsOn lists the subjects whose problems would explain this one. The first that has a problem is the cause.

@@ -112,7 +112,8 @@ func (h *history) damp(v verdict, now time.Time) verdict {
 			change = 1
 		}
 		// A warning is no relapse. Otherwise an engine that is slow for seconds would degrade its node for minutes.
-		fails := v.State.IsFailing() && !v.Advisory
+		// Nor is a disk that a build has filled: that fails the build, and the node has its space back.
+		fails := v.State.IsFailing() && !v.Advisory && v.Reason != string(corev1.NodeDiskPressure)
 		if lasted := now.Sub(h.improvedAt); change > 0 && fails && lasted < relapseWindow {
 			h.stablePeriod = max(h.stablePeriod, minStablePeriod, 2*lasted)
 		}
@@ -133,6 +134,7 @@ func (h *history) damp(v verdict, now time.Time) verdict {
 			v.State = h.state()
 		} else {
 			v.Check = asFlapping(h.check)
+			v.RecoveredAt = h.betterSince
 		}
 		v.recheckAt = earliest(stableAt, v.recheckAt)
 		return v

@@ -66,7 +66,8 @@ func judgeNode(in *inputs, node *corev1.Node) verdict {
 		}
 		v.Claims = claimsOn(in, node)
 		if object.NodeUnreachable(node) {
-			step.Text += ". If the host is up, its containers still run: start its agent, or let it reach the servers"
+			step.Text += ". If the host is up, its containers still run, with old routes: " +
+				"start its agent, or let it reach the servers"
 		}
 	}
 	return v
@@ -173,3 +174,6 @@ func nodePools(in *inputs) []*object.NodePool {
 	}
 	return slices.Collect(state.List[*object.NodePool](in.view, ""))
 }
+
+// IsNodeDown reports whether a finding's root cause is a node that is not Ready.
+func (f *Finding) IsNodeDown() bool { return f.Root.Kind == kindNode && f.Reason == reasonNodeNotReady }

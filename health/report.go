@@ -41,6 +41,21 @@ func (c *Checks) StateOf(subject Ref) State {
 	return Healthy
 }
 
+// RecoveredAt returns since when everything that a finding affects works again, or zero if something still fails.
+func (c *Checks) RecoveredAt(f Finding) (last time.Time) {
+	for _, subject := range f.Affected {
+		check := c.checks[subject]
+		isOnlyAffected := subject != f.Root && (check.Advisory || !check.State.IsFailing())
+		switch {
+		case check.RecoveredAt.After(last):
+			last = check.RecoveredAt
+		case check.RecoveredAt.IsZero() && !isOnlyAffected:
+			return time.Time{}
+		}
+	}
+	return last
+}
+
 // All yields the checks that are not Healthy, in no particular order. It applies no Filter.
 func (c *Checks) All() iter.Seq[*Check] { return maps.Values(c.checks) }
 

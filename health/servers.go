@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -80,11 +81,17 @@ func JudgeServers(servers []Server) (checks []Check) {
 	return checks
 }
 
-// JudgeQuorum returns the check of a server that has no contact with a leader. diskProblem may be "".
-func JudgeQuorum(diskProblem string) []Check {
-	text := "the servers have no quorum, so Pods keep running but nothing is deployed or rescheduled"
-	if diskProblem != "" {
-		text = withDetail("this server cannot write", diskProblem)
+// JudgeQuorum returns the check of a server that has no contact with a leader. It cannot tell whether the servers that
+// it does not reach are down, or have a quorum of their own.
+func JudgeQuorum(own Server, unreachable []string) []Check {
+	const effect = "containers keep running, but nothing is deployed or rescheduled"
+	text := "server " + own.Name + " knows no leader. Without one, " + effect
+	switch {
+	case own.DiskProblem != "":
+		text = withDetail("server "+own.Name+" cannot write", own.DiskProblem)
+	case len(unreachable) > 0:
+		text = fmt.Sprintf("server %s cannot reach %s. If there is no quorum without %[1]s, %[3]s",
+			own.Name, strings.Join(unreachable, " and "), effect)
 	}
 	return []Check{newVerdict(clusterPart(partQuorum), Down, reasonNoQuorum, text, "mainstay server list").Check}
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -59,6 +60,7 @@ func JudgeTraffic(t Traffic, previous Check, now time.Time) Check {
 	case s == Healthy:
 		return Check{Subject: t.Host, State: Healthy}
 	case s == previous.State && (rate < 0 || len(t.Rules) == 0):
+		previous.RecoveredAt = recoveryTime(t.Intervals, previous, now)
 		return previous
 	}
 	const rounding = 5 // so that the text rarely changes
@@ -76,10 +78,34 @@ func JudgeTraffic(t Traffic, previous Check, now time.Time) Check {
 		Steps:     append([]Step{step}, t.Cause.steps...),
 		DependsOn: servicesOfRules(t.Rules),
 	}
+	check.RecoveredAt = recoveryTime(t.Intervals, previous, now)
 	if t.Cause.State != "" {
 		check.DependsOn = []Ref{t.Cause.subject}
+	} else if !check.RecoveredAt.IsZero() { // the Pods that run now may not be those that have failed
+		const text = "%s responded to about %d%% of its recent requests with a 5xx error, but the latest ones succeeded"
+		step.Text = fmt.Sprintf(text, hostText(t.Host), percent)
+		check.Steps = []Step{step}
 	}
 	return check
+}
+
+// recoveryTime returns the RecoveredAt of a failing host. Without requests, nothing shows that it works.
+func recoveryTime(intervals []Requests, previous Check, now time.Time) time.Time {
+	if sinceLastError(intervals).Total == 0 {
+		return time.Time{}
+	}
+	return cmp.Or(previous.RecoveredAt, now)
+}
+
+func sinceLastError(intervals []Requests) (since trafficSample) {
+	for _, r := range intervals {
+		if r.Errors > 0 {
+			break
+		}
+		since.intervals++
+		since.Total += r.Total
+	}
+	return since
 }
 
 // trafficState returns a host's state, and the share of errors that shows it. rate is -1 if nothing new is known.
@@ -112,14 +138,7 @@ func trafficState(t Traffic, previous State) (s State, rate float64) {
 // errorsHaveEnded reports whether the requests since the last error show that a host works. A quiet host would need
 // minutes to outweigh its earlier errors.
 func errorsHaveEnded(intervals []Requests, previous State) bool {
-	var since trafficSample
-	for _, r := range intervals {
-		if r.Errors > 0 {
-			break
-		}
-		since.intervals++
-		since.Total += r.Total
-	}
+	since := sinceLastError(intervals)
 	switch previous {
 	case Down:
 		return since.intervals > recoveryIntervals && since.Total > 0

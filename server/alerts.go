@@ -19,7 +19,6 @@ import (
 
 func (s *server) alertsConfig() alerts.Config {
 	return alerts.Config{
-		Name:     s.peers.ID,
 		Store:    s.store,
 		Checks:   s.health.Current,
 		Observe:  s.health.Observe,

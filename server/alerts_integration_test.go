@@ -40,7 +40,7 @@ func TestSurvivorAlertsWhenQuorumIsLost(t *testing.T) {
 			})
 		}
 	}
-	eventually(t, "s3 reports the lost quorum", told("reported by server s3", `"firing"`))
+	eventually(t, "s3 reports the lost quorum", told("server s3 cannot reach s1 and s2", `"firing"`))
 	c.start(t, 0)
-	eventually(t, "s3 resolves its alert", told("reported by server s3", `"resolved"`))
+	eventually(t, "s3 resolves its alert", told("server s3 cannot reach s1 and s2", `"resolved"`))
 }

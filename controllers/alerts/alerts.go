@@ -35,7 +35,6 @@ const (
 
 // Config configures a Service. Only Webhooks may be empty.
 type Config struct {
-	Name     string // this server's
 	Store    *state.Store
 	Checks   func() *health.Checks                      // see health.Monitor.Current
 	Observe  func(source string, checks []health.Check) // see health.Monitor.Observe

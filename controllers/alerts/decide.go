@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -22,6 +23,7 @@ type rules struct {
 	notBefore               time.Time // nothing fires earlier
 	severities              []string  // if empty, all
 	silences                []object.AlertSilence
+	mayChangeCause          bool // all servers can store object.Alert.Replaces
 }
 
 // wants reports whether the receiver should be told of a problem now.
@@ -170,12 +172,26 @@ func (d *decision) continueFiring(problems []*problem) {
 
 // keep continues an alert. worst is the worst problem that it stands for, or nil if the receiver wants none of them.
 func (d *decision) keep(a object.Alert, subjects []string, worst *problem) {
-	if worst != nil && worst.State == health.Down && !isCritical(a) {
-		a.Escalated = true
+	if worst != nil && d.supersedes(worst, a) {
+		if d.mayChangeCause {
+			a.Replaces = object.ReplacedWarning{Subject: a.Subject, Namespace: a.Namespace, Reason: a.Reason}
+			worst.identify(&a)
+		}
+		a.Escalated = worst.State == health.Down
 		worst.describe(&a)
 		d.record.Queue = append(d.record.Queue, a)
 	}
 	d.record.Firing = append(d.record.Firing, object.FiringAlert{Alert: a, Subjects: limitSubjects(subjects)})
+}
+
+// supersedes reports whether a problem has become so much worse than its warning that the alert is sent again.
+// A warning about a node's disk must not hide that the node is down, even if other nodes do its work.
+func (d *decision) supersedes(p *problem, a object.Alert) bool {
+	if isCritical(a) {
+		return false
+	}
+	hasLostNode := d.mayChangeCause && p.IsNodeDown() && a.Reason != p.Reason
+	return hasLostNode || p.State == health.Down && p.recoveredAt.IsZero()
 }
 
 func (d *decision) resolveIfDue(f object.FiringAlert) {
@@ -210,7 +226,8 @@ func (d *decision) startNew(problems []*problem) {
 				since.Time = earlier
 			}
 		}
-		if subjects := limitSubjects(p.subjects); d.now.Sub(since.Time) < d.fireAfter || d.now.Before(d.notBefore) {
+		lasted := cmp.Or(p.recoveredAt, d.now).Sub(since.Time)
+		if subjects := limitSubjects(p.subjects); lasted < d.fireAfter || d.now.Before(d.notBefore) {
 			d.record.Pending = append(d.record.Pending, object.PendingAlert{Since: since, Subjects: subjects})
 		} else {
 			d.fire(p, since, subjects)
@@ -220,12 +237,10 @@ func (d *decision) startNew(problems []*problem) {
 
 func (d *decision) fire(p *problem, since metav1.Time, subjects []string) {
 	a := object.Alert{
-		ID:        fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, p.ID, " ", d.now.UnixNano()))),
-		Subject:   cleanText(p.NameOf(p.Root)),
-		Namespace: p.Root.Namespace,
-		Reason:    p.Reason,
-		StartsAt:  since,
+		ID:       fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, p.ID, " ", d.now.UnixNano()))),
+		StartsAt: since,
 	}
+	p.identify(&a)
 	p.describe(&a)
 	d.record.Firing = append(d.record.Firing, object.FiringAlert{Alert: a, Subjects: subjects})
 	d.record.Queue = append(d.record.Queue, a)

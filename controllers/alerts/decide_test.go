@@ -254,3 +254,39 @@ func TestVisitorsCannotCauseAnAlert(t *testing.T) {
 		f.expect("ops")
 	})
 }
+
+func TestProblemCountsOnlyUntilItsRecovery(t *testing.T) {
+	inCluster(t, sendTo(jsonReceiver("ops")), func(f *fixture) {
+		db, web := check("a/db", down), check("a/web", down, "a/db")
+		f.set(db, web)
+		f.wait(25 * time.Second)
+		db.RecoveredAt, web.Advisory = time.Now(), true
+		f.set(db, web)
+		f.wait(longEnough)
+		f.expect("ops")
+		db.RecoveredAt = time.Now() // it has failed again, too briefly to be seen
+		f.set(db, web)
+		f.wait(5 * time.Second)
+		f.expect("ops", "firing critical: a/web → a/db")
+	})
+}
+
+func TestWarningFollowsItsNodeWhenThatDies(t *testing.T) {
+	inCluster(t, sendTo(jsonReceiver("ops")), func(f *fixture) {
+		full, dead := check("n1", degraded), check("n1", down)
+		full.Reason, dead.Reason = "DiskPressure", "NodeNotReady"
+		f.set(full)
+		f.wait(longEnough)
+		first := f.expect("ops", "firing warning: n1")[0]
+		expectUpdate := func(line string, checks ...health.Check) {
+			f.set(checks...)
+			f.wait(longEnough)
+			if got := f.expect("ops", line)[0]; got.ID != first.ID || got.Reason != dead.Reason {
+				f.t.Errorf("%+v is followed by %+v", first, got)
+			}
+		}
+		expectUpdate("firing warning: n1", dead)
+		expectUpdate("firing critical: a/db → n1", dead, check("a/db", down, "n1"))
+		expectUpdate("resolved critical: a/db → n1")
+	})
+}

@@ -86,7 +86,6 @@ func sendTo(receivers ...object.AlertReceiver) object.AlertsSpec {
 // start starts a process that remembers nothing.
 func (f *fixture) start() {
 	service := New(Config{
-		Name:     "s1",
 		Store:    f.store,
 		Checks:   func() *health.Checks { return locked(f, &f.checks) },
 		Observe:  func(_ string, checks []health.Check) { f.change(func() { f.observed = checks }) },

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/controllers/alerts/receiver"
 	"github.com/mainstay-cluster/mainstay/health"
@@ -28,8 +29,9 @@ const (
 // problem is a finding that is failing, or that may be what remains of a failure.
 type problem struct {
 	health.Finding
-	root     string   // the hash of Root
-	subjects []string // hashes of Affected; sorted
+	root        string    // the hash of Root
+	subjects    []string  // hashes of Affected; sorted
+	recoveredAt time.Time // see health.Checks.RecoveredAt
 }
 
 // problemsOf returns the problems among the visible checks, the worst first.
@@ -47,7 +49,7 @@ func problemsOf(checks *health.Checks, visible health.Filter) (problems []*probl
 		if !slices.ContainsFunc(f.Affected, isUnplanned) {
 			f.State = health.Progressing // so the delay of an alert begins only after the stop
 		}
-		p := &problem{Finding: f, root: hashOf(f.Root)}
+		p := &problem{Finding: f, root: hashOf(f.Root), recoveredAt: checks.RecoveredAt(f)}
 		for _, ref := range f.Affected {
 			p.subjects = append(p.subjects, hashOf(ref))
 		}
@@ -88,7 +90,13 @@ func severityOf(s health.State) string {
 	return object.SeverityWarning
 }
 
-// describe sets the fields of an alert that an escalation may change.
+// identify sets the fields of an alert that say what is broken.
+func (p *problem) identify(a *object.Alert) {
+	a.Subject = cleanText(p.NameOf(p.Root))
+	a.Namespace, a.Reason = p.Root.Namespace, p.Reason
+}
+
+// describe sets the severity and the texts of an alert.
 func (p *problem) describe(a *object.Alert) {
 	a.Severity, a.Cause = severityOf(p.State), cleanText(p.Cause)
 	a.Command = p.Command

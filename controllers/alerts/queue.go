@@ -16,7 +16,7 @@ func trimQueue(r *object.AlertRecordSpec) {
 		first := r.Queue[i]
 		isSame := func(a object.Alert) bool { return a.ID == first.ID }
 		ends := func(a object.Alert) bool { return isSame(a) && a.EndsAt != nil }
-		if first.EndsAt != nil || first.Escalated || !slices.ContainsFunc(r.Queue[i:], ends) {
+		if first.EndsAt != nil || first.IsUpdate() || !slices.ContainsFunc(r.Queue[i:], ends) {
 			i++
 			continue
 		}

@@ -53,9 +53,7 @@ func (s *Service) quorumProblems(ctx context.Context, record object.AlertRecordS
 		if len(record.Firing) == 0 && !s.Servers.IsFirstSurvivor(ctx) {
 			return nil, true
 		}
-		problems := problemsOf(health.NewChecks("", check.Since, *check), nil)
-		problems[0].Cause += " (reported by server " + s.Name + ")" // it may only be cut off from the others
-		return problems, true
+		return problemsOf(health.NewChecks("", check.Since, *check), nil), true
 	}
 	return nil, false // an election, or this server has just started
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 const (
@@ -128,6 +129,7 @@ func (w *worker) advance(ctx context.Context, view state.Reader, r route) error 
 	spec := settings(view)
 	rules := rules{severities: r.Severities, silences: spec.Silences}
 	rules.fireAfter, rules.resolveAfter = spec.Delays()
+	rules.mayChangeCause = tables.Level(view) >= object.ReplacedWarningLevel
 	rules.notBefore = w.began.Add(min(rules.fireAfter, maxSettleTime))
 	next := decide(progress{record, w.goneSince}, problems, rules, time.Now())
 	w.goneSince = next.goneSince

@@ -260,8 +260,8 @@ func TestOneSurvivorReportsLostQuorum(t *testing.T) {
 		server.Name = "s1"
 		statetest.Put(f.t, f.store, server)
 		f.change(func() { f.leaderless, f.outranked = true, true })
-		noQuorum := health.JudgeQuorum("")
-		cause := noQuorum[0].Steps[0].Text + " (reported by server s1)"
+		noQuorum := health.JudgeQuorum(health.Server{Name: "s1"}, []string{"s2"})
+		cause := noQuorum[0].Steps[0].Text
 		f.set(noQuorum...)
 		f.wait(longEnough)
 		f.expect("ops")
@@ -291,7 +291,7 @@ func TestLostQuorumCausesNoRepeat(t *testing.T) {
 		f.wait(longEnough)
 		f.expect("ops", "firing critical: a/web")
 		f.change(func() { f.leaderless = true })
-		f.set(append(health.JudgeQuorum(""), check("a/web", down))...)
+		f.set(append(health.JudgeQuorum(health.Server{Name: "s1"}, []string{"s2"}), check("a/web", down))...)
 		f.wait(longEnough)
 		if p := f.payloads("ops"); len(p) != 1 {
 			f.t.Fatalf("got %+v, want the quorum alert", p)

@@ -117,7 +117,7 @@ type FiringAlert struct {
 	Subjects []string `json:"subjects"` // as in PendingAlert
 }
 
-// Alert is what a receiver is told. ID, Subject, Namespace, Reason and StartsAt do not change after it has fired.
+// Alert is what a receiver is told. ID and StartsAt do not change after it has fired.
 type Alert struct {
 	ID        string       `json:"id"`
 	Subject   string       `json:"subject"` // where the problem began, such as "Deployment shop/web"
@@ -131,7 +131,22 @@ type Alert struct {
 	LogPage   string       `json:"logPage,omitempty"` // the path of the log that explains it
 	StartsAt  metav1.Time  `json:"startsAt"`
 	EndsAt    *metav1.Time `json:"endsAt,omitempty"` // nil while it fires
+
+	Replaces ReplacedWarning `json:"replaces,omitzero"`
 }
+
+// ReplacedWarningLevel is the minimum storage format level at which an alert follows a new cause.
+const ReplacedWarningLevel = 9
+
+// ReplacedWarning is what an alert was about before it was sent again.
+type ReplacedWarning struct {
+	Subject   string `json:"subject"`
+	Namespace string `json:"namespace,omitempty"`
+	Reason    string `json:"reason,omitempty"`
+}
+
+// IsUpdate reports whether an alert follows a warning with the same ID.
+func (a *Alert) IsUpdate() bool { return a.Escalated || a.Replaces.Subject != "" }
 
 // SecretKeyRef names a key of a Secret.
 type SecretKeyRef = esapi.SecretKeyRef

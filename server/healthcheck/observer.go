@@ -98,7 +98,7 @@ func (o *Observer) Run(ctx context.Context) error {
 func (o *Observer) observe(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	o.monitor.Observe(sourceQuorum, o.quorum())
+	o.monitor.Observe(sourceQuorum, o.quorum(ctx))
 	switch leader, address := o.peers.Raft.Leader(); leader {
 	case "":
 	case o.peers.ID:
@@ -114,11 +114,18 @@ func (o *Observer) observe(ctx context.Context) {
 	}
 }
 
-func (o *Observer) quorum() []health.Check {
+func (o *Observer) quorum(ctx context.Context) []health.Check {
 	if o.peers.CheckLeader() == nil {
 		return nil
 	}
-	return health.JudgeQuorum(o.peers.Raft.DiskProblem())
+	var unreachable []string
+	servers, _ := o.peers.Raft.Servers(ctx) // the check is also true without their names
+	for _, s := range servers {
+		if !s.Reachable {
+			unreachable = append(unreachable, s.ID)
+		}
+	}
+	return health.JudgeQuorum(health.Server{Name: o.peers.ID, DiskProblem: o.peers.Raft.DiskProblem()}, unreachable)
 }
 
 func (o *Observer) awaitsNodes() bool { return len(o.monitor.Observed(sourceNodes)) > 0 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -87,6 +88,26 @@ func TestHostErrors(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHostRecoversWithItsFirstGoodReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		view := newStore(t, siteObjects()...).View()
+		c := newChecker(&usage.Table{}, nil, time.Now())
+		got := "" // the number of reports since the recovery
+		for _, letter := range "XXX.00.30" {
+			time.Sleep(usage.ReportInterval)
+			c.update(view, receive(c.table, letter), ownCheck(letter), time.Now())
+			if at := c.failing[site].RecoveredAt; at.IsZero() {
+				got += "-"
+			} else {
+				got += strconv.Itoa(int(time.Since(at) / usage.ReportInterval))
+			}
+		}
+		if want := "----012-0"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
 }
 
 func receive(table *usage.Table, letter rune) []*usage.Report {

@@ -40,9 +40,8 @@ func alertmanagerURL(u *url.URL) *url.URL {
 func alertmanagerBody(m Message) []postableAlert {
 	list := []postableAlert{}
 	for _, a := range m.Changes {
-		if a.Escalated && a.EndsAt == nil { // the severity is a label, so the warning is another alert there
-			a.Severity = object.SeverityWarning
-			list = append(list, postable(m, a, m.Now.Add(-clockSkew)))
+		if a.IsUpdate() && a.EndsAt == nil { // its labels have changed, so the warning is another alert there
+			list = append(list, postable(m, replacedWarning(a), m.Now.Add(-clockSkew)))
 		}
 	}
 	for _, a := range m.latest() {
@@ -59,6 +58,16 @@ func alertmanagerBody(m Message) []postableAlert {
 		list = append(list, postable(m, a, m.Now.Add(firingLifetime)))
 	}
 	return list
+}
+
+// replacedWarning returns an alert with the labels that it had before its last update.
+func replacedWarning(a object.Alert) object.Alert {
+	a.Severity = object.SeverityWarning
+	if old := a.Replaces; old.Subject != "" {
+		a.Subject = old.Subject
+		a.Namespace, a.Reason = old.Namespace, old.Reason
+	}
+	return a
 }
 
 func postable(m Message, a object.Alert, endsAt time.Time) postableAlert {

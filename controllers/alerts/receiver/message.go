@@ -37,7 +37,7 @@ func (m Message) ID() string {
 	hash := sha256.New()
 	fmt.Fprintln(hash, m.Cluster)
 	for _, a := range m.Changes {
-		fmt.Fprintln(hash, a.ID, a.Severity, a.EndsAt != nil)
+		fmt.Fprintln(hash, a.ID, a.Severity+a.Replaces.Reason, a.EndsAt != nil)
 	}
 	return fmt.Sprintf("%.16x", hash.Sum(nil))
 }

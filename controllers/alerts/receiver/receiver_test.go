@@ -169,6 +169,7 @@ func TestJSONIsSigned(t *testing.T) {
 
 func TestAlertmanagerAlertsEndAtTheRightTime(t *testing.T) {
 	worse := firing("worse")
+	worse.Replaces = object.ReplacedWarning{Subject: "Node n1", Reason: "DiskPressure"}
 	worse.Escalated = true
 	m := messageOf(worse, ended(firing("over")), firing("missed"), ended(firing("missed")))
 	m.Firing = []object.Alert{firing("old"), worse}
@@ -178,6 +179,9 @@ func TestAlertmanagerAlertsEndAtTheRightTime(t *testing.T) {
 	var got []string
 	for _, a := range list {
 		got = append(got, fmt.Sprint(a.Labels["alert_id"], " ", a.Labels["severity"], " ", a.EndsAt.Sub(noon)))
+	}
+	if labels := list[0].Labels; labels["alertname"] != "MainstayDiskPressure" || labels["subject"] != "Node n1" {
+		t.Errorf("the warning would go on, because it ends with the labels %v", labels)
 	}
 	want := []string{
 		"worse warning -1s", "over critical -1m1s", "missed critical 2m0s",
