@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -151,6 +152,7 @@ func (c *collector) remarks(v verdict.Verdict) string {
 	}
 	slices.Sort(c.returned)
 	add("still unavailable, and not affected by this commit", unrelated)
+	add("not seen by the routers of unreachable nodes", staleRouters(c))
 	add("volumes that cannot leave their nodes", c.unmoved)
 	add("on a drained node, and evicted again when their tolerationSeconds have passed", slices.Compact(c.returned))
 	if n := c.Unchecked; n > 0 {
@@ -161,6 +163,19 @@ func (c *collector) remarks(v verdict.Verdict) string {
 	add("responses were not checked, because there is no health check and no plain HTTP was seen", c.uncheckedNames())
 	add("warning", warnings)
 	return strings.Join(parts, "; ")
+}
+
+// staleRouters returns the unreachable nodes that may still get requests.
+func staleRouters(r state.Reader) (names []string) {
+	for node := range hosts.Routers(r) {
+		if object.NodeUnreachable(node) && !volumes.IsOutOfService(node) {
+			names = append(names, node.Name)
+		}
+	}
+	if len(names) == 0 || len(slices.Collect(hosts.Keys(r))) == 0 { // without a host, no router runs
+		return nil
+	}
+	return names
 }
 
 // untriedNames returns the ConfigMaps and Secrets that this revision has changed, and that are untried.

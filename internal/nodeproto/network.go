@@ -169,6 +169,8 @@ type Network struct {
 	// responded. The agent sets both itself.
 	Unreachable map[string]bool
 	LastContact time.Time
+	// HasLostServers means that the agent's requests for the network keep failing, so that it may be out of date.
+	HasLostServers bool
 
 	sliceOwners map[types.NamespacedName]types.NamespacedName // the Service of each EndpointSlice in Slices
 }

@@ -25,9 +25,13 @@ func (r *Router) serveReady(t *routingTable, w http.ResponseWriter, in *http.Req
 	w.Header().Set("Content-Type", "text/plain")
 	w.Header().Set("Cache-Control", "no-store")
 	text := "ready\n"
-	if t.settings.NodeDraining {
+	switch {
+	case t.settings.NodeDraining:
 		w.WriteHeader(http.StatusServiceUnavailable)
 		text = "the node is draining or shutting down\n"
+	case r.hasLostBackend(t):
+		w.WriteHeader(http.StatusServiceUnavailable)
+		text = "the node has lost the servers, and a backend does not respond\n"
 	}
 	_, _ = io.WriteString(w, text) // fails only if the client has disconnected
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
+	"github.com/mainstay-cluster/mainstay/test/testport"
 )
 
 var loopbackRange = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
@@ -83,5 +84,42 @@ func TestReadinessFailsWhileTheNodeDrains(t *testing.T) {
 	}
 	if got := s.get("a/").summary(); got != "200 web" {
 		t.Errorf("a client gets %s", got)
+	}
+}
+
+func TestP15StaleRouterIsReadyOnlyWhileItsBackendsRespond(t *testing.T) {
+	alive, gone := startTextBackend(t, "web"), testport.Reserve(t)
+	for name, tc := range map[string]struct {
+		lost      string
+		endpoints []netip.AddrPort
+		want      int
+	}{
+		"current routes":       {"", []netip.AddrPort{gone}, http.StatusOK},
+		"one endpoint is left": {"servers", []netip.AddrPort{gone, alive}, http.StatusOK},
+		"a stopped service":    {"servers", nil, http.StatusOK},
+		"without servers":      {"servers", []netip.AddrPort{gone}, http.StatusServiceUnavailable},
+		"without an agent":     {"agent", []netip.AddrPort{gone}, http.StatusServiceUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newTestRouter(t)
+			s.Apply(&Update{
+				Hosts:    []ingress.Host{s.host("a", prefixRule("web", "/"))},
+				Services: []Service{serviceAt("web", tc.endpoints...), serviceAt("unrouted", gone)},
+				Settings: &Settings{HasLostServers: tc.lost == "servers"},
+			})
+			if tc.lost == "agent" {
+				old := *s.table.Load()
+				old.updatedAt = old.updatedAt.Add(-2 * maxUpdateInterval)
+				s.table.Store(&old)
+			}
+			s.probeBackends(t.Context())
+			if got := s.get("any" + readyPath); got.code != tc.want {
+				t.Errorf("got %s, want %d", got.summary(), tc.want)
+			}
+			s.Apply(&Update{Settings: &Settings{}})
+			if got := s.get("any" + readyPath); got.code != http.StatusOK {
+				t.Errorf("with current routes again: %s", got.summary())
+			}
+		})
 	}
 }

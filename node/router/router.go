@@ -53,6 +53,7 @@ type Router struct {
 	table              atomic.Pointer[routingTable]
 	draining           atomic.Bool  // another router has taken over: each connection closes after its next response
 	checkedAt          atomic.Int64 // the Unix time of a load balancer's last health check
+	backendProbe       backendProbe
 	listeners          *listenerSet
 	relay              *ipv6Relay
 	metrics            *metrics
@@ -88,6 +89,7 @@ type routingTable struct {
 	ingresses  map[string]*virtualHost           // the virtual hosts of httpPort that Ingresses name, by name
 	challenges map[string]string
 	settings   Settings
+	updatedAt  time.Time
 }
 
 // New returns a Router that serves nothing yet.
@@ -114,6 +116,7 @@ func New(cfg Config) *Router {
 		users:              map[ingress.BasicAuth]*basicAuthUsers{},
 	}
 	r.listeners = newListenerSet(r)
+	r.backendProbe.requested = wakeup.New()
 	r.table.Store(&routingTable{})
 	return r
 }
@@ -134,7 +137,7 @@ func (r *Router) run(ctx context.Context) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, loop := range []func(context.Context) error{
-		r.serveControl, r.serveHandovers, r.saveLoop, r.listeners.run, r.relay.run, r.accessLog.run,
+		r.serveControl, r.serveHandovers, r.saveLoop, r.listeners.run, r.relay.run, r.accessLog.run, r.probeLoop,
 	} {
 		g.Go(func() error { return loop(ctx) })
 	}
@@ -219,6 +222,7 @@ func (r *Router) rebuild(stale map[string]bool) {
 		ingresses:  map[string]*virtualHost{},
 		challenges: r.config.Challenges,
 		settings:   r.config.Settings,
+		updatedAt:  time.Now(),
 	}
 	for _, s := range r.vhosts {
 		if next.vhosts[s.Port] == nil {

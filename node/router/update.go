@@ -70,6 +70,8 @@ type Settings struct {
 	TrustedProxies []netip.Prefix `json:"trustedProxies,omitempty"`
 	// NodeDraining makes the health checks of load balancers fail. Requests are still served.
 	NodeDraining bool `json:"nodeDraining,omitempty"`
+	// HasLostServers means that the agent gets no changes of hosts and endpoints.
+	HasLostServers bool `json:"hasLostServers,omitempty"`
 	// Gateway is the node's address in the Pod network. The host has it only once an agent has set that network up.
 	Gateway netip.Addr `json:"gateway,omitzero"`
 	// RelayOnly means that the node serves no HTTP: the router runs only for its relay.

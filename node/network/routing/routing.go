@@ -30,6 +30,10 @@ const (
 	pollWait   = 30 * time.Second
 	firstRetry = 200 * time.Millisecond
 	maxRetry   = 10 * time.Second
+	// retryWait replaces pollWait after a failure, so that the agent soon knows that it has a server again.
+	retryWait = time.Second
+	// lostServersAfter is how long requests may fail while the agent switches to another server.
+	lostServersAfter = 5 * time.Second
 	// resyncPeriod is how often subscribers check their rules for drift.
 	resyncPeriod = 5 * time.Second
 )
@@ -77,13 +81,14 @@ type Follower struct {
 	drifted   chan Subscriber
 	known     chan struct{} // closed once the network is known
 
-	mu          sync.Mutex
-	received    *nodeproto.Network // as the servers described it; only runSyncLoop changes it; guarded by mu
-	store       string             // store ID in the last response; guarded by mu
-	version     uint64             // version in the last response; guarded by mu
-	lastContact time.Time          // when a server last responded; guarded by mu
-	waiters     []*waiter          // guarded by mu
-	failing     map[string]string  // last error of each subscriber that failed, by its name; guarded by mu
+	mu           sync.Mutex
+	received     *nodeproto.Network // as the servers described it; only runSyncLoop changes it; guarded by mu
+	store        string             // store ID in the last response; guarded by mu
+	version      uint64             // version in the last response; guarded by mu
+	lastContact  time.Time          // when a server last responded; guarded by mu
+	pollFailedAt time.Time          // of the first failure since then; guarded by mu
+	waiters      []*waiter          // guarded by mu
+	failing      map[string]string  // last error of each subscriber that failed, by its name; guarded by mu
 
 	conditions map[string]corev1.NodeCondition // by subscriber; guarded by mu
 
@@ -168,26 +173,37 @@ func (f *Follower) runPollLoop(ctx context.Context) error {
 			req.Store = ""
 			req.After = 0
 		}
+		f.recordPoll(err)
 		if err != nil {
 			delay = backoff.Exponential{First: firstRetry, Max: maxRetry}.Next(delay)
 			f.cfg.Log.Debug("cannot fetch the network state", "err", err, "again", delay)
-			req.Wait = nodeproto.JitteredWait(pollWait)
+			req.Wait.Duration = retryWait
 			backoff.Sleep(ctx, delay)
 			continue
 		}
-		delay = 0
-		f.mu.Lock()
-		f.lastContact = time.Now()
-		f.mu.Unlock()
 		req.Store = resp.Store
 		req.After = resp.Version
 		req.Wait.Duration = pollWait
+		if delay > 0 { // all nodes may have lost their server at once
+			req.Wait = nodeproto.JitteredWait(pollWait)
+		}
+		delay = 0
 		select {
 		case f.responses <- resp:
 		case <-ctx.Done():
 		}
 	}
 	return nil
+}
+
+func (f *Follower) recordPoll(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err == nil {
+		f.lastContact, f.pollFailedAt = time.Now(), time.Time{}
+	} else if f.pollFailedAt.IsZero() {
+		f.pollFailedAt = time.Now()
+	}
 }
 
 func (f *Follower) position() (store string, version uint64) {
@@ -345,6 +361,7 @@ func (f *Follower) apply(ctx context.Context, change nodeproto.NetworkChange) {
 	f.view.Unreachable = f.reachability.unreachableNodes()
 	f.mu.Lock()
 	f.view.LastContact = f.lastContact
+	f.view.HasLostServers = !f.pollFailedAt.IsZero() && time.Since(f.pollFailedAt) >= lostServersAfter
 	f.mu.Unlock()
 	var wg sync.WaitGroup
 	var postponed []Subscriber

@@ -47,6 +47,7 @@ func (d *desiredState) sync(n *nodeproto.Network, changed nodeproto.NetworkChang
 	}
 	settings := settingsOf(&n.Routers)
 	settings.NodeDraining = d.isShuttingDown || n.Peers[d.node].Draining
+	settings.HasLostServers = n.HasLostServers
 	settings.RelayOnly = !n.Peers[d.node].Router
 	if pods, err := netip.ParsePrefix(n.Peers[d.node].PodCIDR); err == nil {
 		settings.Gateway = pods.Addr().Next()
