@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
@@ -22,6 +23,14 @@ import (
 
 // eventUnhealthy is the reason of Events about failed probes.
 const eventUnhealthy = "Unhealthy"
+
+// mayWaitForItsNode reports whether a Pod is the only container of a service, on an unreachable node. If the node has
+// data, its own check gives the advice, together with what that would lose.
+func mayWaitForItsNode(in *inputs, pod *corev1.Pod, node *corev1.Node) bool {
+	_, workload := tables.Owners(in.view, pod)
+	isAlone := workload != nil && overlap.HasOneContainer(workload)
+	return isAlone && object.NodeUnreachable(node) && len(claimsOn(in, node)) == 0
+}
 
 // explainPod returns the steps that say why a Pod does not run, and the subjects that may be the cause.
 func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
@@ -36,6 +45,9 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	}
 	if node := in.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {
 		step.Text = wording.Short(pod).String() + " is on node " + node.Name
+		if mayWaitForItsNode(in, pod, node) {
+			step.Text += " (if that host is off for good, `mainstay abandon " + node.Name + "` replaces it)"
+		}
 		step.Command, step.Log = describePodCommand(pod), nil // the node serves no logs
 		return []Step{step}, []Ref{RefOf(node)}
 	}

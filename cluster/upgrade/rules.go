@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 )
 
 // Rule is a behavior that a version has introduced, and that a comparison of objects cannot find. The code that
@@ -16,11 +17,12 @@ type Rule string
 
 // The rules.
 const (
-	Applications Rule = "Applications"
-	ArgoBranches Rule = "ArgoBranches"
-	Builds       Rule = "Builds"
-	Reloader     Rule = "Reloader"
-	VolumeMoves  Rule = "VolumeMoves"
+	Applications   Rule = "Applications"
+	ArgoBranches   Rule = "ArgoBranches"
+	Builds         Rule = "Builds"
+	Reloader       Rule = "Reloader"
+	SingleInstance Rule = "SingleInstance"
+	VolumeMoves    Rule = "VolumeMoves"
 )
 
 const argoBranchesLevel = 7
@@ -35,6 +37,8 @@ var rules = map[Rule]struct {
 	Builds:       {object.BuildsLevel, isComposeWorkload, "build its image instead of pulling it"},
 	Reloader:     {object.ApplicationsLevel, usesReloader, "replace its Pods when their configuration changes"},
 	VolumeMoves:  {object.BackupsLevel, hasNoExecuteTaint, "move volumes off it"},
+
+	SingleInstance: {object.OverlapLevel, overlap.HasOneContainer, "wait for its lost node, unless it may overlap"},
 }
 
 // RulesAfter returns the rules that affect an object, and that are newer than a storage format level.

@@ -1,17 +1,24 @@
 package podcontrol
 
 import (
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
+	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/listening"
+	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // MustNotRunTwice reports whether a Pod must be confirmed gone before its replacement starts. That is the case if both
-// Pods would have the same name, or would write to a volume that allows only one node.
+// Pods would have the same name, or would write to a volume that allows only one node. It is also the case
+// for a Compose service that may not overlap.
 func MustNotRunTwice(r state.Reader, pod *corev1.Pod) bool {
 	if ref := metav1.GetControllerOfNoCopy(pod); ref != nil {
 		kind, ok := object.ByGVK(schema.FromAPIVersionAndKind(ref.APIVersion, ref.Kind))
@@ -24,7 +31,22 @@ func MustNotRunTwice(r state.Reader, pod *corev1.Pod) bool {
 			return true
 		}
 	}
-	return false
+	return isSingleInstance(r, pod)
+}
+
+// isSingleInstance reports whether a Pod is the only container of a Compose service whose updates stop it first.
+func isSingleInstance(r state.Reader, pod *corev1.Pod) bool {
+	_, workload := tables.Owners(r, pod)
+	if workload == nil || !overlap.HasOneContainer(workload) || upgrade.Deferred(r, upgrade.SingleInstance)(workload) {
+		return false
+	}
+	d, isDeployment := workload.(*appsv1.Deployment)
+	if !isDeployment {
+		return !podstatus.PodFinished(pod)
+	}
+	ports, areKnown := listening.ReachablePorts(pod)
+	servesNothing := areKnown && len(ports) == 0 // see isWorker
+	return StopsFirst(r, d) || overlap.IsPreferred(d) && servesNothing
 }
 
 // isSingleWriterVolume reports whether a claim's volume allows only one writing node at a time, and is not tied to the

@@ -5,8 +5,11 @@ package overlap
 import (
 	"slices"
 
+	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -29,6 +32,23 @@ const (
 // IsPreferred reports whether a workload has the Annotation.
 func IsPreferred(workload metav1.Object) bool {
 	return workload.GetAnnotations()[Annotation] == Preferred
+}
+
+// HasOneContainer reports whether an object is a Compose service of which Compose would never run two containers. It
+// omits StatefulSets, which keep that promise anyway.
+func HasOneContainer(obj object.Object) bool {
+	if obj.GetLabels()[object.ComposeServiceLabel] == "" {
+		return false
+	}
+	switch workload := obj.(type) {
+	case *appsv1.Deployment:
+		return ptr.Deref(workload.Spec.Replicas, 1) == 1
+	case *batchv1.Job:
+		return ptr.Deref(workload.Spec.Parallelism, 1) == 1
+	case *batchv1.CronJob:
+		return true
+	}
+	return false
 }
 
 // IsShared reports whether a claim is declared shared, and no node has found a database on it.
