@@ -49,6 +49,9 @@ type ProvenTemplates struct {
 func (t *ProvenTemplates) AvailableIn(
 	r state.Reader, pod *corev1.Pod, minReady time.Duration, now time.Time,
 ) (time.Duration, bool) {
+	if hasCrashedBesideOldPods(r, pod) {
+		minReady = max(minReady, trialAfterCrash)
+	}
 	isFirstStart := uptime.JustStarted(pod) && MaxRestarts(pod) == 0
 	wait, ready := AvailableIn(pod, minReady, now)
 	if isFirstStart && !responses.IsUnproven(pod) && t.hasTemplateOf(r, pod) {
@@ -61,6 +64,19 @@ func (t *ProvenTemplates) AvailableIn(
 		wait = t.AwaitedPort(r, pod, now).Wait
 	}
 	return wait, ready
+}
+
+// trialAfterCrash is how long a new container that has already crashed must stay ready. On a busy node, a server can
+// listen for longer than listening.Trial before it fails to load its application again.
+const trialAfterCrash = 30 * time.Second
+
+// hasCrashedBesideOldPods reports whether the new Pod of a Compose service has restarted while old ones still serve.
+func hasCrashedBesideOldPods(r state.Reader, pod *corev1.Pod) bool {
+	if MaxRestarts(pod) == 0 || tables.ProjectName(pod) == "" {
+		return false
+	}
+	creator, workload := tables.Owners(r, pod)
+	return workload != nil && object.IsUpToDate(workload, creator, pod) && len(OldPorts(r, workload)) > 0
 }
 
 // AwaitedPort returns the port that a ready Pod must open before its rollout goes on.

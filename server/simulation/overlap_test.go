@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -229,6 +230,25 @@ func TestP18OldContainerTakesOverWhenItsSuccessorExits(t *testing.T) {
 			t.Error("the commit has converged")
 		}
 		c.wantPhase(object.RevisionFailed)
+	})
+}
+
+func TestP18SuccessorThatHasCrashedNeedsALongerTrial(t *testing.T) {
+	runReleases(t, routedProject("v1", ""), func(t *testing.T, c *projectCluster) {
+		var starts atomic.Int32
+		c.nodes["n1"].engine.Behave(func(cfg runtime.ContainerConfig) runtimetest.Behaviour {
+			b := behaveAsReleased(cfg)
+			if b.Exits && starts.Add(1) > 1 { // the node is busy now
+				b.RunFor = 20 * time.Second
+			}
+			return b
+		})
+		u := c.watch(routedProject("v2 fails-to-import", ""), 2*time.Minute)
+		for situation := range u.durations {
+			if !strings.HasPrefix(situation, "v1") {
+				t.Errorf("the old container was gone: %q", u.situations)
+			}
+		}
 	})
 }
 
