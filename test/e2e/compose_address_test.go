@@ -98,8 +98,10 @@ func TestComposeServiceKeepsItsAddressOrSaysSo(t *testing.T) {
 		c.converge(t, c.commit(t, "give back", map[string]string{"blog/compose.yaml": ""}))
 		project := "services:\n  old:\n" + fmt.Sprintf(siteService, "blog") + "    networks: [proxy]\n" + onProxyNetwork
 		old.write(t, map[string]string{"blog/compose.yaml": project})
+		c.stop(t) // otherwise the agent may see the address, and keep it
 		old.compose(t, "blog", "up", "--detach")
 		old.compose(t, "blog", "stop")
+		c.up(t)
 		c.converge(t, c.push(t, "old", ""))
 		c.awaitOutput(t, []string{c.bin, "get", "pods", "-n", "blog", "-o", "json"}, "has the new address")
 	})
