@@ -82,6 +82,10 @@ func TestBackupRestorePrintsTheCommitForOneBackup(t *testing.T) {
 	} {
 		wantParts(t, c.run(t, "backup", "restore", arg).out, "after 2026-03-0", "'Restore-Volume: shop/db_data@"+id)
 	}
+	uploads := &object.Backup{ObjectMeta: clitest.Meta("shop", "uploads"), Status: backups.Status}
+	statetest.Put(t, c.store, uploads)
+	both := c.run(t, "backup", "restore", "db_data@aaaa", "shop/uploads@bbbb").out
+	wantParts(t, both, "'Restore shop/db_data, shop/uploads'", "db_data@aaaaaaaa", "uploads@bbbbbbbb")
 	c.check(t, map[string]outcome{"backup restore db_data@2026-02-28": {code: 1, err: "No backup matches"}})
 	wantParts(t, c.run(t, "get", "volumes").out, "db_data")
 }

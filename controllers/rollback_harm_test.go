@@ -65,7 +65,7 @@ func TestP18RollbackStartsNoOldImageOnUpgradedData(t *testing.T) {
 		r := newRepoWithRollback(t, db("db:8080"))
 		r.commit(db("new:8080"))
 		r.crashLoop("new:8080", corev1.ConditionTrue)
-		r.mustHavePhase(object.RevisionFailed, withheld, "`git restore --source r1 ")
+		r.mustHavePhase(object.RevisionFailed, withheld, "`mainstay revert --to r1`")
 	})
 	t.Run("it has crashed without writing", func(t *testing.T) {
 		r := newRepoWithRollback(t, db("db:8080"))

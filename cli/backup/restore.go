@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -22,7 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
 
-// Restore is the output of `backup restore -o json`, which is stable.
+// Restore is an item in the output of `backup restore -o json`, which is stable.
 type Restore struct {
 	Volume string       `json:"volume"`
 	Backup ListedBackup `json:"backup"`
@@ -33,19 +34,19 @@ type Restore struct {
 func backupRestoreCommand() *cobra.Command {
 	connection := &client.Connection{}
 	cmd := &cobra.Command{
-		Use:   "restore [PROJECT/]VOLUME[@WHEN]",
+		Use:   "restore [PROJECT/]VOLUME[@WHEN]...",
 		Short: "Show what a restore would do, and print its commit",
 		Long: `Show which backup a volume would get, and which writes it would lose. Then print the commit that
-restores it. The command itself changes nothing.
+restores it. The command itself changes nothing. Name volumes that belong together in one command.
 
 WHEN is "latest", which is the default, or the ID of a backup. It may also be a date or a time, for
 the newest backup until then, or a commit, for the backup that was made before its update.
 
 The command exits with 1 if there is no such backup.`,
-		Example: `  mainstay backup restore shop/db
+		Example: `  mainstay backup restore shop/db shop/uploads
   mainstay backup restore shop/db@2026-03-01T10:00:00Z
   mainstay backup restore db@05148cb`,
-		Args: command.OneArg("the volume"),
+		Args: command.CountArgs(1, math.MaxInt, "requires a volume; got %d arguments"),
 	}
 	connection.AddFlags(cmd)
 	format := output.AddFlag(cmd)
@@ -54,11 +55,13 @@ The command exits with 1 if there is no such backup.`,
 		if err != nil {
 			return err
 		}
-		restore, err := planRestore(cmd.Context(), c, args[0])
-		if err != nil {
-			return err
+		restores := make([]*Restore, len(args))
+		for i, arg := range args {
+			if restores[i], err = planRestore(cmd.Context(), c, arg); err != nil {
+				return err
+			}
 		}
-		return format.Write(cmd.OutOrStdout(), restore, func(w io.Writer) error { return restore.print(w, time.Now()) })
+		return format.Write(cmd.OutOrStdout(), restores, func(w io.Writer) error { return printRestores(w, restores) })
 	}
 	return cmd
 }
@@ -119,6 +122,23 @@ func usersOf(ctx context.Context, c *client.Client, namespace, claim string) (na
 	return slices.Compact(names)
 }
 
+// printRestores describes the restores, and prints one commit for all of them.
+func printRestores(w io.Writer, restores []*Restore) error {
+	var names, lines []string
+	for _, r := range restores {
+		if err := r.print(w, time.Now()); err != nil {
+			return err
+		}
+		fmt.Fprintln(w)
+		names = append(names, r.Volume)
+		lines = append(lines, "-m "+output.ShellQuote(output.OneLine(r.Line)))
+	}
+	const advice = "Nothing has changed yet. To restore, run:\n\n  git commit --allow-empty -m %s %s && git push\n"
+	subject := output.OneLine("Restore " + strings.Join(names, ", "))
+	_, err := fmt.Fprintf(w, advice, output.ShellQuote(subject), strings.Join(lines, " "))
+	return err
+}
+
 func (r *Restore) print(w io.Writer, now time.Time) error {
 	b := r.Backup
 	b.Current = false // the note is about the backup's content
@@ -129,13 +149,8 @@ func (r *Restore) print(w io.Writer, now time.Time) error {
 		output.PlainCells("Gets", output.OneLine("backup "+b.ID+" ("+strings.TrimSuffix(details, ", ")+")")),
 		{output.Plain("Loses"), output.Yellow.Cell("everything that was written to it after " + taken)},
 		output.PlainCells("Restarts", output.OrDash(output.OneLine(strings.Join(r.Stops, ", ")))),
+		output.PlainCells("Reruns", "any one-off service that depends on this data, such as a migration"),
 		output.PlainCells("Undo", "the present data is set aside, and `mainstay wait` says how to get it back"),
 	}
-	if err := output.WriteGrid(w, "", rows); err != nil {
-		return err
-	}
-	const advice = "\nNothing has changed yet. To restore, run:\n\n  git commit --allow-empty -m %s -m %s && git push\n"
-	subject := output.OneLine("Restore " + r.Volume)
-	_, err := fmt.Fprintf(w, advice, output.ShellQuote(subject), output.ShellQuote(output.OneLine(r.Line)))
-	return err
+	return output.WriteGrid(w, "", rows)
 }

@@ -144,8 +144,8 @@ func (e *editSession) find(t Target) (Target, error) {
 	}
 	if s.Workload == nil {
 		_, notAnObject := lookup.ParseKindName(t.Name)
-		return t, cmp.Or(err, fmt.Errorf("no Compose project has the service %s, and %w", output.OneLine(t.Name),
-			notAnObject))
+		const text = "no Compose project has the service %s (use `exec --fresh` if its profile is off), and %w"
+		return t, cmp.Or(err, fmt.Errorf(text, output.OneLine(t.Name), notAnObject))
 	}
 	kind := object.KindOf(s.Workload).Kind
 	return Target{Kind: kind, Namespace: s.Workload.GetNamespace(), Name: s.Workload.GetName()}, nil

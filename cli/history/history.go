@@ -174,7 +174,15 @@ func Print(w io.Writer, commits []Commit, now time.Time) error {
 func printRecentRestores(w io.Writer, commits []Commit) {
 	const shown = 3
 	restoring := slices.DeleteFunc(slices.Clone(commits), func(c Commit) bool { return len(c.Restores) == 0 })
+	isRestoredAgain := map[string]bool{} // by volume
 	for _, c := range restoring[:min(shown, len(restoring))] {
+		c.Restores = slices.Clone(c.Restores)
+		for i, r := range c.Restores {
+			if isRestoredAgain[r.Volume] {
+				c.Restores[i].Undo = ""
+			}
+			isRestoredAgain[r.Volume] = true
+		}
 		fmt.Fprintln(w)
 		PrintRestores(w, c)
 	}

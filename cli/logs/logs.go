@@ -176,6 +176,9 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 		return o.streamAll(cmd.Context(), c, containers, cmd.OutOrStdout())
 	}
 	err = o.stream(cmd.Context(), c, containers[0], cmd.OutOrStdout())
+	if err != nil && o.services != "" && lacksLog(containers[0].pod) {
+		return fmt.Errorf("%s has no logs yet, because it has not started: see `mainstay ps`", o.services)
+	}
 	if err == nil && o.follow {
 		noteReplacement(cmd, c, containers[0].pod)
 	}

@@ -253,5 +253,7 @@ func ExplainUnknownService(ctx context.Context, c *client.Client, arg string, er
 	if len(workloads) == 0 || hasOthers && name.project == "" {
 		return err
 	}
-	return command.Negativef("there is no service %q: `mainstay ps` lists the services", arg)
+	const text = "there is no service %q: `mainstay ps` lists the services, and `mainstay exec --fresh` runs one " +
+		"whose profile is off"
+	return command.Negativef(text, arg)
 }

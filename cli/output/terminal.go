@@ -118,3 +118,9 @@ func (p *Progress) Clear() {
 	p.last, p.older = "", ""
 	p.rows = 0
 }
+
+// IsInteractive reports whether a command reads from a terminal and writes to one.
+func IsInteractive(in io.Reader, out io.Writer) bool {
+	stdin, isFile := in.(*os.File)
+	return isFile && isTerminal(stdin) && isTerminal(out)
+}

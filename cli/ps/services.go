@@ -79,7 +79,7 @@ func (l *Lister) readServices() ([]*Service, error) {
 			return nil, err
 		}
 		if err != nil {
-			fmt.Fprintf(l.cmd.ErrOrStderr(), "Not shown, because you lack permission to list them: %s.\n", kind.Resource)
+			fmt.Fprintf(l.cmd.ErrOrStderr(), "Not shown, because you may not list them: %s.\n", kind.Resource)
 		}
 		in.workloads = append(in.workloads, found...)
 	}

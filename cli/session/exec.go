@@ -117,8 +117,7 @@ func (o *execOptions) parseArgs(cmd *cobra.Command, args []string) error {
 		return command.UsageError(cmd, errNoCommand)
 	}
 	if flags.ArgsLenAtDash() < 0 && !flags.Changed("stdin") {
-		in, isFile := cmd.InOrStdin().(*os.File)
-		isOnTerminal := isFile && output.WidthOf(in) > 0 && output.WidthOf(cmd.OutOrStdout()) > 0
+		isOnTerminal := output.IsInteractive(cmd.InOrStdin(), cmd.OutOrStdout())
 		o.stdin, o.tty = true, o.tty || isOnTerminal
 	}
 	o.tty = o.tty && !o.noTTY

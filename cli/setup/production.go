@@ -169,12 +169,11 @@ func (p *production) choose(question string, options ...string) (index int, ok b
 
 // askIfNew asks the questions if the command runs on a terminal, for the first time, and without their flags.
 func (in *initializer) askIfNew(cmd *cobra.Command) error {
-	stdin, isFile := cmd.InOrStdin().(*os.File)
-	isOnTerminal := isFile && output.WidthOf(stdin) > 0 && output.WidthOf(cmd.OutOrStdout()) > 0
+	isOnTerminal := output.IsInteractive(cmd.InOrStdin(), cmd.OutOrStdout())
 	if !in.isNew() || !isOnTerminal || in.hasChoices() {
 		return nil
 	}
-	return in.ask(stdin, cmd.ErrOrStderr())
+	return in.ask(cmd.InOrStdin(), cmd.ErrOrStderr())
 }
 
 // setUpProduction creates the key, and writes the settings and Secrets for the user's choices.

@@ -152,10 +152,10 @@ func (r *Revision) CanRollBack() bool {
 	return r.Status.Phase != RevisionConverged && r.Status.Fallback != "" && r.Status.Fallback != r.Name
 }
 
-// RevertCommand returns the Git command that stages what a rollback would deploy. Unlike git revert, it works for any
+// RevertCommand returns the command that stages what a rollback would deploy. Unlike git revert, it works for any
 // range of commits, also with merges and empty ones.
 func (r *Revision) RevertCommand() string {
-	return "git restore --source " + r.Status.Fallback + " --staged --worktree :/"
+	return "mainstay revert --to " + r.Status.Fallback
 }
 
 // IsRejectedOrHeld reports whether the commit changed nothing: it was Rejected or Held.

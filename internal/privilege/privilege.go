@@ -76,7 +76,7 @@ func Of(obj object.Object) []Grant {
 	case *rbacv1.ClusterRoleBinding:
 		return classified(Role, bindingGrants(o.RoleRef, o.Subjects))
 	case *object.ImageBuild:
-		const message = "is built on a node, as root, outside of NetworkPolicies, and with a shared cache"
+		const message = "is built on a node, as root, outside of network rules, and with a shared cache"
 		return []Grant{{Class: Build, Message: message, Field: Path{"spec"}}}
 	}
 	return podGrants(obj)

@@ -14,7 +14,7 @@ var (
 	// ErrNotStarted is returned by ExecSession and RunOneOff for a command that the engine could not start.
 	ErrNotStarted = errors.New("the command did not start")
 	// ErrCreatedOnly is returned by StartContainer once it has created a container with the option createOnly.
-	ErrCreatedOnly error = &WaitError{Reason: "Created", Message: "only one-off commands run in this container"}
+	ErrCreatedOnly error = &WaitError{Reason: "Created", Message: "it is prepared for a one-off command"}
 	// ErrExited is returned by Attach for a container that has exited.
 	ErrExited = errors.New("the container has exited")
 )

@@ -204,9 +204,9 @@ var badCommits = []trial{{
 	form:   mistakes.Compose,
 	before: withVolume,
 	edits:  []string{"busybox:1\n    entrypoint", "busybox:2\n    entrypoint", "root=/bin", "root=/nope"},
-	want:   []string{"not rolled back: the old image of service shop/api would start on volume data", "git restore"},
+	want:   []string{"not rolled back: the old image of service shop/api would start on volume data", "revert --to"},
 	after: func(c *siteCluster) {
-		c.mustReport("is not rolled back, because an old image would start on data .* `git restore --source \\w+ ")
+		c.mustReport("is not rolled back, because an old image would start on data .* `mainstay revert --to \\w+`")
 	},
 }, {
 	name:   "its Pod has written, and was replaced by one that has not",

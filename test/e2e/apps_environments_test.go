@@ -54,7 +54,7 @@ func (m *team) follow(t *testing.T, advice string) string {
 
 func TestAppsDjangoInProductionAndStaging(t *testing.T) {
 	m := newTeam(t, "django")
-	m.edit(t, djangoCompose, `ports: ["80:80"]`, `x-mainstay: {host: "${SITE_HOST}", port: 80}`)
+	m.edit(t, djangoCompose, `ports: ["80:80"]`, `x-mainstay: {host: "${SITE_HOST:-}", port: 80}`)
 	m.open(t, "notes/")
 
 	const staging = "\n    - {name: staging, files: [" + djangoCompose + "], envFile: staging.sops.env}"

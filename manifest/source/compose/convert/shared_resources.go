@@ -25,7 +25,7 @@ type resourceKind struct{ Noun, Remedy string }
 
 const (
 	renameRemedy   = "remove the name, or put ${COMPOSE_PROJECT_NAME} into it"
-	variableRemedy = "take it from a variable, and set that in each project's envFile"
+	variableRemedy = "use a variable that has a different value in each project's envFile"
 )
 
 var (
