@@ -45,7 +45,8 @@ type Handler struct {
 // Serve creates, keeps or releases a one-off Pod. The caller must be allowed to exec in every Pod of the namespace.
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request) error {
 	if r.Method != http.MethodPost {
-		return respond.MethodNotAllowed("requests for one-off containers must use POST")
+		wrongMethod := respond.MethodNotAllowed("requests for one-off containers must use POST")
+		return cmp.Or[error](h.authorize(r, nodeproto.OneOffRequest{}), wrongMethod)
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxRequestBytes)
 	if done, err := h.Forwarder.ForwardToLeader(w, r, auth.CallerOf(r)); done {
@@ -55,12 +56,11 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request) error {
 	if err := json.NewDecoder(r.Body).Decode(&req); err != nil {
 		return request.BadBodyError(err)
 	}
-	if req.Namespace == "" || req.Service == "" {
-		return apierrors.NewBadRequest("the namespace and the service are required")
-	}
 	err := h.authorize(r, req)
 	switch {
 	case err != nil:
+	case req.Namespace == "" || req.Service == "":
+		return apierrors.NewBadRequest("the namespace and the service are required")
 	case req.Pod == "":
 		req.Pod, err = h.create(r, state.Key{Namespace: req.Namespace, Name: req.Service})
 	default:
