@@ -258,7 +258,8 @@ secrets: {npm: {environment: NPM_TOKEN}}`)
 	if images := imagesOf(set); images["web"] != "example.com/web:1" || images["api"] != "example.com/api:1" {
 		t.Errorf("images = %v", images)
 	}
-	if len(set.Deferrals) != 2 || len(set.Contexts) != 0 {
+	isBuilt := func(d upgrade.Deferral) bool { return !slices.Contains(d.Rules, upgrade.Builds) }
+	if pulled := slices.DeleteFunc(slices.Clone(set.Deferrals), isBuilt); len(pulled) != 2 || len(set.Contexts) != 0 {
 		t.Errorf("deferrals = %+v, builds = %v", set.Deferrals, set.Contexts)
 	}
 

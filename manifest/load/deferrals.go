@@ -203,6 +203,8 @@ func (f *deferrer) deferrals(objects []Object) (all []upgrade.Deferral) {
 		if images := built[d.Object]; images != "" {
 			if !f.isActivated() && images != d.Built {
 				d.Changes = nil // otherwise the workload would keep its old image
+				isSingleInstance := func(rule upgrade.Rule) bool { return rule == upgrade.SingleInstance }
+				d.Rules = slices.DeleteFunc(slices.Clone(d.Rules), isSingleInstance)
 			}
 			d.Built = images
 		}

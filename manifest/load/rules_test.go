@@ -96,8 +96,9 @@ func TestRulesNeedNoProcessWhenCached(t *testing.T) {
 func TestRulesAreNotRejectedAtDeadline(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
-	endless := loadtest.TreeWithRule("[[1]]"+strings.Repeat(".map(x, x+x)", 35)+".size() > 0", "{}")
-	if _, problems, err := new(load.Loader).Load(ctx, endless); len(problems) > 0 || !errors.Is(err, ctx.Err()) {
+	endless := loadtest.TreeWithRule("[[1]]"+strings.Repeat(".map(x, x+x)", 35)+".all(x, [x]==[x])", "{}")
+	_, problems, err := new(load.Loader).Load(ctx, endless)
+	if len(problems) > 0 || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("problems %v and error %v, want only the error %v", problems, err, ctx.Err())
 	}
 }
