@@ -45,7 +45,8 @@ func TestP18ServiceThatMayNotOverlapWaitsForItsNode(t *testing.T) {
 				t.Errorf("%s is on %q, want %q", service, got, want)
 			}
 		}
-		if cause := c.server.Load().Health.Current().Report(nil).Cause; !strings.Contains(cause, "mainstay abandon n1") {
+		cause := c.server.Load().Health.Current().Report(nil).Cause
+		if !strings.Contains(cause, "mainstay abandon n1") {
 			t.Errorf("health shows no way forward: %s", cause)
 		}
 		c.taint("n1", corev1.TaintNodeOutOfService)
@@ -70,7 +71,7 @@ func TestRecoveryStartsTheDatabaseDuringTheBuild(t *testing.T) {
 					c.rebuild()
 				}
 				c.startAgent("n2")
-				c.await("the database stays down", func() bool { return c.serving("db") != nil && c.nodesOf("db") == "n2" })
+				c.await("db stays down", func() bool { return c.serving("db") != nil && c.nodesOf("db") == "n2" })
 				if len(builds.Awaited(c.view(), "shop")) == 0 {
 					t.Error("the database has waited for the build")
 				}

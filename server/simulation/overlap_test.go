@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -235,10 +234,9 @@ func TestP18OldContainerTakesOverWhenItsSuccessorExits(t *testing.T) {
 
 func TestP18SuccessorThatHasCrashedNeedsALongerTrial(t *testing.T) {
 	runReleases(t, routedProject("v1", ""), func(t *testing.T, c *projectCluster) {
-		var starts atomic.Int32
 		c.nodes["n1"].engine.Behave(func(cfg runtime.ContainerConfig) runtimetest.Behaviour {
 			b := behaveAsReleased(cfg)
-			if b.Exits && starts.Add(1) > 1 { // the node is busy now
+			if cfg.Attempt > 0 { // the node is busy now
 				b.RunFor = 20 * time.Second
 			}
 			return b

@@ -33,7 +33,8 @@ func lint(t *testing.T, text string) (problems []object.Problem) {
 	case regexp.MustCompile(`(?m)kind: Cluster(,|$)`).MatchString(text):
 		name = "mainstay.yaml"
 	}
-	files := map[string][]byte{name: []byte(text), "secrets.env": nil, ".env": []byte("NPM_TOKEN=a")}
+	const variables = "NPM_TOKEN=a\nSITE_HOST=a.example.com"
+	files := map[string][]byte{name: []byte(text), "secrets.env": nil, ".env": []byte(variables)}
 	_, found, err := (&load.Loader{Part: true}).Load(t.Context(), load.Files(files, ""))
 	if err != nil {
 		t.Fatal(err)
@@ -89,6 +90,9 @@ var fragments = map[string]string{
 	"valuesFrom":                  inRelease,
 	"mainstay.dev/after":          onDeployment,
 	"mainstay.dev/resources":      onNode,
+
+	"environments.md name":       fmt.Sprintf(inSettings, "spec: {compose: [%s]}"),
+	"environments.md x-mainstay": inService,
 
 	"ci.md name":            "", // GitHub Actions
 	"image-updates.md name": "",

@@ -55,7 +55,7 @@ func TestClusterValidatesLoadFields(t *testing.T) {
 		"compose: [{name: shop}]":                               "must list files",
 		"compose: [{files: [../a.yml]}]":                        "must list files",
 		"compose: [{name: Shop, files: [a.yml]}]":               "must have a name",
-		"compose: [{files: [a.yml]}, {files: [./b.yml]}]":       "a directory has one project",
+		"compose: [{files: [a.yml]}, {files: [./b.yml]}]":       "give it a name of its own",
 		"namespaces: [shop, Shop]":                              "spec.namespaces[1]",
 		"ingressClasses: ['']":                                  "spec.ingressClasses[0]",
 		"restarts: {Job/shop/a: '2030-01-01T00:00:00Z'}":        "",
