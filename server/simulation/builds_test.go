@@ -278,12 +278,21 @@ func TestRebuiltClusterWithoutCopiesBuildsAgain(t *testing.T) {
 	onBuiltCluster(t, false, func(t *testing.T, c *builtCluster) {
 		image := c.build().Spec.Image
 		untouched := c.expectUntouched()
+		first := slices.Collect(state.List[*corev1.Pod](c.view(), "default"))[0].Spec.NodeName
 		c.stop()
 		for _, n := range c.nodes {
+			n.stop()
 			n.engine.RemoveImage(image)
 		}
 		time.Sleep(10 * time.Minute)
 		c.rebuild()
+		c.startAgent(first) // with an empty node, the cluster would seem new
+		time.Sleep(15 * time.Second)
+		for name := range c.nodes {
+			if name != first {
+				c.startAgent(name)
+			}
+		}
 		c.awaitPhase(object.RevisionConverged)
 		c.await("two nodes do not keep it", func() bool { return len(c.digestsOf(image)) >= 2 })
 		untouched()
