@@ -23,7 +23,7 @@ func TestIngressWithoutServersIsReadyWhileItsBackendsRespond(t *testing.T) {
 	eventually(t, "the site is served", serves)
 
 	f.drop(t, "ip saddr "+m.host.IP.String())
-	f.awaitNode(t, m.name, "NotReady")
+	f.awaitNode(t, m.name, "NotReady,SchedulingDisabled")
 	if err := errors.Join(isReady(), serves(), isReady()); err != nil {
 		t.Errorf("while the backend responds: %v", err)
 	}
