@@ -28,7 +28,8 @@ func TestIngressWithoutServersIsReadyWhileItsBackendsRespond(t *testing.T) {
 		t.Errorf("while the backend responds: %v", err)
 	}
 	f.converge(t, f.commit(t, "release 2", map[string]string{"web.yaml": site("hello:2.0")}))
-	if err := findLine(f.mainstay(t, "wait"), "not seen by the routers of unreachable nodes: n1"); err != nil {
+	out := f.mainstay(t, "wait", "--commit", f.head(t))
+	if err := findLine(out, "not seen by the routers of unreachable nodes: n1"); err != nil {
 		t.Error(err)
 	}
 	eventually(t, "the router is not ready", func() error {
