@@ -46,7 +46,7 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	if node := in.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {
 		step.Text = wording.Short(pod).String() + " is on node " + node.Name
 		if mayWaitForItsNode(in, pod, node) {
-			step.Text += " (if that host is off for good, `mainstay abandon " + node.Name + "` replaces it)"
+			step.Text += " (if that host is permanently off, `mainstay abandon " + node.Name + "` replaces it)"
 		}
 		step.Command, step.Log = describePodCommand(pod), nil // the node serves no logs
 		return []Step{step}, []Ref{RefOf(node)}
