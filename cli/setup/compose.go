@@ -5,42 +5,16 @@ import (
 	"path"
 	"slices"
 
-	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
-	"github.com/mainstay-cluster/mainstay/manifest/survey"
 )
-
-// readDraft reads the project of an entry of spec.compose from the working tree, as it is now.
-func (in *initializer) readDraft(ctx context.Context, entry object.ComposeProjectSpec) (*project.Draft, error) {
-	files, err := in.readRepository()
-	if err != nil {
-		return nil, err
-	}
-	return project.ReadDraft(ctx, files, choiceOf(files, entry))
-}
-
-func (in *initializer) readRepository() (*source.Repository, error) {
-	tree, err := worktree.Read(in.dir, in.dir)
-	if err != nil {
-		return nil, err
-	}
-	return source.NewRepository(tree, new(filetree.DirCache)), nil
-}
 
 func choiceOf(files *source.Repository, entry object.ComposeProjectSpec) project.Choice {
 	return project.Choice{File: project.MainFile(files, entry), ComposeProjectSpec: entry}
-}
-
-// deployedProject is a Compose project that the last load has found, and that is not skipped.
-type deployedProject struct {
-	*project.Draft
-	entry   object.ComposeProjectSpec // zero if it has none
-	verdict *survey.Verdict
 }
 
 // readProjects sets in.projects and in.envFiles.
@@ -62,7 +36,13 @@ func (in *initializer) readProjects(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		in.projects = append(in.projects, deployedProject{draft, choice.ComposeProjectSpec, v})
+		in.projects = append(in.projects, deployedProject{
+			Draft:   draft,
+			entry:   choice.ComposeProjectSpec,
+			verdict: v,
+			survey:  in.set.Survey,
+			files:   &in.directory,
+		})
 		for _, name := range draft.VariableFiles {
 			in.envFiles.add(ctx, files, name)
 		}

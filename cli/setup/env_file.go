@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -40,8 +39,8 @@ type envEntry struct {
 }
 
 // readVariables returns the variables in a file of the working tree, which Git may ignore.
-func (in *initializer) readVariables(name string) (all []envEntry) {
-	text, _ := os.ReadFile(in.onDisk([]string{name})[0]) // a missing file has none
+func (d *directory) readVariables(name string) (all []envEntry) {
+	text, _ := os.ReadFile(d.onDisk([]string{name})[0]) // a missing file has none
 	for _, match := range assignment.FindAllStringSubmatch(string(text), -1) {
 		if !strings.HasPrefix(match[1], "sops_") {
 			all = append(all, envEntry{name: match[1], value: strings.TrimSpace(match[2])})
@@ -51,18 +50,18 @@ func (in *initializer) readVariables(name string) (all []envEntry) {
 }
 
 // listedVariables returns the variables of a .env and of its templates. None gets the value of a developer's machine.
-func (in *initializer) listedVariables(dotEnv string) (all []envEntry) {
+func (d *directory) listedVariables(dotEnv string) (all []envEntry) {
 	dir := path.Dir(dotEnv)
 	templates := []string{path.Join(dir, "example.env"), path.Join(dir, "sample.env")}
 	for _, suffix := range templateSuffixes {
 		templates = append(templates, dotEnv+suffix, path.Join(dir, "env"+suffix))
 	}
 	for _, template := range templates {
-		for _, v := range in.readVariables(template) {
+		for _, v := range d.readVariables(template) {
 			all = append(all, envEntry{name: v.name, example: v.value})
 		}
 	}
-	for _, v := range in.readVariables(dotEnv) {
+	for _, v := range d.readVariables(dotEnv) {
 		all = append(all, envEntry{name: v.name})
 	}
 	return all
@@ -199,23 +198,23 @@ func envFileText(name string, entries []envEntry) []byte {
 }
 
 // keepInGit exempts a project's envFile from a pattern such as *.env.
-func (in *initializer) keepInGit(ctx context.Context, p deployedProject) error {
-	files, err := in.readRepository()
+func (d *directory) keepInGit(ctx context.Context, p deployedProject) error {
+	files, err := d.readRepository()
 	if err != nil {
 		return err
 	}
-	name := path.Join(in.path, p.entry.EnvFile)
+	name := path.Join(d.path, p.entry.EnvFile)
 	if entry, _ := files.Find(ctx, name); entry.Mode != filetree.ModeIgnored {
 		return nil
 	}
-	return in.appendLines(path.Join(path.Dir(name), ".gitignore"), "!/"+envFilePattern(path.Base(name)))
+	return d.appendLines(path.Join(path.Dir(name), ".gitignore"), "!/"+envFilePattern(path.Base(name)))
 }
 
 // keepOutOfImages lists a project's envFile and mainstay.yaml in the ignore file of each build that would copy them.
 // Otherwise a change to staging's variables would rebuild and restart production.
-func (in *initializer) keepOutOfImages(ctx context.Context, p deployedProject) error {
+func (d *directory) keepOutOfImages(ctx context.Context, p deployedProject) error {
 	for _, s := range p.Services {
-		files, err := in.readRepository()
+		files, err := d.readRepository()
 		if err != nil {
 			return err
 		}
@@ -225,11 +224,11 @@ func (in *initializer) keepOutOfImages(ctx context.Context, p deployedProject) e
 		}
 		var patterns []string
 		for _, name := range []string{p.entry.EnvFile, source.ClusterFile} {
-			if name := path.Join(in.path, name); copied.Has(name) {
+			if name := path.Join(d.path, name); copied.Has(name) {
 				patterns = append(patterns, envFilePattern(relativePath(s.Build.Context, name)))
 			}
 		}
-		if err := in.appendLines(copied.IgnoreFile, patterns...); err != nil {
+		if err := d.appendLines(copied.IgnoreFile, patterns...); err != nil {
 			return err
 		}
 	}
@@ -242,20 +241,4 @@ func envFilePattern(name string) string {
 		return path.Join(path.Dir(name), "*.sops.env")
 	}
 	return name
-}
-
-// appendLines adds lines to a file of the repository, which need not exist.
-func (in *initializer) appendLines(name string, lines ...string) error {
-	if len(lines) == 0 {
-		return nil
-	}
-	name = relativePath(in.path, name)
-	text, err := os.ReadFile(filepath.Join(in.dir, name))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if len(text) > 0 && !bytes.HasSuffix(text, []byte("\n")) {
-		text = append(text, '\n')
-	}
-	return in.write(name, fmt.Appendln(text, strings.Join(lines, "\n")))
 }

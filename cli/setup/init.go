@@ -84,15 +84,13 @@ rest. It exits with 1 if a problem remains.`,
 
 // initializer sets up one directory.
 type initializer struct {
+	directory
 	production
 	skipsBlocked bool
 	fetcher      *fetch.User // only for skipsBlocked
 	loader       *load.Loader
 
-	dir     string // on disk
-	path    string // in the repository
 	sort    Sort
-	written []string
 	added   []Setting
 	skipped []exclusion // by skipsBlocked
 	// lostGuards are those in skipped resources. What they guard is known only once their kustomization builds.
@@ -103,9 +101,9 @@ type initializer struct {
 	isFirstRun    bool
 	isApplication bool     // the repository has an OwnProject
 	proposals     []string // the steps that ask the user to check what was chosen for an application
-	warnings      []string // they follow the table of services
-	offersDotEnv  bool     // a service that is only offered loads .env
-	wroteProject  bool     // this run has written its Compose file
+	warnings      warningList
+	offersDotEnv  bool // a service that is only offered loads .env
+	wroteProject  bool // this run has written its Compose file
 	hasNewKey     bool
 
 	// The results of the last load:
@@ -310,24 +308,6 @@ func (in *initializer) createFiles(ctx context.Context, found *Repository) error
 		err = in.setUpOwnProject(ctx, found)
 	}
 	return err
-}
-
-func (in *initializer) create(name, text string) error {
-	if _, err := os.Lstat(filepath.Join(in.dir, name)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return in.write(name, []byte(text))
-}
-
-func (in *initializer) write(name string, text []byte) error {
-	name = filepath.Join(in.dir, name)
-	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s must be a plain file", name)
-	}
-	if !slices.Contains(in.written, name) {
-		in.written = append(in.written, name)
-	}
-	return os.WriteFile(name, text, 0o666)
 }
 
 // settle adds settings, and loads the tree, until nothing more is suggested.

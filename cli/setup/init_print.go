@@ -296,21 +296,6 @@ func (in *initializer) envFileSteps() (steps []string) {
 	return steps
 }
 
-// onDisk returns paths of the repository as the user would type them.
-func (in *initializer) onDisk(names []string) (files []string) {
-	for _, name := range names {
-		rel, _ := filepath.Rel(in.path, name) // both are relative to the root
-		files = append(files, filepath.Join(in.dir, rel))
-	}
-	return files
-}
-
-// inRepository is the inverse of onDisk. Problems show paths in the same way.
-func (in *initializer) inRepository(file string) string {
-	rel, _ := filepath.Rel(in.dir, file)
-	return path.Join(in.path, filepath.ToSlash(rel))
-}
-
 // subjects returns what follows a prefix in the subjects of problems, sorted.
 func (in *initializer) subjects(prefix string) (names []string) {
 	for _, p := range in.problems {

@@ -43,7 +43,7 @@ func (in *initializer) setUpOwnProject(ctx context.Context, found *Repository) e
 		return err
 	}
 	in.proposals = slices.Concat(in.choiceSteps(found), in.proposals)
-	in.warnAboutUnusedFiles(p, draft)
+	in.warnings.checkUnusedFiles(p, draft)
 	const comment = "The application's own files. Builds still use them, but they are not read as manifests."
 	_, err = in.ignore(in.onDisk(p.Foreign), comment)
 	return err
@@ -103,7 +103,7 @@ func (in *initializer) writeComposeFile(ctx context.Context, found *Repository) 
 	for _, s := range services {
 		if len(s.Omitted) > 0 {
 			const text = "%s has its variables, volumes and port from %s. Not taken over: %s."
-			in.warnings = append(in.warnings, fmt.Sprintf(text, s.name, s.File, strings.Join(s.Omitted, ", ")))
+			in.warnings.add(text, s.name, s.File, strings.Join(s.Omitted, ", "))
 		}
 	}
 	return in.create(name, fmt.Sprintf("name: %q\n", in.clusterName())+composeText(services, ""))

@@ -19,7 +19,7 @@ MSSQL=Server=db;Password=sesame
 SITE_URL=https://example.org:8443/shop
 IMAGE=app:1@sha256:abc
 `
-	in := &initializer{path: ".", dir: t.TempDir()}
+	in := &initializer{directory: directory{path: ".", dir: t.TempDir()}}
 	if err := os.WriteFile(filepath.Join(in.dir, ".env"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"os"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,12 +12,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
-	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
-	"github.com/mainstay-cluster/mainstay/internal/object"
-	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
-	"github.com/mainstay-cluster/mainstay/manifest/buildcontext"
-	"github.com/mainstay-cluster/mainstay/manifest/source/compose/convert"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
@@ -69,54 +62,19 @@ func (in *initializer) summaryRow(p deployedProject, s types.ServiceConfig) []ou
 	if len(in.projects) > 1 {
 		name = p.Name + "/" + name
 	}
-	if in.isLoaded(p) && in.workloadOf(p, s) == nil {
+	if p.isLoaded() && p.workloadOf(s) == nil {
 		return output.PlainCells(name, "not run: built into Mainstay", "-", "-")
 	}
 	if p.ServiceSettings(s.Name).Schedule != "" {
 		name += " (scheduled)"
 	}
-	image := in.imageText(p, in.builderOf(p, s))
+	image := p.imageText(p.builderOf(s))
 	public := slices.Concat(hostsOf(p.Draft, s), publicPorts(p.Draft, s))
-	cells := output.PlainCells(name, image, display.ListSome(public, 6, ", "), strings.Join(in.keptData(p, s), ", "))
+	cells := output.PlainCells(name, image, display.ListSome(public, 6, ", "), strings.Join(p.keptData(s), ", "))
 	for i := range cells {
 		cells[i].Text = output.OrDash(output.OneLine(cells[i].Text))
 	}
 	return cells
-}
-
-// imageText says where a service's image comes from.
-func (in *initializer) imageText(p deployedProject, s types.ServiceConfig) string {
-	if !in.isBuilt(p, s) {
-		return s.Image
-	}
-	text := "built from " + path.Join(s.Build.Context, s.Build.Dockerfile)
-	if buildcontext.IsRemote(s.Build.Context) {
-		text = "built from " + WithoutCredentials(s.Build.Context)
-	}
-	if s.Build.Target != "" {
-		text += ", stage " + s.Build.Target
-	}
-	return text
-}
-
-// isLoaded reports whether the objects of a project are known. They say more than its draft.
-func (in *initializer) isLoaded(p deployedProject) bool {
-	return p.verdict.Objects > 0 && len(in.set.Survey.Rejected) == 0
-}
-
-// workloadOf returns the object that runs a service, or nil.
-func (in *initializer) workloadOf(p deployedProject, s types.ServiceConfig) object.Object {
-	for _, d := range in.set.Survey.Objects {
-		if d.ID.Namespace == p.verdict.Namespace && composeview.ContainerOf(d.Object, s.Name) != "" {
-			return d.Object
-		}
-	}
-	return nil
-}
-
-// isBuilt reports whether a push builds a service's image.
-func (in *initializer) isBuilt(p deployedProject, s types.ServiceConfig) bool {
-	return convert.IsBuilt(s) && !slices.Contains(p.verdict.UnbuildableImages, s.Image)
 }
 
 var ruleHost = regexp.MustCompile("Host\\(`([^`]+)`")
@@ -159,38 +117,4 @@ func unknownPublicPorts(d *project.Draft, s types.ServiceConfig) (ports []string
 		}
 	}
 	return ports
-}
-
-// keptData returns the paths in a service's container whose files outlive it.
-func (in *initializer) keptData(p deployedProject, s types.ServiceConfig) (paths []string) {
-	for _, v := range s.Volumes {
-		isFolder := v.Type == types.VolumeTypeBind
-		switch {
-		case v.ReadOnly, v.Type != types.VolumeTypeVolume && !isFolder:
-		case isFolder && composeview.IsSystemPath(v.Source), p.Volumes[v.Source].DriverOpts["type"] == "tmpfs":
-		case isFolder && path.IsAbs(v.Source):
-			paths = append(paths, v.Target+" (on the host, no backup)")
-		case !isFolder || in.isWritable(p, s, v):
-			paths = append(paths, v.Target)
-		}
-	}
-	return paths
-}
-
-// isWritable reports whether a relative path is mounted as data, rather than as files of Git.
-func (in *initializer) isWritable(p deployedProject, s types.ServiceConfig, v types.ServiceVolumeConfig) bool {
-	workload := in.workloadOf(p, s)
-	if workload == nil {
-		info, err := os.Stat(in.onDisk([]string{v.Source})[0])
-		return err != nil || info.IsDir()
-	}
-	spec, _ := object.PodSpec(workload)
-	for c := range podspec.Containers(spec) {
-		for _, m := range c.VolumeMounts {
-			if m.MountPath == path.Clean(v.Target) && !m.ReadOnly {
-				return true
-			}
-		}
-	}
-	return false
 }

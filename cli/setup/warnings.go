@@ -19,6 +19,9 @@ import (
 
 const needsDockerfile = "Mainstay builds only from a Dockerfile, and this repository has none: add one"
 
+// warningList has the warnings that follow the table of services.
+type warningList []string
+
 // addWarnings says where the table of services may differ from what the owner expects.
 func (in *initializer) addWarnings(ctx context.Context, found *Repository) {
 	var databases []string
@@ -30,55 +33,53 @@ func (in *initializer) addWarnings(ctx context.Context, found *Repository) {
 		}
 		hasSameFiles := func(other deployedProject) bool { return slices.Equal(other.MainFiles, p.MainFiles) }
 		if found.OwnProject != nil && !slices.ContainsFunc(in.projects[:i], hasSameFiles) {
-			in.warnAboutProject(ctx, p)
-			in.warnAboutServices(ctx, p)
+			in.warnings.checkProject(ctx, p)
+			in.warnings.checkServices(ctx, p)
 		}
 	}
 	for _, name := range in.envFiles.plain {
 		hasSecrets := slices.ContainsFunc(in.readVariables(name), envEntry.seemsSecret)
 		if hasSecrets && !slices.Contains(in.filesToEncrypt(), name) {
-			in.warn("Production would use the passwords in %s, which Git has in plain text.", name)
+			in.warnings.add("Production would use the passwords in %s, which Git has in plain text.", name)
 		}
 	}
 	if len(databases) > 0 {
 		const text = "A database would be open to everyone who can reach the server: %s. " +
 			"Remove its ports, or put 127.0.0.1: before them."
-		in.warn(text, strings.Join(databases, ", "))
+		in.warnings.add(text, strings.Join(databases, ", "))
 	}
 	if found.OwnProject != nil && in.countServices() > 0 {
 		in.warnAboutBuilds(ctx, found)
 	}
 }
 
-func (in *initializer) warn(format string, args ...any) {
-	in.warnings = append(in.warnings, fmt.Sprintf(format, args...))
-}
+func (w *warningList) add(format string, args ...any) { *w = append(*w, fmt.Sprintf(format, args...)) }
 
-func (in *initializer) warnAboutProject(ctx context.Context, p deployedProject) {
+func (w *warningList) checkProject(ctx context.Context, p deployedProject) {
 	if facts, _ := developmentSigns(ctx, p.Draft); len(facts) > 0 {
-		in.warn("%s has settings that look like those for development: %s.", p.Name, display.ListSome(facts, 8, "; "))
+		w.add("%s has settings that look like those for development: %s.", p.Name, display.ListSome(facts, 8, "; "))
 	}
 	if off := p.DisabledServiceNames(); len(off) > 0 {
-		in.warn("Not deployed, because their profiles are off: %s.", strings.Join(off, ", "))
+		w.add("Not deployed, because their profiles are off: %s.", strings.Join(off, ", "))
 	} else if len(p.Services) == 0 {
-		in.warn("It is not known what %s would run: see `mainstay lint`.", p.Root)
+		w.add("It is not known what %s would run: see `mainstay lint`.", p.Root)
 	}
 	for _, name := range p.ServiceNames() {
-		if s := p.Services[name]; convert.IsDatabase(s) && len(in.keptData(p, s)) == 0 && !isCache(s) {
-			in.warn("%s has no volume, so its data is kept only if its image declares one. Give it a named one.", name)
+		if s := p.Services[name]; convert.IsDatabase(s) && len(p.keptData(s)) == 0 && !isCache(s) {
+			w.add("%s has no volume, so its data is kept only if its image declares one. Give it a named one.", name)
 		}
 	}
 }
 
-// warnAboutServices points out the empty cells of the table, and the values of a developer's machine.
-func (in *initializer) warnAboutServices(ctx context.Context, p deployedProject) {
+// checkServices points out the empty cells of the table, and the values of a developer's machine.
+func (w *warningList) checkServices(ctx context.Context, p deployedProject) {
 	var stateless, local []string
 	isPublic, copiesDotEnv := false, false
 	dotEnv := path.Join(p.Dir, project.DotEnv)
 	for _, name := range p.ServiceNames() {
 		s := p.Services[name]
 		isPublic = isPublic || len(hostsOf(p.Draft, s))+len(publicPorts(p.Draft, s)) > 0
-		if in.isBuilt(p, s) && len(in.keptData(p, s)) == 0 {
+		if p.isBuilt(s) && len(p.keptData(s)) == 0 {
 			stateless = append(stateless, name)
 		}
 		for variable, value := range s.Environment {
@@ -92,22 +93,22 @@ func (in *initializer) warnAboutServices(ctx context.Context, p deployedProject)
 	}
 	if len(stateless) > 0 {
 		const text = "Without a volume, uploads or SQLite files of %s would be lost with each deploy."
-		in.warn(text, strings.Join(stateless, " or "))
+		w.add(text, strings.Join(stateless, " or "))
 	}
 	if len(local) > 0 {
-		in.warn("Check the variables that name localhost: %s.", listNames(local))
+		w.add("Check the variables that name localhost: %s.", listNames(local))
 	}
 	if copiesDotEnv && p.entry.EnvFile != "" {
-		in.warn("An image gets %s as Git has it. If the application reads that file, it has those values, "+
+		w.add("An image gets %s as Git has it. If the application reads that file, it has those values, "+
 			"unless its service has `env_file: .env` and %s overrides them.", dotEnv, p.entry.EnvFile)
 	}
 	if !isPublic && len(p.Services) > 0 {
-		in.warn("Nothing is public. To serve a service, give it `x-mainstay: {host: NAME, port: PORT}`.")
+		w.add("Nothing is public. To serve a service, give it `x-mainstay: {host: NAME, port: PORT}`.")
 	}
 }
 
-// warnAboutUnusedFiles names the services and the named volumes that only an unused file has.
-func (in *initializer) warnAboutUnusedFiles(p *OwnProject, d *project.Draft) {
+// checkUnusedFiles names the services and the named volumes that only an unused file has.
+func (w *warningList) checkUnusedFiles(p *OwnProject, d *project.Draft) {
 	for _, file := range p.Unused {
 		var lacking []string
 		for name, unused := range p.candidates[file].services() {
@@ -126,7 +127,7 @@ func (in *initializer) warnAboutUnusedFiles(p *OwnProject, d *project.Draft) {
 		}
 		slices.Sort(lacking)
 		if len(lacking) > 0 {
-			in.warn("Not deployed, because only %s has them: %s.", file, strings.Join(lacking, ", "))
+			w.add("Not deployed, because only %s has them: %s.", file, strings.Join(lacking, ", "))
 		}
 	}
 }
@@ -141,39 +142,29 @@ func (in *initializer) warnAboutBuilds(ctx context.Context, found *Repository) {
 	p, own := in.projects[0], found.OwnProject
 	var additions []string
 	for _, name := range p.ServiceNames() {
-		if line := own.unusedBuild(name, p.Dir); line != "" && !in.isBuilt(p, in.builderOf(p, p.Services[name])) {
+		if line := own.unusedBuild(name, p.Dir); line != "" && !p.isBuilt(p.builderOf(p.Services[name])) {
 			additions = append(additions, fmt.Sprintf("give %s `%s`", name, line))
 		}
 	}
 	builds := func(p deployedProject) bool {
-		return slices.ContainsFunc(p.ServiceNames(), func(name string) bool { return in.isBuilt(p, p.Services[name]) })
+		return slices.ContainsFunc(p.ServiceNames(), func(name string) bool { return p.isBuilt(p.Services[name]) })
 	}
 	const nothing = "A push of new code deploys nothing, because no service is built."
 	switch {
 	case len(additions) > 0:
-		in.warn("A push does not update an image that is pulled. To build it, %s. "+pipeline,
+		in.warnings.add("A push does not update an image that is pulled. To build it, %s. "+pipeline,
 			strings.Join(additions, ", and "))
 	case slices.ContainsFunc(in.projects, builds):
 	case len(own.Dockerfiles) > 0:
 		context := found.contextOf(ctx, own.Dockerfiles[0], in.path)
 		line := buildLine(relativePath(p.Dir, context), relativePath(context, own.Dockerfiles[0]))
-		in.warn(nothing+" To build %s, give a service a line such as `%s`. "+pipeline,
+		in.warnings.add(nothing+" To build %s, give a service a line such as `%s`. "+pipeline,
 			display.FirstFew(own.Dockerfiles), line)
 	case found.LacksDockerfile:
-		in.warn(nothing + " " + needsDockerfile + ", and a service with `build: .`")
+		in.warnings.add(nothing + " " + needsDockerfile + ", and a service with `build: .`")
 	default:
-		in.warn(nothing + " " + pipeline)
+		in.warnings.add(nothing + " " + pipeline)
 	}
-}
-
-// builderOf returns the service that builds the image of s. That is s itself unless another one does.
-func (in *initializer) builderOf(p deployedProject, s types.ServiceConfig) types.ServiceConfig {
-	for _, name := range p.ServiceNames() {
-		if other := p.Services[name]; s.Build == nil && other.Image == s.Image && in.isBuilt(p, other) {
-			return other
-		}
-	}
-	return s
 }
 
 // unusedBuild returns the line with which an unused file builds a service, for a Compose file in dir, or "".
