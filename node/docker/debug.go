@@ -40,10 +40,20 @@ func (cm *containerManager) StartDebug(ctx context.Context, cfg runtime.DebugCon
 	if err != nil {
 		return "", fmt.Errorf("create debug container: %w", engine.CauseOr(ctx, err))
 	}
-	if err := cm.engine.StartContainerByID(ctx, created.ID); err != nil {
+	if err := cm.startBetweenFreezes(ctx, created.ID); err != nil {
 		return "", errors.Join(fmt.Errorf("start debug container: %w", err), cm.engine.ForceRemove(ctx, created.ID))
 	}
 	return created.ID, nil
+}
+
+// startBetweenFreezes starts a debug container, which may write to a volume that is being backed up.
+func (cm *containerManager) startBetweenFreezes(ctx context.Context, id string) error {
+	endStart, err := cm.engine.Freezes.BeginStart(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer endStart()
+	return cm.engine.StartContainerByID(ctx, id)
 }
 
 // debugConfig translates a debug container into Docker's terms.

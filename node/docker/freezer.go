@@ -38,7 +38,18 @@ func (f *freezer) Freeze(ctx context.Context, claim types.NamespacedName, limit 
 		}
 		return host.Freeze(ctx, groups, limit, f.record)
 	}
-	return f.engine.Freezes.Freeze(ctx, claim, limit, runtime.FreezeBackend{Pods: f.lister.Pods, Suspend: suspend})
+	backend := runtime.FreezeBackend{Pods: f.lister.Pods, SessionContainers: f.sessionContainers, Suspend: suspend}
+	return f.engine.Freezes.Freeze(ctx, claim, limit, backend)
+}
+
+func (f *freezer) sessionContainers(ctx context.Context, pod types.UID) (ids []string, err error) {
+	list, err := f.engine.List(ctx, labelDebug, engine.LabelUID+"="+string(pod))
+	for _, c := range list {
+		if isDebug(c) {
+			ids = append(ids, c.ID)
+		}
+	}
+	return ids, err
 }
 
 // FrozenSince implements runtime.Engine.

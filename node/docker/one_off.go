@@ -107,7 +107,7 @@ func (cm *containerManager) serveOneOff(ctx context.Context, id string, s runtim
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	exited, waitErr := cli.ContainerWait(ctx, id, container.WaitConditionNextExit) // its Pod may remove it at any time
-	if err := cm.engine.StartContainerByID(ctx, id); err != nil {
+	if err := cm.startBetweenFreezes(ctx, id); err != nil {
 		return 0, fmt.Errorf("%w: %w", runtime.ErrNotStarted, err)
 	}
 	s.Enter()

@@ -33,8 +33,10 @@ var ErrThawed = errors.New("the containers resumed too early")
 
 // FreezeBackend is what differs between Freezers.
 type FreezeBackend struct {
-	Pods    func(context.Context) ([]Pod, error)
-	Suspend func(ctx context.Context, ids []string) (resume func() error, err error)
+	Pods func(context.Context) ([]Pod, error)
+	// SessionContainers returns the IDs of a Pod's one-off and debug containers. It may be nil.
+	SessionContainers func(context.Context, types.UID) ([]string, error)
+	Suspend           func(ctx context.Context, ids []string) (resume func() error, err error)
 }
 
 // FreezeGate orders freezes and the other operations on containers, for a Freezer. There is one freeze at a time. The
@@ -52,7 +54,7 @@ type FreezeGate struct {
 func (g *FreezeGate) Freeze(
 	ctx context.Context, claim types.NamespacedName, limit time.Duration, backend FreezeBackend,
 ) (thaw func() error, err error) {
-	usesClaim := func(pod *corev1.Pod) bool { return provision.UsesClaim(pod, claim) }
+	usesClaim := func(pod *corev1.Pod) bool { return pod == nil || provision.UsesClaim(pod, claim) }
 	err = g.await(ctx, func() bool {
 		isFree := g.claim.Name == "" && !slices.ContainsFunc(g.starting, usesClaim)
 		if isFree {
@@ -101,6 +103,13 @@ func (g *FreezeGate) suspend(
 				return nil, fmt.Errorf("container %s of Pod %s was paused manually", c.Name, pod.Pod.Name)
 			}
 		}
+		if backend.SessionContainers != nil {
+			more, err := backend.SessionContainers(ctx, pod.Pod.UID)
+			if err != nil {
+				return nil, err
+			}
+			ids = append(ids, more...)
+		}
 	}
 	g.update(func() { g.frozen = ids })
 	return backend.Suspend(ctx, ids)
@@ -132,9 +141,10 @@ func (g *FreezeGate) AwaitThaw(ctx context.Context, id string) error {
 }
 
 // BeginStart waits until no claim of a Pod is frozen, and delays new freezes of its claims until end is called.
+// A nil Pod stands for one that may use any claim.
 func (g *FreezeGate) BeginStart(ctx context.Context, pod *corev1.Pod) (end func(), err error) {
 	err = g.await(ctx, func() bool {
-		if provision.UsesClaim(pod, g.claim) {
+		if g.claim.Name != "" && (pod == nil || provision.UsesClaim(pod, g.claim)) {
 			return false
 		}
 		g.starting = append(g.starting, pod)

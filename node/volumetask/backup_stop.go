@@ -1,11 +1,16 @@
 package volumetask
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 )
 
@@ -19,6 +24,8 @@ const (
 var (
 	errStalled = fmt.Errorf("the backup made no progress for %s, so the Pods were started again: check the target",
 		maxStall)
+	errWrittenWhileStopped = errors.New("the volume has changed although its containers were stopped, " +
+		"perhaps by `mainstay exec --fresh`: run `mainstay backup now`")
 	errStoppedTooLong = fmt.Errorf("gave up after %s, so that the Pods can start again", maxStop)
 )
 
@@ -54,6 +61,30 @@ func (b *backupRun) finish(ctx context.Context, snapshots []restic.Snapshot) err
 	b.snapshot.Dump, b.snapshot.DumpBytes = warmUp.Dump, warmUp.DumpBytes
 	return b.whileStopped(ctx, func(ctx context.Context, progress func(done, total int64)) error {
 		b.source.Progress = progress
-		return b.saveStopped(ctx, func() error { return context.Cause(ctx) })
+		checkUnchanged := func() error { return nil }
+		if provision.IsProvisionedVolume(b.Volume) { // the owner of a host path may have other writers on purpose
+			checkUnchanged = watchForWrites(b.source.Dir)
+		}
+		return b.saveStopped(ctx, func() error { return cmp.Or(context.Cause(ctx), checkUnchanged()) })
 	})
+}
+
+// watchForWrites returns a function that fails if something below dir has been modified meanwhile.
+func watchForWrites(dir string) func() error {
+	sumOfTimes := func() (sum int64) {
+		_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+			if err == nil { // restic reports what cannot be read
+				sum += info.ModTime().UnixNano()
+			}
+			return nil
+		})
+		return sum
+	}
+	before := sumOfTimes()
+	return func() error {
+		if sumOfTimes() != before {
+			return errWrittenWhileStopped
+		}
+		return nil
+	}
 }

@@ -1,8 +1,11 @@
 package volumetask
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,4 +49,15 @@ func TestFailedBackupDoesNotStopItsPodsAgain(t *testing.T) {
 		r.advance(time.Minute)
 		r.want("a:Finish", "report")
 	})
+}
+
+func TestWriteDuringAStoppedBackupIsNoticed(t *testing.T) {
+	dir := t.TempDir()
+	check := watchForWrites(dir)
+	if err := cmp.Or(check(), os.WriteFile(filepath.Join(dir, "export"), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if err := check(); !errors.Is(err, errWrittenWhileStopped) {
+		t.Errorf("got %v", err)
+	}
 }
