@@ -18,7 +18,7 @@ for package in "${packages[@]}"; do
 	# Skip packages without a matching benchmark, so that they are not built.
 	grep -hoE '^func Benchmark[A-Za-z0-9_]*' "$package"/*_test.go | cut -d' ' -f2 | grep -qE -- "${which%%/*}" || continue
 	case $package in
-	./test/e2e | ./node | ./node/docker) slow+=("$package") ;;
+	./test/e2e | ./node | ./node/docker | ./node/wal) slow+=("$package") ;;
 	*) fast+=("$package") ;;
 	esac
 done

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -21,6 +22,9 @@ const backupGrace = 6 * time.Hour
 // firstBackupGrace is how long the first backup of a volume may take to start.
 const firstBackupGrace = 30 * time.Minute
 
+// walGrace is how long the copies of a WAL may fail. The next one often succeeds.
+const walGrace = 3 * time.Minute
+
 const (
 	reasonNoBackup           = "NoBackup"
 	reasonBackupImpossible   = "BackupImpossible"
@@ -32,6 +36,7 @@ const (
 	reasonBackupOverdue      = "BackupOverdue"
 	reasonVerificationFailed = "VerificationFailed"
 	reasonPruningFailed      = "PruningFailed"
+	reasonWALGaps            = "WALGaps"
 	reasonResticMissing      = "ResticMissing"
 )
 
@@ -160,6 +165,13 @@ func judgeRuns(b *object.Backup, of string, now time.Time) verdict {
 	case s.Prune.Error != "":
 		v = failed(reasonPruningFailed, "old backups of "+of+" cannot be pruned", s.Prune.Error, s.Prune.ErrorSince)
 	}
+	if log := &b.Status.WAL; log.ErrorSince != nil && !v.State.IsFailing() {
+		if due := log.ErrorSince.Add(walGrace); now.Before(due) {
+			deadline = earliest(deadline, due)
+		} else {
+			v = failed(reasonBackupFailed, of+" is not being backed up every minute", log.Error, log.ErrorSince)
+		}
+	}
 	v.recheckAt = deadline
 	return v
 }
@@ -227,7 +239,7 @@ type commonFailure struct {
 }
 
 func (f *commonFailure) includes(b *object.Backup) bool {
-	return f.err == "" || f.err == b.Status.Backup.Error
+	return f.err == "" || f.err == cmp.Or(b.Status.Backup.Error, b.Status.WAL.Error)
 }
 
 // commonBackupFailure returns the most frequent error of the backups that no claim or node explains.

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/cluster/wal"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
@@ -117,6 +118,19 @@ func judgeLiveBackup(in *inputs, subject Ref, b *object.Backup) verdict {
 		text += reader.Sprintf(". If that cannot change, %s", wording.QuietBackups)
 	}
 	return newAdvisory(subject, reasonBackupLive, text, backupCommand("now", b))
+}
+
+// judgeWALGaps checks for a database that often removes its WAL before the node has copied it.
+func judgeWALGaps(in *inputs, subject Ref, b *object.Backup) verdict {
+	until := wal.GapsAreFrequentUntil(&b.Status.WAL)
+	if !in.now.Before(until) || b.Status.WAL.Skipped != "" {
+		return verdict{}
+	}
+	text := "PostgreSQL often removes the WAL of " + ownerOfBackup(in, b) + " before it is backed up: " +
+		"raise wal_keep_size, as in `postgres -c wal_keep_size=4GB`"
+	v := newAdvisory(subject, reasonWALGaps, text, backupCommand("list", b))
+	v.recheckAt = until
+	return v
 }
 
 func stopsForBackups(claim *corev1.PersistentVolumeClaim) bool {

@@ -195,6 +195,19 @@ func TestNodeWarningDoesNotCountAsFlapping(t *testing.T) {
 	})
 }
 
+func TestDiskThatBuildsFillDoesNotCountAsFlapping(t *testing.T) {
+	inShopTest(t, func(t *testing.T, s *shop) {
+		for _, status := range []corev1.ConditionStatus{"True", "False", "True", "False"} {
+			change(s, "n2", func(node *corev1.Node) {
+				disk := corev1.NodeCondition{Type: corev1.NodeDiskPressure, Status: status}
+				node.Status.Conditions = append(readyNode("").Status.Conditions, disk)
+			})
+			s.report()
+		}
+		s.expect(Healthy)
+	})
+}
+
 func TestP15RefusedNodeDegradesTheClusterUntilItGivesUp(t *testing.T) {
 	inShopTest(t, func(t *testing.T, s *shop) {
 		node := &object.RefusedNode{Name: "n3", ID: "repo-0123456789", At: metav1.Now()}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -58,6 +59,9 @@ func describeLoss(loss *object.DataLoss) string {
 	}
 	switch loss.Cause {
 	case object.LossRestored:
+		if loss.RolledForward {
+			return describeLostTransactions(loss, span)
+		}
 		return fmt.Sprintf("went back to backup %s, and has lost the writes after it, %s", loss.Backup, span)
 	case object.LossUnknown:
 		return "may have lost writes: the record of its losses is unreadable"
@@ -65,6 +69,18 @@ func describeLoss(loss *object.DataLoss) string {
 		return "started empty, and has lost any writes " + span
 	}
 	return "lacks any writes that went to another volume " + span
+}
+
+// describeLostTransactions does not claim that the writes ended with the node: it may only have been cut off.
+func describeLostTransactions(loss *object.DataLoss, span string) string {
+	text := "was restored from its backups, and has lost the transactions " + span
+	if loss.From.IsZero() || !loss.Unreachable.After(loss.From) {
+		return text
+	}
+	const format = "was restored from its backups, and has lost the transactions after %s. " +
+		"Its node was found unreachable %s later, at %s"
+	return fmt.Sprintf(format, loss.From.UTC().Format(time.RFC3339),
+		duration.HumanDuration(loss.Unreachable.Sub(loss.From)), loss.Unreachable.UTC().Format(time.RFC3339))
 }
 
 // lostWrites says where the writes of a loss may still be, and how to get them back.

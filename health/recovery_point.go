@@ -51,7 +51,7 @@ func recoveryPointOf(view state.Reader, claim *corev1.PersistentVolumeClaim) Rec
 		return point
 	}
 	if last := backup.LastGood(); last != nil {
-		point.Backup, point.Time = last.ID, last.Time.UTC()
+		point.Backup, point.Time = last.ID, last.DataTime().UTC()
 	}
 	return point
 }

@@ -37,6 +37,7 @@ var rules = []rule{
 	backupRule("room for the backup", judgeOversizedBackup),
 	backupRule("backup consistency", judgeLiveBackup),
 	backupRule("scheduled backups", judgeForbiddenStop),
+	backupRule("WAL", judgeWALGaps),
 	objectRule(judgeBackup),
 	{kindBackup, always(AllBackups), judgeFailingBackups},
 

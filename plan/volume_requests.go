@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
@@ -247,7 +248,9 @@ func (q *requestChecker) restore(
 	spec = object.VolumeTaskSpec{Type: object.TaskRestore, Reason: "a commit requests it", Restore: from}
 	isLatest := t.at == nil && t.id == ""
 	if newest, repository := volumes.NewestBackup(q.r, t.claim); isLatest && newest != nil {
-		spec.Restore = &object.RestoreSource{Namespace: repository.Namespace, Claim: repository.Name, ID: newest.ID}
+		from.Namespace, from.Claim = repository.Namespace, repository.Name
+		from.At = lineage.WALLimit(volumes.LastVolume(q.r, t.claim), newest)
+		volumes.PinBackup(q.r, from, newest)
 		return spec, nil
 	}
 	listed := volumes.ListedBackups(q.r, t.claim)
@@ -256,7 +259,7 @@ func (q *requestChecker) restore(
 	}
 	for _, backup := range listed {
 		if t.at == nil || backup.Time.Unix() <= t.at.Unix() {
-			from.At, from.ID = nil, backup.ID // A backup that is made in the meantime must not change the choice.
+			volumes.PinBackup(q.r, from, &backup)
 			return spec, nil
 		}
 	}

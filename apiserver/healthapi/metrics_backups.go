@@ -15,6 +15,9 @@ var (
 	verifiedTimeDesc = prometheus.NewDesc("mainstay_backup_last_verified_timestamp_seconds",
 		"Time of a claim's last backup that was read back, or 0.",
 		[]string{"namespace", "persistentvolumeclaim"}, nil)
+	recoveryPointDesc = prometheus.NewDesc("mainstay_backup_recovery_point_timestamp_seconds",
+		"Time up to which a claim's writes are backed up, including PostgreSQL's WAL, or 0.",
+		[]string{"namespace", "persistentvolumeclaim"}, nil)
 	backupSizeDesc = prometheus.NewDesc("mainstay_backup_size_bytes",
 		"Size of the files in a claim's last good backup.",
 		[]string{"namespace", "persistentvolumeclaim"}, nil)
@@ -32,6 +35,7 @@ var (
 func describeBackups(out chan<- *prometheus.Desc) {
 	out <- backupTimeDesc
 	out <- verifiedTimeDesc
+	out <- recoveryPointDesc
 	out <- backupSizeDesc
 	out <- backupFailuresDesc
 	out <- transferDoneDesc
@@ -48,9 +52,10 @@ func (c *collector) collectBackups(out chan<- prometheus.Metric) {
 }
 
 func collectBackup(out chan<- prometheus.Metric, b *object.Backup) {
-	var last, size, verified float64
+	var last, point, size, verified float64
 	if s := b.LastGood(); s != nil {
 		last, size = float64(s.Time.Unix()), float64(s.Bytes)
+		point = float64(s.DataTime().Unix())
 	}
 	if s := b.Status.Verify.Snapshot; s != nil {
 		verified = float64(s.Time.Unix())
@@ -58,6 +63,7 @@ func collectBackup(out chan<- prometheus.Metric, b *object.Backup) {
 	out <- prometheus.MustNewConstMetric(backupTimeDesc, prometheus.GaugeValue, last, b.Namespace, b.Name)
 	out <- prometheus.MustNewConstMetric(backupSizeDesc, prometheus.GaugeValue, size, b.Namespace, b.Name)
 	out <- prometheus.MustNewConstMetric(verifiedTimeDesc, prometheus.GaugeValue, verified, b.Namespace, b.Name)
+	out <- prometheus.MustNewConstMetric(recoveryPointDesc, prometheus.GaugeValue, point, b.Namespace, b.Name)
 	for operation, runs := range map[object.TaskType]*object.BackupRuns{
 		object.TaskBackup: &b.Status.Backup,
 		object.TaskVerify: &b.Status.Verify,

@@ -189,6 +189,14 @@ func (h *Handler) dispatch(w http.ResponseWriter, r *http.Request, id auth.Ident
 		return respond.HandleJSON(w, r, func(ctx context.Context, req nodeproto.VolumeTaskReport) (any, error) {
 			return nil, h.reportVolumeTask(ctx, id, req)
 		})
+	case "wal":
+		return respond.HandleJSON(w, r, func(ctx context.Context, req nodeproto.WALRequest) (any, error) {
+			return h.walSettings(ctx, id, req)
+		})
+	case "wal-report":
+		return respond.HandleJSON(w, r, func(ctx context.Context, req nodeproto.WALReport) (any, error) {
+			return nil, h.reportWAL(ctx, id, req)
+		})
 	case "renew":
 		return h.serveRenew(w, r, id)
 	}
@@ -295,4 +303,5 @@ func (h *Handler) recordHeartbeat(node string) {
 // can serve them.
 var writeEndpoints = []string{
 	"register", "report", "events", "renew", "volume-task", "volume-task-report", "build-context", "build-report",
+	"wal", "wal-report",
 }

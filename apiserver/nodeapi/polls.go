@@ -14,6 +14,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
+	"github.com/mainstay-cluster/mainstay/cluster/wal"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -262,6 +263,7 @@ func (h *Handler) podsUpdate(view *state.Snapshot, req *nodeproto.PodsRequest) *
 	if node, ok := state.Get[*corev1.Node](view, state.Key{Name: req.Node}); ok {
 		resp.Pull = object.WantedImages(node)
 		resp.Tasks = tasksOf(view, node)
+		resp.CopiesWAL = wal.IsSupported(view) && object.HasFeature(node, object.FeatureRestic)
 		resp.Builds = buildWorkOf(view, node)
 	}
 	return resp

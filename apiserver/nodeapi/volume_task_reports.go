@@ -52,9 +52,7 @@ func (h *Handler) reportVolumeTask(ctx context.Context, id auth.Identity, req no
 		status := req.Status
 		status.Error = conceal.Message(tx, status.Error, subjectsOfTask(tx, task)...)
 		reported.Status = cleanStatus(status, h.secretsOfTask(tx, task), time.Now())
-		if tables.Level(tx) < object.RecoveryLevel {
-			dropRecoveryFields(&reported.Status)
-		}
+		dropNewerFields(&reported.Status, tables.Level(tx))
 		if reported.Status.Error != "" { // the node's clock may be wrong
 			reported.Status.ErrorSince = cmp.Or(task.Status.ErrorSince, reported.Status.ErrorSince)
 		}
@@ -87,9 +85,7 @@ func isCurrent(task *object.VolumeTask, report *nodeproto.VolumeTaskReport) bool
 
 // secretsOfTask returns the values that the output of restic or of a hook may contain.
 func (h *Handler) secretsOfTask(view state.Reader, task *object.VolumeTask) (values [][]byte) {
-	if repository, err := h.repositoryOf(view, task); err == nil {
-		values = slices.AppendSeq([][]byte{[]byte(repository.Password)}, maps.Values(repository.Credentials))
-	}
+	values = h.secretsOfRepository(view, volumes.RepositoryOfTask(task))
 	if task.Spec.Type == object.TaskBackup {
 		for _, pod := range volumes.PodsUsing(view, volumes.ClaimOfTask(task)) {
 			ofPod, _ := tables.SecretsOf(view, pod)
@@ -97,6 +93,14 @@ func (h *Handler) secretsOfTask(view state.Reader, task *object.VolumeTask) (val
 		}
 	}
 	return values
+}
+
+func (h *Handler) secretsOfRepository(view state.Reader, claim state.Key) [][]byte {
+	repository, err := h.repositoryOf(view, claim)
+	if err != nil {
+		return nil
+	}
+	return slices.AppendSeq([][]byte{[]byte(repository.Password)}, maps.Values(repository.Credentials))
 }
 
 // subjectsOfTask returns the objects whose fields a task's error may repeat: the claim, its volume and its Pods.
@@ -143,6 +147,10 @@ func cleanStatus(s object.VolumeTaskStatus, secrets [][]byte, now time.Time) obj
 }
 
 func cleanSnapshot(s object.BackupSnapshot) object.BackupSnapshot {
+	s.WAL.Store = cleanText(s.WAL.Store, maxSnapshotID)
+	if s.WALUntil != nil {
+		s.WALUntil = new(s.WALUntil.Rfc3339Copy())
+	}
 	return object.BackupSnapshot{
 		ID:          cleanText(s.ID, maxSnapshotID),
 		Time:        metav1.NewTime(s.Time.Truncate(time.Second)),
@@ -155,17 +163,26 @@ func cleanSnapshot(s object.BackupSnapshot) object.BackupSnapshot {
 		DumpBytes:   max(s.DumpBytes, 0),
 		LiveReason:  cleanText(s.LiveReason, maxNote),
 		Warning:     cleanText(s.Warning, maxNote),
+		WAL:         s.WAL,
+		WALUntil:    s.WALUntil,
 	}
 }
 
-// dropRecoveryFields clears the fields of a cleaned status that need object.RecoveryLevel.
-func dropRecoveryFields(status *object.VolumeTaskStatus) {
+// dropNewerFields clears the fields of a cleaned status that need a higher storage format level.
+func dropNewerFields(status *object.VolumeTaskStatus, level int) {
 	drop := func(s *object.BackupSnapshot) {
-		s.Generation = 0
-		s.LiveReason, s.Warning = "", ""
-		s.DiskBytes, s.DumpBytes = 0, 0
+		if level < object.WALLevel {
+			s.WAL, s.WALUntil = object.WALPosition{}, nil
+		}
+		if level < object.RecoveryLevel {
+			s.Generation = 0
+			s.LiveReason, s.Warning = "", ""
+			s.DiskBytes, s.DumpBytes = 0, 0
+		}
 	}
-	status.DataLosses = ""
+	if level < object.RecoveryLevel {
+		status.DataLosses = ""
+	}
 	if status.Snapshot != nil {
 		drop(status.Snapshot)
 	}

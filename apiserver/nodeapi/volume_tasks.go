@@ -17,6 +17,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/apiserver/replica"
 	"github.com/mainstay-cluster/mainstay/apiserver/respond"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/cluster/wal"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -91,6 +92,7 @@ func (h *Handler) volumeTask(
 // addWork adds what only the node that does the work may know. It gets a password only in the steps that need one.
 func (h *Handler) addWork(view state.Reader, resp *nodeproto.VolumeTaskResponse) (err error) {
 	task := &resp.Task
+	keep := volumes.BackupRetention(view, volumes.ClaimOfTask(task))
 	switch spec := &task.Spec; {
 	case spec.Type == object.TaskMove, spec.Type == object.TaskClone:
 		if spec.SourceNode != spec.Node {
@@ -101,21 +103,35 @@ func (h *Handler) addWork(view state.Reader, resp *nodeproto.VolumeTaskResponse)
 		return nil
 	case spec.Type == object.TaskBackup:
 		addHooks(view, resp)
-	case spec.Type == object.TaskPrune && tables.Backups(view) != nil:
+	case spec.Type == object.TaskPrune:
 		if backup, ok := state.Get[*object.Backup](view, volumes.ClaimOfTask(task)); ok {
-			resp.Pinned = volumes.PinnedBackups(&backup.Status, tables.Backups(view).Retention(), time.Now())
+			resp.Pinned = volumes.PinnedBackups(&backup.Status, keep, time.Now())
+			resp.Pinned = append(resp.Pinned, wal.PinnedBackups(&backup.Status, time.Now())...)
 		}
-	case spec.Type == object.TaskRestore && spec.Commit == "":
-		resp.Volume = volumes.LastVolume(view, volumes.ClaimOfTask(task))
+	case spec.Type == object.TaskRestore:
+		addRestore(view, resp)
 	}
-	if resp.Repository, err = h.repositoryOf(view, task); err == nil {
-		resp.Keep = tables.Backups(view).Retention()
-	}
+	resp.Keep = keep
+	resp.Repository, err = h.repositoryOf(view, volumes.RepositoryOfTask(task))
 	return err
 }
 
-func (h *Handler) repositoryOf(view state.Reader, task *object.VolumeTask) (*nodeproto.Repository, error) {
-	cluster, claim := replica.Cluster(view), volumes.RepositoryOfTask(task)
+func addRestore(view state.Reader, resp *nodeproto.VolumeTaskResponse) {
+	task := &resp.Task
+	if task.Spec.Commit == "" {
+		resp.Volume = volumes.LastVolume(view, volumes.ClaimOfTask(task))
+	}
+	if !wal.IsSupported(view) {
+		return
+	}
+	resp.WAL = &object.WALStatus{}
+	if backup, ok := state.Get[*object.Backup](view, volumes.RepositoryOfTask(task)); ok {
+		resp.WAL.Spans = backup.Status.WAL.Spans
+	}
+}
+
+func (h *Handler) repositoryOf(view state.Reader, claim state.Key) (*nodeproto.Repository, error) {
+	cluster := replica.Cluster(view)
 	switch {
 	case cluster.Spec.Backups == nil || h.BackupPassword == nil:
 		return nil, errors.New("mainstay.yaml has no spec.backups")

@@ -139,7 +139,7 @@ func (volume *Volume) inherit(other Item) {
 func backupOf(b *object.Backup) *Backup {
 	summary := &Backup{Skipped: b.Status.Skipped}
 	if last := b.LastGood(); last != nil {
-		summary.Last, summary.DumpBytes = last.Time.Time, last.DumpBytes
+		summary.Last, summary.DumpBytes = last.DataTime().Time, last.DumpBytes
 		summary.Consistency, summary.Bytes = last.Consistency, last.Bytes
 	}
 	if verified := b.Status.Verify.Snapshot; verified != nil {

@@ -76,7 +76,10 @@ func (o *backupListOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	listed := listedBackups(backups)
 	nameVolumes(cmd.Context(), c, listed)
-	err = o.output.Write(cmd.OutOrStdout(), listed, func(w io.Writer) error { return printBackups(w, listed) })
+	err = o.output.Write(cmd.OutOrStdout(), listed, func(w io.Writer) error {
+		defer printWAL(w, backups, listed)
+		return printBackups(w, listed)
+	})
 	switch {
 	case err != nil || len(listed) > 0:
 		return err
@@ -164,6 +167,29 @@ func printBackups(w io.Writer, backups []ListedBackup) error {
 	return output.WriteGrid(w, "", rows)
 }
 
+// printWAL says to which times each database can be restored.
+func printWAL(w io.Writer, backups []*object.Backup, listed []ListedBackup) {
+	for _, b := range backups {
+		lines := WALLines(b)
+		i := slices.IndexFunc(listed, func(l ListedBackup) bool { return l.Claim == b.Namespace+"/"+b.Name })
+		if i >= 0 && len(lines) > 0 {
+			fmt.Fprintf(w, "\nPostgreSQL in %s:\n  %s\n", output.OneLine(listed[i].name()), strings.Join(lines, "\n  "))
+		}
+	}
+}
+
+// WALLines describes the copies of a database's write-ahead log.
+func WALLines(b *object.Backup) (lines []string) {
+	if note := b.Status.WAL.Note(); note != "" {
+		lines = append(lines, output.OneLine(note))
+	}
+	for _, span := range b.Status.WAL.Spans {
+		lines = append(lines, fmt.Sprintf("can be restored to any second from %s to %s",
+			span.From.UTC().Format(time.RFC3339), span.Until.UTC().Format(time.RFC3339)))
+	}
+	return lines
+}
+
 // DumpText returns the ID of a backup's dump, and its size if that is known.
 func DumpText(s object.BackupSnapshot) string {
 	if s.DumpBytes == 0 {
@@ -182,13 +208,17 @@ type ClaimBackup struct {
 	DumpBytes    int64              `json:"dumpBytes,omitempty"`
 	Problem      string             `json:"problem,omitempty"` // set by `status`
 	Skipped      string             `json:"skipped,omitempty"` // why it is not backed up, although nothing has failed
+	// WALUntil is the time up to which the transactions of a PostgreSQL database are backed up.
+	WALUntil *metav1.Time `json:"walUntil,omitempty"`
+	WALNote  string       `json:"walNote,omitempty"` // why they are not
 }
 
 func Summarize(b *object.Backup) ClaimBackup {
-	c := ClaimBackup{Claim: b.Namespace + "/" + b.Name, Skipped: b.Status.Skipped}
+	c := ClaimBackup{Claim: b.Namespace + "/" + b.Name, Skipped: b.Status.Skipped, WALNote: b.Status.WAL.Note()}
 	if last := b.LastGood(); last != nil {
 		c.LastBackup, c.DumpBytes = &last.Time, last.DumpBytes
 		c.Consistency, c.Bytes = last.Consistency, last.Bytes
+		c.WALUntil = last.WALUntil
 	}
 	if verified := b.Status.Verify.Snapshot; verified != nil {
 		c.LastVerified = &verified.Time
@@ -204,6 +234,13 @@ func Text(c ClaimBackup, now time.Time) string {
 	if c.LastVerified != nil {
 		verified = "last verified backup " + output.Ago(c.LastVerified.Time, now)
 	}
-	return fmt.Sprintf("%s (%s, %s) · %s",
-		output.Ago(c.LastBackup.Time, now), volumes.FormatBackupSize(c.Bytes, c.DumpBytes), c.Consistency, verified)
+	size := volumes.FormatBackupSize(c.Bytes, c.DumpBytes)
+	parts := []string{fmt.Sprintf("%s (%s, %s)", output.Ago(c.LastBackup.Time, now), size, c.Consistency)}
+	if c.WALUntil != nil {
+		parts = append(parts, "transactions "+output.Ago(c.WALUntil.Time, now))
+	}
+	if c.WALNote != "" && c.Problem == "" {
+		parts = append(parts, output.OneLine(c.WALNote))
+	}
+	return strings.Join(append(parts, verified), " · ")
 }

@@ -42,6 +42,9 @@ restores it. The command itself changes nothing. Name volumes that belong togeth
 WHEN is "latest", which is the default, or the ID of a backup. It may also be a date or a time, for
 the newest backup until then, or a commit, for the backup that was made before its update.
 
+With "latest" or a time, a PostgreSQL database also gets the transactions after that backup. So to
+undo a mistake, name a time before it.
+
 The command exits with 1 if there is no such backup.`,
 		Example: `  mainstay backup restore shop/db shop/uploads
   mainstay backup restore shop/db@2026-03-01T10:00:00Z
@@ -87,8 +90,23 @@ func planRestore(ctx context.Context, c *client.Client, arg string) (*Restore, e
 	}
 	r := &Restore{Volume: listed[i].name(), Backup: listed[i]}
 	r.Stops = usersOf(ctx, c, backups[0].Namespace, backups[0].Name)
-	r.Line = trailer.For(&cluster).Line(trailer.RestoreVolume, r.Volume+"@"+r.Backup.ID)
+	r.Line = trailer.For(&cluster).Line(trailer.RestoreVolume, r.Volume+"@"+r.rollForward(when, backups[0]))
 	return r, nil
+}
+
+// rollForward adds the WAL to the backup, unless WHEN names the backup itself. It returns the WHEN for the commit.
+func (r *Restore) rollForward(when string, all *object.Backup) string {
+	at := trailer.ParseWhen(when)
+	switch {
+	case at != nil:
+		r.Backup.WALUntil = all.Status.WAL.RollForward(r.Backup.BackupSnapshot, at).WALUntil
+	case when == "" || when == "latest":
+		r.Backup.WALUntil = all.LastGood().WALUntil
+	}
+	if r.Backup.WALUntil == nil {
+		return r.Backup.ID
+	}
+	return r.Backup.WALUntil.UTC().Format(time.RFC3339)
 }
 
 // matches reports whether a backup is one that WHEN may mean. Of several, the newest counts.
@@ -142,11 +160,12 @@ func printRestores(w io.Writer, restores []*Restore) error {
 func (r *Restore) print(w io.Writer, now time.Time) error {
 	b := r.Backup
 	b.Current = false // the note is about the backup's content
-	taken := b.Time.UTC().Format(time.RFC3339)
+	taken := b.DataTime().UTC().Format(time.RFC3339)
 	details := fmt.Sprintf("%s, %s, %s", output.Ago(b.Time.Time, now), volumes.FormatBytes(b.Bytes), b.note())
+	gets := "backup " + b.ID + " (" + strings.TrimSuffix(details, ", ") + ")" + object.WALSuffix(b.WALUntil)
 	rows := [][]output.Cell{
 		output.PlainCells("Volume", output.OneLine(r.Volume)),
-		output.PlainCells("Gets", output.OneLine("backup "+b.ID+" ("+strings.TrimSuffix(details, ", ")+")")),
+		output.PlainCells("Gets", output.OneLine(gets)),
 		{output.Plain("Loses"), output.Yellow.Cell("everything that was written to it after " + taken)},
 		output.PlainCells("Restarts", output.OrDash(output.OneLine(strings.Join(r.Stops, ", ")))),
 		output.PlainCells("Reruns", "any one-off service that depends on this data, such as a migration"),

@@ -194,6 +194,9 @@ func (d *description) backup(b *object.Backup, scope trailer.Scope) (string, err
 	d.backupRuns("Backup", &b.Status.Backup)
 	d.backupRuns("Verify", &b.Status.Verify)
 	d.backupRuns("Prune", &b.Status.Prune)
+	for _, line := range backup.WALLines(b) {
+		d.row("PostgreSQL", "%s", line)
+	}
 	if len(b.Status.Snapshots) == 0 {
 		d.row("Snapshots", "<none>")
 		return d.String(), nil
@@ -209,7 +212,11 @@ func (d *description) backup(b *object.Backup, scope trailer.Scope) (string, err
 	err := d.table("Snapshots", rows)
 	if last := b.LastGood(); last != nil && !b.IsOfCluster() {
 		fmt.Fprintln(d, "To restore the last backup, put this line into a commit message:")
-		line := scope.Line(trailer.RestoreVolume, b.Namespace+"/"+b.Name+"@"+last.ID)
+		when := last.ID
+		if last.WALUntil != nil {
+			when = "latest"
+		}
+		line := scope.Line(trailer.RestoreVolume, b.Namespace+"/"+b.Name+"@"+when)
 		fmt.Fprintf(d, "  %s\n", output.OneLine(line))
 	}
 	return d.String(), err

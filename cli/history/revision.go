@@ -206,7 +206,8 @@ func PrintHeld(w io.Writer, c Commit) error {
 // PrintRestores says which data a commit has restored, and how to undo that.
 func PrintRestores(w io.Writer, c Commit) {
 	for _, r := range c.Restores {
-		text := fmt.Sprintf("restored %s from backup %s, taken at %s.", r.Volume, r.Backup, r.BackupTime)
+		text := fmt.Sprintf("restored %s from backup %s, taken at %s%s.",
+			r.Volume, r.Backup, r.BackupTime, object.WALSuffix(r.WALUntil))
 		if r.Backup == "" {
 			text = fmt.Sprintf("gave %s its earlier data back.", r.Volume)
 		}

@@ -57,7 +57,7 @@ func volumesOf(claims []*corev1.PersistentVolumeClaim, pods []*corev1.Pod, backu
 	}
 	for _, b := range backups {
 		if v := byClaim[b.Namespace+"/"+b.Name]; v != nil && b.LastGood() != nil {
-			v.LastBackup = &b.LastGood().Time
+			v.LastBackup = new(b.LastGood().DataTime())
 		}
 	}
 	return slices.Collect(maps.Values(byClaim))

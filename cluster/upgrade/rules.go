@@ -23,6 +23,7 @@ const (
 	Reloader       Rule = "Reloader"
 	SingleInstance Rule = "SingleInstance"
 	VolumeMoves    Rule = "VolumeMoves"
+	WALCopies      Rule = "WALCopies"
 )
 
 const argoBranchesLevel = 7
@@ -39,6 +40,7 @@ var rules = map[Rule]struct {
 	VolumeMoves:  {object.BackupsLevel, hasNoExecuteTaint, "move volumes off it"},
 
 	SingleInstance: {object.OverlapLevel, overlap.HasOneContainer, "wait for its lost node, unless it may overlap"},
+	WALCopies:      {object.WALLevel, hasBackups, "back up PostgreSQL databases every minute"},
 }
 
 // RulesAfter returns the rules that affect an object, and that are newer than a storage format level.
@@ -59,6 +61,11 @@ func isApplication(obj object.Object) bool {
 		"Application.argoproj.io",
 		"ApplicationSet.argoproj.io",
 	}, obj.GetObjectKind().GroupVersionKind().GroupKind().String())
+}
+
+func hasBackups(obj object.Object) bool {
+	cluster, ok := obj.(*object.Cluster)
+	return ok && cluster.Spec.Backups != nil
 }
 
 func isComposeWorkload(obj object.Object) bool {

@@ -78,6 +78,28 @@ func FormatBackupSize(files, dump int64) string {
 	return FormatBytes(files) + " and a dump of " + FormatBytes(dump)
 }
 
+// BackupRetention returns which backups of a claim are kept. Without spec.backups, all are.
+func BackupRetention(r state.Reader, key state.Key) object.BackupRetention {
+	spec := tables.Backups(r)
+	if spec == nil {
+		return object.BackupRetention{}
+	}
+	claim, ok := state.Get[*corev1.PersistentVolumeClaim](r, key)
+	if !ok || claim.Annotations[object.BackupKeepAnnotation] == "" {
+		return spec.Retention()
+	}
+	keep, _ := object.ParseRetention(claim.Annotations[object.BackupKeepAnnotation]) // checked with its commit
+	return keep
+}
+
+// NeedsOldBackups reports whether pruning must wait. Older backups may be the only ones that are intact or complete,
+// and a restore takes no lock on the one that it reads.
+func NeedsOldBackups(r state.Reader, b *object.Backup, now time.Time) bool {
+	shrunk := b.Status.Shrunk
+	hasShrunk := shrunk != nil && now.Sub(shrunk.Noticed.Time) < object.BackupNoticePeriod
+	return b.Status.Verify.Failures > 0 || hasShrunk || IsRestoringFrom(r, state.KeyOf(b))
+}
+
 // IsRestoringFrom reports whether a restore reads the repository of a claim, or is about to.
 func IsRestoringFrom(r state.Reader, claim state.Key) bool {
 	for task := range state.List[*object.VolumeTask](r, "") {

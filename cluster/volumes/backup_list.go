@@ -23,17 +23,19 @@ func RecordSnapshots(tx *state.Txn, task *object.VolumeTask, now time.Time) {
 		// A restore lists the backups before it copies, and reports them afterwards.
 		isOutdated := isRestore && s.Backup.LastSuccess != nil && !s.Backup.LastSuccess.Before(&task.Spec.StepSince)
 		if !isOutdated {
-			SetSnapshots(tx, s, listed, now)
+			SetSnapshots(tx, RepositoryOfTask(task), s, listed, now)
 		}
 	})
 }
 
 // SetSnapshots records which backups a repository has, and which have vanished. An empty list never replaces one with
 // snapshots: a target that is not mounted looks empty, and must not lead to an empty volume.
-func SetSnapshots(r state.Reader, s *object.BackupStatus, listed []object.BackupSnapshot, now time.Time) {
-	if spec := tables.Backups(r); spec != nil && tables.Level(r) >= object.RecoveryLevel {
+func SetSnapshots(
+	r state.Reader, claim state.Key, s *object.BackupStatus, listed []object.BackupSnapshot, now time.Time,
+) {
+	if tables.Backups(r) != nil && tables.Level(r) >= object.RecoveryLevel {
 		forgetReturned(s, listed)
-		addVanished(s, vanished(withoutVanished(s), listed, spec.Retention()), now)
+		addVanished(s, vanished(WithoutVanished(s), listed, BackupRetention(r, claim)), now)
 	}
 	if len(listed) > 0 {
 		s.Snapshots = listed
@@ -45,7 +47,8 @@ func HasVanished(s *object.BackupStatus, id string) bool {
 	return s.Vanished != nil && slices.Contains(s.Vanished.IDs, id)
 }
 
-func withoutVanished(s *object.BackupStatus) []object.BackupSnapshot {
+// WithoutVanished returns the listed backups that the target still has.
+func WithoutVanished(s *object.BackupStatus) []object.BackupSnapshot {
 	return slices.DeleteFunc(slices.Clone(s.Snapshots), func(b object.BackupSnapshot) bool {
 		return HasVanished(s, b.ID)
 	})

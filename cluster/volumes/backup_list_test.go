@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 )
 
@@ -41,7 +42,7 @@ func TestBackupsVanishOnlyIfPruningWouldKeepThem(t *testing.T) {
 			for id := range strings.FieldsSeq(ids) {
 				listed = append(listed, object.BackupSnapshot{ID: id})
 			}
-			SetSnapshots(view, &status, listed, time.Unix(1, 0))
+			SetSnapshots(view, state.Key{}, &status, listed, time.Unix(1, 0))
 		}
 		got := ""
 		if status.Vanished != nil {

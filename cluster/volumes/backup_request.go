@@ -30,7 +30,7 @@ func RequestBackup(tx *state.Txn, key state.Key) BackupProgress {
 	updateBackup(tx, key, func(s *object.BackupStatus) {
 		s.Requests.Made++
 		request = s.Requests.Made
-		s.Snapshots = withoutVanished(s)
+		s.Snapshots = WithoutVanished(s)
 		s.Vanished, s.Shrunk = nil, nil
 	})
 	return ProgressOfBackup(tx, key, request)

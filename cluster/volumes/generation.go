@@ -26,7 +26,7 @@ const maxReplaced = 64
 var lineageAnnotations = []string{
 	object.GenerationAnnotation, object.HistoryAnnotation, object.RestoredFromAnnotation,
 	object.RestoredByAnnotation, object.ReplacesAnnotation, object.ReplacedByAnnotation,
-	object.RestoredBackupAnnotation,
+	object.RestoredBackupAnnotation, object.RestoredUntilAnnotation,
 }
 
 // copyLineage gives a volume the generation, the history, the seal and the losses that a node reports for it.

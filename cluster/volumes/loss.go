@@ -90,13 +90,18 @@ func recordRestore(r state.Reader, task *object.VolumeTask, now time.Time) {
 	if backup != nil {
 		annotate(volume, object.RestoredFromAnnotation, backup.History)
 		annotate(volume, object.RestoredBackupAnnotation, backup.ID)
-		loss = newLoss(volume.Name, object.LossRestored, backup.Time.Time, now)
+		loss = newLoss(volume.Name, object.LossRestored, backup.DataTime().Time, now)
 		loss.Backup, loss.History = backup.ID, backup.History
+		if backup.WALUntil != nil {
+			annotate(volume, object.RestoredUntilAnnotation, backup.WALUntil.UTC().Format(time.RFC3339))
+			loss.RolledForward = true
+		}
 	}
 	if previous != nil {
 		lineage.AddLosses(volume, lineage.Losses(previous)...)
 		if backup == nil || !lineage.IsLater(backup, previous) {
 			loss = withWritesOn(loss, previous)
+			loss.Unreachable = unreachableSince(r, loss.Node)
 		}
 	}
 	hadData := previous != nil || backup != nil && IsOwnRestore(task)
@@ -109,6 +114,20 @@ func recordRestore(r state.Reader, task *object.VolumeTask, now time.Time) {
 		return
 	}
 	lineage.AddLosses(volume, loss)
+}
+
+// unreachableSince returns zero if a node is reachable or unknown.
+func unreachableSince(r state.Reader, name string) time.Time {
+	node, ok := state.Get[*corev1.Node](r, state.Key{Name: name})
+	if !ok || !object.NodeUnreachable(node) {
+		return time.Time{}
+	}
+	for _, c := range node.Status.Conditions {
+		if c.Type == corev1.NodeReady {
+			return c.LastTransitionTime.UTC().Truncate(time.Second)
+		}
+	}
+	return time.Time{}
 }
 
 // recordSwitch records that a claim has used an outdated volume until now, instead of a newer one. It changes the

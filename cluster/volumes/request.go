@@ -154,6 +154,7 @@ func recordInRevision(
 	switch backup := task.Status.Snapshot; {
 	case task.Spec.Type == object.TaskRestore && backup != nil:
 		done.Backup, done.BackupTime = backup.ID, backup.Time.UTC().Format(time.RFC3339)
+		done.WALUntil = backup.WALUntil
 	case task.Spec.Type != object.TaskRebind || old == nil: // a rename gives its data to a claim that had none
 		return
 	}

@@ -144,11 +144,21 @@ func NewestBackup(r state.Reader, claim state.Key) (newest *object.BackupSnapsho
 	return newest, repository
 }
 
+// PinBackup fixes the backup that a source selects, so that a later one does not change the choice.
+func PinBackup(r state.Reader, source *object.RestoreSource, backup *object.BackupSnapshot) {
+	listed := ListedBackups(r, state.Key{Namespace: source.Namespace, Name: source.Claim})
+	source.ID = backup.ID
+	source.RollsForward = slices.ContainsFunc(listed, func(b object.BackupSnapshot) bool { return b.WAL.LSN > 0 })
+	if !source.RollsForward {
+		source.At = nil
+	}
+}
+
 func ownRestore(r state.Reader, claim *corev1.PersistentVolumeClaim) *object.VolumeTaskSpec {
 	backup, repository := NewestBackup(r, state.KeyOf(claim))
 	from := &object.RestoreSource{Namespace: repository.Namespace, Claim: repository.Name}
 	if repository != state.KeyOf(claim) {
-		from.ID = backup.ID
+		PinBackup(r, from, backup)
 	}
 	from.AllowEmpty = !sourceOf(claim).HasData() && len(ListedBackups(r, repository)) == 0
 	reason := wording.For(claim).Text(wording.NoVolume)

@@ -35,6 +35,7 @@ func NewVolume(
 			annotate(volume, object.HistoryAnnotation, object.HistoryOf(old))
 			annotate(volume, object.RestoredFromAnnotation, old.Annotations[object.RestoredFromAnnotation])
 			annotate(volume, object.RestoredBackupAnnotation, old.Annotations[object.RestoredBackupAnnotation])
+			annotate(volume, object.RestoredUntilAnnotation, old.Annotations[object.RestoredUntilAnnotation])
 		}
 		SetFormerClaims(volume, provision.FormerClaims(old))
 	}

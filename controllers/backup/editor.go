@@ -70,6 +70,7 @@ func (e *Editor) Save() {
 // Skip ends all runs. They resume with the next call of Schedule.
 func (e *Editor) Skip(why string) {
 	e.Status.Skipped = why
+	e.Status.WAL = object.WALStatus{Spans: e.Status.WAL.Spans}
 	e.Status.Requests.Finished = e.Status.Requests.Made
 	for _, taskType := range taskTypes {
 		runs := e.runs(taskType)
@@ -92,6 +93,7 @@ func (e *Editor) Schedule(history, schedule string) (err error) {
 	s := &e.Status
 	if s.History != history {
 		s.History, s.Shrunk = history, nil
+		s.WAL = object.WALStatus{Spans: s.WAL.Spans}
 		s.Backup, s.Prune, s.Verify = object.BackupRuns{}, object.BackupRuns{}, object.BackupRuns{}
 	}
 	if s.Backup.Next == nil {
@@ -181,10 +183,11 @@ func (e *Editor) Due() (due object.TaskType, wait time.Duration) {
 	}
 	wait = clockCheckInterval
 	for _, taskType := range taskTypes {
-		if taskType == object.TaskPrune && e.needsOldBackups() {
+		next := e.runs(taskType).Next
+		if next == nil || taskType == object.TaskPrune && volumes.NeedsOldBackups(e.tx, e.Backup, e.now) {
 			continue
 		}
-		if next := e.runs(taskType).Next; next != nil && next.Sub(e.now) < wait {
+		if next.Sub(e.now) < wait {
 			due, wait = taskType, next.Sub(e.now)
 		}
 	}
@@ -192,17 +195,6 @@ func (e *Editor) Due() (due object.TaskType, wait time.Duration) {
 		return "", wait
 	}
 	return due, 0
-}
-
-// needsOldBackups reports whether pruning must wait. Older backups may be the only ones that are intact or complete,
-// and a restore takes no lock on the one that it reads.
-func (e *Editor) needsOldBackups() bool {
-	if e.Status.Prune.Next == nil {
-		return false
-	}
-	shrunk := e.Status.Shrunk
-	hasShrunk := shrunk != nil && e.now.Sub(shrunk.Noticed.Time) < object.BackupNoticePeriod
-	return e.Status.Verify.Failures > 0 || hasShrunk || volumes.IsRestoringFrom(e.tx, state.KeyOf(e.Backup))
 }
 
 // Start records that a run starts.

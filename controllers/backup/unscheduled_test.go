@@ -38,7 +38,7 @@ func (w *world) request() func() volumes.BackupProgress {
 // list records the backups that the target has.
 func (w *world) list(backups ...object.BackupSnapshot) {
 	view := w.store.View()
-	edit(w, data, func(b *object.Backup) { volumes.SetSnapshots(view, &b.Status, backups, w.now) })
+	edit(w, data, func(b *object.Backup) { volumes.SetSnapshots(view, data, &b.Status, backups, w.now) })
 }
 
 func TestFirstBackupNeedsNoReadyPod(t *testing.T) {

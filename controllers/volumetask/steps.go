@@ -179,6 +179,7 @@ func describeResult(task *object.VolumeTask, old, volume *corev1.PersistentVolum
 		content = ", which is empty because there is no backup"
 	default:
 		content = fmt.Sprintf(", restored from backup %s of %s", snapshot.ID, snapshot.Time.UTC().Format(time.RFC3339))
+		content += object.WALSuffix(snapshot.WALUntil)
 	}
 	message := "Bound to volume " + volume.Name
 	if node := provision.VolumeNode(volume); node != "" {

@@ -6,8 +6,10 @@ package lineage
 import (
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -72,4 +74,17 @@ func isOrigin(backup *object.BackupSnapshot, volume *corev1.PersistentVolume) bo
 		return backup.ID == id
 	}
 	return backup.History == volume.Annotations[object.RestoredFromAnnotation]
+}
+
+// WALLimit returns the time beyond which a backup must not be rolled forward to replace a volume, or nil. If the volume
+// was restored from that backup, the later transactions have been rejected. volume may be nil.
+func WALLimit(volume *corev1.PersistentVolume, backup *object.BackupSnapshot) *metav1.Time {
+	if volume == nil || !isOrigin(backup, volume) {
+		return nil
+	}
+	until, err := time.Parse(time.RFC3339, volume.Annotations[object.RestoredUntilAnnotation])
+	if err != nil {
+		return &backup.Time
+	}
+	return &metav1.Time{Time: until}
 }

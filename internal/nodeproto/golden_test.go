@@ -45,6 +45,7 @@ var goldenMessages = []string{
 	"testdata/messages14.json",
 	"testdata/messages15.json",
 	"testdata/messages16.json",
+	"testdata/messages17.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -64,6 +65,7 @@ func exampleMessages() map[string]any {
 		Status:     status,
 	}
 	volumes := []corev1.PersistentVolume{{ObjectMeta: metav1.ObjectMeta{Name: "v1"}}}
+	spans := []object.WALSpan{{History: "v1", LSN: 40}}
 	rules := []PolicyRule{{
 		Anyone:    true,
 		EveryPod:  true,
@@ -116,6 +118,7 @@ func exampleMessages() map[string]any {
 		},
 		"VolumeTaskRequest": &VolumeTaskRequest{Node: "n1", Task: task},
 		"VolumeTaskResponse": &VolumeTaskResponse{
+			WAL:           &object.WALStatus{Spans: spans},
 			Task:          object.VolumeTask{ObjectMeta: meta, Spec: object.VolumeTaskSpec{Type: object.TaskBackup}},
 			Volume:        &volumes[0],
 			Cluster:       "home",
@@ -137,6 +140,23 @@ func exampleMessages() map[string]any {
 			Node:   "n1",
 			Task:   task,
 			Status: object.VolumeTaskStatus{Completed: object.StepCopy, DoneBytes: 1, TotalBytes: 2},
+		},
+		"WALRequest": &WALRequest{Node: "n1", Volume: "v1"},
+		"WALResponse": &WALResponse{
+			Repository: &Repository{Target: "/backups"},
+			Store:      "s1",
+			History:    "v1",
+			Backups:    []object.BackupSnapshot{{ID: "4f1c9a2e", WAL: object.WALPosition{Store: "s1", LSN: 40, CRC: 1}}},
+			MayPrune:   true,
+		},
+		"WALReport": &WALReport{
+			WALRequest: WALRequest{Node: "n1", Volume: "v1"},
+			Skipped:    "wal_level is minimal",
+			Error:      "the target is full",
+			Listed:     true,
+			Spans:      spans,
+			Outdated:   "4f1c9a2e",
+			FoundGap:   true,
 		},
 		"Registration": &Registration{
 			Cluster: "home",
@@ -168,6 +188,7 @@ func exampleMessages() map[string]any {
 			Wait:    metav1.Duration{Duration: 10 * time.Second},
 		},
 		"PodsResponse": &PodsResponse{
+			CopiesWAL:     true,
 			Store:         "s",
 			Version:       8,
 			Pods:          []corev1.Pod{pod},

@@ -111,6 +111,8 @@ type PodsResponse struct {
 	// Tasks lists all VolumeTasks in which the node takes part, sorted by UID. It is sent only to nodes that declare
 	// object.FeatureVolumeTasks.
 	Tasks []TaskRef `json:"tasks,omitempty"`
+	// CopiesWAL tells the node to look for PostgreSQL databases on its volumes.
+	CopiesWAL bool `json:"copiesWAL,omitempty"`
 	// Builds is sent only to nodes that declare object.FeatureBuilds.
 	Builds BuildWork `json:"builds,omitzero"`
 	// Records is nil if the node's records are up to date.

@@ -46,6 +46,8 @@ type VolumeTaskResponse struct {
 	Keep       object.BackupRetention `json:"keep,omitzero"`
 	// Pinned are the IDs of further backups that a Prune must keep.
 	Pinned []string `json:"pinned,omitempty"`
+	// WAL is what the servers know of the WAL for a Restore. It is nil if they cannot record its use.
+	WAL *object.WALStatus `json:"wal,omitempty"`
 	// Pods are the Pods on the node that use the claim of a Backup.
 	Pods  []PodRef    `json:"pods,omitempty"`
 	Hooks BackupHooks `json:"hooks,omitzero"`

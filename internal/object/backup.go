@@ -1,10 +1,12 @@
 package object
 
 import (
+	"errors"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
 )
 
 // BackupsLevel added Backups, VolumeTasks, and spec.backups of the Cluster.
@@ -53,6 +55,16 @@ func (s *BackupsSpec) Retention() BackupRetention {
 	return BackupRetention{Last: 3, Daily: 7, Weekly: 4, Monthly: 6}
 }
 
+// ParseRetention parses the value of a BackupKeepAnnotation.
+func ParseRetention(text string) (keep BackupRetention, err error) {
+	const maxLength = 200
+	if len(text) > maxLength || yaml.UnmarshalStrict([]byte(text), &keep) != nil {
+		return keep, errors.New("must have numbers for last, hourly, daily, weekly, monthly or yearly, " +
+			"such as {last: 48, daily: 7}")
+	}
+	return keep, nil
+}
+
 // Annotations of a PersistentVolumeClaim, or of a template for one.
 const (
 	BackupAnnotation          = "mainstay.dev/backup"           // "false" opts the claim out
@@ -62,6 +74,8 @@ const (
 	BackupDumpAnnotation      = "mainstay.dev/backup-dump"      // a command whose output is stored beside the files
 	BackupContainerAnnotation = "mainstay.dev/backup-container" // where the commands run
 	BackupStopAnnotation      = "mainstay.dev/backup-stop"      // "true" stops the claim's Pods during a backup
+	BackupKeepAnnotation      = "mainstay.dev/backup-keep"      // a BackupRetention in YAML
+	BackupWALAnnotation       = "mainstay.dev/backup-wal"       // "false" turns off the copies of PostgreSQL's WAL
 	MoveAnnotation            = "mainstay.dev/move"             // "false" keeps the claim's volume on its node
 )
 
@@ -100,7 +114,10 @@ func (b *Backup) LastGood() *BackupSnapshot {
 		if restorable.ID == "" {
 			return nil
 		}
-		return restorable
+		if restorable.History != b.Status.History { // the volume was restored from it
+			return restorable
+		}
+		return b.Status.WAL.RollForward(*restorable, nil)
 	}
 	if b.Status.Backup.Snapshot == nil && len(b.Status.Snapshots) > 0 {
 		return &b.Status.Snapshots[0]
@@ -146,6 +163,8 @@ type BackupStatus struct {
 
 	// BeforeUpdates are the last backups that commits have asked for, newest first. They need SafeguardsLevel.
 	BeforeUpdates []UpdateBackup `json:"beforeUpdates,omitempty"`
+
+	WAL WALStatus `json:"wal,omitzero"` // needs WALLevel
 }
 
 // MaxListedSnapshots bounds the size of a Backup.
@@ -180,6 +199,11 @@ type BackupSnapshot struct {
 	DumpBytes  int64  `json:"dumpBytes,omitempty"`
 	LiveReason string `json:"liveReason,omitempty"` // why no point-in-time copy could be made
 	Warning    string `json:"warning,omitempty"`    // what a restore may not bring back
+
+	// The remaining fields need WALLevel.
+	WAL WALPosition `json:"wal,omitzero"`
+	// WALUntil is the time to which a restore rolls the backup forward, if it does. Read it with DataTime.
+	WALUntil *metav1.Time `json:"walUntil,omitempty"`
 }
 
 // Consistency says how files were kept from changing while they were copied.

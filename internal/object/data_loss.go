@@ -20,6 +20,10 @@ type DataLoss struct {
 	Until time.Time `json:"until"`
 	// Backup is the ID of the backup that Cause refers to, if any.
 	Backup string `json:"backup,omitempty"`
+	// RolledForward means that From is the end of the WAL that was applied to Backup.
+	RolledForward bool `json:"rolledForward,omitempty"`
+	// Unreachable is when Node was found to be unreachable, if it was.
+	Unreachable time.Time `json:"unreachable,omitzero"`
 	// History, Volume and Node say where the writes went, as far as that is known. See HistoryOf.
 	History string `json:"history,omitempty"`
 	Volume  string `json:"volume,omitempty"`

@@ -103,9 +103,10 @@ const RestoresLevel = 9
 type CompletedRestore struct {
 	Volume string `json:"volume"` // as commit messages name it
 	// Backup and BackupTime are empty if the volume has got back the data that an earlier restore had replaced.
-	Backup     string `json:"backup,omitempty"`
-	BackupTime string `json:"backupTime,omitempty"` // RFC 3339
-	Undo       string `json:"undo,omitempty"`       // the line of a commit message that brings back the replaced data
+	Backup     string       `json:"backup,omitempty"`
+	BackupTime string       `json:"backupTime,omitempty"` // RFC 3339
+	WALUntil   *metav1.Time `json:"walUntil,omitempty"`   // as in BackupSnapshot
+	Undo       string       `json:"undo,omitempty"`       // the trailer that brings back the replaced data
 }
 
 // PartCount counts what a commit does to one kind of part of Compose projects, or to the objects outside of them.

@@ -31,6 +31,8 @@ const (
 	RestoredFromAnnotation = "mainstay.dev/restored-from"
 	// RestoredBackupAnnotation is the ID of that backup.
 	RestoredBackupAnnotation = "mainstay.dev/restored-backup"
+	// RestoredUntilAnnotation is the WALUntil of that backup, if it has one.
+	RestoredUntilAnnotation = "mainstay.dev/restored-until"
 	// RestoredByAnnotation is the last commit whose Restore-Volume trailer was applied to the volume's claim.
 	RestoredByAnnotation = "mainstay.dev/restored-by"
 	// ReplacesAnnotation lists, separated by commas and oldest first, the volumes that this one has replaced.
@@ -138,9 +140,14 @@ type RestoreSource struct {
 	// backup is restored.
 	At *metav1.Time `json:"at,omitempty"`
 	ID string       `json:"id,omitempty"`
+	// RollsForward applies the WAL up to At, or all of it, although ID is set. It needs WALLevel.
+	RollsForward bool `json:"rollsForward,omitempty"`
 	// AllowEmpty gives an empty volume if it is certain that the claim has no backup.
 	AllowEmpty bool `json:"allowEmpty,omitempty"`
 }
+
+// UsesWAL reports whether the backup is rolled forward. One that a user has named stays what it is.
+func (s *RestoreSource) UsesWAL() bool { return s.ID == "" || s.RollsForward }
 
 // VolumeTaskStatus is the last report of a task's node.
 type VolumeTaskStatus struct {

@@ -185,7 +185,7 @@ func fileError(m message, dir string, start time.Time) error {
 func (r *Repo) BackupStream(
 	ctx context.Context, write func(context.Context, io.Writer) error, snapshot Snapshot,
 ) (Snapshot, error) {
-	args := []string{"--stdin", "--stdin-filename=" + snapshot.File}
+	args := []string{"--stdin", "--stdin-filename=" + snapshot.File, "--force"} // a parent would save nothing
 	return r.backup(ctx, command{args: args, input: write}, r.stamp(snapshot), nil)
 }
 

@@ -83,3 +83,8 @@ func (r *Repo) ReadBack(ctx context.Context, snapshot Snapshot, w io.Writer) err
 		noCache: true,
 	})
 }
+
+// RestoreStream writes the file of a snapshot of a stream to w. Like Restore, it takes no lock.
+func (r *Repo) RestoreStream(ctx context.Context, snapshot Snapshot, w io.Writer) error {
+	return r.run(ctx, command{args: []string{"dump", snapshot.ID, "/" + snapshot.File, "--no-lock"}, stdout: w})
+}

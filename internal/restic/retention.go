@@ -12,7 +12,7 @@ type Retention struct{ Last, Hourly, Daily, Weekly, Monthly, Yearly int }
 // does not cover, their dumps, and what unfinished backups have left. The newest backup always stays, and so do those
 // whose short IDs are pinned. snapshots are newest first.
 func Expired(snapshots []Snapshot, store, history string, keep Retention, pinned ...string) []Snapshot {
-	own := ownSnapshots(snapshots, store, history)
+	own := OwnSnapshots(snapshots, store, history)
 	backups := filter(own, func(s Snapshot) bool { return s.Kind == KindBackup })
 	kept := keep.apply(backups)
 	for _, id := range pinned {
@@ -26,9 +26,9 @@ func Expired(snapshots []Snapshot, store, history string, keep Retention, pinned
 	return filter(own, func(s Snapshot) bool { return !kept[s.ShortID()] })
 }
 
-// ownSnapshots returns the snapshots of a history. A history continues under another store after a rebuild. But a store
+// OwnSnapshots returns the snapshots of a history. A history continues under another store after a rebuild. But a store
 // that has written since this one began belongs to a cluster on a copy of the disks.
-func ownSnapshots(snapshots []Snapshot, store, history string) []Snapshot {
+func OwnSnapshots(snapshots []Snapshot, store, history string) []Snapshot {
 	own := filter(snapshots, func(s Snapshot) bool { return s.Kind != "" && s.History == history })
 	began := firstWrite(own, store)
 	concurrent := map[string]bool{}

@@ -48,7 +48,7 @@ func (c command) onlyReads() bool {
 	switch c.args[0] {
 	case "version":
 		return true
-	case "snapshots", "restore":
+	case "snapshots", "restore", "dump":
 		return slices.Contains(c.args, "--no-lock")
 	}
 	return false
@@ -118,7 +118,7 @@ func (r *Repo) execute(ctx context.Context, abort func(error), c command) error 
 		cmd.ExtraFiles = []*os.File{dir}
 	}
 	if r.cfg.Simulator != nil {
-		return r.cfg.Simulator.Run(cmd)
+		return r.simulate(ctx, cmd, c)
 	}
 	var stdin io.WriteCloser
 	if c.input != nil {
@@ -147,6 +147,17 @@ func (r *Repo) execute(ctx context.Context, abort func(error), c command) error 
 		return cause
 	}
 	return r.explain(c.args[0], err, &output)
+}
+
+func (r *Repo) simulate(ctx context.Context, cmd *exec.Cmd, c command) error {
+	if c.input != nil {
+		var input bytes.Buffer
+		if err := c.input(ctx, &input); err != nil {
+			return err
+		}
+		cmd.Stdin = &input
+	}
+	return r.cfg.Simulator.Run(cmd)
 }
 
 func (r *Repo) newCmd(ctx context.Context, c command) *exec.Cmd {

@@ -25,9 +25,12 @@ const (
 	KindBackup     Kind = "backup"
 	KindDump       Kind = "dump"       // counts only once a backup refers to it
 	KindWarmUp     Kind = "warm-up"    // shortens the backup for which Pods are stopped
+	KindWAL        Kind = "wal"        // a part of PostgreSQL's log, in a repository of its own
 	KindUnreadable Kind = "unreadable" // the target has the snapshot's file, but restic cannot read it
 	kindTombstone  Kind = "tombstone"  // hides a snapshot that could not be deleted; neither is listed
 )
+
+var taggedKinds = []Kind{KindBackup, KindDump, KindWarmUp, KindWAL, kindTombstone}
 
 // Snapshot is a restic snapshot. All fields after Time are stored as tags, whose format must never change.
 type Snapshot struct {
@@ -60,6 +63,16 @@ type Snapshot struct {
 	Discards     string // the ID of the snapshot that a tombstone hides
 	// Root has the attributes of the directory that was backed up. restic stores only those of its entries.
 	Root string
+	WAL  WAL
+}
+
+// WAL describes the write-ahead log in a snapshot. A backup has only LSN and CRC. Package wal explains the others.
+type WAL struct {
+	LSN, CRC     int64 // of the last record
+	Start        int64 // the LSN of the first byte
+	From         int64 // the LSN of the chain's first record
+	Chain        int64
+	Since, Until int64 // Unix seconds
 }
 
 const shortIDLength = 8
@@ -111,6 +124,13 @@ func (s *Snapshot) numberTags() map[string]*int64 {
 		"bytes":       &s.Bytes,
 		"disk-bytes":  &s.DiskBytes,
 		"dump-bytes":  &s.DumpBytes,
+		"wal-lsn":     &s.WAL.LSN,
+		"wal-crc":     &s.WAL.CRC,
+		"wal-start":   &s.WAL.Start,
+		"wal-from":    &s.WAL.From,
+		"wal-chain":   &s.WAL.Chain,
+		"wal-since":   &s.WAL.Since,
+		"wal-until":   &s.WAL.Until,
 	}
 }
 
@@ -138,7 +158,7 @@ func (r record) snapshot() Snapshot {
 	texts, numbers := s.textTags(), s.numberTags()
 	for _, tag := range r.Tags {
 		switch name, value, hasValue := strings.Cut(tag, "="); {
-		case !hasValue && slices.Contains([]Kind{KindBackup, KindDump, KindWarmUp, kindTombstone}, Kind(tag)):
+		case !hasValue && slices.Contains(taggedKinds, Kind(tag)):
 			s.Kind = Kind(tag)
 		case texts[name] != nil:
 			*texts[name], _ = url.PathUnescape(value)
@@ -210,6 +230,10 @@ func findRecords(known []record, ids []string) (found []record, missing []string
 
 // Describe returns the snapshot as a status shows it.
 func (s Snapshot) Describe() *object.BackupSnapshot {
+	var position object.WALPosition
+	if s.WAL.LSN > 0 {
+		position = object.WALPosition{Store: s.Store, LSN: s.WAL.LSN, CRC: s.WAL.CRC}
+	}
 	return &object.BackupSnapshot{
 		ID:          s.ShortID(),
 		Time:        metav1.NewTime(s.Time.Truncate(time.Second)),
@@ -222,5 +246,6 @@ func (s Snapshot) Describe() *object.BackupSnapshot {
 		DumpBytes:   s.DumpBytes,
 		LiveReason:  s.LiveReason,
 		Warning:     s.Warning,
+		WAL:         position,
 	}
 }

@@ -32,6 +32,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/network/podnet"
 	"github.com/mainstay-cluster/mainstay/node/session"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
+	"github.com/mainstay-cluster/mainstay/node/wal"
 )
 
 // tasksDir, in the node's directory, holds the state and caches of VolumeTasks.
@@ -176,6 +177,15 @@ func (n *Node) featureConfig(host Host, dir string) features.Config {
 		ReadOnly:  n.Drill != nil,
 		Log:       n.Log,
 	})
+	if n.Drill == nil {
+		config.WAL = &wal.Config{
+			Node:     n.Name,
+			Servers:  n.client,
+			Runtime:  host.Runtime,
+			CacheDir: filepath.Join(dir, tasksDir, "wal-cache"),
+			Log:      n.Log,
+		}
+	}
 	config.Builds = n.newBuildRunner(host, dir)
 	config.DeletedLogs = logarchive.Open(dir, n.Limits.deletedLogsSize(), n.Log)
 	return config

@@ -22,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/session"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
+	"github.com/mainstay-cluster/mainstay/node/wal"
 	"github.com/mainstay-cluster/mainstay/node/writes"
 )
 
@@ -30,6 +31,7 @@ type Config struct {
 	Runtime     runtime.Engine
 	Sessions    *session.Manager    // if nil, exec, attach and port-forward are unavailable
 	Tasks       *volumetask.Runner  // if nil, the node gets no VolumeTasks
+	WAL         *wal.Config         // if nil, no WAL is copied
 	Builds      *build.Runner       // if nil, the node gets no built images
 	DeletedLogs *logarchive.Archive // if nil, no logs are kept
 	// Eviction says when Pods are evicted and the disk is cleaned. The zero value disables both.
@@ -73,6 +75,9 @@ func (c Config) List(node *hook.Node) []hook.Feature {
 	}
 	if c.Tasks != nil { // before the volumes, so that a cancelled task cannot publish one after it has been erased
 		all = append(all, c.Tasks.Feature(node, volumes.Report))
+	}
+	if c.WAL != nil {
+		all = append(all, c.WAL.Feature())
 	}
 	all = append(all,
 		c.Sessions.Feature(node),

@@ -40,7 +40,9 @@ func TestFreezeCoversOneOffContainers(t *testing.T) {
 		pod.Spec.Volumes[0].PersistentVolumeClaim = &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}
 		var suspended []string
 		backend := FreezeBackend{
-			Pods:              func(context.Context) ([]Pod, error) { return []Pod{{Pod: pod}, {Pod: &corev1.Pod{}}}, nil },
+			Pods: func(context.Context) ([]Pod, error) {
+				return []Pod{{Pod: pod}, {Pod: &corev1.Pod{}}}, nil
+			},
 			SessionContainers: func(context.Context, types.UID) ([]string, error) { return []string{"task"}, nil },
 			Suspend: func(_ context.Context, ids []string) (func() error, error) {
 				suspended = ids

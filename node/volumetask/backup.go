@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wal"
 )
 
 // dumpFile is the name of a dump in its snapshot.
@@ -171,6 +172,10 @@ func (b *backupRun) save(ctx context.Context, dir string, consistency object.Con
 	source := b.source
 	source.Dir = dir
 	b.snapshot.Consistency = string(consistency)
+	b.snapshot.WAL = restic.WAL{}
+	if isOneInstant := dir != b.source.Dir || consistency == object.ConsistencyStopped; isOneInstant {
+		b.snapshot.WAL = wal.Position(ctx, dir)
+	}
 	saved, err := b.repo.Backup(ctx, source, b.snapshot)
 	if err == nil {
 		b.snapshot = saved

@@ -28,7 +28,7 @@ func (j *Job) useRepository(ctx context.Context) (status object.VolumeTaskStatus
 	default:
 		return status, j.unsupported()
 	}
-	repo, err := j.openRepository()
+	repo, err := j.openRepository("")
 	if err != nil {
 		return status, err
 	}
@@ -52,7 +52,8 @@ func countHoles(ctx context.Context, repo *restic.Repo, status *object.VolumeTas
 	}
 }
 
-func (j *Job) openRepository() (*restic.Repo, error) {
+// openRepository opens the task's repository, or with a suffix one beside it.
+func (j *Job) openRepository(suffix string) (*restic.Repo, error) {
 	isRestore := j.Task.Spec.Type == object.TaskRestore
 	if j.Repository == nil || !isRestore && j.Volume == nil {
 		return nil, errors.New("the task has no repository or no volume: check spec.backups")
@@ -63,7 +64,7 @@ func (j *Job) openRepository() (*restic.Repo, error) {
 	}
 	repo, err := restic.Open(restic.Config{
 		Target:      j.Repository.Target,
-		Path:        j.Repository.Path,
+		Path:        j.Repository.Path + suffix,
 		Password:    redact.NewSecret(j.Repository.Password),
 		Credentials: j.Repository.Credentials,
 		CacheDir:    filepath.Join(j.Dir, cache),

@@ -1,11 +1,13 @@
 package volumetask
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
+	"github.com/mainstay-cluster/mainstay/node/wal"
 )
 
 // restore fills the task's new volume in StepCopy, and publishes it in StepFinish.
@@ -27,12 +30,9 @@ func (j *Job) restore(ctx context.Context, repo *restic.Repo, status *object.Vol
 		status.NotFound = false
 		return j.publishRestored(ctx, repo, status)
 	}
-	selector := restic.Selector{ID: source.ID}
-	if source.At != nil {
-		selector.At = source.At.Time
-	}
-	err := j.restoreSelected(ctx, repo, selector, status)
-	if status.NotFound && source.AllowEmpty && len(status.Snapshots) == 0 && selector == (restic.Selector{}) {
+	err := j.restoreSelected(ctx, repo, source, status)
+	isNewest := source.ID == "" && source.At == nil
+	if status.NotFound && source.AllowEmpty && len(status.Snapshots) == 0 && isNewest {
 		status.NotFound = false
 		_, err = j.stageEmpty(ctx)
 	}
@@ -40,28 +40,69 @@ func (j *Job) restore(ctx context.Context, repo *restic.Repo, status *object.Vol
 }
 
 func (j *Job) restoreSelected(
-	ctx context.Context, repo *restic.Repo, selector restic.Selector, status *object.VolumeTaskStatus,
+	ctx context.Context, repo *restic.Repo, source *object.RestoreSource, status *object.VolumeTaskStatus,
 ) error {
 	snapshots, err := repo.Snapshots(ctx)
 	if err != nil {
 		return err
 	}
 	j.setSnapshots(status, snapshots)
+	selector := restic.Selector{ID: source.ID}
+	if source.At != nil {
+		selector.At = source.At.Time
+	}
 	snapshot, err := j.selectBackup(snapshots, selector)
 	if err != nil {
 		status.NotFound = errors.Is(err, restic.ErrNotFound)
 		return err
 	}
+	walRepo, err := j.openRepository(object.WALRepositorySuffix)
+	if err != nil {
+		return err
+	}
+	defer walRepo.Close()
+	replay, err := j.planReplay(ctx, walRepo, source, snapshot, snapshots)
+	if err != nil {
+		return err
+	}
+	base := newestSnapshot(snapshots, func(s restic.Snapshot) bool { return s.ShortID() == replay.Backup.ID })
+	if err := j.fill(ctx, repo, base, replay); err != nil {
+		return err
+	}
+	status.Snapshot = &replay.Backup
+	status.DataLosses = snapshot.DataLosses
+	status.DoneBytes, status.TotalBytes = base.Bytes, base.Bytes
+	return nil
+}
+
+// planReplay decides how far the selected backup is rolled forward.
+func (j *Job) planReplay(
+	ctx context.Context, walRepo *restic.Repo, source *object.RestoreSource, selected restic.Snapshot,
+	snapshots []restic.Snapshot,
+) (*wal.Replay, error) {
+	backups := j.describeBackups(snapshots)
+	i := slices.IndexFunc(backups, func(b object.BackupSnapshot) bool { return b.ID == selected.ShortID() })
+	if j.WAL == nil || !source.UsesWAL() || i < 0 {
+		return &wal.Replay{Backup: *selected.Describe()}, nil
+	}
+	limit := cmp.Or(source.At, lineage.WALLimit(j.Volume, &backups[i]))
+	return wal.PlanReplay(ctx, walRepo, wal.Target{Backups: backups[i:], Limit: limit, Known: j.WAL.Spans})
+}
+
+// fill writes a backup and its WAL to the new volume.
+func (j *Job) fill(ctx context.Context, repo *restic.Repo, base restic.Snapshot, replay *wal.Replay) error {
 	dir, err := j.stageEmpty(ctx)
 	if err != nil {
 		return err
 	}
-	if err := repo.Restore(ctx, snapshot, dir, j.Progress); err != nil {
+	err = repo.Restore(ctx, base, dir, func(done, total int64) { j.Progress(done, total+replay.Bytes()) })
+	if err != nil {
 		return err
 	}
-	status.Snapshot = snapshot.Describe()
-	status.DataLosses = snapshot.DataLosses
-	status.DoneBytes, status.TotalBytes = snapshot.Bytes, snapshot.Bytes
+	err = replay.Apply(ctx, dir, func(done int64) { j.Progress(base.Bytes+done, base.Bytes+replay.Bytes()) })
+	if err != nil {
+		return fmt.Errorf("roll backup %s forward: %w", base.ShortID(), err)
+	}
 	return nil
 }
 
@@ -139,5 +180,7 @@ func (j *Job) restoreAgainIfLost(
 	if err := atomicfile.ReplaceFile(j.incompleteMarker(), nil); err != nil {
 		return err
 	}
-	return j.restoreSelected(ctx, repo, restic.Selector{ID: status.Snapshot.ID}, status)
+	until := status.Snapshot.WALUntil
+	same := &object.RestoreSource{ID: status.Snapshot.ID, At: until, RollsForward: until != nil}
+	return j.restoreSelected(ctx, repo, same, status)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
@@ -49,6 +50,8 @@ type RestoredBackup struct {
 	AgeSeconds int64     `json:"ageSeconds"`         // when the plan was computed
 	IsFuture   bool      `json:"isFuture,omitempty"` // the clock of its node was ahead
 	Bytes      int64     `json:"bytes,omitempty"`
+	// WALUntil is the time to which PostgreSQL's write-ahead log rolls the backup forward, if it does.
+	WALUntil *metav1.Time `json:"walUntil,omitempty"`
 }
 
 // Name returns the claim as people and commit messages name it.
@@ -124,7 +127,8 @@ func (t *Transfer) describeBackup() string {
 	if b.Bytes > 0 {
 		details += ", " + volumes.FormatBytes(b.Bytes)
 	}
-	return fmt.Sprintf("backup %s%s, taken at %s (%s)", b.ID, of, b.Time.UTC().Format(time.RFC3339), details)
+	taken := b.Time.UTC().Format(time.RFC3339)
+	return fmt.Sprintf("backup %s%s, taken at %s (%s)%s", b.ID, of, taken, details, object.WALSuffix(b.WALUntil))
 }
 
 // UndoLines returns the lines of a commit message that undo the restores of a report.

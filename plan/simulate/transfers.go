@@ -178,6 +178,9 @@ func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *effect.R
 	for _, s := range candidates {
 		hasID := strings.HasPrefix(s.ID, source.ID) || strings.HasPrefix(source.ID, s.ID)
 		if hasID && (source.At == nil || !s.Time.After(source.At.Time)) {
+			if source.UsesWAL() {
+				s = *backup.Status.WAL.RollForward(s, source.At)
+			}
 			age := f.started.Sub(s.Time.Time)
 			return &effect.RestoredBackup{
 				ID:         s.ID,
@@ -185,6 +188,7 @@ func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *effect.R
 				AgeSeconds: int64(max(age, 0).Seconds()),
 				IsFuture:   age < -time.Minute,
 				Bytes:      s.Bytes,
+				WALUntil:   s.WALUntil,
 			}
 		}
 	}

@@ -115,12 +115,12 @@ func recoveredLines(items []Item) (lines []string) {
 }
 
 func describeBackup(b *object.BackupSnapshot) string {
-	age := duration.HumanDuration(time.Since(b.Time.Time)) + " old"
+	age := duration.HumanDuration(time.Since(b.DataTime().Time)) + " old"
 	if b.Time.After(time.Now()) {
 		age = "dated in the future"
 	}
-	return fmt.Sprintf("data is %s: backup %s of %s, %s, %s",
-		age, b.ID, b.Time.UTC().Format(time.RFC3339), volumes.FormatBytes(b.Bytes), b.Consistency)
+	return fmt.Sprintf("data is %s: backup %s of %s, %s, %s%s", age, b.ID, b.Time.UTC().Format(time.RFC3339),
+		volumes.FormatBytes(b.Bytes), b.Consistency, object.WALSuffix(b.WALUntil))
 }
 
 func sentences(items []Item) (lines []string) {

@@ -39,6 +39,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 	"github.com/mainstay-cluster/mainstay/node/runtime/runtimetest"
 	"github.com/mainstay-cluster/mainstay/node/volumetask"
+	"github.com/mainstay-cluster/mainstay/node/wal"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 	"github.com/mainstay-cluster/mainstay/server"
 	"github.com/mainstay-cluster/mainstay/test/servertest"
@@ -60,11 +61,13 @@ type lifeCluster struct {
 	output  servertest.LockedBuffer // logs, webhooks, plans and health reports
 	outages servertest.LockedBuffer // the failures that health has reported
 	alerts  servertest.LockedBuffer // the alerts that were sent
+	audit   alertAudit
 
 	provider provider.Provider // may be nil
 }
 
 type lifeNode struct {
+	client   *nodeproto.Client
 	engine   *runtimetest.Fake
 	dataDir  string
 	volumes  string                            // has a directory for each volume
@@ -171,12 +174,15 @@ func (c *lifeCluster) startServer() {
 	for _, form := range []string{"json", "slack"} {
 		hook := &notify.Webhook{}
 		hook.Type, hook.Address = form, redact.NewSecret("http://hooks.example.com/")
-		hook.Dial = receiverWriting(&c.output)
+		hook.Dial = receiverCalling(func(body []byte) { c.output.Write(body) })
 		s.Leader.Webhooks = append(s.Leader.Webhooks, hook)
 	}
 	s.Leader.ClusterBackup.Simulator = &restictest.Simulator{}
 	s.Leader.ExternalSecrets.Dial = dialVault
-	s.Alerts.Dial = receiverWriting(io.MultiWriter(&c.alerts, &c.output))
+	s.Alerts.Dial = receiverCalling(func(body []byte) {
+		io.MultiWriter(&c.alerts, &c.output).Write(body)
+		c.audit.receive(s, body)
+	})
 	checks := notify.CommitStatuses(func() (forge.Forge, error) { return &c.forge, nil })
 	stopParts := c.run(append(s.Tasks(),
 		func(ctx context.Context) error { return c.recordHealth(ctx, s) },
@@ -217,6 +223,15 @@ func (c *lifeCluster) startAgent(name string) {
 		HasRestic: func() bool { return true },
 		Simulator: &n.restic,
 	})
+	n.client = cfg.Client
+	parts.WAL = &wal.Config{
+		Node:      name,
+		Servers:   cfg.Client,
+		Runtime:   n.engine,
+		CacheDir:  filepath.Join(n.dataDir, "wal"),
+		Simulator: &n.restic,
+		Log:       cfg.Log,
+	}
 	parts.Builds = build.New(build.Config{
 		Node:     name,
 		Servers:  cfg.Client,

@@ -46,14 +46,15 @@ func (c *lifeCluster) recordHealth(ctx context.Context, s *server.InProcess) err
 	}
 }
 
-// receiverWriting returns the dialer for a receiver that writes the body of each request to out.
-func receiverWriting(out io.Writer) func(context.Context, string, string) (net.Conn, error) {
+// receiverCalling returns the dialer for a receiver that passes on the body of each request.
+func receiverCalling(receive func([]byte)) func(context.Context, string, string) (net.Conn, error) {
 	return func(context.Context, string, string) (net.Conn, error) {
 		client, receiver := net.Pipe()
 		go func() {
 			defer receiver.Close()
 			if request, err := http.ReadRequest(bufio.NewReader(receiver)); err == nil {
-				io.Copy(out, request.Body)
+				body, _ := io.ReadAll(request.Body) // a server may stop meanwhile
+				receive(body)
 				io.WriteString(receiver, "HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
 			}
 		}()

@@ -177,6 +177,7 @@ func (l *life) check() {
 	l.checkNothingIsDeferred()
 	l.checkNoLeak()
 	l.checkHealth()
+	l.checkAlerts()
 	l.checkNothingIsDisconnected()
 	l.observer.checkDataIsKept()
 	if !l.t.Failed() {

@@ -42,7 +42,7 @@ const adaMayEdit = `{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding
   subjects: [{apiGroup: rbac.authorization.k8s.io, kind: User, name: ada}]}`
 
 // requestOneOff returns the name of a Pod, or why the server refuses.
-func (c *projectCluster) requestOneOff(user string, req nodeproto.OneOffRequest) (pod, refusal string) {
+func (c *lifeCluster) requestOneOff(user string, req nodeproto.OneOffRequest) (pod, refusal string) {
 	req.Namespace = "shop"
 	body, err := json.Marshal(req)
 	must(c.t, err)
@@ -141,6 +141,27 @@ func TestScheduledServiceRunsAndReportsAFailureInComposesTerms(t *testing.T) {
 		got := c.health()
 		if !strings.Contains(got.Cause, "report") || regexp.MustCompile(`Job|Pod`).MatchString(got.Cause) {
 			t.Errorf("the cluster is %s: %s", got.State, got.Cause)
+		}
+	})
+}
+
+func TestP13RestoreEndsAOneOffPodOnTheOldVolume(t *testing.T) {
+	const console = "services:\n  console: {image: app:1, profiles: [tools], volumes: [data:/data]}\n"
+	project := "x-mainstay: {node: n1}\n" + strings.Replace(teamProject, "services:\n", console, 1)
+	onTeamCluster(t, project, func(t *testing.T, c *teamCluster) {
+		c.files["access.yaml"] = []byte(adaMayEdit)
+		backup, old := c.enableBackups(), c.database()
+		name, refusal := c.requestOneOff("ada", nodeproto.OneOffRequest{Service: "console"})
+		if refusal != "" {
+			t.Fatal(refusal)
+		}
+		c.commit("restore\n\nRestore-Volume: shop/data@" + backup)
+		c.await("the volume stays", func() bool {
+			c.requestOneOff("ada", nodeproto.OneOffRequest{Service: "console", Pod: name})
+			return c.database() != old
+		})
+		if _, exists := state.Get[*corev1.Pod](c.view(), state.Key{Namespace: "shop", Name: name}); exists {
+			t.Error("the console still writes to the old volume")
 		}
 	})
 }

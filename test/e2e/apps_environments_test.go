@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -81,6 +82,20 @@ func TestAppsDjangoInProductionAndStaging(t *testing.T) {
 	m.wantNoFailedRequest(t, "revert")
 	m.say(t, "status", "digest")
 	m.shell(t, "git check-ignore .env && grep -q example-first-key .env")
+	m.visitors.stop()
+	m.developOnLaptop(t)
+}
+
+// developOnLaptop runs the worktree with Compose on another host.
+func (m *team) developOnLaptop(t *testing.T) {
+	laptop := newCluster(t, nil)
+	laptop.repo = m.repo
+	laptop.loadFrameworks(t)
+	laptop.compose(t, ".", "-f", djangoCompose, "config", "--quiet")
+	laptop.compose(t, ".", "up", "--detach", "--build")
+	eventually(t, "the development server responds", func() error {
+		return requestOnce(clientOf(laptop.host.IP.String()+":8000", false), http.MethodGet, "http://localhost/")
+	})
 }
 
 func (m *team) runOneOffCommands(t *testing.T) {

@@ -31,13 +31,22 @@ type team struct {
 
 // newTeam copies an application into a repository, and runs init there.
 func newTeam(t *testing.T, app string) *team {
-	m := &team{cluster: newCluster(t, nil), app: app}
-	m.host.FrameworksImage(t, "frameworks:1")
-	m.mustDocker(t, "tag", "frameworks:1", "python:3.11-slim")
-	m.mustDocker(t, "tag", "frameworks:1", "node:18-slim")
+	c := newCluster(t, nil)
+	c.loadFrameworks(t)
+	return newTeamOn(t, c, app)
+}
+
+func (c *cluster) loadFrameworks(t *testing.T) {
+	c.host.FrameworksImage(t, "frameworks:1")
+	c.mustDocker(t, "tag", "frameworks:1", "python:3.11-slim")
+	c.mustDocker(t, "tag", "frameworks:1", "node:18-slim")
 	for dir, name := range map[string]string{"postgres": "postgres:15", "redis": "redis:7", "nginx": "nginx:1.22"} {
-		m.mustDocker(t, "build", "--quiet", "--tag", name, "testdata/apps/images/"+dir)
+		c.mustDocker(t, "build", "--quiet", "--tag", name, "testdata/apps/images/"+dir)
 	}
+}
+
+func newTeamOn(t *testing.T, c *cluster, app string) *team {
+	m := &team{cluster: c, app: app}
 	check(t, os.CopyFS(m.repo, os.DirFS("testdata/apps/"+app)))
 	for _, name := range []string{"env", "gitignore"} {
 		check(t, os.Rename(filepath.Join(m.repo, name), filepath.Join(m.repo, "."+name)))

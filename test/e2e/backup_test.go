@@ -189,7 +189,7 @@ func (f *fleet) destroyAllHosts(t *testing.T) {
 }
 
 // powerOff kills a node's agent, its engine and its containers.
-func (m *fleetNode) powerOff(t *testing.T) {
+func (m *fleetNode) powerOff(t testing.TB) {
 	m.kill(t)
 	running := m.containers(t)
 	m.host.KillEngine(t)

@@ -20,6 +20,9 @@ func backupRow(r *row, b *object.Backup) {
 	if last.Dump != "" {
 		consistency += "+Dump"
 	}
+	if last.WALUntil != nil {
+		consistency += "+WAL"
+	}
 	size := ""
 	if last.ID != "" {
 		size = sizeCell(last.Bytes)
@@ -27,10 +30,11 @@ func backupRow(r *row, b *object.Backup) {
 	if last.DumpBytes > 0 {
 		size += "+" + sizeCell(last.DumpBytes)
 	}
-	message := cmp.Or(b.Problem(), b.Status.Skipped, last.LiveReason, last.Warning, b.Status.Prune.Skipped)
+	message := cmp.Or(b.Problem(), b.Status.Skipped, last.LiveReason, last.Warning,
+		b.Status.WAL.Note(), b.Status.Prune.Skipped)
 	r.nameAs("The name of the claim.", b.Name)
 	r.text("Last Backup", "The age of the backup that the claim would get if its volume were lost now.",
-		ageOrNone(last.Time))
+		ageOrNone(last.DataTime()))
 	r.text("Consistency", "How that backup was made: Stopped, Hooks, PointInTime or Live.", orNone(consistency))
 	r.text("Size", "The size of its files, and of its dump.", orNone(size))
 	r.text("Last Verified", "The age of the last backup that was read back.", ageOrNone(verified.Time))

@@ -29,6 +29,8 @@ var ClaimSettings = []string{
 	object.BackupDumpAnnotation,
 	object.BackupContainerAnnotation,
 	object.BackupStopAnnotation,
+	object.BackupKeepAnnotation,
+	object.BackupWALAnnotation,
 	object.MoveAnnotation,
 	object.SharedAnnotation,
 	dockeropts.SizeAnnotation,
@@ -123,7 +125,8 @@ func validateClaimSettings(at *field.Path, annotations map[string]string) (errs 
 	for _, key := range slices.Sorted(maps.Keys(annotations)) {
 		value := annotations[key]
 		switch key {
-		case object.BackupAnnotation, object.BackupStopAnnotation, object.MoveAnnotation, object.SharedAnnotation:
+		case object.BackupAnnotation, object.BackupStopAnnotation, object.MoveAnnotation, object.SharedAnnotation,
+			object.BackupWALAnnotation:
 			if value != "true" && value != "false" {
 				errs = append(errs, field.Invalid(at.Key(key), value, `must be "true" or "false"`))
 			}
@@ -137,6 +140,12 @@ func validateClaimSettings(at *field.Path, annotations map[string]string) (errs 
 			}
 		case object.BackupScheduleAnnotation:
 			errs = append(errs, validateBackupSchedule(at.Key(key), value)...)
+		case object.BackupKeepAnnotation:
+			if keep, err := object.ParseRetention(value); err != nil {
+				errs = append(errs, field.Invalid(at.Key(key), value, err.Error()))
+			} else {
+				errs = append(errs, validateRetention(at.Key(key), keep)...)
+			}
 		case object.BackupContainerAnnotation:
 			if len(validation.IsDNS1123Label(value)) > 0 {
 				errs = append(errs, field.Invalid(at.Key(key), value, "must be the name of a container"))

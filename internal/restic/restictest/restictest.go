@@ -7,11 +7,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -55,8 +57,7 @@ func (s *Simulator) Run(cmd *exec.Cmd) error {
 		time.Sleep(time.Duration(s.delay.Load()))
 		return os.CopyFS(r.flags["--target"][0], os.DirFS(r.path("data", r.args[0])))
 	case "dump":
-		_, err := os.Stat(r.path("data", r.args[0]))
-		return err
+		return r.dump()
 	case "forget", "prune":
 		return r.forget()
 	default:
@@ -103,8 +104,11 @@ func (r *run) backUp() error {
 	if err != nil {
 		return err
 	}
-	if r.Dir != "" { // a stream is not stored
+	if r.Dir != "" {
 		err = os.CopyFS(r.path("data", id), os.DirFS(r.Dir))
+	} else {
+		stream, _ := io.ReadAll(r.Stdin) // it is in memory
+		err = errors.Join(os.MkdirAll(r.path("data"), 0o700), os.WriteFile(r.path("data", id), stream, 0o600))
 	}
 	if err != nil {
 		return err
@@ -113,6 +117,16 @@ func (r *run) backUp() error {
 		return err
 	}
 	return json.NewEncoder(r.Stdout).Encode(map[string]string{"message_type": "summary", "snapshot_id": id})
+}
+
+// dump writes nothing for a directory.
+func (r *run) dump() error {
+	stream, err := os.ReadFile(r.path("data", r.args[0]))
+	if err != nil && !errors.Is(err, syscall.EISDIR) {
+		return err
+	}
+	_, err = r.Stdout.Write(stream)
+	return err
 }
 
 func (r *run) list() error {

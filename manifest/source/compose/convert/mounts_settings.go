@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -21,6 +22,8 @@ var backupSettings = map[string]string{
 	"dump":     object.BackupDumpAnnotation,
 	"service":  object.BackupContainerAnnotation,
 	"stop":     object.BackupStopAnnotation,
+	"keep":     object.BackupKeepAnnotation,
+	"wal":      object.BackupWALAnnotation,
 }
 
 // claimSettings applies a volume's x-mainstay to its claim. The validation of claims checks the values.
@@ -74,6 +77,10 @@ func (s claimSettings) applyBackup(key project.Key, settings map[string]any) {
 				continue
 			}
 			value = service.name
+		}
+		if name == "keep" {
+			text, _ := json.Marshal(value) // the validation of claims rejects ""
+			value = string(text)
 		}
 		if annotation := backupSettings[name]; annotation != "" {
 			s.annotate(at, annotation, value)

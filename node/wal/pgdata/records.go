@@ -1,0 +1,284 @@
+package pgdata
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"hash/crc32"
+	"io"
+	"os"
+	"time"
+)
+
+// The layout of the log, from PostgreSQL's xlog_internal.h and xlogrecord.h.
+const (
+	pageSize         = 8192
+	shortHeaderSize  = 24
+	longHeaderSize   = 40 // of the first page of a segment
+	recordHeaderSize = 24
+	recordAlignment  = 8
+
+	pageContinuesRecord  = 0x1
+	pageOverwritesRecord = 0x8 // a crash has cut off the record that should continue here
+
+	offsetPrevious = 8
+	offsetInfo     = 16
+	offsetManager  = 17
+	offsetCRC      = 20
+)
+
+// The records that matter here, as their resource manager and operation.
+const (
+	recordSwitch          = 0x0040
+	recordParameterChange = 0x0060
+	recordCommit          = 0x0100
+	recordCommitPrepared  = 0x0130
+	commitHasInfo         = 0x0080 // a flag of both commits
+)
+
+// readAhead is how much of a segment is read at a time. It divides every segment size.
+const readAhead = 16 * pageSize
+
+// postgresEpoch is 2000-01-01, in Unix microseconds.
+const postgresEpoch = 946_684_800_000_000
+
+var (
+	errEndOfLog = errors.New("end of the log")
+	errCutOff   = errors.New("the record was never completed")
+)
+
+func pageAddress(page []byte) int64 { return int64(order.Uint64(page[8:])) }
+
+// Record identifies a record of the log. The checksum tells apart two logs that have diverged.
+type Record struct {
+	LSN, End int64
+	CRC      int64
+}
+
+// recordHead is the beginning of a record. It is long enough for the fields that this package reads.
+type recordHead [72]byte
+
+func (h *recordHead) kind() int { return int(h[offsetManager])<<8 | int(h[offsetInfo]&0xF0) }
+
+// data returns the main data of a record that refers to no block.
+func (h *recordHead) data() []byte {
+	const origin, topTransaction, longData = 253, 252, 254
+	rest := h[recordHeaderSize:]
+	if rest[0] == origin {
+		rest = rest[3:]
+	}
+	if rest[0] == topTransaction {
+		rest = rest[5:]
+	}
+	if rest[0] == longData {
+		return rest[5:]
+	}
+	return rest[2:]
+}
+
+func (h *recordHead) commitsAfter(limit time.Time) bool {
+	kind := h.kind() &^ commitHasInfo
+	if limit.IsZero() || kind != recordCommit && kind != recordCommitPrepared {
+		return false
+	}
+	return int64(order.Uint64(h.data()))+postgresEpoch > limit.UnixMicro()
+}
+
+func (h *recordHead) setsMinimalLevel() bool {
+	const offsetLevel = 20
+	return h.kind() == recordParameterChange && order.Uint32(h.data()[offsetLevel:]) == walLevelMinimal
+}
+
+// RecordAt returns the record at an LSN, or ErrGap.
+func (d *Dir) RecordAt(lsn int64) (Record, error) {
+	r := d.newReader(lsn)
+	defer r.close()
+	record, err := r.next()
+	if errors.Is(err, errEndOfLog) || err == nil && record.LSN != lsn {
+		err = ErrGap
+	}
+	return record, err
+}
+
+// Follow verifies the log from a record on, and returns its last record. The error is ErrGap if the log has another
+// record there, or if the server is known to have written more than can be read.
+func (d *Dir) Follow(ctx context.Context, from Record) (Record, error) {
+	for {
+		last, _, err := d.Scan(ctx, from, time.Time{})
+		if err == nil && last.LSN < d.Checkpoint {
+			err = ErrGap
+		}
+		if err != nil {
+			return last, err
+		}
+		// A segment is removed only after a later checkpoint, which may have finished during the scan.
+		if err := d.Refresh(); err != nil || last.LSN >= d.Checkpoint {
+			return last, err
+		}
+		from = last
+	}
+}
+
+// Last returns the last record of the log.
+func (d *Dir) Last(ctx context.Context) (Record, error) {
+	checkpoint, err := d.RecordAt(d.Checkpoint)
+	if err != nil {
+		return Record{}, err
+	}
+	return d.Follow(ctx, checkpoint)
+}
+
+// Scan returns the last valid record. Unless limit is zero, it stops before the first commit after that time.
+func (d *Dir) Scan(ctx context.Context, from Record, limit time.Time) (last Record, hitLimit bool, err error) {
+	r := d.newReader(from.LSN)
+	defer r.close()
+	last, err = r.next()
+	isOther := err == nil && (last.LSN != from.LSN || last.CRC != from.CRC)
+	if isOther || errors.Is(err, errEndOfLog) {
+		return last, false, ErrGap
+	}
+	for err == nil {
+		var record Record
+		record, err = r.next()
+		switch {
+		case errors.Is(err, errEndOfLog):
+			return last, false, nil
+		case err != nil:
+		case int64(order.Uint64(r.head[offsetPrevious:])) != last.LSN: // left over from before a crash
+			return last, false, nil
+		case r.head.commitsAfter(limit):
+			return last, true, nil
+		case r.head.setsMinimalLevel(): // from here on, the log lacks writes
+			err = ErrGap
+		default:
+			last, err = record, ctx.Err()
+		}
+	}
+	return last, false, err
+}
+
+// reader reads the records of a log.
+type reader struct {
+	dir  *Dir
+	lsn  int64      // of the next byte
+	head recordHead // of the last record
+
+	segment      *os.File // may be nil
+	release      func()
+	segmentStart int64
+	buffer       []byte
+	bufferStart  int64
+}
+
+func (d *Dir) newReader(lsn int64) *reader {
+	return &reader{dir: d, lsn: max(lsn, 0), buffer: make([]byte, readAhead), bufferStart: -1}
+}
+
+func (r *reader) close() {
+	if r.segment != nil {
+		r.release()
+		r.segment = nil
+	}
+}
+
+// next returns the next complete record, or errEndOfLog.
+func (r *reader) next() (Record, error) {
+	record, err := r.readRecord()
+	for errors.Is(err, errCutOff) {
+		record, err = r.readRecord()
+	}
+	step := int64(recordAlignment)
+	if r.head.kind() == recordSwitch {
+		step = r.dir.segmentSize
+	}
+	r.lsn = (r.lsn + step - 1) / step * step
+	return record, err
+}
+
+func (r *reader) readRecord() (Record, error) {
+	rest, err := r.restOfPage(0)
+	if err != nil || len(rest) < recordAlignment {
+		return Record{}, cmp.Or(err, errEndOfLog)
+	}
+	start, size := r.lsn, int(order.Uint32(rest))
+	if size < recordHeaderSize {
+		return Record{}, errEndOfLog
+	}
+	r.head = recordHead{}
+	var sum uint32
+	for done := 0; ; {
+		part := rest[:min(len(rest), size-done)]
+		copy(r.head[min(done, len(r.head)):], part)
+		inHeader := min(max(recordHeaderSize-done, 0), len(part))
+		sum = crc32.Update(sum, castagnoli(), part[inHeader:])
+		done += len(part)
+		r.lsn += int64(len(part))
+		if done == size {
+			break
+		}
+		if rest, err = r.restOfPage(size - done); err != nil {
+			return Record{}, err
+		}
+	}
+	sum = crc32.Update(sum, castagnoli(), r.head[:offsetCRC])
+	if sum != order.Uint32(r.head[offsetCRC:]) {
+		return Record{}, errEndOfLog
+	}
+	return Record{LSN: start, End: r.lsn, CRC: int64(sum)}, nil
+}
+
+// restOfPage skips the header of a new page, and returns the bytes up to the page's end. missing is how many bytes
+// the current record still lacks.
+func (r *reader) restOfPage(missing int) ([]byte, error) {
+	page, err := r.page()
+	if err != nil {
+		return nil, err
+	}
+	if r.lsn%pageSize > 0 {
+		return page[r.lsn%pageSize:], nil
+	}
+	flags, continued := order.Uint16(page[2:]), int(order.Uint32(page[16:]))
+	switch {
+	case missing > 0 && flags&pageOverwritesRecord != 0:
+		return nil, errCutOff
+	case continued != missing, (flags&pageContinuesRecord != 0) != (missing > 0):
+		return nil, errEndOfLog
+	case r.lsn == r.segmentStart:
+		r.lsn += longHeaderSize
+	default:
+		r.lsn += shortHeaderSize
+	}
+	return page[r.lsn%pageSize:], nil
+}
+
+// page returns the page of the next byte.
+func (r *reader) page() ([]byte, error) {
+	if start := r.lsn - r.lsn%readAhead; start != r.bufferStart {
+		err := r.fill(start)
+		if errors.Is(err, ErrGap) || errors.Is(err, io.EOF) {
+			return nil, errEndOfLog
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	address := r.lsn - r.lsn%pageSize
+	page := r.buffer[address-r.bufferStart:][:pageSize]
+	if pageAddress(page) != address {
+		return nil, errEndOfLog
+	}
+	return page, nil
+}
+
+func (r *reader) fill(lsn int64) (err error) {
+	if start := r.dir.SegmentStart(lsn); r.segment == nil || start != r.segmentStart {
+		r.close()
+		r.segmentStart = start
+		if r.segment, r.release, err = r.dir.openSegment(start); err != nil {
+			return err
+		}
+	}
+	r.bufferStart = lsn
+	_, err = r.segment.ReadAt(r.buffer, lsn-r.segmentStart)
+	return err
+}

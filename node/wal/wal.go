@@ -1,0 +1,99 @@
+// Package wal copies the write-ahead log (WAL) of each PostgreSQL database on a node to the backup target, and rolls
+// restored backups forward with it. It only reads the files of a running database. DESIGN.md has the reasons. Start at
+// Config.Feature and PlanReplay.
+package wal
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/restic"
+	"github.com/mainstay-cluster/mainstay/node/hook"
+	"github.com/mainstay-cluster/mainstay/node/runtime/keyedmutex"
+	"github.com/mainstay-cluster/mainstay/node/wakeup"
+)
+
+// copyInterval is how much of a database's writes are lost with its node, apart from the time for an upload.
+const copyInterval = time.Minute
+
+// Servers is the part of nodeproto.Client that this package uses.
+type Servers interface {
+	WAL(context.Context, nodeproto.WALRequest) (nodeproto.WALResponse, error)
+	ReportWAL(context.Context, nodeproto.WALReport) error
+}
+
+// Runtime is what this package needs of the engine. Package runtime describes the methods.
+type Runtime interface {
+	Volumes(ctx context.Context) ([]corev1.PersistentVolume, error)
+	VolumeInUse(ctx context.Context, name string) (bool, error)
+	OpenVolume(ctx context.Context, pv *corev1.PersistentVolume) (dir string, release func(), err error)
+}
+
+// Config configures the copies of one node.
+type Config struct {
+	Node      string
+	Servers   Servers
+	Runtime   Runtime
+	CacheDir  string
+	Simulator restic.Simulator // nil, except in tests
+	Log       *slog.Logger
+}
+
+// Feature attaches the copies to an agent.
+func (c Config) Feature() hook.Feature {
+	f := &finder{Config: c, wake: wakeup.New()}
+	enable := func(resp *nodeproto.PodsResponse) {
+		if f.isEnabled.Swap(resp.CopiesWAL) != resp.CopiesWAL {
+			f.wake.Send()
+		}
+	}
+	return hook.Feature{Tasks: []hook.Task{f.run}, Servers: hook.Servers{Response: enable}}
+}
+
+// finder starts a copier for each database.
+type finder struct {
+	Config
+	isEnabled atomic.Bool
+	wake      wakeup.Signal
+	busy      keyedmutex.Map // by volume
+}
+
+func (f *finder) run(ctx context.Context) error {
+	var copiers sync.WaitGroup
+	defer copiers.Wait()
+	for {
+		var next <-chan time.Time
+		if f.isEnabled.Load() {
+			next = time.After(copyInterval)
+			volumes, _ := f.Runtime.Volumes(ctx) // those that can be read
+			for i := range volumes {
+				copiers.Go(func() { f.visit(ctx, &volumes[i]) })
+			}
+		}
+		if !f.wake.WaitOr(ctx, next) {
+			return nil
+		}
+	}
+}
+
+// visit copies a volume's WAL for as long as it has one and is in use.
+func (f *finder) visit(ctx context.Context, volume *corev1.PersistentVolume) {
+	unlock, isFree := f.busy.TryLock(volume.Name)
+	if !isFree {
+		return
+	}
+	defer unlock()
+	c := &copier{Config: f.Config, volume: volume, interval: copyInterval}
+	isLocal := volume.Spec.CSI != nil && volume.Spec.CSI.Driver == provision.LocalVolumes
+	if !isLocal || !c.isInUse(ctx) {
+		return
+	}
+	c.run(ctx)
+}
