@@ -146,8 +146,10 @@ func exampleMessages() map[string]any {
 			Repository: &Repository{Target: "/backups"},
 			Store:      "s1",
 			History:    "v1",
-			Backups:    []object.BackupSnapshot{{ID: "4f1c9a2e", WAL: object.WALPosition{Store: "s1", LSN: 40, CRC: 1}}},
-			MayPrune:   true,
+			Backups: []object.BackupSnapshot{
+				{ID: "4f1c9a2e", WAL: object.WALPosition{Store: "s1", LSN: 40, CRC: 1}},
+			},
+			MayPrune: true,
 		},
 		"WALReport": &WALReport{
 			WALRequest: WALRequest{Node: "n1", Volume: "v1"},

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,7 +26,8 @@ var (
 
 // P13: one alert leads to a recovery, and health says truly which orders are gone.
 func TestAppsDjangoLosesItsNode(t *testing.T) {
-	f := prepareServer(t, nil)
+	f := prepareServer(t, defaultSettings())
+	check(t, os.Remove(filepath.Join(f.repo, "mainstay.yaml"))) // init writes it
 	m := newTeamOn(t, f.cluster, "django")
 	alerts := newAlertReceiver(t, f.network.Gateway())
 	m.edit(t, "mainstay.yaml", "\n  backups:", "\n  alerts: {receivers: [{type: json, secretRef: {name: alerts}}]}"+
@@ -37,9 +40,8 @@ func TestAppsDjangoLosesItsNode(t *testing.T) {
 		f.addNode(t).loadFrameworks(t)
 	}
 	f.deploy(t, nil)
-	const nodeOfDB = "get pods -A -l compose.mainstay.dev/service=db -o jsonpath={..nodeName}"
-	name := strings.TrimSpace(m.mainstay(t, strings.Fields(nodeOfDB)...))
-	home := slices.IndexFunc(f.nodes, func(n *fleetNode) bool { return n.name == name })
+	row := strings.Fields(m.mainstay(t, "get", "pods", "-A", "-l", "compose.mainstay.dev/service=db", "-o", "wide"))
+	home := slices.IndexFunc(f.nodes, func(n *fleetNode) bool { return slices.Contains(row, n.name) })
 	m.visitors = &visitors{client: clientOf(f.nodes[(home+1)%3].host.IP.String()+":80", false)}
 	m.awaitText(t, "notes/", "v1")
 
