@@ -28,6 +28,14 @@ type Access struct {
 // Open returns the forge at an address, without calling it. The cluster recognises its own comments by a marker derived
 // from markerKey, which must be secret and must never change.
 func (a *Access) Open(addr Address, markerKey string) (Forge, error) {
+	host, err := a.open(addr, markerKey)
+	if err != nil {
+		return nil, err
+	}
+	return host, nil
+}
+
+func (a *Access) open(addr Address, markerKey string) (*hostClient, error) {
 	kind, ok := kinds[addr.Kind]
 	if !ok {
 		return nil, fmt.Errorf("%s: cannot detect the Git host from the repository URL: "+

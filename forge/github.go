@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// github is the driver for GitHub, and for Gitea and Forgejo, whose APIs are modelled on GitHub's.
+// github is the driver for GitHub.
 type github struct{ *apiClient }
 
 // gheSuffix ends the hosts of GitHub Enterprise Cloud with data residency. Like github.com, and unlike GitHub
@@ -28,7 +28,7 @@ func newGitHub(c *apiClient, host string, parts []string) (driver, error) {
 func newGitea(c *apiClient, host string, parts []string) (driver, error) {
 	root, name := parts[:len(parts)-2], parts[len(parts)-2:]
 	c.apiURL = host + joinEscaped(root...) + "/api/v1/repos" + joinEscaped(name...)
-	return &github{c}, nil
+	return &gitea{github{c}}, nil
 }
 
 // listPulls asks for the largest page size. The parameter is called per_page on GitHub and limit on Gitea.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -27,6 +28,7 @@ type syncResult struct {
 	notes      []object.Problem
 	version    state.Version
 	effect     *effectJob // nil if there is nothing to simulate
+	isQueued   bool       // it waits for its checks, or for a rerun of them
 	// skipped means that the commit was rolled back earlier, so it is not tried again.
 	skipped bool
 	// repeats is set if the commit is not activated, because it would fail as that revision did.
@@ -43,6 +45,9 @@ func (a *applier) storeCommit(ctx context.Context, c loadedCommit) (syncResult, 
 	version, err := a.store.Update(ctx, func(tx *state.Txn) error {
 		result = a.applyCommit(tx, c, time.Now())
 		recordVerification(tx, c)
+		if !result.isQueued {
+			checks.Settle(tx, c.hash.String())
+		}
 		return nil
 	})
 	result.version = version
@@ -93,6 +98,9 @@ func (a *applier) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) sync
 		result.effect = a.recordPlan(tx, c, &p, deletes)
 		return result
 	}
+	if !a.admit(tx, &c, &p, &result, now) {
+		return result
+	}
 	c.notes = append(uncheckedPasswordNotes(tables.Cluster(tx), c), c.notes...)
 	if a.OnActivate != nil {
 		a.OnActivate(a.store.View(), c.desired, &p)
@@ -135,6 +143,10 @@ func (a *applier) reportResult(c loadedCommit, result syncResult, since time.Tim
 		first := result.problems[0]
 		log.Warn("commit rejected", "problems", len(result.problems),
 			"path", first.Path, "line", first.Line, "problem", first.Message)
+		return
+	}
+	if result.isQueued {
+		log.Info("commit waits for its checks")
 		return
 	}
 	if hold := result.hold; hold != nil {

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -46,6 +47,9 @@ type Config struct {
 	// Signers is a file with the keys that may sign commits. It is read again for each head. If Signers is "", commits
 	// are not verified.
 	Signers string
+
+	// OpenChecks gives access to the results of CI. If it is nil, commits with spec.checks are rejected.
+	OpenChecks checks.Opener
 
 	// Origin is the cluster's own repository. It is needed if Repo is OwnRepository.
 	Origin *origin.Origin

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
@@ -99,6 +100,9 @@ type follower struct {
 	inSyncAt     time.Time       // of the last poll; zero if it did not find the active commit
 	loggedError  string          // the last error logged; "" after a success
 
+	checks    checks.Poller
+	checkedAt time.Time
+
 	keyScanner  keyscan.Scanner
 	scannedHead plumbing.Hash
 
@@ -132,6 +136,7 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 		applier:       &applier{syncEnv: env, effects: make(chan effectJob, maxEffectJobs)},
 		branchWatcher: branches,
 		repository:    src,
+		checks:        checks.Poller{Open: c.OpenChecks, Repo: repo},
 		downloader:    downloader{config: c},
 		wake:          make(chan struct{}, 1),
 		startedAt:     time.Now(),
@@ -211,24 +216,32 @@ func (f *follower) syncOnce(ctx context.Context) time.Duration {
 	case err != nil:
 		return f.handleFailure(ctx, "look", err)
 	case tip.hash == f.syncedHead && !f.signersChanged():
-		return f.handleSuccess(ctx, tip)
+		return f.advanceQueue(ctx, tip)
 	}
 	now := time.Now()
 	since := f.metrics.startLag(now)
 	if wait := f.limiter.reserve(now); wait > 0 {
 		return wait // heads that are superseded during the wait are skipped
 	}
+	if err := f.dropRewritten(ctx, tip); err != nil {
+		return f.handleFailure(ctx, "fetch", err)
+	}
 	if step, err := f.syncCommit(ctx, tip, since); err != nil {
-		if errors.Is(err, errSuperseded) {
-			return 0
-		}
-		if down, ok := errors.AsType[*fetch.HostError](err); ok {
-			return f.awaitHost(ctx, tip, down)
-		}
-		return f.handleFailure(ctx, step, err)
+		return f.handleSyncError(ctx, tip, step, err)
 	}
 	f.syncedHead = tip.hash
-	return f.handleSuccess(ctx, tip)
+	return f.advanceQueue(ctx, tip)
+}
+
+// handleSyncError returns how long to wait after an error of syncCommit.
+func (f *follower) handleSyncError(ctx context.Context, tip head, step string, err error) time.Duration {
+	if errors.Is(err, errSuperseded) {
+		return 0
+	}
+	if down, ok := errors.AsType[*fetch.HostError](err); ok {
+		return f.awaitHost(ctx, tip, down)
+	}
+	return f.handleFailure(ctx, step, err)
 }
 
 // branch returns the configured branch, or else the branch that the cluster already follows. Changing the repository's
@@ -319,7 +332,7 @@ func (l *activationLimiter) reserve(now time.Time) time.Duration {
 
 func shortHash(hash plumbing.Hash) string { return hash.String()[:RevisionNameLen] }
 
-// syncCommit activates the commit at the branch's head, or records why it is rejected. If it returns an error, nothing
+// syncCommit activates a commit of the branch, or records why it waits or is rejected. After an error, nothing
 // has been written, and step names the step that failed.
 func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (step string, err error) {
 	isActive, upgradeNotes, err := f.recheckActive(ctx, tip)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/go-git/go-git/v5/plumbing"
+	"github.com/go-git/go-git/v5/plumbing/storer"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
@@ -49,10 +50,7 @@ func (l *commitLoader) readIntent(ctx context.Context, c *loadedCommit) {
 		Tree:    c.tree,
 		Message: c.message,
 		Objects: c.objects,
-		History: intent.LocalHistory(ctx, c.objects),
-	}
-	if remote, ok := l.repository.(*remoteRepository); ok {
-		commit.History = remote.history(ctx)
+		History: l.history(ctx, c.objects),
 	}
 	isNew := isNewCommit(view, *c)
 	if isNew {
@@ -66,6 +64,13 @@ func (l *commitLoader) readIntent(ctx context.Context, c *loadedCommit) {
 	if !isNew {
 		c.intent.Ambiguous, c.intent.OtherRenames = nil, nil // they would have no effect
 	}
+}
+
+func (l *commitLoader) history(ctx context.Context, objects storer.EncodedObjectStorer) intent.History {
+	if remote, ok := l.repository.(*remoteRepository); ok {
+		return remote.history(ctx)
+	}
+	return intent.LocalHistory(ctx, objects)
 }
 
 func (l *commitLoader) branches(ctx context.Context) (map[string]plumbing.Hash, error) {

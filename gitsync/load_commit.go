@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -110,8 +111,15 @@ func (l *commitLoader) loadManifests(ctx context.Context, c *loadedCommit) error
 // once more: the repository may have been repacked meanwhile, or its cache may be corrupt.
 func (l *commitLoader) withCommit(ctx context.Context, tip head, fn func(commit) error) error {
 	err := errors.New("not read")
-	for _, mode := range []cacheMode{useCache, rebuildCache} {
+	modes := []cacheMode{useCache, rebuildCache}
+	if checks.IsQueued(l.store.View(), tip.hash.String()) { // the branch may have moved on
+		modes = []cacheMode{cacheOnly, rebuildWithHistory}
+	}
+	for _, mode := range modes {
 		objects, openErr := l.repository.objects(ctx, tip, mode)
+		if openErr != nil && mode == cacheOnly {
+			continue
+		}
 		if openErr != nil {
 			return openErr
 		}

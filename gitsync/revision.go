@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -97,6 +98,7 @@ func (a *applier) recordRejected(tx *state.Txn, c loadedCommit, problems []objec
 // identical Revision.
 func (a *applier) recordNotApplied(tx *state.Txn, c loadedCommit, active string, outcome object.RevisionStatus) {
 	a.recordHead(tx, a.getOrCreateCluster(tx), c.head, active)
+	c.skipped = slices.DeleteFunc(slices.Clone(c.skipped), func(hash string) bool { return checks.IsQueued(tx, hash) })
 	old, known := state.Get[*object.Revision](tx, state.Key{Name: shortHash(c.hash)})
 	if known && old.Status.Phase == outcome.Phase && old.Status.Confirm == outcome.Confirm &&
 		slices.EqualFunc(old.Status.Problems, outcome.Problems, sameLocation) {

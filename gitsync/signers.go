@@ -10,6 +10,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/storer"
 
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -89,7 +90,7 @@ func (l *commitLoader) verifyCommit(ctx context.Context, c *loadedCommit) error 
 	if signer.Merge {
 		c.ignoreTrailers()
 	}
-	if isActive {
+	if isActive || checks.IsQueued(snap, c.hash.String()) { // a queued commit was no replay when it was the head
 		return nil
 	}
 	return l.checkReplay(ctx, c)

@@ -22,6 +22,7 @@ const (
 	partStartup    = "startup"
 	partIdentity   = "identity"
 	partRepository = "repository"
+	partChecks     = "checks"
 	partCA         = "CA"
 	partForge      = "forge"
 	partQuorum     = "quorum"
@@ -117,6 +118,9 @@ func judgeRevision(in *inputs, r *object.Revision) verdict {
 	switch {
 	case r.Status.Phase == object.RevisionRejected:
 		reason, outcome = reasonCommitRejected, "was rejected"
+		if queued := cluster.Status.QueuedCommit(r.Spec.Commit); queued != nil && queued.IsRed() {
+			outcome += ", because of a check"
+		}
 	case r.Status.Phase == object.RevisionHeld:
 		reason, outcome = reasonCommitHeld, "is held until a commit confirms it"
 	case r.RepeatsFailure():

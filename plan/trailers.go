@@ -16,8 +16,8 @@ var confirmationKeys = []string{
 
 // Mentions returns everything in a text that looks like one of Mainstay's trailers.
 func Mentions(text string) []trailer.Mention {
-	keys := slices.Concat([]string{DeleteVolume, trailer.KeepVolume, trailer.StopJob}, transferKeys, confirmationKeys)
-	return trailer.Mentions(keys, text)
+	others := []string{DeleteVolume, trailer.KeepVolume, trailer.StopJob, trailer.SkipChecks}
+	return trailer.Mentions(slices.Concat(others, transferKeys, confirmationKeys), text)
 }
 
 // AffectsData reports whether a mention may delete or replace a claim's data, whatever the commit's files do.

@@ -19,10 +19,19 @@ type Commits struct {
 
 // Repository is the Git repository and branch that the cluster syncs from.
 type Repository struct {
-	Location       string `json:"location"`
-	Branch         string `json:"branch"`
-	ActiveRevision string `json:"inForce"` // the name of a Commit
-	Error          string `json:"error,omitempty"`
+	Location       string         `json:"location"`
+	Branch         string         `json:"branch"`
+	ActiveRevision string         `json:"inForce"` // the name of a Commit
+	Error          string         `json:"error,omitempty"`
+	Queue          []QueuedCommit `json:"queue,omitempty"` // newest first
+}
+
+// QueuedCommit is a commit that waits for its checks.
+type QueuedCommit struct {
+	Commit string `json:"commit"`
+	Text   string `json:"text"`
+	Link   string `json:"link,omitempty"`
+	IsRed  bool   `json:"red,omitempty"`
 }
 
 // Commit summarizes a Revision. It omits the problems, which can be long; Details includes them.
@@ -59,6 +68,10 @@ func repositoryOf(o *Objects) Commits {
 			Branch:         c.Status.Branch,
 			ActiveRevision: c.Status.Revision,
 			Error:          c.Status.Error,
+		}
+		for _, q := range slices.Backward(c.Status.Queue) {
+			queued := QueuedCommit{q.Commit, q.Summary(), q.Link, q.IsRed()}
+			out.Repository.Queue = append(out.Repository.Queue, queued)
 		}
 	}
 	return out

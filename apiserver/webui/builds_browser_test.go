@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -63,4 +65,19 @@ func TestBrowserShowsAServiceWithItsBuildAndVolume(t *testing.T) {
 	s.inspectEverywhere("build-log")
 	s.show("volume/blog/web-data", "4f1c9a2e")
 	s.inspectEverywhere("volume")
+}
+
+func TestBrowserShowsCommitsThatWaitForCI(t *testing.T) {
+	const link = "https://ci.example.com/runs/1"
+	objects := demo(t, "healthy")
+	objects[0].(*object.Cluster).Status.Queue = []object.QueuedCommit{
+		{Commit: commitHash(7), CheckResult: object.CheckResult{State: object.CheckFailed, Check: markup}},
+		{Commit: commitHash(8), CheckResult: object.CheckResult{State: object.CheckPending, Check: "test", Link: link}},
+	}
+	objects[0].(*object.Cluster).Status.Queue[1].Since = metav1.Now()
+	s := startSite(t, objects)
+	s.waitForText("the check test has not finished")
+	s.show("commits", "the check "+markup+" has failed")
+	s.want(`Boolean(document.querySelector('a[href="`+link+`"]'))`, true)
+	s.inspectEverywhere("checks")
 }

@@ -91,7 +91,7 @@ func (p *printer) printHeadline(s Status) {
 func (p *printer) why(s Status) string {
 	switch {
 	case s.NoQuorum != "" || s.Repository.Error != "" || s.Revision != nil && s.Revision.Phase == object.RevisionFailed:
-	case s.Repository.Waiting != nil:
+	case s.Repository.Waiting != nil, s.Repository.awaited != nil:
 	case slices.ContainsFunc(p.findings, isAboutCommit):
 		return ""
 	case s.isRollingOut() && len(s.NotReady) > 0:
@@ -118,6 +118,7 @@ func needsAttention(s Status) bool {
 func (p *printer) summary(s Status) [][]output.Cell {
 	return slices.Concat(
 		p.commits(s),
+		output.Labeled("Checks", queueCells(s.Repository.Queue)...),
 		output.Labeled("Unlocked", unlockedCells(s.Repository.Unlocked)...),
 		output.Labeled("Updates", movedCells(s.Repository.Moved)...),
 		output.Labeled("Servers", serverCells(s)...),

@@ -104,6 +104,14 @@ func unlockedCells(inputs []string) []output.Cell {
 		"a rebuild would have to fetch them: run `mainstay lock`")
 }
 
+// queueCells describes the commits that wait for their checks, newest first.
+func queueCells(queue []object.QueuedCommit) (cells []output.Cell) {
+	for _, q := range slices.Backward(queue) {
+		cells = append(cells, output.Plain(display.ShortCommit(q.Commit)+": "+output.OneLine(q.Text())))
+	}
+	return cells
+}
+
 func movedCells(inputs []MovedInput) []output.Cell {
 	if len(inputs) == 0 {
 		return nil

@@ -167,6 +167,8 @@ func (in *statusInput) status(now time.Time) Status {
 			Error:   cl.Error,
 			ErrorAt: cl.ErrorAt,
 			Waiting: cl.Waiting,
+			Queue:   cl.Queue,
+			awaited: cl.AwaitedCommit(),
 		},
 		Nodes:    nodeSummary(in.nodes, in.pods),
 		Pods:     podSummary(in.pods),
@@ -226,6 +228,8 @@ func notConvergedReason(s Status) string {
 	case s.Repository.Waiting != nil:
 		return "commit " + display.ShortCommit(s.Repository.Waiting.Commit) + " is " +
 			output.OneLine(s.Repository.Waiting.String())
+	case s.Repository.awaited != nil:
+		return "commit " + display.ShortCommit(s.Repository.awaited.Commit) + " is waiting for its checks"
 	case s.Rejected != nil:
 		problems := display.Plural(s.Rejected.ProblemCount, "problem")
 		return "head commit " + display.ShortCommit(s.Rejected.Commit) + " was rejected: " + problems

@@ -75,10 +75,14 @@ type Repository struct {
 	Warning string       `json:"warning,omitempty"` // set while the cluster's own repository is nearly full
 	// Waiting is set while the newest commit waits for a remote input.
 	Waiting *object.WaitingCommit `json:"waiting,omitempty"`
+	// Queue has the commits that wait for spec.checks, oldest first.
+	Queue []object.QueuedCommit `json:"queue,omitempty"`
 	// Unlocked names the inputs of the active commit that a rebuild would have to fetch.
 	Unlocked []string `json:"unlocked,omitempty"`
 	// Moved lists the inputs of the active commit whose branch is no longer at the commit that is pinned.
 	Moved []MovedInput `json:"moved,omitempty"`
+
+	awaited *object.QueuedCommit
 }
 
 // MovedInput is a branch of another repository.

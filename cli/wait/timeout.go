@@ -15,8 +15,8 @@ import (
 // buildCheckInterval is how much of the default timeout may be used up by the end of a build.
 const buildCheckInterval = time.Minute
 
-// withDefaultTimeout is like context.WithTimeoutCause, but the time starts again while the commit has a build in
-// progress. Builds have their own deadline. That needs the permission to list them.
+// withDefaultTimeout is like context.WithTimeoutCause, but the time starts again while the commit has a check or a
+// build in progress. Both have their own deadlines. Builds count only with the permission to list them.
 func withDefaultTimeout(ctx context.Context, c *client.Client, hash string) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(defaultWaitTimeout, func() { cancel(errTimeout) })
@@ -25,11 +25,10 @@ func withDefaultTimeout(ctx context.Context, c *client.Client, hash string) (con
 	go func() {
 		defer close(done)
 		for backoff.Sleep(ctx, buildCheckInterval) {
-			all, _, err := client.List[*object.Build](ctx, c, "", nil)
-			if client.IsForbidden(err) {
-				return
-			}
-			if slices.ContainsFunc(all, isAwaited) {
+			all, _, _ := client.List[*object.Build](client.WithOptionalReads(ctx), c, "", nil)
+			cluster, _ := client.Cluster(ctx, c, nil) // the watch reports errors
+			queued := cluster.Status.QueuedCommit(hash)
+			if slices.ContainsFunc(all, isAwaited) || queued != nil && queued.State == object.CheckPending {
 				timer.Reset(defaultWaitTimeout)
 			}
 		}

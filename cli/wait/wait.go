@@ -73,7 +73,7 @@ Exit codes:
 	const usage = "`COMMIT` to wait for: a full or abbreviated hash, or a local ref (default: HEAD)"
 	cmd.Flags().StringVar(&o.commit, "commit", "", usage)
 	cmd.Flags().DurationVar(&o.timeout, "timeout", defaultWaitTimeout,
-		"maximum time to wait; 0 means no limit; the default does not count builds")
+		"maximum time to wait; 0 means no limit; the default does not count checks or builds")
 	cmd.Flags().BoolVar(&o.observe, "observe", false,
 		"also wait until the commit can no longer fail; --timeout does not limit that")
 	return cmd
@@ -177,10 +177,13 @@ func headOfCluster(ctx context.Context, c *client.Client) (string, error) {
 	return head, err
 }
 
-// newestCommit returns the head of the branch. status.head names a commit only once its remote inputs are fetched.
+// newestCommit returns the head of the branch. status.head names a commit only once it no longer waits.
 func newestCommit(s *object.ClusterStatus) string {
 	if s.Waiting != nil {
 		return s.Waiting.Commit
+	}
+	if last := len(s.Queue) - 1; last >= 0 && !s.Queue[last].IsRed() {
+		return s.Queue[last].Commit
 	}
 	return s.Head
 }
@@ -194,7 +197,7 @@ type waiter struct {
 	firstHead     string // the branch's head when the wait began
 	checkedHead   string // the last head that was checked by wasSkipped
 	diverged      bool   // during the wait, the branch moved to a head that is not in the commit's history
-	wasWaiting    bool   // the commit has been seen waiting for a remote input
+	wasWaiting    bool   // the commit has been seen waiting for a remote input or a check
 	unconfirmed   string // why a commit that has converged is not known to run; "" if it is
 
 	staysWhileObserved bool
@@ -298,6 +301,10 @@ func (w *waiter) observe(event client.WatchEvent) error {
 	if len(found) > 1 {
 		return fmt.Errorf("%s is ambiguous; it matches these commits: %s", w.hash, strings.Join(hashes(found), ", "))
 	}
+	if w.awaitedChecks() != nil {
+		w.wasWaiting = true
+		return nil
+	}
 	if len(found) == 1 && w.isDecided(found[0]) {
 		return errDecided
 	}
@@ -307,6 +314,15 @@ func (w *waiter) observe(event client.WatchEvent) error {
 	return nil
 }
 
+// awaitedChecks returns the commit's entry in the queue, unless it has none or is rejected for a failed check.
+func (w *waiter) awaitedChecks() *object.QueuedCommit {
+	queued := w.cluster.Status.QueuedCommit(w.hash)
+	if queued == nil || queued.IsRed() && len(w.matches()) > 0 {
+		return nil
+	}
+	return queued
+}
+
 // isDecided reports whether there is nothing more to wait for in a revision.
 func (w *waiter) isDecided(r *object.Revision) bool {
 	fallback := w.revisions[r.Status.Fallback]
@@ -314,6 +330,8 @@ func (w *waiter) isDecided(r *object.Revision) bool {
 	switch {
 	case r.Status.Phase == object.RevisionActive || r.Status.Phase == "":
 		return false
+	case r.IsRejectedOrHeld() && w.wasWaiting && w.cluster.Status.Revision == r.Name:
+		return false // a rerun has passed, and the revision's event has not arrived yet
 	case r.Status.RolledBack && !r.RepeatsFailure() && fallback != nil:
 		// A rollback changes the fallback's spec and its status, in events that may not have arrived yet.
 		isOutdated := fallback.Spec.Sequence < r.Spec.Sequence ||
@@ -329,6 +347,9 @@ func (w *waiter) isDecided(r *object.Revision) bool {
 // are pushed in quick succession, the cluster applies only the last one.
 func (w *waiter) wasSkipped() bool {
 	s := w.cluster.Status
+	if s.Revision != "" && (strings.HasPrefix(s.Revision, w.hash) || strings.HasPrefix(w.hash, s.Revision)) {
+		return false // its revision is about to arrive
+	}
 	if strings.HasPrefix(newestCommit(&s), w.hash) {
 		w.wasWaiting = w.wasWaiting || s.Waiting != nil
 	} else if w.wasWaiting && (s.Waiting != nil || w.hasRevision(s.Head)) {
@@ -370,6 +391,9 @@ func hashes(revisions []*object.Revision) []string {
 func (w *waiter) pendingReason() string {
 	if w.unconfirmed != "" {
 		return w.unconfirmed
+	}
+	if queued := w.awaitedChecks(); queued != nil {
+		return output.OneLine(queued.Text())
 	}
 	if found := w.matches(); len(found) == 1 {
 		if fallback := w.revisions[found[0].Status.Fallback]; w.awaitsRollback && fallback != nil {

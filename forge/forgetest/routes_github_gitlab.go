@@ -44,11 +44,13 @@ func githubComments(notes []Comment) []githubComment {
 // github registers GitHub's routes, with its limits.
 func (s *Site) github(mux *http.ServeMux) {
 	s.githubStyleRoutes(mux, "/repos/ops/deploy", 140, "pending", "success", "error", "failure")
+	s.githubCI(mux, "/repos/ops/deploy")
 }
 
 // gitea registers Gitea's routes. Gitea accepts longer check descriptions than GitHub, and one more state.
 func (s *Site) gitea(mux *http.ServeMux) {
 	s.githubStyleRoutes(mux, "/api/v1/repos/ops/deploy", 1<<20, "pending", "success", "error", "failure", "warning")
+	mux.HandleFunc("GET /api/v1/repos/ops/deploy/commits/{commit}/status", s.serveGiteaStatuses)
 }
 
 func (s *Site) githubStyleRoutes(mux *http.ServeMux, repo string, maxTitleLen int, states ...string) {
@@ -120,6 +122,7 @@ func (s *Site) gitlab(mux *http.ServeMux) {
 		}
 		writeJSON(w, http.StatusOK, values)
 	})
+	mux.HandleFunc("GET "+project+"/repository/commits/{commit}/statuses", s.serveGitLabStatuses)
 	mux.HandleFunc("GET "+project+"/pipelines", s.servePipelines)
 	mux.HandleFunc("GET "+project+"/merge_requests/{pull}/pipelines", s.servePipelines)
 	mux.HandleFunc("GET "+notes, func(w http.ResponseWriter, r *http.Request) {

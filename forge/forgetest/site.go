@@ -32,6 +32,7 @@ type Site struct {
 	pulls      []Pull
 	checks     []Check
 	pullChecks []PullCheck
+	jobs       []Job
 	calls      []string
 	token      string // the expected Authorization header
 

@@ -18,11 +18,12 @@ func CommitStatuses(open func() (forge.Forge, error)) Listener {
 			State:   n.State,
 			Title:   n.Text,
 			Context: "mainstay/" + n.Cluster,
+			Link:    n.Link,
 		}
 		if err := f.SetStatus(ctx, n.Revision.Spec.Commit, status); err != nil {
 			return err
 		}
-		status.State = forge.Stopped
+		status.State, status.Link = forge.Stopped, ""
 		status.Title = "superseded by " + n.Revision.Name + ", which was pushed with it"
 		for _, commit := range n.SkippedCommits {
 			// A forge may refuse to update a commit status that has already finished.

@@ -22,6 +22,7 @@ type Notification struct {
 	Revision       *object.Revision // shared; must not be modified
 	State          forge.State
 	Text           string   // what the commit is waiting for, or how it ended
+	Link           string   // of the check that has failed, or ""
 	SkippedCommits []string // earlier commits of the same push; set only in the first notification
 }
 
@@ -34,6 +35,9 @@ func notificationFor(r state.Reader, rev *object.Revision, all []*object.Revisio
 	if cluster := tables.Cluster(r); cluster != nil {
 		n.Cluster = cluster.Name
 		n.Repo = cluster.Status.Repo
+		if queued := cluster.Status.QueuedCommit(rev.Spec.Commit); queued != nil {
+			n.Link = queued.Link
+		}
 	}
 	switch rev.Status.Phase {
 	case object.RevisionConverged:

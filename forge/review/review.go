@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/manifest/keyscan"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -182,7 +183,8 @@ func (r *reviewer) awaitBranch(ctx context.Context, base plumbing.Hash) (planInp
 		head := tables.Cluster(now).Status.Head
 		return head == "" || head == base.String()
 	}
-	err := r.store.AwaitFor(ctx, cmp.Or(r.Git.Poll, gitsync.DefaultPoll)+activationTimeout, isProcessed)
+	isSettled := func(now state.Reader) bool { return isProcessed(now) || checks.IsQueued(now, base.String()) }
+	err := r.store.AwaitFor(ctx, cmp.Or(r.Git.Poll, gitsync.DefaultPoll)+activationTimeout, isSettled)
 	view := r.store.View()
 	return planInputs{
 		branch:   tables.Cluster(view).Status.Branch,

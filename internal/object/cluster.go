@@ -43,6 +43,8 @@ type ClusterSpec struct {
 	// PullRequests are patterns that match Git refs, such as refs/pull/*/head, or branch names. The cluster comments on
 	// each matching pull request with its plan.
 	PullRequests []string `json:"pullRequests,omitempty"`
+	// Checks name the checks that must pass on the Git host before a commit is applied.
+	Checks []string `json:"checks,omitempty"`
 	// HoldDeletions says whether a commit that would delete many objects is held until a user confirms it. The
 	// default is in ClusterStatus.
 	HoldDeletions *bool `json:"holdDeletions,omitempty"`
@@ -249,6 +251,7 @@ func clusterRequiredLevel(obj Object) int {
 		level  int // the highest first
 		isUsed bool
 	}{
+		{ChecksLevel, spec.Checks != nil},
 		{EnvironmentsLevel, usesEnvironments(spec.Compose) || spec.Runs != nil},
 		{SafeguardsLevel, usesSafeguards || spec.Restarts != nil || spec.Compose != nil},
 		{networkLevel, spec.Network != nil},
@@ -302,6 +305,8 @@ type ClusterStatus struct {
 	ClusterKey string `json:"clusterKey,omitempty"`
 	// Waiting is set while the branch's newest commit waits for a remote input. It needs RemoteLevel.
 	Waiting *WaitingCommit `json:"waiting,omitempty"`
+	// Queue has the commits that wait for spec.checks, oldest first. It needs ChecksLevel.
+	Queue []QueuedCommit `json:"queue,omitempty"`
 	// UndeclaredWorkloads is how many running workloads a recovering cluster waits for permission to stop. It needs
 	// RecoveryLevel; read it with UndeclaredWorkloads.
 	UndeclaredWorkloads int `json:"undeclaredWorkloads,omitempty"`

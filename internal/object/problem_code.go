@@ -32,6 +32,7 @@ const (
 	CodePodSecurity          ProblemCode = "PodSecurity"          // it violates a Pod Security Standard
 	CodePolicyViolation      ProblemCode = "PolicyViolation"      // Subject is the ValidatingAdmissionPolicy
 	CodeUntrustedCommit      ProblemCode = "UntrustedCommit"      // no trusted signature, or a replayed commit
+	CodeCheckFailed          ProblemCode = "CheckFailed"          // Subject is the check in spec.checks
 	CodeUnavailable          ProblemCode = "Unavailable"          // Subject is the host of a remote input
 	CodeDigestMismatch       ProblemCode = "DigestMismatch"       // a remote input has other bytes than it is pinned to
 	CodeLimitExceeded        ProblemCode = "LimitExceeded"        // too large, too deep, or too much work

@@ -17,7 +17,11 @@ const (
 	RestoreVolume     = "Restore-Volume"
 	AcceptDataLoss    = "Accept-Data-Loss"
 	StopJob           = "Stop-Job"
+	SkipChecks        = "Skip-Checks"
 )
+
+// SkipChecksAdvice is the way forward for a commit that waits for a check.
+const SkipChecksAdvice = `push a commit with the line "` + SkipChecks + `: REASON"`
 
 var (
 	// footer matches the lines other than trailers that Git and its hosts append to a message.

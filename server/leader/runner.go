@@ -234,6 +234,9 @@ func (r *Runner) startGitSync(ctx context.Context, g *errgroup.Group) {
 	git.OnInSync = (&volume.Expirer{Store: r.Store}).Advance
 	git.Simulator = r.simulateEffect
 	git.ClusterLock = r.clusterLock
+	if r.Forge.TokenFile != "" {
+		git.OpenChecks = r.Forge.OpenChecks
+	}
 	git.ClusterKeys = r.Issuers.Keys
 	g.Go(func() error {
 		defer r.repoCache.lockForLeader()()

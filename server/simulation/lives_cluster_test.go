@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"
 	"github.com/mainstay-cluster/mainstay/forge/notify"
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/checks/checkstest"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
@@ -61,6 +62,7 @@ type lifeCluster struct {
 	output  servertest.LockedBuffer // logs, webhooks, plans and health reports
 	outages servertest.LockedBuffer // the failures that health has reported
 	alerts  servertest.LockedBuffer // the alerts that were sent
+	ci      checkstest.CI
 	audit   alertAudit
 
 	provider provider.Provider // may be nil
@@ -159,7 +161,7 @@ func (c *lifeCluster) nodeNames() []string { return slices.Sorted(maps.Keys(c.no
 // startServer runs the parts of a server that need no socket.
 func (c *lifeCluster) startServer() {
 	cfg := server.Config{
-		Git:     gitsync.Config{Repo: c.repo},
+		Git:     gitsync.Config{Repo: c.repo, OpenChecks: c.ci.Open},
 		DataDir: c.dataDir,
 		Version: time.Now().Format(time.RFC3339Nano), // each start is an upgrade
 		Log:     c.log("server"),
@@ -183,9 +185,11 @@ func (c *lifeCluster) startServer() {
 		io.MultiWriter(&c.alerts, &c.output).Write(body)
 		c.audit.receive(s, body)
 	})
-	checks := notify.CommitStatuses(func() (forge.Forge, error) { return &c.forge, nil })
+	openForge := func() (forge.Forge, error) { return &c.forge, nil }
+	checks := notify.CommitStatuses(openForge)
 	stopParts := c.run(append(s.Tasks(),
 		func(ctx context.Context) error { return c.recordHealth(ctx, s) },
+		func(ctx context.Context) error { return notify.ReportWaiting(ctx, s.Store, openForge, cfg.Log) },
 		func(ctx context.Context) error { return notify.Run(ctx, s.Store, checks, cfg.Log) })...)
 	c.server.Store(s)
 	c.stop = sync.OnceFunc(func() {

@@ -1,7 +1,7 @@
 // The timeline of commits, and one commit.
 import {h} from './dom.js';
 import {badge, buildHealth, buildLogButton, countOf, foldedText, formatDuration, heading, healthIcon, link, logButton,
-  metaLine, nameOf, note, objectLink, pagedList, pluralize, reason, timeAgo, toggleButton, toneOf,
+  metaLine, nameOf, note, objectLink, pagedList, pluralize, reason, section, siteLink, timeAgo, toggleButton, toneOf,
   total} from './components.js';
 import {views, workloadNoun} from './frame.js';
 import {commandLine} from './findings.js';
@@ -18,12 +18,22 @@ function phaseOf(commit) {
   return commit.phase === 'Active' ? 'Rolling out' : commit.phase ?? 'Fetched';
 }
 
+// queueSection lists the commits that wait for their checks.
+export const queueSection = repository => repository?.queue && section('Waiting for CI', null,
+  h('ul', {class: 'card rows', role: 'list'}, repository.queue.map(queued =>
+    h('li', {class: 'row', 'data-key': queued.commit}, healthIcon(queued.red ? 'Down' : 'Progressing'),
+      h('div', {class: 'body'},
+        h('div', {class: 'line'}, h('span', {class: 'hash'}, queued.commit.slice(0, 7)),
+          siteLink(queued.link, 'Open the check', 'hosted')),
+        note(queued.text))))));
+
 function commitsView(state) {
   const {repository, commits = [], seesCommits} = state.data;
   return [
     heading('Commits'),
     repository && metaLine(repository.location, repository.branch && `branch ${repository.branch}`),
     reason('Down', repository?.error),
+    queueSection(repository),
     !seesCommits && note('You do not have permission to view commits. ',
       'Add a ClusterRoleBinding in Git that grants list on ',
       h('code', {}, 'revisions'), ' and ', h('code', {}, 'clusters'), ' in the API group mainstay.dev.'),

@@ -4,7 +4,7 @@ import {badge, empty, formatNumber, heading, healthIcon, icon, isFailing, keyOf,
   objectLink, pageOf, pluralize, section, siteLink, stateBar, states, timeAgo, timeSince, toneOf, total}
   from './components.js';
 import {clusterName, clusterState, views, workloadNoun} from './frame.js';
-import {commitCard, commitRow} from './commits.js';
+import {commitCard, commitRow, queueSection} from './commits.js';
 import {failingFindings, findingCards, findingRows, moreFindings} from './findings.js';
 import {graphRow} from './graphs.js';
 import {filtered, listHeader, omittedNote, splitApp} from './tables.js';
@@ -23,6 +23,7 @@ function homeView(state) {
       h('div', {class: 'wide'},
         failingFindings(data).length > 0 && section('Needs attention', null,
           findingCards(state, failingFindings(data)), moreFindings(data, 'Down', 'Degraded')),
+        queueSection(data.repository),
         rows('Rolling out', 'Progressing'),
         section(appsTitle, allLink('apps', data.applications), applicationCards(data.applications.items)),
         state.extra?.requests && section('Traffic', null, graphRow(state.extra, 'requests', 'errors')),

@@ -84,6 +84,7 @@ func validateCluster(c *object.Cluster) field.ErrorList {
 	errs = append(errs, traffic.ValidateBalancer(spec.Child("loadBalancer", "addresses"), c, pods, services)...)
 	errs = append(errs, validateEncryption(spec.Child("network", "encryption"), c.Network().Encryption)...)
 	errs = append(errs, validatePullRequests(spec.Child("pullRequests"), c.Spec.PullRequests)...)
+	errs = append(errs, validateChecks(spec.Child("checks"), c.Spec.Checks, c.Name)...)
 	if c.Spec.Router != nil {
 		errs = append(errs, validateProxies(spec.Child("router", "trustedProxies"), c.Spec.Router.TrustedProxies)...)
 	}
@@ -182,4 +183,22 @@ func parseCIDR(at *field.Path, text string, bits int) (netip.Prefix, field.Error
 		return p, nil
 	}
 	return netip.Prefix{}, field.ErrorList{field.Invalid(at, text, detail)}
+}
+
+func validateChecks(at *field.Path, names []string, cluster string) (errs field.ErrorList) {
+	const maxChecks, maxLength = 20, 255
+	if len(names) > maxChecks {
+		return field.ErrorList{field.TooMany(at, len(names), maxChecks)}
+	}
+	for i, name := range names {
+		switch {
+		case name == "" || name != strings.TrimSpace(name) || len(name) > maxLength:
+			errs = append(errs, field.Invalid(at.Index(i), name, "must be the name of a check, such as test"))
+		case strings.HasPrefix(name+"/", "mainstay/"+cluster+"/"):
+			errs = append(errs, field.Invalid(at.Index(i), name, "is this cluster's own check: remove it"))
+		case name == "*":
+			errs = append(errs, field.Invalid(at.Index(i), name, "would pass before any check has started: name them"))
+		}
+	}
+	return errs
 }

@@ -1,0 +1,55 @@
+package forge_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/forge"
+	"github.com/mainstay-cluster/mainstay/forge/forgetest"
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+func TestChecksOfEachGitHost(t *testing.T) {
+	for kind, words := range map[string]struct{ running, failed, variant string }{
+		forge.GitHub: {"in_progress", "failure", "test (%d)"},
+		forge.Gitea:  {"pending", "failure", "test (%d)"},
+		forge.GitLab: {"running", "failed", "test %d/120"},
+	} {
+		site := forgetest.NewSite(t, kind)
+		list, err := site.Access.OpenChecks(site.Repository.URL, object.ForgeSpec{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		names := []string{"test"}
+		expect := func(job, state string, want object.CheckState) {
+			t.Helper()
+			site.RunJob(forgetest.Job{Commit: "abc", Name: job, State: state})
+			found, err := list(t.Context(), "abc", names)
+			got := checks.Judge(names, found)
+			lacksLink := got.IsRed() && !strings.HasPrefix(got.Link, site.Repository.URL)
+			if err != nil || got.State != want || lacksLink {
+				t.Errorf("%s: after %s is %s, got %+v, %v; want %s", kind, job, state, got, err, want)
+			}
+		}
+		expect("test-docs", "success", object.CheckMissing)
+		expect("test", "skipped", object.CheckSkipped)
+		expect("test", words.running, object.CheckPending)
+		for i := range 120 { // so that the failure is on a later page
+			site.RunJob(forgetest.Job{Commit: "abc", Name: fmt.Sprintf(words.variant, i), State: "success"})
+		}
+		expect("test", words.failed, object.CheckFailed)
+		expect("test", "success", object.CheckPassed)
+		expect(fmt.Sprintf(words.variant, 7), words.failed, object.CheckFailed)
+	}
+}
+
+func TestP9ChecksAreRefusedOnOtherGitHosts(t *testing.T) {
+	site := forgetest.NewSite(t, forge.Bitbucket)
+	for _, declared := range []object.ForgeSpec{{}, {Kind: forge.Gitea, URL: "https://thief.example.com/a/b"}} {
+		if _, err := site.Access.OpenChecks(site.Repository.URL, declared); err == nil {
+			t.Errorf("%+v is accepted", declared)
+		}
+	}
+}

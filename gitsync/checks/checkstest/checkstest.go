@@ -1,0 +1,34 @@
+// Package checkstest has a CI system for tests.
+package checkstest
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+)
+
+// Link is that of every check.
+const Link = "https://ci.example.com/runs/1"
+
+// CI has one check, "test". The zero value is ready, and it is safe for concurrent use.
+type CI struct{ states sync.Map }
+
+// Set sets the state of a commit's check. With object.CheckUnknown, the Git host fails.
+func (c *CI) Set(commit string, state object.CheckState) { c.states.Store(commit, state) }
+
+// Open is a checks.Opener.
+func (c *CI) Open(string, object.ForgeSpec) (checks.Lister, error) { return c.list, nil }
+
+func (c *CI) list(_ context.Context, commit string, _ []string) ([]checks.Check, error) {
+	switch state, _ := c.states.Load(commit); state {
+	case nil:
+		return nil, nil
+	case object.CheckUnknown:
+		return []checks.Check{{Name: "test", State: object.CheckPassed}}, errors.New("502 Bad Gateway")
+	default:
+		return []checks.Check{{Name: "test", State: state.(object.CheckState), Link: Link}}, nil
+	}
+}
