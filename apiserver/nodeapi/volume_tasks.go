@@ -127,6 +127,7 @@ func addRestore(view state.Reader, resp *nodeproto.VolumeTaskResponse) {
 	resp.WAL = &object.WALStatus{}
 	if backup, ok := state.Get[*object.Backup](view, volumes.RepositoryOfTask(task)); ok {
 		resp.WAL.Spans = backup.Status.WAL.Spans
+		resp.AwaitsWAL = wal.AwaitsCopy(view, task, backup, time.Now())
 	}
 }
 

@@ -59,6 +59,8 @@ func TestBrowserShowsAServiceWithItsBuildAndVolume(t *testing.T) {
 	s := startDemo(t, "healthy", builtProject(t)...)
 	s.show("workload/Deployment/blog/my-web", "volume web_data")
 	s.waitForText("SITE_TITLE")
+	s.waitForText("www.example.com")
+	s.want(`document.querySelector('[data-key=Live] a.hash').textContent`, commitHash(5)[:7])
 	s.want(`/unlisted|mainstay.invalid/.test(document.querySelector('main').innerHTML)`, false)
 	s.inspectEverywhere("service")
 	s.show("build/blog/3f3f-amd64", "panic: "+markup)

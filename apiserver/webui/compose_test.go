@@ -1,15 +1,18 @@
 package webui_test
 
 import (
+	"encoding/json"
 	"net/http"
 	"slices"
 	"testing"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/apiserver/overview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
@@ -76,7 +79,7 @@ func TestClusterOfComposeProjectsCountsServices(t *testing.T) {
 	wantEqual(t, "with other workloads", isCompose(c), false)
 }
 
-// builtProject is composeProject with variables, a mount, a backup and a running build.
+// builtProject is composeProject with a ready replica, a host, variables, a mount, a backup and a running build.
 func builtProject(t *testing.T) []object.Object {
 	objects := composeProject(t)
 	spec, _ := object.PodSpec(objects[0])
@@ -91,7 +94,15 @@ func builtProject(t *testing.T) []object.Object {
 	build.Spec.Image, build.Status.Phase = c.Image, object.BuildRunning
 	backups := &object.Backup{ObjectMeta: meta("blog", "web-data", nil)}
 	backups.Status.Snapshots = []object.BackupSnapshot{{ID: "4f1c9a2e", Time: metav1.Now(), Bytes: 5 << 20}}
-	return append(objects, build, backups)
+	route := &traefikapi.IngressRoute{ObjectMeta: meta("blog", "my-web-host", nil)}
+	route.Labels = objects[0].GetLabels()
+	const routes = `{"routes": [{"kind": "Rule", "match": "Host(\"www.example.com\")",
+		"services": [{"name": "my-web", "port": 80}]}]}`
+	if err := json.Unmarshal([]byte(routes), &route.Spec); err != nil {
+		t.Fatal(err)
+	}
+	objects[4].(*corev1.Pod).Status = pod(objects[1].(*appsv1.ReplicaSet), 3, "").Status
+	return append(objects, build, backups, route)
 }
 
 func TestP14ServicePageLeadsOnlyToWhatItsReaderMaySee(t *testing.T) {

@@ -184,8 +184,12 @@ func WALLines(b *object.Backup) (lines []string) {
 		lines = append(lines, output.OneLine(note))
 	}
 	for _, span := range b.Status.WAL.Spans {
-		lines = append(lines, fmt.Sprintf("can be restored to any second from %s to %s",
-			span.From.UTC().Format(time.RFC3339), span.Until.UTC().Format(time.RFC3339)))
+		line := fmt.Sprintf("can be restored to any second from %s to %s",
+			span.From.UTC().Format(time.RFC3339), span.Until.UTC().Format(time.RFC3339))
+		if span.History != b.Status.History {
+			line += " (replaced data)"
+		}
+		lines = append(lines, line)
 	}
 	return lines
 }

@@ -25,10 +25,11 @@ import (
 
 // Restore is an item in the output of `backup restore -o json`, which is stable.
 type Restore struct {
-	Volume string       `json:"volume"`
-	Backup ListedBackup `json:"backup"`
-	Stops  []string     `json:"stops,omitempty"` // the services or Pods that use the volume
-	Line   string       `json:"line"`            // for the commit message
+	Volume  string       `json:"volume"`
+	Backup  ListedBackup `json:"backup"`
+	Stops   []string     `json:"stops,omitempty"` // the services or Pods that use the volume
+	Line    string       `json:"line"`            // for the commit message
+	Warning string       `json:"warning,omitempty"`
 }
 
 func backupRestoreCommand() *cobra.Command {
@@ -74,6 +75,9 @@ func planRestore(ctx context.Context, c *client.Client, arg string) (*Restore, e
 	if name == clusterBackupArg {
 		return nil, errors.New("the cluster's own state is restored on a server: see `mainstay snapshot --help`")
 	}
+	if err := checkWhen(when, time.Now()); err != nil {
+		return nil, err
+	}
 	backups, err := backupsOf(ctx, c, name)
 	if err != nil {
 		return nil, err
@@ -94,15 +98,33 @@ func planRestore(ctx context.Context, c *client.Client, arg string) (*Restore, e
 	return r, nil
 }
 
+// checkWhen refuses a time in the future, because a wrong time zone would restore the very mistake.
+func checkWhen(when string, now time.Time) error {
+	const clockError = time.Minute
+	present := now.UTC().Format(time.RFC3339)
+	at, _ := time.Parse(time.RFC3339, when) // zero if it is something else
+	switch {
+	case at.After(now.Add(clockError)):
+		return fmt.Errorf("%s is in the future: it is now %s, so check the time zone", when, present)
+	case when == "", when == "latest", lookup.IsHash(when), trailer.ParseWhen(when) != nil:
+		return nil
+	}
+	return fmt.Errorf("%q is not latest, an ID, a commit, a date, or a time with its zone such as %s", when, present)
+}
+
 // rollForward adds the WAL to the backup, unless WHEN names the backup itself. It returns the WHEN for the commit.
 func (r *Restore) rollForward(when string, all *object.Backup) string {
 	at := trailer.ParseWhen(when)
 	switch {
 	case at != nil:
-		r.Backup.WALUntil = all.Status.WAL.RollForward(r.Backup.BackupSnapshot, at).WALUntil
+		r.Backup.WALUntil = all.RequestedRestore(r.Backup.BackupSnapshot, at, time.Now()).WALUntil
+		if len(all.Status.WAL.Spans) > 0 && at.After(r.Backup.DataTime().Time) {
+			r.Warning = at.UTC().Format(time.RFC3339) + " cannot be reached: see `mainstay backup list`"
+		}
 	case when == "" || when == "latest":
 		r.Backup.WALUntil = all.LastGood().WALUntil
 	}
+	r.Warning = cmp.Or(r.Warning, all.Status.WAL.Error)
 	if r.Backup.WALUntil == nil {
 		return r.Backup.ID
 	}
@@ -170,6 +192,9 @@ func (r *Restore) print(w io.Writer, now time.Time) error {
 		output.PlainCells("Restarts", output.OrDash(output.OneLine(strings.Join(r.Stops, ", ")))),
 		output.PlainCells("Reruns", "any one-off service that depends on this data, such as a migration"),
 		output.PlainCells("Undo", "the present data is set aside, and `mainstay wait` says how to get it back"),
+	}
+	if r.Warning != "" {
+		rows = append(rows, []output.Cell{output.Plain("Warning"), output.Yellow.Cell(output.OneLine(r.Warning))})
 	}
 	return output.WriteGrid(w, "", rows)
 }

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -22,6 +23,8 @@ const (
 	frequentGaps = 3
 	// requestInterval limits the extra backups of a database that keeps needing them. Each may freeze it briefly.
 	requestInterval = 10 * time.Minute
+	// maxCopyWait covers the next regular copy. A node that does the restore itself makes one immediately.
+	maxCopyWait = 90 * time.Second
 )
 
 // IsSupported reports whether the cluster has backups, and all servers can record copies.
@@ -77,6 +80,19 @@ func mayRequest(r state.Reader, b *object.Backup, outdated string, now time.Time
 		return false
 	}
 	return s.WAL.BackupRequested == nil || now.Sub(s.WAL.BackupRequested.Time).Abs() >= requestInterval
+}
+
+// AwaitsCopy reports whether a restore should wait, because it needs transactions that are about to be copied.
+func AwaitsCopy(r state.Reader, task *object.VolumeTask, b *object.Backup, now time.Time) bool {
+	source, requested := task.Spec.Restore, task.CreationTimestamp
+	if task.Spec.Commit == "" || !source.UsesWAL() || now.Sub(requested.Time).Abs() > maxCopyWait {
+		return false
+	}
+	span, volume := b.OpenWALSpan(now), volumes.LastVolume(r, state.KeyOf(b))
+	if span == nil || volume == nil || !volumes.IsReachable(r, volume) {
+		return false
+	}
+	return span.Until.Before(&requested) && span.Until.Before(cmp.Or(source.At, &requested))
 }
 
 // GapsAreFrequentUntil returns when the recorded gaps stop counting as frequent. It may be zero.

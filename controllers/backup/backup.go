@@ -10,6 +10,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
@@ -143,6 +144,9 @@ func (s *claimSync) recordRestorable() {
 	s.Status.Restorable = &object.BackupSnapshot{}
 	if backup := volumes.RestorableBackup(s.tx, s.claim); backup != nil && !volumes.HasVanished(&s.Status, backup.ID) {
 		s.Status.Restorable = backup.DeepCopy()
+		if limit := lineage.WALLimit(s.volume, backup); backup.Time.Before(limit) {
+			s.Status.Restorable.WALUntil = limit
+		}
 	}
 }
 

@@ -118,6 +118,7 @@ func exampleMessages() map[string]any {
 		},
 		"VolumeTaskRequest": &VolumeTaskRequest{Node: "n1", Task: task},
 		"VolumeTaskResponse": &VolumeTaskResponse{
+			AwaitsWAL:     true,
 			WAL:           &object.WALStatus{Spans: spans},
 			Task:          object.VolumeTask{ObjectMeta: meta, Spec: object.VolumeTaskSpec{Type: object.TaskBackup}},
 			Volume:        &volumes[0],

@@ -48,6 +48,8 @@ type VolumeTaskResponse struct {
 	Pinned []string `json:"pinned,omitempty"`
 	// WAL is what the servers know of the WAL for a Restore. It is nil if they cannot record its use.
 	WAL *object.WALStatus `json:"wal,omitempty"`
+	// AwaitsWAL means that a Restore must ask again before it begins.
+	AwaitsWAL bool `json:"awaitsWAL,omitempty"`
 	// Pods are the Pods on the node that use the claim of a Backup.
 	Pods  []PodRef    `json:"pods,omitempty"`
 	Hooks BackupHooks `json:"hooks,omitzero"`

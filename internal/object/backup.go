@@ -59,8 +59,7 @@ func (s *BackupsSpec) Retention() BackupRetention {
 func ParseRetention(text string) (keep BackupRetention, err error) {
 	const maxLength = 200
 	if len(text) > maxLength || yaml.UnmarshalStrict([]byte(text), &keep) != nil {
-		return keep, errors.New("must have numbers for last, hourly, daily, weekly, monthly or yearly, " +
-			"such as {last: 48, daily: 7}")
+		return keep, errors.New("must be a map with numbers for last, hourly, daily, weekly, monthly or yearly")
 	}
 	return keep, nil
 }

@@ -59,6 +59,29 @@ func (s *WALStatus) RollForward(backup BackupSnapshot, limit *metav1.Time) *Back
 	return &backup
 }
 
+// maxWALAge is how old the last copy may be for the next one to be expected.
+const maxWALAge = 3 * time.Minute
+
+// OpenWALSpan returns the span that the claim's node keeps extending, or nil.
+func (b *Backup) OpenWALSpan(now time.Time) *WALSpan {
+	for i := range b.Status.WAL.Spans {
+		span := &b.Status.WAL.Spans[i]
+		if span.History == b.Status.History && now.Sub(span.Until.Time) < maxWALAge && b.Status.WAL.Note() == "" {
+			return span
+		}
+	}
+	return nil
+}
+
+// RequestedRestore is like WALStatus.RollForward for a commit's restore, which waits for one more copy.
+func (b *Backup) RequestedRestore(backup BackupSnapshot, limit *metav1.Time, now time.Time) *BackupSnapshot {
+	b = b.DeepCopy()
+	if span := b.OpenWALSpan(now); span != nil {
+		span.Until = metav1.NewTime(now.Truncate(time.Second))
+	}
+	return b.Status.WAL.RollForward(backup, limit)
+}
+
 // DataTime returns the time up to which a backup has all writes.
 func (s *BackupSnapshot) DataTime() metav1.Time { return *cmp.Or(s.WALUntil, &s.Time) }
 

@@ -8,10 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
@@ -30,6 +32,9 @@ func (j *Job) restore(ctx context.Context, repo *restic.Repo, status *object.Vol
 		status.NotFound = false
 		return j.publishRestored(ctx, repo, status)
 	}
+	if err := j.awaitWAL(ctx); err != nil {
+		return err
+	}
 	err := j.restoreSelected(ctx, repo, source, status)
 	isNewest := source.ID == "" && source.At == nil
 	if status.NotFound && source.AllowEmpty && len(status.Snapshots) == 0 && isNewest {
@@ -37,6 +42,19 @@ func (j *Job) restore(ctx context.Context, repo *restic.Repo, status *object.Vol
 		_, err = j.stageEmpty(ctx)
 	}
 	return err
+}
+
+// awaitWAL waits until the last transactions of the volume that is to be replaced are copied.
+func (j *Job) awaitWAL(ctx context.Context) error {
+	for j.AwaitsWAL {
+		if !backoff.Sleep(ctx, time.Second) {
+			return context.Cause(ctx)
+		}
+		if task, err := j.fetch(ctx); err == nil { // otherwise ask again
+			j.WAL, j.AwaitsWAL = task.WAL, task.AwaitsWAL
+		}
+	}
+	return nil
 }
 
 func (j *Job) restoreSelected(

@@ -27,6 +27,8 @@ type copier struct {
 	Config
 	volume   *corev1.PersistentVolume
 	interval time.Duration
+	// transfers counts those that have begun on the node. Each starts a copy early, since a restore may wait for it.
+	transfers func() int64
 
 	// These are set while the volume is open.
 	dir     string
@@ -36,6 +38,7 @@ type copier struct {
 	settings  nodeproto.WALResponse
 	isCurrent bool  // the servers have confirmed the settings for this copy
 	copied    int64 // the LSN of the last record on the target; 0 after a failure
+	isLast    bool  // the volume is no longer in use
 	prunedAt  time.Time
 	lastError string
 }
@@ -45,11 +48,13 @@ func (c *copier) run(ctx context.Context) {
 	defer c.close()
 	c.prunedAt = time.Now()
 	for ctx.Err() == nil {
-		due, isInUse := time.Now().Add(c.interval), c.isInUse(ctx)
-		if !c.attempt(ctx) || !isInUse {
+		due, transfers := time.Now().Add(c.interval), c.transfers()
+		c.isLast = !c.isInUse(ctx)
+		if !c.attempt(ctx) || c.isLast {
 			return
 		}
-		for time.Now().Before(due) && c.isInUse(ctx) && !c.isFallingBehind(ctx) {
+		isUrgent := func() bool { return c.transfers() > transfers || !c.isInUse(ctx) || c.isFallingBehind(ctx) }
+		for time.Now().Before(due) && !isUrgent() {
 			if !backoff.Sleep(ctx, min(time.Until(due), c.interval/checksPerInterval)) {
 				return
 			}
@@ -126,11 +131,13 @@ func (c *copier) attempt(ctx context.Context) bool {
 }
 
 // fetchSettings keeps the last ones if no server responds, because the database keeps running too.
+// They also serve for the last copy of a volume that a restore has replaced.
 func (c *copier) fetchSettings(ctx context.Context, request nodeproto.WALRequest) {
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
 	settings, err := c.Servers.WAL(ctx, request)
-	c.isCurrent = err == nil
+	isReplaced := c.isLast && settings.Repository == nil
+	c.isCurrent = err == nil && !isReplaced
 	if c.isCurrent {
 		c.settings = settings
 	}

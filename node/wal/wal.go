@@ -6,6 +6,8 @@ package wal
 import (
 	"context"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +15,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/restic"
 	"github.com/mainstay-cluster/mainstay/node/hook"
@@ -49,18 +52,27 @@ type Config struct {
 // Feature attaches the copies to an agent.
 func (c Config) Feature() hook.Feature {
 	f := &finder{Config: c, wake: wakeup.New()}
-	enable := func(resp *nodeproto.PodsResponse) {
+	var known []nodeproto.TaskRef
+	observe := func(resp *nodeproto.PodsResponse) {
 		if f.isEnabled.Swap(resp.CopiesWAL) != resp.CopiesWAL {
 			f.wake.Send()
 		}
+		for _, task := range resp.Tasks {
+			isTransfer := strings.HasPrefix(task.Name, object.VolumeTaskName(object.TaskRestore, ""))
+			if isTransfer && task.Step == object.StepCopy && !slices.Contains(known, task) {
+				f.transfers.Add(1)
+			}
+		}
+		known = resp.Tasks
 	}
-	return hook.Feature{Tasks: []hook.Task{f.run}, Servers: hook.Servers{Response: enable}}
+	return hook.Feature{Tasks: []hook.Task{f.run}, Servers: hook.Servers{Response: observe}}
 }
 
 // finder starts a copier for each database.
 type finder struct {
 	Config
 	isEnabled atomic.Bool
+	transfers atomic.Int64
 	wake      wakeup.Signal
 	busy      keyedmutex.Map // by volume
 }
@@ -91,6 +103,7 @@ func (f *finder) visit(ctx context.Context, volume *corev1.PersistentVolume) {
 	}
 	defer unlock()
 	c := &copier{Config: f.Config, volume: volume, interval: copyInterval}
+	c.transfers = f.transfers.Load
 	isLocal := volume.Spec.CSI != nil && volume.Spec.CSI.Driver == provision.LocalVolumes
 	if !isLocal || !c.isInUse(ctx) {
 		return

@@ -178,7 +178,9 @@ func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *effect.R
 	for _, s := range candidates {
 		hasID := strings.HasPrefix(s.ID, source.ID) || strings.HasPrefix(source.ID, s.ID)
 		if hasID && (source.At == nil || !s.Time.After(source.At.Time)) {
-			if source.UsesWAL() {
+			if source.RollsForward && source.At != nil {
+				s = *backup.RequestedRestore(s, source.At, f.started)
+			} else if source.UsesWAL() {
 				s = *backup.Status.WAL.RollForward(s, source.At)
 			}
 			age := f.started.Sub(s.Time.Time)

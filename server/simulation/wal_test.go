@@ -193,3 +193,28 @@ func TestP17CopiesWaitUntilTheUpgradeIsAccepted(t *testing.T) {
 		c.await("the WAL is not copied", func() bool { return len(c.backups("data").WAL.Spans) > 0 })
 	})
 }
+
+func TestP13RestoreRightAfterAMistakeReachesItsTime(t *testing.T) {
+	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
+		db, _ := c.startPostgres()
+		commit := func(row string) (afterwards string) {
+			time.Sleep(time.Millisecond)
+			db.Commit(row)
+			time.Sleep(time.Second)
+			return time.Now().UTC().Format(time.RFC3339)
+		}
+		before := commit("order")
+		commit("drop")
+		servertest.ExpectTexts(t, "the preview", c.cli("backup restore shop/data@"+before), "shop/data@"+before)
+		servertest.ExpectTexts(t, "the preview", c.cli("backup restore shop/data@2100-01-01T00:00:00Z"), "future")
+		servertest.ExpectTexts(t, "the preview", c.cli("backup restore shop/data@10:00"), "with its zone")
+		c.nodes["n1"].restic.SetDelay(10 * time.Second)
+		replaced := c.database()
+		c.commit("restore\n\nRestore-Volume: shop/data@" + before)
+		time.Sleep(10 * time.Second)
+		meanwhile := commit("meanwhile")
+		c.awaitRows(replaced, "order")
+		time.Sleep(time.Minute)
+		c.restoreRows(meanwhile, "order drop meanwhile")
+	})
+}
