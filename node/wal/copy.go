@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -122,6 +123,7 @@ func (c *copier) copyAfter(ctx context.Context, repo *restic.Repo, previous rest
 		return previous, err
 	}
 	next := restic.Snapshot{Kind: restic.KindWAL, History: c.settings.History, File: walFile}
+	next.Generation = lineage.BackupGeneration(c.volume)
 	next.WAL = previous.WAL
 	next.WAL.Start = c.data.SegmentStart(previous.WAL.LSN)
 	next.WAL.LSN, next.WAL.CRC = last.LSN, last.CRC

@@ -83,6 +83,8 @@ func PlanReplay(ctx context.Context, repo *restic.Repo, t Target) (*Replay, erro
 		return &Replay{Backup: chosen}, nil
 	}
 	r.Backup.WALUntil = &until
+	// If the volume has moved since the backup, the result is newer than the copy that stayed behind.
+	r.Backup.Generation = max(r.Backup.Generation, r.copies.last().Generation)
 	return r, nil
 }
 

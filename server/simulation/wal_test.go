@@ -218,3 +218,25 @@ func TestP13RestoreRightAfterAMistakeReachesItsTime(t *testing.T) {
 		c.restoreRows(meanwhile, "order drop meanwhile")
 	})
 }
+
+func TestP13RebuildPrefersTheWALToTheCopyFromBeforeAMove(t *testing.T) {
+	const project = "services: {db: {image: app:1, restart: always, volumes: [data:/data]}}\nvolumes: {data: {}}"
+	onTeamCluster(t, project, func(t *testing.T, c *teamCluster) {
+		db, _ := c.startPostgres()
+		db.Commit("before")
+		original := c.database()
+		c.startAgent("n2")
+		c.taint("n1", "maintenance")
+		c.commit("drain n1")
+		c.awaitRows(original, "before")
+		moved := c.database()
+		db.Dir = filepath.Join(c.nodes["n2"].volumes, moved)
+		db.Commit("after")
+		time.Sleep(2 * time.Minute)
+		c.nodes["n2"].stop()
+		c.taint("n2", corev1.TaintNodeOutOfService)
+		c.commit("abandon n2")
+		c.rebuild()
+		c.awaitRows(moved, "before after")
+	})
+}

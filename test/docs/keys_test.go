@@ -48,6 +48,8 @@ var declarable = map[string]struct{ on, value string }{
 	"mainstay.dev/backup-dump":                   {onClaim, "pg_dumpall"},
 	"mainstay.dev/backup-schedule":               {onClaim, "@every 6h"},
 	"mainstay.dev/backup-stop":                   {onClaim, "true"},
+	"mainstay.dev/backup-wal":                    {onClaim, "true"},
+	"mainstay.dev/backup-keep":                   {onClaim, "{last: 48}"},
 	"mainstay.dev/before":                        {onJob, "Deployment/web"},
 	"mainstay.dev/builder":                       {nodeLabel, "false"},
 	"mainstay.dev/move":                          {onClaim, "false"},
