@@ -32,7 +32,7 @@ func TestP13DatabaseNeverGoesBackInTimeUnnoticed(t *testing.T) {
 	l.close()
 	home.powerOff(t)
 	f.commit(t, "give up the node", declaredNodes("{key: node.kubernetes.io/out-of-service, effect: NoExecute}"))
-	f.awaitHealthText(t, "went back to backup")
+	f.awaitHealthText(t, "has lost the") // writes or transactions, depending on whether the WAL was copied yet
 	l.execute(t, "TABLE paid")
 	f.commit(t, "the node is back", declaredNodes(""))
 	home.host.StartEngine(t)
