@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
-	"github.com/mainstay-cluster/mainstay/controllers/backup"
 	controller "github.com/mainstay-cluster/mainstay/controllers/backup"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
@@ -154,7 +153,7 @@ func (r *run) record(tx *state.Txn, failure string, now time.Time) {
 		for _, s := range backups[:min(len(backups), object.MaxListedSnapshots)] {
 			listed = append(listed, *s.Describe())
 		}
-		volumes.SetSnapshots(tx, backup.ClusterKey, &editor.Status, listed, now)
+		volumes.SetSnapshots(tx, controller.ClusterKey, &editor.Status, listed, now)
 	}
 	editor.Save()
 }
