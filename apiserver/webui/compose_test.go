@@ -101,7 +101,9 @@ func builtProject(t *testing.T) []object.Object {
 	if err := json.Unmarshal([]byte(routes), &route.Spec); err != nil {
 		t.Fatal(err)
 	}
-	objects[4].(*corev1.Pod).Status = pod(objects[1].(*appsv1.ReplicaSet), 3, "").Status
+	replicas := objects[1].(*appsv1.ReplicaSet)
+	replicas.Spec.Template.Spec = *spec.DeepCopy()
+	objects[4].(*corev1.Pod).Status = pod(replicas, 3, "").Status
 	return append(objects, build, backups, route)
 }
 
