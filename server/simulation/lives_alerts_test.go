@@ -66,8 +66,11 @@ func whyUntrue(s *server.InProcess, alert receiver.PayloadAlert) string {
 			continue
 		}
 		node, isNode := state.Get[*corev1.Node](s.Store.View(), state.Key{Name: f.Root.Name})
+		// A container that keeps crashing may be back before its last crash is reported.
+		recoveredAt := checks.RecoveredAt(f)
+		hasJustFailedAgain := f.Reason == "Crashing" && time.Since(recoveredAt) < 2*time.Second
 		switch {
-		case !checks.RecoveredAt(f).IsZero():
+		case !recoveredAt.IsZero() && !hasJustFailedAgain:
 			return "the problem is over"
 		case isNode && f.Root == health.RefOf(node) && object.NodeReady(node) == f.IsNodeDown():
 			return "the node is in another state"
