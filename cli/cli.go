@@ -38,7 +38,7 @@ func Commands() []*cobra.Command {
 		wait.Command(),
 		revert.Command(),
 		lint.Command(), lint.RenderCommand(), lint.LockCommand(),
-		setup.Command(),
+		setup.Command(), setup.FollowCommand(),
 		edit.RestartCommand(), edit.RunCommand(), edit.SetCommand(), edit.UpdateCommand(),
 		edit.DrainCommand(), edit.UncordonCommand(), edit.AbandonCommand(),
 		secrets.KeyCommand(), secrets.SecretCommand(),

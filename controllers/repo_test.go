@@ -131,7 +131,7 @@ func (r *repo) activate(tx *state.Txn, p *plan.Plan) {
 	rev := &object.Revision{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("r", r.commits)}}
 	rev.Status = object.RevisionStatus{Phase: object.RevisionActive, ActivatedAt: new(metav1.NewTime(r.now))}
 	rev.Spec.Sequence = int64(2 * r.commits) // a rollback takes the next number
-	activation := gitsync.PrepareActivation(tx, r.store.View(), rev.Name, p, r.now)
+	activation := gitsync.PrepareActivation(tx, r.store.View(), rev, p, r.now)
 	rev.Status.Fallback, rev.Status.Untried = activation.Fallback, activation.Untried
 	if r.onStart != nil {
 		rev.SetBaseline(activation.Baseline)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/url"
 	"strings"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // The kinds of forges. Forgejo uses Gitea's API.
@@ -37,6 +39,41 @@ func ResolveAddress(repo, kind, webURL string) Address {
 		kind = kindOf(u.Hostname())
 	}
 	return Address{Kind: kind, URL: webURL, derivedURL: derived}
+}
+
+// AddressOf returns the address of a cluster's repository, or that of one of its followed submodules.
+func AddressOf(cluster *object.Cluster, submodule string) Address {
+	declared := cmp.Or(cluster.Spec.Forge, &object.ForgeSpec{})
+	own := ResolveAddress(cluster.Status.Repo, declared.Kind, declared.URL)
+	if submodule == "" {
+		return own
+	}
+	return own.followed(cluster.Status.Of(submodule).Repo)
+}
+
+// followed returns the address of a submodule's repository. A commit has named that, so it gets the token only if the
+// cluster's repository would at the same address.
+func (a Address) followed(repo string) Address {
+	other := ResolveAddress(repo, "", "")
+	if originOf(other.URL) == originOf(a.derivedURL) {
+		other.Kind = a.Kind
+		if site, ok := strings.CutSuffix(a.URL, pathOf(a.derivedURL)); ok && other.URL != "" {
+			other.URL = site + pathOf(other.URL)
+		}
+	}
+	other.Kind, other.derivedURL = cmp.Or(other.Kind, a.Kind), a.derivedURL
+	return other
+}
+
+func pathOf(webURL string) string {
+	_, rest, _ := strings.Cut(webURL, "://")
+	_, path, _ := strings.Cut(rest, "/")
+	return strings.TrimSuffix(strings.TrimSuffix(path, "/"), ".git")
+}
+
+// StatusContext returns the name of a cluster's commit status. Two submodules may have the same commit.
+func StatusContext(cluster, submodule string) string {
+	return strings.TrimSuffix("mainstay/"+cluster+"/"+submodule, "/")
 }
 
 // origin is the scheme and host of a URL.

@@ -21,8 +21,12 @@ type checkLister interface {
 var errNoChecks = errors.New("checks can be read only from GitHub, GitLab, Gitea and Forgejo")
 
 // OpenChecks is a checks.Opener.
-func (a *Access) OpenChecks(repo string, declared object.ForgeSpec) (checks.Lister, error) {
-	host, err := a.open(ResolveAddress(repo, declared.Kind, declared.URL), "")
+func (a *Access) OpenChecks(repo checks.Repository, declared object.ForgeSpec) (checks.Lister, error) {
+	address := ResolveAddress(repo.Own, declared.Kind, declared.URL)
+	if repo.Submodule != "" {
+		address = address.followed(repo.Followed)
+	}
+	host, err := a.open(address, "")
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ func TestChecksOfEachGitHost(t *testing.T) {
 		forge.GitLab: {"running", "failed", "test %d/120"},
 	} {
 		site := forgetest.NewSite(t, kind)
-		list, err := site.Access.OpenChecks(site.Repository.URL, object.ForgeSpec{})
+		list, err := site.Access.OpenChecks(checks.Repository{Own: site.Repository.URL}, object.ForgeSpec{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -48,8 +48,26 @@ func TestChecksOfEachGitHost(t *testing.T) {
 func TestP9ChecksAreRefusedOnOtherGitHosts(t *testing.T) {
 	site := forgetest.NewSite(t, forge.Bitbucket)
 	for _, declared := range []object.ForgeSpec{{}, {Kind: forge.Gitea, URL: "https://thief.example.com/a/b"}} {
-		if _, err := site.Access.OpenChecks(site.Repository.URL, declared); err == nil {
+		if _, err := site.Access.OpenChecks(checks.Repository{Own: site.Repository.URL}, declared); err == nil {
 			t.Errorf("%+v is accepted", declared)
 		}
+	}
+}
+
+func TestP11FollowedRepositoryGetsTheTokenOnlyOnTheClustersHost(t *testing.T) {
+	cluster := &object.Cluster{}
+	cluster.Spec.Forge = &object.ForgeSpec{Kind: forge.Gitea, URL: "https://code.example.com:3000/git/ops/prod"}
+	cluster.Status.Repo = "ssh://code.example.com:2222/ops/prod.git"
+	cluster.Status.Followed = []object.FollowedStatus{
+		{Name: "near", Repo: "ssh://code.example.com:2222/team/shop.git"},
+		{Name: "far", Repo: "https://gitea.example.org/team/shop.git"},
+	}
+	var access forge.Access
+	near := forge.AddressOf(cluster, "near")
+	if _, err := access.Open(near, ""); err != nil || near.URL != "https://code.example.com:3000/git/team/shop" {
+		t.Errorf("got %s, %v", near, err)
+	}
+	if _, err := access.Open(forge.AddressOf(cluster, "far"), ""); err == nil {
+		t.Error("another host is trusted")
 	}
 }

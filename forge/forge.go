@@ -56,3 +56,6 @@ const (
 	Failure State = "failure"
 	Stopped State = "stopped" // abandoned before it finished, for example for a newer commit
 )
+
+// Opener returns the current forge of a followed submodule, or for "" that of the cluster's repository.
+type Opener func(submodule string) (Forge, error)

@@ -30,7 +30,7 @@ const maxSkipped = 20
 // related.
 func (l *commitLoader) compareWithActive(ctx context.Context, c commit) (unrelated string, skipped []string) {
 	snap := l.store.View()
-	revision, ok := state.Get[*own.Revision](snap, state.Key{Name: tables.LastGoodRevision(snap)})
+	revision, ok := tables.RunningRevision(snap, l.submodule)
 	if !ok {
 		return "", nil
 	}

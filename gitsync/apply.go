@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/checks"
+	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -29,6 +30,8 @@ type syncResult struct {
 	version    state.Version
 	effect     *effectJob // nil if there is nothing to simulate
 	isQueued   bool       // it waits for its checks, or for a rerun of them
+	// postponed is set if the commit has to wait for the verdict on another repository.
+	postponed error
 	// skipped means that the commit was rolled back earlier, so it is not tried again.
 	skipped bool
 	// repeats is set if the commit is not activated, because it would fail as that revision did.
@@ -43,10 +46,16 @@ func (a *applier) storeCommit(ctx context.Context, c loadedCommit) (syncResult, 
 	defer a.ClusterLock.Release(1)
 	var result syncResult
 	version, err := a.store.Update(ctx, func(tx *state.Txn) error {
+		if a.isOutdated(tx, c) {
+			return errSuperseded
+		}
 		result = a.applyCommit(tx, c, time.Now())
-		recordVerification(tx, c)
+		if result.postponed != nil {
+			return result.postponed
+		}
+		a.recordVerification(tx, c)
 		if !result.isQueued {
-			checks.Settle(tx, c.hash.String())
+			checks.Settle(tx, a.submodule, c.hash.String())
 		}
 		return nil
 	})
@@ -62,8 +71,8 @@ func (a *applier) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) sync
 		return syncResult{skipped: true}
 	}
 	if a.staysActive(tx, c) {
-		a.recordHead(tx, tables.Cluster(tx), c.head, shortHash(c.hash))
-		state.Edit(tx, state.Key{Name: shortHash(c.hash)}, c.storeViolations)
+		a.recordHead(tx, tables.Cluster(tx), c.head, tables.LastGoodRevision(tx))
+		state.Edit(tx, state.Key{Name: tables.LastGoodRevision(tx)}, c.storeViolations)
 		return syncResult{}
 	}
 	c.notes = append(plan.MessageNotes(c.message), c.notes...) // A Revision keeps only the first notes.
@@ -101,6 +110,13 @@ func (a *applier) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) sync
 	if !a.admit(tx, &c, &p, &result, now) {
 		return result
 	}
+	isRescue := a.submodule == "" && checks.IsUrgent(c.message, &p)
+	if err := a.awaitedVerdict(tx); err != nil && !isRescue && !c.isProposal {
+		return syncResult{postponed: err}
+	}
+	if a.submodule != "" {
+		c.message = "" // it has confirmed its own deletions, but may not stop the workloads that a rebuild has found
+	}
 	c.notes = append(uncheckedPasswordNotes(tables.Cluster(tx), c), c.notes...)
 	if a.OnActivate != nil {
 		a.OnActivate(a.store.View(), c.desired, &p)
@@ -117,6 +133,7 @@ func (a *applier) applyCommit(tx *state.Txn, c loadedCommit, now time.Time) sync
 	recommendClusterID(tables.Cluster(tx), &c)
 	result.notes = c.notes
 	a.recordActive(tx, c, &p, now)
+	submodules.ForgetRefusals(tx, c.taken)
 	recordClusterKey(tx, c.clusterKey)
 	storeInputs(tx, c.downloads, now)
 	result.effect = a.recordPlan(tx, c, &p, deleted)

@@ -153,7 +153,7 @@ func (s *remoteRepository) keyFile() string {
 // startRelay listens on a loopback port and forwards one connection to target, until ctx is done, one side closes
 // or stop is called. stop waits for the relay's goroutines to exit.
 func startRelay(ctx context.Context, target string) (addr string, stop func(), err error) {
-	upstream, err := (&net.Dialer{}).DialContext(ctx, "tcp", target)
+	upstream, err := dialTCP(ctx, target)
 	if err != nil {
 		return "", nil, &unreachableError{fmt.Errorf("connect to %s: %w", target, err)}
 	}

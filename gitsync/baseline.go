@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/cluster/reload"
+	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -24,29 +25,40 @@ type Activation struct {
 
 // PrepareActivation returns the Activation of a revision, saves the declarations that a rollback needs, and requests
 // backups. The plan must already be applied in tx, and not in before. Call it before the new Revision is stored.
-func PrepareActivation(tx *state.Txn, before state.Reader, name string, p *plan.Plan, now time.Time) Activation {
+func PrepareActivation(
+	tx *state.Txn, before state.Reader, rev *object.Revision, p *plan.Plan, now time.Time,
+) Activation {
 	previous, _ := state.Get[*object.Revision](tx, state.Key{Name: tables.Cluster(tx).Status.Revision})
-	a := Activation{Fallback: prepareRollback(tx, name, p), Baseline: p.Baseline(tx, previous)}
+	predecessor, startsAfresh := previous, submodules.StartsAfresh(previous, rev.Spec.Submodule)
+	if startsAfresh {
+		predecessor = submodules.Predecessor(tx, rev.Spec.Submodule)
+	}
+	a := Activation{Fallback: prepareRollback(tx, rev, p), Baseline: p.Baseline(tx, predecessor)}
 	if tables.Level(tx) < object.HealthLevel {
 		return a
 	}
 	edits := p.Edits()
 	health.Expect(&a.Baseline, health.Commit{Before: before, After: tx, Edits: edits}, now)
-	if continuesObservation(previous, p) {
+	switch {
+	case startsAfresh:
+		isInherited := func(e object.Expectation) bool { return e.Revision != "" }
+		a.Baseline.Expected = slices.DeleteFunc(a.Baseline.Expected, isInherited)
+	case continuesObservation(previous, p):
 		a.Baseline.Expected = observedSubjects(previous)
 	}
+	submodules.Confine(&a.Baseline, &rev.Spec, maps.Keys(edits))
 	if tables.Level(tx) < object.SafeguardsLevel {
 		return a
 	}
 	for _, u := range reload.Untried(before, tx, slices.Collect(maps.Keys(edits))) {
-		u.Revision, u.Since = name, *timestamp(now)
+		u.Revision, u.Since = rev.Name, *timestamp(now)
 		u.Line = strings.Join(edits[u.Config](), ", ")
 		a.Untried = append(a.Untried, u)
 	}
 	if previous != nil {
 		a.Untried = mergeUntried(a.Untried, previous, p.Intent().RevertsActive)
 	}
-	p.RequestUpdateBackups(tx, name, now)
+	p.RequestUpdateBackups(tx, rev.Name, now)
 	return a
 }
 

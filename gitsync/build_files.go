@@ -3,9 +3,6 @@ package gitsync
 import (
 	"context"
 
-	"github.com/go-git/go-git/v5/plumbing"
-
-	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -13,7 +10,8 @@ import (
 )
 
 // findBuildFiles sets the changed files of each ImageBuild, if the active commit can still be read. It fetches nothing.
-func (l *commitLoader) findBuildFiles(ctx context.Context, view state.Reader, c *loadedCommit, tree load.Tree) {
+func (l *commitLoader) findBuildFiles(ctx context.Context, trees *Trees, c *loadedCommit, tree load.Tree) {
+	view := trees.view
 	byImage := map[string][]string{}
 	for i := range c.desired {
 		next, isBuild := c.desired[i].Object.(*object.ImageBuild)
@@ -26,7 +24,7 @@ func (l *commitLoader) findBuildFiles(ctx context.Context, view state.Reader, c 
 		}
 		files, isKnown := byImage[next.Spec.Resolved.Image]
 		if !isKnown {
-			active, err := load.Git(c.objects, plumbing.NewHash(builds.ActiveCommit(view)), l.Path)
+			active, err := trees.Of(ctx, c.before, c.objects)
 			if err != nil {
 				return
 			}

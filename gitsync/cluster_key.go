@@ -39,6 +39,9 @@ func (l *commitLoader) openClusterKey(file clusterkey.File) []object.Problem {
 // leader has the key even if the Git host is down, or the newest commit is rejected. Any commit will do, because only a
 // key with the recorded fingerprint is used. Those who need the key report that it is missing.
 func (l *commitLoader) recallClusterKey(ctx context.Context) {
+	if l.submodule != "" {
+		return
+	}
 	view := l.store.View()
 	cluster := tables.Cluster(view)
 	isMissing := func() bool { return l.ClusterKeys.Get(cluster.Status.ClusterKey) == nil }
@@ -47,7 +50,7 @@ func (l *commitLoader) recallClusterKey(ctx context.Context) {
 	}
 	commits := []string{cluster.Status.Head}
 	for revision := range state.List[*object.Revision](view, "") {
-		commits = append(commits, revision.Spec.Commit)
+		commits = append(commits, revision.Spec.BaseCommit())
 	}
 	for _, hash := range commits {
 		if isMissing() {

@@ -8,6 +8,9 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/go-git/go-git/v5/plumbing/storer"
+
+	own "github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state"
 )
 
 // maxTextBytes limits the stored length of a commit's author, of its subject, and of an error message.
@@ -16,6 +19,7 @@ const maxTextBytes = 256
 // commit is the commit at the head of a branch.
 type commit struct {
 	head
+	submodule   string // "" in the cluster's repository
 	objects     storer.EncodedObjectStorer
 	author      string // name <email>
 	subject     string
@@ -23,6 +27,11 @@ type commit struct {
 	tree        plumbing.Hash
 	parents     []plumbing.Hash
 	message     string
+}
+
+// key returns the key of the commit's Revision.
+func (c commit) key() state.Key {
+	return state.Key{Name: own.RevisionName(c.submodule, c.hash.String())}
 }
 
 func readCommit(objects storer.EncodedObjectStorer, tip head) (commit, error) {

@@ -1,7 +1,7 @@
-// Package gitsync follows one branch of one Git repository. It fetches each new head, loads its manifests, plans the
-// changes and activates them in one transaction, or records why the commit is rejected. It never checks out files and
-// never writes to the repository. Anything it cannot read is treated as unknown, never as deleted. Start at Follow;
-// rollbacks are in rollback.go.
+// Package gitsync follows one branch of the cluster's Git repository, and of each submodule in spec.follow. It fetches
+// each new head, loads its manifests, plans the changes and activates them in one transaction, or records why the
+// commit is rejected. It never checks out files and never writes to a repository. Anything it cannot read is treated as
+// unknown, never as deleted. Start at Follow; rollbacks are in rollback.go.
 package gitsync
 
 import (
@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-git/go-git/v5/plumbing"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/checks"
@@ -92,6 +93,14 @@ type Config struct {
 	// KnownHosts is a file with the host keys to accept. It defaults to ~/.ssh/known_hosts and
 	// /etc/ssh/ssh_known_hosts.
 	KnownHosts string
+
+	// For sets these for a followed submodule.
+	submodule string
+	parent    *Config
+	guard     *hostGuard // nil on the host of the cluster's repository
+
+	// keep is gitcache.Config.Keep.
+	keep func() []plumbing.Hash
 
 	// historyTimeout, if not 0, overrides maxHistoryTime. Tests raise it, because a busy machine would exceed the
 	// default.

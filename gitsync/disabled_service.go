@@ -23,13 +23,13 @@ func LoadDisabledService(
 	}
 	options := load.Options{
 		Decrypt:        true, // this commit has been activated
-		Branch:         active.Spec.Branch,
+		Branch:         tables.StatusOf(view, "").Branch,
 		Deferrals:      upgrade.Current(view).Deferrals,
 		ActiveBuilds:   slices.Collect(state.List[*object.ImageBuild](view, "")),
 		EnabledService: service.String(),
 	}
 	var set load.Set
-	err = c.withTree(ctx, view, active.Spec.Commit, func(loader *load.Loader, tree load.Tree) (err error) {
+	err = c.withTree(ctx, view, &active.Spec, func(loader *load.Loader, tree load.Tree) (err error) {
 		set, problems, err = loader.LoadWith(ctx, tree, options)
 		return err
 	})

@@ -138,6 +138,7 @@ func skipToPack(resp io.Reader) error {
 }
 
 func (s *remoteRepository) downloadV0(ctx context.Context, request packRequest, receive packReceiver) error {
+	ctx = s.guard.attach(ctx)
 	conn, err := s.connect(ctx)
 	if err != nil {
 		return &unreachableError{err}

@@ -13,8 +13,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/checks"
+	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/keyscan"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -52,25 +54,36 @@ func Follow(ctx context.Context, c Config, store *state.Store, metrics *Metrics,
 	if err != nil {
 		return err
 	}
-	defer f.repository.Close()
-	defer f.downloader.running.Wait()
 	if err := store.WaitForLeadership(ctx); err != nil {
 		return err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	if f.isLocal() {
-		g.Go(func() error { return f.watch(ctx) })
+	if err := f.redactOldRevisions(ctx); err != nil && ctx.Err() == nil {
+		f.log.Warn("cannot redact possible secrets in older revisions", "err", err) // the next leader tries again
 	}
+	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return f.forwardPollRequests(ctx) })
 	before := store.View().Version
 	g.Go(func() error { return f.observeRevisions(ctx, before) })
 	g.Go(func() error { return f.applier.recordEffects(ctx) })
 	g.Go(func() error { return f.branchWatcher.watchBranches(ctx) })
+	g.Go(func() error { return f.followSubmodules(ctx) })
+	g.Go(func() error { return f.follow(ctx) })
+	return g.Wait()
+}
+
+// follow follows one repository until ctx is done.
+func (f *follower) follow(ctx context.Context) error {
+	defer f.repository.Close()
+	defer f.downloader.running.Wait()
+	g, ctx := errgroup.WithContext(ctx)
+	if f.isLocal() {
+		g.Go(func() error { return f.watch(ctx) })
+	}
 	g.Go(func() error { return f.run(ctx) })
 	return g.Wait()
 }
 
-// syncEnv is what all stages of one call of Follow share. It never changes.
+// syncEnv is what all stages share for one repository. It never changes.
 type syncEnv struct {
 	Config
 	repo    string // the location for display, without credentials
@@ -106,6 +119,13 @@ type follower struct {
 	keyScanner  keyscan.Scanner
 	scannedHead plumbing.Hash
 
+	submodules  submodules.Group
+	baseLog     *slog.Logger        // without this repository's name
+	turn        *semaphore.Weighted // the followers of all repositories load and store one at a time, in order
+	synced      otherRepositories   // for syncedHead
+	patientHead plumbing.Hash       // it has been loaded, and is no rescue
+	keptCommit  plumbing.Hash       // see keepRunningCommit
+
 	cancelledLoads int // consecutive loads that a newer head has cancelled
 }
 
@@ -117,6 +137,7 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 	if c.Path, err = c.directory(); err != nil {
 		return nil, err
 	}
+	c.keep = func() []plumbing.Hash { return neededCommits(store.View(), c.submodule) }
 	src, err := openRepository(c)
 	if err != nil {
 		return nil, err
@@ -136,7 +157,9 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 		applier:       &applier{syncEnv: env, effects: make(chan effectJob, maxEffectJobs)},
 		branchWatcher: branches,
 		repository:    src,
-		checks:        checks.Poller{Open: c.OpenChecks, Repo: repo},
+		checks:        checks.Poller{Open: c.OpenChecks, Repo: c.checkedRepository()},
+		baseLog:       log,
+		turn:          semaphore.NewWeighted(1),
 		downloader:    downloader{config: c},
 		wake:          make(chan struct{}, 1),
 		startedAt:     time.Now(),
@@ -180,6 +203,7 @@ func (f *follower) forwardPollRequests(ctx context.Context) error {
 		select {
 		case <-f.PollNow:
 			wakeUp(f.wake)
+			f.submodules.WakeAll()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -191,9 +215,6 @@ func (f *follower) forwardPollRequests(ctx context.Context) error {
 
 // run checks the branch's head whenever it is woken or a poll is due.
 func (f *follower) run(ctx context.Context) error {
-	if err := f.redactOldRevisions(ctx); err != nil && ctx.Err() == nil {
-		f.log.Warn("cannot redact possible secrets in older revisions", "err", err) // the next leader tries again
-	}
 	for {
 		wait := f.syncOnce(ctx)
 		if ctx.Err() != nil {
@@ -212,14 +233,22 @@ func (f *follower) syncOnce(ctx context.Context) time.Duration {
 	f.commits.recallClusterKey(ctx)
 	tip, err := f.repository.head(ctx, f.branch())
 	f.reportInSync(ctx, tip)
+	if err == nil {
+		if err := f.keepRunningCommit(ctx); err != nil { // a new head may make it unnecessary
+			f.log.Debug("fetch the running commit", "err", err)
+		}
+	}
 	switch {
 	case err != nil:
 		return f.handleFailure(ctx, "look", err)
-	case tip.hash == f.syncedHead && !f.signersChanged():
+	case tip.hash == f.syncedHead && !f.signersChanged() && !f.mayGoNow(ctx, tip):
 		return f.advanceQueue(ctx, tip)
 	}
 	now := time.Now()
-	since := f.metrics.startLag(now)
+	since := now
+	if f.submodule == "" {
+		since = f.metrics.startLag(now)
+	}
 	if wait := f.limiter.reserve(now); wait > 0 {
 		return wait // heads that are superseded during the wait are skipped
 	}
@@ -258,7 +287,9 @@ func (f *follower) branch() string {
 
 // handleSuccess clears earlier errors and returns the time to the next poll.
 func (f *follower) handleSuccess(ctx context.Context, tip head) time.Duration {
-	f.metrics.endLag()
+	if f.submodule == "" {
+		f.metrics.endLag()
+	}
 	f.downloader.switchTo(plumbing.ZeroHash)
 	if f.loggedError != "" {
 		f.log.Info("repository is readable again", "branch", tip.branch, "commit", shortHash(tip.hash))
@@ -330,35 +361,4 @@ func (l *activationLimiter) reserve(now time.Time) time.Duration {
 	return 0
 }
 
-func shortHash(hash plumbing.Hash) string { return hash.String()[:RevisionNameLen] }
-
-// syncCommit activates a commit of the branch, or records why it waits or is rejected. After an error, nothing
-// has been written, and step names the step that failed.
-func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (step string, err error) {
-	isActive, upgradeNotes, err := f.recheckActive(ctx, tip)
-	if isActive {
-		f.rejectedBy = nil
-	}
-	if err != nil || isActive {
-		return "activate", err
-	}
-	var loaded loadedCommit
-	if err := f.commits.withCommit(ctx, tip, func(c commit) error {
-		loaded = loadedCommit{commit: c, fetchedAt: time.Now(), fetcher: f.headInputs(ctx, tip)}
-		return f.loadHead(ctx, &loaded)
-	}); err != nil {
-		if errors.As(err, new(*unreachableError)) {
-			return "fetch", err
-		}
-		return "load", err
-	}
-	loaded.notes = append(upgradeNotes, loaded.notes...)
-	result, err := f.applier.storeCommit(ctx, loaded)
-	if err != nil {
-		return "activate", err
-	}
-	f.rejectedBy = loaded.rejectedBy
-	f.applier.reportResult(loaded, result, since)
-	f.applier.queueEffect(result.effect)
-	return "", nil
-}
+func shortHash(hash plumbing.Hash) string { return hash.String()[:object.RevisionNameLen] }

@@ -39,7 +39,7 @@ func (pathDecodingTransport) RoundTrip(req *http.Request) (*http.Response, error
 	decoded := req.Clone(req.Context())
 	decoded.URL.Path, decoded.URL.RawPath = goGitPathDecoder.Replace(req.URL.Path), ""
 	decoded.Header.Set("User-Agent", userAgent)
-	resp, err := http.DefaultTransport.RoundTrip(decoded)
+	resp, err := transportOf(req.Context()).RoundTrip(decoded)
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ const holdLevel = 3
 // a head that was already held when the snapshot was saved: it stays held.
 func holdOf(tx *state.Txn, c loadedCommit, p *plan.Plan) *plan.Hold {
 	cluster := tables.Cluster(tx)
-	existing, ok := state.Get[*object.Revision](tx, state.Key{Name: shortHash(c.hash)})
+	existing, ok := state.Get[*object.Revision](tx, c.key())
 	wasHeld := ok && existing.Status.Phase == object.RevisionHeld
 	if cluster == nil || cluster.Status.Revision == "" && !wasHeld {
 		return nil
@@ -61,13 +61,13 @@ func uncheckedPasswordNotes(cluster *object.Cluster, c loadedCommit) []object.Pr
 // addConfirmation adds to the message of a verified commit the trailers that confirmed its pull request.
 func (l *commitLoader) addConfirmation(c *loadedCommit) {
 	view := l.store.View()
-	cluster := tables.Cluster(view)
-	if cluster == nil {
+	running, isRunning := tables.RunningRevision(view, l.submodule)
+	if !isRunning {
 		return
 	}
-	previous, _ := state.Get[*object.Revision](view, state.Key{Name: RevisionName(cluster.Status.Head)})
+	previous, _ := tables.RevisionOf(view, l.submodule, l.status(view).Head)
 	head := trailer.NewHead{Hash: c.hash.String(), Tree: c.tree.String(), Message: c.message}
-	confirmation, ok := trailer.ConfirmationOf(head, previous, cluster.Status.Revision)
+	confirmation, ok := trailer.ConfirmationOf(head, previous, running.Name)
 	if !ok || l.Signers != "" && !confirmation.Signed {
 		return
 	}

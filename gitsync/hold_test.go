@@ -19,7 +19,7 @@ import (
 )
 
 // storeHoldingDeletions returns a store whose cluster holds commits that would delete much.
-func storeHoldingDeletions(t *testing.T) *state.Store {
+func storeHoldingDeletions(t testing.TB) *state.Store {
 	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
 	kube.Default(cluster)
 	cluster.Status.Level = object.Level

@@ -22,7 +22,7 @@ type serverFetcher struct {
 }
 
 func (c Config) newServerFetcher(rule netguard.Rule) serverFetcher {
-	return serverFetcher{config: c, client: &fetch.Client{Rule: rule}}
+	return serverFetcher{config: c.own(), client: &fetch.Client{Rule: rule}}
 }
 
 // Fetch implements remote.Fetcher. It tries the request's own credentials first, so a public input stays public.

@@ -190,7 +190,7 @@ func (f *follower) awaitHost(ctx context.Context, tip head, down *fetch.HostErro
 		if isRecorded || status.Level < object.RemoteLevel {
 			return
 		}
-		f.log.Warn("commit waits for a remote input", "commit", shortHash(tip.hash), "err", down)
+		f.log.Warn("commit has to wait", "commit", shortHash(tip.hash), "err", down)
 		status.Error, status.ErrorAt = "", nil
 		status.Waiting = waiting
 	})

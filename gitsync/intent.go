@@ -18,12 +18,12 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// TargetOf returns the cluster of a store as the reader of commits.
-func TargetOf(r state.Reader) intent.Target {
+// TargetOf returns the cluster of a store as the reader of one repository's commits.
+func TargetOf(r state.Reader, submodule string) intent.Target {
 	cluster := cmp.Or(tables.Cluster(r), &object.Cluster{})
-	target := intent.TargetOf(cluster, slices.Collect(state.List[*object.Revision](r, "")))
+	target := intent.TargetOf(cluster, submodule, slices.Collect(state.List[*object.Revision](r, "")))
 	all := slices.Collect(state.List[*corev1.PersistentVolume](r, ""))
-	target.HasNothingToKeep = !slices.ContainsFunc(all, volumes.CanBeKept)
+	target.HasNothingToKeep = submodule != "" || !slices.ContainsFunc(all, volumes.CanBeKept)
 	return target
 }
 
@@ -43,7 +43,7 @@ func (e *syncEnv) printedScope(branch string) trailer.Scope {
 // readIntent reduces the message of a verified commit to what it asks of this cluster.
 func (l *commitLoader) readIntent(ctx context.Context, c *loadedCommit) {
 	view := l.store.View()
-	target := TargetOf(view)
+	target := TargetOf(view, l.submodule)
 	target.Cluster = l.scopeOf(c.branch)
 	commit := intent.Commit{
 		Hash:    c.hash,

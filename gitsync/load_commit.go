@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
-	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -47,6 +46,11 @@ type loadedCommit struct {
 	isEmpty            bool                      // it changes no file
 	isProposal         bool                      // it is only checked, so nothing may be decrypted
 
+	// These say what the revision has of other repositories.
+	spec   object.RevisionSpec  // only Base and Pins count
+	before *object.RevisionSpec // of the revision that was active at the load; nil if nothing was loaded
+	taken  []object.Pin         // see takeHeads
+
 	fetcher   remote.Fetcher
 	inputs    []object.RemoteInput
 	downloads map[string][]byte // the inputs that the store lacks, by digest
@@ -65,7 +69,9 @@ func (l *commitLoader) loadManifests(ctx context.Context, c *loadedCommit) error
 		l.metrics.load.Observe(time.Since(start).Seconds())
 		l.metrics.decoded.Add(float64(l.loader.Stats().Parsed - parsed))
 	}()
-	tree, err := load.Git(c.objects, c.hash, l.Path)
+	trees := l.OpenTrees(l.store.View())
+	defer trees.Close()
+	tree, err := trees.ofCommit(ctx, c)
 	if errors.Is(err, load.ErrNoPath) {
 		// The commit is readable but does not contain the directory. This must reject the commit, not delete
 		// everything.
@@ -73,13 +79,16 @@ func (l *commitLoader) loadManifests(ctx context.Context, c *loadedCommit) error
 		c.problems = []object.Problem{{Path: l.Path, Message: message, Code: object.CodeNoObjects}}
 		return nil
 	}
-	if err != nil {
+	if err != nil || len(c.problems) > 0 {
 		return err
 	}
 	c.unrelated, c.skipped = l.compareWithActive(ctx, c.commit)
 	view := l.store.View()
 	c.isEmpty = changesNoFile(view, c.commit)
-	next := Next{Tree: remote.WithFetcher(tree, c.fetcher), Branch: c.branch, Decrypt: !c.isProposal}
+	next := Next{Tree: remote.WithFetcher(tree, c.fetcher), Decrypt: !c.isProposal}
+	if l.submodule == "" {
+		next.Branch = c.branch
+	}
 	if isNewCommit(view, *c) {
 		next.Accepted = upgrade.Accepted(c.message)
 	}
@@ -101,7 +110,7 @@ func (l *commitLoader) loadManifests(ctx context.Context, c *loadedCommit) error
 			return err
 		}
 	}
-	l.findBuildFiles(ctx, view, c, next.Tree)
+	l.findBuildFiles(ctx, trees, c, next.Tree)
 	c.sourceFiles = sourceFiles(set, c.desired, view)
 	c.lastChanges = l.findLastChanges(ctx, c)
 	return l.checkClusterKey(ctx, tree, c)
@@ -112,7 +121,7 @@ func (l *commitLoader) loadManifests(ctx context.Context, c *loadedCommit) error
 func (l *commitLoader) withCommit(ctx context.Context, tip head, fn func(commit) error) error {
 	err := errors.New("not read")
 	modes := []cacheMode{useCache, rebuildCache}
-	if checks.IsQueued(l.store.View(), tip.hash.String()) { // the branch may have moved on
+	if l.isQueued(l.store.View(), tip) { // the branch may have moved on
 		modes = []cacheMode{cacheOnly, rebuildWithHistory}
 	}
 	for _, mode := range modes {
@@ -124,6 +133,7 @@ func (l *commitLoader) withCommit(ctx context.Context, tip head, fn func(commit)
 			return openErr
 		}
 		c, readErr := readCommit(objects, tip)
+		c.submodule = l.submodule
 		if err = readErr; err == nil {
 			err = fn(c)
 		}

@@ -102,6 +102,9 @@ func (c buildChanges) filesOf(obj object.Object) (files []string, isKnown bool) 
 
 // findLastChanges finds the commits that last changed the files of objects whose declaration is new or changed.
 func (l *commitLoader) findLastChanges(ctx context.Context, c *loadedCommit) map[string]lastChange {
+	if l.submodule != "" {
+		return nil // its head counts as the last change
+	}
 	var groups [][]string
 	for i, stored := range plan.SourcesOf(c.desired, l.store.View()) {
 		if d := &c.desired[i]; stored == nil || !bytes.Equal(stored.Spec.Declared, d.Declared) {

@@ -17,11 +17,24 @@ import (
 // minCheckInterval limits the calls to the Git host's API, however often webhooks arrive.
 const minCheckInterval = 5 * time.Second
 
+func (c Config) checkedRepository() checks.Repository {
+	repo := checks.Repository{Submodule: c.submodule}
+	repo.Own, _ = c.own().Location() // no follower starts with an invalid location
+	if c.submodule != "" {
+		repo.Followed, _ = c.Location()
+	}
+	return repo
+}
+
+func (e *syncEnv) isQueued(r state.Reader, tip head) bool {
+	return checks.IsQueued(r, e.submodule, tip.hash.String())
+}
+
 // dropRewritten removes the queued commits that a force push has taken off the branch. If the history cannot be read,
 // only the head stays.
 func (f *follower) dropRewritten(ctx context.Context, tip head) error {
 	view := f.store.View()
-	if len(checks.Queue(view)) == 0 {
+	if len(checks.Queue(view, f.submodule)) == 0 {
 		return nil
 	}
 	isKept := map[string]bool{tip.hash.String(): true}
@@ -29,7 +42,7 @@ func (f *follower) dropRewritten(ctx context.Context, tip head) error {
 	if err != nil {
 		return err
 	}
-	added, _ := f.commits.history(ctx, objects)(plumbing.NewHash(builds.ActiveCommit(view)), tip.hash)
+	added, _ := f.commits.history(ctx, objects)(plumbing.NewHash(builds.ActiveCommit(view, f.submodule)), tip.hash)
 	for _, c := range added {
 		isKept[c.Hash.String()] = true
 	}
@@ -41,11 +54,11 @@ func (f *follower) dropRewritten(ctx context.Context, tip head) error {
 // advanceQueue asks about the commits that wait for checks, and processes one whose checks have ended. It returns when
 // to continue.
 func (f *follower) advanceQueue(ctx context.Context, tip head) time.Duration {
-	queue := checks.Queue(f.store.View())
+	queue := checks.Queue(f.store.View(), f.submodule)
 	if len(queue) == 0 {
 		return f.handleSuccess(ctx, tip)
 	}
-	if checks.Next(f.store.View()) == "" {
+	if checks.Next(f.store.View(), f.submodule) == "" {
 		if wait := min(minCheckInterval, f.pollInterval()) - time.Since(f.checkedAt); wait > 0 {
 			return min(wait, f.handleSuccess(ctx, tip))
 		}
@@ -55,7 +68,7 @@ func (f *follower) advanceQueue(ctx context.Context, tip head) time.Duration {
 			return f.handleFailure(ctx, "activate", err)
 		}
 	}
-	next := head{tip.branch, plumbing.NewHash(checks.Next(f.store.View()))}
+	next := head{tip.branch, plumbing.NewHash(checks.Next(f.store.View(), f.submodule))}
 	if next.hash.IsZero() {
 		return f.handleSuccess(ctx, tip)
 	}
@@ -71,7 +84,7 @@ func (f *follower) advanceQueue(ctx context.Context, tip head) time.Duration {
 // admit reports whether a commit's checks let it be applied now. Otherwise it records why not, also in result.
 func (a *applier) admit(tx *state.Txn, c *loadedCommit, p *plan.Plan, result *syncResult, now time.Time) bool {
 	decision := checks.Admit(tx, a.OpenChecks, checks.Candidate{
-		Repo:    a.repo,
+		Repo:    a.checkedRepository(),
 		Hash:    c.hash.String(),
 		Tree:    c.tree.String(),
 		Parents: c.parents,

@@ -24,6 +24,13 @@ import (
 
 // recheckActive loads the active commit again, and records both. It reports whether that commit is the head.
 func (f *follower) recheckActive(ctx context.Context, tip head) (isHead bool, notes []object.Problem, err error) {
+	if f.submodule != "" && f.isActive(tip) {
+		return true, nil, nil
+	}
+	if err := f.turn.Acquire(ctx, 1); err != nil {
+		return false, nil, err
+	}
+	defer f.turn.Release(1)
 	notes, err = f.commits.checkUpgrade(ctx)
 	if err != nil || !f.isActive(tip) {
 		return false, notes, err
@@ -32,8 +39,8 @@ func (f *follower) recheckActive(ctx context.Context, tip head) (isHead bool, no
 }
 
 // reload opens a commit that the cluster knows, with the inputs that are in the store.
-func (l *commitLoader) reload(ctx context.Context, known head, mode cacheMode) (loadedCommit, error) {
-	objects, err := l.repository.objects(ctx, known, mode)
+func (l *commitLoader) reload(ctx context.Context, known head) (loadedCommit, error) {
+	objects, err := l.repository.objects(ctx, known, cacheOnly)
 	if err != nil {
 		return loadedCommit{}, err
 	}
@@ -44,7 +51,7 @@ func (l *commitLoader) reload(ctx context.Context, known head, mode cacheMode) (
 // checkPolicies records the violations of the active head. It also fills the loader's cache, so that only changed files
 // are decoded for the next commit. It never fetches, and its only error is errSuperseded.
 func (f *follower) checkPolicies(ctx context.Context, tip head) error {
-	c, err := f.commits.reload(ctx, tip, cacheOnly)
+	c, err := f.commits.reload(ctx, tip)
 	if err == nil {
 		err = f.loadUnlessSuperseded(ctx, &c)
 	}
@@ -58,7 +65,7 @@ func (f *follower) checkPolicies(ctx context.Context, tip head) error {
 		f.log.Warn("the active commit violates policies; it stays active, but the next commit must fix them",
 			"commit", shortHash(c.hash), "problems", len(violations), "first", violations[0].Text())
 	}
-	revision := state.Key{Name: shortHash(c.hash)}
+	revision := state.Key{Name: tables.LastGoodRevision(f.store.View())}
 	err = f.store.Mutate(ctx, func(tx *state.Txn) { state.Edit(tx, revision, c.storeViolations) })
 	if err != nil {
 		f.log.Debug("record the violations", "err", err) // the next leader tries again
@@ -106,22 +113,23 @@ func (l *commitLoader) checkUpgrade(ctx context.Context) (notes []object.Problem
 func (l *commitLoader) findDeferrals(
 	ctx context.Context, view *state.Snapshot, rev *object.Revision, record upgrade.Record,
 ) ([]upgrade.Deferral, []plan.Desired, error) {
-	commit := head{branch: rev.Spec.Branch, hash: plumbing.NewHash(rev.Spec.Commit)}
-	c, err := l.reload(ctx, commit, useCache)
-	if err != nil {
-		c, err = l.reload(ctx, commit, rebuildWithHistory) // the branch may have moved on
+	branch := rev.Spec.Branch
+	if rev.Spec.Submodule != "" {
+		branch = tables.StatusOf(view, "").Branch
 	}
-	if err != nil {
-		return nil, nil, err
-	}
-	tree, err := load.Git(c.objects, c.hash, l.Path)
+	own := l.own()
+	own.Branch = branch
+	trees := own.OpenTrees(view)
+	trees.mayFetch = true // the branch may have moved on
+	defer trees.Close()
+	tree, err := trees.Of(ctx, &rev.Spec, nil)
 	if err != nil {
 		return nil, nil, err
 	}
 	inputs := storedInputs{view, fetcherFunc(l.fetchCommit)}
 	set, problems, err := l.loader.LoadWith(ctx, remote.WithFetcher(tree, inputs), load.Options{
 		Decrypt:   true,
-		Branch:    rev.Spec.Branch,
+		Branch:    branch,
 		Deferrals: record.Deferrals,
 		Accepted:  &load.Accepted{Level: record.Level, MayWaive: func(object.Problem) bool { return true }},
 	})

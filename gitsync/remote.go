@@ -119,6 +119,7 @@ func (s *remoteRepository) lookUpRef(ctx context.Context, branch string) (*refLi
 
 // listAllRefs lists every ref on the host, using go-git.
 func (s *remoteRepository) listAllRefs(ctx context.Context) (*refList, error) {
+	ctx = s.guard.attach(ctx)
 	conn, err := s.connect(ctx)
 	if err != nil {
 		return nil, err

@@ -95,6 +95,26 @@ func (s *remoteRepository) fetch(ctx context.Context, mode cacheMode, wanted []w
 	return &unreachableError{fmt.Errorf("%s: %s was updated during the fetch", s.location, wanted[i].ref.Short())}
 }
 
+// fetchEarlier makes sure that the cache holds a commit, which need not be the head of its branch any more.
+func (s *remoteRepository) fetchEarlier(ctx context.Context, tip head) error {
+	wanted := wantedCommit{branchRef(tip.branch), tip.hash}
+	if err := s.openCache(); err != nil || !s.lacks(wanted) {
+		return err
+	}
+	request := s.requestFor(useCache, nil)
+	request.wants = []plumbing.Hash{tip.hash}
+	if s.fetchRefs(ctx, request) == nil && !s.lacks(wanted) {
+		return nil
+	}
+	request = s.requestFor(rebuildWithHistory, []wantedCommit{wanted}) // some hosts serve only the commits of refs
+	request.haves = nil
+	if err := s.fetchRefs(ctx, request); err != nil || !s.lacks(wanted) {
+		return err
+	}
+	const format = "commit %s is not among the last %d of branch %s: push a commit"
+	return fmt.Errorf(format, shortHash(tip.hash), recentCommits, tip.branch)
+}
+
 func (s *remoteRepository) lacks(wanted wantedCommit) bool {
 	commit, err := object.GetCommit(s.cache.Objects(), wanted.hash)
 	return err != nil || !s.cache.Objects().Has(commit.TreeHash)
@@ -164,6 +184,7 @@ func (s *remoteRepository) cacheConfig() gitcache.Config {
 		Key:        s.CacheKey,
 		Shallow:    !s.needsHistory,
 		Limit:      cmp.Or(s.cacheLimit, gitcache.MaxBytes),
+		Keep:       s.keep,
 	}
 }
 

@@ -32,7 +32,7 @@ func repeatedFailure(r state.Reader, c loadedCommit) (first *object.Revision) {
 		return nil
 	}
 	for rev := range state.List[*object.Revision](r, "") {
-		if !rev.Status.RolledBack || rev.Status.Fallback != cluster.Status.Revision {
+		if !rev.Status.RolledBack || !fellBackToRunning(r, rev, c.submodule) {
 			continue
 		}
 		recorded, ok := state.Get[*object.RevisionPlan](r, state.KeyOf(rev))
@@ -50,11 +50,18 @@ func repeatedFailure(r state.Reader, c loadedCommit) (first *object.Revision) {
 	return first
 }
 
+// fellBackToRunning reports whether a revision of a repository was rolled back to the commit of it that still runs.
+func fellBackToRunning(r state.Reader, rev *object.Revision, submodule string) bool {
+	fallback, ok := state.Get[*object.Revision](r, state.Key{Name: rev.Status.Fallback})
+	running := tables.ActiveRevision(r).Spec.CommitOf(submodule)
+	return ok && rev.Spec.Submodule == submodule && fallback.Spec.CommitOf(submodule) == running
+}
+
 // recordRepeated records that a commit is not deployed, because it would fail as an earlier one did.
 func (a *applier) recordRepeated(tx *state.Txn, c loadedCommit, earlier *object.Revision, now time.Time) {
 	const format = "it was not deployed, because it keeps the change with which commit %s has failed: " +
 		"fix or revert that, or push an empty commit to try again. The failure was: %s"
-	a.recordHead(tx, tables.Cluster(tx), c.head, earlier.Status.Fallback)
+	a.recordHead(tx, tables.Cluster(tx), c.head, tables.LastGoodRevision(tx))
 	putRevision(tx, c, object.RevisionStatus{
 		Phase:      object.RevisionFailed,
 		Message:    fmt.Sprintf(format, display.ShortCommit(earlier.Spec.Commit), earlier.Status.Message),
@@ -73,6 +80,6 @@ func changesNoFile(r state.Reader, c commit) bool {
 	if parent, err := gitobject.GetCommit(c.objects, c.parents[0]); err == nil {
 		return parent.TreeHash == c.tree
 	}
-	parent, ok := state.Get[*object.Revision](r, state.Key{Name: shortHash(c.parents[0])}) // the clone may be shallow
+	parent, ok := tables.RevisionOf(r, c.submodule, c.parents[0].String()) // the clone may be shallow
 	return ok && parent.Spec.Tree == c.tree.String()
 }

@@ -1,6 +1,7 @@
 package gitsync
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -17,47 +18,49 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-const (
-	// RevisionNameLen is the length of a Revision's name, which is a prefix of the commit hash.
-	RevisionNameLen = 12
-	// maxProblems limits the problems stored in the Revision of a rejected commit.
-	maxProblems = 50
-)
+// maxProblems limits the problems stored in the Revision of a rejected commit.
+const maxProblems = 50
 
-// RevisionName returns the name of a commit's Revision. commit is the full hash.
-func RevisionName(commit string) string { return commit[:min(len(commit), RevisionNameLen)] }
+// RevisionName returns the name of the Revision of a commit in the cluster's repository.
+func RevisionName(commit string) string { return object.RevisionName("", commit) }
+
+// status returns what a store knows about the repository.
+func (e *syncEnv) status(r state.Reader) *object.ClusterStatus {
+	return tables.StatusOf(r, e.submodule)
+}
 
 // isActive reports whether the head has been activated already, by this leader or an earlier one. A rejected or held
 // head is tried again: it may be accepted after an upgrade of Mainstay, or after the cluster's state has changed.
 func (e *syncEnv) isActive(tip head) bool {
 	view := e.store.View()
-	return e.isActiveCommit(view, tip) && tables.Cluster(view).Status.Head == tip.hash.String()
+	return e.isActiveCommit(view, tip) && e.status(view).Head == tip.hash.String()
 }
 
 // isActiveCommit is like isActive, but the last head may have been another commit.
 func (e *syncEnv) isActiveCommit(r state.Reader, tip head) bool {
-	cluster := tables.Cluster(r)
-	if cluster == nil || cluster.Status.Repo != e.repo || cluster.Status.Path != e.Path {
+	status, active := e.status(r), tables.ActiveRevision(r)
+	if status.Repo != e.repo || status.Path != e.Path {
 		return false
 	}
-	rev, ok := state.Get[*object.Revision](r, state.Key{Name: shortHash(tip.hash)})
-	return ok && !rev.IsRejectedOrHeld() && cluster.Status.Revision == rev.Name
+	return !active.IsRejectedOrHeld() && active.Spec.CommitOf(e.submodule) == tip.hash.String()
 }
 
 // recordActive records that a commit is active. The commit's plan must already be applied in tx.
 func (a *applier) recordActive(tx *state.Txn, c loadedCommit, p *plan.Plan, now time.Time) {
 	cluster := a.getOrCreateCluster(tx).DeepCopy()
-	name := shortHash(c.hash)
+	name := c.key().Name
 	old, known := state.Get[*object.Revision](tx, state.Key{Name: name})
-	if p.Empty() && known && cluster.Status.Revision == old.Name && !old.IsRejectedOrHeld() {
+	isActive := known && cluster.Status.Revision == old.Name && !old.IsRejectedOrHeld()
+	if isActive && p.Empty() && slices.Equal(old.Spec.Pins, c.spec.Pins) {
 		a.recordHead(tx, cluster, c.head, name) // the branch came back to the active commit
 		return
 	}
-	activation := PrepareActivation(tx, a.store.View(), name, p, now)
+	activation := PrepareActivation(tx, a.store.View(), newRevision(tx, c), p, now)
 	c.baseline = activation.Baseline
 	supersedeOthers(tx, name, now)
 	upgrade.DropDeferrals(tx, name, activation.Fallback)
 	recommendHolding(cluster, &c)
+	cluster.Status.SetFollowed(c.spec.Pins)
 	n := p.Counts
 	putRevision(tx, c, object.RevisionStatus{
 		Phase:       object.RevisionActive,
@@ -98,8 +101,9 @@ func (a *applier) recordRejected(tx *state.Txn, c loadedCommit, problems []objec
 // identical Revision.
 func (a *applier) recordNotApplied(tx *state.Txn, c loadedCommit, active string, outcome object.RevisionStatus) {
 	a.recordHead(tx, a.getOrCreateCluster(tx), c.head, active)
-	c.skipped = slices.DeleteFunc(slices.Clone(c.skipped), func(hash string) bool { return checks.IsQueued(tx, hash) })
-	old, known := state.Get[*object.Revision](tx, state.Key{Name: shortHash(c.hash)})
+	isQueued := func(hash string) bool { return checks.IsQueued(tx, a.submodule, hash) }
+	c.skipped = slices.DeleteFunc(slices.Clone(c.skipped), isQueued)
+	old, known := state.Get[*object.Revision](tx, c.key())
 	if known && old.Status.Phase == outcome.Phase && old.Status.Confirm == outcome.Confirm &&
 		slices.EqualFunc(old.Status.Problems, outcome.Problems, sameLocation) {
 		if old.Status.Message == outcome.Message && slices.Equal(old.Status.Problems, outcome.Problems) {
@@ -148,16 +152,27 @@ func selectProblems(problems []object.Problem) []object.Problem {
 
 func timestamp(t time.Time) *metav1.Time { return &metav1.Time{Time: t.Truncate(time.Second)} }
 
-// putRevision creates or updates a commit's Revision, and gives it the highest sequence number.
-func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
+// newRevision returns a commit's Revision, with the highest sequence number.
+func newRevision(r state.Reader, c loadedCommit) *object.Revision {
 	rev := &object.Revision{Spec: object.RevisionSpec{
 		Commit:     c.hash.String(),
 		Author:     c.author,
 		Subject:    c.subject,
 		CommitTime: metav1.NewTime(c.committedAt),
 		Branch:     c.branch,
-		Sequence:   latestSequence(tx) + 1,
-	}, Status: status}
+		Sequence:   latestSequence(r) + 1,
+		Submodule:  c.submodule,
+		Base:       c.spec.Base,
+		Pins:       c.spec.Pins,
+	}}
+	rev.Name = c.key().Name
+	return rev
+}
+
+// putRevision creates or updates a commit's Revision.
+func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
+	rev := newRevision(tx, c)
+	rev.Status = status
 	// MayDelete needs the same storage format level as HoldDeletions.
 	if cluster := tables.Cluster(tx); cluster != nil && cluster.HoldsDeletions() {
 		rev.Spec.MayDelete = int32(plan.AllowedDeletions(c.message))
@@ -171,13 +186,15 @@ func putRevision(tx *state.Txn, c loadedCommit, status object.RevisionStatus) {
 	if tables.Level(tx) >= object.RemoteLevel && status.Phase != object.RevisionRejected {
 		rev.Spec.Inputs = c.inputs
 	}
-	rev.Name = shortHash(c.hash)
 	old, known := state.Get[*object.Revision](tx, state.KeyOf(rev))
 	if known {
 		rev.ObjectMeta = *old.ObjectMeta.DeepCopy()
 	}
 	if status.Phase == object.RevisionActive {
 		c.upgrade.StoreIn(rev)
+	} else { // it may still be a fallback
+		earlier := cmp.Or(old, &object.Revision{})
+		rev.Spec.Base, rev.Spec.Pins = earlier.Spec.Base, earlier.Spec.Pins
 	}
 	rev.SetNotes(c.notes)
 	rev.SetRequestedDeletions(c.requestedDeletions)
@@ -245,14 +262,15 @@ func requireCluster(tx *state.Txn) {
 // recordHead writes the status of cluster, with the repository's head and the name of the active revision.
 func (e *syncEnv) recordHead(tx *state.Txn, cluster *object.Cluster, tip head, active string) {
 	changed := cluster.DeepCopy()
-	s := &changed.Status
-	s.Repo, s.Path = e.repo, e.Path
-	s.Branch, s.Head = tip.branch, tip.hash.String()
-	s.Revision = active
-	s.Error, s.ErrorAt = "", nil
-	s.Waiting = nil
-	if s.Repo != OwnRepository {
-		apimeta.RemoveStatusCondition(&s.Conditions, object.RepositoryNearlyFull)
+	changed.Status.Revision = active
+	changed.Status.Edit(e.submodule, func(s *object.ClusterStatus) {
+		s.Repo, s.Path = e.repo, e.Path
+		s.Branch, s.Head = tip.branch, tip.hash.String()
+		s.Error, s.ErrorAt = "", nil
+		s.Waiting = nil
+	})
+	if changed.Status.Repo != OwnRepository {
+		apimeta.RemoveStatusCondition(&changed.Status.Conditions, object.RepositoryNearlyFull)
 	}
 	tx.SetStatus(changed)
 }
@@ -261,13 +279,13 @@ func (e *syncEnv) recordHead(tx *state.Txn, cluster *object.Cluster, tip head, a
 func (e *syncEnv) updateStatus(ctx context.Context, change func(*object.ClusterStatus)) error {
 	return e.store.Mutate(ctx, func(tx *state.Txn) {
 		e.getOrCreateCluster(tx)
-		tables.UpdateClusterStatus(tx, change)
+		tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) { s.Edit(e.submodule, change) })
 	})
 }
 
 // clearError clears the Cluster's error once the repository can be read again.
 func (e *syncEnv) clearError(ctx context.Context, tip head) error {
-	if c := tables.Cluster(e.store.View()); c == nil || c.Status.Error == "" && c.Status.Waiting == nil {
+	if status := e.status(e.store.View()); status.Error == "" && status.Waiting == nil {
 		return nil
 	}
 	return e.updateStatus(ctx, func(status *object.ClusterStatus) {

@@ -33,7 +33,7 @@ type effectJob struct {
 // pending simulation, or nil.
 func (a *applier) recordPlan(tx *state.Txn, c loadedCommit, p *plan.Plan, deletes []string) *effectJob {
 	before := a.store.View()
-	rev, ok := state.Get[*object.Revision](tx, state.Key{Name: shortHash(c.hash)})
+	rev, ok := state.Get[*object.Revision](tx, c.key())
 	if !ok {
 		return nil // tx has failed
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -52,10 +53,25 @@ func RollBack(tx *state.Txn, failed *object.Revision, culprits []object.Subject,
 		volumes.CancelDeletions(tx, since.Time)
 	}
 	cancelTransfersAfter(tx, fallback, culprits, now)
+	target := reactivated(tx, fallback, failed, &p, now)
+	tx.Update(target)
+	tx.SetStatus(target)
+	cluster := tables.Cluster(tx).DeepCopy()
+	cluster.Status.Revision = fallback.Name
+	cluster.Status.SetFollowed(fallback.Spec.Pins)
+	tx.SetStatus(cluster)
+}
+
+// reactivated returns the fallback of a failed revision after the rollback, whose plan is p.
+func reactivated(tx *state.Txn, fallback, failed *object.Revision, p *plan.Plan, now time.Time) *object.Revision {
 	target := fallback.DeepCopy()
+	target.Spec.Sequence = latestSequence(tx) + 1
+	if fallback.Status.Phase == object.RevisionFailed && submodules.StartsAfresh(fallback, failed.Spec.Submodule) {
+		target.Status.Fallback = fallback.Name
+		return target // this rollback has not repaired the other repository (P15)
+	}
 	target.SetRequestedDeletions(object.RequestedDeletions{}) // a commit message takes effect only once
 	target.SetBaseline(plan.RollbackBaseline(tx, failed))
-	target.Spec.Sequence = latestSequence(tx) + 1
 	target.Status = object.RevisionStatus{
 		Phase:       object.RevisionActive,
 		FetchedAt:   fallback.Status.FetchedAt,
@@ -64,15 +80,11 @@ func RollBack(tx *state.Txn, failed *object.Revision, culprits []object.Subject,
 		Changed:     int32(p.Counts.Changed + p.Counts.Replaced),
 		Deleted:     int32(p.Counts.Deleted),
 		Untouched:   int32(p.Counts.Untouched),
-		Parts:       partsToStore(tx, &p),
+		Parts:       partsToStore(tx, p),
 		Fallback:    fallback.Name,
 		Untried:     fallback.Status.Untried,
 	}
-	tx.Update(target)
-	tx.SetStatus(target)
-	cluster := tables.Cluster(tx).DeepCopy()
-	cluster.Status.Revision = fallback.Name
-	tx.SetStatus(cluster)
+	return target
 }
 
 // rollbackTarget returns the revision to roll back to if the commit after active fails. It returns "" if no revision is
@@ -91,16 +103,18 @@ func rollbackTarget(active *object.Revision) string {
 // prepareRollback returns the fallback of a new revision, and saves the declarations that the plan replaces. Call it
 // after the plan is applied in tx, since the plan may change spec.rollbackOnFailure. Call it before the new Revision is
 // stored.
-func prepareRollback(tx *state.Txn, name string, p *plan.Plan) string {
+func prepareRollback(tx *state.Txn, rev *object.Revision, p *plan.Plan) string {
 	target := ""
 	active, ok := state.Get[*object.Revision](tx, state.Key{Name: tables.LastGoodRevision(tx)})
 	if cluster := tables.Cluster(tx); ok && cluster != nil && cluster.RollsBackOnFailure() {
 		target = rollbackTarget(active)
-		if continuesObservation(active, p) && state.Len[*object.LastGood](tx) > 0 {
+		if submodules.StartsAfresh(active, rev.Spec.Submodule) {
+			target = active.Name
+		} else if continuesObservation(active, p) && state.Len[*object.LastGood](tx) > 0 {
 			target = active.Status.Fallback
 		}
 	}
-	hasFallback := target != "" && target != name
+	hasFallback := target != "" && target != rev.Name
 	if !hasFallback || target == active.Name { // what was saved while the active revision was observed is outdated
 		tables.DeleteLastGood(tx)
 	}
@@ -119,10 +133,10 @@ func continuesObservation(active *object.Revision, p *plan.Plan) bool {
 
 // wasRolledBack reports whether a commit has failed and must not be tried again.
 func (a *applier) wasRolledBack(r state.Reader, c loadedCommit) bool {
-	rev, ok := state.Get[*object.Revision](r, state.Key{Name: shortHash(c.hash)})
+	rev, ok := state.Get[*object.Revision](r, c.key())
 	if !ok || !rev.Status.RolledBack {
 		return false
 	}
-	cluster := tables.Cluster(r)
-	return cluster.Status.Repo == a.repo && cluster.Status.Path == a.Path
+	status := a.status(r)
+	return status.Repo == a.repo && status.Path == a.Path
 }

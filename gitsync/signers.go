@@ -10,7 +10,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	"github.com/go-git/go-git/v5/plumbing/storer"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/checks"
+	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -65,13 +65,14 @@ func (l *commitLoader) verifyCommit(ctx context.Context, c *loadedCommit) error 
 		return err
 	}
 	snap := l.store.View()
-	known, isKnown := state.Get[*object.Revision](snap, state.Key{Name: shortHash(c.hash)})
+	known, isKnown := state.Get[*object.Revision](snap, c.key())
 	if isKnown && known.Spec.Commit != c.hash.String() {
 		return fmt.Errorf("commit %s: %w", c.hash, errNameTaken)
 	}
-	c.lastVerified = lastVerifiedCommit(snap)
+	running := builds.ActiveCommit(snap, l.submodule)
+	c.lastVerified = cmp.Or(l.status(snap).Verified, running) // "" in a new cluster
 	// The branch may always return to the active commit, even to one from before --signers was set.
-	isActive := isKnown && !known.IsRejectedOrHeld() && known.Name == tables.LastGoodRevision(snap)
+	isActive := isKnown && !known.IsRejectedOrHeld() && known.Spec.Commit == running
 	signer, err := signers.Head(ctx, c.objects, c.hash)
 	untrusted := errors.As(err, new(*verify.UntrustedError))
 	switch {
@@ -90,22 +91,10 @@ func (l *commitLoader) verifyCommit(ctx context.Context, c *loadedCommit) error 
 	if signer.Merge {
 		c.ignoreTrailers()
 	}
-	if isActive || checks.IsQueued(snap, c.hash.String()) { // a queued commit was no replay when it was the head
+	if isActive || l.isQueued(snap, c.head) { // a queued commit was no replay when it was the head
 		return nil
 	}
 	return l.checkReplay(ctx, c)
-}
-
-// lastVerifiedCommit returns the commit from which a head must descend, or "" in a new cluster. Until a head has been
-// verified, that is the active commit.
-func lastVerifiedCommit(r state.Reader) string {
-	if cluster := tables.Cluster(r); cluster != nil && cluster.Status.Verified != "" {
-		return cluster.Status.Verified
-	}
-	if active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)}); ok {
-		return active.Spec.Commit
-	}
-	return ""
 }
 
 // checkReplay rejects a trusted commit that neither descends from the last verified commit nor names it in a trailer.
@@ -147,17 +136,17 @@ func (c *loadedCommit) ignoreTrailers() {
 
 // recordVerification stores the commit from which the next head must descend. A leader without signers clears it when
 // it activates a commit, so that verification later resumes from the commit that is active then.
-func recordVerification(tx *state.Txn, c loadedCommit) {
+func (a *applier) recordVerification(tx *state.Txn, c loadedCommit) {
 	cluster := tables.Cluster(tx)
 	if cluster == nil || cluster.Status.Level < object.SecretsLevel {
 		return
 	}
 	verified := c.lastVerified
-	if cluster.Status.Revision != shortHash(c.hash) {
-		verified = cmp.Or(verified, cluster.Status.Verified)
+	if cluster.Status.Revision != c.key().Name {
+		verified = cmp.Or(verified, a.status(tx).Verified)
 	}
 	changed := cluster.DeepCopy()
-	changed.Status.Verified = verified
+	changed.Status.Edit(a.submodule, func(s *object.ClusterStatus) { s.Verified = verified })
 	tx.SetStatus(changed)
 }
 

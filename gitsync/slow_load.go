@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -26,7 +25,7 @@ var errSuperseded = errors.New("the branch has a newer head")
 
 // loadHead is loadManifests for the head. It returns errSuperseded if the branch moves during a slow load.
 func (f *follower) loadHead(ctx context.Context, c *loadedCommit) error {
-	if checks.IsQueued(f.store.View(), c.hash.String()) { // a newer head would have to wait for its own checks
+	if f.isQueued(f.store.View(), c.head) { // a newer head would have to wait for its own checks
 		return f.commits.loadManifests(ctx, c)
 	}
 	loading, cancel := context.WithCancel(ctx)

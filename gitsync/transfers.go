@@ -36,8 +36,8 @@ func (a *applier) requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan
 // skippedTransfers returns a note for each of the volumeTrailers in the commits that a head has brought along: earlier
 // commits of its push, the heads of merged branches, and commits that were rejected or held.
 func skippedTransfers(r state.Reader, c *loadedCommit, own trailer.Scope) (notes []object.Problem) {
-	active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)})
-	if !ok {
+	active, ok := tables.RunningRevision(r, "")
+	if !ok || c.submodule != "" {
 		return nil
 	}
 	known := volumeTrailers(c.message, own)

@@ -18,6 +18,7 @@ import (
 // dial starts git-upload-pack on the host. knownURL is the url of an earlier connection that spoke version 2, or "".
 // With it, there is no advertisement. The caller must close the connection.
 func (s *remoteRepository) dial(ctx context.Context, knownURL string) (uploadPackConn, error) {
+	ctx = s.guard.attach(ctx)
 	conn, err := s.connect(ctx)
 	if err != nil {
 		return uploadPackConn{}, err
@@ -128,6 +129,7 @@ func doGitRequest(
 		}
 		return nil
 	}}
+	client.Transport = transportOf(ctx)
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err

@@ -23,10 +23,10 @@ func allowedDeletes(r state.Reader, c loadedCommit) (allowed, kept []string) {
 // isNewCommit reports whether it is certain that a commit's message has not taken effect before.
 func isNewCommit(r state.Reader, c loadedCommit) bool {
 	var active *object.Revision
-	if cluster := tables.Cluster(r); cluster != nil {
-		active, _ = state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
+	if tables.StatusOf(r, "").Revision != "" {
+		active, _ = tables.RunningRevision(r, c.submodule)
 	}
-	ownRevision, _ := state.Get[*object.Revision](r, state.Key{Name: shortHash(c.hash)})
+	ownRevision, _ := state.Get[*object.Revision](r, c.key())
 	return plan.MayDeleteData(c.committedAt, ownRevision, active)
 }
 

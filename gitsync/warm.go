@@ -3,10 +3,12 @@ package gitsync
 import (
 	"context"
 	"log/slog"
+	"sync"
+	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
 
-	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -22,9 +24,15 @@ func WarmCache(ctx context.Context, c Config, store *state.Store) error {
 		return err
 	}
 	defer f.repository.Close()
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	running.Go(func() { f.warmSubmodules(ctx) })
 	for {
 		seen := tables.Cluster(store.View())
 		f.warmHead(ctx)
+		_ = f.keepRunningCommit(ctx)
 		changed := func(r state.Reader) bool { return tables.Cluster(r) != seen }
 		if store.AwaitFor(ctx, min(f.pollInterval(), DefaultPoll), changed) != nil || ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -45,7 +53,9 @@ func (f *follower) warmHead(ctx context.Context) {
 		return
 	}
 	err := f.commits.withCommit(ctx, tip, func(c commit) error {
-		tree, err := load.Git(c.objects, c.hash, f.Path)
+		trees := f.OpenTrees(snap)
+		defer trees.Close()
+		tree, err := trees.Of(ctx, trees.Next(c.hash), c.objects)
 		if err == nil {
 			next := Next{Tree: remote.WithFetcher(tree, storedInputs{view: snap}), Decrypt: true}
 			_, _, _, err = LoadNext(ctx, f.Loader, next, snap)
@@ -55,4 +65,24 @@ func (f *follower) warmHead(ctx context.Context) {
 	if err == nil {
 		f.syncedHead = tip.hash
 	}
+}
+
+// warmSubmodules keeps a copy of the running commit of each followed submodule, until ctx is done. So a new leader can
+// deploy the others while one of them is unreachable.
+func (f *follower) warmSubmodules(ctx context.Context) {
+	f.submodules.OnChange = func(r state.Reader) {
+		f.removeUnusedCaches(r)
+		f.submodules.WakeAll()
+	}
+	_ = f.submodules.Run(ctx, f.store, func(ctx context.Context, pin object.Pin, wake chan struct{}) {
+		sub, err := newFollower(f.For(pin), f.store, nil, f.log)
+		for err == nil && ctx.Err() == nil {
+			_ = sub.keepRunningCommit(ctx) // the leader reports errors
+			select {
+			case <-wake:
+			case <-time.After(f.pollInterval()):
+			case <-ctx.Done():
+			}
+		}
+	})
 }

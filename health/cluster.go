@@ -74,18 +74,38 @@ func judgeRefusedNode(in *inputs, subject Ref) verdict {
 	return v
 }
 
-func judgeRepository(in *inputs, subject Ref) verdict {
-	const command = "mainstay status"
-	cluster := tables.Cluster(in.view)
-	if cluster == nil {
-		return verdict{}
+// eachRepository returns a check that reports the first repository with a problem: the cluster's, or a followed one.
+func eachRepository(check func(in *inputs, subject Ref, submodule string) verdict) func(*inputs, Ref) verdict {
+	return func(in *inputs, subject Ref) (v verdict) {
+		var recheckAt time.Time
+		for _, submodule := range tables.StatusOf(in.view, "").Submodules() {
+			v = check(in, subject, submodule)
+			recheckAt = earliest(recheckAt, v.recheckAt)
+			if v.State.IsFailing() {
+				break
+			}
+		}
+		v.recheckAt = recheckAt
+		return v
 	}
-	status := &cluster.Status
+}
+
+// ofSubmodule returns the words that follow a commit, a branch or a repository if it is not the cluster's own.
+func ofSubmodule(submodule string) string {
+	if submodule == "" {
+		return ""
+	}
+	return " of " + submodule
+}
+
+func judgeRepository(in *inputs, subject Ref, submodule string) verdict {
+	const command = "mainstay status"
+	status := tables.StatusOf(in.view, submodule)
 	if status.Error != "" && status.ErrorAt != nil {
 		if deadline := status.ErrorAt.Add(fetchGrace); in.now.Before(deadline) {
 			return verdict{recheckAt: deadline}
 		}
-		text := withDetail("the repository cannot be read", status.Error)
+		text := withDetail("the repository"+ofSubmodule(submodule)+" cannot be read", status.Error)
 		v := newAdvisory(subject, ReasonRepositoryUnreadable, text, command)
 		v.Since = status.ErrorAt.Time
 		return v
@@ -94,7 +114,8 @@ func judgeRepository(in *inputs, subject Ref) verdict {
 		if deadline := w.Since.Add(fetchGrace); in.now.Before(deadline) {
 			return verdict{recheckAt: deadline}
 		}
-		text := withDetail("commit "+display.ShortCommit(w.Commit)+" is waiting for "+display.OneLine(w.Host), w.Reason)
+		commit := display.ShortCommit(w.Commit) + ofSubmodule(submodule)
+		text := withDetail("commit "+commit+" is waiting for "+display.OneLine(w.Host), w.Reason)
 		v := newAdvisory(subject, reasonCommitWaiting, text, command)
 		v.Since = w.Since.Time
 		return v
@@ -110,15 +131,15 @@ func judgeRepository(in *inputs, subject Ref) verdict {
 // judgeRevision checks whether the cluster has refused to run the head of its branch, or to roll it back. The details
 // of a Revision need more permissions than its phase, so the text has none.
 func judgeRevision(in *inputs, r *object.Revision) verdict {
-	cluster := tables.Cluster(in.view)
-	if cluster == nil || cluster.Status.Head != r.Spec.Commit {
+	status := tables.StatusOf(in.view, r.Spec.Submodule)
+	if status.Head != r.Spec.Commit {
 		return verdict{}
 	}
 	var reason, outcome string
 	switch {
 	case r.Status.Phase == object.RevisionRejected:
 		reason, outcome = reasonCommitRejected, "was rejected"
-		if queued := cluster.Status.QueuedCommit(r.Spec.Commit); queued != nil && queued.IsRed() {
+		if queued := status.QueuedCommit(r.Spec.Commit); queued != nil && queued.IsRed() {
 			outcome += ", because of a check"
 		}
 	case r.Status.Phase == object.RevisionHeld:
@@ -133,7 +154,8 @@ func judgeRevision(in *inputs, r *object.Revision) verdict {
 	default:
 		return verdict{}
 	}
-	text := fmt.Sprintf("commit %s, the head of the branch, %s", display.ShortCommit(r.Spec.Commit), outcome)
+	commit := display.ShortCommit(r.Spec.Commit) + ofSubmodule(r.Spec.Submodule)
+	text := fmt.Sprintf("commit %s, the head of the branch, %s", commit, outcome)
 	v := newAdvisory(RefOf(r), reason, text, "mainstay wait --commit "+display.ShortCommit(r.Spec.Commit))
 	if r.Status.RolledBack && !r.RepeatsFailure() {
 		v.Steps[0].Command = "mainstay logs --commit " + display.ShortCommit(r.Spec.Commit)

@@ -20,12 +20,8 @@ var checkGrace = map[object.CheckState]time.Duration{
 }
 
 // judgeQueue looks for a commit that may wait for spec.checks forever.
-func judgeQueue(in *inputs, subject Ref) (v verdict) {
-	cluster := tables.Cluster(in.view)
-	if cluster == nil {
-		return v
-	}
-	for _, q := range cluster.Status.Queue {
+func judgeQueue(in *inputs, subject Ref, submodule string) (v verdict) {
+	for _, q := range tables.StatusOf(in.view, submodule).Queue {
 		grace, isWaiting := checkGrace[q.State]
 		if !isWaiting {
 			continue
@@ -35,7 +31,8 @@ func judgeQueue(in *inputs, subject Ref) (v verdict) {
 			continue
 		}
 		const format = "commit %s is not deployed, because %s. Check your CI and spec.checks, or %s"
-		text := fmt.Sprintf(format, display.ShortCommit(q.Commit), display.OneLine(q.Text()), trailer.SkipChecksAdvice)
+		commit := display.ShortCommit(q.Commit) + ofSubmodule(submodule)
+		text := fmt.Sprintf(format, commit, display.OneLine(q.Text()), trailer.SkipChecksAdvice)
 		v = newAdvisory(subject, reasonCheckOverdue, text, "mainstay status")
 		v.Since = q.Since.Time
 		return v

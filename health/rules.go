@@ -51,8 +51,8 @@ var rules = []rule{
 
 	{kindCluster, always(clusterPart(partStartup)), judgeStartup},
 	{kindCluster, always(clusterPart(partIdentity)), judgeRefusedNode},
-	{kindCluster, always(clusterPart(partRepository)), judgeRepository},
-	{kindCluster, always(clusterPart(partChecks)), judgeQueue},
+	{kindCluster, always(clusterPart(partRepository)), eachRepository(judgeRepository)},
+	{kindCluster, always(clusterPart(partChecks)), eachRepository(judgeQueue)},
 	{kindCluster, always(clusterPart(partCA)), judgeAuthority},
 	{kindCluster, always(clusterPart(partKey)), judgeExposedKeys},
 	partRule(encryptionOf, judgeEncryption),

@@ -81,6 +81,7 @@ func RollbackBaseline(r state.Reader, failed *object.Revision) (b object.Baselin
 	}
 	undone := failed.Baseline()
 	b.Unaffected = undone.Unaffected
+	b.Only, b.Except = undone.Only, undone.Except
 	for _, e := range undone.Expected {
 		if !e.New {
 			e.Lines = nil

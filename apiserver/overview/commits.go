@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -24,14 +25,25 @@ type Repository struct {
 	ActiveRevision string         `json:"inForce"` // the name of a Commit
 	Error          string         `json:"error,omitempty"`
 	Queue          []QueuedCommit `json:"queue,omitempty"` // newest first
+	Followed       []Followed     `json:"followed,omitempty"`
+}
+
+// Followed is the repository of a submodule in spec.follow.
+type Followed struct {
+	Name     string `json:"name"`
+	Location string `json:"location"`
+	Branch   string `json:"branch"`
+	Running  string `json:"running,omitempty"`
+	Error    string `json:"error,omitempty"`
 }
 
 // QueuedCommit is a commit that waits for its checks.
 type QueuedCommit struct {
-	Commit string `json:"commit"`
-	Text   string `json:"text"`
-	Link   string `json:"link,omitempty"`
-	IsRed  bool   `json:"red,omitempty"`
+	Commit    string `json:"commit"`
+	Text      string `json:"text"`
+	Link      string `json:"link,omitempty"`
+	Submodule string `json:"submodule,omitempty"`
+	IsRed     bool   `json:"red,omitempty"`
 }
 
 // Commit summarizes a Revision. It omits the problems, which can be long; Details includes them.
@@ -69,9 +81,17 @@ func repositoryOf(o *Objects) Commits {
 			ActiveRevision: c.Status.Revision,
 			Error:          c.Status.Error,
 		}
-		for _, q := range slices.Backward(c.Status.Queue) {
-			queued := QueuedCommit{q.Commit, q.Summary(), q.Link, q.IsRed()}
-			out.Repository.Queue = append(out.Repository.Queue, queued)
+		for _, submodule := range c.Status.Submodules() {
+			for _, q := range slices.Backward(c.Status.Of(submodule).Queue) {
+				queued := QueuedCommit{q.Commit, q.Summary(), q.Link, submodule, q.IsRed()}
+				out.Repository.Queue = append(out.Repository.Queue, queued)
+			}
+		}
+		active, _ := get[*object.Revision](o, "", c.Status.Revision)
+		for _, f := range c.Status.Followed {
+			running := cmp.Or(active, &object.Revision{}).Spec.Pin(f.Name).Commit
+			followed := Followed{f.Name, f.Repo, f.Branch, running, f.Error}
+			out.Repository.Followed = append(out.Repository.Followed, followed)
 		}
 	}
 	return out
@@ -85,7 +105,7 @@ func (v *Viewer) commitOf(r *object.Revision) Commit {
 	if c.Message == "" && len(c.Problems) > 0 {
 		c.Message = c.Problems[0].Text()
 	}
-	c.Problems = nil
+	c.Problems, c.Pins = nil, nil
 	if c.Phase == object.RevisionActive {
 		v.addRollout(&c)
 	}
@@ -128,11 +148,12 @@ func (v *Viewer) CommitPage(plans *PlanCache, prefix string) (page CommitPage, e
 	if page.Details, err = detailsOf(v.Objects, plans, prefix); err != nil {
 		return CommitPage{}, err
 	}
+	hash, _, _ := strings.Cut(prefix, "-")
 	page.Commits = repositoryOf(v.Objects)
-	page.Builds = buildsOf(v.Objects, prefix)
+	page.Builds = buildsOf(v.Objects, hash)
 	isActive := false
 	for r := range list[*object.Revision](v.Objects, "") {
-		if strings.HasPrefix(r.Spec.Commit, prefix) {
+		if isNamedBy(r, prefix) && page.Commits.Commits == nil {
 			page.Commits.Commits = []Commit{v.commitOf(r)}
 			isActive = page.Repository != nil && page.Repository.ActiveRevision == r.Name
 		}
@@ -142,7 +163,7 @@ func (v *Viewer) CommitPage(plans *PlanCache, prefix string) (page CommitPage, e
 		if !named[health.RefOf(obj)] {
 			continue
 		}
-		if source, ok := v.Objects.sourceOf(obj); isActive || ok && strings.HasPrefix(source.Spec.Commit, prefix) {
+		if source, ok := v.Objects.sourceOf(obj); isActive || ok && strings.HasPrefix(source.Spec.Commit, hash) {
 			page.Workloads = append(page.Workloads, v.workloadItem(obj))
 		}
 	}

@@ -56,10 +56,16 @@ type record struct {
 	Plan     *object.RevisionPlan
 }
 
+// isNamedBy reports whether a text is the name of a revision, or begins its hash. Only the name tells two submodules
+// with the same commit apart.
+func isNamedBy(r *object.Revision, text string) bool {
+	return r.Name == text || strings.HasPrefix(r.Spec.Commit, text)
+}
+
 // recordOf returns the record of the commit whose hash starts with prefix.
 func recordOf(view *state.Snapshot, prefix string) record {
 	for revision := range state.List[*object.Revision](view, "") {
-		if strings.HasPrefix(revision.Spec.Commit, prefix) && revision.Status.Phase != object.RevisionRejected {
+		if isNamedBy(revision, prefix) && revision.Status.Phase != object.RevisionRejected {
 			recorded, _ := state.Get[*object.RevisionPlan](view, state.KeyOf(revision))
 			return record{Revision: revision, Plan: recorded}
 		}
@@ -76,7 +82,7 @@ func detailsOf(o *Objects, plans *PlanCache, prefix string) (Details, error) {
 	d := Details{Partial: !o.Allows("list", "*", "*", ""), Plan: plans.plan, Effect: plans.effect}
 	seesRevision := false
 	for revision := range list[*object.Revision](o, "") {
-		if strings.HasPrefix(revision.Spec.Commit, prefix) {
+		if isNamedBy(revision, prefix) {
 			seesRevision, d.Problems = true, revision.Status.Problems
 			d.Earlier = record.Plan != nil && record.Plan.Spec.Sequence != revision.Spec.Sequence
 		}

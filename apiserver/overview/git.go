@@ -1,11 +1,11 @@
 package overview
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/mainstay-cluster/mainstay/forge"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
@@ -15,7 +15,30 @@ type GitHost struct {
 	forge.Pages
 	Active string `json:"active,omitempty"` // the commit in which Sources locate their objects
 	// Remote holds the beginnings of the paths of files that come from other repositories.
-	Remote []string `json:"remote,omitempty"`
+	Remote   []string       `json:"remote,omitempty"`
+	Followed []FollowedHost `json:"followed,omitempty"`
+}
+
+// FollowedHost is like GitHost for a submodule in spec.follow. It has no Pages if its host is not known.
+type FollowedHost struct {
+	forge.Pages
+	Path    string   `json:"path"`
+	Active  string   `json:"active"`
+	Commits []string `json:"commits"` // abbreviated; those that the cluster remembers
+}
+
+func followedHosts(o *Objects, cluster *object.Cluster, pins []object.Pin) (hosts []FollowedHost) {
+	for _, pin := range pins {
+		host := FollowedHost{Path: pin.Path, Active: pin.Commit, Commits: []string{display.ShortCommit(pin.Commit)}}
+		host.Pages, _ = forge.AddressOf(cluster, pin.Name()).Pages(pin.Branch)
+		for r := range list[*object.Revision](o, "") {
+			if r.Spec.Submodule == pin.Name() {
+				host.Commits = append(host.Commits, display.ShortCommit(r.Spec.Commit))
+			}
+		}
+		hosts = append(hosts, host)
+	}
+	return hosts
 }
 
 // gitHostOf returns nil if the host is not known, or the user may not list the Cluster and its Revisions.
@@ -24,14 +47,13 @@ func gitHostOf(o *Objects) *GitHost {
 		return nil
 	}
 	for cluster := range list[*object.Cluster](o, "") {
-		declared := cmp.Or(cluster.Spec.Forge, &object.ForgeSpec{})
-		pages, ok := forge.ResolveAddress(cluster.Status.Repo, declared.Kind, declared.URL).Pages(cluster.Status.Branch)
+		pages, ok := forge.AddressOf(cluster, "").Pages(cluster.Status.Branch)
 		if !ok {
 			return nil
 		}
 		host := &GitHost{Pages: pages, Remote: remotePaths(o)}
 		if active, ok := get[*object.Revision](o, "", cluster.Status.Revision); ok {
-			host.Active = active.Spec.Commit
+			host.Active, host.Followed = active.Spec.BaseCommit(), followedHosts(o, cluster, active.Spec.Pins)
 		}
 		return host
 	}

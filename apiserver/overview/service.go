@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -129,7 +130,9 @@ func deploysOf(o *Objects, workload object.Object, pods []Pod) (deploys []Deploy
 		if origin.Since > 0 {
 			d.Time = time.Unix(origin.Since, 0)
 		}
-		if r, ok := get[*object.Revision](o, "", d.Commit); ok {
+		own, _ := get[*object.Revision](o, "", d.Commit)
+		followed, _ := get[*object.Revision](o, "", object.RevisionName(workload.GetNamespace(), d.Commit))
+		if r := cmp.Or(followed, own); r != nil {
 			d.Subject, d.Phase = r.Spec.Subject, r.Status.Phase
 		}
 		d.Live = isLive[d.Commit]

@@ -3,6 +3,7 @@ package podlogs
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/apiserver/auth"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/timeline"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -35,6 +37,8 @@ func (x *Index) periodOf(r *http.Request, view state.Reader, commit string) (per
 			found = append(found, revision)
 		}
 	}
+	timeline.SortNewestFirst(found) // two submodules may have had the same commit
+	found = slices.CompactFunc(found, func(a, b *object.Revision) bool { return a.Spec.Commit == b.Spec.Commit })
 	switch {
 	case len(found) == 0:
 		return period{}, commitError("the cluster does not know commit %q: see `mainstay get revisions`", commit)

@@ -52,18 +52,12 @@ type Reader struct {
 	Namespace string
 	fetcher   *fetch.User
 	loader    load.Loader
+	mounts    remote.Mounts // may be nil
 }
 
 // NewReader returns a Reader for the manifests in a directory of repo.
 func NewReader(repo *git.Repository, dir string, fetcher *fetch.User) *Reader {
 	return &Reader{Repo: repo, dir: worktree.CleanDir(dir), fetcher: fetcher}
-}
-
-// ReadAs makes the Reader take a cluster's repository and branch for the commit itself, as that cluster does.
-func (r *Reader) ReadAs(cluster *object.Cluster) *Reader {
-	r.loader.OwnURLs = []string{cluster.Status.Repo}
-	r.loader.LocalBranch = cluster.Status.Branch
-	return r
 }
 
 // OpenCommits opens the local repository and resolves ref. An empty ref means the cluster's active commit.
@@ -112,10 +106,14 @@ func (r *Reader) fillFromCluster(ctx context.Context, c *client.Client, ref, dir
 	if err := CheckRepository(ctx, c, "Run this command in a clone of that repository."); err != nil {
 		return "", err
 	}
+	if len(SubmodulesOf(".", &cluster.Status)) > 0 {
+		const text = "this is a followed repository: run this command in a clone of %s"
+		return "", fmt.Errorf(text, output.OneLine(cluster.Status.Repo))
+	}
 	if dir == "" {
 		r.dir = worktree.CleanDir(cluster.Status.Path)
 	}
-	if ref != "" {
+	if ref != "" && len(cluster.Status.Followed) == 0 {
 		return ref, nil
 	}
 	if cluster.Status.Revision == "" {
@@ -125,11 +123,15 @@ func (r *Reader) fillFromCluster(ctx context.Context, c *client.Client, ref, dir
 	if err != nil {
 		return "", err
 	}
-	if !worktree.HasCommit(r.Repo, revision.Spec.Commit) {
-		return "", fmt.Errorf("the cluster's active commit %s is not in the local repository: run `git fetch`",
-			display.ShortCommit(revision.Spec.Commit))
+	r.mounts = Running{&cluster.Status, revision.Spec, ".", r.fetcher}.Mount
+	if ref != "" {
+		return ref, nil
 	}
-	return revision.Spec.Commit, nil
+	if !worktree.HasCommit(r.Repo, revision.Spec.BaseCommit()) {
+		return "", fmt.Errorf("the cluster's active commit %s is not in the local repository: run `git fetch`",
+			display.ShortCommit(revision.Spec.BaseCommit()))
+	}
+	return revision.Spec.BaseCommit(), nil
 }
 
 // Commit returns the commit that ref names.
@@ -162,6 +164,7 @@ func (r *Reader) Load(ctx context.Context, c *gitobject.Commit) (load.Set, []obj
 	if err != nil {
 		return load.Set{}, nil, err
 	}
+	tree = remote.WithMounts(tree, r.mounts)
 	return r.loader.LoadWith(ctx, remote.WithFetcher(tree, r.fetcher), load.Lenient())
 }
 
@@ -293,7 +296,7 @@ func CheckRepository(ctx context.Context, c *client.Client, hint string) error {
 	if err != nil || cluster.Status.Repo == "" || worktree.HasAddress(repo, cluster.Status.Repo) {
 		return nil // if the request fails, the command's own requests explain why
 	}
-	if worktree.HasCommit(repo, cluster.Status.Head) {
+	if worktree.HasCommit(repo, cluster.Status.Head) || len(SubmodulesOf(".", &cluster.Status)) > 0 {
 		return nil
 	}
 	known, err := knownCommits(ctx, c)

@@ -62,6 +62,12 @@ func DescribeRevision(r *object.Revision, now time.Time) string {
 		s.row("Signer", "%s, key %s", signer.Name, signer.Key)
 	}
 	s.row("Branch", "%s", r.Spec.Branch)
+	if r.Spec.Base != "" {
+		s.row("Cluster's commit", "%s", r.Spec.Base)
+	}
+	for _, pin := range r.Spec.Pins {
+		s.row("Submodule", "%s at %s", pin.Name(), pin.Commit)
+	}
 	s.timeRow("Committed", &r.Spec.CommitTime, now)
 	s.row("Phase", "%s", r.Status.Phase)
 	if r.Status.Message != "" {

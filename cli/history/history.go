@@ -151,7 +151,7 @@ func Print(w io.Writer, commits []Commit, now time.Time) error {
 			RolloutDuration(c),
 			output.Truncate(output.AuthorName(c.Author), authorWidth),
 			CommitCounts(c),
-			output.OneLine(c.Subject),
+			c.Title(),
 		)
 		row[1].Colour = phaseColour(c.Phase)
 		if c.Requested != nil {

@@ -27,6 +27,7 @@ type Commit struct {
 	Author       string                     `json:"author"`
 	Signer       *object.Signer             `json:"signer,omitempty"` // set if the servers verified the commit
 	Branch       string                     `json:"branch,omitempty"`
+	Submodule    string                     `json:"submodule,omitempty"` // if it is not the cluster's commit
 	Phase        string                     `json:"phase"`
 	Message      string                     `json:"message,omitempty"`
 	Active       bool                       `json:"inForce"`
@@ -71,6 +72,7 @@ func CommitOf(r *object.Revision, active string) Commit {
 		Author:       r.Spec.Author,
 		Signer:       r.Spec.Signer,
 		Branch:       r.Spec.Branch,
+		Submodule:    r.Spec.Submodule,
 		Phase:        s.Phase,
 		Message:      s.Message,
 		Active:       r.Name == active,
@@ -99,6 +101,14 @@ func CommitOf(r *object.Revision, active string) Commit {
 
 		isRestored: isRestored,
 	}
+}
+
+// Title returns the subject, after the name of the commit's submodule if it has one.
+func (c *Commit) Title() string {
+	if c.Submodule == "" {
+		return output.OneLine(c.Subject)
+	}
+	return output.OneLine("[" + c.Submodule + "] " + c.Subject)
 }
 
 // RepeatsFailure is like object.Revision.RepeatsFailure.

@@ -10,7 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/setup"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
@@ -27,9 +29,11 @@ import (
 
 // lintOptions are the flags of `lint`.
 type lintOptions struct {
-	output  *output.Flag
-	fetcher *fetch.User
-	minimum load.MinimumFlags
+	client.Connection
+	submodule string
+	output    *output.Flag
+	fetcher   *fetch.User
+	minimum   load.MinimumFlags
 }
 
 func Command() *cobra.Command {
@@ -44,6 +48,9 @@ problem with its file and line. No cluster is required.
 PATH is the directory that the server's --path points to, by default the current directory. The
 command reads the files that "git add --all" would commit: ignored files are skipped unless they are
 tracked.
+
+A directory without mainstay.yaml may be a repository in spec.follow. If your kubeconfig's cluster
+says so, the command validates it with its settings from the cluster's repository.
 
 If there are applications of Flux or Argo CD, each cause is printed once, and a table says which of
 them run.
@@ -68,6 +75,8 @@ Exit codes:
 		Args: command.AtMostOneArg("the directory to check"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, append(args, ".")[0]) },
 	}
+	o.AddFlags(cmd)
+	commits.AddSubmoduleFlag(cmd, &o.submodule)
 	o.fetcher = worktree.AddFetcher(cmd)
 	o.output = output.AddFlag(cmd)
 	AddMinimumFlags(cmd.Flags(), &o.minimum)
@@ -100,6 +109,9 @@ func (o *lintOptions) run(cmd *cobra.Command, path string) error {
 	o.fetcher.Rule = minimum.Network()
 	loader := worktree.NewLoader(o.fetcher, path)
 	loader.Minimum, loader.Survey = minimum, true
+	if tree, err = o.asFollowed(cmd, loader, tree, path); err != nil {
+		return err
+	}
 	set, problems, err := loader.Load(cmd.Context(), tree)
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(cmd.Context(), tree, nil, "")

@@ -3,8 +3,6 @@ package preview
 import (
 	"context"
 
-	"github.com/go-git/go-git/v5/plumbing"
-
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -23,7 +21,7 @@ func changedBuildFiles(
 	if err != nil {
 		return nil
 	}
-	tree, err := load.Git(in.repo.Storer, plumbing.NewHash(active.Spec.Commit), target.cluster.Status.Path)
+	tree, err := in.treeOf(ctx, target, active.Spec.CommitOf(target.submodule), target.cluster.Status.Path)
 	if err != nil {
 		return nil
 	}

@@ -20,8 +20,8 @@ func (in planInput) withIntent(ctx context.Context, target *planTarget) planInpu
 		Message:  in.head.Message,
 		Objects:  in.repo.Storer,
 		History:  intent.LocalHistory(ctx, in.repo.Storer),
-		Branches: func() (map[string]plumbing.Hash, error) { return in.branches(target.cluster.Status.Branch) },
-	}, intent.TargetOf(&target.cluster, target.revisions))
+		Branches: func() (map[string]plumbing.Hash, error) { return in.branches(target.status().Branch) },
+	}, intent.TargetOf(&target.cluster, target.submodule, target.revisions))
 	if in.newMessage(target) == "" {
 		in.reading.Ambiguous, in.reading.OtherRenames = nil, nil
 		in.reading.Notes = nil

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/timeline"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -20,6 +22,21 @@ import (
 type planTarget struct {
 	cluster   object.Cluster
 	revisions []*object.Revision
+	submodule string // the planned repository; "" for the cluster's
+}
+
+// status returns what the cluster knows about the planned repository.
+func (t *planTarget) status() *object.ClusterStatus { return t.cluster.Status.Of(t.submodule) }
+
+// revisionOf returns the Revision of a commit of the planned repository, or nil.
+func (t *planTarget) revisionOf(commit string) *object.Revision {
+	isIt := func(r *object.Revision) bool { return r.Spec.Commit == commit && r.Spec.Submodule == t.submodule }
+	return t.revision(isIt)
+}
+
+// running returns the Revision of the planned repository's running commit, or nil.
+func (t *planTarget) running() *object.Revision {
+	return timeline.Running(t.submodule, t.revisions, t.cluster.Status.Revision)
 }
 
 // revision returns the first Revision that matches, or nil.
@@ -50,10 +67,9 @@ func (in planInput) withConfirmation(target *planTarget) planInput {
 	if in.head == nil {
 		return in
 	}
-	status := &target.cluster.Status
-	previous := target.revision(func(r *object.Revision) bool { return r.Spec.Commit == status.Head })
+	previous, running := target.revisionOf(target.status().Head), cmp.Or(target.running(), &object.Revision{})
 	head := trailer.NewHead{Hash: in.head.Hash.String(), Tree: in.head.TreeHash.String(), Message: in.head.Message}
-	if confirmation, ok := trailer.ConfirmationOf(head, previous, status.Revision); ok {
+	if confirmation, ok := trailer.ConfirmationOf(head, previous, running.Name); ok {
 		confirmed := *in.head
 		confirmed.Message = confirmation.AddTo(confirmed.Message)
 		in.head = &confirmed
@@ -63,9 +79,9 @@ func (in planInput) withConfirmation(target *planTarget) planInput {
 
 // unrelatedRevision returns the name of the active revision if it has no common ancestor with in.head, or else "".
 func (in planInput) unrelatedRevision(target *planTarget) string {
-	if active := target.active(); active != nil && in.head != nil &&
+	if active := target.running(); active != nil && in.head != nil &&
 		worktree.AreUnrelated(in.repo, in.head, active.Spec.Commit) {
-		return active.Name
+		return object.RevisionName("", active.Spec.Commit)
 	}
 	return ""
 }
@@ -83,8 +99,8 @@ func (in planInput) newMessage(target *planTarget) string {
 	if in.head == nil {
 		return ""
 	}
-	headRevision := target.revision(func(r *object.Revision) bool { return r.Spec.Commit == in.head.Hash.String() })
-	if !plan.MayDeleteData(in.head.Committer.When, headRevision, target.active()) {
+	headRevision := target.revisionOf(in.head.Hash.String())
+	if !plan.MayDeleteData(in.head.Committer.When, headRevision, target.running()) {
 		return ""
 	}
 	return in.head.Message
@@ -148,8 +164,8 @@ func (in planInput) isCommitted(ctx context.Context, target *planTarget, objects
 		return true
 	}
 	_, dir := in.tree.Whole()
-	committed, err := commits.NewReader(in.repo, dir, in.fetcher).ReadAs(&target.cluster).Objects(ctx, in.head)
-	if err != nil {
+	committed := in.objectsOf(ctx, target, in.head.Hash.String(), dir)
+	if committed == nil {
 		return false
 	}
 	differing, _ := commits.DiffObjects(committed, objects)

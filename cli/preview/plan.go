@@ -2,7 +2,6 @@
 package preview
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/intent"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/timeline"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -32,7 +32,8 @@ import (
 // planOptions are the flags of `plan`.
 type planOptions struct {
 	commits.Options
-	output *output.Flag
+	output    *output.Flag
+	submodule string
 }
 
 func Command() *cobra.Command {
@@ -80,6 +81,7 @@ Exit codes:
 		},
 	}
 	o.AddCloneFlags(cmd)
+	commits.AddSubmoduleFlag(cmd, &o.submodule)
 	o.output = output.AddFlag(cmd)
 	return cmd
 }
@@ -134,16 +136,15 @@ func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 			return err
 		}
 	}
-	input, err := readTree(worktree.CleanDir(cmp.Or(o.Path, cluster.Status.Path)))
-	if err != nil {
-		return err
-	}
 	revisions, _, err := client.List[*object.Revision](ctx, c, "", nil)
 	if err != nil {
 		return err
 	}
-	target := &planTarget{cluster, revisions}
-	input.fetcher = o.Fetcher
+	target := &planTarget{cluster: cluster, revisions: revisions}
+	input, err := o.readInput(ctx, arg, readTree, target)
+	if err != nil {
+		return err
+	}
 	if !worktree.IsDirectory(arg) {
 		input.unrelated = input.unrelatedRevision(target)
 	}
@@ -154,7 +155,7 @@ func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 	if err := o.print(cmd, report, input, cluster); err != nil {
 		return err
 	}
-	noteRollback(cmd.ErrOrStderr(), cluster.Status, revisions)
+	noteRollback(cmd.ErrOrStderr(), target)
 	switch {
 	case slices.ContainsFunc(report.Problems, isUnavailable):
 		return errNotPlanned
@@ -284,11 +285,10 @@ func explainPlanPermissions(err error) error {
 }
 
 // noteRollback tells the user which revision the plan is compared with, if the branch's head was rolled back.
-func noteRollback(w io.Writer, cluster object.ClusterStatus, revisions []*object.Revision) {
-	for _, r := range revisions {
-		if r.Spec.Commit == cluster.Head && r.Status.RolledBack {
-			fmt.Fprintf(w, "Note: head commit %s failed and was rolled back. This plan compares with %s, "+
-				"which is active again.\n", display.ShortCommit(cluster.Head), display.ShortCommit(cluster.Revision))
-		}
+func noteRollback(w io.Writer, t *planTarget) {
+	if head := t.revisionOf(t.status().Head); head != nil && head.Status.RolledBack {
+		running := timeline.FallbackCommit(head, slices.Values(t.revisions))
+		fmt.Fprintf(w, "Note: head commit %s failed and was rolled back. This plan compares with %s, "+
+			"which is active again.\n", display.ShortCommit(head.Spec.Commit), display.ShortCommit(running))
 	}
 }

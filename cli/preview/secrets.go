@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/go-git/go-git/v5"
-	"github.com/go-git/go-git/v5/plumbing"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/commits"
@@ -77,12 +76,9 @@ func activeObjects(ctx context.Context, in planInput, target *planTarget) []load
 		if repo == nil {
 			continue
 		}
-		commit, err := repo.CommitObject(plumbing.NewHash(active.Spec.Commit))
-		if err != nil {
-			continue
-		}
-		reader := commits.NewReader(repo, target.cluster.Status.Path, in.fetcher).ReadAs(&target.cluster)
-		if objects, err := reader.Objects(ctx, commit); err == nil {
+		in.repo = repo
+		commit := active.Spec.CommitOf(target.submodule)
+		if objects := in.objectsOf(ctx, target, commit, target.cluster.Status.Path); objects != nil {
 			return objects
 		}
 	}

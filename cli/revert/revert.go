@@ -12,6 +12,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -91,6 +92,11 @@ func (o *options) askCluster(ctx context.Context, local clone) (string, error) {
 	if err := cmp.Or(clusterErr, revisionsErr, headErr); err != nil {
 		return "", err
 	}
+	submodule, err := commits.ChooseSubmodule(".", "", &cluster.Status)
+	if err != nil {
+		return "", command.Explain(err, "the cluster follows several branches of this repository: switch to one")
+	}
+	cluster.Status, revisions = *cluster.Status.Of(submodule), timeline.Of(submodule, revisions)
 	if head != cluster.Status.Head {
 		const text = "this clone is at %s, but the cluster's branch %s is at %s: pull or push first, or use --to"
 		branch := output.OneLine(cluster.Status.Branch)

@@ -19,7 +19,7 @@ func choiceOf(files *source.Repository, entry object.ComposeProjectSpec) project
 
 // readProjects sets in.projects and in.envFiles.
 func (in *initializer) readProjects(ctx context.Context) error {
-	files, err := in.readRepository()
+	files, err := in.readRepository(ctx)
 	if err != nil {
 		return err
 	}

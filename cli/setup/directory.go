@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
@@ -75,17 +76,21 @@ func (d *directory) inRepository(file string) string {
 	return path.Join(d.path, filepath.ToSlash(rel))
 }
 
-func (d *directory) readRepository() (*source.Repository, error) {
+func (d *directory) readRepository(ctx context.Context) (*source.Repository, error) {
 	tree, err := worktree.Read(d.dir, d.dir)
 	if err != nil {
 		return nil, err
 	}
-	return source.NewRepository(tree, new(filetree.DirCache)), nil
+	files := source.NewRepository(tree, new(filetree.DirCache))
+	if settings, err := source.ReadFollowSettings(ctx, files); err != nil || len(settings.Follow) == 0 {
+		return files, err
+	}
+	return new(load.Loader).Repository(ctx, tree)
 }
 
 // readDraft reads the project of an entry of spec.compose from the working tree, as it is now.
 func (d *directory) readDraft(ctx context.Context, entry object.ComposeProjectSpec) (*project.Draft, error) {
-	files, err := d.readRepository()
+	files, err := d.readRepository(ctx)
 	if err != nil {
 		return nil, err
 	}

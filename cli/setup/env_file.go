@@ -199,7 +199,7 @@ func envFileText(name string, entries []envEntry) []byte {
 
 // keepInGit exempts a project's envFile from a pattern such as *.env.
 func (d *directory) keepInGit(ctx context.Context, p deployedProject) error {
-	files, err := d.readRepository()
+	files, err := d.readRepository(ctx)
 	if err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ func (d *directory) keepInGit(ctx context.Context, p deployedProject) error {
 // Otherwise a change to staging's variables would rebuild and restart production.
 func (d *directory) keepOutOfImages(ctx context.Context, p deployedProject) error {
 	for _, s := range p.Services {
-		files, err := d.readRepository()
+		files, err := d.readRepository(ctx)
 		if err != nil {
 			return err
 		}

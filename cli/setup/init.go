@@ -292,15 +292,20 @@ func (in *initializer) isNew() bool {
 	return err != nil
 }
 
-// createFiles creates mainstay.yaml, and what an empty directory or an application needs. It replaces no file.
-func (in *initializer) createFiles(ctx context.Context, found *Repository) error {
+// createSettings creates mainstay.yaml, unless it exists.
+func (in *initializer) createSettings() error {
 	const text = "# yaml-language-server: $schema=" + schemaURL + "\n" +
 		"# The cluster's settings. Its name cannot be changed once it has started.\n" +
 		"apiVersion: %s\nkind: Cluster\nmetadata:\n  name: %q\n" +
 		"spec:\n  rollbackOnFailure: true\n" +
 		"  # Recommended for several machines: encrypts the traffic between them, on UDP port 7445.\n" +
 		"  # network: {encryption: wireguard}\n"
-	err := in.create(source.ClusterFile, fmt.Sprintf(text, object.GroupVersion, in.clusterName())+freeRanges())
+	return in.create(source.ClusterFile, fmt.Sprintf(text, object.GroupVersion, in.clusterName())+freeRanges())
+}
+
+// createFiles creates mainstay.yaml, and what an empty directory or an application needs. It replaces no file.
+func (in *initializer) createFiles(ctx context.Context, found *Repository) error {
+	err := in.createSettings()
 	if err == nil && in.sort == Empty {
 		err = in.create("web.yaml", exampleManifest)
 	}

@@ -51,15 +51,19 @@ func (in *initializer) print(w io.Writer) error {
 	if err := in.printApplications(w); err != nil {
 		return err
 	}
+	printSteps(w, in.steps())
+	return in.printSummary(w)
+}
+
+func printSteps(w io.Writer, steps []string) {
 	fmt.Fprintln(w, "\nNext:")
-	for _, step := range in.steps() {
+	for _, step := range steps {
 		text, command, _ := strings.Cut(step, "\n")
 		fmt.Fprintln(w, "- "+strings.Join(output.Wrap(output.OneLine(text), textWidth), "\n  "))
 		if command != "" {
 			fmt.Fprintln(w, "    "+command)
 		}
 	}
-	return in.printSummary(w)
 }
 
 // printApplications says which applications run. In an application's own repository, the summary says more.

@@ -39,6 +39,7 @@ var fieldComments = map[string]string{
 	"repositoryURLs": "Applications that name one of these addresses are read from the same commit.",
 	"charts":         "Each of these charts is installed in a namespace that is named after its directory.",
 	"compose":        "Only these Compose files of the project are deployed. Later ones override earlier ones.",
+	"follow":         "These submodules are deployed from the head of their branch.",
 	"namespaces":     "The repository uses these namespaces, but does not declare them.",
 	"storageClasses": "A volume of class local is a directory on one node. It is not replicated.",
 	"ingressClasses": "The built-in routers serve these classes, on all addresses of the nodes.",

@@ -103,13 +103,18 @@ func (p *printer) why(s Status) string {
 
 // isRollingOut reports whether the head of the branch is active, and only its workloads keep it from converging.
 func (s Status) isRollingOut() bool {
-	return s.Revision != nil && s.Revision.Phase == object.RevisionActive && s.Revision.Commit == s.Repository.Head &&
-		len(s.Paused) == 0
+	return s.Revision != nil && s.Revision.Phase == object.RevisionActive && s.runsHead() && len(s.Paused) == 0
+}
+
+// runsHead reports whether the active revision has the head of the cluster's branch.
+func (s Status) runsHead() bool {
+	return cmp.Or(s.Repository.base, s.Revision.Commit) == s.Repository.Head
 }
 
 // needsAttention reports whether the cluster has a problem that requires user action.
 func needsAttention(s Status) bool {
 	failed := s.Revision != nil && s.Revision.Phase == object.RevisionFailed
+	failed = failed || slices.ContainsFunc(s.Repository.Followed, func(f Followed) bool { return f.isStuck })
 	return failed || s.NoQuorum != "" || s.Repository.Error != "" ||
 		s.Rejected != nil || s.Held != nil || s.RolledBack != nil || len(s.Secrets) > 0
 }

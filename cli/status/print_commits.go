@@ -20,15 +20,17 @@ func (p *printer) commits(s Status) [][]output.Cell {
 	if s.hidesCommits() {
 		return nil
 	}
-	return append(output.Labeled("Branch", p.branch(s.Repository)...),
-		output.Labeled("Active", p.activeCommit(s.Revision, s.scope)...)...)
+	return slices.Concat(
+		output.Labeled("Branch", p.branch(s.Repository)...),
+		output.Labeled("Follows", followedCells(s.Repository.Followed)...),
+		output.Labeled("Active", p.activeCommit(s.Revision, s.scope)...))
 }
 
 func (p *printer) activeCommit(c *history.Commit, scope trailer.Scope) []output.Cell {
 	if c == nil {
 		return output.PlainCells("none yet")
 	}
-	cells := output.PlainCells(display.ShortCommit(c.Commit)+" "+output.OneLine(c.Subject), p.commitDetails(*c))
+	cells := output.PlainCells(display.ShortCommit(c.Commit)+" "+c.Title(), p.commitDetails(*c))
 	if c.Requested != nil {
 		cells = append(cells, output.Red.Cell("it "+output.OneLine(c.Requested.String())))
 	}

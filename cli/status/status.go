@@ -189,7 +189,8 @@ func (in *statusInput) status(now time.Time) Status {
 	s.TakenNames = in.takenNames(s.find)
 	s.Backups, s.Transfers = in.backupSummary(now), transfersOf(in.tasks)
 	s.addCommits(in.revisions, &cl)
-	s.Why = cmp.Or(notConvergedReason(s), missingVolumeReason(s.Volumes), secretIssueReason(s.Secrets))
+	s.Why = cmp.Or(notConvergedReason(s), followedReason(s.Repository.Followed),
+		missingVolumeReason(s.Volumes), secretIssueReason(s.Secrets))
 	if s.Revision != nil && s.Revision.Phase == object.RevisionActive && object.IsRecovering(&in.cluster) {
 		s.Why = "the cluster is being rebuilt" // s.Paused has the details
 	}
@@ -203,11 +204,12 @@ func (s *Status) addCommits(revisions []*object.Revision, cluster *object.Cluste
 		commit := history.CommitOf(r, cluster.Revision)
 		if commit.Active {
 			s.Revision = &commit
+			s.Repository.base, s.Repository.Followed = r.Spec.Base, followedOf(cluster, r, revisions)
 			s.Repository.Unlocked = unlockedNames(r.Spec.Inputs)
 			s.Repository.Moved = movedInputs(cluster.MovedBranches, r.Spec.Inputs)
 		}
 		switch {
-		case r.Spec.Commit != s.Repository.Head:
+		case r.Spec.Commit != s.Repository.Head, r.Spec.Submodule != "":
 		case r.Status.Phase == object.RevisionRejected:
 			s.Rejected = &commit
 		case r.Status.Phase == object.RevisionHeld:
@@ -245,7 +247,7 @@ func notConvergedReason(s Status) string {
 		return "no commit has been seen yet"
 	case s.Revision == nil:
 		return "no commit is active yet"
-	case s.Repository.Head != "" && s.Revision.Commit != s.Repository.Head:
+	case s.Repository.Head != "" && !s.runsHead():
 		return "head commit " + display.ShortCommit(s.Repository.Head) + " is being applied"
 	case s.Revision.Phase == object.RevisionConverged && len(s.NotReady) == 0:
 		return ""

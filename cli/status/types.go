@@ -77,12 +77,15 @@ type Repository struct {
 	Waiting *object.WaitingCommit `json:"waiting,omitempty"`
 	// Queue has the commits that wait for spec.checks, oldest first.
 	Queue []object.QueuedCommit `json:"queue,omitempty"`
+	// Followed has the submodules in spec.follow.
+	Followed []Followed `json:"followed,omitempty"`
 	// Unlocked names the inputs of the active commit that a rebuild would have to fetch.
 	Unlocked []string `json:"unlocked,omitempty"`
 	// Moved lists the inputs of the active commit whose branch is no longer at the commit that is pinned.
 	Moved []MovedInput `json:"moved,omitempty"`
 
 	awaited *object.QueuedCommit
+	base    string // see object.RevisionSpec.Base
 }
 
 // MovedInput is a branch of another repository.

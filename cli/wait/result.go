@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/timeline"
 )
 
 // printResult prints the commit's outcome.
@@ -31,6 +32,9 @@ func (w *waiter) printResult(out io.Writer, report health.Report, now time.Time)
 	r := found[0]
 	commit := history.CommitOf(r, w.cluster.Status.Revision)
 	name := display.ShortCommit(r.Spec.Commit) + " " + output.Quoted(r.Spec.Subject)
+	if w.submodule != "" {
+		name = w.submodule + " " + name
+	}
 	if commit.Requested != nil {
 		printLine(output.Red, "!", display.ShortCommit(r.Spec.Commit)+" "+output.OneLine(commit.Requested.String()))
 	}
@@ -99,9 +103,10 @@ func (w *waiter) rollbackResult(r *object.Revision) string {
 	if !r.Status.RolledBack || r.RepeatsFailure() {
 		return ""
 	}
-	text := ". It was rolled back: " + display.ShortCommit(r.Status.Fallback) + " is active again"
+	running := timeline.FallbackCommit(r, maps.Values(w.revisions))
+	text := ". It was rolled back: " + display.ShortCommit(running) + " is active again"
 	switch fallback := w.revisions[r.Status.Fallback]; {
-	case fallback == nil:
+	case fallback == nil, fallback.Baseline().Only != r.Spec.Submodule: // its verdict is on another repository
 	case w.awaitsRollback:
 		text += ", but has not converged yet"
 	case fallback.Status.Phase == object.RevisionFailed:
@@ -114,11 +119,11 @@ func (w *waiter) rollbackResult(r *object.Revision) string {
 
 // skippedReason says why the commit has no revision and never will.
 func (w *waiter) skippedReason() string {
-	head := display.ShortCommit(newestCommit(&w.cluster.Status))
+	head := display.ShortCommit(newestCommit(w.status()))
 	if w.diverged {
 		return fmt.Sprintf("was not applied, and branch %s moved to %s, which is not in the commit's history: "+
 			"run `git fetch` to check whether %[2]s contains the commit; if not, rebase or merge",
-			w.cluster.Status.Branch, head)
+			w.status().Branch, head)
 	}
 	return fmt.Sprintf("was superseded by %s before it was applied: "+
 		"`mainstay wait --commit %[1]s` waits for that commit", head)
@@ -126,7 +131,7 @@ func (w *waiter) skippedReason() string {
 
 // successor returns " by COMMIT" for the revision that replaced r, or "" if that revision is gone.
 func (w *waiter) successor(r *object.Revision) string {
-	next := object.Successor(r, maps.Values(w.revisions))
+	next := object.Successor(r, w.revisionsOf(w.submodule))
 	if next == nil {
 		return ""
 	}

@@ -27,8 +27,11 @@ func withDefaultTimeout(ctx context.Context, c *client.Client, hash string) (con
 		for backoff.Sleep(ctx, buildCheckInterval) {
 			all, _, _ := client.List[*object.Build](client.WithOptionalReads(ctx), c, "", nil)
 			cluster, _ := client.Cluster(ctx, c, nil) // the watch reports errors
-			queued := cluster.Status.QueuedCommit(hash)
-			if slices.ContainsFunc(all, isAwaited) || queued != nil && queued.State == object.CheckPending {
+			isChecked := func(submodule string) bool {
+				queued := cluster.Status.Of(submodule).QueuedCommit(hash)
+				return queued != nil && queued.State == object.CheckPending
+			}
+			if slices.ContainsFunc(all, isAwaited) || slices.ContainsFunc(cluster.Status.Submodules(), isChecked) {
 				timer.Reset(defaultWaitTimeout)
 			}
 		}

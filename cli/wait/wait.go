@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 	"time"
 
@@ -28,9 +27,10 @@ import (
 // waitOptions are the flags of `wait`.
 type waitOptions struct {
 	client.Connection
-	commit  string
-	timeout time.Duration
-	observe bool
+	commit    string
+	submodule string
+	timeout   time.Duration
+	observe   bool
 }
 
 // defaultWaitTimeout outlasts the default progress deadline, which begins only when the commit is active. So a stalled
@@ -70,6 +70,7 @@ Exit codes:
 		RunE: func(cmd *cobra.Command, _ []string) error { return history.ExplainCommitPermissions(o.run(cmd)) },
 	}
 	o.AddFlags(cmd)
+	commits.AddSubmoduleFlag(cmd, &o.submodule)
 	const usage = "`COMMIT` to wait for: a full or abbreviated hash, or a local ref (default: HEAD)"
 	cmd.Flags().StringVar(&o.commit, "commit", "", usage)
 	cmd.Flags().DurationVar(&o.timeout, "timeout", defaultWaitTimeout,
@@ -94,7 +95,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 	ctx := cmd.Context()
 	isLocal := hash != "" && !lookup.IsHash(o.commit) // found in the local repository
 	if hash == "" {
-		if hash, err = headOfCluster(ctx, c); err != nil {
+		if hash, err = headOfCluster(ctx, c, o.submodule); err != nil {
 			return err
 		}
 	}
@@ -114,13 +115,14 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 		}
 	}
 	w := &waiter{hash: hash, startedAt: time.Now(), progress: output.Progress{W: cmd.ErrOrStderr()}}
+	w.submodule, w.isFromClone = o.submodule, isLocal
 	report, err := w.awaitVerdict(ctx, c)
 	if o.observe && errors.Is(err, errDecided) && w.isObserved() {
 		w.staysWhileObserved, w.unconfirmed = true, ""
 		report, err = w.awaitVerdict(unlimited, c)
 	}
 	w.progress.Clear()
-	if o.commit == "" && errors.Is(err, errDecided) && worktree.HasUncommittedChanges(ctx, w.cluster.Status.Path) {
+	if o.commit == "" && errors.Is(err, errDecided) && worktree.HasUncommittedChanges(ctx, w.deployedDir()) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Your uncommitted changes are not deployed: see `git status`.")
 	}
 	switch {
@@ -163,8 +165,9 @@ func (o *waitOptions) hash() (string, error) {
 }
 
 // headOfCluster returns the head of the branch as the cluster knows it.
-func headOfCluster(ctx context.Context, c *client.Client) (string, error) {
+func headOfCluster(ctx context.Context, c *client.Client, submodule string) (string, error) {
 	cluster, err := client.Cluster(ctx, c, nil)
+	cluster.Status = *cluster.Status.Of(submodule)
 	head := newestCommit(&cluster.Status)
 	if err == nil && head == "" {
 		err = errors.New("the cluster has not seen any commit yet: " +
@@ -199,6 +202,9 @@ type waiter struct {
 	diverged      bool   // during the wait, the branch moved to a head that is not in the commit's history
 	wasWaiting    bool   // the commit has been seen waiting for a remote input or a check
 	unconfirmed   string // why a commit that has converged is not known to run; "" if it is
+
+	submodule   string // the commit's repository; "" for the cluster's
+	isFromClone bool   // the commit was found in the local repository
 
 	staysWhileObserved bool
 	sawRollback        bool // a rollback has happened during the wait
@@ -296,7 +302,10 @@ func (w *waiter) observe(event client.WatchEvent) error {
 	if w.unsyncedKinds > 0 {
 		return nil
 	}
-	w.firstHead = cmp.Or(w.firstHead, w.cluster.Status.Head)
+	if err := w.findRepository(); err != nil {
+		return err
+	}
+	w.firstHead = cmp.Or(w.firstHead, w.status().Head)
 	found := w.matches()
 	if len(found) > 1 {
 		return fmt.Errorf("%s is ambiguous; it matches these commits: %s", w.hash, strings.Join(hashes(found), ", "))
@@ -316,7 +325,7 @@ func (w *waiter) observe(event client.WatchEvent) error {
 
 // awaitedChecks returns the commit's entry in the queue, unless it has none or is rejected for a failed check.
 func (w *waiter) awaitedChecks() *object.QueuedCommit {
-	queued := w.cluster.Status.QueuedCommit(w.hash)
+	queued := w.status().QueuedCommit(w.hash)
 	if queued == nil || queued.IsRed() && len(w.matches()) > 0 {
 		return nil
 	}
@@ -330,6 +339,8 @@ func (w *waiter) isDecided(r *object.Revision) bool {
 	switch {
 	case r.Status.Phase == object.RevisionActive || r.Status.Phase == "":
 		return false
+	case r.IsRejectedOrHeld() && w.status().Waiting != nil && w.status().Waiting.Commit == r.Spec.Commit:
+		return false // it gets another try
 	case r.IsRejectedOrHeld() && w.wasWaiting && w.cluster.Status.Revision == r.Name:
 		return false // a rerun has passed, and the revision's event has not arrived yet
 	case r.Status.RolledBack && !r.RepeatsFailure() && fallback != nil:
@@ -346,8 +357,9 @@ func (w *waiter) isDecided(r *object.Revision) bool {
 // wasSkipped reports whether the branch moved past the commit before the cluster saw that commit. If several commits
 // are pushed in quick succession, the cluster applies only the last one.
 func (w *waiter) wasSkipped() bool {
-	s := w.cluster.Status
-	if s.Revision != "" && (strings.HasPrefix(s.Revision, w.hash) || strings.HasPrefix(w.hash, s.Revision)) {
+	s := *w.status()
+	active, _, _ := strings.Cut(s.Revision, "-")
+	if active != "" && (strings.HasPrefix(active, w.hash) || strings.HasPrefix(w.hash, active)) {
 		return false // its revision is about to arrive
 	}
 	if strings.HasPrefix(newestCommit(&s), w.hash) {
@@ -371,12 +383,12 @@ func (w *waiter) wasSkipped() bool {
 }
 
 func (w *waiter) hasRevision(commit string) bool {
-	return commit != "" && len(lookup.RevisionsOfCommit(maps.Values(w.revisions), commit)) > 0
+	return commit != "" && len(lookup.RevisionsOfCommit(w.revisionsOf(w.submodule), commit)) > 0
 }
 
 // matches returns the revisions whose commit begins with the hash.
 func (w *waiter) matches() []*object.Revision {
-	return lookup.RevisionsOfCommit(maps.Values(w.revisions), w.hash)
+	return lookup.RevisionsOfCommit(w.revisionsOf(w.submodule), w.hash)
 }
 
 func hashes(revisions []*object.Revision) []string {
@@ -412,7 +424,7 @@ func (w *waiter) pendingReason() string {
 		}
 		return "it is active, and its workloads are starting"
 	}
-	s := w.cluster.Status
+	s := *w.status()
 	switch {
 	case w.unsyncedKinds > 0:
 		return "the server has not responded yet"

@@ -7,6 +7,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
 
@@ -37,4 +38,17 @@ func (t *commitSubtree) Checkout(ctx context.Context, name, commit string) (remo
 		return remote.Download{}, err
 	}
 	return fetch.Archive(ctx, remote.Ref{Type: remote.Git}, c.Storer, plumbing.NewHash(commit))
+}
+
+// Worktree implements remote.Checkouts.
+func (t *commitSubtree) Worktree(name string) load.Tree {
+	c, err := t.commit.openSubmodule(name)
+	if err != nil {
+		return nil
+	}
+	next, err := newNextCommit(c)
+	if err != nil {
+		return nil
+	}
+	return &commitSubtree{commit: next}
 }

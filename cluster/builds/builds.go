@@ -103,10 +103,10 @@ func Awaited(r state.Reader, namespace string) (waits []Wait) {
 	return waits
 }
 
-// ActiveCommit returns the hash of the commit that the declared objects come from, or "".
-func ActiveCommit(r state.Reader) string {
+// ActiveCommit returns the hash of the commit that a namespace's objects come from, or "".
+func ActiveCommit(r state.Reader, namespace string) string {
 	if active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)}); ok {
-		return active.Spec.Commit
+		return active.Spec.CommitOf(namespace)
 	}
 	return ""
 }

@@ -116,7 +116,6 @@ type pass struct {
 	namespace   string
 	isSimulated bool
 
-	commit   string                        // the active one
 	declared map[string]*object.ImageBuild // by image; the first one that has it
 	nodes    []*corev1.Node                // those that have joined
 	demand   demand
@@ -167,7 +166,6 @@ func (p *pass) read() bool {
 			p.nodes = append(p.nodes, node)
 		}
 	}
-	p.commit = builds.ActiveCommit(p.tx)
 	p.demand = p.surveyDemand()
 	return true
 }

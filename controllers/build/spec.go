@@ -96,7 +96,8 @@ func (p *pass) syncSpec(b *object.Build) {
 		return
 	}
 	declared := p.declared[b.Spec.Image]
-	hasFailedEarlier := b.Status.Phase == object.BuildFailed && (b.Spec.Commit != p.commit || b.Spec.RetiredAt != nil)
+	isOutdated := b.Spec.Commit != builds.ActiveCommit(p.tx, b.Namespace) || b.Spec.RetiredAt != nil
+	hasFailedEarlier := b.Status.Phase == object.BuildFailed && isOutdated
 	if hasFailedEarlier {
 		b.Spec.Reason = object.BuildRetried
 		b.Status = object.BuildStatus{Phase: object.BuildPending}
@@ -113,7 +114,7 @@ func (p *pass) syncSpec(b *object.Build) {
 // takeInputs makes a Build read from the active commit, if that declares its image. Servers may not have older ones.
 func (p *pass) takeInputs(b *object.Build) {
 	if declared := p.declared[b.Spec.Image]; declared != nil {
-		b.Spec.Commit, b.Spec.Inputs = p.commit, *declared.Spec.DeepCopy()
+		b.Spec.Commit, b.Spec.Inputs = builds.ActiveCommit(p.tx, b.Namespace), *declared.Spec.DeepCopy()
 	}
 }
 

@@ -15,7 +15,8 @@ import (
 func (c *collector) pendingBuilds() (facts []verdict.Fact) {
 	for _, w := range builds.Awaited(c, "") {
 		switch b := w.Build; {
-		case b == nil, b.Status.Phase == object.BuildFailed && b.Spec.Commit != c.rev.Spec.Commit:
+		case !c.Covers(w.Declared.Namespace):
+		case b == nil, b.Status.Phase == object.BuildFailed && b.Spec.Commit != c.rev.Spec.CommitOf(b.Namespace):
 			facts = append(facts, *pendingf("the build of %s is about to start", builds.NameOfDeclared(w.Declared)))
 		case b.Status.Phase == object.BuildRunning:
 			facts = slices.Insert(facts, 0, c.buildFact(b))

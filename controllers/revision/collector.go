@@ -48,6 +48,9 @@ func (c *collector) allowRollback(cluster *object.Cluster) {
 	name := c.rev.Status.Fallback
 	c.CanRollBack = !c.isSimulated && cluster.RollsBackOnFailure() && name != "" && name != c.rev.Name
 	fallback, ok := state.Get[*object.Revision](c, state.Key{Name: name})
+	if submodule := c.rev.Spec.Submodule; ok && fallback.Spec.Submodule != submodule { // only this repository goes back
+		fallback, ok = tables.RevisionOf(c, submodule, fallback.Spec.CommitOf(submodule))
+	}
 	c.FallbackHasFailed = ok && fallback.Status.Phase == object.RevisionFailed
 	c.EqualsFallback = state.Len[*object.LastGood](c) == 0
 	c.RestoreNeedsCommit = c.CanRollBack && rescue.NeedsNewTarget(c)
@@ -66,7 +69,7 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 	steps := []func() []verdict.Fact{
 		func() []verdict.Fact {
 			awaitingImages, evictions := c.pendingEvictions()
-			declared := slices.Concat(pendingWorkloads(c, c.now), growingClaims(c), pendingSecrets(c))
+			declared := slices.Concat(pendingWorkloads(c, c.Covers, c.now), growingClaims(c), pendingSecrets(c))
 			return slices.Concat(c.pendingBuilds(), c.pendingTransfers(), awaitingImages, declared, evictions)
 		},
 		c.unstartedMoves,
@@ -75,7 +78,7 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 	}
 	return func(yield func([]verdict.Fact) bool) {
 		for _, step := range steps {
-			facts := step()
+			facts := slices.DeleteFunc(step(), c.isOfOtherRepository)
 			for i := range facts {
 				c.excuseMachines(&facts[i])
 			}
@@ -84,6 +87,13 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 			}
 		}
 	}
+}
+
+// isOfOtherRepository reports whether a fact is outside the namespaces that the revision answers for. Only the
+// cluster's repository can ask for a drain or a restore, in any namespace.
+func (c *collector) isOfOtherRepository(f verdict.Fact) bool {
+	isOwnRequest := f.IsRequested && c.Only == ""
+	return f.Object != nil && !isOwnRequest && !c.Covers(f.Object.GetNamespace())
 }
 
 // Problems implements verdict.Facts.

@@ -203,10 +203,17 @@ func updateStatus(tx *state.Txn, cluster *object.Cluster, updated *object.Revisi
 }
 
 // pruneHistory deletes the oldest Revisions if there are too many, but never the active one or its fallback.
+// A busy repository does not displace the head or the running commit of a quiet one.
 func pruneHistory(tx *state.Txn, active *object.Revision) {
-	surplus := state.Len[*object.Revision](tx) - historyLimit
+	surplus := state.Len[*object.Revision](tx) - historyLimit - len(active.Spec.Pins)
 	if surplus <= 0 {
 		return
+	}
+	isKept := map[string]bool{active.Name: true, active.Status.Fallback: true}
+	status := tables.StatusOf(tx, "")
+	for _, submodule := range status.Submodules() {
+		isKept[object.RevisionName(submodule, status.Of(submodule).Head)] = true
+		isKept[object.RevisionName(submodule, active.Spec.CommitOf(submodule))] = true
 	}
 	all := slices.SortedFunc(state.List[*object.Revision](tx, ""), func(a, b *object.Revision) int {
 		return cmp.Or(
@@ -215,7 +222,7 @@ func pruneHistory(tx *state.Txn, active *object.Revision) {
 		)
 	})
 	for _, rev := range all {
-		if surplus > 0 && rev.Name != active.Name && rev.Name != active.Status.Fallback {
+		if surplus > 0 && !isKept[rev.Name] {
 			tx.Delete(rev)
 			surplus--
 		}

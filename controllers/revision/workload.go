@@ -27,11 +27,14 @@ func pendingf(format string, args ...any) *verdict.Fact {
 }
 
 // pendingWorkloads returns the declared workloads and Pods that are not up to date and available, in a fixed order.
-func pendingWorkloads(r state.Reader, now time.Time) []verdict.Fact {
+func pendingWorkloads(r state.Reader, covers func(namespace string) bool, now time.Time) []verdict.Fact {
 	var pending, jobs []verdict.Fact
 	var kind object.Kind
 	var keys []state.Key // keys of the current kind; reading them together is faster
 	for source := range state.List[*object.Source](r, "") {
+		if !covers(source.Namespace) {
+			continue
+		}
 		if source.Run() != "" {
 			if found := checkJob(r, source); found != nil {
 				jobs = append(jobs, *found)

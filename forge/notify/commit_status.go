@@ -8,16 +8,19 @@ import (
 
 // CommitStatuses returns the listener that sets a status on each commit. open returns the forge, which may change with
 // mainstay.yaml.
-func CommitStatuses(open func() (forge.Forge, error)) Listener {
+func CommitStatuses(open forge.Opener) Listener {
 	notify := func(ctx context.Context, n Notification) error {
-		f, err := open()
+		if n.Repo == "" && n.Revision.Spec.Submodule != "" {
+			return nil // it is no longer followed
+		}
+		f, err := open(n.Revision.Spec.Submodule)
 		if err != nil {
 			return err
 		}
 		status := forge.Status{
 			State:   n.State,
 			Title:   n.Text,
-			Context: "mainstay/" + n.Cluster,
+			Context: forge.StatusContext(n.Cluster, n.Revision.Spec.Submodule),
 			Link:    n.Link,
 		}
 		if err := f.SetStatus(ctx, n.Revision.Spec.Commit, status); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/containeroutput"
+	"github.com/mainstay-cluster/mainstay/internal/object/timeline"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -34,8 +35,9 @@ func notificationFor(r state.Reader, rev *object.Revision, all []*object.Revisio
 	n := Notification{Revision: rev}
 	if cluster := tables.Cluster(r); cluster != nil {
 		n.Cluster = cluster.Name
-		n.Repo = cluster.Status.Repo
-		if queued := cluster.Status.QueuedCommit(rev.Spec.Commit); queued != nil {
+		status := cluster.Status.Of(rev.Spec.Submodule)
+		n.Repo = status.Repo
+		if queued := status.QueuedCommit(rev.Spec.Commit); queued != nil {
 			n.Link = queued.Link
 		}
 	}
@@ -50,7 +52,7 @@ func notificationFor(r state.Reader, rev *object.Revision, all []*object.Revisio
 		n.State = forge.Failure
 		n.Text = cmp.Or(rev.Status.Message, "rollout failed")
 		if rev.Status.RolledBack && !rev.RepeatsFailure() {
-			n.Text = fmt.Sprintf("rolled back to %s: %s", rev.Status.Fallback, n.Text)
+			n.Text = fmt.Sprintf("rolled back to %s: %s", timeline.FallbackCommit(rev, slices.Values(all)), n.Text)
 		}
 	case object.RevisionRejected:
 		n.State = forge.Failure

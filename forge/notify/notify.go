@@ -65,7 +65,7 @@ type notifier struct {
 }
 
 // notifyAll sends every notification that is due, oldest commit first. It returns the time until the next notification
-// is due, or 0 if none is waiting. An error ends the round, unless the error concerns only one commit.
+// is due, or 0 if none is waiting. An error ends the round for its repository, unless it concerns only one commit.
 func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error) {
 	if err := n.initListener(ctx); err != nil {
 		return 0, err
@@ -76,7 +76,12 @@ func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error
 		_, kept := state.Get[*object.Revision](view, state.Key{Name: name})
 		return !kept
 	})
+	failed := map[string]error{} // by submodule
+	var firstErr error
 	for _, rev := range all {
+		if failed[rev.Spec.Submodule] != nil {
+			continue
+		}
 		notification := notificationFor(view, rev, all)
 		lastKey, _ := rev.LastNotification(n.Name)
 		if lastKey == notification.key() || notification.State == forge.Pending && !n.WantsPending ||
@@ -102,11 +107,12 @@ func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error
 			n.attempts[rev.Name] = attempts{notifiedAt: time.Now()}
 			err = n.store.Mutate(ctx, func(tx *state.Txn) { n.setLastNotification(tx, rev.Name, notification.key()) })
 		}
-		if err != nil {
+		if _, isLimited := pauseIn(err); isLimited {
 			return 0, err
 		}
+		failed[rev.Spec.Submodule], firstErr = err, cmp.Or(firstErr, err)
 	}
-	return next, nil
+	return next, firstErr
 }
 
 // setLastNotification records the listener's last notification in a Revision, if that still exists.

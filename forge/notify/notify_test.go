@@ -45,7 +45,7 @@ func withFixture(t *testing.T, test func(b *fixture), revisions ...object.Object
 
 // startLeader starts a leader's term. stop ends it.
 func (b *fixture) startLeader() {
-	b.run(notify.CommitStatuses(func() (forge.Forge, error) { return &b.forge, nil }))
+	b.run(notify.CommitStatuses(func(string) (forge.Forge, error) { return &b.forge, nil }))
 }
 
 func (b *fixture) run(l notify.Listener) {

@@ -46,7 +46,7 @@ func (r *reviewer) planBranch(
 
 // setPending sets Pending and Behind, unless the branch's head is active.
 func (r *Review) setPending(ctx context.Context, objects storer.EncodedObjectStorer, t target, branch *branchPlan) {
-	if t.baseKey().Name == t.revision {
+	if t.baseKey().Name == t.revision || t.isRunning {
 		return
 	}
 	if !branch.isUnknown && !branch.Empty() {

@@ -3,8 +3,6 @@ package review
 import (
 	"context"
 
-	"github.com/go-git/go-git/v5/plumbing"
-
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
@@ -27,7 +25,9 @@ func (r *reviewer) changedBuildFiles(
 	if !isLive || !isActive {
 		return nil
 	}
-	tree, err := load.Git(merged.Objects, plumbing.NewHash(active.Spec.Commit), cluster.Status.Path)
+	trees := r.openTrees(view, cluster.Status.Path)
+	defer trees.Close()
+	tree, err := trees.Of(ctx, &active.Spec, merged.Objects)
 	if err != nil {
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/forge"
-	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -17,7 +16,7 @@ const maxConfirmations = 50
 
 // baseKey returns the key of the Revision of the branch's head.
 func (in planInputs) baseKey() state.Key {
-	return state.Key{Name: gitsync.RevisionName(in.commit.String())}
+	return state.Key{Name: object.RevisionName(in.submodule, in.commit.String())}
 }
 
 // recordConfirmation stores the confirmations of a review for the merge, in place of the pull request's earlier ones.

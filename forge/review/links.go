@@ -13,6 +13,7 @@ import (
 // fileLinks links places in files to the forge. A nil *fileLinks links nothing.
 type fileLinks struct {
 	lineURL            func(commit, path string, line int) string
+	prefix             string // the path of a followed submodule and a slash, or ""
 	merged, head, base *snapshot
 	active             *snapshot // nil if it is unknown
 }
@@ -63,7 +64,7 @@ func (l *fileLinks) declared(path string, line, column int) string {
 	switch {
 	case l == nil:
 		return codeSpan(place.String())
-	case l.base.blob(path) == l.merged.blob(path):
+	case l.base.blob(l.own(path)) == l.merged.blob(l.own(path)):
 		return l.link(l.base, place)
 	}
 	return l.link(l.head, place)
@@ -78,12 +79,20 @@ func (l *fileLinks) deleted(path string, line int) string {
 	return l.link(l.active, place)
 }
 
+// own returns the path of a file in the repository of the pull request, or "" if it is in another.
+func (l *fileLinks) own(path string) string {
+	if rest, ok := strings.CutPrefix(path, l.prefix); ok {
+		return rest
+	}
+	return ""
+}
+
 // link links a place, unless its file is not in the commit, as with a remote chart. Not all forges let a code span
 // hide brackets from the link around it.
 func (l *fileLinks) link(in *snapshot, place object.Problem) string {
 	text := codeSpan(place.String())
-	if strings.ContainsAny(place.Path, "[]`") || in.blob(place.Path).IsZero() {
+	if strings.ContainsAny(place.Path, "[]`") || in.blob(l.own(place.Path)).IsZero() {
 		return text
 	}
-	return "[" + text + "](" + l.lineURL(in.commit, place.Path, max(place.Line, 1)) + ")"
+	return "[" + text + "](" + l.lineURL(in.commit, l.own(place.Path), max(place.Line, 1)) + ")"
 }

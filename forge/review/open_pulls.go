@@ -32,7 +32,7 @@ func (r *reviewer) listOpen(ctx context.Context, base plumbing.Hash) (open []for
 	}
 	r.pollRequested = false
 	var found []forge.Pull
-	host, err := r.Forge()
+	host, err := r.Forge(r.Git.Submodule())
 	if err == nil {
 		found, err = host.Pulls(ctx)
 	}

@@ -55,7 +55,11 @@ type target struct {
 
 func (t target) isMergeGroup() bool { return len(t.queue) > 0 }
 
-var errUnavailableInput = errors.New("a remote input is new, private or unreachable: run `mainstay lock`")
+var (
+	errUnavailableInput = errors.New("a remote input is new, private or unreachable: run `mainstay lock`")
+	errNewSubmodule     = errors.New("a new followed repository is read only after the merge: run `mainstay plan`")
+	errFork             = errors.New("it comes from a fork, and a plan would show files of other repositories")
+)
 
 // review plans a pull request. It returns an error only if a retry may succeed.
 func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target) (*Review, error) {
@@ -70,6 +74,10 @@ func (r *reviewer) review(ctx context.Context, cluster *object.Cluster, t target
 		out.hasChangesAhead, err = hasChangesAhead(ctx, objects, t)
 	}
 	if err == nil {
+		if err := r.turn.Acquire(ctx, 1); err != nil {
+			return nil, err
+		}
+		defer r.turn.Release(1)
 		branch := r.planBranch(ctx, cluster, objects, t)
 		limited, cancel := context.WithTimeoutCause(ctx, planTimeout, errPlanTimeout)
 		defer cancel()
@@ -113,13 +121,16 @@ func (r *reviewer) reviewMerge(
 		base:    readSnapshot(merged.Objects, t.commit),
 	}
 	if active, ok := state.Get[*object.Revision](r.store.View(), state.Key{Name: t.revision}); ok {
-		out.links.active = readSnapshot(merged.Objects, plumbing.NewHash(active.Spec.Commit))
+		out.links.active = readSnapshot(merged.Objects, plumbing.NewHash(active.Spec.CommitOf(t.submodule)))
+		if t.submodule != "" {
+			out.links.prefix = active.Spec.Pin(t.submodule).Path + "/"
+		}
 	}
 	out.baseTree, out.mergedTree = out.links.base.treeHash(), out.links.merged.treeHash()
 	if t.isMergeGroup() {
 		return err // its message is final, so no other text can become a trailer
 	}
-	return cmp.Or(err, out.findMentions(ctx, merged.Objects, t, intent.TargetOf(cluster, nil).Cluster))
+	return cmp.Or(err, out.findMentions(ctx, merged.Objects, t, intent.TargetOf(cluster, t.submodule, nil).Cluster))
 }
 
 // skipReason returns why a pull request cannot be planned, or "" if the pull request did not cause err.
@@ -132,8 +143,8 @@ func skipReason(err error) string {
 		return "it is too large to fetch"
 	case errors.Is(err, errPlanTimeout), errors.Is(err, load.ErrSlow):
 		return errPlanTimeout.Error()
-	case errors.Is(err, errUnavailableInput):
-		return errUnavailableInput.Error()
+	case errors.Is(err, errUnavailableInput), errors.Is(err, errNewSubmodule), errors.Is(err, errFork):
+		return err.Error()
 	case errors.Is(err, errPlanPanic):
 		return errPlanPanic.Error()
 	case errors.Is(err, merge.ErrUnrelated):
@@ -162,7 +173,16 @@ func (r *reviewer) plan(
 			result, err = planResult{}, errPlanPanic
 		}
 	}()
-	tree, err := load.Git(merged.Objects, merged.Commit, dir)
+	snap := r.store.View()
+	if audience != gitsync.Pusher && len(tables.StatusOf(snap, "").Followed) > 0 {
+		return planResult{}, errFork
+	}
+	trees := r.openTrees(snap, dir)
+	defer trees.Close()
+	tree, problems, err := trees.Propose(ctx, merged.Objects, merged.Commit)
+	if _, ok := gitsync.Unavailable(problems); ok {
+		return planResult{}, errNewSubmodule
+	}
 	if errors.Is(err, load.ErrNoPath) {
 		problem := object.Problem{
 			Path:    dir,
@@ -171,12 +191,11 @@ func (r *reviewer) plan(
 		}
 		return planResult{report: effect.Report{Problems: []object.Problem{problem}}}, nil
 	}
-	if err != nil {
-		return planResult{}, err
+	if err != nil || len(problems) > 0 {
+		return planResult{report: effect.Report{Problems: problems}}, err
 	}
 	message := reading.Message
 	inputs := r.Git.ProposalInputs(r.store.View(), audience, r.loader.Network())
-	snap := r.store.View()
 	next := gitsync.Next{Tree: remote.WithFetcher(tree, inputs), Accepted: upgrade.Accepted(message)}
 	set, desired, problems, err := gitsync.LoadNext(ctx, r.loader, next, snap)
 	if _, ok := gitsync.Unavailable(problems); ok {
@@ -205,6 +224,12 @@ func (r *reviewer) plan(
 	deferred := upgrade.Notes(set.Deferrals, tables.Cluster(snap))
 	report.Notes = slices.Concat(r.keyScanner.Notes(ctx, tree), reading.Notes, set.Notes, deferred)
 	return planResult{report: report, manifests: newManifests(&report, desired, secrets)}, err
+}
+
+func (r *reviewer) openTrees(view state.Reader, dir string) *gitsync.Trees {
+	git := r.Git
+	git.Path = dir
+	return git.OpenTrees(view)
 }
 
 // desiredPods returns the total desired number of Pods of all workloads.

@@ -61,7 +61,7 @@ func TestReviewsAreThrottled(t *testing.T) {
 			time.Sleep(work)
 			ended = append(ended, time.Since(found))
 		}}
-		s.openForge = func() (forge.Forge, error) { return slow, nil }
+		s.openForge = func(string) (forge.Forge, error) { return slow, nil }
 		end := s.startAndPoll()
 		for i := range 3 {
 			s.pushPull(fmt.Sprintf("refs/pull/%d/head", i+2), "web.yaml", web(fmt.Sprint("web:", i)))

@@ -20,7 +20,7 @@ func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inpu
 	if t.action == recordOnly {
 		return nil
 	}
-	host, err := r.Forge()
+	host, err := r.Forge(r.Git.Submodule())
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inpu
 		text = review.Comment(CommentLimits{MaxBytes: host.MaxCommentLen(), SupportsDetails: host.SupportsDetails()})
 		status = statusOf(review)
 	}
-	status.Context, status.Pull = "mainstay/"+cluster.Name+"/plan", t.pull
+	status.Context, status.Pull = forge.StatusContext(cluster.Name, inputs.submodule)+"/plan", t.pull
 	var commentErr error
 	if t.Number > 0 {
 		status.Link, commentErr = host.Comment(ctx, t.Number, text)
@@ -110,7 +110,7 @@ func (r *reviewer) findDeletedComment(ctx context.Context, refs []gitsync.Pull, 
 		}
 	}
 	r.commentSeen = seen
-	host, err := r.Forge()
+	host, err := r.Forge(r.Git.Submodule())
 	if dueRef == "" || err != nil {
 		return
 	}

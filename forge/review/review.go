@@ -13,11 +13,15 @@ import (
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/checks"
+	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/keyscan"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
@@ -27,9 +31,9 @@ import (
 
 // Config is what Run needs.
 type Config struct {
-	Git     gitsync.Config // the cluster's repository; CacheDir must be used only for pull requests
+	Git     gitsync.Config // the cluster's repository
 	Cluster simulate.Cluster
-	Forge   func() (forge.Forge, error) // returns the current forge
+	Forge   forge.Opener
 	Log     *slog.Logger
 }
 
@@ -46,7 +50,38 @@ var retryBackoff = backoff.Exponential{First: time.Minute, Max: time.Hour}
 // Run reviews pull requests until ctx is done, and returns the cause. It does nothing while the Cluster names no refs
 // to follow. Only the leader runs it.
 func Run(ctx context.Context, c Config, store *state.Store) error {
-	pulls, err := gitsync.OpenPulls(c.Git)
+	var followed submodules.Group
+	own, wake := c, make(chan struct{}, 1)
+	own.Git.PollNow = wake
+	turn := semaphore.NewWeighted(1)
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return reviewRepository(ctx, own, store, turn) })
+	g.Go(func() error {
+		return followed.Run(ctx, store, func(ctx context.Context, pin object.Pin, wake chan struct{}) {
+			sub := c
+			sub.Git, sub.Log = c.Git.For(pin), c.Log.With("submodule", pin.Name())
+			sub.Git.PollNow = wake
+			_ = reviewRepository(ctx, sub, store, turn) // gitsync reports an invalid address
+		})
+	})
+	for {
+		select {
+		case <-ctx.Done():
+			return g.Wait()
+		case <-c.Git.PollNow:
+		}
+		followed.WakeAll()
+		if len(wake) == 0 { // nobody else sends
+			wake <- struct{}{}
+		}
+	}
+}
+
+// reviewRepository is Run for one repository.
+func reviewRepository(ctx context.Context, c Config, store *state.Store, turn *semaphore.Weighted) error {
+	withHistory := c.Git
+	withHistory.CacheDir += "-pulls" // the main copy has only the newest commits
+	pulls, err := gitsync.OpenPulls(withHistory)
 	if err != nil {
 		return err
 	}
@@ -55,6 +90,7 @@ func Run(ctx context.Context, c Config, store *state.Store) error {
 		Config:      c,
 		store:       store,
 		pulls:       pulls,
+		turn:        turn,
 		loader:      cmp.Or(c.Git.Loader, &load.Loader{}),
 		retries:     map[string]retryState{},
 		posted:      map[string]postedStatus{},
@@ -100,12 +136,13 @@ func (r *reviewer) awaitPoll(ctx context.Context) error {
 	return nil
 }
 
-// reviewer is the state of one call of Run.
+// reviewer is the state for one repository.
 type reviewer struct {
 	Config
 	store           *state.Store
 	pulls           *gitsync.Pulls
 	loader          *load.Loader
+	turn            *semaphore.Weighted // held during a plan, so that all repositories together use one processor
 	keyScanner      keyscan.Scanner
 	reviewed        reviewedHeads           // nil until the record is read
 	retries         map[string]retryState   // failed reviews that await a retry, keyed by ref
@@ -132,9 +169,19 @@ type postedStatus struct {
 	at     time.Time
 }
 
+// cluster returns the Cluster, with the branch and the running revision of the reviewer's repository.
+func (r *reviewer) cluster(view state.Reader) *object.Cluster {
+	cluster := *tables.Cluster(view)
+	cluster.Status = *cluster.Status.Of(r.Git.Submodule())
+	if running, ok := tables.RunningRevision(view, r.Git.Submodule()); ok {
+		cluster.Status.Revision = running.Name
+	}
+	return &cluster
+}
+
 // poll reviews the pull requests that are due.
 func (r *reviewer) poll(ctx context.Context) error {
-	cluster := tables.Cluster(r.store.View())
+	cluster := r.cluster(r.store.View())
 	patterns := append([]string{queuePrefix(cluster.Status.Branch) + "*"}, cluster.Spec.PullRequests...)
 	base, refs, err := r.pulls.Poll(ctx, cluster.Status.Branch, patterns)
 	if err != nil {
@@ -151,7 +198,7 @@ func (r *reviewer) poll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cluster = tables.Cluster(r.store.View())
+	cluster = r.cluster(r.store.View())
 	nextPoll := time.Now().Add(cmp.Or(r.Git.Poll, gitsync.DefaultPoll))
 	for _, t := range tasks {
 		start := time.Now()
@@ -180,17 +227,21 @@ func (r *reviewer) poll(ctx context.Context) error {
 // awaitBranch gives the cluster time to process the branch's head, and returns what plans then depend on.
 func (r *reviewer) awaitBranch(ctx context.Context, base plumbing.Hash) (planInputs, error) {
 	isProcessed := func(now state.Reader) bool {
-		head := tables.Cluster(now).Status.Head
+		head := tables.StatusOf(now, r.Git.Submodule()).Head
 		return head == "" || head == base.String()
 	}
-	isSettled := func(now state.Reader) bool { return isProcessed(now) || checks.IsQueued(now, base.String()) }
+	isSettled := func(now state.Reader) bool {
+		return isProcessed(now) || checks.IsQueued(now, r.Git.Submodule(), base.String())
+	}
 	err := r.store.AwaitFor(ctx, cmp.Or(r.Git.Poll, gitsync.DefaultPoll)+activationTimeout, isSettled)
 	view := r.store.View()
 	return planInputs{
-		branch:   tables.Cluster(view).Status.Branch,
-		commit:   base,
-		revision: tables.Cluster(view).Status.Revision,
-		isNew:    !isProcessed(view),
+		branch:    r.cluster(view).Status.Branch,
+		submodule: r.Git.Submodule(),
+		commit:    base,
+		revision:  r.cluster(view).Status.Revision,
+		isRunning: tables.ActiveRevision(view).Spec.CommitOf(r.Git.Submodule()) == base.String(),
+		isNew:     !isProcessed(view),
 	}, err
 }
 
@@ -215,7 +266,7 @@ func (r *reviewer) loadReviewedHeads(ctx context.Context, refs []gitsync.Pull) e
 	if r.reviewed != nil {
 		return nil
 	}
-	reviewed, found := readReviewedHeads(r.store.View())
+	reviewed, found := readReviewedHeads(r.store.View(), r.Git.Submodule())
 	if !found {
 		for _, ref := range refs {
 			reviewed[ref.Ref] = ref.Commit.String()

@@ -70,7 +70,7 @@ type fixture struct {
 	key   *agekey.Key // for activate; may be nil
 	// The configuration for the leader's reviews.
 	cluster   simulate.Cluster
-	openForge func() (forge.Forge, error)
+	openForge forge.Opener
 }
 
 // newFixture returns a cluster with one node that has activated the files.
@@ -88,7 +88,7 @@ func newFixture(t testing.TB, files map[string]string) *fixture {
 		forge:   &forgetest.Fake{},
 		cluster: leader.SimulationConfig(),
 	}
-	s.openForge = func() (forge.Forge, error) { return s.forge, nil }
+	s.openForge = func(string) (forge.Forge, error) { return s.forge, nil }
 	s.git("init", "-q", "-b", "main")
 	s.write("mainstay.yaml", settings)
 	for name, text := range files {

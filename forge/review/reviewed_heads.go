@@ -57,9 +57,9 @@ func newestFirst(a, b gitsync.Pull) int {
 }
 
 // readReviewedHeads returns the heads that were reviewed. found is false if the ConfigMap does not exist.
-func readReviewedHeads(r state.Reader) (reviewed reviewedHeads, found bool) {
+func readReviewedHeads(r state.Reader, submodule string) (reviewed reviewedHeads, found bool) {
 	reviewed = reviewedHeads{}
-	record, ok := state.Get[*corev1.ConfigMap](r, recordObjectKey)
+	record, ok := state.Get[*corev1.ConfigMap](r, recordOf(submodule))
 	if !ok {
 		return reviewed, false
 	}
@@ -71,7 +71,9 @@ func readReviewedHeads(r state.Reader) (reviewed reviewedHeads, found bool) {
 	return reviewed, true
 }
 
-var recordObjectKey = state.Key{Namespace: metav1.NamespaceSystem, Name: recordName}
+func recordOf(submodule string) state.Key {
+	return state.Key{Namespace: metav1.NamespaceSystem, Name: strings.TrimSuffix(recordName+"-"+submodule, "-")}
+}
 
 // saveReviewedHeads remembers the heads that were reviewed.
 func (r *reviewer) saveReviewedHeads(ctx context.Context, reviewed reviewedHeads) error {
@@ -80,7 +82,7 @@ func (r *reviewer) saveReviewedHeads(ctx context.Context, reviewed reviewedHeads
 		fmt.Fprintf(&text, "%s %s\n", ref, reviewed[ref])
 	}
 	err := r.store.Mutate(ctx, func(tx *state.Txn) {
-		state.Put(tx, recordObjectKey, func(record *corev1.ConfigMap) {
+		state.Put(tx, recordOf(r.Git.Submodule()), func(record *corev1.ConfigMap) {
 			record.Data = map[string]string{recordKey: text.String()}
 		})
 	})

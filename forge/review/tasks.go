@@ -13,10 +13,12 @@ import (
 
 // planInputs is what a plan depends on, apart from its pull request.
 type planInputs struct {
-	branch   string
-	commit   plumbing.Hash // the branch's head
-	revision string        // the active revision
-	isNew    bool          // the cluster has not processed commit yet
+	submodule string
+	branch    string
+	commit    plumbing.Hash // the branch's head
+	revision  string        // that of the repository's running commit
+	isRunning bool          // that is commit
+	isNew     bool          // the cluster has not processed commit yet
 }
 
 // record returns the value for reviewedHeads of a commit that is planned with these inputs.

@@ -33,7 +33,7 @@ func (r *reviewer) readIntent(ctx context.Context, merged merge.Result, head plu
 		Message: commitMessage(merged.Objects, head),
 		Objects: merged.Objects,
 		History: intent.LocalHistory(ctx, merged.Objects),
-	}, gitsync.TargetOf(r.store.View()))
+	}, gitsync.TargetOf(r.store.View(), r.Git.Submodule()))
 }
 
 // applyTrailers applies the message of the pull request's newest commit. It sorts the lines that affect the result into

@@ -21,7 +21,7 @@ import (
 
 // Candidate is a valid commit that is about to be applied.
 type Candidate struct {
-	Repo       string
+	Repo       Repository
 	Hash, Tree string
 	Parents    []plumbing.Hash
 	Message    string // with only the trailers that are for this cluster
@@ -60,11 +60,11 @@ func Admit(tx *state.Txn, open Opener, c Candidate, now time.Time) Decision {
 		note := problemAt(settings, object.CodeSkipped, "were not awaited, because "+why)
 		return Decision{Notes: append(unusable, note...)}
 	}
-	switch queued := tables.Cluster(tx).Status.QueuedCommit(c.Hash); {
+	switch queued := tables.StatusOf(tx, c.Repo.Submodule).QueuedCommit(c.Hash); {
 	case unusable != nil:
 		return Decision{Problems: unusable}
 	case queued == nil:
-		enqueue(tx, object.QueuedCommit{
+		enqueue(tx, c.Repo.Submodule, object.QueuedCommit{
 			Commit:      c.Hash,
 			Checks:      spec.Checks,
 			HasTrailers: hasTrailers(c.Message),
@@ -82,7 +82,7 @@ func Admit(tx *state.Txn, open Opener, c Candidate, now time.Time) Decision {
 	return Decision{IsQueued: true}
 }
 
-func (open Opener) lister(repo string, forge object.ForgeSpec) (Lister, error) {
+func (open Opener) lister(repo Repository, forge object.ForgeSpec) (Lister, error) {
 	if open == nil {
 		return nil, errNoToken
 	}
@@ -96,6 +96,11 @@ func problemAt(settings *plan.Desired, code object.ProblemCode, message string) 
 		p.Path, p.Line, p.Column = settings.Position("spec.checks")
 	}
 	return []object.Problem{p}
+}
+
+// IsUrgent reports whether a commit may be a rescue: it has a trailer, or abandons a node.
+func IsUrgent(message string, p *plan.Plan) bool {
+	return hasTrailers(message) || slices.ContainsFunc(p.Changes, abandonsNode)
 }
 
 func hasTrailers(message string) bool {
@@ -115,8 +120,8 @@ func (c *Candidate) exemption(r state.Reader) string {
 		return "these files have been deployed before"
 	case c.Plan.Intent().RevertsActive && !c.hasFilesOf(r, (*object.Revision).IsRejectedOrHeld):
 		return "the commit reverts the active one"
-	case c.followsRedCommit(&cluster.Status): // a rescue must not bring code along that is known to be broken
-		return ""
+	case c.followsRedCommit(cluster.Status.Of(c.Repo.Submodule)):
+		return "" // a rescue must not bring code along that is known to be broken
 	case len(trailer.Values(trailer.RestoreVolume, c.Message)) > 0:
 		return "the commit restores a volume"
 	case slices.ContainsFunc(c.Plan.Changes, abandonsNode):
@@ -127,7 +132,7 @@ func (c *Candidate) exemption(r state.Reader) string {
 
 func (c *Candidate) hasFilesOf(r state.Reader, matches func(*object.Revision) bool) bool {
 	for rev := range state.List[*object.Revision](r, "") {
-		if rev.Spec.Tree == c.Tree && matches(rev) {
+		if rev.Spec.Tree == c.Tree && rev.Spec.Submodule == c.Repo.Submodule && matches(rev) {
 			return true
 		}
 	}

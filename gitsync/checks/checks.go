@@ -24,8 +24,15 @@ type Check struct {
 // Lister returns the checks of a commit. It may omit those that match none of the names.
 type Lister func(ctx context.Context, commit string, names []string) ([]Check, error)
 
+// Repository is the cluster's repository, or that of one of its followed submodules.
+type Repository struct {
+	Own       string // the location of the cluster's
+	Submodule string // "" for the cluster's
+	Followed  string // the location of the submodule's
+}
+
 // Opener returns the Lister for a repository, or says why its checks cannot be read. It does not use the network.
-type Opener func(repo string, forge object.ForgeSpec) (Lister, error)
+type Opener func(repo Repository, forge object.ForgeSpec) (Lister, error)
 
 // variant matches what Git hosts append to the name of a job: its event, or its place in a matrix.
 var variant = regexp.MustCompile(`^( \(.*\)| \d+/\d+|: \[.*\])?$`)

@@ -23,7 +23,7 @@ const (
 // Poller asks the Git host about queued commits.
 type Poller struct {
 	Open Opener // nil without a token
-	Repo string
+	Repo Repository
 
 	turn int
 }

@@ -2,7 +2,6 @@ package checks
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -12,15 +11,15 @@ import (
 // maxQueued bounds the Cluster's status. It covers a push each minute, with checks that take twenty.
 const maxQueued = 20
 
-func editQueue(tx *state.Txn, edit func([]object.QueuedCommit) []object.QueuedCommit) {
+func editQueue(tx *state.Txn, submodule string, edit func([]object.QueuedCommit) []object.QueuedCommit) {
 	cluster := tables.Cluster(tx).DeepCopy()
-	cluster.Status.Queue = edit(cluster.Status.Queue)
+	cluster.Status.Edit(submodule, func(s *object.ClusterStatus) { s.Queue = edit(s.Queue) })
 	tx.SetStatus(cluster)
 }
 
 // enqueue makes room by dropping a red commit, or else a new one. The oldest are about to pass.
-func enqueue(tx *state.Txn, commit object.QueuedCommit) {
-	editQueue(tx, func(queue []object.QueuedCommit) []object.QueuedCommit {
+func enqueue(tx *state.Txn, submodule string, commit object.QueuedCommit) {
+	editQueue(tx, submodule, func(queue []object.QueuedCommit) []object.QueuedCommit {
 		if len(queue) < maxQueued {
 			return append(queue, commit)
 		}
@@ -36,14 +35,13 @@ func enqueue(tx *state.Txn, commit object.QueuedCommit) {
 }
 
 // Settle removes a commit that no longer waits. If it is active, the commits before it go too.
-func Settle(tx *state.Txn, hash string) {
-	cluster := tables.Cluster(tx)
-	if cluster == nil || len(cluster.Status.Queue) == 0 {
+func Settle(tx *state.Txn, submodule, hash string) {
+	if len(Queue(tx, submodule)) == 0 {
 		return
 	}
-	isActive := cluster.Status.Revision != "" && strings.HasPrefix(hash, cluster.Status.Revision)
+	isActive := tables.ActiveRevision(tx).Spec.CommitOf(submodule) == hash
 	isOwn := func(q object.QueuedCommit) bool { return q.Commit == hash }
-	editQueue(tx, func(queue []object.QueuedCommit) []object.QueuedCommit {
+	editQueue(tx, submodule, func(queue []object.QueuedCommit) []object.QueuedCommit {
 		switch i := slices.IndexFunc(queue, isOwn); {
 		case !isActive:
 			return slices.DeleteFunc(queue, isOwn)
@@ -56,8 +54,8 @@ func Settle(tx *state.Txn, hash string) {
 
 // Next returns the queued commit to process now, or "". That is the newest green one, unless an earlier one has
 // trailers, which would be lost. Without a green one, it is a red one whose rejection is not recorded yet.
-func Next(r state.Reader) (hash string) {
-	queue := Queue(r)
+func Next(r state.Reader, submodule string) (hash string) {
+	queue := Queue(r, submodule)
 	for _, q := range queue {
 		if q.State == object.CheckPassed && q.HasTrailers {
 			return q.Commit
@@ -67,31 +65,24 @@ func Next(r state.Reader) (hash string) {
 		}
 	}
 	for _, q := range queue {
-		if hash == "" && q.IsRed() && !isRejected(r, q) {
+		if hash == "" && q.IsRed() && !isRejected(r, submodule, q) {
 			hash = q.Commit
 		}
 	}
 	return hash
 }
 
-func isRejected(r state.Reader, q object.QueuedCommit) bool {
-	for rev := range state.List[*object.Revision](r, "") {
-		if rev.Spec.Commit == q.Commit {
-			return rev.Status.Phase == object.RevisionRejected
-		}
-	}
-	return false
+func isRejected(r state.Reader, submodule string, q object.QueuedCommit) bool {
+	rev, ok := tables.RevisionOf(r, submodule, q.Commit)
+	return ok && rev.Status.Phase == object.RevisionRejected
 }
 
-// Queue returns the commits that wait, oldest first.
-func Queue(r state.Reader) []object.QueuedCommit {
-	if cluster := tables.Cluster(r); cluster != nil {
-		return cluster.Status.Queue
-	}
-	return nil
+// Queue returns the commits that wait, oldest first. submodule is "" for the cluster's repository.
+func Queue(r state.Reader, submodule string) []object.QueuedCommit {
+	return tables.StatusOf(r, submodule).Queue
 }
 
 // IsQueued reports whether a commit waits.
-func IsQueued(r state.Reader, hash string) bool {
-	return slices.ContainsFunc(Queue(r), func(q object.QueuedCommit) bool { return q.Commit == hash })
+func IsQueued(r state.Reader, submodule, hash string) bool {
+	return slices.ContainsFunc(Queue(r, submodule), func(q object.QueuedCommit) bool { return q.Commit == hash })
 }

@@ -30,6 +30,10 @@ func (c *Cache) Add(pack io.Reader, tips []plumbing.Hash) error {
 	if err != nil {
 		return err
 	}
+	if c.config.Keep != nil {
+		isMissing := func(hash plumbing.Hash) bool { return !c.objects.Has(hash) }
+		tips = slices.Concat(tips, slices.DeleteFunc(c.config.Keep(), isMissing))
+	}
 	if err := c.setTips(slices.Concat(tips, c.tips)); err != nil {
 		return err
 	}

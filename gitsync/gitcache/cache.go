@@ -46,6 +46,8 @@ type Config struct {
 	Key        *agekey.Key // nil stores objects unencrypted
 	Shallow    bool        // commits may lack their parents
 	Limit      int64       // MaxBytes, or less in tests
+	// Keep returns the commits that stay although newer ones have been fetched. It may be nil.
+	Keep func() []plumbing.Hash
 }
 
 // Cache is an open cache. Only one goroutine at a time may use it.

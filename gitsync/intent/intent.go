@@ -13,6 +13,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing/storer"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/timeline"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
@@ -33,14 +34,21 @@ type Target struct {
 	Cluster   trailer.Scope // see ScopeOf
 	Active    string        // the name of the active revision
 	Revisions []*object.Revision
+	// IsSubmodule means that the commit is from a followed submodule. Revisions are then those of that repository.
+	IsSubmodule bool
 	// HasNothingToKeep means that no volume is to be deleted. It saves a request to the Git host.
 	HasNothingToKeep bool
 }
 
-// TargetOf returns the target for a cluster that stays with its branch and path.
-func TargetOf(cluster *object.Cluster, revisions []*object.Revision) Target {
-	scope := ScopeOf(cluster.Name, cluster.Status.Branch, cluster.Status.Path)
-	return Target{Cluster: scope, Active: cluster.Status.Revision, Revisions: revisions}
+// TargetOf returns the target for a cluster that stays with its branch and path. submodule is "" for a commit of
+// its own repository.
+func TargetOf(cluster *object.Cluster, submodule string, revisions []*object.Revision) Target {
+	scope := ScopeOf(cluster.Name, cluster.Status.Of(submodule).Branch, cluster.Status.Path)
+	t := Target{Cluster: scope, Revisions: timeline.Of(submodule, revisions), IsSubmodule: submodule != ""}
+	if running := timeline.Running(submodule, revisions, cluster.Status.Revision); running != nil {
+		t.Active = running.Name
+	}
+	return t
 }
 
 // ScopeOf returns the scope that matches exactly one cluster.
@@ -74,6 +82,9 @@ func Read(c Commit, t Target) Reading {
 	if active != nil && active.Spec.Commit != c.Hash.String() {
 		r.readReverts(active)
 	}
+	if t.IsSubmodule {
+		r.Reverted, r.Keeps = nil, nil // they may name the data of others
+	}
 	return r.Reading
 }
 
@@ -105,10 +116,17 @@ func (r *reader) readTrailers() {
 	r.Message = strings.Join(lines, "\n")
 }
 
+// submoduleKeys are the trailers that count in a followed submodule. They concern only the commit's own changes.
+var submoduleKeys = []string{
+	trailer.SkipChecks, plan.DeleteObjects, plan.ReplaceHistory, plan.ReplaceMounts, plan.ReplaceObjects,
+}
+
 // readTrailer returns the line that takes a trailer's place.
 func (r *reader) readTrailer(m trailer.Mention) string {
 	line, scope := trailer.CutScope(m.String())
 	switch {
+	case r.target.IsSubmodule && !slices.Contains(submoduleKeys, m.Key):
+		r.Notes = append(r.Notes, plan.NoEffect(m, "this is a followed repository: commit it in the cluster's"))
 	case !scope.Matches(r.target.Cluster):
 		if m.Key == plan.RenameVolume {
 			r.OtherRenames = append(r.OtherRenames, line)

@@ -2,6 +2,7 @@ package object
 
 import (
 	"reflect"
+	"slices"
 	"sync"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/record"
@@ -25,6 +26,15 @@ type Baseline struct {
 	// Confined means that the commits have changed nothing outside of Namespaces, and that Expected is complete.
 	Confined   bool     `json:"confined,omitempty"`
 	Namespaces []string `json:"namespaces,omitempty"`
+	// Only is the namespace of the followed submodule that has moved. Nothing else counts for the verdict.
+	Only string `json:"only,omitempty"`
+	// Except lists the namespaces of followed submodules that a commit of the cluster's repository leaves alone.
+	Except []string `json:"except,omitempty"`
+}
+
+// Covers reports whether a namespace counts for the verdict. Otherwise another repository is responsible for it.
+func (b *Baseline) Covers(namespace string) bool {
+	return (b.Only == "" || namespace == b.Only) && !slices.Contains(b.Except, namespace)
 }
 
 // Expectation returns the zero value for a subject that the commits do not affect.

@@ -45,6 +45,8 @@ type ClusterSpec struct {
 	PullRequests []string `json:"pullRequests,omitempty"`
 	// Checks name the checks that must pass on the Git host before a commit is applied.
 	Checks []string `json:"checks,omitempty"`
+	// Follow names the submodules, relative to --path, that are deployed from the head of their branch.
+	Follow []string `json:"follow,omitempty"`
 	// HoldDeletions says whether a commit that would delete many objects is held until a user confirms it. The
 	// default is in ClusterStatus.
 	HoldDeletions *bool `json:"holdDeletions,omitempty"`
@@ -252,6 +254,7 @@ func clusterRequiredLevel(obj Object) int {
 		isUsed bool
 	}{
 		{ChecksLevel, spec.Checks != nil},
+		{FollowLevel, spec.Follow != nil},
 		{EnvironmentsLevel, usesEnvironments(spec.Compose) || spec.Runs != nil},
 		{SafeguardsLevel, usesSafeguards || spec.Restarts != nil || spec.Compose != nil},
 		{networkLevel, spec.Network != nil},
@@ -307,6 +310,8 @@ type ClusterStatus struct {
 	Waiting *WaitingCommit `json:"waiting,omitempty"`
 	// Queue has the commits that wait for spec.checks, oldest first. It needs ChecksLevel.
 	Queue []QueuedCommit `json:"queue,omitempty"`
+	// Followed has the submodules that the active revision follows. It needs FollowLevel; read it with Of.
+	Followed []FollowedStatus `json:"followed,omitempty"`
 	// UndeclaredWorkloads is how many running workloads a recovering cluster waits for permission to stop. It needs
 	// RecoveryLevel; read it with UndeclaredWorkloads.
 	UndeclaredWorkloads int `json:"undeclaredWorkloads,omitempty"`

@@ -42,6 +42,15 @@ type RevisionSpec struct {
 	Signer *Signer `json:"signer,omitempty"`
 	// Inputs are the remote inputs of a commit that was activated. They need RemoteLevel.
 	Inputs []RemoteInput `json:"inputs,omitempty"`
+
+	// The remaining fields need FollowLevel.
+
+	// Submodule is the followed submodule that Commit belongs to, or "" for the cluster's repository.
+	Submodule string `json:"submodule,omitempty"`
+	// Base is set with Submodule. Read it with BaseCommit.
+	Base string `json:"base,omitempty"`
+	// Pins has the commits of all followed submodules, if the revision was activated.
+	Pins []Pin `json:"pins,omitempty"`
 }
 
 // Signer is the owner of the trusted key that signed a commit.
@@ -156,6 +165,9 @@ func (r *Revision) CanRollBack() bool {
 // RevertCommand returns the command that stages what a rollback would deploy. Unlike git revert, it works for any
 // range of commits, also with merges and empty ones.
 func (r *Revision) RevertCommand() string {
+	if len(r.Spec.Pins) > 0 { // the fallback may be a commit of another repository
+		return "mainstay revert"
+	}
 	return "mainstay revert --to " + r.Status.Fallback
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
+	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 )
 
 // Class groups the privileges that the minimum policy treats alike.
@@ -108,3 +109,12 @@ func DependsOn(obj object.Object, field Path) bool {
 
 // EnforceLabel sets the Pod Security level of a namespace.
 const EnforceLabel = "pod-security.kubernetes.io/enforce"
+
+// String is like apifield.Join, but puts the key of an annotation in brackets.
+func (p Path) String() string {
+	last := len(p) - 1
+	if last > 0 && p[last-1] == "annotations" {
+		return apifield.Join(p[:last]) + "[" + p[last] + "]"
+	}
+	return apifield.Join(p)
+}

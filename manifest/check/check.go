@@ -19,6 +19,7 @@ func Checks() []Check {
 		checkBackups,
 		checkSharedVolumes,
 		checkTenants,
+		checkFollowed,
 		checkCustomNamespaces,
 		IfComplete(checkReferences),
 		IfComplete(forEach(checkNamespace)),

@@ -2,7 +2,6 @@ package check
 
 import (
 	"fmt"
-	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
@@ -20,20 +19,17 @@ func UIHost(c *manifest.Compilation, host string) {
 	}
 	reserveRouterPorts(c, ports)
 	for _, d := range c.All {
-		for _, field := range fieldsNamingHost(d.Object, host) {
+		for _, field := range hostFields(d.Object)[host] {
 			c.Reject(d.FieldProblem(object.CodeUnsupportedValue, field,
 				"the servers reserve %s for the web UI: use another host, or change --ui-url", host))
 		}
 	}
 }
 
-// fieldsNamingHost returns the fields of an Ingress, a Gateway or a route that ask routers to serve host.
-func fieldsNamingHost(obj object.Object, host string) (fields []string) {
-	add := func(name, field string, i int) {
-		if name == host {
-			fields = append(fields, fmt.Sprintf(field, i))
-		}
-	}
+// hostFields returns the fields of an Ingress, a Gateway or a route that ask routers to serve a host, by that host.
+func hostFields(obj object.Object) map[string][]string {
+	fields := map[string][]string{}
+	add := func(name, field string, i int) { fields[name] = append(fields[name], fmt.Sprintf(field, i)) }
 	var names []gatewayv1.Hostname
 	switch o := obj.(type) {
 	case *networkingv1.Ingress:
@@ -41,8 +37,8 @@ func fieldsNamingHost(obj object.Object, host string) (fields []string) {
 			add(rule.Host, "spec.rules[%d].host", i)
 		}
 	case *traefikapi.IngressRoute:
-		if slices.Contains(traefikapi.RouteHosts(o), host) {
-			fields = append(fields, "spec.routes")
+		for _, name := range traefikapi.RouteHosts(o) {
+			fields[name] = []string{"spec.routes"}
 		}
 	case *gatewayv1.Gateway:
 		for i, listener := range o.Spec.Listeners {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +16,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/buildcontext"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
-	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 	"github.com/mainstay-cluster/mainstay/manifest/resolve"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -67,6 +67,11 @@ func (p *pass) newBuildInputs(t manifest.Decoded, uploaded Contexts) *buildInput
 func (b *buildInputs) Context(ctx context.Context, d decode.Located) (buildcontext.Summary, string, error) {
 	spec := &d.Object.(*object.ImageBuild).Spec
 	at := d.FieldPlace("spec.context")
+	if !b.mayRead(d, spec.Context) {
+		const text = "crosses the boundary of a submodule in spec.follow: build only from files of the same repository"
+		problem := d.FieldProblem(object.CodeAdmissionDenied, "spec.context", text)
+		return buildcontext.Summary{}, "", source.Problems{problem}
+	}
 	root, err := openContext(ctx, b.scope, spec.Context, at)
 	if err != nil {
 		return buildcontext.Summary{}, "", err
@@ -85,6 +90,22 @@ func (b *buildInputs) Context(ctx context.Context, d decode.Located) (buildconte
 	}
 	b.found[d.ID.String()] = summary
 	return summary, root.version, nil
+}
+
+func (b *buildInputs) mayRead(d decode.Located, dir string) bool {
+	owner := submoduleOf(b.scope, dir)
+	if d.Application.IsFollowed() {
+		return owner == d.Application.Submodule
+	}
+	return owner == ""
+}
+
+// submoduleOf returns the followed submodule that has the context of a build, or "".
+func submoduleOf(scope *source.Scope, dir string) string {
+	if buildcontext.IsRemote(dir) {
+		return ""
+	}
+	return scope.Followed.Owner(path.Clean(dir))
 }
 
 func (b *buildInputs) summarize(
@@ -111,6 +132,9 @@ type contextRoot struct {
 
 // openContext fetches the repository of a context, unless it is the loaded one. The error may be source.Problems.
 func openContext(ctx context.Context, scope *source.Scope, name string, at source.Place) (contextRoot, error) {
+	if submodule := submoduleOf(scope, name); submodule != "" {
+		return contextRoot{repository: scope.Repository.Only(submodule), dir: name}, nil
+	}
 	if !buildcontext.IsRemote(name) {
 		return contextRoot{repository: scope.Repository, dir: name}, nil
 	}
@@ -149,10 +173,11 @@ func (b *buildInputs) Active() []*object.ImageBuild { return b.deferrer.ActiveBu
 func (l *Loader) BuildFiles(
 	ctx context.Context, tree Tree, spec *object.ImageBuildSpec,
 ) (*buildcontext.Selection, error) {
-	locked := filetree.Locked(tree)
-	scope := &source.Scope{Remotes: remote.NewResolver(tree, locked, l.Fetcher, &l.remotes), Dirs: &l.dirs}
-	scope.Repository = source.NewRepository(scope.Remotes.WithSubmodules(locked, l.ownURL()), &l.dirs)
-	root, err := openContext(ctx, scope, spec.Context, source.StartOf("."))
+	scope, _, err := l.open(ctx, tree)
+	if err != nil {
+		return nil, err
+	}
+	root, err := openContext(ctx, &scope, spec.Context, source.StartOf("."))
 	if err != nil {
 		return nil, err
 	}

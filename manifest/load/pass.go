@@ -82,17 +82,16 @@ func plainCredentials(_ context.Context, d indexed) map[string][]byte {
 
 // read renders and decodes a tree with placeholders. It may decrypt credentials if d is not nil.
 func (l *Loader) read(ctx context.Context, tree Tree, options Options, d *decryption) (*pass, error) {
-	locked := filetree.Locked(tree)
-	remotes := remote.NewResolver(tree, locked, l.Fetcher, &l.remotes)
-	tree = remotes.WithSubmodules(locked, l.ownURL())
-	repository := source.NewRepository(tree, &l.dirs)
-	p := l.newPass(tree.Prefix(), source.Scope{Repository: repository, Dirs: &l.dirs, Program: l.Program})
-	p.scope.Remotes, p.input = remotes, tree
+	scope, tree, err := l.open(ctx, tree)
+	if err != nil {
+		return nil, err
+	}
+	p, repository := l.newPass(tree.Prefix(), scope), scope.Repository
+	p.input = tree
 	p.deferrer = newDeferrer(options)
 	if d != nil {
 		p.credentials = d.credentials
 	}
-	var err error
 	if p.listing, err = source.Walk(ctx, tree, &l.dirs); err != nil {
 		return nil, err
 	}
@@ -114,9 +113,12 @@ func (l *Loader) read(ctx context.Context, tree Tree, options Options, d *decryp
 	}
 	listedProjects := p.scope.Cluster.Compose
 	if l.Part { // their files are in the rest of the repository
-		listedProjects = nil
+		listedProjects, p.scope.Followed = nil, nil
 	}
 	if p.composeFiles, err = compose.Find(ctx, repository, p.listing, listedProjects); err != nil {
+		return nil, err
+	}
+	if p.composeFiles, err = compose.AddFollowed(ctx, &p.scope, p.composeFiles); err != nil {
 		return nil, err
 	}
 	if p.roots, err = p.renderUnits(ctx, source.ID{}, p.rootUnits); err != nil {
@@ -130,6 +132,25 @@ func (l *Loader) read(ctx context.Context, tree Tree, options Options, d *decryp
 		return nil, err
 	}
 	return p, p.expandAll(ctx)
+}
+
+// open returns the scope for reading a tree, and the tree with its submodules.
+func (l *Loader) open(ctx context.Context, tree Tree) (source.Scope, Tree, error) {
+	locked := filetree.Locked(tree)
+	scope := source.Scope{Dirs: &l.dirs, Program: l.Program}
+	scope.Remotes = remote.NewResolver(tree, locked, l.Fetcher, &l.remotes)
+	tree = scope.Remotes.WithSubmodules(locked, l.ownURL())
+	repository := source.NewRepository(tree, &l.dirs)
+	settings, err := source.ReadFollowSettings(ctx, repository)
+	scope.Remotes.Follow(settings.Follow)
+	scope.Repository, scope.Followed = repository.Without(settings.Follow), settings.Follow
+	return scope, tree, err
+}
+
+// Repository returns all files of a tree's repository, also those of its submodules.
+func (l *Loader) Repository(ctx context.Context, tree Tree) (*source.Repository, error) {
+	scope, _, err := l.open(ctx, tree)
+	return scope.Repository.Without(nil), err
 }
 
 // ownURL returns the address that the relative addresses of submodules refer to, or "".

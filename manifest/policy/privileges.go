@@ -11,7 +11,6 @@ import (
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/mainstay-cluster/mainstay/internal/privilege"
-	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
 )
 
@@ -76,33 +75,24 @@ func hiddenPrivilege(d decode.Located) *violation {
 			}
 		case *corev1.Namespace:
 			if privilege.DependsOn(d.Object, field.Path) && slices.Contains(field.Path, "annotations") {
-				return &violation{fieldOf(field.Path), "must not be encrypted"}
+				return &violation{privilege.Path(field.Path).String(), "must not be encrypted"}
 			}
 		}
 	}
 	return nil
 }
 
-// fieldOf is like apifield.Join, but puts the key of an annotation in brackets.
-func fieldOf(path []string) string {
-	last := len(path) - 1
-	if last > 0 && path[last-1] == "annotations" {
-		return apifield.Join(path[:last]) + "[" + path[last] + "]"
-	}
-	return apifield.Join(path)
-}
-
 func refuse(advice string) judge {
 	return func(_ *Minimum, _ decode.Located, g privilege.Grant) *violation {
-		return &violation{fieldOf(g.Field), advice}
+		return &violation{g.Field.String(), advice}
 	}
 }
 
 func judgeShare(_ *Minimum, _ decode.Located, g privilege.Grant) *violation {
 	if slices.Contains(g.Field, "annotations") {
-		return &violation{fieldOf(g.Field), "must not mount a network share outside of an exempt namespace"}
+		return &violation{g.Field.String(), "must not mount a network share outside of an exempt namespace"}
 	}
-	return &violation{fieldOf(g.Field), volumeAdvice}
+	return &violation{g.Field.String(), volumeAdvice}
 }
 
 // approves reports whether the copy of an object in --policies has the same grant.
@@ -118,7 +108,7 @@ func judgeDockerVolume(m *Minimum, d decode.Located, g privilege.Grant) *violati
 	}
 	const text = "must not use an existing Docker volume, " +
 		"unless the servers' --policies directory approves it for the namespace %s"
-	return &violation{fieldOf(g.Field), fmt.Sprintf(text, d.ID.Name)}
+	return &violation{g.Field.String(), fmt.Sprintf(text, d.ID.Name)}
 }
 
 func judgeDockerNetwork(m *Minimum, d decode.Located, g privilege.Grant) *violation {
@@ -127,7 +117,7 @@ func judgeDockerNetwork(m *Minimum, d decode.Located, g privilege.Grant) *violat
 	}
 	const text = "must not join a Docker network, unless the servers' --policies directory approves it for the " +
 		"namespace %s; between Mainstay's projects, a network needs only a name"
-	return &violation{fieldOf(g.Field), fmt.Sprintf(text, d.ID.Name)}
+	return &violation{g.Field.String(), fmt.Sprintf(text, d.ID.Name)}
 }
 
 // judgeVolume compares the whole spec, which also says who may claim the volume.
@@ -174,5 +164,5 @@ func judgeBuild(m *Minimum, d decode.Located, g privilege.Grant) *violation {
 	}
 	const text = "must not build outside of an exempt namespace, " +
 		"unless the servers' --policies directory has an ImageBuild %s"
-	return &violation{fieldOf(g.Field), fmt.Sprintf(text, d.ID)}
+	return &violation{g.Field.String(), fmt.Sprintf(text, d.ID)}
 }

@@ -62,12 +62,32 @@ type fetchingTree struct {
 	filetree.Tree
 	fetcher Fetcher
 	relock  *Relock
+	mounts  Mounts
 }
 
 // WithFetcher returns the same tree, whose loads get unlocked inputs from fetcher. Callers that share a Loader differ
 // in what they may fetch.
 func WithFetcher(tree filetree.Tree, fetcher Fetcher) filetree.Tree {
-	return fetchingTree{Tree: tree, fetcher: fetcher}
+	own := asFetchingTree(tree)
+	own.fetcher = fetcher
+	return own
+}
+
+// Mounts returns the files of a followed submodule, by its path in the repository, or nil. It is called concurrently.
+type Mounts func(ctx context.Context, submodule string) (filetree.Tree, error)
+
+// WithMounts returns the same tree, whose loads read followed submodules from mounts instead of fetching them.
+func WithMounts(tree filetree.Tree, mounts Mounts) filetree.Tree {
+	own := asFetchingTree(tree)
+	own.mounts = mounts
+	return own
+}
+
+func asFetchingTree(tree filetree.Tree) fetchingTree {
+	if own, ok := tree.(fetchingTree); ok {
+		return own
+	}
+	return fetchingTree{Tree: tree}
 }
 
 // Pins are inputs whose versions have been chosen.

@@ -22,26 +22,40 @@ const (
 
 // urlOf returns the address of the submodule at a path.
 func (s *submodules) urlOf(ctx context.Context, name, commit string) (string, error) {
-	declared, err := readGitmodules(ctx, s.whole)
+	modules, err := ReadModules(ctx, s.whole)
 	if err != nil {
 		return "", err
 	}
-	for _, module := range declared.Section("submodule").Subsections {
-		if path.Clean(module.Option("path")) != name {
-			continue
-		}
-		url, err := resolveRelative(s.parent.URL, module.Option("url"))
-		if err == nil {
-			return url, checkNoPassword(url)
-		}
-		// A cluster that is rebuilt from a local clone has no address, but its lock has the submodule's.
-		if locked := s.resolver.lockedURL(ctx, commit); locked != "" {
-			return locked, nil
-		}
-		return "", err
+	module, isListed := modules[name]
+	if !isListed {
+		const text = "%s does not list it: add it with `git submodule add`, or remove it with `git rm --cached`"
+		return "", Errorf(object.CodeInvalidFile, text, gitmodulesFile)
 	}
-	const text = "%s does not list it: add it with `git submodule add`, or remove it with `git rm --cached`"
-	return "", Errorf(object.CodeInvalidFile, text, gitmodulesFile)
+	url, err := ResolveRelative(s.parent.URL, module.URL)
+	if err == nil {
+		return url, checkNoPassword(url)
+	}
+	// A cluster that is rebuilt from a local clone has no address, but its lock has the submodule's.
+	if locked := s.resolver.lockedURL(ctx, commit); locked != "" {
+		return locked, nil
+	}
+	return "", err
+}
+
+// Module is an entry of .gitmodules.
+type Module struct{ URL, Branch string }
+
+// ReadModules returns the entries of a repository's .gitmodules, by path. The error may be an *Error.
+func ReadModules(ctx context.Context, tree filetree.Tree) (map[string]Module, error) {
+	declared, err := readGitmodules(ctx, tree)
+	if err != nil {
+		return nil, err
+	}
+	modules := map[string]Module{}
+	for _, module := range slices.Backward(declared.Section("submodule").Subsections) {
+		modules[path.Clean(module.Option("path"))] = Module{module.Option("url"), module.Option("branch")}
+	}
+	return modules, nil
 }
 
 func checkNoPassword(address string) error {
@@ -91,8 +105,8 @@ func readGitmodules(ctx context.Context, tree filetree.Tree) (*config.Config, er
 	return declared, nil
 }
 
-// resolveRelative returns the address of a submodule. As in Git, one that begins with ./ or ../ is relative to base.
-func resolveRelative(base, address string) (string, error) {
+// ResolveRelative returns the address of a submodule. As in Git, one that begins with ./ or ../ is relative to base.
+func ResolveRelative(base, address string) (string, error) {
 	if !strings.HasPrefix(address, "./") && !strings.HasPrefix(address, "../") {
 		return address, nil
 	}

@@ -15,7 +15,7 @@ func TestRelativeAddressesOfSubmodules(t *testing.T) {
 		"git@example.com:fleet.git":                     "git@example.com:blue.git",
 		"/srv/fleet.git":                                "",
 	} {
-		if got, err := resolveRelative(base, "../blue.git"); got != want || (err != nil) != (want == "") {
+		if got, err := ResolveRelative(base, "../blue.git"); got != want || (err != nil) != (want == "") {
 			t.Errorf("from %s: got %q, %v, want %q", base, got, err, want)
 		}
 	}

@@ -19,6 +19,8 @@ type Resolver struct {
 	relock    *Relock
 	cache     *Cache
 	checkouts Checkouts // nil unless the tree is a working tree
+	mounts    Mounts
+	followed  []string
 
 	lockOnce sync.Once
 	lock     *Lock
@@ -54,7 +56,10 @@ func NewResolver(tree, safe filetree.Tree, fetcher Fetcher, cache *Cache) *Resol
 	r := &Resolver{tree: safe, fetcher: fetcher, cache: cache}
 	r.slots = map[string]*slot{}
 	if own, ok := tree.(fetchingTree); ok {
-		r.fetcher, r.relock = own.fetcher, own.relock
+		if own.fetcher != nil {
+			r.fetcher = own.fetcher
+		}
+		r.relock, r.mounts = own.relock, own.mounts
 		tree = own.Tree
 	}
 	r.checkouts, _ = tree.(Checkouts)

@@ -22,6 +22,8 @@ const unknownCommit = "1"
 type Checkouts interface {
 	// Checkout returns a commit of the submodule at a path in the repository.
 	Checkout(ctx context.Context, name, commit string) (Download, error)
+	// Worktree returns the files of a submodule as they are now, or nil if it is not checked out.
+	Worktree(name string) filetree.Tree
 }
 
 // WithSubmodules returns the loaded tree with each submodule as a directory. A submodule is a remote input, and is
@@ -31,6 +33,20 @@ func (r *Resolver) WithSubmodules(tree filetree.Tree, url string) filetree.Tree 
 	s := &submodules{resolver: r, whole: whole, isLoaded: true}
 	s.parent.URL = url
 	return &submoduleTree{Tree: tree, subdir: subdir, submodules: s}
+}
+
+// Follow names the submodules whose recorded commit does not matter. They are read from the tree's Mounts, or else from
+// their working trees, if possible. Call it before one is listed.
+func (r *Resolver) Follow(submodules []string) { r.followed = submodules }
+
+func (r *Resolver) mount(ctx context.Context, name string) (tree filetree.Tree, err error) {
+	if r.mounts != nil {
+		tree, err = r.mounts(ctx, name)
+	}
+	if tree == nil && err == nil && r.checkouts != nil {
+		tree = r.checkouts.Worktree(name)
+	}
+	return tree, err
 }
 
 // submodules holds the submodules of one repository.
@@ -127,6 +143,16 @@ func (t *submoduleTree) explain(dir filetree.Entry, err error) error {
 
 // open resolves the submodule at a path.
 func (s *submodules) open(ctx context.Context, name, commit string) error {
+	if s.isLoaded && slices.Contains(s.resolver.followed, name) {
+		tree, err := s.resolver.mount(ctx, name)
+		if err != nil {
+			return err
+		}
+		if tree != nil {
+			s.trees.LoadOrStore(name, filetree.Locked(tree))
+			return nil
+		}
+	}
 	if commit == unknownCommit && !s.isLoaded {
 		return s.openFromNewArchive(ctx, name)
 	}
@@ -193,4 +219,14 @@ func (r *Resolver) fromCheckout(ctx context.Context, request Request, err error)
 	}
 	download, err := r.checkouts.Checkout(ctx, request.Submodule, request.Revision)
 	return download, err == nil
+}
+
+// FetchCommit returns the files of a commit, without those of its submodules.
+func FetchCommit(ctx context.Context, fetcher Fetcher, url, commit string) (filetree.Tree, error) {
+	request := Request{Ref: Ref{Type: Git, URL: url, Revision: commit}}
+	if err := request.check(); err != nil {
+		return nil, err
+	}
+	download, err := fetcher.Fetch(ctx, request)
+	return &archiveTree{name: request.displayName(commit), download: download, cache: new(Cache)}, err
 }

@@ -26,6 +26,8 @@ type Application struct {
 	TargetNamespace string // "" if it has none
 	Keys            string // the composeview.Keys of a Compose project, as JSON
 	CreateNamespace bool   // TargetNamespace is created unless something declares it
+	// Submodule is the path of the followed submodule that a project comes from, or "".
+	Submodule string
 	// DisabledBuilds has the images that the services of a project's other profiles would build, by service.
 	DisabledBuilds map[string]string
 	// VariableFiles are a project's env files, relative to the repository's root. Some may not exist.
@@ -61,6 +63,9 @@ type Application struct {
 
 // IsProject reports whether the application is a Compose project. a may be nil.
 func (a *Application) IsProject() bool { return a != nil && a.Kind == object.ComposeKind }
+
+// IsFollowed reports whether the application is the project of a submodule in spec.follow. a may be nil.
+func (a *Application) IsFollowed() bool { return a != nil && a.Submodule != "" }
 
 // Protection returns when a deletion of the application's objects needs confirmation. a may be nil.
 func (a *Application) Protection() object.Protection {

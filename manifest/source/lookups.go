@@ -25,7 +25,7 @@ const (
 
 // Tracing is like Fork, but the result also records its Lookups.
 func (r *Repository) Tracing() *Repository {
-	return &Repository{contents: r.contents, lookups: Lookups{}}
+	return &Repository{contents: r.contents, boundary: r.boundary, lookups: Lookups{}}
 }
 
 func (r *Repository) trace(name string, question lookup) {

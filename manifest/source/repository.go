@@ -19,6 +19,7 @@ import (
 // records the files that are used. It is safe for concurrent use if its tree is.
 type Repository struct {
 	*contents
+	boundary boundary
 
 	mu      sync.Mutex
 	used    map[string]filetree.Entry // guarded by mu, like lookups
@@ -41,7 +42,9 @@ func NewRepository(tree filetree.Tree, dirs *filetree.DirCache) *Repository {
 }
 
 // Fork returns the same repository with an empty record of used files.
-func (r *Repository) Fork() *Repository { return &Repository{contents: r.contents} }
+func (r *Repository) Fork() *Repository {
+	return &Repository{contents: r.contents, boundary: r.boundary}
+}
 
 // Tree returns the files themselves, for reading those that are not parsed. Their use is not recorded.
 func (r *Repository) Tree() filetree.Tree { return r.tree }
@@ -95,6 +98,7 @@ func (r *Repository) List(ctx context.Context, dir filetree.Entry) ([]filetree.E
 	own := dir.Real()
 	r.trace(own.Path, lookupEntries)
 	entries, err := r.list(ctx, own)
+	entries = r.boundary.filter(entries)
 	if dir.Target == "" {
 		return entries, err
 	}
@@ -128,10 +132,14 @@ func (r *Repository) list(ctx context.Context, dir filetree.Entry) ([]filetree.E
 // not recorded.
 func (r *Repository) ListUncached(ctx context.Context, dir filetree.Entry) ([]filetree.Entry, error) {
 	entries, err := r.listTree(ctx, dir)
+	entries = r.boundary.filter(entries)
 	return slices.SortedStableFunc(slices.Values(entries), filetree.Entry.Compare), err
 }
 
 func (r *Repository) listTree(ctx context.Context, dir filetree.Entry) ([]filetree.Entry, error) {
+	if err := r.boundary.checkNested(dir); err != nil {
+		return nil, err
+	}
 	entries, err := r.tree.List(ctx, dir)
 	if _, ok := errors.AsType[*filetree.TooLargeError](err); ok {
 		return nil, &PathError{Message: "is in a directory with too many entries"}
@@ -145,6 +153,9 @@ func (r *Repository) listTree(ctx context.Context, dir filetree.Entry) ([]filetr
 // Find returns the file or directory at a path without symbolic links; see Follow. The error may be a *PathError.
 func (r *Repository) Find(ctx context.Context, name string) (filetree.Entry, error) {
 	r.trace(name, lookupMode)
+	if err := r.boundary.check(name); err != nil {
+		return filetree.Entry{}, err
+	}
 	found := filetree.Entry{Mode: filetree.ModeDir}
 	if name == "" {
 		return found, nil

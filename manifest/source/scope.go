@@ -17,7 +17,9 @@ type Scope struct {
 	Cluster    object.ClusterSpec // from mainstay.yaml
 	Remotes    *remote.Resolver
 	Dirs       *filetree.DirCache
-	Program    string // the executable for child processes; see load.Loader.Program
+	Program    string   // the executable for child processes; see load.Loader.Program
+	Followed   Followed // Repository cannot see them
+
 	// ComposeEntries has the position of each entry of Cluster.Compose, by its index.
 	ComposeEntries map[int]yamltree.Position
 	EnabledService string // see load.Options

@@ -42,6 +42,11 @@ func (l *Listing) addProblem(code object.ProblemCode, name, format string, args 
 func Walk(ctx context.Context, tree filetree.Tree, dirs *filetree.DirCache) (*Listing, error) {
 	w := walker{tree: tree, dirs: dirs, listing: &Listing{}}
 	w.repository, w.visited = NewRepository(tree, dirs), map[string]bool{}
+	settings, err := ReadFollowSettings(ctx, w.repository)
+	if err != nil {
+		return nil, err
+	}
+	w.repository = w.repository.Without(settings.Follow)
 	if err := w.walkDir(ctx, filetree.Entry{Mode: filetree.ModeDir}, nil, 0); err != nil {
 		return nil, err
 	}
@@ -145,6 +150,9 @@ func (w *walker) visit(ctx context.Context, e filetree.Entry, rules IgnoreRules,
 		return nil
 	}
 	if strings.HasPrefix(name, ".") || rules.Matches(e) {
+		return nil
+	}
+	if slices.Contains(w.repository.boundary.hidden, w.realPath(e)) {
 		return nil
 	}
 	if e.Target != "" && w.visited[e.Real().Path] {

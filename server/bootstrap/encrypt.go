@@ -28,6 +28,11 @@ func (cfg Config) encryptDataDir(ca *pki.CA) error {
 		gitcache.RemoveStale(filepath.Join(cfg.DataDir, "git-pulls"), cfg.Key),
 		os.RemoveAll(filepath.Join(cfg.DataDir, datadir.StagingDir)),
 		ca.Encrypt())
+	followed := filepath.Join(cfg.DataDir, "git-followed")
+	copies, _ := os.ReadDir(followed) // most clusters have none
+	for _, dir := range copies {
+		err = errors.Join(err, gitcache.RemoveStale(filepath.Join(followed, dir.Name()), cfg.Key))
+	}
 	if err != nil {
 		return fmt.Errorf("encrypt the data directory: %w", err)
 	}

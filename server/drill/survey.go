@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/plan"
@@ -46,8 +47,14 @@ func commitItem(r state.Reader) Item {
 	item := Item{Name: "repository"}
 	cluster := tables.Cluster(r)
 	for revision := range state.List[*object.Revision](r, "") {
+		if revision.Spec.Submodule != "" {
+			continue
+		}
 		commit := fmt.Sprintf("commit %s of cluster %s", revision.Name, cluster.Name)
 		if !revision.IsRejectedOrHeld() {
+			for _, pin := range revision.Spec.Pins {
+				commit += fmt.Sprintf(", %s at %s", pin.Name(), display.ShortCommit(pin.Commit))
+			}
 			return item.with(Back, commit)
 		}
 		for _, problem := range revision.Status.Problems {

@@ -40,7 +40,6 @@ func (r *Runner) startPullRequestReviews(ctx context.Context, g *errgroup.Group)
 		return
 	}
 	repository := r.Git
-	repository.CacheDir += "-pulls" // a separate copy with history; the main copy has only the newest commit
 	repository.PollNow = r.Pulls
 	g.Go(func() error {
 		return review.Run(ctx, review.Config{
@@ -54,22 +53,13 @@ func (r *Runner) startPullRequestReviews(ctx context.Context, g *errgroup.Group)
 
 var errNoCluster = errors.New("the cluster is not initialized yet")
 
-// OpenForge returns the forge that hosts the repository, according to the current mainstay.yaml and the repository's
-// location. Without a token, the forge's calls fail.
-func (r *Runner) OpenForge() (forge.Forge, error) {
+// OpenForge is a forge.Opener. Without a token, the forge's calls fail.
+func (r *Runner) OpenForge(submodule string) (forge.Forge, error) {
 	cluster := tables.Cluster(r.Store.View())
 	if cluster == nil {
 		return nil, errNoCluster
 	}
-	return r.Forge.Open(forgeOf(cluster), cluster.Status.Store)
-}
-
-func forgeOf(cluster *object.Cluster) forge.Address {
-	declared := object.ForgeSpec{}
-	if cluster.Spec.Forge != nil {
-		declared = *cluster.Spec.Forge
-	}
-	return forge.ResolveAddress(cluster.Status.Repo, declared.Kind, declared.URL)
+	return r.Forge.Open(forge.AddressOf(cluster, submodule), cluster.Status.Store)
 }
 
 // missingTokenMessage is the message shown when the repository is on a forge but the servers have no token for it.
@@ -88,7 +78,7 @@ func (r *Runner) warnIfForgeTokenMissing(ctx context.Context) error {
 	}
 	err := r.Store.Mutate(ctx, func(tx *state.Txn) {
 		cluster := tables.Cluster(tx)
-		if r.Forge.TokenFile != "" || forgeOf(cluster).Kind == "" {
+		if r.Forge.TokenFile != "" || forge.AddressOf(cluster, "").Kind == "" {
 			tables.RemoveClusterCondition(tx, object.ForgeTokenMissing)
 		} else if !apimeta.IsStatusConditionTrue(cluster.Status.Conditions, object.ForgeTokenMissing) {
 			reportMissingToken(tx)

@@ -41,7 +41,7 @@ func (c *teamCluster) pushChecked(message string, check object.CheckState) strin
 func (c *teamCluster) wantActive(commit string) {
 	c.t.Helper()
 	time.Sleep(30 * time.Second)
-	if got := builds.ActiveCommit(c.view()); got != commit {
+	if got := builds.ActiveCommit(c.view(), ""); got != commit {
 		c.t.Fatalf("%.7s is active, want %.7s:\n%s", got, commit, c.cli("status"))
 	}
 }
@@ -57,7 +57,7 @@ func (c *teamCluster) commitStatus(commit string) (text string) {
 
 func TestCommitIsAppliedOnlyWhenItsCheckIsGreen(t *testing.T) {
 	onCheckedCluster(t, func(t *testing.T, c *teamCluster) {
-		before := builds.ActiveCommit(c.view())
+		before := builds.ActiveCommit(c.view(), "")
 		commit := c.pushChecked("change", "")
 		expect := func(texts ...string) {
 			t.Helper()
@@ -113,7 +113,7 @@ func TestSteadyPushesDeployTheNewestGreenCommitAndLoseNoTrailer(t *testing.T) {
 func TestP16RescuesDoNotWaitForChecks(t *testing.T) {
 	onCheckedCluster(t, func(t *testing.T, c *teamCluster) {
 		const restore = "restore\n\nRestore-Volume: shop/data@latest"
-		before, good := builds.ActiveCommit(c.view()), maps.Clone(c.files)
+		before, good := builds.ActiveCommit(c.view(), ""), maps.Clone(c.files)
 		c.pushChecked("break", object.CheckFailed)
 		c.pushChecked(restore, object.CheckPending)
 		c.pushChecked("hurry\n\nSkip-Checks: CI is down (cluster other)", object.CheckUnknown)

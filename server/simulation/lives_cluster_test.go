@@ -185,7 +185,7 @@ func (c *lifeCluster) startServer() {
 		io.MultiWriter(&c.alerts, &c.output).Write(body)
 		c.audit.receive(s, body)
 	})
-	openForge := func() (forge.Forge, error) { return &c.forge, nil }
+	openForge := func(string) (forge.Forge, error) { return &c.forge, nil }
 	checks := notify.CommitStatuses(openForge)
 	stopParts := c.run(append(s.Tasks(),
 		func(ctx context.Context) error { return c.recordHealth(ctx, s) },

@@ -152,6 +152,9 @@ func (r *lifeRepo) commit(files map[string][]byte, message string) {
 	must(r.t, os.Rename(next, filepath.Join(r.dir, "packed-refs")))
 }
 
+// gitlink begins the content of a file that stands for a submodule. Its commit follows.
+const gitlink = "Subproject commit "
+
 // tree stores the files whose paths begin with prefix, which is "" or ends with a slash.
 func (r *lifeRepo) tree(files map[string][]byte, prefix string) plumbing.Hash {
 	tree := &gitobject.Tree{}
@@ -164,6 +167,8 @@ func (r *lifeRepo) tree(files map[string][]byte, prefix string) plumbing.Hash {
 		entry := gitobject.TreeEntry{Name: first, Mode: filemode.Dir}
 		if isDir {
 			entry.Hash = r.tree(files, prefix+first+"/")
+		} else if commit, isSubmodule := strings.CutPrefix(string(files[name]), gitlink); isSubmodule {
+			entry.Mode, entry.Hash = filemode.Submodule, plumbing.NewHash(commit)
 		} else {
 			entry.Mode, entry.Hash = filemode.Regular, r.blob(files[name])
 		}

@@ -74,7 +74,7 @@ func Describe(snap *state.Snapshot, version string, now time.Time) (Header, erro
 		Revision: cluster.Status.Revision,
 	}
 	if rev, ok := state.Get[*object.Revision](snap, state.Key{Name: h.Revision}); ok {
-		h.Commit = rev.Spec.Commit
+		h.Commit = rev.Spec.BaseCommit()
 	}
 	return h, nil
 }

@@ -1,9 +1,11 @@
 package tables
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/timeline"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -27,4 +29,29 @@ func DeleteLastGood(tx *state.Txn) {
 	for _, lastGood := range slices.Collect(state.List[*object.LastGood](tx, "")) {
 		tx.Delete(lastGood)
 	}
+}
+
+// ActiveRevision returns an empty Revision if none is active.
+func ActiveRevision(r state.Reader) *object.Revision {
+	active, _ := state.Get[*object.Revision](r, state.Key{Name: StatusOf(r, "").Revision})
+	return cmp.Or(active, &object.Revision{})
+}
+
+// StatusOf is object.ClusterStatus.Of for a store, which need not have a Cluster.
+func StatusOf(r state.Reader, submodule string) *object.ClusterStatus {
+	if cluster := Cluster(r); cluster != nil {
+		return cluster.Status.Of(submodule)
+	}
+	return &object.ClusterStatus{}
+}
+
+// RevisionOf returns the revision of a commit of a followed submodule, or for "" of the cluster's repository.
+func RevisionOf(r state.Reader, submodule, commit string) (*object.Revision, bool) {
+	return state.Get[*object.Revision](r, state.Key{Name: object.RevisionName(submodule, commit)})
+}
+
+// RunningRevision is timeline.Running for the LastGoodRevision.
+func RunningRevision(r state.Reader, submodule string) (*object.Revision, bool) {
+	running := timeline.Running(submodule, slices.Collect(state.List[*object.Revision](r, "")), LastGoodRevision(r))
+	return running, running != nil
 }

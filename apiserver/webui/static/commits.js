@@ -21,11 +21,22 @@ function phaseOf(commit) {
 // queueSection lists the commits that wait for their checks.
 export const queueSection = repository => repository?.queue && section('Waiting for CI', null,
   h('ul', {class: 'card rows', role: 'list'}, repository.queue.map(queued =>
-    h('li', {class: 'row', 'data-key': queued.commit}, healthIcon(queued.red ? 'Down' : 'Progressing'),
+    h('li', {class: 'row', 'data-key': `${queued.submodule}/${queued.commit}`},
+      healthIcon(queued.red ? 'Down' : 'Progressing'),
       h('div', {class: 'body'},
         h('div', {class: 'line'}, h('span', {class: 'hash'}, queued.commit.slice(0, 7)),
+          queued.submodule && h('b', {}, queued.submodule),
           siteLink(queued.link, 'Open the check', 'hosted')),
         note(queued.text))))));
+
+// followedSection lists the repositories of spec.follow.
+const followedSection = repository => repository?.followed && section('Followed repositories', null,
+  h('ul', {class: 'card rows', role: 'list'}, repository.followed.map(({name, location, branch, running, error}) =>
+    h('li', {class: 'row', 'data-key': name},
+      h('div', {class: 'body'},
+        h('b', {}, name),
+        metaLine(location, `branch ${branch}`, running && h('span', {}, 'runs ', hashLink({commit: running}, 7))),
+        reason('Down', error))))));
 
 function commitsView(state) {
   const {repository, commits = [], seesCommits} = state.data;
@@ -33,6 +44,7 @@ function commitsView(state) {
     heading('Commits'),
     repository && metaLine(repository.location, repository.branch && `branch ${repository.branch}`),
     reason('Down', repository?.error),
+    followedSection(repository),
     queueSection(repository),
     !seesCommits && note('You do not have permission to view commits. ',
       'Add a ClusterRoleBinding in Git that grants list on ',
@@ -64,11 +76,12 @@ export const commitRow = (state, commit) => h('li', {class: 'row', 'data-key': c
   h('div', {class: 'body'}, commitTitle(commit), commitFacts(state, commit)));
 
 const commitTitle = commit => h('div', {class: 'line'},
-  h('a', {class: 'name', href: link('commits', commit.commit)}, commit.subject || commit.name), commitBadge(commit));
+  h('a', {class: 'name', href: link('commits', commit.submodule ? commit.name : commit.commit)},
+    commit.subject || commit.name), commitBadge(commit));
 
 function commitFacts(state, commit) {
   const rolledOut = commit.phase === 'Converged' && commit.activatedAt && commit.endedAt;
-  return metaLine(currentMark(state, commit), hashLink(commit, 7), commit.author.replace(/ <.*/, ''),
+  return metaLine(currentMark(state, commit), commit.submodule, hashLink(commit, 7), commit.author.replace(/ <.*/, ''),
     timeAgo(commit.fetchedAt ?? commit.commitTime), changeSummary(commit),
     rolledOut && `rolled out in ${elapsed(commit.activatedAt, commit.endedAt)}`);
 }

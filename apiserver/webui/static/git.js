@@ -3,10 +3,26 @@ import {h} from './dom.js';
 import {link, siteLink} from './components.js';
 import {state} from './frame.js';
 
+// locateInGit returns the repository that has a commit or a file: the cluster's, or a followed one. For a file in
+// another repository than the commit, it uses the commit that runs.
+function locateInGit({commit, path}) {
+  const own = state.frame.git;
+  const ofCommit = own?.followed?.find(other => other.commits.includes(commit?.slice(0, 7))) ?? own;
+  if (!path) return {repository: ofCommit};
+  const followed = own?.followed?.find(other => path.startsWith(`${other.path}/`));
+  const repository = followed ?? own;
+  return {
+    repository,
+    commit: repository === ofCommit ? commit : repository.active,
+    path: followed ? path.slice(followed.path.length + 1) : path,
+  };
+}
+
 // gitURL returns the URL of one of forge.Pages, or undefined.
 function gitURL(page, values) {
   const escaped = value => String(value).split('/').map(encodeURIComponent).join('/');
-  return state.frame.git?.[page]?.replace(/{(\w+)}/g, (_, name) => escaped(values[name]));
+  const {repository, ...located} = locateInGit(values);
+  return repository?.[page]?.replace(/{(\w+)}/g, (_, name) => escaped(located[name] ?? values[name]));
 }
 
 export const gitHostName = () => state.frame.git?.commit.split('/')[2];

@@ -13,7 +13,7 @@ const hostLine = host => h('div', {}, siteLink(host.url, nameOf(host)) || nameOf
 export function serviceSummary({deploys, hosts}) {
   const live = deploys?.filter(deploy => deploy.live);
   return (live || hosts) && section('Live', null, detailList({
-    Commit: live && (live.length > 0 ? live.map(deployLine) : 'No container is ready'),
+    Commit: live && (live.length > 0 ? live.map(deployLine) : 'No container of a known commit is ready'),
     Host: hosts?.map(hostLine),
   }));
 }

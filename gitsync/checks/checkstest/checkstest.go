@@ -20,7 +20,7 @@ type CI struct{ states sync.Map }
 func (c *CI) Set(commit string, state object.CheckState) { c.states.Store(commit, state) }
 
 // Open is a checks.Opener.
-func (c *CI) Open(string, object.ForgeSpec) (checks.Lister, error) { return c.list, nil }
+func (c *CI) Open(checks.Repository, object.ForgeSpec) (checks.Lister, error) { return c.list, nil }
 
 func (c *CI) list(_ context.Context, commit string, _ []string) ([]checks.Check, error) {
 	switch state, _ := c.states.Load(commit); state {

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"io/fs"
 	"maps"
 	"net/url"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -129,4 +131,31 @@ func checkSkipRule(rule object.SkipRule) []string {
 		return []string{"must set either url or the other fields: use two entries"}
 	}
 	return nil
+}
+
+func validateFollow(at *field.Path, spec *object.ClusterSpec) field.ErrorList {
+	if len(spec.Follow) > object.MaxFollowed {
+		return field.ErrorList{field.TooMany(at, len(spec.Follow), object.MaxFollowed)}
+	}
+	uses := map[string]int{}
+	return validateEntries(at, spec.Follow, func(dir string) []string {
+		name := path.Base(dir)
+		uses[name]++
+		entries := slices.DeleteFunc(slices.Clone(spec.Compose), func(p object.ComposeProjectSpec) bool {
+			return !strings.HasPrefix(p.Dir()+"/", dir+"/")
+		})
+		switch {
+		case !fs.ValidPath(dir) || len(validation.IsDNS1123Label(name)) > 0:
+			return []string{"must be a submodule below --path, with a name of lower-case letters, digits and -"}
+		case name == metav1.NamespaceDefault || name == metav1.NamespaceSystem:
+			return []string{"would get a namespace that the cluster uses itself: rename the submodule"}
+		case uses[name] > 1:
+			return []string{"would get the namespace of an earlier entry: rename the submodule"}
+		case len(entries) > 1:
+			return []string{"has several entries in spec.compose: for a second project, add a second submodule"}
+		case len(entries) == 1 && cmp.Or(entries[0].Name, name) != name:
+			return []string{"gives its project its own name: remove the name from spec.compose"}
+		}
+		return nil
+	})
 }

@@ -3,6 +3,7 @@ package timeline
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -26,4 +27,58 @@ func SortNewestFirst(revisions []*object.Revision) {
 func wasRestoredAfter(r, other *object.Revision) bool {
 	isOlder := r.Status.FetchedAt.Before(other.Status.FetchedAt) || other.Status.Fallback == r.Name
 	return r.Status.Fallback == r.Name && isOlder
+}
+
+// Of returns the revisions of one repository: a followed submodule, or the cluster's for "". A submodule's first commit
+// comes with a revision of the cluster's repository, so a copy of that stands for it.
+func Of(submodule string, revisions []*object.Revision) (own []*object.Revision) {
+	isKnown := map[string]bool{"": true}
+	for _, r := range revisions {
+		if r.Spec.Submodule == submodule {
+			own, isKnown[r.Spec.Commit] = append(own, r), true
+		}
+	}
+	if submodule == "" {
+		return own
+	}
+	revisions = slices.Clone(revisions)
+	SortNewestFirst(revisions)
+	for _, r := range slices.Backward(revisions) {
+		commit := r.Spec.Pin(submodule).Commit
+		if isKnown[commit] || r.Status.RolledBack || r.IsRejectedOrHeld() {
+			continue
+		}
+		standIn := *r
+		standIn.Spec.Base, standIn.Spec.Submodule = r.Spec.BaseCommit(), submodule
+		standIn.Spec.Commit, standIn.Spec.Tree = commit, ""
+		own, isKnown[commit] = append(own, &standIn), true
+	}
+	return own
+}
+
+// Running returns the revision of a repository's commit in the revision named active, or nil.
+func Running(submodule string, revisions []*object.Revision, active string) *object.Revision {
+	i := slices.IndexFunc(revisions, func(r *object.Revision) bool { return r.Name == active })
+	if i < 0 {
+		return nil
+	}
+	if revisions[i].Spec.Submodule == submodule {
+		return revisions[i]
+	}
+	for _, r := range Of(submodule, revisions) {
+		if r.Spec.Commit == revisions[i].Spec.CommitOf(submodule) {
+			return r
+		}
+	}
+	return nil
+}
+
+// FallbackCommit returns the abbreviated commit to which a rollback returns a revision's repository.
+func FallbackCommit(failed *object.Revision, all iter.Seq[*object.Revision]) string {
+	for r := range all {
+		if r.Name == failed.Status.Fallback && len(r.Spec.Pins) > 0 {
+			return object.RevisionName("", r.Spec.CommitOf(failed.Spec.Submodule))
+		}
+	}
+	return failed.Status.Fallback
 }

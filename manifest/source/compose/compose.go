@@ -62,6 +62,7 @@ func (s *Source) Applications(
 		apps = append(apps, p.application)
 	}
 	checkNames(projects)
+	checkFollowed(projects)
 	files := filesOf(scope, projects)
 	files.Notes = checkEnvironments(projects)
 	return apps, files, nil
@@ -132,7 +133,7 @@ func (t *treeRenderer) renderAll(ctx context.Context, variants []variant) ([]*Pr
 // project returns a cached project if there is one, and otherwise renders it.
 func (t *treeRenderer) project(ctx context.Context, v variant) (*Project, error) {
 	check := func(r *rendering) (key string, used []filetree.Entry, err error) {
-		files := t.scope.Repository.Fork()
+		files := v.choice.Visible(t.scope.Repository)
 		digest, err := files.Digest(ctx, r.lookups)
 		key = strings.Join([]string{"compose", digest, t.settings, files.DisplayPath(v.choice.File), r.id}, " ")
 		return key, files.Used(), err
@@ -177,6 +178,7 @@ func newProject(r *rendering, used []filetree.Entry) *Project {
 		MadeOf: r.madeOf,
 	}
 	app := &source.Application{ID: id, Object: &source.Object{ID: id, Fragment: declaration}}
+	app.Submodule = r.choice.Submodule
 	app.Keys, app.DisabledBuilds = r.keys, r.disabledBuilds
 	app.VariableFiles, app.Mounted = r.variableFiles, r.mountedBy
 	app.TargetNamespace, app.Artifacts = r.namespace, []source.Artifact{{Path: r.dir}}

@@ -122,15 +122,18 @@ func filesOf(scope *source.Scope, projects []*Project) *Files {
 		f.chosen[path.Dir(project.MainFile(scope.Repository, choice))] = true
 	}
 	for _, p := range projects {
+		f.Used = append(f.Used, p.used...)
+		for _, e := range p.used {
+			f.inputs[e.Path] = p
+		}
+		if p.application.IsFollowed() { // by naming a directory, it could keep the manifests there from being deployed
+			continue
+		}
 		for _, dir := range p.contexts {
 			f.contexts[dir] = p
 		}
 		for _, name := range p.mounted {
 			f.inputs[name] = p
-		}
-		f.Used = append(f.Used, p.used...)
-		for _, e := range p.used {
-			f.inputs[e.Path] = p
 		}
 		for _, name := range append([]string{p.file}, p.included...) {
 			f.dirs[path.Dir(name)] = p

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 
@@ -30,13 +31,18 @@ func (t *treeRenderer) connect(ctx context.Context, projects []*Project, middlew
 	for range maxRounds {
 		exports := make([]convert.Exports, len(projects))
 		for i, p := range projects {
-			if skip.Project(p.application, t.scope.Cluster) == nil {
+			if skip.Project(p.application, t.scope.Cluster) == nil && !p.application.IsFollowed() {
 				exports[i] = p.exports
 			}
 		}
 		var stale []variant
 		var indexes []int
 		for i, imports := range convert.Connect(exports, middlewares) {
+			if projects[i].application.IsFollowed() { // it neither offers anything to others, nor uses theirs
+				own := convert.Connect([]convert.Exports{projects[i].exports}, nil)[0]
+				own.Traefik = cmp.Or(imports.Traefik, own.Traefik)
+				imports = own
+			}
 			if v := (variant{projects[i].choice, imports}); v.id() != projects[i].id {
 				stale, indexes = append(stale, v), append(indexes, i)
 			}

@@ -52,7 +52,7 @@ type rendering struct {
 
 // render reads and converts a project. An error means that the repository could not be read.
 func render(ctx context.Context, scope *source.Scope, v variant) (r *rendering, err error) {
-	files, file := scope.Repository.Tracing(), v.choice.File
+	files, file := v.choice.Visible(scope.Repository).Tracing(), v.choice.File
 	r = &rendering{Origins: &Origins{root: files.DisplayPath(file)}, file: file, dir: path.Dir(file)}
 	r.choice = v.choice
 	r.id, r.nameAt = v.id(), r.at(noOrigin).place
@@ -78,7 +78,9 @@ func render(ctx context.Context, scope *source.Scope, v variant) (r *rendering, 
 	if r.output.Problems != nil {
 		return r, nil
 	}
-	return r, r.convert(ctx, p, scope.Cluster, v.imports)
+	err = r.convert(ctx, p, scope.Cluster, v.imports)
+	r.refuseEncrypted(files)
+	return r, err
 }
 
 // describe records what is known even about an invalid project.

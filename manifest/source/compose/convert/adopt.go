@@ -21,7 +21,7 @@ func (m *mounter) adoptVolume(claim, name string) dockeropts.DockerVolume {
 	}
 	m.dockerVolumes = withEntry(m.dockerVolumes, claim, volume)
 	m.exportVolume(claim, volume)
-	m.use(volumeResource, volume.Name, project.Key{"volumes", name, "name"})
+	m.use(volumeResource, volume.Name, project.Key{"volumes", name, "name"}).isExternal = volume.External
 	return volume
 }
 

@@ -16,9 +16,10 @@ type Resource struct {
 	Key   project.Key
 	Place source.Place
 
-	name    string // it may come from a variable, so no message shows it
-	node    string // "" for any
-	address string // of a port; "" for all
+	name       string // it may come from a variable, so no message shows it
+	node       string // "" for any
+	isExternal bool
+	address    string // of a port; "" for all
 }
 
 type resourceKind struct{ Noun, Remedy string }
@@ -50,6 +51,17 @@ func (r Resource) ClashesWith(other Resource) bool {
 	return r.name == other.name
 }
 
+// IsShareable reports whether it is a volume or a network, which any project gets that knows its name.
+func (r Resource) IsShareable() bool {
+	return r.Noun == volumeResource.Noun || r.Noun == networkResource.Noun
+}
+
+// IsNamedAfter reports whether Compose could have derived its name from that of a project.
+func (r Resource) IsNamedAfter(project string) bool { return strings.HasPrefix(r.name, project+"_") }
+
+// IsExternal reports whether the project only uses it, and expects that another one declares it.
+func (r Resource) IsExternal() bool { return r.isExternal }
+
 // use records a resource of the whole cluster. The result is valid until the next call.
 func (r *report) use(kind resourceKind, name string, key project.Key) *Resource {
 	r.resources = append(r.resources, Resource{resourceKind: kind, Key: key, Place: r.project.Place(key), name: name})
@@ -67,7 +79,7 @@ func (r *report) useOnNode(kind resourceKind, name string, key project.Key) *Res
 func (r *report) useNetworks(s *service, networks []network) {
 	for _, n := range networks {
 		if s.pod.owner.NetworkMode == "" {
-			r.use(networkResource, n.name, n.key.Child("name"))
+			r.use(networkResource, n.name, n.key.Child("name")).isExternal = n.isExternal
 		} else {
 			r.use(modeResource, n.name, n.key)
 		}

@@ -18,6 +18,8 @@ type Choice struct {
 	EntryAt yamltree.Position // where that entry is
 	// Enabled is a service that counts although its profile is off, as NAMESPACE/SERVICE.
 	Enabled string
+	// Submodule is the followed submodule that has File, or "".
+	Submodule string
 }
 
 // ChoicesOf returns a Choice for each entry of spec.compose that starts with a main file, or else one without an entry.
@@ -31,9 +33,25 @@ func ChoicesOf(scope *source.Scope, file string) (choices []Choice) {
 		}
 	}
 	if len(choices) == 0 {
-		return []Choice{plain}
+		choices = []Choice{plain}
+	}
+	if submodule := scope.Followed.Owner(file); submodule != "" {
+		choices[0].Submodule, choices[0].Name = submodule, path.Base(submodule)
+		return choices[:1]
 	}
 	return choices
+}
+
+// Visible returns the part of a repository that the project may read.
+func (c Choice) Visible(repository *source.Repository) *source.Repository {
+	if c.Submodule == "" {
+		return repository.Fork()
+	}
+	var given []string
+	for _, name := range append([]string{c.EnvFile}, c.Files...) {
+		given = append(given, path.Join(repository.Subdir(), name))
+	}
+	return repository.Only(c.Submodule, given...)
 }
 
 // MainFile returns the path in the repository of a choice's first file, or "" if it has no valid one.

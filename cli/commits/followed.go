@@ -1,0 +1,131 @@
+package commits
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/go-git/go-git/v5"
+	"github.com/go-git/go-git/v5/plumbing"
+	"github.com/spf13/cobra"
+
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/fetch"
+	"github.com/mainstay-cluster/mainstay/manifest/filetree"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/manifest/remote"
+)
+
+// SubmodulesOf returns the followed submodules that the clone in dir may stand for. Of several, it prefers the one of
+// the current branch. It returns none in a clone of the cluster's repository.
+func SubmodulesOf(dir string, status *object.ClusterStatus) (names []string) {
+	clone, err := worktree.OpenClone(dir)
+	if err != nil {
+		return nil
+	}
+	branch := worktree.CurrentBranch(dir)
+	isOwn := worktree.HasAddress(clone.Repository, status.Repo)
+	for _, f := range status.Followed {
+		switch {
+		case !worktree.HasAddress(clone.Repository, f.Repo) && !worktree.HasCommit(clone.Repository, f.Head):
+		case f.Branch == branch:
+			return []string{f.Name}
+		case !isOwn:
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
+// AddSubmoduleFlag adds the flag that ChooseSubmodule takes.
+func AddSubmoduleFlag(cmd *cobra.Command, name *string) {
+	const usage = "`NAME` of the followed submodule that this clone stands for (default: that of the current branch)"
+	cmd.Flags().StringVar(name, "submodule", "", usage)
+}
+
+// ChooseSubmodule returns the followed submodule that the clone in dir stands for, or "". named may be "".
+func ChooseSubmodule(dir, named string, status *object.ClusterStatus) (string, error) {
+	if !slices.Contains(status.Submodules(), named) {
+		return "", fmt.Errorf("the cluster follows no submodule %s: see `mainstay status`", output.OneLine(named))
+	}
+	candidates := SubmodulesOf(dir, status)
+	if named == "" && len(candidates) > 1 {
+		const text = "the cluster follows this repository as %s: choose one with --submodule"
+		return "", fmt.Errorf(text, strings.Join(candidates, " and "))
+	}
+	return cmp.Or(named, cmp.Or(candidates...)), nil
+}
+
+// Running reads the files that a cluster with followed submodules runs. It prefers the user's clones, and otherwise
+// fetches with the user's credentials, so it shows nothing that the user could not read anyway (P14).
+type Running struct {
+	Status  *object.ClusterStatus
+	Spec    object.RevisionSpec // of the active revision
+	Dir     string              // in a clone of any of the repositories
+	Fetcher *fetch.User
+}
+
+// Mount is a remote.Mounts.
+func (r Running) Mount(ctx context.Context, submodule string) (load.Tree, error) {
+	pin := r.Spec.Pin(path.Base(submodule))
+	if pin.Commit == "" {
+		return nil, nil
+	}
+	return r.open(ctx, pin, "")
+}
+
+// Tree returns all files. own takes the place of a submodule, unless that is "".
+func (r Running) Tree(ctx context.Context, submodule string, own load.Tree) (load.Tree, error) {
+	base, err := r.open(ctx, object.Pin{Repo: r.Status.Repo, Commit: r.Spec.BaseCommit()}, r.Status.Path)
+	if err != nil {
+		const text = "read the cluster's repository, which has this application's settings: %w\n" +
+			"Log in to its host, or run this command in the submodule's directory of an up-to-date clone"
+		return nil, fmt.Errorf(text, err)
+	}
+	return remote.WithMounts(base, func(ctx context.Context, name string) (load.Tree, error) {
+		if path.Base(name) == submodule {
+			return own, nil
+		}
+		return r.Mount(ctx, name)
+	}), nil
+}
+
+func (r Running) open(ctx context.Context, pin object.Pin, dir string) (load.Tree, error) {
+	root, _ := worktree.WorktreeRoot(r.Dir) // without a clone, the commit is fetched
+	outer, _ := worktree.WorktreeRoot(filepath.Dir(root))
+	hash := plumbing.NewHash(pin.Commit)
+	for _, nearby := range []string{root, filepath.Join(root, pin.Path), filepath.Join(outer, pin.Path)} {
+		if clone, err := worktree.OpenClone(nearby); err == nil && worktree.HasCommit(clone.Repository, pin.Commit) {
+			return load.Git(clone.Storer, hash, dir)
+		}
+	}
+	if filepath.IsAbs(pin.Repo) {
+		repo, err := git.PlainOpen(pin.Repo)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", output.OneLine(pin.Repo), err)
+		}
+		return load.Git(repo.Storer, hash, dir)
+	}
+	tree, err := remote.FetchCommit(ctx, r.Fetcher, r.addressOf(pin.Repo), pin.Commit)
+	if err != nil {
+		return nil, err
+	}
+	return filetree.Below(ctx, tree, worktree.CleanDir(dir))
+}
+
+// addressOf uses the protocol of the clone's remote for a repository on the same host. The servers' may be another.
+func (r Running) addressOf(repo string) string {
+	origin := cmp.Or(worktree.RemoteURLs(r.Dir)...)
+	from, to := remote.ParseURL(origin), remote.ParseURL(repo)
+	if from == nil || to == nil || from.Hostname() != to.Hostname() {
+		return repo
+	}
+	address, _ := remote.ResolveRelative(origin, strings.Repeat("../", strings.Count(from.Path, "/"))+to.Path)
+	return address
+}

@@ -1,0 +1,167 @@
+package gitsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/go-git/go-git/v5/plumbing"
+	"github.com/go-git/go-git/v5/plumbing/storer"
+
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
+	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
+	"github.com/mainstay-cluster/mainstay/gitsync/verify"
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
+	"github.com/mainstay-cluster/mainstay/manifest/fetch"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
+	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// readSubmodules returns what a commit of the cluster's repository follows. The pins have the commits that run, if any.
+func (c Config) readSubmodules(ctx context.Context, view state.Reader, of commit) (submodules.Declared, error) {
+	tree, err := load.Git(of.objects, of.hash, c.Path)
+	if err != nil {
+		return submodules.Declared{}, err
+	}
+	declared, err := submodules.Read(ctx, tree)
+	if err != nil || len(declared.Problems) > 0 {
+		return declared, err
+	}
+	for i, pin := range declared.Pins {
+		if pin.Branch == "." { // as in Git
+			pin.Branch = of.branch
+		}
+		pin.Repo, err = c.locate(pin.Repo)
+		if err != nil {
+			declared.Problems = append(declared.Problems, submodules.Problem(pin, object.CodeInvalidValue, err.Error()))
+		}
+		declared.Pins[i] = submodules.Continue(view, pin)
+	}
+	return declared, nil
+}
+
+// Propose returns the files that a revision would have if the Config's branch moved to a commit.
+func (t *Trees) Propose(
+	ctx context.Context, objects storer.EncodedObjectStorer, hash plumbing.Hash,
+) (load.Tree, []object.Problem, error) {
+	tip := head{tables.StatusOf(t.view, t.config.submodule).Branch, hash}
+	c := loadedCommit{commit: commit{head: tip, objects: objects}, isProposal: true}
+	tree, err := t.ofCommit(ctx, &c)
+	return tree, c.problems, err
+}
+
+// ofCommit sets c.spec, and returns the files that the commit's revision would have. It may set c.problems instead.
+func (t *Trees) ofCommit(ctx context.Context, c *loadedCommit) (load.Tree, error) {
+	c.spec, c.before = *t.Next(c.hash), &tables.ActiveRevision(t.view).Spec
+	if t.config.submodule != "" {
+		return t.Of(ctx, &c.spec, c.objects)
+	}
+	declared, err := t.config.readSubmodules(ctx, t.view, c.commit)
+	c.spec.Pins, c.problems = declared.Pins, declared.Problems
+	if err != nil || len(c.problems) > 0 {
+		return nil, err
+	}
+	taken := object.RevisionSpec{Pins: c.taken}
+	for i, pin := range c.spec.Pins {
+		c.spec.Pins[i] = cmp.Or(taken.Pin(pin.Name()), pin)
+		switch {
+		case c.isProposal && pin.Commit != "" && submodules.TakesRefusedHead(t.view, pin):
+			c.spec.Pins[i].Commit = pin.Gitlink
+		case c.spec.Pins[i].Commit != "":
+		case c.isProposal:
+			c.problems = []object.Problem{{Code: object.CodeUnavailable, Subject: pin.Repo}}
+		default:
+			return nil, errSuperseded // a rollback has removed it since takeHeads
+		}
+	}
+	return t.Of(ctx, &c.spec, c.objects)
+}
+
+// takeHeads sets c.taken to the heads that a commit of the cluster's repository brings along, as for a new submodule or
+// in a rebuild. It may set c.problems. If the commit must wait for one of them, the error is a *fetch.HostError.
+func (l *commitLoader) takeHeads(ctx context.Context, c *loadedCommit) error {
+	if l.submodule != "" {
+		return nil
+	}
+	if _, err := l.CheckSignature(ctx, c.objects, c.hash); err != nil {
+		return nil // its files must not be read, and loadManifests says why
+	}
+	view := l.store.View()
+	declared, err := l.readSubmodules(ctx, view, c.commit)
+	if err != nil || len(declared.Problems) > 0 {
+		return nil // loadManifests reports both
+	}
+	for _, pin := range declared.Pins {
+		switch {
+		case pin.Commit == "":
+			err = l.fetchHead(ctx, &pin)
+		case submodules.TakesRefusedHead(view, pin):
+			pin.Commit = pin.Gitlink
+		default:
+			continue
+		}
+		c.taken = append(c.taken, pin)
+		if errors.As(err, new(*verify.UntrustedError)) {
+			text := "commit " + display.ShortCommit(pin.Commit) + ": " + err.Error()
+			c.problems = []object.Problem{submodules.Problem(pin, object.CodeUntrustedCommit, text)}
+			return nil
+		}
+		if err == nil && len(trailer.Values(trailer.SkipChecks, c.message)) == 0 {
+			err = l.checkHead(ctx, declared, pin)
+		}
+		if err != nil {
+			return &fetch.HostError{Host: pin.Name(), Reason: withoutUserinfo(err.Error())}
+		}
+	}
+	return nil
+}
+
+// lookUpHead returns the head of a submodule's branch.
+func (c Config) lookUpHead(ctx context.Context, pin object.Pin) (head, error) {
+	source, err := openRepository(c.For(pin))
+	if err != nil {
+		return head{}, err
+	}
+	defer source.Close()
+	return source.head(ctx, pin.Branch)
+}
+
+// fetchHead gives a pin the head of its branch, and fetches and verifies that. No follower uses that copy yet.
+func (l *commitLoader) fetchHead(ctx context.Context, pin *object.Pin) error {
+	tip, err := l.lookUpHead(ctx, *pin)
+	if err != nil {
+		return err
+	}
+	pin.Branch, pin.Commit = tip.branch, tip.hash.String()
+	source, err := openRepository(l.For(*pin))
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	if _, err := source.head(ctx, tip.branch); err != nil { // it learns how to sign in
+		return err
+	}
+	objects, err := source.objects(ctx, tip, useCache)
+	if err == nil {
+		_, err = l.CheckSignature(ctx, objects, tip.hash)
+	}
+	return err
+}
+
+// checkHead returns an error until the checks of a submodule's commit have passed. A rebuild does not ask.
+func (l *commitLoader) checkHead(ctx context.Context, declared submodules.Declared, pin object.Pin) error {
+	isFirst := l.status(l.store.View()).Revision == ""
+	if len(declared.Checks) == 0 || l.OpenChecks == nil || isFirst {
+		return nil
+	}
+	queue := []object.QueuedCommit{{Commit: pin.Commit, Checks: declared.Checks, Forge: declared.Forge}}
+	poller := checks.Poller{Open: l.OpenChecks, Repo: l.For(pin).checkedRepository()}
+	if result := poller.Poll(ctx, queue)[pin.Commit]; result.State != object.CheckPassed {
+		return fmt.Errorf("commit %s: %s", display.ShortCommit(pin.Commit), result.Text())
+	}
+	return nil
+}

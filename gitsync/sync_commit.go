@@ -1,0 +1,79 @@
+package gitsync
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/go-git/go-git/v5/plumbing"
+)
+
+// syncCommit activates a commit of the branch, or records why it waits or is rejected. After an error, nothing
+// has been written, and step names the step that failed.
+func (f *follower) syncCommit(ctx context.Context, tip head, since time.Time) (step string, err error) {
+	isActive, upgradeNotes, err := f.recheckActive(ctx, tip)
+	if isActive {
+		f.rejectedBy = nil
+	}
+	if err != nil || isActive {
+		return "activate", err
+	}
+	f.keptCommit = plumbing.ZeroHash // the cache may be rebuilt
+	var storeErr error
+	err = f.commits.withCommit(ctx, tip, func(c commit) error {
+		loaded := loadedCommit{commit: c, fetchedAt: time.Now()}
+		if err := f.commits.takeHeads(ctx, &loaded); err != nil {
+			return err
+		}
+		if err := f.takeTurn(ctx, tip); err != nil {
+			return err
+		}
+		defer f.turn.Release(1)
+		loaded.fetcher = f.headInputs(ctx, tip)
+		if err := f.loadHead(ctx, &loaded); err != nil {
+			return err
+		}
+		loaded.notes = append(upgradeNotes, loaded.notes...)
+		storeErr = f.storeCommit(ctx, loaded, since)
+		return nil
+	})
+	switch {
+	case errors.As(err, new(*unreachableError)):
+		return "fetch", err
+	case err != nil:
+		return "load", err
+	}
+	return "activate", storeErr
+}
+
+// takeTurn acquires f.turn, unless the commit has to wait for a verdict anyway. A commit of the cluster's repository is
+// loaded once even then, because it may be a rescue.
+func (f *follower) takeTurn(ctx context.Context, tip head) error {
+	if err := f.turn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	mayBeRescue := f.submodule == "" && tip.hash != f.patientHead
+	if err := f.awaitedVerdict(f.store.View()); err != nil && !mayBeRescue {
+		f.turn.Release(1)
+		return err
+	}
+	return nil
+}
+
+func (f *follower) storeCommit(ctx context.Context, c loadedCommit, since time.Time) error {
+	result, err := f.applier.storeCommit(ctx, c)
+	if result.postponed != nil {
+		f.patientHead = c.hash
+	}
+	if err != nil {
+		return err
+	}
+	view := f.store.View()
+	f.rejectedBy, f.synced = c.rejectedBy, otherRepositories{f.status(view).Revision, c.taken}
+	f.applier.reportResult(c, result, since)
+	f.applier.queueEffect(result.effect)
+	if f.submodule == "" && f.isActiveCommit(view, c.head) {
+		f.removeUnusedCaches(view)
+	}
+	return nil
+}
