@@ -6,9 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // withFollowed returns a repository in which the service of the followed project shop has some keys from line 4 on.
@@ -131,4 +136,29 @@ func TestP11LinkInFollowedRepositoryStaysInside(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(problems), "outside") {
 		t.Errorf("got %v, %v", problems, err)
 	}
+}
+
+func TestP11FollowedRepositoryCannotDecryptAnothersSecret(t *testing.T) {
+	key := loadtest.NewKey(t)
+	ciphertext := loadtest.Encrypt(t, key, "bank/.env", ".*", "PASSWORD="+password+"\n")
+	withPlaceholder, _ := encrypted.Read("bank/.env", []byte(ciphertext), encrypted.Env, new(yamltree.Problems))
+	for _, stolen := range []string{ciphertext, string(withPlaceholder)} {
+		for _, keys := range []string{"env_file: copy.env", "volumes: ['./copy.env:/env:ro']", "volumes: ['.:/a:ro']"} {
+			files := withFollowed(keys + "\n    environment: {OWN: $PASSWORD}")
+			files["shop.env"] = loadtest.Encrypt(t, key, "shop.env", ".*", files["shop.env"])
+			files["bank/.env"], files["shop/copy.env"] = ciphertext, stolen
+			for _, o := range resultOf(t)(serverLoader(key).LoadDecrypted(t.Context(), treeOf(files))).Objects {
+				if o.Object.GetNamespace() == "shop" && hasPassword(fmt.Sprintf("%s", dataOf(o.Object))) {
+					t.Errorf("%s: %s has the password", keys, o.Object.GetName())
+				}
+			}
+		}
+	}
+}
+
+func dataOf(obj object.Object) any {
+	if secret, ok := obj.(*corev1.Secret); ok {
+		return secret.Data
+	}
+	return obj
 }
