@@ -5,6 +5,7 @@ package privilege
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	nodev1 "k8s.io/api/node/v1"
@@ -13,7 +14,6 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
-	"github.com/mainstay-cluster/mainstay/manifest/apifield"
 )
 
 // Class groups the privileges that the minimum policy treats alike.
@@ -110,11 +110,15 @@ func DependsOn(obj object.Object, field Path) bool {
 // EnforceLabel sets the Pod Security level of a namespace.
 const EnforceLabel = "pod-security.kubernetes.io/enforce"
 
-// String is like apifield.Join, but puts the key of an annotation in brackets.
+// String formats the path as in spec.containers[0].image. The key of an annotation is in brackets.
 func (p Path) String() string {
-	last := len(p) - 1
-	if last > 0 && p[last-1] == "annotations" {
-		return apifield.Join(p[:last]) + "[" + p[last] + "]"
+	var text strings.Builder
+	for i, step := range p {
+		if _, err := strconv.Atoi(step); err == nil || i > 0 && p[i-1] == "annotations" {
+			text.WriteString("[" + step + "]")
+		} else {
+			text.WriteString("." + step)
+		}
 	}
-	return apifield.Join(p)
+	return strings.TrimPrefix(text.String(), ".")
 }

@@ -209,8 +209,8 @@ func TestCommitDecodesOnlyChangedFiles(t *testing.T) {
 	for _, name := range []string{"apps/00/app-0.yaml", "apps/00/app-50.yaml", "apps/07/app-7.yaml"} {
 		files[name] = strings.Replace(files[name], "a: b", "a: c", 1)
 	}
-	// The commit, the trees of /, apps, apps/00 and apps/07, three blobs, and / again for the search of .env files.
-	if got := load(); got.Parsed != 3 || got.Reused != 1997 || reads != 9 {
+	// The commit, the trees of /, apps, apps/00 and apps/07, three blobs, and / again for spec.follow and .env files.
+	if got := load(); got.Parsed != 3 || got.Reused != 1997 || reads != 10 {
 		t.Errorf("warm: %+v, %d objects read", got, reads)
 	}
 	files["apps/01/moved.yaml"] = files["apps/00/app-100.yaml"]
