@@ -58,14 +58,21 @@ func (c Config) Feature() hook.Feature {
 			f.wake.Send()
 		}
 		for _, task := range resp.Tasks {
-			isTransfer := strings.HasPrefix(task.Name, object.VolumeTaskName(object.TaskRestore, ""))
-			if isTransfer && task.Step == object.StepCopy && !slices.Contains(known, task) {
+			if isTransfer(task) && task.Step == object.StepCopy && !slices.Contains(known, task) {
 				f.transfers.Add(1)
 			}
+		}
+		if slices.ContainsFunc(known, isTransfer) && !slices.Equal(known, resp.Tasks) {
+			f.quickLooks.Store(checksPerInterval)
+			f.wake.Send()
 		}
 		known = resp.Tasks
 	}
 	return hook.Feature{Tasks: []hook.Task{f.run}, Servers: hook.Servers{Response: observe}}
+}
+
+func isTransfer(task nodeproto.TaskRef) bool {
+	return strings.HasPrefix(task.Name, object.VolumeTaskName(object.TaskRestore, ""))
 }
 
 // finder starts a copier for each database.
@@ -73,8 +80,10 @@ type finder struct {
 	Config
 	isEnabled atomic.Bool
 	transfers atomic.Int64
-	wake      wakeup.Signal
-	busy      keyedmutex.Map // by volume
+	// quickLooks counts down after a restore, so that the first minute of the new volume can be restored too.
+	quickLooks atomic.Int64
+	wake       wakeup.Signal
+	busy       keyedmutex.Map // by volume
 }
 
 func (f *finder) run(ctx context.Context) error {
@@ -84,6 +93,9 @@ func (f *finder) run(ctx context.Context) error {
 		var next <-chan time.Time
 		if f.isEnabled.Load() {
 			next = time.After(copyInterval)
+			if f.quickLooks.Add(-1) >= 0 {
+				next = time.After(copyInterval / checksPerInterval)
+			}
 			volumes, _ := f.Runtime.Volumes(ctx) // those that can be read
 			for i := range volumes {
 				copiers.Go(func() { f.visit(ctx, &volumes[i]) })

@@ -240,3 +240,18 @@ func TestP13RebuildPrefersTheWALToTheCopyFromBeforeAMove(t *testing.T) {
 		c.awaitRows(moved, "before after")
 	})
 }
+
+func TestFirstMinuteAfterARestoreCanBeRestored(t *testing.T) {
+	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
+		c.startPostgres()
+		replaced := c.database()
+		c.commit("restore\n\nRestore-Volume: shop/data@latest")
+		c.await("db has no other volume", func() bool { return c.database() != replaced && c.serving("db") != nil })
+		started := time.Now()
+		history := object.HistoryOf(volumes.LastVolume(c.view(), state.Key{Namespace: "shop", Name: "data"}))
+		c.await("it has no backup", func() bool { return c.backups("data").Snapshots[0].History == history })
+		if delay := time.Since(started); delay > 10*time.Second {
+			t.Errorf("the first backup came after %s", delay)
+		}
+	})
+}
