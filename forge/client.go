@@ -69,10 +69,10 @@ func (s *hostClient) Pulls(ctx context.Context) (all []Pull, err error) {
 		}
 		all = append(all, found...)
 		if !more {
-			break
+			return all, nil
 		}
 	}
-	return all, nil
+	return nil, s.wrapError("list the open pull requests", fmt.Errorf("there are more than %d", len(all)))
 }
 
 // Comment implements Forge.

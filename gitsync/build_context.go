@@ -16,6 +16,9 @@ import (
 
 // WriteBuildContext writes the tar of a Build's context from the Build's commit. It may run beside Follow.
 func WriteBuildContext(ctx context.Context, c Config, view state.Reader, w io.Writer, b *object.Build) error {
+	if p := tables.PreviewIn(view, b.Namespace); p != nil {
+		return c.writePreviewContext(ctx, view, w, b, p)
+	}
 	spec := &tables.ActiveRevision(view).Spec
 	for rev := range state.List[*object.Revision](view, "") {
 		if spec.CommitOf(b.Namespace) != b.Spec.Commit && !rev.IsRejectedOrHeld() {
@@ -34,8 +37,7 @@ func WriteBuildContext(ctx context.Context, c Config, view state.Reader, w io.Wr
 func (c Config) withTree(
 	ctx context.Context, view state.Reader, spec *object.RevisionSpec, fn func(*load.Loader, load.Tree) error,
 ) error {
-	trees := c.OpenTrees(view)
-	trees.mayFetch = true
+	trees := c.OpenTrees(view).OrFetch()
 	defer trees.Close()
 	tree, err := trees.Of(ctx, spec, nil)
 	if err != nil {
@@ -51,6 +53,14 @@ func (c Config) withTree(
 
 // buildCacheSuffix is appended to Config.CacheDir for the directory of the temporary copies.
 const buildCacheSuffix = "-builds"
+
+func (c Config) newTemporaryDir() (string, error) {
+	parent := c.own().CacheDir + buildCacheSuffix
+	if err := os.MkdirAll(parent, 0o700); err != nil {
+		return "", err
+	}
+	return os.MkdirTemp(parent, "")
+}
 
 // RemoveBuildCaches deletes the copies that an earlier process has left. Call it before WriteBuildContext.
 func RemoveBuildCaches(c Config) error {

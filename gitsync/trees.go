@@ -3,9 +3,7 @@ package gitsync
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"path"
 	"sync"
 
@@ -35,6 +33,12 @@ type Trees struct {
 
 // OpenTrees returns Trees that fetch nothing. The caller must close them.
 func (c Config) OpenTrees(view state.Reader) *Trees { return &Trees{config: c, view: view} }
+
+// OrFetch lets t make a temporary copy for a commit that is missing, and returns t.
+func (t *Trees) OrFetch() *Trees {
+	t.mayFetch = true
+	return t
+}
 
 // Close ends the use of all trees.
 func (t *Trees) Close() {
@@ -118,10 +122,9 @@ func (t *Trees) open(ctx context.Context, c Config, tip head) (storer.EncodedObj
 }
 
 func (t *Trees) fetch(ctx context.Context, s *remoteRepository, tip head) (storer.EncodedObjectStorer, error) {
-	parent := s.own().CacheDir + buildCacheSuffix
-	err := errors.Join(s.Close(), os.MkdirAll(parent, 0o700))
+	err := s.Close()
 	if err == nil {
-		s.CacheDir, err = os.MkdirTemp(parent, "")
+		s.CacheDir, err = s.newTemporaryDir()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("create a copy of the repository: %w", err)

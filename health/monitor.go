@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/mainstay-cluster/mainstay/cluster/records"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -33,6 +35,7 @@ type Monitor struct {
 	buffer   []state.Change[object.Object]
 	subjects subjects
 	observed map[string][]Check // by source
+	previews sets.Set[string]   // their namespaces
 	current  *Checks
 	changed  chan struct{} // closed when current is replaced
 	pauseEnd time.Time     // see pauseFactor
@@ -172,7 +175,8 @@ func (m *Monitor) update() {
 	if cluster := tables.Cluster(view); cluster != nil {
 		name = cluster.Name
 	}
-	if changed || name != m.current.cluster {
+	m.previews = tables.PreviewNamespaces(view)
+	if changed || name != m.current.cluster || !m.previews.Equal(m.current.previews) {
 		m.publish(name)
 	}
 	m.pauseEnd = time.Now().Add(min(pauseFactor*time.Since(now), maxPause))
@@ -211,6 +215,7 @@ func (m *Monitor) publish(cluster string) {
 		checks:    maps.Clone(m.subjects.checks),
 		recovered: maps.Clone(previous.recovered),
 		began:     previous.began,
+		previews:  m.previews,
 	}
 	for _, source := range slices.Sorted(maps.Keys(m.observed)) {
 		for i := range m.observed[source] {
@@ -222,7 +227,7 @@ func (m *Monitor) publish(cluster string) {
 	}
 	now := time.Now().Truncate(time.Second).UTC()
 	for subject, check := range previous.checks {
-		if check.State.IsFailing() && !next.StateOf(subject).IsFailing() {
+		if check.State.IsFailing() && !next.StateOf(subject).IsFailing() && !previous.previews.Has(subject.Namespace) {
 			next.recovered[Ref{Kind: subject.Kind, Namespace: subject.Namespace}] = now
 		}
 	}

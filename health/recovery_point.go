@@ -68,7 +68,7 @@ func indexClaims(view state.Reader) claimsByNode {
 	index := claimsByNode{}
 	for claim := range state.List[*corev1.PersistentVolumeClaim](view, "") {
 		volume := volumes.BoundVolume(view, claim)
-		if volume != nil && claim.Annotations[provision.EphemeralAnnotation] != "true" {
+		if volume != nil && !provision.IsEphemeral(claim) {
 			name := provision.VolumeNode(volume)
 			index[name] = append(index[name], recoveryPointOf(view, claim))
 		}

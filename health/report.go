@@ -11,6 +11,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 )
 
 // maxDepth limits how far dependencies are followed. Real chains have at most a dozen subjects.
@@ -21,6 +22,7 @@ type Checks struct {
 	cluster   string
 	checks    map[Ref]*Check    // the subjects that are not Healthy
 	recovered map[Ref]time.Time // by kind and namespace: when a subject last became Healthy again
+	previews  sets.Set[string]  // the namespaces that Report omits
 	began     time.Time         // nothing is known about earlier times
 }
 
@@ -73,7 +75,16 @@ func (c *Checks) Explain(subject Ref, visible Filter) (f Finding, ok bool) {
 }
 
 // Report groups the visible checks by their root cause. Hidden subjects have no effect on the result.
+// Neither have previews.
 func (c *Checks) Report(visible Filter) Report {
+	if len(c.previews) == 0 {
+		return c.ReportWithPreviews(visible)
+	}
+	return c.ReportWithPreviews(func(ref Ref) bool { return !c.previews.Has(ref.Namespace) && visible.allows(ref) })
+}
+
+// ReportWithPreviews is like Report, for callers who ask about a namespace that may be a preview's.
+func (c *Checks) ReportWithPreviews(visible Filter) Report {
 	groups := map[Ref]*group{}
 	for _, check := range c.checks {
 		if !visible.allows(check.Subject) {

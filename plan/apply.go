@@ -37,7 +37,9 @@ type Commit struct {
 func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 	newVolumes := false
 	retained := retentionCache{}
-	releases.BeforeCommit(tx, cmp.Or[state.Reader](p.progress, tx))
+	if p.preview == "" {
+		releases.BeforeCommit(tx, cmp.Or[state.Reader](p.progress, tx))
+	}
 	passwords := p.leftPasswords(tx)
 	p.stopInOrder(tx, now)
 	p.stopRuns(tx, now)

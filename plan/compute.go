@@ -34,7 +34,7 @@ func Compute(desired []Desired, rules Rules, r state.Reader) (Plan, []object.Pro
 }
 
 func (c *planner) compute() (Plan, []object.Problem) {
-	if len(c.desired) == 0 && hasExistingState(c.reader) {
+	if len(c.desired) == 0 && c.plan.preview == "" && hasExistingState(c.reader) {
 		// An empty tree is most likely a mistake, so it is never taken as a request to delete everything.
 		const message = "nothing is declared, which is most likely a mistake, so the cluster is left unchanged: " +
 			"check --path and .mainstayignore"
@@ -45,6 +45,7 @@ func (c *planner) compute() (Plan, []object.Problem) {
 	for i := range c.desired {
 		c.planObject(&c.desired[i], sources[i], live[i])
 	}
+	c.checkScope()
 	c.addBuiltinNamespaces()
 	c.prune()
 	c.preserveAutoscaledReplicas()

@@ -65,7 +65,7 @@ type Hold struct {
 func HoldOf(p *Plan, r state.Reader, unrelated string) *Hold {
 	h := &Hold{
 		Deleted:    p.Counts.Deleted,
-		Declared:   countActiveSources(r) - state.Len[*object.Inventory](r),
+		Declared:   countActiveObjects(r),
 		Namespaces: p.deletedNonEmptyNamespaces(),
 		Protected:  append(p.protectedDeletions(r), p.protectedByApplications(r)...),
 		Passwords:  p.changedPasswords(r),

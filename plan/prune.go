@@ -9,10 +9,11 @@ import (
 
 // prune deletes objects that are no longer declared.
 func (c *planner) prune() {
-	if c.numWithSource == countActiveSources(c.reader) {
+	sources, count := c.prunable()
+	if c.numWithSource == count {
 		return // every object that was declared before is still declared
 	}
-	for source := range activeSources(c.reader, "") {
+	for source := range sources {
 		kind, key, ok := DeclaredObject(source)
 		if !ok || c.isDeclared(kind.Resource, key) {
 			continue

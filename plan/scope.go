@@ -1,10 +1,15 @@
 package plan
 
 import (
+	"fmt"
 	"iter"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // This file is the only one that lists Sources. So it alone decides which objects a commit is compared with: what it
@@ -12,7 +17,69 @@ import (
 
 // activeSources yields the declarations of the active commit in a namespace, or all of them if that is "".
 func activeSources(r state.Reader, namespace string) iter.Seq[*object.Source] {
-	return state.List[*object.Source](r, namespace)
+	return tables.CommittedSources(r, namespace)
 }
 
-func countActiveSources(r state.Reader) int { return state.Len[*object.Source](r) }
+func countActiveSources(r state.Reader) int {
+	n := state.Len[*object.Source](r)
+	for namespace := range tables.PreviewNamespaces(r) {
+		n -= len(previewSources(r, namespace))
+	}
+	return n
+}
+
+// countActiveObjects is like countActiveSources, without the Inventories.
+func countActiveObjects(r state.Reader) int {
+	n := countActiveSources(r) - state.Len[*object.Inventory](r)
+	for namespace := range tables.PreviewNamespaces(r) {
+		n += len(slices.Collect(state.List[*object.Inventory](r, namespace)))
+	}
+	return n
+}
+
+func previewSources(r state.Reader, namespace string) []*object.Source {
+	sources := slices.Collect(state.List[*object.Source](r, namespace))
+	name := object.SourceName(object.KindFor[*corev1.Namespace](), namespace)
+	if own, ok := state.Get[*object.Source](r, state.Key{Name: name}); ok {
+		sources = append(sources, own)
+	}
+	return sources
+}
+
+// ComputePreview is Compute for the namespace of one preview. Without objects, the plan removes the preview.
+func ComputePreview(namespace string, desired []Desired, rules Rules, r state.Reader) (Plan, []object.Problem) {
+	c := &planner{rules: rules, reader: r, desired: desired, plan: Plan{preview: namespace}}
+	return c.compute()
+}
+
+// prunable yields the declarations that the plan deletes unless they are desired, and counts them.
+func (c *planner) prunable() (iter.Seq[*object.Source], int) {
+	if c.plan.preview == "" {
+		return activeSources(c.reader, ""), countActiveSources(c.reader)
+	}
+	sources := previewSources(c.reader, c.plan.preview)
+	return slices.Values(sources), len(sources)
+}
+
+// checkScope keeps a preview inside its namespace, and commits out of it.
+func (c *planner) checkScope() {
+	previews := tables.PreviewNamespaces(c.reader)
+	if c.plan.preview == "" && len(previews) == 0 {
+		return
+	}
+	for i := range c.desired {
+		d := &c.desired[i]
+		namespace := d.Object.GetNamespace()
+		_, isNamespace := d.Object.(*corev1.Namespace)
+		if isNamespace {
+			namespace = d.Object.GetName()
+		}
+		switch {
+		case c.plan.preview != "" && namespace != c.plan.preview:
+			c.addProblem(d, object.CodeAdmissionDenied, "", "is outside the preview's project: remove this key")
+		case c.plan.preview == "" && isNamespace && previews.Has(namespace):
+			const text = "%s still belongs to a preview: use another name, or push again once it is gone"
+			c.addProblem(d, object.CodeConflict, "metadata.name", fmt.Sprintf(text, namespace))
+		}
+	}
+}

@@ -87,6 +87,7 @@ type server struct {
 
 	pollTrigger        chan struct{}     // capacity 1: triggers a poll of the repository
 	pullRequestTrigger chan struct{}     // capacity 1: triggers a poll of the pull requests
+	previewTrigger     chan struct{}     // likewise, for their previews
 	webhooks           []*notify.Webhook // webhooks read from the file cfg.Webhooks
 	alertHosts         netguard.Hosts    // the hosts that the receivers in Git may use
 
@@ -188,6 +189,7 @@ func newServer(ctx context.Context, cfg Config, listener net.Listener) (*server,
 		}),
 		pollTrigger:        pollTrigger,
 		pullRequestTrigger: make(chan struct{}, 1),
+		previewTrigger:     make(chan struct{}, 1),
 		webhooks:           webhooks,
 		alertHosts:         alertHosts,
 		oidc:               oidcAuth,
@@ -274,6 +276,7 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 		Metrics:     leader.NewMetrics(s.registry),
 		Forge:       &forge.Access{TokenFile: s.cfg.ForgeToken, Trusted: s.cfg.ForgeURL},
 		Pulls:       s.pullRequestTrigger,
+		Previews:    s.previewsConfig(),
 		Webhooks:    s.webhooks,
 		HadNodes:    identity.HadNodes,
 		QuietPeriod: leader.DefaultQuietPeriod,
@@ -370,6 +373,7 @@ func (s *server) apiConfig(toPeers http.RoundTripper) apiserver.Config {
 // newLoader returns a Loader with this server's settings and an empty cache.
 func (c Config) newLoader() *load.Loader {
 	settings := &load.Server{Key: c.Key, UIHost: hosts.UIName(c.UIURL), Repository: c.Git.Repo}
+	settings.NoPreviews = c.whyNoPreviews()
 	return &load.Loader{Program: c.Program, Minimum: c.minimum, Server: settings}
 }
 

@@ -17,11 +17,15 @@ func (s *server) handlePolls() func(context.Context) error {
 
 // pollNow triggers a poll of the repository and its pull requests. It never blocks, and repeated calls coalesce.
 func (s *server) pollNow(context.Context, struct{}) (bool, error) {
-	for _, trigger := range []chan struct{}{s.pollTrigger, s.pullRequestTrigger} {
-		select {
-		case trigger <- struct{}{}:
-		default:
-		}
+	for _, trigger := range []chan struct{}{s.pollTrigger, s.pullRequestTrigger, s.previewTrigger} {
+		fire(trigger)
 	}
 	return true, nil
+}
+
+func fire(trigger chan struct{}) {
+	select {
+	case trigger <- struct{}{}:
+	default:
+	}
 }

@@ -61,6 +61,7 @@ type Config struct {
 	ForgeHookSecret string // file with the secret that authenticates the forge's webhooks
 	Webhooks        string // file of webhooks to call when a commit's rollout ends; see notify.ReadWebhooks
 	ForgeURL        string // see forge.Access.Trusted
+	AllowPreviews   bool   // see docs/guides/previews.md
 
 	IssuerHosts      []string                              // the internal hosts that Issuers may use
 	DNS01Nameservers []string                              // where DNS providers look up zones

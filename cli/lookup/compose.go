@@ -63,6 +63,7 @@ func (n serviceName) FindIn(objects []object.Object, namespace string) (found co
 		}
 		project := composeview.PartOf(obj).Project
 		isAnywhere := n.project == "" && cmp.Or(namespace, metav1.NamespaceDefault) == metav1.NamespaceDefault
+		isAnywhere = isAnywhere && !object.IsPreview(obj)
 		if isAnywhere || n.project == project || cmp.Or(n.project, namespace) == obj.GetNamespace() {
 			found = composeService{Workload: obj, Container: container}
 			projects = append(projects, project)
@@ -96,6 +97,7 @@ func FindVolumeOrProject(objects []object.Object, arg string) (found object.Obje
 		case part == nil || !part.IsMain(object.KindOf(obj).Kind):
 		case part.Kind == composeview.Project && arg == part.Project:
 			return obj, nil
+		case object.IsPreview(obj) && arg == part.Name: // a preview must be named
 		case part.Kind == composeview.Volume && (arg == part.Name || arg == part.Project+"/"+part.Name):
 			found, names = obj, append(names, part.Project+"/"+part.Name)
 		}

@@ -23,7 +23,8 @@ func (p *printer) commits(s Status) [][]output.Cell {
 	return slices.Concat(
 		output.Labeled("Branch", p.branch(s.Repository)...),
 		output.Labeled("Follows", followedCells(s.Repository.Followed)...),
-		output.Labeled("Active", p.activeCommit(s.Revision, s.scope)...))
+		output.Labeled("Active", p.activeCommit(s.Revision, s.scope)...),
+		output.Labeled("Previews", previewCells(s.Repository.Previews)...))
 }
 
 func (p *printer) activeCommit(c *history.Commit, scope trailer.Scope) []output.Cell {

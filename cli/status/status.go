@@ -155,20 +155,22 @@ type statusInput struct {
 
 func (in *statusInput) status(now time.Time) Status {
 	slices.SortFunc(in.events, func(a, b *corev1.Event) int { return output.CompareEvents(b, a) })
+	in.omitPreviews()
 	cl := in.cluster.Status
 	s := Status{
 		Cluster: in.cluster.Name,
 		scope:   trailer.For(&in.cluster),
 		Repository: Repository{
-			URL:     cl.Repo,
-			Branch:  cl.Branch,
-			Path:    cl.Path,
-			Head:    cl.Head,
-			Error:   cl.Error,
-			ErrorAt: cl.ErrorAt,
-			Waiting: cl.Waiting,
-			Queue:   cl.Queue,
-			awaited: cl.AwaitedCommit(),
+			URL:      cl.Repo,
+			Branch:   cl.Branch,
+			Path:     cl.Path,
+			Head:     cl.Head,
+			Error:    cl.Error,
+			ErrorAt:  cl.ErrorAt,
+			Waiting:  cl.Waiting,
+			Queue:    cl.Queue,
+			Previews: cl.Previews,
+			awaited:  cl.AwaitedCommit(),
 		},
 		Nodes:    nodeSummary(in.nodes, in.pods),
 		Pods:     podSummary(in.pods),

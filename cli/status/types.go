@@ -76,7 +76,8 @@ type Repository struct {
 	// Waiting is set while the newest commit waits for a remote input.
 	Waiting *object.WaitingCommit `json:"waiting,omitempty"`
 	// Queue has the commits that wait for spec.checks, oldest first.
-	Queue []object.QueuedCommit `json:"queue,omitempty"`
+	Queue    []object.QueuedCommit `json:"queue,omitempty"`
+	Previews []object.Preview      `json:"previews,omitempty"`
 	// Followed has the submodules in spec.follow.
 	Followed []Followed `json:"followed,omitempty"`
 	// Unlocked names the inputs of the active commit that a rebuild would have to fetch.

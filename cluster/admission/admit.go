@@ -47,7 +47,7 @@ func Readmit(r state.Reader, pod *corev1.Pod) (*corev1.Pod, bool) {
 	if pod.Spec.NodeName == "" {
 		want = policy.additionsFor(bare)
 	}
-	want.PriorityFields = policy.priorityFields(&bare.Spec)
+	want.PriorityFields = policy.priorityOf(bare)
 	want.PullSecrets = policy.accountFields(bare).PullSecrets
 	if want.Priority == nil && bare.Spec.PriorityClassName != "" {
 		// The class was removed, and a rollout is about to replace the Pod.

@@ -108,7 +108,7 @@ func (p *Policy) Admit(pod *corev1.Pod) {
 
 // additionsFor returns all values that the policy provides for a Pod, including what the Pod sets itself.
 func (p *Policy) additionsFor(pod *corev1.Pod) additions {
-	a := additions{PriorityFields: p.priorityFields(&pod.Spec), AccountFields: p.accountFields(pod)}
+	a := additions{PriorityFields: p.priorityOf(pod), AccountFields: p.accountFields(pod)}
 	if name := ptr.Deref(pod.Spec.RuntimeClassName, ""); name != "" {
 		p.addRuntimeClass(&a, name)
 	}
@@ -135,6 +135,16 @@ func (p *Policy) priorityClass(name string) *schedulingv1.PriorityClass {
 		}
 	}
 	return nil
+}
+
+// previewPriority is below any usual class, so that the Pods of previews are the first to be preempted or evicted.
+const previewPriority int32 = -1_000_000_000
+
+func (p *Policy) priorityOf(pod *corev1.Pod) PriorityFields {
+	if object.IsPreview(pod) {
+		return PriorityFields{Priority: new(previewPriority), PreemptionPolicy: new(corev1.PreemptNever)}
+	}
+	return p.priorityFields(&pod.Spec)
 }
 
 func (p *Policy) priorityFields(spec *corev1.PodSpec) PriorityFields {

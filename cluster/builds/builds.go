@@ -105,6 +105,9 @@ func Awaited(r state.Reader, namespace string) (waits []Wait) {
 
 // ActiveCommit returns the hash of the commit that a namespace's objects come from, or "".
 func ActiveCommit(r state.Reader, namespace string) string {
+	if preview := tables.PreviewIn(r, namespace); preview != nil && preview.Deployed != nil {
+		return preview.Deployed.Commit
+	}
 	if active, ok := state.Get[*object.Revision](r, state.Key{Name: tables.LastGoodRevision(r)}); ok {
 		return active.Spec.CommitOf(namespace)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/ingress"
 	"github.com/mainstay-cluster/mainstay/internal/ingress/rules"
@@ -84,6 +85,8 @@ func hasTLSOptions(r state.Reader, route *traefikapi.IngressRoute) bool {
 	})
 }
 
+var previewCertificate = ingress.Secret{Namespace: metav1.NamespaceSystem, Name: object.PreviewCertificate}
+
 // complete resolves the middlewares of a new Host, and gives it the default certificates if it has no others.
 func complete(r state.Reader, host *ingress.Host) *ingress.Host {
 	find := func(ref config.Ref) *config.Middleware {
@@ -107,6 +110,9 @@ func complete(r state.Reader, host *ingress.Host) *ingress.Host {
 	}
 	if host.TLS != nil && len(host.TLS.Certificates) == 0 {
 		host.TLS = &ingress.TLS{Certificates: defaultCertificates(r)}
+		if cluster := tables.Cluster(r); cluster != nil && cluster.Spec.Previews.HasHost(host.Name) {
+			host.TLS.Certificates = []ingress.Secret{previewCertificate}
+		}
 	}
 	return host
 }
@@ -130,6 +136,8 @@ func TraefikSecrets(r state.Reader) (keys []state.Key) {
 	for route := range IngressRoutes(r) {
 		if secret, ok := rules.RouteCertificate(route); ok {
 			secrets = append(secrets, secret)
+		} else if object.IsPreview(route) && route.Spec.TLS != nil {
+			secrets = append(secrets, previewCertificate)
 		}
 	}
 	for _, secret := range secrets {

@@ -25,7 +25,7 @@ func BackupSkipped(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 		return "mainstay.yaml has no spec.backups"
 	case tables.Level(r) < object.BackupsLevel:
 		return "not all servers can make backups yet: upgrade the older ones"
-	case claim.Annotations[provision.EphemeralAnnotation] == "true":
+	case provision.IsEphemeral(claim):
 		return "the volume is ephemeral"
 	case claim.Annotations[object.BackupAnnotation] == "false":
 		return wording.For(claim).Text(wording.OptedOut, "backup")

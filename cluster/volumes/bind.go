@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -87,6 +88,9 @@ func attributesFor(claim *corev1.PersistentVolumeClaim, class *storagev1.Storage
 	attributes := class.Parameters
 	if provision.Provisioner(class.Provisioner) != provision.LocalVolumes {
 		return attributes
+	}
+	if object.IsPreview(claim) {
+		attributes = labels.Merge(attributes, labels.Set{provision.PreviewAttribute: claim.Namespace})
 	}
 	for annotation, attribute := range map[string]string{
 		dockeropts.SizeAnnotation:     dockeropts.SizeAttribute,

@@ -69,6 +69,6 @@ func FormatBytes(bytes int64) string {
 
 // HasLastingData reports whether a claim has a volume that would be worth a backup.
 func HasLastingData(claim *corev1.PersistentVolumeClaim) bool {
-	return claim.Status.Phase == corev1.ClaimBound && claim.Annotations[provision.EphemeralAnnotation] != "true" &&
+	return claim.Status.Phase == corev1.ClaimBound && !provision.IsEphemeral(claim) &&
 		claim.Annotations[object.BackupAnnotation] != "false"
 }

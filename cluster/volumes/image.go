@@ -40,6 +40,11 @@ func ImageClaim(r state.Reader, pod *corev1.Pod, name string) *corev1.Persistent
 		VolumeMode:       ptr.To(corev1.PersistentVolumeFilesystem),
 	}
 	claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}
+	if object.IsPreview(claim) {
+		limits := tables.Cluster(r).Spec.Previews.WithDefaults()
+		claim.Annotations = nil
+		claim.Spec.Resources.Requests[corev1.ResourceStorage] = *limits.VolumeSize
+	}
 	claim.Status.Phase = corev1.ClaimPending
 	return claim
 }

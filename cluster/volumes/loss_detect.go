@@ -28,7 +28,7 @@ func DetectDataLosses(tx *state.Txn, now time.Time) {
 	for _, claim := range claims {
 		detectExpiredData(tx, claim)
 		stored := BoundVolume(tx, claim)
-		if stored == nil || !IsLocal(stored) || claim.Annotations[provision.EphemeralAnnotation] == "true" {
+		if stored == nil || !IsLocal(stored) || provision.IsEphemeral(claim) {
 			continue
 		}
 		losses := append(lossesToOtherVolumes(tx, stored, now), lossesToLaterBackups(tx, stored, now)...)

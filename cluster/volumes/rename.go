@@ -42,7 +42,7 @@ func SetFormerClaims(volume *corev1.PersistentVolume, names []string) {
 // renamedFrom returns the volume that a claim of this name had before a rename. The volume qualifies only if its
 // current claim is gone or is being deleted. renamedFrom returns nil if there is no such volume.
 func renamedFrom(r state.Reader, claim *corev1.PersistentVolumeClaim) (last *corev1.PersistentVolume) {
-	if claim.Annotations[provision.EphemeralAnnotation] == "true" {
+	if provision.IsEphemeral(claim) {
 		return nil
 	}
 	for volume := range state.ListBy(r, tables.VolumesByFormerClaim, state.KeyOf(claim).String()) {

@@ -127,7 +127,7 @@ func WhyNotMovable(r state.Reader, claim *corev1.PersistentVolumeClaim) string {
 		return wording.For(claim).Text(wording.NoVolume)
 	case claim.DeletionTimestamp != nil || isMarkedForDeletion(volume):
 		return wording.For(claim).Sprintf("the %s is being deleted", wording.Claim)
-	case claim.Annotations[provision.EphemeralAnnotation] == "true":
+	case provision.IsEphemeral(claim):
 		return "the volume is ephemeral"
 	case claim.Annotations[object.MoveAnnotation] == "false":
 		return wording.For(claim).Text(wording.OptedOut, "move")

@@ -140,6 +140,8 @@ func addServerFlags(f *pflag.FlagSet, cfg *server.Config) {
 		"`FILE` with the SSH or OpenPGP keys that may sign commits; other commits are rejected; reread on each use")
 	f.StringVar(&cfg.ForgeToken, "forge-token", "",
 		"`FILE` with an API token for the Git host, to set commit statuses and comment on pull requests")
+	f.BoolVar(&cfg.AllowPreviews, "allow-previews", false,
+		"permit spec.previews, which builds and runs the unreviewed code of pull requests")
 	f.StringVar(&cfg.ForgeURL, "forge-url", "",
 		"`URL` of the Git host, if it differs from --repo; the token is sent only there")
 	f.StringVar(&cfg.ForgeHookSecret, "forge-webhook-secret", "",

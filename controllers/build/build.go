@@ -30,7 +30,7 @@ func newController(template pass) engine.Controller {
 		engine.Each(namespaceOf[*object.ImageBuild]),
 		engine.EachManyIf(changesMoreThanSteps, namespacesOfBuild),
 		engine.EachManyIf(nodeMatters, allNamespaces[*corev1.Node]),
-		engine.EachManyIf(activatesRevision, allNamespaces[*object.Cluster]),
+		engine.EachManyIf(activatesCommit, allNamespaces[*object.Cluster]),
 		engine.EachManyIf(changesPhase, allNamespaces[*object.Revision]),
 		engine.EachIf(podMatters, func(pod *corev1.Pod) (state.Key, bool) {
 			return state.Key{Name: pod.Namespace}, len(builtImages(&pod.Spec)) > 0
@@ -95,8 +95,10 @@ func nodeMatters(old, updated *corev1.Node) bool {
 		})
 }
 
-func activatesRevision(old, updated *object.Cluster) bool {
-	return old.Status.Revision != updated.Status.Revision
+func activatesCommit(old, updated *object.Cluster) bool {
+	hasSameInputs := func(a, b object.Preview) bool { return a.Inputs == b.Inputs }
+	return old.Status.Revision != updated.Status.Revision ||
+		!slices.EqualFunc(old.Status.Previews, updated.Status.Previews, hasSameInputs)
 }
 
 func changesPhase(old, updated *object.Revision) bool {

@@ -94,10 +94,10 @@ func among(nodes []*corev1.Node) func(*corev1.Node) bool {
 	return func(node *corev1.Node) bool { return names[node.Name] }
 }
 
-// isBusy reports whether a node runs another Build than b.
+// isBusy reports whether a node runs another Build that b must wait for.
 func (p *pass) isBusy(node *corev1.Node, b *object.Build) bool {
 	for running := range state.ListBy(p.tx, tables.UnfinishedBuilds, node.Name) {
-		if state.KeyOf(running) != state.KeyOf(b) {
+		if state.KeyOf(running) != state.KeyOf(b) && !yieldsTo(running, b) {
 			return true
 		}
 	}

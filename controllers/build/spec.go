@@ -66,7 +66,7 @@ func (p *pass) hasBuilds() bool {
 // all images, as one release. A later pass must not: nodes still list those whose Builds it has deleted.
 func (p *pass) adoptUndeclared() {
 	adoptsAll := len(p.declared) > 0 && !p.hasBuilds()
-	if !adoptsAll && len(p.demand.running) == 0 {
+	if !adoptsAll && len(p.demand.running) == 0 || p.runsPreview() {
 		return
 	}
 	for node := range state.ListBy(p.tx, tables.NodesByBuiltImage, p.namespace) {
@@ -120,7 +120,7 @@ func (p *pass) takeInputs(b *object.Build) {
 
 // composeLabels returns the labels by which messages know the Compose service of an ImageBuild.
 func composeLabels(declared *object.ImageBuild) (labels map[string]string) {
-	for _, key := range []string{object.ComposeProjectLabel, object.ComposeServiceLabel} {
+	for _, key := range []string{object.ComposeProjectLabel, object.ComposeServiceLabel, object.PreviewLabel} {
 		if value := declared.Labels[key]; value != "" {
 			if labels == nil {
 				labels = map[string]string{}

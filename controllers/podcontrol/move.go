@@ -52,7 +52,7 @@ func (m Move) Wanted() bool { return m.Reason != "" && m.Obstacle == "" }
 // MoveOf decides whether a claim's volume should leave its node.
 func MoveOf(r state.Reader, claim *corev1.PersistentVolumeClaim) Move {
 	volume := volumes.BoundVolume(r, claim)
-	if volume == nil || claim.DeletionTimestamp != nil || claim.Annotations[provision.EphemeralAnnotation] == "true" {
+	if volume == nil || claim.DeletionTimestamp != nil || provision.IsEphemeral(claim) {
 		return Move{}
 	}
 	node, ok := state.Get[*corev1.Node](r, state.Key{Name: provision.VolumeNode(volume)})

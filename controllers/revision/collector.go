@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/health"
@@ -18,10 +20,11 @@ import (
 type collector struct {
 	state.Reader
 	verdict.Baseline
-	rev     *object.Revision
-	now     time.Time
-	budgets *budgetProgress
-	health  *health.Comparison
+	rev      *object.Revision
+	now      time.Time
+	budgets  *budgetProgress
+	previews sets.Set[string] // their namespaces
+	health   *health.Comparison
 	// isSimulated means that no node reports responses, and that the clock does not advance.
 	isSimulated bool
 
@@ -52,6 +55,7 @@ func (c *collector) allowRollback(cluster *object.Cluster) {
 		fallback, ok = tables.RevisionOf(c, submodule, fallback.Spec.CommitOf(submodule))
 	}
 	c.FallbackHasFailed = ok && fallback.Status.Phase == object.RevisionFailed
+	c.previews = tables.PreviewNamespaces(c)
 	c.EqualsFallback = state.Len[*object.LastGood](c) == 0
 	c.RestoreNeedsCommit = c.CanRollBack && rescue.NeedsNewTarget(c)
 }
@@ -69,7 +73,7 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 	steps := []func() []verdict.Fact{
 		func() []verdict.Fact {
 			awaitingImages, evictions := c.pendingEvictions()
-			declared := slices.Concat(pendingWorkloads(c, c.Covers, c.now), growingClaims(c), pendingSecrets(c))
+			declared := slices.Concat(pendingWorkloads(c, "", c.Covers, c.now), growingClaims(c), pendingSecrets(c))
 			return slices.Concat(c.pendingBuilds(), c.pendingTransfers(), awaitingImages, declared, evictions)
 		},
 		c.unstartedMoves,
@@ -92,8 +96,16 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 // isOfOtherRepository reports whether a fact is outside the namespaces that the revision answers for. Only the
 // cluster's repository can ask for a drain or a restore, in any namespace.
 func (c *collector) isOfOtherRepository(f verdict.Fact) bool {
-	isOwnRequest := f.IsRequested && c.Only == ""
-	return f.Object != nil && !isOwnRequest && !c.Covers(f.Object.GetNamespace())
+	if f.Object == nil {
+		return false
+	}
+	isOwnRequest := f.IsRequested && c.Only == "" && !c.previews.Has(f.Object.GetNamespace())
+	return !isOwnRequest && !c.Covers(f.Object.GetNamespace())
+}
+
+// Covers reports whether the revision answers for a namespace.
+func (c *collector) Covers(namespace string) bool {
+	return c.Baseline.Covers(namespace) && !c.previews.Has(namespace)
 }
 
 // Problems implements verdict.Facts.

@@ -28,6 +28,9 @@ const outdatedRecheckInterval = time.Second
 func (c *collector) outdatedStatus() []verdict.Fact {
 	for _, kind := range object.Workloads() {
 		for workload := range state.ListKind(c, kind, "") {
+			if !c.Covers(workload.GetNamespace()) {
+				continue
+			}
 			if metav1.GetControllerOfNoCopy(workload) != nil || c.matchesStatus(workload) ||
 				c.IsUnrelated(workload, c) || !tables.IsDeclared(c, workload) {
 				continue

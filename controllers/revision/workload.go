@@ -26,12 +26,18 @@ func pendingf(format string, args ...any) *verdict.Fact {
 	return &verdict.Fact{Basis: verdict.Observed, Text: func() string { return fmt.Sprintf(format, args...) }}
 }
 
+// PendingIn returns the workloads of one namespace that are not up to date and available.
+func PendingIn(r state.Reader, namespace string, now time.Time) []verdict.Fact {
+	return pendingWorkloads(r, namespace, func(string) bool { return true }, now)
+}
+
 // pendingWorkloads returns the declared workloads and Pods that are not up to date and available, in a fixed order.
-func pendingWorkloads(r state.Reader, covers func(namespace string) bool, now time.Time) []verdict.Fact {
+// namespace is "" for all.
+func pendingWorkloads(r state.Reader, namespace string, covers func(string) bool, now time.Time) []verdict.Fact {
 	var pending, jobs []verdict.Fact
 	var kind object.Kind
 	var keys []state.Key // keys of the current kind; reading them together is faster
-	for source := range state.List[*object.Source](r, "") {
+	for source := range state.List[*object.Source](r, namespace) {
 		if !covers(source.Namespace) {
 			continue
 		}

@@ -136,7 +136,7 @@ func deleteClaim(tx *state.Txn, claim *corev1.PersistentVolumeClaim, now time.Ti
 	if volume != nil && cancelLegacyDeletion(tx, volume, now) {
 		return
 	}
-	if claim.Annotations[provision.EphemeralAnnotation] == "true" && len(volumes.PodsUsing(tx, key)) == 0 &&
+	if provision.IsEphemeral(claim) && len(volumes.PodsUsing(tx, key)) == 0 &&
 		volume != nil && volume.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete {
 		volumes.Expire(tx, volume, provision.DeletionWithPod, now)
 	}

@@ -30,6 +30,7 @@ func (r *Review) Comment(limits CommentLimits) string {
 	b.list("⚠️ DELETES THE DATA of these "+claims+"; a revert does not restore it", codeItems(r.Report.DeletedData()))
 	b.list("⚠️ Pending deletions of earlier commits", bullets(r.Report.PendingDeletions, pendingDeletionText))
 	r.writeMentions(b)
+	b.lines = append(b.lines, r.preview...)
 	b.list("Conflicts to resolve", bullets(r.Conflicts, conflictText))
 	b.list("Problems to fix", bullets(r.Report.Problems, r.problemText))
 	r.writeBranch(b)

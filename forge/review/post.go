@@ -32,6 +32,7 @@ func (r *reviewer) postReview(ctx context.Context, cluster *object.Cluster, inpu
 		if err != nil {
 			return err
 		}
+		review.preview = r.describePreview(t)
 		text = review.Comment(CommentLimits{MaxBytes: host.MaxCommentLen(), SupportsDetails: host.SupportsDetails()})
 		status = statusOf(review)
 	}

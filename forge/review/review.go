@@ -112,7 +112,7 @@ func reviewRepository(ctx context.Context, c Config, store *state.Store, turn *s
 // followsPullRequests reports whether the cluster has applied a commit and follows pull requests.
 func followsPullRequests(r state.Reader) bool {
 	cluster := tables.Cluster(r)
-	return cluster != nil && cluster.Status.Revision != "" && len(cluster.Spec.PullRequests) > 0
+	return cluster != nil && cluster.Status.Revision != "" && len(patternsOf(cluster)) > 0
 }
 
 // awaitPoll waits until the next poll is due or requested.
@@ -182,7 +182,7 @@ func (r *reviewer) cluster(view state.Reader) *object.Cluster {
 // poll reviews the pull requests that are due.
 func (r *reviewer) poll(ctx context.Context) error {
 	cluster := r.cluster(r.store.View())
-	patterns := append([]string{queuePrefix(cluster.Status.Branch) + "*"}, cluster.Spec.PullRequests...)
+	patterns := append([]string{queuePrefix(cluster.Status.Branch) + "*"}, patternsOf(cluster)...)
 	base, refs, err := r.pulls.Poll(ctx, cluster.Status.Branch, patterns)
 	if err != nil {
 		return err
@@ -256,7 +256,8 @@ func (r *reviewer) findTasks(ctx context.Context, refs []gitsync.Pull, inputs pl
 		return nil, nil
 	}
 	r.findDeletedComment(ctx, refs, open, inputs.branch)
-	return r.prioritize(r.reviewed.dueTasks(refs, open, inputs)), r.dropConfirmations(ctx, inputs, open)
+	due := r.reviewed.dueTasks(refs, open, inputs, tables.Cluster(r.store.View()))
+	return r.prioritize(due), r.dropConfirmations(ctx, inputs, open)
 }
 
 // loadReviewedHeads reads the reviewed heads from their ConfigMap. If the ConfigMap does not exist, it records the

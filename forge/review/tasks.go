@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // planInputs is what a plan depends on, apart from its pull request.
@@ -41,6 +42,7 @@ type task struct {
 	// its verdict must hold for all of them.
 	sharing []forge.Pull
 	queue   mergeQueue
+	preview *object.Preview // nil if it has none
 }
 
 func (t task) isMergeGroup() bool { return slices.Contains(t.queue, t.Pull) }
@@ -69,12 +71,14 @@ const (
 )
 
 // dueTasks returns the tasks for the refs that match the cluster's patterns:
-//   - An open pull request into the cluster's branch is planned whenever it, its mentions, its pipeline or
-//     planInputs change.
+//   - An open pull request into the cluster's branch is planned whenever it, its mentions, its pipeline, its
+//     preview or planInputs change.
 //   - A merge group is planned whenever it or planInputs change.
 //   - A branch without a pull request is planned when it moves.
 //   - Pull requests that are closed or target another branch are not planned.
-func (reviewed reviewedHeads) dueTasks(refs []gitsync.Pull, open []forge.Pull, inputs planInputs) (tasks []task) {
+func (reviewed reviewedHeads) dueTasks(
+	refs []gitsync.Pull, open []forge.Pull, inputs planInputs, cluster *object.Cluster,
+) (tasks []task) {
 	pulls := matchPullsToRefs(refs, open, inputs.branch)
 	byCommit := pullsByCommit(refs, pulls, inputs.branch)
 	queue := mergeQueueOf(refs, inputs.branch)
@@ -92,6 +96,8 @@ func (reviewed reviewedHeads) dueTasks(refs []gitsync.Pull, open []forge.Pull, i
 		switch {
 		case pull.Target == inputs.branch:
 			t.head = inputs.record(ref.Commit, pull.Number, pullMentions(t.sharing, pull.Number))
+			t.preview = previewOf(cluster, inputs.submodule, pull.Number, ref.Commit)
+			t.head += previewDigest(t.preview)
 			if pull.Pipeline != 0 {
 				t.head += fmt.Sprint(" ", pull.Pipeline)
 			}

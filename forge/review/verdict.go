@@ -42,6 +42,7 @@ type Review struct {
 	manifests            map[string]string // the YAML of new objects, by title
 	links                *fileLinks        // nil if files are not linked
 	baseTree, mergedTree string
+	preview              []string // lines of the comment
 	// hasChangesAhead means that Head is a merge group, and includes others that the cluster has not processed yet.
 	hasChangesAhead bool
 }

@@ -47,6 +47,8 @@ type ClusterSpec struct {
 	Checks []string `json:"checks,omitempty"`
 	// Follow names the submodules, relative to --path, that are deployed from the head of their branch.
 	Follow []string `json:"follow,omitempty"`
+	// Previews runs a copy of a Compose project for each pull request.
+	Previews *PreviewsSpec `json:"previews,omitempty"`
 	// HoldDeletions says whether a commit that would delete many objects is held until a user confirms it. The
 	// default is in ClusterStatus.
 	HoldDeletions *bool `json:"holdDeletions,omitempty"`
@@ -255,6 +257,7 @@ func clusterRequiredLevel(obj Object) int {
 	}{
 		{ChecksLevel, spec.Checks != nil},
 		{FollowLevel, spec.Follow != nil},
+		{PreviewsLevel, spec.Previews != nil},
 		{EnvironmentsLevel, usesEnvironments(spec.Compose) || spec.Runs != nil},
 		{SafeguardsLevel, usesSafeguards || spec.Restarts != nil || spec.Compose != nil},
 		{networkLevel, spec.Network != nil},
@@ -312,6 +315,8 @@ type ClusterStatus struct {
 	Queue []QueuedCommit `json:"queue,omitempty"`
 	// Followed has the submodules that the active revision follows. It needs FollowLevel; read it with Of.
 	Followed []FollowedStatus `json:"followed,omitempty"`
+	// Previews has the open pull requests that spec.previews applies to. It needs PreviewsLevel.
+	Previews []Preview `json:"previews,omitempty"`
 	// UndeclaredWorkloads is how many running workloads a recovering cluster waits for permission to stop. It needs
 	// RecoveryLevel; read it with UndeclaredWorkloads.
 	UndeclaredWorkloads int `json:"undeclaredWorkloads,omitempty"`

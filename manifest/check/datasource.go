@@ -68,7 +68,7 @@ func checkDataSources(c *manifest.Compilation) {
 	grants := newGatewayResolver(c).grants
 	for _, s := range claims {
 		switch from := s.source; {
-		case from.IsOperatorRestore():
+		case from.IsOperatorRestore(), isPreview(s.Located): // spec.previews.dataFrom is the grant
 		case !from.HasData():
 			const text = "kind %s is not supported: name a PersistentVolumeClaim, or a Backup of the apiGroup %s"
 			c.Reject(s.problem(object.CodeUnsupportedValue, text, display.Shorten(from.Kind),

@@ -45,6 +45,11 @@ type followedObject struct {
 }
 
 func (f followedObject) refuse(field, what, remedy string) {
+	if f.Application.IsPreview {
+		const text = "%s, but a preview runs unreviewed code, and so reaches only its own project"
+		f.report.Reject(f.FieldProblem(object.CodeAdmissionDenied, field, text, display.OneLine(what)))
+		return
+	}
 	const text = "%s, but a followed repository reaches only its own project: %s"
 	f.report.Reject(f.FieldProblem(object.CodeAdmissionDenied, field, text, display.OneLine(what), remedy))
 }

@@ -84,3 +84,12 @@ func routerPortAdvice(c *manifest.Compilation, d decode.Located) string {
 	}
 	return "publish another port, give this service a host name with x-mainstay.host, " + separate
 }
+
+// reserveWebPorts reserves ports 80 and 443 for something that no object of the tree stands for.
+func reserveWebPorts(c *manifest.Compilation, title string) {
+	ports := map[string]string{"80/TCP": title, "443/TCP": title}
+	for port := range routedPorts(c) {
+		delete(ports, port) // checkRouterPorts covers it
+	}
+	reserveRouterPorts(c, ports)
+}

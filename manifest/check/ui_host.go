@@ -13,11 +13,7 @@ import (
 
 // UIHost reports objects that name the web UI's host, whose rules routers would ignore, or that take its ports.
 func UIHost(c *manifest.Compilation, host string) {
-	ports := map[string]string{"80/TCP": "the web UI", "443/TCP": "the web UI"}
-	for port := range routedPorts(c) {
-		delete(ports, port) // checkRouterPorts covers it
-	}
-	reserveRouterPorts(c, ports)
+	reserveWebPorts(c, "the web UI")
 	for _, d := range c.All {
 		for _, field := range hostFields(d.Object)[host] {
 			c.Reject(d.FieldProblem(object.CodeUnsupportedValue, field,

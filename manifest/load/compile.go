@@ -44,6 +44,9 @@ func (l *Loader) stagesFor(t manifest.Decoded) (s stages) {
 	if l.Server != nil && l.Server.UIHost != "" {
 		s.checks = append(s.checks, func(c *manifest.Compilation) { check.UIHost(c, l.Server.UIHost) })
 	}
+	if !l.Part {
+		s.checks = append(s.checks, check.Previews(cmp.Or(l.Server, &Server{}).NoPreviews))
+	}
 	if l.Recorded == nil { // recorded declarations do not name their releases
 		s.checks = append(s.checks, check.HookPhases)
 	}

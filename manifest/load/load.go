@@ -106,6 +106,8 @@ type Server struct {
 	// Repository is the address of the repository that the server follows. It counts like spec.repositoryURLs.
 	Repository string
 	UIHost     string // the host name under which routers serve the web UI, or ""
+	// NoPreviews says why the server runs no previews, or is "".
+	NoPreviews string
 }
 
 // Stats counts what a Loader has done since it was created.

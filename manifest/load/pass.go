@@ -106,7 +106,7 @@ func (l *Loader) read(ctx context.Context, tree Tree, options Options, d *decryp
 		p.scope.OwnURLs = append(p.scope.OwnURLs, l.Server.Repository)
 	}
 	p.scope.Branch, p.scope.LocalBranch = options.Branch, l.LocalBranch
-	p.scope.EnabledService = options.EnabledService
+	p.scope.EnabledService, p.scope.Preview = options.EnabledService, options.Preview
 	p.resetRootLookups()
 	if p.rootUnits, err = l.kustomize.Units(ctx, &p.scope, p.listing); err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package resolve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -175,6 +176,9 @@ func (r buildResolver) resolve(ctx context.Context, d *decode.Located) error {
 	r.noteEncryptedFiles(*d, files)
 	spec.Resolved = object.ResolvedBuild{Context: files.BuildContext, Commit: version}
 	spec.Resolved.SecretsDigest = r.secretsDigest(*d, spec.Secrets)
+	if object.IsPreview(d.Object) { // so that production never gets the result of its steps from the cache
+		spec.Resolved.SecretsDigest = cmp.Or(spec.Resolved.SecretsDigest, "preview")
+	}
 	spec.Resolved.Hash = buildcontext.Hash(&spec)
 	spec.Resolved.Image = object.BuiltImage(d.ID.Namespace, spec.Resolved.Hash)
 	r.files[spec.Resolved.Image] = files

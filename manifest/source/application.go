@@ -28,6 +28,8 @@ type Application struct {
 	CreateNamespace bool   // TargetNamespace is created unless something declares it
 	// Submodule is the path of the followed submodule that a project comes from, or "".
 	Submodule string
+	// IsPreview means that Submodule holds a pull request.
+	IsPreview bool
 	// DisabledBuilds has the images that the services of a project's other profiles would build, by service.
 	DisabledBuilds map[string]string
 	// VariableFiles are a project's env files, relative to the repository's root. Some may not exist.

@@ -22,7 +22,8 @@ type Scope struct {
 
 	// ComposeEntries has the position of each entry of Cluster.Compose, by its index.
 	ComposeEntries map[int]yamltree.Position
-	EnabledService string // see load.Options
+	EnabledService string   // see load.Options
+	Preview        *Preview // likewise
 
 	// OwnURLs are the addresses of the loaded repository; see IsOwn.
 	OwnURLs []string

@@ -77,7 +77,7 @@ func newClaims(before, after state.Reader) (keys []state.Key) {
 	for claim := range state.List[*corev1.PersistentVolumeClaim](after, "") {
 		_, existed := state.Get[*corev1.PersistentVolumeClaim](before, state.KeyOf(claim))
 		if !existed && volumes.BlockedVolume(after, claim) == nil &&
-			claim.Annotations[provision.EphemeralAnnotation] != "true" {
+			!provision.IsEphemeral(claim) {
 			keys = append(keys, state.KeyOf(claim))
 		}
 	}

@@ -24,7 +24,7 @@ func releasedVolumes(before, after state.Reader, deletes []string) (released []p
 	for volume := range state.List[*corev1.PersistentVolume](before, "") {
 		claim := volumes.ClaimOf(before, volume)
 		deleted := isDeleted(volume, deletes) || setsOffDeletion(before, after, volume)
-		if !deleted && (!isBoundTo(claim, volume) || claim.Annotations[provision.EphemeralAnnotation] == "true") {
+		if !deleted && (!isBoundTo(claim, volume) || provision.IsEphemeral(claim)) {
 			continue
 		}
 		current, exists := state.Get[*corev1.PersistentVolume](after, state.KeyOf(volume))

@@ -26,6 +26,7 @@ func (cfg Config) encryptDataDir(ca *pki.CA) error {
 	err := errors.Join(
 		gitcache.RemoveStale(filepath.Join(cfg.DataDir, "git"), cfg.Key),
 		gitcache.RemoveStale(filepath.Join(cfg.DataDir, "git-pulls"), cfg.Key),
+		gitcache.RemoveStale(filepath.Join(cfg.DataDir, "git-previews"), cfg.Key),
 		os.RemoveAll(filepath.Join(cfg.DataDir, datadir.StagingDir)),
 		ca.Encrypt())
 	followed := filepath.Join(cfg.DataDir, "git-followed")

@@ -29,7 +29,7 @@ func (w *watcher) survey(r state.Reader, checks *health.Checks) *Report {
 		}
 	}
 	for claim := range state.List[*corev1.PersistentVolumeClaim](r, "") {
-		if claim.Annotations[provision.EphemeralAnnotation] != "true" {
+		if !provision.IsEphemeral(claim) {
 			report.Claims = append(report.Claims, claimItem(r, claim, w.transfers[state.KeyOf(claim)]))
 		}
 	}

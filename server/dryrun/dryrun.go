@@ -24,6 +24,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/policy"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 const placeholderWarning = "encrypted values are not decrypted: " +
@@ -200,7 +201,7 @@ func secretWithLiveIdentity(req writes.DryRunRequest, declared object.Object) ob
 // relatedSources returns the Sources of the other objects that may affect the result, skipping objects that the caller
 // may not list.
 func relatedSources(req writes.DryRunRequest) (sources []*object.Source) {
-	for source := range state.List[*object.Source](req.View, "") {
+	for source := range tables.CommittedSources(req.View, "") {
 		if source.Namespace != "" && source.Namespace != req.Key.Namespace {
 			continue
 		}
@@ -262,7 +263,7 @@ func (r Runner) checkWithCluster(
 // than the request's are returned separately. So are the declarations that the loader must not see.
 func filesAfter(req writes.DryRunRequest) (files, custom map[string][]byte, withheld []*object.Source) {
 	files, custom = map[string][]byte{}, map[string][]byte{}
-	for source := range state.List[*object.Source](req.View, "") {
+	for source := range tables.CommittedSources(req.View, "") {
 		switch kind, key, ok := plan.DeclaredObject(source); {
 		case !ok || !kind.Declarable || isRequestedObject(req, kind, key):
 		case mustWithhold(kind, source):

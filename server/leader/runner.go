@@ -52,6 +52,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/volumetask"
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/notify"
+	"github.com/mainstay-cluster/mainstay/forge/previews"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
@@ -159,8 +160,9 @@ type Runner struct {
 	ClusterBackup   clusterbackup.Config
 	NodePools       operator.Config
 
-	Forge    *forge.Access     // its TokenFile may be ""
-	Pulls    <-chan struct{}   // triggers a check of pull requests; may be nil
+	Forge    *forge.Access   // its TokenFile may be ""
+	Pulls    <-chan struct{} // triggers a check of pull requests; may be nil
+	Previews previews.Config
 	Webhooks []*notify.Webhook // called when a commit's rollout ends
 
 	OnlyNode    bool          // this process runs a node; expect no others unless Git declares them
@@ -194,6 +196,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		g.Go(func() error { return r.stepDownWithoutKey(ctx) })
 		r.startNotifiers(ctx, g)
 		r.startPullRequestReviews(ctx, g)
+		g.Go(func() error { return previews.Run(ctx, r.Previews, r.Store) })
 		if cluster.Status.Revision != "" && !isBootstrapping(cluster) {
 			r.startGitSync(ctx, g)
 		} else if err := r.bootstrapCluster(ctx, g); err != nil {

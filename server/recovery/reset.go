@@ -25,7 +25,7 @@ const (
 // entries returns the names in a data directory that a scope covers. The Raft log comes first. The log is useless
 // without the other entries, so an interrupted Reset must not leave it behind.
 func (s Scope) entries() []string {
-	names := []string{"raft", "git", "git-pulls", "git-followed"}
+	names := []string{"raft", "git", "git-pulls", "git-previews", "git-followed"}
 	if s == StoreAndIdentity {
 		names = append(names, datadir.ServerFile, "pki", datadir.StagingDir)
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"
 	"github.com/mainstay-cluster/mainstay/forge/notify"
+	"github.com/mainstay-cluster/mainstay/forge/review"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/checks/checkstest"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
@@ -43,6 +44,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/wal"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 	"github.com/mainstay-cluster/mainstay/server"
+	"github.com/mainstay-cluster/mainstay/server/leader"
 	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
@@ -187,8 +189,12 @@ func (c *lifeCluster) startServer() {
 	})
 	openForge := func(string) (forge.Forge, error) { return &c.forge, nil }
 	checks := notify.CommitStatuses(openForge)
+	s.Leader.Previews.IsAllowed, s.Leader.Previews.Forge = true, openForge
+	reviews := review.Config{Git: s.Leader.Git, Forge: openForge, Log: cfg.Log}
+	reviews.Git.PollNow, reviews.Cluster = s.Leader.Pulls, leader.MeasuredSimulation(s.Leader.Usage)
 	stopParts := c.run(append(s.Tasks(),
 		func(ctx context.Context) error { return c.recordHealth(ctx, s) },
+		func(ctx context.Context) error { return review.Run(ctx, reviews, s.Store) },
 		func(ctx context.Context) error { return notify.ReportWaiting(ctx, s.Store, openForge, cfg.Log) },
 		func(ctx context.Context) error { return notify.Run(ctx, s.Store, checks, cfg.Log) })...)
 	c.server.Store(s)

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -126,6 +127,7 @@ type lifeRepo struct {
 	dir     string
 	storage *filesystem.Storage
 	head    plumbing.Hash
+	others  map[string]plumbing.Hash // further refs, by name
 }
 
 func newLifeRepo(t *testing.T) *lifeRepo {
@@ -136,6 +138,11 @@ func newLifeRepo(t *testing.T) *lifeRepo {
 
 // commit adds a commit of files to the branch.
 func (r *lifeRepo) commit(files map[string][]byte, message string) {
+	r.head = r.newCommit(r.head, files, message)
+	r.writeRefs()
+}
+
+func (r *lifeRepo) newCommit(parent plumbing.Hash, files map[string][]byte, message string) plumbing.Hash {
 	author := gitobject.Signature{Name: "Ada", Email: "ada@example.com", When: time.Now()}
 	commit := &gitobject.Commit{
 		Author:    author,
@@ -143,12 +150,19 @@ func (r *lifeRepo) commit(files map[string][]byte, message string) {
 		Message:   message,
 		TreeHash:  r.tree(files, ""),
 	}
-	if !r.head.IsZero() {
-		commit.ParentHashes = []plumbing.Hash{r.head}
+	if !parent.IsZero() {
+		commit.ParentHashes = []plumbing.Hash{parent}
 	}
-	r.head = r.store(commit.Encode)
+	return r.store(commit.Encode)
+}
+
+func (r *lifeRepo) writeRefs() {
+	text := fmt.Appendln(nil, r.head, "refs/heads/main")
+	for name, hash := range r.others {
+		text = fmt.Appendln(text, hash, name)
+	}
 	next := filepath.Join(r.dir, "packed-refs.new")
-	must(r.t, os.WriteFile(next, []byte(r.head.String()+" refs/heads/main\n"), 0o600))
+	must(r.t, os.WriteFile(next, text, 0o600))
 	must(r.t, os.Rename(next, filepath.Join(r.dir, "packed-refs")))
 }
 

@@ -2,7 +2,6 @@ package kube
 
 import (
 	"maps"
-	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -27,7 +26,7 @@ func dropReservedKeysOf(obj, old metav1.Object) {
 func dropUnchanged(keys, old map[string]string) {
 	maps.DeleteFunc(keys, func(key, value string) bool {
 		oldValue, existed := old[key]
-		drop := existed && oldValue == value && strings.HasPrefix(key, reservedPrefix)
+		drop := existed && oldValue == value && isReservedKey(key)
 		if drop {
 			delete(old, key)
 		}

@@ -32,6 +32,11 @@ const (
 // reservedPrefix marks Mainstay's own labels and annotations, which agents and servers trust.
 const reservedPrefix = "mainstay.dev/"
 
+// isReservedKey excludes the label of previews, because only a load knows who may set that.
+func isReservedKey(key string) bool {
+	return strings.HasPrefix(key, reservedPrefix) && key != object.PreviewLabel
+}
+
 const lastAppliedAdvice = "is kubectl's copy of an object, which may contain Secret values: remove it"
 
 func strictMeta[T object.Object](obj T) field.ErrorList {
@@ -56,7 +61,7 @@ func reservedNodeLabelErrors(at *field.Path, labels map[string]string) field.Err
 
 func reservedKeyErrors(at *field.Path, keys map[string]string) (errs field.ErrorList) {
 	for key := range keys {
-		if strings.HasPrefix(key, reservedPrefix) {
+		if isReservedKey(key) {
 			detail := "keys under " + reservedPrefix + " are reserved: use another prefix"
 			if key == object.RollOnConfigAnnotation {
 				detail = "is only valid in the metadata of a Deployment, StatefulSet or DaemonSet: remove it"

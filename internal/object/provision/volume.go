@@ -9,6 +9,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
 // Annotations of a PersistentVolume.
@@ -51,6 +53,24 @@ const (
 // EphemeralAnnotation of a PersistentVolumeClaim is "true" if the claim was created for a Pod's ephemeral volume. Its
 // data is deleted with the Pod.
 const EphemeralAnnotation = "mainstay.dev/ephemeral"
+
+// IsEphemeral reports whether a claim's data is deleted with the claim, and is neither backed up nor moved.
+func IsEphemeral(claim *corev1.PersistentVolumeClaim) bool {
+	return claim.Annotations[EphemeralAnnotation] == "true" || object.IsPreview(claim)
+}
+
+// PreviewAttribute of a local volume is the namespace of the preview that it was created for. Nodes keep attributes,
+// so it outlives a rebuild.
+const PreviewAttribute = "mainstay.dev/preview"
+
+// IsOfPreview reports whether a volume was created for a preview, and has not been given to another project.
+func IsOfPreview(volume *corev1.PersistentVolume) bool {
+	if !IsProvisionedVolume(volume) || volume.Spec.ClaimRef == nil {
+		return false
+	}
+	namespace := volume.Spec.CSI.VolumeAttributes[PreviewAttribute]
+	return namespace != "" && namespace == volume.Spec.ClaimRef.Namespace
+}
 
 // VolumesDisk is the entry in a node's capacity for the size of the disk that holds its volumes.
 const VolumesDisk corev1.ResourceName = "mainstay.dev/volumes-disk"

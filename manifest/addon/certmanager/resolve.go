@@ -41,6 +41,7 @@ func Imply(c *manifest.Compilation) {
 		}
 	}
 	c.All = append(c.All, x.impliedCertificates(c.All)...)
+	c.All = append(c.All, x.previewCertificate()...)
 	x.report.CopyTo(&c.Report)
 }
 

@@ -178,7 +178,7 @@ func newProject(r *rendering, used []filetree.Entry) *Project {
 		MadeOf: r.madeOf,
 	}
 	app := &source.Application{ID: id, Object: &source.Object{ID: id, Fragment: declaration}}
-	app.Submodule = r.choice.Submodule
+	app.Submodule, app.IsPreview = r.choice.Submodule, r.choice.Preview != nil
 	app.Keys, app.DisabledBuilds = r.keys, r.disabledBuilds
 	app.VariableFiles, app.Mounted = r.variableFiles, r.mountedBy
 	app.TargetNamespace, app.Artifacts = r.namespace, []source.Artifact{{Path: r.dir}}

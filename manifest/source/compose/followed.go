@@ -50,8 +50,11 @@ func (r *rendering) refuseEncrypted(files *source.Repository) {
 	if r.choice.Submodule == "" {
 		return
 	}
-	const text = "is not decrypted, because it is in a followed repository: " +
+	text := "is not decrypted, because it is in a followed repository: " +
 		"move its values to the project's envFile, in the cluster's repository"
+	if r.choice.Preview != nil {
+		text = "is not decrypted for a preview: use a variable, and set it in the previews' envFile"
+	}
 	r.output.Encrypted = slices.DeleteFunc(r.output.Encrypted, func(file source.EncryptedFile) bool {
 		isInside := strings.HasPrefix(file.Path, files.DisplayPath(r.choice.Submodule)+"/")
 		if isInside {
@@ -85,6 +88,9 @@ func checkFollowed(projects []*Project) {
 // whyForeign returns "" if a followed project may use a resource. The cluster's repository may join its networks.
 func (p *Project) whyForeign(r convert.Resource, projects []*Project) string {
 	if r.IsShareable() && !r.IsNamedAfter(p.choice.Name) {
+		if p.application.IsPreview {
+			return fmt.Sprintf("a preview runs unreviewed code, and so can use only its own %ss", r.Noun)
+		}
 		const text = "a followed repository can use only its own %ss, whose names begin with %s_: remove this key"
 		return fmt.Sprintf(text, r.Noun, p.choice.Name)
 	}

@@ -35,6 +35,7 @@ func (b containerBuilder) build() {
 	b.setEnvironment()
 	b.setSecurity()
 	b.setResources()
+	b.limitPreview()
 	b.setDevices()
 	b.setLogging()
 	b.setLabels()

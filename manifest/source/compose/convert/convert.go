@@ -39,17 +39,20 @@ type converter struct {
 	cluster object.ClusterSpec
 	imports Imports
 	exports Exports
+
+	webPorts []webPort // set for a preview
 }
 
 // Convert returns the objects of a project. An error means that the repository could not be read.
 func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec, imports Imports) (Result, error) {
-	c := &converter{report: &report{project: p}, output: newOutput(p.Name), cluster: cluster, imports: imports}
+	c := &converter{report: &report{project: p}, output: newOutput(p), cluster: cluster, imports: imports}
 	c.ranges = newTrustedRanges(p, cluster)
 	c.exports.namespace = c.namespace.Name
 	traefik, err := skipTraefik(ctx, c.report, cluster, imports)
 	if err != nil {
 		return Result{}, err
 	}
+	c.confinePreview()
 	c.listServices()
 	if err := c.addMounts(ctx); err != nil {
 		return Result{}, err
@@ -62,6 +65,7 @@ func Convert(ctx context.Context, p *project.Project, cluster object.ClusterSpec
 	c.noteTrustedRanges()
 	c.notePublishedDatabases()
 	c.checkKeys()
+	c.limitPreviewVolumes()
 	return Result{
 		Objects:   c.objects,
 		Problems:  c.problems,

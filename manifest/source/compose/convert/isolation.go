@@ -41,6 +41,9 @@ func (b *networkBuilder) addNetworkPolicy(n network) {
 func (b *networkBuilder) addServicePolicy(s *service, networks []network, published []networkingv1.NetworkPolicyPort) {
 	p := newNetworkPolicy(b.ownedBy(s, objectName("service-"+s.name)), b.selector(s))
 	switch {
+	case b.project.Preview != nil:
+		restrictPreviewEgress(p, isInternal(s, networks))
+		b.add(p, s.key)
 	case isInternal(s, networks):
 		p.Spec.PolicyTypes = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeEgress)
 		if len(networks) > 0 {

@@ -1,6 +1,8 @@
 package convert
 
 import (
+	"maps"
+
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -11,14 +13,18 @@ import (
 
 // output collects the objects of a project.
 type output struct {
-	projectLabel string
-	namespace    *corev1.Namespace
-	objects      []*Object // the Namespace first
+	labels    map[string]string // of all objects and Pods
+	namespace *corev1.Namespace
+	objects   []*Object // the Namespace first
 }
 
-func newOutput(projectName string) *output {
-	o := &output{projectLabel: labelValue(projectName), namespace: &corev1.Namespace{}}
-	o.namespace.ObjectMeta = o.meta(objectName(projectName))
+func newOutput(p *project.Project) *output {
+	o := &output{namespace: &corev1.Namespace{}}
+	o.labels = map[string]string{object.ComposeProjectLabel: labelValue(p.Name)}
+	if p.Preview != nil {
+		o.labels[object.PreviewLabel] = p.Preview.Instance
+	}
+	o.namespace.ObjectMeta = o.meta(objectName(p.Name))
 	o.add(o.namespace, nil)
 	return o
 }
@@ -33,8 +39,7 @@ func (o *output) add(value object.Object, key project.Key) *Object {
 
 // meta returns the metadata of a generated object.
 func (o *output) meta(name string) metav1.ObjectMeta {
-	labels := map[string]string{object.ComposeProjectLabel: o.projectLabel}
-	return metav1.ObjectMeta{Namespace: o.namespace.Name, Name: name, Labels: labels}
+	return metav1.ObjectMeta{Namespace: o.namespace.Name, Name: name, Labels: maps.Clone(o.labels)}
 }
 
 // ownedBy returns the metadata of an object that exists for one service. A skipped service owns nothing.
@@ -48,10 +53,7 @@ func (o *output) ownedBy(s *service, name string) metav1.ObjectMeta {
 
 // selector returns the labels that select the Pods of a service.
 func (o *output) selector(s *service) map[string]string {
-	return map[string]string{
-		object.ComposeProjectLabel: o.projectLabel,
-		object.ComposeServiceLabel: labelValue(s.pod.owner.Name),
-	}
+	return withEntry(maps.Clone(o.labels), object.ComposeServiceLabel, labelValue(s.pod.owner.Name))
 }
 
 func (o *output) annotateNamespace(annotation, value string, key project.Key) {

@@ -74,6 +74,7 @@ func (c *converter) addRoutes(traefik *traefikSetup) {
 		r.addHosts(s)
 	}
 	r.shareAuthServers()
+	r.moveSitesToPreview()
 	secure := map[string]bool{}
 	for _, site := range r.sites {
 		for _, host := range site.hosts {
@@ -316,6 +317,7 @@ func (r *routeBuilder) tlsOf(s *site) *traefikapi.TraefikTLS {
 	tls := &traefikapi.TraefikTLS{Options: s.tlsOptions}
 	named := slices.DeleteFunc(slices.Clone(s.hosts), func(host string) bool { return strings.Contains(host, "*") })
 	switch {
+	case r.project.Preview != nil: // all previews share a certificate
 	case r.cluster.Certificates == nil && s.resolver != nil:
 		r.note(object.CodeInvalidCertificate, s.resolver, "gets no certificate, so browsers will warn: add "+
 			"spec.certificates with authority, contact and acceptTerms to %s", source.ClusterFile)

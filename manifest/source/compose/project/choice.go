@@ -20,11 +20,12 @@ type Choice struct {
 	Enabled string
 	// Submodule is the followed submodule that has File, or "".
 	Submodule string
+	Preview   *source.Preview `json:",omitempty"`
 }
 
 // ChoicesOf returns a Choice for each entry of spec.compose that starts with a main file, or else one without an entry.
 func ChoicesOf(scope *source.Scope, file string) (choices []Choice) {
-	plain := Choice{File: file, Enabled: scope.EnabledService}
+	plain := Choice{File: file, Enabled: scope.EnabledService, Preview: scope.Preview}
 	for i, entry := range scope.Cluster.Compose {
 		if MainFile(scope.Repository, entry) == file {
 			chosen := plain
@@ -37,6 +38,9 @@ func ChoicesOf(scope *source.Scope, file string) (choices []Choice) {
 	}
 	if submodule := scope.Followed.Owner(file); submodule != "" {
 		choices[0].Submodule, choices[0].Name = submodule, path.Base(submodule)
+		if scope.Preview != nil && scope.Preview.FindsFiles {
+			choices[0].Files = nil
+		}
 		return choices[:1]
 	}
 	return choices

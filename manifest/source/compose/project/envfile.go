@@ -46,6 +46,9 @@ type envFile struct {
 
 // readEnvFile adds the variables of a file to f.into. The error may be a *source.PathError.
 func (r *reader) readEnvFile(ctx context.Context, f envFile) error {
+	if !f.hasLabels && r.choice.Preview != nil { // any other file is meant for production
+		f.name = r.chosenEnvFile()
+	}
 	if !f.hasLabels {
 		r.VariableFiles = append(r.VariableFiles, f.name)
 	}

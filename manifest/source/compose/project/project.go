@@ -37,6 +37,8 @@ type Project struct {
 	// Repository holds the files that services mount. Whatever is looked up there becomes part of the cache key.
 	Repository *source.Repository
 
+	Preview *Preview // nil unless the project is one
+
 	Home      string   // the variable HOME, if it is an absolute path in plain text
 	IsUnnamed bool     // its Name is DefaultName for want of another
 	Files     []string // its Compose files, relative to the repository's root; the main file is first

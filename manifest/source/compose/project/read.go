@@ -74,7 +74,9 @@ func ReadChosen(ctx context.Context, repository *source.Repository, choice Choic
 
 func (r *reader) read(ctx context.Context) (*Project, error) {
 	silenceLog()
+	r.setPreviewAddress()
 	s := r.newScope(ctx, r.Dir, r.variables)
+	r.keepPreviewVariables()
 	files := r.mainFiles(ctx, r.choice.File, s)
 	for _, file := range files {
 		r.MainFiles = append(r.MainFiles, file.name)

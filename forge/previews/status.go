@@ -1,0 +1,57 @@
+package previews
+
+import (
+	"context"
+	"strings"
+
+	"github.com/mainstay-cluster/mainstay/forge"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// postedStatus is the last commit status that this leader has set for a preview.
+type postedStatus struct {
+	commit string
+	status forge.Status
+}
+
+// postStatuses sets the commit statuses that have changed. A removal changes none, because the commit may be merged.
+func (r *runner) postStatuses(ctx context.Context) (err error) {
+	cluster, before := tables.Cluster(r.store.View()), r.posted
+	r.posted = map[string]postedStatus{}
+	for _, p := range cluster.Status.Previews {
+		next := postedStatus{p.Head, statusOf(&p)}
+		next.status.Context = forge.StatusContext(cluster.Name, p.Submodule) + "/preview"
+		switch {
+		case isOver(&p):
+		case next == before[p.Namespace]:
+			r.posted[p.Namespace] = next
+		case err == nil: // after an error, the others would only wait for the same timeout
+			err = r.post(ctx, &p, next)
+		}
+	}
+	return err
+}
+
+func (r *runner) post(ctx context.Context, p *object.Preview, next postedStatus) error {
+	host, err := r.Forge(p.Submodule)
+	if err == nil {
+		err = host.SetStatus(ctx, next.commit, next.status)
+	}
+	if err == nil {
+		r.posted[p.Namespace] = next
+	}
+	return err
+}
+
+func statusOf(p *object.Preview) forge.Status {
+	status := forge.Status{State: forge.Pending, Title: strings.TrimSuffix(string(p.Phase)+": "+p.Message, ": ")}
+	status.Pull = forge.Pull{Number: p.Pull, Branch: p.Branch}
+	switch p.Phase {
+	case object.PreviewRunning:
+		status.State, status.Link = forge.Success, p.Deployed.URL
+	case object.PreviewRefused, object.PreviewFailed:
+		status.State = forge.Failure
+	}
+	return status
+}

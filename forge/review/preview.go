@@ -1,0 +1,87 @@
+package review
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+
+	"github.com/go-git/go-git/v5/plumbing"
+
+	"github.com/mainstay-cluster/mainstay/forge/previews"
+	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/state/tables"
+)
+
+// patternsOf returns the refs to review. The link to a preview is in the plan's comment, so previews imply plans.
+func patternsOf(cluster *object.Cluster) []string {
+	if len(cluster.Spec.PullRequests) == 0 && cluster.Spec.Previews != nil {
+		return []string{"refs/pull/*/head", "refs/merge-requests/*/head", "refs/pull-requests/*/from"}
+	}
+	return cluster.Spec.PullRequests
+}
+
+// previewOf returns the preview of a pull request's commit, or nil.
+func previewOf(cluster *object.Cluster, submodule string, number int, commit plumbing.Hash) *object.Preview {
+	for _, p := range cluster.Status.Previews {
+		if p.Submodule == submodule && p.Pull == number && p.Head == commit.String() {
+			return &p
+		}
+	}
+	return nil
+}
+
+// previewDigest changes with what the comment says about a preview, which may be nil.
+func previewDigest(p *object.Preview) string {
+	if p == nil {
+		return ""
+	}
+	return fmt.Sprintf(" %.4x", sha256.Sum256([]byte(strings.Join(previewLines(p, nil), "\n"))))
+}
+
+// describePreview returns the comment's lines about the preview of a task.
+func (r *reviewer) describePreview(t task) []string {
+	view := r.store.View()
+	if t.isFromFork() && tables.Cluster(view).Spec.Previews != nil {
+		return []string{"", "**No preview:** the cluster never runs the code of a fork."}
+	}
+	if t.preview == nil {
+		return nil
+	}
+	return previewLines(t.preview, previews.LogOf(view, t.preview))
+}
+
+var previewTitles = map[object.PreviewPhase]string{
+	object.PreviewWaiting:  "⏳ The preview is waiting",
+	object.PreviewRefused:  "❌ This commit gets no preview",
+	object.PreviewStarting: "⏳ The preview is starting",
+	object.PreviewRunning:  "🔗 The preview is running",
+	object.PreviewFailed:   "❌ The preview has failed",
+	object.PreviewExpired:  "The preview has been removed",
+	object.PreviewRemoving: "The preview is being removed",
+}
+
+func previewLines(p *object.Preview, log []string) []string {
+	title := "**" + previewTitles[p.Phase] + "**"
+	switch {
+	case p.Phase != object.PreviewRunning:
+	case p.Deployed.URL == "":
+		title += ", but has no address: give a service an `x-mainstay.host`"
+	default:
+		title += fmt.Sprintf(" at [%s](%[1]s)", p.Deployed.URL) // nothing in it comes from the pull request
+	}
+	lines := []string{"", title}
+	for line := range strings.Lines(p.Message) {
+		lines = append(lines, "- "+messageSpan(strings.TrimSpace(line)))
+	}
+	if p.Phase == object.PreviewRefused && p.Deployed != nil {
+		lines = append(lines, "- the preview stays at commit "+codeSpan(shortHash(p.Deployed.Commit)))
+	}
+	for i := range log {
+		log[i] = display.OneLine(log[i])
+	}
+	if len(log) > 0 {
+		lines = append(lines, "", codeBlock("", "text", log))
+	}
+	return lines
+}

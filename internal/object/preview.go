@@ -1,0 +1,110 @@
+package object
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// PreviewsLevel added spec.previews of the Cluster.
+const PreviewsLevel = 9
+
+// PreviewLabel marks the objects and the Pods of a preview. Its value is Preview.Instance.
+const PreviewLabel = "mainstay.dev/preview"
+
+// PreviewCertificate names the wildcard Certificate of all previews, and its Secret. Both are in kube-system.
+const PreviewCertificate = "previews-tls"
+
+// MaxPreviews limits PreviewsSpec.Max.
+const MaxPreviews = 50
+
+// IsPreview reports whether an object has the PreviewLabel.
+func IsPreview(obj metav1.Object) bool { return obj.GetLabels()[PreviewLabel] != "" }
+
+// PreviewsSpec asks for a running copy of a Compose project for each pull request.
+type PreviewsSpec struct {
+	Project  string `json:"project"`
+	Domain   string `json:"domain"`
+	EnvFile  string `json:"envFile,omitempty"`  // relative to --path
+	DataFrom string `json:"dataFrom,omitempty"` // the project whose newest backups fill new volumes
+
+	// Read the limits with WithDefaults.
+	Max        int                `json:"max,omitempty"`
+	Memory     *resource.Quantity `json:"memory,omitempty"`     // of one preview
+	VolumeSize *resource.Quantity `json:"volumeSize,omitempty"` // of one volume
+}
+
+// WithDefaults returns a copy in which all limits are set. s may be nil.
+func (s *PreviewsSpec) WithDefaults() PreviewsSpec {
+	spec := *cmp.Or(s.DeepCopy(), &PreviewsSpec{})
+	spec.Max = cmp.Or(spec.Max, 5)
+	spec.Memory = cmp.Or(spec.Memory, new(resource.MustParse("2Gi")))
+	spec.VolumeSize = cmp.Or(spec.VolumeSize, new(resource.MustParse("2Gi")))
+	return spec
+}
+
+// Prefix begins the namespaces and the host names of all previews.
+func (s *PreviewsSpec) Prefix() string { return s.Project + "-pr-" }
+
+// Namespace returns the namespace of a pull request's preview.
+func (s *PreviewsSpec) Namespace(pull int) string { return fmt.Sprint(s.Prefix(), pull) }
+
+// HasHost reports whether a host name is reserved for previews. s may be nil.
+func (s *PreviewsSpec) HasHost(host string) bool {
+	label, domain, _ := strings.Cut(host, ".")
+	return s != nil && domain == s.Domain && strings.HasPrefix(label, s.Prefix())
+}
+
+// PreviewPhase is the state of the newest commit of a pull request.
+type PreviewPhase string
+
+// The phases of a Preview.
+const (
+	PreviewWaiting  PreviewPhase = "Waiting"
+	PreviewRefused  PreviewPhase = "Refused" // an earlier commit may still run
+	PreviewStarting PreviewPhase = "Starting"
+	PreviewRunning  PreviewPhase = "Running"
+	PreviewFailed   PreviewPhase = "Failed"
+	PreviewExpired  PreviewPhase = "Expired"
+	PreviewRemoving PreviewPhase = "Removing"
+)
+
+// Preview is what the cluster knows about the preview of one pull request.
+type Preview struct {
+	Namespace string       `json:"namespace"`
+	Submodule string       `json:"submodule,omitempty"` // "" for the cluster's repository
+	Pull      int          `json:"pull"`
+	Branch    string       `json:"branch"`
+	Head      string       `json:"head"`             // the pull request's newest commit
+	PushedAt  metav1.Time  `json:"pushedAt"`         // when the cluster first saw Head
+	Inputs    string       `json:"inputs,omitempty"` // identifies Head and the settings that it was last loaded with
+	Phase     PreviewPhase `json:"phase"`
+	Message   string       `json:"message,omitempty"`
+
+	// Instance is set while the namespace has anything of the preview. It differs after the preview has been removed,
+	// so that its migrations run again.
+	Instance string `json:"instance,omitempty"`
+	// Deployed is nil before the first commit is applied, and once the removal has begun.
+	Deployed *DeployedPreview `json:"deployed,omitempty"`
+}
+
+// DeployedPreview is the merge that a preview runs.
+type DeployedPreview struct {
+	Commit string      `json:"commit"`
+	Base   string      `json:"base"` // the commit that production ran at the time
+	At     metav1.Time `json:"at"`
+	URL    string      `json:"url,omitempty"`
+}
+
+// PreviewIn returns the preview that owns a namespace, or nil.
+func (s *ClusterStatus) PreviewIn(namespace string) *Preview {
+	for i := range s.Previews {
+		if p := &s.Previews[i]; p.Namespace == namespace && p.Instance != "" {
+			return p
+		}
+	}
+	return nil
+}

@@ -1,0 +1,74 @@
+package check
+
+import (
+	"slices"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest"
+	"github.com/mainstay-cluster/mainstay/manifest/decode"
+)
+
+// Previews returns the check of spec.previews. whyNot says why the servers run no previews, or is "". That is only a
+// note, so that a rebuild or a drill needs no further flag.
+func Previews(whyNot string) Check {
+	return func(c *manifest.Compilation) {
+		checkPreviewLabel(c)
+		spec := c.Settings.Previews
+		if spec == nil {
+			return
+		}
+		if whyNot != "" {
+			c.Note(c.Cluster.FieldProblem(object.CodeNoEffect, "spec.previews", "has no effect: %s", whyNot))
+		}
+		noteMissingProject(c, "spec.previews.project", spec.Project)
+		noteMissingProject(c, "spec.previews.dataFrom", spec.DataFrom)
+		reserveWebPorts(c, "previews")
+		reservePreviewNames(c, spec)
+	}
+}
+
+func isPreview(d decode.Located) bool { return d.Application != nil && d.Application.IsPreview }
+
+// checkPreviewLabel rejects manifests that were copied from a preview. The label would get their data deleted.
+func checkPreviewLabel(c *manifest.Compilation) {
+	for _, d := range c.All {
+		if hasPreviewLabel(d.Object) && !isPreview(d) {
+			const field = "metadata.labels[" + object.PreviewLabel + "]"
+			c.Reject(d.FieldProblem(object.CodeInvalidValue, field, "marks the objects of previews: remove it"))
+		}
+	}
+}
+
+// hasPreviewLabel also looks at the templates that Pods and claims get their labels from.
+func hasPreviewLabel(obj object.Object) bool {
+	if w := object.KindOf(obj).Workload; w != nil && object.IsPreview(w.Template(obj)) {
+		return true
+	}
+	isMarked := func(claim corev1.PersistentVolumeClaim) bool { return object.IsPreview(&claim) }
+	set, isSet := obj.(*appsv1.StatefulSet)
+	return object.IsPreview(obj) || isSet && slices.ContainsFunc(set.Spec.VolumeClaimTemplates, isMarked)
+}
+
+func noteMissingProject(c *manifest.Compilation, field, name string) {
+	if name != "" && !c.IsDeclared(decode.Identity{Kind: "Namespace", Name: name}) {
+		c.Note(c.Cluster.FieldProblem(object.CodeUndeclaredReference, field, "names no project that is deployed"))
+	}
+}
+
+func reservePreviewNames(c *manifest.Compilation, spec *object.PreviewsSpec) {
+	const text = "names that begin with %s are reserved for previews: choose another one"
+	for _, d := range c.All {
+		if d.ID.Kind == "Namespace" && strings.HasPrefix(d.ID.Name, spec.Prefix()) {
+			c.Reject(d.FieldProblem(object.CodeConflict, "metadata.name", text, spec.Prefix()))
+		}
+		for host, fields := range hostFields(d.Object) {
+			if spec.HasHost(host) {
+				c.Reject(d.FieldProblem(object.CodeConflict, fields[0], text, spec.Prefix()))
+			}
+		}
+	}
+}
