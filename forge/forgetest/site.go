@@ -162,6 +162,15 @@ func (s *Site) Open(pulls ...Pull) {
 	s.pulls = append(s.pulls, pulls...)
 }
 
+// Close closes a pull request.
+func (s *Site) Close(number int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.pulls {
+		s.pulls[i].Closed = s.pulls[i].Closed || s.pulls[i].Number == number
+	}
+}
+
 // openPulls returns the open pull requests.
 func (s *Site) openPulls() []Pull {
 	s.mu.Lock()

@@ -55,8 +55,8 @@ type openPull struct {
 
 func refOf(branch string) string { return plumbing.NewBranchReferenceName(branch).String() }
 
-// list returns the open pull requests by number. It reads their branches, and not the Git host's refs for pull requests,
-// so that a commit of a fork cannot be mistaken for one of them.
+// list returns the open pull requests by number. It reads their branches, and not the Git host's own refs, so
+// that a commit of a fork cannot be mistaken for one of them.
 func (r *repository) list(ctx context.Context, host forge.Forge, known []object.Preview) (map[int]openPull, error) {
 	listed, err := host.Pulls(ctx)
 	isMissing := func(p object.Preview) bool {

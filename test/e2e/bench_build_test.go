@@ -34,12 +34,12 @@ func BenchmarkBuildOneLine(b *testing.B) {
 		c.commit(b, "theirs", nil)
 		start := time.Now()
 		c.compose(b, ignored, "up", "--detach", "--build")
-		return awaitReleaseAt(b, c.host.IP.String()+":18080", release).Sub(start)
+		return awaitReleaseAt(b, c.host.IP.String()+":18080", blogURL, release).Sub(start)
 	}
 	withCommit := func() time.Duration {
 		commit := c.prepareCommit(b, "ours", builtBlog("blog", release, ""))
 		start := c.moveBranch(b, commit)
-		took := awaitReleaseAt(b, c.host.IP.String()+":80", release).Sub(start)
+		took := awaitReleaseAt(b, c.host.IP.String()+":80", blogURL, release).Sub(start)
 		c.converge(b, commit)
 		return took
 	}
@@ -61,10 +61,10 @@ func BenchmarkBuildOneLine(b *testing.B) {
 }
 
 // awaitReleaseAt returns the time at which an address first serves a release. It polls often, unlike eventually.
-func awaitReleaseAt(b *testing.B, address string, release int) time.Time {
+func awaitReleaseAt(b testing.TB, address, url string, release int) time.Time {
 	v := &visitors{client: clientOf(address, false)}
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if page, _ := v.send(http.MethodGet, blogURL, ""); page == fmt.Sprintln("release", release) {
+		if page, _ := v.send(http.MethodGet, url, ""); page == fmt.Sprintln("release", release) {
 			return time.Now()
 		}
 	}

@@ -85,7 +85,7 @@ func (c *cluster) update(t *testing.T, r *tokenRegistry) {
 }
 
 // startForge starts a Git host's API, and returns its address on the cluster's host.
-func (c *cluster) startForge(t *testing.T) (site *forgetest.Site, address string) {
+func (c *cluster) startForge(t testing.TB) (site *forgetest.Site, address string) {
 	site = forgetest.NewSite(t, forge.Gitea)
 	target, err := url.Parse(site.URL())
 	check(t, err)
