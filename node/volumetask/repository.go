@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -108,6 +109,12 @@ func (j *Job) prune(ctx context.Context, repo *restic.Repo, status *object.Volum
 		return err
 	}
 	pinned := append(lineage.Pinned(j.Volume, j.describeBackups(snapshots)), j.Pinned...)
+	for _, s := range snapshots {
+		// Only the store that took a backup knows whether it precedes an update, or whether the WAL needs it.
+		if s.Kind == restic.KindBackup && s.Store != j.Store && time.Since(s.Time) < object.BackupNoticePeriod {
+			pinned = append(pinned, s.ShortID())
+		}
+	}
 	expired := restic.Expired(snapshots, j.Store, object.HistoryOf(j.Volume), restic.Retention(j.Keep), pinned...)
 	if len(snapshots) > 0 {
 		err = repo.Forget(ctx, expired)

@@ -255,3 +255,18 @@ func TestFirstMinuteAfterARestoreCanBeRestored(t *testing.T) {
 		}
 	})
 }
+
+func TestP13RebuildKeepsTheLastDayRestorable(t *testing.T) {
+	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
+		db, _ := c.startPostgres()
+		db.Commit("early")
+		time.Sleep(2 * time.Minute)
+		when := time.Now().UTC().Format(time.RFC3339)
+		time.Sleep(2 * time.Minute)
+		db.Commit("late")
+		time.Sleep(time.Hour)
+		c.rebuild()
+		time.Sleep(10 * time.Minute)
+		c.restoreRows(when, "early")
+	})
+}
