@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -69,11 +71,19 @@ func IsUnreachable(status *object.ClusterStatus) bool {
 // ReadCluster returns the Cluster that the branch's head declares, nil if it declares none. A new server calls it
 // first, because it needs the cluster's id to recognise containers. After an error the server must not choose an id,
 // since the repository may still declare one. That also applies to EmptyError: the first push may contain a
-// mainstay.yaml.
+// mainstay.yaml. Without a c.CacheDir, the copy of a remote repository is temporary.
 func ReadCluster(ctx context.Context, c Config) (*object.Cluster, error) {
 	dir, err := c.directory()
 	if err != nil {
 		return nil, err
+	}
+	if c.CacheDir == "" {
+		parent, err := os.MkdirTemp("", "mainstay-")
+		if err != nil {
+			return nil, err
+		}
+		defer os.RemoveAll(parent)
+		c.CacheDir = filepath.Join(parent, "git")
 	}
 	src, err := openRepository(c)
 	if err != nil {

@@ -452,3 +452,15 @@ func TestLargestObjectsAreActivated(t *testing.T) {
 		t.Errorf("the ConfigMap holds %d bytes, want %d", got, limit)
 	}
 }
+
+// A drill does that before it has a data directory.
+func TestReadClusterOfARemoteRepositoryNeedsNoCache(t *testing.T) {
+	t.Parallel()
+	bare, work := newBareAndClone(t)
+	work.commitSource("text")
+	work.push("main")
+	config := remoteConfig(t, serveHTTP(t, bare).url(bare, ""))
+	config.CacheDir = ""
+	_, err := gitsync.ReadCluster(t.Context(), config)
+	must(t, err)
+}
