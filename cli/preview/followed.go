@@ -22,6 +22,7 @@ func (o *planOptions) readInput(
 	clone, dir := ".", worktree.CleanDir(cmp.Or(o.Path, t.cluster.Status.Path))
 	if worktree.IsDirectory(arg) {
 		clone = arg
+		worktree.UseLoginOf(o.Fetcher, clone)
 	}
 	if t.submodule, err = commits.ChooseSubmodule(clone, o.submodule, &t.cluster.Status); err != nil {
 		return in, err

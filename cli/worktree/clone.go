@@ -154,14 +154,23 @@ func NewFetcher(cmd *cobra.Command) *fetch.User {
 		defer printing.Unlock()
 		fmt.Fprintf(cmd.ErrOrStderr(), "Fetching %s\n", ref)
 	}}
+	UseLoginOf(fetcher, ".")
 	if dir, err := os.UserCacheDir(); err == nil {
 		fetcher.Dir = filepath.Join(dir, "mainstay", "remote")
 	}
 	return fetcher
 }
 
+// UseLoginOf gives a fetcher the Git credentials of the clone that holds dir.
+func UseLoginOf(fetcher *fetch.User, dir string) {
+	fetcher.Clone = fetch.Clone{Dir: dir, Remotes: func() []string { return RemoteURLs(dir) }}
+}
+
 // NewLoader returns a Loader for the manifests in dir. It takes the clone's remotes for the servers' --repo, and
 // its current branch for theirs.
 func NewLoader(fetcher *fetch.User, dir string) *load.Loader {
+	if fetcher != nil {
+		UseLoginOf(fetcher, dir)
+	}
 	return &load.Loader{Fetcher: fetcher, OwnURLs: RemoteURLs(dir), LocalBranch: CurrentBranch(dir)}
 }

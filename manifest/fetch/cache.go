@@ -24,10 +24,12 @@ type User struct {
 	Verify   bool             // online, the cache answers only for Pins: a version may be published anew
 	Progress func(remote.Ref) // is called before each download; may be nil
 	Rule     netguard.Rule    // limits the addresses
+	Clone    Clone            // must be set before the first fetch
 
 	once   sync.Once
 	client Client
 	down   sync.Map // errors, by host
+	fresh  sync.Map // the keys that this User has downloaded
 }
 
 // Fetch implements remote.Fetcher. The cache answers for a version that is pinned or exact. It answers for a range or
@@ -38,7 +40,9 @@ func (u *User) Fetch(ctx context.Context, request remote.Request) (remote.Downlo
 	request.Pin = cmp.Or(request.Pin, known)
 	cached, ok := u.read(request.Key())
 	ok = ok && (request.Pin == nil || request.Pin.Resolved == cached.Resolved && request.Pin.Source == cached.Source)
-	if u.Verify && !u.Offline {
+	_, isFresh := u.fresh.Load(request.Key())
+	isVerified := isFresh && request.Type == remote.Git
+	if u.Verify && !u.Offline && !isVerified {
 		ok = ok && known != nil && (known.Source != "" || known.Digest == cached.Digest)
 	}
 	isExact := cached.Resolved == request.Version && request.Type == remote.Chart ||
@@ -52,6 +56,7 @@ func (u *User) Fetch(ctx context.Context, request remote.Request) (remote.Downlo
 	switch {
 	case err == nil:
 		u.write(ctx, request.Key(), download)
+		u.fresh.Store(request.Key(), true)
 	case isUnavailable && ok:
 		return cached, nil
 	case isFailure && !isUnavailable && known != nil:
@@ -61,7 +66,10 @@ func (u *User) Fetch(ctx context.Context, request remote.Request) (remote.Downlo
 }
 
 func (u *User) setUp() {
-	u.once.Do(func() { u.client.UserConfig, u.client.Rule = true, u.Rule })
+	u.once.Do(func() {
+		u.client.UserConfig, u.client.Rule = true, u.Rule
+		u.client.clone = u.Clone
+	})
 }
 
 func (u *User) download(ctx context.Context, request remote.Request) (remote.Download, error) {

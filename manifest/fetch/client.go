@@ -33,6 +33,7 @@ type Client struct {
 	// Rule limits the addresses.
 	Rule netguard.Rule
 
+	clone   Clone    // only a User has one
 	indexes sync.Map // a *sharedIndex by URL and Secrets
 }
 

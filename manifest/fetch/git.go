@@ -55,6 +55,9 @@ func (s *session) git(ctx context.Context) (none remote.Download, err error) {
 		filesystem.Options{KeepDescriptors: true})
 	defer store.Close()
 	commit, err := s.fetchCommit(ctx, store, dir)
+	if errors.Is(err, transport.ErrAuthenticationRequired) && s.useGitLogin(ctx) {
+		commit, err = s.fetchCommit(ctx, store, dir)
+	}
 	switch {
 	case errors.Is(err, transport.ErrAuthenticationRequired), errors.Is(err, transport.ErrAuthorizationFailed):
 		return none, s.denied()

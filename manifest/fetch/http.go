@@ -62,6 +62,7 @@ type session struct {
 	url        *url.URL
 	secret     secretData
 	userConfig bool
+	clone      Clone
 	rule       netguard.Rule
 	transport  *netguard.Transport
 	client     *http.Client
@@ -79,7 +80,7 @@ func (c *Client) newSession(ctx context.Context, request remote.Request) (*sessi
 		return nil, err
 	}
 	s.trusted = []*url.URL{s.url}
-	s.rule = c.Rule
+	s.rule, s.clone = c.Rule, c.clone
 	s.transport = c.Rule.Transport(&http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		TLSClientConfig:       config,
