@@ -164,7 +164,7 @@ func (r *reader) interpolate(n *node, key Key, s scope, service string) *node {
 	}
 	v := e.result()
 	for _, m := range e.missing {
-		v.unset = append(v.unset, s.unsetProblem(m, key, n))
+		v.unset = append(v.unset, r.unsetProblem(s, m, key, n))
 	}
 	if len(v.unset) > 0 {
 		r.addUnset(service, v.unset)
@@ -187,17 +187,18 @@ func (r *reader) addUnset(service string, problems []object.Problem) {
 	}
 }
 
-func (s scope) unsetProblem(m missing, key Key, n *node) object.Problem {
-	state, remedy := "not set", fmt.Sprintf("set it in %s, or write ${%s:-default}", s.envFile, m.name)
+func (r *reader) unsetProblem(s scope, m missing, key Key, n *node) object.Problem {
+	file := r.placeForVariables(s.envFile)
+	state, remedy := "not set", fmt.Sprintf("set it in %s, or write ${%s:-default}", file, m.name)
 	switch {
 	case m.isEmpty:
 		state, remedy = "empty", "give it a value"
-	case s.isIgnored:
+	case s.isIgnored && r.choice.Submodule == "":
 		remedy = fmt.Sprintf("Git ignores %s: %s", s.envFile, envFileRemedy)
 	case m.name == "PWD":
 		remedy = "write . for the project's directory in a path of Git, and otherwise the path on the node"
 	case !m.isBraced:
-		remedy = fmt.Sprintf("set it in %s, or write $$ if the $ is meant for the container", s.envFile)
+		remedy = fmt.Sprintf("set it in %s, or write $$ if the $ is meant for the container", file)
 	}
 	problem := problemAt(object.CodeUndeclaredReference, key, n, "variable %s is %s: %s", m.name, state, remedy)
 	problem.Subject = "variable " + m.name

@@ -110,3 +110,12 @@ func (r *reader) noteIgnoredEnvFile(s scope) {
 		r.note(object.CodeSkipped, source.StartOf(s.envFile), text)
 	}
 }
+
+// placeForVariables says where to set a variable: in file, unless that is in a followed repository, which can keep no
+// secret.
+func (r *reader) placeForVariables(file string) string {
+	if r.choice.Submodule == "" || r.choice.EnvFile != "" {
+		return file
+	}
+	return "an envFile that you add under spec.compose in the cluster's " + source.ClusterFile
+}

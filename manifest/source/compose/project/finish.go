@@ -183,7 +183,7 @@ func (r *reader) content(key Key) string {
 	v, ok := envFile{outer: r.variables, into: r.included}.lookup(n.text())
 	r.draft.addUse(Use{Name: n.text(), IsRequired: true})
 	if !ok {
-		name, file := shown(n, n.text()), cmp.Or(r.choice.EnvFile, DotEnv)
+		name, file := shown(n, n.text()), r.placeForVariables(cmp.Or(r.choice.EnvFile, DotEnv))
 		problem := problemAt(object.CodeUndeclaredReference, key, n, "variable %s is not set: set it in %s", name, file)
 		problem.Subject = "variable " + name
 		r.addProblem(problem)
