@@ -27,7 +27,7 @@ func CommitStatuses(open forge.Opener) Listener {
 			return err
 		}
 		status.State, status.Link = forge.Stopped, ""
-		status.Title = "superseded by " + n.Revision.Name + ", which was pushed with it"
+		status.Title = "superseded by " + nameInRepository(n.Revision) + ", which was pushed with it"
 		for _, commit := range n.SkippedCommits {
 			// A forge may refuse to update a commit status that has already finished.
 			if err := f.SetStatus(ctx, commit, status); err != nil && !concernsOneCommit(err) {

@@ -139,7 +139,7 @@ func successorName(rev *object.Revision, all []*object.Revision) string {
 	if next == nil {
 		return "a newer commit"
 	}
-	return next.Name
+	return nameInRepository(next)
 }
 
 // sortedRevisions returns all Revisions in the order in which the cluster saw them.
@@ -147,4 +147,9 @@ func sortedRevisions(r state.Reader) []*object.Revision {
 	return slices.SortedFunc(state.List[*object.Revision](r, ""), func(a, b *object.Revision) int {
 		return cmp.Compare(a.Spec.Sequence, b.Spec.Sequence)
 	})
+}
+
+// nameInRepository returns the name of a revision without its submodule, so that the Git host links it as a commit.
+func nameInRepository(rev *object.Revision) string {
+	return strings.TrimSuffix(rev.Name, "-"+rev.Spec.Submodule)
 }

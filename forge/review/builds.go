@@ -2,6 +2,7 @@ package review
 
 import (
 	"context"
+	"strings"
 
 	"github.com/mainstay-cluster/mainstay/gitsync/merge"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -31,7 +32,11 @@ func (r *reviewer) changedBuildFiles(
 	if err != nil {
 		return nil
 	}
-	return r.loader.ChangedBuildFiles(ctx, load.BuildIn{Tree: remote.WithFetcher(tree, inputs), Build: live}, planned)
+	files := r.loader.ChangedBuildFiles(ctx, load.BuildIn{Tree: remote.WithFetcher(tree, inputs), Build: live}, planned)
+	for i, name := range files {
+		files[i] = strings.TrimPrefix(name, active.Spec.Pin(r.Git.Submodule()).Path+"/")
+	}
+	return files
 }
 
 func imageText(c plan.ImageChange) string { return codeSpan(c.Title()) + ": " + c.Describe(codeSpan) }

@@ -46,6 +46,7 @@ func TestPullRequestOfAFollowedRepositoryGetsItsPlanThere(t *testing.T) {
 		s.forge.Open(forge.Pull{Number: 7, Target: "main", Branch: "web"})
 		s.awaitPolls()
 		for want, got := range map[string]string{
+			"[`compose.yaml:1`]":      app.forge.Recorded().Comments[7],
 			"web:2":                   app.forge.Recorded().Comments[7],
 			commit + "/compose.yaml":  app.forge.Recorded().Comments[7],
 			"mainstay/home/shop/plan": app.statusOf(commit).Context,

@@ -1,6 +1,7 @@
 package review
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/go-git/go-git/v5/plumbing"
@@ -90,9 +91,11 @@ func (l *fileLinks) own(path string) string {
 // link links a place, unless its file is not in the commit, as with a remote chart. Not all forges let a code span
 // hide brackets from the link around it.
 func (l *fileLinks) link(in *snapshot, place object.Problem) string {
+	own := l.own(place.Path)
+	place.Path = cmp.Or(own, place.Path)
 	text := codeSpan(place.String())
-	if strings.ContainsAny(place.Path, "[]`") || in.blob(l.own(place.Path)).IsZero() {
+	if strings.ContainsAny(own, "[]`") || in.blob(own).IsZero() {
 		return text
 	}
-	return "[" + text + "](" + l.lineURL(in.commit, l.own(place.Path), max(place.Line, 1)) + ")"
+	return "[" + text + "](" + l.lineURL(in.commit, own, max(place.Line, 1)) + ")"
 }
