@@ -40,6 +40,12 @@ func (a *Access) OpenChecks(repo checks.Repository, declared object.ForgeSpec) (
 	}, nil
 }
 
+// VerifyChecks returns the errors of OpenChecks that do not depend on the servers' flags, for a repository's location.
+func VerifyChecks(repo string, declared object.ForgeSpec) error {
+	_, err := (&Access{Trusted: declared.URL}).OpenChecks(checks.Repository{Own: repo}, declared)
+	return err
+}
+
 // checkStates has the words of all Git hosts for a check that has ended. Any other word means that it has not.
 var checkStates = map[string]object.CheckState{
 	"success":         object.CheckPassed,

@@ -1,6 +1,7 @@
 package gitsync_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/gitsync"
+	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify/verifytest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -239,4 +241,15 @@ func BenchmarkFiftyFollowed(b *testing.B) {
 		b.ReportMetric(own.Seconds()*1000/rounds, "own-ms")
 		b.ReportMetric(followed.Seconds()/own.Seconds(), "followed/own")
 	}
+}
+
+func TestP9UnusableChecksRejectTheCommitThatAddsASubmodule(t *testing.T) {
+	m := newTeam(t, 1)
+	m.config.OpenChecks = func(checks.Repository, object.ForgeSpec) (checks.Lister, error) {
+		return nil, errors.New("unknown Git host")
+	}
+	c := m.start(t)
+	m.own.git("-c", "protocol.file.allow=always", "submodule", "add", "../"+filepath.Base(m.apps[0].dir), "new")
+	m.own.write("mainstay.yaml", strings.Replace(settingsWithChecks, "[test]", "[test]\n  follow: [app0, new]", 1))
+	c.awaitProblem("", m.own.release(1), "cannot take effect: unknown Git host")
 }

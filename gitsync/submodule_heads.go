@@ -113,6 +113,10 @@ func (l *commitLoader) takeHeads(ctx context.Context, c *loadedCommit) error {
 		if err == nil && len(trailer.Values(trailer.SkipChecks, c.message)) == 0 {
 			err = l.checkHead(ctx, declared, pin)
 		}
+		if errors.Is(err, errUnusableChecks) {
+			c.problems = []object.Problem{submodules.Problem(pin, object.CodeUnsupportedField, err.Error())}
+			return nil
+		}
 		if err != nil {
 			return &fetch.HostError{Host: pin.Name(), Reason: withoutUserinfo(err.Error())}
 		}
@@ -152,6 +156,9 @@ func (l *commitLoader) fetchHead(ctx context.Context, pin *object.Pin) error {
 	return err
 }
 
+// errUnusableChecks means that only other settings can help, so waiting would not.
+var errUnusableChecks = errors.New("spec.checks cannot take effect")
+
 // checkHead returns an error until the checks of a submodule's commit have passed. A rebuild does not ask.
 func (l *commitLoader) checkHead(ctx context.Context, declared submodules.Declared, pin object.Pin) error {
 	isFirst := l.status(l.store.View()).Revision == ""
@@ -160,6 +167,9 @@ func (l *commitLoader) checkHead(ctx context.Context, declared submodules.Declar
 	}
 	queue := []object.QueuedCommit{{Commit: pin.Commit, Checks: declared.Checks, Forge: declared.Forge}}
 	poller := checks.Poller{Open: l.OpenChecks, Repo: l.For(pin).checkedRepository()}
+	if _, err := poller.Open(poller.Repo, declared.Forge); err != nil {
+		return fmt.Errorf("%w: %w", errUnusableChecks, err)
+	}
 	if result := poller.Poll(ctx, queue)[pin.Commit]; result.State != object.CheckPassed {
 		return fmt.Errorf("commit %s: %s", display.ShortCommit(pin.Commit), result.Text())
 	}

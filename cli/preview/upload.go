@@ -36,6 +36,9 @@ func requestPlan(ctx context.Context, c *client.Client, input planInput, target 
 	if err == nil && len(problems) == 0 {
 		problems, err = clusterkey.CheckTree(ctx, input.tree, &target.cluster, input.message())
 	}
+	if err == nil && len(problems) == 0 {
+		problems = unusableChecks(set.Objects, target.cluster.Status.Repo, input.newMessage(target))
+	}
 	report := &effect.Report{Problems: remote.OnePerHost(problems)}
 	if err == nil && len(problems) == 0 {
 		input = input.withPushedTrailers(ctx, target, set.Objects)
