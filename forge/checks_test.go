@@ -71,3 +71,32 @@ func TestP11FollowedRepositoryGetsTheTokenOnlyOnTheClustersHost(t *testing.T) {
 		t.Error("another host is trusted")
 	}
 }
+
+func TestGiteaRerunPassesBesideTheClustersOwnRejection(t *testing.T) {
+	site, names := forgetest.NewSite(t, forge.Gitea), []string{"test"}
+	host, openErr := site.Access.Open(site.Repository, "")
+	list, err := site.Access.OpenChecks(checks.Repository{Own: site.Repository.URL}, object.ForgeSpec{})
+	if err != nil || openErr != nil {
+		t.Fatal(err, openErr)
+	}
+	for _, status := range []forge.Status{
+		{Context: "test", State: forge.Failure},
+		{Context: "mainstay/prod/notes", State: forge.Failure},
+		{Context: "test", State: forge.Success},
+	} {
+		if err := host.SetStatus(t.Context(), "abc", status); err != nil {
+			t.Fatal(err)
+		}
+	}
+	found, err := list(t.Context(), "abc", names)
+	if err != nil || len(found) != 2 || checks.Judge(names, found).State != object.CheckPassed {
+		t.Errorf("got %+v, %v", found, err)
+	}
+}
+
+func TestVerifyChecksLeavesTrustToTheServers(t *testing.T) {
+	declared := object.ForgeSpec{Kind: forge.Gitea, URL: "https://code.example.com/ops/prod"}
+	if err := forge.VerifyChecks("ssh://git.example.com/ops/prod.git", declared); err != nil {
+		t.Error(err)
+	}
+}

@@ -61,14 +61,34 @@ func (s *Site) githubCI(mux *http.ServeMux, repo string) {
 	})
 }
 
+// serveGiteaStatuses lists the newest status of each context, including the cluster's own, as Gitea 1.26 does.
 func (s *Site) serveGiteaStatuses(w http.ResponseWriter, r *http.Request) {
 	const pageSize = 30 // an administrator may lower it
 	all := s.jobsOf(r.PathValue("commit"), func(_ int, j Job) object {
 		const link = "/ops/deploy/actions/runs/1"
 		return object{"context": "CI / " + j.Name + " (push)", "status": j.State, "target_url": link}
 	})
+	for _, c := range s.Checks() {
+		if c.Commit == r.PathValue("commit") {
+			all = slices.DeleteFunc(all, func(o object) bool { return o["context"] == c.Name })
+			posted := object{"context": c.Name, "status": c.State, "description": c.Title, "target_url": c.Link}
+			all = append(all, posted)
+		}
+	}
 	page, _ := strconv.Atoi(r.FormValue("page"))
-	writeJSON(w, http.StatusOK, object{"statuses": all[min((page-1)*pageSize, len(all)):min(page*pageSize, len(all))]})
+	var listed []object // an empty list is null
+	listed = append(listed, all[min((page-1)*pageSize, len(all)):min(page*pageSize, len(all))]...)
+	writeJSON(w, http.StatusOK, object{"state": giteaState(all), "total_count": len(listed), "statuses": listed})
+}
+
+// giteaState combines statuses. So the cluster's own rejection keeps it at "failure" after a rerun has passed.
+func giteaState(statuses []object) string {
+	for _, state := range []string{"failure", "pending", "success"} {
+		if slices.ContainsFunc(statuses, func(o object) bool { return o["status"] == state }) {
+			return state
+		}
+	}
+	return "pending"
 }
 
 func (s *Site) serveGitLabStatuses(w http.ResponseWriter, r *http.Request) {
