@@ -27,7 +27,7 @@ const outageInterval = time.Second
 // While a commit is observed, an outage of what it has changed delays that: it is about to fail, or to recover.
 func (w *waiter) awaitVerdict(ctx context.Context, c *client.Client) (health.Report, error) {
 	for {
-		err := w.run(ctx, c)
+		err := w.awaitOutcome(ctx, c)
 		if w.awaitsRollback && errors.Is(err, errTimeout) {
 			return health.Report{}, errDecided
 		}

@@ -8,6 +8,9 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
+	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/timeline"
 )
@@ -57,4 +60,31 @@ func (w *waiter) findRepository() (err error) {
 func isLocalHead(hash string) bool {
 	head, _ := new(waitOptions).hash()
 	return strings.HasPrefix(head, hash)
+}
+
+// isStandIn reports whether a submodule's commit came with one of the cluster's repository, whose message r has.
+func isStandIn(r *object.Revision) bool {
+	return r.Spec.Submodule != "" && r.Name != object.RevisionName(r.Spec.Submodule, r.Spec.Commit)
+}
+
+// titleOf returns a commit's submodule, its hash, and its subject if that is known.
+func titleOf(r *object.Revision) string {
+	name, subject := strings.TrimSpace(r.Spec.Submodule+" "+display.ShortCommit(r.Spec.Commit)), r.Spec.Subject
+	if isStandIn(r) {
+		_, local := worktree.LocalCommit(r.Spec.Commit)
+		if local == nil {
+			return name
+		}
+		subject, _, _ = strings.Cut(local.Message, "\n")
+	}
+	return name + " " + output.Quoted(subject)
+}
+
+// ignoredTrailers returns the notes on the message of a followed repository's commit.
+func ignoredTrailers(r *object.Revision) []object.Problem {
+	if r.Spec.Submodule == "" || isStandIn(r) {
+		return nil
+	}
+	isOther := func(note object.Problem) bool { return note.Code != object.CodeNoEffect || note.Path != "" }
+	return slices.DeleteFunc(r.Notes(), isOther)
 }

@@ -31,9 +31,9 @@ func (w *waiter) printResult(out io.Writer, report health.Report, now time.Time)
 	}
 	r := found[0]
 	commit := history.CommitOf(r, w.cluster.Status.Revision)
-	name := display.ShortCommit(r.Spec.Commit) + " " + output.Quoted(r.Spec.Subject)
-	if w.submodule != "" {
-		name = w.submodule + " " + name
+	name := titleOf(r)
+	for _, note := range ignoredTrailers(r) {
+		printLine(output.Yellow, "!", output.OneLine(note.Message))
 	}
 	if commit.Requested != nil {
 		printLine(output.Red, "!", display.ShortCommit(r.Spec.Commit)+" "+output.OneLine(commit.Requested.String()))

@@ -207,6 +207,7 @@ type waiter struct {
 	isFromClone bool   // the commit was found in the local repository
 
 	staysWhileObserved bool
+	awaitsRetry        bool // see awaitOutcome
 	sawRollback        bool // a rollback has happened during the wait
 	awaitsRollback     bool // the commit has been rolled back, and its fallback has no verdict yet
 
@@ -336,12 +337,14 @@ func (w *waiter) awaitedChecks() *object.QueuedCommit {
 func (w *waiter) isDecided(r *object.Revision) bool {
 	fallback := w.revisions[r.Status.Fallback]
 	w.awaitsRollback = false
+	mayHavePassed := w.wasWaiting || w.awaitsRetry
 	switch {
 	case r.Status.Phase == object.RevisionActive || r.Status.Phase == "":
 		return false
 	case r.IsRejectedOrHeld() && w.status().Waiting != nil && w.status().Waiting.Commit == r.Spec.Commit:
+		w.wasWaiting = true
 		return false // it gets another try
-	case r.IsRejectedOrHeld() && w.wasWaiting && w.cluster.Status.Revision == r.Name:
+	case r.IsRejectedOrHeld() && mayHavePassed && w.cluster.Status.Revision == r.Name:
 		return false // a rerun has passed, and the revision's event has not arrived yet
 	case r.Status.RolledBack && !r.RepeatsFailure() && fallback != nil:
 		// A rollback changes the fallback's spec and its status, in events that may not have arrived yet.
