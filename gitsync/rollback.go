@@ -84,6 +84,12 @@ func reactivated(tx *state.Txn, fallback, failed *object.Revision, p *plan.Plan,
 		Fallback:    fallback.Name,
 		Untried:     fallback.Status.Untried,
 	}
+	if fallback.Spec.Submodule != failed.Spec.Submodule { // its own repository has not moved
+		own, s := &fallback.Status, &target.Status
+		s.Created, s.Changed = own.Created, own.Changed
+		s.Deleted, s.Untouched = own.Deleted, own.Untouched
+		s.Parts = own.Parts
+	}
 	return target
 }
 

@@ -56,6 +56,9 @@ type Commit struct {
 	Restores []object.CompletedRestore `json:"restores,omitempty"`
 
 	isRestored bool // a rollback has activated it again, so the counts and times are those of the rollback
+	// isBystander means that the rollback was of another repository. The counts are then the commit's own.
+	isBystander bool
+	hasFollowed bool // the cluster has several repositories
 }
 
 // CommitOf converts a revision for output. active is the name of the active revision.
@@ -99,7 +102,9 @@ func CommitOf(r *object.Revision, active string) Commit {
 		Parts:         s.Parts,
 		Restores:      s.Restores,
 
-		isRestored: isRestored,
+		isRestored:  isRestored,
+		isBystander: isRestored && r.Baseline().Only != r.Spec.Submodule,
+		hasFollowed: len(r.Spec.Pins) > 0,
 	}
 }
 
@@ -137,7 +142,7 @@ func CommitCounts(c Commit) string {
 		return "rolled back"
 	}
 	text := fmt.Sprintf("+%d ~%d -%d", c.Created, c.Changed, c.Deleted)
-	if c.isRestored {
+	if c.isRestored && !c.isBystander {
 		text = "restored"
 	}
 	if len(c.Restores) > 0 {
@@ -154,7 +159,7 @@ func CommitCounts(c Commit) string {
 
 // RolloutDuration returns how long it took from activation until convergence, or "-" if that is unknown.
 func RolloutDuration(c Commit) string {
-	if c.Phase != object.RevisionConverged || c.Activated == nil || c.Ended == nil {
+	if c.Phase != object.RevisionConverged || c.Activated == nil || c.Ended == nil || c.isBystander {
 		return "-"
 	}
 	if took := c.Ended.Sub(c.Activated.Time); took >= time.Second {
@@ -215,6 +220,10 @@ func PrintHeld(w io.Writer, c Commit) error {
 
 // PrintRestores says which data a commit has restored, and how to undo that.
 func PrintRestores(w io.Writer, c Commit) {
+	where := ""
+	if c.hasFollowed {
+		where = ", run this in the cluster's repository"
+	}
 	for _, r := range c.Restores {
 		text := fmt.Sprintf("restored %s from backup %s, taken at %s%s.",
 			r.Volume, r.Backup, r.BackupTime, object.WALSuffix(r.WALUntil))
@@ -223,9 +232,9 @@ func PrintRestores(w io.Writer, c Commit) {
 		}
 		fmt.Fprintln(w, display.ShortCommit(c.Commit), output.OneLine(text))
 		if r.Undo != "" {
-			const undo = "  To undo that, while the replaced data is kept:\n" +
+			const undo = "  To undo that, while the replaced data is kept%s:\n" +
 				"    git commit --allow-empty -m 'Undo the restore' -m %s && git push\n"
-			fmt.Fprintf(w, undo, output.ShellQuote(output.OneLine(r.Undo)))
+			fmt.Fprintf(w, undo, where, output.ShellQuote(output.OneLine(r.Undo)))
 		}
 	}
 }
