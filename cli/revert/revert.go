@@ -96,6 +96,8 @@ func (o *options) askCluster(ctx context.Context, local clone) (string, error) {
 	if err != nil {
 		return "", command.Explain(err, "the cluster follows several branches of this repository: switch to one")
 	}
+	timeline.SortNewestFirst(revisions)
+	suspect := newerFollowed(revisions, &cluster.Status)
 	cluster.Status, revisions = *cluster.Status.Of(submodule), timeline.Of(submodule, revisions)
 	if head != cluster.Status.Head {
 		const text = "this clone is at %s, but the cluster's branch %s is at %s: pull or push first, or use --to"
@@ -107,7 +109,36 @@ func (o *options) askCluster(ctx context.Context, local clone) (string, error) {
 	if good == nil {
 		return "", command.Negativef("The cluster knows no earlier commit that has converged: name one with --to.")
 	}
+	if submodule == "" && suspect != nil {
+		const text = "Commit %s of %s is more recent: to undo it, run this command in a clone of %s.\n" +
+			"To undo this repository's commit, use --to %s."
+		name := suspect.Spec.Submodule
+		repo := output.OneLine(cluster.Status.Of(name).Repo)
+		return "", command.Negativef(text,
+			display.ShortCommit(suspect.Spec.Commit), name, repo, display.ShortCommit(good.Spec.Commit))
+	}
 	return good.Spec.Commit, nil
+}
+
+// newerFollowed returns a head of a followed repository that is newer than the cluster's own, unless that is broken. It
+// prefers one that has not converged. The newest revision comes first.
+func newerFollowed(revisions []*object.Revision, status *object.ClusterStatus) *object.Revision {
+	var newest, broken *object.Revision
+	for _, r := range revisions {
+		isGood := r.Status.Phase == object.RevisionConverged
+		switch {
+		case r.Spec.Commit != status.Of(r.Spec.Submodule).Head:
+		case r.Spec.Submodule == "" && r.Status.Phase == object.RevisionActive, r.Spec.Submodule == "" && isGood:
+			return cmp.Or(broken, newest)
+		case r.Spec.Submodule == "":
+			return nil
+		case isGood:
+			newest = cmp.Or(newest, r)
+		default:
+			broken = cmp.Or(broken, r)
+		}
+	}
+	return cmp.Or(broken, newest)
 }
 
 // lastGood returns the revision to return to from head, or nil. The newest revision comes first. If head is itself a
