@@ -63,7 +63,8 @@ func (f *follower) mayGoNow(ctx context.Context, tip head) bool {
 // awaitedVerdict returns a *fetch.HostError while the rollout of another repository has no verdict.
 func (e *syncEnv) awaitedVerdict(r state.Reader) error {
 	if other, mustWait := submodules.Awaited(r, e.submodule); mustWait {
-		return &fetch.HostError{Host: submodules.Title(other), Reason: "its rollout has not ended yet"}
+		const reason = "its rollout has not ended yet; if it is stuck, revert it or wait for its progress deadline"
+		return &fetch.HostError{Host: submodules.Title(other), Reason: reason}
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
@@ -65,7 +66,13 @@ The command exits with 1 if there is no such backup.`,
 				return err
 			}
 		}
-		return format.Write(cmd.OutOrStdout(), restores, func(w io.Writer) error { return printRestores(w, restores) })
+		cluster, err := client.Cluster(cmd.Context(), c, nil)
+		if err != nil {
+			return err
+		}
+		return format.Write(cmd.OutOrStdout(), restores, func(w io.Writer) error {
+			return printRestores(w, restores, &cluster.Status)
+		})
 	}
 	return cmd
 }
@@ -163,7 +170,7 @@ func usersOf(ctx context.Context, c *client.Client, namespace, claim string) (na
 }
 
 // printRestores describes the restores, and prints one commit for all of them.
-func printRestores(w io.Writer, restores []*Restore) error {
+func printRestores(w io.Writer, restores []*Restore, status *object.ClusterStatus) error {
 	var names, lines []string
 	for _, r := range restores {
 		if err := r.print(w, time.Now()); err != nil {
@@ -173,9 +180,16 @@ func printRestores(w io.Writer, restores []*Restore) error {
 		names = append(names, r.Volume)
 		lines = append(lines, "-m "+output.ShellQuote(output.OneLine(r.Line)))
 	}
-	const advice = "Nothing has changed yet. To restore, run:\n\n  git commit --allow-empty -m %s %s && git push\n"
+	where := ""
+	if len(status.Followed) > 0 {
+		where = " this command in a clone of " + output.OneLine(status.Repo)
+	}
+	if len(worktree.SubmodulesOf(".", status)) > 0 {
+		return fmt.Errorf("this is a followed repository, whose commits cannot restore data: run%s", where)
+	}
+	const advice = "Nothing has changed yet. To restore, run%s:\n\n  git commit --allow-empty -m %s %s && git push\n"
 	subject := output.OneLine("Restore " + strings.Join(names, ", "))
-	_, err := fmt.Fprintf(w, advice, output.ShellQuote(subject), strings.Join(lines, " "))
+	_, err := fmt.Fprintf(w, advice, where, output.ShellQuote(subject), strings.Join(lines, " "))
 	return err
 }
 

@@ -52,7 +52,8 @@ type Reader struct {
 	Namespace string
 	fetcher   *fetch.User
 	loader    load.Loader
-	mounts    remote.Mounts // may be nil
+	mounts    remote.Mounts       // may be nil
+	active    object.RevisionSpec // empty unless the cluster was asked for it
 }
 
 // NewReader returns a Reader for the manifests in a directory of repo.
@@ -106,7 +107,7 @@ func (r *Reader) fillFromCluster(ctx context.Context, c *client.Client, ref, dir
 	if err := CheckRepository(ctx, c, "Run this command in a clone of that repository."); err != nil {
 		return "", err
 	}
-	if len(SubmodulesOf(".", &cluster.Status)) > 0 {
+	if len(worktree.SubmodulesOf(".", &cluster.Status)) > 0 {
 		const text = "this is a followed repository: run this command in a clone of %s"
 		return "", fmt.Errorf(text, output.OneLine(cluster.Status.Repo))
 	}
@@ -123,6 +124,7 @@ func (r *Reader) fillFromCluster(ctx context.Context, c *client.Client, ref, dir
 	if err != nil {
 		return "", err
 	}
+	r.active = revision.Spec
 	r.mounts = Running{&cluster.Status, revision.Spec, ".", r.fetcher}.Mount
 	if ref != "" {
 		return ref, nil
@@ -197,7 +199,16 @@ func FindObject(objects []load.Object, ref lookup.Ref) *load.Object {
 }
 
 // OpenObject is like OpenCommits, and also resolves KIND/NAME, or a Compose service, volume or project.
-func (o *Options) OpenObject(
+// It refuses an object of a followed repository, whose history the commits here do not have.
+func (o *Options) OpenObject(ctx context.Context, name, at string) (*Reader, *gitobject.Commit, lookup.Ref, error) {
+	r, commit, ref, err := o.resolveObject(ctx, name, at)
+	if err != nil {
+		return nil, nil, ref, err
+	}
+	return r, commit, ref, r.checkNotFollowed(ctx, commit, ref)
+}
+
+func (o *Options) resolveObject(
 	ctx context.Context, name, at string,
 ) (r *Reader, commit *gitobject.Commit, ref lookup.Ref, err error) {
 	t, notAnObject := lookup.WithCustomKinds(lookup.ParseKindName, name, o.DeclaredKinds(ctx, at))
@@ -213,10 +224,10 @@ func (o *Options) OpenObject(
 		return r, commit, t.Ref(r.Namespace, t.Names[0]), nil
 	}
 	declared, err := r.Objects(ctx, commit)
-	s, ambiguous := service.FindIn(ObjectsOf(declared), r.Namespace)
+	s, ambiguous := service.FindIn(ObjectsOf(declared), r.Namespace, lookup.WorkingProject)
 	found := s.Workload
 	if found == nil && ambiguous == nil {
-		found, ambiguous = lookup.FindVolumeOrProject(ObjectsOf(declared), name)
+		found, ambiguous = lookup.FindVolumeOrProject(ObjectsOf(declared), name, lookup.WorkingProject)
 	}
 	if found == nil && ambiguous == nil {
 		s, ambiguous = lookup.FindByContainerName(ObjectsOf(declared), name, r.Namespace)
@@ -296,7 +307,7 @@ func CheckRepository(ctx context.Context, c *client.Client, hint string) error {
 	if err != nil || cluster.Status.Repo == "" || worktree.HasAddress(repo, cluster.Status.Repo) {
 		return nil // if the request fails, the command's own requests explain why
 	}
-	if worktree.HasCommit(repo, cluster.Status.Head) || len(SubmodulesOf(".", &cluster.Status)) > 0 {
+	if worktree.HasCommit(repo, cluster.Status.Head) || len(worktree.SubmodulesOf(".", &cluster.Status)) > 0 {
 		return nil
 	}
 	known, err := knownCommits(ctx, c)

@@ -11,8 +11,10 @@ import (
 
 	"github.com/go-git/go-git/v5"
 	"github.com/go-git/go-git/v5/plumbing"
+	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/spf13/cobra"
 
+	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -21,27 +23,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
 )
-
-// SubmodulesOf returns the followed submodules that the clone in dir may stand for. Of several, it prefers the one of
-// the current branch. It returns none in a clone of the cluster's repository.
-func SubmodulesOf(dir string, status *object.ClusterStatus) (names []string) {
-	clone, err := worktree.OpenClone(dir)
-	if err != nil {
-		return nil
-	}
-	branch := worktree.CurrentBranch(dir)
-	isOwn := worktree.HasAddress(clone.Repository, status.Repo)
-	for _, f := range status.Followed {
-		switch {
-		case !worktree.HasAddress(clone.Repository, f.Repo) && !worktree.HasCommit(clone.Repository, f.Head):
-		case f.Branch == branch:
-			return []string{f.Name}
-		case !isOwn:
-			names = append(names, f.Name)
-		}
-	}
-	return names
-}
 
 // AddSubmoduleFlag adds the flag that ChooseSubmodule takes.
 func AddSubmoduleFlag(cmd *cobra.Command, name *string) {
@@ -54,7 +35,7 @@ func ChooseSubmodule(dir, named string, status *object.ClusterStatus) (string, e
 	if !slices.Contains(status.Submodules(), named) {
 		return "", fmt.Errorf("the cluster follows no submodule %s: see `mainstay status`", output.OneLine(named))
 	}
-	candidates := SubmodulesOf(dir, status)
+	candidates := worktree.SubmodulesOf(dir, status)
 	if named == "" && len(candidates) > 1 {
 		const text = "the cluster follows this repository as %s: choose one with --submodule"
 		return "", fmt.Errorf(text, strings.Join(candidates, " and "))
@@ -85,15 +66,20 @@ func (r Running) Tree(ctx context.Context, submodule string, own load.Tree) (loa
 	base, err := r.open(ctx, object.Pin{Repo: r.Status.Repo, Commit: r.Spec.BaseCommit()}, r.Status.Path)
 	if err != nil {
 		const text = "read the cluster's repository, which has this application's settings: %w\n" +
-			"Log in to its host, or run this command in the submodule's directory of an up-to-date clone"
+			"Use an account that can read it, or run this command in the submodule's directory of an up-to-date clone"
 		return nil, fmt.Errorf(text, err)
 	}
-	return remote.WithMounts(base, func(ctx context.Context, name string) (load.Tree, error) {
+	return r.Replace(base, submodule, own), nil
+}
+
+// Replace returns a result of Tree with other files for the submodule.
+func (r Running) Replace(tree load.Tree, submodule string, own load.Tree) load.Tree {
+	return remote.WithMounts(tree, func(ctx context.Context, name string) (load.Tree, error) {
 		if path.Base(name) == submodule {
 			return own, nil
 		}
 		return r.Mount(ctx, name)
-	}), nil
+	})
 }
 
 func (r Running) open(ctx context.Context, pin object.Pin, dir string) (load.Tree, error) {
@@ -128,4 +114,19 @@ func (r Running) addressOf(repo string) string {
 	}
 	address, _ := remote.ResolveRelative(origin, strings.Repeat("../", strings.Count(from.Path, "/"))+to.Path)
 	return address
+}
+
+// checkNotFollowed returns an error if a followed repository declares an object.
+func (r *Reader) checkNotFollowed(ctx context.Context, commit *gitobject.Commit, ref lookup.Ref) error {
+	pin := r.active.Pin(cmp.Or(ref.Namespace, ref.Name))
+	if pin.Commit == "" {
+		return nil
+	}
+	declared, _ := r.Objects(ctx, commit) // the command reports an invalid commit, or skips it
+	if o := FindObject(declared, ref); o == nil || !o.IsFromCompose() {
+		return nil
+	}
+	const text = "%s is a followed repository, so its changes are not among the commits here: " +
+		"see `mainstay history`, or `git log` in a clone of %s"
+	return fmt.Errorf(text, pin.Name(), output.OneLine(pin.Repo))
 }

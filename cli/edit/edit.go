@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -45,6 +46,10 @@ type Editor struct {
 	contexts load.Contexts
 	readers  map[string]string // caches otherReaders
 	notes    []string          // what the user must know about the edits
+
+	followed source.Followed
+	// app is set if the working tree is a followed repository. Paths are then those in the cluster's repository.
+	app *commits.Application
 }
 
 // Open loads a tree of the repository in the directory root. The tree's prefix must be its path in that repository. If
@@ -58,7 +63,7 @@ func Open(ctx context.Context, root string, tree load.Tree, loader *load.Loader)
 	}
 	e.objects, e.deferrals = set.Objects, set.Deferrals
 	e.inputs, e.sources = set.Inputs, set.Sources
-	e.contexts = set.Contexts
+	e.contexts, e.followed = set.Contexts, e.readFollowed()
 	return e, nil, nil
 }
 
@@ -78,7 +83,7 @@ func (e *Editor) Files() (map[string][]byte, error) {
 }
 
 func (e *Editor) localPath(name string) string {
-	return filepath.Join(e.root, filepath.FromSlash(name))
+	return filepath.Join(e.root, filepath.FromSlash(e.inClone(name)))
 }
 
 // realName returns the path of a file without symbolic links. An edit changes the target of a link.
@@ -88,14 +93,14 @@ func (e *Editor) realName(name string) string {
 		return name
 	}
 	if inside, err := worktree.RelativePath(e.root, target); err == nil && filepath.IsLocal(inside) {
-		return inside
+		return path.Join(e.ownSubmodule(), inside)
 	}
 	return name
 }
 
 // read returns a file with the edits so far. It reads the disk, because Git may store other line endings.
 func (e *Editor) read(name string) (file, error) {
-	if !filepath.IsLocal(filepath.FromSlash(name)) {
+	if !filepath.IsLocal(filepath.FromSlash(name)) || e.isForeign(name) {
 		return file{}, fs.ErrNotExist
 	}
 	name = e.realName(name)
@@ -133,13 +138,14 @@ func (e *Editor) assign(ctx context.Context, wanted []assignment) error {
 		if e.isDone(a) {
 			continue
 		}
-		reasons, err := e.tryAll(ctx, e.candidates(ctx, a), a, allowed)
+		candidates := e.candidates(ctx, a)
+		reasons, err := e.tryAll(ctx, candidates, a, allowed)
 		if err != nil {
 			return err
 		}
 		if !e.isDone(a) {
 			const format = "cannot edit %s, so no file was changed:\n  %s"
-			return fmt.Errorf(format, titleOf(e.declared(a.target)), e.explain(a, reasons))
+			return fmt.Errorf(format, titleOf(e.declared(a.target)), e.explain(a, candidates, reasons))
 		}
 	}
 	return nil
@@ -199,7 +205,10 @@ func (e *Editor) tryAll(
 }
 
 // explain returns the reasons why a field cannot be set, and the remedy.
-func (e *Editor) explain(a assignment, reasons []string) string {
+func (e *Editor) explain(a assignment, candidates []candidate, reasons []string) string {
+	if name := e.foreignFile(candidates); name != "" && len(reasons) == 0 {
+		return name + " is not in this repository\n" + e.whereToEdit(name)
+	}
 	o := e.declared(a.target)
 	name, line, _ := o.Position(a.field.String())
 	_, err := e.read(name)
@@ -287,7 +296,7 @@ func (e *Editor) apply(c candidate) ([]byte, error) {
 
 // loadWith loads the tree with other content in some files.
 func (e *Editor) loadWith(ctx context.Context, edited map[string][]byte) (load.Set, []object.Problem, error) {
-	tree := remote.WithFetcher(editedTree{e.tree, edited}, e.inputs)
+	tree := remote.WithFetcher(e.treeWith(edited), e.inputs)
 	return e.loader.LoadWith(ctx, tree, load.Options{Deferrals: e.deferrals, Contexts: e.contexts})
 }
 

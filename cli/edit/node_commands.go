@@ -65,6 +65,7 @@ func nodeCommand(action string, change func(*corev1.NodeSpec), cmd *cobra.Comman
 	}
 	secrets.AddClusterPathFlag(cmd)
 	e.fetcher = worktree.AddFetcher(cmd)
+	e.addClusterFlags(cmd)
 	return cmd
 }
 
@@ -73,6 +74,9 @@ func (e *editSession) editNode(cmd *cobra.Command, action, name string, change f
 		return fmt.Errorf("%q is not the name of a node: `mainstay get nodes` lists them", name)
 	}
 	if err := e.open(cmd, nil); err != nil {
+		return err
+	}
+	if err := e.checkDeclaresNodes(); err != nil {
 		return err
 	}
 	spec, err := e.EditNode(cmd.Context(), name, change)

@@ -2,6 +2,7 @@ package edit
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
@@ -20,6 +22,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
+	"github.com/mainstay-cluster/mainstay/manifest/load"
 )
 
 func (e *editSession) addFlags(cmd *cobra.Command) {
@@ -27,6 +30,13 @@ func (e *editSession) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&e.namespace, "namespace", "n", "", usage)
 	secrets.AddClusterPathFlag(cmd)
 	e.fetcher = worktree.AddFetcher(cmd)
+	e.addClusterFlags(cmd)
+}
+
+// addClusterFlags adds the flags that matter only in a followed repository.
+func (e *editSession) addClusterFlags(cmd *cobra.Command) {
+	e.connection.AddFlags(cmd)
+	commits.AddSubmoduleFlag(cmd, &e.submodule)
 }
 
 // ParseTargets parses KIND/NAME... or KIND NAME..., and checks each object. A Compose service gets no kind.
@@ -60,8 +70,10 @@ func (e *editSession) parseTargets(
 
 // editSession is an Editor for the cluster that the current directory or --path selects.
 type editSession struct {
-	namespace string
-	fetcher   *fetch.User
+	namespace  string
+	fetcher    *fetch.User
+	connection client.Connection
+	submodule  string
 
 	// These are set by open.
 	*Editor
@@ -113,8 +125,8 @@ func (e *editSession) open(cmd *cobra.Command, targets []Target) error {
 	if err != nil {
 		return err
 	}
-	var problems []object.Problem
-	if e.Editor, problems, err = Open(cmd.Context(), root, tree, worktree.NewLoader(e.fetcher, dir)); err != nil {
+	problems, err := e.openEditor(cmd.Context(), root, dir, tree)
+	if err != nil {
 		return err
 	}
 	if len(problems) > 0 {
@@ -132,13 +144,33 @@ func (e *editSession) open(cmd *cobra.Command, targets []Target) error {
 	return nil
 }
 
+// openEditor sets e.Editor, unless there are problems. It loads a followed repository as its cluster does.
+func (e *editSession) openEditor(
+	ctx context.Context, root, dir string, tree load.Tree,
+) (problems []object.Problem, err error) {
+	loader := worktree.NewLoader(e.fetcher, dir)
+	finder := commits.ApplicationFinder{Connection: &e.connection, Fetcher: e.fetcher, Submodule: e.submodule}
+	app, err := finder.Find(ctx, tree, dir)
+	if app != nil {
+		tree, err = app.InCluster(ctx, loader)
+	}
+	if err != nil {
+		return nil, err
+	}
+	e.Editor, problems, err = Open(ctx, root, tree, loader)
+	if e.Editor != nil {
+		e.app = app
+	}
+	return problems, err
+}
+
 // find is like Find, but also finds the workload of a Compose service.
 func (e *editSession) find(t Target) (Target, error) {
 	if t.Kind != "" {
 		return e.Find(t)
 	}
 	name, _ := lookup.ParseServiceName(t.Name)
-	s, err := name.FindIn(commits.ObjectsOf(e.objects), t.Namespace)
+	s, err := name.FindIn(commits.ObjectsOf(e.objects), t.Namespace, e.workingProject)
 	if s.Workload == nil && err == nil {
 		s, err = lookup.FindByContainerName(commits.ObjectsOf(e.objects), t.Name, t.Namespace)
 	}

@@ -157,7 +157,7 @@ func (e *Editor) applyUpdates(ctx context.Context, updates []imageUpdate) error 
 			return err
 		}
 		if !e.isDone(u.assignment) {
-			updates[i].err = errors.New(e.explain(u.assignment, reasons))
+			updates[i].err = errors.New(e.explain(u.assignment, nil, reasons))
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
+	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/lint"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
@@ -63,6 +64,7 @@ Exit codes:
 	u.fetcher = worktree.NewFetcher(cmd)
 	u.locker.Fetcher, u.locker.Update = u.fetcher, true
 	u.locker.AddFlags(cmd)
+	commits.AddSubmoduleFlag(cmd, &u.submodule)
 	return cmd
 }
 
@@ -77,6 +79,7 @@ func (u *updateSession) step() fetch.Step {
 }
 
 func (u *updateSession) run(cmd *cobra.Command, names []string) error {
+	u.connection = u.locker.Connection
 	if err := u.open(cmd, nil); err != nil {
 		return err
 	}
@@ -88,7 +91,7 @@ func (u *updateSession) run(cmd *cobra.Command, names []string) error {
 	if err != nil {
 		return err
 	}
-	if len(u.inputs) > 0 && (len(names) == 0 || len(u.locker.Names) > 0) {
+	if u.app == nil && len(u.inputs) > 0 && (len(names) == 0 || len(u.locker.Names) > 0) {
 		lock, err := u.updateInputs(cmd)
 		changed, failures = append(changed, lock...), errors.Join(failures, err)
 	}
@@ -119,7 +122,7 @@ func (u *updateSession) selectNames(names []string) ([]imageUpdate, error) {
 		isNamed := func(in remote.Input) bool {
 			return remote.Ref{URL: in.URL, Name: in.RemoteInput.Name}.HasName(name)
 		}
-		if slices.ContainsFunc(u.inputs, isNamed) {
+		if u.app == nil && slices.ContainsFunc(u.inputs, isNamed) {
 			u.locker.Names = append(u.locker.Names, name)
 		} else if !slices.Contains(known, name) {
 			const text = "%q is neither a remote input, nor an image with a tag, nor what runs one%s"
@@ -136,7 +139,7 @@ func (u *updateSession) updateImages(
 	cmd *cobra.Command, selected []imageUpdate,
 ) (changed []string, failures, err error) {
 	before := u.trackedImages()
-	selected, bases := u.splitBases(cmd, selected)
+	selected, bases := u.splitBases(cmd, u.withoutForeign(cmd, selected))
 	updates := slices.DeleteFunc(slices.Clone(selected), func(update imageUpdate) bool { return !u.isWritten(update) })
 	if inherited := len(selected) - len(updates); inherited > 0 {
 		const text = "Skipped %s whose tag comes from a chart or another input.\n"
@@ -168,6 +171,23 @@ func (u *updateSession) updateImages(
 		fmt.Fprintln(cmd.OutOrStdout(), line)
 	}
 	return slices.Sorted(maps.Keys(files)), u.reportFailures(cmd, all), nil
+}
+
+// withoutForeign reports and omits the images that another of the cluster's repositories chooses.
+func (u *updateSession) withoutForeign(cmd *cobra.Command, all []imageUpdate) (own []imageUpdate) {
+	skipped := map[string]int{} // by advice
+	for _, update := range all {
+		if update.base == nil && u.isForeign(u.declared(update.target).Path) && !u.isWritten(update) {
+			skipped[u.whereToEdit(u.declared(update.target).Path)]++
+		} else {
+			own = append(own, update)
+		}
+	}
+	for _, advice := range slices.Sorted(maps.Keys(skipped)) {
+		const text = "Skipped %s of another repository. %s\n"
+		fmt.Fprintf(cmd.ErrOrStderr(), text, display.Plural(skipped[advice], "image"), advice)
+	}
+	return own
 }
 
 // splitBases separates the updates of Dockerfiles. It reports and omits those that cannot be made.

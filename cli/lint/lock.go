@@ -38,12 +38,12 @@ type Locker struct {
 	Fetcher *fetch.User
 	Check   bool // only print the changes
 
-	connection client.Connection
+	Connection client.Connection
 }
 
 // AddFlags adds the flags that find the cluster and its key.
 func (l *Locker) AddFlags(cmd *cobra.Command) {
-	l.connection.AddFlags(cmd)
+	l.Connection.AddFlags(cmd)
 	secrets.AddKeyFileFlag(cmd)
 }
 
@@ -178,7 +178,7 @@ func (l *Locker) Run(cmd *cobra.Command, dir string) (hasChanged bool, err error
 	}
 	noCluster := errors.New("--offline is set")
 	if _, subdir := tree.Whole(); !l.Fetcher.Offline {
-		l.Running, noCluster = runningInputs(ctx, &l.connection, subdir)
+		l.Running, noCluster = runningInputs(ctx, &l.Connection, subdir)
 	}
 	if noCluster != nil && !l.Fetcher.Offline && cmd.Flags().Changed("kubeconfig") {
 		return false, fmt.Errorf("find the versions that run: %w", noCluster)

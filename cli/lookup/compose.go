@@ -54,7 +54,9 @@ func (s composeService) Arg() string {
 
 // FindIn returns the service among some objects. A namespace other than "default" limits the search, unless the name
 // has a project. If several projects have the service, that of the working directory counts.
-func (n serviceName) FindIn(objects []object.Object, namespace string) (found composeService, err error) {
+func (n serviceName) FindIn(
+	objects []object.Object, namespace string, workingProject func() string,
+) (found composeService, err error) {
 	var names, projects []string
 	for _, obj := range objects {
 		container := composeview.ContainerOf(obj, n.Service)
@@ -71,8 +73,8 @@ func (n serviceName) FindIn(objects []object.Object, namespace string) (found co
 		}
 	}
 	if len(names) > 1 {
-		if working := WorkingProject(); n.project == "" && slices.Contains(projects, working) {
-			return serviceName{working, n.Service}.FindIn(objects, namespace)
+		if working := workingProject(); n.project == "" && slices.Contains(projects, working) {
+			return serviceName{working, n.Service}.FindIn(objects, namespace, workingProject)
 		}
 		const text = "several projects have a service %s: specify %s"
 		return composeService{}, fmt.Errorf(text, n.Service, strings.Join(names, " or "))
@@ -89,7 +91,9 @@ func fullName(project, service, namespace string) string {
 }
 
 // FindVolumeOrProject returns the claim that VOLUME or PROJECT/VOLUME names, the Namespace of PROJECT, or nil.
-func FindVolumeOrProject(objects []object.Object, arg string) (found object.Object, err error) {
+func FindVolumeOrProject(
+	objects []object.Object, arg string, workingProject func() string,
+) (found object.Object, err error) {
 	var names []string
 	for _, obj := range objects {
 		part := composeview.PartOf(obj)
@@ -103,8 +107,8 @@ func FindVolumeOrProject(objects []object.Object, arg string) (found object.Obje
 		}
 	}
 	if len(names) > 1 {
-		if working := WorkingProject() + "/" + arg; slices.Contains(names, working) {
-			return FindVolumeOrProject(objects, working)
+		if working := workingProject() + "/" + arg; slices.Contains(names, working) {
+			return FindVolumeOrProject(objects, working, workingProject)
 		}
 		return nil, fmt.Errorf("several projects have a volume %s: specify %s", arg, strings.Join(names, " or "))
 	}
@@ -141,7 +145,7 @@ func OneService(ctx context.Context, c *client.Client, arg string) (composeServi
 	if err != nil && !client.IsForbidden(err) {
 		return composeService{}, err
 	}
-	found, err := name.FindIn(workloads, c.Namespace)
+	found, err := name.FindIn(workloads, c.Namespace, WorkingProjectIn(ctx, c))
 	if found.Workload == nil && err == nil {
 		found, err = serviceByContainerName(ctx, c, arg, workloads)
 		isInProject := func(w object.Object) bool { return w.GetLabels()[object.ComposeProjectLabel] == arg }
@@ -211,7 +215,7 @@ func Volume(ctx context.Context, c *client.Client, arg string) (object.Object, e
 	if err != nil {
 		return nil, client.FirstUnexpected(err)
 	}
-	return FindVolumeOrProject(claims, arg)
+	return FindVolumeOrProject(claims, arg, WorkingProjectIn(ctx, c))
 }
 
 // StoppedService returns the name of the Compose service that arg names, unless that has a Pod at all times. It makes

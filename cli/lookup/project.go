@@ -15,6 +15,7 @@ import (
 	sigsyaml "sigs.k8s.io/yaml"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
@@ -32,8 +33,10 @@ func DefaultProject(ctx context.Context, c *client.Client) (string, error) {
 		namespaces[w.GetLabels()[object.ComposeProjectLabel]] = w.GetNamespace()
 	}
 	names := slices.Sorted(maps.Keys(namespaces))
-	if working := WorkingProject(); namespaces[working] != "" {
-		names = []string{working}
+	if len(names) > 1 {
+		if working := WorkingProjectIn(ctx, c)(); namespaces[working] != "" {
+			names = []string{working}
+		}
 	}
 	switch len(names) {
 	case 0:
@@ -67,6 +70,21 @@ func WorkingProject() string {
 		}
 	}
 	return ""
+}
+
+// WorkingProjectIn returns a function like WorkingProject that also knows the repositories which a cluster follows.
+// Their projects are named by the cluster, and not by their files.
+func WorkingProjectIn(ctx context.Context, c *client.Client) func() string {
+	return func() string {
+		cluster, _ := client.Cluster(client.WithOptionalReads(ctx), c, nil) // without it, the files decide
+		switch names := worktree.SubmodulesOf(".", &cluster.Status); len(names) {
+		case 0:
+			return WorkingProject()
+		case 1:
+			return names[0]
+		}
+		return ""
+	}
 }
 
 // workingDirs returns the working directory and those above it, up to the root of its repository.

@@ -25,6 +25,9 @@ func (in *initializer) readProjects(ctx context.Context) error {
 	}
 	in.projects, in.envFiles = nil, envFiles{}
 	scope := &source.Scope{Repository: files, Cluster: in.cluster().Spec}
+	for _, dir := range scope.Cluster.Follow {
+		scope.Followed = append(scope.Followed, path.Join(files.Subdir(), dir))
+	}
 	for _, v := range in.set.Survey.Applications {
 		if !v.IsProject() || v.Skipped != nil {
 			continue

@@ -6,6 +6,7 @@ import (
 	"github.com/go-git/go-git/v5"
 	"github.com/go-git/go-git/v5/plumbing"
 
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/remote"
@@ -51,4 +52,25 @@ func (t *commitSubtree) Worktree(name string) load.Tree {
 		return nil
 	}
 	return &commitSubtree{commit: next}
+}
+
+// SubmodulesOf returns the followed submodules that the clone in dir may stand for. Of several, it prefers the one of
+// the current branch. It returns none in a clone of the cluster's repository.
+func SubmodulesOf(dir string, status *object.ClusterStatus) (names []string) {
+	clone, err := OpenClone(dir)
+	if err != nil {
+		return nil
+	}
+	branch := CurrentBranch(dir)
+	isOwn := HasAddress(clone.Repository, status.Repo)
+	for _, f := range status.Followed {
+		switch {
+		case !HasAddress(clone.Repository, f.Repo) && !HasCommit(clone.Repository, f.Head):
+		case f.Branch == branch:
+			return []string{f.Name}
+		case !isOwn:
+			names = append(names, f.Name)
+		}
+	}
+	return names
 }

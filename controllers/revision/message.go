@@ -35,8 +35,12 @@ func (c *collector) message(v verdict.Verdict) string {
 		message += " (not rolled back: " + why + ")"
 	}
 	if lines := c.restoreLines(); len(lines) > 0 {
+		where := ""
+		if c.rev.Spec.Submodule != "" {
+			where = " in the cluster's repository"
+		}
 		message += "; only if the update has damaged your data, revert and commit " + display.FirstFew(lines) +
-			", which loses all later writes"
+			where + ", which loses all later writes"
 	}
 	return message
 }

@@ -68,6 +68,11 @@ type teamCluster struct {
 // onTeamCluster runs a test once the first commit is no longer observed. The project is on node n1.
 func onTeamCluster(t *testing.T, compose string, test func(*testing.T, *teamCluster)) {
 	t.Parallel()
+	aloneOnTeamCluster(t, compose, test)
+}
+
+// aloneOnTeamCluster is like onTeamCluster, for a test that changes the working directory.
+func aloneOnTeamCluster(t *testing.T, compose string, test func(*testing.T, *teamCluster)) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := &teamCluster{builtCluster: &builtCluster{git: newLifeRepo(t)}, faults: map[string]fault{}}
 		c.lifeCluster = newLifeCluster(t, c.git.dir, newLifeKey(t))

@@ -31,7 +31,12 @@ type followedApp struct {
 
 // onFollowingCluster runs a test once the cluster follows two applications, beside its own project.
 func onFollowingCluster(t *testing.T, test func(t *testing.T, c *teamCluster, blog, wiki *followedApp)) {
-	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
+	t.Parallel()
+	aloneOnFollowingCluster(t, test)
+}
+
+func aloneOnFollowingCluster(t *testing.T, test func(t *testing.T, c *teamCluster, blog, wiki *followedApp)) {
+	aloneOnTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
 		c.nodes["n1"].engine.Behave(func(cfg runtime.ContainerConfig) runtimetest.Behaviour {
 			if cfg.Container.Name == "job" {
 				return behaviourOf(cfg)
@@ -124,7 +129,7 @@ func TestP15BrokenBuildRollsBackOnlyItsOwnRepository(t *testing.T) {
 		broken := blog.release("sleep 60; exit 1")
 		other := wiki.release("echo compiled")
 		c.release(noFault)
-		c.expectOutput("wait --timeout 5s --commit "+other, "waiting for blog")
+		c.expectOutput("wait --timeout 5s --commit "+other, "waiting for blog", "revert it")
 		c.expectOutput("wait --commit "+broken, "It was rolled back: "+good[:7])
 		wiki.awaitPhase(object.RevisionConverged)
 		c.awaitPhase(object.RevisionConverged)
@@ -189,6 +194,8 @@ func TestP16RefusedHeadMovesWithOrAfterTheClustersCommit(t *testing.T) {
 		c.files["variables.env"] = []byte("A=1\n")
 		c.edit("mainstay.yaml", "follow:", "compose: [{files: [blog/compose.yaml], envFile: variables.env}], follow:")
 		c.commit("set A")
+		c.expectOutput("wait --commit "+c.git.head.String(), "✓")
+		c.expectOutput("wait --commit "+needsVariable, "✓ blog")
 		blog.wantRunning(needsVariable)
 
 		blog.files["prod.yaml"] = blog.files["compose.yaml"]
@@ -216,9 +223,10 @@ func TestP13FollowedRepositoryCannotActOnData(t *testing.T) {
 			t.Error("it has restored another project's volume")
 		}
 		c.expectOutput("status", "commit it in the cluster's")
+		c.expectOutput("wait --commit "+blog.head.String(), "has no effect", "commit it in the cluster's")
 
 		c.commit("restore\n\nRestore-Volume: shop/data@" + backup)
-		c.expectOutput("wait --commit "+c.git.head.String(), "restored", "✓")
+		c.expectOutput("wait --commit "+c.git.head.String(), "restored", "in the cluster's repository", "✓")
 	})
 }
 
@@ -262,5 +270,21 @@ func TestP18RebuildTakesTheHeadsOfFollowedRepositories(t *testing.T) {
 		c.awaitPhase(object.RevisionRejected)
 		blog.wantRunning(blog.pushProject("", ""))
 		c.awaitPhase(object.RevisionConverged)
+	})
+}
+
+func TestWaitOutlastsARejectionWhoseCheckWasRerun(t *testing.T) {
+	onCheckedCluster(t, func(t *testing.T, c *teamCluster) {
+		commit := c.pushChecked("flaky", object.CheckFailed)
+		time.AfterFunc(10*time.Second, func() { c.ci.Set(commit, object.CheckPassed) }) // as with a slow poll
+		c.expectOutput("wait --commit "+commit, "✓")
+	})
+}
+
+func TestSupersededCommitNamesItsSuccessorByItsHash(t *testing.T) {
+	onFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, _ *followedApp) {
+		slow, next := blog.release("sleep 600"), blog.release("echo compiled")
+		blog.wantRunning(next)
+		servertest.ExpectTexts(t, "the commit status", c.commitStatus(slow), "by "+next[:12]+" before")
 	})
 }
