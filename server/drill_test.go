@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/cgi"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -126,4 +128,31 @@ func TestP13DrillAndRealClusterShareNoDataDirectory(t *testing.T) {
 	expectError(Run(t.Context(), cfg), "belongs to a recovery drill")
 	must(t, Cleanup(t.Context(), cfg))
 	must(t, os.Remove(cfg.DataDir)) // it is empty
+}
+
+func TestDrillReadsPrivateRepositoriesFromTheirHost(t *testing.T) {
+	t.Parallel()
+	app := newFixture(t, map[string]string{"compose.yaml": "services: {web: {image: hello:1.0, restart: always}}\n"})
+	s := newFixture(t, map[string]string{
+		"mainstay.yaml": "{apiVersion: mainstay.dev/v1alpha1, kind: Cluster, metadata: {name: a}, " +
+			"spec: {follow: [app]}}",
+		".gitmodules": "[submodule \"app\"]\npath = app\nurl = ./app\n",
+	})
+	must(t, os.Rename(app.repo, filepath.Join(s.repo, "app")))
+	s.commit(t, nil)
+	git, _ := exec.LookPath("git")
+	env := []string{"GIT_PROJECT_ROOT=" + filepath.Dir(s.repo), "GIT_HTTP_EXPORT_ALL=1"}
+	backend := &cgi.Handler{Path: git, Args: []string{"http-backend"}, Env: env}
+	host := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); password != "hunter2" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		backend.ServeHTTP(w, r)
+	}))
+	defer host.Close()
+	token := filepath.Join(t.TempDir(), "token")
+	must(t, os.WriteFile(token, []byte("hunter2"), 0o600))
+	s.configure = func(cfg *Config) { cfg.Git.Repo, cfg.Git.TokenFile = host.URL+"/repo", token }
+	s.expectDrill(t, "The drill passed", "1 of 1")
 }
