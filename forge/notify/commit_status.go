@@ -26,6 +26,16 @@ func CommitStatuses(open forge.Opener) Listener {
 		if err := f.SetStatus(ctx, n.Revision.Spec.Commit, status); err != nil {
 			return err
 		}
+		for _, pin := range n.Brought {
+			// An application that the token cannot reach must not hold up the cluster's own statuses.
+			if host, err := open(pin.Name()); err == nil {
+				_ = host.SetStatus(ctx, pin.Commit, forge.Status{
+					State:   forge.Success,
+					Title:   "rollout complete, with commit " + n.Revision.Name + " of the cluster's repository",
+					Context: forge.StatusContext(n.Cluster, pin.Name()),
+				})
+			}
+		}
 		status.State, status.Link = forge.Stopped, ""
 		status.Title = "superseded by " + nameInRepository(n.Revision) + ", which was pushed with it"
 		for _, commit := range n.SkippedCommits {

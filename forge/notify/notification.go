@@ -22,9 +22,10 @@ type Notification struct {
 	Repo           string           // without credentials
 	Revision       *object.Revision // shared; must not be modified
 	State          forge.State
-	Text           string   // what the commit is waiting for, or how it ended
-	Link           string   // of the check that has failed, or ""
-	SkippedCommits []string // earlier commits of the same push; set only in the first notification
+	Text           string       // what the commit is waiting for, or how it ended
+	Link           string       // of the check that has failed, or ""
+	SkippedCommits []string     // earlier commits of the same push; set only in the first notification
+	Brought        []object.Pin // the commits of submodules that have converged with it, without a revision
 }
 
 // notificationFor returns the current state of a commit. all lists every Revision in the store.
@@ -152,4 +153,18 @@ func sortedRevisions(r state.Reader) []*object.Revision {
 // nameInRepository returns the name of a revision without its submodule, so that the Git host links it as a commit.
 func nameInRepository(rev *object.Revision) string {
 	return strings.TrimSuffix(rev.Name, "-"+rev.Spec.Submodule)
+}
+
+// broughtBy returns the commits of followed submodules that a converged revision stands for.
+func broughtBy(rev *object.Revision, all []*object.Revision) (pins []object.Pin) {
+	if rev.Spec.Submodule != "" || rev.Status.Phase != object.RevisionConverged {
+		return nil
+	}
+	isStandIn := func(r *object.Revision) bool { return r.Name == rev.Name }
+	for _, pin := range rev.Spec.Pins {
+		if slices.ContainsFunc(timeline.Of(pin.Name(), all), isStandIn) {
+			pins = append(pins, pin)
+		}
+	}
+	return pins
 }

@@ -96,6 +96,7 @@ func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error
 			next = engine.Sooner(next, wait)
 			continue
 		}
+		notification.Brought = broughtBy(rev, all)
 		err := n.Notify(ctx, notification)
 		if concernsOneCommit(err) {
 			n.attempts[rev.Name] = previous.afterRejection(time.Now())

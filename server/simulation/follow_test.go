@@ -206,6 +206,7 @@ func TestP16RefusedHeadMovesWithOrAfterTheClustersCommit(t *testing.T) {
 		c.files["blog"] = []byte(gitlink + renamed)
 		c.commit("rename")
 		blog.wantRunning(renamed)
+		servertest.ExpectTexts(t, "the commit status", c.commitStatus(renamed), "success", "mainstay/lives/blog")
 		c.expectOutput("status", "✓ Converged")
 
 		c.files["blog"] = []byte(gitlink + needsVariable) // P18
