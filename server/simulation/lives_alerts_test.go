@@ -66,9 +66,9 @@ func whyUntrue(s *server.InProcess, alert receiver.PayloadAlert) string {
 			continue
 		}
 		node, isNode := state.Get[*corev1.Node](s.Store.View(), state.Key{Name: f.Root.Name})
-		// A container that keeps crashing may be back before its last crash is reported.
+		// A container that keeps failing may be back before its last failure is reported.
 		recoveredAt := checks.RecoveredAt(f)
-		hasJustFailedAgain := f.Reason == "Crashing" && time.Since(recoveredAt) < 2*time.Second
+		hasJustFailedAgain := time.Since(recoveredAt) < 2*time.Second
 		switch {
 		case !recoveredAt.IsZero() && !hasJustFailedAgain:
 			return "the problem is over"
