@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -46,10 +47,16 @@ func previewSources(r state.Reader, namespace string) []*object.Source {
 	return sources
 }
 
-// ComputePreview is Compute for the namespace of one preview. Without objects, the plan removes the preview.
+// ComputePreview is Compute for the namespace of one preview.
 func ComputePreview(namespace string, desired []Desired, rules Rules, r state.Reader) (Plan, []object.Problem) {
 	c := &planner{rules: rules, reader: r, desired: desired, plan: Plan{preview: namespace}}
 	return c.compute()
+}
+
+// RemovePreview deletes all that a preview has declared.
+func RemovePreview(tx *state.Txn, namespace string, rules Rules, now time.Time) {
+	removal, _ := ComputePreview(namespace, nil, rules, tx) // only desired objects have problems
+	Apply(tx, removal, Commit{}, now)
 }
 
 // prunable yields the declarations that the plan deletes unless they are desired, and counts them.

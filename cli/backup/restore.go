@@ -66,10 +66,7 @@ The command exits with 1 if there is no such backup.`,
 				return err
 			}
 		}
-		cluster, err := client.Cluster(cmd.Context(), c, nil)
-		if err != nil {
-			return err
-		}
+		cluster, _ := client.Cluster(client.WithOptionalReads(cmd.Context()), c, nil) // the user may not see it
 		return format.Write(cmd.OutOrStdout(), restores, func(w io.Writer) error {
 			return printRestores(w, restores, &cluster.Status)
 		})

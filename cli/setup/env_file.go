@@ -13,6 +13,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -138,7 +139,7 @@ func (in *initializer) addEnvFileEntries(ctx context.Context) error {
 
 // createEnvFiles creates each envFile that mainstay.yaml names and that does not exist.
 func (in *initializer) createEnvFiles(ctx context.Context, w *secrets.Workspace) (createdAny bool, err error) {
-	for _, p := range in.projects {
+	for _, p := range in.environments() {
 		file := filepath.Join(in.dir, p.entry.EnvFile)
 		if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) || !filepath.IsLocal(p.entry.EnvFile) {
 			continue
@@ -157,6 +158,18 @@ func (in *initializer) createEnvFiles(ctx context.Context, w *secrets.Workspace)
 		}
 	}
 	return createdAny, nil
+}
+
+// environments returns the projects, and the one that has previews once more, with the previews' envFile.
+func (in *initializer) environments() []deployedProject {
+	all, previews := slices.Clone(in.projects), in.cluster().Spec.Previews
+	for _, p := range in.projects {
+		if previews != nil && composeview.ObjectName(p.Name) == previews.Project {
+			p.entry.EnvFile = previews.EnvFile
+			all = append(all, p)
+		}
+	}
+	return all
 }
 
 // describeEnvFile adds a step for what the list of empty variables does not show.

@@ -17,7 +17,7 @@ var flagGroups = []struct{ title, patterns string }{
 	{"Cluster", "server join token non-voter name listen advertise data-dir key-file node-provider dns01-*"},
 	{"Node", "node-* docker-host registry-config no-packet-capture"},
 	{"Maintenance", "install drill cleanup delete-volumes"},
-	{"Notification", "forge-* webhooks ui-url"},
+	{"Notification", "forge-* allow-previews webhooks ui-url"},
 	{"Policy", "pod-security* policies *-hosts"},
 	{"Sign-in", "oidc-issuer-url oidc-*"},
 	{"Resource", "*-reserved eviction-* image-gc-* minimum-image-* pod-max-* deleted-pod-*"},

@@ -10,12 +10,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/controllers/revision"
 	"github.com/mainstay-cluster/mainstay/forge/rest"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/verdict"
 )
 
@@ -24,6 +26,9 @@ const (
 	failureDelay = 15 * time.Second
 	// repairTime is how long a commit may take to end a problem that is older.
 	repairTime = 2 * time.Minute
+	// A container keeps crashing from maxRestarts on, until it has run for stableTime.
+	maxRestarts = 3
+	stableTime  = time.Minute
 
 	maxLogLines   = 20
 	maxLogLineLen = 200
@@ -63,6 +68,9 @@ func phaseOf(r state.Reader, checks *health.Checks, p *object.Preview, now time.
 		}
 		phase = object.PreviewStarting
 	}
+	if name := crashingService(r, p, phase == object.PreviewRunning, now); name != "" {
+		return object.PreviewFailed, "service " + name + " keeps crashing"
+	}
 	report := checks.ReportWithPreviews(func(ref health.Ref) bool { return ref.Namespace == p.Namespace })
 	for _, f := range report.Findings {
 		if f.Advisory || f.State == health.Suspended {
@@ -75,6 +83,24 @@ func phaseOf(r state.Reader, checks *health.Checks, p *object.Preview, now time.
 		phase = object.PreviewStarting
 	}
 	return phase, ""
+}
+
+// crashingService returns a service that keeps crashing, even if it is Ready between its crashes, or "". During a
+// rollout, the Pods of earlier commits do not count.
+func crashingService(r state.Reader, p *object.Preview, isRolledOut bool, now time.Time) string {
+	for pod := range state.List[*corev1.Pod](r, p.Namespace) {
+		if !podcontrol.Active(pod) || !isRolledOut && pod.CreationTimestamp.Before(&p.Deployed.At) {
+			continue
+		}
+		for _, status := range pod.Status.ContainerStatuses {
+			running := status.State.Running
+			isStable := running != nil && now.Sub(running.StartedAt.Time) > stableTime
+			if status.RestartCount >= maxRestarts && !isStable {
+				return status.Name
+			}
+		}
+	}
+	return ""
 }
 
 func failedBuild(r state.Reader, p *object.Preview) *object.Build {
@@ -125,10 +151,11 @@ func withoutSecrets(r state.Reader, namespace, text string) string {
 			}
 		}
 	}
+	host := namespace + "." + tables.Cluster(r).Spec.Previews.WithDefaults().Domain
 	slices.SortFunc(values, func(a, b string) int { return len(b) - len(a) })
 	for _, value := range values {
-		if len(value) >= minSecretLen {
-			text = strings.ReplaceAll(text, value, "***")
+		if len(value) >= minSecretLen && !strings.Contains(host, value) {
+			text = strings.ReplaceAll(text, value, redact.Hidden)
 		}
 	}
 	return redact.Passwords(text)

@@ -66,8 +66,7 @@ func (r *runner) track(ctx context.Context, want wanted) error {
 		for i := range all {
 			switch p := &all[i]; {
 			case isOver(p) && p.Deployed != nil:
-				removal, _ := plan.ComputePreview(p.Namespace, nil, gitsync.PlanRules, tx) // only objects have problems
-				plan.Apply(tx, removal, plan.Commit{}, now)
+				plan.RemovePreview(tx, p.Namespace, gitsync.PlanRules, now)
 				p.Deployed = nil
 			case p.Deployed == nil && isEmpty(tx, p.Namespace):
 				p.Instance = ""

@@ -78,7 +78,8 @@ func previewLines(p *object.Preview, log []string) []string {
 		lines = append(lines, "- the preview stays at commit "+codeSpan(shortHash(p.Deployed.Commit)))
 	}
 	for i := range log {
-		log[i] = display.OneLine(log[i])
+		text := strings.TrimLeft(log[i], " ")
+		log[i] = strings.TrimSuffix(log[i], text) + display.OneLine(text)
 	}
 	if len(log) > 0 {
 		lines = append(lines, "", codeBlock("", "text", log))

@@ -54,7 +54,8 @@ func hasPreviewLabel(obj object.Object) bool {
 }
 
 func noteMissingProject(c *manifest.Compilation, field, name string) {
-	if name != "" && !c.IsDeclared(decode.Identity{Kind: "Namespace", Name: name}) {
+	id := decode.Identity{Kind: "Namespace", Name: name}
+	if name != "" && !c.IsDeclared(id) && !c.Unparsed.MayDeclare(id.Kind, name) {
 		c.Note(c.Cluster.FieldProblem(object.CodeUndeclaredReference, field, "names no project that is deployed"))
 	}
 }

@@ -66,6 +66,7 @@ func TestP11PreviewSharesNothingWithProduction(t *testing.T) {
 		{site + "\nx-mainstay: {env_file: [preview.env]}", "password:sesame", ""},
 		{router + "'Host(`Shop.com`) || PathPrefix(`/pay`)'}", `"match":"` + host + ` \u0026\u0026 (`, "hop.com"},
 		{router + "'HostRegexp(`.+`)'}", `"match":"` + host, ""},
+		{"x-mainstay: {host: '${UNSET:-}', port: 80}", host, ""},
 		{"ports: ['80:8000']", host, "hostPort"},
 		{"ports: ['127.0.0.1:81:80']", `"containerPort":80`, "Host("},
 		{"command: [serve, $PREVIEW_URL]", `["serve","https://shop-pr-7.example.org"]`, ""},

@@ -7,6 +7,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
+	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -14,8 +15,16 @@ import (
 
 // blockedByJob says why a Job blocks a rollout that has otherwise converged, or returns "". Simulated Jobs succeed, so
 // the blocking Job has either failed in the real cluster or cannot start.
-func blockedByJob(r state.Reader) string {
+// A followed repository counts only if the commit changes it.
+func blockedByJob(r state.Reader, changes []plan.ObjectChange) string {
+	isOthers := func(namespace string) bool {
+		isChanged := func(c plan.ObjectChange) bool { return c.Namespace == namespace }
+		return tables.ActiveRevision(r).Spec.Pin(namespace).Commit != "" && !slices.ContainsFunc(changes, isChanged)
+	}
 	for result := range state.List[*object.JobResult](r, "") {
+		if isOthers(result.Namespace) {
+			continue
+		}
 		job := state.Key{Namespace: result.Namespace, Name: result.Spec.Job}
 		if source := tables.JobSource(r, job); !result.Succeeded() && source != nil && source.Run() == result.Spec.Run {
 			const format = "Job %s has failed, so this commit would fail too: " +
@@ -25,7 +34,7 @@ func blockedByJob(r state.Reader) string {
 	}
 	for _, kind := range object.Workloads() {
 		for workload := range state.ListKind(r, kind, "") {
-			if !kind.Workload.Rollout(workload).Held {
+			if !kind.Workload.Rollout(workload).Held || isOthers(workload.GetNamespace()) {
 				continue
 			}
 			if why := podcontrol.HeldReason(r, workload); why != "" {

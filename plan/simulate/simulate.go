@@ -150,6 +150,15 @@ func runOnFork(
 	return err
 }
 
+// removePreviews keeps previews out of the report. They fail no commit, and give way to its Pods.
+func (f *fork) removePreviews(ctx context.Context) error {
+	return f.store.Mutate(ctx, func(tx *state.Txn) {
+		for namespace := range tables.PreviewNamespaces(tx) {
+			plan.RemovePreview(tx, namespace, f.Rules, f.now)
+		}
+	})
+}
+
 // memoryLog is a log that applies every entry immediately and keeps nothing. Only the committer calls it.
 type memoryLog struct {
 	store *state.Store
@@ -166,6 +175,9 @@ func (m *memoryLog) Append(_ context.Context, entry []byte) ([]error, error) {
 // already in progress is not caused by the plan.
 func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit Commit, report *effect.Report) error {
 	real := f.store.View()
+	if err := f.removePreviews(ctx); err != nil {
+		return err
+	}
 	// A rollout with very many steps may not finish here. The second call of converge then reports that rollout as
 	// unfinished.
 	if err := f.convergeWithMachines(ctx); err != nil && !errors.Is(err, errNotConverged) {
@@ -190,7 +202,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	report.Pods = comparePods(before, after)
 	f.markGaps(report.Pods.Workloads, after)
 	markWaiting(report.Pods.Workloads, activated)
-	report.Pods.Unfinished = cmp.Or(unfinished, blockedByJob(after))
+	report.Pods.Unfinished = cmp.Or(unfinished, blockedByJob(after, report.Objects))
 	reportOutages(&report.Pods, before, after)
 	report.HostPaths = leftHostPaths(before, after)
 	reportMachines(&report.Pods, before, after)

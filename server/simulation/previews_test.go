@@ -157,16 +157,19 @@ func TestPreviewFollowsItsPullRequest(t *testing.T) {
 }
 
 func TestBrokenPreviewFailsNoCommit(t *testing.T) {
-	for name, f := range map[string]fault{"build": brokenBuild, "migrate": failedMigration, "web": crashes} {
+	for name, f := range map[string]fault{
+		"build": brokenBuild, "migrate": failedMigration, "web": crashes, "keeps crashing": listensAndCrashes,
+	} {
 		t.Run(name, func(t *testing.T) {
 			withPreviews(t, func(t *testing.T, c *teamCluster) {
 				p, texts := c.newPull(1), []string{"The preview has failed", name}
 				if f == brokenBuild {
 					p.edit("shop/compose.yaml", "command: work", "command: work, env_file: .env")
 					p.edit("shop/Dockerfile", "echo compiled", "echo got only-for-previews; exit 1")
-					texts = append(texts, "got ***")
+					texts = append(texts, "got (hidden)")
 				}
 				p.push(f).expect(object.PreviewFailed, texts...)
+				c.newPull(2).push(noFault).expect(object.PreviewRunning, "### ✅")
 				c.release(noFault)
 				c.awaitPhase(object.RevisionConverged)
 				time.Sleep(5 * time.Minute)

@@ -142,6 +142,9 @@ func (r *routeBuilder) addHosts(s *service) {
 	var matchers []string
 	for _, host := range settings.Host {
 		host = strings.ToLower(host)
+		if host == "" && r.project.Preview != nil { // its variable need not be set, because the host is replaced
+			host = s.name
+		}
 		if len(validation.IsDNS1123Subdomain(host)) > 0 || encrypted.HasPlaceholder(host) {
 			r.refuse(object.CodeInvalidValue, key, "must be a host name in plain text, such as shop.example.com, "+
 				"or a list of them")
