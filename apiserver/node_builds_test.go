@@ -74,7 +74,7 @@ func (s *server) buildStatus() object.BuildStatus {
 }
 
 func writing(data []byte) nodeapi.BuildContextFunc {
-	return func(_ context.Context, w io.Writer, _ *object.Build) error {
+	return func(_ context.Context, w io.Writer, _ string, _ *object.Build) error {
 		_, err := io.Copy(w, io.LimitReader(bytes.NewReader(data), int64(len(data)))) // in small writes
 		return err
 	}
@@ -88,7 +88,7 @@ func TestP11OnlyTheBuilderGetsSecretsAndContext(t *testing.T) {
 	}
 	refused := func(who, agent string, req nodeproto.BuildRequest) {
 		_, detailsErr := s.agent(agent).Build(t.Context(), req)
-		for _, err := range []error{detailsErr, s.agent(agent).BuildContext(t.Context(), req, io.Discard)} {
+		for _, err := range []error{detailsErr, s.agent(agent).BuildContext(t.Context(), req, "", io.Discard)} {
 			if !apierrors.IsNotFound(err) && !apierrors.IsForbidden(err) {
 				t.Errorf("%s got the error %v", who, err)
 			}
@@ -111,9 +111,9 @@ func TestBuildContextContinuesOnAnotherServer(t *testing.T) {
 	want := make([]byte, 3*nodeproto.ContextChunkBytes+17)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(want)
 	var reads atomic.Int32
-	write := func(ctx context.Context, w io.Writer, b *object.Build) error {
+	write := func(ctx context.Context, w io.Writer, _ string, b *object.Build) error {
 		reads.Add(1)
-		return writing(want)(ctx, w, b)
+		return writing(want)(ctx, w, "", b)
 	}
 	current, next := serveBuild(t, write), serveBuild(t, write)
 	client := nodeproto.NewWithTransport(agentFunc(func(r *http.Request) (*http.Response, error) {
@@ -121,7 +121,7 @@ func TestBuildContextContinuesOnAnotherServer(t *testing.T) {
 		return bearer{"n1", current.http.Client().Transport}.RoundTrip(r)
 	}), "leader")
 	var got bytes.Buffer
-	err := client.BuildContext(t.Context(), onBuilder, writerFunc(func(chunk []byte) (int, error) {
+	err := client.BuildContext(t.Context(), onBuilder, "", writerFunc(func(chunk []byte) (int, error) {
 		if got.Len() > 0 {
 			current = next
 		}
@@ -137,13 +137,13 @@ func TestUnreadableBuildContextNeverEndsWell(t *testing.T) {
 		api := apiserver.New(apiserver.Config{
 			Store: statetest.New(t, buildCluster(buildNode("n1"), runningBuild())...),
 			Log:   slog.New(slog.DiscardHandler),
-			BuildContext: func(_ context.Context, w io.Writer, _ *object.Build) error {
+			BuildContext: func(_ context.Context, w io.Writer, _ string, _ *object.Build) error {
 				_, _ = w.Write([]byte("half"))
 				return errors.New("the files differ")
 			},
 		})
 		client := nodeproto.NewWithTransport(inProcess{api, "n1"}, "leader")
-		err := client.BuildContext(t.Context(), onBuilder, io.Discard)
+		err := client.BuildContext(t.Context(), onBuilder, "", io.Discard)
 		if !apierrors.IsBadRequest(err) || !strings.Contains(err.Error(), "the files differ") {
 			t.Errorf("the error is %v", err)
 		}

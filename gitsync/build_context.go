@@ -15,9 +15,11 @@ import (
 )
 
 // WriteBuildContext writes the tar of a Build's context from the Build's commit. It may run beside Follow.
-func WriteBuildContext(ctx context.Context, c Config, view state.Reader, w io.Writer, b *object.Build) error {
+func WriteBuildContext(
+	ctx context.Context, c Config, view state.Reader, w io.Writer, since string, b *object.Build,
+) error {
 	if p := tables.PreviewIn(view, b.Namespace); p != nil {
-		return c.writePreviewContext(ctx, view, w, b, p)
+		return c.writePreviewContext(ctx, view, w, since, b, p)
 	}
 	spec := &tables.ActiveRevision(view).Spec
 	for rev := range state.List[*object.Revision](view, "") {
@@ -29,7 +31,7 @@ func WriteBuildContext(ctx context.Context, c Config, view state.Reader, w io.Wr
 		spec = &object.RevisionSpec{Commit: b.Spec.Commit}
 	}
 	return c.withTree(ctx, view, spec, func(loader *load.Loader, tree load.Tree) error {
-		return loader.WriteBuildContext(ctx, w, tree, &b.Spec.Inputs)
+		return loader.WriteBuildContext(ctx, w, since, tree, &b.Spec.Inputs)
 	})
 }
 

@@ -41,7 +41,7 @@ func (c *cluster) buildOf(commit string) *object.Build {
 func sourceIn(t *testing.T, config gitsync.Config, view state.Reader, b *object.Build) string {
 	t.Helper()
 	var archive bytes.Buffer
-	must(t, gitsync.WriteBuildContext(t.Context(), config, view, &archive, b))
+	must(t, gitsync.WriteBuildContext(t.Context(), config, view, &archive, "", b))
 	for files := tar.NewReader(&archive); ; {
 		header, err := files.Next()
 		must(t, err)
@@ -101,7 +101,7 @@ func TestBuildContextIsStreamed(t *testing.T) {
 				work.push("main")
 				bare.git("repack", "-a", "-d", "-f", "-q")
 				b := c.buildOf(commit)
-				must(t, gitsync.WriteBuildContext(t.Context(), config, c.store.View(), io.Discard, b))
+				must(t, gitsync.WriteBuildContext(t.Context(), config, c.store.View(), io.Discard, "", b))
 				runtime.ReadMemStats(&after)
 				if allocated := after.TotalAlloc - before.TotalAlloc; allocated > size*3/4 {
 					t.Errorf("a file of %d bytes took %d", len(version), allocated)

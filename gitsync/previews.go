@@ -31,7 +31,7 @@ func (c Config) ForPreviews(view state.Reader, submodule string) Config {
 
 // writePreviewContext is WriteBuildContext for a preview. No repository has its merge, so that is repeated.
 func (c Config) writePreviewContext(
-	ctx context.Context, view state.Reader, w io.Writer, b *object.Build, p *object.Preview,
+	ctx context.Context, view state.Reader, w io.Writer, since string, b *object.Build, p *object.Preview,
 ) error {
 	if p.Deployed == nil {
 		return errors.New("the preview has been removed")
@@ -56,7 +56,7 @@ func (c Config) writePreviewContext(
 		return err
 	}
 	loader := cmp.Or(c.Loader, &load.Loader{})
-	return loader.WriteBuildContext(ctx, w, preview.BuildTree(p.Namespace, tree), &b.Spec.Inputs)
+	return loader.WriteBuildContext(ctx, w, since, preview.BuildTree(p.Namespace, tree), &b.Spec.Inputs)
 }
 
 // fetchPull returns a temporary copy with the histories of the Config's branch and of a pull request.

@@ -110,8 +110,8 @@ func (b *buildCluster) buildOnPeer() string {
 	digest, err := b.peerEngine.Build(b.t.Context(), runtime.BuildConfig{
 		Image:      builtImage,
 		Dockerfile: "Dockerfile",
-		Context: func(ctx context.Context, w io.Writer) error {
-			return b.BuildContext(ctx, nodeproto.BuildRequest{}, w)
+		Context: func(ctx context.Context, since string, w io.Writer) error {
+			return b.BuildContext(ctx, nodeproto.BuildRequest{}, since, w)
 		},
 	})
 	if err != nil {
@@ -151,7 +151,7 @@ func (b *buildCluster) Build(context.Context, nodeproto.BuildRequest) (nodeproto
 	return nodeproto.BuildResponse{Spec: spec, Secrets: map[string][]byte{"token": []byte(buildSecret)}}, b.reach()
 }
 
-func (b *buildCluster) BuildContext(_ context.Context, _ nodeproto.BuildRequest, w io.Writer) error {
+func (b *buildCluster) BuildContext(_ context.Context, _ nodeproto.BuildRequest, _ string, w io.Writer) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	out := tar.NewWriter(w)

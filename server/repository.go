@@ -42,8 +42,8 @@ func (s *server) gitHost(toPeers http.RoundTripper) *githost.Host {
 	})
 }
 
-func (s *server) writeBuildContext(ctx context.Context, w io.Writer, b *object.Build) error {
-	return gitsync.WriteBuildContext(ctx, s.cfg.Git, s.store.View(), w, b)
+func (s *server) writeBuildContext(ctx context.Context, w io.Writer, since string, b *object.Build) error {
+	return gitsync.WriteBuildContext(ctx, s.cfg.Git, s.store.View(), w, since, b)
 }
 
 func (s *server) loadDisabledService(

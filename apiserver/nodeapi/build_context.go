@@ -18,8 +18,9 @@ import (
 )
 
 // BuildContextFunc writes the tar of a Build's context. Only the times in its headers may differ between calls and
-// servers: a chunk never ends within a header, so another call can continue it.
-type BuildContextFunc = func(ctx context.Context, w io.Writer, b *object.Build) error
+// servers: a chunk never ends within a header, so another call can continue it. That does not hold with since,
+// so the node then checks the result.
+type BuildContextFunc = func(ctx context.Context, w io.Writer, since string, b *object.Build) error
 
 const (
 	// contextIdleTimeout is how long a stream waits for its node's next request. A later one starts it again.
@@ -44,7 +45,7 @@ func (h *Handler) serveBuildContext(w http.ResponseWriter, r *http.Request, id a
 		return apierrors.NewBadRequest("this server cannot read the repository")
 	}
 	chunk, err := h.contexts.read(r.Context(), req, func(ctx context.Context, w io.Writer) error {
-		return h.BuildContext(ctx, w, b)
+		return h.BuildContext(ctx, w, req.Since, b)
 	})
 	if err != nil {
 		return err
@@ -60,18 +61,26 @@ type contextStreams struct {
 	running sync.WaitGroup
 
 	mu       sync.Mutex
-	byNode   map[string]*contextStream // guarded by mu; a stream is taken out while a request reads it
-	isClosed bool                      // guarded by mu
+	byKey    map[streamKey]*contextStream // guarded by mu; a stream is taken out while a request reads it
+	isClosed bool                         // guarded by mu
+}
+
+// streamKey has the namespace because a node runs one build for each.
+type streamKey struct{ node, namespace string }
+
+func keyOfStream(req nodeproto.BuildContextRequest) streamKey {
+	return streamKey{req.Node, req.Build.Namespace}
 }
 
 // contextStream is one reading of a context. It holds at most two chunks.
 type contextStream struct {
-	build    nodeproto.BuildRef
-	offset   int64       // of the next chunk
-	chunks   chan []byte // closed at the end
-	err      error       // valid once chunks is closed
+	next     nodeproto.BuildContextRequest // the one that continues it
+	chunks   chan []byte                   // closed at the end
+	err      error                         // valid once chunks is closed
 	cancel   context.CancelFunc
 	failures int // of this attempt's earlier streams
+
+	isComplete bool
 }
 
 // read returns the chunk at an offset, which is empty at the end. It calls write unless the node's stream is there.
@@ -82,17 +91,18 @@ func (c *contextStreams) read(
 	if s == nil {
 		return nil, respond.ErrShuttingDown
 	}
-	defer c.put(req.Node, s)
+	defer c.put(keyOfStream(req), s)
 	select {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	case chunk, ok := <-s.chunks:
-		s.offset += int64(len(chunk))
+		s.next.Offset += int64(len(chunk))
 		if ok || s.err == nil {
+			s.isComplete = !ok
 			return chunk, nil
 		}
 	}
-	s.offset = -1 // so that the next request starts again
+	s.next.Offset = -1 // so that the next request starts again
 	s.failures++
 	message := fmt.Sprintf("read the build's context: %v", s.err)
 	if s.failures < maxContextFailures {
@@ -110,16 +120,16 @@ func (c *contextStreams) take(
 	if c.isClosed {
 		return nil
 	}
-	old := c.byNode[req.Node]
-	delete(c.byNode, req.Node)
-	if old != nil && old.build == req.Build && old.offset == req.Offset {
+	old := c.byKey[keyOfStream(req)]
+	delete(c.byKey, keyOfStream(req))
+	if old != nil && old.next == req {
 		return old
 	}
-	s := &contextStream{build: req.Build, offset: req.Offset, chunks: make(chan []byte)}
+	s := &contextStream{next: req, chunks: make(chan []byte)}
 	if old != nil {
 		old.cancel()
 	}
-	if old != nil && old.build == req.Build {
+	if old != nil && old.next.Build == req.Build {
 		s.failures = old.failures
 	}
 	ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
@@ -146,17 +156,17 @@ func sendChunk(ctx context.Context, chunks chan<- []byte, chunk []byte) error {
 }
 
 // put keeps a stream for its node's next request.
-func (c *contextStreams) put(node string, s *contextStream) {
+func (c *contextStreams) put(key streamKey, s *contextStream) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.isClosed || c.byNode[node] != nil {
+	if c.isClosed || s.isComplete || c.byKey[key] != nil {
 		s.cancel()
 		return
 	}
-	if c.byNode == nil {
-		c.byNode = map[string]*contextStream{}
+	if c.byKey == nil {
+		c.byKey = map[streamKey]*contextStream{}
 	}
-	c.byNode[node] = s
+	c.byKey[key] = s
 }
 
 // run ends all streams when ctx is done.
@@ -164,7 +174,7 @@ func (c *contextStreams) run(ctx context.Context) error {
 	<-ctx.Done()
 	c.mu.Lock()
 	c.isClosed = true
-	for _, s := range c.byNode {
+	for _, s := range c.byKey {
 		s.cancel()
 	}
 	c.mu.Unlock()

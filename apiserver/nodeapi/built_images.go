@@ -32,7 +32,7 @@ func buildWorkOf(view state.Reader, node *corev1.Node) (work nodeproto.BuildWork
 		return work
 	}
 	for b := range state.ListBy(view, tables.UnfinishedBuilds, node.Name) {
-		work.Run = refOfBuild(b)
+		work.Add(refOfBuild(b))
 	}
 	for b := range state.ListBy(view, tables.BuildsByWantedNode, node.Name) {
 		work.Keep = append(work.Keep, b.Spec.Image)

@@ -19,7 +19,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// Controller returns the controller. Its keys are namespaces. It has one worker, so that no node gets two builds.
+// Controller returns the controller. Its keys are namespaces. It has one worker, so that no node gets too much.
 func Controller() engine.Controller { return newController(pass{}) }
 
 // SimulatedController is like Controller, but every build succeeds immediately, and no copy is ever lost.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -15,6 +16,12 @@ import (
 
 // keptCopies is how many nodes keep an image that runs, or that a rollback would need.
 const keptCopies = 2
+
+const (
+	memoryPerBuild      = 1536 << 20
+	maxParallelBuilds   = 4
+	parallelBuildsLevel = 9 // an older server tells a node about only one Build
+)
 
 // canCopy reports whether a node can receive and send built images now.
 func canCopy(node *corev1.Node) bool {
@@ -64,6 +71,7 @@ func (p *pass) chooseBuilder(b *object.Build) (node string, why object.BuildWait
 	if len(nodes) == 0 {
 		return "", object.BuildersBusy
 	}
+	nodes = narrow(nodes, func(node *corev1.Node) bool { return len(p.otherBuildsOn(node, b)) == 0 })
 	if b.Status.Interruptions > 0 {
 		nodes = narrow(nodes, func(node *corev1.Node) bool { return node.Name != b.Spec.Node })
 	}
@@ -94,14 +102,34 @@ func among(nodes []*corev1.Node) func(*corev1.Node) bool {
 	return func(node *corev1.Node) bool { return names[node.Name] }
 }
 
-// isBusy reports whether a node runs another Build that b must wait for.
+// isBusy reports whether b must wait for the Builds that a node runs.
 func (p *pass) isBusy(node *corev1.Node, b *object.Build) bool {
+	others := p.otherBuildsOn(node, b)
+	excludes := func(other *object.Build) bool {
+		return other.Namespace == b.Namespace || runsAlone(other) || runsAlone(b)
+	}
+	return len(others) >= p.buildSlots(node) || slices.ContainsFunc(others, excludes)
+}
+
+// otherBuildsOn returns the Builds that would go on beside b.
+func (p *pass) otherBuildsOn(node *corev1.Node, b *object.Build) (others []*object.Build) {
 	for running := range state.ListBy(p.tx, tables.UnfinishedBuilds, node.Name) {
 		if state.KeyOf(running) != state.KeyOf(b) && !yieldsTo(running, b) {
-			return true
+			others = append(others, running)
 		}
 	}
-	return false
+	return others
+}
+
+// runsAlone is true after an interruption, because a neighbor may have taken the memory.
+func runsAlone(b *object.Build) bool { return b.Status.Interruptions > 0 || object.IsPreview(b) }
+
+// buildSlots returns how many Builds a node may run side by side.
+func (p *pass) buildSlots(node *corev1.Node) int {
+	if !object.HasFeature(node, nodeproto.FeatureParallelBuilds) || tables.Level(p.tx) < parallelBuildsLevel {
+		return 1
+	}
+	return int(min(max(node.Status.Allocatable.Memory().Value()/memoryPerBuild, 1), maxParallelBuilds))
 }
 
 // previousBuilder returns the node that has last built for the same ImageBuild, or "".

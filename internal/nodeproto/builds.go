@@ -41,6 +41,9 @@ const (
 	contextRetryInterval = time.Second
 )
 
+// FeatureParallelBuilds is in a Node's status.declaredFeatures if its agent reads BuildWork.AlsoRun.
+const FeatureParallelBuilds = "ParallelBuilds"
+
 // BuildRef identifies one attempt of a Build.
 type BuildRef struct {
 	Namespace string    `json:"namespace"`
@@ -54,6 +57,8 @@ type BuildWork struct {
 	// Run is the attempt that the node must run, or the zero value. The node cancels any other. An attempt stays here
 	// until its result is stored, so an agent that restarts runs it again.
 	Run BuildRef `json:"run,omitzero"`
+	// AlsoRun has further attempts for a node with FeatureParallelBuilds. Read both with Attempts.
+	AlsoRun []BuildRef `json:"alsoRun,omitempty"`
 	// Keep lists the images that the node must not delete, even if its disk is short. Those that it lacks are also in
 	// PodsResponse.Pull.
 	Keep []string `json:"keep,omitempty"`
@@ -61,9 +66,27 @@ type BuildWork struct {
 	Discard []string `json:"discard,omitempty"`
 }
 
+// Attempts returns all that the node must run.
+func (w BuildWork) Attempts() []BuildRef {
+	if w.Run == (BuildRef{}) {
+		return nil
+	}
+	return append([]BuildRef{w.Run}, w.AlsoRun...)
+}
+
+// Add adds an attempt.
+func (w *BuildWork) Add(attempt BuildRef) {
+	if w.Run == (BuildRef{}) {
+		w.Run = attempt
+	} else {
+		w.AlsoRun = append(w.AlsoRun, attempt)
+	}
+}
+
 // Equal reports whether both ask for the same.
 func (w BuildWork) Equal(other BuildWork) bool {
-	return w.Run == other.Run && slices.Equal(w.Keep, other.Keep) && slices.Equal(w.Discard, other.Discard)
+	return slices.Equal(w.Attempts(), other.Attempts()) &&
+		slices.Equal(w.Keep, other.Keep) && slices.Equal(w.Discard, other.Discard)
 }
 
 // BuildRequest asks for the details of an attempt. The node must be its builder.
@@ -84,6 +107,8 @@ type BuildResponse struct {
 type BuildContextRequest struct {
 	BuildRequest `json:"request"`
 	Offset       int64 `json:"offset"`
+	// Since is the digest of a context that the node has. The tar may then have only the changes: see contexttar.
+	Since string `json:"since,omitempty"`
 }
 
 // BuildReport tells how far an attempt has come. It is a result if it has a Digest or a Failure. It is ignored if the
@@ -125,8 +150,8 @@ func (c *Client) Build(ctx context.Context, r BuildRequest) (BuildResponse, erro
 
 // BuildContext writes the tar of an attempt's context to w, in constant memory. It continues where it was after a
 // change of leader. Its errors are like those of Build.
-func (c *Client) BuildContext(ctx context.Context, r BuildRequest, w io.Writer) error {
-	request := BuildContextRequest{BuildRequest: r}
+func (c *Client) BuildContext(ctx context.Context, r BuildRequest, since string, w io.Writer) error {
+	request := BuildContextRequest{BuildRequest: r, Since: since}
 	for {
 		chunk, err := c.contextChunk(ctx, request)
 		if err != nil || len(chunk) == 0 {

@@ -46,6 +46,7 @@ var goldenMessages = []string{
 	"testdata/messages15.json",
 	"testdata/messages16.json",
 	"testdata/messages17.json",
+	"testdata/messages18.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -96,13 +97,14 @@ func exampleMessages() map[string]any {
 	built := object.BuiltImage("a", "0123")
 	work := BuildWork{Run: attempt, Keep: []string{built}, Discard: []string{object.BuiltImage("a", "4567")}}
 	return map[string]any{
+		"BuildWork":    &BuildWork{attempt, []BuildRef{attempt}, work.Keep, work.Discard},
 		"BuildRequest": &BuildRequest{Node: "n1", Build: attempt},
 		"BuildResponse": &BuildResponse{
 			Spec:        object.BuildSpec{Image: built, Architecture: "amd64", Reason: object.BuildDeclared},
 			Secrets:     map[string][]byte{"token": []byte("text")},
 			PullSecrets: []corev1.Secret{{ObjectMeta: meta}},
 		},
-		"BuildContextRequest": &BuildContextRequest{BuildRequest: BuildRequest{"n1", attempt}, Offset: 512},
+		"BuildContextRequest": &BuildContextRequest{BuildRequest{"n1", attempt}, 512, "89ab"},
 		"BuildReport": &BuildReport{
 			BuildRequest: BuildRequest{"n1", attempt},
 			Steps:        []object.BuildStep{{Name: "RUN make", Done: true, Cached: true}},

@@ -10,18 +10,19 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/internal/contexttar"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/limits"
 )
 
 // The names in an archive whose Dockerfile is not a file of its context.
 const (
-	addedDockerfile = ".mainstay.Dockerfile"
+	addedDockerfile = contexttar.AddedDockerfile
 	contextDir      = "context"
 )
 
 // chooseLayout puts the Dockerfile where no COPY gets it, unless it is one of the files anyway. A directory for the
-// context is the last resort, because the engine then copies the context once more.
+// context is the last resort, because the engine of an older agent then copies the context once more.
 func (s *Selection) chooseLayout(want wanted) {
 	if f, ok := s.fileAt(s.DockerfilePath); ok {
 		s.ArchiveDockerfile = f.name
@@ -35,15 +36,28 @@ func (s *Selection) chooseLayout(want wanted) {
 
 // WriteArchive writes the files as a tar archive, one at a time. They get the time now, as in a fresh clone. With a
 // fixed time, make and cargo would keep stale results in a cache mount, and web servers would repeat their ETags.
-func (s *Selection) WriteArchive(ctx context.Context, w io.Writer, now time.Time) error {
+//
+// since is the digest of a context that the reader has, or "". If that is still known, only the changes are written.
+func (s *Selection) WriteArchive(ctx context.Context, w io.Writer, since string, now time.Time) error {
+	earlier, isKnown := s.cache.sent.Get(since)
+	s.cache.sent.Put(s.Digest, s.files, len(s.files)+1, limits.ContextEntries/2)
 	a := archive{Writer: tar.NewWriter(w), tree: s.repository.Tree(), time: now.Truncate(time.Second)}
-	// The engine recognizes an archive by its first 1024 bytes, which a long name would not fit into.
+	if isKnown {
+		if err := s.writeDeletions(a, since, earlier); err != nil {
+			return fmt.Errorf("archive the deleted files: %w", err)
+		}
+	}
+	// An older agent's engine recognizes an archive by its first 1024 bytes, which a long name would not fit into.
 	for _, dir := range slices.Compact([]string{".", cmp.Or(s.ArchiveDir, ".")}) {
 		if err := a.add(ctx, dir, filetree.Entry{Mode: filetree.ModeDir}, 0); err != nil {
 			return fmt.Errorf("archive the context's directory: %w", err)
 		}
 	}
 	for _, f := range s.files {
+		isAlwaysRead := f.name == s.ArchiveDockerfile || f.name == ignoreFile
+		if _, isSame := f.findIn(earlier); isSame && !isAlwaysRead {
+			continue
+		}
 		e := s.entryOf(f)
 		if err := a.add(ctx, path.Join(s.ArchiveDir, f.name), e, int64(f.blob.size)); err != nil {
 			return fmt.Errorf("archive %s: %w", s.show(e.Path), err)
@@ -55,6 +69,19 @@ func (s *Selection) WriteArchive(ctx context.Context, w io.Writer, now time.Time
 		}
 	}
 	return a.Close()
+}
+
+func (s *Selection) writeDeletions(a archive, since string, earlier []file) error {
+	mark := func(name, key string) error {
+		return a.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: name, PAXRecords: map[string]string{key: since}})
+	}
+	err := mark(".", contexttar.Since)
+	for _, f := range earlier {
+		if exists, _ := f.findIn(s.files); !exists && err == nil {
+			err = mark(path.Join(s.ArchiveDir, f.name), contexttar.Deleted)
+		}
+	}
+	return err
 }
 
 // archive is one that is being written.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-git/go-git/v5/plumbing"
 
+	"github.com/mainstay-cluster/mainstay/internal/contexttar"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/cache"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
@@ -23,6 +24,7 @@ import (
 // use. It is safe for concurrent use.
 type Cache struct {
 	blobs cache.Map[cacheKey, blob] // none is an LFS pointer
+	sent  cache.Map[string, []file] // the contexts of recent archives, by digest
 }
 
 // cacheKey is the beginning of the SHA-256 of an Entry.ID.
@@ -93,27 +95,32 @@ func (s *Selection) stat(ctx context.Context, e filetree.Entry) (filetree.Blob, 
 	return blob, nil
 }
 
-// identity is all that a build can see of a file, apart from its name.
-func (f file) identity() string {
+func (f file) entryType() string {
 	switch {
 	case f.mode == filetree.ModeDir:
-		return "directory"
+		return contexttar.Directory
 	case f.mode == filetree.ModeSymlink:
-		return "link " + f.blob.hash.String()
+		return contexttar.Link
 	case f.executable:
-		return "executable " + f.blob.hash.String()
+		return contexttar.Executable
 	}
-	return "file " + f.blob.hash.String()
+	return contexttar.File
+}
+
+// findIn reports whether some files have one with f's name, and whether a build could tell it from f.
+func (f file) findIn(files []file) (exists, isSame bool) {
+	i, exists := slices.BinarySearchFunc(files, f, func(a, b file) int { return contexttar.Compare(a.name, b.name) })
+	return exists, exists && files[i].blob == f.blob && files[i].entryType() == f.entryType()
 }
 
 // digest does not depend on where the context and the Dockerfile are, so moving them builds nothing (P4).
 func (s *Selection) digest() string {
-	hash := sha256.New()
-	fmt.Fprintf(hash, "%s\x00", filetree.BlobID(s.dockerfile))
-	for _, f := range s.files {
-		fmt.Fprintf(hash, "%s\x00%s\x00", f.name, f.identity())
+	digest := contexttar.NewDigest(filetree.BlobID(s.dockerfile))
+	for i := range s.files {
+		f := &s.files[i]
+		digest.Add(f.name, f.entryType(), f.blob.hash[:])
 	}
-	return hex.EncodeToString(hash.Sum(nil))
+	return digest.String()
 }
 
 // Hash returns the hash of all inputs of a build. It uses the digests in spec.Resolved. A change to this function would
@@ -157,22 +164,12 @@ func ChangedFiles(before, after *Selection) []string {
 
 // filesNotIn returns the paths of the files that another selection lacks, or has with other content.
 func (s *Selection) filesNotIn(other *Selection) (paths []string) {
-	rest := other.files
 	for _, f := range s.files {
-		for len(rest) > 0 && isWalkedBefore(rest[0].name, f.name) {
-			rest = rest[1:]
-		}
-		isSame := len(rest) > 0 && rest[0].name == f.name && rest[0].identity() == f.identity()
-		if !isSame && f.mode != filetree.ModeDir {
+		if _, isSame := f.findIn(other.files); !isSame && f.mode != filetree.ModeDir {
 			paths = append(paths, s.entryOf(f).Path)
 		}
 	}
 	return paths
-}
-
-// isWalkedBefore reports whether a name precedes another one in Selection.files.
-func isWalkedBefore(a, b string) bool {
-	return a != b && slices.Compare(strings.Split(a, "/"), strings.Split(b, "/")) < 0
 }
 
 // Has reports whether a build reads the file at a path in the repository.

@@ -91,7 +91,7 @@ func FuzzSelect(f *testing.F) {
 		if mistake != nil {
 			return
 		}
-		if err := s.WriteArchive(t.Context(), io.Discard, time.Unix(1, 0)); err != nil {
+		if err := s.WriteArchive(t.Context(), io.Discard, "", time.Unix(1, 0)); err != nil {
 			t.Error(err)
 		}
 	})

@@ -47,6 +47,7 @@ type Selection struct {
 	repository *source.Repository
 	dir        string // the context's path in the repository, without links
 	dockerfile []byte
+	cache      *Cache
 	files      []file // each directory before its entries
 }
 
@@ -94,6 +95,7 @@ func Select(
 	ctx context.Context, r *source.Repository, dir string, spec *object.ImageBuildSpec, cache *Cache,
 ) (*Selection, error) {
 	s := &Selection{repository: r.Fork()} // the files of a build are not among the inputs that a plan uploads
+	s.cache = cache
 	root, err := s.find(ctx, contextField, "", dir)
 	if err != nil {
 		return nil, err

@@ -302,7 +302,7 @@ func archiveOf(t *testing.T, s *Selection) (members []string) {
 	t.Helper()
 	var archive bytes.Buffer
 	now := time.Unix(1_700_000_000, 0)
-	if err := s.WriteArchive(t.Context(), &archive, now); err != nil {
+	if err := s.WriteArchive(t.Context(), &archive, "", now); err != nil {
 		t.Fatal(err)
 	}
 	for r := tar.NewReader(&archive); ; {

@@ -185,8 +185,10 @@ func (l *Loader) BuildFiles(
 }
 
 // WriteBuildContext writes the archive of a resolved ImageBuild. It writes nothing unless the tree has the files that
-// the image is named after.
-func (l *Loader) WriteBuildContext(ctx context.Context, w io.Writer, tree Tree, spec *object.ImageBuildSpec) error {
+// the image is named after. since is that of Selection.WriteArchive.
+func (l *Loader) WriteBuildContext(
+	ctx context.Context, w io.Writer, since string, tree Tree, spec *object.ImageBuildSpec,
+) error {
 	files, err := l.BuildFiles(ctx, tree, spec)
 	if err != nil {
 		return fmt.Errorf("find the files of image %s: %w", spec.Image, err)
@@ -194,7 +196,7 @@ func (l *Loader) WriteBuildContext(ctx context.Context, w io.Writer, tree Tree, 
 	if files.BuildContext != spec.Resolved.Context {
 		return fmt.Errorf("the commit has other files than those that image %s is named after", spec.Image)
 	}
-	return files.WriteArchive(ctx, w, time.Now())
+	return files.WriteArchive(ctx, w, since, time.Now())
 }
 
 // Build returns one of the set's ImageBuilds, or nil.

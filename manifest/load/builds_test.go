@@ -314,7 +314,7 @@ func TestBuildOfAnotherRepository(t *testing.T) {
 		t.Errorf("inputs = %v, resolved = %+v", set.Inputs, spec.Resolved)
 	}
 	var archive bytes.Buffer
-	if err := l.WriteBuildContext(t.Context(), &archive, files.tree(), spec); err != nil {
+	if err := l.WriteBuildContext(t.Context(), &archive, "", files.tree(), spec); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(archive.String(), "src/main.sh") {
@@ -341,7 +341,7 @@ func TestBuildGetsFilesOfSubmodule(t *testing.T) {
 		t.Errorf("image = %s, but with a copy of the submodule it is %s", got, want)
 	}
 	var archive bytes.Buffer
-	err = l.WriteBuildContext(t.Context(), &archive, tree, buildOf(t, set, "web"))
+	err = l.WriteBuildContext(t.Context(), &archive, "", tree, buildOf(t, set, "web"))
 	if err != nil || !strings.Contains(archive.String(), "v1\x00") {
 		t.Errorf("%d bytes, error = %v", archive.Len(), err)
 	}
@@ -352,11 +352,11 @@ func TestWriteBuildContextRefusesOtherFiles(t *testing.T) {
 	files, repo := shopWith("  web: {build: .}"), loadtest.NewRepo(t)
 	spec := buildOf(t, mustLoadBuilds(t, &l, files, load.Options{}), "web")
 	var archive bytes.Buffer
-	err := l.WriteBuildContext(t.Context(), &archive, repo.At(repo.Files(files.with("shop/src/a", "")), ""), spec)
+	err := l.WriteBuildContext(t.Context(), &archive, "", repo.At(repo.Files(files.with("shop/src/a", "")), ""), spec)
 	if err == nil || archive.Len() > 0 {
 		t.Errorf("another commit: %d bytes, error = %v", archive.Len(), err)
 	}
-	err = l.WriteBuildContext(t.Context(), &archive, repo.At(repo.Files(files), "shop"), spec)
+	err = l.WriteBuildContext(t.Context(), &archive, "", repo.At(repo.Files(files), "shop"), spec)
 	if err != nil || !strings.Contains(archive.String(), "v1\x00") {
 		t.Errorf("the same files: %d bytes, error = %v", archive.Len(), err)
 	}

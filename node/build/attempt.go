@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// deadline ends a build that hangs, since no other can run on the node meanwhile.
+	// deadline ends a build that hangs, since others may be waiting for the node.
 	deadline = time.Hour
 	// pressureInterval is how often the node is measured during a build. The eviction manager measures less often.
 	pressureInterval = 500 * time.Millisecond
@@ -134,9 +134,10 @@ func (a *attempt) build(ctx context.Context, details *nodeproto.BuildResponse, o
 	defer cancel(nil)
 	defer time.AfterFunc(deadline, func() { cancel(errDeadline) }).Stop()
 	config := buildConfig(details)
+	config.Series = a.request.Build.Namespace + "/" + details.Spec.ImageBuild
 	config.MemoryLimit = a.cfg.Eviction.BuildMemory(a.cfg.Runtime.Available())
-	config.Context = func(ctx context.Context, w io.Writer) error {
-		return a.cfg.Servers.BuildContext(ctx, a.request, w)
+	config.Context = func(ctx context.Context, since string, w io.Writer) error {
+		return a.cfg.Servers.BuildContext(ctx, a.request, since, w)
 	}
 	config.Progress = func(p runtime.BuildProgress) {
 		if p.IsTrigger && details.Spec.Inputs.Resolved.Context.Narrowed {
@@ -170,6 +171,7 @@ func buildConfig(details *nodeproto.BuildResponse) runtime.BuildConfig {
 		Image:         details.Spec.Image,
 		Dockerfile:    inputs.Resolved.Context.ArchiveDockerfile,
 		Dir:           inputs.Resolved.Context.ArchiveDir,
+		ContextDigest: inputs.Resolved.Context.Digest,
 		Target:        inputs.Target,
 		Args:          argumentsOf(&details.Spec, os.Getenv),
 		Labels:        inputs.Labels,

@@ -1,4 +1,4 @@
-// Package build does a node's part of builds: it builds the image that the servers assign to it, copies built images
+// Package build does a node's part of builds: it builds the images that the servers assign to it, copies built images
 // from and to other nodes, and deletes those that the servers discard. It decides none of that itself, and deletes
 // nothing while no server responds. Start at Runner.Run and Runner.EnsureImage.
 package build
@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -32,7 +33,7 @@ const (
 // Servers is the part of nodeproto.Client that a Runner uses.
 type Servers interface {
 	Build(context.Context, nodeproto.BuildRequest) (nodeproto.BuildResponse, error)
-	BuildContext(context.Context, nodeproto.BuildRequest, io.Writer) error
+	BuildContext(context.Context, nodeproto.BuildRequest, string, io.Writer) error
 	ReportBuild(context.Context, nodeproto.BuildReport) error
 	ImageSources(context.Context, nodeproto.ImageRequest) (nodeproto.ImageSources, error)
 	ImageAccess(context.Context, nodeproto.ImageRequest) error
@@ -74,8 +75,8 @@ type Runner struct {
 	mu        sync.Mutex
 	work      nodeproto.BuildWork    // from the last poll; guarded by mu
 	polled    bool                   // a server has sent work; guarded by mu
-	running   *attempt               // guarded by mu
-	finished  nodeproto.BuildRef     // the last attempt that has ended; guarded by mu
+	running   map[string]*attempt    // by namespace; guarded by mu
+	finished  []nodeproto.BuildRef   // those of work that have ended; guarded by mu
 	discarded []string               // those of work.Discard that have been deleted; guarded by mu
 	images    []runtime.BuiltImage   // guarded by mu
 	changes   int                    // counts the changes of images; guarded by mu
@@ -91,6 +92,7 @@ func New(cfg Config) *Runner {
 		imagesChanged: wakeup.New(),
 		listing:       make(chan struct{}, 1),
 		exportSlots:   make(chan struct{}, maxConcurrentExports),
+		running:       map[string]*attempt{},
 		failures:      map[string]copyFailure{},
 	}
 }
@@ -112,13 +114,14 @@ func (r *Runner) SetWork(work nodeproto.BuildWork) {
 	if r.polled && work.Equal(r.work) {
 		return
 	}
-	if work.Run != r.work.Run {
-		r.finished = nodeproto.BuildRef{}
-	}
+	isUnwanted := func(ref nodeproto.BuildRef) bool { return !slices.Contains(work.Attempts(), ref) }
+	r.finished = slices.DeleteFunc(r.finished, isUnwanted)
 	r.work, r.polled = work, true
 	r.discarded = slices.DeleteFunc(r.discarded, func(name string) bool { return !slices.Contains(work.Discard, name) })
-	if r.running != nil && r.running.request.Build != work.Run {
-		r.running.cancel(errNotWanted)
+	for _, a := range r.running {
+		if isUnwanted(a.request.Build) {
+			a.cancel(errNotWanted)
+		}
 	}
 	r.wakeBuilds.Send()
 	r.wakeDiscards.Send()
@@ -135,80 +138,99 @@ func (r *Runner) Run(ctx context.Context, agent Agent) error {
 		}
 	})
 	prune := time.After(pruneDelay) // an earlier agent may have been killed before it could
+	ended := wakeup.New()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-prune:
 			prune = nil
-			r.pruneCache(ctx, cacheLimit(r.cfg.Runtime.Available()))
-		case <-r.wakeBuilds:
-			if r.runAttempt(ctx, agent) && prune == nil {
+			if r.isIdle() { // otherwise the end of a build sets the timer again
+				r.pruneCache(ctx, cacheLimit(r.cfg.Runtime.Available()))
+			}
+		case <-ended:
+			if prune == nil {
 				prune = time.After(pruneDelay)
 			}
+		case <-r.wakeBuilds:
 		}
+		r.startAttempts(ctx, agent, &parts, ended)
 	}
 }
 
-// runAttempt runs the attempt that the servers list, and reports whether there was a new one.
-func (r *Runner) runAttempt(ctx context.Context, agent Agent) bool {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	r.mu.Lock()
-	ref := r.work.Run
-	if ref == (nodeproto.BuildRef{}) || ref == r.finished {
-		r.mu.Unlock()
-		return false
-	}
-	a := &attempt{
-		Runner:  r,
-		agent:   agent,
-		request: nodeproto.BuildRequest{Node: r.cfg.Node, Build: ref},
-		log:     r.cfg.Log.With("build", ref.Namespace+"/"+ref.Name, "attempt", ref.Attempt),
-		cancel:  cancel,
-		yield:   make(chan string),
-		built:   make(chan struct{}),
-	}
-	r.running = a
-	r.mu.Unlock()
-	a.run(ctx)
+// startAttempts starts those that the servers list. Each waits for a cancelled one of its namespace to end.
+func (r *Runner) startAttempts(ctx context.Context, agent Agent, group *sync.WaitGroup, ended wakeup.Signal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.running = nil
-	if ctx.Err() == nil {
-		r.finished = ref
+	for _, ref := range r.work.Attempts() {
+		if r.running[ref.Namespace] != nil || slices.Contains(r.finished, ref) || ctx.Err() != nil {
+			continue
+		}
+		ctx, cancel := context.WithCancelCause(ctx)
+		a := &attempt{
+			Runner:  r,
+			agent:   agent,
+			request: nodeproto.BuildRequest{Node: r.cfg.Node, Build: ref},
+			log:     r.cfg.Log.With("build", ref.Namespace+"/"+ref.Name, "attempt", ref.Attempt),
+			cancel:  cancel,
+			yield:   make(chan string),
+			built:   make(chan struct{}),
+		}
+		r.running[ref.Namespace] = a
+		group.Go(func() {
+			defer cancel(nil)
+			a.run(ctx)
+			r.endAttempt(ctx, ref)
+			ended.Send()
+		})
 	}
-	return true
 }
 
-// Yield cancels the running build because of a shortage, and waits until it has stopped. It reports whether there was
-// one.
-func (r *Runner) Yield(ctx context.Context, shortage eviction.Shortage) bool {
+func (r *Runner) endAttempt(ctx context.Context, ref nodeproto.BuildRef) {
 	r.mu.Lock()
-	a := r.running
-	isBuilding := a != nil && a.isBuilding
-	r.mu.Unlock()
-	if !isBuilding {
-		return false
+	defer r.mu.Unlock()
+	delete(r.running, ref.Namespace)
+	if ctx.Err() == nil {
+		r.finished = append(r.finished, ref)
 	}
-	select {
-	case a.yield <- shortage.Describe():
-	case <-a.built:
-	case <-ctx.Done():
+}
+
+func (r *Runner) isIdle() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.running) == 0
+}
+
+// building returns the attempts for which the engine is at work.
+func (r *Runner) building() []*attempt {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(slices.Collect(maps.Values(r.running)), func(a *attempt) bool { return !a.isBuilding })
+}
+
+// Yield cancels the running builds because of a shortage, and waits until they have stopped. It reports whether there
+// were any.
+func (r *Runner) Yield(ctx context.Context, shortage eviction.Shortage) bool {
+	attempts := r.building()
+	for _, a := range attempts {
+		select {
+		case a.yield <- shortage.Describe():
+		case <-a.built:
+		case <-ctx.Done():
+		}
 	}
-	select {
-	case <-a.built:
-	case <-ctx.Done():
+	for _, a := range attempts {
+		select {
+		case <-a.built:
+		case <-ctx.Done():
+		}
 	}
-	return true
+	return len(attempts) > 0
 }
 
 // FreeDisk removes the cache of the cluster's builds, unless a build is using it.
 func (r *Runner) FreeDisk(ctx context.Context) {
-	r.mu.Lock()
-	isBuilding := r.running != nil && r.running.isBuilding
-	r.mu.Unlock()
-	if !isBuilding {
+	if len(r.building()) == 0 {
 		r.pruneCache(ctx, 0)
 	}
 }

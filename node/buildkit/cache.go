@@ -105,7 +105,7 @@ func (c Cache) Claim(owner string, records []Record) Cache {
 	var claimed Cache
 	for _, r := range records {
 		isNew := slices.ContainsFunc(periods, func(p Period) bool { return p.contains(r.Created) })
-		if isNew || r.isContextOf(owner) || slices.Contains(c.IDs, r.ID) {
+		if isNew || r.isSourceOf(owner) || slices.Contains(c.IDs, r.ID) {
 			claimed.IDs = append(claimed.IDs, r.ID)
 		}
 	}
@@ -118,22 +118,26 @@ func (r Record) isSource() bool {
 		strings.HasPrefix(r.Description, "http url http://build-context-")
 }
 
-func (r Record) isForeignSource(owner string) bool { return r.isSource() && !r.isContextOf(owner) }
+// isForeignSource is false for a local context, which has the same name for everybody. Its Dockerfile tells them apart.
+func (r Record) isForeignSource(owner string) bool {
+	return r.isSource() && !r.isSourceOf(owner) && r.Description != "local source for "+contextName
+}
 
 // IsShared reports whether the cache has builds of somebody other than owner.
 func IsShared(owner string, records []Record) bool {
 	return slices.ContainsFunc(records, func(r Record) bool { return r.isForeignSource(owner) })
 }
 
-func (r Record) isContextOf(owner string) bool {
-	return strings.HasPrefix(r.Description, "http url "+contextURL(owner))
+func (r Record) isSourceOf(owner string) bool {
+	return strings.HasPrefix(r.Description, "http url "+contextURL(owner)) ||
+		strings.HasPrefix(r.Description, "local source for "+owner+"-")
 }
 
 // Excess returns the IDs of the claimed records that must go, so that at most keep bytes are left.
 //
 // Pruning must be rare. With containerd's image store, BuildKit 0.25 then forgets all results that are based on a local
 // image. So nothing goes below the limit, and beyond it all contexts go, and enough else to leave a quarter free.
-func (c Cache) Excess(owner string, records []Record, keep int64) (ids []string) {
+func (c Cache) Excess(records []Record, keep int64) (ids []string) {
 	own := c.newestFirst(records)
 	var total int64
 	for _, r := range own {
@@ -145,7 +149,7 @@ func (c Cache) Excess(owner string, records []Record, keep int64) (ids []string)
 	const quarters = 4
 	bytesLeft, recordsLeft := keep-keep/quarters, maxRecords-maxRecords/quarters
 	for _, r := range own {
-		isContext := r.isContextOf(owner) || isContextCopy(r.Description)
+		isContext := r.isSource() || strings.HasPrefix(r.Description, "copy /") // that unpacks an archive
 		if !isContext {
 			bytesLeft, recordsLeft = bytesLeft-r.Bytes, recordsLeft-1
 		}

@@ -16,7 +16,7 @@ func record(id string, created, used int) Record {
 
 func contextRecord(id, owner string, created int) Record {
 	r := record(id, created, created)
-	r.Description = "http url " + contextURL(owner) + "session"
+	r.Type, r.Description = "source.local", "local source for "+owner+dockerfileSuffix
 	return r
 }
 
@@ -60,7 +60,7 @@ func TestCacheKeepsRecentRecordsWithTheirParents(t *testing.T) {
 		0:  {"context", "stale", "child", "parent"},
 	} {
 		anyOrder := cmpopts.SortSlices(func(a, b string) bool { return a < b })
-		if diff := cmp.Diff(want, cache.Excess("us", records, keep), anyOrder); diff != "" {
+		if diff := cmp.Diff(want, cache.Excess(records, keep), anyOrder); diff != "" {
 			t.Errorf("keeping %d bytes (-want +got):\n%s", keep, diff)
 		}
 	}

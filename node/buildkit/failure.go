@@ -1,21 +1,13 @@
 package buildkit
 
 import (
-	"archive/tar"
-	"context"
-	"io"
-	"path"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"google.golang.org/grpc/codes"
 )
-
-// maxDockerfileSize bounds what is read to find a line.
-const maxDockerfileSize = 1 << 20
 
 var (
 	// errorPreamble matches what BuildKit's layers put before the cause of an error.
@@ -64,13 +56,13 @@ func isTrigger(name string) bool {
 }
 
 // explain shortens the message. Engine 20.10 sends no line, so explain finds it in the Dockerfile.
-func (e *Error) explain(ctx context.Context, r *Request) {
+func (e *Error) explain(r *Request) {
 	e.Message = errorPreamble.ReplaceAllString(e.Message, "")
 	if e.code == codes.Unimplemented {
 		e.Message += ": the node's Docker Engine cannot run this build; upgrade it"
 	}
 	if e.Line == 0 {
-		e.locate(readDockerfile(ctx, r))
+		e.locate(r.Context.Dockerfile())
 	}
 }
 
@@ -84,26 +76,6 @@ func (e *Error) locate(dockerfile string) {
 	if newerSyntax.MatchString(dockerfile) && !syntaxLine.MatchString(dockerfile) {
 		e.Message += "; the node's Docker Engine is too old for this syntax: " +
 			"begin the Dockerfile with `# syntax=docker/dockerfile:1`, or upgrade the engine"
-	}
-}
-
-// readDockerfile reads the context again, up to the Dockerfile. It returns "" after an error.
-func readDockerfile(ctx context.Context, r *Request) string {
-	archive, w := io.Pipe()
-	var writing sync.WaitGroup
-	writing.Go(func() { w.CloseWithError(r.Context(ctx, w)) })
-	defer writing.Wait()
-	defer archive.Close()
-	files := tar.NewReader(archive)
-	for {
-		header, err := files.Next()
-		if err != nil {
-			return ""
-		}
-		if path.Clean(header.Name) == path.Clean(r.Options["filename"]) {
-			text, _ := io.ReadAll(io.LimitReader(files, maxDockerfileSize)) // a part may be enough
-			return string(text)
-		}
 	}
 }
 

@@ -6,23 +6,18 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
-	"sync"
 
 	"github.com/moby/buildkit/session/auth"
+	"github.com/moby/buildkit/session/filesync"
 	"github.com/moby/buildkit/session/secrets"
 	"github.com/moby/buildkit/session/upload"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
-
-// uploadChunkSize keeps the messages with the context well below the 4 MiB that BuildKit accepts.
-const uploadChunkSize = 256 << 10
 
 // session responds to BuildKit's calls during one build.
 type session struct {
@@ -32,9 +27,6 @@ type session struct {
 	request *Request
 	server  *grpc.Server
 	cancel  context.CancelFunc
-
-	uploading  sync.Mutex
-	contextErr error // guarded by uploading
 }
 
 // openSession connects to the engine, and serves its calls until close is called.
@@ -42,11 +34,13 @@ func (c *Client) openSession(ctx context.Context, r *Request) (*session, error) 
 	s := &session{id: strings.ToLower(rand.Text()), request: r}
 	ctx, cancel := context.WithCancel(ctx)
 	conn, err := c.dialSession(ctx, http.Header{
-		"X-Docker-Expose-Session-Uuid": {s.id},
+		"X-Docker-Expose-Session-Uuid":      {s.id},
+		"X-Docker-Expose-Session-Sharedkey": {r.Context.Key()},
 		"X-Docker-Expose-Session-Grpc-Method": {
 			healthpb.Health_Check_FullMethodName,
 			auth.Auth_Credentials_FullMethodName,
 			secrets.Secrets_GetSecret_FullMethodName,
+			filesync.FileSync_DiffCopy_FullMethodName,
 			upload.Upload_Pull_FullMethodName,
 		},
 	})
@@ -63,6 +57,10 @@ func (c *Client) openSession(ctx context.Context, r *Request) (*session, error) 
 	auth.RegisterAuthServer(s.server, s)
 	secrets.RegisterSecretsServer(s.server, s)
 	upload.RegisterUploadServer(s.server, s)
+	filesync.NewFSSyncProvider(filesync.StaticDirSource{
+		contextName:                r.Context.Files(),
+		r.Owner + dockerfileSuffix: r.Context.DockerfileDir(),
+	}).Register(s.server)
 	_ = s.server.Serve(&oneConnection{conn: conn}) // it returns once the connection is being served
 	return s, nil
 }
@@ -84,11 +82,9 @@ func (l *oneConnection) Accept() (net.Conn, error) {
 func (l *oneConnection) Close() error   { return nil }
 func (l *oneConnection) Addr() net.Addr { return l.conn.LocalAddr() }
 
-// close ends the session, and returns the error with which the request's Context has failed, if it has.
-func (s *session) close() error {
+func (s *session) close() {
 	s.cancel()
 	s.server.Stop()
-	return s.contextErr
 }
 
 // Credentials implements auth.AuthServer.
@@ -104,37 +100,4 @@ func (s *session) GetSecret(_ context.Context, r *secrets.GetSecretRequest) (*se
 		return nil, status.Error(codes.NotFound, "the build has no such secret")
 	}
 	return &secrets.GetSecretResponse{Data: value}, nil
-}
-
-// Pull implements upload.UploadServer: it sends the context. After an error, BuildKit discards what it has received.
-func (s *session) Pull(stream upload.Upload_PullServer) error {
-	ctx := stream.Context()
-	paths := metadata.ValueFromIncomingContext(ctx, "urlpath")
-	if len(paths) == 0 || !strings.HasSuffix(paths[0], s.id) {
-		return status.Error(codes.NotFound, "the build has no such context")
-	}
-	s.uploading.Lock()
-	defer s.uploading.Unlock()
-	out := &uploadWriter{stream: stream}
-	err := s.request.Context(ctx, out)
-	if err != nil && !out.failed && ctx.Err() == nil { // otherwise BuildKit has its own reason, such as a full disk
-		s.contextErr = fmt.Errorf("read the build's context: %w", err)
-	}
-	return err
-}
-
-// uploadWriter sends data as the messages of a stream.
-type uploadWriter struct {
-	stream upload.Upload_PullServer
-	failed bool
-}
-
-func (u *uploadWriter) Write(data []byte) (int, error) {
-	for chunk := range slices.Chunk(data, uploadChunkSize) {
-		if err := u.stream.Send(&upload.BytesMessage{Data: chunk}); err != nil {
-			u.failed = true
-			return 0, err
-		}
-	}
-	return len(data), nil
 }

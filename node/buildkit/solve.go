@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"io"
 	"maps"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/mainstay-cluster/mainstay/node/buildkit/localsource"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
@@ -24,18 +24,17 @@ const statusGrace = 5 * time.Second
 // Request describes a build from a Dockerfile.
 type Request struct {
 	Image   string            // the name that the engine gives the result
-	Owner   string            // a word that marks the context's record in the cache; see Cache
+	Owner   string            // a word that marks the Dockerfile's record in the cache; see Cache
 	Options map[string]string // of the frontend dockerfile.v0, except for the context
-	// Context writes the tar archive with the Dockerfile and the context.
-	Context func(ctx context.Context, w io.Writer) error
+	Context *localsource.Context
 	Secrets map[string][]byte // by ID
 	// Login returns the credentials for a registry's host. With a token as the secret, the user is "".
 	Login    func(ctx context.Context, host string) (user, secret string)
 	Progress func(runtime.BuildProgress)
 }
 
-// Solve builds an image, and returns the digest of its configuration. If the context could not be written, the error
-// wraps that of r.Context. Otherwise it is an *Error if the build has failed.
+// Solve builds an image, and returns the digest of its configuration. If the context could not be read, the error
+// is that of r.Context. Otherwise it is an *Error if the build has failed.
 func (c *Client) Solve(ctx context.Context, r Request) (digest string, err error) {
 	s, err := c.openSession(ctx, &r)
 	if err != nil {
@@ -54,12 +53,12 @@ func (c *Client) Solve(ctx context.Context, r Request) (digest string, err error
 	response, err := c.control.Solve(ctx, solveRequest(ref, s.id, &r))
 	defer time.AfterFunc(statusGrace, stopStatus).Stop()
 	following.Wait()
-	contextErr := s.close()
+	s.close()
 	if err != nil {
-		if cause := cmp.Or(contextErr, ctx.Err()); cause != nil {
+		if cause := cmp.Or(r.Context.Err(), ctx.Err()); cause != nil {
 			return "", cause
 		}
-		return "", solveError(ctx, status.Convert(err), steps.failed, &r)
+		return "", solveError(status.Convert(err), steps.failed, &r)
 	}
 	result := response.ExporterResponse
 	// The classic image store has no manifests, and reports only the second.
@@ -70,13 +69,16 @@ func (c *Client) Solve(ctx context.Context, r Request) (digest string, err error
 	return digest, nil
 }
 
-// contextURL returns the address under which BuildKit asks the session for the context. It ends in the session's ID.
-func contextURL(owner string) string { return "http://buildkit-session/" + owner + "-" }
+// The names of a build's local sources. Only the Dockerfile's can name its owner: BuildKit ignores contextkey.
+const contextName, dockerfileSuffix = "context", "-dockerfile"
 
 func solveRequest(ref, session string, r *Request) *control.SolveRequest {
 	const exporter = "moby" // into the engine's images
 	output := map[string]string{"name": r.Image}
-	options := map[string]string{"context": contextURL(r.Owner) + session}
+	options := map[string]string{"dockerfilekey": r.Owner + dockerfileSuffix}
+	if r.Context.NeedsArchive() {
+		options["context"] = contextURL(r.Owner) + session
+	}
 	maps.Copy(options, r.Options)
 	return &control.SolveRequest{
 		Ref:           ref,
@@ -93,7 +95,7 @@ func solveRequest(ref, session string, r *Request) *control.SolveRequest {
 }
 
 // solveError returns an *Error, unless the engine is at fault.
-func solveError(ctx context.Context, s *status.Status, step string, r *Request) error {
+func solveError(s *status.Status, step string, r *Request) error {
 	if s.Code() == codes.Canceled || s.Code() == codes.Unavailable {
 		return errors.New("BuildKit has stopped: " + s.Message())
 	}
@@ -103,7 +105,7 @@ func solveError(ctx context.Context, s *status.Status, step string, r *Request) 
 		Step:    step,
 		code:    s.Code(),
 	}
-	failure.explain(ctx, r)
+	failure.explain(r)
 	return failure
 }
 
@@ -122,7 +124,7 @@ func (s *statusReader) read(update *control.StatusResponse) {
 		if s.failed == "" && problem != "" && !strings.Contains(problem, context.Canceled.Error()) {
 			s.failed = step.Name
 		}
-		if vertex.Started == nil || isContextCopy(step.Name) {
+		if vertex.Started == nil {
 			continue
 		}
 		s.progress(step)
@@ -147,7 +149,3 @@ func (s *statusReader) read(update *control.StatusResponse) {
 		s.progress(runtime.BuildProgress{Output: []byte("warning: " + string(warning.Short) + "\n")})
 	}
 }
-
-// isContextCopy reports whether a step, or its record in the cache, only unpacks the context. The steps of a Dockerfile
-// have their instruction in upper case.
-func isContextCopy(name string) bool { return strings.HasPrefix(name, "copy /") }

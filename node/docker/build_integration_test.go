@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"net/http"
 	"os/exec"
@@ -15,8 +16,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/docker/docker/api/types/container"
+	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -39,7 +42,7 @@ func newBuild(key, dockerfile string, files map[string]string) *testBuild {
 	b := &testBuild{}
 	b.Image = object.BuiltImage("shop", helper.SHA256Hex([]byte(key))[:object.BuildHashLength])
 	b.Dockerfile, b.Dir = "Dockerfile", "context"
-	b.Context = func(_ context.Context, w io.Writer) error {
+	b.Context = func(_ context.Context, _ string, w io.Writer) error {
 		all := []helper.TarFile{{Name: "Dockerfile", Content: []byte(dockerfile)}, {Name: "context/.keep"}}
 		for _, name := range slices.Sorted(maps.Keys(files)) {
 			all = append(all, helper.TarFile{Name: "context/" + name, Content: []byte(files[name])})
@@ -102,6 +105,9 @@ const from = "FROM " + busybox
 func TestBuilds(t *testing.T) {
 	f := newFixture(t)
 	t.Run("features", f.testBuildFeatures)
+	t.Run("changed files", f.testChangedFiles)
+	t.Run("links and patterns", f.testLinksAndPatterns)
+	t.Run("side by side", f.testBuildsSideBySide)
 	t.Run("failures", f.testBuildFailures)
 	t.Run("unavailable registry", f.testUnavailableRegistry)
 	t.Run("private base image", f.testPrivateBaseImage)
@@ -109,6 +115,59 @@ func TestBuilds(t *testing.T) {
 	t.Run("memory limit", f.testBuildMemoryLimit)
 	t.Run("large context", f.testLargeContext)
 	t.Run("gRPC on the socket", f.testGRPCOnTheSocket)
+}
+
+// The server has applied .dockerignore, so the engine must not apply it again.
+func (f *fixture) testChangedFiles(t *testing.T) {
+	for i, files := range []map[string]string{
+		{"a": "1", "b": "2", ".dockerignore": "a"},
+		{"a": "3"},
+		{"a": "5", "\xff": "4"},
+		{"a": "1"},
+	} {
+		b := newBuild(fmt.Sprint("changed", i), from+"\nCOPY . /src\nRUN echo has $(cat /src/*).", files)
+		b.mustRun(t, f.Runtime)
+		if want := "has " + files["a"] + files["b"] + files["\xff"] + "."; !strings.Contains(b.output.String(), want) {
+			t.Errorf("build %d has printed %q, want %q", i, &b.output, want)
+		}
+	}
+}
+
+func (f *fixture) testLinksAndPatterns(t *testing.T) {
+	const steps = "\nCOPY link/run a*/*.txt no* /src/\nRUN --mount=source=b,target=/b /src/run $(cat /src/*.txt /b/*)"
+	files := fstest.MapFS{
+		"Dockerfile":        {Data: []byte(from + steps)},
+		"context/a/1.txt":   {Data: []byte("1")},
+		"context/a-a/2.txt": {Data: []byte("2")},
+		"context/b/3":       {Data: []byte("3")},
+		"context/c/d/run":   {Data: []byte("#!/bin/sh\necho has $1.\n"), Mode: 0o755},
+		"context/link":      {Data: []byte("c/d"), Mode: fs.ModeSymlink},
+	}
+	b := newBuild("links", "", nil)
+	b.Context = func(_ context.Context, _ string, w io.Writer) error {
+		archive := tar.NewWriter(w)
+		return errors.Join(archive.AddFS(files), archive.Close())
+	}
+	b.mustRun(t, f.Runtime)
+	if !strings.Contains(b.output.String(), "has 123.") {
+		t.Errorf("the build has printed %q", &b.output)
+	}
+}
+
+// Each build waits for the other, in a cache mount.
+func (f *fixture) testBuildsSideBySide(t *testing.T) {
+	const step = "\nRUN --mount=type=cache,target=/m touch /m/%d; " +
+		"timeout 120 sh -c 'until [ -e /m/%d ]; do sleep 0.1; done'"
+	var builds errgroup.Group
+	for i := range 2 {
+		b := newBuild(fmt.Sprint("side", i), from+fmt.Sprintf(step, i, 1-i), nil)
+		b.MemoryLimit = 1 << 30
+		builds.Go(func() error {
+			_, err := f.Build(t.Context(), b.BuildConfig)
+			return err
+		})
+	}
+	check(t, builds.Wait())
 }
 
 func (f *fixture) testBuildFeatures(t *testing.T) {
@@ -248,7 +307,9 @@ func (f *fixture) testBuildInterruptions(t *testing.T) {
 	}
 	b = newBuild("cancelled", from, nil)
 	whole := b.Context
-	b.Context = func(ctx context.Context, w io.Writer) error { return errors.Join(whole(ctx, w), errStop) }
+	b.Context = func(ctx context.Context, _ string, w io.Writer) error {
+		return errors.Join(whole(ctx, "", w), errStop)
+	}
 	if _, err := f.Build(t.Context(), b.BuildConfig); !errors.Is(err, errStop) {
 		t.Errorf("a build whose context fails at its end: %v", err)
 	}
@@ -274,7 +335,7 @@ func (f *fixture) testLargeContext(t *testing.T) {
 	var peak uint64
 	goruntime.GC()
 	before := heapInUse()
-	b.Context = func(_ context.Context, w io.Writer) error {
+	b.Context = func(_ context.Context, _ string, w io.Writer) error {
 		out := tar.NewWriter(w)
 		errs := []error{build.WriteEntry(out, "Dockerfile", int64(len(from)), strings.NewReader(from))}
 		errs = append(errs, out.WriteHeader(&tar.Header{Name: "large", Size: size}))

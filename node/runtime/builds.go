@@ -41,10 +41,13 @@ type Builder interface {
 // BuildConfig describes a build.
 type BuildConfig struct {
 	Image string
-	// Context writes the tar archive of the build's files. It may be called again, but not concurrently.
-	Context    func(ctx context.Context, w io.Writer) error
-	Dockerfile string // its path in the archive
-	Dir        string // the context's directory in the archive; "" for the root
+	// Context writes the tar archive of the build's files. It may be called again, but not concurrently. since is
+	// "" or the ContextDigest of an earlier build; see package contexttar.
+	Context       func(ctx context.Context, since string, w io.Writer) error
+	ContextDigest string
+	Series        string // is the same for the builds of one service, whose contexts are similar
+	Dockerfile    string // its path in the archive
+	Dir           string // the context's directory in the archive; "" for the root
 
 	Target    string
 	Args      map[string]string

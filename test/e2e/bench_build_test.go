@@ -3,30 +3,60 @@
 package e2e
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 )
 
-// builtBlog returns a project in dir whose image has 200 MB. Its last layer has the release's number.
+// builtBlog returns a project in dir whose image has 200 MB. Its last layer has all files of dir.
 func builtBlog(dir string, release int, more string) map[string]string {
 	project := blog("app", 0, more)["blog/compose.yaml"]
 	return map[string]string{
 		dir + "/compose.yaml": strings.Replace(project, "image: orders:1", "build: .", 1),
 		dir + "/release":      fmt.Sprint(release),
 		dir + "/Dockerfile": "FROM orders:1\nRUN dd if=/dev/urandom of=/libraries bs=1M count=200\n" +
-			"COPY release /\nCMD RELEASE=$(cat /release) exec orders\n",
+			"COPY . /app\nCMD RELEASE=$(cat /app/release) exec orders\n",
 	}
 }
 
 // BenchmarkBuildOneLine measures the time from a change of one line until the new code responds: with
 // `docker compose up --build` and by a commit, in turns on one engine. Visitors of Mainstay's site must see no failure.
 func BenchmarkBuildOneLine(b *testing.B) {
+	for _, files := range []int{0, 5000} {
+		for _, overlaps := range []bool{false, true} {
+			name := fmt.Sprintf("files=%d/overlap=%t", files, overlaps)
+			b.Run(name, func(b *testing.B) { benchmarkBuild(b, files, overlaps) })
+		}
+	}
+}
+
+// sourceFiles returns n different files of 10 kB.
+func sourceFiles(dir string, n int) map[string]string {
+	files, random := map[string]string{}, rand.NewChaCha8(sha256.Sum256([]byte(dir)))
+	for i := range n {
+		content := make([]byte, 5000)
+		_, _ = random.Read(content) // it never fails
+		files[fmt.Sprintf("%s/src/%d/%d", dir, i%100, i)] = hex.EncodeToString(content)
+	}
+	return files
+}
+
+func benchmarkBuild(b *testing.B, files int, overlaps bool) {
+	update := ""
+	if overlaps {
+		update = "deploy: {update_config: {order: start-first}}"
+	}
 	const ignored = "theirs"
 	c := newCluster(b, map[string]string{"mainstay.yaml": aCluster, ".mainstayignore": ignored})
 	c.buildOrdersImage(b)
+	c.git(b, "config", "gc.auto", "0")
+	c.write(b, sourceFiles(ignored, files))
+	c.write(b, sourceFiles("blog", files))
 	c.up(b)
 	release := 0
 	withCompose := func() time.Duration {
@@ -37,7 +67,12 @@ func BenchmarkBuildOneLine(b *testing.B) {
 		return awaitReleaseAt(b, c.host.IP.String()+":18080", blogURL, release).Sub(start)
 	}
 	withCommit := func() time.Duration {
-		commit := c.prepareCommit(b, "ours", builtBlog("blog", release, ""))
+		project := builtBlog("blog", release, update)
+		if overlaps {
+			const shared = "data: {x-mainstay: {shared: true}}"
+			project["blog/compose.yaml"] = strings.Replace(project["blog/compose.yaml"], "data: {}", shared, 1)
+		}
+		commit := c.prepareCommit(b, "ours", project)
 		start := c.moveBranch(b, commit)
 		took := awaitReleaseAt(b, c.host.IP.String()+":80", blogURL, release).Sub(start)
 		c.converge(b, commit)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/node/buildkit"
+	"github.com/mainstay-cluster/mainstay/node/buildkit/localsource"
 	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/docker/helper"
 	"github.com/mainstay-cluster/mainstay/node/docker/images"
@@ -43,9 +44,11 @@ type Builder struct {
 	dataDir string
 	root    string
 
-	incoming sync.Map   // the temporary names that are in use
-	checking sync.Mutex // there is only one container that checks an image
-	building sync.Mutex // held by Build, and while the cache is pruned
+	incoming sync.Map     // the temporary names that are in use
+	checking sync.Mutex   // there is only one container that checks an image
+	building sync.RWMutex // shared by builds, and exclusive while the cache is pruned
+	contexts localsource.Cache
+	running  runningBuilds
 }
 
 // New returns a Builder that keeps its state in dataDir. root is the parent of the host's sys directory.
@@ -83,8 +86,8 @@ func BuildKit(ctx context.Context, e *engine.Client) *buildkit.Client {
 // Build implements runtime.Engine. If another cluster has the name, as the original of a drill has, the build only
 // shows that it works.
 func (b *Builder) Build(ctx context.Context, c runtime.BuildConfig) (string, error) {
-	b.building.Lock()
-	defer b.building.Unlock()
+	b.building.RLock()
+	defer b.building.RUnlock()
 	present, err := b.engine.InspectImage(ctx, c.Image)
 	if err != nil && !cerrdefs.IsNotFound(err) {
 		return "", err
@@ -94,17 +97,23 @@ func (b *Builder) Build(ctx context.Context, c runtime.BuildConfig) (string, err
 	}
 	temporary, release := b.temporaryName(ctx)
 	defer release()
-	b.state.beginBuild(time.Now())
-	digest, err := b.solve(ctx, &c, temporary)
-	b.state.endBuild(time.Now())
+	files, err := b.contexts.Open(ctx, &c, b.dataDir)
 	if err != nil {
 		return "", engine.CauseOr(ctx, err)
 	}
+	defer files.Close()
+	digest, err := b.solve(ctx, &c, files, temporary)
+	if err != nil {
+		return "", engine.CauseOr(ctx, err)
+	}
+	b.contexts.Keep(files)
 	return b.publish(ctx, temporary, c.Image, imageContent{Digest: digest})
 }
 
 // solve builds an image under a temporary name.
-func (b *Builder) solve(ctx context.Context, c *runtime.BuildConfig, name string) (digest string, err error) {
+func (b *Builder) solve(
+	ctx context.Context, c *runtime.BuildConfig, files *localsource.Context, name string,
+) (digest string, err error) {
 	client := BuildKit(ctx, b.engine)
 	defer client.Close()
 	logins := registryauth.Node{Config: b.images.RegistryConfig}.ForBuild(registryauth.Secrets(c.PullSecrets))
@@ -112,16 +121,16 @@ func (b *Builder) solve(ctx context.Context, c *runtime.BuildConfig, name string
 		Image:    name,
 		Owner:    b.owner,
 		Options:  frontendOptions(c, b.engine.Cluster),
-		Context:  c.Context,
+		Context:  files,
 		Secrets:  c.Secrets,
 		Login:    logins.Login,
 		Progress: c.Progress,
 	}
-	cgroup, removeCgroup := b.limitMemory(c)
+	cgroup := b.join(c)
+	defer b.leave()
 	isLimited := cgroup != ""
 	if isLimited {
 		request.Options["cgroup-parent"] = cgroup
-		defer removeCgroup()
 	}
 	var last error
 	err = logins.Run(ctx, func() (failedImage string, _ error) {
@@ -136,6 +145,9 @@ func (b *Builder) solve(ctx context.Context, c *runtime.BuildConfig, name string
 		return digest, last
 	}
 	message := err.Error()
+	if wasKilled(message) && b.hasSharedMemory() {
+		return "", errors.New("the build ran out of memory beside another one")
+	}
 	if isLimited && wasKilled(message) {
 		message += fmt.Sprintf("; the build may use %d MiB of memory, which is what the node's Pods leave free",
 			c.MemoryLimit>>20)
@@ -148,27 +160,10 @@ func wasKilled(message string) bool {
 	return strings.Contains(message, "exit code: 137") || strings.Contains(message, "cannot allocate memory")
 }
 
-// limitMemory creates the cgroup for a build's steps. If it cannot, it returns "", and the output says why.
-func (b *Builder) limitMemory(c *runtime.BuildConfig) (cgroup string, remove func()) {
-	if c.MemoryLimit == 0 {
-		return "", nil
-	}
-	err := errors.New("that needs Docker Engine 23 or newer")
-	if !versions.LessThan(b.engine.API().ClientVersion(), minBuildCgroupAPIVersion) {
-		cgroup, remove, err = host.CreateMemoryCgroup(b.root, b.owner, c.MemoryLimit)
-	}
-	if err != nil {
-		const note = "warning: the build's memory is not limited (%v), so it is cancelled if the node runs short\n"
-		c.Progress(runtime.BuildProgress{Output: fmt.Appendf(nil, note, err)})
-		return "", nil
-	}
-	return cgroup, remove
-}
-
 // frontendOptions returns the options for BuildKit's Dockerfile frontend.
 func frontendOptions(c *runtime.BuildConfig, cluster string) map[string]string {
 	namespace, _, _ := object.ParseBuiltImage(c.Image)
-	options := map[string]string{"filename": c.Dockerfile, "image-resolve-mode": "local"}
+	options := map[string]string{"image-resolve-mode": "local"}
 	for name, value := range c.Args {
 		options["build-arg:"+name] = value
 	}
@@ -179,9 +174,6 @@ func frontendOptions(c *runtime.BuildConfig, cluster string) map[string]string {
 	options["label:"+labelBuild] = c.Image
 	// This is a setting of BuildKit, which steps do not see. Without it, all users of the engine share cache mounts.
 	options["build-arg:BUILDKIT_CACHE_MOUNT_NS"] = cluster + "/" + namespace
-	if c.Dir != "" {
-		options["contextsubdir"] = c.Dir
-	}
 	if c.Target != "" {
 		options["target"] = c.Target
 	}
@@ -224,7 +216,7 @@ func (b *Builder) pruneCache(ctx context.Context, keep int64) error {
 	}
 	cache = cache.Claim(b.owner, records)
 	b.state.setCache(cache)
-	excess := cache.Excess(b.owner, records, keep)
+	excess := cache.Excess(records, keep)
 	if keep > 0 && len(excess) > 0 && buildkit.IsShared(b.owner, records) {
 		// With containerd's image store, any pruning costs the others their cache hits (P12): see Excess. The engine's
 		// own garbage collection then bounds the cache.

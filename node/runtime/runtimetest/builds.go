@@ -45,7 +45,7 @@ func (f *Fake) Build(ctx context.Context, c runtime.BuildConfig) (string, error)
 
 func readDockerfile(ctx context.Context, c runtime.BuildConfig) (string, error) {
 	var archive bytes.Buffer
-	if err := c.Context(ctx, &archive); err != nil {
+	if err := c.Context(ctx, "", &archive); err != nil {
 		return "", err
 	}
 	files := tar.NewReader(&archive)
