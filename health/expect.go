@@ -41,6 +41,8 @@ func Expect(b *object.Baseline, commit Commit, now time.Time) {
 	x.addHosts()
 	x.addEncryption()
 	x.addUnfinished()
+	previews := tables.PreviewNamespaces(x.before.view)
+	maps.DeleteFunc(x.expected, func(subject Ref, _ object.Expectation) bool { return previews.Has(subject.Namespace) })
 
 	subjects := slices.SortedFunc(maps.Keys(x.expected), Ref.Compare)
 	if len(subjects) > object.MaxBaseline {

@@ -26,6 +26,8 @@ type Repository struct {
 	Error          string         `json:"error,omitempty"`
 	Queue          []QueuedCommit `json:"queue,omitempty"` // newest first
 	Followed       []Followed     `json:"followed,omitempty"`
+
+	Previews []object.Preview `json:"previews,omitempty"`
 }
 
 // Followed is the repository of a submodule in spec.follow.
@@ -88,6 +90,7 @@ func repositoryOf(o *Objects) Commits {
 			}
 		}
 		active, _ := get[*object.Revision](o, "", c.Status.Revision)
+		out.Repository.Previews = c.Status.Previews
 		for _, f := range c.Status.Followed {
 			running := cmp.Or(active, &object.Revision{}).Spec.Pin(f.Name).Commit
 			followed := Followed{f.Name, f.Repo, f.Branch, running, f.Error}

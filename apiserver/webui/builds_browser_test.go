@@ -83,3 +83,21 @@ func TestBrowserShowsCommitsThatWaitForCI(t *testing.T) {
 	s.want(`Boolean(document.querySelector('a[href="`+link+`"]'))`, true)
 	s.inspectEverywhere("checks")
 }
+
+func TestBrowserListsPreviewsAndFollowedRepositories(t *testing.T) {
+	objects := demo(t, "healthy")
+	const address = "https://shop-pr-7.example.com/"
+	status := &objects[0].(*object.Cluster).Status
+	status.Followed = []object.FollowedStatus{{Name: "blog", Repo: "example.com:blog.git", Branch: "main"}}
+	status.Previews = []object.Preview{
+		{Namespace: "shop-pr-7", Pull: 7, Branch: "basket", Phase: object.PreviewRunning},
+		{Namespace: "shop-pr-8", Pull: 8, Branch: "tax", Phase: object.PreviewFailed, Message: "<b id=markup>"},
+	}
+	status.Previews[0].Deployed = &object.DeployedPreview{URL: address}
+	s := startSite(t, objects)
+	s.waitForText("pull request 8")
+	s.wantLinks("[data-key^=shop-pr] a", address)
+	s.inspect("previews")
+	s.show("commits", "example.com:blog.git")
+	s.inspect("followed")
+}

@@ -100,7 +100,7 @@ func (c *collector) isOfOtherRepository(f verdict.Fact) bool {
 		return false
 	}
 	isOwnRequest := f.IsRequested && c.Only == "" && !c.previews.Has(f.Object.GetNamespace())
-	return !isOwnRequest && !c.Covers(f.Object.GetNamespace())
+	return object.IsPreview(f.Object) || !isOwnRequest && !c.Covers(f.Object.GetNamespace())
 }
 
 // Covers reports whether the revision answers for a namespace.

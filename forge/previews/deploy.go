@@ -17,6 +17,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/forge/rest"
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/internal/datasource"
@@ -119,7 +120,7 @@ func (r *runner) update(ctx context.Context, p *object.Preview) error {
 			p.Message = rest.Truncate(message, maxMessageLen)
 		})
 	}
-	if why := whyWaiting(r.store.View(), p, r.template.Spec.Max); why != "" {
+	if why := whyWaiting(r.store.View(), p, &r.template.Spec); why != "" {
 		return record(object.PreviewWaiting, "", why)
 	}
 	err := r.deploy(ctx, p, inputs)
@@ -134,7 +135,7 @@ func (r *runner) update(ctx context.Context, p *object.Preview) error {
 }
 
 // whyWaiting says why a new preview cannot start yet, or returns "".
-func whyWaiting(r state.Reader, p *object.Preview, limit int) string {
+func whyWaiting(r state.Reader, p *object.Preview, spec *object.PreviewsSpec) string {
 	running := 0
 	for _, other := range tables.Cluster(r).Status.Previews {
 		if other.Deployed != nil {
@@ -143,10 +144,26 @@ func whyWaiting(r state.Reader, p *object.Preview, limit int) string {
 	}
 	switch {
 	case p.Deployed != nil:
-	case running >= limit:
-		return fmt.Sprintf("spec.previews.max allows only %d at a time: close another pull request", limit)
+	case running >= spec.Max:
+		return fmt.Sprintf("spec.previews.max allows only %d at a time: close another pull request", spec.Max)
 	case p.Instance != "" || !isEmpty(r, p.Namespace):
 		return "its earlier containers are being removed"
+	case spec.DataFrom != "":
+		return whyNoData(r, spec.DataFrom)
+	}
+	return ""
+}
+
+// whyNoData names a volume of a project whose backups are not known yet, as after a rebuild, or returns "".
+func whyNoData(r state.Reader, project string) string {
+	for claim := range state.List[*corev1.PersistentVolumeClaim](r, project) {
+		key := state.KeyOf(claim)
+		backup, exists := state.Get[*object.Backup](r, key)
+		isKnown := exists && (backup.LastGood() != nil || backup.Status.Skipped != "" && claim.Spec.VolumeName != "")
+		isUsed := claim.Spec.VolumeName != "" || len(volumes.PodsUsing(r, key)) > 0
+		if isUsed && !isKnown && volumes.BackupSkipped(r, claim) == "" {
+			return fmt.Sprintf("it starts from a backup of %s, and none is known yet", key)
+		}
 	}
 	return ""
 }
@@ -184,7 +201,7 @@ func (r *runner) deploy(ctx context.Context, p *object.Preview, inputs string) (
 	err = r.edit(ctx, p.Namespace, func(tx *state.Txn, p *object.Preview) {
 		var changes plan.Plan
 		changes, problems = plan.ComputePreview(p.Namespace, desired, gitsync.PlanRules, tx)
-		if len(problems) > 0 || whyWaiting(tx, p, t.Spec.Max) != "" {
+		if len(problems) > 0 || whyWaiting(tx, p, &t.Spec) != "" {
 			return
 		}
 		plan.Apply(tx, changes, plan.Commit{Hash: p.Head, Author: author}, time.Now())

@@ -15,7 +15,7 @@ type postedStatus struct {
 	status forge.Status
 }
 
-// postStatuses sets the commit statuses that have changed. A removal changes none, because the commit may be merged.
+// postStatuses sets the commit statuses that have changed. A removal changes only a pending one.
 func (r *runner) postStatuses(ctx context.Context) (err error) {
 	cluster, before := tables.Cluster(r.store.View()), r.posted
 	r.posted = map[string]postedStatus{}
@@ -23,7 +23,7 @@ func (r *runner) postStatuses(ctx context.Context) (err error) {
 		next := postedStatus{p.Head, statusOf(&p)}
 		next.status.Context = forge.StatusContext(cluster.Name, p.Submodule) + "/preview"
 		switch {
-		case isOver(&p):
+		case isOver(&p) && before[p.Namespace].status.State != forge.Pending: // its commit may have been merged
 		case next == before[p.Namespace]:
 			r.posted[p.Namespace] = next
 		case err == nil: // after an error, the others would only wait for the same timeout
@@ -52,6 +52,8 @@ func statusOf(p *object.Preview) forge.Status {
 		status.State, status.Link = forge.Success, p.Deployed.URL
 	case object.PreviewRefused, object.PreviewFailed:
 		status.State = forge.Failure
+	case object.PreviewExpired, object.PreviewRemoving:
+		status.State = forge.Stopped
 	}
 	return status
 }

@@ -68,7 +68,8 @@ func previewLines(p *object.Preview, log []string) []string {
 	case p.Deployed.URL == "":
 		title += ", but has no address: give a service an `x-mainstay.host`"
 	default:
-		title += fmt.Sprintf(" at [%s](%[1]s)", p.Deployed.URL) // nothing in it comes from the pull request
+		// Nothing in the address comes from the pull request.
+		title += fmt.Sprintf(" at [%s](%[1]s), until this pull request is closed.", p.Deployed.URL)
 	}
 	lines := []string{"", title}
 	for line := range strings.Lines(p.Message) {

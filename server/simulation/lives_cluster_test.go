@@ -61,6 +61,9 @@ type lifeCluster struct {
 	nodes   map[string]*lifeNode
 	peers   sync.WaitGroup // requests between agents
 	forge   forgetest.Fake
+
+	forbidsPreviews bool // for the next server
+
 	output  servertest.LockedBuffer // logs, webhooks, plans and health reports
 	outages servertest.LockedBuffer // the failures that health has reported
 	alerts  servertest.LockedBuffer // the alerts that were sent
@@ -189,7 +192,7 @@ func (c *lifeCluster) startServer() {
 	})
 	openForge := func(string) (forge.Forge, error) { return &c.forge, nil }
 	checks := notify.CommitStatuses(openForge)
-	s.Leader.Previews.IsAllowed, s.Leader.Previews.Forge = true, openForge
+	s.Leader.Previews.IsAllowed, s.Leader.Previews.Forge = !c.forbidsPreviews, openForge
 	reviews := review.Config{Git: s.Leader.Git, Forge: openForge, Log: cfg.Log}
 	reviews.Git.PollNow, reviews.Cluster = s.Leader.Pulls, leader.MeasuredSimulation(s.Leader.Usage)
 	stopParts := c.run(append(s.Tasks(),

@@ -38,7 +38,7 @@ type pullRequest struct {
 	head    plumbing.Hash
 }
 
-// withPreviews runs a test, and then checks that no preview has raised an alert or changed the cluster's health.
+// withPreviews runs a test, and then checks that no preview is named by the cluster's health.
 func withPreviews(t *testing.T, test func(*testing.T, *teamCluster)) {
 	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
 		c.files["preview.env"] = []byte("PASSWORD=only-for-previews\n")
@@ -206,6 +206,27 @@ func TestPreviewsAreLimitedToTheTeamsPullRequests(t *testing.T) {
 	})
 }
 
+func TestPreviewEndsAfterAWeekAndWithoutTheFlag(t *testing.T) {
+	withPreviews(t, func(t *testing.T, c *teamCluster) {
+		before := state.Len[*corev1.PersistentVolume](c.view())
+		p := c.newPull(1).push(noFault).expect(object.PreviewRunning)
+		must(t, c.server.Load().Store.Mutate(t.Context(), func(tx *state.Txn) {
+			tables.UpdateClusterStatus(tx, func(s *object.ClusterStatus) {
+				s.Previews[0].PushedAt.Time = s.Previews[0].PushedAt.AddDate(0, 0, -7)
+			})
+		}))
+		p.expect(object.PreviewExpired, "push to start it again")
+		c.await("its volumes stay", func() bool { return state.Len[*corev1.PersistentVolume](c.view()) == before })
+		p.push(noFault).expect(object.PreviewRunning)
+
+		c.stop()
+		c.forbidsPreviews = true
+		c.startServer()
+		p.expectGone()
+		c.expectOutput("status", "start the servers with --allow-previews")
+	})
+}
+
 func TestPreviewsBuildYieldsToProduction(t *testing.T) {
 	withPreviews(t, func(t *testing.T, c *teamCluster) {
 		p := c.newPull(1).edit("shop/Dockerfile", "echo compiled", "sleep 200").push(noFault)
@@ -251,6 +272,8 @@ func TestP13PreviewStartsFromBackupsAndMakesNone(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		original := c.database()
 		p := c.newPull(1).push(noFault).expect(object.PreviewRunning).push(noFault).expect(object.PreviewRunning)
+		c.rebuild()
+		p.expect(object.PreviewRunning)
 		copied := volumes.LastVolume(c.view(), state.Key{Namespace: p.namespace(), Name: "data"}).Name
 		dir := filepath.Join(c.nodes["n1"].volumes, copied)
 		if rows := pgdatatest.Rows(t, dir); rows != "order" || copied == original {

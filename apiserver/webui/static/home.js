@@ -34,9 +34,21 @@ function homeView(state) {
         isNews && section('Newest commit', allCommits(), commitCard(state, newest)),
         data.hosts.items.length > 0 && section('Hosts', allLink('network', data.hosts),
           h('ul', {class: 'card rows', role: 'list'}, data.hosts.items.map(siteRow))),
+        previewSection(data.repository?.previews),
         backupSection(data))),
   ];
 }
+
+const previewStates = {Running: 'Healthy', Starting: 'Progressing', Failed: 'Down', Refused: 'Degraded'};
+
+const previewSection = previews => previews && section('Previews', null,
+  h('ul', {class: 'card rows', role: 'list'}, previews.map(({namespace, pull, branch, phase, message, deployed}) =>
+    h('li', {class: 'row', 'data-key': namespace},
+      healthIcon(previewStates[phase] ?? 'Suspended'),
+      h('div', {class: 'body'},
+        siteLink(deployed?.url, namespace) || h('span', {class: 'name'}, namespace),
+        metaLine(`pull request ${pull}`, branch, phase),
+        message && note(message))))));
 
 const backupSection = ({backups, noBackups}) => (noBackups || backups.items.length > 0) &&
   section('Backups', allLink('volumes', backups),
@@ -67,7 +79,8 @@ function hero(state) {
 function summaryOf({data, offline}, current) {
   if (offline) return 'The page has lost its server.';
   if (current === 'Unknown') return 'You do not have permission to list any workloads.';
-  if (current === 'Healthy') return 'Everything works.';
+  const hasFailedPreview = data.repository?.previews?.some(({phase}) => phase === 'Failed');
+  if (current === 'Healthy') return hasFailedPreview ? 'Everything but a preview works.' : 'Everything works.';
   if (current === 'Progressing') return 'Changes are rolling out, and nothing has gone wrong.';
   const {Down = 0, Degraded = 0} = data.omittedFindings ?? {};
   const count = failingFindings(data).length + Down + Degraded;
