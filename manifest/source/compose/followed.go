@@ -58,7 +58,7 @@ func (r *rendering) refuseEncrypted(files *source.Repository) {
 	r.output.Encrypted = slices.DeleteFunc(r.output.Encrypted, func(file source.EncryptedFile) bool {
 		isInside := strings.HasPrefix(file.Path, files.DisplayPath(r.choice.Submodule)+"/")
 		if isInside {
-			problem := source.StartOf(file.Path).Problem(object.CodeAdmissionDenied, text)
+			problem := source.StartOf(file.Path).Problem(object.CodeAdmissionDenied, "%s", text)
 			r.output.Problems = append(r.output.Problems, problem)
 		}
 		return isInside
