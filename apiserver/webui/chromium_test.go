@@ -160,7 +160,23 @@ func (b *browser) want(expression string, want any) {
 // open loads an address as a new document.
 func (b *browser) open(address string) {
 	b.call("Page.navigate", params{"url": "about:blank"}, nil)
+	b.awaitDocument(true)
 	b.call("Page.navigate", params{"url": address}, nil)
+	b.awaitDocument(false)
+}
+
+// awaitDocument is needed because Page.navigate may return while scripts still run in the old document.
+func (b *browser) awaitDocument(isBlank bool) {
+	for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		var page struct {
+			FrameTree struct{ Frame struct{ URL string } }
+		}
+		b.call("Page.getFrameTree", nil, &page)
+		if (page.FrameTree.Frame.URL == "about:blank") == isBlank {
+			return
+		}
+	}
+	b.t.Fatal("the browser has not left the old document")
 }
 
 // waitForText waits until the page shows a text.
