@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -65,9 +66,23 @@ func (h *Handler) buildDetails(
 		return nil, err
 	}
 	resp := &nodeproto.BuildResponse{Spec: b.Spec, PullSecrets: pullSecretsOfBuild(view, b)}
-	resp.IsPreview = object.IsPreview(b)
+	if object.IsPreview(b) {
+		resp.IsPreview = true
+		if resp.ClusterRanges, err = clusterRanges(tables.Cluster(view)); err != nil {
+			return nil, err
+		}
+	}
 	resp.Secrets, err = secretsOfBuild(view, b)
 	return resp, err
+}
+
+func clusterRanges(cluster *object.Cluster) ([]netip.Prefix, error) {
+	pods, err := netip.ParsePrefix(object.PodCIDR(cluster))
+	if err != nil {
+		return nil, err
+	}
+	services, err := object.ServiceRange(cluster)
+	return []netip.Prefix{pods, services}, err
 }
 
 // secretsOfBuild returns the values that exist by their IDs, and an error if one is missing.

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/builds"
+	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -47,6 +48,17 @@ func TestBuilderChoice(t *testing.T) {
 			w.expect(1, tc.want)
 		})
 	}
+}
+
+func TestPreviewIsBuiltOnlyByAnAgentThatRestrictsIt(t *testing.T) {
+	upgraded := node("n2", "down")
+	upgraded.Status.DeclaredFeatures = append(upgraded.Status.DeclaredFeatures, nodeproto.FeaturePreviewBuilds)
+	w := newWorld(t, node("n1"), upgraded)
+	w.labels = map[string]string{object.PreviewLabel: "7"}
+	w.commit(1)
+	w.expect(1, "Pending NoBuilder Declared")
+	w.setReady("n2", corev1.ConditionTrue)
+	w.expect(1, "Running n2 Declared")
 }
 
 func TestPreviousBuilderIsPreferred(t *testing.T) {

@@ -57,6 +57,11 @@ func (p *pass) buildersFor(b *object.Build) []*corev1.Node {
 	nodes := slices.DeleteFunc(slices.Clone(p.nodes), func(node *corev1.Node) bool {
 		return builds.Architecture(node) != b.Spec.Architecture || !p.isTrusted(node) || !canBuild(node)
 	})
+	if object.IsPreview(b) { // an older agent would let the steps reach production
+		nodes = slices.DeleteFunc(nodes, func(node *corev1.Node) bool {
+			return !object.HasFeature(node, nodeproto.FeaturePreviewBuilds)
+		})
+	}
 	users := p.demand.eligible[b.Spec.Image]
 	return narrow(nodes, func(node *corev1.Node) bool { return !isReserved(node) || slices.Contains(users, node) })
 }

@@ -24,6 +24,7 @@ import (
 
 // world has the real controllers of builds and pulls. A test plays Git, the verdict and the nodes.
 type world struct {
+	labels   map[string]string // of what a commit declares
 	t        *testing.T
 	unixTime atomic.Int64
 	store    *state.Store
@@ -107,7 +108,7 @@ func (w *world) commitFor(selector map[string]string, versions ...int) {
 			tx.Delete(old)
 		}
 		for i, version := range versions {
-			meta := metav1.ObjectMeta{Namespace: "shop", Name: fmt.Sprint("app", i)}
+			meta := metav1.ObjectMeta{Namespace: "shop", Name: fmt.Sprint("app", i), Labels: w.labels}
 			declared := &object.ImageBuild{ObjectMeta: meta}
 			declared.Spec.Resolved.Image = imageOf(version)
 			tx.Create(declared)

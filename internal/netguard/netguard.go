@@ -25,6 +25,17 @@ func isForbidden(ip netip.Addr) bool {
 
 var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10") // RFC 6598; VPNs use them
 
+// InternalRanges returns the IPv4 ranges of private networks and of clouds' metadata services.
+func InternalRanges() []string {
+	ranges := []string{"10.0.0.0/8", sharedAddresses.String(), "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16"}
+	for _, ip := range metadataAddresses {
+		if ip.Is4() && isPublic("", ip) {
+			ranges = append(ranges, ip.String()+"/32")
+		}
+	}
+	return ranges
+}
+
 func isPublic(host string, ip netip.Addr) bool {
 	ip = ip.Unmap()
 	isService := strings.HasSuffix(canonicalName(host), ".svc")

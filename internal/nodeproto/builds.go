@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -43,6 +44,9 @@ const (
 
 // FeatureParallelBuilds is in a Node's status.declaredFeatures if its agent reads BuildWork.AlsoRun.
 const FeatureParallelBuilds = "ParallelBuilds"
+
+// FeaturePreviewBuilds is in a Node's status.declaredFeatures if its agent reads BuildResponse.IsPreview.
+const FeaturePreviewBuilds = "PreviewBuilds"
 
 // BuildRef identifies one attempt of a Build.
 type BuildRef struct {
@@ -101,6 +105,8 @@ type BuildResponse struct {
 	Secrets     map[string][]byte `json:"secrets,omitempty"`     // by the ID that the Dockerfile mounts
 	PullSecrets []corev1.Secret   `json:"pullSecrets,omitempty"` // for base images
 	IsPreview   bool              `json:"isPreview,omitempty"`
+	// ClusterRanges are the ranges of Pods and Services, which a preview's build must not reach.
+	ClusterRanges []netip.Prefix `json:"clusterRanges,omitempty"`
 }
 
 // BuildContextRequest asks for the part of a context's tar that begins at Offset. The response is not JSON, but those

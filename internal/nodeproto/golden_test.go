@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"reflect"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
@@ -48,6 +50,7 @@ var goldenMessages = []string{
 	"testdata/messages17.json",
 	"testdata/messages18.json",
 	"testdata/messages19.json",
+	"testdata/messages20.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -105,6 +108,8 @@ func exampleMessages() map[string]any {
 			Spec:        object.BuildSpec{Image: built, Architecture: "amd64", Reason: object.BuildDeclared},
 			Secrets:     map[string][]byte{"token": []byte("text")},
 			PullSecrets: []corev1.Secret{{ObjectMeta: meta}},
+
+			ClusterRanges: []netip.Prefix{netip.MustParsePrefix("10.244.0.0/16")},
 		},
 		"BuildContextRequest": &BuildContextRequest{BuildRequest{"n1", attempt}, 512, "89ab"},
 		"BuildReport": &BuildReport{
@@ -351,7 +356,7 @@ func checkDecodes(t *testing.T, want any, text json.RawMessage) {
 		if err := json.Unmarshal([]byte(text), got); err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(then.Interface(), got); diff != "" {
+		if diff := cmp.Diff(then.Interface(), got, cmpopts.EquateComparable(netip.Prefix{})); diff != "" {
 			t.Error(diff)
 		}
 	}

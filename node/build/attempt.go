@@ -135,7 +135,10 @@ func (a *attempt) build(ctx context.Context, details *nodeproto.BuildResponse, o
 	defer time.AfterFunc(deadline, func() { cancel(errDeadline) }).Stop()
 	config := buildConfig(details)
 	if details.IsPreview {
-		config.IsUntrusted, config.Proxies = true, proxyAddresses(ctx, os.Getenv)
+		config.Firewall = &runtime.BuildFirewall{
+			Proxies:       proxyAddresses(ctx, os.Getenv),
+			ClusterRanges: details.ClusterRanges,
+		}
 	}
 	config.Series = a.request.Build.Namespace + "/" + details.Spec.ImageBuild
 	config.MemoryLimit = a.cfg.Eviction.BuildMemory(a.cfg.Runtime.Available())

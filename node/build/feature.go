@@ -43,7 +43,8 @@ func (r *Runner) Feature(node *hook.Node) hook.Feature {
 		Observer: hook.Observer{ImagesChanged: changed.Send},
 		Steps:    hook.Steps{Images: r},
 		NodeStatus: func(s *corev1.NodeStatus) {
-			s.DeclaredFeatures = append(s.DeclaredFeatures, object.FeatureBuilds, nodeproto.FeatureParallelBuilds)
+			s.DeclaredFeatures = append(s.DeclaredFeatures,
+				object.FeatureBuilds, nodeproto.FeatureParallelBuilds, nodeproto.FeaturePreviewBuilds)
 		},
 	}
 }

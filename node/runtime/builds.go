@@ -39,6 +39,12 @@ type Builder interface {
 	Available() Availability
 }
 
+// BuildFirewall keeps a build's steps from the host and from private addresses, except for DNS.
+type BuildFirewall struct {
+	Proxies       []netip.AddrPort // are allowed; IPv4
+	ClusterRanges []netip.Prefix   // of Pods and Services; they are blocked even if they are not private
+}
+
 // BuildConfig describes a build.
 type BuildConfig struct {
 	Image string
@@ -54,11 +60,9 @@ type BuildConfig struct {
 	Args      map[string]string
 	Labels    map[string]string
 	NoNetwork bool
-	// IsUntrusted keeps the steps from the host and from private addresses, except for DNS and Proxies.
-	IsUntrusted bool
-	Proxies     []netip.AddrPort // IPv4
-	NoCache     bool
-	Pull        bool // base images are pulled even if the node has them
+	Firewall  *BuildFirewall // nil for a trusted build
+	NoCache   bool
+	Pull      bool // base images are pulled even if the node has them
 
 	Secrets map[string][]byte // by ID; never print them
 	// SecretsDigest keeps RUN from using a result that was cached under another digest. It is not secret.

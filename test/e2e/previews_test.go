@@ -34,7 +34,9 @@ func newPreviewCluster(t testing.TB, variables string) *previewCluster {
 	c.args = slices.Concat(listenOnAllInterfaces, []string{
 		"--allow-previews", "--forge-token", token, "--forge-url", forgeURL, "--forge-webhook-secret", token,
 	})
+	// The Pod range is not a private one, so that it needs rules of its own.
 	const settings = `spec:
+  podCIDR: 198.18.0.0/16
   forge: {kind: gitea, url: %s/ops/deploy}
   previews: {project: blog, domain: preview.test, envFile: preview.env, max: 20, volumeSize: 64Mi}
 `
@@ -187,4 +189,29 @@ func TestComposePreviewBuildCannotReachProduction(t *testing.T) {
 	check(t, err)
 	trusted := map[string]string{"blog/Dockerfile": "FROM orders:1\nRUN " + strings.Replace(published, "3", "60", 1)}
 	c.converge(t, c.commit(t, "production's builds are not restricted", trusted))
+}
+
+func TestComposePreviewBuildReachesPublicAddressesDNSAndTheProxy(t *testing.T) {
+	t.Parallel()
+	c := newPreviewCluster(t, "PREVIEW_PASSWORD=")
+	const public, private = "192.0.2.1", "192.168.77.1"
+	const serve = `for ip; do ip addr add $ip/32 dev eth0; done
+		echo hello >/index.html; for port in 53 80 3128; do httpd -h / -p $port; done; hostname -i`
+	_, err := c.docker(t, "run", "-d", "--name", "outside", "--cap-add", "NET_ADMIN", "orders:1")
+	check(t, err)
+	gateway, err := c.docker(t, "exec", "outside", "sh", "-ec", serve, "sh", public, private)
+	check(t, err)
+	for _, address := range []string{public, private} {
+		c.host.Run(t, "ip", "route", "add", address, "via", strings.TrimSpace(gateway))
+	}
+	c.kill(t)
+	c.env = append(c.env, "HTTPS_PROXY=http://"+private+":3128")
+	c.up(t)
+
+	const fetch = "wget -Y off -qO- http://"
+	for _, allowed := range []string{public, private + ":53", private + ":3128"} {
+		c.dockerfile += "RUN " + fetch + allowed + "\n"
+	}
+	c.dockerfile += "RUN ! timeout 3 " + fetch + private + "\n"
+	c.open(t, 7, 1)
 }

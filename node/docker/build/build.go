@@ -108,8 +108,8 @@ func (b *Builder) Build(ctx context.Context, c runtime.BuildConfig) (string, err
 		digest, err = b.solve(ctx, &c, files, temporary)
 		return err
 	}
-	if c.IsUntrusted {
-		err = b.behindFirewall(ctx, c.Proxies, solve)
+	if c.Firewall != nil {
+		err = b.behindFirewall(ctx, c.Firewall, solve)
 	} else {
 		err = solve(ctx)
 	}

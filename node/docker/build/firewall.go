@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,8 +14,10 @@ import (
 	"sigs.k8s.io/knftables"
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/node/docker/engine"
 	"github.com/mainstay-cluster/mainstay/node/network/nft"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 // BuildKit puts each step on Docker's default bridge, and does not say under which address. So the rules for an
@@ -30,7 +32,7 @@ const (
 
 // behindFirewall runs build while its steps reach no private address, and not the host.
 func (b *Builder) behindFirewall(
-	ctx context.Context, allowed []netip.AddrPort, build func(context.Context) error,
+	ctx context.Context, limits *runtime.BuildFirewall, build func(context.Context) error,
 ) error {
 	b.firewall.Lock()
 	defer b.firewall.Unlock()
@@ -39,7 +41,7 @@ func (b *Builder) behindFirewall(
 		return err
 	}
 	defer b.removeFirewall(context.WithoutCancel(ctx))
-	if err := b.writeFirewall(ctx, table, allowed); err != nil {
+	if err := b.writeFirewall(ctx, table, limits); err != nil {
 		return err
 	}
 	var refresher sync.WaitGroup
@@ -48,7 +50,7 @@ func (b *Builder) behindFirewall(
 	defer cancel(nil)
 	refresher.Go(func() {
 		for backoff.Sleep(ctx, firewallRefresh) {
-			if err := b.writeFirewall(ctx, table, allowed); err != nil {
+			if err := b.writeFirewall(ctx, table, limits); err != nil {
 				cancel(err)
 			}
 		}
@@ -56,7 +58,7 @@ func (b *Builder) behindFirewall(
 	return engine.CauseOr(ctx, build(ctx))
 }
 
-func (b *Builder) writeFirewall(ctx context.Context, table knftables.Interface, allowed []netip.AddrPort) error {
+func (b *Builder) writeFirewall(ctx context.Context, table knftables.Interface, limits *runtime.BuildFirewall) error {
 	ctx, endCall := engine.BeginCall(ctx, firewallLease/2, "restrict the network of the build")
 	bridge, err := b.engine.API().NetworkInspect(ctx, network.NetworkBridge, network.InspectOptions{})
 	if err != nil {
@@ -78,14 +80,14 @@ func (b *Builder) writeFirewall(ctx context.Context, table knftables.Interface, 
 	tx.Add(&knftables.Table{})
 	tx.Add(chain)
 	tx.Flush(chain)
-	for _, rule := range firewallRules(link, containers, allowed) {
+	for _, rule := range firewallRules(link, containers, limits) {
 		tx.Add(&knftables.Rule{Chain: chain.Name, Rule: rule})
 	}
 	return endCall(table.Run(ctx, tx))
 }
 
 // firewallRules drop and do not reject, so that the connections of a new container succeed after the next refresh.
-func firewallRules(link string, containers []container.Summary, allowed []netip.AddrPort) []string {
+func firewallRules(link string, containers []container.Summary, limits *runtime.BuildFirewall) []string {
 	rules := []string{
 		fmt.Sprintf("iifname != %q accept", link),
 		fmt.Sprintf("meta time > %d accept", time.Now().Add(firewallLease).Unix()),
@@ -101,12 +103,15 @@ func firewallRules(link string, containers []container.Summary, allowed []netip.
 			rules = append(rules, "ether saddr "+e.MacAddress+" accept")
 		}
 	}
-	for _, target := range allowed {
+	for _, target := range limits.Proxies {
 		rules = append(rules, fmt.Sprintf("ip daddr %s tcp dport %d accept", target.Addr(), target.Port()))
+	}
+	for _, prefix := range limits.ClusterRanges {
+		rules = append(rules, fmt.Sprintf("ip daddr %s drop", prefix.Masked()))
 	}
 	return append(rules,
 		"fib daddr type local drop",
-		"ip daddr { 10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16 } drop",
+		"ip daddr { "+strings.Join(netguard.InternalRanges(), ", ")+" } drop",
 		"ip6 daddr { fc00::/7, fe80::/10 } drop",
 	)
 }

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/netguard"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
@@ -28,9 +29,6 @@ const (
 	previewOOMScore    = 1000 // the kernel kills such processes first
 	previewStopTime    = types.Duration(10 * time.Second)
 )
-
-// privateRanges hold the nodes, their neighbors and a cloud's metadata service.
-var privateRanges = []string{"10.0.0.0/8", "100.64.0.0/10", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16"}
 
 // confinePreview removes from a preview's project whatever it would share with production. What cannot be removed, such
 // as a host path, is refused later, as for a followed repository.
@@ -146,7 +144,7 @@ func (b containerBuilder) limitPreview() {
 func restrictPreviewEgress(p *networkingv1.NetworkPolicy, isInternal bool) {
 	peers := []networkingv1.NetworkPolicyPeer{{PodSelector: &metav1.LabelSelector{}}}
 	if !isInternal {
-		internet := &networkingv1.IPBlock{CIDR: "0.0.0.0/0", Except: privateRanges}
+		internet := &networkingv1.IPBlock{CIDR: "0.0.0.0/0", Except: netguard.InternalRanges()}
 		peers = append(peers, networkingv1.NetworkPolicyPeer{IPBlock: internet})
 	}
 	p.Annotations = map[string]string{dockeropts.BlocksExcludePodsAnnotation: "true"}
