@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/node/hook"
+	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
 
 const (
@@ -52,13 +53,16 @@ type writeWatcher struct {
 func (ww *writeWatcher) AddToStatus(ctx context.Context, p *hook.PodState, s *hook.Status) {
 	writers, hasImageVolumes := lastingWriters(p)
 	ww.trackStart(writers, p)
+	// The engine responds about a starting container only once that runs, so a check could time out.
+	isStarting := func(inst hook.Instance) bool { return inst.State == runtime.Created }
+	hasExited := !p.IsAlive && !slices.ContainsFunc(writers, isStarting)
 	c := corev1.PodCondition{Type: lasting.Written, Status: corev1.ConditionUnknown}
 	switch {
 	case len(writers) == 0 || p.IsTerminating:
 		return
-	case !p.IsAlive && ww.hasWritten(ctx, p, writers):
+	case hasExited && ww.hasWritten(ctx, p, writers):
 		c.Status = corev1.ConditionTrue
-	case !p.IsAlive:
+	case hasExited:
 		c.Status = corev1.ConditionFalse
 	case !hasImageVolumes:
 		return
