@@ -57,6 +57,15 @@ func Bind(tx *state.Txn, now time.Time) Result {
 	return bindPods(tx, newUncachedView(tx), pods, now)
 }
 
+func hasPendingPods(r state.Reader) bool {
+	for p := range state.ListBy(r, tables.PodsByNode, "") {
+		if needsNode(p) {
+			return true
+		}
+	}
+	return false
+}
+
 // pendingPods returns the Pods that need a node, in scheduling order. It omits the Pods for which skip returns true.
 func pendingPods(r state.Reader, skip func(*corev1.Pod) bool) []*corev1.Pod {
 	var found []*corev1.Pod

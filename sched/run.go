@@ -22,6 +22,8 @@ const (
 	// batchInterval is the pause between two passes, so that a burst of Pods shares a transaction. The first Pod after
 	// an idle period is placed immediately.
 	batchInterval = 50 * time.Millisecond
+	// emptyPassInterval follows a pass that had no Pod. A Pod's exit causes one, just before its successor arrives.
+	emptyPassInterval = time.Millisecond
 	// maxPodsPerTxn limits the Pods of one transaction, so that other writers get their turn.
 	maxPodsPerTxn = 500
 	// maxPodsPerView limits the Pods that are placed on one view, in several transactions. Building a view of thousands
@@ -95,6 +97,9 @@ func (s *scheduler) loop(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		delay := batchInterval
+		if !hasPendingPods(s.store.View()) {
+			delay = emptyPassInterval
+		}
 		if err := s.schedulePending(ctx); err != nil {
 			if ctx.Err() != nil || errors.Is(err, state.ErrNotLeader) {
 				return err
