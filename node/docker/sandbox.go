@@ -89,7 +89,7 @@ func (sm *sandboxManager) ensureSandbox(ctx context.Context, p *corev1.Pod) (run
 		if err := sm.checkHostPortsFree(ctx, p); err != nil {
 			return runtime.Sandbox{}, err
 		}
-		if err := sm.inheritAddress(ctx, network, p); err != nil {
+		if err := sm.inheritAddress(network, p); err != nil {
 			return runtime.Sandbox{}, err
 		}
 		if c, err = sm.replaceSandbox(ctx, p, c); err != nil {
@@ -169,13 +169,13 @@ func composeServiceOf(p *corev1.Pod) string {
 
 // inheritAddress gives a Pod's service the addresses of a removed service that had its names, as after the rename of a
 // project. It returns a *runtime.WaitError while that one is still stopping.
-func (sm *sandboxManager) inheritAddress(ctx context.Context, network *podnet.Network, p *corev1.Pod) error {
+func (sm *sandboxManager) inheritAddress(network *podnet.Network, p *corev1.Pod) error {
 	service := composeServiceOf(p)
 	predecessor, removedAt := sm.network.predecessorOf(service)
 	if predecessor == "" || p.Spec.HostNetwork {
 		return nil
 	}
-	err := network.Inherit(ctx, service, predecessor)
+	err := network.Inherit(service, predecessor)
 	switch {
 	case !errors.Is(err, podnet.ErrAddressInUse):
 		return err

@@ -1,7 +1,6 @@
 package podnet
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -22,14 +21,14 @@ type addressPool struct {
 }
 
 // allocateAddress creates the gateway if there is none, and picks a free address.
-func (a *addressPool) allocateAddress(ctx context.Context, service string) (netip.Addr, error) {
+func (a *addressPool) allocateAddress(service string) (netip.Addr, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err := a.prepareGateway(); err != nil {
 		return netip.Addr{}, err
 	}
 	if a.ipam == nil || a.ipam.isInUseBy(service) { // the service's last sandbox may have died without a Detach
-		if err := a.refreshIPAM(ctx); err != nil {
+		if err := a.refreshIPAM(); err != nil {
 			return netip.Addr{}, err
 		}
 	}
@@ -37,7 +36,7 @@ func (a *addressPool) allocateAddress(ctx context.Context, service string) (neti
 	if ok {
 		return address, nil
 	}
-	if err := a.resyncIPAM(ctx); err != nil {
+	if err := a.resyncIPAM(); err != nil {
 		return netip.Addr{}, err
 	}
 	if address, ok = a.ipam.allocate(service); !ok {
@@ -69,14 +68,14 @@ func (a *addressPool) prepareGateway() error {
 // ErrAddressInUse means that a service still has a sandbox.
 var ErrAddressInUse = errors.New("the address is still in use")
 
-func (a *addressPool) inherit(ctx context.Context, service, predecessor string) error {
+func (a *addressPool) inherit(service, predecessor string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	known := slices.Collect(maps.Values(a.services))
 	if slices.Contains(known, service) || !slices.Contains(known, predecessor) {
 		return nil
 	}
-	if err := a.refreshIPAM(ctx); err != nil {
+	if err := a.refreshIPAM(); err != nil {
 		return err
 	}
 	if a.ipam.isInUseBy(predecessor) {
@@ -99,12 +98,12 @@ func (a *addressPool) claim(address netip.Addr, service string) {
 }
 
 // refreshIPAM is like resyncIPAM, but creates the allocator if there is none. The caller holds mu.
-func (a *addressPool) refreshIPAM(ctx context.Context) error {
+func (a *addressPool) refreshIPAM() error {
 	isNew := a.ipam == nil
 	if isNew {
 		a.ipam = newIPAllocator(a.config.PodCIDR, a.services)
 	}
-	err := a.resyncIPAM(ctx)
+	err := a.resyncIPAM()
 	if err != nil && isNew {
 		a.ipam = nil // the allocator does not know which addresses are in use
 	}
@@ -113,12 +112,12 @@ func (a *addressPool) refreshIPAM(ctx context.Context) error {
 
 // resyncIPAM frees the addresses of links that are gone. An address stays allocated while host ports are forwarded to
 // it, because the next Pod with that address would inherit the ports.
-func (a *addressPool) resyncIPAM(ctx context.Context) error {
+func (a *addressPool) resyncIPAM() error {
 	used, err := a.linkAddresses()
 	if err != nil {
 		return err
 	}
-	targets, err := a.nat.hostPortTargets(ctx)
+	targets, err := a.nat.hostPortTargets()
 	if err != nil {
 		return err
 	}

@@ -186,16 +186,19 @@ func (t *natTable) deleteStaleMappings(tx *knftables.Transaction, present portMa
 }
 
 // hostPortTargets returns the addresses to which ports are forwarded.
-func (t *natTable) hostPortTargets(ctx context.Context) (addresses []netip.Addr, err error) {
-	client, err := nft.Open(t.names.gateway)
-	if err != nil {
-		return nil, err
+func (t *natTable) hostPortTargets() (addresses []netip.Addr, _ error) {
+	for _, name := range []string{mapHostPorts, mapHostIPPorts} {
+		elements, err := nft.ListElements(t.names.gateway, name)
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range elements {
+			var address [4]byte
+			copy(address[:], e.Value) // the port follows
+			addresses = append(addresses, netip.AddrFrom4(address))
+		}
 	}
-	present, err := t.listMappings(ctx, client)
-	for _, e := range present {
-		addresses = append(addresses, e.target())
-	}
-	return addresses, err
+	return addresses, nil
 }
 
 // listMappings returns the elements of the table's maps. A missing table has none.

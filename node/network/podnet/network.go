@@ -145,7 +145,7 @@ func (n *Network) Attach(ctx context.Context, s Sandbox) (netip.Addr, error) {
 
 // attachNew gives the sandbox an address. It creates the link last: a complete link means that everything else is done.
 func (n *Network) attachNew(ctx context.Context, s Sandbox) (netip.Addr, error) {
-	address, err := n.pool.allocateAddress(ctx, s.Service)
+	address, err := n.pool.allocateAddress(s.Service)
 	if err != nil {
 		return netip.Addr{}, err
 	}
@@ -182,8 +182,8 @@ func (n *Network) Detach(ctx context.Context, key string) error {
 
 // Inherit makes the addresses that a predecessor has freed those of a service, unless that has had one of its own. Both
 // are a Sandbox.Service. It fails with ErrAddressInUse until the predecessor has freed all.
-func (n *Network) Inherit(ctx context.Context, service, predecessor string) error {
-	return n.pool.inherit(ctx, service, predecessor)
+func (n *Network) Inherit(service, predecessor string) error {
+	return n.pool.inherit(service, predecessor)
 }
 
 // Claim records that a service has had an address, unless another one has had it since. service is a Sandbox.Service.
