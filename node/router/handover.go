@@ -202,7 +202,7 @@ func (s *listenerSet) dupSockets() (ports []int32, files []*os.File, err error) 
 func (s *listenerSet) foreignPorts() []int32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.foreign))
+	return slices.Sorted(maps.Keys(s.foreign))
 }
 
 // reserveForeignPorts keeps the router off these ports for hostport.GracePeriod, so that the processes that used them

@@ -153,6 +153,31 @@ func TestReplacedRouterDrainsAfterRestart(t *testing.T) {
 	waitForStatus(t, old, "it drains", func(s Status) bool { return s.Draining })
 }
 
+func TestUnchangedStateIsNotWrittenAgain(t *testing.T) {
+	s := newTestRouter(t)
+	backend := startTextBackend(t, "ok")
+	var u Update
+	for i := range 50 {
+		name := fmt.Sprint("web", i)
+		u.Hosts = append(u.Hosts, s.host(name, prefixRule(name, "/")))
+		u.Services = append(u.Services, serviceAt(name, backend))
+	}
+	saveAfter := func(u *Update) os.FileInfo {
+		s.Apply(u)
+		if err := s.save(); err != nil {
+			t.Fatal(err)
+		}
+		info, err := os.Stat(filepath.Join(s.Dir, stateFile))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return info
+	}
+	if !os.SameFile(saveAfter(&u), saveAfter(&Update{})) {
+		t.Error("an empty update has replaced the file")
+	}
+}
+
 func TestRouterRestoresStateWithoutAgent(t *testing.T) {
 	s := newTestRouter(t)
 	users := ingress.Secret{Namespace: "default", Name: "users"}

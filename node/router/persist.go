@@ -1,18 +1,22 @@
 package router
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
+	"github.com/mainstay-cluster/mainstay/internal/ingress"
 )
 
 const (
@@ -49,11 +53,20 @@ func (r *Router) save() error {
 	state := r.config.FullUpdate()
 	r.mu.Unlock()
 	state.Secrets = nil
+	slices.SortFunc(state.Hosts, func(a, b ingress.Host) int { return cmp.Compare(a.Key(), b.Key()) })
+	slices.SortFunc(state.Services, func(a, b Service) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	})
 	content, err := json.Marshal(savedState{state, r.listeners.foreignPorts()})
 	if err != nil {
 		return err
 	}
-	return atomicfile.ReplaceFile(filepath.Join(r.Dir, stateFile), content)
+	// The agent sends an empty update every few seconds, which should not sync the disk.
+	path := filepath.Join(r.Dir, stateFile)
+	if saved, err := os.ReadFile(path); err == nil && bytes.Equal(saved, content) {
+		return nil
+	}
+	return atomicfile.ReplaceFile(path, content)
 }
 
 // restore serves the state that an earlier run has saved. Hosts with TLS have no certificate until the agent sends one.
