@@ -33,12 +33,18 @@ type Request struct {
 	Progress func(runtime.BuildProgress)
 }
 
-// Solve builds an image, and returns the digest of its configuration. If the context could not be read, the error
-// is that of r.Context. Otherwise it is an *Error if the build has failed.
-func (c *Client) Solve(ctx context.Context, r Request) (digest string, err error) {
+// Image is the result of a build.
+type Image struct {
+	ID           string // as the engine lists it
+	ConfigDigest string // the same in every image store
+}
+
+// Solve builds an image. If the context could not be read, the error is that of r.Context. Otherwise it is an *Error if
+// the build has failed.
+func (c *Client) Solve(ctx context.Context, r Request) (Image, error) {
 	s, err := c.openSession(ctx, &r)
 	if err != nil {
-		return "", err
+		return Image{}, err
 	}
 	ref := rand.Text()
 	steps := &statusReader{progress: r.Progress}
@@ -56,17 +62,17 @@ func (c *Client) Solve(ctx context.Context, r Request) (digest string, err error
 	s.close()
 	if err != nil {
 		if cause := cmp.Or(r.Context.Err(), ctx.Err()); cause != nil {
-			return "", cause
+			return Image{}, cause
 		}
-		return "", solveError(status.Convert(err), steps.failed, &r)
+		return Image{}, solveError(status.Convert(err), steps.failed, &r)
 	}
 	result := response.ExporterResponse
-	// The classic image store has no manifests, and reports only the second.
-	digest = cmp.Or(result["containerimage.config.digest"], result["containerimage.digest"])
-	if digest == "" {
-		return "", &Error{Message: "the build has not produced an image"}
+	id := result["containerimage.digest"]
+	if id == "" {
+		return Image{}, &Error{Message: "the build has not produced an image"}
 	}
-	return digest, nil
+	// The classic image store has no manifests, and reports only the ID.
+	return Image{ID: id, ConfigDigest: cmp.Or(result["containerimage.config.digest"], id)}, nil
 }
 
 // The names of a build's local sources. Only the Dockerfile's can name its owner: BuildKit ignores contextkey.

@@ -103,9 +103,9 @@ func (b *Builder) Build(ctx context.Context, c runtime.BuildConfig) (string, err
 		return "", engine.CauseOr(ctx, err)
 	}
 	defer files.Close()
-	var digest string
+	var built buildkit.Image
 	solve := func(ctx context.Context) (err error) {
-		digest, err = b.solve(ctx, &c, files, temporary)
+		built, err = b.solve(ctx, &c, files, temporary)
 		return err
 	}
 	if c.Firewall != nil {
@@ -117,13 +117,13 @@ func (b *Builder) Build(ctx context.Context, c runtime.BuildConfig) (string, err
 		return "", engine.CauseOr(ctx, err)
 	}
 	b.contexts.Keep(files)
-	return b.publish(ctx, temporary, c.Image, imageContent{Digest: digest})
+	return b.publish(ctx, built.ID, c.Image, imageContent{Digest: built.ConfigDigest})
 }
 
 // solve builds an image under a temporary name.
 func (b *Builder) solve(
 	ctx context.Context, c *runtime.BuildConfig, files *localsource.Context, name string,
-) (digest string, err error) {
+) (built buildkit.Image, err error) {
 	client := BuildKit(ctx, b.engine)
 	defer client.Close()
 	logins := registryauth.Node{Config: b.images.RegistryConfig}.ForBuild(registryauth.Secrets(c.PullSecrets))
@@ -144,7 +144,7 @@ func (b *Builder) solve(
 	}
 	var last error
 	err = logins.Run(ctx, func() (failedImage string, _ error) {
-		digest, last = client.Solve(ctx, request)
+		built, last = client.Solve(ctx, request)
 		if failure, ok := errors.AsType[*buildkit.Error](last); ok {
 			failedImage = failure.Image()
 		}
@@ -152,17 +152,17 @@ func (b *Builder) solve(
 	})
 	failure, ok := errors.AsType[*buildkit.Error](last)
 	if !ok {
-		return digest, last
+		return built, last
 	}
 	message := err.Error()
 	if wasKilled(message) && b.hasSharedMemory() {
-		return "", errors.New("the build ran out of memory beside another one")
+		return built, errors.New("the build ran out of memory beside another one")
 	}
 	if isLimited && wasKilled(message) {
 		message += fmt.Sprintf("; the build may use %d MiB of memory, which is what the node's Pods leave free",
 			c.MemoryLimit>>20)
 	}
-	return "", &runtime.BuildError{Message: message, Line: failure.Line, RegistryUnavailable: failure.IsOutage()}
+	return built, &runtime.BuildError{Message: message, Line: failure.Line, RegistryUnavailable: failure.IsOutage()}
 }
 
 // wasKilled reports whether the engine's error may mean that a step has run out of memory.

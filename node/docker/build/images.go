@@ -116,7 +116,7 @@ func (b *Builder) untag(ctx context.Context, name string) error {
 }
 
 // publish gives a complete image its name, unless another has it. It returns the digest of the image with that name.
-func (b *Builder) publish(ctx context.Context, temporary, name string, content imageContent) (string, error) {
+func (b *Builder) publish(ctx context.Context, id, name string, content imageContent) (string, error) {
 	b.images.BuiltInUse.Store(name, true)
 	other, err := b.engine.InspectImage(ctx, name)
 	if err == nil {
@@ -125,16 +125,12 @@ func (b *Builder) publish(ctx context.Context, temporary, name string, content i
 	if !cerrdefs.IsNotFound(err) {
 		return "", err
 	}
-	complete, err := b.engine.InspectImage(ctx, temporary)
-	if err != nil {
-		return "", err
-	}
 	ctx, endCall := engine.BeginCall(ctx, engine.ChangeTimeout, "tag image "+name)
-	if err := endCall(b.engine.API().ImageTag(ctx, temporary, name)); err != nil {
+	if err := endCall(b.engine.API().ImageTag(ctx, id, name)); err != nil {
 		return "", err
 	}
-	b.state.setImage(complete.ID, content)
-	b.images.History.Add(complete.ID, name, nil)
+	b.state.setImage(id, content)
+	b.images.History.Add(id, name, nil)
 	b.images.History.Save()
 	return content.Digest, nil
 }

@@ -121,7 +121,11 @@ func (b *Builder) importImage(ctx context.Context, source runtime.ImageSource, h
 	if loadErr != nil {
 		return loadError{fmt.Errorf("load the image: %w", loadErr)}
 	}
-	_, err = b.publish(ctx, temporary, source.Name, imageContent{Digest: source.Digest, Blobs: layout.layers})
+	complete, err := b.engine.InspectImage(ctx, temporary)
+	if err != nil {
+		return err
+	}
+	_, err = b.publish(ctx, complete.ID, source.Name, imageContent{Digest: source.Digest, Blobs: layout.layers})
 	return err
 }
 
