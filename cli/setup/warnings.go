@@ -103,7 +103,7 @@ func (w *warningList) checkServices(ctx context.Context, p deployedProject) {
 			"unless its service has `env_file: .env` and %s overrides them.", dotEnv, p.entry.EnvFile)
 	}
 	if !isPublic && len(p.Services) > 0 {
-		w.add("Nothing is public. To serve a service, give it `x-mainstay: {host: NAME, port: PORT}`.")
+		w.add("Nothing of %s is public. To serve a service, give it `x-mainstay: {host: NAME, port: PORT}`.", p.Name)
 	}
 }
 

@@ -1,7 +1,6 @@
 package review
 
 import (
-	"cmp"
 	"fmt"
 	"html"
 	"maps"
@@ -73,9 +72,12 @@ func (r *Review) writeChangedObjects(b *commentBuilder, changes []plan.ObjectCha
 	}
 	untouched := strconv.Itoa(r.Report.Counts.Untouched)
 	if parts := r.Report.Parts(); parts != nil {
-		untouched = cmp.Or(wording.Untouched(parts), "nothing")
+		untouched = wording.Untouched(parts)
 	}
-	title := fmt.Sprintf("%s; %s untouched", pluralize(len(changes), "changed "+nounFor(changes)), untouched)
+	title := pluralize(len(changes), "changed "+nounFor(changes))
+	if untouched != "" {
+		title += "; " + untouched + " untouched"
+	}
 	if strings.Count(strings.Join(items, "\n"), "\n") < maxOpenLines {
 		b.section(title, items)
 	} else {

@@ -57,6 +57,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/datadir"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/kube"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
@@ -328,8 +329,8 @@ func (r *Runner) reportRebuild(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.Log.Info(fmt.Sprintf("rebuilt from the repository: %d Pods adopted, %d to start, %d to stop",
-		adopted, report.Created+report.Replaced, report.Deleted+report.Replaced))
+	r.Log.Info(fmt.Sprintf("rebuilt from the repository: %s adopted, %d to start, %d to stop",
+		display.Plural(adopted, "Pod"), report.Created+report.Replaced, report.Deleted+report.Replaced))
 	return nil
 }
 
