@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 which=${1:-.}
 export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath -gcflags=all=-dwarf=false"
 # Earlier commits know only the installed engine, and a comparison needs the same one on both sides.
-export MAINSTAY_TEST_ENGINE=installed
+export MAINSTAY_TEST_ENGINE=${MAINSTAY_TEST_ENGINE:-installed}
 
 echo "# $(date -u +%F) commit $(git rev-parse --short HEAD 2>/dev/null || echo none), $(go version | cut -d' ' -f3-)"
 echo "# $(nproc) cores of $(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1), $(awk '/^MemTotal/ { printf "%.0f GiB", $2 / 1048576 }' /proc/meminfo), Linux $(uname -r)"
@@ -27,4 +27,4 @@ if [ ${#fast[@]} -eq 0 ] && [ ${#slow[@]} -eq 0 ]; then
 	exit 1
 fi
 [ ${#fast[@]} -eq 0 ] || go test -tags integration -run '^$' -bench "$which" -timeout 30m "${fast[@]}"
-[ ${#slow[@]} -eq 0 ] || go test -tags integration -run '^$' -bench "$which" -benchtime 3x -timeout 30m "${slow[@]}"
+[ ${#slow[@]} -eq 0 ] || go test -tags integration -run '^$' -bench "$which" -benchtime 3x -timeout 6h "${slow[@]}"
