@@ -29,7 +29,7 @@ const maxRevisionHistoryLength = 2000
 // skipCopyAnnotation reports whether an annotation is not copied from a Deployment to its ReplicaSet.
 func skipCopyAnnotation(key string) bool {
 	switch key {
-	case revisionAnnotation, historyAnnotation, desiredAnnotation, maxAnnotation,
+	case revisionAnnotation, historyAnnotation, desiredAnnotation, maxAnnotation, stoppedAnnotation,
 		corev1.LastAppliedConfigAnnotation, appsv1.DeprecatedRollbackTo, object.AwaitedAnnotation:
 		return true
 	}

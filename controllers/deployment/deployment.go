@@ -85,6 +85,7 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time, newPlacer podcontrol
 	if err := r.sync(); err != nil {
 		return 0, err
 	}
+	r.forgetStop()
 	if tx.Writes() > 0 {
 		tx.Require(d) // Conflict if the template or the replica count was changed concurrently.
 	}

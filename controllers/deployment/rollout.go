@@ -81,7 +81,7 @@ func (r *deploymentSync) rolloutRecreate() {
 	running := false
 	for _, rs := range r.oldReplicaSets() {
 		running = running || r.pods.anyRunning(rs) || replicas(rs) > 0
-		r.scaleReplicaSet(rs, 0)
+		r.stopReplicaSet(rs)
 	}
 	switch {
 	case running:

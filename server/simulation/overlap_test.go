@@ -411,3 +411,31 @@ func (c *projectCluster) wantInPlan(compose string, parts ...string) {
 	c.t.Helper()
 	servertest.ExpectTexts(c.t, "the plan", c.plan(compose), parts...)
 }
+
+func TestP18PushDuringAStopLeavesNoServiceDown(t *testing.T) {
+	const project = `services:
+  chat: {build: ., restart: always, command: serve, volumes: [data:/data]}
+volumes: {data: {}}
+`
+	for _, step := range []string{"sleep 100", "exit 1"} {
+		t.Run(step, func(t *testing.T) {
+			onTeamCluster(t, project, func(t *testing.T, c *teamCluster) {
+				oldImage := c.serving("chat").Spec.Containers[0].Image
+				c.release(noFault)
+				c.await("chat does not stop", func() bool { return c.serving("chat") == nil })
+				c.edit("shop/Dockerfile", "echo compiled", step)
+				c.edit("mainstay.yaml", "rollbackOnFailure: true", "rollbackOnFailure: false")
+				c.commit("a second push")
+				time.Sleep(25 * time.Second)
+				if pod := c.serving("chat"); pod == nil || pod.Spec.Containers[0].Image != oldImage {
+					t.Fatalf("the old release does not serve:\n%s", c.cli("ps"))
+				}
+				c.release(noFault)
+				c.awaitPhase(object.RevisionConverged)
+				if c.serving("chat").Spec.Containers[0].Image == oldImage {
+					t.Error("the old release still serves")
+				}
+			})
+		})
+	}
+}
