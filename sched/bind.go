@@ -44,6 +44,7 @@ type Unschedulable struct {
 	nominatedNode string // the node that the Pod is nominated for; "" if there is none
 	retryOn       clusterEvents
 	awaitsData    bool // the Pod waits for work on a claim's data, which is no failure
+	awaitsUser    bool // a Compose service waits for its volume's last user to stop, as in any update
 }
 
 // Bind places every Pod of tx that has no node: the highest priority first, then the oldest. For each Pod, it writes
@@ -216,6 +217,10 @@ func markUnschedulable(tx *state.Txn, u Unschedulable, now time.Time) {
 	tx.SetStatus(&marked)
 	if u.awaitsData {
 		return // The claim's Events record the work.
+	}
+	if u.awaitsUser {
+		event.For(tx, p, eventSource, now).Normal(podcontrol.ReasonWaitingForVolume, message)
+		return
 	}
 	event.For(tx, p, eventSource, now).Warning("FailedScheduling", message)
 }

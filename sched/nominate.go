@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/event"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -73,6 +74,7 @@ func (b *binder) postFilter(in *incomingPod, reasons failureReasons) {
 		Message: b.describeFailure(in, reasons),
 		retryOn: in.retryEvents(),
 	}
+	u.awaitsUser = reasons[reasonVolumeInUse] > 0 && p.Labels[object.ComposeServiceLabel] != ""
 	b.deleteNominatedPod(p)
 	switch {
 	case candidate.possible:

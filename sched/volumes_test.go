@@ -188,6 +188,19 @@ func TestVolumeBinding(t *testing.T) {
 	}
 }
 
+func TestComposeServiceWaitsForItsVolumeWithoutAWarning(t *testing.T) {
+	s := storageCluster(t, aClaim("x", ""), aPod("old", mounts("x")))
+	bindAll(t, s)
+	stop(t, s, "old")
+	next := aPod("new", mounts("x"))
+	next.Labels = map[string]string{object.ComposeServiceLabel: "redis"}
+	statetest.Put(t, s, next)
+	why := bindAll(t, s)["new"]
+	if got := events(s, "new"); len(got) != 1 || got["WaitingForVolume: "+why] != 1 {
+		t.Errorf("events = %v, want only WaitingForVolume", got)
+	}
+}
+
 func TestVolumeOnUnreachableNodeBlocksPod(t *testing.T) {
 	s := storageCluster(t, aClaim("x", ""), aPod("first", mounts("x")))
 	if got := bindAll(t, s)["first"]; got != "a" {
