@@ -18,10 +18,15 @@ func TestP15WaitSaysIfClusterIsUnhealthy(t *testing.T) {
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "db"}}
 	waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff"}}
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: "main", State: waiting}}
-	broken := startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), clitest.Converged(testNow), pod)
+	other := pod.DeepCopy()
+	other.Name = "web"
+	broken := startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), clitest.Converged(testNow), pod, other)
 	got := broken.run(t, "wait", "--commit", commit1)
 	if got.code != 0 || !strings.Contains(got.out, "\n! The cluster is Down: Pod db cannot run") {
 		t.Errorf("with a broken Pod: %+v", got)
+	}
+	if !strings.Contains(got.out, "for 1 more problem.") {
+		t.Errorf("the second broken Pod is not counted: %+v", got)
 	}
 	got = startCluster(t, clitest.ClusterAt(commit1, commit1[:12]), clitest.Converged(testNow)).run(t, "wait",
 		"--commit", commit1)

@@ -170,7 +170,7 @@ func printAdvice(cmd *cobra.Command, c clone, target string, files int) error {
 	w, short := cmd.ErrOrStderr(), display.ShortCommit(target)
 	fmt.Fprintf(w, "Returned %s to %s %s. That undoes:\n  %s\n",
 		display.Plural(files, "file"), short, output.Quoted(subject), display.ListSome(undone, shownCommits, "\n  "))
-	fmt.Fprintln(w, "Data stays as it is. If a migration must be undone too, see `mainstay backup restore`.")
+	fmt.Fprintln(w, "Data stays as it is. To undo a migration or a restore, see `mainstay backup restore`.")
 	message := output.ShellQuote("Revert to " + short)
 	fmt.Fprintf(w, "To deploy the change, run:\n\n  git commit -m %s && git push\n", message)
 	return cmp.Or(subjectErr, logErr)

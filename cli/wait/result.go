@@ -140,8 +140,18 @@ func (w *waiter) successor(r *object.Revision) string {
 
 // printHealth warns if something is failing although the commit has converged.
 func printHealth(out io.Writer, report health.Report) {
-	if report.State.IsFailing() {
-		text := fmt.Sprintf("The cluster is %s: %s. See `mainstay health`.", report.State, output.OneLine(report.Cause))
-		fmt.Fprintf(out, "%s %s\n", output.Yellow.Paint(out, "!"), output.WrapIndented(text, output.WidthOf(out), "  "))
+	if !report.State.IsFailing() {
+		return
 	}
+	text := fmt.Sprintf("The cluster is %s: %s. See `mainstay health`", report.State, output.OneLine(report.Cause))
+	problems := 0
+	for _, finding := range report.Findings {
+		if finding.State.IsFailing() {
+			problems++
+		}
+	}
+	if problems > 1 {
+		text += " for " + display.Plural(problems-1, "more problem")
+	}
+	fmt.Fprintf(out, "%s %s\n", output.Yellow.Paint(out, "!"), output.WrapIndented(text+".", output.WidthOf(out), "  "))
 }

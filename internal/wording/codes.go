@@ -154,7 +154,7 @@ var wordings = map[Code]struct{ kubernetes, compose string }{
 			"that much longer: let the program handle SIGTERM, or start it with `exec` if a script runs it",
 		"The old container of %[1]s did not exit on its stop signal, and was killed after %[2]s. Each update takes " +
 			"that much longer: set `init: true`, start the program with `exec` if a script runs it, " +
-			"or set `stop_signal`",
+			"or set `stop_signal`. If it was still finishing its work, raise `stop_grace_period`",
 	},
 	RestartBackOff: {
 		"Back-off restarting failed container %[1]s in pod %[2]s",

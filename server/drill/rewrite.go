@@ -23,6 +23,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
+	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan"
 )
 
@@ -89,6 +90,9 @@ func nameOf(obj object.Object) string {
 	_, isClaim := obj.(*corev1.PersistentVolumeClaim)
 	if isClaim && composeview.PartOf(obj) == nil {
 		return "claim " + obj.GetNamespace() + "/" + obj.GetName()
+	}
+	if isClaim {
+		return wording.Name(obj).String()
 	}
 	return composeview.Title(obj)
 }
