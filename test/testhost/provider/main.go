@@ -8,6 +8,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,6 +22,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/test/testhost"
 )
 
+// detachedVariable is set for the process that runDetached starts.
+const detachedVariable = "TESTHOST_DETACHED"
+
 func main() {
 	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -31,6 +35,9 @@ func main() {
 func run(args []string) (err error) {
 	if slices.Equal(args, []string{"network"}) {
 		return runNetwork()
+	}
+	if os.Getenv(detachedVariable) == "" {
+		return runDetached(args)
 	}
 	p := testhost.Provider{Network: os.Getenv("TESTHOST_NETWORK"), Images: map[string]string{}}
 	if p.Network == "" {
@@ -47,6 +54,24 @@ func run(args []string) (err error) {
 		p.Images[name] = path
 	}
 	return provider.Serve(context.Background(), p, args, os.Stdin, os.Stdout)
+}
+
+// runDetached repeats the call in a session of its own. A server kills its provider when it loses the leadership, but a
+// cloud would still finish the request. Half a machine would never join.
+func runDetached(args []string) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	cmd := exec.Command(self, args...)
+	cmd.Env = append(os.Environ(), detachedVariable+"=true")
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	err = cmd.Run()
+	if _, hasFailed := errors.AsType[*exec.ExitError](err); hasFailed {
+		os.Exit(1) // it has printed the reason
+	}
+	return err
 }
 
 func runNetwork() error {
