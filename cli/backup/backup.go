@@ -18,8 +18,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
-// clusterBackupArg stands for the cluster's own snapshots, in place of NAMESPACE/CLAIM.
+// clusterBackupArg stands for the cluster's own snapshots, in place of a volume.
 const clusterBackupArg = "cluster"
+
+var oneVolumeOrCluster = command.OneArg("PROJECT/VOLUME or " + clusterBackupArg)
 
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
@@ -45,7 +47,7 @@ A volume is PROJECT/VOLUME, or NAMESPACE/CLAIM outside of Compose projects.`,
 
 func backupPasswordCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "password NAMESPACE/CLAIM|cluster",
+		Use:   "password PROJECT/VOLUME|cluster",
 		Short: "Print the password of a volume's restic repository",
 		Long: `Print the password of a claim's restic repository, or of that with the cluster's own snapshots.
 It derives from the cluster key and the names, so the claim need not exist any more.
@@ -53,7 +55,7 @@ It derives from the cluster key and the names, so the claim need not exist any m
 The key is read from ` + secrets.KeyLocations,
 		Example: `  mainstay backup password shop/data --key-file ~/mainstay.key
   mainstay backup password cluster --key-file ~/mainstay.key`,
-		Args: command.OneArg("NAMESPACE/CLAIM or " + clusterBackupArg),
+		Args: oneVolumeOrCluster,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			namespace, claim, err := ParseArg(args[0])
 			if err != nil {
@@ -69,10 +71,10 @@ The key is read from ` + secrets.KeyLocations,
 
 func backupRepositoryCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "repository NAMESPACE/CLAIM|cluster",
+		Use:     "repository PROJECT/VOLUME|cluster",
 		Short:   "Print the location of a volume's restic repository",
 		Example: `  mainstay backup repository shop/data`,
-		Args:    command.OneArg("NAMESPACE/CLAIM or " + clusterBackupArg),
+		Args:    oneVolumeOrCluster,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			namespace, claim, err := ParseArg(args[0])
 			if err != nil {
@@ -123,7 +125,7 @@ Exit codes:
   2  error: the result is unknown`,
 		Example: `  mainstay backup now shop/data && git push
   mainstay backup now shop/data -o json | jq -r .id`,
-		Args: command.OneArg("NAMESPACE/CLAIM or " + clusterBackupArg),
+		Args: oneVolumeOrCluster,
 	}
 	format := output.AddFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
