@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -55,6 +56,9 @@ func printAlerts(w io.Writer, status alerts.Status) error {
 	}
 	if len(status.Problems) == 0 {
 		fmt.Fprintln(table, "\nNothing is failing.")
+		if slices.ContainsFunc(status.Receivers, func(r alerts.ReceiverStatus) bool { return r.Firing > 0 }) {
+			fmt.Fprintln(table, "An alert keeps firing until the recovery has lasted, for a minute by default.")
+		}
 		return table.Flush()
 	}
 	fmt.Fprintln(table, "\nSUBJECT\tSEVERITY\tSTATUS\tRECEIVERS\tCAUSE")

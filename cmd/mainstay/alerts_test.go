@@ -31,6 +31,16 @@ Node n1   warning    firing   ops         NotReady
 	}
 }
 
+func TestAlertsExplainsWhyAnAlertOutlastsItsProblem(t *testing.T) {
+	for firing, want := range []bool{false, true} {
+		var out strings.Builder
+		err := printAlerts(&out, alerts.Status{Receivers: []alerts.ReceiverStatus{{Name: "ops", Firing: firing}}})
+		if got := strings.Contains(out.String(), "until the recovery has lasted"); got != want || err != nil {
+			t.Errorf("with %d firing alerts, it prints %q, %v", firing, out.String(), err)
+		}
+	}
+}
+
 func TestAlertsTestFailsIfAnyDeliveryFails(t *testing.T) {
 	results := []alerts.TestResult{{Receiver: "ops"}, {Receiver: "mail", Error: "it is gone"}}
 	got := fmt.Sprint(failedTests(results[:1]), failedTests(results))
