@@ -17,7 +17,8 @@ import (
 func TestMachineBootsAlthoughTheProviderIsKilled(t *testing.T) {
 	var binaries testhost.Binaries
 	t.Cleanup(binaries.Remove)
-	program, err := provider.NewProgram(binaries.Build(t, "github.com/mainstay-cluster/mainstay/test/testhost/provider"))
+	path := binaries.Build(t, "github.com/mainstay-cluster/mainstay/test/testhost/provider")
+	program, err := provider.NewProgram(path)
 	if err != nil {
 		t.Fatal(err)
 	}
