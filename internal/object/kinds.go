@@ -41,7 +41,11 @@ import (
 //	   spec.keys of Sources, and the templates of problems
 //	8  what protects a host and its data from Mainstay's own actions, ImageBuilds and Builds
 //	9  what lets a release prove itself before it replaces the old one
-const Level = 9
+//	10 what shows that data is protected, and since when it is not
+const Level = 10
+
+// ProtectionLevel added the records by which backups and other recurring work are judged by their age.
+const ProtectionLevel = 10
 
 // OverlapLevel added the records and rules that keep an old container serving until its successor works.
 const OverlapLevel = 9
