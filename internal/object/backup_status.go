@@ -34,7 +34,7 @@ func (b *Backup) IsOfCluster() bool {
 	return b.Namespace == ClusterBackupNamespace && b.Name == ClusterBackupName
 }
 
-// UpdateBackupTimeout is how long a rollout waits for an UpdateBackup.
+// UpdateBackupTimeout is how long a rollout waits for an UpdateBackup that is not required.
 const UpdateBackupTimeout = 2 * time.Minute
 
 // UpdateBackup is the backup that a claim gets before a commit changes the image of its workload.
@@ -44,6 +44,30 @@ type UpdateBackup struct {
 	Time     metav1.Time `json:"time"`    // of the request
 	TimedOut bool        `json:"timedOut,omitempty"`
 	Snapshot string      `json:"snapshot,omitempty"` // its ID, if it has succeeded in time
+
+	// The remaining fields need ProtectionLevel.
+
+	// Workloads has the BaselineID of each workload whose new image does not start without the backup.
+	Workloads []string `json:"workloads,omitempty"`
+	// Missed says why the rollout has gone on without the backup.
+	Missed string `json:"missed,omitempty"`
+}
+
+// IsOpen reports whether the backup has neither succeeded nor been given up.
+func (b *UpdateBackup) IsOpen() bool { return b.Snapshot == "" && b.Missed == "" }
+
+// IsRequired reports whether rollouts wait for the backup however long it takes, and also if it fails.
+func (b *UpdateBackup) IsRequired() bool { return b.IsOpen() && len(b.Workloads) > 0 }
+
+// MissedBackup is an UpdateBackup that a revision has gone on without.
+type MissedBackup struct {
+	Volume string `json:"volume"` // as commit messages name it
+	Reason string `json:"reason"`
+}
+
+// String returns the warning.
+func (m MissedBackup) String() string {
+	return m.Volume + " was not backed up before this update: " + m.Reason
 }
 
 // AwaitedUpdateBackup returns the backup that rollouts wait for, or nil.
@@ -51,7 +75,8 @@ func (s *BackupStatus) AwaitedUpdateBackup() *UpdateBackup {
 	if len(s.BeforeUpdates) == 0 {
 		return nil
 	}
-	if newest := &s.BeforeUpdates[0]; !newest.TimedOut && newest.Request > s.Requests.Finished {
+	newest := &s.BeforeUpdates[0]
+	if newest.IsRequired() || newest.IsOpen() && !newest.TimedOut && newest.Request > s.Requests.Finished {
 		return newest
 	}
 	return nil

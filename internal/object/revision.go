@@ -103,6 +103,8 @@ type RevisionStatus struct {
 
 	// Restores are those of the commit message that have completed. They need RestoresLevel.
 	Restores []CompletedRestore `json:"restores,omitempty"`
+	// MissedBackups name the volumes that it may have changed without a backup. They need ProtectionLevel.
+	MissedBackups []MissedBackup `json:"missedBackups,omitempty"`
 }
 
 // RestoresLevel is the minimum storage format level at which a Revision records its restores.
