@@ -164,6 +164,13 @@ type BackupStatus struct {
 	BeforeUpdates []UpdateBackup `json:"beforeUpdates,omitempty"`
 
 	WAL WALStatus `json:"wal,omitzero"` // needs WALLevel
+
+	// The remaining fields need ProtectionLevel.
+
+	// IntervalSeconds is the time between the backup that is due next and the one after it.
+	IntervalSeconds int64 `json:"intervalSeconds,omitempty"`
+	// OneOffs are the one-off Compose services that run again after a restore of the claim.
+	OneOffs []OneOffService `json:"oneOffs,omitempty"`
 }
 
 // MaxListedSnapshots bounds the size of a Backup.

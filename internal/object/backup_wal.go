@@ -35,6 +35,17 @@ type WALStatus struct {
 	Gaps []metav1.Time `json:"gaps,omitempty"`
 	// BackupRequested is when the WAL last needed a backup outside the schedule.
 	BackupRequested *metav1.Time `json:"backupRequested,omitempty"`
+
+	// The remaining fields need ProtectionLevel.
+
+	// DueSince is the time since which copies are expected. It is nil if the volume has no database, if a commit has
+	// turned the copies off, or if the database has stopped and all its writes are backed up.
+	DueSince *metav1.Time `json:"dueSince,omitempty"`
+	// HasOtherFiles means that the volume has files outside the data directory. The WAL does not cover them.
+	HasOtherFiles bool `json:"hasOtherFiles,omitempty"`
+	// Expired counts the copies that no restore needs, and that the target still has.
+	Expired    int    `json:"expired,omitempty"`
+	PruneError string `json:"pruneError,omitempty"` // why the last attempt to delete expired copies has failed
 }
 
 // WALSpan is a period to any time of which a database can be restored.
@@ -43,6 +54,8 @@ type WALSpan struct {
 	From    metav1.Time `json:"from"`
 	Until   metav1.Time `json:"until"`
 	LSN     int64       `json:"lsn"` // of the last record
+	// Closed means that no copy will extend the span, because a gap or a restore follows it. It needs ProtectionLevel.
+	Closed bool `json:"closed,omitempty"`
 }
 
 // RollForward returns a backup as a restore with the WAL would leave it. limit may be nil.
@@ -59,14 +72,25 @@ func (s *WALStatus) RollForward(backup BackupSnapshot, limit *metav1.Time) *Back
 	return &backup
 }
 
-// maxWALAge is how old the last copy may be for the next one to be expected.
-const maxWALAge = 3 * time.Minute
+// MaxWALAge is how far the copies of a WAL may be behind. One is due every minute, and may take a while to upload.
+const MaxWALAge = 3 * time.Minute
+
+// CopiedUntil returns the time up to which the transactions of the claim's present volume can be restored, or zero.
+func (b *Backup) CopiedUntil() (until time.Time) {
+	for _, span := range b.Status.WAL.Spans {
+		if span.History == b.Status.History && span.Until.After(until) {
+			until = span.Until.Time
+		}
+	}
+	return until
+}
 
 // OpenWALSpan returns the span that the claim's node keeps extending, or nil.
 func (b *Backup) OpenWALSpan(now time.Time) *WALSpan {
 	for i := range b.Status.WAL.Spans {
 		span := &b.Status.WAL.Spans[i]
-		if span.History == b.Status.History && now.Sub(span.Until.Time) < maxWALAge && b.Status.WAL.Note() == "" {
+		isCurrent := span.History == b.Status.History && !span.Closed
+		if isCurrent && now.Sub(span.Until.Time) < MaxWALAge && b.Status.WAL.Note() == "" {
 			return span
 		}
 	}

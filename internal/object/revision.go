@@ -118,6 +118,8 @@ type CompletedRestore struct {
 	BackupTime string       `json:"backupTime,omitempty"` // RFC 3339
 	WALUntil   *metav1.Time `json:"walUntil,omitempty"`   // as in BackupSnapshot
 	Undo       string       `json:"undo,omitempty"`       // the trailer that brings back the replaced data
+	// NewerOneOffs run again after the restore, although they are newer than its data. They need ProtectionLevel.
+	NewerOneOffs []OneOffService `json:"newerOneOffs,omitempty"`
 }
 
 // PartCount counts what a commit does to one kind of part of Compose projects, or to the objects outside of them.

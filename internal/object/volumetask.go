@@ -1,6 +1,7 @@
 package object
 
 import (
+	"time"
 	"cmp"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 const (
 	FeatureVolumeTasks = "VolumeTasks" // the agent runs VolumeTasks
 	FeatureRestic      = "Restic"      // restic is installed
+	FeatureRecord      = "Record"      // the agent runs tasks of the type TaskRecord
 )
 
 // HasFeature reports whether a node declares a feature.
@@ -72,6 +74,9 @@ const (
 	TaskBackup TaskType = "Backup"
 	TaskPrune  TaskType = "Prune"
 	TaskVerify TaskType = "Verify"
+	// TaskRecord tells the repository which data a commit has given to the claim, so that a rebuild chooses the same.
+	// It needs ProtectionLevel.
+	TaskRecord TaskType = "Record"
 )
 
 // These tasks are transfers: they give a claim another volume.
@@ -83,7 +88,9 @@ const (
 )
 
 // IsTransfer reports whether the task gives its claim another volume.
-func (t TaskType) IsTransfer() bool { return t != TaskBackup && t != TaskPrune && t != TaskVerify }
+func (t TaskType) IsTransfer() bool {
+	return !slices.Contains([]TaskType{TaskBackup, TaskPrune, TaskVerify, TaskRecord}, t)
+}
 
 // VolumeTaskName returns the name of a claim's task. So a claim has at most one transfer, and at most one other task.
 func VolumeTaskName(taskType TaskType, claim string) string {
@@ -148,6 +155,11 @@ type RestoreSource struct {
 
 // UsesWAL reports whether the backup is rolled forward. One that a user has named stays what it is.
 func (s *RestoreSource) UsesWAL() bool { return s.ID == "" || s.RollsForward }
+
+// WantsNewest reports whether a backup that is running at a given time may be the one to restore.
+func (s *RestoreSource) WantsNewest(now time.Time) bool {
+	return s.ID == "" && (s.At == nil || s.At.After(now))
+}
 
 // VolumeTaskStatus is the last report of a task's node.
 type VolumeTaskStatus struct {

@@ -49,7 +49,7 @@ func volumeTaskRow(r *row, t *object.VolumeTask) {
 		progress = fmt.Sprintf("%d%% of %s", t.Percent(), sizeCell(t.Status.TotalBytes))
 	}
 	r.name()
-	r.text("Type", "Backup, Prune, Verify, Move, Clone, Restore or Rebind.", string(t.Spec.Type))
+	r.text("Type", "Backup, Prune, Verify, Record, Move, Clone, Restore or Rebind.", string(t.Spec.Type))
 	r.text("Step", "Pending, Copy, Wait, Stop, Finish or Done.", string(t.Spec.Step))
 	r.text("Node", "The node that does the work.", orNone(t.Spec.Node))
 	r.text("Progress", "How much of the data has been copied.", orNone(progress))
