@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	controller "github.com/mainstay-cluster/mainstay/controllers/backup"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
@@ -28,6 +30,8 @@ const (
 	retryInterval = 5 * time.Second
 	// runTimeout ends a run whose target hangs. A snapshot has a few megabytes.
 	runTimeout = time.Hour
+	// stopTimeout is how long a cancelled run may take to return. It is longer than restic gets to exit.
+	stopTimeout = 15 * time.Second
 )
 
 // Config is what the Operator needs from its server.
@@ -40,10 +44,13 @@ type Config struct {
 	Password func(cluster *object.Cluster, path string) (string, error)
 
 	Simulator restic.Simulator // nil, except in tests
+
+	turn *semaphore.Weighted // held by a run, even after it has been left behind
 }
 
 // Operator returns the controller that follows the schedules.
 func Operator(store *state.Store, cfg Config, log *slog.Logger) engine.Operator {
+	cfg.turn = semaphore.NewWeighted(1)
 	task := engine.Task{Do: func(ctx context.Context) (time.Duration, error) { return runIfDue(ctx, store, cfg, log) }}
 	return engine.Operator{
 		Name: "clusterbackup",
@@ -67,7 +74,7 @@ func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Log
 	errTimeout := errors.New("no result after an hour: check the target")
 	bounded, cancel := context.WithTimeoutCause(ctx, runTimeout, errTimeout)
 	defer cancel()
-	failure := due.perform(bounded, store.View())
+	failure := due.performOrAbandon(bounded, store.View())
 	if ctx.Err() != nil {
 		return 0, nil // the next leader repeats the run
 	}
