@@ -20,6 +20,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/gitsync/origin"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
@@ -68,6 +69,8 @@ type Config struct {
 	// Rewrite replaces the objects of a valid commit before they are planned. It is nil, except in a recovery drill.
 	Rewrite func([]plan.Desired) ([]plan.Desired, error)
 
+	// Watchdog is told the outcome of each poll. It may be nil.
+	Watchdog *health.Watchdog
 	// OnInSync is called when two polls in a row have found the same head, and that head is active. elapsed is the time
 	// between them.
 	OnInSync func(ctx context.Context, elapsed time.Duration) error
@@ -109,7 +112,8 @@ type Config struct {
 	cacheLimit int64
 }
 
-func (c Config) pollInterval() time.Duration {
+// PollInterval returns Poll, or its default.
+func (c Config) PollInterval() time.Duration {
 	if c.Poll <= 0 {
 		return DefaultPoll
 	}

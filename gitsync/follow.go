@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
 	"github.com/mainstay-cluster/mainstay/gitsync/verify"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/fetch"
@@ -108,6 +109,7 @@ type follower struct {
 	downloader   downloader
 	syncedHead   plumbing.Hash   // the last head that was activated or rejected
 	rejectedBy   *verify.Signers // the keys that did not trust syncedHead, or nil
+	failure      error           // of the current poll, without credentials
 	failures     int             // number of consecutive failures
 	failingSince time.Time       // when the first of those failures occurred
 	inSyncAt     time.Time       // of the last poll; zero if it did not find the active commit
@@ -216,7 +218,9 @@ func (f *follower) forwardPollRequests(ctx context.Context) error {
 // run checks the branch's head whenever it is woken or a poll is due.
 func (f *follower) run(ctx context.Context) error {
 	for {
+		f.failure = nil
 		wait := f.syncOnce(ctx)
+		f.Watchdog.Report(f.work(), f.failure)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -228,12 +232,15 @@ func (f *follower) run(ctx context.Context) error {
 	}
 }
 
+func (f *follower) work() health.Work { return health.PollingRepository(f.submodule, f.PollInterval()) }
+
 // syncOnce looks up the head, processes it if it is new, and returns how long to wait for the next poll.
 func (f *follower) syncOnce(ctx context.Context) time.Duration {
 	f.commits.recallClusterKey(ctx)
 	tip, err := f.repository.head(ctx, f.branch())
 	f.reportInSync(ctx, tip)
 	if err == nil {
+		f.Watchdog.Begin(f.work())                       // a fetch or a load may follow
 		if err := f.keepRunningCommit(ctx); err != nil { // a new head may make it unnecessary
 			f.log.Debug("fetch the running commit", "err", err)
 		}
@@ -302,15 +309,17 @@ func (f *follower) handleSuccess(ctx context.Context, tip head) time.Duration {
 	}
 	switch {
 	case !f.isLocal():
-		return f.pollInterval()
+		return f.PollInterval()
 	case f.watching.Load():
-		return min(localPollInterval, f.pollInterval())
+		return min(localPollInterval, f.PollInterval())
 	}
-	return min(unwatchedPollInterval, f.pollInterval())
+	return min(unwatchedPollInterval, f.PollInterval())
 }
 
 // handleFailure returns how long to wait before a retry. It records the error only if the first retry has failed too.
 func (f *follower) handleFailure(ctx context.Context, step string, err error) time.Duration {
+	text := withoutUserinfo(err.Error())
+	f.failure = errors.New(sanitizeText(text))
 	if ctx.Err() != nil || errors.Is(err, state.ErrNotLeader) {
 		return writeRetryDelay
 	}
@@ -327,7 +336,6 @@ func (f *follower) handleFailure(ctx context.Context, step string, err error) ti
 	if remaining := retry.First - time.Since(f.failingSince); remaining > 0 {
 		return remaining
 	}
-	text := withoutUserinfo(err.Error())
 	if text != f.loggedError {
 		f.loggedError = text
 		f.log.Warn("cannot sync repository; keeping the active revision", "step", step, "err", text, "retry", wait)

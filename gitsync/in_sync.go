@@ -17,7 +17,7 @@ func (f *follower) reportInSync(ctx context.Context, tip head) {
 		return
 	}
 	// The monotonic clock also runs while the process is frozen.
-	elapsed := min(f.inSyncAt.Sub(last), f.pollInterval()+listRefsTimeout)
+	elapsed := min(f.inSyncAt.Sub(last), f.PollInterval()+listRefsTimeout)
 	if err := f.OnInSync(ctx, elapsed); err != nil {
 		f.log.Debug("record the time in sync", "err", err)
 	}

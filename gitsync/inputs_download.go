@@ -197,7 +197,7 @@ func (f *follower) awaitHost(ctx context.Context, tip head, down *fetch.HostErro
 	if err != nil {
 		f.log.Debug("record the waiting commit", "err", err)
 	}
-	wait := min(max(remoteBackoff.First, time.Since(waiting.Since.Time)/4), f.pollInterval())
+	wait := min(max(remoteBackoff.First, time.Since(waiting.Since.Time)/4), f.PollInterval())
 	if f.isLocal() {
 		return min(wait, localPollInterval)
 	}

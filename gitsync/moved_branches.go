@@ -43,7 +43,7 @@ type branchRequest struct {
 
 // watchBranches records which branches have left the commits that the active revision pins. It deploys nothing (P1).
 func (w *branchWatcher) watchBranches(ctx context.Context) error {
-	for backoff.Sleep(ctx, pollsPerBranchCheck*w.pollInterval()) {
+	for backoff.Sleep(ctx, pollsPerBranchCheck*w.PollInterval()) {
 		view := w.store.View()
 		active, ok := state.Get[*object.Revision](view, state.Key{Name: tables.LastGoodRevision(view)})
 		if !ok || tables.Level(view) < object.SafeguardsLevel {

@@ -59,7 +59,7 @@ func (f *follower) advanceQueue(ctx context.Context, tip head) time.Duration {
 		return f.handleSuccess(ctx, tip)
 	}
 	if checks.Next(f.store.View(), f.submodule) == "" {
-		if wait := min(minCheckInterval, f.pollInterval()) - time.Since(f.checkedAt); wait > 0 {
+		if wait := min(minCheckInterval, f.PollInterval()) - time.Since(f.checkedAt); wait > 0 {
 			return min(wait, f.handleSuccess(ctx, tip))
 		}
 		f.checkedAt = time.Now()

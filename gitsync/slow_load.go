@@ -70,7 +70,7 @@ func (f *follower) awaitOtherHead(ctx context.Context, tip head) bool {
 		return false
 	}
 	defer src.Close()
-	interval := f.pollInterval()
+	interval := f.PollInterval()
 	if f.isLocal() {
 		interval = min(interval, unwatchedPollInterval)
 	}

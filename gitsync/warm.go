@@ -34,7 +34,7 @@ func WarmCache(ctx context.Context, c Config, store *state.Store) error {
 		f.warmHead(ctx)
 		_ = f.keepRunningCommit(ctx)
 		changed := func(r state.Reader) bool { return tables.Cluster(r) != seen }
-		if store.AwaitFor(ctx, min(f.pollInterval(), DefaultPoll), changed) != nil || ctx.Err() != nil {
+		if store.AwaitFor(ctx, min(f.PollInterval(), DefaultPoll), changed) != nil || ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -80,7 +80,7 @@ func (f *follower) warmSubmodules(ctx context.Context) {
 			_ = sub.keepRunningCommit(ctx) // the leader reports errors
 			select {
 			case <-wake:
-			case <-time.After(f.pollInterval()):
+			case <-time.After(f.PollInterval()):
 			case <-ctx.Done():
 			}
 		}

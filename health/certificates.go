@@ -20,7 +20,7 @@ func judgeManagedCertificate(in *inputs, c *certapi.ManagedCertificate) verdict 
 	var v verdict
 	switch owner := tables.CertificateOf(in.view, secret); {
 	case ready.Status == metav1.ConditionTrue && !failed:
-		return verdict{}
+		return judgeRenewal(in, c)
 	case ready.Status == metav1.ConditionTrue:
 		text := withDetail(subject.String()+" cannot be renewed", hosts.IssuingMessage(c))
 		v = newAdvisory(subject, reasonCertificateExpiring, text, command)

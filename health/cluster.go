@@ -170,7 +170,7 @@ func judgeRevision(in *inputs, r *object.Revision) verdict {
 func judgeExternalSecret(in *inputs, e *esapi.ExternalSecret) verdict {
 	symptom := ExternalSecretSymptom(e)
 	if symptom == nil {
-		return verdict{}
+		return judgeRefresh(in, e)
 	}
 	v := symptom.verdict(RefOf(e), RefOf(e).String())
 	v.Advisory = tables.SecretPending(in.view, state.Key{Namespace: e.Namespace, Name: e.TargetName()}) == ""

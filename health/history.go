@@ -32,6 +32,7 @@ type history struct {
 	roomFreedAt time.Time // when the last terminating Pod was gone
 
 	plannedStopEnd time.Time // see the function plannedStopEnd
+	dueSince       time.Time // see failIfOverdue
 
 	improvedAt   time.Time     // when it last improved from a failing state
 	stablePeriod time.Duration // how long an improvement must last; 0 unless it is flapping
@@ -88,6 +89,7 @@ func (h history) next(v verdict, now time.Time) history {
 		h.roomFreedAt = now
 	}
 	h.freesRoom, h.plannedStopEnd = v.freesRoom, v.plannedStopEnd
+	h.dueSince = v.dueSince
 	if dampsFlapping(v.Subject) {
 		v = h.damp(v, now)
 	}

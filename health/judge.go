@@ -22,6 +22,7 @@ type verdict struct {
 	recheckAt      time.Time // zero for never
 	freesRoom      bool      // a Pod of the subject is terminating
 	plannedStopEnd time.Time // see the function plannedStopEnd
+	dueSince       time.Time // see failIfOverdue
 }
 
 // inputs is what one check may read. A check is a pure function of its inputs and its subject.

@@ -27,6 +27,9 @@ const (
 
 // Monitor keeps the Checks of a store current. Every server has one. Safe for concurrent use.
 type Monitor struct {
+	// Watchdog holds the successes of this server's work as the leader. Its checks are passed to Observe.
+	Watchdog Watchdog
+
 	store *state.Store
 
 	mu       sync.Mutex
@@ -237,5 +240,7 @@ func (m *Monitor) publish(cluster string) {
 }
 
 func isWorse(a, b *Check) bool {
-	return a.State.Compare(b.State) > 0 || a.State == b.State && b.Advisory && !a.Advisory
+	isForecast := b.Reason == reasonCredentialExpiring || b.Reason == ReasonRepositoryNearlyFull
+	isMoreUrgent := b.Advisory && !a.Advisory || isForecast && a.Reason == reasonOverdue
+	return a.State.Compare(b.State) > 0 || a.State == b.State && isMoreUrgent
 }

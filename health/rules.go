@@ -25,6 +25,7 @@ var rules = []rule{
 	{kindHost, certificateOf, judgeCertificate},
 	objectRule(judgeManagedCertificate),
 	objectRule(judgeExternalSecret),
+	objectRule(judgeAutoscaler),
 	objectRule(judgeBuild),
 
 	objectRule(judgeClaim),
@@ -47,6 +48,7 @@ var rules = []rule{
 	nodeAdvisoryRule("firewall", hostport.FirewallBlocks),
 	nodeAdvisoryRule("networks", hostnet.OverlapCondition),
 	nodeAdvisoryRule("projects", composeview.RunsTwiceCondition),
+	nodeAdvisoryRule("certificate", "CertificateExpiring"),
 	objectRule(judgeNodePool),
 
 	{kindCluster, always(clusterPart(partStartup)), judgeStartup},

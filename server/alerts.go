@@ -22,6 +22,7 @@ func (s *server) alertsConfig() alerts.Config {
 		Store:    s.store,
 		Checks:   s.health.Current,
 		Observe:  s.health.Observe,
+		Watchdog: &s.health.Watchdog,
 		Servers:  alertServers{s.peers},
 		Webhooks: s.alertWebhooks(),
 		Dial:     s.dialReceiver,

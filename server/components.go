@@ -261,6 +261,7 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 	toPeers := s.peers.Transport(s.ca.BundleHash)
 	s.heartbeats = heartbeats.New(s.peers, toPeers)
 	s.health = health.NewMonitor(s.store)
+	s.cfg.Git.Watchdog = &s.health.Watchdog
 	s.alerts = alerts.New(s.alertsConfig())
 	s.registry.MustRegister(s.alerts)
 	s.runner = &leader.Runner{
@@ -286,8 +287,12 @@ func (s *server) addComponents(identity *bootstrap.Server, advertise string) {
 		Provider: s.cfg.NodeProvider,
 		NewToken: s.gate.CreateNodeToken,
 		CAPin:    s.ca.Pin,
+		Watchdog: &s.health.Watchdog,
 	}
 	s.observer = healthcheck.New(s.peers, toPeers, s.heartbeats, s.health, s.runner.Forge)
+	if !s.cfg.isDrill { // a drill runs few of the loops
+		s.observer.Promised = s.runner.PromisedWork
+	}
 	s.users = &users.Users{Store: s.store, ReadIndex: s.peers.ReadIndex, Log: s.log}
 	s.admin = admin.New(s.peers, admin.Parts{
 		DataDir: s.cfg.DataDir,

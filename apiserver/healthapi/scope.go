@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 
+	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -41,6 +42,7 @@ func subjectKinds() (namespaced, clusterScoped []object.Kind) {
 		object.KindFor[*gatewayv1.GRPCRoute](),
 		object.KindFor[*esapi.ExternalSecret](),
 		object.KindFor[*certapi.ManagedCertificate](),
+		object.KindFor[*autoscalingv2.HorizontalPodAutoscaler](),
 	)
 	return namespaced, []object.Kind{
 		object.KindFor[*corev1.Node](),

@@ -33,11 +33,12 @@ const (
 	pauseTimeout = 5 * time.Second
 )
 
-// Config configures a Service. Only Webhooks may be empty.
+// Config configures a Service. Only Webhooks and Watchdog may be empty.
 type Config struct {
 	Store    *state.Store
 	Checks   func() *health.Checks                      // see health.Monitor.Current
 	Observe  func(source string, checks []health.Check) // see health.Monitor.Observe
+	Watchdog *health.Watchdog
 	Servers  Servers
 	Webhooks []Webhook
 	Dial     receiver.DialFunc // connects to the addresses that Git names
@@ -102,6 +103,17 @@ func (s *Service) Operators() []engine.Operator {
 		workerOperator("alerts", routes, s.newLeaderWorker),
 		engine.Periodic("alert records", stepInterval, s.reviewAndWait), // AlertRecords have no feed
 	}
+}
+
+// PromisedWork returns what the Operators report to the Watchdog.
+func (s *Service) PromisedWork(view state.Reader) (all []health.Work) {
+	if !hasRecords(view) {
+		return nil
+	}
+	for _, r := range s.routes(view) {
+		all = append(all, health.Delivering(r.part()))
+	}
+	return all
 }
 
 // workerOperator returns an Operator that keeps a worker for each route, and lets it step. Its keys are their names.

@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -49,7 +50,8 @@ type worker struct {
 	goneSince map[string]time.Time // see progress
 	sentAt    time.Time            // of the last delivery
 	retryAt   time.Time
-	failures  int // in a row
+	failures  int   // in a row
+	failure   error // the last of them
 }
 
 func (s *Service) newLeaderWorker(name string) *worker {
@@ -77,19 +79,22 @@ func (s *Service) newLeaderWorker(name string) *worker {
 
 // run takes one step. After an error, the next step is the retry.
 func (w *worker) run(ctx context.Context) (again time.Duration, err error) {
-	if err := w.step(ctx); err != nil && ctx.Err() == nil {
-		w.Log.Debug("cannot advance alerts; retrying", "receiver", w.name, "err", err)
+	view := w.Store.View()
+	if r, ok := w.route(view, w.name); ok {
+		err := w.step(ctx, view, r)
+		if err != nil && ctx.Err() == nil {
+			w.Log.Debug("cannot advance alerts; retrying", "receiver", w.name, "err", err)
+		}
+		if !w.isLocal {
+			w.Watchdog.Report(health.Delivering(r.part()), cmp.Or(err, w.failure))
+		}
 	}
 	w.nextStep = time.Now().Add(stepInterval)
 	return stepInterval, nil
 }
 
-func (w *worker) step(ctx context.Context) error {
-	view := w.Store.View()
-	r, ok := w.route(view, w.name)
-	if !ok {
-		return nil
-	}
+// step decides and delivers what is due.
+func (w *worker) step(ctx context.Context, view state.Reader, r route) error {
 	if r.Type != receiver.TypeHeartbeat {
 		if err := w.advance(ctx, view, r); err != nil {
 			return err
@@ -234,7 +239,7 @@ func (w *worker) sendOnce(ctx context.Context, target receiver.Target, m receive
 
 // succeed saves a record without its error.
 func (w *worker) succeed(ctx context.Context, record object.AlertRecordSpec) error {
-	w.failures = 0
+	w.failures, w.failure = 0, nil
 	record.Error, record.FailingSince = "", nil
 	return w.save(ctx, record)
 }
@@ -246,6 +251,7 @@ func (w *worker) fail(ctx context.Context, cause error) error {
 	}
 	w.attempts.WithLabelValues(w.name, "failure").Inc()
 	w.failures++
+	w.failure = cause
 	delay := retryBackoff.Delay(w.failures)
 	if e, ok := errors.AsType[*receiver.Error](cause); ok {
 		delay = max(delay, e.RetryAfter)

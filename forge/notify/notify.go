@@ -12,10 +12,14 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/forge"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
+
+// idleInterval is the longest time between two rounds. Each one shows the Watchdog that nothing is waiting.
+const idleInterval = time.Minute
 
 // Listener receives notifications about the progress of commits.
 type Listener struct {
@@ -24,6 +28,13 @@ type Listener struct {
 	KeepsOutcome bool   // once a rollout's outcome is sent, send only a different verdict for that commit
 	// Notify delivers one notification. It is retried after an error, and may be repeated even after a success.
 	Notify func(context.Context, Notification) error
+	// Watchdog is told whether all that is due has been delivered. It may be nil.
+	Watchdog *health.Watchdog
+}
+
+// Work returns what Run reports to the Watchdog about one repository.
+func (l Listener) Work(submodule string) health.Work {
+	return health.SendingCommits(l.Name, submodule, idleInterval)
 }
 
 // Run notifies a listener of the progress of commits until ctx is done. Only the leader runs it.
@@ -46,10 +57,22 @@ func Run(ctx context.Context, s *state.Store, l Listener, log *slog.Logger) erro
 
 // runRound sends what is due. It handles all errors itself.
 func (n *notifier) runRound(ctx context.Context) (again time.Duration, _ error) {
+	submodules := tables.StatusOf(n.store.View(), "").Submodules()
+	n.undelivered = map[string]error{}
+	for _, submodule := range submodules {
+		n.Watchdog.Begin(n.Work(submodule))
+	}
 	wait, err := n.notifyAll(ctx)
+	_, isLimited := pauseIn(err)
+	for _, submodule := range submodules {
+		if isLimited { // the pause holds up all repositories
+			n.undelivered[submodule] = err
+		}
+		n.Watchdog.Report(n.Work(submodule), n.undelivered[submodule])
+	}
 	delay := n.retryDelay(ctx, err)
 	n.pausedUntil = time.Now().Add(delay)
-	return cmp.Or(delay, wait), nil
+	return cmp.Or(delay, engine.Sooner(wait, idleInterval)), nil
 }
 
 // notifier sends notifications to one listener.
@@ -61,13 +84,15 @@ type notifier struct {
 	failures  int                 // number of consecutive failed rounds
 	lastError string              // the last error reported; reset to "" when an outage ends
 
-	pausedUntil time.Time // the end of the delay after a failed round
+	undelivered map[string]error // by submodule: why the last round has left something unsent
+	pausedUntil time.Time        // the end of the delay after a failed round
 }
 
 // notifyAll sends every notification that is due, oldest commit first. It returns the time until the next notification
 // is due, or 0 if none is waiting. An error ends the round for its repository, unless it concerns only one commit.
 func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error) {
 	if err := n.initListener(ctx); err != nil {
+		n.undelivered[""] = err
 		return 0, err
 	}
 	view := n.store.View()
@@ -94,12 +119,14 @@ func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error
 		previous := n.attempts[rev.Name]
 		if wait := time.Until(previous.dueAt(notification)); wait > 0 {
 			next = engine.Sooner(next, wait)
+			n.noteRejection(view, rev)
 			continue
 		}
 		notification.Brought = broughtBy(rev, all)
 		err := n.Notify(ctx, notification)
 		if concernsOneCommit(err) {
-			n.attempts[rev.Name] = previous.afterRejection(time.Now())
+			n.attempts[rev.Name] = previous.afterRejection(err, time.Now())
+			n.noteRejection(view, rev)
 			next = engine.Sooner(next, time.Until(n.attempts[rev.Name].retryAt))
 			n.reportError(ctx, err)
 			continue
@@ -111,9 +138,19 @@ func (n *notifier) notifyAll(ctx context.Context) (next time.Duration, err error
 		if _, isLimited := pauseIn(err); isLimited {
 			return 0, err
 		}
+		if err != nil {
+			n.undelivered[rev.Spec.Submodule] = err
+		}
 		failed[rev.Spec.Submodule], firstErr = err, cmp.Or(firstErr, err)
 	}
 	return next, firstErr
+}
+
+// noteRejection counts a rejected commit as undelivered if it is the head. A force push may have removed any other.
+func (n *notifier) noteRejection(view state.Reader, rev *object.Revision) {
+	if submodule := rev.Spec.Submodule; rev.Spec.Commit == tables.StatusOf(view, submodule).Head {
+		n.undelivered[submodule] = n.attempts[rev.Name].rejection
+	}
 }
 
 // setLastNotification records the listener's last notification in a Revision, if that still exists.

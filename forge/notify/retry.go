@@ -36,6 +36,7 @@ type attempts struct {
 	notifiedAt time.Time // time of the last successful notification; zero if there was none
 	retryAt    time.Time // earliest time to retry after a rejection
 	rejections int
+	rejection  error // the last one
 }
 
 // dueAt returns the earliest time at which n may be sent.
@@ -54,8 +55,9 @@ func (a attempts) dueAt(n Notification) time.Time {
 	return due
 }
 
-func (a attempts) afterRejection(now time.Time) attempts {
+func (a attempts) afterRejection(err error, now time.Time) attempts {
 	a.rejections++
+	a.rejection = err
 	a.retryAt = now.Add(rejectionBackoff.Delay(a.rejections))
 	return a
 }

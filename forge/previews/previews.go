@@ -3,7 +3,6 @@
 package previews
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -57,7 +56,7 @@ func Run(ctx context.Context, c Config, store *state.Store) error {
 		}
 		start := time.Now()
 		r.report(ctx, errors.Join(r.sync(ctx), r.observe(ctx), r.postStatuses(ctx)))
-		r.watch(ctx, start.Add(cmp.Or(r.Git.Poll, gitsync.DefaultPoll)))
+		r.watch(ctx, start.Add(r.Git.PollInterval()))
 		backoff.Sleep(ctx, time.Until(start.Add(minPollInterval)))
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -65,12 +64,22 @@ func Run(ctx context.Context, c Config, store *state.Store) error {
 	}
 }
 
-func (r *runner) hasWork(view state.Reader) bool {
+// PromisedWork returns what Run reports to the Watchdog.
+func (c Config) PromisedWork(view state.Reader) []health.Work {
+	if !c.hasWork(view) {
+		return nil
+	}
+	return []health.Work{c.work()}
+}
+
+func (c Config) work() health.Work { return health.PollingPreviews(c.Git.PollInterval()) }
+
+func (c Config) hasWork(view state.Reader) bool {
 	cluster := tables.Cluster(view)
 	if cluster == nil || cluster.Status.Revision == "" || object.IsRecovering(cluster) {
 		return false
 	}
-	return r.IsAllowed && cluster.Spec.Previews != nil || len(cluster.Status.Previews) > 0
+	return c.IsAllowed && cluster.Spec.Previews != nil || len(cluster.Status.Previews) > 0
 }
 
 // report logs each error once.

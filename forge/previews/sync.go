@@ -27,6 +27,23 @@ const (
 
 // sync makes the previews match the open pull requests. After an error of the Git host, it changes nothing.
 func (r *runner) sync(ctx context.Context) error {
+	r.Git.Watchdog.Begin(r.work())
+	if err := r.poll(ctx); err != nil {
+		r.Git.Watchdog.Report(r.work(), err)
+		return err
+	}
+	defer r.Git.Watchdog.Report(r.work(), nil) // the error of one preview is shown on its pull request
+	var errs []error
+	for _, p := range r.all() {
+		if !isOver(&p) {
+			errs = append(errs, r.update(ctx, &p))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// poll tracks the open pull requests. If there are any, it also reads the template.
+func (r *runner) poll(ctx context.Context) error {
 	view := r.store.View()
 	declared := tables.Cluster(view).Spec.Previews
 	want := wanted{spec: declared.WithDefaults()}
@@ -46,16 +63,7 @@ func (r *runner) sync(ctx context.Context) error {
 	if err := r.track(ctx, want); err != nil || len(want.open) == 0 {
 		return err
 	}
-	if err := r.readTemplate(ctx, view); err != nil {
-		return err
-	}
-	var errs []error
-	for _, p := range r.all() {
-		if !isOver(&p) {
-			errs = append(errs, r.update(ctx, &p))
-		}
-	}
-	return errors.Join(errs...)
+	return r.readTemplate(ctx, view)
 }
 
 // track records pushes, and removes the previews that are closed or have expired.

@@ -1,23 +1,21 @@
 package review
 
 import (
-	"cmp"
 	"context"
 	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
 
 	"github.com/mainstay-cluster/mainstay/forge"
-	"github.com/mainstay-cluster/mainstay/gitsync"
 )
 
 // openPulls caches the forge's list of open pull requests. Refs alone do not show whether a pull request is open, or
 // which branch it targets.
 type openPulls struct {
-	list      []forge.Pull
-	base      plumbing.Hash // the branch's head when the list was fetched
-	next      time.Time     // when the list may be fetched again
-	lastError string        // the error of the last fetch; "" if it succeeded
+	list []forge.Pull
+	base plumbing.Hash // the branch's head when the list was fetched
+	next time.Time     // when the list may be fetched again
+	err  error         // of the last fetch
 }
 
 // pullsPerPage is how many pull requests one call lists. Longer lists are fetched less often, to average one call per
@@ -37,13 +35,14 @@ func (r *reviewer) listOpen(ctx context.Context, base plumbing.Hash) (open []for
 		found, err = host.Pulls(ctx)
 	}
 	if err != nil {
-		if ctx.Err() == nil && err.Error() != r.open.lastError {
+		isRepeat := r.open.err != nil && r.open.err.Error() == err.Error()
+		if ctx.Err() == nil && !isRepeat {
 			r.Log.Warn("cannot list open pull requests; none will be planned", "err", err)
 		}
-		r.open = openPulls{lastError: err.Error()}
+		r.open = openPulls{err: err}
 		return nil, false
 	}
-	pause := time.Duration(len(found)/pullsPerPage) * cmp.Or(r.Git.Poll, gitsync.DefaultPoll)
+	pause := time.Duration(len(found)/pullsPerPage) * r.Git.PollInterval()
 	r.open = openPulls{list: found, base: base, next: time.Now().Add(pause)}
 	return found, true
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/checks"
 	"github.com/mainstay-cluster/mainstay/gitsync/submodules"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest/keyscan"
@@ -96,17 +97,29 @@ func reviewRepository(ctx context.Context, c Config, store *state.Store, turn *s
 		posted:      map[string]postedStatus{},
 		commentSeen: map[int]time.Time{},
 	}
+	work := health.PollingPullRequests(c.Git.Submodule(), c.Git.PollInterval())
 	for {
 		if err := store.Await(ctx, followsPullRequests); err != nil {
 			return err
 		}
-		if err := r.poll(ctx); err != nil && ctx.Err() == nil {
+		c.Git.Watchdog.Begin(work)
+		err := r.poll(ctx)
+		c.Git.Watchdog.Report(work, cmp.Or(err, r.open.err))
+		if err != nil && ctx.Err() == nil {
 			r.Log.Warn("cannot poll pull requests", "err", err)
 		}
 		if err := r.awaitPoll(ctx); err != nil {
 			return err
 		}
 	}
+}
+
+// PromisedWork returns what Run reports to the Watchdog about one repository.
+func PromisedWork(view state.Reader, submodule string, interval time.Duration) []health.Work {
+	if !followsPullRequests(view) {
+		return nil
+	}
+	return []health.Work{health.PollingPullRequests(submodule, interval)}
 }
 
 // followsPullRequests reports whether the cluster has applied a commit and follows pull requests.
@@ -117,7 +130,7 @@ func followsPullRequests(r state.Reader) bool {
 
 // awaitPoll waits until the next poll is due or requested.
 func (r *reviewer) awaitPoll(ctx context.Context) error {
-	poll := cmp.Or(r.Git.Poll, gitsync.DefaultPoll)
+	poll := r.Git.PollInterval()
 	pause := min(poll, minPollInterval)
 	if !backoff.Sleep(ctx, pause) {
 		return context.Cause(ctx)
@@ -199,7 +212,7 @@ func (r *reviewer) poll(ctx context.Context) error {
 		return err
 	}
 	cluster = r.cluster(r.store.View())
-	nextPoll := time.Now().Add(cmp.Or(r.Git.Poll, gitsync.DefaultPoll))
+	nextPoll := time.Now().Add(r.Git.PollInterval())
 	for _, t := range tasks {
 		start := time.Now()
 		err := r.postReview(ctx, cluster, inputs, t)
@@ -233,7 +246,7 @@ func (r *reviewer) awaitBranch(ctx context.Context, base plumbing.Hash) (planInp
 	isSettled := func(now state.Reader) bool {
 		return isProcessed(now) || checks.IsQueued(now, r.Git.Submodule(), base.String())
 	}
-	err := r.store.AwaitFor(ctx, cmp.Or(r.Git.Poll, gitsync.DefaultPoll)+activationTimeout, isSettled)
+	err := r.store.AwaitFor(ctx, r.Git.PollInterval()+activationTimeout, isSettled)
 	view := r.store.View()
 	return planInputs{
 		branch:    r.cluster(view).Status.Branch,
@@ -249,6 +262,7 @@ func (r *reviewer) awaitBranch(ctx context.Context, base plumbing.Hash) (planInp
 // because a branch's status could then replace that of a pull request.
 func (r *reviewer) findTasks(ctx context.Context, refs []gitsync.Pull, inputs planInputs) ([]task, error) {
 	if len(refs) == 0 {
+		r.open.err = nil // the list is not needed
 		return nil, r.dropConfirmations(ctx, inputs, nil)
 	}
 	open, ok := r.listOpen(ctx, inputs.commit)

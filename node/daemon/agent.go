@@ -186,6 +186,9 @@ func (n *Node) featureConfig(host Host, dir string) features.Config {
 			Log:      n.Log,
 		}
 	}
+	if nodeCert, ok := n.Identity.(*pki.NodeCertificate); ok {
+		config.CertificateExpires = nodeCert.Expires
+	}
 	config.Builds = n.newBuildRunner(host, dir)
 	config.DeletedLogs = logarchive.Open(dir, n.Limits.deletedLogsSize(), n.Log)
 	return config

@@ -4,6 +4,7 @@ package features
 
 import (
 	"slices"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/node/build"
@@ -35,6 +36,8 @@ type Config struct {
 	WAL         *wal.Config         // if nil, no WAL is copied
 	Builds      *build.Runner       // if nil, the node gets no built images
 	DeletedLogs *logarchive.Archive // if nil, no logs are kept
+	// CertificateExpires is nil if the node's certificate renews itself.
+	CertificateExpires func() time.Time
 	// Eviction says when Pods are evicted and the disk is cleaned. The zero value disables both.
 	Eviction eviction.Settings
 	Host
@@ -94,6 +97,7 @@ func (c Config) List(node *hook.Node) []hook.Feature {
 		volumes.Feature(),
 		meter.Feature(node, c.Runtime, c.Traffic),
 		ports.Feature(node, c.PortUsers),
+		reportCertificate(c.CertificateExpires),
 	)
 	return slices.Concat(all, compose.Features(node, c.Runtime, c.ComposeContainers), c.networkReports(node))
 }

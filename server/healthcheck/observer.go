@@ -1,6 +1,6 @@
 // Package healthcheck gives a server's health.Monitor the facts that the store does not hold: the quorum, the other
-// servers, the Git host, and whether the nodes have reported since the servers started. Only the leader knows most of
-// them, so followers copy what the leader has observed. Start at Observer.Run.
+// servers, the Git host, overdue work, and whether the nodes have reported since the servers started. Only the leader
+// knows most of them, so followers copy what the leader has observed. Start at Observer.Run.
 package healthcheck
 
 import (
@@ -26,6 +26,8 @@ const (
 	interval = 2 * time.Second
 	// startInterval replaces it while the servers wait for the nodes, because `mainstay wait` waits as long.
 	startInterval = 100 * time.Millisecond
+	// workInterval is the least time between two looks at the leader's work. Each one reads all claims.
+	workInterval = 10 * time.Second
 	// timeout bounds one observation.
 	timeout = 3 * time.Second
 	// unreachableAfter is how long a server may not respond before it is reported. A restart takes less.
@@ -42,6 +44,7 @@ const (
 	sourceServers = "servers"
 	sourceForge   = "forge"
 	sourceNodes   = "nodes"
+	sourceWork    = "work"
 )
 
 // requestObserved names the request with which a follower reads the leader's checks.
@@ -49,6 +52,9 @@ const requestObserved = "observed"
 
 // Observer observes the servers and the Git host.
 type Observer struct {
+	// Promised returns the work that the leader must keep doing. It may be nil.
+	Promised func(state.Reader) []health.Work
+
 	peers      *peers.Peers
 	toPeers    http.RoundTripper
 	heartbeats *heartbeats.Heartbeats
@@ -56,6 +62,7 @@ type Observer struct {
 	forge      *forge.Access
 
 	silentSince map[string]time.Time // by server; only Run uses it
+	judgedAt    time.Time            // of the leader's work; likewise
 }
 
 // New returns the Observer of this server. toPeers is the transport to the other servers.
@@ -105,9 +112,11 @@ func (o *Observer) observe(ctx context.Context) {
 		o.observeNodes()
 		o.observeServers(ctx)
 		o.observeForge()
+		o.observeWork()
 	default:
 		o.silentSince = nil
 		o.forge.ResetStatus()
+		o.monitor.Watchdog.Reset()
 		if err := o.copyFromLeader(ctx, address); err != nil {
 			o.peers.Log.Debug("cannot read the leader's health checks", "leader", leader, "err", err)
 		}
@@ -182,6 +191,16 @@ func (o *Observer) observeForge() {
 		previous := o.monitor.Observed(sourceForge)
 		o.monitor.Observe(sourceForge, health.JudgeForge(health.Forge(status), previous, time.Now()))
 	}
+}
+
+// observeWork is not among the leader's loops, so that it also notices a term that never begins.
+func (o *Observer) observeWork() {
+	if o.Promised == nil || time.Since(o.judgedAt) < workInterval {
+		return
+	}
+	o.judgedAt = time.Now()
+	promised := o.Promised(o.peers.Store.View())
+	o.monitor.Observe(sourceWork, o.monitor.Watchdog.Judge(promised, o.monitor.Observed(sourceWork)))
 }
 
 // share returns the checks that followers cannot observe themselves, by source.

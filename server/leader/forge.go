@@ -29,6 +29,7 @@ func (r *Runner) startNotifiers(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return notify.ReportWaiting(ctx, r.Store, r.OpenForge, r.Log) })
 	}
 	for _, l := range listeners {
+		l.Watchdog = r.Git.Watchdog
 		g.Go(func() error { return notify.Run(ctx, r.Store, l, r.Log) })
 	}
 	g.Go(func() error { return r.warnIfForgeTokenMissing(ctx) })

@@ -62,7 +62,8 @@ type lifeCluster struct {
 	peers   sync.WaitGroup // requests between agents
 	forge   forgetest.Fake
 
-	forbidsPreviews bool // for the next server
+	forbidsPreviews bool                    // for the next server
+	adjust          func(*server.InProcess) // likewise; may be nil
 
 	output  servertest.LockedBuffer // logs, webhooks, plans and health reports
 	outages servertest.LockedBuffer // the failures that health has reported
@@ -195,6 +196,9 @@ func (c *lifeCluster) startServer() {
 	s.Leader.Previews.IsAllowed, s.Leader.Previews.Forge = !c.forbidsPreviews, openForge
 	reviews := review.Config{Git: s.Leader.Git, Forge: openForge, Log: cfg.Log}
 	reviews.Git.PollNow, reviews.Cluster = s.Leader.Pulls, leader.MeasuredSimulation(s.Leader.Usage)
+	if c.adjust != nil {
+		c.adjust(s)
+	}
 	stopParts := c.run(append(s.Tasks(),
 		func(ctx context.Context) error { return c.recordHealth(ctx, s) },
 		func(ctx context.Context) error { return review.Run(ctx, reviews, s.Store) },

@@ -62,10 +62,12 @@ func receiverCalling(receive func([]byte)) func(context.Context, string, string)
 	}
 }
 
-// outagesIn returns the causes of a report's failures. It omits the CronJob, whose next run may be minutes away.
+// outagesIn returns the causes of a report's failures and of its overdue work. It omits the CronJob, whose next run may
+// be minutes away.
 func outagesIn(report health.Report) (causes []string) {
 	for _, f := range report.Findings {
-		if f.State.IsFailing() && !f.Advisory && f.Root.Kind != "CronJob" {
+		isOutage := f.State.IsFailing() && !f.Advisory && f.Root.Kind != "CronJob"
+		if isOutage || f.Reason == "Overdue" {
 			causes = append(causes, f.Cause)
 		}
 	}

@@ -26,6 +26,7 @@ const (
 // Run judges reports as they arrive, until ctx is done. It starts with the checks of the previous leader.
 func Run(ctx context.Context, store *state.Store, table *usage.Table, monitor *health.Monitor, log *slog.Logger) error {
 	c := newChecker(table, monitor.Observed(source), time.Now())
+	c.watchdog = &monitor.Watchdog
 	ticker := time.NewTicker(usage.ReportInterval) // errors also expire if no report arrives
 	defer ticker.Stop()
 	var cursor usage.Cursor
@@ -59,6 +60,8 @@ type checker struct {
 	outages map[health.Ref]time.Time   // when the store last showed that a host fails
 	pauses  map[health.Ref]time.Time   // when it last showed that some of a host's Pods are starting or scaled to zero
 	loops   redirectLoops
+
+	watchdog *health.Watchdog // may be nil
 }
 
 func newChecker(table *usage.Table, inherited []health.Check, now time.Time) *checker {

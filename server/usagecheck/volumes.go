@@ -2,6 +2,7 @@ package usagecheck
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -9,6 +10,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/event"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/usage"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -24,10 +27,25 @@ func (m measurement) describes(claim *corev1.PersistentVolumeClaim) bool {
 	return claim.Spec.VolumeName == m.Name && claim.Status.Capacity.Storage().Value() == m.capacity
 }
 
+// PromisedWork returns what Run reports to the Watchdog. Nodes measure some volumes only while a Pod uses them.
+func PromisedWork(view state.Reader) (all []health.Work) {
+	isRunning := func(pod *corev1.Pod) bool {
+		node, exists := state.Get[*corev1.Node](view, state.Key{Name: pod.Spec.NodeName})
+		return exists && object.NodeReady(node) && podstatus.PodReady(pod)
+	}
+	for claim := range state.List[*corev1.PersistentVolumeClaim](view, "") {
+		if slices.ContainsFunc(volumes.PodsUsing(view, state.KeyOf(claim)), isRunning) {
+			all = append(all, health.MeasuringVolume(claim))
+		}
+	}
+	return all
+}
+
 func (c *checker) addVolumes(view state.Reader, report *usage.Report) {
 	for _, used := range report.Volumes {
 		if claim := volumes.BoundClaim(view, used.Name); claim != nil {
 			c.volumes[health.RefOf(claim)] = measurement{used, claim.Status.Capacity.Storage().Value()}
+			c.watchdog.Report(health.MeasuringVolume(claim), nil)
 		}
 	}
 }

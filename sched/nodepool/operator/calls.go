@@ -106,6 +106,9 @@ func (l *loop) create(ctx context.Context, view state.Reader, m *object.Machine)
 func (l *loop) list(ctx context.Context) error {
 	started := time.Now()
 	machines, err := l.Provider.List(ctx, provider.ListRequest{Cluster: tables.Cluster(l.store.View()).Name})
+	for _, work := range l.PromisedWork(l.store.View()) {
+		l.Watchdog.Report(work, err)
+	}
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
+	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
@@ -39,6 +40,19 @@ type Config struct {
 	NewToken func(ctx context.Context, node string, ttl time.Duration) (string, error)
 	// CAPin identifies the cluster's present CA.
 	CAPin func() string
+	// Watchdog is told the outcome of each list. It may be nil.
+	Watchdog *health.Watchdog
+}
+
+// PromisedWork returns what the Operator reports to the Watchdog.
+func (c Config) PromisedWork(view state.Reader) (all []health.Work) {
+	if c.Provider == nil || tables.Level(view) < object.NodePoolsLevel {
+		return nil
+	}
+	for pool := range state.List[*object.NodePool](view, "") {
+		all = append(all, health.ListingMachines(pool.Name, listInterval))
+	}
+	return all
 }
 
 // poolsKey and listKey are the keys of the passes and of the lists. All other keys are those of Machines.
