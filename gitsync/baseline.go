@@ -58,7 +58,7 @@ func PrepareActivation(
 	if previous != nil {
 		a.Untried = mergeUntried(a.Untried, previous, p.Intent().RevertsActive)
 	}
-	p.RequestUpdateBackups(tx, rev.Name, now)
+	p.RequestUpdateBackups(tx, before, rev.Name, now)
 	return a
 }
 

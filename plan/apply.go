@@ -62,6 +62,8 @@ func Apply(tx *state.Txn, p Plan, commit Commit, now time.Time) {
 		volumes.Keep(tx, volume.Name)
 	}
 	p.startTransfers(tx, commit.Hash, now)
+	p.withdrawRequiredBackups(tx)
+	p.waiveUpdateBackups(tx)
 }
 
 // write writes the object of a change. The retained cache is shared by all changes of a plan.

@@ -50,6 +50,7 @@ func RollBack(tx *state.Txn, rules Rules, now time.Time) (Plan, []object.Problem
 		p.Changes[i].write(tx, retained, now)
 	}
 	restoreSources(tx, preserved)
+	p.withdrawRequiredBackups(tx)
 	return p, nil
 }
 

@@ -53,7 +53,8 @@ type Commit struct {
 	Images        []object.RevisionImage `json:"images,omitempty"`        // the digests of the affected workloads
 	Parts         []object.PartCount     `json:"parts,omitempty"`         // the counts, in the terms of Compose
 
-	Restores []object.CompletedRestore `json:"restores,omitempty"`
+	Restores      []object.CompletedRestore `json:"restores,omitempty"`
+	MissedBackups []object.MissedBackup     `json:"missedBackups,omitempty"` // it has gone on without them
 
 	isRestored bool // a rollback has activated it again, so the counts and times are those of the rollback
 	// isBystander means that the rollback was of another repository. The counts are then the commit's own.
@@ -101,6 +102,7 @@ func CommitOf(r *object.Revision, active string) Commit {
 		Images:        s.Images,
 		Parts:         s.Parts,
 		Restores:      s.Restores,
+		MissedBackups: s.MissedBackups,
 
 		isRestored:  isRestored,
 		isBystander: isRestored && r.Baseline().Only != r.Spec.Submodule,
@@ -147,6 +149,9 @@ func CommitCounts(c Commit) string {
 	}
 	if len(c.Restores) > 0 {
 		text = strings.TrimPrefix(text+" restores data", "+0 ~0 -0 ")
+	}
+	if len(c.MissedBackups) > 0 {
+		text += " NO BACKUP"
 	}
 	if c.Requested != nil && c.Requested.ClaimCount > 0 {
 		text += " DELETES DATA"

@@ -46,6 +46,7 @@ func printStatus(w io.Writer, s Status, now time.Time) error {
 	p.problems(s)
 	p.heldCommit(s.Held)
 	p.rolledBack(s)
+	p.missedBackups(s.Revision)
 	p.notes(s)
 	p.notReady(s.NotReady)
 	p.warnings(s.Warnings)

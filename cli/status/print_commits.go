@@ -186,6 +186,17 @@ func (p *printer) rolledBack(s Status) {
 	p.line("  " + output.WrapIndented(retryAdvice, output.WidthOf(p.w), "  "))
 }
 
+// missedBackups warns of the backups that a commit has converged without. A failure names them in its message.
+func (p *printer) missedBackups(c *history.Commit) {
+	if c == nil || c.Phase != object.RevisionConverged || len(c.MissedBackups) == 0 {
+		return
+	}
+	p.heading("Deployed without a backup")
+	for _, m := range c.MissedBackups {
+		p.line("  " + output.WrapIndented(output.OneLine(m.String()), output.WidthOf(p.w), "    "))
+	}
+}
+
 // notes prints the notes on the branch's head commit. If the head has no Revision yet, it prints the notes on the
 // active commit.
 func (p *printer) notes(s Status) {

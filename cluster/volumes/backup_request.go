@@ -6,9 +6,12 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/trailer"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
@@ -65,22 +68,81 @@ func PinnedBackups(s *object.BackupStatus, keep object.BackupRetention, now time
 	return append(kept.PinnedUpdateBackups(now), others...)
 }
 
-// RequestUpdateBackup asks for a backup of a claim before a revision changes the image of its workload. It does nothing
-// if the claim gets no backups, or none can start.
-func RequestUpdateBackup(tx *state.Txn, key state.Key, revision string, now time.Time) {
-	if tables.Level(tx) < object.SafeguardsLevel || whyNoRequest(tx, key) != "" {
+// RequestUpdateBackup asks for a backup of a claim before a revision may change its data. The backup is required if
+// workloads are given, by their BaselineID. It does nothing if the claim has no volume, or is not to be backed up.
+func RequestUpdateBackup(tx *state.Txn, key state.Key, revision string, now time.Time, workloads ...string) {
+	if tables.Level(tx) < object.ProtectionLevel {
+		workloads = nil
+	}
+	if !takesUpdateBackups(tx, key) {
 		return
 	}
+	if _, exists := state.Get[*object.Backup](tx, key); !exists { // the same commit has turned backups on
+		tx.Create(&object.Backup{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}})
+	}
 	updateBackup(tx, key, func(s *object.BackupStatus) {
-		if awaited := s.AwaitedUpdateBackup(); awaited != nil {
-			awaited.Revision = revision // nothing has been replaced since the request
-			return
+		if s.AwaitedUpdateBackup() == nil { // otherwise nothing has been replaced since that request
+			request := object.UpdateBackup{Time: metav1.NewTime(now.Truncate(time.Second))}
+			earlier := s.BeforeUpdates[:min(len(s.BeforeUpdates), maxUpdateBackups-1)]
+			s.BeforeUpdates = slices.Insert(earlier, 0, request)
 		}
-		s.Requests.Made++
-		request := object.UpdateBackup{Revision: revision, Request: s.Requests.Made}
-		request.Time = metav1.NewTime(now.Truncate(time.Second))
-		s.BeforeUpdates = slices.Insert(s.BeforeUpdates[:min(len(s.BeforeUpdates), maxUpdateBackups-1)], 0, request)
+		update := &s.BeforeUpdates[0]
+		update.Revision = revision
+		update.Workloads = slices.Compact(slices.Sorted(slices.Values(append(update.Workloads, workloads...))))
+		if update.Request <= s.Requests.Finished {
+			s.Requests.Made++
+			update.Request = s.Requests.Made
+		}
 	})
+}
+
+// takesUpdateBackups reports whether a claim is to be backed up before an update, even if no backup can start now.
+func takesUpdateBackups(r state.Reader, key state.Key) bool {
+	if tables.Level(r) < object.ProtectionLevel {
+		return tables.Level(r) >= object.SafeguardsLevel && whyNoRequest(r, key) == ""
+	}
+	claim, exists := state.Get[*corev1.PersistentVolumeClaim](r, key)
+	return exists && BackupSkipped(r, claim) == "" && BoundVolume(r, claim) != nil
+}
+
+// HasRequiredBackup reports whether a recent image of a workload has required a backup of a claim.
+func HasRequiredBackup(r state.Reader, key state.Key, workload string) bool {
+	backup, exists := state.Get[*object.Backup](r, key)
+	names := func(b object.UpdateBackup) bool { return slices.Contains(b.Workloads, workload) }
+	return exists && slices.ContainsFunc(backup.Status.BeforeUpdates, names)
+}
+
+// WithdrawRequiredBackup records that a workload's new image has been taken back, and so requires no backup of a claim.
+func WithdrawRequiredBackup(tx *state.Txn, key state.Key, workload string) {
+	updateBackup(tx, key, func(s *object.BackupStatus) {
+		for i := range s.BeforeUpdates {
+			update := &s.BeforeUpdates[i]
+			update.Workloads = slices.DeleteFunc(update.Workloads, func(id string) bool { return id == workload })
+		}
+	})
+}
+
+// WaiveUpdateBackup lets the rollouts that wait for a backup of a claim go on without it.
+func WaiveUpdateBackup(tx *state.Txn, key state.Key) {
+	updateBackup(tx, key, func(s *object.BackupStatus) {
+		if awaited := s.AwaitedUpdateBackup(); awaited != nil && tables.Level(tx) >= object.ProtectionLevel {
+			awaited.Missed = "a commit has accepted that"
+		}
+	})
+}
+
+// WaiverAdvice is the way forward for a rollout that requires a backup of a claim (P16).
+func WaiverAdvice(r state.Reader, key state.Key) string {
+	line := trailer.For(tables.Cluster(r)).Line(trailer.AcceptDataLoss, TrailerName(r, key))
+	return "to go on without it, commit `" + line + "`"
+}
+
+// TrailerName returns a claim as commit messages name it.
+func TrailerName(r state.Reader, key state.Key) string {
+	if claim, exists := state.Get[*corev1.PersistentVolumeClaim](r, key); exists {
+		return composeview.VolumeName(claim)
+	}
+	return key.String()
 }
 
 // whyNoRequest says why a backup cannot start, or returns "".

@@ -125,17 +125,6 @@ func (s *claimSync) reconcile() (again time.Duration) {
 	return s.startIfDue()
 }
 
-// limitRolloutWait lets rollouts go on if their backup takes too long. It returns the time that is left, or 0.
-func (s *claimSync) limitRolloutWait() time.Duration {
-	awaited := s.Status.AwaitedUpdateBackup()
-	if awaited == nil {
-		return 0
-	}
-	waited := s.now.Sub(awaited.Time.Time).Abs() // the clock may have been set back
-	awaited.TimedOut = waited >= object.UpdateBackupTimeout
-	return max(0, object.UpdateBackupTimeout-waited)
-}
-
 // recordRestorable tells those who read only the Backup which backup the claim would get.
 func (s *claimSync) recordRestorable() {
 	if !s.hasRecoveryFields() {

@@ -50,6 +50,9 @@ func Edit(tx *state.Txn, key state.Key, now time.Time) *Editor {
 		if repository := restic.Redact(restic.Join(spec.Repository, path)); e.Status.Repository != repository {
 			old := e.Status
 			e.Status = object.BackupStatus{Repository: repository, Discarded: old.Discarded, Requests: old.Requests}
+			if awaited := old.AwaitedUpdateBackup(); awaited != nil {
+				e.Status.BeforeUpdates = []object.UpdateBackup{*awaited}
+			}
 		}
 	}
 	return e

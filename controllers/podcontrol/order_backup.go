@@ -15,7 +15,8 @@ func awaitBackup(r state.Reader, workload object.Object) *wait {
 	for _, claim := range oneoff.Claims(r, workload) {
 		backup, ok := state.Get[*object.Backup](r, claim)
 		if ok && backup.Status.AwaitedUpdateBackup() != nil {
-			return &wait{id: backupID(claim), until: untilBackedUp}
+			isRequired := backup.Status.AwaitedUpdateBackup().IsRequired()
+			return &wait{id: backupID(claim), until: untilBackedUp, isRequired: isRequired}
 		}
 	}
 	return nil

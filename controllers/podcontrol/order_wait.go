@@ -24,6 +24,7 @@ type wait struct {
 	until       milestone
 	application *object.Inventory // that id belongs to, if the wait is for all of it
 	build       builds.Wait       // for untilBuilt
+	isRequired  bool              // for untilBackedUp
 }
 
 // milestone is what an awaited workload has yet to reach.
@@ -57,6 +58,9 @@ func (w *wait) text(r state.Reader, namespace string) string {
 	}
 	if w.until == untilBackedUp {
 		claim := tables.Name(r, "PersistentVolumeClaim", w.id.Key).Short()
+		if w.isRequired {
+			return "waits for a backup of " + claim.String() + "; " + volumes.WaiverAdvice(r, w.id.Key)
+		}
 		limit := duration.HumanDuration(object.UpdateBackupTimeout)
 		return fmt.Sprintf("waits up to %s for a backup of %s", limit, claim)
 	}

@@ -45,6 +45,8 @@ func whyIrreversible(r state.Reader, failed object.Object) string {
 		if obj.Spec.Type == object.TaskRestore || obj.Spec.Type == object.TaskClone {
 			return "a rollback would not bring the data of " + volumes.NameOfClaim(r, obj).String()
 		}
+	case *object.Backup:
+		return "the new image has not started, and does once a backup succeeds"
 	case *corev1.PersistentVolumeClaim:
 		return "volumes do not shrink"
 	case *object.JobResult:

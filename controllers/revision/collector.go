@@ -74,7 +74,8 @@ func (c *collector) Pending() iter.Seq[[]verdict.Fact] {
 		func() []verdict.Fact {
 			awaitingImages, evictions := c.pendingEvictions()
 			declared := slices.Concat(pendingWorkloads(c, "", c.Covers, c.now), growingClaims(c), pendingSecrets(c))
-			return slices.Concat(c.pendingBuilds(), c.pendingTransfers(), awaitingImages, declared, evictions)
+			preparations := slices.Concat(c.pendingBuilds(), c.pendingTransfers(), c.pendingBackups())
+			return slices.Concat(preparations, awaitingImages, declared, evictions)
 		},
 		c.unstartedMoves,
 		func() []verdict.Fact { return slices.Concat(c.outdatedStatus(), c.pendingRemovals(), c.pendingJoins()) },

@@ -19,10 +19,10 @@ import (
 )
 
 // message words a verdict for the revision's status.
-func (c *collector) message(v verdict.Verdict) string {
+func (c *collector) message(v verdict.Verdict, missed []object.MissedBackup) string {
 	switch v.Outcome {
 	case verdict.Converged:
-		return c.remarks(v)
+		return c.remarks(v, missed)
 	case verdict.Wait:
 		return waitMessage(v.Evidence) + machinesMessage(c)
 	}
@@ -35,19 +35,20 @@ func (c *collector) message(v verdict.Verdict) string {
 		message += " (not rolled back: " + why + ")"
 	}
 	if lines := c.restoreLines(); len(lines) > 0 {
-		where := ""
-		if c.rev.Spec.Submodule != "" {
-			where = " in the cluster's repository"
-		}
 		message += "; only if the update has damaged your data, revert and commit " + display.FirstFew(lines) +
-			where + ", which loses all later writes"
+			c.whereTrailersCount() + ", which loses all later writes"
+	}
+	if len(missed) > 0 {
+		message += "; warning: " + display.FirstFew(missedTexts(missed))
 	}
 	return message
 }
 
 func waitMessage(awaited []verdict.Fact) string {
 	message, more := awaited[0].Text(), len(awaited)-1
-	if held := slices.IndexFunc(awaited[1:], func(f verdict.Fact) bool { return f.State == verdict.Held }); held >= 0 {
+	held := slices.IndexFunc(awaited[1:], func(f verdict.Fact) bool { return f.State == verdict.Held })
+	_, isBackup := awaited[0].Object.(*object.Backup) // the workload that it holds would say the same
+	if held >= 0 && !isBackup {
 		message += "; " + awaited[1+held].Text()
 		more--
 	}
@@ -109,10 +110,7 @@ func declaredSubject(obj object.Object) object.Subject {
 func (c *collector) restoreLines() (lines []string) {
 	for backup := range state.List[*object.Backup](c, "") {
 		var first object.UpdateBackup
-		for _, b := range volumes.KeptUpdateBackups(&backup.Status) {
-			if b.Revision != c.rev.Name && !c.continues(b.Revision) {
-				break
-			}
+		for _, b := range c.ownUpdateBackups(backup) {
 			if b.Snapshot != "" {
 				first = b
 			}
@@ -140,14 +138,15 @@ func (c *collector) continues(name string) bool {
 }
 
 // remarks names what is down, left behind or uncertain although the revision has converged, or returns "".
-func (c *collector) remarks(v verdict.Verdict) string {
+func (c *collector) remarks(v verdict.Verdict, missed []object.MissedBackup) string {
 	var parts []string
 	add := func(title string, items []string) {
 		if len(items) > 0 {
 			parts = append(parts, title+": "+display.FirstFew(items))
 		}
 	}
-	var unrelated, warnings []string
+	var unrelated []string
+	warnings := missedTexts(missed)
 	for _, f := range v.Unrelated {
 		unrelated = append(unrelated, object.BaselineID(f.Object))
 	}
@@ -167,6 +166,13 @@ func (c *collector) remarks(v verdict.Verdict) string {
 	add("responses were not checked, because there is no health check and no plain HTTP was seen", c.uncheckedNames())
 	add("warning", warnings)
 	return strings.Join(parts, "; ")
+}
+
+func missedTexts(missed []object.MissedBackup) (texts []string) {
+	for _, m := range missed {
+		texts = append(texts, m.String())
+	}
+	return texts
 }
 
 // staleRouters returns the unreachable nodes that may still get requests.

@@ -58,6 +58,9 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 		engine.Each(func(svc *corev1.Service) (state.Key, bool) {
 			return activeKey, svc.Spec.Type == corev1.ServiceTypeLoadBalancer
 		}),
+		engine.Each(func(b *object.Backup) (state.Key, bool) {
+			return activeKey, b.Status.AwaitedUpdateBackup() != nil
+		}),
 		engine.Each(func(task *object.VolumeTask) (state.Key, bool) { return activeKey, task.Spec.Type.IsTransfer() }),
 		engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
 			isBare := metav1.GetControllerOfNoCopy(pod) == nil

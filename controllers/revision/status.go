@@ -32,7 +32,10 @@ func (c *collector) withVerdict(v verdict.Verdict, observationPeriod time.Durati
 		}
 		return updated
 	}
-	status.Message, status.ContainerFailed = c.message(v), false
+	if v.Outcome != verdict.Wait {
+		status.MissedBackups = c.missedBackups()
+	}
+	status.Message, status.ContainerFailed = c.message(v, status.MissedBackups), false
 	if v.Outcome != verdict.Wait { // a container that is between two crashes must not end the alert
 		status.Withheld = ""
 	}

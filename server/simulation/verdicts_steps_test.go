@@ -193,7 +193,7 @@ func updateAfterBackup(c *siteCluster) {
 	c.nodes["n1"].restic.SetDelay(20 * time.Second)
 	c.push(append(composeQuirk("api", "crashes-after-8s"), newImageOfAPI...)...)
 	time.Sleep(15 * time.Second)
-	const waits = "waits up to 2m for a backup of volume data"
+	const waits = "waits for a backup of volume shop/data"
 	if message := c.head().Status.Message; c.pods("api")[0].UID != old || !strings.Contains(message, waits) {
 		c.t.Errorf("the old Pod does not serve during the backup: %s", message)
 	}
@@ -202,26 +202,6 @@ func updateAfterBackup(c *siteCluster) {
 }
 
 var newImageOfAPI = []string{"busybox:1\n    entrypoint", "busybox:2\n    entrypoint"}
-
-func updateWithoutBackup(c *siteCluster) {
-	c.enableBackups()
-	c.nodes["n1"].restic.SetDelay(5 * time.Minute)
-	start := time.Now()
-	c.push(newImageOfAPI...)
-	c.mustConverge()
-	if took := time.Since(start); took < object.UpdateBackupTimeout || took > object.UpdateBackupTimeout+time.Minute {
-		c.t.Errorf("a slow target delays the rollout by %s", took)
-	}
-	c.nodes["n1"].restic.SetDelay(0)
-	time.Sleep(5 * time.Minute)
-	c.nodes["n1"].restic.RefuseBackups()
-	start = time.Now()
-	c.push("busybox:2", "busybox:1")
-	c.mustConverge()
-	if took := time.Since(start); took > 30*time.Second {
-		c.t.Errorf("a failing target delays the rollout by %s", took)
-	}
-}
 
 // mustReport checks that a finding of health, and so an alert, matches a pattern.
 func (c *siteCluster) mustReport(pattern string) {

@@ -224,7 +224,6 @@ var unusualProjects = []trial{
 	},
 	{name: "docker stop after it has converged", edits: []string{"256m", "300m"}, during: killWhileObserved("db")},
 	{name: "a revert after its tag has moved", during: revertAfterMovedTag},
-	{name: "a new image although backups fail", before: withVolume, during: updateWithoutBackup},
 }
 
 // hiddenDatabase leaves no setting that names the database's port.
