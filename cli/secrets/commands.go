@@ -95,6 +95,7 @@ func secretCreateArgs(cmd *cobra.Command, args []string) error {
 }
 
 func secretEditCommand() *cobra.Command {
+	var readable []string
 	cmd := &cobra.Command{
 		Use:   "edit FILE",
 		Short: "Edit an encrypted file",
@@ -104,13 +105,19 @@ change keep their ciphertext, so the diff shows what changed.
 The editor is the one that Git uses: $GIT_EDITOR, core.editor, $VISUAL or $EDITOR. It gets a private
 temporary file outside the working tree, which is deleted afterwards.
 
+A value turns readable only if you agree: the command asks on a terminal, and scripts name it with
+--readable. Otherwise the value stays encrypted, or the edit is refused.
+
 The key is read from ` + KeyLocations,
 		Example: `  mainstay secret edit db.sops.yaml --key-file ~/mainstay.key`,
 		Args:    command.OneArg("an encrypted FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return WorkspaceOf(cmd).Edit(cmd.Context(), args[0], worktree.GitEditor())
+			w := WorkspaceOf(cmd)
+			w.Readable = readable
+			return w.Edit(cmd.Context(), args[0], worktree.GitEditor())
 		},
 	}
+	cmd.Flags().StringSliceVar(&readable, "readable", nil, "allow the edit to turn these `NAMES` readable")
 	AddKeyFileFlag(cmd)
 	return cmd
 }

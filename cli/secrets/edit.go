@@ -42,6 +42,7 @@ type editing struct {
 	encrypted    []byte // the file's content before the edit
 	file         *sops.File
 	plain        *sops.Plaintext
+	entries      []sops.Entry // of plain
 }
 
 func (e *editing) open() (err error) {
@@ -69,6 +70,9 @@ func (e *editing) open() (err error) {
 // run opens the editor on the file at temp until its content is valid, or the user gives up.
 func (e *editing) run(ctx context.Context, temp string) error {
 	text, err := e.plain.Bytes()
+	if err == nil {
+		e.entries, err = e.file.EntriesOf(text)
+	}
 	if err != nil {
 		return inFile(e.path, err)
 	}
@@ -87,10 +91,9 @@ func (e *editing) run(ctx context.Context, temp string) error {
 		case editorErr != nil:
 			return e.keepDraft(text, editorErr)
 		case unchanged:
-			e.printf("%s is unchanged.", display(e.path))
-			return nil
+			return e.save(text, e.encrypted)
 		}
-		encrypted, invalid := e.encrypt(text)
+		encrypted, invalid := e.encrypt(ctx, input, text)
 		if invalid == nil {
 			return e.save(text, encrypted)
 		}
@@ -100,23 +103,26 @@ func (e *editing) run(ctx context.Context, temp string) error {
 	}
 }
 
-func (e *editing) encrypt(text []byte) ([]byte, error) {
-	encrypted, err := e.plain.Update(text)
+func (e *editing) encrypt(ctx context.Context, input *bufio.Reader, text []byte) ([]byte, error) {
+	_, err := e.file.EntriesOf(text) // syntax errors, with the lines that the user has seen
 	if err == nil {
 		err = cmp.Or(checkSecrets(manifestsIn(e.file.Format, text)), checkExact(e.file.Format, text))
 	}
-	if err == nil && len(e.file.Values) > 0 { // a typo in data or stringData would leave every value unencrypted
-		err = requireValues(e.path, encrypted)
+	if err == nil {
+		text, err = e.confirmReadable(ctx, input, text)
+	}
+	if err == nil {
+		text, err = e.plain.Update(text)
 	}
 	if err != nil {
 		return nil, inFile(e.path, err)
 	}
-	return encrypted, nil
+	return text, nil
 }
 
 // askToRetry reports whether the user wants to correct a mistake.
 func (e *editing) askToRetry(ctx context.Context, input *bufio.Reader, mistake error) bool {
-	if _, ok := e.terminal(); !ok {
+	if _, ok := e.terminal(); !ok || ctx.Err() != nil {
 		return false
 	}
 	e.printf("%v\nPress Enter to return to the editor, or Ctrl-C to give up.", mistake)
@@ -125,6 +131,10 @@ func (e *editing) askToRetry(ctx context.Context, input *bufio.Reader, mistake e
 }
 
 func (e *editing) save(text, encrypted []byte) error {
+	if bytes.Equal(encrypted, e.encrypted) {
+		e.printf("%s is unchanged.", display(e.path))
+		return nil
+	}
 	if current, err := readFile(e.path); err != nil || !bytes.Equal(current, e.encrypted) {
 		return e.keepDraft(text, fmt.Errorf("%s was changed while you were editing it", display(e.path)))
 	}
@@ -133,7 +143,7 @@ func (e *editing) save(text, encrypted []byte) error {
 	}
 	e.printf("Updated %s.", display(e.path))
 	e.warnAboutVariables(e.path, text, encrypted)
-	e.warnIfExposed(e.file.Format, e.path, encrypted)
+	e.warnIfExposed(e.path, encrypted)
 	e.printf(deployAdvice)
 	return nil
 }

@@ -73,7 +73,7 @@ func TestEditKeepsAnInvalidEditAsEncryptedDraft(t *testing.T) {
 		{replace("app", "[admin"), "[admin", "db.sops.yaml:"},
 		{replace("app", "5432"), "5432", "stringData.user must be a string"},
 		{replace("  user", "user"), "\nuser", "db.sops.yaml:7: a Secret has no such field"},
-		{replace("stringData", "x") + "; " + replace("Secret", "Other"), "Other", "nothing to encrypt"},
+		{replace("stringData", "x") + "; " + replace("Secret", "Other"), "Other", "x.user would be readable"},
 		{replace("app", "admin") + "; exit 1", "admin", "exit status 1"},
 	} {
 		f.expectError(tc.want, func() error { return f.edit(tc.script) })

@@ -45,7 +45,8 @@ func (w *Workspace) Encrypt(paths []string, keys string) error {
 	}
 	for _, path := range slices.Sorted(maps.Keys(changes)) {
 		w.printf("Encrypted %s.", display(path))
-		w.warnIfExposed(formatOf(path), path, changes[path])
+		w.listReadable(changes[path])
+		w.warnIfExposed(path, changes[path])
 		w.adviseOnOtherObjects(path, changes[path])
 	}
 	for _, path := range slices.Sorted(maps.Keys(changes)) {

@@ -237,11 +237,3 @@ func exposedKeys(format sops.Format, encrypted []byte) (keys []string) {
 	}
 	return keys
 }
-
-// warnIfExposed warns if a file's rule has left values of Secrets unencrypted.
-func (w *Workspace) warnIfExposed(format sops.Format, path string, encrypted []byte) {
-	if keys := exposedKeys(format, encrypted); len(keys) > 0 {
-		w.printf("Warning: in %s, the encryption rule leaves these values in plain text: %s",
-			display(path), strings.Join(keys, ", "))
-	}
-}

@@ -48,6 +48,9 @@ func (w *Workspace) Merge(ctx context.Context, base, ours, theirs, name string) 
 		}
 	}
 	merged, conflicts, err := versions[1].Merge(versions[0], versions[2])
+	if err == nil {
+		err = checkMerged(merged, texts[1], texts[2])
+	}
 	if err != nil {
 		return fmt.Errorf("%w: repeat the other branch's changes with `mainstay secret edit`", inFile(path, err))
 	}

@@ -25,6 +25,8 @@ type Workspace struct {
 	KeyFile string // "" means the places where sops looks
 	Path    string // the servers' --path, relative to the repository's root; "" means to look for mainstay.yaml
 
+	Readable []string // the names of the values that Edit may turn readable
+
 	OmitsAdvice bool // the caller says what to do next
 
 	clusters map[string][]string // caches findClusters, by the repository's root

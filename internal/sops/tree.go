@@ -135,7 +135,7 @@ func (t *tree) with(leaves []leaf, values []any) *tree {
 	return &tree{documents: clone(&node{children: t.documents}).children, indent: t.indent}
 }
 
-// leaf is a scalar or comment that is neither null nor empty. sops skips those.
+// leaf is a scalar or a comment.
 type leaf struct {
 	*node
 	*place
@@ -166,15 +166,17 @@ func (p *place) path() []any {
 	return path
 }
 
-// context returns the data that is authenticated with a value: its keys, without list indexes.
-func (p *place) context() string {
-	var keys []string
+// context returns the data that is authenticated with a value.
+func (p *place) context() string { return strings.Join(p.keys(), ":") + ":" }
+
+// keys returns the path without list indexes.
+func (p *place) keys() (keys []string) {
 	for _, step := range p.path() {
 		if key, ok := step.(string); ok {
 			keys = append(keys, key)
 		}
 	}
-	return strings.Join(keys, ":") + ":"
+	return keys
 }
 
 // name returns the path for a message.
@@ -190,8 +192,15 @@ func (p *place) name() string {
 	return strings.TrimPrefix(name.String(), ".")
 }
 
-// leaves returns the leaves in the order of the file.
+// leaves is like walk, without the leaves that are null or empty. sops skips those.
 func (t *tree) leaves(rules Rules) ([]leaf, error) {
+	all, err := t.walk(rules)
+	isEmpty := func(l leaf) bool { return l.value == nil || l.value == "" || l.value == comment("") }
+	return slices.DeleteFunc(all, isEmpty), err
+}
+
+// walk returns the leaves in the order of the file.
+func (t *tree) walk(rules Rules) ([]leaf, error) {
 	m, err := rules.compile()
 	if err != nil {
 		return nil, err
@@ -224,9 +233,8 @@ func (w *walker) walk(n *node, s scope) error {
 		return n.errorf("the path to this value is longer than %d bytes", maxContextBytes)
 	case n.kind == mapNode || n.kind == listNode:
 		return w.walkChildren(n, s)
-	case n.value != nil && n.value != "" && n.value != comment(""):
-		w.leaves = append(w.leaves, leaf{n, s.place, w.document, s.matched == w.encrypts})
 	}
+	w.leaves = append(w.leaves, leaf{n, s.place, w.document, s.matched == w.encrypts})
 	return nil
 }
 

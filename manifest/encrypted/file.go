@@ -5,6 +5,7 @@ package encrypted
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
 	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
@@ -54,6 +56,22 @@ func (f *File) Foreign() (pos yamltree.Position, message string) {
 	}
 	return pos, ""
 }
+
+// ReadablePasswords returns a note without a path for each readable variable that seems to be secret. In other formats,
+// too many harmless fields have such names.
+func ReadablePasswords(file *sops.File) (notes []object.Problem) {
+	const text = "%s looks like a password, but is readable in Git: encrypt it, and change it if it was ever committed"
+	for _, e := range file.Readable() {
+		if file.Format == sops.Dotenv && e.SeemsSecret() {
+			name, pos := display.Printable(cmp.Or(e.Name, "this comment")), yamltree.Position{Line: e.Line, Column: 1}
+			notes = append(notes, pos.Problem(object.CodeUnencryptedSecret, text, name))
+		}
+	}
+	return notes
+}
+
+// Notes returns the ReadablePasswords of the file.
+func (f *File) Notes() []object.Problem { return ReadablePasswords(f.file) }
 
 // IsEncrypted reports whether text is a SOPS file.
 func IsEncrypted(text []byte) bool { return sops.IsEncrypted(text) }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"unicode/utf8"
@@ -49,6 +50,7 @@ func (r *reader) readEnvFile(ctx context.Context, f envFile) error {
 	if !f.hasLabels && r.choice.Preview != nil { // any other file is meant for production
 		f.name = r.chosenEnvFile()
 	}
+	isFirstUse := !slices.Contains(r.VariableFiles, f.name)
 	if !f.hasLabels {
 		r.VariableFiles = append(r.VariableFiles, f.name)
 	}
@@ -58,6 +60,12 @@ func (r *reader) readEnvFile(ctx context.Context, f envFile) error {
 	}
 	if file != nil && f.format != rawFormat {
 		file = file.Parsed("Compose", ParseDecrypted)
+	}
+	if file != nil && isFirstUse {
+		for _, note := range file.Notes() {
+			note.Path = r.displayPath(f.name)
+			r.Notes = append(r.Notes, source.Note{Problem: note, Cause: note.Path + note.Message})
+		}
 	}
 	r.addEncrypted(f.name, file)
 	text := strings.TrimPrefix(string(content), string(yamltree.ByteOrderMark))
