@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/jsontree"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/privilege"
 	"github.com/mainstay-cluster/mainstay/plan/fielddiff"
 )
@@ -83,7 +84,25 @@ func (c *Change) gainedGrants(described *ObjectChange) (gained []privilege.Grant
 	if encrypted != nil {
 		gained = append(gained, privilege.Grant{Message: encryptedGrant, Field: encrypted})
 	}
-	return append(gained, c.loweredPodSecurity(oldFields, newFields)...)
+	return slices.Concat(gained, c.loweredPodSecurity(oldFields, newFields), c.previewedData())
+}
+
+// previewedData returns a grant if previews begin to start from the data of the project that they are copies of.
+func (c *Change) previewedData() []privilege.Grant {
+	project := projectWithPreviewedData(c.After)
+	if project == "" || project == projectWithPreviewedData(c.Before) {
+		return nil
+	}
+	message := "gives the data of " + project + " to the unreviewed code of each pull request"
+	return []privilege.Grant{{Message: message, Field: privilege.Path{"spec", "previews", "dataFrom"}}}
+}
+
+func projectWithPreviewedData(obj object.Object) string {
+	cluster, ok := obj.(*object.Cluster)
+	if !ok || cluster.Spec.Previews == nil || cluster.Spec.Previews.DataFrom != cluster.Spec.Previews.Project {
+		return ""
+	}
+	return cluster.Spec.Previews.Project
 }
 
 // changedEncryptedField returns a new or changed encrypted field that may affect privileges, or nil.

@@ -207,6 +207,30 @@ func TestPrivilegesOfRemovedRestrictions(t *testing.T) {
 	})
 }
 
+func TestP11PlanPointsOutPreviewsWithTheDataOfTheirProject(t *testing.T) {
+	cluster := func(previews string) tree {
+		const spec = "spec: {backups: {repository: /mnt/nas}, previews: {project: shop, domain: a.test, %s}}"
+		const header = "apiVersion: mainstay.dev/v1alpha1\nkind: Cluster\nmetadata: {name: home}\n"
+		return tree{{"mainstay.yaml", header + fmt.Sprintf(spec, previews)}}
+	}
+	for _, tc := range []struct {
+		before, after string
+		want          int
+	}{
+		{"", "dataFrom: shop", 1},
+		{"dataFrom: staging", "dataFrom: shop", 1},
+		{"", "dataFrom: staging", 0},
+		{"dataFrom: shop", "dataFrom: shop, max: 2", 0},
+	} {
+		s := currentStore(t)
+		activateDecrypted(t, s, cluster(tc.before))
+		report := planKeyless(t, s, cluster(tc.after))
+		if got := report.Privileges(); len(got) != tc.want {
+			t.Errorf("%+v: privileges = %v", tc, got)
+		}
+	}
+}
+
 func TestPrivilegesHaveLocationsAndLimit(t *testing.T) {
 	desired := tree{{"web.yaml", withSecurity("capabilities: {add: [A, B, C, D, E, F, G, H, I, J, K, L]}")}}.desired(t)
 	desired[0].Position = func(field string) (string, int, int) { return field, 7, 1 }

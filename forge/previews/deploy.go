@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -83,11 +84,22 @@ func (r *runner) readTemplate(ctx context.Context, view state.Reader) error {
 	if err != nil {
 		return err
 	}
-	text, _ := json.Marshal(t) // it has only texts and numbers
-	// The digest is public. It is short, so that it tells little about a variable in plain text.
-	t.base, t.digest = active.Spec.CommitOf(t.Spec.Project), fmt.Sprintf("%.3x", sha256.Sum256(text))
+	t.base, t.digest = active.Spec.CommitOf(t.Spec.Project), t.identify()
 	r.template = t
 	return nil
+}
+
+// setsPassword matches that line of an envFile, which needs no key: only its value is encrypted.
+var setsPassword = regexp.MustCompile(`(?m)^\s*(export\s+)?` + source.PreviewPasswordVariable + `\s*[=:]`)
+
+// identify returns the digest. It is public, and short, so that it tells little about a variable in plain text.
+func (t *template) identify() string {
+	text, _ := json.Marshal(t) // it has only texts and numbers
+	// 0.6.0 ran such previews. Another digest has them loaded again, so that their pull requests say what they lack.
+	if t.Spec.DataFrom != "" && !setsPassword.Match(t.Contents[t.EnvFile]) {
+		text = append(text, source.PreviewPasswordVariable...)
+	}
+	return fmt.Sprintf("%.3x", sha256.Sum256(text))
 }
 
 // mainFile returns the path of a project's first Compose file, or "".

@@ -18,10 +18,14 @@ import (
 )
 
 // loadPreview returns the objects or the problems of a pull request that gives the service web some keys.
-func loadPreview(t *testing.T, keys string) (text string) {
+func loadPreview(t *testing.T, keys string) string {
+	t.Helper()
+	return loadPreviewWith(t, keys, "PASSWORD=of-previews\nPREVIEW_PASSWORD=sesame\n", source.Preview{})
+}
+
+func loadPreviewWith(t *testing.T, keys, variables string, settings source.Preview) (text string) {
 	t.Helper()
 	key := loadtest.NewKey(t)
-	const variables = "PASSWORD=of-previews\nPREVIEW_PASSWORD=sesame\n"
 	branch := map[string]string{"preview.env": loadtest.Encrypt(t, key, "preview.env", ".*", variables)}
 	pull := map[string]string{
 		"compose.yaml":  "name: shop\nservices:\n  web:\n    image: web:1\n    " + keys + "\n",
@@ -36,7 +40,8 @@ func loadPreview(t *testing.T, keys string) (text string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	settings := source.Preview{Host: "shop-pr-7.example.org", HTTPS: true, Instance: "a"}
+	settings.Host, settings.Instance = "shop-pr-7.example.org", "a"
+	settings.HTTPS, cluster.Previews.DataFrom = true, settings.DataFrom
 	settings.PreviewsSpec = cluster.Previews.WithDefaults()
 	set, problems, err := template.Load(t.Context(), serverLoader(key), "shop-pr-7", treeOf(pull), settings)
 	if err != nil || len(problems) > 0 {
@@ -95,6 +100,27 @@ func TestP11PreviewSharesNothingWithProduction(t *testing.T) {
 		hasLeak := strings.Contains(got, "of-production") || tc.unwanted != "" && strings.Contains(got, tc.unwanted)
 		if hasLeak || !strings.Contains(got, tc.want) {
 			t.Errorf("%s: want %s without %q, got:\n%s", tc.keys, tc.want, tc.unwanted, got)
+		}
+	}
+}
+
+func TestP11PreviewWithDataNeedsAPassword(t *testing.T) {
+	const keys = "x-mainstay: {host: shop.com, port: 80}\n    volumes: [d:/d]\nvolumes: {d: {}}"
+	withData := source.Preview{PreviewsSpec: object.PreviewsSpec{DataFrom: "staging"}}
+	keepsData := source.Preview{Restored: map[string]string{"d": "staging"}}
+	for name, tc := range map[string]struct {
+		variables string
+		settings  source.Preview
+		want      string
+	}{
+		"no password":         {"A=b\n", withData, "set PREVIEW_PASSWORD"},
+		"dataFrom is removed": {"A=b\n", keepsData, "set PREVIEW_PASSWORD"},
+		"a password":          {"PREVIEW_PASSWORD=sesame\n", withData, `"preview.password"`},
+		"public on purpose":   {"A=b\nPREVIEW_PASSWORD=\n", withData, "Host("},
+		"no data":             {"A=b\n", source.Preview{}, "Host("},
+	} {
+		if got := loadPreviewWith(t, keys, tc.variables, tc.settings); !strings.Contains(got, tc.want) {
+			t.Errorf("%s: want %s, got:\n%s", name, tc.want, got)
 		}
 	}
 }

@@ -4,6 +4,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 )
 
+// PreviewPasswordVariable is the variable of the previews' envFile that has their password.
+const PreviewPasswordVariable = "PREVIEW_PASSWORD"
+
 // Preview says that a tree's only project is the preview of a pull request. It is part of a cache key, as JSON.
 type Preview struct {
 	object.PreviewsSpec // with defaults

@@ -275,7 +275,10 @@ func TestP13PreviewStartsFromBackupsAndMakesNone(t *testing.T) {
 		c.commit("with data")
 		time.Sleep(2 * time.Minute)
 		original := c.database()
-		p := c.newPull(1).push(noFault).expect(object.PreviewRunning).push(noFault).expect(object.PreviewRunning)
+		p := c.newPull(1).push(noFault).expect(object.PreviewRefused, "set PREVIEW_PASSWORD")
+		c.edit("preview.env", "\n", "\nPREVIEW_PASSWORD=sesame\n")
+		c.commit("a password")
+		p.expect(object.PreviewRunning).push(noFault).expect(object.PreviewRunning)
 		c.rebuild()
 		p.expect(object.PreviewRunning)
 		copied := volumes.LastVolume(c.view(), state.Key{Namespace: p.namespace(), Name: "data"}).Name

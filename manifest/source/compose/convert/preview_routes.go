@@ -14,13 +14,11 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/ingress/traefik/config"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/traefikapi"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
-const (
-	previewUser             = "preview"
-	previewPasswordVariable = "PREVIEW_PASSWORD"
-)
+const previewUser = "preview"
 
 // webPort is a container's port that production publishes on all addresses.
 type webPort struct {
@@ -33,6 +31,9 @@ func (r *routeBuilder) moveSitesToPreview() {
 	preview := r.project.Preview
 	if preview == nil {
 		return
+	}
+	if preview.DataFrom != "" || len(preview.Restored) > 0 { // a volume keeps its data when dataFrom is removed
+		r.requirePassword(project.Key{"volumes"}, "would show the data of spec.previews.dataFrom to everyone")
 	}
 	r.sites = slices.DeleteFunc(r.sites, func(s *site) bool { return s.onlyRedirects })
 	if len(r.sites) == 0 {
@@ -60,14 +61,19 @@ func (r *routeBuilder) addSiteForPort() {
 	}
 	s, port := r.all.named(r.webPorts[i].service), r.webPorts[i].port
 	key, host := s.key.Child("ports"), r.project.Preview.Host
-	if _, isDecided := r.project.Preview.Variables[previewPasswordVariable]; !isDecided {
-		r.refuse(object.CodeUnsupportedValue, key, "may be behind a firewall, but a preview is not: "+
-			"set PREVIEW_PASSWORD in the previews' envFile, or set it to nothing for a public preview")
-	}
+	r.requirePassword(key, "may be behind a firewall, but a preview is not")
 	added := &site{name: s.name, owner: s, hosts: []string{host}, origins: map[string]project.Key{"": key}}
 	backend := traefikapi.TraefikService{Name: r.backendFor(s, port, key), Port: intstr.FromInt32(port)}
 	added.route.Match, added.route.Services = "Host(`"+host+"`)", []traefikapi.TraefikService{backend}
 	r.sites = append(r.sites, added)
+}
+
+// requirePassword refuses a preview unless the cluster's owner has chosen a password, or chosen to have none.
+func (r *routeBuilder) requirePassword(key project.Key, why string) {
+	if _, isDecided := r.project.Preview.Variables[source.PreviewPasswordVariable]; !isDecided {
+		const text = "%s: set %s in the previews' envFile, or set it to nothing for a public preview"
+		r.refuse(object.CodeUnsupportedValue, key, text, why, source.PreviewPasswordVariable)
+	}
 }
 
 func isPattern(host string) bool { return strings.Contains(host, "*") }
@@ -119,7 +125,7 @@ func (r *routeBuilder) addPreviewMiddlewares() (refs []config.Ref) {
 	}
 	headers := &config.Headers{CustomResponseHeaders: map[string]string{"X-Robots-Tag": "noindex, nofollow"}}
 	add("preview.noindex", config.Middleware{Headers: headers})
-	if password := r.project.Preview.Variables[previewPasswordVariable]; password != "" {
+	if password := r.project.Preview.Variables[source.PreviewPasswordVariable]; password != "" {
 		secret := &corev1.Secret{ObjectMeta: r.meta("preview.password"), Type: corev1.SecretTypeBasicAuth}
 		secret.StringData = map[string]string{
 			corev1.BasicAuthUsernameKey: previewUser,
