@@ -82,7 +82,7 @@ func TestP11InitFindsEveryFileOfVariables(t *testing.T) {
 			}
 			got := strings.Join(strings.Fields(run(t, "init").out), " ")
 			if tc.ignored != "" {
-				wantParts(t, got, "Git ignores "+tc.file+",", "Leave such a file out of Git")
+				wantParts(t, got, "no value yet: DB_PASSWORD.", "instead of "+tc.file+",")
 				return
 			}
 			wantParts(t, got, "secret variables in "+tc.file+",")

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/mainstay-cluster/mainstay/cli/clitest"
+	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/history"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/preview"
@@ -51,5 +52,25 @@ func TestHistoryTruncatesOnNarrowTerminal(t *testing.T) {
 	lines := strings.Split(colours.ReplaceAllString(got, ""), "\n")
 	if len(lines) != 4 || slices.ContainsFunc(lines, tooLong) {
 		t.Errorf("want 3 lines of at most 80 columns:\n%s", got)
+	}
+}
+
+func TestP11EditAsksBeforeAValueTurnsReadable(t *testing.T) {
+	for typed, want := range map[string]string{"y\n": "hunter2", "n\n": "ENC[", "\n": "ENC[", "\x04": "ENC["} {
+		initIn(t, portAndKey())
+		t.Setenv("VISUAL", "sed -i '/^APP_PORT/d; s/KEY=/&hunter2/'")
+		keyboard, tty := clitest.OpenTerminal(t)
+		if _, err := keyboard.WriteString(typed); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		root := testRoot(&out, &out)
+		root.SetIn(tty)
+		if code := command.Execute(t.Context(), root, []string{"secret", "edit", "production.sops.env"}); code != 0 {
+			t.Errorf("%q: code %d", typed, code)
+		}
+		wantParts(t, out.String(), "PAYMENT_SECRET_KEY would be readable", "[y/N]")
+		wantNoParts(t, out.String(), "hunter2")
+		wantParts(t, textOfFile(t, "production.sops.env"), "PAYMENT_SECRET_KEY="+want)
 	}
 }

@@ -136,6 +136,7 @@ func TestLintSaysThatGitIgnoresAnInputOfAKustomization(t *testing.T) {
 	if got := run(t, "lint", "c"); got.code != 1 || !strings.Contains(got.out, "envs[0]: is ignored by Git") {
 		t.Errorf("code %d: %s%s", got.code, got.out, got.err)
 	}
+	wantNoParts(t, run(t, "lint", "c").out, "--force")
 	clitest.Shell(t, "git add --force c/.env")
 	if got := run(t, "lint", "c"); got.code != 0 {
 		t.Errorf("once it is tracked: code %d: %s%s", got.code, got.out, got.err)

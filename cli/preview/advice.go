@@ -10,7 +10,7 @@ import (
 )
 
 // fileCommand matches the commands in advice whose argument is a file of the repository.
-var fileCommand = regexp.MustCompile("`(mainstay secret (?:encrypt|edit)|git add --force) ([^` ]+)`")
+var fileCommand = regexp.MustCompile("`(mainstay secret (?:encrypt|edit)) ([^` ]+)`")
 
 // adaptAdvice changes the commands in problems so that they work in the current directory.
 // The paths of the problems are relative to root.

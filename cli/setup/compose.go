@@ -45,16 +45,28 @@ func (in *initializer) readProjects(ctx context.Context) error {
 			verdict: v,
 			survey:  in.set.Survey,
 			files:   &in.directory,
+			lacks:   in.lackedFiles(ctx, draft, choice),
 		})
 		for _, name := range draft.VariableFiles {
 			in.envFiles.add(ctx, files, name)
 		}
-		if !in.needsEnvFile(ctx, draft) {
-			isOwn := func(name string) bool { return name == path.Join(draft.Dir, project.DotEnv) }
-			in.envFiles.ignored = slices.DeleteFunc(in.envFiles.ignored, isOwn)
-		}
 	}
 	return nil
+}
+
+// lackedFiles returns the files of variables that Git ignores, and for which a project needs an envFile.
+func (in *initializer) lackedFiles(ctx context.Context, d *project.Draft, choice project.Choice) []string {
+	if choice.EnvFile != "" {
+		return nil
+	}
+	var found envFiles
+	for _, name := range d.VariableFiles {
+		isNeeded := name != path.Join(d.Dir, project.DotEnv) || in.needsEnvFile(ctx, d)
+		if path.Base(name) == project.DotEnv && isNeeded {
+			found.add(ctx, d.Repository, name)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(append(found.ignored, d.IgnoredEnvFiles...))))
 }
 
 // envFiles are the files that Compose projects read variables from.

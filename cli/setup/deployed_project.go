@@ -23,6 +23,7 @@ type deployedProject struct {
 	verdict *survey.Verdict
 	survey  *survey.Survey
 	files   *directory
+	lacks   []string // see lackedFiles
 }
 
 // imageText says where a service's image comes from.

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
@@ -24,13 +25,13 @@ import (
 // productionEnvFile is the envFile that `init` proposes. No developer is likely to have an ignored file of that name.
 const productionEnvFile = "production.sops.env"
 
-const envFileHeader = `# The variables of the project %s. The cluster reads this file instead of .env.
+const envFileHeader = `# The variables of the project %s. The cluster reads this file instead of %s.
 # Give each one a value, or delete its line. Put a value that has a $ in single quotes.
 # All values are encrypted, except below the line "%s". Hosts, ports and images need that line.
 `
 
 const previewVariablesStep = "Fill in the previews' variables, with none of production's secrets. " +
-	"Add PREVIEW_PASSWORD, or previews are public:\nmainstay secret edit "
+	"Add PREVIEW_PASSWORD, or previews are public, and those with dataFrom do not start:\nmainstay secret edit "
 
 // templateSuffixes end the names of the files that list the variables of a .env, such as .env.example.
 var templateSuffixes = []string{".example", "-example", "_example", ".sample", "-sample", ".template", ".dist"}
@@ -118,26 +119,51 @@ func (in *initializer) neededVariables(ctx context.Context, d *project.Draft, si
 // needsEnvFile reports whether a project needs variables that the repository lacks, or has only for development.
 func (in *initializer) needsEnvFile(ctx context.Context, d *project.Draft) bool {
 	own := ownDotEnv(ctx, d)
-	lacksFile := len(d.DotEnvs) > 0 && len(own.plain) == 0
+	lacksFile := len(d.DotEnvs) > 0 && len(own.plain) == 0 || len(d.IgnoredEnvFiles) > 0
 	lacksValue := slices.ContainsFunc(in.neededVariables(ctx, d), func(e envEntry) bool { return e.value == "" })
 	hasOwnFile := len(own.encrypted) > 0 || len(d.Settings().EnvFile) > 0
 	return !hasOwnFile && (lacksFile || lacksValue)
 }
 
-// addEnvFileEntries gives an entry with an envFile to each project that has none, and whose .env Git ignores.
+// addEnvFileEntries gives an entry with an envFile to each project that has none, and whose variables Git ignores.
 func (in *initializer) addEnvFileEntries(ctx context.Context) error {
 	for i, p := range in.projects {
-		if p.entry.Files != nil || len(ownDotEnv(ctx, p.Draft).ignored) == 0 || !in.needsEnvFile(ctx, p.Draft) {
+		if p.entry.Files != nil || len(p.lacks) == 0 || !in.needsEnvFile(ctx, p.Draft) {
 			continue
 		}
-		entry := in.entryFor(p.MainFiles)
-		entry.EnvFile = path.Join(entry.Dir(), productionEnvFile)
+		entry := in.entryWithEnvFile(i)
 		in.projects[i].entry = entry
 		if err := in.addSettings([]Setting{composeSetting(entry)}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// entryWithEnvFile returns the entry of spec.compose that gives the project at an index an envFile.
+func (in *initializer) entryWithEnvFile(i int) object.ComposeProjectSpec {
+	p := in.projects[i]
+	entry := in.entryFor(p.MainFiles)
+	entry.Name, entry.EnvFile = p.entry.Name, path.Join(entry.Dir(), productionEnvFile)
+	dotEnv := path.Join(p.Dir, project.DotEnv)
+	isFollowed := func(dir string) bool { return isWithin(entry.Files[0], path.Clean(dir)) }
+	switch {
+	case slices.ContainsFunc(in.cluster().Spec.Follow, isFollowed): // its own repository can keep no secret
+		entry.Name, entry.EnvFile = "", p.Name+".sops.env"
+	case slices.ContainsFunc(in.projects[:i], func(other deployedProject) bool { return other.Dir == p.Dir }):
+		entry.EnvFile = path.Join(entry.Dir(), p.Name+".sops.env")
+	case slices.Contains(in.envFiles.encrypted, dotEnv): // a new file would lack its variables
+		entry.EnvFile = relativePath(in.path, dotEnv)
+	}
+	return entry
+}
+
+// replacedFiles lists the files that a project's envFile stands in for.
+func (p deployedProject) replacedFiles() string {
+	if len(p.IgnoredEnvFiles) == 0 {
+		return project.DotEnv
+	}
+	return display.ListSome(p.files.onDisk(p.DotEnvs), 3, ", ")
 }
 
 // createEnvFiles creates each envFile that mainstay.yaml names and that does not exist.
@@ -148,14 +174,14 @@ func (in *initializer) createEnvFiles(ctx context.Context, w *secrets.Workspace)
 			continue
 		}
 		entries := in.neededVariables(ctx, p.Draft, in.siblingEnvFiles(p)...)
-		in.describeEnvFile(file, entries)
+		in.describeEnvFile(p, file, entries)
 		if previews := in.cluster().Spec.Previews; previews != nil && previews.EnvFile == p.entry.EnvFile {
 			in.proposals = append(in.proposals, previewVariablesStep+output.ShellWord(file))
 		}
 		if err := in.ensureKey(w); err != nil {
 			return false, err
 		}
-		if err := w.CreateEnvFile(file, envFileText(p.Name, entries)); err != nil {
+		if err := w.CreateEnvFile(file, envFileText(p, entries)); err != nil {
 			return false, err
 		}
 		in.written, createdAny = append(in.written, file), true
@@ -179,11 +205,21 @@ func (in *initializer) environments() []deployedProject {
 }
 
 // describeEnvFile adds a step for what the list of empty variables does not show.
-func (in *initializer) describeEnvFile(file string, entries []envEntry) {
+func (in *initializer) describeEnvFile(p deployedProject, file string, entries []envEntry) {
+	var readable []string
+	for _, e := range entries {
+		if e.isReadable {
+			readable = append(readable, e.name)
+		}
+	}
+	if len(readable) > 0 {
+		const text = "Put no password into these variables of %s, which must stay readable in Git: %s."
+		in.proposals = append(in.proposals, fmt.Sprintf(text, file, strings.Join(readable, ", ")))
+	}
 	switch {
 	case len(entries) == 0:
 		in.proposals = append(in.proposals, "No file says which variables the services need. Add them to the file "+
-			"that replaces .env:\nmainstay secret edit "+output.ShellWord(file))
+			"that replaces "+p.replacedFiles()+":\nmainstay secret edit "+output.ShellWord(file))
 	case slices.ContainsFunc(entries, func(e envEntry) bool { return e.value != "" }):
 		in.proposals = append(in.proposals, "Check the values in "+file+". They are those of the .env in Git, "+
 			"without its passwords, and may be meant for development.")
@@ -201,8 +237,8 @@ func (in *initializer) siblingEnvFiles(p deployedProject) (names []string) {
 	return names
 }
 
-func envFileText(name string, entries []envEntry) []byte {
-	text := fmt.Appendf(nil, envFileHeader, name, project.ReadableComment)
+func envFileText(p deployedProject, entries []envEntry) []byte {
+	text := fmt.Appendf(nil, envFileHeader, p.Name, display.OneLine(p.replacedFiles()), project.ReadableComment)
 	for _, e := range entries {
 		isHarmless := !envEntry{name: e.name, value: e.example}.seemsSecret()
 		if e.example != "" && isHarmless {

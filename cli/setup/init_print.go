@@ -131,8 +131,7 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "Fetch the charts and other remote inputs, and look at them too:\n"+
 			"mainstay lock "+dir+" && mainstay init "+dir)
 	}
-	env := in.envFiles
-	isEncrypted := len(env.encrypted) > 0
+	isEncrypted := len(in.envFiles.encrypted) > 0
 	for _, d := range in.set.Survey.Objects {
 		isEncrypted = isEncrypted || d.HasPlaceholders() && d.File.IsEncrypted(d.Place().Path)
 	}
@@ -153,7 +152,7 @@ func (in *initializer) steps() (steps []string) {
 		steps = append(steps, "Give the servers the age key of the SOPS files, with --key-file.",
 			"Optionally, let Git merge branches that change the same SOPS file:\nmainstay secret merge --install")
 	}
-	toEncrypt := len(secrets) + len(in.set.Survey.Unopened) + len(env.ignored) + len(in.filesToEncrypt())
+	toEncrypt := len(secrets) + len(in.set.Survey.Unopened) + len(in.filesToEncrypt())
 	if in.hasProblem(object.CodeMissingKey) && isEncrypted {
 		steps = append(steps, "Create the cluster key for generated passwords:\nmainstay key create")
 	} else if in.hasProblem(object.CodeMissingKey) || toEncrypt > 0 && !isEncrypted {
@@ -256,14 +255,15 @@ func (in *initializer) missingSecrets() (secrets []string) {
 // emptyVariableSteps lists the variables of each envFile that have no value.
 func (in *initializer) emptyVariableSteps() (steps []string) {
 	const text = "These variables of %s have no value yet: %s. Set them, or delete their lines. " +
-		"The cluster reads this file instead of .env, which stays the developers' own:\nmainstay secret edit %s"
+		"The cluster reads this file instead of %s, which stays the developers' own:\nmainstay secret edit %s"
 	for _, p := range in.projects {
 		file := output.ShellWord(filepath.Join(in.dir, p.entry.EnvFile))
 		if usual, _ := secrets.DefaultKeyFile(in.clusterName()); in.keyFile != "" && in.keyFile != usual {
 			file += " --key-file " + output.ShellWord(in.keyFile)
 		}
 		if len(p.EmptyVariables) > 0 {
-			steps = append(steps, fmt.Sprintf(text, p.Name, display.ListSome(p.EmptyVariables, 20, ", "), file))
+			names := display.ListSome(p.EmptyVariables, 20, ", ")
+			steps = append(steps, fmt.Sprintf(text, p.Name, names, p.replacedFiles(), file))
 		}
 	}
 	return steps
@@ -272,6 +272,12 @@ func (in *initializer) emptyVariableSteps() (steps []string) {
 func (in *initializer) isEmptyVariable(name string) bool {
 	has := func(p deployedProject) bool { return slices.Contains(p.EmptyVariables, name) }
 	return slices.ContainsFunc(in.projects, has)
+}
+
+// needsReplacement reports whether envFileSteps covers a missing file.
+func (in *initializer) needsReplacement(file string) bool {
+	lacks := func(p deployedProject) bool { return slices.Contains(p.lacks, in.inRepository(file)) }
+	return slices.ContainsFunc(in.projects, lacks)
 }
 
 // filesToEncrypt returns the plain files of variables. In an application's repository, the developers need most of
@@ -290,12 +296,20 @@ func (in *initializer) envFileSteps() (steps []string) {
 			"mainstay secret encrypt --keys '%s' %s", display.ListSome(files, 3, ", "),
 			secretKeysPattern(files), output.ShellWord(files[0])))
 	}
-	if ignored := in.onDisk(in.envFiles.ignored); len(ignored) > 0 {
-		steps = append(steps, fmt.Sprintf("Git ignores %s, so the cluster lacks those variables. Leave such a file "+
-			"out of Git, which would overwrite each colleague's copy. Instead let the services read .env, give the "+
-			"project an entry like this under spec.compose in %s, and run this command again:\n"+
-			"- {files: [compose.yaml], envFile: %s}",
-			display.ListSome(ignored, 3, ", "), source.ClusterFile, productionEnvFile))
+	for i, p := range in.projects {
+		if len(p.lacks) == 0 {
+			continue
+		}
+		const text = "Git ignores %s, so the cluster lacks those variables. Leave such a file to the developers, and " +
+			"give the project an envFile, which replaces it. Make this its entry under spec.compose in %s, and run " +
+			"this command again:\n- {%s}"
+		entry := in.entryWithEnvFile(i)
+		fields := fmt.Sprintf("files: [%s], envFile: %s", strings.Join(entry.Files, ", "), entry.EnvFile)
+		if entry.Name != "" {
+			fields = "name: " + strings.TrimSpace(yamlText(entry.Name)) + ", " + fields
+		}
+		lacked := display.ListSome(in.onDisk(p.lacks), 3, ", ")
+		steps = append(steps, fmt.Sprintf(text, lacked, source.ClusterFile, output.OneLine(fields)))
 	}
 	return steps
 }
@@ -315,7 +329,7 @@ func (in *initializer) problemSteps() (steps []string) {
 		steps = append(steps, fmt.Sprintf("Set %s (%s) in each project's envFile or .env. Mainstay does not read "+
 			"your shell's environment.", display.Plural(len(names), "variable"), display.ListSome(names, 3, ", ")))
 	}
-	if names := in.subjects("file "); len(names) > 0 {
+	if names := slices.DeleteFunc(in.subjects("file "), in.needsReplacement); len(names) > 0 {
 		steps = append(steps, fmt.Sprintf("Add the missing files (%s). Encrypt those with secrets first, with "+
 			"`mainstay secret encrypt`.", display.ListSome(names, 3, ", ")))
 	}

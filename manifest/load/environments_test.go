@@ -27,6 +27,7 @@ func environments(keys string) map[string]string {
 	return map[string]string{
 		"mainstay.yaml":  twoEnvironments,
 		"compose.yaml":   "services:\n  web:\n    image: web:1\n    " + keys + "\n",
+		".gitignore":     ".env.*\n/.envs/\n",
 		".env":           "PASSWORD=of-the-laptop\nONLY_LOCAL=of-the-laptop\n",
 		"production.env": "PASSWORD=of-shop\nPORT=81\nHOST=shop.example.com\n",
 		"staging.env":    "PASSWORD=of-staging\nPORT=82\nHOST=staging.example.com\n",
@@ -40,6 +41,8 @@ func TestP11EnvFileReplacesDotEnvEverywhere(t *testing.T) {
 		"env_file: .env",
 		"env_file: [{path: ./.env, required: false}]",
 		"env_file: backend/.env",
+		"env_file: .env.production",
+		"env_file: [.envs/.production/.django, api/.env.local]",
 		"volumes: ['./.env:/app/.env:ro']",
 		"secrets: [all]\nsecrets: {all: {file: .env}}",
 		"environment: {A: $PASSWORD}\nx-mainstay: {env_file: [.env]}",
@@ -56,6 +59,38 @@ func TestP11EnvFileReplacesDotEnvEverywhere(t *testing.T) {
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: the projects have the values %v, and the problems %q", keys, got, problems)
 		}
+	}
+}
+
+func TestP11EnvFileReplacesOnlyWhatGitIgnoresAndTheServiceRequires(t *testing.T) {
+	for _, tc := range []struct{ keys, file, text, problem string }{
+		{keys: "env_file: [{path: .env.local, required: false}]"},
+		{keys: "env_file: .env.public", file: ".env.public", text: "A=b\n"},
+		{keys: "env_file: deleted.env", problem: "list it in .gitignore"},
+		{keys: "env_file: a/.env.public", file: "a/.gitignore", text: "!.env.public\n", problem: "no such file"},
+		{keys: "label_file: .env.labels", problem: "no such file"},
+	} {
+		files := environments(tc.keys)
+		if tc.file != "" {
+			files[tc.file] = tc.text
+		}
+		set, problems := loadtest.Load(t, files)
+		if (problems == nil) != (tc.problem == "") || !strings.Contains(fmt.Sprint(problems), tc.problem) {
+			t.Errorf("%s: got the problems %q", tc.keys, problems)
+		}
+		for _, o := range set.Objects {
+			if secret, ok := o.Object.(*corev1.Secret); ok && secret.Data["PASSWORD"] != nil {
+				t.Errorf("%s: the service gets the envFile", tc.keys)
+			}
+		}
+	}
+}
+
+func TestEnvFileReplacesAnIgnoredFileOfAnInclude(t *testing.T) {
+	files := environments("\ninclude: [{path: db/db.yaml, env_file: db/db.env}]")
+	files["db/db.yaml"], files["db/.gitignore"] = "services: {db: {image: 'db:$PORT'}}", "/db.env"
+	if _, problems := loadtest.Load(t, files); problems != nil {
+		t.Errorf("got the problems %q", problems)
 	}
 }
 
@@ -134,6 +169,10 @@ func TestNotesOnWhatAnEnvironmentExposes(t *testing.T) {
 		"a variable without a value": {
 			Files: with("", map[string]string{"staging.env": "PASSWORD=\n"}),
 			Want:  []string{"has no value for PASSWORD"},
+		},
+		"a replaced file": {
+			Files: environments("env_file: .env.production"),
+			Want:  []string{"compose.yaml:4: … Git ignores .env.production, so all variables"},
 		},
 		"shared secrets": {
 			Files: with("env_file: shared.env", map[string]string{"shared.env": sealed}),

@@ -26,6 +26,28 @@ func (i IgnoreRules) Matches(e filetree.Entry) bool {
 	return len(i) > 0 && gitignore.NewMatcher(i).Match(strings.Split(e.Path, "/"), e.Mode == filetree.ModeDir)
 }
 
+// IsGitIgnored reports whether the repository's .gitignore files cover the path of a file. Unlike ModeIgnored, the
+// answer is the same in each clone and on the servers, where the file does not exist.
+func (r *Repository) IsGitIgnored(ctx context.Context, name string) (bool, error) {
+	var rules IgnoreRules
+	dir := ""
+	for step := range strings.SplitSeq(name, "/") {
+		var text []byte
+		file, err := r.Find(ctx, path.Join(dir, ".gitignore"))
+		if err == nil && file.Mode == filetree.ModeFile {
+			text, err = r.Read(ctx, file)
+		}
+		if _, isAnswer := errors.AsType[*PathError](err); err != nil && !isAnswer {
+			return false, err
+		}
+		if len(text) <= limits.IgnoreBytes {
+			rules = rules.With(strings.TrimPrefix(string(text), "\ufeff"), dir)
+		}
+		dir = path.Join(dir, step)
+	}
+	return rules.Matches(filetree.Entry{Path: name}), nil
+}
+
 // readIgnoreFile adds a directory's own rules, which override those of the directories above.
 func (w *walker) readIgnoreFile(
 	ctx context.Context, dir filetree.Entry, entries []filetree.Entry, rules IgnoreRules,

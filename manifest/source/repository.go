@@ -185,7 +185,8 @@ func checkMode(mode filetree.Mode) error {
 	case filetree.ModeOther:
 		return &PathError{Message: "there is no such file or directory", NotExist: true, IsUnknown: true}
 	case filetree.ModeIgnored:
-		const text = "is ignored by Git, so no commit has it: add it with `git add --force`, or use another file"
+		const text = "is ignored by Git, so no commit has it: use a copy that Git does not ignore, " +
+			"and encrypt that with `mainstay secret encrypt` if it has secrets"
 		return &PathError{Message: text, NotExist: true}
 	case filetree.ModeSymlink:
 		return &PathError{Message: "goes through a symbolic link: use the file's real path"}

@@ -18,7 +18,7 @@ import (
 // DotEnv is the name of the file that Compose takes variables from.
 const DotEnv = ".env"
 
-// envFileRemedy never advises committing an ignored .env: Git would overwrite each colleague's copy without a word.
+// envFileRemedy never advises committing an ignored file: it has passwords, and Git would overwrite colleagues' copies.
 const envFileRemedy = "leave it to the developers, and give the project an envFile under spec.compose in " +
 	source.ClusterFile + "; `mainstay init` creates that file"
 
@@ -53,6 +53,32 @@ func (r *reader) replaceMissingDotEnv(ctx context.Context, name string) string {
 	return cmp.Or(r.chosenEnvFile(), name)
 }
 
+// replaceIgnored returns the project's envFile in place of a required env_file that .gitignore keeps out of Git. A file
+// that is merely missing is not replaced: a typo or a deletion must not hand a service all secrets (P11).
+func (r *reader) replaceIgnored(ctx context.Context, name string, at *node) string {
+	if !fs.ValidPath(name) || name == r.chosenEnvFile() {
+		return name
+	}
+	if _, err := r.Find(ctx, name); !isNotExist(err) {
+		return name
+	}
+	isIgnored, err := r.Repository.IsGitIgnored(ctx, name)
+	if !isIgnored {
+		r.err = cmp.Or(r.err, err)
+		return name
+	}
+	r.draft.addDotEnv(name)
+	if !slices.Contains(r.IgnoredEnvFiles, name) {
+		r.IgnoredEnvFiles = append(r.IgnoredEnvFiles, name)
+	}
+	if r.choice.EnvFile == "" {
+		return name
+	}
+	const text = "env_file: Git ignores %s, so all variables of the project's envFile are used instead"
+	r.note(object.CodeSubstituted, at.place, fmt.Sprintf(text, shown(at, r.displayPath(name))))
+	return r.chosenEnvFile()
+}
+
 // newScope adds the variables of a directory's .env to those that are not set yet.
 func (r *reader) newScope(ctx context.Context, dir string, vars variables) scope {
 	name := path.Join(dir, DotEnv)
@@ -80,7 +106,7 @@ func (r *reader) newChosenScope(ctx context.Context, vars variables) scope {
 	name, own := r.chosenEnvFile(), variables{}
 	err := r.readEnvFile(ctx, envFile{name: name, into: own, outer: vars})
 	if isNotExist(err) {
-		const text = "is not in Git: commit it, or create it with `mainstay init`"
+		const text = "is not in Git: commit it, encrypted, or create it with `mainstay init`"
 		err = &source.PathError{Message: text, NotExist: true}
 		r.lacksEnvFile = true
 	}

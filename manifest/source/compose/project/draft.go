@@ -19,7 +19,7 @@ import (
 type Draft struct {
 	*Project
 	Uses []Use // one for each variable, sorted by name
-	// DotEnvs are the files named .env that services load or mount, and that an envFile replaces.
+	// DotEnvs are the files of variables that services load or mount, and that an envFile replaces.
 	DotEnvs []string
 	// UnknownPorts has the entries of ports that lack a variable, by service.
 	UnknownPorts map[string][]string

@@ -147,6 +147,7 @@ func (r *reader) readInclude(ctx context.Context, d *document, key Key, include 
 	own := variables{}
 	for _, n := range include.get("env_file").list() {
 		if name := r.replaceDotEnv(resolve(d.scope.dir, n.text())); name != "/dev/null" {
+			name = r.replaceIgnored(ctx, name, n)
 			r.checkFile(r.readEnvFile(ctx, envFile{name: name, into: own, outer: s.variables}), key, n, name)
 		}
 	}

@@ -132,6 +132,9 @@ func (r *reader) readServiceEnvFile(ctx context.Context, f envFile, key Key, ite
 		r.note(object.CodeSubstituted, item.place, "env_file: "+text+": to silence this note, write a relative path")
 	}
 	f.name = r.replaceMissingDotEnv(ctx, r.replaceDotEnv(f.name))
+	if isRequired { // an optional one is the developers' own, and the service expects to run without it
+		f.name = r.replaceIgnored(ctx, f.name, item.get("path"))
+	}
 	err := r.readEnvFile(ctx, f)
 	if isRequired || !isNotExist(err) {
 		r.checkFile(err, key, item, f.name)

@@ -47,6 +47,8 @@ type Project struct {
 	Included []string
 	// VariableFiles are the paths of the env files that it refers to, even if they are missing or ignored by Git.
 	VariableFiles []string
+	// IgnoredEnvFiles are the files that it requires in an env_file, and that .gitignore keeps out of Git.
+	IgnoredEnvFiles []string
 	// EmptyVariables are those of its envFile that have no value.
 	EmptyVariables []string
 	Notes          []source.Note

@@ -299,17 +299,21 @@ func (r *reader) checkFile(err error, key Key, n *node, name string) bool {
 		return err == nil
 	}
 	problem := problemAt(object.CodeInvalidFile, key, n, "%s", failure.Message)
+	isReplaceable := slices.Contains(r.IgnoredEnvFiles, name)
 	if failure.NotExist && len(n.allVariables()) == 0 {
 		name = display.Printable(r.displayPath(name))
 		problem = problemAt(object.CodeInvalidFile, key, n, "%s: %s", name, failure.Message)
 		problem.Subject = "file " + name
 	}
-	if failure.NotExist && path.Base(name) == DotEnv {
+	switch {
+	case failure.NotExist && (path.Base(name) == DotEnv || isReplaceable):
 		problem.Message = fmt.Sprintf("%s: %s is not in Git: %s", key, shown(n, name), envFileRemedy)
-	} else if failure.IsUnknown && slices.Contains(key, "env_file") {
-		problem.Message += ": commit it, encrypted; if Git ignores it, name .env here, and give the project an envFile"
-	} else if failure.IsUnknown {
-		problem.Message += ": commit it, with `git add --force` if Git ignores it"
+	case failure.NotExist && slices.Contains(key, "env_file") && key[0] != ExtensionKey:
+		const text = "%s: %s: there is no such file in Git: commit it, encrypted with `mainstay secret encrypt`; " +
+			"or list it in .gitignore, so that the project's envFile replaces it"
+		problem.Message = fmt.Sprintf(text, key, shown(n, name))
+	case failure.IsUnknown:
+		problem.Message += ": commit it, encrypted with `mainstay secret encrypt` if it has secrets"
 	}
 	r.addProblem(problem)
 	return false
