@@ -83,7 +83,7 @@ func (m *team) setVariables(t *testing.T, file string, pairs ...string) {
 	text := strings.NewReplacer(pairs...).Replace(string(plain) + "# not secret\nSITE_HOST=blog.test\n")
 	filled := filepath.Join(m.host.Dir, "variables")
 	check(t, os.WriteFile(filled, []byte(text), 0o600))
-	m.shell(t, "export VISUAL='cp "+filled+"' && mainstay secret edit "+file)
+	m.shell(t, "export VISUAL='cp "+filled+"' && mainstay secret edit --readable SITE_HOST "+file)
 }
 
 // edit replaces a text in a file of the worktree.
