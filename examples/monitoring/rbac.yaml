@@ -16,6 +16,7 @@ rules:
   - {verbs: [list, watch], apiGroups: [""], resources: [endpoints, nodes, pods, services]}
   - {verbs: [list], apiGroups: [""], resources: [persistentvolumeclaims, replicationcontrollers]}
   - {verbs: [list], apiGroups: [apps], resources: [daemonsets, deployments, replicasets, statefulsets]}
+  - {verbs: [list], apiGroups: [autoscaling], resources: [horizontalpodautoscalers]}
   - {verbs: [list], apiGroups: [batch], resources: [cronjobs, jobs]}
   - {verbs: [list], apiGroups: [external-secrets.io], resources: [externalsecrets]}
   - {verbs: [list], apiGroups: [cert-manager.io], resources: [certificates]}
