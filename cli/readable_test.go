@@ -98,5 +98,5 @@ func TestP11LintNotesPreviewsWithTheDataOfTheirProject(t *testing.T) {
 	wantParts(t, words(got.out+got.err), "mainstay.yaml:9:", "unreviewed code", "no problems")
 	writeFile(t, "mainstay.yaml", settings+"staging\n")
 	got = run(t, "lint")
-	wantNoParts(t, got.out+got.err, "dataFrom")
+	wantNoParts(t, got.out+got.err, "unreviewed code")
 }

@@ -44,7 +44,9 @@ func (v versions) exposedBy(e sops.Entry) string {
 	for _, old := range v.before {
 		isSame := old.Name == e.Name || e.IsComment && strings.HasSuffix(old.Name, "."+e.Name)
 		wasEncrypted = wasEncrypted || isSame && !old.IsReadable && !old.IsComment
-		wasReadable = wasReadable || isSame && old.IsReadable && (e.IsComment || !old.IsComment)
+		// An empty variable may have got its marker by accident, as when a line was deleted in another editor.
+		isFirstPassword := strings.TrimSpace(old.Text) == "" && e.SeemsSecret()
+		wasReadable = wasReadable || isSame && old.IsReadable && (e.IsComment || !old.IsComment) && !isFirstPassword
 	}
 	section, _, _ := strings.Cut(e.Name, ".")
 	isExpected := wasReadable || v.hasFields && section != "data" && section != "stringData"

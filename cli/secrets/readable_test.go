@@ -47,6 +47,7 @@ func TestP11EditKeepsEncryptedWhatEndsUpBelowAMarker(t *testing.T) {
 		"renamed":            {port + "B=" + password + "\n", marker + secret, secret},
 		"appended":           {port + marker, port + marker + secret, port + secret},
 		"marked by a script": {port + secret, port + marker + secret, port + secret},
+		"deleted by hand":    {marker + "TOKEN_A=\n", marker + "TOKEN_" + secret, "TOKEN_" + secret},
 		"CRLF":               {port + secret, "# not secret\r\n" + secret, secret},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -89,14 +88,11 @@ func (r *runner) readTemplate(ctx context.Context, view state.Reader) error {
 	return nil
 }
 
-// setsPassword matches that line of an envFile, which needs no key: only its value is encrypted.
-var setsPassword = regexp.MustCompile(`(?m)^\s*(export\s+)?` + source.PreviewPasswordVariable + `\s*[=:]`)
-
 // identify returns the digest. It is public, and short, so that it tells little about a variable in plain text.
 func (t *template) identify() string {
 	text, _ := json.Marshal(t) // it has only texts and numbers
 	// 0.6.0 ran such previews. Another digest has them loaded again, so that their pull requests say what they lack.
-	if t.Spec.DataFrom != "" && !setsPassword.Match(t.Contents[t.EnvFile]) {
+	if t.Spec.DataFrom != "" && !source.SetsPreviewPassword(t.Contents[t.EnvFile]) {
 		text = append(text, source.PreviewPasswordVariable...)
 	}
 	return fmt.Sprintf("%.3x", sha256.Sum256(text))

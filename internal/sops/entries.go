@@ -17,10 +17,11 @@ type Entry struct {
 	IsReadable bool // the rules leave it unencrypted. For an empty value, they would.
 }
 
-// SeemsSecret guesses whether the entry holds a password. A reference to a variable holds none.
+// SeemsSecret guesses whether the entry holds a password. A reference or a ciphertext holds none.
 func (e Entry) SeemsSecret() bool {
-	isReference := strings.HasPrefix(strings.TrimLeft(e.Text, `"`), "${")
-	return strings.Trim(e.Text, "\"' \r") != "" && !isReference && redact.Setting(e.Name, e.Text) != e.Text
+	text := strings.Trim(e.Text, "\"' \r")
+	isValue := text != "" && !strings.HasPrefix(text, "${") && !strings.HasPrefix(text, ciphertextPrefix)
+	return isValue && redact.Setting(e.Name, e.Text) != e.Text
 }
 
 // Readable returns the entries that need no key.

@@ -10,7 +10,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/manifest"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
-	"github.com/mainstay-cluster/mainstay/manifest/source"
 )
 
 // Previews returns the check of spec.previews. whyNot says why the servers run no previews, or is "". That is only a
@@ -28,8 +27,8 @@ func Previews(whyNot string) Check {
 		noteMissingProject(c, "spec.previews.project", spec.Project)
 		noteMissingProject(c, "spec.previews.dataFrom", spec.DataFrom)
 		if spec.DataFrom == spec.Project {
-			const text = "gives the data of %s itself to the unreviewed code of each pull request: name a staging " +
-				"project instead. Previews start only once their envFile sets " + source.PreviewPasswordVariable
+			const text = "gives the data of %s itself to the unreviewed code of each pull request: " +
+				"name a staging project instead"
 			c.Note(c.Cluster.FieldProblem(object.CodeSuspiciousValue, "spec.previews.dataFrom", text, spec.Project))
 		}
 		reserveWebPorts(c, "previews")

@@ -60,18 +60,22 @@ func (f *File) Foreign() (pos yamltree.Position, message string) {
 // ReadablePasswords returns a note without a path for each readable variable that seems to be secret. In other formats,
 // too many harmless fields have such names.
 func ReadablePasswords(file *sops.File) (notes []object.Problem) {
-	const text = "%s looks like a password, but is readable in Git: encrypt it, and change it if it was ever committed"
+	const text = "%s looks like a password, but is readable in Git: %s; change it if it was ever committed"
+	remedy := "run `mainstay secret decrypt` on the file, and encrypt it again with --keys that match it"
+	if file.Rules.UnencryptedCommentRegex != "" {
+		remedy = "delete the comment above it, with `mainstay secret edit`"
+	}
 	for _, e := range file.Readable() {
 		if file.Format == sops.Dotenv && e.SeemsSecret() {
 			name, pos := display.Printable(cmp.Or(e.Name, "this comment")), yamltree.Position{Line: e.Line, Column: 1}
-			notes = append(notes, pos.Problem(object.CodeUnencryptedSecret, text, name))
+			notes = append(notes, pos.Problem(object.CodeUnencryptedSecret, text, name, remedy))
 		}
 	}
 	return notes
 }
 
-// Notes returns the ReadablePasswords of the file.
-func (f *File) Notes() []object.Problem { return ReadablePasswords(f.file) }
+// ReadablePasswords calls the function of that name for the file.
+func (f *File) ReadablePasswords() []object.Problem { return ReadablePasswords(f.file) }
 
 // IsEncrypted reports whether text is a SOPS file.
 func IsEncrypted(text []byte) bool { return sops.IsEncrypted(text) }

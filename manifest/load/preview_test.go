@@ -11,6 +11,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/addon/certapi"
+	"github.com/mainstay-cluster/mainstay/manifest/clusterkey"
 	"github.com/mainstay-cluster/mainstay/manifest/load"
 	"github.com/mainstay-cluster/mainstay/manifest/loadtest"
 	"github.com/mainstay-cluster/mainstay/manifest/preview"
@@ -129,6 +130,39 @@ func withPreviews(settings string) map[string]string {
 	files := withFollowed("")
 	files["mainstay.yaml"] += "  previews: {project: shop, domain: example.org" + settings + "}\n"
 	return files
+}
+
+func TestP11NotesOnThePreviewsEnvFile(t *testing.T) {
+	const withData = ", dataFrom: bank}\n  backups: {repository: /mnt/nas"
+	const waits, isReadable = "previews wait until", "preview.env:2:1: note: PREVIEW_PASSWORD looks like a password"
+	clusterKey, err := clusterkey.Generate(loadtest.NewKey(t).Recipients())
+	if err != nil {
+		t.Fatal(err)
+	}
+	sealed := func(regex string) string {
+		return loadtest.Encrypt(t, loadtest.NewKey(t), "preview.env", regex, "A=b\nPREVIEW_PASSWORD=sesame\n")
+	}
+	for _, tc := range []struct{ settings, variables, want string }{
+		{withData, "", waits},
+		{", envFile: preview.env" + withData, "A=b\n", waits},
+		{", envFile: preview.env" + withData, sealed(""), ""},
+		{", envFile: preview.env", "A=b\n", ""},
+		{", envFile: preview.env", sealed("^A$"), isReadable},
+	} {
+		files := withPreviews(tc.settings)
+		files["preview.env"] = tc.variables
+		files[clusterkey.Path] = string(clusterKey)
+		set, problems := loadtest.Load(t, files)
+		var notes string
+		for _, n := range set.Notes {
+			notes += fmt.Sprintf("%s:%d:%d: note: %s\n", n.Path, n.Line, n.Column, n.Message)
+		}
+		for _, text := range []string{waits, isReadable} {
+			if problems != nil || strings.Contains(notes, text) != (text == tc.want) {
+				t.Errorf("%s: want %q in the notes:\n%s%q", tc.settings, tc.want, notes, problems)
+			}
+		}
+	}
 }
 
 func TestCommitCannotTakeWhatPreviewsNeed(t *testing.T) {

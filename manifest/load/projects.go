@@ -3,8 +3,14 @@ package load
 import (
 	"cmp"
 	"context"
+	"errors"
 	"path"
 	"slices"
+
+	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/manifest/encrypted"
+	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/yamltree"
 )
 
 // expandProjects sets p.projects. It needs the expansions of Flux and Argo CD, because a file that one of their
@@ -45,6 +51,38 @@ func (p *pass) expandProjects(ctx context.Context) error {
 		}
 	}
 	files.Clean(p.listing)
-	e.used, e.notes = files.Used, files.Notes
-	return nil
+	notes, err := p.previewNotes(ctx)
+	e.used, e.notes = files.Used, append(files.Notes, notes...)
+	return err
+}
+
+// previewNotes checks the previews' envFile, which no commit deploys. Each preview reports it if it is unreadable.
+func (p *pass) previewNotes(ctx context.Context) (notes []source.Note, err error) {
+	spec, repository := p.scope.Cluster.Previews, p.scope.Repository.Fork()
+	if spec == nil {
+		return nil, nil
+	}
+	var text []byte
+	name := path.Join(repository.Subdir(), spec.EnvFile)
+	if spec.EnvFile != "" {
+		file, err := repository.Follow(ctx, name)
+		if err == nil && file.Mode == ModeFile {
+			text, err = repository.Read(ctx, file)
+		}
+		if _, isAnswer := errors.AsType[*source.PathError](err); isAnswer {
+			return nil, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if spec.DataFrom != "" && !source.SetsPreviewPassword(text) {
+		const format = "previews wait until their envFile sets %s: otherwise anyone could see the data of dataFrom"
+		note := p.cluster.FieldProblem(object.CodeMissingField, "spec.previews", format, source.PreviewPasswordVariable)
+		notes = append(notes, source.NoteOf(note))
+	}
+	if _, file := encrypted.Read(name, text, encrypted.Env, new(yamltree.Problems)); file != nil {
+		notes = append(notes, source.EncryptedFile{File: file, Path: repository.DisplayPath(name)}.Notes()...)
+	}
+	return notes, nil
 }

@@ -56,6 +56,15 @@ type EncryptedFile struct {
 	Path string // as shown in problems; "" for a plain manifest, which is cached regardless of its path
 }
 
+// Notes returns a note for each variable that the file leaves readable, although it seems to be secret.
+func (f EncryptedFile) Notes() (notes []Note) {
+	for _, note := range f.ReadablePasswords() {
+		note.Path = f.Path
+		notes = append(notes, Note{Problem: note, Cause: f.Path + note.Message})
+	}
+	return notes
+}
+
 // Renderer maps the positions in rendered documents back to the files that a user edits. Decoded objects keep a
 // reference to their Renderer, so a Renderer must not keep much in memory.
 type Renderer interface {

@@ -272,6 +272,8 @@ func TestP13PreviewStartsFromBackupsAndMakesNone(t *testing.T) {
 		db, target := c.startPostgres()
 		db.Commit("order")
 		c.edit("mainstay.yaml", "max: 3", "dataFrom: shop")
+		servertest.ExpectTexts(t, "the plan", c.cli("plan "+writeTree(t, c.files)),
+			"! mainstay.yaml:", "gives the data of shop to the unreviewed code")
 		c.commit("with data")
 		time.Sleep(2 * time.Minute)
 		original := c.database()

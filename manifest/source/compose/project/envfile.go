@@ -62,10 +62,7 @@ func (r *reader) readEnvFile(ctx context.Context, f envFile) error {
 		file = file.Parsed("Compose", ParseDecrypted)
 	}
 	if file != nil && isFirstUse {
-		for _, note := range file.Notes() {
-			note.Path = r.displayPath(f.name)
-			r.Notes = append(r.Notes, source.Note{Problem: note, Cause: note.Path + note.Message})
-		}
+		r.Notes = append(r.Notes, source.EncryptedFile{File: file, Path: r.displayPath(f.name)}.Notes()...)
 	}
 	r.addEncrypted(f.name, file)
 	text := strings.TrimPrefix(string(content), string(yamltree.ByteOrderMark))
