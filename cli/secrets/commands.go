@@ -105,8 +105,9 @@ change keep their ciphertext, so the diff shows what changed.
 The editor is the one that Git uses: $GIT_EDITOR, core.editor, $VISUAL or $EDITOR. It gets a private
 temporary file outside the working tree, which is deleted afterwards.
 
-A value turns readable only if you agree: the command asks on a terminal, and scripts name it with
---readable. Otherwise the value stays encrypted, or the edit is refused.
+A value turns readable only if you agree. On a terminal, the command asks. A script names it with
+--readable, unless it adds a harmless variable together with its line "# not secret". Otherwise the
+value stays encrypted, or the edit is refused.
 
 The key is read from ` + KeyLocations,
 		Example: `  mainstay secret edit db.sops.yaml --key-file ~/mainstay.key`,

@@ -107,8 +107,10 @@ func (e *editing) unconfirmed(text []byte) []string {
 // encrypted, or an error if the file's rule does not allow that (P11).
 func (e *editing) confirmReadable(ctx context.Context, input *bufio.Reader, text []byte) ([]byte, error) {
 	var declined []string
-	for _, name := range e.unconfirmed(e.file.AttachMarkers(text, nil)) {
-		if e.agrees(ctx, input, name) {
+	attached := e.file.AttachMarkers(text, nil)
+	names := e.unconfirmed(attached)
+	for _, name := range names {
+		if e.agrees(ctx, input, name) || e.scriptAgrees(name, attached, len(names)) {
 			e.Readable = append(e.Readable, name)
 		} else {
 			declined = append(declined, name)
@@ -133,7 +135,7 @@ func (e *editing) confirmReadable(ctx context.Context, input *bufio.Reader, text
 	return text, nil
 }
 
-// agrees asks whether a value may turn readable. Without a terminal, nobody can agree.
+// agrees asks whether a value may turn readable. It is false without a terminal.
 func (e *editing) agrees(ctx context.Context, input *bufio.Reader, name string) bool {
 	if _, ok := e.terminal(); !ok || ctx.Err() != nil {
 		return false
@@ -141,6 +143,32 @@ func (e *editing) agrees(ctx context.Context, input *bufio.Reader, name string) 
 	fmt.Fprintf(e.Err, "%s would be readable in Git, without the key. Allow that? [y/N] ", output.OneLine(name))
 	answer, _ := interruptible(ctx, func() ([]byte, error) { return input.ReadBytes('\n') })
 	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(string(answer))))
+}
+
+// scriptAgrees reports whether a script has added a harmless variable together with a marker of its own, and says so.
+// That is certain only if the text has a new marker for each of the count names that it turns readable.
+func (e *editing) scriptAgrees(name string, text []byte, count int) bool {
+	_, isTerminal := e.terminal()
+	if isTerminal || e.file.Format != sops.Dotenv || e.file.Rules.UnencryptedCommentRegex == "" {
+		return false
+	}
+	after, _ := e.file.EntriesOf(text)
+	isOld := slices.ContainsFunc(e.entries, func(old sops.Entry) bool { return old.Name == name })
+	isSecret := slices.ContainsFunc(after, func(n sops.Entry) bool { return n.Name == name && n.SeemsSecret() })
+	if isOld || isSecret || countReadableComments(after)-countReadableComments(e.entries) < count {
+		return false
+	}
+	e.printf("%s is readable in Git, because of the new line above it.", output.OneLine(name))
+	return true
+}
+
+func countReadableComments(entries []sops.Entry) (n int) {
+	for _, e := range entries {
+		if e.IsComment && e.IsReadable {
+			n++
+		}
+	}
+	return n
 }
 
 // checkMerged returns an error if a merge has a readable entry that neither branch has. That happens if one branch has

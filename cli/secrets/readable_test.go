@@ -43,7 +43,7 @@ func TestP11EditKeepsEncryptedWhatEndsUpBelowAMarker(t *testing.T) {
 		"commented out":      {port + secret, marker + "#PORT=80\n" + secret, "#PORT=80\n" + secret},
 		"blank lines":        {port + secret, marker + "\n\n" + secret, secret},
 		"reordered":          {port + secret, marker + secret + "PORT=80\n", secret + "PORT=80\n"},
-		"inserted":           {port, marker + secret + port, secret + port},
+		"inserted":           {port, marker + secret + "PORT=80\n", secret + "PORT=80\n"},
 		"renamed":            {port + "B=" + password + "\n", marker + secret, secret},
 		"appended":           {port + marker, port + marker + secret, port + secret},
 		"marked by a script": {port + secret, port + marker + secret, port + secret},
@@ -59,6 +59,20 @@ func TestP11EditKeepsEncryptedWhatEndsUpBelowAMarker(t *testing.T) {
 				t.Errorf("the file has:\n%s", got)
 			}
 		})
+	}
+}
+
+func TestEditLetsAScriptAddAVariableWithItsOwnMarker(t *testing.T) {
+	const before, host = "A=a\n" + marker + "PORT=80\n", marker + "HOST=a.test\n"
+	for saved, want := range map[string]string{
+		before + host:                         "HOST is readable",
+		"A=a\n" + marker + "B=b\n" + host:     "B stays encrypted",
+		before + marker + "TOKEN=" + password: "TOKEN stays encrypted",
+	} {
+		f, _ := newFileFixture(t, "a.env", before, byMarker)
+		f.must(f.save("a.env", saved))
+		f.expectReport(want)
+		f.expectNoPassword()
 	}
 }
 
