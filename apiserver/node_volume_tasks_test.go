@@ -254,3 +254,29 @@ func TestBackupHooksComeFromGit(t *testing.T) {
 		}
 	}
 }
+
+func TestP13BackupHasNormalPriorityIfDataIsUnprotected(t *testing.T) {
+	s := serveTasks(t)
+	ref := s.putTask(object.VolumeTaskSpec{Type: object.TaskBackup, Step: object.StepCopy})
+	statetest.Put(t, s.store, &object.Backup{ObjectMeta: dataMeta})
+	good := object.BackupRuns{LastSuccess: new(metav1.Now())}
+	for name, tc := range map[string]struct {
+		status object.BackupStatus
+		want   bool
+	}{
+		"scheduled": {object.BackupStatus{Backup: good}, false},
+		"first":     {object.BackupStatus{}, true},
+		"retry":     {object.BackupStatus{Backup: object.BackupRuns{LastSuccess: good.LastSuccess, Failures: 1}}, true},
+		"requested": {object.BackupStatus{Backup: good, Requests: object.BackupRequests{Made: 1}}, true},
+	} {
+		statetest.Update(t, s.store, func(tx *state.Txn) {
+			stored, _ := state.Get[*object.Backup](tx, state.Key{Namespace: "a", Name: "data"})
+			changed := stored.DeepCopy()
+			changed.Status = tc.status
+			tx.SetStatus(changed)
+		})
+		if resp, err := s.fetch("n1", ref); err != nil || resp.IsUrgent != tc.want {
+			t.Errorf("%s: IsUrgent = %t, %v", name, resp.IsUrgent, err)
+		}
+	}
+}

@@ -30,7 +30,19 @@ func (a *applier) requestTransfers(r state.Reader, c *loadedCommit, p *plan.Plan
 	}
 	skipped := skippedTransfers(r, c, a.scopeOf(c.branch))
 	c.notes = append(skipped, c.notes...) // A Revision keeps only the first notes.
+	if problems := plan.FutureRestores(lines, firstSeen(r, c)); len(problems) > 0 {
+		return problems
+	}
 	return p.RequestTransfers(r, c.desired, lines, c.deletes)
+}
+
+// firstSeen returns when the cluster first read a commit. A rejected commit is read again after a restart, and must not
+// pass just because the time of its restore has come.
+func firstSeen(r state.Reader, c *loadedCommit) time.Time {
+	if revision, ok := tables.RevisionOf(r, c.submodule, c.hash.String()); ok {
+		return revision.CreationTimestamp.Time
+	}
+	return time.Now()
 }
 
 // skippedTransfers returns a note for each of the volumeTrailers in the commits that a head has brought along: earlier

@@ -43,6 +43,7 @@ if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	need rsyslogd rsyslog
 	need docker-compose docker-compose
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || packages+=(postgresql)
+	compgen -G '/usr/lib/*/faketime/libfaketime.so.1' >/dev/null || packages+=(libfaketime)
 	need vde_switch vde-switch
 	need wirefilter vde-wirefilter
 fi

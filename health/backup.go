@@ -6,7 +6,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -16,14 +15,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
-// backupGrace is how long a backup may take from when it is due. It may have to wait for the others on its node.
-const backupGrace = 6 * time.Hour
-
-// firstBackupGrace is how long the first backup of a volume may take to start.
+// firstBackupGrace is how long a volume may have no backup at all.
 const firstBackupGrace = 30 * time.Minute
-
-// walGrace is how long the copies of a WAL may fail. The next one often succeeds.
-const walGrace = 3 * time.Minute
 
 const (
 	reasonNoBackup           = "NoBackup"
@@ -55,7 +48,7 @@ func judgeBackup(in *inputs, b *object.Backup) verdict {
 	if tables.Backups(in.view) == nil {
 		return verdict{}
 	}
-	v := judgeRuns(b, ownerOfBackup(in, b), in.now)
+	v := judgePromises(RefOf(b), b, scheduledPromises(b, ownerOfBackup(in, b)), in.now)
 	if !v.State.IsFailing() {
 		overdueAt := v.recheckAt
 		v = missingBackup(in, b)
@@ -105,10 +98,6 @@ func missingBackup(in *inputs, b *object.Backup) verdict {
 	if b.LastGood() != nil || b.Status.Skipped != "" || next == nil {
 		return verdict{}
 	}
-	in.watch(Ref{Kind: kindClaim, Namespace: b.Namespace, Name: b.Name, Part: partTasks})
-	if tables.BackupTask(in.view, state.KeyOf(b)) != nil && in.past.reason() != reasonNoBackup {
-		return verdict{} // a large volume takes hours
-	}
 	since := latest(volumes.BoundSince(claim, volume), b.CreationTimestamp.Time)
 	if !next.After(in.now) {
 		since = latest(since, next.Time)
@@ -125,55 +114,6 @@ func backupCommand(verb string, b *object.Backup) string {
 		return "mainstay backup " + verb + " cluster"
 	}
 	return "mainstay backup " + verb + " " + b.Namespace + "/" + b.Name
-}
-
-// BackupProblem says which run of a Backup has failed or is overdue. It returns "" if none is.
-func BackupProblem(b *object.Backup, now time.Time) string {
-	owner := "claim " + state.KeyOf(b).String()
-	if b.IsOfCluster() {
-		owner = clusterState
-	}
-	if v := judgeRuns(b, owner, now); v.State.IsFailing() {
-		return v.Steps[0].Text
-	}
-	return ""
-}
-
-// judgeRuns checks the runs of a Backup. of names its owner.
-func judgeRuns(b *object.Backup, of string, now time.Time) verdict {
-	failed := func(reason, text, detail string, since *metav1.Time) verdict {
-		v := newAdvisory(RefOf(b), reason, withDetail(text, detail), describeCommand(RefOf(b)))
-		if since != nil {
-			v.Since = since.Time
-		}
-		return v
-	}
-	var v verdict
-	var deadline time.Time
-	if next := b.Status.Backup.Next; next != nil {
-		deadline = next.Add(backupGrace)
-	}
-	switch s := &b.Status; {
-	case s.Backup.Error != "":
-		return failed(reasonBackupFailed, of+" cannot be backed up", s.Backup.Error, s.Backup.ErrorSince)
-	case !deadline.IsZero() && !now.Before(deadline):
-		text := fmt.Sprintf("the backup of %s is more than %.0f hours late", of, backupGrace.Hours())
-		return failed(reasonBackupOverdue, text, "", &metav1.Time{Time: deadline})
-	case s.Verify.Error != "":
-		v = failed(reasonVerificationFailed, "the backup of "+of+" cannot be read back", s.Verify.Error,
-			s.Verify.ErrorSince)
-	case s.Prune.Error != "":
-		v = failed(reasonPruningFailed, "old backups of "+of+" cannot be pruned", s.Prune.Error, s.Prune.ErrorSince)
-	}
-	if log := &b.Status.WAL; log.ErrorSince != nil && !v.State.IsFailing() {
-		if due := log.ErrorSince.Add(walGrace); now.Before(due) {
-			deadline = earliest(deadline, due)
-		} else {
-			v = failed(reasonBackupFailed, of+" is not being backed up every minute", log.Error, log.ErrorSince)
-		}
-	}
-	v.recheckAt = deadline
-	return v
 }
 
 // localCause returns the claim or the node that keeps a backup from being made, whatever the target does.

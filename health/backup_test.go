@@ -60,7 +60,7 @@ func TestP15FailedBackupOperationsAreAdvisory(t *testing.T) {
 func TestP15BackupBecomesOverdueWithoutAnyChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newBackedUpShop(t)
-		time.Sleep(time.Hour + backupGrace - time.Second)
+		time.Sleep(time.Hour + maxBackupGrace - time.Second)
 		s.expect(Healthy)
 		time.Sleep(time.Second)
 		s.expect(Degraded, "the backup of claim shop/data is more than 6 hours late")
@@ -117,4 +117,26 @@ func TestP15ClusterSnapshotIsChecked(t *testing.T) {
 	s := newBackedUpShop(t)
 	s.addBackup(metav1.ObjectMeta{Namespace: object.ClusterBackupNamespace, Name: object.ClusterBackupName}, "full")
 	s.expect(Degraded, "the cluster's own state cannot be backed up: full")
+}
+
+func TestP13VerificationThatNeverEndsIsAFinding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newBackedUpShop(t)
+		due := metav1.NewTime(time.Now().Add(-verifyGrace))
+		change(s, "data", func(b *object.Backup) { b.Status.Verify.Next = &due })
+		s.expect(Degraded, "the verification of the backup of claim shop/data is more than 24 hours late")
+	})
+}
+
+func TestCopiesOfTheWALThatPileUpAreAFinding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newBackedUpShop(t)
+		change(s, "data", func(b *object.Backup) {
+			b.Status.WAL = object.WALStatus{DueSince: new(metav1.Now()), Expired: maxExpiredCopies}
+		})
+		s.expect(Healthy)
+		change(s, "data", func(b *object.Backup) { b.Status.WAL.Expired++ })
+		s.expect(Degraded, "over 20000 old copies of the WAL of claim shop/data slow down the new ones: "+
+			`allow pruning, or prune them by hand as the manual says under "Append-only targets"`)
+	})
 }

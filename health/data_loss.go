@@ -73,14 +73,16 @@ func describeLoss(loss *object.DataLoss) string {
 
 // describeLostTransactions does not claim that the writes ended with the node: it may only have been cut off.
 func describeLostTransactions(loss *object.DataLoss, span string) string {
+	const otherFiles = ". Any files outside the database are as in backup "
 	text := "was restored from its backups, and has lost the transactions " + span
 	if loss.From.IsZero() || !loss.Unreachable.After(loss.From) {
-		return text
+		return text + otherFiles + loss.Backup
 	}
 	const format = "was restored from its backups, and has lost the transactions after %s. " +
 		"Its node was found unreachable %s later, at %s"
 	return fmt.Sprintf(format, loss.From.UTC().Format(time.RFC3339),
-		duration.HumanDuration(loss.Unreachable.Sub(loss.From)), loss.Unreachable.UTC().Format(time.RFC3339))
+		duration.HumanDuration(loss.Unreachable.Sub(loss.From)), loss.Unreachable.UTC().Format(time.RFC3339)) +
+		otherFiles + loss.Backup
 }
 
 // lostWrites says where the writes of a loss may still be, and how to get them back.

@@ -39,6 +39,8 @@ var rules = []rule{
 	backupRule("backup consistency", judgeLiveBackup),
 	backupRule("scheduled backups", judgeForbiddenStop),
 	backupRule("WAL", judgeWALGaps),
+	backupRule("copies of the WAL", judgeWALCopies),
+	backupRule("old copies of the WAL", judgeWALPruning),
 	objectRule(judgeBackup),
 	{kindBackup, always(AllBackups), judgeFailingBackups},
 

@@ -12,6 +12,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/cluster/wal"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
@@ -37,8 +38,7 @@ func (p *Plan) RequestTransfers(r state.Reader, desired []Desired, lines, delete
 	for _, line := range lines {
 		request, err := q.check(line)
 		if err != nil {
-			message := fmt.Sprintf("%s in the commit message: %s", quoteTrailer(line), err)
-			all = append(all, object.Problem{Code: object.CodeInvalidValue, Message: message})
+			all = append(all, invalidTrailer(line, err))
 			continue
 		}
 		p.transfers = append(p.transfers, *request)
@@ -249,19 +249,24 @@ func (q *requestChecker) restore(
 	isLatest := t.at == nil && t.id == ""
 	if newest, repository := volumes.NewestBackup(q.r, t.claim); isLatest && newest != nil {
 		from.Namespace, from.Claim = repository.Namespace, repository.Name
-		from.At = lineage.WALLimit(volumes.LastVolume(q.r, t.claim), newest)
 		volumes.PinBackup(q.r, from, newest)
+		if from.RollsForward {
+			lineage.LimitRestore(from, volumes.LastVolume(q.r, t.claim), newest)
+		}
 		return spec, nil
 	}
 	listed := volumes.ListedBackups(q.r, t.claim)
 	if t.id != "" || len(listed) == 0 {
 		return spec, nil // Only the repository can tell.
 	}
-	for _, backup := range listed {
-		if t.at == nil || backup.Time.Unix() <= t.at.Unix() {
-			volumes.PinBackup(q.r, from, &backup)
-			return spec, nil
-		}
+	chosen := &listed[0]
+	if t.at != nil {
+		all, _ := state.Get[*object.Backup](q.r, t.claim)
+		chosen = wal.BackupAt(all, t.at, t.at.Time)
+	}
+	if chosen != nil {
+		volumes.PinBackup(q.r, from, chosen)
+		return spec, nil
 	}
 	if len(listed) < object.MaxListedSnapshots {
 		oldest := listed[len(listed)-1].Time.UTC().Format(time.RFC3339)

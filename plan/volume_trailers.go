@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -67,7 +68,8 @@ var (
 		composeSyntax)
 	errAcceptSyntax  = errors.New("write " + AcceptDataLoss + ": NAMESPACE/CLAIM, or all" + composeSyntax)
 	errRestoreSyntax = errors.New("write " + RestoreVolume + ": NAMESPACE/CLAIM@WHEN, where WHEN is latest, " +
-		"a date such as 2026-03-01, a time such as 2026-03-01T10:00:00Z, a backup's ID, or a released volume" +
+		"a date such as 2026-03-01, a time with its zone such as 2026-03-01T10:00:00Z, " +
+		"a backup's ID, or a released volume" +
 		composeSyntax)
 )
 
@@ -102,6 +104,22 @@ func parseTransferTrailer(line string) (t transferTrailer, err error) {
 		return t, errRestoreSyntax
 	}
 	return t, nil
+}
+
+// FutureRestores returns a problem for each line of TransferTrailers that names a time in the future.
+func FutureRestores(lines []string, now time.Time) (problems []object.Problem) {
+	for _, line := range lines {
+		_, when, _ := strings.Cut(line, "@")
+		if err := trailer.CheckPast(when, now); err != nil && strings.HasPrefix(line, RestoreVolume) {
+			problems = append(problems, invalidTrailer(line, err))
+		}
+	}
+	return problems
+}
+
+func invalidTrailer(line string, err error) object.Problem {
+	message := quoteTrailer(line) + " in the commit message: " + err.Error()
+	return object.Problem{Code: object.CodeInvalidValue, Message: message}
 }
 
 // parseClaim returns the key in NAMESPACE/CLAIM or PROJECT/VOLUME, or the zero Key if it is invalid.

@@ -103,6 +103,8 @@ func (h *Handler) addWork(view state.Reader, resp *nodeproto.VolumeTaskResponse)
 		return nil
 	case spec.Type == object.TaskBackup:
 		addHooks(view, resp)
+		backup, ok := state.Get[*object.Backup](view, volumes.ClaimOfTask(task))
+		resp.IsUrgent = ok && isUrgent(&backup.Status)
 	case spec.Type == object.TaskPrune:
 		if backup, ok := state.Get[*object.Backup](view, volumes.ClaimOfTask(task)); ok {
 			resp.Pinned = volumes.PinnedBackups(&backup.Status, keep, time.Now())
@@ -114,6 +116,11 @@ func (h *Handler) addWork(view state.Reader, resp *nodeproto.VolumeTaskResponse)
 	resp.Keep = keep
 	resp.Repository, err = h.repositoryOf(view, volumes.RepositoryOfTask(task))
 	return err
+}
+
+// isUrgent reports whether a backup is the first of its volume, makes up for a failed one, or was requested.
+func isUrgent(s *object.BackupStatus) bool {
+	return s.Backup.LastSuccess == nil || s.Backup.Failures > 0 || s.Requests.Made > s.Requests.Finished
 }
 
 func addRestore(view state.Reader, resp *nodeproto.VolumeTaskResponse) {

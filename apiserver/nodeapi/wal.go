@@ -78,6 +78,7 @@ func (h *Handler) reportWAL(ctx context.Context, id auth.Identity, req nodeproto
 		}
 		backup := stored.DeepCopy()
 		wal.Record(tx, backup, report, time.Now())
+		wal.UpdateDue(tx, backup, claim, time.Now())
 		if !apiequality.Semantic.DeepEqual(backup.Status, stored.Status) {
 			tx.Require(stored)
 			tx.SetStatus(backup)
@@ -88,7 +89,9 @@ func (h *Handler) reportWAL(ctx context.Context, id auth.Identity, req nodeproto
 // cleanWALReport returns a report that is bounded in size, printable, and free of secret values.
 func cleanWALReport(r nodeproto.WALReport, secrets [][]byte) nodeproto.WALReport {
 	r.Error = cleanText(redact.Values(r.Error, secrets...), maxTaskMessage)
+	r.PruneError = cleanText(redact.Values(r.PruneError, secrets...), maxTaskMessage)
 	r.Skipped = cleanText(r.Skipped, maxNote)
+	r.AgeSeconds = min(max(r.AgeSeconds, 0), int64(object.WALWindow.Seconds()))
 	r.Spans = slices.Clone(r.Spans[:min(len(r.Spans), object.MaxListedSnapshots)])
 	for i := range r.Spans {
 		span := &r.Spans[i]

@@ -191,6 +191,9 @@ func WALLines(b *object.Backup) (lines []string) {
 		}
 		lines = append(lines, line)
 	}
+	if b.Status.WAL.HasOtherFiles {
+		lines = append(lines, "files outside the data directory are only in the backups")
+	}
 	return lines
 }
 

@@ -19,7 +19,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
+	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/cluster/wal"
+	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
@@ -31,6 +34,10 @@ type Restore struct {
 	Stops   []string     `json:"stops,omitempty"` // the services or Pods that use the volume
 	Line    string       `json:"line"`            // for the commit message
 	Warning string       `json:"warning,omitempty"`
+	// NewerOneOffs run again after the restore, although they are newer than its data.
+	NewerOneOffs []object.OneOffService `json:"newerOneOffs,omitempty"`
+
+	notes []string
 }
 
 func backupRestoreCommand() *cobra.Command {
@@ -45,11 +52,13 @@ WHEN is "latest", which is the default, or the ID of a backup. It may also be a 
 the newest backup until then, or a commit, for the backup that was made before its update.
 
 With "latest" or a time, a PostgreSQL database also gets the transactions after that backup. So to
-undo a mistake, name a time before it.
+undo a mistake, name a time before it. A time needs its zone, and may be spelled as psql or Git
+prints it.
 
 The command exits with 1 if there is no such backup.`,
 		Example: `  mainstay backup restore shop/db shop/uploads
   mainstay backup restore shop/db@2026-03-01T10:00:00Z
+  mainstay backup restore 'shop/db@2026-03-01 11:00:00+01'
   mainstay backup restore db@05148cb`,
 		Args: command.CountArgs(1, math.MaxInt, "requires a volume; got %d arguments"),
 	}
@@ -79,6 +88,9 @@ func planRestore(ctx context.Context, c *client.Client, arg string) (*Restore, e
 	if name == clusterBackupArg {
 		return nil, errors.New("the cluster's own state is restored on a server: see `mainstay snapshot --help`")
 	}
+	if strings.Contains(name, ":") {
+		return nil, fmt.Errorf("%q is no volume: put a time with spaces in quotes", arg)
+	}
 	if err := checkWhen(when, time.Now()); err != nil {
 		return nil, err
 	}
@@ -98,33 +110,33 @@ func planRestore(ctx context.Context, c *client.Client, arg string) (*Restore, e
 		return nil, err
 	}
 	r := &Restore{Volume: listed[i].name(), Backup: listed[i]}
-	r.Stops = usersOf(ctx, c, backups[0].Namespace, backups[0].Name)
 	r.Line = trailer.For(&cluster).Line(trailer.RestoreVolume, r.Volume+"@"+r.rollForward(when, backups[0]))
+	r.NewerOneOffs = object.NewerOneOffs(backups[0].Status.OneOffs, r.Backup.DataTime().Time)
+	r.Stops = usersOf(ctx, c, backups[0].Namespace, backups[0].Name)
 	return r, nil
 }
 
-// checkWhen refuses a time in the future, because a wrong time zone would restore the very mistake.
+// checkWhen refuses what is no WHEN, and a time in the future.
 func checkWhen(when string, now time.Time) error {
-	const clockError = time.Minute
-	present := now.UTC().Format(time.RFC3339)
-	at, _ := time.Parse(time.RFC3339, when) // zero if it is something else
-	switch {
-	case at.After(now.Add(clockError)):
-		return fmt.Errorf("%s is in the future: it is now %s, so check the time zone", when, present)
-	case when == "", when == "latest", lookup.IsHash(when), trailer.ParseWhen(when) != nil:
-		return nil
+	if when == "" || when == "latest" || lookup.IsHash(when) || trailer.ParseWhen(when) != nil {
+		return trailer.CheckPast(when, now)
 	}
-	return fmt.Errorf("%q is not latest, an ID, a commit, a date, or a time with its zone such as %s", when, present)
+	const format = "%q is not latest, an ID, a commit, a date, or a time with its zone such as %s"
+	return fmt.Errorf(format, when, now.UTC().Format(time.RFC3339))
 }
 
 // rollForward adds the WAL to the backup, unless WHEN names the backup itself. It returns the WHEN for the commit.
 func (r *Restore) rollForward(when string, all *object.Backup) string {
-	at := trailer.ParseWhen(when)
+	at, now := trailer.ParseWhen(when), time.Now().Truncate(time.Second)
 	switch {
 	case at != nil:
-		r.Backup.WALUntil = all.RequestedRestore(r.Backup.BackupSnapshot, at, time.Now()).WALUntil
-		if len(all.Status.WAL.Spans) > 0 && at.After(r.Backup.DataTime().Time) {
+		r.Backup.WALUntil = all.RequestedRestore(r.Backup.BackupSnapshot, at, now).WALUntil
+		reached := r.Backup.DataTime().Time
+		if len(all.Status.WAL.Spans) > 0 && at.After(reached) && now.After(reached) {
 			r.Warning = at.UTC().Format(time.RFC3339) + " cannot be reached: see `mainstay backup list`"
+		}
+		if copied := all.CopiedUntil(); r.Backup.History == all.Status.History && r.Backup.WALUntil != nil {
+			r.noteUncopied(copied)
 		}
 	case when == "" || when == "latest":
 		r.Backup.WALUntil = all.LastGood().WALUntil
@@ -133,7 +145,18 @@ func (r *Restore) rollForward(when string, all *object.Backup) string {
 	if r.Backup.WALUntil == nil {
 		return r.Backup.ID
 	}
+	if all.Status.WAL.HasOtherFiles {
+		r.notes = append(r.notes, "files outside the data directory go back to the backup")
+	}
 	return r.Backup.WALUntil.UTC().Format(time.RFC3339)
+}
+
+// noteUncopied says so if the restore depends on a copy of the WAL that is still to be made.
+func (r *Restore) noteUncopied(copied time.Time) {
+	if r.Backup.WALUntil.After(copied) {
+		const format = "the transactions after %s have not been copied yet; if that fails, the restore ends there"
+		r.notes = append(r.notes, fmt.Sprintf(format, copied.UTC().Format(time.RFC3339)))
+	}
 }
 
 // matches reports whether a backup is one that WHEN may mean. Of several, the newest counts.
@@ -142,7 +165,8 @@ func (b *ListedBackup) matches(when string, all *object.Backup) bool {
 		return b.Current
 	}
 	if at := trailer.ParseWhen(when); at != nil {
-		return b.Time.Unix() <= at.Unix()
+		chosen := wal.BackupAt(all, at, time.Now())
+		return chosen != nil && chosen.ID == b.ID
 	}
 	abbreviates := func(id string) bool {
 		return lookup.IsHash(when) && (strings.HasPrefix(id, when) || strings.HasPrefix(when, id))
@@ -185,10 +209,36 @@ func printRestores(w io.Writer, restores []*Restore, status *object.ClusterStatu
 	if len(worktree.SubmodulesOf(".", status)) > 0 {
 		return fmt.Errorf("this is a followed repository, whose commits cannot restore data: run%s", where)
 	}
+	printReverts(w, restores, status)
 	const advice = "Nothing has changed yet. To restore, run%s:\n\n  git commit --allow-empty -m %s %s && git push\n"
 	subject := output.OneLine("Restore " + strings.Join(names, ", "))
 	_, err := fmt.Fprintf(w, advice, where, output.ShellQuote(subject), strings.Join(lines, " "))
 	return err
+}
+
+// printReverts says how to keep the one-off services that are newer than the data from repeating a mistake.
+func printReverts(w io.Writer, restores []*Restore, status *object.ClusterStatus) {
+	var printed []string
+	for _, r := range restores {
+		project, _, _ := strings.Cut(r.Backup.Claim, "/")
+		for _, service := range r.NewerOneOffs {
+			commit := output.OneLine(display.ShortCommit(service.Commit))
+			if slices.Contains(printed, commit) {
+				continue
+			}
+			printed = append(printed, commit)
+			fmt.Fprintf(w, "If %s has damaged the data, it would do so again. ", output.OneLine(service.Name))
+			if slices.Contains(status.Submodules(), project) {
+				const format = "In a clone of %s, first revert the commit at fault, such as:\n\n" +
+					"  git revert %s && git push && mainstay wait\n\n"
+				fmt.Fprintf(w, format, output.OneLine(project), commit)
+			} else {
+				const format = "Before you commit the restore, revert the commit at fault, such as:\n\n" +
+					"  git revert %s --no-commit\n\n"
+				fmt.Fprintf(w, format, commit)
+			}
+		}
+	}
 }
 
 func (r *Restore) print(w io.Writer, now time.Time) error {
@@ -205,8 +255,13 @@ func (r *Restore) print(w io.Writer, now time.Time) error {
 		output.PlainCells("Reruns", "any one-off service that depends on this data, such as a migration"),
 		output.PlainCells("Undo", "the present data is set aside, and `mainstay wait` says how to get it back"),
 	}
-	if r.Warning != "" {
-		rows = append(rows, []output.Cell{output.Plain("Warning"), output.Yellow.Cell(output.OneLine(r.Warning))})
+	for _, note := range r.notes {
+		rows = append(rows, output.PlainCells("Note", note))
+	}
+	for _, warning := range []string{r.Warning, oneoff.Warning(r.NewerOneOffs)} {
+		if warning != "" {
+			rows = append(rows, []output.Cell{output.Plain("Warning"), output.Yellow.Cell(output.OneLine(warning))})
+		}
 	}
 	return output.WriteGrid(w, "", rows)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/commits"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
 	"github.com/mainstay-cluster/mainstay/cluster/upgrade"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -236,6 +237,9 @@ func PrintRestores(w io.Writer, c Commit) {
 			text = fmt.Sprintf("gave %s its earlier data back.", r.Volume)
 		}
 		fmt.Fprintln(w, display.ShortCommit(c.Commit), output.OneLine(text))
+		if warning := oneoff.Warning(r.NewerOneOffs); warning != "" {
+			fmt.Fprintf(w, "  %s %s. Check the data.\n", output.Yellow.Paint(w, "!"), output.OneLine(warning))
+		}
 		if r.Undo != "" {
 			const undo = "  To undo that, while the replaced data is kept%s:\n" +
 				"    git commit --allow-empty -m 'Undo the restore' -m %s && git push\n"

@@ -30,6 +30,8 @@ func DescribeTask(task *object.VolumeTask) string {
 		}
 	case object.TaskRebind:
 		return "is taking over volume " + task.Spec.Volume
+	case object.TaskRecord:
+		return "is restored, which is being recorded on the backup target"
 	default:
 		return "is being backed up"
 	}

@@ -143,14 +143,18 @@ func leftoverVolume(r state.Reader, claim *corev1.PersistentVolumeClaim) *corev1
 	return nil
 }
 
-// recordInRevision tells the commit that has requested a restore what it did. old is the replaced volume, or nil.
+// recordInRevision tells the commit that has requested a restore what it did. The claim must not have switched yet.
 func recordInRevision(
-	tx *state.Txn, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim, old *corev1.PersistentVolume,
+	tx *state.Txn, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim, newer []object.OneOffService,
 ) {
 	if task.Spec.Commit == "" || tables.Level(tx) < object.RestoresLevel {
 		return
 	}
+	old := BoundVolume(tx, claim)
 	done := object.CompletedRestore{Volume: composeview.VolumeName(claim)}
+	if tables.Level(tx) >= object.ProtectionLevel {
+		done.NewerOneOffs = newer
+	}
 	switch backup := task.Status.Snapshot; {
 	case task.Spec.Type == object.TaskRestore && backup != nil:
 		done.Backup, done.BackupTime = backup.ID, backup.Time.UTC().Format(time.RFC3339)

@@ -128,12 +128,14 @@ func RebindTarget(
 }
 
 // CompleteTransfer binds a claim to the volume of its transfer, releases its old volume, and deletes its tasks. It
-// returns the volume. No Pod may be using the claim, and the target of a Rebind must be free.
+// returns the volume. No Pod may be using the claim, and the target of a Rebind must be free. newer are recorded in the
+// revision that has requested the transfer.
 func CompleteTransfer(
-	tx *state.Txn, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim, now time.Time,
+	tx *state.Txn, task *object.VolumeTask, claim *corev1.PersistentVolumeClaim, newer []object.OneOffService,
+	now time.Time,
 ) *corev1.PersistentVolume {
 	old := BoundVolume(tx, claim)
-	recordInRevision(tx, task, claim, old)
+	recordInRevision(tx, task, claim, newer)
 	volume := storeSuccessor(tx, task, claim, now)
 	Bind(tx, claim, volume, now)
 	if old != nil && old.Name != volume.Name {
@@ -153,7 +155,25 @@ func CompleteTransfer(
 	if backup := tables.BackupTask(tx, state.KeyOf(claim)); backup != nil && backup.Spec.Step != object.StepDone {
 		tx.Delete(backup)
 	}
+	if task.Spec.Commit != "" {
+		startRecord(tx, claim, volume, now)
+	}
 	return volume
+}
+
+// startRecord starts the task that tells a claim's repository about the volume that a commit has given to the claim.
+func startRecord(tx *state.Txn, claim *corev1.PersistentVolumeClaim, volume *corev1.PersistentVolume, now time.Time) {
+	node, ok := state.Get[*corev1.Node](tx, state.Key{Name: provision.VolumeNode(volume)})
+	isSupported := ok && object.HasFeature(node, object.FeatureRecord) && tables.Level(tx) >= object.ProtectionLevel
+	if !isSupported || BackupSkipped(tx, claim) != "" || len(ListedBackups(tx, state.KeyOf(claim))) == 0 {
+		return
+	}
+	StartTask(tx, claim.Namespace, object.VolumeTaskSpec{
+		Type:   object.TaskRecord,
+		Claim:  claim.Name,
+		Node:   node.Name,
+		Volume: volume.Name,
+	}, now)
 }
 
 // releaseReplaced releases a volume that another has replaced. It seals it, so that a rebuilt cluster that finds

@@ -54,6 +54,13 @@ func Record(r state.Reader, b *object.Backup, report nodeproto.WALReport, now ti
 	if s.Error == "" {
 		s.ErrorSince = nil
 	}
+	if tables.Level(r) >= object.ProtectionLevel {
+		recordAge(b, report, at)
+	} else {
+		for i := range report.Spans {
+			report.Spans[i].Closed = false
+		}
+	}
 	if !report.Listed {
 		return
 	}

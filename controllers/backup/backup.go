@@ -5,10 +5,13 @@ package backup
 import (
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/cluster/wal"
 	"github.com/mainstay-cluster/mainstay/controllers/engine"
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -43,6 +46,7 @@ func Controller() engine.Controller {
 				return state.Key{}, false
 			}),
 			engine.EachMany(addClaimsOfPod),
+			engine.EachMany(addClaimsOfJob),
 			engine.EachMany(func(r state.Reader, node *corev1.Node, add func(state.Key)) {
 				addClaimsOnNode(r, node.Name, add)
 			}),
@@ -65,6 +69,14 @@ func Controller() engine.Controller {
 func addClaimsOfPod(_ state.Reader, pod *corev1.Pod, add func(state.Key)) {
 	for _, claim := range provision.Claims(pod) {
 		add(state.Key{Namespace: pod.Namespace, Name: claim})
+	}
+}
+
+func addClaimsOfJob(r state.Reader, job *batchv1.Job, add func(state.Key)) {
+	if tables.Backups(r) != nil && oneoff.FollowsRestores(r, job) {
+		for _, claim := range oneoff.Claims(r, job) {
+			add(claim)
+		}
 	}
 }
 
@@ -100,6 +112,7 @@ func (s *claimSync) reconcile() (again time.Duration) {
 		return s.reconcileGone()
 	}
 	defer s.Save()
+	defer s.recordProtection()
 	defer s.recordRestorable()
 	defer func() { again = engine.Sooner(again, s.limitRolloutWait()) }()
 	delete(s.Annotations, goneSinceAnnotation)
@@ -136,6 +149,14 @@ func (s *claimSync) recordRestorable() {
 		if limit := lineage.WALLimit(s.volume, backup); backup.Time.Before(limit) {
 			s.Status.Restorable.WALUntil = limit
 		}
+	}
+}
+
+// recordProtection records whether copies of a WAL are due, and what a restore would run.
+func (s *claimSync) recordProtection() {
+	wal.UpdateDue(s.tx, s.Backup, s.claim, s.now)
+	if tables.Level(s.tx) >= object.ProtectionLevel {
+		s.Status.OneOffs = oneoff.Services(s.tx, s.key)
 	}
 }
 

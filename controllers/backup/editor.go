@@ -112,6 +112,10 @@ func (e *Editor) Schedule(history, schedule string) (err error) {
 		e.reschedule(&s.Verify, e.verifications)
 	}
 	e.ensureNext(&s.Backup, e.backups)
+	if tables.Level(e.tx) >= object.ProtectionLevel {
+		due := e.backups.Next(s.Backup.Next.Add(-time.Second))
+		s.IntervalSeconds = int64(e.backups.Next(due).Sub(due).Seconds())
+	}
 	if s.Backup.LastSuccess != nil {
 		e.ensureNext(&s.Verify, e.verifications)
 	}

@@ -35,6 +35,8 @@ const (
 	stallTimeout       = time.Hour
 	// silentTimeout replaces stallTimeout for the work that may report no progress: dumps and pruning.
 	silentTimeout = 6 * time.Hour
+	// recordTimeout replaces stallTimeout for the record of a restore, which is small, and which a commit waits for.
+	recordTimeout = time.Minute
 )
 
 // startIfDue starts the task that is due, if any. It returns when to check again.
@@ -155,6 +157,9 @@ func (s *claimSync) mustQueue(node string) bool {
 // give way.
 func (s *claimSync) isTaskOutdated() bool {
 	spec := &s.task.Spec
+	if spec.Type == object.TaskRecord { // it starts before the Backup has the new history
+		return spec.Volume != s.volume.Name
+	}
 	return spec.Volume != s.volume.Name || s.Status.History != object.HistoryOf(s.volume) ||
 		spec.Type == object.TaskPrune && !tables.Backups(s.tx).Prunes() ||
 		spec.Type == object.TaskBackup && spec.StopPods != s.stopsPods() || s.yieldsToRestore(spec.Type)
@@ -192,13 +197,24 @@ func (s *claimSync) followTask() {
 		if failure == "" {
 			return
 		}
-		s.Fail(spec.Type, failure)
+		s.failTask(failure)
 	}
 	s.deleteTask()
 }
 
+// failTask records that the claim's task has failed. The retry of a record is a backup, which begins with it.
+func (s *claimSync) failTask(why string) {
+	taskType := s.task.Spec.Type
+	if taskType == object.TaskRecord {
+		taskType = object.TaskBackup
+		s.backUpNow()
+	}
+	s.Fail(taskType, why)
+}
+
 func (s *claimSync) recordResult() {
 	switch spec, status := &s.task.Spec, &s.task.Status; {
+	case spec.Type == object.TaskRecord:
 	case spec.StopPods && status.Completed != object.StepFinish && status.Skipped == "":
 		s.Fail(spec.Type, cmp.Or(status.Error, "the backup did not finish"))
 		s.Status.Backup.Next = s.scheduled(spec.Type) // a retry would stop the Pods again
@@ -226,6 +242,9 @@ func (s *claimSync) checkProgress() string {
 	timeout := stallTimeout
 	if s.task.Spec.Type == object.TaskPrune || s.claim.Annotations[object.BackupDumpAnnotation] != "" {
 		timeout = silentTimeout
+	}
+	if s.task.Spec.Type == object.TaskRecord {
+		timeout = recordTimeout
 	}
 	var done, since int64
 	if _, err := fmt.Sscan(s.task.Annotations[progressAnnotation], &done, &since); err != nil {

@@ -8,10 +8,9 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	controller "github.com/mainstay-cluster/mainstay/controllers/backup"
@@ -30,27 +29,22 @@ const (
 	retryInterval = 5 * time.Second
 	// runTimeout ends a run whose target hangs. A snapshot has a few megabytes.
 	runTimeout = time.Hour
-	// stopTimeout is how long a cancelled run may take to return. It is longer than restic gets to exit.
-	stopTimeout = 15 * time.Second
 )
 
 // Config is what the Operator needs from its server.
 type Config struct {
 	Server   string      // the server's name
 	Version  string      // of Mainstay
-	DataDir  string      // holds a snapshot while it is verified
+	DataDir  string      // holds restic's cache, and a snapshot while it is verified
 	Key      *agekey.Key // encrypts the snapshots, as for `mainstay snapshot save`
 	ExportCA func() (cert, key []byte, err error)
 	Password func(cluster *object.Cluster, path string) (string, error)
 
 	Simulator restic.Simulator // nil, except in tests
-
-	turn *semaphore.Weighted // held by a run, even after it has been left behind
 }
 
 // Operator returns the controller that follows the schedules.
 func Operator(store *state.Store, cfg Config, log *slog.Logger) engine.Operator {
-	cfg.turn = semaphore.NewWeighted(1)
 	task := engine.Task{Do: func(ctx context.Context) (time.Duration, error) { return runIfDue(ctx, store, cfg, log) }}
 	return engine.Operator{
 		Name: "clusterbackup",
@@ -74,7 +68,7 @@ func runIfDue(ctx context.Context, store *state.Store, cfg Config, log *slog.Log
 	errTimeout := errors.New("no result after an hour: check the target")
 	bounded, cancel := context.WithTimeoutCause(ctx, runTimeout, errTimeout)
 	defer cancel()
-	failure := due.performOrAbandon(bounded, store.View())
+	failure := due.perform(bounded, store.View())
 	if ctx.Err() != nil {
 		return 0, nil // the next leader repeats the run
 	}
@@ -129,6 +123,9 @@ func (cfg Config) repository(r state.Reader, cluster *object.Cluster) (c restic.
 		return c, errors.New("restic is not installed on server " + cfg.Server + ": install it on every server")
 	}
 	c.Target, c.Store = cluster.Spec.Backups.Repository, cluster.Status.Store
+	if cfg.DataDir != "" { // the cache also keeps runs from piling up on a target that hangs
+		c.CacheDir = filepath.Join(cfg.DataDir, "backup-cache")
+	}
 	c.Path = object.RepositoryPath(cluster.Name, object.ClusterBackupNamespace, object.ClusterBackupName)
 	password, err := cfg.Password(cluster, c.Path)
 	if err != nil {

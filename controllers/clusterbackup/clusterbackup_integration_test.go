@@ -13,12 +13,21 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	controller "github.com/mainstay-cluster/mainstay/controllers/backup"
+	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/statetest"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/test/s3test"
 )
+
+func newStore(t *testing.T, id, target string) *state.Store {
+	cluster := &object.Cluster{ObjectMeta: metav1.ObjectMeta{Name: "home"}}
+	cluster.Spec.Backups = &object.BackupsSpec{Repository: target, Keep: &object.BackupRetention{Last: 1}}
+	cluster.Status.Store, cluster.Status.Level = id, object.Level
+	return statetest.New(t, cluster)
+}
 
 // performAt performs the run that is due at a given time, and returns the status after it.
 func performAt(t *testing.T, store *state.Store, cfg Config, now time.Time) object.BackupStatus {
@@ -33,6 +42,24 @@ func performAt(t *testing.T, store *state.Store, cfg Config, now time.Time) obje
 	}
 	statetest.Update(t, store, func(tx *state.Txn) { due.record(tx, "", now) })
 	return statusOf(store)
+}
+
+func statusOf(store *state.Store) object.BackupStatus {
+	backup, _ := state.Get[*object.Backup](store.View(), controller.ClusterKey)
+	return backup.Status
+}
+
+func newConfig(t *testing.T) Config {
+	key, _, err := agekey.Generate()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Config{
+		DataDir:  t.TempDir(),
+		Key:      key,
+		ExportCA: func() (cert, key []byte, err error) { return []byte("cert"), []byte("key"), nil },
+		Password: func(*object.Cluster, string) (string, error) { return "password", nil },
+	}
 }
 
 func TestRebuiltClusterPrunesOnlyItsOwnSnapshots(t *testing.T) {

@@ -34,30 +34,6 @@ type run struct {
 	skipped   string                 // why nothing was pruned
 }
 
-// performOrAbandon is like perform, but always returns soon after ctx is done. A system call on a hung mount cannot be
-// interrupted, so its goroutine is left behind. The next run waits for that goroutine.
-func (r *run) performOrAbandon(ctx context.Context, view *state.Snapshot) error {
-	if r.turn.Acquire(ctx, 1) != nil {
-		return context.Cause(ctx)
-	}
-	own, done := *r, make(chan error, 1)
-	go func() {
-		defer own.turn.Release(1)
-		done <- own.perform(ctx, view)
-	}()
-	select {
-	case err := <-done:
-		*r = own
-		return err
-	case <-ctx.Done():
-	}
-	select {
-	case <-done:
-	case <-time.After(stopTimeout):
-	}
-	return context.Cause(ctx)
-}
-
 func (r *run) perform(ctx context.Context, view *state.Snapshot) error {
 	repo, err := restic.Open(r.repository)
 	if err != nil {

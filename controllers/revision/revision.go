@@ -61,7 +61,7 @@ func Controller(rollBack RollbackFunc) engine.Controller {
 		engine.Each(func(b *object.Backup) (state.Key, bool) {
 			return activeKey, b.Status.AwaitedUpdateBackup() != nil
 		}),
-		engine.Each(func(task *object.VolumeTask) (state.Key, bool) { return activeKey, task.Spec.Type.IsTransfer() }),
+		engine.Each(func(task *object.VolumeTask) (state.Key, bool) { return activeKey, isPartOfTransfer(task) }),
 		engine.Each(func(pod *corev1.Pod) (state.Key, bool) {
 			isBare := metav1.GetControllerOfNoCopy(pod) == nil
 			_, _, hasSockets := listening.Of(pod)

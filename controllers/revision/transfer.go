@@ -9,6 +9,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -24,7 +25,7 @@ import (
 func (c *collector) pendingTransfers() []verdict.Fact {
 	var working, waiting []verdict.Fact
 	for task := range state.List[*object.VolumeTask](c, "") {
-		if !task.Spec.Type.IsTransfer() || !c.waitsFor(task) {
+		if !isPartOfTransfer(task) || task.Spec.Step == object.StepDone || !c.waitsFor(task) {
 			continue
 		}
 		w := verdict.Fact{
@@ -42,6 +43,11 @@ func (c *collector) pendingTransfers() []verdict.Fact {
 		}
 	}
 	return append(working, waiting...)
+}
+
+// isPartOfTransfer reports whether a task is a transfer, or records one on the backup target.
+func isPartOfTransfer(task *object.VolumeTask) bool {
+	return task.Spec.Type.IsTransfer() || task.Spec.Type == object.TaskRecord
 }
 
 // waitsFor reports whether a transfer counts for the revision. One that cannot begin counts only if a commit has asked
@@ -90,6 +96,8 @@ func transferMessage(r state.Reader, task *object.VolumeTask) string {
 	text = joinReason(text, volumes.TaskObstacle(task))
 	if advice := volumes.RestoreAdvice(r, task); advice != "" {
 		text = strings.TrimSuffix(text, ".") + ". " + advice
+	} else if warning := oneoff.Warning(oneoff.NewerThanRestore(r, task)); warning != "" {
+		text += "; " + warning
 	}
 	return text
 }

@@ -104,10 +104,13 @@ func (p *pass) whyBackupWaits(task *object.VolumeTask) string {
 }
 
 // awaitedBackup describes the backup that a Restore in StepCopy waits for, or returns "". A node works on one task of
-// a claim at a time. Verifications and pruning give way to a Restore, but a backup may hold the newest data.
+// a claim at a time if the Restore wants the newest backup. Verifications and pruning give way to it.
 func (p *pass) awaitedBackup(task *object.VolumeTask) string {
 	backup := tables.BackupTask(p.tx, volumes.ClaimOfTask(task))
 	if task.Spec.Type != object.TaskRestore || task.Status.TotalBytes > 0 || backup == nil {
+		return ""
+	}
+	if source := task.Spec.Restore; source != nil && !source.WantsNewest(task.CreationTimestamp.Time) {
 		return ""
 	}
 	isAtWork := backup.Spec.Step == object.StepCopy || backup.Spec.Step == object.StepFinish

@@ -144,10 +144,11 @@ func (p *pass) complete(g *group) {
 		claim := p.claim(task)
 		old := volumes.BoundVolume(p.tx, claim)
 		hasOtherData := old != nil || task.Status.Snapshot != nil // a new claim may only have looked for a backup
+		newer := oneoff.NewerThanRestore(p.tx, task)
 		if hasOtherData && rescue.IsRestore(p.tx, task) {
 			oneoff.RunAgain(p.tx, state.KeyOf(claim))
 		}
-		volume := volumes.CompleteTransfer(p.tx, task, claim, p.now)
+		volume := volumes.CompleteTransfer(p.tx, task, claim, newer, p.now)
 		if old != nil && old.Name != volume.Name {
 			for _, pod := range volumes.PodsBorrowing(p.tx, volumes.ClaimOfTask(task)) {
 				p.evict(pod, task)

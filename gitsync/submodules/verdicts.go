@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"strings"
 
+	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -23,7 +25,23 @@ func Awaited(r state.Reader, submodule string) (other string, mustWait bool) {
 		return "", false
 	}
 	other = ownerOf(active)
-	return other, other != submodule
+	return other, other != submodule && !restoresVolumeOf(r, active, submodule)
+}
+
+// restoresVolumeOf reports whether a revision restores a volume of a followed project. That project's commit must not
+// wait then: it may be the revert without which the bad migration would run again on the restored data.
+func restoresVolumeOf(r state.Reader, rev *object.Revision, submodule string) bool {
+	if submodule == "" {
+		return false
+	}
+	for task := range state.List[*object.VolumeTask](r, submodule) {
+		if task.Spec.Commit == rev.Spec.Commit && rescue.IsRestore(r, task) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(rev.Status.Restores, func(done object.CompletedRestore) bool {
+		return strings.HasPrefix(done.Volume, submodule+"/")
+	})
 }
 
 // StartsAfresh reports whether a commit follows another repository's verdict. It then inherits nothing from previous,

@@ -88,3 +88,12 @@ func WALLimit(volume *corev1.PersistentVolume, backup *object.BackupSnapshot) *m
 	}
 	return &metav1.Time{Time: until}
 }
+
+// LimitRestore applies WALLimit to a source that selects a backup.
+func LimitRestore(source *object.RestoreSource, volume *corev1.PersistentVolume, backup *object.BackupSnapshot) {
+	source.At = WALLimit(volume, backup)
+	if source.At.Equal(&backup.Time) { // the volume has got exactly this backup
+		source.ID, source.At = backup.ID, nil
+		source.RollsForward = false
+	}
+}

@@ -52,6 +52,7 @@ var goldenMessages = []string{
 	"testdata/messages19.json",
 	"testdata/messages20.json",
 	"testdata/messages21.json",
+	"testdata/messages22.json",
 }
 
 // exampleMessages returns an example of each message between agents and servers, with every field set. Agents also
@@ -130,6 +131,7 @@ func exampleMessages() map[string]any {
 		"VolumeTaskRequest": &VolumeTaskRequest{Node: "n1", Task: task},
 		"VolumeTaskResponse": &VolumeTaskResponse{
 			AwaitsWAL:     true,
+			IsUrgent:      true,
 			WAL:           &object.WALStatus{Spans: spans},
 			Task:          object.VolumeTask{ObjectMeta: meta, Spec: object.VolumeTaskSpec{Type: object.TaskBackup}},
 			Volume:        &volumes[0],
@@ -171,6 +173,11 @@ func exampleMessages() map[string]any {
 			Spans:      spans,
 			Outdated:   "4f1c9a2e",
 			FoundGap:   true,
+			AgeSeconds: 2,
+
+			HasOtherFiles: true,
+			Expired:       3,
+			PruneError:    "the target refuses",
 		},
 		"Registration": &Registration{
 			Cluster: "home",

@@ -55,6 +55,8 @@ type VolumeTaskResponse struct {
 	Hooks BackupHooks `json:"hooks,omitzero"`
 	// OnlyNode means that no Pod on another node uses the claim of a Backup. Older servers never set it.
 	OnlyNode bool `json:"onlyNode,omitempty"`
+	// IsUrgent means that a Backup runs at normal priority, because data is unprotected or something waits for it.
+	IsUrgent bool `json:"isUrgent,omitempty"`
 }
 
 // Repository is one restic repository. The agent never stores or logs it.

@@ -40,6 +40,12 @@ type WALReport struct {
 	// Outdated is the newest backup that the node knows, if the WAL needs a newer one.
 	Outdated string `json:"outdated,omitempty"`
 	FoundGap bool   `json:"foundGap,omitempty"`
+	// AgeSeconds is how long ago the copy began. The servers need it, because the node's clock may be wrong.
+	AgeSeconds int64 `json:"ageSeconds,omitempty"`
+	// These are as in object.WALStatus.
+	HasOtherFiles bool   `json:"hasOtherFiles,omitempty"`
+	Expired       int    `json:"expired,omitempty"`
+	PruneError    string `json:"pruneError,omitempty"`
 }
 
 // WAL returns the current settings for a volume's WAL.

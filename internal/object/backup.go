@@ -167,7 +167,7 @@ type BackupStatus struct {
 
 	// The remaining fields need ProtectionLevel.
 
-	// IntervalSeconds is the time between the backup that is due next and the one after it.
+	// IntervalSeconds is the time between the next two backups of the schedule.
 	IntervalSeconds int64 `json:"intervalSeconds,omitempty"`
 	// OneOffs are the one-off Compose services that run again after a restore of the claim.
 	OneOffs []OneOffService `json:"oneOffs,omitempty"`

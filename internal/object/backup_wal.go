@@ -38,8 +38,8 @@ type WALStatus struct {
 
 	// The remaining fields need ProtectionLevel.
 
-	// DueSince is the time since which copies are expected. It is nil if the volume has no database, if a commit has
-	// turned the copies off, or if the database has stopped and all its writes are backed up.
+	// DueSince is when the last usable copy began, or else when the database started. It is nil if no copy is due: the
+	// volume has no database, a commit has turned the copies off, or the database has stopped and is backed up.
 	DueSince *metav1.Time `json:"dueSince,omitempty"`
 	// HasOtherFiles means that the volume has files outside the data directory. The WAL does not cover them.
 	HasOtherFiles bool `json:"hasOtherFiles,omitempty"`

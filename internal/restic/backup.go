@@ -26,6 +26,8 @@ type Directory struct {
 	Progress func(done, total int64)
 	// Check is called after the files were read. If it fails, there is no snapshot. It may be nil.
 	Check func() error
+	// CopiedAt is when Dir was made, if it is a point-in-time copy. It becomes the snapshot's time.
+	CopiedAt time.Time
 }
 
 // Backup stores the entries of a directory at the top of a new snapshot, so that its path does not matter. It returns
@@ -70,7 +72,11 @@ func (r *Repo) backupFiles(ctx context.Context, source Directory, snapshot Snaps
 			return Snapshot{}, err
 		}
 	}
-	return r.saveOrDiscard(ctx, source, r.stamp(snapshot))
+	snapshot = r.stamp(snapshot)
+	if !source.CopiedAt.IsZero() {
+		snapshot.Time = snapshot.Time.Add(-time.Since(source.CopiedAt))
+	}
+	return r.saveOrDiscard(ctx, source, snapshot)
 }
 
 // saveOrDiscard runs restic, which saves a snapshot before anybody knows whether it is complete.

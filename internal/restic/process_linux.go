@@ -37,10 +37,10 @@ func newSecretFile(content string) (secretFile, error) {
 
 func (f secretFile) remove() { _ = f.file.Close() }
 
-// runProcess runs cmd under another host name, if this process may do that. cmd is killed if this process dies.
-func runProcess(cmd *exec.Cmd, hostname string, started func(pid int)) error {
+// startProcess starts cmd under another host name, if this process may do that. cmd is killed if this process dies.
+func startProcess(cmd *exec.Cmd, hostname string) (wait func() error, _ error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
-	result := make(chan error)
+	started, exited := make(chan error), make(chan error, 1)
 	go func() {
 		// Both the signal and the namespace are tied to the thread that starts cmd.
 		runtime.LockOSThread()
@@ -49,13 +49,12 @@ func runProcess(cmd *exec.Cmd, hostname string, started func(pid int)) error {
 		if restore() == nil { // otherwise the thread exits with this goroutine
 			defer runtime.UnlockOSThread()
 		}
+		started <- err
 		if err == nil {
-			started(cmd.Process.Pid)
-			err = cmd.Wait()
+			exited <- cmd.Wait()
 		}
-		result <- err
 	}()
-	return <-result
+	return func() error { return <-exited }, <-started
 }
 
 // setThreadHostname gives the calling thread a host name of its own. It does nothing without CAP_SYS_ADMIN.
@@ -138,4 +137,25 @@ func bytesWritten(pid int) (written int64) {
 	counters, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
 	_, _ = fmt.Sscanf(string(counters), "rchar: %d\nwchar: %d", new(int64), &written)
 	return written
+}
+
+// markStuck takes a lock on the cache's directory. It lasts until unmark is called, or this process exits.
+func (c cache) markStuck() (unmark func()) {
+	dir, err := os.Open(string(c))
+	if err != nil {
+		return func() {}
+	}
+	_ = unix.FcntlFlock(dir.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK})
+	return func() { _ = dir.Close() }
+}
+
+// isStuck reports whether the cache has a lock of markStuck.
+func (c cache) isStuck() bool {
+	dir, err := os.Open(string(c))
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	lock := unix.Flock_t{Type: unix.F_WRLCK}
+	return unix.FcntlFlock(dir.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
 }

@@ -27,13 +27,7 @@ func newSecretFile(content string) (secretFile, error) {
 
 func (f secretFile) remove() { _ = os.Remove(f.path) }
 
-func runProcess(cmd *exec.Cmd, _ string, started func(pid int)) error {
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	started(cmd.Process.Pid)
-	return cmd.Wait()
-}
+func startProcess(cmd *exec.Cmd, _ string) (wait func() error, _ error) { return cmd.Wait, cmd.Start() }
 
 // Cleanup does nothing: only Linux has cgroups.
 func Cleanup() {}
@@ -48,3 +42,7 @@ func readRoot(string) (string, error)                    { return "", errors.Err
 func writeRoot(string, string) error                     { return errors.ErrUnsupported }
 func freeBytes(string) (int64, error)                    { return 0, errors.ErrUnsupported }
 func syncFileSystem(string) error                        { return errors.ErrUnsupported }
+
+func (cache) markStuck() (unmark func()) { return func() {} }
+
+func (cache) isStuck() bool { return false }

@@ -36,7 +36,7 @@ type Config struct {
 
 // Simulator replaces the restic program and the machine's clock.
 type Simulator interface {
-	Run(*exec.Cmd) error
+	Run(context.Context, *exec.Cmd) error
 	Now() time.Time
 }
 
@@ -113,7 +113,7 @@ func (r *Repo) configure() (err error) {
 	location := r.location
 	switch own.backend {
 	case backendLocal:
-		r.storage = localStorage(base.url.Path, own.url.Path)
+		r.storage = r.localStorage(base.url.Path, own.url.Path)
 		r.localTarget, location = base.url.Path, Join(openTargetPath, r.cfg.Path)
 	case backendSFTP:
 		r.storage, err = r.configureSFTP(base.url, own.url)
@@ -184,14 +184,31 @@ func (r *Repo) Prepare(ctx context.Context) ([]Snapshot, error) {
 // which it releases or which expires.
 func SkipsPruning(err error) bool { return errors.Is(err, errAppendOnly) || errors.Is(err, errLocked) }
 
+// MaxForgotten is how many snapshots one run of restic deletes. Their IDs must fit into its command line.
+const MaxForgotten = 1000
+
 // Forget deletes snapshots, and all data that no other snapshot needs. See SkipsPruning for its errors.
 func (r *Repo) Forget(ctx context.Context, snapshots []Snapshot) error {
+	for len(snapshots) > MaxForgotten {
+		if err := r.ForgetOnly(ctx, snapshots[:MaxForgotten]); err != nil {
+			return err
+		}
+		snapshots = snapshots[MaxForgotten:]
+	}
+	if len(snapshots) == 0 { // an earlier call may have been interrupted
+		return r.delete(ctx, nil, "prune")
+	}
+	return r.delete(ctx, snapshots, "forget", "--prune")
+}
+
+// ForgetOnly deletes up to MaxForgotten snapshots. It is quick, because it leaves their data to the next Forget.
+func (r *Repo) ForgetOnly(ctx context.Context, snapshots []Snapshot) error {
+	return r.delete(ctx, snapshots, "forget")
+}
+
+func (r *Repo) delete(ctx context.Context, snapshots []Snapshot, args ...string) error {
 	if err := r.checkDeletable(ctx); err != nil {
 		return err
-	}
-	args := []string{"prune"} // an earlier call may have been interrupted
-	if len(snapshots) > 0 {
-		args = []string{"forget", "--prune"}
 	}
 	for _, snapshot := range snapshots {
 		args = append(args, snapshot.ID)

@@ -2,6 +2,7 @@ package restic
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -110,7 +111,7 @@ func (r *Repo) execute(ctx context.Context, abort func(error), c command) error 
 	cmd := r.newCmd(ctx, c)
 	cmd.Stderr = &lineWriter{line: output.add}
 	if r.localTarget != "" {
-		dir, err := r.openTarget()
+		dir, err := r.openTarget(ctx)
 		if err != nil {
 			return err
 		}
@@ -127,24 +128,30 @@ func (r *Repo) execute(ctx context.Context, abort func(error), c command) error 
 			return err
 		}
 	}
+	wait, err := startProcess(cmd, r.lockHost())
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), r.explain(c.args[0], err, &output))
+	}
+	if r.Background {
+		lowerPriority(cmd.Process.Pid)
+	}
 	var helpers sync.WaitGroup
-	err := runProcess(cmd, r.lockHost(), func(pid int) {
-		if r.Background {
-			lowerPriority(pid)
-		}
-		helpers.Go(func() { r.watch(ctx, abort, pid, c.tick) })
-		if c.input != nil {
-			helpers.Go(func() { feed(ctx, abort, stdin, c.input) })
-		}
-	})
+	helpers.Go(func() { r.watch(ctx, abort, cmd.Process.Pid, c.tick) })
+	if c.input != nil {
+		helpers.Go(func() { feed(ctx, abort, stdin, c.input) })
+	}
+	hasExited, err := unlessStuck(ctx, r.cache, func() (bool, error) { return true, wait() })
 	cause := context.Cause(ctx)
 	abort(nil)
+	if stdin != nil && !hasExited {
+		_ = stdin.Close() // restic has been killed, so it saves nothing
+	}
 	helpers.Wait()
 	if err == nil {
 		return nil
 	}
-	if cause != nil && !errors.Is(cause, errGaveUp) {
-		return cause
+	if !hasExited || cause != nil && !errors.Is(cause, errGaveUp) {
+		return cmp.Or(cause, err)
 	}
 	return r.explain(c.args[0], err, &output)
 }
@@ -157,7 +164,7 @@ func (r *Repo) simulate(ctx context.Context, cmd *exec.Cmd, c command) error {
 		}
 		cmd.Stdin = &input
 	}
-	return r.cfg.Simulator.Run(cmd)
+	return r.cfg.Simulator.Run(ctx, cmd)
 }
 
 func (r *Repo) newCmd(ctx context.Context, c command) *exec.Cmd {

@@ -63,8 +63,19 @@ func selectByID(snapshots []Snapshot, prefix string) (Snapshot, error) {
 		return Snapshot{}, fmt.Errorf("several snapshots have an ID that begins with %s: give more digits", prefix)
 	case matches[0].Kind == KindDump:
 		return Snapshot{}, fmt.Errorf("%w with the ID %s, only a dump: read it with restic dump", ErrNotFound, prefix)
+	case matches[0].Kind == KindRestore:
+		return Snapshot{}, fmt.Errorf("%w with the ID %s, only the record of a restore", ErrNotFound, prefix)
 	}
 	return matches[0], nil
+}
+
+// RestoreAfter returns the newest record of a restore that has replaced the data of a backup.
+func RestoreAfter(snapshots []Snapshot, store string, backup Snapshot) (Snapshot, bool) {
+	drills := drillStores(filter(snapshots, func(s Snapshot) bool { return s.Kind == KindBackup }))
+	return first(snapshots, func(s Snapshot) bool {
+		isOwn := s.Store == store || !drills[s.Store]
+		return s.Kind == KindRestore && isOwn && s.Generation > backup.Generation && s.Sequence > backup.Sequence
+	})
 }
 
 // Backups returns the backups that a cluster with the given store considers its own, newest first. Those are the ones

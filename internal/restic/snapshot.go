@@ -26,11 +26,12 @@ const (
 	KindDump       Kind = "dump"       // counts only once a backup refers to it
 	KindWarmUp     Kind = "warm-up"    // shortens the backup for which Pods are stopped
 	KindWAL        Kind = "wal"        // a part of PostgreSQL's log, in a repository of its own
+	KindRestore    Kind = "restore"    // says which data a commit has given to the claim, and has none itself
 	KindUnreadable Kind = "unreadable" // the target has the snapshot's file, but restic cannot read it
 	kindTombstone  Kind = "tombstone"  // hides a snapshot that could not be deleted; neither is listed
 )
 
-var taggedKinds = []Kind{KindBackup, KindDump, KindWarmUp, KindWAL, kindTombstone}
+var taggedKinds = []Kind{KindBackup, KindDump, KindWarmUp, KindWAL, KindRestore, kindTombstone}
 
 // Snapshot is a restic snapshot. All fields after Time are stored as tags, whose format must never change.
 type Snapshot struct {
@@ -64,6 +65,8 @@ type Snapshot struct {
 	// Root has the attributes of the directory that was backed up. restic stores only those of its entries.
 	Root string
 	WAL  WAL
+	// RestoredBackup and RestoredUntil are the volume's annotations of these names, in a snapshot of KindRestore.
+	RestoredBackup, RestoredUntil string
 }
 
 // WAL describes the write-ahead log in a snapshot. A backup has only LSN and CRC. Package wal explains the others.
@@ -113,6 +116,9 @@ func (s *Snapshot) textTags() map[string]*string {
 		"data-losses":   &s.DataLosses,
 		"warning":       &s.Warning,
 		"discards":      &s.Discards,
+
+		"restored-backup": &s.RestoredBackup,
+		"restored-until":  &s.RestoredUntil,
 	}
 }
 

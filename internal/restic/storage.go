@@ -13,6 +13,8 @@ import (
 // probeTimeout bounds a request to the target.
 const probeTimeout = 30 * time.Second
 
+var errNoResponse = fmt.Errorf("no response within %s", probeTimeout)
+
 // storage connects to the files of a repository, without restic. That is needed because restic reports a missing
 // bucket, a missing repository and a lost config file alike, and retries a dead target for 15 minutes.
 type storage func(context.Context) (files, error)
@@ -122,7 +124,7 @@ func (r *Repo) probe(ctx context.Context) error {
 }
 
 func (r *Repo) withFiles(ctx context.Context, use func(context.Context, files) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, fmt.Errorf("no response within %s", probeTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, errNoResponse)
 	defer cancel()
 	repo, err := r.storage(ctx)
 	if err == nil {

@@ -24,8 +24,10 @@ var errNoDirectory = errors.New("the directory in spec.backups.repository does n
 	"mount it, or create it if there are no backups yet")
 
 // openTarget opens the directory of a local target.
-func (r *Repo) openTarget() (*os.File, error) {
-	dir, err := os.Open(r.localTarget)
+func (r *Repo) openTarget(ctx context.Context) (*os.File, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, probeTimeout, errNoResponse)
+	defer cancel()
+	dir, err := withDeadline(ctx, r.cache, os.Open)(r.localTarget)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = errNoDirectory
 	}
@@ -79,14 +81,18 @@ func (d *directory) remove(_ context.Context, dir, name string) error {
 
 func (d *directory) close() { d.disconnect() }
 
-func localStorage(target, path string) storage {
-	return func(context.Context) (files, error) {
+func (r *Repo) localStorage(target, path string) storage {
+	return func(ctx context.Context) (files, error) {
+		remove := withDeadline(ctx, r.cache, func(name string) (any, error) { return nil, os.Remove(name) })
 		return &directory{
-			target:     target,
-			path:       path,
-			stat:       os.Stat,
-			readDir:    os.ReadDir,
-			unlink:     os.Remove,
+			target:  target,
+			path:    path,
+			stat:    withDeadline(ctx, r.cache, os.Stat),
+			readDir: withDeadline(ctx, r.cache, os.ReadDir),
+			unlink: func(name string) error {
+				_, err := remove(name)
+				return err
+			},
 			disconnect: func() {},
 		}, nil
 	}

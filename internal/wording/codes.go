@@ -29,6 +29,7 @@ const (
 
 	DeclareShared Code = "DeclareShared"
 	SkipBackups   Code = "SkipBackups"
+	SkipWAL       Code = "SkipWAL"
 	QuietBackups  Code = "QuietBackups"
 	NoBackupStops Code = "NoBackupStops"
 )
@@ -121,6 +122,10 @@ var wordings = map[Code]struct{ kubernetes, compose string }{
 	DeclareShared: {
 		`give its claim the annotation ` + object.SharedAnnotation + `: "true"`,
 		"set x-mainstay.shared: true for it",
+	},
+	SkipWAL: {
+		`give the claim the annotation ` + object.BackupWALAnnotation + `: "false"`,
+		"set x-mainstay.backup: {wal: false} for the volume",
 	},
 	SkipBackups: {
 		`give the claim the annotation ` + object.BackupAnnotation + `: "false"`,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/internal/lineage"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -53,6 +54,9 @@ func (j *Job) backup(ctx context.Context, repo *restic.Repo, status *object.Volu
 	if err != nil {
 		return err
 	}
+	if err := j.recordRestore(ctx, repo, snapshots); err != nil { // if the task for that has failed
+		return err
+	}
 	run := j.newBackupRun(repo, dir, snapshots)
 	run.snapshot.Generation = j.recordedGeneration(ctx)
 	if j.Task.Spec.Step == object.StepFinish {
@@ -78,7 +82,7 @@ func (j *Job) newBackupRun(repo *restic.Repo, dir string, snapshots []restic.Sna
 		Task:         string(j.Task.UID),
 	}
 	parent := newestSnapshot(snapshots, func(s restic.Snapshot) bool {
-		return s.History == snapshot.History && s.Kind != restic.KindDump
+		return s.History == snapshot.History && s.Kind != restic.KindDump && s.Kind != restic.KindRestore
 	})
 	snapshot.RecordStores(snapshots, j.Store)
 	snapshot.Since = parent.Since
@@ -124,6 +128,7 @@ func (b *backupRun) saveInUse(ctx context.Context, instant *pointInTime) error {
 		if instant.failure != nil {
 			return b.saveLive(ctx, prepared, instant.failure.Error())
 		}
+		b.source.CopiedAt = time.Now()
 		return nil
 	})
 	if err != nil || instant.failure != nil {
@@ -131,6 +136,7 @@ func (b *backupRun) saveInUse(ctx context.Context, instant *pointInTime) error {
 	}
 	err = instant.read(ctx, func(ctx context.Context, dir string) error { return b.save(ctx, dir, consistency) })
 	if instant.failure != nil { // the copy had to go
+		b.source.CopiedAt = time.Time{}
 		return b.saveInUse(ctx, instant)
 	}
 	return err
@@ -151,6 +157,7 @@ func (b *backupRun) saveUnused(ctx context.Context) error {
 	dir, release, err := b.Runtime.SnapshotVolume(ctx, b.Volume)
 	if err == nil {
 		defer release()
+		b.source.CopiedAt = time.Now()
 		return b.save(ctx, dir, object.ConsistencyPointInTime)
 	}
 	return b.saveStopped(ctx, func() error {

@@ -31,7 +31,7 @@ type backupRig struct {
 
 func newBackupRig(t testing.TB) *backupRig {
 	job, rt := newHookJob(t)
-	job.foreground, job.Store = true, "store"
+	job.IsUrgent, job.Store = true, "store"
 	job.Repository = &nodeproto.Repository{Target: t.TempDir(), Path: "prod/shop/data", Password: "hunter2"}
 	return &backupRig{TB: t, job: job, rt: rt, data: rt.PutVolume(job.Volume)}
 }

@@ -34,8 +34,6 @@ type Job struct {
 	// copySlot has a token while a backup fills its staged copy, so that no other counts on the same free space.
 	copySlot chan struct{}
 
-	foreground bool // restic never yields; for tests on busy machines
-
 	receiver *treesync.Receiver       // of a Move or a Clone; nil before the first pass
 	cloned   *object.VolumeTaskStatus // of a Clone whose copy is complete
 

@@ -24,6 +24,8 @@ func (j *Job) useRepository(ctx context.Context) (status object.VolumeTaskStatus
 		perform = j.prune
 	case object.TaskVerify:
 		perform = j.verify
+	case object.TaskRecord:
+		perform = j.record
 	case object.TaskRestore:
 		perform = j.restore
 	default:
@@ -76,7 +78,7 @@ func (j *Job) openRepository(suffix string) (*restic.Repo, error) {
 	if err != nil {
 		return nil, err
 	}
-	repo.Background = !isRestore && j.Task.Spec.Step == object.StepCopy && !j.foreground
+	repo.Background = !isRestore && j.Task.Spec.Step == object.StepCopy && !j.IsUrgent
 	return repo, nil
 }
 

@@ -1,7 +1,6 @@
 package volumetask
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/internal/atomicfile"
@@ -69,7 +69,7 @@ func (j *Job) restoreSelected(
 	if source.At != nil {
 		selector.At = source.At.Time
 	}
-	snapshot, err := j.selectBackup(snapshots, selector)
+	snapshot, lost, err := j.selectBackup(snapshots, selector)
 	if err != nil {
 		status.NotFound = errors.Is(err, restic.ErrNotFound)
 		return err
@@ -79,7 +79,7 @@ func (j *Job) restoreSelected(
 		return err
 	}
 	defer walRepo.Close()
-	replay, err := j.planReplay(ctx, walRepo, source, snapshot, snapshots)
+	replay, err := j.planReplay(ctx, walRepo, continuing(*source, lost, snapshot), snapshot, snapshots)
 	if err != nil {
 		return err
 	}
@@ -89,8 +89,23 @@ func (j *Job) restoreSelected(
 	}
 	status.Snapshot = &replay.Backup
 	status.DataLosses = snapshot.DataLosses
+	if lost != j.Volume { // only the record of a restore knows this volume
+		status.Snapshot.Generation = max(status.Snapshot.Generation, object.VolumeGeneration(lost))
+		status.DataLosses = lost.Annotations[object.DataLossAnnotation]
+	}
 	status.DoneBytes, status.TotalBytes = base.Bytes, base.Bytes
 	return nil
+}
+
+// continuing limits a source to the transactions that a lost volume had, if it was restored from the selected backup.
+// lost may be nil.
+func continuing(
+	source object.RestoreSource, lost *corev1.PersistentVolume, selected restic.Snapshot,
+) *object.RestoreSource {
+	if source.At == nil {
+		lineage.LimitRestore(&source, lost, selected.Describe())
+	}
+	return &source
 }
 
 // planReplay decides how far the selected backup is rolled forward.
@@ -103,8 +118,7 @@ func (j *Job) planReplay(
 	if j.WAL == nil || !source.UsesWAL() || i < 0 {
 		return &wal.Replay{Backup: *selected.Describe()}, nil
 	}
-	limit := cmp.Or(source.At, lineage.WALLimit(j.Volume, &backups[i]))
-	return wal.PlanReplay(ctx, walRepo, wal.Target{Backups: backups[i:], Limit: limit, Known: j.WAL.Spans})
+	return wal.PlanReplay(ctx, walRepo, wal.Target{Backups: backups[i:], Limit: source.At, Known: j.WAL.Spans})
 }
 
 // fill writes a backup and its WAL to the new volume.
@@ -124,18 +138,25 @@ func (j *Job) fill(ctx context.Context, repo *restic.Repo, base restic.Snapshot,
 	return nil
 }
 
-// selectBackup returns the backup to restore. A lost volume gets the last backup of its own data, which need not be the
-// last in the repository.
-func (j *Job) selectBackup(snapshots []restic.Snapshot, selector restic.Selector) (restic.Snapshot, error) {
-	selected, err := restic.Select(snapshots, j.Store, selector)
-	if err != nil || j.Volume == nil || selector != (restic.Selector{}) {
-		return selected, err
+// selectBackup returns the backup to restore, and the lost volume, which may be nil. A lost volume gets the last backup
+// of its own data, which need not be the last in the repository.
+func (j *Job) selectBackup(
+	snapshots []restic.Snapshot, selector restic.Selector,
+) (selected restic.Snapshot, lost *corev1.PersistentVolume, err error) {
+	selected, err = restic.Select(snapshots, j.Store, selector)
+	if err != nil || selector != (restic.Selector{}) {
+		return selected, j.Volume, err
 	}
-	newest := lineage.Newest(j.Volume, j.describeBackups(snapshots))
+	lost = j.lostVolume(snapshots, selected)
+	if lost == nil {
+		return selected, nil, nil
+	}
+	newest := lineage.Newest(lost, j.describeBackups(snapshots))
 	if newest == nil {
-		return restic.Snapshot{}, fmt.Errorf("%w of volume %s, only of other data", restic.ErrNotFound, j.Volume.Name)
+		return selected, lost, fmt.Errorf("%w of volume %s, only of other data", restic.ErrNotFound, lost.Name)
 	}
-	return restic.Select(snapshots, j.Store, restic.Selector{ID: newest.ID})
+	selected, err = restic.Select(snapshots, j.Store, restic.Selector{ID: newest.ID})
+	return selected, lost, err
 }
 
 // stageEmpty returns the directory of the new volume, without anything that an interrupted restore has left.

@@ -64,7 +64,7 @@ type Runner struct {
 	cfg         Config
 	perform     func(*Job, context.Context) (object.VolumeTaskStatus, error) // Job.perform, except in tests
 	backupSlots chan struct{}
-	claims      keyedmutex.Map // by namespace/name: one job at a time works on a claim
+	claims      keyedmutex.Map // by lockOf
 	copySlot    chan struct{}  // see Job
 	wake        wakeup.Signal  // the tasks have changed, or one has been fetched or has returned
 
@@ -93,10 +93,11 @@ func New(cfg Config) *Runner {
 
 // Features returns the node's status.declaredFeatures, sorted.
 func (r *Runner) Features() []string {
+	features := []string{provision.FeatureBackupStop}
 	if r.cfg.HasRestic != nil && r.cfg.HasRestic() {
-		return []string{provision.FeatureBackupStop, object.FeatureRestic, object.FeatureVolumeTasks}
+		features = append(features, object.FeatureRecord, object.FeatureRestic)
 	}
-	return []string{provision.FeatureBackupStop, object.FeatureVolumeTasks}
+	return append(features, object.FeatureVolumeTasks)
 }
 
 // Tasks returns what was last passed to SetTasks.

@@ -183,7 +183,7 @@ func (w *worker) attempt(ctx context.Context, phase object.TaskStep) bool {
 func (w *worker) acquire(ctx context.Context, phase object.TaskStep) (release func(), err error) {
 	t := &w.job.Task
 	freeSlot := func() {}
-	if !t.Spec.Type.IsTransfer() && phase == object.StepCopy {
+	if !t.Spec.Type.IsTransfer() && t.Spec.Type != object.TaskRecord && phase == object.StepCopy {
 		select {
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
@@ -191,12 +191,22 @@ func (w *worker) acquire(ctx context.Context, phase object.TaskStep) (release fu
 			freeSlot = func() { <-w.runner.backupSlots }
 		}
 	}
-	unlock, err := w.runner.claims.LockContext(ctx, t.Namespace+"/"+t.Spec.Claim)
+	unlock, err := w.runner.claims.LockContext(ctx, lockOf(t))
 	if err != nil {
 		freeSlot()
 		return nil, err
 	}
 	return func() { unlock(); freeSlot() }, nil
+}
+
+// lockOf returns the key of the lock that a task needs. A restore only reads the repository, and leaves the claim's
+// volume alone. So it waits for a backup only if it may restore that.
+func lockOf(t *object.VolumeTask) string {
+	claim := t.Namespace + "/" + t.Spec.Claim
+	if source := t.Spec.Restore; source != nil && !source.WantsNewest(t.CreationTimestamp.Time) {
+		return claim + "/restore"
+	}
+	return claim
 }
 
 // recordOutcome sets w.status after an attempt.

@@ -88,11 +88,13 @@ func (a archive) spans(backups []object.BackupSnapshot, tail restic.Snapshot) (s
 			continue
 		}
 		last := copies.last()
-		if last.ID == tail.ID {
+		isClosed := last.ID != tail.ID
+		if !isClosed {
 			last = tail
 		}
 		if last.ID != previous {
 			span := object.WALSpan{History: backup.History, Until: metav1.NewTime(timeOf(last)), LSN: last.WAL.LSN}
+			span.Closed = isClosed
 			spans, previous = append(spans, span), last.ID
 		}
 		spans[len(spans)-1].From = backup.Time

@@ -3,6 +3,7 @@ package wal
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -20,7 +21,11 @@ const (
 	maxPending = 256 << 20
 	// serverTimeout keeps lost servers from delaying a copy.
 	serverTimeout = 5 * time.Second
+	// maxLastAttempts limits the attempts at the last copy of a volume, which may never be used again.
+	maxLastAttempts = 5
 )
+
+var errCannotOpen = errors.New("open the volume")
 
 // copier copies the WAL of one volume. It keeps no state that matters: the repository says where to continue.
 type copier struct {
@@ -36,29 +41,52 @@ type copier struct {
 	data    *pgdata.Dir
 
 	settings  nodeproto.WALResponse
-	isCurrent bool  // the servers have confirmed the settings for this copy
-	copied    int64 // the LSN of the last record on the target; 0 after a failure
-	isLast    bool  // the volume is no longer in use
-	prunedAt  time.Time
+	isCurrent bool      // the servers have confirmed the settings for this copy
+	copied    int64     // the LSN of the last record on the target; 0 after a failure
+	isLast    bool      // the volume is no longer in use
+	usedUntil time.Time // when isLast was set
 	lastError string
+	unsent    *nodeproto.WALReport // the last report, until a server has it
+	begunAt   time.Time            // of the last attempt
+
+	prunedAt   time.Time
+	pruneError string
 }
 
 // run returns after a last copy once the volume is unused, or if there is nothing to copy.
 func (c *copier) run(ctx context.Context) {
 	defer c.close()
 	c.prunedAt = time.Now()
-	for ctx.Err() == nil {
+	for lastAttempts := 0; ctx.Err() == nil && lastAttempts < maxLastAttempts; {
 		due, transfers := time.Now().Add(c.interval), c.transfers()
+		if !c.isLast {
+			c.usedUntil = time.Now()
+		}
 		c.isLast = !c.isInUse(ctx)
-		if !c.attempt(ctx) || c.isLast {
+		if !c.attempt(ctx) || c.isLast && c.lastError == "" {
 			return
 		}
-		isUrgent := func() bool { return c.transfers() > transfers || !c.isInUse(ctx) || c.isFallingBehind(ctx) }
-		for time.Now().Before(due) && !isUrgent() {
-			if !backoff.Sleep(ctx, min(time.Until(due), c.interval/checksPerInterval)) {
-				return
-			}
+		if c.isLast {
+			lastAttempts++
+			c.close()
+		} else {
+			lastAttempts = 0
 		}
+		c.pause(ctx, due, transfers)
+	}
+}
+
+// pause returns when the next copy should begin. transfers is their number at the start of the last copy.
+func (c *copier) pause(ctx context.Context, due time.Time, transfers int64) {
+	for time.Now().Before(due) {
+		hasOtherUse := c.isInUse(ctx) == c.isLast
+		if hasOtherUse || c.transfers() > transfers || c.isFallingBehind(ctx) {
+			return
+		}
+		if !backoff.Sleep(ctx, min(time.Until(due), c.interval/checksPerInterval)) {
+			return
+		}
+		c.send(ctx)
 	}
 }
 
@@ -79,7 +107,7 @@ func (c *copier) isFallingBehind(ctx context.Context) bool {
 func (c *copier) open(ctx context.Context) (err error) {
 	if c.release == nil {
 		if c.dir, c.release, err = c.Runtime.OpenVolume(ctx, c.volume); err != nil {
-			return errors.Join(pgdata.ErrNotFound, err) // the volume's backups report the cause
+			return fmt.Errorf("%w: %w", errCannotOpen, err)
 		}
 	}
 	data, err := pgdata.Open(c.dir)
@@ -108,14 +136,16 @@ func (c *copier) closeIfSized() {
 // attempt makes one copy, and tells the servers. It reports whether another should follow.
 func (c *copier) attempt(ctx context.Context) bool {
 	defer c.closeIfSized()
+	c.begunAt = time.Now()
 	err := c.open(ctx)
-	if errors.Is(err, pgdata.ErrNotFound) && c.settings.Repository == nil {
+	isUnknown := errors.Is(err, pgdata.ErrNotFound) || errors.Is(err, errCannotOpen)
+	if isUnknown && c.settings.Repository == nil { // the servers notice if they expect copies
 		return false
 	}
 	c.copied = 0
 	report := nodeproto.WALReport{WALRequest: nodeproto.WALRequest{Node: c.Node, Volume: c.volume.Name}}
 	if err == nil {
-		c.fetchSettings(ctx, report.WALRequest)
+		err = c.fetchSettings(ctx, report.WALRequest)
 	}
 	isWanted := err == nil && c.settings.Repository != nil
 	if isWanted {
@@ -126,13 +156,20 @@ func (c *copier) attempt(ctx context.Context) bool {
 	} else if err != nil && !errors.Is(err, pgdata.ErrNotFound) {
 		report.Error = err.Error()
 	}
-	c.send(ctx, report)
+	if ctx.Err() != nil {
+		return false
+	}
+	if report.Error != "" && report.Error != c.lastError {
+		c.Log.Warn("cannot copy the WAL of a database", "volume", c.volume.Name, "err", report.Error)
+	}
+	c.lastError, c.unsent = report.Error, &report
+	c.send(ctx)
 	return isWanted
 }
 
 // fetchSettings keeps the last ones if no server responds, because the database keeps running too.
 // They also serve for the last copy of a volume that a restore has replaced.
-func (c *copier) fetchSettings(ctx context.Context, request nodeproto.WALRequest) {
+func (c *copier) fetchSettings(ctx context.Context, request nodeproto.WALRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
 	settings, err := c.Servers.WAL(ctx, request)
@@ -141,19 +178,23 @@ func (c *copier) fetchSettings(ctx context.Context, request nodeproto.WALRequest
 	if c.isCurrent {
 		c.settings = settings
 	}
+	if c.settings.Repository == nil {
+		return err
+	}
+	return nil
 }
 
-func (c *copier) send(ctx context.Context, report nodeproto.WALReport) {
-	if ctx.Err() != nil {
+// send delivers the last report, if no server has it yet. The servers judge the copies by its age.
+func (c *copier) send(ctx context.Context) {
+	if c.unsent == nil {
 		return
 	}
-	if report.Error != "" && report.Error != c.lastError {
-		c.Log.Warn("cannot copy the WAL of a database", "volume", c.volume.Name, "err", report.Error)
-	}
-	c.lastError = report.Error
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
-	if err := c.Servers.ReportWAL(ctx, report); err != nil {
-		c.Log.Debug("cannot report a copy of the WAL", "volume", c.volume.Name, "err", err) // another follows
+	c.unsent.AgeSeconds = int64(time.Since(c.begunAt).Seconds())
+	if err := c.Servers.ReportWAL(ctx, *c.unsent); err != nil {
+		c.Log.Debug("cannot report a copy of the WAL", "volume", c.volume.Name, "err", err)
+		return
 	}
+	c.unsent = nil
 }

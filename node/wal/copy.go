@@ -19,8 +19,6 @@ import (
 const (
 	// walFile is the name of the log in its snapshot.
 	walFile = "wal"
-	// pruneInterval is short, so that pruning finishes between two copies.
-	pruneInterval = time.Hour
 	// A new backup is due when a restore would need more WAL than both maxReplay and replayFactor times the backup.
 	maxReplay    = 16 << 30
 	replayFactor = 4
@@ -46,7 +44,9 @@ func (c *copier) useRepository(ctx context.Context, report *nodeproto.WALReport)
 		return err
 	}
 	defer repo.Close()
-	snapshots, err := repo.Prepare(ctx)
+	listCtx, watchdog := startWatchdog(ctx, stallTimeout)
+	snapshots, err := repo.Prepare(listCtx)
+	watchdog.stop()
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,9 @@ func (c *copier) useRepository(ctx context.Context, report *nodeproto.WALReport)
 	report.Listed, report.Spans = true, all.spans(c.settings.Backups, tail)
 	report.Outdated = c.outdatedBackup(all, tail)
 	report.FoundGap = len(own) > 0 && tail.WAL.From > own[0].last().WAL.LSN
-	c.pruneIfDue(ctx, repo, snapshots)
+	report.HasOtherFiles = c.data.HasOtherFiles
+	report.Expired = c.pruneIfDue(ctx, repo, snapshots)
+	report.PruneError = c.pruneError
 	return nil
 }
 
@@ -97,10 +99,15 @@ func (c *copier) startingPoints(own archive) (points []restic.Snapshot) {
 		return points
 	}
 	atBase := newChain(pgdata.Record{LSN: base.WAL.LSN, CRC: base.WAL.CRC}, base.Time.Time)
-	if len(points) > 0 && base.WAL.LSN < points[0].WAL.From { // the chain began while that backup was being uploaded
+	if len(points) > 0 && beganAfter(points[0], base) { // the chain began while that backup was being uploaded
 		return slices.Insert(points, 0, atBase)
 	}
 	return append(points, atBase)
+}
+
+// beganAfter reports whether the chain of a copy began too late for a backup to belong to it.
+func beganAfter(s restic.Snapshot, backup object.BackupSnapshot) bool {
+	return backup.WAL.LSN < s.WAL.From || backup.Time.Unix() < s.WAL.Since
 }
 
 // newChain returns the predecessor of a chain's first copy. It has no ID.
@@ -117,6 +124,9 @@ func newChain(first pgdata.Record, since time.Time) restic.Snapshot {
 // copyAfter stores the records after those of a copy. If there are none, it returns that copy with the present time.
 func (c *copier) copyAfter(ctx context.Context, repo *restic.Repo, previous restic.Snapshot) (restic.Snapshot, error) {
 	previous.WAL.Until = time.Now().Unix() // before the log is read
+	if c.isLast {                          // another volume may have had the claim's writes since
+		previous.WAL.Until = c.usedUntil.Unix()
+	}
 	last, err := c.data.Follow(ctx, lastRecord(previous))
 	isUnchanged := last.LSN == previous.WAL.LSN && previous.ID != ""
 	if err != nil || isUnchanged {
@@ -128,7 +138,11 @@ func (c *copier) copyAfter(ctx context.Context, repo *restic.Repo, previous rest
 	next.WAL.Start = c.data.SegmentStart(previous.WAL.LSN)
 	next.WAL.LSN, next.WAL.CRC = last.LSN, last.CRC
 	next.Bytes = last.End - next.WAL.Start
-	write := func(_ context.Context, w io.Writer) error { return c.data.CopyLog(w, next.WAL.Start, last.End) }
+	ctx, watchdog := startWatchdog(ctx, stallTimeout+flushTime(last.End-previous.WAL.LSN))
+	defer watchdog.stop()
+	write := func(_ context.Context, w io.Writer) error {
+		return c.data.CopyLog(io.MultiWriter(w, watchdog), next.WAL.Start, last.End)
+	}
 	return repo.BackupStream(ctx, write, next)
 }
 
@@ -147,21 +161,4 @@ func (c *copier) outdatedBackup(a archive, tail restic.Snapshot) string {
 		return ""
 	}
 	return backups[0].ID
-}
-
-func (c *copier) pruneIfDue(ctx context.Context, repo *restic.Repo, snapshots []restic.Snapshot) {
-	backups := backupsOf(c.settings.History, c.settings.Backups)
-	mayPrune := c.isCurrent && c.settings.MayPrune && len(backups) > 0
-	if !mayPrune || time.Since(c.prunedAt) < pruneInterval {
-		return
-	}
-	c.prunedAt = time.Now()
-	own := restic.OwnSnapshots(snapshots, c.settings.Store, c.settings.History)
-	expired := newArchive(own).expired(backups, time.Now())
-	if len(expired) == 0 {
-		return
-	}
-	if err := repo.Forget(ctx, expired); err != nil && !restic.SkipsPruning(err) {
-		c.Log.Warn("cannot delete old copies of the WAL", "volume", c.volume.Name, "err", err)
-	}
 }

@@ -36,20 +36,28 @@ type server struct {
 	acked  []time.Time // for each row of the table orders
 }
 
-func newServer(t testing.TB) *server {
+// nobody is the user and the group that PostgreSQL runs as.
+const nobody = 65534
+
+func newEmptyServer(t testing.TB) *server {
 	s := &server{rig: newRig(t, nil), random: rand.New(rand.NewPCG(93, 1))}
 	s.interval = trialInterval
 	s.check(errors.Join(os.Chmod(filepath.Dir(s.root), 0o755), os.Chmod(s.root, 0o777)))
 	s.must("initdb", "--no-sync", "--no-locale", "--username=postgres")
+	s.check(os.WriteFile(s.path("volume/postgresql.auto.conf"), []byte("max_prepared_transactions = 1"), 0o600))
 	s.start()
 	t.Cleanup(func() { _ = s.command("pg_ctl", "stop", "--mode=immediate").Run() })
+	return s
+}
+
+func newServer(t testing.TB) *server {
+	s := newEmptyServer(t)
 	s.must("pgbench", "--initialize", "--scale=2")
 	s.sql("create table orders (id int primary key); create extension amcheck")
 	return s
 }
 
 func (s *server) command(name string, args ...string) *exec.Cmd {
-	const nobody = 65534
 	dir := cmp.Or(*postgresDir, filepath.Dir(testhost.PostgresProgram(s, name)))
 	cmd := exec.Command(filepath.Join(dir, name), args...)
 	cmd.Dir, cmd.Env = s.root, []string{"PGDATA=" + s.path("volume"), "PGHOST=" + s.root, "PGUSER=postgres"}

@@ -115,15 +115,15 @@ func (r *Replay) Apply(ctx context.Context, volume string, progress func(done in
 		return err
 	}
 	var done int64
+	cut := pgdata.Cut{Limit: r.limit, Last: last}
 	for _, s := range r.copies {
 		if err := r.download(ctx, s, data.NewWriter(s.WAL.Start, last)); err != nil {
 			return err
 		}
-		var hitLimit bool
-		if last, hitLimit, err = data.Scan(ctx, last, r.limit); err != nil {
+		if last, err = data.Advance(ctx, last, &cut); err != nil {
 			return err
 		}
-		if hitLimit {
+		if cut.IsFinal {
 			break
 		}
 		if last.LSN != s.WAL.LSN || last.CRC != s.WAL.CRC {
@@ -133,7 +133,7 @@ func (r *Replay) Apply(ctx context.Context, volume string, progress func(done in
 		done += s.Bytes
 		progress(done)
 	}
-	return cmp.Or(data.Truncate(last), data.Sync())
+	return cmp.Or(data.Truncate(cut.Last), data.Sync())
 }
 
 func (r *Replay) download(ctx context.Context, s restic.Snapshot, w io.Writer) error {

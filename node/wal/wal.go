@@ -52,6 +52,7 @@ type Config struct {
 // Feature attaches the copies to an agent.
 func (c Config) Feature() hook.Feature {
 	f := &finder{Config: c, wake: wakeup.New()}
+	f.quickLooks.Store(checksPerInterval)
 	var known []nodeproto.TaskRef
 	observe := func(resp *nodeproto.PodsResponse) {
 		if f.isEnabled.Swap(resp.CopiesWAL) != resp.CopiesWAL {
@@ -80,7 +81,7 @@ type finder struct {
 	Config
 	isEnabled atomic.Bool
 	transfers atomic.Int64
-	// quickLooks counts down after a restore, so that the first minute of the new volume can be restored too.
+	// quickLooks counts down after the agent's start and after a restore, when a database is about to start.
 	quickLooks atomic.Int64
 	wake       wakeup.Signal
 	busy       keyedmutex.Map // by volume

@@ -201,7 +201,7 @@ func TestPruningKeepsTheLastDay(t *testing.T) {
 
 func TestWhatCannotBeCoveredSaysWhy(t *testing.T) {
 	for change, want := range map[string]string{
-		"touch ../upload":                          "other files",
+		"cp -a . ../copy":                          "several data directories",
 		"rm pg_wal/*":                              "another volume",
 		"rm -r pg_wal && ln -s global pg_wal":      "is a link",
 		"mkdir -p pg_tblspc/1":                     "tablespaces",
@@ -217,6 +217,50 @@ func TestWhatCannotBeCoveredSaysWhy(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestP13OtherFilesDoNotStopTheCopies(t *testing.T) {
+	for _, change := range []string{
+		"touch ../../dump.sql",
+		"cd ../.. && seq 1000 | xargs touch",
+		"mkdir ../../15 && cp -a . ../../15/docker && touch postmaster.pid", // as pg_upgrade leaves it
+	} {
+		simulate(t, func(s *simulation) {
+			s.minute("a")
+			s.check(exec.Command("sh", "-c", `cd "$0" && `+change, s.db.Dir).Run())
+			s.wantRestore(nil, "a b", s.minute("b"))
+			if !s.report.HasOtherFiles {
+				s.Errorf("after %s, the report is %+v", change, s.report)
+			}
+		})
+	}
+}
+
+func TestCopiesThatMayNotBePrunedAreCounted(t *testing.T) {
+	simulate(t, func(s *simulation) {
+		s.response.MayPrune = false
+		for range 4 {
+			s.minute("a")
+		}
+		time.Sleep(pruneInterval)
+		if s.minute(); s.report.Expired != 3 {
+			s.Errorf("the report is %+v", s.report)
+		}
+		s.response.MayPrune = true
+		if s.minute(); s.report.Expired != 0 || len(s.copies()) != 1 {
+			s.Errorf("%d copies, and the report %+v", len(s.copies()), s.report)
+		}
+	})
+}
+
+func TestChainReachesBackToARunningBackupOfAnIdleDatabase(t *testing.T) {
+	simulate(t, func(s *simulation) {
+		backups := s.response.Backups
+		s.response.Backups = nil
+		s.minute()
+		s.response.Backups = backups
+		s.wantRestore(nil, "a", s.minute("a"))
+	})
 }
 
 func TestSizedVolumeIsClosedBetweenCopies(t *testing.T) {

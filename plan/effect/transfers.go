@@ -34,6 +34,7 @@ type Transfer struct {
 	Obstacle string `json:"obstacle,omitempty"` // why the transfer would not complete
 	// RunAgain names the one-off Compose services that run again after a restore.
 	RunAgain []string `json:"runAgain,omitempty"`
+	Warning  string   `json:"warning,omitempty"` // names those that are newer than the restored data
 	// ComposeName is set for the volume of a Compose project: see composeview.VolumeName.
 	ComposeName string `json:"composeName,omitempty"`
 }
@@ -62,6 +63,8 @@ func (t *Transfer) Describe() string {
 	switch {
 	case t.Obstacle != "":
 		return t.describeObstacle() + ": " + t.Obstacle
+	case t.Warning != "":
+		return t.describeOutcome() + "; then " + display.FirstFew(t.RunAgain) + " will run again. Warning: " + t.Warning
 	case len(t.RunAgain) > 0:
 		return t.describeOutcome() + "; then " + display.FirstFew(t.RunAgain) + " will run again"
 	}

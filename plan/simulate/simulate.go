@@ -69,6 +69,7 @@ func Run(
 		Pods:    effect.PodReport{Workloads: []effect.Workload{}},
 	}
 	p, problems := commit.plan(snap, cluster.Rules, desired)
+	problems = append(problems, plan.FutureRestores(commit.Transfers, time.Now())...)
 	if len(problems) > 0 {
 		report.Problems = problems
 		return report, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
 	"github.com/mainstay-cluster/mainstay/cluster/rescue"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
+	"github.com/mainstay-cluster/mainstay/cluster/wal"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
@@ -84,6 +85,23 @@ func volumeOf(r state.Reader, key state.Key) string {
 	return ""
 }
 
+// newerOneOffs returns the one-off services that run after a restore, although they are newer than its data.
+func newerOneOffs(before, after state.Reader, task *object.VolumeTask) []object.OneOffService {
+	at, isKnown := oneoff.DataTime(before, task)
+	if !isKnown {
+		return nil
+	}
+	key := volumes.ClaimOfTask(task)
+	services := oneoff.Services(after, key)
+	for _, old := range oneoff.Services(before, key) { // the simulated run has replaced the real one
+		isSame := func(s object.OneOffService) bool { return s.Name == old.Name && s.Commit == old.Commit }
+		if i := slices.IndexFunc(services, isSame); i >= 0 {
+			services[i] = old
+		}
+	}
+	return object.NewerOneOffs(services, at)
+}
+
 // describeTransfer describes the outcome of a task. ok is false if the task was cancelled, was already stuck before the
 // commit, or only gives a new claim its empty volume.
 func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeTask) (t effect.Transfer, ok bool) {
@@ -105,6 +123,7 @@ func (f *fork) describeTransfer(before, after state.Reader, task *object.VolumeT
 		for _, job := range oneoff.Dependents(after, key) {
 			t.RunAgain = append(t.RunAgain, wording.Short(job).String())
 		}
+		t.Warning = oneoff.Warning(newerOneOffs(before, after, task))
 	}
 	if task.Spec.Commit != "" && t.Released != "" {
 		t.Undo = trailer.For(tables.Cluster(after)).Line(plan.RestoreVolume, t.Name()+"@"+t.Released)
@@ -171,30 +190,23 @@ func (f *fork) backupFor(r state.Reader, source *object.RestoreSource) *effect.R
 	if !ok {
 		return nil
 	}
-	candidates := backup.Status.Snapshots
+	source = source.DeepCopy()
 	if newest, _ := volumes.NewestBackup(r, state.KeyOf(backup)); newest != nil && source.ID == "" && source.At == nil {
-		candidates = []object.BackupSnapshot{*newest}
+		source.ID, source.RollsForward = newest.ID, true
 	}
-	for _, s := range candidates {
-		hasID := strings.HasPrefix(s.ID, source.ID) || strings.HasPrefix(source.ID, s.ID)
-		if hasID && (source.At == nil || !s.Time.After(source.At.Time)) {
-			if source.RollsForward && source.At != nil {
-				s = *backup.RequestedRestore(s, source.At, f.started)
-			} else if source.UsesWAL() {
-				s = *backup.Status.WAL.RollForward(s, source.At)
-			}
-			age := f.started.Sub(s.Time.Time)
-			return &effect.RestoredBackup{
-				ID:         s.ID,
-				Time:       s.Time.UTC(),
-				AgeSeconds: int64(max(age, 0).Seconds()),
-				IsFuture:   age < -time.Minute,
-				Bytes:      s.Bytes,
-				WALUntil:   s.WALUntil,
-			}
-		}
+	s := wal.Selected(backup, source, f.started)
+	if s == nil {
+		return nil
 	}
-	return nil
+	age := f.started.Sub(s.Time.Time)
+	return &effect.RestoredBackup{
+		ID:         s.ID,
+		Time:       s.Time.UTC(),
+		AgeSeconds: int64(max(age, 0).Seconds()),
+		IsFuture:   age < -time.Minute,
+		Bytes:      s.Bytes,
+		WALUntil:   s.WALUntil,
+	}
 }
 
 // withoutReplaced omits the volumes that a transfer releases, unless their data is deleted. Their claims stay.

@@ -21,13 +21,28 @@ import (
 
 // startPostgres turns on backups, and puts a database on db's volume.
 func (c *teamCluster) startPostgres() (db *pgdatatest.Database, target string) {
-	db, target = pgdatatest.New(c.t, filepath.Join(c.nodes["n1"].volumes, c.database())), c.t.TempDir()
+	db = pgdatatest.New(c.t, filepath.Join(c.nodes["n1"].volumes, c.database()))
+	return db, c.startWAL()
+}
+
+// startWAL turns on backups, and waits for the first copy of the WAL.
+func (c *teamCluster) startWAL() (target string) {
+	target = c.t.TempDir()
 	c.edit("mainstay.yaml", "rollbackOnFailure",
 		"backups: {repository: "+target+", schedule: '0 * * * *', keep: {last: 1}}, rollbackOnFailure")
 	c.commit("back up")
 	c.await("the WAL is not copied", func() bool { return len(c.backups("data").WAL.Spans) > 0 })
 	time.Sleep(1500 * time.Millisecond) // so that no write coincides with a copy
-	return db, target
+	return target
+}
+
+// requestBackup does what `mainstay backup now` does, without waiting.
+func (c *teamCluster) requestBackup(volume string) {
+	_, err := c.server.Load().Store.Update(c.t.Context(), func(tx *state.Txn) error {
+		volumes.RequestBackup(tx, state.Key{Namespace: "shop", Name: volume})
+		return nil
+	})
+	must(c.t, err)
 }
 
 func (c *teamCluster) awaitRows(replaced, want string) {

@@ -3,6 +3,7 @@
 package restictest
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -15,17 +16,38 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/mainstay-cluster/mainstay/internal/backoff"
 )
 
 // Simulator is a restic.Simulator for one machine. The zero value has the right time.
 type Simulator struct {
-	clockError     atomic.Int64
-	refusesBackups atomic.Bool
-	delay          atomic.Int64
+	clockError  atomic.Int64
+	fault       atomic.Int64
+	delay       atomic.Int64
+	uploadDelay atomic.Int64
 }
 
+// Fault is what is wrong with the target.
+type Fault int64
+
+// The values of Fault.
+const (
+	NoFault  Fault = iota
+	Full           // backups fail
+	Refuses        // everything fails
+	Hangs          // a run that begins now never ends by itself
+	NoForget       // deleting snapshots fails
+)
+
+// SetFault affects all further runs of this machine.
+func (s *Simulator) SetFault(f Fault) { s.fault.Store(int64(f)) }
+
 // RefuseBackups makes all further backups of this machine fail.
-func (s *Simulator) RefuseBackups() { s.refusesBackups.Store(true) }
+func (s *Simulator) RefuseBackups() { s.SetFault(Full) }
+
+// SetUploadDelay makes each further backup of a directory take some time.
+func (s *Simulator) SetUploadDelay(d time.Duration) { s.uploadDelay.Store(int64(d)) }
 
 // SetDelay makes each further backup and restore take some time.
 func (s *Simulator) SetDelay(d time.Duration) { s.delay.Store(int64(d)) }
@@ -37,19 +59,28 @@ func (s *Simulator) SetClockError(d time.Duration) { s.clockError.Store(int64(d)
 func (s *Simulator) Now() time.Time { return time.Now().Add(time.Duration(s.clockError.Load())) }
 
 // Run implements restic.Simulator.
-func (s *Simulator) Run(cmd *exec.Cmd) error {
-	r := parse(cmd)
-	switch name := cmd.Args[1]; name {
+func (s *Simulator) Run(ctx context.Context, cmd *exec.Cmd) error {
+	r, name := parse(cmd), cmd.Args[1]
+	switch fault := Fault(s.fault.Load()); {
+	case fault == Hangs:
+		<-ctx.Done()
+		return context.Cause(ctx)
+	case fault == Refuses, fault == NoForget && name == "forget":
+		return errors.New("the target refuses the request")
+	case fault == Full && name == "backup":
+		return errors.New("the target is full")
+	}
+	switch name {
 	case "version":
 		_, err := fmt.Fprintln(cmd.Stdout, "restic 0.14.0")
 		return err
 	case "init":
 		return errors.Join(os.MkdirAll(r.path("snapshots"), 0o700), os.WriteFile(r.path("config"), nil, 0o600))
 	case "backup":
-		if s.refusesBackups.Load() {
-			return errors.New("the target is full")
-		}
 		time.Sleep(time.Duration(s.delay.Load()))
+		if r.Dir != "" && !backoff.Sleep(ctx, time.Duration(s.uploadDelay.Load())) {
+			return context.Cause(ctx)
+		}
 		return r.backUp()
 	case "snapshots":
 		return r.list()

@@ -9,15 +9,17 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 )
 
 const (
 	walDir = "pg_wal"
-	// maxEntries and maxDepth bound the search for a data directory, since a volume may have millions of uploads.
-	maxEntries = 200
-	maxDepth   = 4
+	// These bound the search for a data directory, since a volume may have millions of uploads.
+	maxEntries     = 2000
+	maxDirectories = 200
+	maxDepth       = 4
 )
 
 // ErrNotFound means that a volume has no data directory.
@@ -33,6 +35,8 @@ const errMinimal = Unsupported("wal_level is minimal")
 // Dir is an open data directory. It is not safe for concurrent use.
 type Dir struct {
 	Control // as of the last Refresh
+	// HasOtherFiles means that the volume has files outside the data directory. The log says nothing about them.
+	HasOtherFiles bool
 
 	root *os.Root
 	held []*os.File // see Hold
@@ -45,11 +49,12 @@ func Open(volume string) (*Dir, error) {
 		return nil, err
 	}
 	defer root.Close()
-	name, err := find(root)
+	found, hasOthers := find(root)
+	name, err := choose(root, found)
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{}
+	d := &Dir{HasOtherFiles: hasOthers || len(found) > 1}
 	if d.root, err = root.OpenRoot(name + "/."); err != nil {
 		return nil, err
 	}
@@ -71,21 +76,24 @@ func (d *Dir) Close() {
 	_ = d.root.Close()
 }
 
-// find returns the path of the only data directory. The log says nothing about other files, so a restore would lose
-// their changes unnoticed. Hidden ones, such as a shell's history, do not count.
-func find(root *os.Root) (string, error) {
-	var found []string
-	hasOthers, searched := false, 0
-	for dirs := []string{"."}; len(dirs) > 0; dirs = dirs[1:] {
-		if _, err := root.Lstat(path.Join(dirs[0], controlFile)); err == nil {
-			found = append(found, dirs[0])
+// find returns the paths of the data directories, and whether there are other files. Hidden ones, such as a shell's
+// history, do not count.
+func find(root *os.Root) (found []string, hasOthers bool) {
+	dirs, searched := []string{"."}, 0
+	for i := 0; i < len(dirs); i++ {
+		if _, err := root.Lstat(path.Join(dirs[i], controlFile)); err == nil {
+			found = append(found, dirs[i])
 			continue
 		}
-		entries, _ := readDir(root, dirs[0], maxEntries) // it may have vanished
+		if searched >= maxEntries {
+			hasOthers = true
+			continue
+		}
+		entries, _ := readDir(root, dirs[i], maxEntries) // it may have vanished
+		searched += len(entries)
 		for _, entry := range entries {
-			searched++
-			name := path.Join(dirs[0], entry.Name())
-			isWithinLimits := searched < maxEntries && strings.Count(name, "/") < maxDepth
+			name := path.Join(dirs[i], entry.Name())
+			isWithinLimits := len(dirs) < maxDirectories && strings.Count(name, "/") < maxDepth
 			switch {
 			case strings.HasPrefix(entry.Name(), "."), entry.Type() == fs.ModeSymlink:
 			case entry.IsDir() && isWithinLimits:
@@ -95,13 +103,28 @@ func find(root *os.Root) (string, error) {
 			}
 		}
 	}
-	switch {
-	case len(found) == 0:
+	return found, hasOthers
+}
+
+// choose returns the only data directory that can be in use. pg_upgrade and pg_basebackup leave others beside it.
+func choose(root *os.Root, found []string) (string, error) {
+	if len(found) == 0 {
 		return "", ErrNotFound
-	case len(found) > 1 || hasOthers:
-		return "", Unsupported("the volume has other files beside the data directory")
+	}
+	if len(found) > 1 {
+		found = slices.DeleteFunc(found, func(name string) bool { return !mayBeRunning(root, name) })
+	}
+	if len(found) != 1 {
+		return "", Unsupported("the volume has several data directories: move those that are not in use elsewhere")
 	}
 	return found[0], nil
+}
+
+// mayBeRunning reports whether a data directory has the file that a server creates when it starts, and deletes when it
+// stops. pg_basebackup omits that file.
+func mayBeRunning(root *os.Root, name string) bool {
+	_, err := root.Lstat(path.Join(name, "postmaster.pid"))
+	return err == nil
 }
 
 func (d *Dir) checkLayout() error {

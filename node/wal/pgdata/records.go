@@ -32,8 +32,12 @@ const (
 	recordSwitch          = 0x0040
 	recordParameterChange = 0x0060
 	recordCommit          = 0x0100
+	recordPrepare         = 0x0110
+	recordAbort           = 0x0120
 	recordCommitPrepared  = 0x0130
-	commitHasInfo         = 0x0080 // a flag of both commits
+	recordAbortPrepared   = 0x0140
+	recordNewTablespace   = 0x0500
+	transactionHasInfo    = 0x0080 // a flag of commits and aborts
 )
 
 // readAhead is how much of a segment is read at a time. It divides every segment size.
@@ -76,17 +80,28 @@ func (h *recordHead) data() []byte {
 	return rest[2:]
 }
 
-func (h *recordHead) commitsAfter(limit time.Time) bool {
-	kind := h.kind() &^ commitHasInfo
-	if limit.IsZero() || kind != recordCommit && kind != recordCommitPrepared {
-		return false
+// transactionEnd returns the time of a record that commits, aborts or prepares a transaction. No other record has one.
+func (h *recordHead) transactionEnd() (_ time.Time, ok bool) {
+	const offsetPreparedAt = 16
+	var offset int
+	switch h.kind() &^ transactionHasInfo {
+	case recordCommit, recordCommitPrepared, recordAbort, recordAbortPrepared:
+	case recordPrepare:
+		offset = offsetPreparedAt
+	default:
+		return time.Time{}, false
 	}
-	return int64(order.Uint64(h.data()))+postgresEpoch > limit.UnixMicro()
+	return time.UnixMicro(int64(order.Uint64(h.data()[offset:])) + postgresEpoch), true
 }
 
-func (h *recordHead) setsMinimalLevel() bool {
+// preventsReplay reports whether an earlier backup cannot be rolled forward past the record. With the minimal level,
+// the log lacks writes. A tablespace needs a directory that is in no backup.
+func (h *recordHead) preventsReplay() bool {
 	const offsetLevel = 20
-	return h.kind() == recordParameterChange && order.Uint32(h.data()[offsetLevel:]) == walLevelMinimal
+	if h.kind() == recordParameterChange {
+		return order.Uint32(h.data()[offsetLevel:]) == walLevelMinimal
+	}
+	return h.kind() == recordNewTablespace
 }
 
 // RecordAt returns the record at an LSN, or ErrGap.
@@ -101,10 +116,15 @@ func (d *Dir) RecordAt(lsn int64) (Record, error) {
 }
 
 // Follow verifies the log from a record on, and returns its last record. The error is ErrGap if the log has another
-// record there, or if the server is known to have written more than can be read.
+// record there, if it cannot be replayed, or if the server is known to have written more than can be read.
 func (d *Dir) Follow(ctx context.Context, from Record) (Record, error) {
 	for {
-		last, _, err := d.Scan(ctx, from, time.Time{})
+		last, err := d.scan(ctx, from, func(_ Record, head *recordHead) error {
+			if head.preventsReplay() {
+				return ErrGap
+			}
+			return nil
+		})
 		if err == nil && last.LSN < d.Checkpoint {
 			err = ErrGap
 		}
@@ -128,33 +148,62 @@ func (d *Dir) Last(ctx context.Context) (Record, error) {
 	return d.Follow(ctx, checkpoint)
 }
 
-// Scan returns the last valid record. Unless limit is zero, it stops before the first commit after that time.
-func (d *Dir) Scan(ctx context.Context, from Record, limit time.Time) (last Record, hitLimit bool, err error) {
+// Cut finds the record with which a restored log must end: the last one that ends a transaction in time. Later records
+// must go even without a commit record, because PostgreSQL would replay some of them, such as those of DROP DATABASE.
+type Cut struct {
+	Limit   time.Time // zero for none
+	Last    Record    // the best record so far; it must begin as the last one of the backup
+	IsFinal bool      // a transaction after Limit was found
+}
+
+var errPastLimit = errors.New("the transaction is too late")
+
+// Advance verifies the log from a record on, and updates the cut. It returns the last record that it has accepted.
+func (d *Dir) Advance(ctx context.Context, from Record, cut *Cut) (Record, error) {
+	last, err := d.scan(ctx, from, func(record Record, head *recordHead) error {
+		at, endsTransaction := head.transactionEnd()
+		if !endsTransaction {
+			return nil
+		}
+		if !cut.Limit.IsZero() && at.After(cut.Limit) {
+			return errPastLimit
+		}
+		cut.Last = record
+		return nil
+	})
+	if errors.Is(err, errPastLimit) {
+		cut.IsFinal = true
+		return last, nil
+	}
+	return last, err
+}
+
+// scan passes each valid record after from to accept, until that fails. It returns the last accepted record.
+func (d *Dir) scan(ctx context.Context, from Record, accept func(Record, *recordHead) error) (Record, error) {
 	r := d.newReader(from.LSN)
 	defer r.close()
-	last, err = r.next()
+	last, err := r.next()
 	isOther := err == nil && (last.LSN != from.LSN || last.CRC != from.CRC)
 	if isOther || errors.Is(err, errEndOfLog) {
-		return last, false, ErrGap
+		return last, ErrGap
 	}
-	for err == nil {
-		var record Record
-		record, err = r.next()
-		switch {
-		case errors.Is(err, errEndOfLog):
-			return last, false, nil
-		case err != nil:
-		case int64(order.Uint64(r.head[offsetPrevious:])) != last.LSN: // left over from before a crash
-			return last, false, nil
-		case r.head.commitsAfter(limit):
-			return last, true, nil
-		case r.head.setsMinimalLevel(): // from here on, the log lacks writes
-			err = ErrGap
-		default:
-			last, err = record, ctx.Err()
+	if err != nil {
+		return last, err
+	}
+	for {
+		record, err := r.next()
+		isLeftOver := err == nil && int64(order.Uint64(r.head[offsetPrevious:])) != last.LSN // from before a crash
+		if isLeftOver || errors.Is(err, errEndOfLog) {
+			return last, nil
 		}
+		if err != nil {
+			return last, err
+		}
+		if err := cmp.Or(ctx.Err(), accept(record, &r.head)); err != nil {
+			return last, err
+		}
+		last = record
 	}
-	return last, false, err
 }
 
 // reader reads the records of a log.
