@@ -169,6 +169,7 @@ func recordInRevision(
 		if revision.Spec.Commit == task.Spec.Commit {
 			recorded := revision.DeepCopy()
 			recorded.Status.Restores = append(recorded.Status.Restores, done)
+			tx.Require(revision) // its controller writes the rest of the status
 			tx.SetStatus(recorded)
 		}
 	}

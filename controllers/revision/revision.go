@@ -10,6 +10,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cluster/rescue"
@@ -197,8 +198,13 @@ func withUnreadableBaseline(rev *object.Revision, err error, now time.Time) *obj
 }
 
 // updateStatus writes the status of the active revision. The transaction conflicts if another revision has been
-// activated since: convergence deletes the LastGood objects, and the newer revision still needs them.
+// activated since: convergence deletes the LastGood objects, and the newer revision still needs them. It also conflicts
+// if a restore has added itself to the status.
 func updateStatus(tx *state.Txn, cluster *object.Cluster, updated *object.Revision) {
+	stored, exists := state.Get[*object.Revision](tx, state.KeyOf(updated))
+	if exists && !apiequality.Semantic.DeepEqual(stored.Status, updated.Status) {
+		tx.Require(stored)
+	}
 	tx.SetStatus(updated)
 	if tx.Writes() > 0 {
 		tx.Require(cluster)
