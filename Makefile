@@ -135,7 +135,7 @@ integration-race: test-prerequisites
 e2e: $(E2E_PARTS) ## run the real binary on several hosts
 
 # Each part skips the tests of the parts above it, and e2e-rest runs all that remain. So every test is in one part.
-LAST_RELEASE := 40beb5b7
+LAST_RELEASE := efcc1cb1
 E2E_TEST = $(TEST) -tags integration -count=1 -timeout 40m
 UPGRADE_TESTS := ^TestP17
 MANUAL_TESTS := ^TestBinaryFromGoInstall
@@ -146,7 +146,7 @@ COMPOSE_TESTS := Compose|Traefik
 NETWORK_TESTS := NAT|IPv6|Encryption|Tunnel|Ingress|LoadBalancer|NetworkPolic|Partition
 
 upgrade-test: test-prerequisites ## build earlier releases from Git's history, and upgrade real clusters of them
-	$(STATIC) hack/build-releases.sh 05c2283 f03c61f7 ce728bd3 $(LAST_RELEASE)
+	$(STATIC) hack/build-releases.sh 05c2283 f03c61f7 ce728bd3 40beb5b7 $(LAST_RELEASE)
 	$(E2E_TEST) ./test/e2e -run '$(UPGRADE_TESTS)'
 
 e2e-manual: test-prerequisites

@@ -29,7 +29,8 @@ var nowRejected = map[string]string{
 func TestP17AcceptedRepositoriesStayAccepted(t *testing.T) {
 	t.Parallel()
 	current := binary(t, "github.com/mainstay-cluster/mainstay/cmd/mainstay")
-	for name, release := range map[string]string{"last": lastRelease, "before_builds": "ce728bd3"} {
+	releases := map[string]string{"last": lastRelease, "before_overlap": "40beb5b7", "before_builds": "ce728bd3"}
+	for name, release := range releases {
 		t.Run(name, func(t *testing.T) {
 			accepted := 0
 			for name, dir := range unpackCorpora(t) {

@@ -25,11 +25,22 @@ volumes:
   db:
 `
 
-// P17: the last release runs a Compose project and a Deployment. Its server and then its agent are upgraded.
 func TestP17LastReleaseIsUpgradedWithoutARestart(t *testing.T) {
 	t.Parallel()
-	f := prepareRelease(t, lastRelease)
-	oldClient := f.bin
+	checkEarlierClientSavesSnapshot(t, upgradeWithoutARestart(t, lastRelease), releaseBinary(t, lastRelease))
+}
+
+func TestP17ServiceOfLevel8OverlapsOnceChanged(t *testing.T) {
+	t.Parallel()
+	const level8 = "40beb5b7"
+	f := upgradeWithoutARestart(t, level8)
+	checkOverlapsOnceChanged(t, f)
+	checkEarlierClientSavesSnapshot(t, f, releaseBinary(t, level8))
+}
+
+// upgradeWithoutARestart runs a Compose project and a Deployment on a release. It upgrades the server, then the agent.
+func upgradeWithoutARestart(t *testing.T, release string) *fleet {
+	f := prepareRelease(t, release)
 	f.startServer(t)
 	m := f.addNode(t)
 	m.host.BusyboxImage(t, "busybox:1")
@@ -52,8 +63,7 @@ func TestP17LastReleaseIsUpgradedWithoutARestart(t *testing.T) {
 	if got := f.mainstay(t, "exec", "db", "--", "sh", "-c", "echo $RELEASE; cat /db/rows"); got != "2\n1\n" {
 		t.Errorf("after the update, the release and the data are %q", got)
 	}
-	checkOverlapsOnceChanged(t, f)
-	checkEarlierClientSavesSnapshot(t, f, oldClient)
+	return f
 }
 
 // checkOverlapsOnceChanged checks the service app, which the release has updated by stopping it first.

@@ -35,7 +35,7 @@ func TestP17RouterOfReleaseHandsOverUnderLoad(t *testing.T) {
 		"outside.yaml": strings.Replace(ingressFor("web", host), "tls: [{", "tls: [{secretName: tls, ", 1),
 		"tls.yaml":     fmt.Sprintf(tlsSecretAndMount, certificate, key),
 	}
-	for _, release := range []string{"05c2283", "f03c61f7", "ce728bd3", lastRelease} {
+	for _, release := range []string{"05c2283", "f03c61f7", "ce728bd3", "40beb5b7", lastRelease} {
 		t.Run(release, func(t *testing.T) {
 			c := newCluster(t, map[string]string{"web.yaml": deployment("web", "hello:1.0", 1)})
 			current := c.bin

@@ -14,7 +14,7 @@ import (
 )
 
 // lastRelease is the commit of the newest release.
-const lastRelease = "40beb5b7"
+const lastRelease = "efcc1cb1"
 
 // releaseBinary returns the path of an earlier release's binary.
 func releaseBinary(t *testing.T, commit string) string {
