@@ -29,6 +29,8 @@ const (
 	retryInterval = 5 * time.Second
 	// runTimeout ends a run whose target hangs. A snapshot has a few megabytes.
 	runTimeout = time.Hour
+	// cacheDir, in the data directory, has restic's cache.
+	cacheDir = "backup-cache"
 )
 
 // Config is what the Operator needs from its server.
@@ -124,7 +126,7 @@ func (cfg Config) repository(r state.Reader, cluster *object.Cluster) (c restic.
 	}
 	c.Target, c.Store = cluster.Spec.Backups.Repository, cluster.Status.Store
 	if cfg.DataDir != "" { // the cache also keeps runs from piling up on a target that hangs
-		c.CacheDir = filepath.Join(cfg.DataDir, "backup-cache")
+		c.CacheDir = filepath.Join(cfg.DataDir, cacheDir)
 	}
 	c.Path = object.RepositoryPath(cluster.Name, object.ClusterBackupNamespace, object.ClusterBackupName)
 	password, err := cfg.Password(cluster, c.Path)

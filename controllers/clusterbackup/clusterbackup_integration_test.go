@@ -79,7 +79,7 @@ func TestRebuiltClusterPrunesOnlyItsOwnSnapshots(t *testing.T) {
 	if len(listed) != 2 || listed[1].ID != old.ID || verified == nil || verified.ID != listed[0].ID {
 		t.Errorf("snapshots %+v, verified %+v; want the newest and %s", listed, verified, old.ID)
 	}
-	if left, _ := os.ReadDir(cfg.DataDir); len(left) > 0 {
+	if left, _ := os.ReadDir(cfg.DataDir); len(left) != 1 || left[0].Name() != cacheDir {
 		t.Errorf("the data directory holds %v", left)
 	}
 }

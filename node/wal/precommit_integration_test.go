@@ -5,6 +5,7 @@ package wal
 import (
 	"errors"
 	"os"
+	"strings"
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -57,8 +58,9 @@ var earlyEffects = []struct {
 		want:      "early",
 	},
 	{
-		name:      "a replication origin",
-		setUp:     "select pg_replication_origin_create('o'); select pg_replication_origin_advance('o', '0/5')",
+		name: "a replication origin",
+		setUp: "select pg_replication_origin_create('o'); select pg_replication_origin_advance('o', '0/5'); " +
+			"create table later ()",
 		statement: "select pg_replication_origin_advance('o', '0/9')",
 		query:     "select remote_lsn from pg_replication_origin_status",
 		want:      "0/5",
@@ -125,6 +127,11 @@ func TestP13TablespaceThatCameAndWentNeedsANewBackup(t *testing.T) {
 	s.backUpFrozen()
 	s.copyNow()
 	s.script("create tablespace extra location :'spare'; drop tablespace extra")
+	s.attempt(t.Context())
+	if !strings.Contains(s.report.Error, "tablespace") {
+		t.Errorf("the report is %+v", s.report)
+	}
+	s.script("checkpoint")
 	s.attempt(t.Context())
 	if s.report.Outdated == "" {
 		t.Errorf("the report is %+v", s.report)

@@ -65,15 +65,15 @@ func TestRandomLivesOfPostgres(t *testing.T) {
 			onTeamCluster(t, project, func(t *testing.T, c *teamCluster) {
 				l := &postgresLife{teamCluster: c, random: rand.New(rand.NewPCG(seed, 0)), counts: &n}
 				l.db = newRealPostgres(t)
-				defer l.printStepsAfterFailure()
+				defer l.printSteps()
 				l.live()
 			})
 		})
 	}
 }
 
-func (l *postgresLife) printStepsAfterFailure() {
-	if l.t.Failed() {
+func (l *postgresLife) printSteps() {
+	if l.t.Failed() || testing.Verbose() {
 		l.t.Logf("the steps were:\n%s", strings.Join(l.steps, "\n"))
 	}
 }

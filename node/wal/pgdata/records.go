@@ -51,6 +51,15 @@ var (
 	errCutOff   = errors.New("the record was never completed")
 )
 
+// errNoReplay is an ErrGap with another cause.
+type errNoReplay struct{}
+
+func (errNoReplay) Unwrap() error { return ErrGap }
+
+func (errNoReplay) Error() string {
+	return "the WAL has a new tablespace or wal_level=minimal, so the copies wait for the next checkpoint"
+}
+
 func pageAddress(page []byte) int64 { return int64(order.Uint64(page[8:])) }
 
 // Record identifies a record of the log. The checksum tells apart two logs that have diverged.
@@ -121,7 +130,7 @@ func (d *Dir) Follow(ctx context.Context, from Record) (Record, error) {
 	for {
 		last, err := d.scan(ctx, from, func(_ Record, head *recordHead) error {
 			if head.preventsReplay() {
-				return ErrGap
+				return errNoReplay{}
 			}
 			return nil
 		})
