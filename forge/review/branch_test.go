@@ -78,6 +78,19 @@ func TestPullRequestIsNotBlamedForTheBranch(t *testing.T) {
 	}
 }
 
+func TestCommentWarnsOfANewMajorVersionOfPostgreSQL(t *testing.T) {
+	const volume = "        volumeMounts: [{name: data, mountPath: /data}]\n" +
+		"      volumes: [{name: data, hostPath: {path: /srv/db}}]\n"
+	synctest.Test(t, func(t *testing.T) {
+		s := newFixture(t, map[string]string{"web.yaml": web("postgres:15") + volume})
+		s.pushPull("refs/pull/1/head", "web.yaml", web("postgres:17")+volume)
+		defer s.startAndPoll()()
+		if !strings.Contains(s.comment(1), "goes from PostgreSQL 15 to 17") {
+			t.Errorf("the comment:\n%s", s.comment(1))
+		}
+	})
+}
+
 func TestCommentOmitsTheNotesOfTheBranch(t *testing.T) {
 	const service = "---\n{apiVersion: v1, kind: Service, metadata: {name: %s}, " +
 		"spec: {selector: {app: %[1]s}, ports: [{port: 80}]}}\n"

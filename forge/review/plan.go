@@ -222,7 +222,10 @@ func (r *reviewer) plan(
 		return r.changedBuildFiles(ctx, snap, merged, inputs, load.BuildIn{Tree: next.Tree, Build: set.Build(key)})
 	})
 	deferred := upgrade.Notes(set.Deferrals, tables.Cluster(snap))
-	report.Notes = slices.Concat(r.keyScanner.Notes(ctx, tree), reading.Notes, set.Notes, deferred)
+	// Of the simulation's notes, reviewers get those on what is probably a mistake.
+	isAdvice := func(note object.Problem) bool { return note.Code != object.CodeSuspiciousValue }
+	mistakes := slices.DeleteFunc(report.Notes, isAdvice)
+	report.Notes = slices.Concat(mistakes, r.keyScanner.Notes(ctx, tree), reading.Notes, set.Notes, deferred)
 	return planResult{report: report, manifests: newManifests(&report, desired, secrets)}, err
 }
 

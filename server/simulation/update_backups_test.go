@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mainstay-cluster/mainstay/cli/clitest"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/state/tables"
 	"github.com/mainstay-cluster/mainstay/test/servertest"
@@ -254,9 +255,9 @@ func TestP13MigrationWithoutABackupEndsWithAWarning(t *testing.T) {
 				c.expectNoLongWait()
 				for command, want := range map[string]string{
 					"wait --commit " + c.git.head.String(): noBackup + reason,
-					"status":                      noBackup + reason,
-					"history":                     "NO BACKUP",
-					"history -o json":             `"missedBackups": [ { "volume": "shop/data", "reason": "` + reason,
+					"status":                               noBackup + reason,
+					"history":                              "NO BACKUP",
+					"history -o json":                      `"missedBackups": [ { "volume": "shop/data", "reason": "` + reason,
 				} {
 					c.expectOutput(command, want)
 				}
@@ -265,4 +266,33 @@ func TestP13MigrationWithoutABackupEndsWithAWarning(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPlanWarnsOfWhatTheDatabaseOfAProjectIgnores(t *testing.T) {
+	const compose = `services:
+  db:
+    image: app:1
+    restart: always
+    environment: {POSTGRES_PASSWORD_FILE: /run/secrets/password, MYSQL_ROOT_PASSWORD: first-password}
+    secrets: [password]
+    volumes: [data:/var/lib/postgresql/data]
+secrets: {password: {file: main.txt}}
+volumes: {data: {}}
+`
+	aloneOnTeamCluster(t, compose, func(t *testing.T, c *teamCluster) {
+		c.nodes["n1"].engine.SetRegistry("postgres:15", nil)
+		c.edit("shop/compose.yaml", "app:1", "postgres:15")
+		c.commit("run PostgreSQL")
+		c.awaitPhase(object.RevisionConverged)
+
+		c.git.enterClone() // a plan compares plain Secrets with the active commit
+		clitest.Shell(t, "sed -i s/postgres:15/postgres:17-alpine/ shop/compose.yaml")
+		c.expectOutput("plan", "shop/compose.yaml:2: note: service db goes from PostgreSQL 15 to 17")
+		expectNoTexts(t, "the plan", c.cli("plan"), "another")
+
+		clitest.Shell(t, "sed -i s/first-password/second-password/ shop/compose.yaml")
+		clitest.Shell(t, "echo third-password >shop/main.txt")
+		c.expectOutput("plan", "another MYSQL_ROOT_PASSWORD", "another POSTGRES_PASSWORD")
+		expectNoTexts(t, "the plan", c.cli("plan"), "-password")
+	})
 }
