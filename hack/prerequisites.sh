@@ -44,6 +44,8 @@ if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then
 	need docker-compose docker-compose
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || packages+=(postgresql)
 	compgen -G '/usr/lib/*/faketime/libfaketime.so.1' >/dev/null || packages+=(libfaketime)
+	need mariadbd mariadb-server-core # unlike mariadb-server, it starts no server
+	need mariadb mariadb-client-core
 	need vde_switch vde-switch
 	need wirefilter vde-wirefilter
 fi

@@ -31,7 +31,7 @@ var (
 // P13: without any annotation, the backup of a database in use is consistent, and fails no transaction.
 func TestP13BackupOfARunningDatabaseIsConsistent(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"PostgreSQL", "SQLite"} {
+	for _, name := range []string{"MariaDB", "PostgreSQL", "SQLite"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			backUpUnderLoad(t, sqlDatabases[name], 16, 2)
@@ -133,7 +133,7 @@ func (f *backupFleet) checkAccounts(t testing.TB, db sqlDatabase, backup object.
 	}
 	defer os.RemoveAll(dir)
 	f.restic(t, dir, "restore", backup.ID, "--no-lock", "--target", dir)
-	result := db.check(t, dir, "SELECT sum(balance), (SELECT count(*) FROM transfers) FROM accounts")
+	result := db.check(t, dir, accountsSummary)
 	var sum, transfers int
 	_, err = fmt.Sscanf(result, "%d|%d", &sum, &transfers)
 	if err != nil || sum != 0 || transfers < acked {

@@ -34,7 +34,11 @@ type sqlDatabase struct {
 	check func(t testing.TB, dir, query string) string
 }
 
+// accountsSummary returns the sum of all balances, and the number of transfers.
+const accountsSummary = "SELECT sum(balance), (SELECT count(*) FROM transfers) FROM accounts"
+
 var sqlDatabases = map[string]sqlDatabase{
+	"MariaDB": mariaDB,
 	"PostgreSQL": {
 		manifest: database,
 		image:    (*testhost.Host).PostgresImage,
@@ -60,14 +64,18 @@ var sqlDatabases = map[string]sqlDatabase{
 
 func connectToPostgres(t testing.TB, address string) (io.Writer, io.Reader) {
 	program := testhost.PostgresProgram(t, "psql")
-	psql := exec.CommandContext(t.Context(), program, "-XqAt", "postgres://postgres@"+address)
-	input, inputErr := psql.StdinPipe()
-	output, outputErr := psql.StdoutPipe()
-	psql.Stderr = psql.Stdout
-	if err := errors.Join(inputErr, outputErr, psql.Start()); err != nil {
+	return startConsole(t, exec.CommandContext(t.Context(), program, "-XqAt", "postgres://postgres@"+address))
+}
+
+// startConsole starts a database's client, which must end with the test's context.
+func startConsole(t testing.TB, client *exec.Cmd) (io.Writer, io.Reader) {
+	input, inputErr := client.StdinPipe()
+	output, outputErr := client.StdoutPipe()
+	client.Stderr = client.Stdout
+	if err := errors.Join(inputErr, outputErr, client.Start()); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = psql.Wait() })
+	t.Cleanup(func() { _ = client.Wait() })
 	return input, output
 }
 

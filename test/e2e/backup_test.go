@@ -163,6 +163,12 @@ func (f *fleet) setSchedule(t testing.TB, from, to string) {
 // awaitBackupAfter waits for a good backup of the database that began after a given time.
 func (f *fleet) awaitBackupAfter(t *testing.T, since time.Time) object.BackupSnapshot {
 	t.Helper()
+	return f.awaitBackupWith(t, object.ConsistencyStopped, since) // the first one stops no Pod
+}
+
+// awaitBackupWith is like awaitBackupAfter, for any consistency.
+func (f *fleet) awaitBackupWith(t *testing.T, consistency object.Consistency, since time.Time) object.BackupSnapshot {
+	t.Helper()
 	var backup object.Backup
 	eventually(t, "the database is backed up", func() error {
 		out, err := f.try("get", "backups", databaseClaim, "-o", "json")
@@ -172,7 +178,7 @@ func (f *fleet) awaitBackupAfter(t *testing.T, since time.Time) object.BackupSna
 		if last := backup.Status.Backup.Snapshot; last == nil || !last.Time.After(since) {
 			return errors.New(out)
 		}
-		if backup.Status.Backup.Snapshot.Consistency != object.ConsistencyStopped { // the first one stops no Pod
+		if backup.Status.Backup.Snapshot.Consistency != consistency {
 			return errors.New(out)
 		}
 		return nil
