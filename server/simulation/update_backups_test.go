@@ -243,6 +243,7 @@ func TestP16RollbackEndsTheWaitForABackup(t *testing.T) {
 }
 
 func TestP13MigrationWithoutABackupEndsWithAWarning(t *testing.T) {
+	const field = `"missedBackups": [ { "volume": "shop/data", "reason": "`
 	for reason, prepare := range map[string]func(*teamCluster){
 		"it had not finished after 2m": func(c *teamCluster) { c.nodes["n1"].restic.SetDelay(longWait) },
 		"it has failed: ":              func(c *teamCluster) { c.breakTarget() },
@@ -257,7 +258,7 @@ func TestP13MigrationWithoutABackupEndsWithAWarning(t *testing.T) {
 					"wait --commit " + c.git.head.String(): noBackup + reason,
 					"status":                               noBackup + reason,
 					"history":                              "NO BACKUP",
-					"history -o json":                      `"missedBackups": [ { "volume": "shop/data", "reason": "` + reason,
+					"history -o json":                      field + reason,
 				} {
 					c.expectOutput(command, want)
 				}
