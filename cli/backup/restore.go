@@ -134,6 +134,9 @@ func (r *Restore) rollForward(when string, all *object.Backup) string {
 		reached := r.Backup.DataTime().Time
 		if len(all.Status.WAL.Spans) > 0 && at.After(reached) && now.After(reached) {
 			r.Warning = at.UTC().Format(time.RFC3339) + " cannot be reached: see `mainstay backup list`"
+			if r.Backup.History == all.Status.History && all.CopiedUntil().IsZero() && all.Status.WAL.DueSince != nil {
+				r.Warning = "the copies of the WAL do not continue this backup yet: try again in a minute"
+			}
 		}
 		if copied := all.CopiedUntil(); r.Backup.History == all.Status.History && r.Backup.WALUntil != nil {
 			r.noteUncopied(copied)

@@ -58,8 +58,17 @@ func UpdateDue(r state.Reader, b *object.Backup, claim *corev1.PersistentVolumeC
 // isBackedUp reports whether a copy or a backup has the last writes of a database that has stopped.
 func isBackedUp(b *object.Backup, now time.Time) bool {
 	isRecent := func(t *metav1.Time) bool { return t != nil && now.Sub(t.Time) < object.MaxWALAge }
-	s := &b.Status
-	return isRecent(s.WAL.DueSince) && s.WAL.Note() == "" || isRecent(s.Backup.LastSuccess) && s.WAL.DueSince != nil
+	s, last := &b.Status, b.Status.Backup.Snapshot
+	if s.WAL.DueSince == nil {
+		return false
+	}
+	if isRecent(s.WAL.DueSince) && s.WAL.Note() == "" {
+		return true
+	}
+	if last != nil && last.Consistency == object.ConsistencyStopped { // it has all writes, however long it took
+		return isRecent(s.Backup.LastSuccess)
+	}
+	return last != nil && isRecent(&last.Time)
 }
 
 // hasDatabase reports whether a backup of the claim's data has a position in a WAL.

@@ -32,8 +32,7 @@ type copier struct {
 	Config
 	volume   *corev1.PersistentVolume
 	interval time.Duration
-	// transfers counts those that have begun on the node. Each starts a copy early, since a restore may wait for it.
-	transfers func() int64
+	tasks    *taskCounts
 
 	// These are set while the volume is open.
 	dir     string
@@ -49,6 +48,8 @@ type copier struct {
 	unsent    *nodeproto.WALReport // the last report, until a server has it
 	begunAt   time.Time            // of the last attempt
 
+	needsBackup bool // no backup leads to the last copy
+
 	prunedAt   time.Time
 	pruneError string
 }
@@ -58,7 +59,8 @@ func (c *copier) run(ctx context.Context) {
 	defer c.close()
 	c.prunedAt = time.Now()
 	for lastAttempts := 0; ctx.Err() == nil && lastAttempts < maxLastAttempts; {
-		due, transfers := time.Now().Add(c.interval), c.transfers()
+		due := time.Now().Add(c.interval)
+		transfers, changes := c.tasks.transfers.Load(), c.tasks.changes.Load()
 		if !c.isLast {
 			c.usedUntil = time.Now()
 		}
@@ -72,15 +74,17 @@ func (c *copier) run(ctx context.Context) {
 		} else {
 			lastAttempts = 0
 		}
-		c.pause(ctx, due, transfers)
+		c.pause(ctx, due, func() bool {
+			return c.tasks.transfers.Load() > transfers || c.needsBackup && c.tasks.changes.Load() > changes
+		})
 	}
 }
 
-// pause returns when the next copy should begin. transfers is their number at the start of the last copy.
-func (c *copier) pause(ctx context.Context, due time.Time, transfers int64) {
+// pause returns when the next copy should begin.
+func (c *copier) pause(ctx context.Context, due time.Time, isAwaited func() bool) {
 	for time.Now().Before(due) {
 		hasOtherUse := c.isInUse(ctx) == c.isLast
-		if hasOtherUse || c.transfers() > transfers || c.isFallingBehind(ctx) {
+		if hasOtherUse || isAwaited() || c.isFallingBehind(ctx) {
 			return
 		}
 		if !backoff.Sleep(ctx, min(time.Until(due), c.interval/checksPerInterval)) {
@@ -142,7 +146,7 @@ func (c *copier) attempt(ctx context.Context) bool {
 	if isUnknown && c.settings.Repository == nil { // the servers notice if they expect copies
 		return false
 	}
-	c.copied = 0
+	c.copied, c.needsBackup = 0, false
 	report := nodeproto.WALReport{WALRequest: nodeproto.WALRequest{Node: c.Node, Volume: c.volume.Name}}
 	if err == nil {
 		err = c.fetchSettings(ctx, report.WALRequest)

@@ -62,6 +62,7 @@ func (c *copier) useRepository(ctx context.Context, report *nodeproto.WALReport)
 	c.data.Hold(c.copied)
 	all := newArchive(snapshots)
 	report.Listed, report.Spans = true, all.spans(c.settings.Backups, tail)
+	c.needsBackup = !slices.ContainsFunc(report.Spans, func(s object.WALSpan) bool { return !s.Closed })
 	report.Outdated = c.outdatedBackup(all, tail)
 	report.FoundGap = len(own) > 0 && tail.WAL.From > own[0].last().WAL.LSN
 	report.HasOtherFiles = c.data.HasOtherFiles

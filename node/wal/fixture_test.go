@@ -41,7 +41,7 @@ func newRig(t testing.TB, simulator restic.Simulator) *rig {
 	r.response = nodeproto.WALResponse{Store: "store", History: "first", MayPrune: true}
 	r.response.Repository = &nodeproto.Repository{Target: r.target, Path: "data", Password: "sesame"}
 	r.copier = &copier{volume: &corev1.PersistentVolume{}, interval: copyInterval}
-	r.transfers = func() int64 { return 0 }
+	r.tasks = &taskCounts{}
 	r.volume.Spec.CSI = &corev1.CSIPersistentVolumeSource{
 		VolumeAttributes: map[string]string{dockeropts.SizeAttribute: dockeropts.OpenSize},
 	}

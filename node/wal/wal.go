@@ -60,8 +60,11 @@ func (c Config) Feature() hook.Feature {
 		}
 		for _, task := range resp.Tasks {
 			if isTransfer(task) && task.Step == object.StepCopy && !slices.Contains(known, task) {
-				f.transfers.Add(1)
+				f.tasks.transfers.Add(1)
 			}
+		}
+		if !slices.Equal(known, resp.Tasks) {
+			f.tasks.changes.Add(1)
 		}
 		if slices.ContainsFunc(known, isTransfer) && !slices.Equal(known, resp.Tasks) {
 			f.quickLooks.Store(checksPerInterval)
@@ -76,11 +79,17 @@ func isTransfer(task nodeproto.TaskRef) bool {
 	return strings.HasPrefix(task.Name, object.VolumeTaskName(object.TaskRestore, ""))
 }
 
+// taskCounts counts what has happened to the node's tasks, so that copiers can start early.
+type taskCounts struct {
+	transfers atomic.Int64 // those that have begun; a restore may wait for a copy
+	changes   atomic.Int64 // any of them may be the end of the backup that a chain needs
+}
+
 // finder starts a copier for each database.
 type finder struct {
 	Config
 	isEnabled atomic.Bool
-	transfers atomic.Int64
+	tasks     taskCounts
 	// quickLooks counts down after the agent's start and after a restore, when a database is about to start.
 	quickLooks atomic.Int64
 	wake       wakeup.Signal
@@ -116,7 +125,7 @@ func (f *finder) visit(ctx context.Context, volume *corev1.PersistentVolume) {
 	}
 	defer unlock()
 	c := &copier{Config: f.Config, volume: volume, interval: copyInterval}
-	c.transfers = f.transfers.Load
+	c.tasks = &f.tasks
 	isLocal := volume.Spec.CSI != nil && volume.Spec.CSI.Driver == provision.LocalVolumes
 	if !isLocal || !c.isInUse(ctx) {
 		return

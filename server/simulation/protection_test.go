@@ -182,3 +182,20 @@ func TestCopiesThatCannotBePrunedAreReported(t *testing.T) {
 		servertest.ExpectTexts(t, "health", c.healthText(), "copies of the WAL of", "cannot be pruned")
 	})
 }
+
+func TestP13BackupFromBeforeAHangDoesNotCoverAStoppedDatabase(t *testing.T) {
+	const project = "services: {db: {image: app:1, restart: always, volumes: [data:/data]}}\nvolumes: {data: {}}"
+	onTeamCluster(t, project, func(t *testing.T, c *teamCluster) {
+		db, _ := c.startPostgres()
+		c.nodes["n1"].restic.SetUploadDelay(6 * time.Minute)
+		c.requestBackup("data")
+		time.Sleep(time.Second)
+		c.nodes["n1"].restic.SetFault(restictest.Full)
+		db.Commit("order")
+		c.awaitNextBackup("data")
+		c.edit("shop/compose.yaml", "restart:", "scale: 0, restart:")
+		c.commit("stop")
+		time.Sleep(2 * time.Minute)
+		servertest.ExpectTexts(t, "health", c.healthText(), walIsBehind)
+	})
+}

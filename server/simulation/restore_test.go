@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -212,5 +213,20 @@ func TestP13RestoreTakesTheRevertOfAFollowedProjectAlong(t *testing.T) {
 			t.Errorf("after the bad image %s, these have run: %q", ran[len(ran)-1], after)
 		}
 		c.expectOutput("history", "restored blog/data")
+	})
+}
+
+func TestP13SecondsAfterARestoreCanBeReached(t *testing.T) {
+	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
+		db, _ := c.startPostgres()
+		c.nodes["n1"].restic.SetUploadDelay(5 * time.Second)
+		c.restoreRows("latest", "")
+		time.Sleep(15 * time.Second)
+		db.Dir = filepath.Join(c.nodes["n1"].volumes, c.database())
+		db.Commit("order")
+		time.Sleep(2 * time.Second)
+		when := presentTime()
+		c.expectOutput("backup restore shop/data@"+when, "with all transactions until "+when)
+		c.restoreRows(when, "order")
 	})
 }
