@@ -118,9 +118,10 @@ func (h *Handler) addWork(view state.Reader, resp *nodeproto.VolumeTaskResponse)
 	return err
 }
 
-// isUrgent reports whether a backup is the first of its volume, makes up for a failed one, or was requested.
+// isUrgent reports whether a backup is the first of its volume, makes up for a failed one, or is awaited.
 func isUrgent(s *object.BackupStatus) bool {
-	return s.Backup.LastSuccess == nil || s.Backup.Failures > 0 || s.Requests.Made > s.Requests.Finished
+	isAwaited := s.Requests.Made > s.Requests.Finished || s.AwaitedUpdateBackup() != nil
+	return isAwaited || s.Backup.LastSuccess == nil || s.Backup.Failures > 0
 }
 
 func addRestore(view state.Reader, resp *nodeproto.VolumeTaskResponse) {

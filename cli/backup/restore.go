@@ -22,7 +22,6 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/oneoff"
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/cluster/wal"
-	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/trailer"
 )
@@ -145,6 +144,9 @@ func (r *Restore) rollForward(when string, all *object.Backup) string {
 		r.Backup.WALUntil = all.LastGood().WALUntil
 	}
 	r.Warning = cmp.Or(r.Warning, all.Status.WAL.Error)
+	if at != nil && all.Status.History != "" && r.Backup.History != all.Status.History {
+		r.notes = append(r.notes, "this backup is of data that a restore has since replaced")
+	}
 	if r.Backup.WALUntil == nil {
 		return r.Backup.ID
 	}
@@ -219,28 +221,23 @@ func printRestores(w io.Writer, restores []*Restore, status *object.ClusterStatu
 	return err
 }
 
-// printReverts says how to keep the one-off services that are newer than the data from repeating a mistake.
+// printReverts says how to keep the one-off services that may be newer than the data from repeating a mistake. Only a
+// person can tell which commit has made it.
 func printReverts(w io.Writer, restores []*Restore, status *object.ClusterStatus) {
 	var printed []string
 	for _, r := range restores {
 		project, _, _ := strings.Cut(r.Backup.Claim, "/")
-		for _, service := range r.NewerOneOffs {
-			commit := output.OneLine(display.ShortCommit(service.Commit))
-			if slices.Contains(printed, commit) {
-				continue
-			}
-			printed = append(printed, commit)
-			fmt.Fprintf(w, "If %s has damaged the data, it would do so again. ", output.OneLine(service.Name))
-			if slices.Contains(status.Submodules(), project) {
-				const format = "In a clone of %s, first revert the commit at fault, such as:\n\n" +
-					"  git revert %s && git push && mainstay wait\n\n"
-				fmt.Fprintf(w, format, output.OneLine(project), commit)
-			} else {
-				const format = "Before you commit the restore, revert the commit at fault, such as:\n\n" +
-					"  git revert %s --no-commit\n\n"
-				fmt.Fprintf(w, format, commit)
-			}
+		if len(r.NewerOneOffs) == 0 || slices.Contains(printed, project) {
+			continue
 		}
+		printed = append(printed, project)
+		where, revert := "", "git revert --no-commit COMMIT"
+		if slices.Contains(status.Submodules(), project) {
+			where, revert = ", in a clone of "+output.OneLine(project), "git revert COMMIT && git push && mainstay wait"
+		}
+		const format = "If a migration has damaged the data, it would do so again. So first revert its commit%s:\n\n" +
+			"  %s\n\n"
+		fmt.Fprintf(w, format, where, revert)
 	}
 }
 

@@ -237,8 +237,8 @@ func PrintRestores(w io.Writer, c Commit) {
 			text = fmt.Sprintf("gave %s its earlier data back.", r.Volume)
 		}
 		fmt.Fprintln(w, display.ShortCommit(c.Commit), output.OneLine(text))
-		if warning := oneoff.Warning(r.NewerOneOffs); warning != "" {
-			fmt.Fprintf(w, "  %s %s. Check the data.\n", output.Yellow.Paint(w, "!"), output.OneLine(warning))
+		for _, warning := range restoreWarnings(r) {
+			fmt.Fprintf(w, "  %s %s\n", output.Yellow.Paint(w, "!"), output.OneLine(warning))
 		}
 		if r.Undo != "" {
 			const undo = "  To undo that, while the replaced data is kept%s:\n" +
@@ -246,4 +246,19 @@ func PrintRestores(w io.Writer, c Commit) {
 			fmt.Fprintf(w, undo, where, output.ShellQuote(output.OneLine(r.Undo)))
 		}
 	}
+}
+
+func restoreWarnings(r object.CompletedRestore) (warnings []string) {
+	if r.MissedTime != nil {
+		const format = "%s could not be reached, so the transactions before that time are incomplete."
+		warnings = append(warnings, fmt.Sprintf(format, r.MissedTime.UTC().Format(time.RFC3339)))
+	}
+	if r.OtherVolume != "" {
+		const format = "At the requested time, the writes may have gone to volume %s. This backup has none of them."
+		warnings = append(warnings, fmt.Sprintf(format, r.OtherVolume))
+	}
+	if warning := oneoff.Warning(r.NewerOneOffs); warning != "" {
+		warnings = append(warnings, warning+". Check the data.")
+	}
+	return warnings
 }

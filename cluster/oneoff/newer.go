@@ -79,7 +79,7 @@ func DataTime(r state.Reader, task *object.VolumeTask) (_ time.Time, isKnown boo
 	return backup.DataTime().Time, true
 }
 
-// Warning says that services run on restored data although they are newer. It returns "" if there are none.
+// Warning says that services run on restored data although they may be newer. It returns "" if there are none.
 func Warning(newer []object.OneOffService) string {
 	var names []string
 	for _, service := range newer {
@@ -89,7 +89,7 @@ func Warning(newer []object.OneOffService) string {
 	case 0:
 		return ""
 	case 1:
-		return names[0] + " is newer than the restored data, and runs on it"
+		return names[0] + " runs again, and may be newer than the restored data"
 	}
-	return display.FirstFew(names) + " are newer than the restored data, and run on it"
+	return display.FirstFew(names) + " run again, and may be newer than the restored data"
 }

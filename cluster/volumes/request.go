@@ -159,6 +159,9 @@ func recordInRevision(
 	case task.Spec.Type == object.TaskRestore && backup != nil:
 		done.Backup, done.BackupTime = backup.ID, backup.Time.UTC().Format(time.RFC3339)
 		done.WALUntil = backup.WALUntil
+		if tables.Level(tx) >= object.ProtectionLevel {
+			recordShortfall(tx, &done, task)
+		}
 	case task.Spec.Type != object.TaskRebind || old == nil: // a rename gives its data to a claim that had none
 		return
 	}
@@ -173,4 +176,32 @@ func recordInRevision(
 			tx.SetStatus(recorded)
 		}
 	}
+}
+
+// recordShortfall records why the restore of a database lacks transactions from before the time that was asked for.
+func recordShortfall(r state.Reader, done *object.CompletedRestore, task *object.VolumeTask) {
+	source, backup := task.Spec.Restore, task.Status.Snapshot
+	if source == nil || source.At == nil || !source.RollsForward {
+		return
+	}
+	wanted := source.At
+	if task.CreationTimestamp.Before(wanted) { // today's date
+		wanted = &task.CreationTimestamp
+	}
+	if backup.DataTime().Time.Before(wanted.Time) {
+		done.MissedTime = wanted
+	}
+	for _, volume := range volumesOfClaim(r, ClaimOfTask(task)) {
+		if object.HistoryOf(volume) != backup.History && mayHaveBeenInUse(volume, wanted.Time) {
+			done.OtherVolume = volume.Name
+		}
+	}
+}
+
+// mayHaveBeenInUse reports whether a volume may have had its claim's writes at a time.
+func mayHaveBeenInUse(volume *corev1.PersistentVolume, at time.Time) bool {
+	if IsSealed(volume) {
+		return volume.CreationTimestamp.Time.Before(at) && at.Before(SealedAt(volume))
+	}
+	return volume.Status.Phase == corev1.VolumeBound && SealedAt(volume).Before(at) // its generation says since when
 }

@@ -96,10 +96,20 @@ func AwaitsCopy(r state.Reader, task *object.VolumeTask, b *object.Backup, now t
 		return false
 	}
 	span, volume := b.OpenWALSpan(now), volumes.LastVolume(r, state.KeyOf(b))
-	if span == nil || volume == nil || !volumes.IsReachable(r, volume) {
+	if volume == nil || !volumes.IsReachable(r, volume) {
 		return false
 	}
+	if span == nil {
+		return awaitsFirstCopy(b, source)
+	}
 	return span.Until.Before(&requested) && span.Until.Before(cmp.Or(source.At, &requested))
+}
+
+// awaitsFirstCopy reports whether a source is the first backup of a running database, which no copy continues yet.
+func awaitsFirstCopy(b *object.Backup, source *object.RestoreSource) bool {
+	last, s := b.Status.Backup.Snapshot, &b.Status.WAL
+	isLast := last != nil && last.ID == source.ID && last.WAL.LSN > 0
+	return isLast && s.DueSince != nil && s.Note() == "" && b.CopiedUntil().IsZero()
 }
 
 // GapsAreFrequentUntil returns when the recorded gaps stop counting as frequent. It may be zero.

@@ -47,6 +47,8 @@ func (c *collector) backupMessage(backup *object.Backup) string {
 	if failure := backup.Status.Backup.Error; failure != "" {
 		message += ", which has failed: " + failure
 		message += "; to retry now, run `mainstay backup now " + volumes.TrailerName(c, key) + "`"
+	} else if backup.Status.WAL.Error != "" { // it has the same target
+		message += ", whose WAL cannot be copied: " + backup.Status.WAL.Error
 	}
 	return message + "; " + volumes.WaiverAdvice(c, key) + c.whereTrailersCount()
 }

@@ -118,7 +118,14 @@ type CompletedRestore struct {
 	BackupTime string       `json:"backupTime,omitempty"` // RFC 3339
 	WALUntil   *metav1.Time `json:"walUntil,omitempty"`   // as in BackupSnapshot
 	Undo       string       `json:"undo,omitempty"`       // the trailer that brings back the replaced data
-	// NewerOneOffs run again after the restore, although they are newer than its data. They need ProtectionLevel.
+
+	// The remaining fields need ProtectionLevel.
+
+	// MissedTime is the time that the commit has asked for, if the WAL of the database did not reach it.
+	MissedTime *metav1.Time `json:"missedTime,omitempty"`
+	// OtherVolume may have been the claim's volume at the requested time, although the backup is not of its data.
+	OtherVolume string `json:"otherVolume,omitempty"`
+	// NewerOneOffs run again after the restore, although they may be newer than its data.
 	NewerOneOffs []OneOffService `json:"newerOneOffs,omitempty"`
 }
 

@@ -1138,6 +1138,10 @@ func (in *CompletedRestore) DeepCopyInto(out *CompletedRestore) {
 		in, out := &in.WALUntil, &out.WALUntil
 		*out = (*in).DeepCopy()
 	}
+	if in.MissedTime != nil {
+		in, out := &in.MissedTime, &out.MissedTime
+		*out = (*in).DeepCopy()
+	}
 	if in.NewerOneOffs != nil {
 		in, out := &in.NewerOneOffs, &out.NewerOneOffs
 		*out = make([]OneOffService, len(*in))

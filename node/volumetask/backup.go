@@ -128,7 +128,7 @@ func (b *backupRun) saveInUse(ctx context.Context, instant *pointInTime) error {
 		if instant.failure != nil {
 			return b.saveLive(ctx, prepared, instant.failure.Error())
 		}
-		b.source.CopiedAt = time.Now()
+		b.source.CopiedAt = instant.at
 		return nil
 	})
 	if err != nil || instant.failure != nil {

@@ -3,6 +3,7 @@ package volumetask
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -13,6 +14,7 @@ type pointInTime struct {
 	source string // the volume's directory
 
 	dir     string      // the copy, after take has succeeded
+	at      time.Time   // the instant that dir shows
 	failure error       // why there can be no copy
 	staged  *stagedCopy // may be nil
 	remove  func()      // deletes the copy; may be nil
@@ -35,6 +37,7 @@ func (p *pointInTime) take(ctx context.Context) {
 		return
 	}
 	p.dir, p.failure = p.staged.scratch.Dir, p.staged.complete(ctx)
+	p.at = p.staged.instant
 	if p.failure != nil {
 		p.release()
 	}
@@ -44,6 +47,7 @@ func (p *pointInTime) snapshotOrStage(ctx context.Context) {
 	dir, remove, err := p.job.Runtime.SnapshotVolume(ctx, p.job.Volume)
 	if err == nil {
 		p.dir, p.remove = dir, remove
+		p.at = time.Now()
 		return
 	}
 	if !errors.Is(err, runtime.ErrNoSnapshots) && ctx.Err() == nil {

@@ -45,6 +45,7 @@ type stagedCopy struct {
 	source   string
 	scratch  runtime.Scratch
 	receiver *treesync.Receiver
+	instant  time.Time // that the copy shows, once it is complete
 }
 
 // stageCopy makes the first pass from a directory. The caller must remove the copy.
@@ -133,6 +134,7 @@ func (c *stagedCopy) catchUp(ctx context.Context) (quiet bool, err error) {
 			return false, err
 		}
 		if result.Changes+result.Unstable == 0 {
+			c.instant = start
 			return true, nil
 		}
 		gainsLittle := count > 0 && took > before*3/4
@@ -168,6 +170,7 @@ func (c *stagedCopy) frozenPass(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("freeze the Pods: %w", err)
 	}
+	c.instant = time.Now()
 	result, err := c.pass(ctx, nil, func() {
 		_ = thaw() // the second call returns the same error
 		c.Log.Info("pods were frozen for a backup", "took", time.Since(start).Round(time.Millisecond))

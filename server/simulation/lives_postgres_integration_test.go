@@ -216,7 +216,12 @@ func (l *postgresLife) restore() {
 	if stated.After(at) || isCertain && stated.Before(promised) {
 		l.t.Errorf("asked for %s, was promised %s, and got %s", when, promised, stated)
 	}
-	l.checkContent(stated, done.WALUntil != nil)
+	if stated.Before(at) != (done.MissedTime != nil) {
+		l.t.Errorf("asked for %s, got %s, and the missed time is %v", when, stated, done.MissedTime)
+	}
+	if done.OtherVolume == "" || done.MissedTime != nil {
+		l.checkContent(stated, done.WALUntil != nil)
+	}
 	l.recordSwitch(true)
 	if stated.Equal(at) {
 		l.counts.exact.Add(1)

@@ -145,6 +145,8 @@ func TestP13NoTimeInsideAGapIsPromised(t *testing.T) {
 		preview := c.cli("backup restore shop/data@" + inGap)
 		servertest.ExpectTexts(t, "the preview", preview, inGap+" cannot be reached")
 		expectNoTexts(t, "the preview", preview, "until "+inGap)
+		c.restoreRows(inGap, "")
+		c.expectOutput("wait --commit "+c.git.head.String(), inGap+" could not be reached")
 	})
 }
 
@@ -157,7 +159,7 @@ func TestP13RestoreWarnsOfAMigrationThatIsNewerThanItsData(t *testing.T) {
 		c.awaitPhase(object.RevisionConverged)
 		bad, beforeBad := c.git.head.String()[:7], c.backups("data").BeforeUpdates[0].Snapshot
 		for _, id := range []string{backup, beforeBad} {
-			c.expectOutput("backup restore shop/data@"+id, "migrate of commit "+bad, warning, "git revert "+bad)
+			c.expectOutput("backup restore shop/data@"+id, "migrate of commit "+bad, warning, "git revert --no-commit")
 		}
 
 		c.nodes["n1"].restic.SetDelay(10 * time.Second)
@@ -202,7 +204,7 @@ func TestP13RestoreTakesTheRevertOfAFollowedProjectAlong(t *testing.T) {
 
 		backups, _ := state.Get[*object.Backup](c.view(), state.Key{Namespace: "blog", Name: "data"})
 		restore := "blog/data@" + backups.Status.BeforeUpdates[0].Snapshot
-		c.expectOutput("backup restore "+restore, "In a clone of blog", "git revert "+bad[:7])
+		c.expectOutput("backup restore "+restore, "in a clone of blog", "job of commit "+bad[:7])
 		c.nodes["n1"].restic.SetDelay(time.Minute)
 		c.commit("restore\n\nRestore-Volume: " + restore)
 		time.Sleep(10 * time.Second)
@@ -228,5 +230,21 @@ func TestP13SecondsAfterARestoreCanBeReached(t *testing.T) {
 		when := presentTime()
 		c.expectOutput("backup restore shop/data@"+when, "with all transactions until "+when)
 		c.restoreRows(when, "order")
+	})
+}
+
+func TestP13RestoreSaysThatItsTimeBelongsToAVolumeWithoutABackup(t *testing.T) {
+	onTeamCluster(t, teamProject, func(t *testing.T, c *teamCluster) {
+		c.startPostgres()
+		original := c.database()
+		c.nodes["n1"].restic.SetUploadDelay(time.Hour)
+		c.restoreRows("latest", "")
+		time.Sleep(time.Minute)
+		between, when := c.database(), presentTime()
+		time.Sleep(time.Minute)
+		c.restoreRows(original, "")
+		time.Sleep(2 * time.Minute)
+		c.restoreRows(when, "")
+		c.expectOutput("wait --commit "+c.git.head.String(), "may have gone to volume "+between)
 	})
 }

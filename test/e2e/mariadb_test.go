@@ -97,7 +97,7 @@ func TestP13MariaDBIsRestoredFromItsOwnSchedule(t *testing.T) {
 		return nil
 	})
 	result := queryIntactMariaDB(t, accountsSummary, server...)
-	acked, _ := slices.BinarySearchFunc(client.acked, earlier.Time.Time, time.Time.Compare)
+	acked, _ := slices.BinarySearchFunc(client.acked, backup.Time.Time, time.Time.Compare)
 	var sum, transfers int
 	_, err := fmt.Sscanf(result, "%d|%d", &sum, &transfers)
 	if err != nil || sum != 0 || acked == 0 || transfers < acked || transfers >= len(client.acked) {
