@@ -74,3 +74,20 @@ func TestP11EditAsksBeforeAValueTurnsReadable(t *testing.T) {
 		wantParts(t, textOfFile(t, "production.sops.env"), "PAYMENT_SECRET_KEY="+want)
 	}
 }
+
+func TestP11EditAsksBeforeAnEmptyVariableGetsAReadableValue(t *testing.T) {
+	initIn(t, portAndKey())
+	t.Setenv("VISUAL", "sed -i 's/^APP_PORT=/&8123/'")
+	keyboard, tty := clitest.OpenTerminal(t)
+	if _, err := keyboard.WriteString("n\n"); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	root := testRoot(&out, &out)
+	root.SetIn(tty)
+	if code := command.Execute(t.Context(), root, []string{"secret", "edit", "production.sops.env"}); code != 0 {
+		t.Errorf("code %d", code)
+	}
+	wantParts(t, out.String(), "APP_PORT would be readable")
+	wantParts(t, textOfFile(t, "production.sops.env"), "APP_PORT=ENC[")
+}

@@ -21,6 +21,7 @@ const minEmbeddedLen = 6
 type versions struct {
 	before, after []sops.Entry
 	isDotenv      bool
+	hasMarkers    bool // a comment makes the next variable readable
 	// hasFields is set for a manifest whose rule selects keys. Its users expect a new label or port to be readable.
 	hasFields bool
 }
@@ -45,8 +46,8 @@ func (v versions) exposedBy(e sops.Entry) string {
 		isSame := old.Name == e.Name || e.IsComment && strings.HasSuffix(old.Name, "."+e.Name)
 		wasEncrypted = wasEncrypted || isSame && !old.IsReadable && !old.IsComment
 		// An empty variable may have got its marker by accident, as when a line was deleted in another editor.
-		isFirstPassword := strings.TrimSpace(old.Text) == "" && e.SeemsSecret()
-		wasReadable = wasReadable || isSame && old.IsReadable && (e.IsComment || !old.IsComment) && !isFirstPassword
+		isFirstValue := strings.TrimSpace(old.Text) == "" && (v.hasMarkers && !e.IsComment || e.SeemsSecret())
+		wasReadable = wasReadable || isSame && old.IsReadable && (e.IsComment || !old.IsComment) && !isFirstValue
 	}
 	section, _, _ := strings.Cut(e.Name, ".")
 	isExpected := wasReadable || v.hasFields && section != "data" && section != "stringData"
@@ -99,6 +100,7 @@ func containsEntry(all []sops.Entry, e sops.Entry) bool {
 func (e *editing) unconfirmed(text []byte) []string {
 	after, _ := e.file.EntriesOf(text) // encrypt has checked the syntax
 	v := versions{before: e.entries, after: after, isDotenv: e.file.Format == sops.Dotenv}
+	v.hasMarkers = v.isDotenv && e.file.Rules.UnencryptedCommentRegex != ""
 	v.hasFields = len(manifestsIn(e.file.Format, text)) > 0 && e.file.Rules.UnencryptedCommentRegex == ""
 	return slices.DeleteFunc(v.exposed(), func(name string) bool { return slices.Contains(e.Readable, name) })
 }
@@ -108,6 +110,7 @@ func (e *editing) unconfirmed(text []byte) []string {
 func (e *editing) confirmReadable(ctx context.Context, input *bufio.Reader, text []byte) ([]byte, error) {
 	var declined []string
 	attached := e.file.AttachMarkers(text, nil)
+	e.allowFirstValuesOfScript(attached)
 	names := e.unconfirmed(attached)
 	for _, name := range names {
 		if e.agrees(ctx, input, name) || e.scriptAgrees(name, attached, len(names)) {
@@ -143,6 +146,34 @@ func (e *editing) agrees(ctx context.Context, input *bufio.Reader, name string) 
 	fmt.Fprintf(e.Err, "%s would be readable in Git, without the key. Allow that? [y/N] ", output.OneLine(name))
 	answer, _ := interruptible(ctx, func() ([]byte, error) { return input.ReadBytes('\n') })
 	return slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(string(answer))))
+}
+
+// allowFirstValuesOfScript lets a script fill in the harmless variables that are marked as readable, and names them.
+func (e *editing) allowFirstValuesOfScript(text []byte) {
+	if _, isTerminal := e.terminal(); isTerminal {
+		return
+	}
+	after, _ := e.file.EntriesOf(text)
+	for _, name := range e.unconfirmed(text) {
+		wasEmpty := slices.ContainsFunc(e.entries, func(old sops.Entry) bool {
+			return old.Name == name && old.IsReadable && !old.IsComment && strings.TrimSpace(old.Text) == ""
+		})
+		isSuspect := slices.ContainsFunc(after, func(n sops.Entry) bool {
+			return n.Name == name && (n.SeemsSecret() || e.hadEncrypted(n.Text))
+		})
+		if wasEmpty && !isSuspect {
+			e.Readable = append(e.Readable, name)
+			e.printf("%s is readable in Git, because of the line above it.", output.OneLine(name))
+		}
+	}
+}
+
+// hadEncrypted reports whether a text contains a value that was encrypted before the edit.
+func (e *editing) hadEncrypted(text string) bool {
+	return slices.ContainsFunc(e.entries, func(old sops.Entry) bool {
+		isEmbedded := len(old.Text) >= minEmbeddedLen && strings.Contains(text, old.Text)
+		return !old.IsReadable && old.Text != "" && (isEmbedded || old.Text == text)
+	})
 }
 
 // scriptAgrees reports whether a script has added a harmless variable together with a marker of its own, and says so.

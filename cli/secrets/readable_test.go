@@ -76,6 +76,14 @@ func TestEditLetsAScriptAddAVariableWithItsOwnMarker(t *testing.T) {
 	}
 }
 
+// An empty variable may have got its marker by accident, and no name shows for certain that it is harmless.
+func TestP11EditNamesAnEmptyVariableThatGetsAReadableValue(t *testing.T) {
+	f, _ := newFileFixture(t, "a.env", "A=a\n"+marker+"PORT=\n", byMarker)
+	f.must(f.save("a.env", "A=a\n"+marker+"PORT=80\n"+marker+"HOST=a.test\n"))
+	f.expectReport("PORT is readable")
+	f.expectReport("HOST is readable")
+}
+
 func TestP11EditKeepsCommentsAboveAMarker(t *testing.T) {
 	const comments = "#A=" + password + "\n# it was " + password + "\n"
 	f, id := newFileFixture(t, "a.env", "A="+password+"\nB=b\n"+marker+"PORT=80\n", byMarker)
@@ -132,7 +140,6 @@ func TestEditAsksNothingAboutHarmlessChanges(t *testing.T) {
 		old, new   string
 	}{
 		"a readable value": {"a.env", env, byMarker, "staging.test", "www.staging.test"},
-		"an empty one":     {"a.env", env, byMarker, "PORT=", "PORT=80"},
 		"both at once":     {"a.env", env, byMarker, "staging\n" + marker + "HOST=", "x\n" + marker + "HOST=www."},
 		"an old setting":   {"a.env", "OTHER=x\nTAG=1\n", byName, "TAG=1", "# Note: it is new\n#TAG=1\nTAG=2"},
 		"a label":          {"a.yaml", plainSecret, bySection, "db\n", "db\n  labels:\n    a: b\n# Note: c\n"},
