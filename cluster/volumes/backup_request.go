@@ -112,7 +112,7 @@ func HasRequiredBackup(r state.Reader, key state.Key, workload string) bool {
 	return exists && slices.ContainsFunc(backup.Status.BeforeUpdates, names)
 }
 
-// WithdrawRequiredBackup records that a workload's new image has been taken back, and so requires no backup of a claim.
+// WithdrawRequiredBackup records that a workload's new image has been reverted, and so requires no backup of a claim.
 func WithdrawRequiredBackup(tx *state.Txn, key state.Key, workload string) {
 	updateBackup(tx, key, func(s *object.BackupStatus) {
 		for i := range s.BeforeUpdates {

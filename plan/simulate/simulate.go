@@ -223,7 +223,7 @@ func (f *fork) reportEffects(ctx context.Context, desired []plan.Desired, commit
 	report.Notes = append(report.Notes, overlapNotes(before, after, report.Pods.Workloads, f.now)...)
 	report.Notes = append(report.Notes, dockerNetworkNotes(before, after)...)
 	report.Notes = append(report.Notes, uncheckedNotes(before, activated, report.Objects, f.now)...)
-	if !commit.Intent.RevertsActive { // the database has not followed the commit that is taken back
+	if !commit.Intent.RevertsActive { // the database has not followed the commit that is reverted
 		report.Notes = append(report.Notes, databaseNotes(before, activated, report.Objects)...)
 	}
 	return nil
