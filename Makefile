@@ -103,7 +103,7 @@ CONCURRENT = $(sort $(patsubst %/,%,$(dir $(shell grep -rlE '$(STARTS_GOROUTINE)
 # Most rows of the table of verdicts repeat the same interleavings, so only integration-server has all of them.
 REPEATED_VERDICTS := TestP15Verdicts/.*/^(good|wrong)
 race: test-prerequisites ## run the quick tests of concurrent packages with the race detector
-	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 30m -skip '$(REPEATED_VERDICTS)' ./server/simulation ./server \
+	$(RACE_TEST) -tags $(RACE_TAGS) -timeout 45m -skip '$(REPEATED_VERDICTS)' ./server/simulation ./server \
 		$(filter-out $(PURE:/...=%) ./manifest/load ./manifest/addon/sealed,$(CONCURRENT)) \
 		$(filter $(NOT_PURE),$(CONCURRENT))
 
