@@ -17,15 +17,19 @@ import (
 // directly here.
 const cgroupRoot = "/sys/fs/cgroup"
 
-// createCgroup creates the control group for a host's containers, with the CPU share of 64 ordinary processes. By
-// default the containers of all hosts would share one group with the CPU weight of a single process. They would then
-// take seconds to respond while other tests run.
-func createCgroup(host string) error {
+// hostWeight is how many ordinary processes weigh as much as a host's containers. By default the containers of all
+// hosts would share one group with the CPU weight of a single process. They would then take seconds to respond while
+// other tests run.
+const hostWeight = 64
+
+// setCgroupWeight gives the control group of a host's containers the CPU share of that many ordinary processes. It
+// creates the group if needed.
+func setCgroupWeight(host string, processes int) error {
 	share := filepath.Join(cgroupRoot, "cpu", host, "cpu.shares")
-	value := 64 * 1024
+	value := processes * 1024
 	if _, err := os.Stat(filepath.Join(cgroupRoot, "cgroup.controllers")); err == nil {
 		share = filepath.Join(cgroupRoot, host, "cpu.weight")
-		value = 64 * 100
+		value = processes * 100
 	}
 	if err := os.MkdirAll(filepath.Dir(share), 0o755); err != nil {
 		return fmt.Errorf("create a cgroup: %w", err)

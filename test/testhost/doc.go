@@ -19,7 +19,7 @@
 // Hosts run the current Docker Engine, which hack/current-engine.sh unpacks, with containerd's image store and Compose
 // 2. With MAINSTAY_TEST_ENGINE=installed, they run the machine's own programs.
 //
-// NewDisk creates a disk that can lose power. A Provider creates hosts for node pools.
+// NewDisk creates a disk that can lose power. KeepBusy loads all cores. A Provider creates hosts for node pools.
 //
 // Everything is removed when the test ends. If a test process was killed, the next test that creates a host finds the
 // leftovers by their names (mst0, mst1, …) and recorded owner, and removes them. If a required program is missing, the

@@ -35,7 +35,7 @@ func (h *Host) StartEngine(t testing.TB, flags ...string) {
 	if h.engine.dockerd != nil {
 		return
 	}
-	must(t, createCgroup(h.Name))
+	must(t, setCgroupWeight(h.Name, hostWeight))
 	dataRoot := filepath.Join(h.Dir, "data")
 	if i := slices.Index(flags, "--data-root"); i >= 0 {
 		dataRoot = flags[i+1]
