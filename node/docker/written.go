@@ -14,6 +14,10 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
+// maxScannedFiles bounds how long a volume delays a container's restart: about 2 s on an idle host. Unlike a time
+// limit, it gives the same result on a busy one.
+const maxScannedFiles = 500_000
+
 // HasWritten implements runtime.Engine.
 func (sp *statsProvider) HasWritten(
 	ctx context.Context, uid types.UID, id string, since time.Time, skipped []string,
@@ -36,7 +40,7 @@ func (sp *statsProvider) HasWritten(
 		if m.Type != mount.TypeBind {
 			return false, fmt.Errorf("only the engine mounts the volume at %s", m.Destination)
 		}
-		if changed, err := host.HasChangedSince(ctx, m.Source, since); changed || err != nil {
+		if changed, err := host.HasChangedSince(ctx, m.Source, since, maxScannedFiles); changed || err != nil {
 			return changed, err
 		}
 	}

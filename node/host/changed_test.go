@@ -25,10 +25,18 @@ func TestHasChangedSince(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := HasChangedSince(t.Context(), dir, before.Add(time.Minute))
+			got, err := HasChangedSince(t.Context(), dir, before.Add(time.Minute), 2)
 			if got != tc.want || err != nil {
 				t.Errorf("changed = %t, %v; want %t", got, err, tc.want)
 			}
 		})
+	}
+}
+
+func TestHasChangedSinceStopsAtItsLimit(t *testing.T) {
+	dir := fileTree(t, map[string]string{"a": "", "b": ""})
+	_, err := HasChangedSince(t.Context(), dir, time.Now().Add(time.Hour), 2)
+	if !errors.Is(err, errTooManyFiles) {
+		t.Errorf("error = %v", err)
 	}
 }

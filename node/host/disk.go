@@ -27,9 +27,13 @@ func DiskAt(path string) (runtime.Disk, error) {
 // statBlock is the unit in which stat counts the space that a file takes.
 const statBlock = 512
 
+// errTooManyFiles means that a scan has stopped at its limit.
+var errTooManyFiles = errors.New("too many files")
+
 // HasChangedSince reports whether a file at or below a path has been written, created or removed since a time. It
-// ignores changes of owner and mode, which entrypoints make on every start.
-func HasChangedSince(ctx context.Context, path string, since time.Time) (changed bool, err error) {
+// ignores changes of owner and mode, which entrypoints make on every start. It fails if the first maxFiles are
+// unchanged and there are more.
+func HasChangedSince(ctx context.Context, path string, since time.Time, maxFiles int) (changed bool, err error) {
 	root, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return false, err
@@ -37,6 +41,10 @@ func HasChangedSince(ctx context.Context, path string, since time.Time) (changed
 	err = filepath.WalkDir(root, func(_ string, entry fs.DirEntry, err error) error {
 		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
+		}
+		maxFiles--
+		if maxFiles < 0 {
+			return errTooManyFiles
 		}
 		info, err := entry.Info()
 		if err != nil {

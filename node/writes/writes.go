@@ -20,8 +20,9 @@ import (
 )
 
 const (
-	// writeCheckTimeout bounds how long a check delays a container's restart. Larger volumes count as written.
-	writeCheckTimeout = 2 * time.Second
+	// writeCheckTimeout bounds how long a hung mount or engine delays a container's restart. The volume then counts as
+	// written, which prevents a rollback. So it is long enough for a busy host. The runtime limits the number of files.
+	writeCheckTimeout = time.Minute
 	// writeCheckAge is how long after its start a Pod is checked. By then, its commit has a verdict.
 	writeCheckAge = time.Hour
 )

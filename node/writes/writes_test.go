@@ -3,6 +3,7 @@ package writes
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -48,4 +49,26 @@ func TestP18SlowStartDoesNotCountAsAWrite(t *testing.T) {
 	if got := status.Conditions; len(got) != 1 || got[0].Status != corev1.ConditionFalse {
 		t.Errorf("conditions = %v, want one that is False", got)
 	}
+}
+
+// slowEngine takes that long to find that nothing was written.
+type slowEngine time.Duration
+
+func (e slowEngine) HasWritten(ctx context.Context, _ types.UID, _ string, _ time.Time, _ []string) (bool, error) {
+	select {
+	case <-time.After(time.Duration(e)):
+	case <-ctx.Done():
+	}
+	return false, ctx.Err()
+}
+
+func TestBusyHostDoesNotCountAsAWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for delay, want := range map[time.Duration]bool{20 * time.Second: false, time.Hour: true} {
+			watcher := &writeWatcher{rt: slowEngine(delay)}
+			if got := watcher.check(t.Context(), "uid", "id", nil); got != want {
+				t.Errorf("after %s, written = %t", delay, got)
+			}
+		}
+	})
 }

@@ -75,7 +75,7 @@ func findCluster(ctx context.Context, host, label string) (string, error) {
 		return "", err
 	}
 	defer cli.Close()
-	ctx, endCall := BeginCall(ctx, ShortTimeout, "list containers")
+	ctx, endCall := BeginCall(ctx, ReadTimeout, "list containers")
 	options := container.ListOptions{All: true, Filters: filters.NewArgs(filters.Arg("label", label))}
 	containers, err := cli.ContainerList(ctx, options)
 	if err := endCall(err); err != nil || len(containers) == 0 {
