@@ -13,12 +13,9 @@ import (
 // Self is the path of this running binary. It stays valid even after an upgrade has replaced the binary's file.
 const Self = "/proc/self/exe"
 
-// niceness gives other processes on the machine priority over a child.
-const niceness = 10
-
 func (l Limits) apply() error {
-	// These two calls only benefit other processes, and some containers forbid them, so errors are ignored.
-	_ = unix.Setpriority(unix.PRIO_PGRP, 0, niceness) // PRIO_PROCESS would affect only one thread
+	// The score only benefits other processes, and some containers forbid it, so errors are ignored. The CPU priority
+	// stays as it is, because a commit waits for the child.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
 	mapped, err := addressSpace()
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/node/docker/engine"
+	"github.com/mainstay-cluster/mainstay/node/host"
 )
 
 const (
@@ -23,6 +24,7 @@ const (
 func limitsUpdate(r corev1.ResourceRequirements, labels map[string]string) container.UpdateConfig {
 	out := engine.DockerResources(r)
 	limitOptionsOf(labels).apply(&out)
+	out.CPUShares = cmp.Or(out.CPUShares, engine.EngineShares)
 	out.PidsLimit = ptr.To(pidsLimitOf(labels))
 	if out.CPUQuota == 0 {
 		out.CPUQuota = -1
@@ -79,6 +81,9 @@ func (cm *containerManager) restoreLimits(ctx context.Context, id string, c *cor
 	if before.HostConfig.Memory == 0 && update.Memory == unlimited { // programs size their caches by a limit
 		update.Memory, update.MemorySwap = 0, 0
 	}
+	if before.HostConfig.CPUShares == 0 && update.CPUShares == engine.EngineShares {
+		update.CPUShares = 0 // with cgroup v2, the default is not always equal to 1024 shares
+	}
 	if _, err := cm.engine.API().ContainerUpdate(updateCtx, id, update); err != nil {
 		return engine.IgnoreNotFound(engine.CauseOr(updateCtx, err))
 	}
@@ -90,4 +95,23 @@ func (cm *containerManager) restoreLimits(ctx context.Context, id string, c *cor
 		return errors.New("the engine accepted the update but reports different limits")
 	}
 	return nil
+}
+
+// raiseSandboxWeight gives a sandbox of an earlier release the default CPU weight. With 2 shares, it would take minutes
+// to stop or to start again on a busy host.
+func (pl *podLister) raiseSandboxWeight(ctx context.Context, c *container.InspectResponse) {
+	if c.HostConfig == nil || c.HostConfig.CPUShares == 0 {
+		return
+	}
+	var err error
+	if c.HostConfig.CPUShares < engine.EngineShares {
+		ctx, cancel := engine.WithTimeout(ctx, engine.ChangeTimeout, "update container "+c.ID)
+		defer cancel()
+		update := container.UpdateConfig{Resources: container.Resources{CPUShares: engine.EngineShares}}
+		_, err = pl.engine.API().ContainerUpdate(ctx, c.ID, update)
+	}
+	group := host.FindCgroup(pl.root, c.ID, c.State.Pid)
+	if err := errors.Join(engine.IgnoreNotFound(err), host.SetCPUWeight(group, engine.EngineShares)); err != nil {
+		pl.engine.Log.Warn("cannot raise the CPU weight of a sandbox", "container", c.Name, "err", err)
+	}
 }

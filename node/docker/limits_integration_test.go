@@ -4,7 +4,10 @@ package docker
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -111,5 +114,53 @@ func TestP18EarlierContainerGetsDockersWeightAndScore(t *testing.T) {
 	_, score, err := f.Exec(t.Context(), id, []string{"cat", "/proc/1/oom_score_adj"})
 	if err != nil || string(score) != "0\n" {
 		t.Errorf("OOM score = %q, %v", score, err)
+	}
+}
+
+// cpuWeight returns the weight that the kernel gives a running container.
+func (f *fixture) cpuWeight(t *testing.T, id string) string {
+	t.Helper()
+	f.engine.Cache.Invalidate(id)
+	_, err := f.Pods(t.Context()) // corrects weights
+	check(t, err)
+	weight, err := os.ReadFile(filepath.Join("/sys/fs/cgroup/cpu", f.host.Name, id, "cpu.shares"))
+	if err != nil {
+		weight, err = os.ReadFile(filepath.Join("/sys/fs/cgroup", f.host.Name, id, "cpu.weight"))
+	}
+	check(t, err)
+	return strings.TrimSpace(string(weight))
+}
+
+func isDefaultWeight(weight string) bool { return weight == "1024" || weight == "100" }
+
+func TestSandboxAndSmallRequestHaveDockersWeight(t *testing.T) {
+	f := sharedFixture(t)
+	p := pod("modest", "sleep", "600")
+	p.Spec.Containers[0].Resources.Requests = resourceList("20m", "")
+	c := f.run(t, p)
+	s, err := f.EnsureSandbox(t.Context(), p)
+	check(t, err)
+	for name, id := range map[string]string{"sandbox": s.ID, "container": c.ID} {
+		inspected, err := f.engine.Inspect(t.Context(), id)
+		check(t, err)
+		if weight := f.cpuWeight(t, id); inspected.HostConfig.CPUShares != 0 || !isDefaultWeight(weight) {
+			t.Errorf("the %s has %d shares, and the weight %s", name, inspected.HostConfig.CPUShares, weight)
+		}
+	}
+}
+
+func TestP17EarlierSandboxGetsDockersWeightWithoutARestart(t *testing.T) {
+	f := newFixture(t) // on the shared one, another test's list would race with the update
+	p := pod("earlier-sandbox", "sleep", "600")
+	f.run(t, p)
+	before, err := f.EnsureSandbox(t.Context(), p)
+	check(t, err)
+	f.update(t, before.ID, map[string]any{"CpuShares": 2})
+	if weight := f.cpuWeight(t, before.ID); !isDefaultWeight(weight) {
+		t.Errorf("the weight is %s", weight)
+	}
+	after, err := f.EnsureSandbox(t.Context(), p)
+	if err != nil || after.PID != before.PID {
+		t.Errorf("the sandbox is %+v, %v; was %+v", after, err, before)
 	}
 }

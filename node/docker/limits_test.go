@@ -27,9 +27,10 @@ func TestDockerResources(t *testing.T) {
 		requests, limits corev1.ResourceList
 		want             container.Resources
 	}{
-		"none": {want: container.Resources{CPUShares: 1024, CPUPeriod: 100_000}},
-		"request": {requests: resourceList("250m", "1Gi"), want: container.Resources{
-			CPUShares: 256,
+		"none":          {want: container.Resources{CPUPeriod: 100_000}},
+		"small request": {requests: resourceList("20m", "1Gi"), want: container.Resources{CPUPeriod: 100_000}},
+		"large request": {requests: resourceList("2", ""), want: container.Resources{
+			CPUShares: 2048,
 			CPUPeriod: 100_000,
 		}},
 		"limit": {limits: resourceList("1500m", "64Mi"), want: container.Resources{
@@ -40,21 +41,18 @@ func TestDockerResources(t *testing.T) {
 			MemorySwap: 64 << 20,
 		}},
 		"both": {requests: resourceList("100m", ""), limits: resourceList("2", ""), want: container.Resources{
-			CPUShares: 102,
 			CPUPeriod: 100_000,
 			CPUQuota:  200_000,
 		}},
 		"zero request": {requests: resourceList("0", ""), limits: resourceList("2", ""), want: container.Resources{
-			CPUShares: 1024,
 			CPUPeriod: 100_000,
 			CPUQuota:  200_000,
 		}},
 		"tiny": {requests: resourceList("1m", ""), limits: resourceList("1m", ""), want: container.Resources{
-			CPUShares: 2,
 			CPUPeriod: 100_000,
 			CPUQuota:  1000,
 		}},
-		"zero": {limits: resourceList("0", "0"), want: container.Resources{CPUShares: 1024, CPUPeriod: 100_000}},
+		"zero": {limits: resourceList("0", "0"), want: container.Resources{CPUPeriod: 100_000}},
 		"more than the maximum": {requests: resourceList("1000", ""), want: container.Resources{
 			CPUShares: 262144,
 			CPUPeriod: 100_000,

@@ -3,6 +3,7 @@ package docker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 	"time"
@@ -226,6 +227,9 @@ func (pl *podLister) inspectCached(
 		pl.applyCgroupLimits(&inspected, p, spec)
 		pl.lowerOOMScore(&inspected, p, spec)
 	}
+	if id.Container == engine.SandboxName {
+		pl.raiseSandboxWeight(ctx, &inspected)
+	}
 	config := inspected.Config
 	if d.Message != "" && config != nil && programExpanded(spec, config.Entrypoint, config.Cmd) {
 		d.Message = redactProgram(d.Message)
@@ -285,10 +289,16 @@ func (pl *podLister) applyCgroupLimits(c *container.InspectResponse, p *corev1.P
 		return
 	}
 	kill := host.KillContainer
-	if options, _ := dockeropts.ContainerOptionsOf(p.Annotations, spec.Name); options.Plain {
+	options, _ := dockeropts.ContainerOptionsOf(p.Annotations, spec.Name)
+	if options.Plain {
 		kill = host.KillProcess
 	}
-	if err := host.ApplyCgroupLimits(pl.root, host.FindCgroup(pl.root, c.ID, c.State.Pid), spec, kill); err != nil {
+	group := host.FindCgroup(pl.root, c.ID, c.State.Pid)
+	err := host.ApplyCgroupLimits(pl.root, group, spec, kill)
+	if options.CPUShares == 0 { // declared shares mean what they do under Docker
+		err = errors.Join(err, host.SetCPUWeight(group, c.HostConfig.CPUShares))
+	}
+	if err != nil {
 		pl.engine.Log.Warn("cannot set some limits of a container", "container", c.Name, "err", err)
 	}
 }

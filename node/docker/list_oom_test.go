@@ -16,6 +16,7 @@ func TestP18OOMKillEndsOnlyOneProcessOfAPlainContainer(t *testing.T) {
 		check(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 	running := &container.ContainerJSONBase{ID: "abc", State: &container.State{Running: true, Pid: 7}}
+	running.HostConfig = &container.HostConfig{}
 	for plain, want := range map[string]string{"true": "0", "false": "1"} {
 		p := pod("db")
 		p.Annotations = map[string]string{"main.docker.mainstay.dev/plain": plain}

@@ -30,10 +30,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/volume"
 )
 
-const (
-	sandboxShares = 2
-	hostMode      = "host"
-)
+const hostMode = "host"
 
 // sandboxManager creates, replaces and removes the sandboxes of Pods.
 type sandboxManager struct {
@@ -229,6 +226,7 @@ func (sm *sandboxManager) replaceSandbox(
 		return nil, err
 	}
 	if canRestartSandbox(p, old) {
+		sm.lister.raiseSandboxWeight(ctx, old)
 		restarted, err := sm.restartSandbox(ctx, old.ID)
 		if restarted != nil || err != nil {
 			return restarted, err
@@ -314,7 +312,7 @@ func (sm *sandboxManager) sandboxConfig(p *corev1.Pod) (*container.Config, *cont
 		// The program is our own and makes only a few system calls. Setting up a seccomp filter for it would
 		// take a tenth of the time of a start.
 		SecurityOpt: []string{"no-new-privileges", "seccomp=unconfined"},
-		Resources:   container.Resources{CPUShares: sandboxShares, CgroupParent: sm.defaults.cgroupParent()},
+		Resources:   container.Resources{CgroupParent: sm.defaults.cgroupParent()},
 		OomScoreAdj: sm.defaults.oom.Clamp(host.SandboxOOMScore),
 	}
 	if p.Spec.HostNetwork {

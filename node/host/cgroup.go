@@ -73,6 +73,20 @@ func ApplyCgroupLimits(root string, group Cgroup, spec *corev1.Container, kill O
 	return errors.Join(errs...)
 }
 
+// SetCPUWeight gives a container a weight of cgroup v2 in proportion to its shares. Left to itself, runc before 1.3.2
+// ranks anything up to 2,597 shares below a container that has none. It does nothing for 0, or with cgroup v1.
+func SetCPUWeight(group Cgroup, shares int64) error {
+	const (
+		defaultShares = 1024
+		defaultWeight = 100
+		maxWeight     = 10_000
+	)
+	if shares == 0 {
+		return nil
+	}
+	return writeCgroupFile(group.unified, "cpu.weight", min(maxWeight, max(1, shares*defaultWeight/defaultShares)))
+}
+
 // writeCgroupFile writes a value to a file of a cgroup, unless the file already holds that value. It does nothing if
 // the file does not exist, because the kernel lacks the feature or the container has exited.
 func writeCgroupFile(dir, name string, value int64) error {

@@ -79,3 +79,15 @@ func TestMemoryLimitBelowUsageIsRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestCPUWeightIsProportionalToShares(t *testing.T) {
+	const converted = "39\n" // by runc 1.2, from 1024 shares
+	for shares, want := range map[int64]string{0: converted, 2: "1", 1024: "100", 1536: "150", 262144: "10000"} {
+		file := filepath.Join(cgroupRoot, "docker-abc.scope", "cpu.weight")
+		root := fileTree(t, map[string]string{"proc/7/cgroup": "0::/docker-abc.scope\n", file: converted})
+		check(t, SetCPUWeight(FindCgroup(root, "abc", 7), shares))
+		if got, err := os.ReadFile(filepath.Join(root, file)); string(got) != want {
+			t.Errorf("weight for %d shares = %q, %v; want %q", shares, got, err, want)
+		}
+	}
+}

@@ -11,7 +11,7 @@ import (
 
 const (
 	// PodSlice is the systemd slice of all Pods. Without this slice, the engine puts containers into system.slice.
-	// There, each service has the same CPU weight as a container that requests more than two cores.
+	// There, many busy containers would leave the engine and the agent little CPU time.
 	PodSlice     = "mainstay.slice"
 	runtimeUnits = "run/systemd/system"
 	// sliceWeight is systemd's default. So under full load, the host's services get as much CPU time as the Pods.

@@ -12,7 +12,6 @@ import (
 const (
 	// These translate cores into the kernel's shares and quotas, as Kubernetes does.
 	sharesPerCPU = 1024
-	minShares    = 2
 	maxShares    = 262144
 	milli        = 1000
 	quotaPeriod  = 100_000 // µs
@@ -26,13 +25,13 @@ const (
 // DockerResources translates requests and limits. Without a request, the limit is used in its place. The CPU period is
 // always set, because the engine then rejects `docker update --cpus`. No later update could undo that command.
 func DockerResources(r corev1.ResourceRequirements) container.Resources {
-	out := container.Resources{CPUShares: EngineShares, CPUPeriod: quotaPeriod}
+	out := container.Resources{CPUPeriod: quotaPeriod}
 	if cpu, ok := r.Limits[corev1.ResourceCPU]; ok && !cpu.IsZero() { // as in Kubernetes, zero is no limit
 		out.CPUQuota = max(minQuota, cpu.MilliValue()*quotaPeriod/milli)
-		out.CPUShares = CPUShares(cpu.MilliValue())
+		out.CPUShares = cpuShares(cpu.MilliValue())
 	}
 	if cpu, ok := r.Requests[corev1.ResourceCPU]; ok {
-		out.CPUShares = CPUShares(cpu.MilliValue())
+		out.CPUShares = cpuShares(cpu.MilliValue())
 	}
 	if memory, ok := r.Limits[corev1.ResourceMemory]; ok {
 		out.Memory = memory.Value()
@@ -56,11 +55,12 @@ func SizeSuffix(r corev1.ResourceRequirements) string {
 	return ResizedMark + strings.Join(parts, "_")
 }
 
-// CPUShares returns the weight for a request. Kubernetes gives the lowest weight to a container without one, which
-// would starve it beside any busy neighbor.
-func CPUShares(milliCPU int64) int64 {
-	if milliCPU == 0 {
-		return EngineShares
+// cpuShares returns the shares for a request, or 0 for the engine's default. Containers compete directly with all
+// others on the host, so a lower weight would starve them. The default stays unset: with cgroup v2, runc before 1.3.2
+// converts 1024 shares to a weight of 39 instead of 100.
+func cpuShares(milliCPU int64) int64 {
+	if milliCPU <= milli {
+		return 0
 	}
-	return min(maxShares, max(minShares, milliCPU*sharesPerCPU/milli))
+	return min(maxShares, milliCPU*sharesPerCPU/milli)
 }
