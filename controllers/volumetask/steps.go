@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -158,7 +159,7 @@ func (p *pass) complete(g *group) {
 		if old != nil && task.Spec.Type == object.TaskRestore && task.Status.Snapshot == nil {
 			eventType, reason = corev1.EventTypeWarning, reasonDataLost
 		}
-		p.emit(claim, eventType, reason, describeResult(task, old, volume))
+		p.emit(claim, eventType, reason, p.describeResult(task, old, volume))
 	}
 }
 
@@ -170,12 +171,14 @@ func (p *pass) isFinished(task *object.VolumeTask) bool {
 		p.isReady(task.Spec.Node) && len(p.users(task)) == 0
 }
 
-func describeResult(task *object.VolumeTask, old, volume *corev1.PersistentVolume) string {
+func (p *pass) describeResult(task *object.VolumeTask, old, volume *corev1.PersistentVolume) string {
 	var content string
 	switch snapshot := task.Status.Snapshot; {
 	case task.Spec.Type == object.TaskRebind:
 	case task.Spec.Type != object.TaskRestore:
 		content = ", a copy of " + task.Spec.Volume
+	case snapshot == nil && old == nil && p.mayAdopt(task, volume):
+		content = ", which takes over the data that Docker has for it, if there is any"
 	case snapshot == nil:
 		content = ", which is empty because there is no backup"
 	default:
@@ -191,4 +194,12 @@ func describeResult(task *object.VolumeTask, old, volume *corev1.PersistentVolum
 		message += ". Volume " + old.Name + " is released"
 	}
 	return message
+}
+
+// mayAdopt reports whether the node fills a new volume from Compose's. Only the node knows whether that exists.
+func (p *pass) mayAdopt(task *object.VolumeTask, volume *corev1.PersistentVolume) bool {
+	project, exists := state.Get[*corev1.Namespace](p.tx, state.Key{Name: task.Namespace})
+	adoptsAll := exists && project.Annotations[dockeropts.AdoptAnnotation] == "true"
+	isChosen := volume.Annotations[object.RestoredByAnnotation] != ""
+	return !isChosen && (adoptsAll || tables.DockerVolumeOf(p.tx, volumes.ClaimOfTask(task)).External)
 }

@@ -228,6 +228,28 @@ func TestSealedVolumeIsUsedOnlyIfNothingIsNewer(t *testing.T) {
 	}
 }
 
+func TestAdoptedVolumeIsNotCalledEmpty(t *testing.T) {
+	const adopted = "which takes over the data that Docker has"
+	for name, tc := range map[string]struct{ annotation, value, want string }{
+		"a new volume": {dockeropts.AdoptAnnotation, "false", "which is empty because there is no backup"},
+		"adopt":        {dockeropts.AdoptAnnotation, "true", adopted},
+		"external":     {dockeropts.DockerVolumesAnnotation, `{"files": {"name": "a", "external": true}}`, adopted},
+	} {
+		t.Run(name, func(t *testing.T) {
+			project := &corev1.Namespace{}
+			project.Name, project.Annotations = "shop", map[string]string{tc.annotation: tc.value}
+			w := newWorld(t, project)
+			w.backups = &object.BackupsSpec{}
+			w.rebuild()
+			w.join(w.machines...)
+			w.declare(testClaim("files"), testDeployment("a", "files"))
+			w.start(restore("files", ""))
+			w.settle()
+			w.wantEvent(tc.want)
+		})
+	}
+}
+
 func TestBackupStopsPodsOnlyAsLongAsItMayNeed(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fault     func(*machine)
