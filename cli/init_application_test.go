@@ -85,7 +85,7 @@ volumes: {data: {}, media: {%s}}
 		return summary
 	}
 	wantParts(t, summaryOf("", ""),
-		"An update of web stops the old container first, because it writes to a volume (media).", overlap.SharedLine,
+		"service web stops first because it writes to volume media", overlap.SharedLine,
 		"Give web a healthcheck", overlap.HealthcheckLine(8000))
 
 	summary := summaryOf(overlap.HealthcheckLine(8000), overlap.SharedLine)

@@ -171,7 +171,8 @@ func (in *initializer) steps() (steps []string) {
 	}
 	steps = append(steps, in.envFileSteps()...)
 	if in.sort == Compose {
-		steps = slices.Concat(steps, in.problemSteps(), in.projectSteps(), overlapSteps(in.set.Survey.Objects))
+		steps = slices.Concat(steps, in.problemSteps(), in.projectSteps())
+		steps = append(steps, overlapSteps(in.set.Survey.Objects, in.set.Notes)...)
 	}
 	steps = slices.Concat(steps, in.guardSteps(), in.databaseSteps(), in.decisions)
 	if _, err := os.Stat(filepath.Join(in.dir, "kustomization.yaml")); err != nil && in.sort == Flux {

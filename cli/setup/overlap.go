@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -13,34 +14,31 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/manifest/decode"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/convert"
 )
 
-// overlapSteps proposes what lets the old container of a service stay until the new one works. It covers only services
-// that are built, because those change with each push.
-func overlapSteps(objects []decode.Located) (steps []string) {
-	var stopFirst, volumes, unchecked []string
+// overlapSteps proposes what lets the old container of a service stay until the new one works. It proposes healthchecks
+// only for services that are built, because those change with each push.
+func overlapSteps(objects []decode.Located, notes []object.Problem) (steps []string) {
+	var stopFirst, unchecked []string
+	for _, note := range notes {
+		if service, ok := strings.CutPrefix(note.Subject, convert.StopsFirstPrefix); ok {
+			stopFirst = append(stopFirst, service)
+			steps = append(steps, note.Text())
+		}
+	}
 	var port int32
-	claims := claimsByName(objects)
 	for _, o := range objects {
 		d, ok := o.Object.(*appsv1.Deployment)
-		if !ok || !overlap.IsPreferred(d) || !isBuilt(d, objects) {
+		if !ok || !isBuilt(d, objects) {
 			continue
 		}
 		service := d.Labels[object.ComposeServiceLabel]
-		lookUp := func(name string) *corev1.PersistentVolumeClaim { return claims[d.Namespace+"/"+name] }
-		for _, claim := range overlap.VolumesToShare(d, lookUp) {
-			stopFirst = append(stopFirst, service)
-			volumes = append(volumes, claim.Labels[dockeropts.ComposeVolumeLabel])
-		}
-		if lacksHealthcheck(d) {
+		couldOverlap := overlap.IsPreferred(d) || slices.Contains(stopFirst, service)
+		if couldOverlap && lacksHealthcheck(d) {
 			unchecked = append(unchecked, service)
 			port = cmp.Or(port, firstPort(d))
 		}
-	}
-	if len(volumes) > 0 {
-		const text = "An update of %s stops the old container first, because it writes to a volume (%s). If that has " +
-			"only ordinary files, such as uploads, and no database, add this to it under volumes:\n%s"
-		steps = append(steps, fmt.Sprintf(text, listNames(stopFirst), listNames(volumes), overlap.SharedLine))
 	}
 	if len(unchecked) > 0 {
 		steps = append(steps, healthcheckStep(unchecked, port))
@@ -63,17 +61,6 @@ func isBuilt(d *appsv1.Deployment, objects []decode.Located) bool {
 		build, ok := o.Object.(*object.ImageBuild)
 		return ok && build.Namespace == d.Namespace && build.Name == d.Name
 	})
-}
-
-// claimsByName returns the claims by NAMESPACE/NAME.
-func claimsByName(objects []decode.Located) map[string]*corev1.PersistentVolumeClaim {
-	claims := map[string]*corev1.PersistentVolumeClaim{}
-	for _, o := range objects {
-		if claim, ok := o.Object.(*corev1.PersistentVolumeClaim); ok {
-			claims[claim.Namespace+"/"+claim.Name] = claim
-		}
-	}
-	return claims
 }
 
 // lacksHealthcheck is false for a service that has disabled it.

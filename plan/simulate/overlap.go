@@ -3,18 +3,19 @@ package simulate
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/health"
+	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
-	"github.com/mainstay-cluster/mainstay/internal/object/provision"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/plan/effect"
 	"github.com/mainstay-cluster/mainstay/state"
@@ -53,23 +54,18 @@ func withoutRepeats(notes []object.Problem) (unique []object.Problem) {
 	return unique
 }
 
-// sharingNotes returns a note for each volume that is all that makes a Deployment stop first.
+// sharingNotes returns the reasons for stopping first that only a node can find. The loader notes all others.
 func sharingNotes(r state.Reader, d *appsv1.Deployment) (notes []object.Problem) {
-	lookUp := func(name string) *corev1.PersistentVolumeClaim {
-		claim, _ := state.Get[*corev1.PersistentVolumeClaim](r, state.Key{Namespace: d.Namespace, Name: name})
-		return claim
-	}
 	name := wording.Name(d).Short()
-	for _, claim := range overlap.VolumesToShare(d, lookUp) {
-		const format = "%s stops first because it writes to %s: " +
-			"if that has only ordinary files, and no database, give it %s"
-		notes = append(notes, noteAt(r, claim, format, name, wording.Name(claim).Short(), overlap.SharedLine))
-	}
-	for _, claimName := range provision.Claims(&corev1.Pod{Spec: d.Spec.Template.Spec}) {
-		if claim := lookUp(claimName); claim != nil && claim.Annotations[overlap.DatabaseAnnotation] != "" {
+	for _, claim := range volumes.ExclusiveClaims(r, d.Namespace, &d.Spec.Template.Spec) {
+		switch database := claim.Annotations[overlap.DatabaseAnnotation]; {
+		case database != "":
 			const format = "%s stops first although %s is declared shared, because %s: remove that setting"
-			database := claim.Annotations[overlap.DatabaseAnnotation]
 			notes = append(notes, noteAt(r, claim, format, name, wording.Name(claim).Short(), database))
+		case strings.HasSuffix(claim.Name, composeview.ImageClaimSuffix) && overlap.IsPreferred(d):
+			const format = "%s stops first because its image has a VOLUME: " +
+				"if that has only ordinary files, and no database, keep them on a named volume with %s"
+			notes = append(notes, noteAt(r, d, format, name, overlap.SharedLine))
 		}
 	}
 	return notes

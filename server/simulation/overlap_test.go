@@ -379,13 +379,23 @@ func TestPlanProposesSharedVolumeAndHealthcheck(t *testing.T) {
 	const volume = "volumes: [data:/data]"
 	runReleases(t, routedProject("v1", volume), func(t *testing.T, c *projectCluster) {
 		c.wantInPlan(routedProject("v2", volume),
-			"shop/compose.yaml:1: note: service web stops first because it writes to volume data", overlap.SharedLine,
+			"shop/compose.yaml:8:15: note: services.web.volumes[0]: service web stops first",
+			"because it writes to volume data", overlap.SharedLine,
 			"service web has no healthcheck", overlap.HealthcheckLine(80))
 
 		advised := routedProject("v2", "volumes: [uploads:/data]\n    healthcheck: {test: [CMD, 'true']}")
 		if plan := c.plan(advised); strings.Contains(plan, "stops first") || strings.Contains(plan, "no healthcheck") {
 			t.Errorf("the plan still has advice:\n%s", plan)
 		}
+	})
+}
+
+func TestPlanNamesEveryReasonForStoppingFirst(t *testing.T) {
+	runReleases(t, routedProject("v1 has-volume", ""), func(t *testing.T, c *projectCluster) {
+		c.wantInPlan(routedProject("v2 has-volume", ""), "service web stops first because its image has a VOLUME")
+		c.wantInPlan(routedProject("v2", "ports: ['3000:80']\n    volumes: [data:/data]"),
+			"compose.yaml:8:5: note: services.web.ports: service web stops first because it publishes a port",
+			"compose.yaml:9:15: note: services.web.volumes[0]: service web stops first because it writes to volume")
 	})
 }
 

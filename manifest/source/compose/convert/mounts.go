@@ -45,6 +45,8 @@ type mount struct {
 	files    *fileSet // what the volume projects, or nil
 	isData   bool     // it is a host path with data
 	isShared bool     // it is a volume with x-mainstay.shared
+	// ownVolume is the key in volumes of a claim that this project could declare shared, or "".
+	ownVolume string
 	// relative is the path in the repository that the service asks for, or "".
 	relative string
 	folder   *dockeropts.Folder // set for a relative path with data

@@ -59,7 +59,8 @@ func (m *mounter) addNamedClaim(key project.Key, name string, v types.VolumeConf
 	claim.Labels[dockeropts.ComposeVolumeLabel] = labelValue(key[1])
 	settings := claimSettings{m.report, m.all, claim, o.Origins}
 	settings.apply(key.Child(project.ExtensionKey), v.Extensions[project.ExtensionKey])
-	return &mount{volume: claimVolume(name, name), isShared: claim.Annotations[object.SharedAnnotation] == "true"}
+	isShared := claim.Annotations[object.SharedAnnotation] == "true"
+	return &mount{volume: claimVolume(name, name), isShared: isShared, ownVolume: key[1]}
 }
 
 // addClaim adds a claim that behaves like a Docker volume.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 
@@ -25,52 +24,47 @@ func (s *service) updateConfig() types.UpdateConfig {
 
 // strategy returns how a Deployment is updated.
 func (b workloadBuilder) strategy() appsv1.DeploymentStrategy {
-	surge, unavailable := b.updateLimits()
-	if surge.IntValue() == 0 && unavailable.IntValue() >= b.owner.GetScale() {
+	if b.stopsAllFirst() {
 		return appsv1.DeploymentStrategy{Type: appsv1.RecreateDeploymentStrategyType}
 	}
+	surge, unavailable := b.updateLimits()
 	return appsv1.DeploymentStrategy{
 		Type:          appsv1.RollingUpdateDeploymentStrategyType,
 		RollingUpdate: &appsv1.RollingUpdateDeployment{MaxSurge: &surge, MaxUnavailable: &unavailable},
 	}
 }
 
+// stopsAllFirst reports whether an update leaves a service without a container for a while.
+func (p *pod) stopsAllFirst() bool {
+	surge, unavailable := p.updateLimits()
+	return surge.IntValue() == 0 && unavailable.IntValue() >= p.owner.GetScale()
+}
+
 // updateLimits returns how many Pods an update may add, and how many it may stop first.
-func (b workloadBuilder) updateLimits() (surge, unavailable intstr.IntOrString) {
-	step := intstr.FromInt32(int32(min(ptr.Deref(b.owner.updateConfig().Parallelism, 1), math.MaxInt16)))
+func (p *pod) updateLimits() (surge, unavailable intstr.IntOrString) {
+	step := intstr.FromInt32(int32(min(ptr.Deref(p.owner.updateConfig().Parallelism, 1), math.MaxInt16)))
 	if step.IntValue() == 0 { // all at once
 		step = intstr.FromInt32(math.MaxInt16)
 	}
-	if b.startsFirst() {
+	if p.startsFirst() {
 		return step, unavailable
 	}
 	return surge, step
 }
 
-// startsFirst reports whether old and new overlap. It notes why start-first has no effect.
-func (b workloadBuilder) startsFirst() bool {
-	if b.owner.updateConfig().Order != startFirst {
-		return b.prefersOverlap() && !b.writesUnsharedClaim
-	}
-	key := b.owner.key.Child("deploy", "update_config", "order")
-	switch {
-	case b.needsNodeAlone():
-		b.note(object.CodeNoEffect, key,
-			"start-first has no effect, because the old and the new container cannot share a published port or a node")
-	case b.isSingleWriter():
-		b.note(object.CodeNoEffect, key, "start-first has no effect, because two containers must not write to the "+
-			"same data: if it is only ordinary files, keep them on a named volume with x-mainstay: {shared: true}")
-	default:
-		return true
-	}
-	return false
+// startsFirst reports whether old and new overlap.
+func (p *pod) startsFirst() bool { return p.wantsOverlap() && len(p.obstacles()) == 0 }
+
+// wantsOverlap reports whether a Pod overlaps unless it has an obstacle.
+func (p *pod) wantsOverlap() bool {
+	order := p.owner.updateConfig().Order
+	return order == startFirst || order == "" && slices.ContainsFunc(p.services, (*service).servesRequests)
 }
 
 // prefersOverlap reports whether a Pod overlaps by default, if its claims allow that.
 func (p *pod) prefersOverlap() bool {
-	hasOrder := p.owner.updateConfig().Order != ""
-	hasObstacle := p.needsNodeAlone() || p.writesElsewhere || slices.ContainsFunc(p.services, (*service).usesDevices)
-	return !hasOrder && !hasObstacle && slices.ContainsFunc(p.services, (*service).servesRequests)
+	isFinal := func(o obstacle) bool { return !o.isClaim }
+	return p.owner.updateConfig().Order == "" && p.wantsOverlap() && !slices.ContainsFunc(p.obstacles(), isFinal)
 }
 
 // servesRequests reports whether a service has a route, or is built and needed by another service. An image from a
@@ -79,48 +73,22 @@ func (s *service) servesRequests() bool {
 	return s.hasRoute || s.isBuilt() && s.hasDependents && !s.mustComplete
 }
 
-// usesDevices reports whether a service has a device, which the old container may not share.
-func (s *service) usesDevices() bool { return len(s.options.Devices)+len(s.options.DeviceRequests) > 0 }
-
-// needsNodeAlone reports whether two such Pods cannot run on one node.
-func (p *pod) needsNodeAlone() bool {
-	return p.usesHostPorts() || p.owner.deploy().Placement.MaxReplicas == 1
-}
-
-// usesHostPorts reports whether a Pod has a port of its node.
-func (p *pod) usesHostPorts() bool {
-	isPublished := func(port corev1.ContainerPort) bool { return port.HostPort != 0 }
-	return p.template.Spec.HostNetwork || slices.ContainsFunc(p.services, func(s *service) bool {
-		return slices.ContainsFunc(s.container.Ports, isPublished)
-	})
-}
-
 // isSingleWriter reports whether a Pod may be a database, whose files a second Pod would corrupt. Only a node knows
 // whether its image has a VOLUME, so the Deployment's controller checks that.
-func (p *pod) isSingleWriter() bool {
-	return p.owner.GetScale() == 1 && (p.writesUnsharedClaim || p.writesElsewhere)
-}
-
-// recordWrites records whether a mount lets a Pod change data that outlives it.
-func (p *pod) recordWrites(mounted mount) {
-	isNetworkShare := mounted.options.Share != nil && mounted.options.Share.Type != "tmpfs"
-	switch {
-	case mounted.readOnly:
-	case mounted.isData || isNetworkShare:
-		p.writesElsewhere = true
-	case mounted.volume.PersistentVolumeClaim != nil && !mounted.isShared:
-		p.writesUnsharedClaim = true
-	}
-}
+func (p *pod) isSingleWriter() bool { return p.owner.GetScale() == 1 && len(p.writes) > 0 }
 
 // databaseDirectories are where well-known images keep their data.
 var databaseDirectories = []string{"/var/lib/postgresql", "/var/lib/mysql", "/data/db"}
 
+func isDatabaseDirectory(target string) bool {
+	isBelow := func(dir string) bool { return strings.HasPrefix(target+"/", dir+"/") }
+	return slices.ContainsFunc(databaseDirectories, isBelow)
+}
+
 // noteSharedDatabase warns of a shared volume that looks like a database's. A node sees that only when a container
 // starts, which a running database may not do for months.
 func (r *report) noteSharedDatabase(mounted mount) {
-	isBelow := func(dir string) bool { return strings.HasPrefix(mounted.target+"/", dir+"/") }
-	if mounted.isShared && slices.ContainsFunc(databaseDirectories, isBelow) {
+	if mounted.isShared && isDatabaseDirectory(mounted.target) {
 		r.note(object.CodeSuspiciousValue, mounted.key, "the volume is declared shared, but looks like a database's: "+
 			"remove shared, which is only for ordinary files")
 	}

@@ -59,6 +59,49 @@ func TestP18ServiceThatServesRequestsOverlapsByDefault(t *testing.T) {
 	}
 }
 
+func TestEveryReasonForStoppingFirstIsNoted(t *testing.T) {
+	const (
+		routed = "image: a, restart: always, x-mainstay: {host: shop.test, port: 80}, "
+		stops  = ": service web stops first because it "
+	)
+	for name, tc := range map[string]struct {
+		web  string
+		want []string
+	}{
+		"a port and a volume": {routed + "ports: ['3000:80'], volumes: [uploads:/a, data:/b]", []string{
+			"ports" + stops + "publishes a port: remove it", "volumes[1]" + stops + "writes to volume data",
+		}},
+		"a folder and an anonymous volume": {routed + "volumes: [/a, /srv/b:/b, '/srv/c:/c:ro']", []string{
+			"volumes[0]" + stops + "can write to this mount", "volumes[1]" + stops + "can write to this mount",
+		}},
+		"a device": {routed + "devices: [/dev/ttyUSB0]", []string{"devices" + stops + "has a device"}},
+		"once on a node": {routed + "deploy: {placement: {max_replicas_per_node: 1}}", []string{
+			"deploy.placement.max_replicas_per_node" + stops + "may run only once",
+		}},
+		"start-first": {routed + "volumes: [data:/a], deploy: {update_config: {order: start-first}}", []string{
+			"deploy.update_config.order: start-first has no effect", "volumes[0]" + stops + "writes to volume data",
+		}},
+		"it overlaps":         {web: routed + "volumes: [uploads:/a]"},
+		"stop-first":          {web: routed + "volumes: [data:/a], deploy: {update_config: {order: stop-first}}"},
+		"one of two replicas": {web: routed + "volumes: [data:/a], scale: 2"},
+		"a database":          {web: routed + "volumes: [data:/var/lib/mysql]"},
+		"a worker":            {web: "image: a, restart: always, volumes: [data:/a]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			text := "volumes: {data: {}, uploads: {x-mainstay: {shared: true}}}\nservices: {web: {" + tc.web + "}}"
+			p := projecttest.Read(t, map[string]string{"shop/compose.yaml": text})
+			result, err := Convert(t.Context(), p, object.ClusterSpec{}, Imports{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i := range tc.want {
+				tc.want[i] = "noted services.web." + tc.want[i]
+			}
+			wantFindings(t, result, tc.want...)
+		})
+	}
+}
+
 func TestSharedVolumeAtTheDirectoryOfADatabaseIsNoted(t *testing.T) {
 	const text = `volumes: {data: {x-mainstay: {shared: true}}}
 services:

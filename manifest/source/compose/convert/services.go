@@ -44,8 +44,7 @@ type pod struct {
 	annotations map[string]string
 	origins     map[string]project.Key // by field path below the template
 
-	writesUnsharedClaim bool // a service may change data on a volume that is not declared shared
-	writesElsewhere     bool // a service may change data in a directory of the node, or on a network share
+	writes []obstacle // see recordWrites
 }
 
 // serviceList holds the enabled services, sorted by name.

@@ -72,6 +72,7 @@ func (b workloadBuilder) build(origins map[string]project.Key) {
 	default:
 		workload = b.deployment(meta)
 	}
+	b.noteObstacles()
 	o := b.add(workload, b.owner.key)
 	maps.Copy(o.Origins, origins)
 	o.Origins["metadata.annotations["+object.AfterAnnotation+"]"] = b.owner.key.Child("depends_on")
