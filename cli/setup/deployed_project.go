@@ -61,6 +61,16 @@ func (p deployedProject) isBuilt(s types.ServiceConfig) bool {
 	return convert.IsBuilt(s) && !slices.Contains(p.verdict.UnbuildableImages, s.Image)
 }
 
+// isOneOff reports whether a service runs to completion: on a schedule, or before others.
+func (p deployedProject) isOneOff(s types.ServiceConfig) bool {
+	for _, other := range p.Services {
+		if other.DependsOn[s.Name].Condition == types.ServiceConditionCompletedSuccessfully {
+			return true
+		}
+	}
+	return p.ServiceSettings(s.Name).Schedule != "" || s.Deploy != nil && s.Deploy.Mode == "replicated-job"
+}
+
 // keptData returns the paths in a service's container whose files outlive it.
 func (p deployedProject) keptData(s types.ServiceConfig) (paths []string) {
 	for _, v := range s.Volumes {

@@ -18,6 +18,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/buildcontext"
 	"github.com/mainstay-cluster/mainstay/manifest/filetree"
 	"github.com/mainstay-cluster/mainstay/manifest/source"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
 var (
@@ -101,6 +102,18 @@ func (r *Repository) portOf(ctx context.Context, dockerfile string) (port int) {
 func relativePath(dir, name string) string {
 	relative, _ := filepath.Rel(cmp.Or(dir, "."), cmp.Or(name, ".")) // both are relative to the root
 	return filepath.ToSlash(relative)
+}
+
+// unusedByBuilds returns the Compose files of a project that none of its Dockerfiles names.
+func (r *Repository) unusedByBuilds(ctx context.Context, p *project.Draft) []string {
+	names := slices.Clone(p.Files)
+	for _, s := range p.Services {
+		if s.Build != nil {
+			text := s.Build.DockerfileInline + string(r.read(ctx, path.Join(s.Build.Context, s.Build.Dockerfile)))
+			names = slices.DeleteFunc(names, func(name string) bool { return strings.Contains(text, path.Base(name)) })
+		}
+	}
+	return names
 }
 
 // buildFiles returns the files of the repository that a service is built from, or nil. lint reports a broken build.

@@ -185,7 +185,10 @@ func (in *initializer) createEnvFiles(ctx context.Context, w *secrets.Workspace)
 			return false, err
 		}
 		in.written, createdAny = append(in.written, file), true
-		if err := errors.Join(in.keepInGit(ctx, p), in.keepOutOfImages(ctx, p)); err != nil {
+		if err := in.keepInGit(ctx, p); err != nil {
+			return false, err
+		}
+		if err := in.keepOutOfImages(ctx, p.Draft, path.Join(in.path, p.entry.EnvFile)); err != nil {
 			return false, err
 		}
 	}
@@ -265,9 +268,10 @@ func (d *directory) keepInGit(ctx context.Context, p deployedProject) error {
 	return d.appendLines(path.Join(path.Dir(name), ".gitignore"), "!/"+envFilePattern(path.Base(name)))
 }
 
-// keepOutOfImages lists a project's envFile, mainstay.yaml and the Secrets in the ignore file of each build that would
-// copy them. Otherwise a change to staging's variables or to the alerts would rebuild and restart production.
-func (d *directory) keepOutOfImages(ctx context.Context, p deployedProject) error {
+// keepOutOfImages lists some files, mainstay.yaml and the Secrets in the ignore file of each build that would copy
+// them. Otherwise a new task, or a change to staging's variables or the alerts, would rebuild and restart production.
+func (d *directory) keepOutOfImages(ctx context.Context, p *project.Draft, names ...string) error {
+	settings := path.Join(d.path, source.ClusterFile)
 	for _, s := range p.Services {
 		files, err := d.readRepository(ctx)
 		if err != nil {
@@ -278,12 +282,12 @@ func (d *directory) keepOutOfImages(ctx context.Context, p deployedProject) erro
 			continue
 		}
 		var patterns []string
-		for _, name := range []string{p.entry.EnvFile, source.ClusterFile} {
-			if name := path.Join(d.path, name); copied.Has(name) {
+		for _, name := range append(slices.Clip(names), settings) {
+			if copied.Has(name) {
 				patterns = append(patterns, envFilePattern(relativePath(s.Build.Context, name)))
 			}
 		}
-		if copied.Has(path.Join(d.path, source.ClusterFile)) { // later Secrets are created beside it
+		if copied.Has(settings) { // later Secrets are created beside it
 			patterns = append(patterns, relativePath(s.Build.Context, path.Join(d.path, "*.sops.yaml")))
 		}
 		if err := d.appendLines(copied.IgnoreFile, patterns...); err != nil {

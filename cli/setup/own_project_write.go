@@ -42,6 +42,9 @@ func (in *initializer) setUpOwnProject(ctx context.Context, found *Repository) e
 	if err := in.addSettings([]Setting{composeSetting(entry)}); err != nil {
 		return err
 	}
+	if err := in.keepOutOfImages(ctx, draft, found.unusedByBuilds(ctx, draft)...); err != nil {
+		return err
+	}
 	in.proposals = slices.Concat(in.choiceSteps(found), in.proposals)
 	in.warnings.checkUnusedFiles(p, draft)
 	const comment = "The application's own files. Builds still use them, but they are not read as manifests."

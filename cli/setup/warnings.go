@@ -35,6 +35,7 @@ func (in *initializer) addWarnings(ctx context.Context, found *Repository) {
 		if found.OwnProject != nil && !slices.ContainsFunc(in.projects[:i], hasSameFiles) {
 			in.warnings.checkProject(ctx, p)
 			in.warnings.checkServices(ctx, p)
+			in.warnings.checkStarts(ctx, p, found)
 		}
 	}
 	for _, name := range in.envFiles.plain {
@@ -79,7 +80,7 @@ func (w *warningList) checkServices(ctx context.Context, p deployedProject) {
 	for _, name := range p.ServiceNames() {
 		s := p.Services[name]
 		isPublic = isPublic || len(hostsOf(p.Draft, s))+len(publicPorts(p.Draft, s)) > 0
-		if p.isBuilt(s) && len(p.keptData(s)) == 0 {
+		if p.isBuilt(s) && len(p.keptData(s)) == 0 && !p.isOneOff(s) {
 			stateless = append(stateless, name)
 		}
 		for variable, value := range s.Environment {
