@@ -218,6 +218,7 @@ func sliceDiffers(_, _ *discoveryv1.EndpointSlice) bool { return true }
 // sliceAnnotations are the annotations of an EndpointSlice that nodes read.
 var sliceAnnotations = []string{
 	traffic.DownAnnotation, traffic.StartingAnnotation, traffic.PausedAnnotation, traffic.ReplacementAnnotation,
+	traffic.StandbyAnnotation,
 }
 
 func addSlice(_ state.Reader, s *discoveryv1.EndpointSlice, resp *nodeproto.NetworkResponse) bool {

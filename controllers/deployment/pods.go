@@ -70,11 +70,11 @@ func countPods(pods iter.Seq[*corev1.Pod], match func(*corev1.Pod) bool) (n int3
 	return n
 }
 
-// deploymentAwaitingPod adds the Deployment of a Pod that listens, or that fits nowhere, during a rollout. The status
-// of a ReplicaSet shows neither.
+// deploymentAwaitingPod adds the Deployment of a Pod that listens, fits nowhere or is in a cutover, during a rollout.
+// The status of a ReplicaSet shows none of that.
 func deploymentAwaitingPod(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
 	listens := podstatus.PodCondition(pod, listening.Type).Status == corev1.ConditionTrue && podcontrol.Healthy(pod)
-	if !listens && !podcontrol.IsUnschedulable(pod) {
+	if !listens && !podcontrol.IsUnschedulable(pod) && podcontrol.StageOf(pod) == "" {
 		return
 	}
 	_, workload := tables.Owners(r, pod)

@@ -7,9 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 
-	"github.com/mainstay-cluster/mainstay/cluster/volumes"
 	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
-	"github.com/mainstay-cluster/mainstay/internal/object/overlap"
 )
 
 // desired returns the Deployment's replicas.
@@ -44,14 +42,12 @@ func (r *deploymentSync) resolveFenceposts() (surge, unavailable int32) {
 }
 
 // lacksRoomToOverlap reports whether a new Pod cannot be scheduled beside the old ones, and one of those may stop for
-// it. That is allowed if the user has not asked for overlap, or if a volume ties both to one node.
+// it.
 func (r *deploymentSync) lacksRoomToOverlap() bool {
 	if r.newRS == nil || r.stopsFirst || !r.hasOldReplicas() {
 		return false
 	}
-	isTied := r.desired() == 1 && volumes.WritesSingleNodeVolume(r.tx, r.d.Namespace, &r.d.Spec.Template.Spec)
-	mayGiveWay := overlap.IsPreferred(r.d) || isTied
-	return mayGiveWay && r.pods.count(r.newRS, podcontrol.IsUnschedulable) > 0
+	return podcontrol.MayGiveWay(r.tx, r.d) && r.pods.count(r.newRS, podcontrol.IsUnschedulable) > 0
 }
 
 // newReplicaSetSize returns the size to which a ReplicaSet with n replicas may grow now without exceeding maxSurge.

@@ -24,6 +24,7 @@ type outlook struct {
 	isDown      bool
 	starting    map[string]bool // by address
 	paused      map[string]bool // by address
+	standby     map[string]bool // by address
 	replacement traffic.Replacement
 }
 
@@ -42,6 +43,7 @@ func (o outlook) annotations(endpoints []discoveryv1.Endpoint) map[string]string
 	all := map[string]string{
 		traffic.StartingAnnotation:    listAddresses(endpoints, o.starting),
 		traffic.PausedAnnotation:      listAddresses(endpoints, o.paused),
+		traffic.StandbyAnnotation:     listAddresses(endpoints, o.standby),
 		traffic.ReplacementAnnotation: o.replacement.String(),
 	}
 	if o.isDown {
@@ -128,7 +130,7 @@ func getsNoSuccessor(r state.Reader, svc *corev1.Service, pods []*corev1.Pod) bo
 	if i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.DeletionTimestamp != nil }); i >= 0 {
 		return !isRecreated(r, pods[i]) && len(selectedTemplates(r, svc)) == 0
 	}
-	failed := failedRevision(r)
+	failed := tables.FailedRevision(r)
 	isNewer := func(pod *corev1.Pod) bool { return pod.CreationTimestamp.After(failed.Status.EndedAt.Time) }
 	return failed != nil && !slices.ContainsFunc(pods, isNewer)
 }
@@ -169,19 +171,6 @@ func selectedTemplates(r state.Reader, svc *corev1.Service) (pods []*corev1.Pod)
 func wantsPods(workload object.Object) bool {
 	rollout := object.KindOf(workload).Workload.Rollout(workload)
 	return object.SubjectOf(workload).IsLongRunning() && rollout.Desired > 0
-}
-
-// failedRevision returns the active revision if it has failed, or else nil.
-func failedRevision(r state.Reader) *object.Revision {
-	cluster := tables.Cluster(r)
-	if cluster == nil {
-		return nil
-	}
-	rev, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
-	if !ok || rev.Status.Phase != object.RevisionFailed || rev.Status.EndedAt == nil {
-		return nil
-	}
-	return rev
 }
 
 // servicesForRevision adds the Services that a commit has affected, and those that await a Pod, once it has failed.

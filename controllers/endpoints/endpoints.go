@@ -62,8 +62,28 @@ func selects(svc *corev1.Service, pod *corev1.Pod) bool {
 	return len(svc.Spec.Selector) > 0
 }
 
+// SyncServicesOf updates the slices of the Services that select some Pods. It is for a change of those Pods that must
+// reach nodes in one piece.
+func SyncServicesOf(tx *state.Txn, pods []*corev1.Pod, now time.Time) {
+	var keys []state.Key
+	for _, pod := range pods {
+		if shouldBeEndpoint(pod) {
+			servicesForPod(tx, pod, func(key state.Key) { keys = append(keys, key) })
+		}
+	}
+	slices.SortFunc(keys, state.Key.Compare)
+	for _, key := range slices.Compact(keys) {
+		syncService(tx, key, now) // The Pods' changes also trigger the controller, which keeps the time.
+	}
+}
+
 func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, error) {
 	syncMirrors(tx, key)
+	return syncService(tx, key, now), nil
+}
+
+// syncService writes the slices of a Service's Pods, and returns how long they hold unless something changes.
+func syncService(tx *state.Txn, key state.Key, now time.Time) time.Duration {
 	var existing []*discoveryv1.EndpointSlice
 	for s := range state.ListBy(tx, tables.SlicesByService, key.String()) {
 		if isManaged(s) {
@@ -75,18 +95,20 @@ func reconcile(tx *state.Txn, key state.Key, now time.Time) (time.Duration, erro
 		for _, s := range existing {
 			tx.Delete(s)
 		}
-		return 0, nil
+		return 0
 	}
 	pods := podsOf(tx, svc)
 	groups := groupByPorts(svc, pods)
-	markStandby(tx, pods, groups)
+	standby := standbyAddresses(pods)
+	markStandby(standby, groups)
 	addHints(tx, svc, groups)
 	w := sliceWriter{tx: tx, svc: svc, outlook: outlookOf(tx, svc, pods)}
 	last := traffic.ReplacementIn(slices.Values(existing))
 	replacement, validFor := nextReplacement(tx, successionOf(svc, pods), last, now)
 	w.outlook.replacement = replacement
+	w.outlook.standby = standby
 	w.syncSlices(existing, groups)
-	return validFor, nil
+	return validFor
 }
 
 // hasEndpoints reports whether the Service gets its endpoints from a selector.

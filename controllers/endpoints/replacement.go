@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 	"github.com/mainstay-cluster/mainstay/state"
+	"github.com/mainstay-cluster/mainstay/state/tables"
 )
 
 // HoldsConnections reports whether connections to a Service, and to the host ports of its Pods, wait during a
@@ -82,7 +83,7 @@ func awaitSuccessor(
 	if next.Until.IsZero() {
 		next.Until = now.UTC().Add(traffic.MaxReplacement)
 	}
-	failed := failedRevision(r)
+	failed := tables.FailedRevision(r)
 	hasFailed := len(s.staying) == 0 && failed != nil && failed.Status.EndedAt.After(next.Began)
 	if hasFailed || !now.Before(next.Until) {
 		return traffic.Replacement{}, 0

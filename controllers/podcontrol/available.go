@@ -45,8 +45,19 @@ type ProvenTemplates struct {
 
 // AvailableIn is like the function AvailableIn, for the steps of a rollout. They do not wait for the first start of a
 // Pod whose template is proven, so that the delay does not grow with their number. But they wait until a new Pod
-// listens on the ports of the old ones, and has passed its listening.Trial. A status must not use it.
+// listens on the ports of the old ones, and has passed its listening.Trial and its project's cutover. A status must not
+// use it.
 func (t *ProvenTemplates) AvailableIn(
+	r state.Reader, pod *corev1.Pod, minReady time.Duration, now time.Time,
+) (time.Duration, bool) {
+	if isInCutover(r, pod) {
+		return 0, false
+	}
+	return t.AvailableByItselfIn(r, pod, minReady, now)
+}
+
+// AvailableByItselfIn is like AvailableIn, but ignores the cutover.
+func (t *ProvenTemplates) AvailableByItselfIn(
 	r state.Reader, pod *corev1.Pod, minReady time.Duration, now time.Time,
 ) (time.Duration, bool) {
 	if hasCrashedBesideOldPods(r, pod) {

@@ -33,6 +33,9 @@ func findWait(r state.Reader, workload object.Object) *wait {
 	if why := awaitRestore(r, workload); why != nil && !hasStarted(r, workload) {
 		return why
 	}
+	if why := awaitOtherOverlaps(r, workload); why != nil {
+		return why
+	}
 	if why := s.inNamespace(workload); why != nil {
 		return why
 	}
@@ -45,6 +48,9 @@ func findWait(r state.Reader, workload object.Object) *wait {
 	}
 	if why == nil {
 		why = awaitBackup(r, workload)
+	}
+	if why == nil {
+		why = s.awaitSwitch(workload)
 	}
 	if why == nil || isRollingBack(r) || hasStarted(r, workload) {
 		return nil

@@ -24,7 +24,7 @@ func (s *waitSearch) after(id tables.WorkloadID) *wait {
 			s.searched = map[tables.WorkloadID]bool{}
 		}
 		s.searched[id] = true
-		dependency := tables.WorkloadID{Kind: d.Kind, Key: state.Key{Namespace: id.Key.Namespace, Name: d.Name}}
+		dependency := idOfDependency(id.Key.Namespace, d)
 		if why := s.awaitDependency(dependency, d); why != nil {
 			return why
 		}
@@ -33,6 +33,10 @@ func (s *waitSearch) after(id tables.WorkloadID) *wait {
 		}
 	}
 	return nil
+}
+
+func idOfDependency(namespace string, d object.Dependency) tables.WorkloadID {
+	return tables.WorkloadID{Kind: d.Kind, Key: state.Key{Namespace: namespace, Name: d.Name}}
 }
 
 // sourceOf returns the Source of a workload, or nil if Git does not declare it.
@@ -54,7 +58,10 @@ func (s *waitSearch) awaitDependency(id tables.WorkloadID, d object.Dependency) 
 		return &wait{id: id, until: untilStarted}
 	}
 	why := s.awaitSource(source)
-	if why == nil || !d.Started && !d.Optional {
+	if why == nil || s.reachesNewPods(id) {
+		return nil
+	}
+	if !d.Started && !d.Optional {
 		return why
 	}
 	workload, rollout := s.rolloutOf(id)

@@ -34,6 +34,8 @@ const (
 	untilRolledOut milestone = iota
 	untilStarted
 	untilSucceeded
+	untilWorks       // it is an Overlap, and so is the waiter
+	untilSwitched    // it is an Overlap, and the waiter stops first
 	untilRunAgain    // it is a Job that has failed
 	untilNodesReport // it is the Inventory of a new release
 	untilRecorded    // its order is unreadable
@@ -76,6 +78,10 @@ func (w *wait) text(r state.Reader, namespace string) string {
 		text += " to start"
 	case untilSucceeded:
 		text += " to succeed"
+	case untilWorks:
+		text += ", to switch together with it"
+	case untilSwitched:
+		text += " to switch, since that does not name it in depends_on"
 	case untilRunAgain:
 		text += ", which has failed"
 	}
@@ -161,7 +167,7 @@ func orderTriggers[T object.Object]() []engine.Trigger {
 		// A workload's status does not change when a container starts.
 		engine.EachMany(func(r state.Reader, pod *corev1.Pod, add func(state.Key)) {
 			for range state.ListBy(r, tables.HeldWorkloads[T](), "") {
-				if _, top := tables.Owners(r, pod); top != nil && containersStarted(pod) {
+				if _, top := tables.Owners(r, pod); top != nil && (containersStarted(pod) || StageOf(pod) != "") {
 					addHeld(r, tables.IDOf(top).String(), add)
 				}
 				return

@@ -38,6 +38,13 @@ func isWorker(r state.Reader, d *appsv1.Deployment) bool {
 	return isSeen
 }
 
+// MayGiveWay reports whether an old Pod may stop for a new one that cannot be scheduled beside it. That is allowed if
+// the user has not asked for overlap, or if a volume ties both to one node.
+func MayGiveWay(r state.Reader, d *appsv1.Deployment) bool {
+	isSingle := ptr.Deref(d.Spec.Replicas, 1) == 1
+	return overlap.IsPreferred(d) || isSingle && volumes.WritesSingleNodeVolume(r, d.Namespace, &d.Spec.Template.Spec)
+}
+
 // IsUnschedulable reports whether the scheduler has found no node for a Pod.
 func IsUnschedulable(pod *corev1.Pod) bool {
 	return podstatus.PodCondition(pod, corev1.PodScheduled).Reason == corev1.PodReasonUnschedulable

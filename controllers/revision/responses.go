@@ -198,8 +198,8 @@ func (c *collector) untriedPods(workload object.Object, s serviceReport) (facts 
 func responsesFact(workload object.Object, pod *corev1.Pod, failure *responses.Failure) verdict.Fact {
 	f := verdict.Fact{Object: workload, Subject: object.SubjectOf(workload), Basis: verdict.Observed, Pod: pod}
 	f.Responses = &verdict.Responses{Failure: failure}
-	if podstatus.PodReady(pod) {
-		f.Responses.WorkingSince = health.WorkingSince(pod)
+	if podstatus.PodReady(pod) && (failure != nil || !podcontrol.AwaitsSwitch(pod)) {
+		f.Responses.WorkingSince = later(health.WorkingSince(pod), podcontrol.SwitchedAt(pod))
 	}
 	f.Text = func() string {
 		return fmt.Sprintf("%s: %s %s", wording.Name(workload), wording.Short(pod), responsesText(failure))

@@ -26,6 +26,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/controllers/classes"
 	"github.com/mainstay-cluster/mainstay/controllers/clusterbackup"
 	"github.com/mainstay-cluster/mainstay/controllers/cronjob"
+	"github.com/mainstay-cluster/mainstay/controllers/cutover"
 	"github.com/mainstay-cluster/mainstay/controllers/daemonset"
 	"github.com/mainstay-cluster/mainstay/controllers/declared"
 	"github.com/mainstay-cluster/mainstay/controllers/deployment"
@@ -109,6 +110,7 @@ func Controllers(nodeHeartbeats *nodelifecycle.Heartbeats) []engine.Controller {
 			service.Controller(),
 			loadbalancer.Controller(),
 			endpoints.Controller(),
+			cutover.Controller(),
 			disruption.Controller(),
 			revision.Controller(rollBack),
 			certificate.Controller(),

@@ -55,3 +55,16 @@ func RunningRevision(r state.Reader, submodule string) (*object.Revision, bool) 
 	running := timeline.Running(submodule, slices.Collect(state.List[*object.Revision](r, "")), LastGoodRevision(r))
 	return running, running != nil
 }
+
+// FailedRevision returns the active revision if it has failed, or else nil.
+func FailedRevision(r state.Reader) *object.Revision {
+	cluster := Cluster(r)
+	if cluster == nil {
+		return nil
+	}
+	rev, ok := state.Get[*object.Revision](r, state.Key{Name: cluster.Status.Revision})
+	if !ok || rev.Status.Phase != object.RevisionFailed || rev.Status.EndedAt == nil {
+		return nil
+	}
+	return rev
+}

@@ -108,3 +108,6 @@ const (
 
 // IsUnproven reports whether a Pod has UnprovenAnnotation.
 func IsUnproven(pod *corev1.Pod) bool { return pod.Annotations[UnprovenAnnotation] != "" }
+
+// IsFailing reports whether a Pod is unproven because it fails on requests.
+func IsFailing(pod *corev1.Pod) bool { return pod.Annotations[UnprovenAnnotation] == Failing }

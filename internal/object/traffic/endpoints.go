@@ -17,7 +17,15 @@ const (
 	// PausedAnnotation lists the addresses of Pods that their nodes stop on purpose, to move or back up a volume.
 	// Routers hold requests as for a Pod that is terminating.
 	PausedAnnotation = "mainstay.dev/paused"
+	// StandbyAnnotation lists the addresses of Pods that are published as terminating, because they belong to the
+	// release of their Compose project that gets no traffic. They reach each other, and not the other release.
+	StandbyAnnotation = "mainstay.dev/standby"
 )
+
+// StandbyAddresses returns the addresses in a slice's StandbyAnnotation.
+func StandbyAddresses(s *discoveryv1.EndpointSlice) []string {
+	return strings.Fields(s.Annotations[StandbyAnnotation])
+}
 
 // PausedAddresses returns the addresses in a slice's PausedAnnotation.
 func PausedAddresses(s *discoveryv1.EndpointSlice) []string {

@@ -23,9 +23,13 @@ type member struct {
 	dockeropts.ServiceNames
 	namespace, name string
 	nameservers     []netip.Addr
-	clients         []netip.Addr                          // the addresses of all its Pods
+	clients         []netip.Addr                          // the addresses of its Pods
 	names           map[string][]netip.Addr               // by networkName
 	external        map[string]dockeropts.ExternalNetwork // the networks that it joins in Docker
+
+	// standby has the Pods in traffic.StandbyAnnotation; it is nil if there are none. Only their like can resolve them.
+	standby   *member
+	isStandby bool
 }
 
 // memberRow is an entry of a memberIndex. The member's namespace and name order rows with equal keys.
@@ -62,27 +66,55 @@ func newMember(svc *corev1.Service, all []*discoveryv1.EndpointSlice) *member {
 	}
 	names, _ := dockeropts.ServiceNamesOf(svc) // servers have validated it
 	m := &member{ServiceNames: names, namespace: svc.Namespace, name: svc.Name}
-	m.names = map[string][]netip.Addr{}
 	m.external, _ = dockeropts.ExternalNetworksRecord.Get(svc)
 	for _, text := range names.Nameservers {
 		if address, err := netip.ParseAddr(text); err == nil {
 			m.nameservers = append(m.nameservers, address)
 		}
 	}
-	pods := selectedPods(all)
-	for _, p := range pods {
+	var live, standby []memberPod
+	for _, p := range selectedPods(all) {
+		if p.isStandby {
+			standby = append(standby, p)
+		} else {
+			live = append(live, p)
+		}
+	}
+	if len(standby) > 0 {
+		other := *m
+		other.isStandby = true
+		other.setPods(standby, standby)
+		m.standby = &other
+	}
+	named := slices.DeleteFunc(slices.Clone(live), func(p memberPod) bool { return p.isTerminating })
+	if len(named) == 0 {
+		named = live
+	}
+	if len(named) == 0 {
+		named = replacedPod(all)
+	}
+	m.setPods(live, named)
+	return m
+}
+
+// setPods sets the Pods that may ask, and those that the names lead to.
+func (m *member) setPods(clients, named []memberPod) {
+	for _, p := range clients {
 		m.clients = append(m.clients, p.address)
 	}
-	if slices.ContainsFunc(pods, func(p memberPod) bool { return !p.isTerminating }) {
-		pods = slices.DeleteFunc(pods, func(p memberPod) bool { return p.isTerminating })
+	m.names = map[string][]netip.Addr{}
+	for _, n := range m.Networks {
+		m.addNames(n, named)
 	}
-	if len(pods) == 0 {
-		pods = replacedPod(all)
+}
+
+// addressesFor returns what a name leads to for a client.
+func (m *member) addressesFor(client *member, key string) []netip.Addr {
+	isSameRelease := client.isStandby && m.standby != nil && m.namespace == client.namespace
+	if isSameRelease && len(m.standby.names[key]) > 0 {
+		return m.standby.names[key]
 	}
-	for _, n := range names.Networks {
-		m.addNames(n, pods)
-	}
-	return m
+	return m.names[key]
 }
 
 func (m *member) addNames(n dockeropts.NetworkNames, pods []memberPod) {
@@ -105,6 +137,7 @@ type memberPod struct {
 	name          string
 	address       netip.Addr
 	isTerminating bool
+	isStandby     bool
 }
 
 // selectedPods returns the Pods that a Service selects, sorted by name. It skips declared slices, by which a namespace
@@ -114,12 +147,18 @@ func selectedPods(all []*discoveryv1.EndpointSlice) (pods []memberPod) {
 		if slice.Labels[nodeproto.DeclaredSliceLabel] != "" {
 			continue
 		}
+		standby := traffic.StandbyAddresses(slice)
 		for _, e := range slice.Endpoints {
 			if e.TargetRef == nil || len(e.Addresses) == 0 {
 				continue
 			}
 			if address, err := netip.ParseAddr(e.Addresses[0]); err == nil {
-				pods = append(pods, memberPod{e.TargetRef.Name, address, ptr.Deref(e.Conditions.Terminating, false)})
+				pods = append(pods, memberPod{
+					name:          e.TargetRef.Name,
+					address:       address,
+					isTerminating: ptr.Deref(e.Conditions.Terminating, false),
+					isStandby:     slices.Contains(standby, e.Addresses[0]),
+				})
 			}
 		}
 	}
@@ -149,6 +188,11 @@ func (m *member) rows() (rows []memberRow) {
 	}
 	for _, address := range m.clients {
 		rows = append(rows, memberRow{address.String(), service, m})
+	}
+	if m.standby != nil {
+		for _, address := range m.standby.clients {
+			rows = append(rows, memberRow{address.String(), service, m.standby})
+		}
 	}
 	return rows
 }
@@ -230,7 +274,7 @@ func (t *table) findAmong(
 			key := networkName(n.Network, name)
 			for _, m := range t.members.find(key) {
 				if accepts(m, n, name) {
-					addresses, ok = append(addresses, m.names[key]...), true
+					addresses, ok = append(addresses, m.addressesFor(client, key)...), true
 				}
 			}
 		}

@@ -250,3 +250,32 @@ func TestProjectHidesNoOutsideName(t *testing.T) {
 		}
 	}
 }
+
+func TestEachReleaseResolvesItsOwnPods(t *testing.T) {
+	n := nodeproto.NewNetwork()
+	n.Peers["me"] = nodeproto.Peer{Name: "me", PodCIDR: "10.244.0.0/24"}
+	putReleases := func(id, live, standby string) {
+		_, name, _ := strings.Cut(id, "/")
+		for _, s := range n.Slices[putMember(n, id, on(shared("proxy", name)), live, standby)] {
+			s.Endpoints[1].Conditions.Terminating = new(true)
+			s.Annotations = map[string]string{traffic.StandbyAnnotation: standby}
+		}
+	}
+	putReleases("shop/nginx", "10.244.0.2", "10.244.0.12")
+	putReleases("shop/app", "10.244.0.3", "10.244.0.13")
+	putReleases("blog/api", "10.244.0.4", "10.244.0.14")
+	putMember(n, "shop/db", on(shared("proxy", "db")), "10.244.0.5")
+	s := serverOf(t, n)
+	for _, tc := range []struct{ client, name, want string }{
+		{"10.244.0.2", "app", "10.244.0.3"},
+		{"10.244.0.5", "app", "10.244.0.3"},
+		{"10.244.0.12", "app", "10.244.0.13"},
+		{"10.244.0.12", "nginx", "10.244.0.12"},
+		{"10.244.0.12", "db", "10.244.0.5"},
+		{"10.244.0.12", "api", "10.244.0.4"},
+	} {
+		if got := ask(t, s, tc.client, tc.name); got != tc.want {
+			t.Errorf("%s resolves %s to %s, want %s", tc.client, tc.name, got, tc.want)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 
 // service is a Compose service.
 type service struct {
+	project  string // its namespace
 	owner    string // namespace/name of the service that owns the Pods; several services may share them
 	networks []string
 	pods     map[netip.Addr]pod
@@ -24,6 +25,7 @@ type service struct {
 type pod struct {
 	isLocal    bool
 	isStopping bool
+	isStandby  bool // see traffic.StandbyAnnotation; it also counts as stopping
 	works      bool
 	isLate     bool // it started beside a Pod that worked, and has not worked yet
 }
@@ -35,6 +37,7 @@ func serviceOf(n *nodeproto.Network, key types.NamespacedName, node string) *ser
 		return nil
 	}
 	s := &service{pods: map[netip.Addr]pod{}, replaced: n.ReplacementOf(key).Addresses}
+	s.project = key.Namespace
 	s.owner = key.Namespace + "/" + svc.Spec.Selector[object.ComposeServiceLabel]
 	names, _ := dockeropts.ServiceNamesOf(svc) // servers have validated them
 	for _, on := range names.Networks {
@@ -42,7 +45,7 @@ func serviceOf(n *nodeproto.Network, key types.NamespacedName, node string) *ser
 	}
 	podRange, _ := netip.ParsePrefix(n.Ranges.Pods) // a zero range contains nothing
 	for slice := range n.SelectedSlices(key) {
-		starting := traffic.StartingAddresses(slice)
+		starting, standby := traffic.StartingAddresses(slice), traffic.StandbyAddresses(slice)
 		for _, e := range slice.Endpoints {
 			address := firstAddress(e.Addresses)
 			if !podRange.Contains(address) {
@@ -50,6 +53,7 @@ func serviceOf(n *nodeproto.Network, key types.NamespacedName, node string) *ser
 			}
 			p := pod{isLocal: ptr.Deref(e.NodeName, "") == node, isStopping: ptr.Deref(e.Conditions.Terminating, false)}
 			p.works = ptr.Deref(e.Conditions.Ready, true) && !p.isStopping && !slices.Contains(starting, e.Addresses[0])
+			p.isStandby = slices.Contains(standby, e.Addresses[0])
 			s.pods[address] = p
 		}
 	}
@@ -78,26 +82,41 @@ func isInUse(address netip.Addr, holder, former *service) bool {
 	return p.works || isBestLeft || former != nil && holder.owner != former.owner
 }
 
-// targetFor returns the Pod for a flow. It keeps the current one unless another works better. As in Docker, an
-// unhealthy Pod is better than none. Each former address gets another Pod if possible, because a client may spread its
-// requests over them.
+// targetFor returns the Pod for a flow. As in Docker, an unhealthy Pod is better than none.
 func (s *service) targetFor(f flow, current netip.Addr) netip.Addr {
 	best := s.workingPods()
 	if len(best) == 0 {
 		best = s.podsThat(func(p pod) bool { return !p.isStopping })
 	}
-	if len(best) == 0 || slices.Contains(best, current) {
+	return choose(best, f, current)
+}
+
+// choose returns one of some Pods for a flow: the current one, if that is among them or there are none. Each former
+// address gets another Pod if possible, because a client may spread its requests over them.
+func choose(pods []netip.Addr, f flow, current netip.Addr) netip.Addr {
+	if len(pods) == 0 || slices.Contains(pods, current) {
 		return current
 	}
-	slices.SortFunc(best, netip.Addr.Compare)
-	return best[int(f.address.As4()[3])%len(best)]
+	slices.SortFunc(pods, netip.Addr.Compare)
+	return pods[int(f.address.As4()[3])%len(pods)]
+}
+
+// standbyPodsFor returns the Pods on standby if a Pod of a client belongs to the same release. Either service may be
+// nil.
+func (s *service) standbyPodsFor(client *service, address netip.Addr) []netip.Addr {
+	if s == nil || client == nil || s.project != client.project || !client.pods[address].isStandby {
+		return nil
+	}
+	return s.podsThat(func(p pod) bool { return p.isStandby })
 }
 
 func (s *service) workingPods() []netip.Addr { return s.podsThat(func(p pod) bool { return p.works }) }
 
 // misleadingAddresses returns the addresses that a name resolves to, although they should get no connections.
+// While two releases run, each address is wrong for the clients of one.
 func (s *service) misleadingAddresses() []netip.Addr {
-	return append(s.podsThat(func(p pod) bool { return p.isLate }), s.replaced...)
+	hasTwoReleases := len(s.podsThat(func(p pod) bool { return p.isStandby })) > 0
+	return append(s.podsThat(func(p pod) bool { return p.isLate || hasTwoReleases }), s.replaced...)
 }
 
 func (s *service) podsThat(matches func(pod) bool) (addresses []netip.Addr) {

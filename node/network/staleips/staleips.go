@@ -1,7 +1,8 @@
 // Package staleips keeps an address that a Compose service has resolved leading to the same service. Programs such as
 // nginx look a name up only once. So when a Pod stops, each client on this node that may know its address is redirected
-// to another Pod of its service. So are clients that resolve the address of a new Pod before it works. The package
-// never changes what a name resolves to. Start at Redirector.Apply.
+// to another Pod of its service. So are clients that resolve the address of a new Pod before it works. A client
+// on standby is led to the Pods of its own release. The package never changes what a name resolves to. Start at
+// Redirector.Apply.
 package staleips
 
 import (
@@ -165,15 +166,27 @@ func (r *Redirector) retarget(now time.Time) map[flow]netip.Addr {
 		}
 		server, client := r.services[to.service], r.services[holders[f.client]]
 		holder := r.services[holders[f.address]]
-		if to.hasExpired(server == nil || client == nil, now) || isInUse(f.address, holder, server) {
+		standby := server.standbyPodsFor(client, f.client)
+		isUnneeded := isInUse(f.address, holder, server)
+		if len(standby) > 0 {
+			isUnneeded = holder != nil && holder.owner != server.owner
+		}
+		if to.hasExpired(server == nil || client == nil, now) || isUnneeded {
 			delete(r.redirects, f)
 			continue
 		}
-		if server != nil {
+		switch {
+		case slices.Contains(standby, f.address):
+			to.target = f.address // The redirect stays, for the time when that Pod is gone.
+		case len(standby) > 0:
+			to.target = choose(standby, f, to.target)
+		case server != nil:
 			to.target = server.targetFor(f, to.target)
+		}
+		if server != nil {
 			r.config.Claim(f.address, server.owner)
 		}
-		if to.target.IsValid() {
+		if to.target.IsValid() && to.target != f.address {
 			targets[f] = to.target
 		}
 	}

@@ -44,8 +44,8 @@ func (n *node) restartAgent() {
 	}
 }
 
-// expect applies Pods, and checks the redirects. A Pod is SERVICE:HOST[:starting|:stopping], with the address
-// 10.0.0.HOST. A redirect is CLIENT:ADDRESS>TARGET. Only the service stranger is on a network of its own.
+// expect applies Pods, and checks the redirects. A Pod is SERVICE:HOST[:starting|:stopping|:standby], with the
+// address 10.0.0.HOST. A redirect is CLIENT:ADDRESS>TARGET. Only the service stranger is on a network of its own.
 func (n *node) expect(pods, want string) {
 	n.t.Helper()
 	network := &nodeproto.Network{
@@ -63,6 +63,10 @@ func (n *node) expect(pods, want string) {
 		e := discoveryv1.Endpoint{Addresses: []string{"10.0.0." + parts[1]}, NodeName: new("n1")}
 		e.Conditions.Ready, e.Conditions.Terminating = new(parts[2] == ""), new(parts[2] == "stopping")
 		network.Slices[key][pod] = &discoveryv1.EndpointSlice{Endpoints: []discoveryv1.Endpoint{e}}
+		if parts[2] == "standby" {
+			*e.Conditions.Terminating = true
+			network.Slices[key][pod].Annotations = map[string]string{traffic.StandbyAnnotation: e.Addresses[0]}
+		}
 		if n.replaced.IsValid() && key.Name == "web" {
 			r := traffic.Replacement{Ports: []traffic.AwaitedPort{{Number: 80}}, Addresses: []netip.Addr{n.replaced}}
 			network.Slices[key][pod].Annotations = map[string]string{traffic.ReplacementAnnotation: r.String()}
@@ -156,4 +160,19 @@ func TestAddressThatIsResolvedInTheGapLeadsToTheSuccessor(t *testing.T) {
 	n.replaced = netip.MustParseAddr("10.0.0.3")
 	n.expect("web:3:stopping", "")
 	n.expect("proxy:2 web:4:starting", "2:3>4")
+}
+
+func TestEachReleaseReachesItsOwnPods(t *testing.T) {
+	n := newNode(t)
+	n.expect("proxy:2 web:3", "")
+	n.expect("proxy:2 proxy:6:standby web:3", "3:6>2")
+	n.expect("proxy:2 proxy:6:standby web:3 web:4:standby", "2:4>3 3:6>2 4:2>6 6:3>4")
+	n.expect("proxy:2:standby proxy:6 web:3:standby web:4", "2:4>3 3:6>2 4:2>6 6:3>4")
+	n.expect("proxy:2:stopping proxy:6 web:3:stopping web:4", "2:3>4 3:2>6 4:2>6 6:3>4")
+}
+
+func TestClientOnStandbyFollowsASecondCommit(t *testing.T) {
+	n := newNode(t)
+	n.expect("proxy:2 proxy:6:standby web:3 web:4:standby", "2:4>3 3:6>2 4:2>6 6:3>4")
+	n.expect("proxy:2 proxy:6:standby web:3 web:5:standby", "2:4>3 2:5>3 3:6>2 4:6>2 5:2>6 6:3>5 6:4>5")
 }

@@ -46,10 +46,14 @@ func (p *pod) updateLimits() (surge, unavailable intstr.IntOrString) {
 	if step.IntValue() == 0 { // all at once
 		step = intstr.FromInt32(math.MaxInt16)
 	}
-	if p.startsFirst() {
-		return step, unavailable
+	isDefault := p.prefersOverlap() && p.owner.updateConfig().Parallelism == nil
+	switch {
+	case !p.startsFirst():
+		return surge, step
+	case isDefault && p.owner.GetScale() > 1: // so that all replicas can switch in one step
+		return intstr.FromString("100%"), unavailable
 	}
-	return surge, step
+	return step, unavailable
 }
 
 // startsFirst reports whether old and new overlap.
