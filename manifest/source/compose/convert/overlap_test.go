@@ -52,7 +52,7 @@ func TestP18ServiceThatServesRequestsOverlapsByDefault(t *testing.T) {
 				t.Fatal(err, result.Problems)
 			}
 			surge := fieldOf(result, "Deployment/web", "spec strategy rollingUpdate maxSurge")
-			if got := surge == 1.0; got != tc.overlaps {
+			if got := surge == 1.0 || surge == "100%"; got != tc.overlaps {
 				t.Errorf("maxSurge is %v, want overlap to be %t", surge, tc.overlaps)
 			}
 		})
