@@ -101,7 +101,7 @@ func (p *project) works(o podcontrol.Overlap) bool {
 		mayCrashAgain := hasExited(pod) && listening.JustOpened(pod)
 		hasFailedCommit := responses.IsFailing(pod) && tables.FailedRevision(p) != nil
 		isUntried := len(oldPorts) == 0 && uptime.JustStarted(pod)
-		if !podcontrol.MayWork(pod) || mayCrashAgain || hasFailedCommit || isUntried {
+		if !podcontrol.Healthy(pod) || mayCrashAgain || hasFailedCommit || isUntried {
 			return false
 		}
 		wait := podcontrol.AwaitedPortOf(p, pod, oldPorts, p.now).Wait

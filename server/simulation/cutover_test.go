@@ -246,3 +246,17 @@ func TestServiceSwitchesEarlierIfAnotherCannotStartBefore(t *testing.T) {
 		})
 	}
 }
+
+func TestCommitThatLeavesAFailedServiceAsItIsFailsToo(t *testing.T) {
+	project := func(app, check, nginx string) string {
+		return services(service("app", app, startsFirst, check), service("nginx", nginx, hasHost))
+	}
+	runCutovers(t, project("v1", staysHealthy, "v1"), func(t *testing.T, c *projectCluster) {
+		c.follow(project("v2", neverHealthy, "v1"), 12*time.Minute).wantServing(t, "v1")
+		c.follow(project("v2", neverHealthy, "v3"), 12*time.Minute).wantServing(t, "v1")
+		c.wantPhase(object.RevisionFailed)
+		if message := c.head().Message; !strings.HasPrefix(message, "service shop/app") {
+			t.Errorf("the commit has failed with %q", message)
+		}
+	})
+}
