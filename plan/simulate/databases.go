@@ -40,7 +40,7 @@ var (
 const databaseGuide = ": see docs/guides/databases.md"
 
 // databaseNotes returns a note for each new major version of PostgreSQL and each new password that the data of a
-// database would not follow.
+// database would not follow, and for each database that leaves its data behind.
 func databaseNotes(before, after state.Reader, changes []plan.ObjectChange) (notes []object.Problem) {
 	byObject, namespaces := changesByObject(changes), map[string]bool{}
 	for i := range changes {
@@ -81,8 +81,12 @@ func (u workloadUpdate) notes() (notes []object.Problem) {
 	var texts []string
 	for _, old := range u.before.template().Spec.Containers {
 		for _, c := range u.after.template().Spec.Containers {
-			if c.Name == old.Name && u.keepsData(&old, &c) && isDatabase(&c) {
+			switch {
+			case c.Name != old.Name || !isDatabase(&c):
+			case u.keepsData(&old, &c):
 				texts = slices.Concat(texts, u.versionWarnings(&old, &c), u.passwordWarnings(&old, &c))
+			case u.leavesData(&old, &c):
+				texts = append(texts, "leaves the volume that has its data, and nothing is copied")
 			}
 		}
 	}
@@ -109,6 +113,24 @@ func (u workloadUpdate) keepsData(old, c *corev1.Container) bool {
 	used, kept := u.before.volumesOf(old), u.after.volumesOf(c)
 	isDropped := func(v lasting.Volume) bool { return !slices.Contains(kept, v) }
 	return len(used) > 0 && !slices.ContainsFunc(used, isDropped)
+}
+
+// leavesData reports whether a container has had volumes, and keeps none of them under any name.
+func (u workloadUpdate) leavesData(old, c *corev1.Container) bool {
+	used, kept := u.before.storageOf(old), u.after.storageOf(c)
+	return len(used) > 0 && !slices.ContainsFunc(used, func(name string) bool { return slices.Contains(kept, name) })
+}
+
+// storageOf returns the PersistentVolumes and host paths of volumesOf.
+func (w workloadAt) storageOf(c *corev1.Container) (names []string) {
+	for _, v := range w.volumesOf(c) {
+		name := v.Path
+		if v.Claim != "" {
+			name = volumes.LastVolume(w, state.Key{Namespace: w.GetNamespace(), Name: v.Claim}).Name
+		}
+		names = append(names, name)
+	}
+	return names
 }
 
 // volumesOf returns the existing volumes that a container writes to. The VOLUMEs of its image count only if it mounts

@@ -5,9 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mainstay-cluster/mainstay/controllers/restore"
+	"github.com/mainstay-cluster/mainstay/controllers/volumetask"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/plan"
 	"github.com/mainstay-cluster/mainstay/plan/simulate"
+	"github.com/mainstay-cluster/mainstay/sched"
 )
 
 // databaseManifests are a database, whose password is in each of the usual places, and the claims data and other.
@@ -81,7 +84,7 @@ func TestPlanWarnsOfAnotherMajorVersionOfPostgreSQL(t *testing.T) {
 	}
 }
 
-func TestPlanWarnsOnlyOfDataThatADatabaseKeeps(t *testing.T) {
+func TestPlanWarnsByWhatBecomesOfADatabasesData(t *testing.T) {
 	const claim = "persistentVolumeClaim: {claimName: data}"
 	const template = "volumeClaimTemplates: [{metadata: {name: data}, " +
 		"spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}], selector:"
@@ -89,7 +92,10 @@ func TestPlanWarnsOnlyOfDataThatADatabaseKeeps(t *testing.T) {
 		always, commit []string // pairs of replacements
 		want           string
 	}{
-		"another volume": {commit: []string{":15", ":17", "claimName: data", "claimName: other"}},
+		"another volume": {
+			commit: []string{":15", ":17", "claimName: data", "claimName: other"},
+			want:   "leaves the volume that has its data",
+		},
 		"no volume":      {always: []string{claim, "emptyDir: {}"}, commit: []string{":15", ":17"}},
 		"another path":   {commit: []string{":15", ":18", "/data", "/var/lib/postgresql"}, want: "15 to 18"},
 		"a host path": {
@@ -115,6 +121,19 @@ func TestPlanWarnsOnlyOfDataThatADatabaseKeeps(t *testing.T) {
 			expectDatabaseNote(t, runPlan(t, s, editedDatabase(append(tc.commit, tc.always...)...)...).Notes, tc.want)
 		})
 	}
+}
+
+func TestPlanDoesNotWarnOfADatabaseWhoseVolumeIsRenamed(t *testing.T) {
+	s := clusterWith(t, nodes("n1"), editedDatabase()...)
+	renamed := editedDatabase("claimName: data", "claimName: rows", "{name: data, namespace", "{name: rows, namespace")
+	cluster := liveCluster()
+	cluster.Controllers = append(cluster.Controllers, volumetask.Controller(sched.FindNodes), restore.Controller())
+	commit := simulate.Commit{Hash: "abc", Transfers: plan.TransferTrailers("Rename-Volume: default/data default/rows")}
+	report, err := simulate.Run(t.Context(), s.View(), cluster, desired(t, renamed...), commit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectDatabaseNote(t, report.Notes, "")
 }
 
 func TestPlanWarnsOfAPasswordThatADatabaseIgnores(t *testing.T) {
