@@ -73,6 +73,9 @@ func (w *wait) text(r state.Reader, namespace string) string {
 	text := "waits for " + awaited.String()
 	switch w.until {
 	case untilRolledOut:
+		if awaitsUpdate(r, w.id) {
+			return text + " to be updated"
+		}
 		text += " to " + awaited.Text(wording.RollOut)
 	case untilStarted:
 		text += " to start"
@@ -89,6 +92,12 @@ func (w *wait) text(r state.Reader, namespace string) string {
 		text += " (" + w.application.Title() + ")"
 	}
 	return text
+}
+
+// awaitsUpdate reports whether a Compose service is healthy, but its own update is held.
+func awaitsUpdate(r state.Reader, id tables.WorkloadID) bool {
+	workload, rollout := (&waitSearch{Reader: r}).rolloutOf(id)
+	return rollout.Held && rollout.Available > 0 && tables.ProjectName(workload) != ""
 }
 
 // Ordered makes the controller of the workloads of type T record what a held one waits for, and wake it with that.

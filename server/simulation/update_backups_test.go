@@ -100,6 +100,9 @@ func TestP13NewImageWaitsUntilABackupSucceeds(t *testing.T) {
 	onTeamCluster(t, sharedProject, func(t *testing.T, c *teamCluster) {
 		repair := c.holdNewImage()
 		servertest.ExpectTexts(t, "the message", c.head().Status.Message, c.backups("data").Backup.Error)
+		c.release(noFault)
+		time.Sleep(time.Minute)
+		c.expectOutput("describe job migrate -n shop", "waits for service db to be updated")
 		repair()
 		c.expectUpdateAfterBackup()
 	})
