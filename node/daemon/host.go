@@ -173,11 +173,12 @@ func (n *Node) setUpNetwork(cluster, dir string, rt *docker.Runtime) Host {
 // addExternalNetwork adds the subscribers and tasks that deal with clients outside the node's Pod network.
 func (n *Node) addExternalNetwork(host *Host, cluster string, rt *docker.Runtime) {
 	firewallProbe := firewall.New(firewall.Config{
-		Node:     n.Name,
-		Attach:   rt.Plug,
-		Ping:     pingOnce,
-		TCPProbe: probeAgentPort,
-		Log:      n.Log,
+		Node:        n.Name,
+		Attach:      rt.Plug,
+		Ping:        pingOnce,
+		TCPProbe:    probeAgentPort,
+		CheckDocker: rt.CheckBridge,
+		Log:         n.Log,
 	})
 	balancers := announce.New(announce.Config{Cluster: cluster, Node: n.Name, Log: n.Log})
 	loopback := relay.NewLoopback(n.Log)

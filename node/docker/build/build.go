@@ -21,6 +21,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/docker/helper"
 	"github.com/mainstay-cluster/mainstay/node/docker/images"
 	"github.com/mainstay-cluster/mainstay/node/host"
+	"github.com/mainstay-cluster/mainstay/node/network/iptables"
 	"github.com/mainstay-cluster/mainstay/node/registryauth"
 	"github.com/mainstay-cluster/mainstay/node/runtime"
 )
@@ -167,8 +168,17 @@ func (b *Builder) solve(
 		message += fmt.Sprintf("; the build may use %d MiB of memory, which is what the node's Pods leave free",
 			c.MemoryLimit>>20)
 	}
+	if hasExited(message) && !wasKilled(message) && !c.NoNetwork {
+		nat, _ := iptables.IPv4.ListNAT(ctx) // an empty table proves nothing
+		if err := b.CheckBridge(ctx, nat); err != nil {
+			return built, fmt.Errorf("%w (%s)", err, message) // the node is at fault, so another attempt follows
+		}
+	}
 	return built, &runtime.BuildError{Message: message, Line: failure.Line, RegistryUnavailable: failure.IsOutage()}
 }
+
+// hasExited reports whether the engine's error is that of a step's command.
+func hasExited(message string) bool { return strings.Contains(message, "exit code: ") }
 
 // wasKilled reports whether the engine's error may mean that a step has run out of memory.
 func wasKilled(message string) bool {

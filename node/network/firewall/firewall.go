@@ -41,6 +41,8 @@ type Config struct {
 	Ping     Ping     // nil if other nodes should not be probed
 	TCPProbe TCPProbe // nil if nodes that do not reply to ping should not be reported
 	Log      *slog.Logger
+	// CheckDocker says what is wrong with Docker's rules in the nat table. It may be nil.
+	CheckDocker func(ctx context.Context, nat iptables.Table) error
 }
 
 // AttachFunc connects a network namespace to the host like that of a Pod, and returns its address. A key must never be

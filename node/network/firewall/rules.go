@@ -42,9 +42,12 @@ func (p *prober) traceRules(ctx context.Context, all netip.Prefix) {
 	dropped := describeDrops(iptables.IPv4, table, slices.Concat(visitors, published, internal))
 	dropped = append(dropped, describeMissedExceptions(table, published)...)
 	exposed := describeExposure(table, published, host)
-	if len(published) > 0 {
-		nat := p.tableOrLog(p.rules.ListNAT(ctx, iptables.IPv4))
-		dropped = append(dropped, describeDiversions(nat, table, published)...)
+	nat := p.tableOrLog(p.rules.ListNAT(ctx, iptables.IPv4))
+	dropped = append(dropped, describeDiversions(nat, table, published)...)
+	if p.config.CheckDocker != nil {
+		if err := p.config.CheckDocker(ctx, nat); err != nil {
+			dropped = append(dropped, err.Error())
+		}
 	}
 	if served.hasIPv6 {
 		visitors = served.visitorFlows(outsideIPv6, routeTo)
