@@ -32,10 +32,24 @@ func BenchmarkBuildOneLine(b *testing.B) {
 	for _, files := range []int{0, 5000} {
 		for _, overlaps := range []bool{false, true} {
 			name := fmt.Sprintf("files=%d/overlap=%t", files, overlaps)
-			b.Run(name, func(b *testing.B) { benchmarkBuild(b, files, overlaps) })
+			b.Run(name, func(b *testing.B) { benchmarkBuild(b, buildCase{files: files, overlaps: overlaps}) })
 		}
 	}
+	for _, overlaps := range []bool{false, true} {
+		name := fmt.Sprintf("busy/overlap=%t", overlaps)
+		b.Run(name, func(b *testing.B) { benchmarkBuild(b, buildCase{overlaps: overlaps, isBusy: true}) })
+	}
 }
+
+// buildCase is a variant of BenchmarkBuildOneLine.
+type buildCase struct {
+	files    int
+	overlaps bool
+	isBusy   bool // other containers use all cores during the rounds
+}
+
+// busyTime is far longer than the rounds of one variant take.
+const busyTime = 30 * time.Minute
 
 // sourceFiles returns n different files of 10 kB.
 func sourceFiles(dir string, n int) map[string]string {
@@ -60,7 +74,8 @@ func quickBlog(dir string, release int, more string, overlaps bool) map[string]s
 	return files
 }
 
-func benchmarkBuild(b *testing.B, files int, overlaps bool) {
+func benchmarkBuild(b *testing.B, variant buildCase) {
+	files, overlaps := variant.files, variant.overlaps
 	const ignored = "theirs"
 	c := newCluster(b, map[string]string{"mainstay.yaml": aCluster, ".mainstayignore": ignored})
 	c.buildOrdersImage(b)
@@ -90,6 +105,9 @@ func benchmarkBuild(b *testing.B, files int, overlaps bool) {
 	}
 	withCompose()
 	withCommit()
+	if variant.isBusy {
+		defer c.host.KeepBusy(b, busyTime)()
+	}
 	v := startVisitors(b, c.host.IP.String()+":80", visitInterval)
 	var theirs, ours, held []time.Duration
 	for b.Loop() {
