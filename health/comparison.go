@@ -13,6 +13,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/readiness"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 	"github.com/mainstay-cluster/mainstay/state/tables"
@@ -272,7 +273,7 @@ func (c *Comparison) MayBeStarting(pod *corev1.Pod) bool {
 		return false
 	}
 	if !podstatus.PodReady(pod) {
-		return !wasReady(pod)
+		return !readiness.WasReady(pod)
 	}
 	sockets, _, known := listening.Of(pod)
 	expected, _ := c.snapshot.expectedOf(pod)

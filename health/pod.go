@@ -16,6 +16,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	"github.com/mainstay-cluster/mainstay/internal/object/readiness"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/state"
 )
@@ -84,7 +85,7 @@ func classifyPod(pod *corev1.Pod) podHealth {
 		h.reason, h.deadline = reasonUnschedulable, created.Add(schedulingGrace)
 	case dockeropts.StoppedContainer(pod) != nil:
 		h.reason = reasonExited
-	case severity == podproblem.NotReady && wasReady(pod):
+	case severity == podproblem.NotReady && readiness.WasReady(pod):
 		h.reason = reasonNotReady
 	case severity != podproblem.Starting && crashedContainer(pod) != nil:
 		h.reason = reasonCrashing
@@ -97,19 +98,6 @@ func classifyPod(pod *corev1.Pod) podHealth {
 		h.reason, h.deadline = reasonSlowStart, scheduled.Add(creationGrace)
 	}
 	return h
-}
-
-// wasReady reports whether a running Pod that is not Ready has been Ready before. Its Ready condition then changed
-// after everything else had started.
-func wasReady(pod *corev1.Pod) bool {
-	started := lastStart(pod)
-	for _, c := range pod.Status.Conditions {
-		if c.Type == corev1.PodInitialized || c.Type == corev1.PodReadyToStartContainers {
-			started = latest(started, c.LastTransitionTime.Time)
-		}
-	}
-	const precision = time.Second
-	return podstatus.PodCondition(pod, corev1.PodReady).LastTransitionTime.After(started.Add(precision))
 }
 
 // lastStart returns when the last of a Pod's running containers started.

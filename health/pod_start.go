@@ -8,6 +8,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
+	"github.com/mainstay-cluster/mainstay/internal/object/readiness"
 )
 
 // readinessDeadline returns when a running Pod should be Ready.
@@ -78,7 +79,7 @@ func slowStart(in *inputs, pod *corev1.Pod, reason string) (since time.Time, slo
 	switch {
 	case reason == reasonUnschedulable:
 		return pod.CreationTimestamp.Time, anyPoolGrows(in)
-	case reason == reasonNotReady && !wasReady(pod) && mayUseImageCheck(pod):
+	case reason == reasonNotReady && !readiness.WasReady(pod) && mayUseImageCheck(pod):
 		return lastStart(pod), lastProbeFailure(in, pod) == nil
 	}
 	return time.Time{}, false

@@ -15,6 +15,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/provision"
+	podreadiness "github.com/mainstay-cluster/mainstay/internal/object/readiness"
 	"github.com/mainstay-cluster/mainstay/internal/wording"
 	"github.com/mainstay-cluster/mainstay/node/network/routing"
 	"github.com/mainstay-cluster/mainstay/node/status"
@@ -40,7 +41,7 @@ func (w *podWorker) syncStatus(ctx context.Context) {
 		w.beforeDeletion = &snapshot
 	}
 	if w.initialProbesFinished() {
-		w.routes.SetLocalPod(w.ref.UID, localEndpoint(&s))
+		w.routes.SetLocalPod(w.ref.UID, localEndpoint(&snapshot))
 	}
 	if w.releasingHostPorts() {
 		s = unreadyStatus(w.desired, o)
@@ -60,21 +61,23 @@ func (w *podWorker) syncStatus(ctx context.Context) {
 
 // localEndpoint returns what this node's own routes must know of a Pod. A Pod that has terminated no longer owns its
 // address.
-func localEndpoint(s *corev1.PodStatus) routing.LocalPod {
+func localEndpoint(pod *corev1.Pod) routing.LocalPod {
+	s := &pod.Status
 	if podstatus.IsTerminalPhase(s.Phase) {
 		return routing.LocalPod{}
 	}
 	ready := findCondition(s, corev1.PodReady)
 	var ports []string
-	open, _ := listening.ReachablePorts(&corev1.Pod{Status: *s})
+	open, _ := listening.ReachablePorts(pod)
 	for _, port := range open {
 		ports = append(ports, strconv.Itoa(int(port)))
 	}
 	return routing.LocalPod{
-		Ready:    ready.Status == corev1.ConditionTrue,
-		IsPaused: ready.Reason == provision.StoppedForCopy,
-		Address:  s.PodIP,
-		Ports:    strings.Join(ports, " "),
+		Ready:        ready.Status == corev1.ConditionTrue,
+		IsPaused:     ready.Reason == provision.StoppedForCopy,
+		IsLastResort: podreadiness.IsLastResort(pod),
+		Address:      s.PodIP,
+		Ports:        strings.Join(ports, " "),
 	}
 }
 

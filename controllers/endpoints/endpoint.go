@@ -9,6 +9,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
+	"github.com/mainstay-cluster/mainstay/internal/object/readiness"
 )
 
 // portGroup holds endpoints whose target ports have the same numbers. A named target port may resolve to a different
@@ -35,7 +36,7 @@ func groupByPorts(svc *corev1.Service, pods []*corev1.Pod) []portGroup {
 			groups = append(groups, portGroup{ports: ports})
 		}
 		endpoint := endpointOf(svc, pod)
-		if !hasReadyPod && podstatus.MayBeServing(pod) {
+		if !hasReadyPod && (podstatus.MayBeServing(pod) || readiness.IsLastResort(pod)) {
 			keepAsLastResort(&endpoint.Conditions)
 		}
 		groups[i].endpoints = append(groups[i].endpoints, endpoint)
@@ -45,8 +46,8 @@ func groupByPorts(svc *corev1.Service, pods []*corev1.Pod) []portGroup {
 
 func isReady(pod *corev1.Pod) bool { return podstatus.PodReady(pod) && pod.DeletionTimestamp == nil }
 
-// keepAsLastResort keeps connections going to a Pod whose agent is unreachable (P18). The endpoint is never both ready
-// and serving, because health would take that as proof that the Service works.
+// keepAsLastResort keeps connections going to a Pod whose agent is unreachable, or whose healthcheck has begun to fail
+// (P18). The endpoint is never both ready and serving, because health would take that as proof that the Service works.
 func keepAsLastResort(c *discoveryv1.EndpointConditions) {
 	if *c.Terminating {
 		c.Serving = new(true)

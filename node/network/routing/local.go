@@ -22,10 +22,11 @@ const removedPodTTL = 10 * time.Minute
 // LocalPod is what a node knows about one of its own Pods, even before the servers know it or while they are
 // unreachable.
 type LocalPod struct {
-	Ready    bool
-	IsPaused bool   // see traffic.PausedAnnotation
-	Address  string // empty if unknown
-	Ports    string // the TCP ports at which it listens for other Pods, separated by spaces
+	Ready        bool
+	IsPaused     bool   // see traffic.PausedAnnotation
+	IsLastResort bool   // see readiness.IsLastResort
+	Address      string // empty if unknown
+	Ports        string // the TCP ports at which it listens for other Pods, separated by spaces
 }
 
 // localPods holds this node's Pods. Safe for concurrent use.
@@ -132,6 +133,28 @@ func (l *localPods) overrideEndpoints(s *discoveryv1.EndpointSlice) *discoveryv1
 		return s
 	}
 	return corrected
+}
+
+// keepLastResorts makes this node's last resorts ready if a Service has no healthy endpoint, as servers do. So no
+// request fails while they catch up, or are down. It replaces entries of byName, and never modifies an EndpointSlice.
+func (l *localPods) keepLastResorts(byName map[string]*discoveryv1.EndpointSlice) {
+	isHealthy := func(e discoveryv1.Endpoint) bool {
+		return ptr.Deref(e.Conditions.Ready, true) && ptr.Deref(e.Conditions.Serving, true)
+	}
+	for _, s := range byName {
+		if slices.ContainsFunc(s.Endpoints, isHealthy) {
+			return
+		}
+	}
+	for name, s := range byName {
+		for i, e := range s.Endpoints {
+			isTerminating := ptr.Deref(e.Conditions.Terminating, false)
+			if e.TargetRef != nil && !isTerminating && l.get(e.TargetRef.UID).IsLastResort {
+				byName[name] = byName[name].DeepCopy()
+				byName[name].Endpoints[i].Conditions.Ready = new(true)
+			}
+		}
+	}
 }
 
 // matchesLocalState reports whether an endpoint matches the local state of its Pod.

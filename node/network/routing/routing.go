@@ -327,6 +327,9 @@ func (f *Follower) updateServiceView(service types.NamespacedName) {
 			corrected[name] = f.local.overrideEndpoints(slice)
 		}
 	}
+	if !f.members[service] {
+		f.local.keepLastResorts(corrected)
+	}
 	f.reachability.avoidUnreachable(svc, corrected)
 	f.correctReplacement(service, corrected)
 	f.view.Slices[service] = corrected
