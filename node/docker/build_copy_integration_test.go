@@ -7,7 +7,13 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/mainstay-cluster/mainstay/node/docker/build"
@@ -46,6 +52,8 @@ func TestBuiltImagesAreCopiedBetweenStores(t *testing.T) {
 	add()
 	t.Setenv("MAINSTAY_TEST_ENGINE", "installed")
 	add()
+	_, err := chain[2].Info(t.Context()) // this one reads containerd's directory, and the first asks its engine
+	check(t, err)
 	const dockerfile = from + "\nRUN head -c 1000000 /dev/urandom >/large\nWORKDIR /tmp\nCOPY file /\nWORKDIR /bin"
 	copyAlong := func(version string, order ...int) {
 		b := newBuild(version, dockerfile, map[string]string{"file": version})
@@ -94,6 +102,50 @@ func TestBuiltImagesAreCopiedBetweenStores(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestCopyDoesNotExportTheBaseImage(t *testing.T) {
+	network := testhost.NewNetwork(t)
+	var exports atomic.Int32
+	add := func() *Runtime {
+		h := network.Host(t)
+		h.BusyboxImage(t, busybox)
+		r := open(t, countingExports(t, h, &exports), t.TempDir())
+		_, err := r.Info(t.Context()) // finds containerd's directory
+		check(t, err)
+		return r
+	}
+	sender, receiver := add(), add()
+	b := newBuild("small", from+"\nCOPY file /", map[string]string{"file": "changed"})
+	digest := b.mustRun(t, sender)
+	sent := 0
+	check(t, receiver.ImportImage(t.Context(), sourceOn(t, sender, b.Image, digest, &sent)))
+	if got := fileIn(t, receiver, b.Image, "/file"); got != "changed" || sent > 100_000 {
+		t.Errorf("the copy has %q, after %d bytes", got, sent)
+	}
+	check(t, receiver.ExportImage(t.Context(), b.Image, 0, io.Discard))
+	if got := exports.Load(); sender.engine.CurrentSettings().HasContainerdStore && got > 0 {
+		t.Errorf("the engines have exported %d images", got)
+	}
+}
+
+// countingExports returns the address of a proxy for a host's engine.
+func countingExports(t *testing.T, h *testhost.Host, exports *atomic.Int32) string {
+	listener, err := net.Listen("unix", filepath.Join(h.Dir, "proxy.sock"))
+	check(t, err)
+	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", h.Socket()) }
+	server := &http.Server{Handler: &httputil.ReverseProxy{
+		Transport: &http.Transport{DialContext: dial},
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.SetURL(&url.URL{Scheme: "http", Host: "engine"})
+			if strings.HasSuffix(r.In.URL.Path, "/images/get") {
+				exports.Add(1)
+			}
+		},
+	}}
+	go server.Serve(listener)
+	t.Cleanup(func() { server.Close() })
+	return "unix://" + listener.Addr().String()
 }
 
 // damageLayers replaces each layer with an empty one.

@@ -46,10 +46,16 @@ type savedManifest struct {
 
 func hexOf(digest string) string { return strings.TrimPrefix(digest, "sha256:") }
 
-// walkImage calls visit for each file that `docker save` writes, until visit is done.
-func (b *Builder) walkImage(
-	ctx context.Context, id string, visit func(*tar.Header, io.Reader) (done bool, _ error),
-) error {
+// visitFunc gets one file of an image.
+type visitFunc func(*tar.Header, io.Reader) (done bool, _ error)
+
+// walkImage calls visit for each file that `docker save` writes, until visit is done. It asks the engine only if it
+// cannot read the files itself.
+func (b *Builder) walkImage(ctx context.Context, id string, visit visitFunc) error {
+	store := b.contentStore()
+	if manifests := store.manifests(digest.Digest(id)); len(manifests) == 1 {
+		return store.walk(manifests[0], visit)
+	}
 	saved, err := b.engine.API().ImageSave(ctx, []string{id})
 	if err != nil {
 		return fmt.Errorf("export image %s: %w", id, err)
@@ -71,7 +77,7 @@ func (b *Builder) walkImage(
 	return nil
 }
 
-// contentOf returns what an image in containerd's image store contains. The first call exports the image.
+// contentOf returns what an image in containerd's image store contains. The first call may export it.
 func (b *Builder) contentOf(ctx context.Context, id string) (imageContent, error) {
 	if known := b.state.image(id); known.Blobs != nil {
 		return known, nil

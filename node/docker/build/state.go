@@ -20,7 +20,7 @@ import (
 // buildStateFile, in the data directory, holds a buildState.
 const buildStateFile = "builds.json"
 
-// imageContent is what containerd's image store reveals only by exporting the whole image.
+// imageContent is what the API of containerd's image store reveals only by exporting the whole image.
 type imageContent struct {
 	Digest string               `json:"digest"`          // of the configuration
 	Blobs  []ocispec.Descriptor `json:"blobs,omitempty"` // of the layers; nil if they are not known yet
