@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
 	"github.com/mainstay-cluster/mainstay/internal/object/readiness"
@@ -27,7 +28,9 @@ func shouldBeEndpoint(pod *corev1.Pod) bool {
 // groupByPorts groups the Pods by the numbers to which the Service's target ports resolve. It keeps their order.
 func groupByPorts(svc *corev1.Service, pods []*corev1.Pod) []portGroup {
 	var groups []portGroup
-	hasReadyPod := slices.ContainsFunc(pods, isReady)
+	hasReadyPod := slices.ContainsFunc(pods, func(pod *corev1.Pod) bool {
+		return isReady(pod) && !podcontrol.AwaitsSwitch(pod)
+	})
 	for _, pod := range pods {
 		ports := portsOf(svc, pod)
 		i := slices.IndexFunc(groups, func(g portGroup) bool { return slices.EqualFunc(g.ports, ports, samePort) })

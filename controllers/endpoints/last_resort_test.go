@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/mainstay-cluster/mainstay/controllers/podcontrol"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/listening"
 	"github.com/mainstay-cluster/mainstay/internal/object/podstatus"
@@ -52,6 +53,8 @@ func unhealthyPod() *corev1.Pod {
 func TestP18ComposeServiceKeepsItsLastListeningContainer(t *testing.T) {
 	healthy := unhealthyPod()
 	healthy.Status.Conditions[0].Status = corev1.ConditionTrue
+	waiting := healthy.DeepCopy()
+	waiting.Annotations = map[string]string{podcontrol.StageAnnotation: string(podcontrol.StageReady)}
 	for name, tc := range map[string]struct {
 		change func(*corev1.Pod)
 		others []*corev1.Pod
@@ -59,6 +62,7 @@ func TestP18ComposeServiceKeepsItsLastListeningContainer(t *testing.T) {
 	}{
 		"the last one":           {change: func(*corev1.Pod) {}, want: true},
 		"another one is healthy": {change: func(*corev1.Pod) {}, others: []*corev1.Pod{healthy}},
+		"its successor waits":    {change: func(*corev1.Pod) {}, others: []*corev1.Pod{waiting}, want: true},
 		"of a manifest":          {change: func(p *corev1.Pod) { p.Labels = nil }},
 		"it is stopping":         {change: func(p *corev1.Pod) { p.DeletionTimestamp = &metav1.Time{} }},
 		"it is paused": {change: func(p *corev1.Pod) {

@@ -135,23 +135,21 @@ func (l *localPods) overrideEndpoints(s *discoveryv1.EndpointSlice) *discoveryv1
 	return corrected
 }
 
-// keepLastResorts makes this node's last resorts ready if a Service has no healthy endpoint, as servers do. So no
-// request fails while they catch up, or are down. It replaces entries of byName, and never modifies an EndpointSlice.
-func (l *localPods) keepLastResorts(byName map[string]*discoveryv1.EndpointSlice) {
-	isHealthy := func(e discoveryv1.Endpoint) bool {
-		return ptr.Deref(e.Conditions.Ready, true) && ptr.Deref(e.Conditions.Serving, true)
+// keepLastResorts makes this node's last resorts ready if servers have chosen them, or if no endpoint is serving. So no
+// request fails while servers catch up, or are down. It replaces entries of corrected, and modifies no EndpointSlice.
+func (l *localPods) keepLastResorts(received, corrected map[string]*discoveryv1.EndpointSlice) {
+	isServing := func(e discoveryv1.Endpoint) bool { return ptr.Deref(e.Conditions.Serving, true) }
+	isServed := false
+	for _, s := range corrected {
+		isServed = isServed || slices.ContainsFunc(s.Endpoints, isServing)
 	}
-	for _, s := range byName {
-		if slices.ContainsFunc(s.Endpoints, isHealthy) {
-			return
-		}
-	}
-	for name, s := range byName {
+	for name, s := range received {
 		for i, e := range s.Endpoints {
-			isTerminating := ptr.Deref(e.Conditions.Terminating, false)
-			if e.TargetRef != nil && !isTerminating && l.get(e.TargetRef.UID).IsLastResort {
-				byName[name] = byName[name].DeepCopy()
-				byName[name].Endpoints[i].Conditions.Ready = new(true)
+			isChosen := ptr.Deref(e.Conditions.Ready, true) && !isServing(e)
+			isNeeded := isChosen || !isServed && !ptr.Deref(e.Conditions.Terminating, false)
+			if isNeeded && e.TargetRef != nil && l.get(e.TargetRef.UID).IsLastResort {
+				corrected[name] = corrected[name].DeepCopy()
+				corrected[name].Endpoints[i].Conditions.Ready = new(true)
 			}
 		}
 	}

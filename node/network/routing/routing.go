@@ -328,7 +328,7 @@ func (f *Follower) updateServiceView(service types.NamespacedName) {
 		}
 	}
 	if !f.members[service] {
-		f.local.keepLastResorts(corrected)
+		f.local.keepLastResorts(received, corrected)
 	}
 	f.reachability.avoidUnreachable(svc, corrected)
 	f.correctReplacement(service, corrected)
