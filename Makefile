@@ -169,7 +169,8 @@ e2e-network: test-prerequisites
 
 e2e-apps: test-prerequisites
 	hack/framework-image.sh
-	$(E2E_TEST) ./test/e2e -run '$(APP_TESTS)'
+	hack/framework-image.sh laravel-rails
+	$(E2E_TEST) -timeout 2h ./test/e2e -run '$(APP_TESTS)'
 
 e2e-rest: test-prerequisites
 	$(E2E_TEST) ./test/e2e -kills 100 -skip \

@@ -90,7 +90,7 @@ var (
 // completed returns an example as a whole file, or "" if lint does not read such files.
 func completed(t *testing.T, page, example string) string {
 	key := firstKey.FindStringSubmatch(example)[1]
-	if key == "apiVersion" {
+	if key == "apiVersion" || strings.Contains(example, "<<: *") { // only a whole Compose file has anchors
 		return example
 	}
 	format, ok := fragments[filepath.Base(page)+" "+key]

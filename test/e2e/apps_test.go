@@ -40,7 +40,13 @@ func (c *cluster) loadFrameworks(t *testing.T) {
 	c.host.FrameworksImage(t, "frameworks:1")
 	c.mustDocker(t, "tag", "frameworks:1", "python:3.11-slim")
 	c.mustDocker(t, "tag", "frameworks:1", "node:18-slim")
-	for dir, name := range map[string]string{"postgres": "postgres:15", "redis": "redis:7", "nginx": "nginx:1.22"} {
+	c.buildStandIns(t, "postgres:15", "redis:7", "nginx:1.22")
+}
+
+// buildStandIns builds images of testdata/apps/images, on top of frameworks:1.
+func (c *cluster) buildStandIns(t *testing.T, names ...string) {
+	for _, name := range names {
+		dir, _, _ := strings.Cut(name, ":")
 		c.mustDocker(t, "build", "--quiet", "--tag", name, "testdata/apps/images/"+dir)
 	}
 }
@@ -95,6 +101,13 @@ func (m *team) edit(t *testing.T, name, old, replacement string) {
 		t.Fatalf("%s lacks %q", name, old)
 	}
 	m.write(t, map[string]string{name: strings.Replace(string(content), old, replacement, 1)})
+}
+
+func (m *team) apply(t *testing.T, edits ...appEdit) {
+	t.Helper()
+	for _, e := range edits {
+		m.edit(t, e.file, e.old, e.replacement)
+	}
 }
 
 // open starts the cluster, and then the visitors.
@@ -185,8 +198,7 @@ func (m *team) restore(t *testing.T, trailer string) {
 }
 
 const (
-	djangoCompose = "docker-compose.prod.yml"
-	djangoViews   = "notes/views.py"
+	djangoViews = "notes/views.py"
 	// addColumn is a migration that the old release tolerates, since the column may be null.
 	addColumn = `from django.db import migrations, models
 class Migration(migrations.Migration):
@@ -202,7 +214,7 @@ class Migration(migrations.Migration):
 
 func TestAppsDjangoTeamsDay(t *testing.T) {
 	for name, entrance := range map[string]string{
-		"behind the router": "x-mainstay: {host: blog.test, port: 80}",
+		"behind the router": entrances["django"].replacement,
 		"on port 80":        `ports: ["80:80"]`,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -249,22 +261,22 @@ func (m *team) pushGoodDjangoCommits(t *testing.T) {
 	m.deploy(t, "a secret")
 	m.awaitText(t, "", "keyc89c")
 
-	m.pushTwice(t, djangoViews, `"v2"`, `"v3"`, `"v4"`)
+	m.pushTwice(t, "web", djangoViews, `"v2"`, `"v3"`, `"v4"`)
 	m.git(t, "revert", "--no-commit", "HEAD")
 	m.deploy(t, "a revert")
 	m.awaitText(t, "", "v3")
 }
 
-// pushTwice commits a second version as soon as the first one has a container.
-func (m *team) pushTwice(t *testing.T, file, old, first, second string) {
-	webPods := func() string {
-		return m.mainstay(t, "get", "pods", "-A", "-l", "compose.mainstay.dev/service=web", "-o", "name")
+// pushTwice commits a second version as soon as the first one has a container of a service.
+func (m *team) pushTwice(t *testing.T, service, file, old, first, second string) {
+	pods := func() string {
+		return m.mainstay(t, "get", "pods", "-A", "-l", "compose.mainstay.dev/service="+service, "-o", "name")
 	}
-	before := webPods()
+	before := pods()
 	m.edit(t, file, old, first)
 	m.commit(t, "the first of two pushes", nil)
-	eventually(t, "web has another Pod", func() error {
-		if now := webPods(); now == before || now == "" {
+	eventually(t, service+" has another Pod", func() error {
+		if now := pods(); now == before || now == "" {
 			return fmt.Errorf("it has %q", now)
 		}
 		return nil
@@ -275,12 +287,9 @@ func (m *team) pushTwice(t *testing.T, file, old, first, second string) {
 }
 
 func (m *team) followDjangoAdvice(t *testing.T) {
-	const shared = "{x-mainstay: {shared: true}}"
-	const healthcheck = "healthcheck: {test: [CMD, curl, -f, 'http://localhost:8000/']}"
-	m.edit(t, djangoCompose, "  static:\n  media:\n", "  static: "+shared+"\n  media: "+shared+"\n")
-	m.edit(t, djangoCompose, "expose: [8000]", "expose: [8000]\n    "+healthcheck)
+	m.apply(t, advisedEdits["django"]...)
 	m.deploy(t, "shared volumes and a healthcheck")
-	m.pushTwice(t, djangoViews, `"v3"`, `"v5"`, `"v6"`)
+	m.pushTwice(t, "web", djangoViews, `"v3"`, `"v5"`, `"v6"`)
 }
 
 // pushBadDjangoCommits needs shared volumes and a healthcheck.
@@ -311,7 +320,7 @@ func (m *team) shareDatabaseByMistake(t *testing.T) {
 func TestAppsExpressTeamsDay(t *testing.T) {
 	const server = "src/server.js"
 	m := newTeam(t, "express")
-	m.edit(t, "compose.yaml", `ports: ["3000:3000"]`, "x-mainstay: {host: blog.test, port: 3000}")
+	m.apply(t, entrances["express"])
 	m.open(t, "messages")
 	withoutColumn := m.backUp(t, "repo/web.image")
 
@@ -329,7 +338,9 @@ func TestAppsExpressTeamsDay(t *testing.T) {
 	m.setVariables(t, productionEnvFile, "example-session-1", "example-session-2")
 	m.deploy(t, "a secret")
 	m.awaitText(t, "", "keyd1ea")
-	m.pushTwice(t, server, "'v2'", "'v3'", "'v4'")
+	m.apply(t, advisedEdits["express"]...)
+	m.deploy(t, "an init process")
+	m.pushTwice(t, "web", server, "'v2'", "'v3'", "'v4'")
 	m.git(t, "revert", "--no-commit", "HEAD")
 	m.deploy(t, "a revert")
 

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -77,7 +78,10 @@ func (v *visitors) visit(id int) {
 		order = v.orderForm + strconv.Itoa(id)
 	}
 	began := time.Now()
-	_, err := v.send(method, url, order)
+	page, err := v.send(method, url, order)
+	if err == nil {
+		err = v.fetchAssets(page)
+	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.sent++
@@ -90,6 +94,34 @@ func (v *visitors) visit(id int) {
 	case order != "":
 		v.orders = append(v.orders, order)
 	}
+}
+
+var assetLink = regexp.MustCompile(`(?:href|src)="/([^"]+)"`)
+
+// assetsOf returns the paths of a page's stylesheets and scripts.
+func assetsOf(page string) (paths []string) {
+	for _, match := range assetLink.FindAllStringSubmatch(page, -1) {
+		paths = append(paths, match[1])
+	}
+	return paths
+}
+
+// fetchAssets loads what the home page names, as a browser would. An asset may be gone only if the page no longer names
+// it, which means that the page was loaded just before a switch.
+func (v *visitors) fetchAssets(page string) error {
+	for _, path := range assetsOf(page) {
+		_, err := v.send(http.MethodGet, blogURL+path, "")
+		if errors.Is(err, errNotFound) {
+			now, reloadErr := v.send(http.MethodGet, blogURL, "")
+			if reloadErr == nil && !strings.Contains(now, path) {
+				continue
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	return nil
 }
 
 func (v *visitors) send(method, url, body string) (string, error) {
@@ -106,6 +138,8 @@ func (v *visitors) send(method, url, body string) (string, error) {
 // the machine is.
 var errHeldTooLong = errors.New("the router has given up waiting")
 
+var errNotFound = errors.New("404 Not Found")
+
 // heldTooLong is the same for a held connection. After a gap of over 15 seconds, the kernel may repeat its first packet
 // later than a stopping proxy waits for it, which is 10 seconds.
 const heldTooLong = 25 * time.Second
@@ -117,6 +151,8 @@ func readPage(response *http.Response) (string, error) {
 	switch {
 	case response.Header.Get("Retry-After") != "":
 		err = errHeldTooLong
+	case err == nil && response.StatusCode == http.StatusNotFound:
+		err = fmt.Errorf("%w: %s", errNotFound, bytes.TrimSpace(text))
 	case err == nil && response.StatusCode != http.StatusOK && response.StatusCode != http.StatusCreated:
 		err = fmt.Errorf("%s: %s", response.Status, bytes.TrimSpace(text))
 	}

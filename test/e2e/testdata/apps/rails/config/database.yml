@@ -1,0 +1,7 @@
+production:
+  adapter: postgresql
+  host: db
+  database: <%= ENV["POSTGRES_DB"] %>
+  username: <%= ENV["POSTGRES_USER"] %>
+  password: <%= ENV["POSTGRES_PASSWORD"] %>
+  pool: 5

@@ -1,0 +1,1 @@
+Redis.silence_deprecations = true
