@@ -23,6 +23,7 @@ volumes: {files: {}}
 			"compose.yaml:5:15:", "web stops first because it writes to volume files", overlap.SharedLine)
 	}
 	wantParts(t, summary, "Give web a healthcheck")
+	wantParts(t, run(t, "init").out, "\n    "+overlap.SharedLine+"\n")
 }
 
 func TestInitWarnsOfMigrationsThatGetNoBackup(t *testing.T) {

@@ -24,7 +24,8 @@ func overlapSteps(objects []decode.Located, notes []object.Problem) (steps []str
 	for _, note := range notes {
 		if service, ok := strings.CutPrefix(note.Subject, convert.StopsFirstPrefix); ok {
 			stopFirst = append(stopFirst, service)
-			steps = append(steps, note.Text())
+			// A step's second line is not wrapped, so that it can be copied.
+			steps = append(steps, strings.Replace(note.Text(), " "+overlap.SharedLine, "\n"+overlap.SharedLine, 1))
 		}
 	}
 	var port int32
