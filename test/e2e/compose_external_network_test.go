@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/mainstay-cluster/mainstay/internal/object/traffic"
 )
 
 // joiningProject takes the release of web, and the keys of its network.
@@ -198,7 +200,8 @@ func (c joiningCluster) reportsFailure(t *testing.T) {
 	c.inService(t, "stranger", "timeout 5 wget -qO- store:8080 | grep 'release 3'") // P18
 	commit := c.release(t, 4, "ipv4_address: 10.213.0.50")
 	c.awaitOutput(t, []string{c.bin, "get", "pods", "-n", "shop"}, "web", "WaitingForNetwork")
-	c.awaitIn(t, "other", "[ $(nslookup -type=a web. | grep -c 'Address: 10.244.') = 2 ]")
+	c.awaitOutput(t, []string{c.bin, "get", "endpointslices", "-n", "shop", "-o", "json"}, traffic.StandbyAnnotation)
+	c.awaitIn(t, "other", "[ $(nslookup -type=a web. | grep -c 'Address: 10.244.') = 1 ]")
 	c.inService(t, "other", "for i in $(seq 20); do wget -qO- web:8080 | grep 'release 3' || exit 1; done")
 
 	c.mustDocker(t, "rm", "--force", "Old_App")
