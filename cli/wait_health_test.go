@@ -116,3 +116,41 @@ func TestWaitDoesNotWaitOutAnOutageThatHasRecovered(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestWaitDoesNotCallTheClusterDownForErrorsFromBeforeAFix(t *testing.T) {
+	now := time.Now()
+	for name, tc := range map[string]struct {
+		namespace    string
+		convergedAgo time.Duration
+		recoveredAt  time.Time
+		isDown       bool
+	}{
+		"it has just converged":  {namespace: "shop"},
+		"requests succeed again": {namespace: "shop", convergedAgo: time.Minute, recoveredAt: now},
+		"the errors go on":       {namespace: "shop", convergedAgo: time.Minute, isDown: true},
+		"another project":        {namespace: "blog", isDown: true},
+	} {
+		rev := observed()
+		rev.Status.EndedAt = new(metav1.NewTime(now.Add(-tc.convergedAgo)))
+		var monitor *health.Monitor
+		c := startWith(t, func(cfg *apiserver.Config) {
+			monitor = health.NewMonitor(cfg.Store)
+			cfg.Health = monitor
+		}, clitest.ClusterAt(commit1, commit1[:12]), rev)
+		host := health.Ref{Kind: "Ingress", Namespace: tc.namespace, Name: "web", Host: "web.test"}
+		monitor.Observe("usage", []health.Check{{
+			Subject:     host,
+			State:       health.Down,
+			Reason:      health.ReasonServerErrors,
+			Since:       now.Add(-time.Hour),
+			RecoveredAt: tc.recoveredAt,
+			Steps:       []health.Step{{Ref: host, Text: "web.test responds with errors"}},
+		}})
+		got := c.run(t, "wait", "--commit", commit1)
+		isDown := strings.Contains(got.out, "The cluster is Down")
+		isOver := strings.Contains(got.out, "web.test had 5xx")
+		if got.code != 0 || isDown != tc.isDown || isOver == tc.isDown {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}

@@ -110,7 +110,7 @@ type Check struct {
 	// Advisory marks a problem that makes no workload fail yet, such as a certificate that is about to expire.
 	Advisory bool `json:"advisory,omitempty"`
 	// RecoveredAt is when the subject began to work again, if State only waits for that to last.
-	RecoveredAt time.Time `json:"-"`
+	RecoveredAt time.Time `json:"recoveredAt,omitzero"`
 	// Steps lead from the subject to the cause. The first one is about the subject itself.
 	Steps []Step `json:"steps,omitempty"`
 	// DependsOn lists the subjects whose problems would explain this one. The first that has a problem is the cause.
@@ -158,6 +158,8 @@ type Finding struct {
 	Affected []Ref     `json:"affected"` // the subjects with this root cause, including Root; sorted
 	// ComposeNames has the ComposeName of each affected subject that has one, by the String of its Ref.
 	ComposeNames map[string]string `json:"composeNames,omitempty"`
+	// RecoveredAt is that of the root's Check.
+	RecoveredAt time.Time `json:"recoveredAt,omitzero"`
 }
 
 // NameOf returns the name by which users know an affected subject.

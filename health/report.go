@@ -264,6 +264,7 @@ func (f *Finding) addAffected(check *Check) {
 func newFinding(path []*Check, visible Filter) Finding {
 	root := path[len(path)-1]
 	f := Finding{ID: findingID(root.Subject), Root: root.Subject, Reason: root.Reason}
+	f.RecoveredAt = root.RecoveredAt
 	for _, check := range path {
 		f.Steps = append(f.Steps, visibleSteps(check, visible)...)
 	}

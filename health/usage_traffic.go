@@ -60,7 +60,7 @@ func JudgeTraffic(t Traffic, previous Check, now time.Time) Check {
 	case s == Healthy:
 		return Check{Subject: t.Host, State: Healthy}
 	case s == previous.State && (rate < 0 || len(t.Rules) == 0):
-		previous.RecoveredAt = recoveryTime(t.Intervals, previous, now)
+		previous.RecoveredAt = t.recoveryTime(previous, now)
 		return previous
 	}
 	const rounding = 5 // so that the text rarely changes
@@ -78,7 +78,7 @@ func JudgeTraffic(t Traffic, previous Check, now time.Time) Check {
 		Steps:     append([]Step{step}, t.Cause.steps...),
 		DependsOn: servicesOfRules(t.Rules),
 	}
-	check.RecoveredAt = recoveryTime(t.Intervals, previous, now)
+	check.RecoveredAt = t.recoveryTime(previous, now)
 	if t.Cause.State != "" {
 		check.DependsOn = []Ref{t.Cause.subject}
 	} else if !check.RecoveredAt.IsZero() { // the Pods that run now may not be those that have failed
@@ -89,9 +89,11 @@ func JudgeTraffic(t Traffic, previous Check, now time.Time) Check {
 	return check
 }
 
-// recoveryTime returns the RecoveredAt of a failing host. Without requests, nothing shows that it works.
-func recoveryTime(intervals []Requests, previous Check, now time.Time) time.Time {
-	if sinceLastError(intervals).Total == 0 {
+// recoveryTime returns the RecoveredAt of a failing host. Without requests, nothing shows that it works. Nor do
+// other requests, while a Pod still fails on the pages that had the errors.
+func (t Traffic) recoveryTime(previous Check, now time.Time) time.Time {
+	hasFailingPod := t.Cause.State == "" && len(t.Cause.steps) > 0
+	if hasFailingPod || sinceLastError(t.Intervals).Total == 0 {
 		return time.Time{}
 	}
 	return cmp.Or(previous.RecoveredAt, now)

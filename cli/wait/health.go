@@ -11,6 +11,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object"
+	"github.com/mainstay-cluster/mainstay/internal/usage"
 )
 
 const (
@@ -22,6 +23,9 @@ const (
 
 // outageInterval is the pause between two checks of a commit that has converged, and whose workloads are down.
 const outageInterval = time.Second
+
+// recoveryLag is how long the servers need to see that a host's errors have begun or ended.
+const recoveryLag = 3 * usage.ReportInterval
 
 // awaitVerdict returns errDecided once the commit's outcome is known, and the cluster's health if it has converged.
 // While a commit is observed, an outage of what it has changed delays that: it is about to fail, or to recover.
@@ -73,6 +77,18 @@ func affectedOutage(r *object.Revision, report health.Report) (outage health.Fin
 		}
 	}
 	return outage, found
+}
+
+// mayHaveMended reports whether a finding is about errors of a host that began before a revision converged, and that
+// have ended. So soon after a change of the host's namespace, the servers cannot know that yet.
+func mayHaveMended(r *object.Revision, f health.Finding, now time.Time) bool {
+	convergedAt := r.Status.EndedAt
+	if f.Reason != health.ReasonServerErrors || convergedAt == nil || f.Since.After(convergedAt.Add(recoveryLag)) {
+		return false
+	}
+	isOfHost := func(e object.Expectation) bool { return e.Namespace == f.Root.Namespace }
+	isTooSoon := now.Sub(convergedAt.Time) < recoveryLag && slices.ContainsFunc(r.Baseline().Expected, isOfHost)
+	return isTooSoon || !f.RecoveredAt.IsZero()
 }
 
 // awaitNodes returns the cluster's health, and errDecided, once the nodes have reported to servers that have just

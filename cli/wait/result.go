@@ -138,20 +138,32 @@ func (w *waiter) successor(r *object.Revision) string {
 	return " by " + display.ShortCommit(next.Spec.Commit) + " " + output.Quoted(next.Spec.Subject)
 }
 
-// printHealth warns if something is failing although the commit has converged.
-func printHealth(out io.Writer, report health.Report) {
-	if !report.State.IsFailing() {
-		return
+// printHealth warns if something is failing although a revision has converged.
+func printHealth(out io.Writer, r *object.Revision, report health.Report, now time.Time) {
+	warn := func(text string) {
+		fmt.Fprintf(out, "%s %s\n", output.Yellow.Paint(out, "!"), output.WrapIndented(text, output.WidthOf(out), "  "))
 	}
-	text := fmt.Sprintf("The cluster is %s: %s. See `mainstay health`", report.State, output.OneLine(report.Cause))
-	problems := 0
-	for _, finding := range report.Findings {
-		if finding.State.IsFailing() {
-			problems++
+	var problems []health.Finding
+	var hosts []string
+	for _, f := range report.Findings {
+		switch {
+		case mayHaveMended(r, f, now):
+			hosts = append(hosts, f.Root.Host)
+		case f.State.IsFailing():
+			problems = append(problems, f)
 		}
 	}
-	if problems > 1 {
-		text += " for " + display.Plural(problems-1, "more problem")
+	if len(hosts) > 0 {
+		warn(display.FirstFew(hosts) + " had 5xx errors before this commit converged. " +
+			"`mainstay health` reports them until requests have succeeded for a minute.")
 	}
-	fmt.Fprintf(out, "%s %s\n", output.Yellow.Paint(out, "!"), output.WrapIndented(text+".", output.WidthOf(out), "  "))
+	if len(problems) == 0 || !report.State.IsFailing() || problems[0].IsNote() {
+		return
+	}
+	worst := problems[0]
+	text := fmt.Sprintf("The cluster is %s: %s. See `mainstay health`", worst.State, output.OneLine(worst.Cause))
+	if len(problems) > 1 {
+		text += " for " + display.Plural(len(problems)-1, "more problem")
+	}
+	warn(text + ".")
 }

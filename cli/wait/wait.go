@@ -132,7 +132,7 @@ func (o *waitOptions) run(cmd *cobra.Command) error {
 			return err
 		}
 		w.printIgnoredSignals(unlimited, c, cmd.OutOrStdout())
-		printHealth(cmd.OutOrStdout(), report)
+		printHealth(cmd.OutOrStdout(), w.matches()[0], report, time.Now())
 		return nil
 	case errors.Is(err, errTimeout):
 		return fmt.Errorf("%s has not converged within %s: %s", display.ShortCommit(hash), o.timeout, w.pendingReason())

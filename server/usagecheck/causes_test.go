@@ -87,4 +87,13 @@ func TestHostErrorsWithoutAnotherCauseLeadToTheLogOfThePod(t *testing.T) {
 	if !namesPod || !strings.HasPrefix(f.Command, "mainstay logs") {
 		t.Errorf("got %q, with the command %q", f.Cause, f.Command)
 	}
+
+	for range 2 { // other requests succeed, such as POSTs
+		now = now.Add(usage.ReportInterval)
+		c.update(view, receive(c.table, '0'), health.NewChecks("", now), now)
+	}
+	later, _ := health.NewChecks("", now, c.failing[site]).Explain(site, nil)
+	if !later.RecoveredAt.IsZero() || !strings.HasSuffix(later.Cause, "Pod web responds with status 500") {
+		t.Errorf("P15: the Pod still fails, but the finding is %+v", later)
+	}
 }
