@@ -342,5 +342,6 @@ type Connection struct {
 	IsClosed bool // the kernel remembers it for a minute
 	// AwaitsResponse is a guess: the peer has connected to the Pod, and has recently had the last word.
 	AwaitsResponse bool
-	Sent           uint32 // how many segments with data the Pod has sent
+	IsResponding   bool   // likewise: the Pod has had the last word just now, so more may follow
+	Sent, Received uint32 // how many segments with data the Pod has sent and received
 }

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"context"
+	"math"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -19,8 +20,8 @@ import (
 // listingBackoff spaces the lists of a drained Pod's connections. It adds to the time of a replacement.
 var listingBackoff = backoff.Exponential{First: 5 * time.Millisecond, Max: 100 * time.Millisecond}
 
-// maxReusedWait limits the wait for a connection that has had a response before. It may be a stream, such as a
-// WebSocket, whose last message needs none.
+// maxReusedWait limits the wait for a connection on which the Pod has sent something, while other clients are held. It
+// may be a stream, such as a WebSocket, whose last message needs no response.
 const maxReusedWait = 2 * time.Second
 
 // AwaitRequests waits until a drained Pod has responded to the requests of all HTTP routers, or until ctx is done. This
@@ -38,8 +39,17 @@ func (f *Follower) AwaitRequests(
 		}
 	}
 	routers, ports := f.remoteRoutesTo(pod.UID)
-	if f.divertsClients(ctx, pod.UID) {
-		awaitResponses(ctx, func() ([]runtime.Connection, error) { return connections(pod) })
+	list := func() []runtime.Connection {
+		all, _ := connections(pod) // after an error, there is nothing to wait for
+		return all
+	}
+	switch f.diversionFrom(ctx, pod.UID) {
+	case held:
+		isAnswered := func(c runtime.Connection) bool { return !c.AwaitsResponse }
+		awaitResponses(ctx, slices.DeleteFunc(list(), isAnswered), list, maxReusedWait)
+	case redirected: // nobody waits for this Pod to stop
+		awaitResponses(ctx, slices.DeleteFunc(list(), isIdle), list, math.MaxInt64)
+		awaitPause(ctx, list)
 	}
 	isRequest := func(c runtime.Connection) bool {
 		return !c.IsClosed && routers[c.Peer] && slices.Contains(ports, int32(c.Port))
@@ -52,32 +62,63 @@ func (f *Follower) AwaitRequests(
 	}
 }
 
-// divertsClients reports whether new connections to a Pod are held or redirected.
-func (f *Follower) divertsClients(ctx context.Context, uid types.UID) bool {
+// diversion is what happens to new connections to a Pod that stops.
+type diversion = int32
+
+const (
+	notDiverted diversion = iota
+	held
+	redirected
+)
+
+func (f *Follower) diversionFrom(ctx context.Context, uid types.UID) diversion {
 	if !wakeup.IsClosed(f.known) {
-		return false
+		return notDiverted
 	}
-	var diverts atomic.Bool
+	var found atomic.Int32
 	f.await(ctx, func() bool {
-		_, isRedirected := f.redirectsFrom(uid)
-		diverts.Store(isRedirected || isHeld(f.view, uid))
+		if isHeld(f.view, uid) {
+			found.Store(held)
+		} else if _, isRedirected := f.redirectsFrom(uid); isRedirected {
+			found.Store(redirected)
+		}
 		return true
 	})
-	return diverts.Load()
+	return found.Load()
 }
 
-// awaitResponses waits until a Pod has begun to respond to the requests that it has now. A program that stops resets
+// awaitResponses waits until a Pod has sent its responses on some connections. A program that stops resets
 // the connections that it has not accepted yet, and many do not finish their requests. Idle connections are not
-// awaited, since their clients may keep them forever.
-func awaitResponses(ctx context.Context, connections func() ([]runtime.Connection, error)) {
+// awaited, since their clients may keep them forever. limit applies once the Pod has sent something on a connection.
+func awaitResponses(
+	ctx context.Context, awaited []runtime.Connection, list func() []runtime.Connection, limit time.Duration,
+) {
 	began := time.Now()
-	awaited, _ := connections() // after an error, there is nothing to wait for
-	awaited = slices.DeleteFunc(awaited, func(c runtime.Connection) bool { return !c.AwaitsResponse })
 	for n := 1; len(awaited) > 0 && backoff.Sleep(ctx, listingBackoff.Delay(n)); n++ {
-		current, _ := connections()
-		awaited = slices.DeleteFunc(awaited, func(c runtime.Connection) bool {
-			return !slices.Contains(current, c) || c.Sent > 0 && time.Since(began) >= maxReusedWait
+		awaited = slices.DeleteFunc(list(), func(c runtime.Connection) bool {
+			isContinued := func(earlier runtime.Connection) bool { return continues(c, earlier) }
+			return !slices.ContainsFunc(awaited, isContinued) || isIdle(c) || c.Sent > 0 && time.Since(began) >= limit
 		})
+	}
+}
+
+func isIdle(c runtime.Connection) bool { return !c.AwaitsResponse && !c.IsResponding }
+
+// continues reports whether two states are of the same connection, and no further request has arrived between them.
+func continues(c, earlier runtime.Connection) bool {
+	isSame := c.Port == earlier.Port && c.Peer == earlier.Peer && c.PeerPort == earlier.PeerPort
+	isStillReceiving := earlier.AwaitsResponse && c.Sent == earlier.Sent
+	return isSame && (c.Received == earlier.Received || isStillReceiving)
+}
+
+// awaitPause waits for a moment in which a Pod has no request. No redirect moves a connection that a client keeps, so
+// more requests may arrive on it.
+func awaitPause(ctx context.Context, list func() []runtime.Connection) {
+	hasRequest := func(c runtime.Connection) bool { return c.AwaitsResponse }
+	for n := 1; slices.ContainsFunc(list(), hasRequest); n++ {
+		if !backoff.Sleep(ctx, listingBackoff.Delay(n)) {
+			return
+		}
 	}
 }
 

@@ -49,8 +49,9 @@ func TestP5ReplacementEndsWithoutServers(t *testing.T) {
 
 func TestAwaitRequestsWaitsForTheResponsesOfAHeldPod(t *testing.T) {
 	request := runtime.Connection{Port: 8080, AwaitsResponse: true}
-	next := runtime.Connection{Port: 8080, AwaitsResponse: true, Sent: 1}
+	next := runtime.Connection{Port: 8080, AwaitsResponse: true, Sent: 1, Received: 1}
 	idle := runtime.Connection{Port: 8080, Sent: 1}
+	responding := runtime.Connection{Port: 8080, IsResponding: true, Sent: 1}
 	for name, tc := range map[string]struct {
 		first, later runtime.Connection // it changes after a second
 		want         time.Duration
@@ -59,6 +60,7 @@ func TestAwaitRequestsWaitsForTheResponsesOfAHeldPod(t *testing.T) {
 		"one after another":  {request, next, time.Second},
 		"a stream":           {next, next, maxReusedWait},
 		"an idle connection": {idle, idle, 0},
+		"a long response":    {request, responding, maxReusedWait},
 	} {
 		withFollower(t, "", func(t *testing.T, s *fakeServer, f *Follower, _ *fakeRouter) {
 			s.send(fullResponse(5, awaiting(terminatingSlice())))

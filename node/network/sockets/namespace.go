@@ -37,6 +37,8 @@ const (
 	maxFirstByte = time.Second
 	// maxRequestAge tells a request from a message that needs no response.
 	maxRequestAge = 30 * time.Second
+	// maxResponsePause tells a response that is still being sent from a connection that is idle.
+	maxResponsePause = 2 * time.Second
 )
 
 // ListeningIn returns the listening TCP sockets of a network namespace, in no order. A wildcard that accepts IPv4 is
@@ -76,6 +78,7 @@ func ConnectionsIn(ns *os.File) (all []runtime.Connection, err error) {
 	}
 	for i, c := range all {
 		all[i].AwaitsResponse = c.AwaitsResponse && isListening[c.Port]
+		all[i].IsResponding = c.IsResponding && isListening[c.Port]
 	}
 	return all, err
 }
@@ -92,7 +95,10 @@ func parseConnection(data []byte) runtime.Connection {
 		c.Peer = netip.AddrFrom4([4]byte(data[peerOffset:]))
 	}
 	if info, ok := parseTCPInfo(data[responseSize:]); ok && data[stateOffset] == unix.BPF_TCP_ESTABLISHED {
-		c.AwaitsResponse, c.Sent = awaitsResponse(&info), info.Data_segs_out
+		c.Sent, c.Received = info.Data_segs_out, info.Data_segs_in
+		c.AwaitsResponse = awaitsResponse(&info)
+		pause := time.Duration(info.Last_data_sent) * time.Millisecond
+		c.IsResponding = !c.AwaitsResponse && c.Sent > 0 && pause < maxResponsePause
 	}
 	return c
 }

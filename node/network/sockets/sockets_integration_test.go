@@ -160,7 +160,8 @@ func TestConnectionsInTellsARequestFromAnIdleConnection(t *testing.T) {
 			check(err)
 			isWaiting := slices.ContainsFunc(all, func(c runtime.Connection) bool { return c.AwaitsResponse })
 			hasSent := func(c runtime.Connection) bool { return c.Port == 90 && c.Sent == uint32(i+1)/2 }
-			if isWaiting != (from == client) || !slices.ContainsFunc(all, hasSent) {
+			isResponding := slices.ContainsFunc(all, func(c runtime.Connection) bool { return c.IsResponding })
+			if isWaiting != (from == client) || isResponding == isWaiting || !slices.ContainsFunc(all, hasSent) {
 				t.Errorf("after message %d: %+v", i, all)
 			}
 		}
