@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -25,7 +26,8 @@ func lastingFailures(node *corev1.Node) []responses.Endpoint {
 		return nil
 	}
 	report := responses.Of(node)
-	return slices.DeleteFunc(slices.Concat(report.Endpoints, report.Outages), func(e responses.Endpoint) bool {
+	all := slices.Concat(report.Endpoints, report.Behind, report.Outages)
+	return slices.DeleteFunc(all, func(e responses.Endpoint) bool {
 		return e.Failure == nil || !e.Failure.Repeated || e.Failure.Duration() < minFailingFor
 	})
 }
@@ -74,19 +76,34 @@ func judgeResponses(in *inputs, svc *corev1.Service, pods []*corev1.Pod) verdict
 	return v
 }
 
-// failingPod returns the step to a Pod of a Service that keeps failing on requests. It names the Pod's log, and the
-// commit that has last changed its workload or one behind it. The failure is nil if there is no such Pod.
+// failingPod returns the step to a Pod of a Service, or behind it, that keeps failing on requests. It names the Pod's
+// log, and the commit that has last changed its workload or one behind it. The failure is nil if there is no such Pod.
 func failingPod(in *inputs, svc *corev1.Service, pods []*corev1.Pod) (Step, *responses.Failure) {
 	all := oncePerRound(in, func() failuresByService { return readFailures(in.view) })
+	failures := map[string]*responses.Failure{}
 	for _, e := range all[responses.ServiceID(svc.Namespace, svc.Name)] {
-		i := slices.IndexFunc(pods, func(pod *corev1.Pod) bool { return pod.Status.PodIP == e.Address.String() })
-		if i < 0 || !in.now.Before(forgetAt(e.Failure)) {
+		if in.now.Before(forgetAt(e.Failure)) {
+			failures[e.Address.String()] = cmp.Or(failures[e.Address.String()], e.Failure)
+		}
+	}
+	if len(failures) == 0 || len(pods) == 0 {
+		return Step{}, nil
+	}
+	behind := PodsBehind(in.view, objectOf(in.view, workloadRefOf(in.view, pods[0])), failures)
+	for i, pod := range slices.Concat(behind, pods) {
+		failure := failures[pod.Status.PodIP]
+		if failure == nil {
 			continue
 		}
-		step := Step{Ref: RefOf(pods[i]), Text: wording.Short(pods[i]).String() + " " + e.Failure.String()}
-		step.Commit = commitOf(in.view, lastReplaced(in.view, pods[i]))
-		step.setPodLog(pods[i], Log{})
-		return step, e.Failure
+		step := Step{Ref: RefOf(pod), Text: wording.Short(pod).String() + " " + failure.String()}
+		changed := lastReplaced(in.view, pod)
+		if i < len(behind) {
+			step.Text = "pages fail since " + wording.Short(pod).String() + " took over"
+			changed = objectOf(in.view, workloadRefOf(in.view, pod))
+		}
+		step.Commit = commitOf(in.view, changed)
+		step.setPodLog(pod, Log{})
+		return step, failure
 	}
 	return Step{}, nil
 }

@@ -36,8 +36,8 @@ func (u UncheckedServer) OnPorts() string {
 	return " on " + strings.Join(ports, " and ")
 }
 
-// UncheckedServers returns those of the workloads that have no probe and no route, and listen on a port that no node
-// has seen serve HTTP. What nodes have seen is read from running, and everything else from declared.
+// UncheckedServers returns those of the workloads that have no probe, have no route and are behind none, and listen on
+// a port that no node has seen serve HTTP. What nodes have seen is read from running, and all else from declared.
 func UncheckedServers(running, declared state.Reader, workloads []object.Subject, now time.Time) []UncheckedServer {
 	live, s := newSnapshot(running, now), newSnapshot(declared, now)
 	serving := sync.OnceValue(func() sets.Set[string] { return servingPorts(running) })
@@ -61,7 +61,7 @@ func UncheckedServers(running, declared state.Reader, workloads []object.Subject
 			return slices.ContainsFunc(services, hasServed)
 		})
 		switch {
-		case len(unseen) == 0, slices.ContainsFunc(services, s.hasRoute):
+		case len(unseen) == 0, slices.ContainsFunc(services, s.hasRoute), s.isBehindEntrance(workload):
 		case len(unseen) == len(open):
 			found = append(found, UncheckedServer{Workload: workload})
 		default:

@@ -100,6 +100,8 @@ type Exit struct {
 type Responses struct {
 	Failure      *responses.Failure // nil if the Pod has yet to get enough requests
 	WorkingSince time.Time          // when it became Ready, or later opened a port; zero if it is not Ready
+	// IsUntried means that the Pod gets no requests yet, or only since a few seconds, however long it has been Ready.
+	IsUntried bool
 	// HasFailedCommit means that the Pod was failing when the commit failed, and that no node has seen it recover.
 	HasFailedCommit bool
 

@@ -22,7 +22,7 @@ func (j *judge) judgeResponses(facts []Fact, isSettled bool) (relevant []Fact) {
 		case r.HasFailedCommit:
 			f.State = Broken
 		case r.Failure == nil:
-			if !r.WorkingSince.IsZero() && j.hasPassed(r.WorkingSince.Add(firstResponses)) {
+			if !r.IsUntried && !r.WorkingSince.IsZero() && j.hasPassed(r.WorkingSince.Add(firstResponses)) {
 				continue
 			}
 		case j.isObserved() && r.Neighbors.LastStart.After(j.ConvergedAt):

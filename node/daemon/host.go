@@ -235,7 +235,11 @@ func (n *Node) addResponses(host *Host, rt *docker.Runtime, router responselog.S
 		host.Tasks = append(host.Tasks, tap.Run)
 	}
 	reports := responselog.NewWatcher(sources...)
-	host.Subscribers = append(host.Subscribers, routing.Subscriber{Name: "responses", Apply: reports.Apply})
+	host.Subscribers = append(host.Subscribers, routing.Subscriber{
+		Name:  "responses",
+		Apply: reports.Apply,
+		After: []string{"redirects"}, // until then, the old Pods respond
+	})
 	host.Tasks = append(host.Tasks, reports.Run)
 	host.Responses = reports.Reports()
 }

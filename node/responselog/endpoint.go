@@ -16,6 +16,8 @@ type endpoint struct {
 	predecessors []*Log // of the endpoints that the Service had before
 	// hasPassed means that it has served enough pages. Later errors may have any cause, so they are only an outage.
 	hasPassed bool
+	// switchedAt is the end of the project's last Switch. Earlier errors may have come from a Pod that is gone.
+	switchedAt time.Time
 
 	regression, outage *responses.Failure // as they were last reported
 	failedAt           time.Time          // when either was last reported
@@ -54,7 +56,11 @@ func (e *endpoint) findRegression(s *summary, now time.Time) *responses.Failure 
 func (e *endpoint) addTo(report *responses.Report, service string, isBusy bool, now time.Time) {
 	s := e.log.summary(now)
 	e.regression = withFewChanges(e.findRegression(&s, now), e.regression)
-	e.outage = withFewChanges(s.outage(e.predecessors), e.outage)
+	outage := s.outage(e.predecessors)
+	if outage != nil && outage.Last.Before(e.switchedAt.Add(switchSkew)) {
+		outage = nil
+	}
+	e.outage = withFewChanges(outage, e.outage)
 	entry := responses.Endpoint{Service: service, Address: e.log.address, Failure: e.regression}
 	isFailing := e.regression != nil || e.outage != nil
 	if isFailing {

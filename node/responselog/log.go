@@ -1,6 +1,6 @@
 // Package responselog records how Pods respond to each URL, and compares new Pods with those that served their Service
 // before. The router and node/network/httptap fill the logs, and a Watcher passes their reports to the agent. The rule
-// is in rule.go.
+// is in rule.go, and entrance.go applies it to the Pods behind a Service.
 package responselog
 
 import (
@@ -45,6 +45,8 @@ type urlRecord struct {
 	run     failureRun
 	slowest time.Duration // the longest wait for a header that was no failure
 	askedAt time.Time     // of the last request
+
+	servedAt time.Time // when the last request began that was served
 
 	waiting      int       // requests without a body that have no response yet
 	waitingSince time.Time // since when none of them has got one
@@ -171,6 +173,9 @@ func (a Attempt) End(outcome Outcome, now time.Time) {
 	isLongPoll := outcome == TimedOut && took < 2*r.slowest
 	if outcome != Unknown && !isLongPoll {
 		r.waitingSince = now
+		if outcome.IsServed() && a.Start.After(r.servedAt) {
+			r.servedAt = a.Start
+		}
 		r.add(outcome, now)
 		a.log.total.add(outcome, now)
 	}

@@ -25,7 +25,7 @@ func TestCombinedReportHasEachFactOnceAndFailuresFirst(t *testing.T) {
 	got := combine([]responses.Report{
 		{Serving: []string{"b", "a"}, Busy: []string{"a"}, Endpoints: []responses.Endpoint{works}},
 		{Serving: []string{"a"}, Busy: []string{"a"}, Endpoints: []responses.Endpoint{works, fails}},
-	})
+	}, nil)
 	want := responses.Report{
 		Serving:   []string{"a", "b"},
 		Busy:      []string{"a"},

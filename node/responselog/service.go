@@ -14,18 +14,21 @@ import (
 const (
 	// maxPredecessors bounds the logs that an endpoint is compared with.
 	maxPredecessors = 4
-	// busyFor is how long a Service is busy after it has served a page.
+	// busyFor is how long a Service is busy after it has served a page, or has failed on pages that a revert must mend.
 	busyFor = time.Minute
 )
 
 // Service holds the logs of a Service's endpoints, and of their predecessors. The zero value is ready to use. Only
-// MarkBusy may be called concurrently with other methods.
+// MarkBusy and Entrance may be called concurrently with other methods.
 type Service struct {
 	hasServed atomic.Bool // a page, since the last report
 
 	endpoints  []*endpoint // oldest first
 	references []*Log      // what new endpoints are compared with
 	busyUntil  time.Time
+
+	entrance Log
+	releases map[string]*release // by the name of the Compose service
 }
 
 // MarkBusy records that a page has been served.
@@ -77,10 +80,22 @@ func (s *Service) AddTo(report *responses.Report, name types.NamespacedName, now
 		s.busyUntil = now.Add(busyFor)
 	}
 	isBusy := now.Before(s.busyUntil)
-	if isBusy {
+	var own responses.Report
+	for _, e := range s.endpoints {
+		e.addTo(&own, id, isBusy, now)
+	}
+	for _, r := range s.releases {
+		r.addTo(&own, &s.entrance, id, now)
+	}
+	for _, e := range slices.Concat(own.Endpoints, own.Behind) {
+		if e.Failure != nil && e.Failure.Last.Add(busyFor).After(s.busyUntil) {
+			s.busyUntil = e.Failure.Last.Add(busyFor)
+		}
+	}
+	if now.Before(s.busyUntil) {
 		report.Busy = append(report.Busy, id)
 	}
-	for _, e := range s.endpoints {
-		e.addTo(report, id, isBusy, now)
-	}
+	report.Outages = append(report.Outages, own.Outages...)
+	report.Endpoints = append(report.Endpoints, own.Endpoints...)
+	report.Behind = append(report.Behind, own.Behind...)
 }

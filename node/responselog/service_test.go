@@ -19,11 +19,14 @@ type story struct {
 	now  time.Time
 	keys map[string]uint64
 	last responses.Report
+
+	switches switches
 }
 
 // play runs steps that are separated by spaces:
 //
 //	replace      replaces the Pod
+//	app:-1+2     sets the Pods behind the Service; see setPodsBehind
 //	5s           lets time pass
 //	/a=500       is a request. Its outcome may also be "wait", "slow", "abandon" or "maintenance".
 //	/N=500       has a URL that is always new
@@ -40,9 +43,13 @@ func (s *story) play(steps string) {
 		} else if step == "replace" {
 			s.log = NewLog(netip.Addr{})
 			s.SetEndpoints([]*Log{s.log}, s.now)
+		} else if pods, ok := strings.CutPrefix(step, "app:"); ok {
+			s.setPodsBehind(pods)
 		} else {
 			s.request(step)
 		}
+		project, _ := s.switches.list(s.now)
+		s.SetSwitches(project, s.now)
 		s.last = responses.Report{}
 		s.AddTo(&s.last, types.NamespacedName{}, s.now)
 	}
@@ -58,7 +65,7 @@ func (s *story) request(step string) {
 	}
 	isPage := !strings.HasPrefix(url, "POST")
 	request := Request{Key: s.keys[url], IsPage: isPage, MayHang: isPage}
-	attempt := s.log.Begin(request, s.now)
+	attempt, atEntrance := s.log.Begin(request, s.now), s.Entrance().Begin(request, s.now)
 	s.now = s.now.Add(100 * time.Millisecond)
 	if outcome == "200" && isPage {
 		s.MarkBusy()
@@ -77,6 +84,7 @@ func (s *story) request(step string) {
 		var status int
 		_, _ = fmt.Sscan(outcome, &status) // a typo shows in the result
 		attempt.End(Responded(status, false), s.now)
+		atEntrance.End(Responded(status, false), s.now)
 	}
 }
 

@@ -3,6 +3,7 @@ package responselog
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -27,11 +28,12 @@ const (
 )
 
 // Source returns a report. ok is false if it cannot do so now, and then its last report still counts.
-type Source func(context.Context) (_ responses.Report, ok bool)
+type Source func(context.Context, []Switch) (_ responses.Report, ok bool)
 
 // Watcher combines the reports of several sources.
 type Watcher struct {
 	sources         []Source
+	switches        switches
 	servicesChanged wakeup.Signal
 	reports         chan responses.Report
 }
@@ -45,8 +47,9 @@ func NewWatcher(sources ...Source) *Watcher {
 func (w *Watcher) Reports() <-chan responses.Report { return w.reports }
 
 // Apply tells the Watcher of changed endpoints. See routing.Subscriber.
-func (w *Watcher) Apply(_ context.Context, _ *nodeproto.Network, changed nodeproto.NetworkChange) error {
+func (w *Watcher) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	if changed.Full || len(changed.Services) > 0 {
+		w.switches.apply(n, changed, time.Now())
 		w.servicesChanged.Send()
 	}
 	return nil
@@ -69,12 +72,13 @@ func (w *Watcher) Run(ctx context.Context) error {
 			quickUntil = time.Now().Add(quickFor)
 		case <-time.After(interval):
 		}
+		switches, untried := w.switches.list(time.Now())
 		for i, source := range w.sources {
-			if report, ok := source(ctx); ok {
+			if report, ok := source(ctx, switches); ok {
 				bySource[i] = report
 			}
 		}
-		if report := combine(bySource); responses.Record.Encode(report) != responses.Record.Encode(last) {
+		if report := combine(bySource, untried); responses.Record.Encode(report) != responses.Record.Encode(last) {
 			last = report
 			select {
 			case w.reports <- report:
@@ -86,18 +90,24 @@ func (w *Watcher) Run(ctx context.Context) error {
 }
 
 // combine returns one report that is sorted and bounded.
-func combine(reports []responses.Report) (all responses.Report) {
+func combine(reports []responses.Report, untried []netip.Addr) (all responses.Report) {
 	for _, report := range reports {
 		all.Serving = append(all.Serving, report.Serving...)
 		all.Busy = append(all.Busy, report.Busy...)
 		all.Endpoints = append(all.Endpoints, report.Endpoints...)
 		all.Outages = append(all.Outages, report.Outages...)
+		all.Behind = append(all.Behind, report.Behind...)
+	}
+	if len(all.Busy) == 0 {
+		untried = nil
 	}
 	return responses.Report{
 		Serving:   first(maxReportedServices, all.Serving, strings.Compare),
 		Busy:      first(maxReportedServices, all.Busy, strings.Compare),
 		Endpoints: first(maxReportedEndpoints, all.Endpoints, compareEndpoints),
 		Outages:   first(maxReportedEndpoints, all.Outages, compareEndpoints),
+		Behind:    first(maxReportedEndpoints, all.Behind, compareEndpoints),
+		Untried:   first(maxReportedEndpoints, untried, netip.Addr.Compare),
 	}
 }
 

@@ -52,9 +52,7 @@ func (r *Router) serveControl(ctx context.Context) error {
 	mux.HandleFunc("POST /update", r.handleUpdate)
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, r.Status()) })
 	mux.HandleFunc("POST /traffic", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, r.traffic.take()) })
-	mux.HandleFunc("GET /responses", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, r.Responses(time.Now()))
-	})
+	mux.HandleFunc("GET /responses", r.handleResponses)
 	mux.HandleFunc("POST /await-requests/{address}", r.handleAwaitRequests)
 	mux.Handle("GET /metrics", r.metrics.handler())
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: clientHeaderTimeout}

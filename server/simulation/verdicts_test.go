@@ -318,7 +318,8 @@ func allTrials() []trial {
 	for i, tc := range unclear {
 		unclear[i].name, unclear[i].want = "unclear: "+tc.name, slices.Concat(tc.want, []string{converges})
 	}
-	return slices.Concat(mistakeTrials(mistakes.Manifests), mistakeTrials(mistakes.Compose), badCommits, good, unclear)
+	wrong := slices.Concat(mistakeTrials(mistakes.Manifests), mistakeTrials(mistakes.Compose))
+	return slices.Concat(wrong, badCommits, good, unclear, entranceTrials())
 }
 
 // Bad commits fail with their cause, good ones converge, and every rollback brings the site back.

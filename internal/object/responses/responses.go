@@ -37,10 +37,18 @@ type Report struct {
 	Endpoints []Endpoint `json:"endpoints,omitempty"`
 	// Outages lists the Pods that keep failing on any request. That says nothing about their release.
 	Outages []Endpoint `json:"outages,omitempty"`
+	// Behind is like Endpoints for the Pods of a Compose project, but compares the pages of a Service that has a route,
+	// before and after they were replaced. A Pod need not have anything to do with that Service.
+	Behind []Endpoint `json:"behind,omitempty"`
+	// Untried lists the Pods of Compose projects that get no requests yet, or only since a few seconds. It is empty
+	// unless a Service is Busy.
+	Untried []netip.Addr `json:"untried,omitempty"`
 }
 
 // IsZero reports whether there is nothing to report.
-func (r Report) IsZero() bool { return len(r.Serving)+len(r.Busy)+len(r.Endpoints)+len(r.Outages) == 0 }
+func (r Report) IsZero() bool {
+	return len(r.Serving)+len(r.Busy)+len(r.Endpoints)+len(r.Outages)+len(r.Behind) == 0
+}
 
 // Of returns the report of a Node.
 func Of(node *corev1.Node) Report {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+	"github.com/mainstay-cluster/mainstay/node/responselog"
 	"github.com/mainstay-cluster/mainstay/node/wakeup"
 )
 
@@ -50,7 +51,7 @@ func New(log *slog.Logger) *Tap {
 }
 
 // Responses reports on all Services. It is a responselog.Source.
-func (t *Tap) Responses(context.Context) (_ responses.Report, ok bool) {
+func (t *Tap) Responses(context.Context, []responselog.Switch) (_ responses.Report, ok bool) {
 	return t.report(time.Now()), true
 }
 

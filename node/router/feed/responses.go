@@ -4,11 +4,12 @@ import (
 	"context"
 
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
+	"github.com/mainstay-cluster/mainstay/node/responselog"
 	"github.com/mainstay-cluster/mainstay/node/router"
 )
 
 // Responses returns the newest router's report. It is a responselog.Source.
-func (f *Feed) Responses(ctx context.Context) (_ responses.Report, ok bool) {
+func (f *Feed) Responses(ctx context.Context, switches []responselog.Switch) (_ responses.Report, ok bool) {
 	f.mu.Lock()
 	isNeeded := f.needsRouter && !f.isOverdue
 	f.mu.Unlock()
@@ -23,6 +24,6 @@ func (f *Feed) Responses(ctx context.Context) (_ responses.Report, ok bool) {
 	defer cancel()
 	client := router.NewClient(f.Dir, numbers[len(numbers)-1])
 	defer client.Close()
-	report, err := client.Responses(ctx)
+	report, err := client.Responses(ctx, switches)
 	return report, err == nil
 }
