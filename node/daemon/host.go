@@ -235,11 +235,14 @@ func (n *Node) addResponses(host *Host, rt *docker.Runtime, router responselog.S
 		host.Tasks = append(host.Tasks, tap.Run)
 	}
 	reports := responselog.NewWatcher(sources...)
-	host.Subscribers = append(host.Subscribers, routing.Subscriber{
-		Name:  "responses",
-		Apply: reports.Apply,
-		After: []string{"redirects"}, // until then, the old Pods respond
-	})
+	host.Subscribers = append(host.Subscribers,
+		routing.Subscriber{Name: "switches", Apply: reports.Notice},
+		routing.Subscriber{
+			Name:  "responses",
+			Apply: reports.Apply,
+			After: []string{"switches", "redirects", "http"}, // until then, the old Pods may respond
+		},
+	)
 	host.Tasks = append(host.Tasks, reports.Run)
 	host.Responses = reports.Reports()
 }

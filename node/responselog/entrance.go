@@ -6,8 +6,8 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 )
 
-// switchSkew is how far nodes may disagree on the time of a Switch. Either release may have responded to a request
-// within that time of it.
+// switchSkew is how far nodes may disagree on the times of a Switch. Either release may have responded to a request
+// during the Switch, or within that time of it.
 const switchSkew = time.Second
 
 // release stands for the Pods of a Compose service, as the visitors of another Service of the project see them. It is
@@ -68,7 +68,7 @@ func (r *release) read(entrance *Log) {
 	for key, record := range entrance.urls {
 		since, before := *record, *record
 		since.served = 0
-		if record.servedAt.After(r.Began.Add(switchSkew)) {
+		if record.servedAt.After(r.Ended.Add(switchSkew)) {
 			since.served = 1
 		}
 		if record.run.last.Before(r.Ended.Add(switchSkew)) {

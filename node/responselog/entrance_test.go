@@ -60,6 +60,7 @@ func TestP15PagesOfAnEntranceCountAgainstWhatIsReplacedBehindIt(t *testing.T) {
 		"it stops first":                 {before + "app:-1 9*/=502 5s app:2" + fail, "2 fails"},
 		"the old Pod responds once more": {before + "app:-1+2 /=200 /a=200 /b=200" + fail, "2 fails"},
 		"another node switches earlier":  {before + "/=500 /a=500 /b=500 app:-1+2" + fail, "2 fails"},
+		"connections are held late":      {before + "app:-1" + work + "5s app:2" + fail, "2 fails"},
 		"the entrance is new as well":    {before + "replace app:-1+2" + fail, "2 fails"},
 		"a rollback mends nothing":       {before + "app:-1+2" + fail + "app:1+-2" + fail, "1 fails"},
 

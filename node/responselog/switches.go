@@ -18,8 +18,8 @@ import (
 // Switch says when a Compose service last got other Pods. The times are zero if this agent has not seen that happen.
 type Switch struct {
 	Service   types.NamespacedName `json:"service"`
-	Began     time.Time            `json:"began,omitzero"`      // when the old Pods got their last connections
-	Ended     time.Time            `json:"ended,omitzero"`      // when the new ones were ready for theirs
+	Began     time.Time            `json:"began,omitzero"`      // when the old Pods were taken out of service
+	Ended     time.Time            `json:"ended,omitzero"`      // when connections went to the new ones
 	Addresses []netip.Addr         `json:"addresses,omitempty"` // of the Pods that are in service now
 }
 
@@ -27,6 +27,8 @@ type Switch struct {
 type switches struct {
 	mu       sync.Mutex
 	services map[types.NamespacedName]*composeService // guarded by mu
+	// noticedAt is when the node began to apply the change that apply gets next; guarded by mu.
+	noticedAt time.Time
 }
 
 type composeService struct {
@@ -39,6 +41,12 @@ type composeService struct {
 type member struct {
 	address        netip.Addr
 	inServiceSince time.Time // zero while it starts, stands by or stops
+}
+
+func (s *switches) notice(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.noticedAt = now
 }
 
 func (s *switches) apply(n *nodeproto.Network, changed nodeproto.NetworkChange, now time.Time) {
@@ -59,11 +67,11 @@ func (s *switches) apply(n *nodeproto.Network, changed nodeproto.NetworkChange, 
 		if s.services[name] == nil {
 			s.services[name] = &composeService{Switch: Switch{Service: name}}
 		}
-		s.services[name].update(n, now)
+		s.services[name].update(n, timeOr(s.noticedAt, now), now)
 	}
 }
 
-func (c *composeService) update(n *nodeproto.Network, now time.Time) {
+func (c *composeService) update(n *nodeproto.Network, noticedAt, now time.Time) {
 	before := c.pods
 	c.pods, c.Addresses = map[types.UID]member{}, nil
 	var inService []types.UID
@@ -83,12 +91,12 @@ func (c *composeService) update(n *nodeproto.Network, now time.Time) {
 		}
 	}
 	if len(inService) == 0 {
-		c.leftAt = timeOr(c.leftAt, now)
+		c.leftAt = timeOr(c.leftAt, noticedAt)
 		return
 	}
 	if !slices.ContainsFunc(c.generation, func(uid types.UID) bool { return slices.Contains(inService, uid) }) {
 		if c.generation != nil {
-			c.Began, c.Ended = timeOr(c.leftAt, now), now
+			c.Began, c.Ended = timeOr(c.leftAt, noticedAt), now
 		}
 		c.generation = inService
 	}

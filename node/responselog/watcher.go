@@ -46,7 +46,13 @@ func NewWatcher(sources ...Source) *Watcher {
 // Reports receives the combined report whenever it changes.
 func (w *Watcher) Reports() <-chan responses.Report { return w.reports }
 
-// Apply tells the Watcher of changed endpoints. See routing.Subscriber.
+// Notice tells the Watcher that the node begins to apply a change, which can take seconds. See routing.Subscriber.
+func (w *Watcher) Notice(context.Context, *nodeproto.Network, nodeproto.NetworkChange) error {
+	w.switches.notice(time.Now())
+	return nil
+}
+
+// Apply tells the Watcher of changed endpoints, once connections follow them. See routing.Subscriber.
 func (w *Watcher) Apply(_ context.Context, n *nodeproto.Network, changed nodeproto.NetworkChange) error {
 	if changed.Full || len(changed.Services) > 0 {
 		w.switches.apply(n, changed, time.Now())

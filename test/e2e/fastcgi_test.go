@@ -26,6 +26,7 @@ const fastCGIProject = `services:
     healthcheck: {test: "netstat -ltn | grep -q :9000", interval: 10s}
     environment: {RELEASE: %q, CACHE: %s}
     volumes: [storage:/storage]
+    deploy: {update_config: {order: %s}}
 volumes:
   storage:
     x-mainstay: {shared: true}
@@ -44,7 +45,10 @@ http {
 `
 
 // fastCGICluster runs the program in ./fastcgi behind nginx.
-type fastCGICluster struct{ *cluster }
+type fastCGICluster struct {
+	*cluster
+	order string // that of app's updates
+}
 
 func newFastCGICluster(t *testing.T) fastCGICluster {
 	c := newCluster(t, map[string]string{"mainstay.yaml": rollsBack, "shop/nginx.conf": fastCGIConfig})
@@ -56,11 +60,11 @@ func newFastCGICluster(t *testing.T) fastCGICluster {
 		"fastcgi":    string(program),
 	})
 	c.up(t)
-	return fastCGICluster{c}
+	return fastCGICluster{cluster: c, order: "start-first"}
 }
 
 func (c fastCGICluster) release(t *testing.T, name, cache string) (commit string) {
-	project := fmt.Sprintf(fastCGIProject, name, cache)
+	project := fmt.Sprintf(fastCGIProject, name, cache, c.order)
 	return c.commit(t, "release "+name, map[string]string{"shop/compose.yaml": project})
 }
 
@@ -68,11 +72,13 @@ func TestP15ErrorsBehindFastCGIFailTheCommitAndItsRevert(t *testing.T) {
 	t.Parallel()
 	c := newFastCGICluster(t)
 	awaitPage := c.browse(t, c.host.IP.String()+":80")
+	c.order = "stop-first"
 	c.converge(t, c.release(t, "1", "/tmp"))
 	c.awaitBusyService(t)
 	const cause = "took over, service shop/nginx responds with status 500"
 	c.mustFail(t, c.release(t, "broken", "/tmp"), "failed: service shop/app", cause, "It was rolled back")
 	awaitPage()
+	c.order = "start-first"
 	if out := c.mainstay(t, "wait", "--commit", c.release(t, "2", "/storage")); strings.Contains(out, "is Down") {
 		t.Errorf("errors from before the fix: %s", out)
 	}
