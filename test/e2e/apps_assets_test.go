@@ -158,6 +158,9 @@ func (s stack) pushGoodCommits(t *testing.T, m *team) {
 
 // pushBadCommits changes the stylesheet with each, which no visitor may notice.
 func (s stack) pushBadCommits(t *testing.T, m *team) {
+	// A container that stays unhealthy fails its commit only at the deadline, which is ten minutes by default.
+	m.edit(t, "mainstay.yaml", "spec:\n", "spec:\n  progressDeadline: 90s\n")
+	m.deploy(t, "a shorter deadline")
 	push := func(subject, cause string) {
 		m.edit(t, s.stylesheet, "teal", "red")
 		m.deployBroken(t, subject, cause)

@@ -18,6 +18,9 @@ import (
 // appVisitInterval is longer than visitInterval, because a request costs these applications far more.
 const appVisitInterval = 250 * time.Millisecond
 
+// appPatience bounds the wait for a verdict. On a busy host, that takes a build, a backup, a deadline and a rollback.
+const appPatience = 3 * patience
+
 const productionEnvFile = "production.sops.env"
 
 // team deploys one of the applications in testdata/apps, while visitors use it.
@@ -128,7 +131,7 @@ func (m *team) plan(t *testing.T) string {
 func (m *team) deploy(t *testing.T, subject string) string {
 	t.Helper()
 	began := time.Now()
-	out := m.mainstay(t, "wait", "--commit", m.commit(t, subject, nil), "--timeout", patience.String())
+	out := m.mainstay(t, "wait", "--commit", m.commit(t, subject, nil), "--timeout", appPatience.String())
 	t.Logf("%s, after %s:\n%s", subject, time.Since(began).Round(time.Second), out)
 	m.wantNoFailedRequest(t, subject)
 	return out
@@ -139,7 +142,7 @@ func (m *team) deploy(t *testing.T, subject string) string {
 func (m *team) deployBroken(t *testing.T, subject, cause string) {
 	t.Helper()
 	began := time.Now()
-	_, err := m.try("wait", "--commit", m.commit(t, subject, nil), "--timeout", patience.String())
+	_, err := m.try("wait", "--commit", m.commit(t, subject, nil), "--timeout", appPatience.String())
 	t.Logf("%s, after %s:\n%v", subject, time.Since(began).Round(time.Second), err)
 	if exitCodeOf(err) != 1 {
 		t.Fatalf("%s: want exit code 1 of wait, got %v", subject, err)
