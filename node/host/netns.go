@@ -48,7 +48,8 @@ func checkNetNS(ns os.FileInfo, id string, pid int) error {
 	if !inContainer(pid, id) {
 		return fmt.Errorf("process %d no longer belongs to container %s", pid, id)
 	}
-	own, err := os.Stat("/proc/self/ns/net")
+	// /proc/self shows the main thread, which another goroutine may have moved into this very namespace for a moment.
+	own, err := os.Stat("/proc/thread-self/ns/net")
 	if err != nil {
 		return err
 	}
