@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// predictTimeout bounds how long a push waits for the simulation of its effect on Pods.
-	predictTimeout = 5 * time.Second
+	// predictTimeout bounds how long a push waits for the simulation of its effect on Pods. On a busy server, even
+	// a small one takes seconds.
+	predictTimeout = 15 * time.Second
 	// These limit how many problems, deletions and privileges are listed to the user.
 	shownProblems   = 50
 	shownDeletions  = 10
@@ -113,6 +114,7 @@ func (t *pendingPush) printPrediction(ctx context.Context, v gitsync.DryRunResul
 	report, err := t.predict(ctx, v)
 	if err != nil {
 		t.Log.Debug("cannot plan a push", "err", err)
+		t.out.printf("The effect of this commit could not be planned, so this push shows no warnings about it.")
 		return
 	}
 	report.Held = nil // the commit message has confirmed the deletions
