@@ -84,7 +84,7 @@ func (w *wait) text(r state.Reader, namespace string) string {
 	case untilWorks:
 		text += ", to switch together with it"
 	case untilSwitched:
-		text += " to switch, since that does not name it in depends_on"
+		text += " to switch to its new version"
 	case untilRunAgain:
 		text += ", which has failed"
 	}
