@@ -96,8 +96,8 @@ func TestPlanWarnsByWhatBecomesOfADatabasesData(t *testing.T) {
 			commit: []string{":15", ":17", "claimName: data", "claimName: other"},
 			want:   "leaves the volume that has its data",
 		},
-		"no volume":      {always: []string{claim, "emptyDir: {}"}, commit: []string{":15", ":17"}},
-		"another path":   {commit: []string{":15", ":18", "/data", "/var/lib/postgresql"}, want: "15 to 18"},
+		"no volume":    {always: []string{claim, "emptyDir: {}"}, commit: []string{":15", ":17"}},
+		"another path": {commit: []string{":15", ":18", "/data", "/var/lib/postgresql"}, want: "15 to 18"},
 		"a host path": {
 			always: []string{claim, "hostPath: {path: /srv/db}"},
 			commit: []string{":15", ":17"},
