@@ -18,6 +18,7 @@ const (
 	nativeTable = "docker-bridges"
 )
 
+//lint:ignore ST1005 Docker is a name.
 var errRulesGone = errors.New("Docker's firewall rules are gone, as after `nft flush ruleset`, " +
 	"so builds have no network: run `systemctl restart docker`")
 
