@@ -89,6 +89,13 @@ func failingPod(in *inputs, svc *corev1.Service, pods []*corev1.Pod) (Step, *res
 	if len(failures) == 0 || len(pods) == 0 {
 		return Step{}, nil
 	}
+	for other := range state.List[*corev1.Service](in.view, svc.Namespace) { // only its route knows what is behind it
+		for _, e := range all[responses.ServiceID(other.Namespace, other.Name)] {
+			if e.Failure.NeverServed && in.now.Before(forgetAt(e.Failure)) {
+				failures[e.Address.String()] = cmp.Or(failures[e.Address.String()], e.Failure)
+			}
+		}
+	}
 	behind := PodsBehind(in.view, objectOf(in.view, workloadRefOf(in.view, pods[0])), failures)
 	for i, pod := range slices.Concat(behind, pods) {
 		failure := failures[pod.Status.PodIP]

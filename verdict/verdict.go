@@ -110,6 +110,22 @@ func (j *judge) judgeRollout() {
 		}
 		j.add(j.withDeadline(f))
 	}
+	j.explainStall(answers)
+}
+
+// explainStall puts failing pages first if they have made a rollout miss its deadline. That may be shorter than the
+// time after which they fail the commit by themselves.
+func (j *judge) explainStall(answers []Fact) {
+	if len(j.failed) == 0 || j.failed[0].State != Stalled {
+		return
+	}
+	for _, f := range withFailures(answers) {
+		if hasObject(j.failed, f.Object) {
+			f.State = Broken
+			j.failed = slices.Insert(j.failed, 0, f)
+			return
+		}
+	}
 }
 
 // observe judges a commit that has converged. Only crashes and failed requests count, and only if nothing else explains

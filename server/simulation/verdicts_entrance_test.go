@@ -64,6 +64,16 @@ var badCommitsBehindEntrance = []trial{{
 	edits:  slices.Concat(composeQuirk("api", alwaysFails), composeQuirk("web", "recovers-slowly")),
 	want:   []string{blamesAPI, rolledBack},
 }, {
+	name:   "it fails, and the deadline is short",
+	before: slices.Concat(withoutPublishedPort, []string{"progressDeadline: 2m", "progressDeadline: 40s"}),
+	edits:  slices.Concat(composeQuirk("api", alwaysFails), composeQuirk("web", "none")),
+	want:   []string{blamesAPI, rolledBack},
+}, {
+	name:   "it fails the healthcheck of the new proxy",
+	before: slices.Concat(withoutPublishedPort, inService("web", quickCheck)),
+	edits:  slices.Concat(composeQuirk("api", alwaysFails), composeQuirk("web", "never-healthy")),
+	want:   []string{"^Failed: .*shop/web.*; it depends on service shop/api, which has changed at ", rolledBack},
+}, {
 	name:  "it fails, and its database is new as well",
 	edits: slices.Concat(composeQuirk("api", alwaysFails), newDatabaseLimit),
 	want:  []string{blamesAPI, rolledBack},
@@ -81,10 +91,15 @@ var badCommitsBehindEntrance = []trial{{
 	name:   "it fails, and stays",
 	before: slices.Concat(withoutRollback, withVolume),
 	edits:  composeQuirk("api", alwaysFails),
+	during: func(c *siteCluster) { c.visitors.isDirect.Store(true) },
 	want:   []string{blamesAPI},
 	after: func(c *siteCluster) {
 		now := time.Now()
 		checks := c.server.Load().Health.Current()
+		direct, _ := checks.Explain(health.Ref{Kind: "Service", Namespace: "shop", Name: "web"}, nil)
+		if direct.Command != "mainstay logs shop/api" {
+			c.t.Errorf("the finding about web's own name is %+v", direct)
+		}
 		rules := []ingress.Rule{{Backends: []ingress.Backend{{Namespace: "shop", Service: "route-web", Weight: 1}}}}
 		traffic := health.Traffic{Rules: rules, Cause: health.NewTracer(c.view(), checks, now).Trace(rules)}
 		traffic.Intervals = slices.Repeat([]health.Requests{{Total: 100, Errors: 100}}, 3)

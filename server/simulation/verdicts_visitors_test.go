@@ -39,6 +39,7 @@ type siteVisitors struct {
 
 	areAway     atomic.Bool // nobody requests anything
 	isOutage    atomic.Bool // something outside the cluster makes all requests fail
+	isDirect    atomic.Bool // other clients reach web by its name, and fail in the same way
 	isOldRouter atomic.Bool // it lists any failure as one of the release, as those of 0.5.0 may
 
 	logsMu  sync.Mutex
@@ -69,6 +70,11 @@ func (v *siteVisitors) report(_ context.Context, switches []responselog.Switch) 
 	defer v.logsMu.Unlock()
 	v.service.SetSwitches(switches, time.Now())
 	v.service.AddTo(&report, v.name, time.Now())
+	if v.isDirect.Load() && len(report.Outages) > 0 {
+		direct := report.Outages[0]
+		direct.Service = responses.ServiceID("shop", "web")
+		report.Outages = append(report.Outages, direct)
+	}
 	if v.isOldRouter.Load() && len(report.Outages) > 0 {
 		report.Endpoints, report.Outages = report.Outages, nil
 	}
