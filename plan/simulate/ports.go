@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/mainstay-cluster/mainstay/cluster/hosts"
 	"github.com/mainstay-cluster/mainstay/controllers/loadbalancer"
 	"github.com/mainstay-cluster/mainstay/internal/display"
 	"github.com/mainstay-cluster/mainstay/internal/hostport"
@@ -39,7 +40,33 @@ func portNotes(before, after state.Reader) (notes []object.Problem) {
 	for _, c := range conflicts {
 		notes = append(notes, c.note(slices.Compact(nodes[c])))
 	}
+	if movesHTTPPort(before, after) || movesHTTPPort(after, before) {
+		const text = "port 80 moves between a container and the router: for a few seconds, connections to it are " +
+			"refused instead of held, so choose a quiet time"
+		notes = append(notes, object.Problem{Code: object.CodeRecommendation, Message: text})
+	}
 	return notes
+}
+
+// movesHTTPPort reports whether a container has port 80 in one snapshot, and the router in the other.
+func movesHTTPPort(published, routed state.Reader) bool {
+	hasRouter := func(r state.Reader) bool {
+		for range hosts.Keys(r) {
+			return true
+		}
+		return false
+	}
+	if hasRouter(published) || !hasRouter(routed) {
+		return false
+	}
+	for pod := range state.List[*corev1.Pod](published, "") {
+		for _, c := range pod.Spec.Containers {
+			if slices.ContainsFunc(c.Ports, func(p corev1.ContainerPort) bool { return p.HostPort == 80 }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // addressNotes warns about LoadBalancers that would newly find no free address in the pool.

@@ -2,6 +2,7 @@ package simulate_test
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,5 +71,25 @@ func TestPlanWarnsIfPoolHasOnlyAddressOfNode(t *testing.T) {
 	notes := runPlan(t, clusterWith(t, objects), service).Notes
 	if len(notes) != 1 || !strings.Contains(notes[0].Message, "those of nodes do not count") {
 		t.Errorf("notes = %v, want one that says why no address is free", notes)
+	}
+}
+
+func TestPlanWarnsIfPort80MovesToOrFromTheRouter(t *testing.T) {
+	web := deploy("web", "web:1", 1) + "  strategy: {type: Recreate}"
+	published := []string{strings.Replace(web, "main,", "main, ports: [{containerPort: 80, hostPort: 80}],", 1)}
+	routed := []string{web, serviceFor("web", "web"), site("shop.example.com", "web")}
+	for name, tc := range map[string]struct {
+		before, after []string
+		warns         bool
+	}{
+		"to the router":   {published, routed, true},
+		"from the router": {routed, published, true},
+		"a first host":    {[]string{web}, routed, false},
+	} {
+		notes := runPlan(t, clusterWith(t, nodes("n1"), tc.before...), tc.after...).Notes
+		isWarning := func(note object.Problem) bool { return strings.Contains(note.Message, "port 80 moves") }
+		if slices.ContainsFunc(notes, isWarning) != tc.warns {
+			t.Errorf("%s: the notes are %v", name, notes)
+		}
 	}
 }

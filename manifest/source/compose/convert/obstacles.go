@@ -27,6 +27,7 @@ type obstacle struct {
 const (
 	portAdvice = "publishes a port: remove it, or move it to compose.override.yaml " +
 		"and deploy the project without that file"
+	webPortAdvice     = "publishes a port: replace it with x-mainstay: {host: NAME, port: PORT}"
 	hostNetworkAdvice = "uses the host's network: remove this line"
 	placementAdvice   = "may run only once on a node: remove this line"
 	deviceAdvice      = "has a device: if two containers can use that at the same time, " +
@@ -50,13 +51,24 @@ func (p *pod) obstacles() (all []obstacle) {
 	placement := p.owner.key.Child("deploy", "placement", "max_replicas_per_node")
 	add(p.owner.deploy().Placement.MaxReplicas == 1, placement, placementAdvice)
 	for _, s := range p.services {
-		add(slices.ContainsFunc(s.container.Ports, isPublished), s.key.Child("ports"), portAdvice)
+		advice := portAdvice
+		if p.lacksHostName() {
+			advice = webPortAdvice
+		}
+		add(slices.ContainsFunc(s.container.Ports, isPublished), s.key.Child("ports"), advice)
 		add(isDefault && len(s.options.Devices)+len(s.options.DeviceRequests) > 0, s.deviceKey(), deviceAdvice)
 	}
 	if isDefault || p.isSingleWriter() {
 		all = append(all, p.writes...)
 	}
 	return all
+}
+
+// lacksHostName reports whether a team's own service takes the port for HTTP, where the router could serve it instead.
+func (p *pod) lacksHostName() bool {
+	isHTTP := func(port corev1.ContainerPort) bool { return port.HostPort == 80 }
+	s := p.owner
+	return s.updateConfig().Order == "" && s.isBuilt() && !s.hasRoute && slices.ContainsFunc(s.container.Ports, isHTTP)
 }
 
 // deviceKey returns a key that gives a service a device, if it has one.
@@ -89,7 +101,7 @@ func (p *pod) recordWrites(mounted mount) {
 // noteObstacles says why a service that would overlap does not. With `order: stop-first`, its owner knows that.
 func (b workloadBuilder) noteObstacles() {
 	obstacles := b.obstacles()
-	if b.isJob() || !b.wantsOverlap() || len(obstacles) == 0 {
+	if b.isJob() || !b.wantsOverlap() && !b.lacksHostName() || len(obstacles) == 0 {
 		return
 	}
 	if b.owner.updateConfig().Order == startFirst {
@@ -97,7 +109,8 @@ func (b workloadBuilder) noteObstacles() {
 		b.note(object.CodeNoEffect, key, "start-first has no effect, because the service %s", obstacles[0].advice)
 	}
 	isDatabase := slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.isDatabase })
-	hasGap := b.stopsAllFirst() && b.owner.GetScale() > 0 && slices.ContainsFunc(b.services, (*service).servesRequests)
+	isServer := b.lacksHostName() || slices.ContainsFunc(b.services, (*service).servesRequests)
+	hasGap := b.stopsAllFirst() && b.owner.GetScale() > 0 && isServer
 	if isDatabase || !hasGap || b.project.Preview != nil {
 		return
 	}

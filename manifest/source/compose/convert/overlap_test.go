@@ -74,6 +74,10 @@ func TestEveryReasonForStoppingFirstIsNoted(t *testing.T) {
 		"a folder and an anonymous volume": {routed + "volumes: [/a, /srv/b:/b, '/srv/c:/c:ro']", []string{
 			"volumes[0]" + stops + "can write to this mount", "volumes[1]" + stops + "can write to this mount",
 		}},
+		"port 80 instead of a host name": {
+			"build: {dockerfile_inline: FROM a}, restart: always, ports: ['80:8080']",
+			[]string{"ports" + stops + "publishes a port: replace it with x-mainstay: {host"},
+		},
 		"a device": {routed + "devices: [/dev/ttyUSB0]", []string{"devices" + stops + "has a device"}},
 		"once on a node": {routed + "deploy: {placement: {max_replicas_per_node: 1}}", []string{
 			"deploy.placement.max_replicas_per_node" + stops + "may run only once",
