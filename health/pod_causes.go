@@ -46,7 +46,7 @@ func explainPod(in *inputs, pod *corev1.Pod) (steps []Step, dependsOn []Ref) {
 	if node := in.nodeNamed(pod.Spec.NodeName); node != nil && !object.NodeReady(node) {
 		step.Text = wording.Short(pod).String() + " is on node " + node.Name
 		if mayWaitForItsNode(in, pod, node) {
-			step.Text += " (if that host is permanently off, `mainstay abandon " + node.Name + "` replaces it)"
+			step.Text += " (if that host is permanently off, `mainstay node abandon " + node.Name + "` replaces it)"
 		}
 		step.Command, step.Log = describePodCommand(pod), nil // the node serves no logs
 		return []Step{step}, []Ref{RefOf(node)}
@@ -80,7 +80,7 @@ func untriedConfig(in *inputs, pod *corev1.Pod) []Step {
 		return nil
 	}
 	for _, u := range rev.Status.Untried {
-		if Ref(u.Workload) == workloadRefOf(in.view, pod) && hasRunSince(pod, u.Since.Time) {
+		if Ref(u.Workload) == workloadRefOf(in.view, pod) && u.Reaches(pod) && hasRunSince(pod, u.Since.Time) {
 			commit := display.ShortCommit(u.Revision)
 			const format = "no container has worked with %s %s since commit %s changed it"
 			text := fmt.Sprintf(format, u.Config.Kind, u.Config.Name, commit)

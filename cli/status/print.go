@@ -80,6 +80,8 @@ func (p *printer) printHeadline(s Status) {
 		mark, colour, text = s.workloadHeadline()
 	case s.Converged && s.forbidsGreen():
 		mark, colour, text = "●", output.Yellow, "In sync with the branch, but not healthy"
+	case s.Converged && len(s.Untried) > 0:
+		mark, colour, text = "●", output.Yellow, "Converged, but some Pods keep an older template"
 	case !s.Converged && needsAttention(s):
 		mark, colour, text = "✗", output.Red, "Not converged"+p.why(s)
 	case !s.Converged:

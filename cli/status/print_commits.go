@@ -24,6 +24,7 @@ func (p *printer) commits(s Status) [][]output.Cell {
 		output.Labeled("Branch", p.branch(s.Repository)...),
 		output.Labeled("Follows", followedCells(s.Repository.Followed)...),
 		output.Labeled("Active", p.activeCommit(s.Revision, s.scope)...),
+		output.Labeled("Not running", output.PlainCells(s.Untried...)...),
 		output.Labeled("Previews", previewCells(s.Repository.Previews)...))
 }
 

@@ -34,6 +34,9 @@ type Status struct {
 	Paused     []string        `json:"paused,omitempty"` // which cluster activities are paused, and why
 	Servers    []quorum.Member `json:"servers,omitempty"`
 
+	// Untried names the workloads whose changed template no Pod runs.
+	Untried []string `json:"untriedTemplates,omitempty"`
+
 	Backups   *BackupSummary `json:"backups,omitempty"`
 	Transfers []Transfer     `json:"transfers,omitempty"`
 

@@ -87,7 +87,24 @@ func (c *collector) failureMessage(f verdict.Fact) string {
 	if len(lines) > 0 {
 		message += "; changed at " + strings.Join(lines, ", and at ")
 	}
+	if f.State == verdict.Stalled && len(c.Expected) > 0 {
+		message += c.changedDependencies(f.Object)
+	}
 	return message
+}
+
+// changedDependencies names the servers that a workload depends on, and that the commit has changed too. The
+// healthcheck of a proxy, for example, fails if the application behind it does.
+func (c *collector) changedDependencies(workload object.Object) (text string) {
+	for _, d := range object.OrderOf(workload).Dependencies() {
+		subject := object.Subject{Kind: d.Kind, Namespace: workload.GetNamespace(), Name: d.Name}
+		dependency, change := objectOf(c, subject), c.Expectation(subject)
+		if dependency != nil && subject.IsLongRunning() && len(change.Lines) > 0 {
+			const format = "; it depends on %s, which has changed at %s"
+			text += fmt.Sprintf(format, wording.Name(dependency), strings.Join(change.Lines, ", "))
+		}
+	}
+	return text
 }
 
 func inCommit(revision string) string {
@@ -153,6 +170,11 @@ func (c *collector) remarks(v verdict.Verdict, missed []object.MissedBackup) str
 	for _, f := range v.Warnings {
 		warnings = append(warnings, f.Text())
 	}
+	for _, u := range c.rev.Status.Untried {
+		if u.Revision == c.rev.Name && u.IsTemplate() {
+			warnings = append(warnings, u.TemplateNote())
+		}
+	}
 	slices.Sort(c.returned)
 	add("still unavailable, and not affected by this commit", unrelated)
 	add("not seen by the routers of unreachable nodes", staleRouters(c))
@@ -192,7 +214,7 @@ func staleRouters(r state.Reader) (names []string) {
 func (c *collector) untriedNames() (names []string) {
 	for _, u := range c.rev.Status.Untried {
 		name := health.Ref(u.Config).String()
-		if u.Revision == c.rev.Name && !slices.Contains(names, name) {
+		if u.Revision == c.rev.Name && !u.IsTemplate() && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

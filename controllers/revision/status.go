@@ -84,7 +84,7 @@ func stillUntried(r state.Reader, all []object.UntriedConfig, now time.Time) []o
 		}
 		for pod := range tables.PodsOf(r, workload) {
 			wait, ready := podcontrol.AvailableIn(pod, 0, now)
-			if ready && wait == 0 && hasStartedAfter(pod, u.Since.Time) {
+			if ready && wait == 0 && u.Reaches(pod) && hasStartedAfter(pod, u.Since.Time) {
 				return true
 			}
 		}

@@ -1,8 +1,10 @@
 package object
 
 import (
+	"fmt"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"strings"
 )
 
 // The phases of a Revision. A new commit is Rejected, Held or Active. An Active revision later becomes Converged,
@@ -144,13 +146,35 @@ type RevisionPod struct {
 	UID      types.UID `json:"uid"`
 }
 
-// UntriedConfig is a ConfigMap or Secret that has changed since the containers of a workload started.
+// UntriedConfig is a ConfigMap or Secret that has changed since the containers of a workload started. If Config is the
+// workload itself, its template has changed, and it has kept all its Pods.
 type UntriedConfig struct {
 	Workload Subject     `json:"workload"`
 	Config   Subject     `json:"config"`
 	Line     string      `json:"line,omitempty"` // the change, as path:line
 	Revision string      `json:"revision"`       // the one that made the change
 	Since    metav1.Time `json:"since"`
+}
+
+// IsTemplate reports whether the workload's own template has changed.
+func (u UntriedConfig) IsTemplate() bool { return u.Config == u.Workload }
+
+// Reaches reports whether the containers of one of the workload's Pods get the change when they next start.
+func (u UntriedConfig) Reaches(pod metav1.Object) bool {
+	return !u.IsTemplate() || pod.GetCreationTimestamp().After(u.Since.Time)
+}
+
+// TemplateNote says that no Pod runs a changed template, and what to do about that.
+func (u UntriedConfig) TemplateNote() string {
+	w, remedy := u.Workload, "change spec.updateStrategy to replace them"
+	switch w.Kind {
+	case "Deployment":
+		remedy = "remove spec.paused to replace them"
+	case "ReplicaSet", "ReplicationController":
+		const format = "`mainstay restart %s/%s -n %s` replaces them"
+		remedy = fmt.Sprintf(format, strings.ToLower(w.Kind), w.Name, w.Namespace)
+	}
+	return fmt.Sprintf("%s %s keeps its Pods, so none runs its changed template: %s", w.Kind, w.Name, remedy)
 }
 
 // RevisionImage is the image of one container of a workload.

@@ -88,19 +88,19 @@ func blockedBudgets(before, after state.Reader) (names []string) {
 	return names
 }
 
-// untriedNotes returns a note for each changed ConfigMap or Secret that a workload uses without getting new Pods.
+// untriedNotes returns a note for each changed template, ConfigMap or Secret of a workload that gets no new Pods.
 func untriedNotes(before, after state.Reader, changes []plan.ObjectChange) (notes []object.Problem) {
 	byObject := changesByObject(changes)
 	for _, u := range reload.Untried(before, after, slices.Collect(maps.Keys(byObject))) {
 		const format = "%s %s keeps its Pods, so no container starts with the changed %s %s, " +
 			"and a mistake would show only later: run `mainstay restart %s/%[2]s` to try it now"
-		notes = append(notes, object.Problem{
-			Path: byObject[u.Config].Path,
-			Line: byObject[u.Config].Line,
-			Code: object.CodeRecommendation,
-			Message: fmt.Sprintf(format, u.Workload.Kind, u.Workload.Name, u.Config.Kind, u.Config.Name,
-				strings.ToLower(u.Workload.Kind)),
-		})
+		w, change := u.Workload, byObject[u.Config]
+		note := object.Problem{Path: change.Path, Line: change.Line, Code: object.CodeRecommendation}
+		note.Message = fmt.Sprintf(format, w.Kind, w.Name, u.Config.Kind, u.Config.Name, strings.ToLower(w.Kind))
+		if u.IsTemplate() {
+			note.Message = u.TemplateNote()
+		}
+		notes = append(notes, note)
 	}
 	return notes
 }

@@ -89,7 +89,11 @@ var unusualCommits = []trial{
 	{name: "only a comment", edits: []string{"kind: Secret", "kind: Secret # for api"}},
 	{name: "three replicas", edits: slices.Concat(inSpecOf("web", "replicas: 3"), quirk("web", "none"))},
 	{name: "no replicas", edits: inSpecOf("web", "replicas: 0")},
-	{name: "a paused rollout", edits: slices.Concat(inSpecOf("api", "paused: true"), quirk("api", "crashes-after-1s"))},
+	{
+		name:  "a paused rollout",
+		edits: slices.Concat(inSpecOf("api", "paused: true"), quirk("api", "crashes-after-1s")),
+		want:  []string{"Deployment api keeps its Pods, so none runs its changed template: remove spec.paused"},
+	},
 	{name: "Recreate", edits: slices.Concat(inSpecOf("web", "strategy: {type: Recreate}"), quirk("web", "none"))},
 	{name: "minReadySeconds", edits: slices.Concat(inSpecOf("api", "minReadySeconds: 45"), quirk("api", "none"))},
 	{name: "a port moves", edits: []string{"listen=8080", "listen=8081", "targetPort: 8080", "targetPort: 8081"}},
