@@ -96,3 +96,40 @@ func TestInitDoesNotWarnOfTheUploadsOfOneOffServices(t *testing.T) {
 `})
 	wantParts(t, summary, "uploads or SQLite files of web would be lost")
 }
+
+func TestLintNotesACopyWhosePatternMatchesNothing(t *testing.T) {
+	for instruction, want := range map[string]string{
+		"COPY target/*.jar app.jar":        "target/*.jar",
+		"COPY pom.xml build/libs/*.jar ./": "build/libs/*.jar",
+		"COPY *.jar app.jar":               "*.jar",
+		"COPY pom.xml yarn.lock* ./":       "",
+		"COPY pom.xml src/*.lock ./":       "",
+		"COPY src/*.java ./":               "",
+	} {
+		t.Run(instruction, func(t *testing.T) {
+			initIn(t, map[string]string{"Dockerfile": "FROM scratch\n" + instruction, "pom.xml": "", "src/A.java": ""})
+			if notes := words(run(t, "lint").err); want == "" {
+				wantNoParts(t, notes, "is not in Git")
+			} else {
+				wantParts(t, notes, "Dockerfile:2:1:", want+" is not in Git", "generate it in a stage")
+			}
+		})
+	}
+}
+
+func TestLintAcceptsValuesThatComposeAndCrontabAccept(t *testing.T) {
+	initIn(t, map[string]string{"compose.yaml": `services:
+  web: {image: web, x-mainstay: {host: shop.test, port: "${PORT:-8000}"}}
+  a: {image: web, x-mainstay: {schedule: "0 3 * * 7"}}
+  b: {image: web, x-mainstay: {schedule: "0 7 7 7 1,5-7"}}
+  c: {image: web, x-mainstay: {schedule: "0 3 * * 1-7/3,*/7"}}
+`})
+	wantParts(t, run(t, "render").out, "port: 8000", "0 3 * * 0\n", "0 7 7 7 1,5,6,0\n", "0 3 * * 1,4,0,*/7\n")
+}
+
+func TestInitWarnsOfLostUploadsOnlyBehindTheProxy(t *testing.T) {
+	wantParts(t, initIn(t, map[string]string{
+		"Dockerfile":   copiesAll,
+		"compose.yaml": "services: {app: {build: .}, nginx: {build: ., depends_on: [app]}}",
+	}), "SQLite files of app would be lost")
+}

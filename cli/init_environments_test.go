@@ -151,6 +151,17 @@ func TestInitSaysWhatWillRun(t *testing.T) {
 			"compose.yaml":       "services: {api: {build: ./backend}}",
 			"compose.prod.yaml":  "services: {api: {image: team/api}}",
 		},
+		"give front `build: {context: front, dockerfile: Dockerfile.prod}`, and give migrate " +
+			"`build: {context: api, target: \"migrate\", args: {\"A\":\"b\"}}`. If": {
+			"api/Dockerfile":        "FROM scratch AS migrate\nFROM scratch AS server",
+			"docs/Dockerfile":       copiesAll + "CMD npm run dev",
+			"front/Dockerfile":      copiesAll + "CMD npm run dev",
+			"front/Dockerfile.prod": copiesAll,
+			"compose.yaml": "services: {docs: {build: docs}, front: {build: front}, " +
+				"migrate: {build: {context: api, target: migrate, args: {A: b}}}}",
+			"compose.prod.yaml": "services: {docs: {image: docs}, front: {image: front}, migrate: {image: api}}",
+		},
+		"web team/web port 80": {"docker-compose.server.yml": "services: {web: {image: team/web, ports: ['80:80']}}"},
 		"db postgres port ${PORT}:5432": {
 			"Dockerfile": copiesAll, "compose.yaml": "services: {db: {image: postgres, ports: ['${PORT:?}:5432']}}",
 		},

@@ -10,22 +10,33 @@ import (
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
-// warnAboutVariables points out the encrypted values of a Compose project's env file that activation would refuse.
-// Neither lint nor plan can see them.
-func (w *Workspace) warnAboutVariables(path string, plain, encrypted []byte) {
+// isForCompose reports whether a file of variables seems to belong to a Compose project.
+func isForCompose(path string, plain []byte) bool {
 	isBeside := func(name string) bool { return exists(filepath.Join(filepath.Dir(path), name)) }
+	return isFromInit(plain) || slices.ContainsFunc(project.FileNames, isBeside)
+}
+
+func isFromInit(plain []byte) bool { return strings.Contains(string(plain), project.ReadableComment) }
+
+// checkVariables returns an error for each encrypted value of a project's env file that the cluster would reject.
+func checkVariables(path string, plain, encrypted []byte) (errs []error) {
 	file, err := sops.Parse(path, encrypted)
-	isForCompose := slices.ContainsFunc(project.FileNames, isBeside) ||
-		strings.Contains(string(plain), project.ReadableComment)
-	if err != nil || file.Format != sops.Dotenv || !isForCompose {
-		return
+	if err != nil || file.Format != sops.Dotenv || !isForCompose(path, plain) {
+		return nil
 	}
 	for line := range strings.Lines(string(plain)) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		isEncrypted := slices.ContainsFunc(file.Values, func(v sops.Value) bool { return v.Path[0] == name })
 		if _, err := project.ParseDecrypted(value); err != nil && isEncrypted {
-			w.printf("Warning: %s in %s: %v.", name, display(path), err)
+			errs = append(errs, fmt.Errorf("%s in %s: %w", name, display(path), err))
 		}
+	}
+	return errs
+}
+
+func (w *Workspace) warnAboutVariables(path string, plain, encrypted []byte) {
+	for _, err := range checkVariables(path, plain, encrypted) {
+		w.printf("Warning: %v.", err)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/mainstay-cluster/mainstay/internal/agekey"
 	"github.com/mainstay-cluster/mainstay/internal/sops"
+	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
 
 // Edit lets the user edit the plaintext of an encrypted file. editor is a shell command, or "" for the system's
@@ -93,7 +94,13 @@ func (e *editing) run(ctx context.Context, temp string) error {
 		case unchanged:
 			return e.save(text, e.encrypted)
 		}
+		if e.file.Format == sops.Dotenv && isForCompose(e.path, text) {
+			text = []byte(project.OneLinePerVariable(string(text)))
+		}
 		encrypted, invalid := e.encrypt(ctx, input, text)
+		if invalid == nil && isFromInit(text) { // `lint` cannot see these values, and the cluster would reject them
+			invalid = errors.Join(checkVariables(e.path, text, encrypted)...)
+		}
 		if invalid == nil {
 			return e.save(text, encrypted)
 		}

@@ -202,3 +202,21 @@ func TestP11EncryptNamesWhatStaysReadable(t *testing.T) {
 		t.Errorf("the report is:\n%s", report)
 	}
 }
+
+func TestEditTakesAValueOfSeveralLinesAsComposeDoes(t *testing.T) {
+	const port = marker + "PORT=80\n"
+	f, id := newFileFixture(t, "a.env", port, byMarker)
+	f.must(f.save("a.env", port+"KEY=\"BEGIN\n"+password+"==\nEND\"\n  # a comment\n"))
+	f.expectNoPassword()
+	if got := f.decrypt("a.env", id); got != port+`KEY="BEGIN\n`+password+`==\nEND"`+"\n# a comment\n" {
+		t.Errorf("the file has:\n%s", got)
+	}
+}
+
+func TestP8EditRefusesAValueThatTheClusterWouldReject(t *testing.T) {
+	const port = marker + "PORT=80\n"
+	f, _ := newFileFixture(t, "a.env", port, byMarker)
+	t.Setenv("TMPDIR", t.TempDir()) // for the draft
+	f.expectError("MAIL_FROM in a.env: an encrypted value cannot use variables",
+		func() error { return f.save("a.env", port+`MAIL_FROM="${APP_NAME}"`) })
+}

@@ -97,11 +97,15 @@ func quoted(text string) string {
 
 func quotedValue(text string) string { return strconv.Quote(strings.ReplaceAll(text, "$", "$$")) }
 
-func buildLine(context, dockerfile string) string {
-	if dockerfile == "" || dockerfile == "Dockerfile" {
+// buildLine returns the key build. more are further entries of it.
+func buildLine(context, dockerfile string, more ...string) string {
+	if dockerfile != "" && dockerfile != "Dockerfile" {
+		more = slices.Insert(more, 0, "dockerfile: "+quoted(dockerfile))
+	}
+	if len(more) == 0 {
 		return "build: " + quoted(context)
 	}
-	return fmt.Sprintf("build: {context: %s, dockerfile: %s}", quoted(context), quoted(dockerfile))
+	return fmt.Sprintf("build: {context: %s, %s}", quoted(context), strings.Join(more, ", "))
 }
 
 func (s newService) buildLines() []string {

@@ -71,6 +71,16 @@ func (p deployedProject) isOneOff(s types.ServiceConfig) bool {
 	return p.ServiceSettings(s.Name).Schedule != "" || s.Deploy != nil && s.Deploy.Mode == "replicated-job"
 }
 
+// isInFront reports whether a service depends on one with the application's code, as nginx does.
+func (p deployedProject) isInFront(s types.ServiceConfig) bool {
+	for name := range s.DependsOn {
+		if other := p.Services[name]; p.isBuilt(other) && !p.isOneOff(other) {
+			return true
+		}
+	}
+	return false
+}
+
 // keptData returns the paths in a service's container whose files outlive it.
 func (p deployedProject) keptData(s types.ServiceConfig) (paths []string) {
 	for _, v := range s.Volumes {

@@ -106,7 +106,7 @@ func (in *initializer) neededVariables(ctx context.Context, d *project.Draft, si
 	for _, e := range known {
 		use, isUsed := uses[e.name]
 		isSetting := strings.HasPrefix(e.name, "COMPOSE_") && e.name != "COMPOSE_FILE"
-		mustBeReadable := use.MustBeReadable || isSetting || strings.Contains(e.value, "${")
+		mustBeReadable := use.MustBeReadable || isSetting || strings.Contains(e.value+e.example, "${")
 		e.isReadable = mustBeReadable && !redact.IsSecret(e.name, "") // lint then explains the conflict
 		isNeeded := isUsed || isSetting || isLoadedWhole
 		if isNeeded && !slices.ContainsFunc(all, func(other envEntry) bool { return other.name == e.name }) {

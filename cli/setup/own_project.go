@@ -104,8 +104,13 @@ func (r *Repository) findOwnProject(ctx context.Context, top string) *OwnProject
 	if listed, script := r.findComposeCommand(ctx, top, files, p.candidates); listed != nil {
 		files, p.script = listed, script
 	}
-	r.useFiles(p, top, files)
 	hasProductionFile := slices.ContainsFunc(files, isProductionFile)
+	if others := slices.DeleteFunc(p.names(), isForDevelopment); len(files) == 0 && len(others) == 1 && isAlone {
+		if hasProductionFile = p.candidates[others[0]].isCompletedBy(nil); hasProductionFile {
+			files = others // such as docker-compose.server.yml
+		}
+	}
+	r.useFiles(p, top, files)
 	buildsNothing := len(p.Contexts) == 0 && len(p.Dockerfiles) > 0
 	if buildsNothing && !hasProductionFile && r.readHosting(ctx, top).File != "" {
 		r.useFiles(p, top, nil) // that file describes production

@@ -3,6 +3,7 @@ package setup
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"path"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/mainstay-cluster/mainstay/internal/display"
+	"github.com/mainstay-cluster/mainstay/internal/jsontree"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/convert"
 	"github.com/mainstay-cluster/mainstay/manifest/source/compose/project"
 )
@@ -80,7 +82,7 @@ func (w *warningList) checkServices(ctx context.Context, p deployedProject) {
 	for _, name := range p.ServiceNames() {
 		s := p.Services[name]
 		isPublic = isPublic || len(hostsOf(p.Draft, s))+len(publicPorts(p.Draft, s)) > 0
-		if p.isBuilt(s) && len(p.keptData(s)) == 0 && !p.isOneOff(s) {
+		if p.isBuilt(s) && len(p.keptData(s)) == 0 && !p.isOneOff(s) && !p.isInFront(s) {
 			stateless = append(stateless, name)
 		}
 		for variable, value := range s.Environment {
@@ -143,7 +145,7 @@ func (in *initializer) warnAboutBuilds(ctx context.Context, found *Repository) {
 	p, own := in.projects[0], found.OwnProject
 	var additions []string
 	for _, name := range p.ServiceNames() {
-		if line := own.unusedBuild(name, p.Dir); line != "" && !p.isBuilt(p.builderOf(p.Services[name])) {
+		if line := found.unusedBuild(ctx, name, p.Dir); line != "" && !p.isBuilt(p.builderOf(p.Services[name])) {
 			additions = append(additions, fmt.Sprintf("give %s `%s`", name, line))
 		}
 	}
@@ -156,7 +158,7 @@ func (in *initializer) warnAboutBuilds(ctx context.Context, found *Repository) {
 		in.warnings.add("A push does not update an image that is pulled. To build it, %s. "+pipeline,
 			strings.Join(additions, ", and "))
 	case slices.ContainsFunc(in.projects, builds):
-	case len(own.Dockerfiles) > 0:
+	case len(own.Dockerfiles) > 0 && !found.hasDevelopmentCommand(ctx, own.Dockerfiles[0]):
 		context := found.contextOf(ctx, own.Dockerfiles[0], in.path)
 		line := buildLine(relativePath(p.Dir, context), relativePath(context, own.Dockerfiles[0]))
 		in.warnings.add(nothing+" To build %s, give a service a line such as `%s`. "+pipeline,
@@ -168,15 +170,40 @@ func (in *initializer) warnAboutBuilds(ctx context.Context, found *Repository) {
 	}
 }
 
-// unusedBuild returns the line with which an unused file builds a service, for a Compose file in dir, or "".
-func (p *OwnProject) unusedBuild(service, dir string) string {
-	for _, name := range p.Unused {
-		s := p.candidates[name].services()[service]
-		context := cmp.Or(textAt(s, "build"), textAt(s, "build", "context"), ".")
-		dockerfile := textAt(s, "build", "dockerfile")
-		if s["build"] != nil && !strings.ContainsAny(context, ":$") && !isForDevelopment(dockerfile) {
-			return buildLine(relativePath(dir, path.Join(path.Dir(name), context)), dockerfile)
+// unusedBuild returns the line with which an unused file builds a service, for a Compose file in dir. It is "" if that
+// may give an image for development.
+func (r *Repository) unusedBuild(ctx context.Context, service, dir string) string {
+	for _, name := range r.OwnProject.Unused {
+		s := r.OwnProject.candidates[name].services()[service]
+		written := cmp.Or(textAt(s, "build"), textAt(s, "build", "context"), ".")
+		if s["build"] == nil || strings.ContainsAny(written, ":$") {
+			continue
 		}
+		context, target := path.Join(path.Dir(name), written), textAt(s, "build", "target")
+		dockerfile := path.Join(context, cmp.Or(textAt(s, "build", "dockerfile"), "Dockerfile"))
+		if beside := r.findDockerfiles(path.Dir(dockerfile)); target == "" && path.Base(dockerfile) == "Dockerfile" {
+			isBeside := func(other string) bool { return path.Dir(other) == path.Dir(dockerfile) }
+			if i := slices.IndexFunc(beside, isBeside); i >= 0 {
+				dockerfile = beside[i] // it may be named for production
+			}
+		}
+		hasDevelopmentName := isForDevelopment(target) || isForDevelopment(path.Base(dockerfile))
+		if hasDevelopmentName || r.hasDevelopmentCommand(ctx, dockerfile) {
+			continue
+		}
+		var more []string
+		for _, key := range []string{"target", "args"} {
+			if value := jsontree.At(s, "build", key); value != nil {
+				text, _ := json.Marshal(value) // it is from YAML
+				more = append(more, key+": "+string(text))
+			}
+		}
+		return buildLine(relativePath(dir, context), relativePath(context, dockerfile), more...)
 	}
 	return ""
+}
+
+// hasDevelopmentCommand reports whether any stage of a Dockerfile seems to run a server for development.
+func (r *Repository) hasDevelopmentCommand(ctx context.Context, dockerfile string) bool {
+	return slices.ContainsFunc(commandLine.FindAll(r.read(ctx, dockerfile), -1), developmentCommand.Match)
 }

@@ -19,7 +19,7 @@ func readDotenv(text []byte) (*tree, error) {
 		case line[0] == '#':
 			n.kind, n.value = commentNode, comment(line[1:])
 		case !isEntry:
-			return nil, n.errorf("expected NAME=VALUE or a comment")
+			return nil, n.errorf(`expected NAME=VALUE or a comment: keep a value on one line, with \n for a line break`)
 		case strings.HasPrefix(key, dotenvPrefix):
 			n.key, n.value = key, unescapeDotenv(strings.TrimSuffix(value, "\r"))
 		default:

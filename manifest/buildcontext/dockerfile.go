@@ -33,6 +33,7 @@ type copySource struct {
 	path      string // clean, and "" for the root
 	line      int
 	mustExist bool
+	isPattern bool // that of a COPY with --parents does not count
 }
 
 // stage is the instructions from one FROM to the next.
@@ -263,9 +264,11 @@ func (a *analyzer) addSource(word string, line int, isRequired bool) {
 		a.everything = true
 		return
 	}
+	isPattern := strings.ContainsAny(word, "*?[")
 	a.sources = append(a.sources, copySource{
 		path:      strings.TrimPrefix(path.Clean("/"+word), "/"),
 		line:      line,
-		mustExist: isRequired && !strings.ContainsAny(word, "*?["),
+		mustExist: isRequired && !isPattern,
+		isPattern: isRequired && isPattern,
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/moby/patternmatcher"
 	"github.com/moby/patternmatcher/ignorefile"
@@ -39,6 +40,8 @@ type Summary struct {
 	// Download is set if the engine itself may download something, which no firewall for the build's steps restricts.
 	// That is a mistake only in a preview or a followed repository.
 	Download *Error `json:"download,omitempty"`
+	// Unmatched is set if a COPY seems to lack its files. The engine accepts that, so it is only a note.
+	Unmatched *Error `json:"-"`
 	// Mistake is set instead of the other fields if the files cannot be selected.
 	Mistake *Error `json:"mistake,omitempty"`
 }
@@ -128,7 +131,7 @@ func Select(
 	}
 	s.Images, s.Narrowed = needs.images, !wanted.all
 	s.ImageLines, s.Destinations = needs.imageLines, needs.destinations
-	s.Download = needs.download
+	s.Download, s.Unmatched = needs.download, s.findUnmatched(needs)
 	s.Digest = s.digest()
 	s.chooseLayout(wanted)
 	return s, s.findEncryptedEnvFiles(ctx, needs)
@@ -244,6 +247,36 @@ func (s *Selection) errorAt(code object.ProblemCode, line int, format string, ar
 	return &Error{Code: code, Field: dockerfileField, Message: message, Path: s.show(s.DockerfilePath), Line: line}
 }
 
+const notInGit = "is not in Git, and a build gets only the files of its commit: commit it, or generate it in a stage"
+
+// findUnmatched returns the first pattern that matches nothing, such as target/*.jar. One without a directory counts
+// only if it is the only source of its line: `COPY package.json yarn.lock* ./` is how a file is made optional.
+func (s *Selection) findUnmatched(needs *needs) *Error {
+	const maxPatterns = 20 // each may be compared with all files
+	perLine, patterns := map[int]int{}, 0
+	for _, src := range needs.sources {
+		perLine[src.line]++
+	}
+	for _, src := range needs.sources {
+		if !src.isPattern || perLine[src.line] > 1 && !strings.Contains(src.path, "/") {
+			continue
+		}
+		wanted := src.path
+		if perLine[src.line] > 1 {
+			wanted = path.Dir(wanted)
+		}
+		matches := func(f file) bool {
+			ok, err := path.Match(wanted, f.name)
+			return ok || err != nil
+		}
+		if patterns++; patterns <= maxPatterns && !slices.ContainsFunc(s.files, matches) {
+			pattern := s.show(path.Join(s.dir, src.path))
+			return s.errorAt(object.CodeSuspiciousValue, src.line, "%s %s", pattern, notInGit)
+		}
+	}
+	return nil
+}
+
 // checkSources reports a source that the context lacks. Usually an earlier step of a pipeline has generated it.
 func (s *Selection) checkSources(ctx context.Context, needs *needs) error {
 	modes := map[string]filetree.Mode{"": filetree.ModeDir}
@@ -268,7 +301,7 @@ func (s *Selection) checkSources(ctx context.Context, needs *needs) error {
 		why := "is excluded by " + ignoreFile + ": remove the pattern, or this source"
 		_, err := s.repository.Find(ctx, path.Join(s.dir, src.path))
 		if _, isMissing := errors.AsType[*source.PathError](err); isMissing {
-			why = "is not in Git, and a build gets only the files of its commit: commit it, or generate it in a stage"
+			why = notInGit
 			if path.Base(src.path) == ".env" { // committing it would publish a developer's passwords
 				why = "is not in Git: remove it here, and pass its variables with env_file, or as a build secret"
 			}

@@ -177,6 +177,9 @@ func (r buildResolver) resolve(ctx context.Context, d *decode.Located) error {
 	}
 	r.checkBaseImages(*d, &spec, files.Images)
 	r.noteEncryptedFiles(*d, files)
+	if files.Unmatched != nil {
+		r.noteOnce(*d, *files.Unmatched)
+	}
 	spec.Resolved = object.ResolvedBuild{Context: files.BuildContext, Commit: version}
 	spec.Resolved.SecretsDigest = r.secretsDigest(*d, spec.Secrets)
 	if object.IsPreview(d.Object) { // so that production never gets the result of its steps from the cache

@@ -55,9 +55,14 @@ func (r buildResolver) noteEncryptedFiles(d decode.Located, files buildcontext.S
 		note := buildcontext.Error{Code: object.CodeSuspiciousValue, Field: "spec.dockerfile"}
 		note.Path, note.Line = display.Printable(files.DockerfilePath), file.Line
 		note.Message = fmt.Sprintf(text, display.Printable(file.Path))
-		if !r.noted[note] {
-			r.Note(contextProblem(d, &note))
-		}
-		r.noted[note] = true
+		r.noteOnce(d, note)
 	}
+}
+
+// noteOnce adds a note about a Dockerfile, which several builds may share.
+func (r buildResolver) noteOnce(d decode.Located, note buildcontext.Error) {
+	if !r.noted[note] {
+		r.Note(contextProblem(d, &note))
+	}
+	r.noted[note] = true
 }

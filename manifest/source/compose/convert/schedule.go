@@ -1,6 +1,12 @@
 package convert
 
 import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -24,6 +30,8 @@ func (r *report) checkSchedule(s *service) {
 	case settings.Schedule == "":
 		r.refuse(object.CodeInvalidValue, key, `is empty: write one such as "0 3 * * *", `+
 			"or give the service a profile, so that an empty schedule turns it off")
+	case strings.Contains(settings.Schedule, "TZ="):
+		r.refuse(object.CodeInvalidValue, key, "must not name a time zone: put that into x-mainstay.timezone")
 	case len(s.pod.services) > 1:
 		r.refuse(object.CodeConflict, key, "the service shares a network through network_mode, so it cannot start "+
 			"and stop by itself: remove that, and connect by the service's name")
@@ -41,7 +49,7 @@ func (r *report) checkSchedule(s *service) {
 func (b workloadBuilder) cronJob(meta metav1.ObjectMeta) *batchv1.CronJob {
 	settings := b.project.ServiceSettings(b.owner.Name)
 	c := &batchv1.CronJob{ObjectMeta: meta}
-	c.Spec.Schedule, c.Spec.ConcurrencyPolicy = settings.Schedule, batchv1.ForbidConcurrent
+	c.Spec.Schedule, c.Spec.ConcurrencyPolicy = withSundayAsZero(settings.Schedule), batchv1.ForbidConcurrent
 	c.Spec.JobTemplate.Labels, c.Spec.JobTemplate.Spec = b.selector(b.owner), b.job(meta).Spec
 	if settings.Timezone != "" {
 		c.Spec.TimeZone = &settings.Timezone
@@ -51,6 +59,31 @@ func (b workloadBuilder) cronJob(meta metav1.ObjectMeta) *batchv1.CronJob {
 		c.Spec.JobTemplate.Spec.Completions, c.Spec.JobTemplate.Spec.Parallelism = nil, nil // for `mainstay run`
 	}
 	return c
+}
+
+// untilSunday matches a day of the week, or a range of them with an optional step, that ends with 7.
+var untilSunday = regexp.MustCompile(`^(?:([0-7])-)?7(?:/([1-7]))?$`)
+
+// withSundayAsZero rewrites a schedule that has Sunday as 7. crontab accepts that, but a CronJob does not.
+func withSundayAsZero(schedule string) string {
+	fields := strings.Fields(schedule)
+	if len(fields) != 5 || !slices.ContainsFunc(strings.Split(fields[4], ","), untilSunday.MatchString) {
+		return schedule
+	}
+	var days []string
+	for item := range strings.SplitSeq(fields[4], ",") {
+		match := untilSunday.FindStringSubmatch(item)
+		if match == nil {
+			days = append(days, item)
+			continue
+		}
+		first, _ := strconv.Atoi(cmp.Or(match[1], "7")) // both are digits
+		step, _ := strconv.Atoi(cmp.Or(match[2], "1"))
+		for day := first; day <= 7; day += step {
+			days = append(days, strconv.Itoa(day%7))
+		}
+	}
+	return strings.Join(append(fields[:4], strings.Join(days, ",")), " ")
 }
 
 // cronJobOrigins takes the origins of a Job's fields, and returns those of its CronJob.

@@ -228,6 +228,8 @@ var casts = sync.OnceValue(func() map[string]map[string]interpolation.Cast {
 		}
 		byStep[pattern.Last()][strings.ReplaceAll(string(pattern), tree.PathMatchList, "*")] = cast
 	}
+	toInt := byStep["scale"]["services.*.scale"]
+	byStep["port"] = map[string]interpolation.Cast{"services.*." + ExtensionKey + ".port": toInt}
 	return byStep
 })
 

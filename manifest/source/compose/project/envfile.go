@@ -36,6 +36,25 @@ var statement = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:#.*|([^=:\n]*)(?:[=:][ \t]*(` + value + `))?).*\n?`)
 })
 
+// laterAssignment matches a line after the first that looks like another variable, rather than like base64.
+var laterAssignment = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\n\s*\w+=[^=\s]`) })
+
+// OneLinePerVariable rewrites an env file for sops, which knows neither indentation nor values of several lines. Line
+// numbers stay. After a forgotten quote, it joins nothing: a password could become part of a readable value.
+func OneLinePerVariable(text string) string {
+	var b strings.Builder
+	for text = strings.TrimLeft(text, " \t"); text != ""; text = strings.TrimLeft(text, " \t") {
+		lines := statement().FindString(text)
+		if laterAssignment().MatchString(lines) {
+			lines = strings.SplitAfterN(lines, "\n", 2)[0]
+		}
+		b.WriteString(strings.NewReplacer("\r\n", `\n`, "\n", `\n`).Replace(strings.TrimSuffix(lines, "\n")))
+		b.WriteString(strings.Repeat("\n", strings.Count(lines, "\n")))
+		text = text[len(lines):]
+	}
+	return b.String()
+}
+
 // envFile is a file of NAME=VALUE lines that is being read.
 type envFile struct {
 	name, format string
