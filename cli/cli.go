@@ -26,7 +26,7 @@ import (
 
 // Commands returns the client commands.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{
+	return append(edit.NodeCommands(),
 		status.Command(), status.HealthCommand(), status.HostsCommand(),
 		get.Command(), get.DescribeCommand(), get.EventsCommand(),
 		ps.Command(),
@@ -40,9 +40,8 @@ func Commands() []*cobra.Command {
 		lint.Command(), lint.RenderCommand(), lint.LockCommand(),
 		setup.Command(), setup.FollowCommand(),
 		edit.RestartCommand(), edit.RunCommand(), edit.SetCommand(), edit.UpdateCommand(),
-		edit.DrainCommand(), edit.UncordonCommand(), edit.AbandonCommand(),
 		secrets.KeyCommand(), secrets.SecretCommand(),
 		backup.Command(),
 		version.Command(),
-	}
+	)
 }

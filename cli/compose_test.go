@@ -167,7 +167,7 @@ func TestEditCommandsChangeComposeFiles(t *testing.T) {
 		{"set image db=example.com/other:19", `set services.db.image to "example.com/other:19"`, 2},
 		{"restart web", "Restart service shop/web", 0},
 		{"restart deployment/web -n shop", "Restart service shop/web", 0},
-		{"restart wbe", "no Compose project has the service wbe", 2},
+		{"restart wbe", "no service or workload is called wbe", 2},
 		{"run web", "has no x-mainstay.schedule", 2},
 	} {
 		if got := run(t, strings.Fields(tc.command)...); got.code != tc.code || !strings.Contains(got.err, tc.err) {
@@ -271,7 +271,7 @@ func TestCommandsFindComposeServicesByName(t *testing.T) {
 		"logs shop/wbe":            {code: 1, err: "there is no service"},
 		"ps wbe":                   {code: 1, err: "there is no service or project"},
 		"exec --fresh shop/db":     {code: 2, err: "its own command would run twice"},
-		"port-forward shop 80":     {code: 2, err: "specify one of its services"},
+		"port-forward shop 80":     {code: 2, err: "specify what runs there"},
 	})
 	for command, want := range map[string]string{
 		"describe service shop/web": "example.com/web:1",

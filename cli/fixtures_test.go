@@ -182,7 +182,6 @@ func runContext(ctx context.Context, args ...string) outcome {
 
 func testRoot(out, errOut io.Writer) *cobra.Command {
 	root := &cobra.Command{Use: "mainstay"}
-	root.AddGroup(command.Groups()...)
 	command.AddConfigFlag(root)
 	root.AddCommand(Commands()...)
 	root.SetOut(out)

@@ -9,7 +9,6 @@ import (
 )
 
 func TestForeignCommandsGetHints(t *testing.T) {
-	const unschedulable = "  name: n1\nspec:\n  unschedulable: true\n"
 	for typed, want := range map[string]string{
 		"apply -f web.yaml":              `unknown command "apply": commit the manifest and push; `,
 		"diff web.yaml":                  "To preview local changes, use `mainstay plan`",
@@ -32,8 +31,9 @@ func TestForeignCommandsGetHints(t *testing.T) {
 		"edit deploy/web":                "`mainstay describe deploy/web` shows its file and line",
 		"status -A":                      "unknown flag: -A: `mainstay status` always covers all namespaces",
 		"help apply":                     "unknown command \"apply\": commit the manifest",
-		"cordon n1":                      "\n\n---\napiVersion: v1\nkind: Node\nmetadata:\n" + unschedulable,
-		"node drain n1":                  "did you mean `mainstay drain n1`?",
+		"cordon n1":                      "`mainstay node cordon n1`",
+		"taint n1":                       "\n\n---\napiVersion: v1\nkind: Node\nmetadata:\n  name: n1\nspec:\n  taints:",
+		"nodes drain n1":                 "did you mean `mainstay node drain n1`?",
 		"login":                          "`mainstay user create` on a server",
 		"statsu":                         `unknown command "statsu"; did you mean status?`,
 		"get --all-namespace pods":       "unknown flag: --all-namespace; did you mean --all-namespaces?",

@@ -159,7 +159,7 @@ func TestGetSuggestsWorkloadForMissingPod(t *testing.T) {
 	c := startCluster(t, clitest.Deployment("web", 1, 1), clitest.ReplicaSet("db"))
 	c.check(t, map[string]outcome{
 		"get pod web": {1, "", "pod \"web\" not found in namespace default; did you mean deployment/web?\n"},
-		"logs db":     {1, "", "pod \"db\" not found in namespace default; did you mean replicaset/db?\n"},
+		"logs db":     {1, "", "replicaset \"db\" has no Pods\n"},
 		"get svc web": {1, "", "service \"web\" not found in namespace default\n"},
 	})
 }
@@ -176,7 +176,7 @@ func TestUsageErrors(t *testing.T) {
 		"get pod --bogus":         {2, "", "See `mainstay get --help`"},
 		"statsu -o json":          {2, "", "error: unknown command \"statsu\"; did you mean status?\n"},
 		"xyzzy":                   {2, "", "error: unknown command \"xyzzy\"; see `mainstay --help`\n"},
-		"history foo":             {2, "", "error: \"foo\" must be KIND/NAME, such as deployment/web, or a Compose"},
+		"history foo":             {2, "", "error: \"foo\" must be KIND/NAME, such as deployment/web, or a name"},
 		"history --limit few":     {2, "", "error: --limit must be an integer\n"},
 		"history --limit -1":      {2, "", "error: --limit cannot be negative; 0 means no limit\n"},
 		"wait HEAD":               {2, "", "accepts no arguments; did you mean to put --commit before the argument?\n"},

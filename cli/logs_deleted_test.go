@@ -90,7 +90,7 @@ func TestLogsOfDeletedPods(t *testing.T) {
 		"logs lost --deleted":             {1, "", "not kept"},
 		"logs deploy/other --deleted":     {1, "", "no deleted Pod in namespace default matches"},
 		"logs never":                      {1, "", `pod "never" not found`},
-		"logs --commit main":              {2, "", "--commit must be a commit hash"},
+		"logs --commit no-such-ref":       {2, "", "--commit must be a commit hash"},
 		"logs db-0 --deleted -f":          {2, "", "--follow cannot be combined"},
 	})
 }

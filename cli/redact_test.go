@@ -23,7 +23,7 @@ func TestErrorsRedactArguments(t *testing.T) {
 		"patch secret -p hunter2 db":                        "`mainstay describe secret db`",
 		"ssh root:hunter2@host":                             "`mainstay exec -it NAME -- sh`",
 		"shell -- hunter2":                                  "`mainstay exec -it NAME -- sh`",
-		"cordon --token hunter2":                            "name: NODE",
+		"taint --token hunter2":                             "name: NODE",
 		"hunter2":                                           "unknown command",
 		"password=hunter2":                                  `unknown command "password…"`,
 		"help https://ada:hunter2@example.com":              "unknown command",

@@ -99,6 +99,11 @@ func TestClientFailsOverToReachableServer(t *testing.T) {
 	}
 	good.Close()
 	_, _, err = client.List[*object.Revision](t.Context(), c, "", nil)
+	if !client.HasCode(err, http.StatusServiceUnavailable) || strings.Contains(err.Error(), "unreachable") {
+		t.Errorf("if only the busy server responds: %v", err)
+	}
+	busy.Close()
+	_, _, err = client.List[*object.Revision](t.Context(), c, "", nil)
 	if err == nil || !strings.Contains(err.Error(), "The cluster's other servers are also unreachable") {
 		t.Errorf("if no server responds: %v", err)
 	}

@@ -135,7 +135,7 @@ func TestP14DeadMachineIsOneFindingThatNamesVisibleClaims(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.expect(Down, "node n1 holds the data of shop/data (backed up 3h earlier). "+
 			"Only if the host is lost, power it off and commit it as out-of-service "+
-			"with `mainstay abandon n1`, which gives up what is not backed up. "+
+			"with `mainstay node abandon n1`, which gives up what is not backed up. "+
 			"ReplicaSet shop/db has 0 of 1 Pods ready → Pod db-0 is on node n1 → node n1 is NotReady")
 
 		for hidden, secret := range map[string]string{kindBackup: "3h", kindClaim: "data of", kindVolume: "data of"} {

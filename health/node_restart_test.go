@@ -25,7 +25,7 @@ func (s *shop) setBoot(ready, booted corev1.ConditionStatus) {
 func TestP15RebootIsOneCauseAndNoReasonToGiveUpData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newBackedUpShop(t)
-		advisesAbandoning := func() bool { return strings.Contains(s.report().Cause, "mainstay abandon n1") }
+		advisesAbandoning := func() bool { return strings.Contains(s.report().Cause, "mainstay node abandon n1") }
 		time.Sleep(time.Minute)
 		s.setBoot(corev1.ConditionUnknown, corev1.ConditionFalse)
 		s.setPods(podIsNotReady, "db-0")

@@ -97,7 +97,7 @@ func describeClaims(node *Check, visible Filter) string {
 		return ""
 	}
 	const format = "node %s holds the data of %s. Only if the host is lost, power it off and commit it as " +
-		"out-of-service with `mainstay abandon %[1]s`, which gives up what is not backed up"
+		"out-of-service with `mainstay node abandon %[1]s`, which gives up what is not backed up"
 	return fmt.Sprintf(format, node.Subject.Name, display.FirstFew(names))
 }
 

@@ -139,7 +139,7 @@ func deleteDrill(ctx context.Context, cfg Config) (err error) {
 		err = datadir.DeleteDrill(cfg.DataDir)
 	}
 	if err != nil {
-		return fmt.Errorf("delete the drill: %w: retry with `mainstay up --cleanup --data-dir %s`", err, cfg.DataDir)
+		return fmt.Errorf("delete the drill: %w: retry with `mainstay cleanup --data-dir %s`", err, cfg.DataDir)
 	}
 	return nil
 }

@@ -258,7 +258,7 @@ func checkMachine(view state.Reader, id auth.Identity) error {
 	machine := node.Annotations[object.MachineAnnotation]
 	if machine != "" && machine != id.Machine {
 		return respond.Forbidden("another machine has joined as node " + id.Name + " in place of this one: " +
-			"run `mainstay agent --cleanup` here")
+			"run `mainstay cleanup` here")
 	}
 	return nil
 }

@@ -100,7 +100,7 @@ func (write rejectedWrite) advice() string {
 	isTopLevel := len(t.Chain) == 1 // declared in Git, not created from a template
 	switch {
 	case write.command == "delete" && isNode:
-		return "To remove a node permanently, run `mainstay agent --cleanup` on it; " +
+		return "To remove a node permanently, run `mainstay cleanup` on it; " +
 			"`kubectl drain` shows how to drain it first"
 	case !t.IsDeclared():
 		return ""

@@ -25,9 +25,8 @@ var oneVolumeOrCluster = command.OneArg("PROJECT/VOLUME or " + clusterBackupArg)
 
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "backup",
-		GroupID: command.GroupDaily,
-		Short:   "Make, list and restore backups",
+		Use:   "backup",
+		Short: "Make, list and restore backups",
 		Long: `Make, list and restore the backups of a volume. "cluster" stands for the cluster's own state.
 "password" and "repository" print what restic needs to open them. These two read a clone of the
 repository, and need no cluster.

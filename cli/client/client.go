@@ -36,14 +36,15 @@ const (
 
 // Client talks to a cluster's API servers. It sends each request to the server that responded last.
 type Client struct {
-	httpClient   *http.Client
-	config       *rest.Config // httpClient's configuration; exec and port-forward open their own connections
-	servers      []*url.URL   // never empty; the server of the kubeconfig's current context comes first
-	current      atomic.Int32 // index into servers, modulo len(servers)
-	kubeconfig   string
-	Namespace    string
-	listAllCache listAllPermission
-	localAdmin   *rest.Config // opens sessions as root on a server; nil for everybody else
+	httpClient       *http.Client
+	config           *rest.Config // httpClient's configuration; exec and port-forward open their own connections
+	servers          []*url.URL   // never empty; the server of the kubeconfig's current context comes first
+	current          atomic.Int32 // index into servers, modulo len(servers)
+	kubeconfig       string
+	Namespace        string
+	hasNamespaceFlag bool
+	listAllCache     listAllPermission
+	localAdmin       *rest.Config // opens sessions as root on a server; nil for everybody else
 
 	// unverified is set until the client has checked that the server is a Mainstay server.
 	unverified atomic.Bool
@@ -110,7 +111,7 @@ func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
 	if c.localAdmin != nil && r.Method == "" {
 		r = withoutQuorum(r)
 	}
-	var firstErr error
+	var firstErr, firstResponse error
 	for range c.servers {
 		index := c.current.Load()
 		body, err := c.send(ctx, r)
@@ -118,7 +119,13 @@ func (c *Client) Stream(ctx context.Context, r Request) (io.ReadCloser, error) {
 			return body, err
 		}
 		firstErr = cmp.Or(firstErr, err)
+		if _, isResponse := errors.AsType[apiError](err); isResponse {
+			firstResponse = cmp.Or(firstResponse, err)
+		}
 		c.current.CompareAndSwap(index, index+1)
+	}
+	if firstResponse != nil { // it says what is wrong, such as a lost quorum
+		return nil, firstResponse
 	}
 	if len(c.servers) > 1 {
 		firstErr = command.Explain(firstErr, "%s\nThe cluster's other servers are also unreachable.", firstErr)

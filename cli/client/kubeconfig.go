@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
@@ -39,16 +40,20 @@ func DefaultDataDir() string {
 // Connection holds the flags that select a command's cluster and namespace.
 type Connection struct {
 	Kubeconfig    string
+	dataDir       string
 	Namespace     string
 	AllNamespaces bool
 
 	printNote func(text string) // prints a note to stderr, at most once: some commands connect twice
 }
 
+// AddFlags adds --kubeconfig and --data-dir.
 func (c *Connection) AddFlags(cmd *cobra.Command) {
 	const usage = "kubeconfig `FILE` (default: $MAINSTAY_KUBECONFIG, then <data-dir>/kubeconfig, then $KUBECONFIG; " +
 		"on macOS and Windows also ~/.kube/config)"
 	cmd.Flags().StringVar(&c.Kubeconfig, "kubeconfig", "", usage)
+	cmd.Flags().StringVar(&c.dataDir, "data-dir", "", "use the kubeconfig in this data `DIRECTORY` of a server")
+	command.ReadOnlyFromArgs(cmd.Flags(), "data-dir") // findKubeconfig treats its variable as a mere default
 	var once sync.Once
 	c.printNote = func(text string) { once.Do(func() { fmt.Fprintln(cmd.ErrOrStderr(), "Note:", text) }) }
 }
@@ -80,10 +85,20 @@ func (c *Connection) Open() (*Client, error) {
 		return nil, fmt.Errorf("kubeconfig %s: %w", found.name, err)
 	}
 	opened, err := New(config, found.name, namespace, otherServers(found.Config, config)...)
-	if err == nil && found.isKubectlConfig {
-		opened.unverified.Store(true)
+	if err != nil {
+		return nil, err
 	}
-	return opened, err
+	opened.unverified.Store(found.isKubectlConfig)
+	opened.hasNamespaceFlag = c.Namespace != ""
+	return opened, nil
+}
+
+// ChosenNamespace returns the client's namespace, or "" if it is "default" only because the user has named none.
+func (c *Client) ChosenNamespace() string {
+	if c.Namespace == metav1.NamespaceDefault && !c.hasNamespaceFlag {
+		return ""
+	}
+	return c.Namespace
 }
 
 // otherServers returns the addresses of the cluster's other servers. A kubeconfig has a cluster entry for each server,

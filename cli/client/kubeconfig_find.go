@@ -39,11 +39,14 @@ type kubeconfig struct {
 	isKubectlConfig bool   // found in one of kubectl's locations, so it may be for a non-Mainstay cluster
 }
 
-// findKubeconfig returns the first kubeconfig that exists, trying --kubeconfig, then the cluster on this host, then
+// findKubeconfig returns the first kubeconfig that exists, trying the flags, then the cluster on this host, then
 // $KUBECONFIG. On macOS and Windows, it also tries ~/.kube/config.
 func (c *Connection) findKubeconfig() (kubeconfig, error) {
 	if c.Kubeconfig != "" {
 		return readKubeconfig(c.Kubeconfig)
+	}
+	if c.dataDir != "" {
+		return readKubeconfig(filepath.Join(c.dataDir, "kubeconfig"))
 	}
 	dataDir := os.Getenv(command.EnvironmentName("data-dir"))
 	localPath := filepath.Join(cmp.Or(dataDir, DefaultDataDir()), "kubeconfig")

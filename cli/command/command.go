@@ -24,26 +24,6 @@ const (
 	ExitInterrupt = 130
 )
 
-// The IDs of the groups in which the root command's help lists commands. The root must add the groups with these IDs.
-const (
-	GroupDaily      = "daily"
-	GroupSetup      = "setup"
-	GroupInspect    = "cluster"
-	GroupGit        = "commit"
-	GroupManagement = "run"
-)
-
-// Groups returns the groups of the root command's help, in order.
-func Groups() []*cobra.Group {
-	return []*cobra.Group{
-		{ID: GroupDaily, Title: "Daily Commands:"},
-		{ID: GroupSetup, Title: "Setup Commands:"},
-		{ID: GroupGit, Title: "Git Workflow Commands:"},
-		{ID: GroupInspect, Title: "Inspection and Debugging Commands:"},
-		{ID: GroupManagement, Title: "Cluster Management Commands:"},
-	}
-}
-
 // negativeResult is a negative result, not a failure: the command exits with ExitNegative. Execute prints its text, if
 // any.
 type negativeResult struct{ text string }

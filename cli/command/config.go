@@ -42,6 +42,28 @@ func AddFlagAlias(flags *pflag.FlagSet, name, alias string) {
 	})
 }
 
+// argsOnlyAnnotation marks the flags of ReadOnlyFromArgs.
+const argsOnlyAnnotation = "mainstay/args-only"
+
+// ReadOnlyFromArgs keeps the environment and the --config file from setting a flag. Values there may have been meant
+// for another command, which had the flag first.
+func ReadOnlyFromArgs(flags *pflag.FlagSet, name string) {
+	_ = flags.SetAnnotation(name, argsOnlyAnnotation, []string{"true"}) // fails only if the flag does not exist
+}
+
+// AddCommitFlag adds --commit, and its former name --at.
+func AddCommitFlag(flags *pflag.FlagSet, commit *string, usage string) {
+	flags.StringVar(commit, "commit", "", usage)
+	ReadOnlyFromArgs(flags, "commit")
+	flags.Func("at", usage, func(value string) error {
+		if !flags.Changed("commit") { // this value may come from the environment
+			*commit = value
+		}
+		return nil
+	})
+	flags.Lookup("at").Hidden = true
+}
+
 // nameAndAliases returns all names of a flag, with the primary name first.
 func nameAndAliases(f *pflag.Flag) []string {
 	return append([]string{f.Name}, f.Annotations[aliasAnnotation]...)
@@ -71,7 +93,7 @@ func applyEnvironment(cmd *cobra.Command) error {
 		for _, name := range nameAndAliases(f) {
 			variable := EnvironmentName(name)
 			value, ok := os.LookupEnv(variable)
-			if !ok || f.Changed || isAction(f) {
+			if !ok || f.Changed || isArgsOnly(f) {
 				continue
 			}
 			if err := cmd.Flags().Set(f.Name, value); err != nil {
@@ -91,7 +113,7 @@ func GivenFlags(cmd *cobra.Command, args []string) (map[string][]string, error) 
 	})
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		for _, name := range nameAndAliases(f) {
-			if value, ok := os.LookupEnv(EnvironmentName(name)); ok && given[f.Name] == nil && !isAction(f) {
+			if value, ok := os.LookupEnv(EnvironmentName(name)); ok && given[f.Name] == nil && !isArgsOnly(f) {
 				given[f.Name] = []string{value}
 			}
 		}
@@ -116,7 +138,7 @@ func applyConfigFile(cmd *cobra.Command, path string) error {
 			continue
 		}
 		f := cmd.Flags().Lookup(key)
-		if f == nil || f.Changed {
+		if f == nil || f.Changed || isArgsOnly(f) {
 			continue
 		}
 		if err := setFlag(cmd.Flags(), key, values[key]); err != nil {
@@ -155,17 +177,17 @@ func setFlag(flags *pflag.FlagSet, name string, value any) error {
 	return flags.Set(name, fmt.Sprint(value))
 }
 
-// isAction reports whether the flag acts like a command. Such a flag is read only from the command line.
-func isAction(f *pflag.Flag) bool {
-	return slices.Contains([]string{"help", "version", "install"}, f.Name)
+// isArgsOnly reports whether a flag is read only from the command line, like those that act as a command.
+func isArgsOnly(f *pflag.Flag) bool {
+	return slices.Contains([]string{"help", "version", "install"}, f.Name) || f.Annotations[argsOnlyAnnotation] != nil
 }
 
 // flagNames returns the flags that a config file may set: those of cmd and all its subcommands, except --config
-// and the actions.
+// and those that are read only from the command line.
 func flagNames(cmd *cobra.Command) map[string]bool {
 	names := map[string]bool{}
 	add := func(f *pflag.Flag) {
-		if isAction(f) || f.Name == configFlag {
+		if isArgsOnly(f) || f.Name == configFlag {
 			return
 		}
 		for _, name := range nameAndAliases(f) {

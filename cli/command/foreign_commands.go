@@ -51,6 +51,7 @@ var ForeignCommands = []foreignCommand{
 		"the cluster syncs its branch automatically; `mainstay status` shows the progress, " +
 			"and `mainstay wait` waits for a commit",
 	},
+	{"cordon", "`mainstay node cordon NAME` edits the node's manifest; then commit and push"},
 	{"shell, ssh", "`mainstay exec -it NAME -- sh` opens a shell in a container"},
 	{"attach, debug, cp", "use kubectl with the same kubeconfig; `mainstay exec NAME -- COMMAND` runs a command"},
 	{"proxy", "`mainstay port-forward NAME 8080:PORT` forwards localhost:8080 to a Pod"},
@@ -74,7 +75,7 @@ var ForeignCommands = []foreignCommand{
 	{"install, bootstrap", "`mainstay up --repo PATH` runs a cluster on this host"},
 	{
 		"uninstall, destroy",
-		"containers keep running when `mainstay up` exits; `mainstay up --cleanup` removes everything that it created",
+		"containers keep running when `mainstay up` exits; `mainstay cleanup` removes everything that it created",
 	},
 	{
 		"join",
@@ -90,12 +91,10 @@ var ForeignCommands = []foreignCommand{
 	{"explain, api-resources", "`mainstay get` lists the kinds; `kubectl explain KIND` documents their fields"},
 }
 
-// nodeCommandSpecs maps kubectl's commands that change a node to the spec of a Node manifest that does the same. Most
-// repositories have no such manifest yet, so the advice includes a complete manifest.
-var nodeCommandSpecs = map[string]string{
-	"cordon": "spec:\n  unschedulable: true\n",
-	"taint":  "spec:\n  taints:\n  - key: KEY\n    effect: NoSchedule\n",
-}
+// taintHint has a complete manifest, because most repositories declare no node yet.
+const taintHint = "`mainstay taint` is not a command: nodes are configured through Git. Add this manifest, " +
+	"or merge it into the node's existing one, and push:\n\n" +
+	"---\napiVersion: v1\nkind: Node\nmetadata:\n  name: %s\nspec:\n  taints:\n  - key: KEY\n    effect: NoSchedule\n"
 
 // kubectlBoolFlags are kubectl's common flags that take no value.
 var kubectlBoolFlags = []string{"-A", "--all-namespaces", "-i", "-t", "-it", "-ti", "--force", "--ignore-daemonsets"}
@@ -131,11 +130,8 @@ func foreignCommandHint(args []string) string {
 		return ""
 	}
 	rest := words[1:]
-	if spec, ok := nodeCommandSpecs[words[0]]; ok {
-		name := firstName(rest, "NODE")
-		return fmt.Sprintf("`mainstay %s` is not a command: nodes are configured through Git. Add this manifest, "+
-			"or merge it into the node's existing one, and push:\n\n"+
-			"---\napiVersion: v1\nkind: Node\nmetadata:\n  name: %s\n%s", words[0], name, spec)
+	if words[0] == "taint" {
+		return fmt.Sprintf(taintHint, firstName(rest, "NODE"))
 	}
 	isVerb := words[0] == "deploy" && len(rest) < 2 // and not short for deployment
 	if _, isKind := object.ByName(words[0]); isKind && !isVerb {
@@ -156,9 +152,9 @@ func kindCommandHint(kind string, rest []string) string {
 			return fmt.Sprintf("unknown command %q: %s", kind+" "+command, entry.hintFor([]string{kind}))
 		}
 	}
-	if len(rest) > 0 && slices.Contains([]string{"drain", "uncordon", "abandon"}, rest[0]) {
+	if len(rest) > 0 && slices.Contains([]string{"cordon", "drain", "uncordon", "abandon"}, rest[0]) {
 		node := firstName(rest[1:], "NODE")
-		return fmt.Sprintf("unknown command %q; did you mean `mainstay %s %s`?", kind, rest[0], node)
+		return fmt.Sprintf("unknown command %q; did you mean `mainstay node %s %s`?", kind, rest[0], node)
 	}
 	if len(rest) > 0 && (rest[0] == "restart" || rest[0] == "run") {
 		return fmt.Sprintf("unknown command %q; did you mean `mainstay %s %s/%s`?",

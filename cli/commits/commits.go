@@ -198,7 +198,7 @@ func FindObject(objects []load.Object, ref lookup.Ref) *load.Object {
 	return nil
 }
 
-// OpenObject is like OpenCommits, and also resolves KIND/NAME, or a Compose service, volume or project.
+// OpenObject is like OpenCommits, and also resolves a name as lookup.Find does.
 // It refuses an object of a followed repository, whose history the commits here do not have.
 func (o *Options) OpenObject(ctx context.Context, name, at string) (*Reader, *gitobject.Commit, lookup.Ref, error) {
 	r, commit, ref, err := o.resolveObject(ctx, name, at)
@@ -212,32 +212,33 @@ func (o *Options) resolveObject(
 	ctx context.Context, name, at string,
 ) (r *Reader, commit *gitobject.Commit, ref lookup.Ref, err error) {
 	t, notAnObject := lookup.WithCustomKinds(lookup.ParseKindName, name, o.DeclaredKinds(ctx, at))
-	service, isService := lookup.ParseServiceName(name)
+	_, isName := lookup.ParseServiceName(name)
 	if notAnObject != nil && !strings.Contains(name, "/") {
-		notAnObject = fmt.Errorf("%w, or a Compose service in the current clone", notAnObject)
+		notAnObject = fmt.Errorf("%w, or a name that the current clone declares", notAnObject)
 	}
 	r, commit, err = o.OpenCommits(ctx, at)
-	if err != nil || notAnObject != nil && !isService {
+	if err != nil || notAnObject != nil && !isName {
 		return nil, nil, ref, cmp.Or(notAnObject, err)
 	}
+	declared, err := r.Objects(ctx, commit)
+	namespace := r.Namespace
+	if namespace == metav1.NamespaceDefault && o.Namespace == "" {
+		namespace = ""
+	}
+	var m lookup.Match
+	var ambiguous error
 	if notAnObject == nil {
+		m, ambiguous = t.Find(ObjectsOf(declared), namespace)
+	} else {
+		m, ambiguous = lookup.Find(ObjectsOf(declared), name, namespace, lookup.WorkingProject)
+	}
+	switch {
+	case m.Object != nil:
+		return r, commit, m.OrProject().Ref(), nil
+	case notAnObject == nil && ambiguous == nil: // an earlier commit may declare it
 		return r, commit, t.Ref(r.Namespace, t.Names[0]), nil
 	}
-	declared, err := r.Objects(ctx, commit)
-	s, ambiguous := service.FindIn(ObjectsOf(declared), r.Namespace, lookup.WorkingProject)
-	found := s.Workload
-	if found == nil && ambiguous == nil {
-		found, ambiguous = lookup.FindVolumeOrProject(ObjectsOf(declared), name, lookup.WorkingProject)
-	}
-	if found == nil && ambiguous == nil {
-		s, ambiguous = lookup.FindByContainerName(ObjectsOf(declared), name, r.Namespace)
-		found = s.Workload
-	}
-	if found == nil {
-		return nil, nil, ref, cmp.Or(err, ambiguous, notAnObject)
-	}
-	return r, commit, lookup.Ref{Kind: object.KindOf(found), Namespace: found.GetNamespace(), Name: found.GetName()},
-		nil
+	return nil, nil, ref, cmp.Or(err, ambiguous, notAnObject)
 }
 
 func ObjectsOf(declared []load.Object) (objects []object.Object) {
@@ -287,7 +288,7 @@ func (o *Options) UndeclaredError(ctx context.Context, ref lookup.Ref, commit st
 	if source.Latest == "" || source.Commit == "" {
 		return command.Negativef("%s: it is owned by %s", text, owner)
 	}
-	return command.Negativef("%s: it is owned by %s, as of commit %s: blame that object with --at %[3]s",
+	return command.Negativef("%s: it is owned by %s, as of commit %s: blame that object with --commit %[3]s",
 		text, owner, display.ShortCommit(source.Commit))
 }
 

@@ -29,9 +29,8 @@ Exit codes:
 func RestartCommand() *cobra.Command {
 	e := &editSession{}
 	cmd := &cobra.Command{
-		Use:     "restart KIND/NAME... | [PROJECT/]SERVICE...",
-		GroupID: command.GroupGit,
-		Short:   "Write the edit that restarts a service or a workload",
+		Use:   "restart NAME...",
+		Short: "Write the edit that restarts a service or a workload",
 		Long: `Set a timestamp in a workload's Pod template, or on a standalone Pod, so that the Pods are replaced.
 A Job runs again. For a Compose service, the timestamp is x-mainstay.restarted_at.` +
 			editHelp,
@@ -55,9 +54,8 @@ A Job runs again. For a Compose service, the timestamp is x-mainstay.restarted_a
 func RunCommand() *cobra.Command {
 	e := &editSession{}
 	cmd := &cobra.Command{
-		Use:     "run [PROJECT/]SERVICE... | cronjob/NAME...",
-		GroupID: command.GroupGit,
-		Short:   "Write the edit that runs a scheduled service or a CronJob now",
+		Use:   "run NAME...",
+		Short: "Write the edit that runs a scheduled service or a CronJob now",
 		Long: `Write a timestamp whose commit starts one run of a service with x-mainstay.schedule, or of a CronJob,
 even a suspended one. For a service, the timestamp is under spec.runs in mainstay.yaml.
 The commit must reach the cluster within a day.` + editHelp,
@@ -97,9 +95,8 @@ func checkRunnable(t Target) error {
 
 func SetCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "set",
-		GroupID: command.GroupGit,
-		Short:   "Edit the images in a workload's manifest",
+		Use:   "set",
+		Short: "Edit the images in a workload's manifest",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if err := command.NoArgs(cmd, args); err != nil {
 				return fmt.Errorf("%w\nFor other fields, %s", err, command.EditManifestHint(args))
@@ -113,7 +110,7 @@ func SetCommand() *cobra.Command {
 func setImageCommand() *cobra.Command {
 	e := &editSession{}
 	cmd := &cobra.Command{
-		Use:   "image KIND/NAME... CONTAINER=IMAGE... | SERVICE=IMAGE...",
+		Use:   "image NAME... CONTAINER=IMAGE... | SERVICE=IMAGE...",
 		Short: "Edit the images in a workload's manifest",
 		Long: `Set the images of containers in a workload or a Pod. The name * stands for all containers, including
 init containers. If the images are already set, the command prints nothing and succeeds.` + editHelp,

@@ -20,16 +20,19 @@ import (
 // drainTaint is the key of the taint that Drain adds.
 const drainTaint = "drain"
 
+// Cordon keeps new Pods off a node.
+func Cordon(spec *corev1.NodeSpec) { spec.Unschedulable = true }
+
 // Drain cordons a node, and evicts its Pods.
 func Drain(spec *corev1.NodeSpec) {
-	spec.Unschedulable = true
+	Cordon(spec)
 	addTaint(spec, drainTaint)
 }
 
 // Abandon asserts that a node is gone with its data.
 func Abandon(spec *corev1.NodeSpec) { addTaint(spec, corev1.TaintNodeOutOfService) }
 
-// Uncordon undoes Drain and Abandon.
+// Uncordon undoes Cordon, Drain and Abandon.
 func Uncordon(spec *corev1.NodeSpec) {
 	spec.Unschedulable = false
 	spec.Taints = slices.DeleteFunc(spec.Taints, func(t corev1.Taint) bool {

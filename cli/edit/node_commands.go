@@ -21,25 +21,48 @@ const nodeHelp = `
 The command only edits the working tree, and declares the node if necessary: commit and push to
 deploy the change. Standard output lists the changed files.`
 
-func DrainCommand() *cobra.Command {
+// NodeCommands returns `node`, and three of its subcommands under their former names, which the help omits.
+func NodeCommands() []*cobra.Command {
+	former := []*cobra.Command{drainCommand(), uncordonCommand(), abandonCommand()}
+	for _, cmd := range former {
+		cmd.Hidden = true
+	}
+	node := &cobra.Command{
+		Use:   "node",
+		Short: "Write the edit that cordons, drains or abandons a node",
+		Long:  `Edit the manifest of a node. "mainstay get nodes" lists the nodes, and "mainstay agent" adds one.`,
+	}
+	return append(former, command.Parent(node, cordonCommand(), drainCommand(), uncordonCommand(), abandonCommand()))
+}
+
+func cordonCommand() *cobra.Command {
+	return nodeCommand("Cordon", Cordon, &cobra.Command{
+		Use:     "cordon NODE",
+		Short:   "Edit a node's manifest so that it takes no new Pods",
+		Long:    `Mark a node as unschedulable. Its Pods keep running.`,
+		Example: `  mainstay node cordon n2`,
+	})
+}
+
+func drainCommand() *cobra.Command {
 	return nodeCommand("Drain", Drain, &cobra.Command{
 		Use:     "drain NODE",
 		Short:   "Edit a node's manifest so that its Pods move to other nodes",
 		Long:    `Cordon a node, and taint it so that its Pods and their volumes move to other nodes.`,
-		Example: `  mainstay drain n2`,
+		Example: `  mainstay node drain n2`,
 	})
 }
 
-func UncordonCommand() *cobra.Command {
+func uncordonCommand() *cobra.Command {
 	return nodeCommand("Uncordon", Uncordon, &cobra.Command{
 		Use:     "uncordon NODE",
 		Short:   "Edit a node's manifest so that it takes Pods again",
-		Long:    `Undo "mainstay drain" or "mainstay abandon". Pods that have moved stay where they are.`,
-		Example: `  mainstay uncordon n2`,
+		Long:    `Undo "cordon", "drain" or "abandon". Pods that have moved stay where they are.`,
+		Example: `  mainstay node uncordon n2`,
 	})
 }
 
-func AbandonCommand() *cobra.Command {
+func abandonCommand() *cobra.Command {
 	return nodeCommand("Abandon", Abandon, &cobra.Command{
 		Use:   "abandon NODE",
 		Short: "Edit a node's manifest to give it up as lost",
@@ -48,14 +71,13 @@ other nodes, and its volumes are restored from their last backups. Later writes 
 
 Power the host off first: a database that still runs there would run twice.
 If the last commit was rolled back, revert it too: otherwise this commit tries it again.`,
-		Example: `  mainstay abandon n2`,
+		Example: `  mainstay node abandon n2`,
 	})
 }
 
 // nodeCommand completes a command that changes the spec of a node. action begins the subject of the commit.
 func nodeCommand(action string, change func(*corev1.NodeSpec), cmd *cobra.Command) *cobra.Command {
 	e := &editSession{}
-	cmd.GroupID = command.GroupGit
 	cmd.Long += nodeHelp
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) != 1 {

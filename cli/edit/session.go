@@ -39,13 +39,14 @@ func (e *editSession) addClusterFlags(cmd *cobra.Command) {
 	commits.AddSubmoduleFlag(cmd, &e.submodule)
 }
 
-// ParseTargets parses KIND/NAME... or KIND NAME..., and checks each object. A Compose service gets no kind.
+// ParseTargets parses KIND/NAME... or KIND NAME..., and checks each object. Any other name gets no kind yet.
 func (e *editSession) parseTargets(
 	cmd *cobra.Command, args []string, check func(Target) error,
 ) (targets []Target, err error) {
 	if len(args) == 0 {
 		return nil, command.UsageError(cmd, errors.New("an object is required, as KIND/NAME"))
 	}
+	e.check = check
 	kind := ""
 	if _, err := lookup.KindNamed(args[0], nil); err == nil && len(args) > 1 {
 		kind, args = args[0]+"/", args[1:]
@@ -74,6 +75,7 @@ type editSession struct {
 	fetcher    *fetch.User
 	connection client.Connection
 	submodule  string
+	check      func(Target) error // of the kind of a target
 
 	// These are set by open.
 	*Editor
@@ -164,23 +166,22 @@ func (e *editSession) openEditor(
 	return problems, err
 }
 
-// find is like Find, but also finds the workload of a Compose service.
+// find is like Find, but also takes a name without a kind.
 func (e *editSession) find(t Target) (Target, error) {
 	if t.Kind != "" {
 		return e.Find(t)
 	}
-	name, _ := lookup.ParseServiceName(t.Name)
-	s, err := name.FindIn(commits.ObjectsOf(e.objects), t.Namespace, e.workingProject)
-	if s.Workload == nil && err == nil {
-		s, err = lookup.FindByContainerName(commits.ObjectsOf(e.objects), t.Name, t.Namespace)
+	m, err := lookup.Find(commits.ObjectsOf(e.objects), t.Name, t.Namespace, e.workingProject)
+	if m.Object == nil || m.IsNamespace() {
+		const text = "no service or workload is called %s: `mainstay ps` lists them, " +
+			"and `mainstay exec --fresh` runs a service whose profile is off"
+		return t, cmp.Or(err, fmt.Errorf(text, output.OneLine(t.Name)))
 	}
-	if s.Workload == nil {
-		_, notAnObject := lookup.ParseKindName(t.Name)
-		const text = "no Compose project has the service %s (use `exec --fresh` if its profile is off), and %w"
-		return t, cmp.Or(err, fmt.Errorf(text, output.OneLine(t.Name), notAnObject))
+	t = targetOf(commits.FindObject(e.objects, m.Ref()))
+	if m.Container != "" {
+		return t, nil
 	}
-	kind := object.KindOf(s.Workload).Kind
-	return Target{Kind: kind, Namespace: s.Workload.GetNamespace(), Name: s.Workload.GetName()}, nil
+	return t, e.check(t)
 }
 
 // isCommitted reports whether one of the files has a text in HEAD.

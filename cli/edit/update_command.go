@@ -29,9 +29,8 @@ type updateSession struct {
 func UpdateCommand() *cobra.Command {
 	u := &updateSession{}
 	cmd := &cobra.Command{
-		Use:     "update [NAME...]",
-		GroupID: command.GroupGit,
-		Short:   "Record the newest images, charts and branches in your files",
+		Use:   "update [NAME...]",
+		Short: "Record the newest images, charts and branches in your files",
 		Long: `Write each image as TAG@DIGEST, with the digest that its tag has now. Move the ranges, branches and
 tags of charts and other remote inputs to their newest versions in mainstay.lock. Images whose tag your
 files do not choose, such as a chart's defaults, move with their input. For an image that is built,

@@ -13,7 +13,6 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
-	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
@@ -27,9 +26,8 @@ type describeOptions struct{ getOptions }
 func DescribeCommand() *cobra.Command {
 	o := &describeOptions{getOptions{output: &output.Flag{}}}
 	cmd := &cobra.Command{
-		Use:     "describe KIND [NAME…] | [PROJECT/]SERVICE",
-		GroupID: command.GroupInspect,
-		Short:   "Show details of an object, and the commit it came from",
+		Use:   "describe NAME | KIND [NAME…]",
+		Short: "Show details of an object, and the commit it came from",
 		Long: `Show the details and recent events of an object, preceded by the file, line and commit that declared
 it. For a Pod, that is the declaration of its workload, such as a Deployment.
 
@@ -57,7 +55,7 @@ found.`,
 func (o *describeOptions) run(cmd *cobra.Command, args []string) error {
 	targets, err := lookup.WithCustomKinds(lookup.ParseTargets, args, lookup.ServedKinds(cmd.Context(), &o.Connection))
 	if err != nil {
-		return o.describeService(cmd, args, err)
+		return o.describeNamed(cmd, args, err)
 	}
 	if err := o.validate(targets); err != nil {
 		return err
@@ -68,6 +66,11 @@ func (o *describeOptions) run(cmd *cobra.Command, args []string) error {
 	}
 	if err := lookup.ExpandRevisions(cmd.Context(), c, targets); err != nil {
 		return err
+	}
+	if len(targets) == 1 && len(targets[0].Names) == 1 {
+		if _, err := targets[0].Resolve(cmd.Context(), c); err != nil {
+			return err
+		}
 	}
 	printed := 0
 	for _, t := range targets {
@@ -91,8 +94,8 @@ func (o *describeOptions) run(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// describeService describes the Compose service or volume that args name. If there is none, it returns notAKind.
-func (o *describeOptions) describeService(cmd *cobra.Command, args []string, notAKind error) error {
+// describeNamed describes what args name without a kind. If there is no such thing, it returns notAKind.
+func (o *describeOptions) describeNamed(cmd *cobra.Command, args []string, notAKind error) error {
 	if len(args) == 2 && (args[0] == composeview.Service || args[0] == composeview.Volume) { // as plans name it
 		args = args[1:]
 	}
@@ -100,27 +103,21 @@ func (o *describeOptions) describeService(cmd *cobra.Command, args []string, not
 	if err != nil || len(args) != 1 {
 		return notAKind
 	}
-	s, err := lookup.OneService(cmd.Context(), c, args[0])
-	if err != nil {
-		return err
+	m, err := lookup.ResolveAny(cmd.Context(), c, args[0])
+	if m.Object == nil {
+		return cmp.Or(err, notAKind)
 	}
-	if s.Workload == nil {
-		claim, err := lookup.Volume(cmd.Context(), c, args[0])
-		if claim == nil {
-			return cmp.Or(err, notAKind)
-		}
-		c.Namespace = claim.GetNamespace()
-		ref := lookup.Ref{Kind: object.KindOf(claim), Namespace: c.Namespace, Name: claim.GetName()}
+	ref := m.Ref()
+	if m.Container == "" {
 		return describeOne(cmd.Context(), c, cmd.OutOrStdout(), ref)
 	}
-	ref := lookup.Ref{Kind: object.KindOf(s.Workload), Namespace: c.Namespace, Name: s.Workload.GetName()}
 	d := &description{
 		client: c,
 		ref:    ref,
-		obj:    s.Workload,
+		obj:    m.Object,
 		now:    time.Now(),
 	}
-	text, err := d.service(cmd.Context(), s.Container)
+	text, err := d.service(cmd.Context(), m.Container)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package get
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,10 +35,9 @@ type eventsOptions struct {
 func EventsCommand() *cobra.Command {
 	o := &eventsOptions{}
 	cmd := &cobra.Command{
-		Use:     "events",
-		GroupID: command.GroupInspect,
-		Short:   "List events",
-		Long:    `List the events in a namespace, or the events of one object, oldest first.`,
+		Use:   "events",
+		Short: "List events",
+		Long:  `List the events in a namespace, or the events of one object, oldest first.`,
 		Example: `  # List events in the default namespace
   mainstay events
 
@@ -57,24 +57,38 @@ func EventsCommand() *cobra.Command {
 	o.output = output.AddFlag(cmd)
 	f := cmd.Flags()
 	o.AddAllNamespaces(cmd, "events")
-	f.StringVar(&o.forObject, "for", "", "show only the events of the object `KIND/NAME`")
+	f.StringVar(&o.forObject, "for", "", "show only the events of the object with this `NAME`")
 	f.BoolVar(&o.warnings, "warnings", false, "show only warnings")
 	f.BoolVarP(&o.watch, "watch", "w", false, "after listing, watch for new events")
 	return cmd
 }
 
-func (o *eventsOptions) run(cmd *cobra.Command) (err error) {
-	if o.forObject != "" {
-		if o.involved, err = lookup.ParseKindName(o.forObject); err != nil {
-			return fmt.Errorf("--for: %w", err)
-		}
+// resolveFor sets o.involved, and selects its namespace. KIND/NAME need not exist any more.
+func (o *eventsOptions) resolveFor(ctx context.Context, c *client.Client) (err error) {
+	m, ambiguous := lookup.ResolveAny(ctx, c, o.forObject)
+	if m.Object != nil {
+		o.involved = lookup.Target{Kind: m.Ref().Kind, Names: []string{m.Ref().Name}}
+		return nil
 	}
+	o.involved, err = lookup.ParseKindName(o.forObject)
+	if err == nil && o.AllNamespaces {
+		return nil
+	}
+	return cmp.Or(ambiguous, err)
+}
+
+func (o *eventsOptions) run(cmd *cobra.Command) error {
 	if o.watch && o.output.IsStructured() {
 		return errors.New("--watch cannot be combined with --output")
 	}
 	c, err := o.Open()
 	if err != nil {
 		return err
+	}
+	if o.forObject != "" {
+		if err := o.resolveFor(cmd.Context(), c); err != nil {
+			return fmt.Errorf("--for: %w", err)
+		}
 	}
 	namespace := o.NamespaceFor(c)
 	events, version, err := client.List[*corev1.Event](cmd.Context(), c, namespace, nil)

@@ -2,6 +2,7 @@
 package get
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,16 +38,15 @@ type getOptions struct {
 func Command() *cobra.Command {
 	o := &getOptions{}
 	cmd := &cobra.Command{
-		Use:     "get KIND[,KIND…] [NAME…]",
-		GroupID: command.GroupInspect,
-		Short:   "Display one or many objects",
+		Use:   "get KIND[,KIND…] [NAME…]",
+		Short: "Display one or many objects",
 		Long: `Display one or many objects, like "kubectl get". KIND can be singular, plural or a short name; "all"
 selects the most common kinds. The exit code is 1 if a named object is not found.
 
 "get projects" and "get volumes" list those of Compose. So does "get services", as a table, if all
 that runs is from Compose; "get svc" always lists Kubernetes' Services.
 
-With --at, objects are shown as they are declared in a commit of the local repository. Columns that
+With --commit, objects are shown as they are declared in a commit of the local repository. Columns that
 only a cluster can fill, such as the number of ready Pods, are empty.`,
 		Example: `  # List the volumes of a Compose project
   mainstay get volumes shop
@@ -67,7 +67,7 @@ only a cluster can fill, such as the number of ready Pods, are empty.`,
   mainstay get pods -w
 
   # Show a Deployment as it was declared three commits ago
-  mainstay get deploy web --at HEAD~3 -o yaml`,
+  mainstay get deploy web --commit HEAD~3 -o yaml`,
 		ValidArgsFunction: lookup.CompleteKinds,
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd, args) },
 	}
@@ -80,7 +80,7 @@ only a cluster can fill, such as the number of ready Pods, are empty.`,
 	f.StringVar(&o.fieldSelector, "field-selector", "", "field `SELECTOR` to filter on, such as spec.nodeName=n1")
 	f.BoolVar(&o.showLabels, "show-labels", false, "show labels as the last column")
 	f.BoolVarP(&o.watch, "watch", "w", false, "after listing, watch for changes")
-	f.StringVar(&o.at, "at", "", "show objects as declared in `COMMIT`")
+	command.AddCommitFlag(f, &o.at, "show objects as declared in `COMMIT`")
 	return cmd
 }
 
@@ -90,7 +90,9 @@ func (o *getOptions) run(cmd *cobra.Command, args []string) error {
 		if isCompose, err := o.printCompose(cmd, args); isCompose {
 			return err
 		}
-		return err
+		if targets, err = o.resolveName(cmd.Context(), args, err); err != nil {
+			return err
+		}
 	}
 	if err := o.validate(targets); err != nil {
 		return err
@@ -116,6 +118,21 @@ func (o *getOptions) run(cmd *cobra.Command, args []string) error {
 	return o.printTables(cmd, c, targets)
 }
 
+// resolveName returns what args name without a kind, and selects its namespace. If there is no such thing, it returns
+// notAKind.
+func (o *getOptions) resolveName(ctx context.Context, args []string, notAKind error) ([]lookup.Target, error) {
+	c, err := o.Open()
+	if err != nil || len(args) != 1 {
+		return nil, notAKind
+	}
+	m, err := lookup.ResolveAny(ctx, c, args[0])
+	if m.Object == nil {
+		return nil, cmp.Or(err, notAKind)
+	}
+	o.Namespace = c.Namespace
+	return []lookup.Target{{Kind: m.Ref().Kind, Names: []string{m.Ref().Name}}}, nil
+}
+
 func (o *getOptions) validate(targets []lookup.Target) error {
 	if _, err := labels.Parse(o.selector); err != nil {
 		return lookup.ErrSelector
@@ -131,7 +148,7 @@ func (o *getOptions) validate(targets []lookup.Target) error {
 	case o.watch && (o.output.IsStructured() || o.output.String() == "name"):
 		return errors.New("--watch supports only table output: omit --output, or use -o wide")
 	case o.at != "" && (o.watch || o.fieldSelector != ""):
-		return errors.New("--at cannot be combined with --watch or --field-selector")
+		return errors.New("--commit cannot be combined with --watch or --field-selector")
 	}
 	return nil
 }

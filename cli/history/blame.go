@@ -32,9 +32,8 @@ type blameOptions struct {
 func BlameCommand() *cobra.Command {
 	o := &blameOptions{}
 	cmd := &cobra.Command{
-		Use:     "blame KIND/NAME | [PROJECT/]SERVICE [FIELD]",
-		GroupID: command.GroupGit,
-		Short:   "Show which commit last changed each field of an object",
+		Use:   "blame NAME [FIELD]",
+		Short: "Show which commit last changed each field of an object",
 		Long: `For each declared field of an object, show the commit that last changed it, with the author, date,
 file and line. With FIELD, show only that field and its children.
 
@@ -43,7 +42,7 @@ field. For a Compose service, fields are the keys of the Compose file, such as e
 key that uses a variable also lists the line of .env that sets it.
 
 The command reads the local repository, at the cluster's active commit or at the commit given with
---at.`,
+--commit.`,
 		Example: `  # Show all fields of a Deployment
   mainstay blame deployment/web
 
@@ -54,7 +53,7 @@ The command reads the local repository, at the cluster's active commit or at the
   mainstay blame deploy/web 'spec.template.spec.containers[name=web].resources'
 
   # Look at an earlier commit
-  mainstay blame deploy/web spec.replicas --at HEAD~3`,
+  mainstay blame deploy/web spec.replicas --commit HEAD~3`,
 		Args: command.CountArgs(1, 2,
 			"requires KIND/NAME, such as deployment/web, and an optional field; got %d arguments"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0], append(args, "")[1]) },
@@ -62,7 +61,7 @@ The command reads the local repository, at the cluster's active commit or at the
 	o.AddCloneFlags(cmd)
 	o.AddNamespace(cmd)
 	o.output = output.AddFlag(cmd)
-	cmd.Flags().StringVar(&o.at, "at", "", "`COMMIT` to read (default: the active commit)")
+	command.AddCommitFlag(cmd.Flags(), &o.at, "`COMMIT` to read (default: the active commit)")
 	return cmd
 }
 

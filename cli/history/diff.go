@@ -25,15 +25,14 @@ type diffOptions struct {
 func DiffCommand() *cobra.Command {
 	o := &diffOptions{}
 	cmd := &cobra.Command{
-		Use:     "diff COMMIT COMMIT",
-		GroupID: command.GroupGit,
-		Short:   "Show which objects and fields differ between two commits",
+		Use:   "diff COMMIT COMMIT",
+		Short: "Show which objects and fields differ between two commits",
 		Long: `Show the objects and fields that differ between two commits, with the file and line that set each
 field. Kustomizations are built and defaults are applied, so only effective changes are shown.
 Secret values and encrypted values are redacted.
 
 COMMIT is a hash, branch, tag or expression such as HEAD~2 in the local repository. With --path, no
-cluster is required. To compare a commit with the cluster, use "mainstay plan REF".
+cluster is required. To compare a commit with the cluster, use "mainstay plan --commit COMMIT".
 
 Exit codes:
   0  no differences

@@ -36,9 +36,8 @@ type historyOptions struct {
 func Command() *cobra.Command {
 	o := &historyOptions{}
 	cmd := &cobra.Command{
-		Use:     "history [KIND/NAME]",
-		GroupID: command.GroupDaily,
-		Short:   "List deployed commits, or the commits that changed an object",
+		Use:   "history [NAME]",
+		Short: "List deployed commits, or the commits that changed an object",
 		Long: `List the cluster's revisions, newest first: the commits that it has synced, and their results. The
 active revision is marked with an asterisk. "mainstay describe revision COMMIT" shows the details of
 a revision.
@@ -51,7 +50,7 @@ IMAGE shows the digest that the tag of a changed workload has meant, if it came 
 
 With KIND/NAME, list the commits that changed that object, back to its creation and across file
 moves. They are read from the local repository, starting at the active commit or at the commit given
-with --at. Commits that a cluster would reject are skipped.`,
+with --commit. Commits that a cluster would reject are skipped.`,
 		Example: `  # List the last five revisions
   mainstay history --limit 5
 
@@ -68,7 +67,7 @@ with --at. Commits that a cluster would reject are skipped.`,
 	o.AddCloneFlags(cmd)
 	o.AddNamespace(cmd)
 	o.output = output.AddFlag(cmd)
-	cmd.Flags().StringVar(&o.at, "at", "", "with KIND/NAME, the `COMMIT` to start at (default: the active commit)")
+	command.AddCommitFlag(cmd.Flags(), &o.at, "with a name, the `COMMIT` to start at (default: the active commit)")
 	cmd.Flags().IntVar(&o.limit, "limit", 0, "show only the newest `N` commits; 0 means no limit")
 	return cmd
 }
@@ -80,7 +79,7 @@ func (o *historyOptions) run(cmd *cobra.Command, name string) error {
 	case name != "":
 		return o.runForObject(cmd, name)
 	case o.at != "":
-		return errors.New("--at requires an object: mainstay history KIND/NAME --at COMMIT")
+		return errors.New("--commit requires an object: mainstay history KIND/NAME --commit COMMIT")
 	}
 	c, err := o.Open()
 	if err != nil {

@@ -39,9 +39,8 @@ type lintOptions struct {
 func Command() *cobra.Command {
 	o := &lintOptions{}
 	cmd := &cobra.Command{
-		Use:     "lint [PATH]",
-		GroupID: command.GroupGit,
-		Short:   "Validate manifests without a cluster",
+		Use:   "lint [PATH]",
+		Short: "Validate manifests without a cluster",
 		Long: `Validate the manifests in a directory exactly as a cluster validates a commit, and print each
 problem with its file and line. No cluster is required.
 

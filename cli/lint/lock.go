@@ -51,9 +51,8 @@ func LockCommand() *cobra.Command {
 	l := &Locker{}
 	update := &positionedFlag{}
 	cmd := &cobra.Command{
-		Use:     "lock [PATH] [--check] [--update [NAME...]]",
-		GroupID: command.GroupGit,
-		Short:   "Pin charts and other remote inputs, and copy them into the repository",
+		Use:   "lock [PATH] [--check] [--update [NAME...]]",
+		Short: "Pin charts and other remote inputs, and copy them into the repository",
 		Long: `Pin every remote input by its digest in mainstay.lock, and copy its bytes to .mainstay/remote.
 Commit both. Nothing is fetched for a locked input, so the cluster can be rebuilt without its host.
 

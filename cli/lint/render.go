@@ -33,9 +33,8 @@ type renderOptions struct {
 func RenderCommand() *cobra.Command {
 	o := &renderOptions{}
 	cmd := &cobra.Command{
-		Use:     "render [PATH]",
-		GroupID: command.GroupGit,
-		Short:   "Print the objects that a directory declares",
+		Use:   "render [PATH]",
+		Short: "Print the objects that a directory declares",
 		Long: `Print the objects that the manifests, kustomizations, charts and applications in a directory
 produce. No cluster is required. The values of Secrets and encrypted fields are hidden.
 

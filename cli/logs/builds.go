@@ -30,7 +30,7 @@ func buildNamed(ctx context.Context, c *client.Client, args []string) string {
 	if kind, _ := object.ByName(word); kind.Kind != "Build" && kind.Kind != "ImageBuild" {
 		return ""
 	}
-	if s, _ := lookup.Service(ctx, c, args[0]); s.Workload != nil { // a project may be called build
+	if m, _ := lookup.Resolve(ctx, c, args[0]); m.Container != "" { // a project may be called build
 		return ""
 	}
 	return name
@@ -65,14 +65,14 @@ func imagesOf(ctx context.Context, c *client.Client, name string) []string {
 		return []string{declared.Spec.Resolved.Image}
 	}
 	namespace := c.Namespace
-	s, _ := lookup.Service(ctx, c, name) // without it, only the names of the Builds count
+	m, _ := lookup.Resolve(ctx, c, name) // without it, only the names of the Builds count
 	c.Namespace = namespace
-	if s.Workload == nil {
+	if m.Container == "" {
 		return nil
 	}
-	spec, _ := object.PodSpec(s.Workload)
+	spec, _ := object.PodSpec(m.Object)
 	for _, container := range slices.Concat(spec.InitContainers, spec.Containers) {
-		if container.Name == s.Container {
+		if container.Name == m.Container {
 			return []string{container.Image}
 		}
 	}

@@ -18,9 +18,9 @@ import (
 
 var errNoTarget = errors.New("name services of one project, or one Pod, or KIND/NAME such as deployment/web")
 
-// resolveCompose turns the name of a Compose service into its workload and container, and a project or several
-// services into a selector. It returns the remaining arguments.
-func (o *logsOptions) resolveCompose(cmd *cobra.Command, c *client.Client, args []string) ([]string, error) {
+// resolveNames turns a name into KIND/NAME and a container, and a project, a namespace or several Compose services
+// into a selector. It returns the remaining arguments.
+func (o *logsOptions) resolveNames(cmd *cobra.Command, c *client.Client, args []string) ([]string, error) {
 	switch {
 	case len(args) > 1:
 		return nil, o.selectServices(cmd, c, args)
@@ -34,16 +34,20 @@ func (o *logsOptions) resolveCompose(cmd *cobra.Command, c *client.Client, args 
 		o.selectProject(project)
 		return nil, nil
 	}
-	s, err := lookup.Service(cmd.Context(), c, args[0])
+	m, err := lookup.ResolveProject(cmd.Context(), c, args[0])
 	switch {
-	case s.Workload != nil:
-		o.container, o.services = cmp.Or(o.container, s.Container), "service "+args[0]
-		return []string{s.Arg()}, nil
-	case s.Project != "":
-		o.selectProject(s.Project)
+	case m.Object == nil:
+		return args, err
+	case m.IsNamespace() && composeview.PartOf(m.Object) != nil:
+		o.selectProject(args[0])
 		return nil, nil
+	case m.IsNamespace():
+		o.selector = "!" + object.ComposeProjectLabel // that selects all its Pods
+		return nil, nil
+	case m.Container != "":
+		o.container, o.services = cmp.Or(o.container, m.Container), "service "+args[0]
 	}
-	return args, err
+	return []string{m.Arg()}, nil
 }
 
 func (o *logsOptions) selectProject(name string) {
@@ -56,11 +60,11 @@ func (o *logsOptions) selectServices(cmd *cobra.Command, c *client.Client, args 
 	var names []string
 	for i, arg := range args {
 		namespace := c.Namespace
-		s, err := lookup.OneService(cmd.Context(), c, arg)
-		if s.Workload == nil || i > 0 && c.Namespace != namespace {
+		m, err := lookup.Resolve(cmd.Context(), c, arg)
+		if m.Container == "" || i > 0 && c.Namespace != namespace {
 			return cmp.Or(err, command.UsageError(cmd, errNoTarget))
 		}
-		names = append(names, composeview.PartOf(s.Workload).Name)
+		names = append(names, composeview.PartOf(m.Object).Name)
 	}
 	o.selector = object.ComposeServiceLabel + " in (" + strings.Join(names, ",") + ")"
 	o.allContainers, o.services = o.container == "", "service "+strings.Join(args, " or ")

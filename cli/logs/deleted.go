@@ -31,7 +31,7 @@ func (o *logsOptions) addListFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.BoolVar(&o.deleted, "deleted", false, "select the deleted Pods, instead of those that exist")
 	f.StringVar(&o.commit, "commit", "", "select the Pods in all namespaces that were created "+
-		"while the commit with this `HASH` was active; if some have failed, only those")
+		"while this `COMMIT` was active; if some have failed, only those")
 	f.BoolVar(&o.list, "list", false, "list the selected Pods, including deleted ones, instead of printing logs")
 }
 

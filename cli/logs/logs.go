@@ -20,6 +20,7 @@ import (
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
+	"github.com/mainstay-cluster/mainstay/cli/worktree"
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podproblem"
 )
@@ -46,9 +47,8 @@ type logsOptions struct {
 func Command() *cobra.Command {
 	o := &logsOptions{}
 	cmd := &cobra.Command{
-		Use:     "logs [[PROJECT/]SERVICE... | POD | KIND/NAME | -l SELECTOR | --commit HASH]",
-		GroupID: command.GroupDaily,
-		Short:   "Print the logs of services or containers",
+		Use:   "logs [NAME... | -l SELECTOR | --commit COMMIT]",
+		Short: "Print the logs of services or containers",
 		Long: `Print the standard output and standard error of containers.
 
 A service of a Compose project is selected by its name, or as PROJECT/SERVICE if several projects
@@ -133,8 +133,6 @@ func (o *logsOptions) checkArgs(cmd *cobra.Command, args []string) error {
 		return errors.New("--container cannot be combined with --all-containers")
 	case o.follow && o.asksForList():
 		return errors.New("--follow cannot be combined with --deleted, --commit or --list")
-	case cmd.Flags().Changed("commit") && !lookup.IsHash(o.commit):
-		return errors.New("--commit must be a commit hash of at least 4 digits")
 	case o.tail < -1 || o.since < 0:
 		return errors.New("--tail and --since cannot be negative")
 	}
@@ -142,6 +140,13 @@ func (o *logsOptions) checkArgs(cmd *cobra.Command, args []string) error {
 }
 
 func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
+	if cmd.Flags().Changed("commit") && !lookup.IsHash(o.commit) {
+		_, commit := worktree.LocalCommit(o.commit)
+		if commit == nil {
+			return errors.New("--commit must be a commit hash of at least 4 digits, or a ref of the local repository")
+		}
+		o.commit = commit.Hash.String()
+	}
 	c, err := o.Connection.Open()
 	if err != nil {
 		return err
@@ -149,7 +154,7 @@ func (o *logsOptions) run(cmd *cobra.Command, args []string) error {
 	if name := buildNamed(cmd.Context(), c, args); name != "" {
 		return o.runBuild(cmd, c, name)
 	}
-	if args, err = o.resolveCompose(cmd, c, args); err != nil {
+	if args, err = o.resolveNames(cmd, c, args); err != nil {
 		return err
 	}
 	if o.asksForList() {

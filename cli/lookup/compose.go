@@ -33,30 +33,11 @@ func ParseServiceName(arg string) (name serviceName, ok bool) {
 	return serviceName{first, second}, err != nil && second != ""
 }
 
-// composeService is a container of a workload. The zero value stands for no service.
-type composeService struct {
-	Workload  object.Object
-	Container string
-	Project   string // set if the name is that of a project
-
-	projectNamespace string
-	isReplica        bool   // it was found by a numbered container name
-	pod              string // the Pod whose container has that name, or ""
-}
-
-// Arg returns the workload as KIND/NAME, or the Pod if the user has named one replica.
-func (s composeService) Arg() string {
-	if s.pod != "" {
-		return "pod/" + s.pod
-	}
-	return object.KindOf(s.Workload).Singular() + "/" + s.Workload.GetName()
-}
-
-// FindIn returns the service among some objects. A namespace other than "default" limits the search, unless the name
+// findIn returns the service among some objects. A namespace other than "default" limits the search, unless the name
 // has a project. If several projects have the service, that of the working directory counts.
-func (n serviceName) FindIn(
+func (n serviceName) findIn(
 	objects []object.Object, namespace string, workingProject func() string,
-) (found composeService, err error) {
+) (found Match, err error) {
 	var names, projects []string
 	for _, obj := range objects {
 		container := composeview.ContainerOf(obj, n.Service)
@@ -67,17 +48,17 @@ func (n serviceName) FindIn(
 		isAnywhere := n.project == "" && cmp.Or(namespace, metav1.NamespaceDefault) == metav1.NamespaceDefault
 		isAnywhere = isAnywhere && !object.IsPreview(obj)
 		if isAnywhere || n.project == project || cmp.Or(n.project, namespace) == obj.GetNamespace() {
-			found = composeService{Workload: obj, Container: container}
+			found = Match{Object: obj, Container: container}
 			projects = append(projects, project)
 			names = append(names, fullName(project, n.Service, obj.GetNamespace()))
 		}
 	}
 	if len(names) > 1 {
 		if working := workingProject(); n.project == "" && slices.Contains(projects, working) {
-			return serviceName{working, n.Service}.FindIn(objects, namespace, workingProject)
+			return serviceName{working, n.Service}.findIn(objects, namespace, workingProject)
 		}
 		const text = "several projects have a service %s: specify %s"
-		return composeService{}, fmt.Errorf(text, n.Service, strings.Join(names, " or "))
+		return Match{}, fmt.Errorf(text, n.Service, strings.Join(names, " or "))
 	}
 	return found, nil
 }
@@ -90,73 +71,36 @@ func fullName(project, service, namespace string) string {
 	return project + "/" + service
 }
 
-// FindVolumeOrProject returns the claim that VOLUME or PROJECT/VOLUME names, the Namespace of PROJECT, or nil.
-func FindVolumeOrProject(
-	objects []object.Object, arg string, workingProject func() string,
-) (found object.Object, err error) {
+// findProject returns the Namespace of the project with a name, or nil. The objects need not have it.
+func findProject(objects []object.Object, name string) object.Object {
+	for _, obj := range objects {
+		if obj.GetLabels()[object.ComposeProjectLabel] == name && obj.GetNamespace() != "" {
+			labels := map[string]string{object.ComposeProjectLabel: name}
+			return &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: obj.GetNamespace(), Labels: labels}}
+		}
+	}
+	return nil
+}
+
+// findVolume returns the claim that VOLUME or PROJECT/VOLUME names.
+func findVolume(objects []object.Object, arg string, workingProject func() string) (found Match, err error) {
 	var names []string
 	for _, obj := range objects {
 		part := composeview.PartOf(obj)
 		switch {
-		case part == nil || !part.IsMain(object.KindOf(obj).Kind):
-		case part.Kind == composeview.Project && arg == part.Project:
-			return obj, nil
+		case part == nil || part.Kind != composeview.Volume || !part.IsMain(object.KindOf(obj).Kind):
 		case object.IsPreview(obj) && arg == part.Name: // a preview must be named
-		case part.Kind == composeview.Volume && (arg == part.Name || arg == part.Project+"/"+part.Name):
-			found, names = obj, append(names, part.Project+"/"+part.Name)
+		case arg == part.Name || arg == part.Project+"/"+part.Name:
+			found.Object, names = obj, append(names, part.Project+"/"+part.Name)
 		}
 	}
 	if len(names) > 1 {
 		if working := workingProject() + "/" + arg; slices.Contains(names, working) {
-			return FindVolumeOrProject(objects, working, workingProject)
+			return findVolume(objects, working, workingProject)
 		}
-		return nil, fmt.Errorf("several projects have a volume %s: specify %s", arg, strings.Join(names, " or "))
+		return Match{}, fmt.Errorf("several projects have a volume %s: specify %s", arg, strings.Join(names, " or "))
 	}
 	return found, nil
-}
-
-// Service returns the Compose service that arg names, and makes its namespace the client's. It finds none if a Pod
-// has that name, or if the user may not list workloads. arg is the name of a service, a project or a container, in that
-// order.
-func Service(ctx context.Context, c *client.Client, arg string) (composeService, error) {
-	s, err := OneService(ctx, c, arg)
-	if s.Project != "" {
-		c.Namespace = s.projectNamespace
-		return composeService{Project: s.Project}, nil
-	}
-	return s, err
-}
-
-// OneService is like Service for commands that take no project. It also finds a container that is named like one.
-func OneService(ctx context.Context, c *client.Client, arg string) (composeService, error) {
-	name, ok := ParseServiceName(arg)
-	ctx = client.WithOptionalReads(ctx)
-	if ok && name.project == "" {
-		_, err := client.Get[*corev1.Pod](ctx, c, c.Namespace, arg)
-		ok = client.IsNotFound(err)
-	}
-	if !ok {
-		return composeService{}, nil
-	}
-	workloads, err := composeWorkloads(ctx, c, "")
-	if client.IsForbidden(err) {
-		workloads, err = composeWorkloads(ctx, c, cmp.Or(name.project, c.Namespace))
-	}
-	if err != nil && !client.IsForbidden(err) {
-		return composeService{}, err
-	}
-	found, err := name.FindIn(workloads, c.Namespace, WorkingProjectIn(ctx, c))
-	if found.Workload == nil && err == nil {
-		found, err = serviceByContainerName(ctx, c, arg, workloads)
-		isInProject := func(w object.Object) bool { return w.GetLabels()[object.ComposeProjectLabel] == arg }
-		if i := slices.IndexFunc(workloads, isInProject); i >= 0 {
-			found.Project, found.projectNamespace = arg, workloads[i].GetNamespace()
-		}
-	}
-	if found.Workload != nil {
-		c.Namespace = found.Workload.GetNamespace()
-	}
-	return found, err
 }
 
 func composeWorkloads(ctx context.Context, c *client.Client, namespace string) ([]object.Object, error) {
@@ -167,19 +111,6 @@ func composeWorkloads(ctx context.Context, c *client.Client, namespace string) (
 	cronJobs, err4 := client.ListKind(ctx, c, object.KindFor[*batchv1.CronJob](), namespace, query)
 	all := slices.Concat(deployments, daemonSets, jobs, cronJobs)
 	return all, cmp.Or(err1, err2, err3, client.IgnoreForbidden(err4))
-}
-
-// ResolveService returns the workload and the container of the Compose service that arg names, or else arg itself and
-// no container.
-func ResolveService(ctx context.Context, c *client.Client, arg string) (workload, container string, err error) {
-	s, err := OneService(ctx, c, arg)
-	if s.Project != "" && s.Workload == nil && err == nil {
-		err = fmt.Errorf("%s is a project: specify one of its services, as %[1]s/SERVICE", s.Project)
-	}
-	if s.Workload == nil {
-		return arg, "", err
-	}
-	return s.Arg(), s.Container, nil
 }
 
 // NumberReplicas returns the name of each service, or "" for nil. One that occurs several times gets -1, -2 and so on,
@@ -205,31 +136,18 @@ func NumberReplicas(services []*composeview.Part) []string {
 	return names
 }
 
-// Volume returns the claim that VOLUME or PROJECT/VOLUME names, or nil.
-func Volume(ctx context.Context, c *client.Client, arg string) (object.Object, error) {
-	ctx, kind := client.WithOptionalReads(ctx), object.KindFor[*corev1.PersistentVolumeClaim]()
-	claims, err := client.ListKind(ctx, c, kind, "", nil)
-	if client.IsForbidden(err) {
-		claims, err = client.ListKind(ctx, c, kind, c.Namespace, nil)
-	}
-	if err != nil {
-		return nil, client.FirstUnexpected(err)
-	}
-	return FindVolumeOrProject(claims, arg, WorkingProjectIn(ctx, c))
-}
-
 // StoppedService returns the name of the Compose service that arg names, unless that has a Pod at all times. It makes
 // the service's namespace the client's. The cluster stores nothing about a service whose profile is off, so any unknown
 // name may be one. The result is "" if arg names something else.
 func StoppedService(ctx context.Context, c *client.Client, arg string) (string, error) {
 	name, isService := ParseServiceName(arg)
-	s, err := OneService(ctx, c, arg)
+	s, err := Resolve(ctx, c, arg)
 	switch {
 	case err != nil || !isService:
 		return "", err
-	case s.Workload != nil && !composeview.KeepsRunning(s.Workload):
+	case s.Container != "" && !composeview.KeepsRunning(s.Object):
 		return s.Container, nil
-	case s.Workload != nil || s.Project != "":
+	case s.Object != nil:
 		return "", nil
 	case name.project != "":
 		c.Namespace = composeview.NameOf(name.project)

@@ -16,9 +16,9 @@ import (
 	"github.com/mainstay-cluster/mainstay/internal/object/dockeropts"
 )
 
-// FindByContainerName returns the service whose containers get a name in Docker. objects must have the Services and the
+// findByContainerName returns the service whose containers get a name in Docker. objects must have the Services and the
 // workloads. A namespace other than "default" limits the search.
-func FindByContainerName(objects []object.Object, name, namespace string) (found composeService, err error) {
+func findByContainerName(objects []object.Object, name, namespace string) (found Match, err error) {
 	isAnywhere := cmp.Or(namespace, metav1.NamespaceDefault) == metav1.NamespaceDefault
 	var services []string
 	for _, obj := range objects {
@@ -30,7 +30,7 @@ func FindByContainerName(objects []object.Object, name, namespace string) (found
 		if !names.Containers.Has(name) {
 			continue
 		}
-		if s := serviceBehind(svc, objects); s.Workload != nil {
+		if s := serviceBehind(svc, objects); s.Object != nil {
 			part := composeview.PartOf(svc)
 			found, services = s, append(services, fullName(part.Project, part.Name, svc.Namespace))
 			found.isReplica = names.Containers.Numbered != ""
@@ -38,42 +38,26 @@ func FindByContainerName(objects []object.Object, name, namespace string) (found
 	}
 	if len(services) > 1 {
 		const text = "several services have the container name %s: specify %s"
-		return composeService{}, fmt.Errorf(text, name, strings.Join(services, " or "))
+		return Match{}, fmt.Errorf(text, name, strings.Join(services, " or "))
 	}
 	return found, nil
 }
 
 // serviceBehind returns the Compose service that a headless Service has the names of.
-func serviceBehind(svc *corev1.Service, objects []object.Object) composeService {
+func serviceBehind(svc *corev1.Service, objects []object.Object) Match {
 	for _, obj := range objects {
 		isCandidate := obj.GetNamespace() == svc.Namespace && composeview.PartOf(svc) != nil
 		if isCandidate && composeview.ContainerOf(obj, svc.Name) == svc.Name {
-			return composeService{Workload: obj, Container: svc.Name}
+			return Match{Object: obj, Container: svc.Name}
 		}
 	}
-	return composeService{}
+	return Match{}
 }
 
-// serviceByContainerName is FindByContainerName for a cluster. A numbered name also selects its Pod.
-func serviceByContainerName(
-	ctx context.Context, c *client.Client, name string, workloads []object.Object,
-) (composeService, error) {
-	if len(workloads) == 0 || !dockeropts.IsContainerName(name) {
-		return composeService{}, nil
-	}
-	kind, query := object.KindFor[*corev1.Service](), url.Values{"labelSelector": {object.ComposeServiceLabel}}
-	services, err := client.ListKind(ctx, c, kind, "", query)
-	if client.IsForbidden(err) {
-		services, err = client.ListKind(ctx, c, kind, c.Namespace, query)
-	}
-	if err != nil {
-		return composeService{}, client.FirstUnexpected(err)
-	}
-	found, err := FindByContainerName(append(services, workloads...), name, c.Namespace)
-	if !found.isReplica {
-		return found, err
-	}
-	pods, _, err := client.List[*corev1.Pod](ctx, c, found.Workload.GetNamespace(), query)
+// findReplica adds to the match of a numbered container name the Pod that has it.
+func findReplica(ctx context.Context, c *client.Client, found Match, name string) (Match, error) {
+	query := url.Values{"labelSelector": {object.ComposeServiceLabel}}
+	pods, _, err := client.List[*corev1.Pod](ctx, c, found.Object.GetNamespace(), query)
 	for _, pod := range pods {
 		if dockeropts.AssignedNames(pod)[found.Container].Name == name {
 			found.pod = pod.Name
@@ -81,7 +65,7 @@ func serviceByContainerName(
 		}
 	}
 	if !strings.HasSuffix(name, "-1") { // the first name also stands for a service that has no container yet
-		found = composeService{}
+		found = Match{}
 	}
 	return found, client.FirstUnexpected(err)
 }

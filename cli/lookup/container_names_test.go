@@ -33,9 +33,9 @@ func TestContainerNamesFindTheirServices(t *testing.T) {
 		"shop-db-1":     "<nil>",
 	} {
 		name, namespace, _ := strings.Cut(arg, " ")
-		s, err := FindByContainerName(objects, name, namespace)
+		s, err := findByContainerName(objects, name, namespace)
 		got := fmt.Sprint(err)
-		if s.Workload != nil {
+		if s.Object != nil {
 			got = s.Arg() + " " + s.Container
 		}
 		if got != want {

@@ -1,4 +1,4 @@
-// Package lookup finds what an argument names: a kind, an object, a Pod, or a Compose service.
+// Package lookup finds what an argument names: a kind, an object, a Pod, or a Compose service. Start at Find.
 package lookup
 
 import (

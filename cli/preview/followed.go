@@ -35,6 +35,9 @@ func (o *planOptions) readInput(
 	if err != nil {
 		return in, err
 	}
+	if !worktree.IsDirectory(arg) {
+		in = in.withMerge(ctx, t, dir)
+	}
 	if t.submodule != "" {
 		in.title += ", as " + t.submodule
 	}

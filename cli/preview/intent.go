@@ -14,11 +14,15 @@ func (in planInput) withIntent(ctx context.Context, target *planTarget) planInpu
 	if in.head == nil {
 		return in
 	}
+	objects := in.merged
+	if objects == nil {
+		objects = in.repo.Storer
+	}
 	in.reading = intent.Read(intent.Commit{
 		Hash:     in.head.Hash,
 		Tree:     in.head.TreeHash,
 		Message:  in.head.Message,
-		Objects:  in.repo.Storer,
+		Objects:  objects,
 		History:  intent.LocalHistory(ctx, in.repo.Storer),
 		Branches: func() (map[string]plumbing.Hash, error) { return in.branches(target.status().Branch) },
 	}, intent.TargetOf(&target.cluster, target.submodule, target.revisions))

@@ -12,6 +12,7 @@ import (
 	"github.com/go-git/go-git/v5"
 	"github.com/go-git/go-git/v5/plumbing"
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
+	"github.com/go-git/go-git/v5/plumbing/storer"
 	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
@@ -34,22 +35,23 @@ type planOptions struct {
 	commits.Options
 	output    *output.Flag
 	submodule string
+	commit    string
 }
 
 func Command() *cobra.Command {
 	o := &planOptions{}
 	cmd := &cobra.Command{
-		Use:     "plan [REF|PATH]",
-		GroupID: command.GroupDaily,
-		Short:   "Preview the changes that a commit would make",
+		Use:   "plan [PATH | --commit COMMIT]",
+		Short: "Preview the changes that a commit would make",
 		Long: `Preview the changes that a commit would make to the cluster: which objects would be created, changed
 and deleted, which Pods would be replaced or kept, where new Pods would be scheduled, and which
 would be unschedulable. Nothing is changed.
 
-Without an argument, the working tree is planned, including uncommitted changes. REF is a branch,
-tag or commit in the local repository. PATH is a directory that is used in place of the cluster's
-manifest directory, so it cannot be combined with --path. An argument that is both a REF and a PATH
-is treated as a PATH.
+By default, the working tree is planned, including uncommitted changes. PATH is a directory that is
+used in place of the cluster's manifest directory, so it cannot be combined with --path.
+
+COMMIT is a branch, tag or commit in the local repository. If the cluster's branch has moved on since
+they forked, their merge is planned. For an ancestor of the cluster's branch, the way back is planned.
 
 The values of Secrets are never shown. Encrypted values are never decrypted: they count as changed
 if their ciphertext has changed. Plain Secrets are compared with the cluster's active commit in the
@@ -68,10 +70,10 @@ Exit codes:
   mainstay plan
 
   # Preview a branch before merging it
-  mainstay plan feature
+  mainstay plan --commit feature
 
   # Preview going back one commit
-  mainstay plan HEAD~1
+  mainstay plan --commit HEAD~1
 
   # Plan a directory, as JSON
   mainstay plan ./deploy -o json`,
@@ -81,6 +83,8 @@ Exit codes:
 		},
 	}
 	o.AddCloneFlags(cmd)
+	cmd.Flags().StringVar(&o.commit, "commit", "", "`COMMIT` to plan (default: the working tree)")
+	command.ReadOnlyFromArgs(cmd.Flags(), "commit")
 	commits.AddSubmoduleFlag(cmd, &o.submodule)
 	o.output = output.AddFlag(cmd)
 	return cmd
@@ -90,8 +94,11 @@ Exit codes:
 // --path from the environment or --config is allowed, because it may be meant for other commands. planArgs runs before
 // those sources are read.
 func planArgs(cmd *cobra.Command, args []string) error {
-	if err := command.AtMostOneArg("a REF or a PATH")(cmd, args); err != nil {
+	if err := command.AtMostOneArg("a PATH")(cmd, args); err != nil {
 		return err
+	}
+	if len(args) == 1 && cmd.Flags().Changed("commit") {
+		return command.UsageError(cmd, errors.New("--commit cannot be combined with an argument"))
 	}
 	if len(args) == 1 && cmd.Flags().Changed("path") && worktree.IsDirectory(args[0]) {
 		err := fmt.Errorf("--path cannot be combined with a directory argument (%s)", args[0])
@@ -111,6 +118,8 @@ type planInput struct {
 	unrelated string            // the active revision, if it has no common ancestor with head
 	reading   intent.Reading    // of head
 	fetcher   *fetch.User
+	merged    storer.EncodedObjectStorer // has the tree of head if that is the result of withMerge
+	behind    string                     // says which commits the tree lacks, or is ""
 }
 
 // treeReader reads the manifests in a directory of the repository, "" for its root.
@@ -118,7 +127,7 @@ type treeReader func(dir string) (planInput, error)
 
 func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 	ctx := cmd.Context()
-	readTree, err := findTree(arg) // before any request, so that a wrong argument is reported even without a cluster
+	readTree, err := o.findTree(arg) // before any request, so that a wrong argument is reported even without a cluster
 	if err != nil {
 		return err
 	}
@@ -148,6 +157,9 @@ func (o *planOptions) run(cmd *cobra.Command, arg string) error {
 	if !worktree.IsDirectory(arg) {
 		input.unrelated = input.unrelatedRevision(target)
 	}
+	if input.behind != "" {
+		fmt.Fprintf(cmd.ErrOrStderr(), "Note: %s.\n", input.behind)
+	}
 	report, err := requestPlan(ctx, c, input, target)
 	if err != nil {
 		return err
@@ -174,9 +186,11 @@ var errRejected = errors.New("the cluster would reject this commit")
 var errNotPlanned = errors.New("this commit cannot be planned here, because an input is unavailable: " +
 	"log in to its host, or run `mainstay lock`")
 
-// findTree returns the reader for the directory or commit that arg names. An empty arg means the worktree.
-func findTree(arg string) (treeReader, error) {
+// findTree returns the reader for what is planned. arg may also be a commit, as it was before there was --commit.
+func (o *planOptions) findTree(arg string) (treeReader, error) {
 	switch {
+	case o.commit != "":
+		return findCommit(o.commit)
 	case arg == "":
 		return readWorktree, nil
 	case worktree.IsDirectory(arg):
@@ -187,7 +201,14 @@ func findTree(arg string) (treeReader, error) {
 	case filepath.IsAbs(arg) || strings.HasPrefix(arg, "/") || strings.HasPrefix(arg, "."):
 		return nil, fmt.Errorf("directory %s not found", arg) // a Git ref cannot start that way
 	}
-	return findCommit(arg)
+	read, err := findCommit(arg)
+	if errors.Is(err, plumbing.ErrReferenceNotFound) {
+		return nil, command.Explain(err, "%q is neither a directory nor a commit in the local repository", arg)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%q is not a directory, and %w", arg, err)
+	}
+	return read, nil
 }
 
 // readWorktree is the treeReader of the worktree that contains the current directory. Outside of a worktree, it reads
@@ -217,18 +238,15 @@ func readWorktree(manifestDir string) (planInput, error) {
 func findCommit(ref string) (treeReader, error) {
 	repo, err := worktree.OpenRepository()
 	if err != nil {
-		return nil, fmt.Errorf("%q is not a directory, and %w", ref, err)
+		return nil, err
 	}
 	hash, err := worktree.ResolveCommit(repo, ref)
-	if errors.Is(err, plumbing.ErrReferenceNotFound) {
-		return nil, command.Explain(err, "%q is neither a directory nor a commit in the local repository", ref)
-	}
-	var head *gitobject.Commit
-	if err == nil {
-		head, err = repo.CommitObject(hash)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("%q is not a directory, and %w", ref, err)
+		return nil, err
+	}
+	head, err := repo.CommitObject(hash)
+	if err != nil {
+		return nil, commits.CommitError(hash, err)
 	}
 	root, _ := worktree.WorktreeRoot(".") // only for advice
 	return func(dir string) (planInput, error) {

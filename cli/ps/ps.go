@@ -22,12 +22,11 @@ import (
 func Command() *cobra.Command {
 	connection := &client.Connection{}
 	cmd := &cobra.Command{
-		Use:     "ps [PROJECT | [PROJECT/]SERVICE]...",
-		GroupID: command.GroupDaily,
-		Short:   "List the services, with their state and commit",
-		Long: `List the services of all Compose projects, and any other workloads. COMMIT is the one that last changed
-what the newest running container runs, including the files of its build. AGE is that container's.
-PORTS has the published ports and the host names.
+		Use:   "ps [NAME...]",
+		Short: "List what runs, with its state and commit",
+		Long: `List the services of all Compose projects, and any other workloads and standalone Pods. COMMIT is the
+one that last changed what the newest running container runs, including the files of its build. AGE
+is that container's. PORTS has the published ports, and the host names of Compose services.
 
 "running" says nothing about requests: "mainstay status" also knows whether those succeed.
 The exit code is 1 if a name matches nothing.`,

@@ -11,9 +11,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
+	"github.com/mainstay-cluster/mainstay/cli/lookup"
 	"github.com/mainstay-cluster/mainstay/cli/output"
 	"github.com/mainstay-cluster/mainstay/internal/composeview"
 	"github.com/mainstay-cluster/mainstay/internal/display"
@@ -35,14 +37,15 @@ type Service struct {
 	Hosts      []string     `json:"hosts,omitempty"`
 	NextRun    time.Time    `json:"nextRun,omitzero"`
 
-	traced object.Object // the Pod or the workload that Commit is about
+	workload object.Object
+	traced   object.Object // the Pod or the workload that Commit is about
 }
 
 // Services prints the services.
 func (l *Lister) Services(names []string) error {
 	services, err := l.readServices()
 	if err == nil {
-		services, err = named(services, names, "service or project")
+		services, err = named(services, l.withoutKinds(services, names), "service or project")
 	}
 	if err == nil {
 		err = l.addCommits(services)
@@ -50,7 +53,28 @@ func (l *Lister) Services(names []string) error {
 	if err != nil {
 		return err
 	}
-	return printRows(l, services, "service", "PROJECT", "SERVICE", "STATE", "COMMIT", "AGE", "RESTARTS", "PORTS")
+	columns := []string{"NAMESPACE", "WORKLOAD", "STATE", "COMMIT", "AGE", "RESTARTS", "PORTS"}
+	if slices.ContainsFunc(services, func(s *Service) bool { return composeview.PartOf(s.traced) != nil }) {
+		columns[0], columns[1] = "PROJECT", "SERVICE"
+	}
+	return printRows(l, services, "service", columns...)
+}
+
+// withoutKinds replaces each KIND/NAME that names a workload with the name of its row.
+func (l *Lister) withoutKinds(services []*Service, names []string) []string {
+	var workloads []object.Object
+	for _, s := range services {
+		workloads = append(workloads, s.workload)
+	}
+	names = slices.Clone(names)
+	for i, name := range names {
+		if t, err := lookup.ParseKindName(name); err == nil {
+			if m, _ := t.Find(workloads, l.namespace); m.Object != nil { // otherwise the name matches no row
+				names[i] = idOf(m.Object).Project + "/" + idOf(m.Object).Name
+			}
+		}
+	}
+	return names
 }
 
 func (s *Service) cells(now time.Time) []output.Cell {
@@ -90,14 +114,21 @@ func (l *Lister) readServices() ([]*Service, error) {
 	return in.summarize(time.Now()), cmp.Or(podsErr, client.FirstUnexpected(servicesErr, routesErr))
 }
 
-// summarize returns a Service for each top-level workload, or in a Compose project for each of its containers.
-func (in *objects) summarize(now time.Time) (all []*Service) {
+// summarize returns a Service for each top-level workload and standalone Pod. In a Compose project, each container
+// gets one.
+func (in *objects) summarize(now time.Time) (rows []*Service) {
 	pods, hosts, balanced := in.podsByWorkload(), in.hostsByService(), in.balancedPorts()
 	names := map[types.NamespacedName]ID{}
 	for _, svc := range in.services {
 		names[types.NamespacedName{Namespace: svc.Namespace, Name: svc.Name}] = idOf(svc)
 	}
-	for _, w := range in.workloads {
+	all := slices.Clone(in.workloads)
+	for _, pod := range in.pods {
+		if composeview.PartOf(pod) == nil {
+			all, pods[pod.UID] = append(all, pod), []*corev1.Pod{pod}
+		}
+	}
+	for _, w := range all {
 		if metav1.GetControllerOfNoCopy(w) != nil {
 			continue
 		}
@@ -107,16 +138,17 @@ func (in *objects) summarize(now time.Time) (all []*Service) {
 			containers = slices.Concat(spec.InitContainers, spec.Containers)
 		}
 		for _, c := range containers {
-			s := &Service{ID: idOf(w), traced: w}
+			s := &Service{ID: idOf(w), workload: w, traced: w}
 			if len(containers) > 1 && c.Name != w.GetName() { // it uses another service's network
 				s.Name = cmp.Or(names[types.NamespacedName{Namespace: w.GetNamespace(), Name: c.Name}].Name, c.Name)
 			}
-			s.Ports, s.Hosts = append(composeview.PublishedPorts(&c), balanced[s.ID]...), hosts[s.ID]
+			s.Ports = slices.Concat(composeview.PublishedPorts(&c), balanced[s.ID], in.servicePorts(w))
+			s.Hosts = hosts[s.ID]
 			s.observe(w, c.Name, pods[w.GetUID()], now)
-			all = append(all, s)
+			rows = append(rows, s)
 		}
 	}
-	return all
+	return rows
 }
 
 // podsByWorkload returns the Pods of each top-level workload, oldest first, without those that are being removed.
@@ -155,6 +187,31 @@ func (in *objects) balancedPorts() map[ID][]string {
 		for _, p := range svc.Spec.Ports {
 			port := corev1.ContainerPort{HostPort: p.Port, ContainerPort: p.TargetPort.IntVal, Protocol: p.Protocol}
 			ports[idOf(svc)] = append(ports[idOf(svc)], composeview.PortText(port))
+		}
+	}
+	return ports
+}
+
+// servicePorts returns the ports at which Services publish a workload that is not from a Compose project.
+func (in *objects) servicePorts(w object.Object) (ports []string) {
+	podLabels := w.GetLabels()
+	if kind := object.KindOf(w); kind.Workload != nil {
+		podLabels = kind.Workload.Template(w).Labels
+	}
+	for _, svc := range in.services {
+		isCandidate := svc.Namespace == w.GetNamespace() && composeview.PartOf(svc) == nil && len(svc.Spec.Selector) > 0
+		if !isCandidate || !labels.SelectorFromValidatedSet(svc.Spec.Selector).Matches(labels.Set(podLabels)) {
+			continue
+		}
+		for _, p := range svc.Spec.Ports {
+			port := corev1.ContainerPort{HostPort: p.NodePort, Protocol: p.Protocol}
+			port.ContainerPort = cmp.Or(p.TargetPort.IntVal, p.Port)
+			if svc.Spec.Type == corev1.ServiceTypeLoadBalancer {
+				port.HostPort = p.Port
+			}
+			if port.HostPort != 0 {
+				ports = append(ports, composeview.PortText(port))
+			}
 		}
 	}
 	return ports

@@ -62,6 +62,7 @@ func (s *Service) observe(workload object.Object, container string, pods []*core
 func stateWithoutPods(workload object.Object) (_ State, exitCode *int32) {
 	job, isJob := workload.(*batchv1.Job)
 	switch {
+	case object.KindOf(workload).Workload == nil: // a standalone Pod
 	case isJob && job.Status.CompletionTime != nil:
 		return Exited, new(int32(0))
 	case isJob && object.JobFinished(job):

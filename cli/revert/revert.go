@@ -28,9 +28,8 @@ type options struct {
 func Command() *cobra.Command {
 	o := &options{}
 	cmd := &cobra.Command{
-		Use:     "revert",
-		GroupID: command.GroupDaily,
-		Short:   "Write the edit that returns to the last good commit",
+		Use:   "revert",
+		Short: "Write the edit that returns to the last good commit",
 		Long: `Give all files of the repository the content that they had in the last good commit, and stage them.
 Commit and push to deploy that. Standard output lists the changed files.
 

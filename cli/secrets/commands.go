@@ -14,9 +14,8 @@ import (
 
 func SecretCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "secret",
-		GroupID: command.GroupDaily,
-		Short:   "Create and edit encrypted Secrets in the working tree",
+		Use:   "secret",
+		Short: "Create and edit encrypted Secrets in the working tree",
 		Long: `Create and edit encrypted Secrets in the working tree. These commands write files and never contact
 the cluster: commit and push the files to deploy them. The files have the SOPS format.
 
@@ -229,9 +228,8 @@ A key that decrypts the files is read from ` + KeyLocations,
 
 func KeyCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "key",
-		GroupID: command.GroupGit,
-		Short:   "Create the key that decrypts a cluster's Secrets",
+		Use:   "key",
+		Short: "Create the key that decrypts a cluster's Secrets",
 	}
 	return command.Parent(cmd, keyCreateCommand(), keyPublicCommand())
 }

@@ -46,9 +46,8 @@ type execOptions struct {
 func ExecCommand() *cobra.Command {
 	o := &execOptions{}
 	cmd := &cobra.Command{
-		Use:     "exec [PROJECT/]SERVICE | POD | KIND/NAME [--] COMMAND...",
-		GroupID: command.GroupDaily,
-		Short:   "Run a command in a container",
+		Use:   "exec NAME [--] COMMAND...",
+		Short: "Run a command in a container",
 		Long: `Run a command in a container, and exit with its exit code. This requires permission for pods/exec,
 except for root on a server. The audit log records every session.
 
@@ -143,7 +142,7 @@ func (o *execOptions) run(cmd *cobra.Command, target string) error {
 	if len(o.args) == 0 { // a second database on the same files would corrupt them
 		return fmt.Errorf("%s is running, so its own command would run twice: name another one", output.OneLine(target))
 	}
-	target, container, err := lookup.ResolveService(ctx, c, target)
+	target, container, err := lookup.ResolvePods(ctx, c, target)
 	if err != nil {
 		return err
 	}

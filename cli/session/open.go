@@ -41,9 +41,8 @@ type openOptions struct {
 func OpenCommand() *cobra.Command {
 	o := &openOptions{}
 	cmd := &cobra.Command{
-		Use:     "open",
-		GroupID: command.GroupInspect,
-		Short:   "Open the web UI in a browser",
+		Use:   "open",
+		Short: "Open the web UI in a browser",
 		Long: `Print a sign-in link for the cluster's read-only web UI, and open it in your browser. The link can
 be used once, within five minutes. The UI has the same read permissions as your kubeconfig.
 

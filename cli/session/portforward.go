@@ -34,9 +34,8 @@ type forwardOptions struct {
 func PortForwardCommand() *cobra.Command {
 	o := &forwardOptions{}
 	cmd := &cobra.Command{
-		Use:     "port-forward POD | KIND/NAME | [PROJECT/]SERVICE [LOCAL:]PORT...",
-		GroupID: command.GroupInspect,
-		Short:   "Forward local ports to a Pod",
+		Use:   "port-forward NAME [LOCAL:]PORT...",
+		Short: "Forward local ports to a Pod",
 		Long: `Forward local TCP ports to a Pod until interrupted. This requires permission for pods/portforward,
 except for root on a server.
 
@@ -73,7 +72,7 @@ func (o *forwardOptions) run(cmd *cobra.Command, target string, ports []string) 
 	if err != nil {
 		return err
 	}
-	if target, _, err = lookup.ResolveService(ctx, c, target); err != nil {
+	if target, _, err = lookup.ResolvePods(ctx, c, target); err != nil {
 		return err
 	}
 	pod, err := lookup.SessionPod(ctx, c, target, "portforward")

@@ -40,9 +40,8 @@ type follower struct {
 func FollowCommand() *cobra.Command {
 	f := &follower{}
 	cmd := &cobra.Command{
-		Use:     "follow URL [NAME]",
-		GroupID: command.GroupSetup,
-		Short:   "Add an application that has its own repository",
+		Use:   "follow URL [NAME]",
+		Short: "Add an application that has its own repository",
 		Long: `Add an application's repository as a submodule, and list it in spec.follow. Once that is pushed, the
 cluster deploys each push to the application's branch. NAME is the submodule's directory and the
 project's name, by default the name of the repository.

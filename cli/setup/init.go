@@ -34,9 +34,8 @@ const maxInitRounds = 5
 func Command() *cobra.Command {
 	in := &initializer{}
 	cmd := &cobra.Command{
-		Use:     "init [PATH]",
-		GroupID: command.GroupSetup,
-		Short:   "Set up a repository for Mainstay",
+		Use:   "init [PATH]",
+		Short: "Set up a repository for Mainstay",
 		Long: `Find out what sort of repository PATH is, and which directory the server's --path should name. In
 that directory, write mainstay.yaml and, if needed, .mainstayignore. Then list what is left to do.
 

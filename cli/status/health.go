@@ -30,9 +30,8 @@ type healthOptions struct {
 func HealthCommand() *cobra.Command {
 	o := &healthOptions{}
 	cmd := &cobra.Command{
-		Use:     "health",
-		GroupID: command.GroupInspect,
-		Short:   "Show whether the cluster works, and if not, why",
+		Use:   "health",
+		Short: "Show whether the cluster works, and if not, why",
 		Long: `Show whether the cluster works: Healthy, Progressing, Degraded or Down. Each problem is shown once,
 at its root cause, with what else it affects and the command to run next. The worst comes first.
 

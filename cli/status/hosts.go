@@ -34,9 +34,8 @@ const (
 func HostsCommand() *cobra.Command {
 	o := &hostsOptions{}
 	cmd := &cobra.Command{
-		Use:     "hosts",
-		GroupID: command.GroupInspect,
-		Short:   "List the cluster's external hostnames",
+		Use:   "hosts",
+		Short: "List the cluster's external hostnames",
 		Long: `List the cluster's external hostnames, with their backend Services and the status of their
 certificates. Hostnames come from Ingresses, Gateway routes, and the annotation
 external-dns.alpha.kubernetes.io/hostname on Services of type LoadBalancer.

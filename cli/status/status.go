@@ -35,9 +35,8 @@ type statusOptions struct {
 func Command() *cobra.Command {
 	o := &statusOptions{}
 	cmd := &cobra.Command{
-		Use:     "status",
-		GroupID: command.GroupDaily,
-		Short:   "Show health and sync status",
+		Use:   "status",
+		Short: "Show health and sync status",
 		Long: `Show the cluster's health and sync status: what is failing and why, the head of the branch, the
 active commit, servers, nodes and Pods, the workloads that are not ready, and recent warnings.
 
@@ -200,6 +199,15 @@ func (in *statusInput) status(now time.Time) Status {
 	return s
 }
 
+func untriedTemplates(r *object.Revision) (notes []string) {
+	for _, u := range r.Status.Untried {
+		if u.IsTemplate() {
+			notes = append(notes, output.OneLine(u.TemplateNote()))
+		}
+	}
+	return notes
+}
+
 // addCommits adds the active revision, and the branch's head if the cluster does not run it.
 func (s *Status) addCommits(revisions []*object.Revision, cluster *object.ClusterStatus) {
 	for _, r := range revisions {
@@ -207,6 +215,7 @@ func (s *Status) addCommits(revisions []*object.Revision, cluster *object.Cluste
 		if commit.Active {
 			s.Revision = &commit
 			s.Repository.base, s.Repository.Followed = r.Spec.Base, followedOf(cluster, r, revisions)
+			s.Untried = untriedTemplates(r)
 			s.Repository.Unlocked = unlockedNames(r.Spec.Inputs)
 			s.Repository.Moved = movedInputs(cluster.MovedBranches, r.Spec.Inputs)
 		}

@@ -82,19 +82,19 @@ func (o *topOptions) runRecommend(cmd *cobra.Command, args []string) error {
 	return err
 }
 
-// needsOf returns a filter for the workload, Compose service or Compose project that arg names. A plain name that is
-// none of the latter matches workloads of any kind.
+// needsOf returns a filter for the workload, Compose service, project or namespace that arg names.
 func needsOf(ctx context.Context, c *client.Client, arg string) (func(measuredNeed) bool, error) {
-	s, err := lookup.Service(ctx, c, arg)
+	m, err := lookup.ResolveProject(ctx, c, arg)
 	kindName, name, hasKind := strings.Cut(arg, "/")
 	switch {
 	case err != nil:
 		return nil, err
-	case s.Project != "":
+	case m.IsNamespace():
 		return func(n measuredNeed) bool { return n.Namespace == c.Namespace }, nil
-	case s.Workload != nil:
+	case m.Object != nil:
 		return func(n measuredNeed) bool {
-			return n.Namespace == c.Namespace && n.Name == s.Workload.GetName() && n.Container == s.Container
+			isContainer := m.Container == "" || n.Container == m.Container
+			return n.Namespace == c.Namespace && n.Name == m.Object.GetName() && isContainer
 		}, nil
 	case !hasKind:
 		return func(n measuredNeed) bool { return n.Name == arg }, nil

@@ -55,9 +55,8 @@ func (r *usageRow) memoryText() string { return fmt.Sprintf("%dMi", r.Memory>>20
 func Command() *cobra.Command {
 	o := &topOptions{}
 	cmd := &cobra.Command{
-		Use:     "top [pods|nodes] [NAME] | PROJECT | [PROJECT/]SERVICE",
-		GroupID: command.GroupInspect,
-		Short:   "Show CPU and memory usage of services, Pods or nodes",
+		Use:   "top [pods|nodes] [NAME]",
+		Short: "Show CPU and memory usage of services, Pods or nodes",
 		Long: `Show the CPU and memory usage of services, Pods or nodes. CPU is the average over the last ten seconds:
 in percent of one core for Compose services, and otherwise in millicores. Memory is the working set,
 which excludes reclaimable file cache. Autoscalers and "kubectl top" use the same metrics.
@@ -114,8 +113,8 @@ func (o *topOptions) parse(args []string) (resource string, query url.Values, er
 	return resource, query, nil
 }
 
-// resolveCompose turns the name of a Compose service or project into flags. It returns the remaining arguments.
-func (o *topOptions) resolveCompose(ctx context.Context, args []string) ([]string, error) {
+// resolveName turns a name into flags. It returns the remaining arguments.
+func (o *topOptions) resolveName(ctx context.Context, args []string) ([]string, error) {
 	if len(args) == 0 && !o.output.IsStructured() {
 		o.selectAllProjects(ctx)
 	}
@@ -129,14 +128,23 @@ func (o *topOptions) resolveCompose(ctx context.Context, args []string) ([]strin
 	if err != nil {
 		return args, nil // parse reports the unknown resource
 	}
-	s, err := lookup.Service(ctx, c, args[0])
-	switch {
-	case s.Workload != nil:
-		o.selector = object.ComposeServiceLabel + "=" + composeview.PartOf(s.Workload).Name
-	case s.Project == "":
+	m, err := lookup.ResolveProject(ctx, c, args[0])
+	if m.Object == nil {
 		return args, err
 	}
-	o.Namespace, o.containers = c.Namespace, true
+	o.Namespace, o.containers = c.Namespace, o.containers || composeview.PartOf(m.Object) != nil
+	switch ref := m.Ref(); {
+	case ref.Kind.Kind == "Pod":
+		return []string{"pods", ref.Name}, nil
+	case m.Container != "":
+		o.selector = object.ComposeServiceLabel + "=" + composeview.PartOf(m.Object).Name
+	case !m.IsNamespace():
+		selector, err := lookup.SelectorOf(ctx, c, ref.Kind, ref.Name)
+		if err != nil {
+			return nil, err
+		}
+		o.selector = selector.String()
+	}
 	return nil, nil
 }
 
@@ -156,7 +164,7 @@ func (o *topOptions) run(cmd *cobra.Command, args []string) error {
 	if o.recommend {
 		return o.runRecommend(cmd, args)
 	}
-	args, err := o.resolveCompose(cmd.Context(), args)
+	args, err := o.resolveName(cmd.Context(), args)
 	if err != nil {
 		return err
 	}

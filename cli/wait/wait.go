@@ -40,9 +40,8 @@ const defaultWaitTimeout = object.ProgressDeadline + 5*time.Minute
 func Command() *cobra.Command {
 	o := &waitOptions{}
 	cmd := &cobra.Command{
-		Use:     "wait [--commit COMMIT]",
-		GroupID: command.GroupDaily,
-		Short:   "Wait for a commit to be rolled out",
+		Use:   "wait [--commit COMMIT]",
+		Short: "Wait for a commit to be rolled out",
 		Long: `Wait until the cluster has applied a commit and every workload that it affects is available. The
 commit does not have to be pushed yet.
 

@@ -33,7 +33,7 @@ func OutlastsRollback(r state.Reader, task *object.VolumeTask, culprits []object
 	return IsRestore(r, task) && !isAtFault && volumes.IsExpected(r, volumes.ClaimOfTask(task))
 }
 
-// IsOutOfService selects the taint of `mainstay abandon`.
+// IsOutOfService selects the taint of `mainstay node abandon`.
 func IsOutOfService(taint corev1.Taint) bool { return taint.Key == corev1.TaintNodeOutOfService }
 
 // AnyTaint selects all taints.

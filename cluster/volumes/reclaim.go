@@ -147,7 +147,7 @@ func MarkErased(tx *state.Txn, volume *corev1.PersistentVolume, node string) {
 }
 
 // LostNodeAdvice says how to end the wait for a node.
-const LostNodeAdvice = "if the node is permanently gone, commit it as out-of-service with `mainstay abandon NODE`"
+const LostNodeAdvice = "if the node is permanently gone, commit it as out-of-service with `mainstay node abandon NODE`"
 
 // AwaitedNodes returns the nodes that were known when the store was created, and have not joined yet. They may hold the
 // data of any claim, so no claim may get a new or free volume until they join, are removed, or are out of service.

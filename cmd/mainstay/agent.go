@@ -27,9 +27,8 @@ func agentCommand() *cobra.Command {
 	var cleanup bool
 	var nodeIP string
 	cmd := &cobra.Command{
-		Use:     "agent --server HOST:PORT[,HOST:PORT]",
-		GroupID: command.GroupManagement,
-		Short:   managementSummaries["agent"],
+		Use:   "agent --server HOST:PORT[,HOST:PORT]",
+		Short: managementSummaries["agent"],
 		Long: `Run the node agent. It joins this host to a cluster, and runs the Pods that are scheduled to it on
 the local Docker Engine. It requires root.
 
@@ -42,10 +41,7 @@ Containers keep running when the agent is stopped or no server is reachable.`,
   mainstay agent --server control.example.com:7443 --token mainstay1.…
 
   # Start a node that has already joined
-  mainstay agent --server control.example.com:7443
-
-  # Remove everything that Mainstay created on this host, including the node's identity
-  mainstay agent --cleanup`,
+  mainstay agent --server control.example.com:7443`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := cmp.Or(cfg.Eviction.Validate(), requireRoot()); err != nil {
@@ -74,17 +70,8 @@ Containers keep running when the agent is stopped or no server is reachable.`,
 	f.StringVar(&nodeIP, "node-ip", "",
 		"`IP` address of this node (default: the source address of its connections to the servers)")
 	logs.addFlag(f)
-	f.BoolVar(&cleanup, "cleanup", false,
-		"remove the cluster's containers, networks and firewall rules from this host, delete the node's identity, "+
-			"and exit")
-	addDeleteVolumes(f, &cfg.DeleteVolumes)
+	addFormerCleanupFlags(f, &cleanup, &cfg.DeleteVolumes)
 	return addInstallFlag(cmd)
-}
-
-// addDeleteVolumes adds --delete-volumes, for commands that have --cleanup.
-func addDeleteVolumes(f *pflag.FlagSet, value *bool) {
-	f.BoolVar(value, "delete-volumes", false,
-		"with --cleanup, also delete the volumes of PersistentVolumeClaims and all their data")
 }
 
 // parseNodeIP parses the value of --node-ip. It returns the zero Addr for "".

@@ -22,9 +22,8 @@ import (
 // alertsCommand returns the commands that list alerts and test receivers.
 func alertsCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "alerts",
-		GroupID: command.GroupManagement,
-		Short:   managementSummaries["alerts"],
+		Use:   "alerts",
+		Short: managementSummaries["alerts"],
 		Long: `List the receivers of alerts, whether deliveries reach them, and the problems that are pending,
 firing or silenced. Receivers and silences are declared in mainstay.yaml: see docs/guides/alerts.md.
 

@@ -18,9 +18,8 @@ import (
 // caCommand returns the commands that rotate the cluster's CA.
 func caCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "ca",
-		GroupID: command.GroupManagement,
-		Short:   managementSummaries["ca"],
+		Use:   "ca",
+		Short: managementSummaries["ca"],
 		Long: `Rotate the CA that servers, nodes and kubeconfigs use to authenticate each other. A rotation causes
 no downtime, and has three steps:
 

@@ -14,9 +14,8 @@ import (
 // flagGroups are the sections in the help of `up`, `server` and `agent`. Flags are listed in the order of the patterns.
 var flagGroups = []struct{ title, patterns string }{
 	{"Repository", "repo serve-git branch path poll git-* signers"},
-	{"Cluster", "server join token non-voter name listen advertise data-dir key-file node-provider dns01-*"},
+	{"Cluster", "server join token install non-voter name listen advertise data-dir key-file node-provider dns01-*"},
 	{"Node", "node-* docker-host registry-config no-packet-capture"},
-	{"Maintenance", "install drill cleanup delete-volumes"},
 	{"Notification", "forge-* allow-previews webhooks ui-url"},
 	{"Policy", "pod-security* policies *-hosts"},
 	{"Sign-in", "oidc-issuer-url oidc-*"},
@@ -24,7 +23,11 @@ var flagGroups = []struct{ title, patterns string }{
 	{"Other", "*"},
 }
 
-// groupFlags makes the help of a command list its flags by flagGroups.
+// commonFlags are those that most people need. The help lists the others only with --verbose.
+const commonFlags = "repo serve-git branch path git-token-file git-ssh-key key-file forge-token " +
+	"server join token install listen data-dir node-name"
+
+// groupFlags makes the help of a command list commonFlags, or all flags by flagGroups.
 func groupFlags(cmd *cobra.Command) {
 	defaultUsage := cmd.UsageFunc()
 	cmd.SetUsageFunc(func(c *cobra.Command) error {
@@ -37,9 +40,25 @@ func groupFlags(cmd *cobra.Command) {
 		err := defaultUsage(c)
 		c.SetOut(out)
 		list := "Flags:\n" + strings.TrimRight(c.LocalFlags().FlagUsages(), " \n")
-		_, _ = io.WriteString(out, strings.Replace(usage.String(), list, groupedUsage(c.LocalFlags()), 1)) // as cobra
+		shown := commonUsage(c)
+		if isVerbose, _ := c.Flags().GetBool("verbose"); isVerbose { // the stubs of other systems have no such flag
+			shown = groupedUsage(c.LocalFlags())
+		}
+		_, _ = io.WriteString(out, strings.Replace(usage.String(), list, shown, 1)) // cobra ignores this error too
 		return err
 	})
+}
+
+func commonUsage(cmd *cobra.Command) string {
+	common := pflag.NewFlagSet("", pflag.ContinueOnError)
+	common.SortFlags = false
+	for name := range strings.FieldsSeq(commonFlags) {
+		if f := cmd.LocalFlags().Lookup(name); f != nil {
+			common.AddFlag(f)
+		}
+	}
+	const format = "Flags:\n%s\n  \"%s --help --verbose\" lists all flags."
+	return fmt.Sprintf(format, common.FlagUsages(), cmd.CommandPath())
 }
 
 func groupedUsage(flags *pflag.FlagSet) string {

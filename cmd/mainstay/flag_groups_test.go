@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/pflag"
 
 	"github.com/mainstay-cluster/mainstay/cli/command"
@@ -26,7 +27,7 @@ func helpOf(t *testing.T, args ...string) string {
 func TestHelpListsEachFlagOnceInAGroup(t *testing.T) {
 	listed := regexp.MustCompile(`(?m)^ +(?:-\w, )?--([\w-]+)`)
 	for name, first := range map[string]string{"up": "repo", "server": "repo", "agent": "server"} {
-		_, flags, _ := strings.Cut(helpOf(t, name), " Flags:\n")
+		_, flags, _ := strings.Cut(helpOf(t, name, "--verbose"), " Flags:\n")
 		var got []string
 		for _, match := range listed.FindAllStringSubmatch(flags, -1) {
 			got = append(got, match[1])
@@ -48,14 +49,28 @@ func TestHelpListsEachFlagOnceInAGroup(t *testing.T) {
 	}
 }
 
-func TestHelpBeginsWithTheCommandsOfANormalDay(t *testing.T) {
-	start, _, _ := strings.Cut(helpOf(t), "\n  init ")
-	for _, name := range strings.Fields("ps logs exec status plan wait history backup secret revert") {
-		if !strings.Contains(start, "\n  "+name+" ") {
-			t.Errorf("%s is not in the first group:\n%s", name, start)
+func TestHelpNamesEachCommandOnceIn50Lines(t *testing.T) {
+	if help := helpOf(t); strings.Count(help, "\n") > 50 {
+		t.Errorf("the help is too long:\n%s", help)
+	}
+	var got []string
+	for _, group := range command.Groups() {
+		got = append(got, strings.Fields(group.Main+" "+group.More)...)
+	}
+	want := []string{"completion"}
+	for _, cmd := range root().Commands() {
+		if !cmd.Hidden {
+			want = append(want, cmd.Name())
 		}
 	}
-	if !strings.Contains(start, "compose.yaml") {
-		t.Errorf("there is no example for Compose:\n%s", start)
+	if diff := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(got))); diff != "" {
+		t.Errorf("the commands in the groups (-want +got):\n%s", diff)
+	}
+}
+
+func TestHelpOfUpHasADozenFlagsAndPointsToTheRest(t *testing.T) {
+	flags, _, _ := strings.Cut(helpOf(t, "up"), "Global Flags:")
+	if strings.Count(flags, "\n      --") != 12 || !strings.Contains(flags, "mainstay up --help --verbose") {
+		t.Errorf("the help is:\n%s", flags)
 	}
 }

@@ -6,13 +6,13 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-
-	"github.com/mainstay-cluster/mainstay/cli/command"
 )
 
 // managementSummaries has the short description of each cluster management command. These commands require Linux.
 var managementSummaries = map[string]string{
 	"up":       "Run a server and a node in one process",
+	"drill":    "Rehearse a recovery from the repository and the backups",
+	"cleanup":  "Remove the cluster's containers and network from this host",
 	"server":   "Run or manage control plane servers",
 	"agent":    "Run the node agent",
 	"token":    "Manage join tokens and Git tokens",
@@ -28,9 +28,7 @@ var managementSummaries = map[string]string{
 func linuxOnlyStubs() []*cobra.Command {
 	var stubs []*cobra.Command
 	for _, name := range slices.Sorted(maps.Keys(managementSummaries)) {
-		stub := linuxOnlyStub(name, managementSummaries[name])
-		stub.GroupID = command.GroupManagement
-		stubs = append(stubs, stub)
+		stubs = append(stubs, linuxOnlyStub(name, managementSummaries[name]))
 	}
 	return stubs
 }

@@ -11,7 +11,8 @@ import (
 func managementCommands() []*cobra.Command {
 	return []*cobra.Command{
 		upCommand(), serverCommand(), agentCommand(), tokenCommand(), caCommand(), snapshotCommand(), resetCommand(),
-		userCommand(), alertsCommand(), routerCommand(), fallbackDNSCommand(), wireGuardCommand(),
+		drillCommand(), cleanupCommand(), userCommand(), alertsCommand(),
+		routerCommand(), fallbackDNSCommand(), wireGuardCommand(),
 	}
 }
 

@@ -19,9 +19,8 @@ func resetCommand() *cobra.Command {
 	var dataDir string
 	var identity bool
 	cmd := &cobra.Command{
-		Use:     "reset",
-		GroupID: command.GroupManagement,
-		Short:   managementSummaries["reset"],
+		Use:   "reset",
+		Short: managementSummaries["reset"],
 		Long: `Reset the store of "mainstay up" or "mainstay server". Use this command instead of deleting the data
 directory, which also contains the volumes of this host. The server must be stopped.
 

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/spf13/cobra"
 
 	"github.com/mainstay-cluster/mainstay/cli"
@@ -9,13 +12,9 @@ import (
 )
 
 // commonRules ends the help of the root command.
-const commonRules = `Only Git changes what runs. "up" and the cluster management commands administer servers and nodes.
-Every flag can also be set with a variable (--data-dir with MAINSTAY_DATA_DIR) or a file (--config).
-
-Exit codes:
-  0  success
-  1  negative result: differences found, commit rejected or failed, object not found
-  2  error; "plan" also exits with 2 if the commit would be rejected`
+const commonRules = `A NAME is what "ps" or "get" prints: web, shop/web or deployment/web.
+Flags can also be set with variables (MAINSTAY_DATA_DIR for --data-dir) or in a file (--config).
+Exit codes: 0 for success, 1 for a negative result (differences, failed, not found), 2 for an error.`
 
 // root returns the whole command tree for this operating system.
 func root() *cobra.Command { return newRoot(managementCommands()) }
@@ -23,24 +22,15 @@ func root() *cobra.Command { return newRoot(managementCommands()) }
 // newRoot returns a command tree with the client commands and the given cluster management commands.
 func newRoot(management []*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "mainstay",
-		Short: "Keep a cluster in sync with a Git repository",
-		Long:  `Mainstay runs the Compose files or Kubernetes manifests of a repository: what you push is what runs.`,
-		Example: `  # Deploy a repository with a compose.yaml
-  mainstay init && git add -A && git commit -m 'Set up Mainstay'
-  sudo mainstay up --repo . --install
-
-  # Deploy a change, and look at the service web
-  git push && mainstay wait
-  mainstay logs -f web`,
+		Use:     "mainstay",
+		Short:   "Keep a cluster in sync with a Git repository",
+		Long:    `Mainstay runs the Compose files or Kubernetes manifests of a repository: what you push is what runs.`,
 		Version: version.Build().Version,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.SetUsageTemplate(cmd.UsageTemplate() + "{{if not .HasParent}}\n" + commonRules + "\n{{end}}")
-	cmd.AddGroup(command.Groups()...)
 	command.AddConfigFlag(cmd)
 	for _, c := range management {
-		if c.Name() == "up" || c.Name() == "server" || c.Name() == "agent" {
+		if slices.Contains([]string{"up", "server", "agent"}, c.Name()) {
 			groupFlags(c)
 		}
 	}
@@ -48,5 +38,19 @@ func newRoot(management []*cobra.Command) *cobra.Command {
 	cmd.AddCommand(cli.Commands()...)
 	backup, _, _ := cmd.Find([]string{"backup"}) // it is one of the client commands
 	backup.AddCommand(backupNowCommand())
+	listCommandsByGroup(cmd)
 	return cmd
+}
+
+// listCommandsByGroup replaces the usage of the root command, but not that of its subcommands.
+func listCommandsByGroup(root *cobra.Command) {
+	defaultUsage := root.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		if cmd.HasParent() {
+			return defaultUsage(cmd)
+		}
+		const format = "Usage:\n  mainstay COMMAND [--help]\n%s\n%s\n"
+		_, err := fmt.Fprintf(cmd.OutOrStderr(), format, command.ListCommands(root), commonRules)
+		return err
+	})
 }

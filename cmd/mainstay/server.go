@@ -19,9 +19,8 @@ func serverCommand() *cobra.Command {
 	cfg := server.Config{Version: version.Build().Version, Program: child.Self}
 	var logs logOptions
 	cmd := &cobra.Command{
-		Use:     "server --repo PATH|URL | --serve-git | --join HOST:PORT --token TOKEN",
-		GroupID: command.GroupManagement,
-		Short:   managementSummaries["server"],
+		Use:   "server --repo PATH|URL | --serve-git | --join HOST:PORT --token TOKEN",
+		Short: managementSummaries["server"],
 		Long: `Run a control plane server. It syncs the repository, schedules Pods and serves the API. Containers
 run on nodes, which join with "mainstay agent".
 

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -32,7 +33,12 @@ func printsResponse[T any](
 	ask func(admin.Client, context.Context) (T, error), printText func(io.Writer, T) error,
 ) *cobra.Command {
 	format := output.AddFlag(cmd)
+	kubeconfig := cmd.Flags().String("kubeconfig", "", "the kubeconfig `FILE` in the server's data directory")
+	command.ReadOnlyFromArgs(cmd.Flags(), "kubeconfig") // elsewhere it may be a user's, or that of another cluster
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *kubeconfig != "" {
+			server.DataDir = filepath.Dir(*kubeconfig)
+		}
 		response, err := ask(*server, cmd.Context())
 		if err != nil {
 			return err

@@ -41,9 +41,8 @@ var (
 // snapshotCommand returns the commands that save, inspect and restore snapshots.
 func snapshotCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "snapshot",
-		GroupID: command.GroupManagement,
-		Short:   managementSummaries["snapshot"],
+		Use:   "snapshot",
+		Short: managementSummaries["snapshot"],
 		Long: `Save, inspect and restore snapshots of the cluster's store and CA.
 
 The repository alone is enough to rebuild a cluster. A snapshot also preserves the history and the

@@ -34,9 +34,8 @@ import (
 // tokenCommand returns the commands that create, list and revoke join tokens.
 func tokenCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "token",
-		GroupID: command.GroupManagement,
-		Short:   managementSummaries["token"],
+		Use:   "token",
+		Short: managementSummaries["token"],
 		Long: `Create, list and revoke tokens. Nodes and servers need a token to join the cluster. Git clients need
 one if the cluster hosts the repository (--serve-git). A token has one of these roles:
 

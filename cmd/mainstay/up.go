@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"errors"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,12 +36,7 @@ containers. The data directory also holds the volumes, so use "mainstay reset" i
 
 Credentials for https:// are read from --git-token-file or $MAINSTAY_GIT_TOKEN. Credentials for
 ssh:// are read from --git-ssh-key, ~/.ssh or the SSH agent, and the host key is always verified
-against known_hosts.
-
-With --drill, it rehearses a recovery on a spare machine. A drill only reads the backups, runs no
-CronJob, and lets no Pod reach another host. It ignores all settings for addresses, notifications,
-sign-in, ACME and node pools. It prints a report, deletes its containers and data, and exits with 0
-if everything came back, or with 1 if something is missing.`
+against known_hosts.`
 
 const upExamples = `  # Run a cluster from a local repository
   mainstay up --repo /srv/deploy
@@ -54,70 +51,84 @@ const upExamples = `  # Run a cluster from a local repository
   mainstay up --repo git@git.example.com:ops/deploy.git --listen 0.0.0.0:7443
 
   # Host the repository in the cluster, and push to it
-  mainstay up --serve-git
+  mainstay up --serve-git`
 
-  # Check that the cluster can be recovered
-  mainstay up --drill --repo /srv/deploy --key-file mainstay.key
-
-  # Remove everything that Mainstay created on this host's Docker Engine
-  mainstay up --cleanup`
+// upOptions are the flags of `up`. `drill` and `cleanup` take them too, so that all three can read one --config file.
+type upOptions struct {
+	cfg    server.Config
+	logs   logOptions
+	nodeIP string
+}
 
 // upCommand returns the command that runs a whole cluster on this host.
 func upCommand() *cobra.Command {
-	cfg := server.Config{Version: version.Build().Version, Program: child.Self}
-	var logs logOptions
+	var o upOptions
 	var cleanup, drill bool
-	var nodeIP string
 	cmd := &cobra.Command{
 		Use:     "up --repo PATH|URL | --serve-git",
-		GroupID: command.GroupSetup,
 		Short:   managementSummaries["up"],
 		Long:    upHelp,
 		Example: upExamples,
-		Args:    command.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if err := cmp.Or(cfg.Eviction.Validate(), requireRoot()); err != nil {
-				return err
-			}
-			cfg.Log = logs.logger(os.Stderr)
-			if cleanup && drill {
-				return server.CleanupDrill(cmd.Context(), cfg)
-			}
-			if cleanup {
-				return server.Cleanup(cmd.Context(), cfg)
-			}
-			if cfg.NodeIP, err = parseNodeIP(nodeIP); err != nil {
-				return err
-			}
-			if err := readCredentials(cmd, &cfg); err != nil {
-				return err
-			}
-			if drill {
-				return runDrill(cmd, cfg, logs)
-			}
-			return server.Up(cmd.Context(), cfg)
-		},
 	}
-	f := cmd.Flags()
-	addServerFlags(f, &cfg)
+	o.complete(cmd, func() error {
+		switch {
+		case cleanup && drill:
+			return server.CleanupDrill(cmd.Context(), o.cfg)
+		case cleanup:
+			return server.Cleanup(cmd.Context(), o.cfg)
+		case drill:
+			return o.drill(cmd)
+		}
+		if err := o.readInputs(cmd); err != nil {
+			return err
+		}
+		return server.Up(cmd.Context(), o.cfg)
+	})
+	cmd.Flags().BoolVar(&drill, "drill", false, "the former spelling of `mainstay drill`")
+	cmd.Flag("drill").Hidden = true
+	addFormerCleanupFlags(cmd.Flags(), &cleanup, &o.cfg.DeleteVolumes)
+	return addInstallFlag(cmd)
+}
+
+// complete adds the flags to a command, and makes it call run.
+func (o *upOptions) complete(cmd *cobra.Command, run func() error) {
+	o.cfg.Version, o.cfg.Program = version.Build().Version, child.Self
+	cmd.Args = command.NoArgs
+	cmd.RunE = func(*cobra.Command, []string) error {
+		if err := cmp.Or(o.cfg.Eviction.Validate(), requireRoot()); err != nil {
+			return err
+		}
+		o.cfg.Log = o.logs.logger(os.Stderr)
+		return run()
+	}
+	f, cfg := cmd.Flags(), &o.cfg
+	addServerFlags(f, cfg)
 	f.StringVar(&cfg.Listen, "listen", "127.0.0.1:7443",
 		"`ADDRESS` to serve the API on; use 0.0.0.0:7443 to allow other hosts to join")
 	f.StringVar(&cfg.DockerHost, "docker-host", "",
 		"`ADDRESS` of the Docker Engine (default: $DOCKER_HOST, or the standard socket)")
 	f.StringVar(&cfg.NodeName, "node-name", "", "`NAME` of this node (default: the hostname)")
-	f.StringVar(&nodeIP, "node-ip", "",
+	f.StringVar(&o.nodeIP, "node-ip", "",
 		"`IP` address of this node (default: from --advertise, --listen or the default route)")
 	addRegistryConfig(f, &cfg.RegistryConfig)
 	addNoPacketCapture(f, &cfg.NoPacketCapture)
 	addEvictionFlags(f, &cfg.Eviction)
 	addLimitFlags(f, &cfg.Limits)
-	logs.addFlag(f)
-	f.BoolVar(&cleanup, "cleanup", false,
-		"remove the cluster's containers, networks and firewall rules from this host, and exit")
-	f.BoolVar(&drill, "drill", false,
-		"rehearse a recovery from the repository and the backups in isolation, print a report, and exit")
-	addDeleteVolumes(f, &cfg.DeleteVolumes)
-	return addInstallFlag(cmd)
+	o.logs.addFlag(f)
+}
+
+// readInputs completes o.cfg with what a running cluster needs.
+func (o *upOptions) readInputs(cmd *cobra.Command) (err error) {
+	if o.cfg.NodeIP, err = parseNodeIP(o.nodeIP); err != nil {
+		return err
+	}
+	return readCredentials(cmd, &o.cfg)
+}
+
+// showOnly hides the other flags of a command.
+func showOnly(cmd *cobra.Command, names string) {
+	shown := strings.Fields(names)
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(shown, f.Name) })
 }
 
 // addServerFlags adds the flags that `up` and `server` share.

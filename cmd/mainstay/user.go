@@ -24,9 +24,8 @@ import (
 // userCommand returns the commands that create, list and revoke user credentials.
 func userCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "user",
-		GroupID: command.GroupManagement,
-		Short:   managementSummaries["user"],
+		Use:   "user",
+		Short: managementSummaries["user"],
 		Long: `Create, list and revoke the credentials that users need for kubectl and mainstay.
 
 Credentials only authenticate a user. Permissions are granted by RoleBindings and

@@ -42,7 +42,7 @@ func mayStillRun(pod *corev1.Pod) bool {
 
 func mayStillRunCondition(node *corev1.Node, pod *corev1.Pod) corev1.PodCondition {
 	const format = "the %s may still be running on node %s, which is unreachable, so it is not replaced until " +
-		"the node recovers; if the node is permanently down, commit the taint %s with `mainstay abandon %[2]s`"
+		"the node recovers; if the node is permanently down, commit the taint %s with `mainstay node abandon %[2]s`"
 	return corev1.PodCondition{
 		Type:    podproblem.MayStillRun,
 		Status:  corev1.ConditionTrue,

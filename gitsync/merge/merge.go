@@ -49,7 +49,7 @@ func Commits(
 	ctx context.Context, objects storer.EncodedObjectStorer, ours, theirs plumbing.Hash,
 ) (merged Result, err error) {
 	defer recoverCorruptObject(&err)
-	base, err := mergeBase(ctx, objects, ours, theirs)
+	base, err := Base(ctx, objects, ours, theirs)
 	if err != nil {
 		return Result{}, err
 	}

@@ -72,8 +72,8 @@ func (w *historyWalk) next(ctx context.Context) (*object.Commit, error) {
 	return heap.Pop(&w.queue).(*object.Commit), context.Cause(ctx)
 }
 
-// mergeBase returns the newest common ancestor of two commits. It reads no history beyond that ancestor.
-func mergeBase(
+// Base returns the newest common ancestor of two commits. It reads no history beyond that ancestor.
+func Base(
 	ctx context.Context, objects storer.EncodedObjectStorer, ours, theirs plumbing.Hash,
 ) (plumbing.Hash, error) {
 	w, err := newHistoryWalk(objects, ours, theirs)

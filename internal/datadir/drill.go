@@ -25,7 +25,7 @@ func refuseDrill(dir string) error {
 		return nil
 	}
 	return fmt.Errorf("the data directory %s belongs to a recovery drill: "+
-		"delete the drill with `mainstay up --cleanup --data-dir %[1]s`", dir)
+		"delete the drill with `mainstay cleanup --data-dir %[1]s`", dir)
 }
 
 // CheckUnused returns an error unless a drill may take dir, and later delete everything in it.

@@ -64,8 +64,8 @@ type RefusedNode struct {
 
 // Explain says why a cluster refuses the node, and what to do.
 func (n *RefusedNode) Explain(c *Cluster) string {
-	const remedy = "point the agent at its own servers, or run `mainstay agent --cleanup` " +
-		"(with `mainstay up`: run it with --cleanup, and delete the file `cluster` in its data directory)"
+	const remedy = "point the agent at its own servers, or run `mainstay cleanup` " +
+		"(with `mainstay up`: then also delete the file `cluster` in its data directory)"
 	return fmt.Sprintf("the agent belongs to cluster %q and this server to cluster %q: %s",
 		n.ID, c.ID(), OtherClusterAdvice(n.ID, remedy))
 }

@@ -128,7 +128,7 @@ func (l Leftovers) cleanUpVolumes(ctx context.Context, rt *docker.Runtime) error
 func Cleanup(ctx context.Context, cfg Config) error {
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identityDir)); err != nil {
 		return fmt.Errorf("no agent has joined a cluster with the data directory %s: "+
-			"check --data-dir, or use `mainstay up --cleanup` on the host where the cluster was started",
+			"check --data-dir, or use `mainstay cleanup`, which is also for `mainstay up`",
 			cfg.DataDir)
 	}
 	release, err := datadir.Lock(cfg.DataDir)

@@ -47,7 +47,7 @@ func resolveName(dataDir, configured string) (string, error) {
 	switch {
 	case name != "" && configured != "" && configured != name:
 		return "", fmt.Errorf("cannot rename node %s to %s, because its Pods are bound to the name: "+
-			"omit --node-name, or first run with --cleanup, which keeps the volumes; "+
+			"omit --node-name, or first run `mainstay cleanup`, which keeps the volumes; "+
 			"with `mainstay up`, also run `mainstay reset` and delete the file %s",
 			name, configured, filepath.Join(dataDir, nodeFile))
 	case name != "":

@@ -116,13 +116,16 @@ var (
 	commandPattern = regexp.MustCompile(`^  ([a-z][a-z-]*) {2,}\S`)
 )
 
-// plainSections lists the headings of sections that contain no subcommands.
-var plainSections = []string{"Usage:", "Aliases:", "Examples:", "Flags:", "Global Flags:"}
+// plainSections lists the headings of sections that contain no subcommands, apart from groups of flags.
+var plainSections = []string{"Usage:", "Aliases:", "Examples:", "Flags:"}
 
 func helpOf(run runFunc, path []string) (help, error) {
 	text, err := run(append([]string{"help"}, path...)...)
 	if err != nil {
 		return help{}, fmt.Errorf("get the help for %q: %w", strings.Join(path, " "), err)
+	}
+	if strings.Contains(text, "--help --verbose") && !slices.Contains(path, "--verbose") { // it omits flags
+		return helpOf(run, append(slices.Clone(path), "--verbose"))
 	}
 	return parse(text), nil
 }
@@ -132,6 +135,9 @@ func parse(text string) (h help) {
 	intro, rest, _ := strings.Cut(text, "\nUsage:\n")
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(intro), "\n\n") {
 		h.text = append(h.text, paragraph)
+	}
+	if commands, rules, isRoot := strings.Cut(rest, "\n\nA NAME "); isRoot {
+		rest, h.text = commands, append(h.text, "A NAME "+strings.TrimSpace(rules))
 	}
 	current := section{name: "Usage:"} // a section is added at the next heading, hence the extra "End:"
 	for line := range strings.Lines(rest + "\nEnd:\n") {
@@ -149,7 +155,7 @@ func parse(text string) (h help) {
 // add adds a section, or the subcommands that it lists. It omits global flags and the help and
 // completion commands.
 func (h *help) add(s section) {
-	if slices.Contains(plainSections, s.name) {
+	if slices.Contains(plainSections, s.name) || strings.HasSuffix(s.name, " Flags:") {
 		if s.name != "Global Flags:" {
 			h.sections = append(h.sections, s)
 		}
@@ -158,6 +164,9 @@ func (h *help) add(s section) {
 	for _, line := range s.lines {
 		if m := commandPattern.FindStringSubmatch(line); m != nil && m[1] != "help" && m[1] != "completion" {
 			h.commands = append(h.commands, m[1])
+		}
+		if more, ok := strings.CutPrefix(line, "  Also: "); ok {
+			h.commands = append(h.commands, strings.Split(strings.TrimSuffix(more, ", completion"), ", ")...)
 		}
 	}
 }

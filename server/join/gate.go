@@ -138,7 +138,7 @@ func (g *Gate) refuseOtherCluster(ctx context.Context, cluster *object.Cluster, 
 			return err
 		}
 	}
-	const remedy = "run `mainstay agent --cleanup` on this host first, or omit --token"
+	const remedy = "run `mainstay cleanup` on this host first, or omit --token"
 	return withStatus(http.StatusMisdirectedRequest, fmt.Errorf(
 		"this host is a node of cluster %s, but the token is for cluster %s: %s",
 		req.Cluster, cluster.ID(), object.OtherClusterAdvice(req.Cluster, remedy)))

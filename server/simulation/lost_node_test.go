@@ -46,7 +46,7 @@ func TestP18ServiceThatMayNotOverlapWaitsForItsNode(t *testing.T) {
 			}
 		}
 		cause := c.server.Load().Health.Current().Report(nil).Cause
-		if !strings.Contains(cause, "mainstay abandon n1") {
+		if !strings.Contains(cause, "mainstay node abandon n1") {
 			t.Errorf("health shows no way forward: %s", cause)
 		}
 		c.taint("n1", corev1.TaintNodeOutOfService)

@@ -98,13 +98,13 @@ func identities(list any) []string {
 	return found
 }
 
-// checkCleanup runs `agent --cleanup` on a node. Its host must then be as it was before it joined.
+// checkCleanup runs `cleanup` on a node. Its host must then be as it was before it joined.
 func (m *fleetNode) checkCleanup(t *testing.T) {
 	m.stop(t)
 	if during := readHostState(t, m.host); cmp.Equal(m.before, during) {
 		t.Fatal("a node leaves no traces on its host, so this test proves nothing")
 	}
-	cleanup := []string{"agent", "--cleanup", "--data-dir", m.data, "--docker-host", m.host.DockerHost()}
+	cleanup := []string{"cleanup", "--data-dir", m.data, "--docker-host", m.host.DockerHost()}
 	if out, err := m.run(m.bin, cleanup...); err != nil {
 		t.Fatal(err, out)
 	}

@@ -166,7 +166,7 @@ func TestP13DrillRecoversAndLeavesNoTrace(t *testing.T) {
 func (c *cluster) drillOn(t *testing.T, host *testhost.Host, data string) (string, int) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	defer cancel()
-	args := []string{"up", "--drill", "--repo", c.repo, "--data-dir", data, "--docker-host", host.DockerHost()}
+	args := []string{"drill", "--repo", c.repo, "--data-dir", data, "--docker-host", host.DockerHost()}
 	cmd := host.Command(ctx, c.bin, append(args, c.args...)...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.Env = append(cmd.Environ(),

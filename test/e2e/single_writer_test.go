@@ -47,7 +47,7 @@ func TestP13ServiceSavesItsDataInCleanupAndChangeOfStorageDriver(t *testing.T) {
 	awaitJournal("started")
 
 	c.stop(t)
-	c.mainstay(t, "up", "--cleanup", "--data-dir", c.data, "--docker-host", c.host.DockerHost())
+	c.mainstay(t, "cleanup", "--data-dir", c.data, "--docker-host", c.host.DockerHost())
 	c.up(t)
 	awaitJournal("started hook saved started")
 

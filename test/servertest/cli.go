@@ -16,7 +16,6 @@ import (
 func RunCLI(t *testing.T, kubeconfig, line string) (code int, text string) {
 	var out LockedBuffer
 	root := &cobra.Command{Use: "mainstay"}
-	root.AddGroup(command.Groups()...)
 	root.AddCommand(cli.Commands()...)
 	command.AddConfigFlag(root)
 	root.SetOut(&out)
