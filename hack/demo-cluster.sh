@@ -59,20 +59,26 @@ await_engine() { # NUMBER
 	exit 1
 }
 
-# The image contains only one static binary, so it needs no registry.
-build_image() { # VERSION
-	CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$1" -o "$demo/hello" ./examples/hello
+# The images are made from programs of this machine, so the nodes need no registry.
+create_images() {
+	local busybox libraries
+	busybox=$(command -v busybox)
+	mapfile -t libraries < <(ldd "$busybox" 2>/dev/null | grep -o '/[^ ]*')
+	mkdir -p "$demo"/image/{bin,tmp}
+	cp "$busybox" "$demo/image/bin"
+	for name in sh httpd; do ln -s busybox "$demo/image/bin/$name"; done
+	[ ${#libraries[@]} = 0 ] || cp -L --parents "${libraries[@]}" "$demo/image"
+	CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=1.0" -o "$demo/hello" ./examples/hello
 	for i in $nodes; do
-		tar -C "$demo" -c hello | engine "$i" import --change 'ENTRYPOINT ["/hello"]' - "hello:$1" >/dev/null
+		tar -C "$demo/image" -c . | engine "$i" import - busybox:1.37 >/dev/null
+		tar -C "$demo" -c hello | engine "$i" import --change 'ENTRYPOINT ["/hello"]' - hello:1.0 >/dev/null
 	done
-	rm "$demo/hello"
+	rm -r "$demo/hello" "$demo/image"
 }
 
-# Copies the shop from examples/repo, adds a node port, and shortens the eviction timeout to seconds.
+# Copies the shop from examples/repo, and shortens the eviction timeout to seconds.
 create_repository() {
 	cp -r examples/repo "$demo/repo"
-	sed -i '/^  selector: {app: web}/i\  type: NodePort' "$demo/repo/apps/web.yaml"
-	sed -i 's/^  - {name: http, port: 80, targetPort: http}/  - {name: http, port: 80, targetPort: http, nodePort: 30080}/' "$demo/repo/apps/web.yaml"
 	printf 'spec:\n  evictAfter: 10s\n' >>"$demo/repo/mainstay.yaml"
 	git -C "$demo/repo" init -q -b main
 	git -C "$demo/repo" config user.name "${USER:-you}"
@@ -168,8 +174,7 @@ start() {
 		start_engine "$i"
 	done
 	for i in $nodes; do await_engine "$i"; done
-	build_image 1.0
-	build_image 2.0
+	create_images
 	create_repository
 	say "mainstay server --repo .demo-cluster/repo --listen $net.21:7443"
 	start_server 1
@@ -180,7 +185,7 @@ start() {
 	say "mainstay token create --role agent --once; mainstay agent --server $all_servers --token …   (three times)"
 	for i in $nodes; do start_agent "$i"; done
 	await_nodes
-	say "Committing the shop: web, orders and payment"
+	say "Committing the shop: web and orders"
 	commit "The shop"
 	"$mainstay" get nodes
 	"$mainstay" get pods -A -o wide
@@ -264,9 +269,9 @@ print_next_steps() {
 		  export MAINSTAY_DATA_DIR=$MAINSTAY_DATA_DIR KUBECONFIG=$MAINSTAY_DATA_DIR/kubeconfig PATH=$PWD/bin:\$PATH
 		  mainstay status
 		  mainstay events
-		  sed -i s/hello:1.0/hello:2.0/ .demo-cluster/repo/apps/web.yaml
+		  sed -i s/Hello/Welcome/ .demo-cluster/repo/apps/web.yaml
 		  mainstay plan .demo-cluster/repo
-		  git -C .demo-cluster/repo commit -am 'web 2.0'
+		  git -C .demo-cluster/repo commit -am 'Welcome our customers'
 		  mainstay wait --commit \$(git -C .demo-cluster/repo rev-parse HEAD)
 
 		To remove the demo: make demo-cluster-stop

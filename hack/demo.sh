@@ -155,10 +155,13 @@ stop() {
 		done
 	fi
 	if git_host_running; then kill "$(git_host_pid)"; fi
-	say "Removing its containers and networks"
+	say "Removing its containers, networks and images"
 	local delete=()
 	[ -z "${DELETE_VOLUMES:-}" ] || delete=(--delete-volumes)
-	"$mainstay" up --cleanup "${delete[@]}" --repo "$demo/repo" --data-dir "$demo/data"
+	local cluster
+	cluster=$(cat "$demo/data/cluster" 2>/dev/null) || true
+	"$mainstay" cleanup "${delete[@]}" --repo "$demo/repo" --data-dir "$demo/data"
+	docker image prune --all --force --filter "label=mainstay.dev/cluster=$cluster" >/dev/null
 	docker image rm hello:1.0 >/dev/null 2>&1 || true
 	if [ -n "$(find "$demo/data/node/volumes" -mindepth 2 -maxdepth 2 2>/dev/null)" ]; then
 		say "The volumes above were kept, with their data. To delete them: make demo-stop DELETE_VOLUMES=1"

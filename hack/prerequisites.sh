@@ -20,6 +20,7 @@ need docker docker.io
 need dockerd docker.io
 need iptables iptables
 if [ "$purpose" = demo ] || [ "$purpose" = demo-cluster ]; then need curl curl; fi
+if [ "$purpose" = demo-cluster ]; then need busybox busybox-static; fi
 if [ "$purpose" = browser-test ]; then need chromium chromium; fi
 if [ "$purpose" = readers-test ]; then need tmux tmux; fi
 if [ "$purpose" = test ] || [ "$purpose" = readers-test ]; then

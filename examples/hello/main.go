@@ -1,4 +1,4 @@
-// Command hello is the application of examples/repo: a web server that responds with its Pod's name and its version,
+// Command hello is the application of the demos: a web server that responds with its Pod's name and its version,
 // counts visits in a file, serves a health endpoint, and shuts down gracefully.
 package main
 

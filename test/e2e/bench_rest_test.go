@@ -27,7 +27,7 @@ const (
 // "site" is one application behind an Ingress. "demo" adds the demo's six Pods, which get three probes a second.
 func BenchmarkIdle(b *testing.B) {
 	b.Run("site", func(b *testing.B) { benchmarkIdle(b, map[string]string{"mainstay.yaml": aCluster}) })
-	b.Run("demo", func(b *testing.B) { benchmarkIdle(b, demo(b)) })
+	b.Run("demo", func(b *testing.B) { benchmarkIdle(b, exampleRepository(b)) })
 }
 
 func benchmarkIdle(b *testing.B, files map[string]string) {
@@ -35,6 +35,7 @@ func benchmarkIdle(b *testing.B, files map[string]string) {
 	site := strings.TrimSuffix(deploymentWithoutProbes("site", "hello:1.0", 1), "}\n") + ports + "\n"
 	files["site.yaml"] = site + ingressFor("site", "site.example.com")
 	c := newCluster(b, files)
+	c.host.BusyboxImage(b, "busybox:1.37")
 	c.dropPageCache(b)
 	c.up(b)
 	c.converge(b, c.head(b))
@@ -112,23 +113,6 @@ func (ids processIDs) cpuTime(b *testing.B) (sum time.Duration) {
 		sum += time.Duration(used.Nano())
 	}
 	return sum
-}
-
-// demo returns the files of `make demo`.
-func demo(b *testing.B) map[string]string {
-	const root = "../../examples/repo"
-	files := map[string]string{}
-	check(b, filepath.WalkDir(root, func(path string, entry os.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
-		}
-		content, err := os.ReadFile(path)
-		// In the images of test hosts the program is /app.
-		text := strings.ReplaceAll(string(content), "[/hello, check]", "[/app, check]")
-		files[strings.TrimPrefix(path, root+"/")] = text
-		return err
-	}))
-	return files
 }
 
 // BenchmarkKilled kills `mainstay up` with 50 Pods and starts it again. s/restart is the time from the start of the new

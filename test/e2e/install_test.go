@@ -52,7 +52,7 @@ func goInstall(t *testing.T) (program, commit string) {
 	return filepath.Join(dir, "mainstay"), commit
 }
 
-func exampleRepository(t *testing.T) map[string]string {
+func exampleRepository(t testing.TB) map[string]string {
 	t.Helper()
 	files, example := map[string]string{}, os.DirFS("../../examples/repo")
 	err := fs.WalkDir(example, ".", func(path string, entry fs.DirEntry, err error) error {
@@ -60,7 +60,7 @@ func exampleRepository(t *testing.T) map[string]string {
 			return err
 		}
 		content, err := fs.ReadFile(example, path)
-		files[path] = strings.ReplaceAll(string(content), "[/hello,", "[/app,") // as in the images of tests
+		files[path] = string(content)
 		return err
 	})
 	if err != nil {
@@ -75,18 +75,19 @@ func TestBinaryFromGoInstallRunsTheExample(t *testing.T) {
 	files := exampleRepository(t)
 	c := newCluster(t, files)
 	c.bin = program
+	c.host.BusyboxImage(t, "busybox:1.37", "busybox:1.38")
 	c.up(t)
 	c.converge(t, c.head(t))
 	if version := c.mainstay(t, "version"); strings.Count(version, commit[:7]) < 2 {
 		t.Errorf("client and server must have the version %s:\n%s", commit[:7], version)
 	}
 	const host = "hello.example.com"
-	c.converge(t, c.commit(t, "web 2.0, and a site", map[string]string{
-		"apps/web.yaml":     strings.ReplaceAll(files["apps/web.yaml"], "hello:1.0", "hello:2.0"),
+	c.converge(t, c.commit(t, "a new image, and a site", map[string]string{
+		"apps/web.yaml":     strings.ReplaceAll(files["apps/web.yaml"], "busybox:1.37", "busybox:1.38"),
 		"apps/hello.yaml":   deployment("hello", "hello:1.0", 1),
 		"apps/outside.yaml": ingressFor("hello", host),
 	}))
-	c.awaitOutput(t, []string{c.bin, "get", "deployments", "-n", "shop", "-o", "wide"}, "web", "3/3", "hello:2.0")
+	c.awaitOutput(t, []string{c.bin, "get", "deployments", "-n", "shop", "-o", "wide"}, "web", "3/3", "busybox:1.38")
 	client := clientOf(c.host.IP.String()+":443", false)
 	eventually(t, "the router serves", func() error { return requestOnce(client, "GET", "https://"+host+"/") })
 }

@@ -1,5 +1,5 @@
-// Package gettingstarted runs the commands of demo.md and of the pages in docs/running, and compares their output with
-// what the pages show.
+// Package gettingstarted runs the commands of demo.md, first-cluster.md and the pages in docs/running, and compares
+// their output with what the pages show.
 //
 // In a code block with "$ " prompts, the other lines are the expected output, where … stands for any text. In a block
 // without prompts, every line is a command. Commands that cannot run on a test host are listed in skipped. Three
@@ -26,12 +26,15 @@ import (
 // root is the root of the repository.
 const root = "../.."
 
+const firstClusterPage = "docs/kubernetes/first-cluster.md"
+
 // skipped lists the beginnings of the commands that are not run, each with the reason.
 var skipped = map[string]string{
 	"apt-get ":                      "it would change the real machine",
 	"ssh root@":                     "it runs apt-get",
 	"git clone https://github.com/": "it needs the internet",
 	"make deb":                      "the test has built the binary, and package packaging tests this target",
+	"make install":                  "the test has built the binary, and package packaging tests this target",
 	"make demo-cluster":             "its six hosts have fixed names on the machine, outside the test host",
 }
 
@@ -170,7 +173,7 @@ func (c command) skipReason() string {
 }
 
 func TestSkippedCommandsAreOnPages(t *testing.T) {
-	commands := slices.Concat(demoCommands(t), runningCommands(t))
+	commands := slices.Concat(demoCommands(t), runningCommands(t), readCommands(t, firstClusterPage))
 	for prefix := range skipped {
 		if !slices.ContainsFunc(commands, func(c command) bool { return strings.HasPrefix(c.Text, prefix) }) {
 			t.Errorf("no page has the command %q: remove it from skipped", prefix)
@@ -188,14 +191,14 @@ func readFile(t *testing.T, name string) string {
 }
 
 // The README's commands are not run, but the tutorial's are. So it must have each of them, in the same order.
-func TestReadmeDeploysAsTheTutorialDoes(t *testing.T) {
+func TestReadmeShowsWhatTheTutorialDoes(t *testing.T) {
 	commands := slices.DeleteFunc(readCommands(t, "README.md"), func(c command) bool {
-		return c.Section != "Deploy an application"
+		return c.Section != "Four uses"
 	})
 	if len(commands) == 0 {
-		t.Fatal("the README has no commands that deploy an application")
+		t.Fatal("the README has no commands that show its uses")
 	}
-	rest := runningCommands(t)
+	rest := readCommands(t, firstClusterPage)
 	for _, c := range commands {
 		i := slices.IndexFunc(rest, func(other command) bool { return other.Text == c.Text })
 		if i < 0 {

@@ -24,7 +24,7 @@ const (
 // readOnly matches the commands that only show the state of the cluster. They are retried until they show what the page
 // does, because a reader types more slowly than the test: an old Pod, for example, may still be terminating.
 var readOnly = regexp.MustCompile(`^(mainstay (status|health|ps|get|describe|history|logs|events|top|plan|alerts$|` +
-	`backup (list|restore))|kubectl get|grep|curl (-u \S+ |-\w+ )?http)`)
+	`server list|backup (list|restore))|kubectl get|grep|curl (-u \S+ |-\w+ )?http)`)
 
 // retryTimeout guards against hangs. Lower it to find many outdated lines in one run.
 var retryTimeout = flag.Duration("retry-timeout", 3*time.Minute, "how long to retry a command that only reads")
@@ -58,7 +58,7 @@ func TestDemoCanBeRepeated(t *testing.T) {
 
 		// Nothing is left, although the preview was still running.
 		{Text: "make demo-stop"},
-		{Text: "! { docker ps -aq; ss -Hltn; } | grep ."},
+		{Text: "! { docker ps -aq; docker images -q --filter label=mainstay.dev/cluster; ss -Hltn; } | grep ."},
 	})
 }
 

@@ -49,7 +49,7 @@ func (r *reader) follow(t *testing.T, c command) {
 	}
 	c.Text = strings.ReplaceAll(c.Text, "10.0.0.1", r.server.host.IP.String())
 	switch {
-	case strings.HasPrefix(c.Text, "mainstay up --drill"):
+	case strings.HasPrefix(c.Text, "mainstay drill"):
 		r.spare.run(t, c)
 	case strings.HasPrefix(c.Text, "mainstay token create"):
 		r.spare.run(t, command{Position: c.Position, Text: joinLine(t, r.server, c)})
@@ -75,7 +75,7 @@ func (r *reader) prepareSection(t *testing.T) {
 		r.server.do(t, "cp ~/mainstay-shop.key "+homeDir(r.spare.host))
 	case "Replace a lost server":
 		r.server.kill(t, command{Text: killCommand + "$(cat $MACHINE/mainstay-up.pid)"})
-		r.server.do(t, "rm $MACHINE/mainstay-up.pid && mainstay up --cleanup --delete-volumes")
+		r.server.do(t, "rm $MACHINE/mainstay-up.pid && mainstay cleanup --delete-volumes")
 		r.server.do(t, `find "$MAINSTAY_DATA_DIR" /etc/mainstay -mindepth 1 -delete && export MAINSTAY_NODE_NAME=node2`)
 		r.server, r.spare = r.spare, r.server
 	case "Follow another repository":

@@ -3,25 +3,29 @@ kind: Deployment
 metadata:
   name: orders
   namespace: shop
+  annotations: {mainstay.dev/roll-on-config-change: "true"}
 spec:
-  replicas: 2
+  replicas: 3
   selector:
     matchLabels: {app: orders}
   template:
     metadata:
       labels: {app: orders}
     spec:
-      terminationGracePeriodSeconds: 5
       containers:
       - name: orders
-        image: hello:1.0
+        image: busybox:1.37
+        command:
+        - sh
+        - -c
+        - |
+          echo "Your orders, in $CURRENCY" >/tmp/index.html
+          trap 'exit 0' TERM
+          httpd -f -p 8080 -h /tmp & wait
         ports:
         - {name: http, containerPort: 8080}
-        env:
-        - {name: GREETING, value: Your orders}
         envFrom:
-        - prefix: SHOP_
-          configMapRef: {name: settings}
+        - configMapRef: {name: settings}
         resources:
           requests: {cpu: 20m, memory: 16Mi}
           limits: {memory: 64Mi}

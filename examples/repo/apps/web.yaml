@@ -13,28 +13,26 @@ spec:
     metadata:
       labels: {app: web}
     spec:
-      terminationGracePeriodSeconds: 5
       containers:
       - name: web
-        image: hello:1.0
+        image: busybox:1.37
+        command:
+        - sh
+        - -c
+        - |
+          echo "$GREETING from $HOSTNAME" >/tmp/index.html
+          trap 'exit 0' TERM
+          httpd -f -p 8080 -h /tmp & wait
         ports:
         - {name: http, containerPort: 8080}
         env:
-        - name: GREETING
-          valueFrom:
-            configMapKeyRef: {name: settings, key: greeting}
+        - {name: GREETING, value: Hello}
         resources:
           requests: {cpu: 20m, memory: 16Mi}
           limits: {memory: 64Mi}
-        startupProbe:
-          httpGet: {path: /healthz, port: http}
-          periodSeconds: 1
-          failureThreshold: 30
         readinessProbe:
-          httpGet: {path: /healthz, port: http}
+          httpGet: {path: /, port: http}
           periodSeconds: 2
-        livenessProbe:
-          httpGet: {path: /healthz, port: http}
 ---
 apiVersion: v1
 kind: Service
@@ -42,6 +40,7 @@ metadata:
   name: web
   namespace: shop
 spec:
+  type: NodePort
   selector: {app: web}
   ports:
-  - {name: http, port: 80, targetPort: http}
+  - {name: http, port: 80, targetPort: http, nodePort: 30080}

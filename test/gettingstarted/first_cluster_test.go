@@ -1,0 +1,39 @@
+//go:build integration
+
+package gettingstarted
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/mainstay-cluster/mainstay/test/testhost"
+)
+
+func TestYourFirstCluster(t *testing.T) {
+	t.Parallel()
+	path := "PATH=" + filepath.Dir(binaries.Build(t, module+"/cmd/mainstay")) + ":" + testdata(t) + ":" + os.Getenv("PATH")
+	network, machines := testhost.NewNetwork(t), map[string]*session{}
+	var addresses []string
+	for i, host := range []*testhost.Host{network.Host(t), network.BareHost(t), network.BareHost(t)} {
+		machines[host.IP.String()] = newMachine(t, host, path)
+		addresses = append(addresses, fmt.Sprint("10.0.0.", i+1), host.IP.String())
+	}
+	first := machines[addresses[1]]
+	first.host.BusyboxImage(t, "busybox:1.37")
+	first.do(t, "cd "+filepath.Join(testdata(t), "..", root))
+	first.do(t, "mainstay lint examples/repo 2>&1 >/dev/null | diff /dev/null -") // it has no notes
+	for _, c := range readCommands(t, firstClusterPage) {
+		c.Text = strings.NewReplacer(addresses...).Replace(c.Text)
+		line, isRemote := strings.CutPrefix(c.Text, "ssh root@")
+		if !isRemote {
+			first.runAll(t, []command{c})
+			continue
+		}
+		address, line, _ := strings.Cut(line, " ")
+		_, c.Text = first.shell.run(t, "echo "+line) // the local shell runs the substitutions
+		machines[address].run(t, c)
+	}
+}
