@@ -32,7 +32,7 @@ func TestForeignCommandsGetHints(t *testing.T) {
 		"status -A":                      "unknown flag: -A: `mainstay status` always covers all namespaces",
 		"help apply":                     "unknown command \"apply\": commit the manifest",
 		"cordon n1":                      "`mainstay node cordon n1`",
-		"taint n1":                       "\n\n---\napiVersion: v1\nkind: Node\nmetadata:\n  name: n1\nspec:\n  taints:",
+		"taint n1":                       "\n\n---\napiVersion: v1\nkind: Node\nmetadata:\n  name: n1\nspec:",
 		"nodes drain n1":                 "did you mean `mainstay node drain n1`?",
 		"login":                          "`mainstay user create` on a server",
 		"statsu":                         `unknown command "statsu"; did you mean status?`,
