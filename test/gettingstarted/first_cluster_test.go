@@ -18,13 +18,13 @@ func TestYourFirstCluster(t *testing.T) {
 	network, machines := testhost.NewNetwork(t), map[string]*session{}
 	var addresses []string
 	for i, host := range []*testhost.Host{network.Host(t), network.BareHost(t), network.BareHost(t)} {
-		machines[host.IP.String()] = newMachine(t, host, path)
+		machines[host.IP.String()] = newMachine(t, host, path, "MAINSTAY_TIMEOUT=4m") // unlike hangTimeout, it explains
 		addresses = append(addresses, fmt.Sprint("10.0.0.", i+1), host.IP.String())
 	}
 	first := machines[addresses[1]]
 	first.host.BusyboxImage(t, "busybox:1.37")
 	first.do(t, "cd "+filepath.Join(testdata(t), "..", root))
-	first.do(t, "mainstay lint examples/repo 2>&1 >/dev/null | diff /dev/null -") // it has no notes
+	first.run(t, command{Text: "mainstay lint examples/repo 2>&1 | wc -l", Output: []string{"1"}}) // it has no notes
 	for _, c := range readCommands(t, firstClusterPage) {
 		c.Text = strings.NewReplacer(addresses...).Replace(c.Text)
 		line, isRemote := strings.CutPrefix(c.Text, "ssh root@")

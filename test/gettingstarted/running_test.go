@@ -143,9 +143,11 @@ func newMachine(t *testing.T, host *testhost.Host, env ...string) *session {
 			t.Logf("log of the services:\n%s", log)
 		}
 	})
-	// The engine runs outside the shell's mount namespace, and must see the volumes that Mainstay mounts there.
-	must(t, os.Mkdir(dataDir(host), 0o700))
-	host.Run(t, "mount", "--bind", "--make-shared", dataDir(host), dataDir(host))
+	// The engine runs outside the shell's mount namespace, and must see the volumes and tokens that Mainstay mounts.
+	for _, shared := range []string{dataDir(host), filepath.Join(host.Dir, "mainstay-tokens-demo")} {
+		must(t, os.Mkdir(shared, 0o700))
+		host.Run(t, "mount", "--bind", "--make-shared", shared, shared)
+	}
 	script := filepath.Join(testdata(t), "machine.sh")
 	cmd := host.Command(t.Context(), "unshare", "--mount", "--propagation", "unchanged", script, dir)
 	return &session{host: host, shell: startShellWith(t, cmd, host, host.Dir, env...)}
