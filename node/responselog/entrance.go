@@ -53,7 +53,7 @@ func (s *Service) successorOf(last *release, next Switch, now time.Time) *releas
 	r := &release{endpoint: endpoint{addedAt: next.Ended}, Switch: next, workedUntil: next.Began}
 	if last != nil {
 		last.read(&s.entrance)
-		if since := last.log.summary(now); since.pages == 0 || last.findRegression(&since, now) != nil {
+		if since := last.log.summary(now); since.pages+since.assets == 0 || last.findRegression(&since, now) != nil {
 			r.workedUntil = last.workedUntil
 		}
 	}

@@ -6,6 +6,9 @@ package responselog
 import (
 	"net/http"
 	"net/netip"
+	"path"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -40,11 +43,11 @@ func NewLog(address netip.Addr) *Log { return &Log{address: address} }
 
 // urlRecord holds the outcomes of one method and URL.
 type urlRecord struct {
-	isPage  bool // see Request
-	served  int
-	run     failureRun
-	slowest time.Duration // the longest wait for a header that was no failure
-	askedAt time.Time     // of the last request
+	isPage, isAsset bool // see Request
+	served          int
+	run             failureRun
+	slowest         time.Duration // the longest wait for a header that was no failure
+	askedAt         time.Time     // of the last request
 
 	servedAt time.Time // when the last request began that was served
 
@@ -63,7 +66,19 @@ type failureRun struct {
 type Request struct {
 	Key     uint64 // a hash of the method and the URL
 	IsPage  bool   // the method is GET or HEAD, so the outcome depends on no body
+	IsAsset bool   // see the function IsAsset
 	MayHang bool   // it has no body, so the client cannot be the slow one
+}
+
+var assetExtensions = strings.Fields(".css .js .mjs .map .ico .png .jpg .jpeg .gif .svg .webp .avif .woff .woff2 .ttf")
+
+// IsAsset reports whether a path, with or without a query, is named like a static file. A broken release still serves
+// those, so they do not show that it works.
+func IsAsset(target string) bool {
+	target, _, _ = strings.Cut(target, "?")
+	extension := path.Ext(target)
+	isSame := func(other string) bool { return strings.EqualFold(extension, other) }
+	return extension != "" && slices.ContainsFunc(assetExtensions, isSame)
 }
 
 // Attempt is a request that has been sent.
@@ -80,7 +95,7 @@ func (l *Log) Begin(request Request, now time.Time) Attempt {
 	defer l.mu.Unlock()
 	r := l.urls[request.Key]
 	if r == nil {
-		r = &urlRecord{isPage: request.IsPage}
+		r = &urlRecord{isPage: request.IsPage, isAsset: request.IsAsset}
 		l.add(request.Key, r)
 	}
 	r.askedAt, l.total.askedAt = now, now
@@ -203,8 +218,9 @@ func (r *urlRecord) add(outcome Outcome, now time.Time) {
 // summary is what the rule needs of a Log.
 type summary struct {
 	total    urlRecord
-	pages    int                  // how many it has served
+	pages    int                  // how many it has served, without assets
 	answers  int                  // how often it has served them
+	assets   int                  // how many assets it has served
 	troubled map[uint64]urlRecord // the URLs that fail or hang
 }
 
@@ -213,7 +229,11 @@ func (l *Log) summary(now time.Time) summary {
 	defer l.mu.Unlock()
 	s := summary{total: l.total, troubled: map[uint64]urlRecord{}}
 	for key, r := range l.urls {
-		if r.isPage && r.served > 0 {
+		switch {
+		case !r.isPage || r.served == 0:
+		case r.isAsset:
+			s.assets++
+		default:
 			s.pages++
 			s.answers += r.served
 		}

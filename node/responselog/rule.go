@@ -13,20 +13,26 @@ const enough = 3
 // regression applies the one rule by which responses fail a commit. A page is broken if the endpoint has only failed on
 // it, and its predecessors served it. The endpoint fails while it has more broken pages than it has served.
 //
-// It counts pages and not requests, so that no visitor outweighs the others. The result has no Since.
+// It counts pages and not requests, so that no visitor outweighs the others. Assets that it has served count only if
+// nothing but assets is broken. The result has no Since.
 func (s *summary) regression(predecessors []*Log, now time.Time) *responses.Failure {
 	var broken, hanging []failureRun
+	served := s.pages + s.assets
 	for key, r := range s.troubled {
 		if !r.isPage || r.served > 0 {
 			continue
 		}
 		wasServed, wasSlow := historyOf(key, predecessors)
-		switch {
-		case !wasServed:
-		case wasSlow && r.run.status == TimedOut.status: // it may be a long poll
-		case r.run.failures > 0:
+		mayBeLongPoll := wasSlow && r.run.status == TimedOut.status
+		if !wasServed || mayBeLongPoll {
+			continue
+		}
+		if !r.isAsset {
+			served = s.pages
+		}
+		if r.run.failures > 0 {
 			broken = append(broken, r.run)
-		default:
+		} else {
 			last := slices.MinFunc([]time.Time{r.askedAt.Add(hangAfter), now}, time.Time.Compare)
 			hanging = append(hanging, failureRun{last: last})
 		}
@@ -35,15 +41,15 @@ func (s *summary) regression(predecessors []*Log, now time.Time) *responses.Fail
 	for _, run := range broken {
 		failures += run.failures
 	}
-	if len(broken) <= s.pages { // requests that still wait may succeed, so they only make a rollout wait
+	if len(broken) <= served { // requests that still wait may succeed, so they only make a rollout wait
 		broken, failures = append(broken, hanging...), 0
 	}
-	if len(broken) <= s.pages {
+	if len(broken) <= served {
 		return nil
 	}
 	// Only those pages count as recent that make the majority. So old errors add no weight to one new accident.
 	slices.SortFunc(broken, func(a, b failureRun) int { return b.last.Compare(a.last) })
-	deciding := broken[s.pages]
+	deciding := broken[served]
 	return &responses.Failure{
 		Status:      deciding.status,
 		Last:        deciding.last,

@@ -64,7 +64,7 @@ func (s *story) request(step string) {
 		s.keys[url] = uint64(len(s.keys) + 1)
 	}
 	isPage := !strings.HasPrefix(url, "POST")
-	request := Request{Key: s.keys[url], IsPage: isPage, MayHang: isPage}
+	request := Request{Key: s.keys[url], IsPage: isPage, IsAsset: IsAsset(url), MayHang: isPage}
 	attempt, atEntrance := s.log.Begin(request, s.now), s.Entrance().Begin(request, s.now)
 	s.now = s.now.Add(100 * time.Millisecond)
 	if outcome == "200" && isPage {
@@ -131,6 +131,9 @@ func TestP15ReleaseThatCannotServeMostPagesFails(t *testing.T) {
 		"the first request":     {onePage + "replace /=500", "is awaited"},
 		"a request still waits": {onePage + "replace /=wait 1m", "is awaited"},
 
+		"all but its assets": {
+			onePage + "replace /a.js=200 /b.CSS?v2=200 /favicon.ico=200 200*/=500", "fails: 500 for 20s",
+		},
 		"after a maintenance page":  {onePage + "replace 9*/=maintenance replace 100*/=500", "fails: 500 for 10s"},
 		"after another bad release": {onePage + "replace 9*/=500 replace 100*/=500", "fails: 500 for 10s"},
 		"the old Pod was cut off":   {onePage + "/=502 replace 100*/=500", "fails: 500 for 10s"},
@@ -143,6 +146,7 @@ func TestP18ErrorsWithAnotherCauseFailNoRelease(t *testing.T) {
 		"one visitor with one page":  {manyURLs + "replace /=200 900*/a=500", "outage"},
 		"one visitor with a form":    {manyURLs + "replace 900*POST/=500", "outage"},
 		"a warm-up":                  {onePage + "replace 400*/=502 3*/=200 10s /=200", "works"},
+		"one image of several":       {"replace /a.png=200 replace /b.png=200 900*/a.png=500", "outage"},
 		"a maintenance page":         {onePage + "replace 900*/=maintenance", "nothing"},
 		"a long poll":                {onePage + "/=slow replace /=wait 1m", "nothing"},
 		"an outage after a success":  {onePage + "replace /=200 900*/=500", "outage"},

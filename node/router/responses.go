@@ -24,6 +24,7 @@ func (x *exchange) beginAttempt() attempt {
 	request := responselog.Request{
 		Key:     maphash.Comparable(x.router.urlSeed, url),
 		IsPage:  x.in.Method == http.MethodGet || x.in.Method == http.MethodHead,
+		IsAsset: responselog.IsAsset(x.rawPath),
 		MayHang: x.in.ContentLength == 0,
 	}
 	now := time.Now()

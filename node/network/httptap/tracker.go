@@ -97,6 +97,7 @@ func (t *tracker) begin(p *pod, c connection, s segment, now time.Time) {
 	p.pending[c] = &exchange{position: s.position, Attempt: p.log.Begin(responselog.Request{
 		Key:     maphash.Comparable(t.seed, [...]string{method, host, target}),
 		IsPage:  method == http.MethodGet || method == http.MethodHead,
+		IsAsset: responselog.IsAsset(target),
 		MayHang: !h.mayHaveBody(),
 	}, now)}
 }
