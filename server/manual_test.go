@@ -86,7 +86,6 @@ func TestLocalAdminOpensShellButCopyOfKubeconfigDoesNot(t *testing.T) {
 	exec := func(kubeconfig string) string {
 		var out, errOut bytes.Buffer
 		root := &cobra.Command{Use: "mainstay"}
-		root.AddGroup(command.Groups()...)
 		root.AddCommand(cli.Commands()...)
 		root.SetOut(&out)
 		root.SetErr(&errOut)

@@ -68,7 +68,7 @@ func (m Match) IsNamespace() bool {
 //	[PROJECT/]VOLUME
 //	[NAMESPACE/]NAME, of a workload before any other kind
 //
-// namespace is "" unless the user has chosen one. If several projects have a name, that of the working directory counts.
+// namespace is "" unless the user has chosen one. If several projects have a name, the working directory's counts.
 func Find(objects []object.Object, arg, namespace string, workingProject func() string) (Match, error) {
 	name, isService := ParseServiceName(arg)
 	if !isService {

@@ -20,8 +20,8 @@ func TestPlanNotesATemplateThatNoPodGets(t *testing.T) {
 		"one more Pod":  {as("ReplicaSet", ""), 3, ""},
 		"no Pods":       {as("ReplicaSet", ""), 0, ""},
 		"Deployment":    {as("Deployment", ""), 2, ""},
-		"OnDelete":      {as("StatefulSet", "  updateStrategy: {type: OnDelete}"), 2, "spec.updateStrategy"},
-		"a partition":   {as("StatefulSet", "  updateStrategy: {rollingUpdate: {partition: 2}}"), 2, "spec.updateStrategy"},
+		"OnDelete":      {as("StatefulSet", "  updateStrategy: {type: OnDelete}"), 2, "updateStrategy"},
+		"a partition":   {as("StatefulSet", "  updateStrategy: {rollingUpdate: {partition: 2}}"), 2, "updateStrategy"},
 		"half of a set": {as("StatefulSet", "  updateStrategy: {rollingUpdate: {partition: 1}}"), 2, ""},
 	} {
 		s := clusterWith(t, nodes("n1"), tc.manifest("web:1", 2))

@@ -14,7 +14,8 @@ import (
 
 func TestYourFirstCluster(t *testing.T) {
 	t.Parallel()
-	path := "PATH=" + filepath.Dir(binaries.Build(t, module+"/cmd/mainstay")) + ":" + testdata(t) + ":" + os.Getenv("PATH")
+	mainstay := binaries.Build(t, module+"/cmd/mainstay")
+	path := "PATH=" + filepath.Dir(mainstay) + ":" + testdata(t) + ":" + os.Getenv("PATH")
 	network, machines := testhost.NewNetwork(t), map[string]*session{}
 	var addresses []string
 	for i, host := range []*testhost.Host{network.Host(t), network.BareHost(t), network.BareHost(t)} {
