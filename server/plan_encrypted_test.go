@@ -54,7 +54,6 @@ func (s *fixture) planDirectory(t *testing.T, dir string, flags ...string) (int,
 	t.Helper()
 	var out bytes.Buffer
 	root := &cobra.Command{Use: "mainstay"}
-	root.AddGroup(command.Groups()...)
 	root.AddCommand(cli.Commands()...)
 	command.AddConfigFlag(root)
 	root.SetOut(&out)

@@ -19,7 +19,7 @@ func TestYourFirstCluster(t *testing.T) {
 	network, machines := testhost.NewNetwork(t), map[string]*session{}
 	var addresses []string
 	for i, host := range []*testhost.Host{network.Host(t), network.BareHost(t), network.BareHost(t)} {
-		host.Run(t, "ip", "route", "replace", "default", "dev", "eth0") // a server advertises that route's address
+		host.Run(t, "ip", "route", "replace", "default", "dev", "eth0")               // a server advertises that route's address
 		machines[host.IP.String()] = newMachine(t, host, path, "MAINSTAY_TIMEOUT=4m") // unlike hangTimeout, it explains
 		addresses = append(addresses, fmt.Sprint("10.0.0.", i+1), host.IP.String())
 	}
