@@ -19,7 +19,8 @@ func TestYourFirstCluster(t *testing.T) {
 	network, machines := testhost.NewNetwork(t), map[string]*session{}
 	var addresses []string
 	for i, host := range []*testhost.Host{network.Host(t), network.BareHost(t), network.BareHost(t)} {
-		host.Run(t, "ip", "route", "replace", "default", "dev", "eth0")               // a server advertises that route's address
+		// A server advertises the address of its default route.
+		host.Run(t, "ip", "route", "replace", "default", "dev", "eth0")
 		machines[host.IP.String()] = newMachine(t, host, path, "MAINSTAY_TIMEOUT=4m") // unlike hangTimeout, it explains
 		addresses = append(addresses, fmt.Sprint("10.0.0.", i+1), host.IP.String())
 	}
