@@ -75,7 +75,7 @@ func severalServers(t *testing.T, servers ...*httptest.Server) string {
 
 func TestClientFailsOverToReachableServer(t *testing.T) {
 	var asked atomic.Int32
-	busy := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	busy := testport.NewTLSServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		asked.Add(1)
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}))
@@ -84,7 +84,6 @@ func TestClientFailsOverToReachableServer(t *testing.T) {
 	}))
 	dead := testport.NewTLSServer(t, nil)
 	dead.Close()
-	t.Cleanup(busy.Close)
 	c, err := (&client.Connection{Kubeconfig: severalServers(t, dead, busy, good)}).Open()
 	if err != nil {
 		t.Fatal(err)
