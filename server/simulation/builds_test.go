@@ -65,6 +65,10 @@ func TestP6ProjectWaitsForItsBuildBeyondTheProgressDeadline(t *testing.T) {
 
 func TestP6ProjectWaitsForANodeThatCannotCopyItsImage(t *testing.T) {
 	onBuiltCluster(t, false, func(t *testing.T, c *builtCluster) {
+		// The first Pods may all be on the node that joined first, which needs no copy. This rollout spreads them.
+		c.push(map[string]string{"app/main.txt": "spread"})
+		c.awaitPhase(object.RevisionConverged)
+		time.Sleep(10 * time.Minute) // until it is no longer observed
 		for _, n := range c.nodes {
 			n.engine.Intercept(func(_ context.Context, call runtimetest.Call) error {
 				if call.Method == "ImportImage" {
