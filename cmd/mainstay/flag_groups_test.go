@@ -57,7 +57,7 @@ func TestHelpNamesEachCommandOnceIn50Lines(t *testing.T) {
 	for _, group := range command.Groups() {
 		got = append(got, strings.Fields(group.Main+" "+group.More)...)
 	}
-	want := []string{"completion"}
+	want := []string{"completion", "help"}
 	for _, cmd := range root().Commands() {
 		if !cmd.Hidden {
 			want = append(want, cmd.Name())

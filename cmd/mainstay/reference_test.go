@@ -68,7 +68,7 @@ func renderReference(root *cobra.Command) string {
 		fmt.Fprintf(&b, "## %s\n\n", group.Title)
 		var commands []*cobra.Command
 		for name := range strings.FieldsSeq(group.Main + " " + group.More) {
-			if cmd, _, err := root.Find([]string{name}); err == nil { // cobra adds `completion` later
+			if cmd, _, err := root.Find([]string{name}); err == nil { // cobra adds its own commands later
 				commands = append(commands, visibleTree(cmd)...)
 			}
 		}

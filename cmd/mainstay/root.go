@@ -49,8 +49,9 @@ func listCommandsByGroup(root *cobra.Command) {
 		if cmd.HasParent() {
 			return defaultUsage(cmd)
 		}
-		const format = "Usage:\n  mainstay COMMAND [--help]\n%s\n%s\n"
-		_, err := fmt.Fprintf(cmd.OutOrStderr(), format, command.ListCommands(root), commonRules)
+		const format = "Usage:\n  mainstay COMMAND [flags]\n%s\nFlags:\n%s\n%s\n"
+		flags := root.LocalFlags().FlagUsages()
+		_, err := fmt.Fprintf(cmd.OutOrStderr(), format, command.ListCommands(root), flags, commonRules)
 		return err
 	})
 }

@@ -166,7 +166,7 @@ func (h *help) add(s section) {
 			h.commands = append(h.commands, m[1])
 		}
 		if more, ok := strings.CutPrefix(line, "  Also: "); ok {
-			h.commands = append(h.commands, strings.Split(strings.TrimSuffix(more, ", completion"), ", ")...)
+			h.commands = append(h.commands, strings.Split(strings.TrimSuffix(more, ", completion, help"), ", ")...)
 		}
 	}
 }

@@ -25,6 +25,9 @@ func TestCompatCommandsAndFlags(t *testing.T) {
 		for _, command := range commands {
 			probes = append(probes, probe{command, func() []string {
 				text, err := help(command)
+				if strings.Contains(string(text), "--help --verbose") { // it omits flags
+					text, err = help(command, "--verbose")
+				}
 				if err != nil {
 					t.Errorf("%s --help: %v", command, err)
 				}

@@ -105,6 +105,11 @@ func helpFacts(help []byte) (facts []string) {
 		if m := helpCommand.FindStringSubmatch(line); m != nil && m[1] != "mainstay" && !inExamples {
 			facts = append(facts, "command "+m[1])
 		}
+		if more, ok := strings.CutPrefix(line, "  Also: "); ok {
+			for name := range strings.SplitSeq(more, ", ") {
+				facts = append(facts, "command "+name)
+			}
+		}
 		m := helpFlag.FindStringSubmatch(line)
 		if m == nil {
 			continue
