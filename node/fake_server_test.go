@@ -46,6 +46,7 @@ type server struct {
 	pullSecrets        map[string]string       // by Pod name, "" for pre-pulls: the Secret that a pull gets
 	podCIDR            string                  // Pod range for nodes that register
 	servesUnknownNodes bool                    // the server responds to polls of nodes that it does not know
+	pollDelay          time.Duration           // how long the response to a poll for Pods is on its way
 	fail               func(path string) error // returns why a request fails; nil: none does
 }
 
@@ -63,7 +64,7 @@ func newServer() *server {
 // RoundTrip responds to a request. If fail returns an error that is not a Status, the server cannot be reached.
 func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.mu.Lock()
-	fail := s.fail
+	fail, pollDelay := s.fail, s.pollDelay
 	s.requests[r.URL.Path]++
 	s.mu.Unlock()
 	var answer any
@@ -73,6 +74,12 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	if err == nil {
 		answer, err = s.handle(r)
+	}
+	if r.URL.Path == nodeproto.PathPods && pollDelay > 0 {
+		select {
+		case <-time.After(pollDelay):
+		case <-r.Context().Done():
+		}
 	}
 	if r.Context().Err() != nil {
 		return nil, r.Context().Err()

@@ -61,3 +61,23 @@ func TestFeatureTakesPartInAPodsLife(t *testing.T) {
 		}
 	})
 }
+
+// The response to a poll still has the Pod if the server has acknowledged the Pod's removal after sending it.
+func TestLateResponseDoesNotBringARemovedPodBack(t *testing.T) {
+	inCluster(t, func(c *cluster) {
+		var removals atomic.Int32
+		c.extra.BeforeRemoval = func(context.Context, *hook.Removal) { removals.Add(1) }
+		c.stop()
+		c.server.pollDelay = 2 * time.Second
+		c.start()
+		c.server.bind(aPod("web"))
+		c.advance(time.Minute)
+		c.server.delete("uid-web", 30)
+		c.advance(time.Second)
+		c.server.delete("uid-web", 20) // the second response has this version
+		c.advance(time.Minute)
+		if n := removals.Load(); n != 1 {
+			t.Errorf("the Pod was removed %d times", n)
+		}
+	})
+}

@@ -112,7 +112,7 @@ func (a *agent) pollPodsOnce(ctx context.Context, after uint64, wait metav1.Dura
 		a.cfg.ServerCAReported(resp.CAFingerprint)
 	}
 	a.deps.files.Tokens.SetServerCA(resp.CAFingerprint)
-	a.dispatchPodUpdates(ctx, resp)
+	a.dispatchPodUpdates(ctx, req, resp)
 	a.deps.hooks.response(&resp)
 	a.releaseWorkers()
 	return resp.Version, nil
@@ -127,13 +127,16 @@ func (a *agent) updateServers(servers []string) {
 }
 
 // dispatchPodUpdates hands changed Pods to their workers, and starts workers for new ones.
-func (a *agent) dispatchPodUpdates(ctx context.Context, resp nodeproto.PodsResponse) {
+func (a *agent) dispatchPodUpdates(ctx context.Context, req nodeproto.PodsRequest, resp nodeproto.PodsResponse) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.podsSynced = true
 	for i := range resp.Pods {
 		pod := &resp.Pods[i]
 		_, known := a.podVersions[pod.UID] // known but no worker: removed, and the server has not been told yet
+		if _, wasKnown := req.Have[pod.UID]; wasKnown && !known {
+			continue // the Pod was removed during the poll, so the response is out of date
+		}
 		a.podVersions[pod.UID] = pod.ResourceVersion
 		if w := a.workers[pod.UID]; w != nil {
 			w.updatePod(pod)
