@@ -59,6 +59,13 @@ func RemovePreview(tx *state.Txn, namespace string, rules Rules, now time.Time) 
 	Apply(tx, removal, Commit{}, now)
 }
 
+// RemovePreviewRoutes deletes the routes that a preview has declared. Its containers and volumes stay.
+func RemovePreviewRoutes(tx *state.Txn, namespace string, rules Rules, now time.Time) {
+	removal, _ := ComputePreview(namespace, nil, rules, tx)
+	removal.Changes = slices.DeleteFunc(removal.Changes, func(c Change) bool { return c.Kind.Kind != "IngressRoute" })
+	Apply(tx, removal, Commit{}, now)
+}
+
 // prunable yields the declarations that the plan deletes unless they are desired, and counts them.
 func (c *planner) prunable() (iter.Seq[*object.Source], int) {
 	if c.plan.preview == "" {

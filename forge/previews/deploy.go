@@ -91,10 +91,6 @@ func (r *runner) readTemplate(ctx context.Context, view state.Reader) error {
 // identify returns the digest. It is public, and short, so that it tells little about a variable in plain text.
 func (t *template) identify() string {
 	text, _ := json.Marshal(t) // it has only texts and numbers
-	// 0.6.0 ran such previews. Another digest has them loaded again, so that their pull requests say what they lack.
-	if t.Spec.DataFrom != "" && !source.SetsPreviewPassword(t.Contents[t.EnvFile]) {
-		text = append(text, source.PreviewPasswordVariable...)
-	}
 	return fmt.Sprintf("%.3x", sha256.Sum256(text))
 }
 
@@ -114,6 +110,32 @@ func hasCertificate(r state.Reader) bool {
 	_, isRequested := state.Get[*certapi.ManagedCertificate](r, key)
 	_, isIssued := state.Get[*corev1.Secret](r, key)
 	return isRequested || isIssued
+}
+
+// protectData removes the routes of a preview that has copied data while the envFile does not set the password. The
+// loader refuses such a preview, but a refusal leaves the previous commit running.
+func (r *runner) protectData(ctx context.Context, p *object.Preview) error {
+	isReachable := p.Deployed != nil && p.Deployed.URL != ""
+	setsPassword := source.SetsPreviewPassword(r.template.Contents[r.template.EnvFile])
+	if !isReachable || setsPassword || !hasCopiedData(r.store.View(), p.Namespace) {
+		return nil
+	}
+	const text = "its volumes have another project's data: set %s in the previews' envFile, " +
+		"or set it to nothing for a public preview"
+	return r.edit(ctx, p.Namespace, func(tx *state.Txn, p *object.Preview) {
+		plan.RemovePreviewRoutes(tx, p.Namespace, gitsync.PlanRules, time.Now())
+		p.Deployed.URL = ""
+		p.Phase, p.Message = object.PreviewRefused, fmt.Sprintf(text, source.PreviewPasswordVariable)
+	})
+}
+
+func hasCopiedData(r state.Reader, namespace string) bool {
+	for claim := range state.List[*corev1.PersistentVolumeClaim](r, namespace) {
+		if datasource.Of(namespace, &claim.Spec).IsBackup() {
+			return true
+		}
+	}
+	return false
 }
 
 // update deploys a pull request's newest commit, unless that has been tried with the current settings.

@@ -36,7 +36,7 @@ func (r *runner) sync(ctx context.Context) error {
 	var errs []error
 	for _, p := range r.all() {
 		if !isOver(&p) {
-			errs = append(errs, r.update(ctx, &p))
+			errs = append(errs, r.protectData(ctx, &p), r.update(ctx, &p))
 		}
 	}
 	return errors.Join(errs...)

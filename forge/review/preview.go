@@ -76,7 +76,11 @@ func previewLines(p *object.Preview, log []string) []string {
 		lines = append(lines, "- "+messageSpan(strings.TrimSpace(line)))
 	}
 	if p.Phase == object.PreviewRefused && p.Deployed != nil {
-		lines = append(lines, "- the preview stays at commit "+codeSpan(shortHash(p.Deployed.Commit)))
+		line := "- the preview stays at commit " + codeSpan(shortHash(p.Deployed.Commit))
+		if p.Deployed.URL == "" {
+			line += ", without an address"
+		}
+		lines = append(lines, line)
 	}
 	for i := range log {
 		text := strings.TrimLeft(log[i], " ")

@@ -303,6 +303,34 @@ func TestP13PreviewStartsFromBackupsAndMakesNone(t *testing.T) {
 	})
 }
 
+func TestP11RunningPreviewWithDataHasNoAddressWithoutAPassword(t *testing.T) {
+	withPreviews(t, func(t *testing.T, c *teamCluster) {
+		c.startPostgres()
+		c.edit("mainstay.yaml", "max: 3", "max: 3, dataFrom: shop")
+		c.edit("preview.env", "\n", "\nPREVIEW_PASSWORD=\n")
+		c.commit("public previews with data")
+		time.Sleep(2 * time.Minute)
+		p := c.newPull(1).edit("shop/compose.yaml", "expose: [8000]", "ports: ['8000:8000']").push(noFault)
+		pods := c.podsIn(p.expect(object.PreviewRunning, "(http://shop-pr-1.").namespace())
+		hasRoute := func() bool { return strings.Contains(c.cli("get ingressroutes -A"), p.namespace()) }
+
+		c.edit("mainstay.yaml", ", dataFrom: shop", "") // the volumes keep their data
+		c.edit("preview.env", "PREVIEW_PASSWORD=\n", "")
+		c.commit("no password")
+		p.expect(object.PreviewRefused, "set PREVIEW_PASSWORD", "without an address")
+		if hasRoute() {
+			t.Error("the preview is still public")
+		}
+
+		c.edit("preview.env", "\n", "\nPREVIEW_PASSWORD=\n")
+		c.commit("public again")
+		p.expect(object.PreviewRunning, "(http://shop-pr-1.")
+		if !hasRoute() || c.podsIn(p.namespace()) != pods {
+			t.Errorf("the preview must have its route again, and the same Pods:\n%s", c.cli("get pods,ingressroutes -A"))
+		}
+	})
+}
+
 func TestPreviewOfAFollowedRepository(t *testing.T) {
 	onFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, _ *followedApp) {
 		c.edit("mainstay.yaml", "follow:", "previews: {project: blog, domain: test.example.com}, follow:")

@@ -31,7 +31,11 @@ func newPreviewCluster(t testing.TB, variables string) *previewCluster {
 }
 
 func newPreviewClusterOn(t testing.TB, host *testhost.Host, variables string) *previewCluster {
-	c := &previewCluster{cluster: newClusterOn(t, host, map[string]string{"preview.env": variables + "\n"})}
+	return startPreviews(t, newClusterOn(t, host, map[string]string{"preview.env": variables + "\n"}))
+}
+
+func startPreviews(t testing.TB, on *cluster) *previewCluster {
+	c := &previewCluster{cluster: on}
 	c.buildOrdersImage(t)
 	gitea, forgeURL := c.startForge(t)
 	c.gitea, c.router = gitea, c.host.IP.String()+":80"

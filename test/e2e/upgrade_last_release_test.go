@@ -3,8 +3,12 @@
 package e2e
 
 import (
+	"errors"
+	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -116,4 +120,51 @@ func checkEarlierClientSavesSnapshot(t *testing.T, f *fleet, client string) {
 	check(t, os.RemoveAll(restored))
 	check(t, findLine(f.mainstay(t, "snapshot", "inspect", file), "Deployment"))
 	f.mainstay(t, "snapshot", "restore", file, "--data-dir", restored)
+}
+
+// P11: 0.6.0 served previews with copied data to everyone.
+func TestP17PublicPreviewWithDataLosesOnlyItsAddress(t *testing.T) {
+	t.Parallel()
+	target, key := t.TempDir(), filepath.Join(t.TempDir(), "mainstay.key")
+	old := newCluster(t, map[string]string{"preview.env": "A=b\n", "mainstay.yaml": aCluster})
+	current := old.bin
+	old.bin, old.env = releaseBinary(t, lastRelease), []string{"MAINSTAY_KEY_FILE=" + key}
+	old.inRepository(t, "", "key", "create", "--file", key)
+	c := startPreviews(t, old)
+	settings := c.git(t, "show", "HEAD:mainstay.yaml")
+	settings = strings.Replace(settings, "max: 20", "dataFrom: blog", 1) + "\n  backups: {repository: " + target + "}\n"
+	c.converge(t, c.commit(t, "previews with data", map[string]string{"mainstay.yaml": settings}))
+	c.mainstay(t, "backup", "now", "blog/data", "--data-dir", c.data)
+	c.open(t, 7, 1)
+	awaitReleaseAt(t, c.router, previewURL("", 7), 1)
+	c.mainstay(t, "exec", "blog-pr-7/app", "--", "sh", "-c", "echo 1 >/tmp/rows")
+	awaitStatus := func(want int) {
+		t.Helper()
+		eventually(t, fmt.Sprint("a visitor without a password gets ", want), func() error {
+			response, err := clientOf(c.router, false).Get(previewURL("", 7))
+			if err != nil {
+				return err
+			}
+			response.Body.Close()
+			if response.StatusCode != want {
+				return errors.New(response.Status)
+			}
+			return nil
+		})
+	}
+
+	c.stop(t)
+	c.bin = current
+	c.up(t)
+	awaitStatus(http.StatusNotFound)
+	eventually(t, "the comment has the remedy", func() error {
+		return findLine(fmt.Sprint(c.gitea.Comments(7)), "set PREVIEW_PASSWORD")
+	})
+
+	c.converge(t, c.commit(t, "a password", map[string]string{"preview.env": "A=b\nPREVIEW_PASSWORD=sesame\n"}))
+	awaitReleaseAt(t, c.router, previewURL("preview:sesame@", 7), 1)
+	awaitStatus(http.StatusUnauthorized)
+	if got := c.mainstay(t, "exec", "blog-pr-7/app", "--", "cat", "/tmp/rows"); got != "1\n" {
+		t.Errorf("the preview's volume has %q", got)
+	}
 }
