@@ -3,6 +3,7 @@ package gitsync
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/go-git/go-git/v5/plumbing"
 
@@ -32,6 +33,7 @@ func (f *follower) followSubmodules(ctx context.Context) error {
 			return
 		}
 		sub.wake, sub.turn = wake, f.turn
+		sub.line = f.line
 		sub.applier.effects = f.applier.effects
 		_ = sub.follow(ctx) // it ends only with ctx
 	})
@@ -60,13 +62,20 @@ func (f *follower) mayGoNow(ctx context.Context, tip head) bool {
 	})
 }
 
-// awaitedVerdict returns a *fetch.HostError while the rollout of another repository has no verdict.
+// awaitedVerdict returns a *fetch.HostError while the rollout of another repository has no verdict, or another
+// repository has waited for a whole progress deadline.
 func (e *syncEnv) awaitedVerdict(r state.Reader) error {
-	if other, mustWait := submodules.Awaited(r, e.submodule); mustWait {
-		const reason = "its rollout has not ended yet; if it is stuck, revert it or wait for its progress deadline"
-		return &fetch.HostError{Host: submodules.Title(other), Reason: reason}
+	reason := "its rollout has not ended yet; if it is stuck, revert it or wait for its progress deadline"
+	other, mustWait := submodules.Awaited(r, e.submodule)
+	if !mustWait {
+		reason = "its commit has waited longer, and goes first"
+		other, mustWait = e.line.Ahead(e.submodule, time.Now(), tables.Cluster(r).ProgressDeadline())
 	}
-	return nil
+	if !mustWait {
+		return nil
+	}
+	e.line.Join(e.submodule, time.Now(), 2*e.PollInterval())
+	return &fetch.HostError{Host: submodules.Title(other), Reason: reason}
 }
 
 // isOutdated reports whether another repository has moved since a commit was loaded.

@@ -68,6 +68,9 @@ func (f *follower) storeCommit(ctx context.Context, c loadedCommit, since time.T
 	if err != nil {
 		return err
 	}
+	if !result.isQueued {
+		f.line.Leave(f.submodule)
+	}
 	view := f.store.View()
 	f.rejectedBy, f.synced = c.rejectedBy, otherRepositories{f.status(view).Revision, c.taken}
 	f.applier.reportResult(c, result, since)

@@ -188,6 +188,22 @@ func TestP16RescueDoesNotWaitForAnotherRepository(t *testing.T) {
 	})
 }
 
+func TestP16RepositoryThatKeepsPushingDelaysAnotherForOneDeadline(t *testing.T) {
+	onFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, wiki *followedApp) {
+		blog.release("sleep 60")
+		fix, start := wiki.release("echo compiled"), time.Now()
+		for builds.ActiveCommit(c.view(), "wiki") != fix {
+			if time.Since(start) > 4*time.Minute {
+				t.Fatalf("the fix still waits:\n%s", c.cli("status"))
+			}
+			blog.release("sleep 60")
+			time.Sleep(20 * time.Second)
+		}
+		wiki.awaitPhase(object.RevisionConverged)
+		blog.awaitPhase(object.RevisionConverged)
+	})
+}
+
 func TestP16RefusedHeadMovesWithOrAfterTheClustersCommit(t *testing.T) {
 	onFollowingCluster(t, func(t *testing.T, c *teamCluster, blog, _ *followedApp) {
 		needsVariable := blog.pushProject("build: .", `build: ., environment: {A: "${A:?}"}`)
