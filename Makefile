@@ -12,7 +12,7 @@ TOOL := $(GO) tool -modfile=hack/tools/go.mod
 .PHONY: lint-staticcheck integration-pure integration-commits integration-node integration-race stale current-engine
 .PHONY: e2e-data e2e-releases e2e-compose e2e-network e2e-rest e2e-manual installed-engine integration-server
 .PHONY: frontend-modules e2e-apps
-.PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
+.PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives age chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
 BIN := $(CURDIR)/bin
@@ -113,9 +113,12 @@ integration: $(INTEGRATION_PARTS) ## long random tests, real engines and the rac
 integration-pure: test-prerequisites
 	$(TEST) -tags integration $(PURE)
 
+# These would take an hour with the race detector.
+LONG_LIVES := TestRandomLivesOfATeam|TestClusterGrowsOld
 integration-commits:
 	$(TEST) ./server/simulation -run TestHealthyClusterRollsCommitsWithoutAnAlert -quick-commits 100
 	$(TEST) ./server/simulation -run TestGoodCommitsNeverFail -good-commits 200 -timeout 30m
+	$(TEST) -tags integration ./server/simulation -run '$(LONG_LIVES)' -timeout 30m
 
 # A test of node/docker builds this program in a network namespace, where Go cannot download its modules.
 frontend-modules:
@@ -126,7 +129,7 @@ integration-node: test-prerequisites frontend-modules
 	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./node/docker ./node/...
 
 integration-server: test-prerequisites
-	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m ./server/simulation ./server
+	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m -skip '$(LONG_LIVES)' ./server/simulation ./server
 
 integration-race: test-prerequisites
 	$(RACE_TEST) -tags integration,$(RACE_TAGS) -timeout 40m $(NOT_PURE) \
@@ -245,11 +248,17 @@ SOPS ?= sops
 sops-test: ## exchange encrypted files with the real sops, version 3.13 or newer: SOPS=/path/to/sops
 	$(STATIC) $(GO) test -tags sops -count=1 ./internal/sops -run TestRealSOPS -sops '$(SOPS)'
 
-LIVES ?= 2000
+LIVES ?= 200
 FIRST ?= 0
-lives: ## run a simulated cluster through LIVES=2000 random scenarios, starting at the seed FIRST=0
-	$(STATIC) $(GO) test -count=1 -timeout 0 -exec 'env TMPDIR=/dev/shm' ./server/simulation -run TestRandomLives \
+SIMULATE = $(STATIC) $(GO) test -vet=off -tags integration -count=1 -timeout 0 -exec 'env TMPDIR=/dev/shm'
+lives: test-prerequisites ## run LIVES=200 random lives of each kind, from the seed FIRST=0 on; ONLY=TEST chooses one kind
+	$(SIMULATE) ./server/simulation -run '^$(or $(filter-out .,$(ONLY)),TestRandomLives.*)$$' \
 		-lives $(LIVES) -first-life $(FIRST)
+
+DAYS ?= 400
+COMMITS ?= 5000
+age: ## let a simulated cluster live for DAYS=400 with COMMITS=5000, and check that it stops growing
+	$(SIMULATE) -v ./server/simulation -run TestClusterGrowsOld -age-days $(DAYS) -age-commits $(COMMITS)
 
 # Options of `make chaos`:
 #   DURATION  how long faults are injected, in all tests together

@@ -1,14 +1,18 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/mainstay-cluster/mainstay/apiserver"
 	"github.com/mainstay-cluster/mainstay/controllers/alerts"
 	"github.com/mainstay-cluster/mainstay/health"
 	"github.com/mainstay-cluster/mainstay/server/join"
 	"github.com/mainstay-cluster/mainstay/server/leader"
+	"github.com/mainstay-cluster/mainstay/server/peers"
 	"github.com/mainstay-cluster/mainstay/state"
 )
 
@@ -16,6 +20,12 @@ import (
 type addressOnly struct{ net.Listener }
 
 func (addressOnly) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7443} }
+
+// Network connects an InProcess with other servers. The zero value is for a cluster with one server.
+type Network struct {
+	Listener net.Listener // its address must be a *net.TCPAddr
+	Dial     peers.Dial
+}
 
 // InProcess is a server without sockets, which can therefore run in virtual time. Its clients call API directly.
 // Package simulation uses it. Leader and Alerts may be changed before Tasks is called.
@@ -27,12 +37,14 @@ type InProcess struct {
 	Leader *leader.Runner
 	Alerts alerts.Config
 
-	server *server
+	server   *server
+	listener net.Listener // nil without other servers
 }
 
 // NewInProcess opens a server's data directory. Close it after use.
-func NewInProcess(ctx context.Context, cfg Config) (*InProcess, error) {
-	s, err := newServer(ctx, cfg, addressOnly{})
+func NewInProcess(ctx context.Context, cfg Config, network Network) (*InProcess, error) {
+	cfg.hooks.dial = network.Dial
+	s, err := newServer(ctx, cfg, cmp.Or[net.Listener](network.Listener, addressOnly{}))
 	if err != nil {
 		return nil, err
 	}
@@ -43,19 +55,32 @@ func NewInProcess(ctx context.Context, cfg Config) (*InProcess, error) {
 		Gate:   s.gate,
 		Leader: s.runner,
 		Alerts: s.alertsConfig(),
-		server: s,
+
+		server:   s,
+		listener: network.Listener,
 	}, nil
 }
 
-// Tasks returns what the caller must run concurrently.
-func (p *InProcess) Tasks() []func(context.Context) error {
+// Tasks returns what the caller must run concurrently. whileLeading runs in each term, beside the leader's own work.
+func (p *InProcess) Tasks(whileLeading ...func(context.Context) error) []func(context.Context) error {
 	s := p.server
 	s.runner.Alerts = alerts.New(p.Alerts)
-	return []func(context.Context) error{
-		s.api.Run, s.members.MaintainMembership, s.trust.Run, s.heartbeats.Run,
-		s.catchUp, s.audit.Run, s.compactFeeds, s.health.Run, s.observer.Run,
-		func(ctx context.Context) error { return s.raft.RunLeader(ctx, s.runner.Run) },
+	lead := func(ctx context.Context) error {
+		g, ctx := errgroup.WithContext(ctx)
+		for _, task := range append(whileLeading, s.runner.Run) {
+			g.Go(func() error { return task(ctx) })
+		}
+		return g.Wait()
 	}
+	tasks := []func(context.Context) error{
+		s.members.MaintainMembership, s.trust.Run, s.heartbeats.Run,
+		s.catchUp, s.audit.Run, s.compactFeeds, s.health.Run, s.observer.Run,
+		func(ctx context.Context) error { return s.raft.RunLeader(ctx, lead) },
+	}
+	if p.listener == nil {
+		return append(tasks, s.api.Run)
+	}
+	return append(tasks, s.runner.Prefetch, func(ctx context.Context) error { return s.serve(ctx, p.listener) })
 }
 
 // Plan responds as to `mainstay plan`.

@@ -156,6 +156,13 @@ func (f *Fake) Recorded() Recorded {
 	}
 }
 
+// Forget deletes all comments and statuses.
+func (f *Fake) Forget() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.recorded = Recorded{}
+}
+
 // Await blocks until done(f.Recorded()) is true. It returns an error if ctx is done first.
 func (f *Fake) Await(ctx context.Context, done func(Recorded) bool) error {
 	for {

@@ -22,17 +22,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mainstay-cluster/mainstay/forge"
 	"github.com/mainstay-cluster/mainstay/forge/forgetest"
-	"github.com/mainstay-cluster/mainstay/forge/notify"
-	"github.com/mainstay-cluster/mainstay/forge/review"
-	"github.com/mainstay-cluster/mainstay/gitsync"
 	"github.com/mainstay-cluster/mainstay/gitsync/checks/checkstest"
 	"github.com/mainstay-cluster/mainstay/internal/backoff"
 	"github.com/mainstay-cluster/mainstay/internal/nodeproto"
 	"github.com/mainstay-cluster/mainstay/internal/object/responses"
 	"github.com/mainstay-cluster/mainstay/internal/pki"
-	"github.com/mainstay-cluster/mainstay/internal/redact"
 	"github.com/mainstay-cluster/mainstay/internal/restic/restictest"
 	"github.com/mainstay-cluster/mainstay/node"
 	"github.com/mainstay-cluster/mainstay/node/build"
@@ -44,24 +39,25 @@ import (
 	"github.com/mainstay-cluster/mainstay/node/wal"
 	"github.com/mainstay-cluster/mainstay/sched/nodepool/provider"
 	"github.com/mainstay-cluster/mainstay/server"
-	"github.com/mainstay-cluster/mainstay/server/leader"
 	"github.com/mainstay-cluster/mainstay/test/servertest"
 )
 
 var lifeNodes = []string{"n1", "n2"}
 
-// lifeCluster is a real server and real agents in virtual time. Only the engines and the network are fakes.
+// lifeCluster is real servers and real agents in virtual time. Only the engines and the network are fakes.
 type lifeCluster struct {
 	t       *testing.T
 	repo    string
-	dataDir string
+	dataDir string // of the first server
 	key     *lifeKey
-	server  atomic.Pointer[server.InProcess] // nil while it is stopped
-	stop    func()
+	server  atomic.Pointer[server.InProcess] // the leader, or any server during an election; nil while all are stopped
+	stop    func()                           // stops all servers
+	servers *serverGroup                     // nil if there is only one
 	nodes   map[string]*lifeNode
 	peers   sync.WaitGroup // requests between agents
 	forge   forgetest.Fake
 
+	poll            time.Duration           // of the repository; 0 is the default
 	forbidsPreviews bool                    // for the next server
 	adjust          func(*server.InProcess) // likewise; may be nil
 
@@ -72,6 +68,7 @@ type lifeCluster struct {
 	audit   alertAudit
 
 	provider provider.Provider // may be nil
+	outside  outsideFaults
 }
 
 type lifeNode struct {
@@ -164,54 +161,6 @@ func (c *lifeCluster) start() {
 
 func (c *lifeCluster) nodeNames() []string { return slices.Sorted(maps.Keys(c.nodes)) }
 
-// startServer runs the parts of a server that need no socket.
-func (c *lifeCluster) startServer() {
-	cfg := server.Config{
-		Git:     gitsync.Config{Repo: c.repo, OpenChecks: c.ci.Open},
-		DataDir: c.dataDir,
-		Version: time.Now().Format(time.RFC3339Nano), // each start is an upgrade
-		Log:     c.log("server"),
-
-		NodeProvider: c.provider,
-	}
-	if c.key != nil {
-		cfg.Key = c.key.forServer()
-	}
-	s, err := server.NewInProcess(c.t.Context(), cfg)
-	must(c.t, err)
-	for _, form := range []string{"json", "slack"} {
-		hook := &notify.Webhook{}
-		hook.Type, hook.Address = form, redact.NewSecret("http://hooks.example.com/")
-		hook.Dial = receiverCalling(func(body []byte) { c.output.Write(body) })
-		s.Leader.Webhooks = append(s.Leader.Webhooks, hook)
-	}
-	s.Leader.ClusterBackup.Simulator = &restictest.Simulator{}
-	s.Leader.ExternalSecrets.Dial = dialVault
-	s.Alerts.Dial = receiverCalling(func(body []byte) {
-		io.MultiWriter(&c.alerts, &c.output).Write(body)
-		c.audit.receive(s, body)
-	})
-	openForge := func(string) (forge.Forge, error) { return &c.forge, nil }
-	checks := notify.CommitStatuses(openForge)
-	s.Leader.Previews.IsAllowed, s.Leader.Previews.Forge = !c.forbidsPreviews, openForge
-	reviews := review.Config{Git: s.Leader.Git, Forge: openForge, Log: cfg.Log}
-	reviews.Git.PollNow, reviews.Cluster = s.Leader.Pulls, leader.MeasuredSimulation(s.Leader.Usage)
-	if c.adjust != nil {
-		c.adjust(s)
-	}
-	stopParts := c.run(append(s.Tasks(),
-		func(ctx context.Context) error { return c.recordHealth(ctx, s) },
-		func(ctx context.Context) error { return review.Run(ctx, reviews, s.Store) },
-		func(ctx context.Context) error { return notify.ReportWaiting(ctx, s.Store, openForge, cfg.Log) },
-		func(ctx context.Context) error { return notify.Run(ctx, s.Store, checks, cfg.Log) })...)
-	c.server.Store(s)
-	c.stop = sync.OnceFunc(func() {
-		c.server.Store(nil)
-		stopParts()
-		s.Close()
-	})
-}
-
 func (c *lifeCluster) startAgent(name string) {
 	n := c.nodes[name]
 	ip := netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + slices.Index(c.nodeNames(), name))})
@@ -222,7 +171,7 @@ func (c *lifeCluster) startAgent(name string) {
 		NodeIP:  ip,
 		Address: netip.AddrPortFrom(ip, 7444).String(),
 		DataDir: n.dataDir,
-		Client:  nodeproto.NewWithTransport(c.transport(name, pki.GroupNodes), "server"),
+		Client:  nodeproto.NewWithTransport(c.transport(name, pki.GroupNodes), c.serverAddresses()...),
 		Runtime: n.engine,
 		Log:     c.log(name),
 
@@ -340,11 +289,11 @@ type hijackable struct {
 
 func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) { return h.conn, nil, nil }
 
-// transport calls the API of the running server, as the holder of a certificate.
+// transport calls the API of a running server, as the holder of a certificate.
 func (c *lifeCluster) transport(name, group string) http.RoundTripper {
 	peer := connectionOf(name, group)
 	return roundTripper(func(r *http.Request) (*http.Response, error) {
-		s := c.server.Load()
+		s := c.serverAt(r.URL.Host)
 		if s == nil {
 			return nil, errors.New("connection refused")
 		}

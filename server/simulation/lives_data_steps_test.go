@@ -120,6 +120,9 @@ func (l *dataLife) loseNode(node string) {
 	l.powerOff(node)
 	l.current[node] = outOfServiceSpec
 	l.pushChange("give up " + node)
+	if l.cluster.server.Load() != nil {
+		l.interruptLeader()
+	}
 }
 
 func (l *dataLife) returnNode(node string) {
@@ -215,10 +218,19 @@ func (l *dataLife) loseAllMachines() {
 	l.expectBackups()
 }
 
+// interruptLeader changes the leader of three servers while a commit is carried out.
+func (l *dataLife) interruptLeader() {
+	if l.cluster.servers != nil {
+		time.Sleep(time.Duration(l.random.Int64N(int64(4 * peerLatency))))
+		l.cluster.changeLeader(l.random, l.note)
+	}
+}
+
 func (l *dataLife) moveVolume(app string) {
 	node := l.nodeOf(app)
 	l.current[node] = drainedSpec
 	l.pushChange("drain " + node)
+	l.interruptLeader()
 	l.expectAllWrites()
 	l.current[node] = ""
 	l.pushChange("end the drain")
@@ -250,6 +262,7 @@ func (l *dataLife) restoreAnyCopy(app string) {
 
 func (l *dataLife) restore(app, what string) {
 	l.pushChange("restore", fmt.Sprintf("Restore-Volume: %s@%s", l.claimOf(app), what))
+	l.interruptLeader()
 	l.giveUpLostWrites(app)
 	l.backedUp[app] = nil
 	l.expectAllWrites()

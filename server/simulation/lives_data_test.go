@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -31,16 +30,13 @@ import (
 // step, every acknowledged write is in the volume in use, or a finding names its loss (P13).
 func TestRandomLivesOfData(t *testing.T) {
 	t.Parallel()
-	for i := range *lives {
-		seed := *firstLife + i
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			inDataLife(t, seed, func(l *dataLife) {
-				for range *lifeSteps {
-					l.randomDataStep()
-				}
-			})
+	forEachSeed(t, func(t *testing.T, seed uint64) {
+		inDataLife(t, seed, func(l *dataLife) {
+			for range *lifeSteps {
+				l.randomDataStep()
+			}
 		})
-	}
+	})
 }
 
 var (
@@ -93,6 +89,9 @@ func inDataLife(t *testing.T, seed uint64, steps func(*dataLife)) {
 		l.cluster.nodes["n3"] = &lifeNode{}
 		for _, name := range dataNodes {
 			l.replaceMachine(name)
+		}
+		if hasThreeServers(seed) {
+			l.cluster.useThreeServers()
 		}
 		l.pushChange("begin")
 		l.cluster.start()

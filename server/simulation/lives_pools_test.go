@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strconv"
 	"testing"
 	"time"
 
@@ -19,19 +18,16 @@ import (
 // its provider. Whenever it is left alone, all Pods must run on the fewest machines, and no other machine may exist.
 func TestRandomLivesOfPools(t *testing.T) {
 	t.Parallel()
-	for i := range *lives {
-		seed := *firstLife + i
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			withPools(t, func(t *testing.T, p *poolCluster) {
-				l := &poolLife{poolCluster: p, random: rand.New(rand.NewPCG(seed, 50)), replicas: 1}
-				l.scale()
-				for range *lifeSteps {
-					l.randomStep()
-				}
-				l.settle()
-			})
+	forEachSeed(t, func(t *testing.T, seed uint64) {
+		withPools(t, func(t *testing.T, p *poolCluster) {
+			l := &poolLife{poolCluster: p, random: rand.New(rand.NewPCG(seed, 50)), replicas: 1}
+			l.scale()
+			for range *lifeSteps {
+				l.randomStep()
+			}
+			l.settle()
 		})
-	}
+	})
 }
 
 type poolLife struct {
@@ -44,7 +40,7 @@ type poolLife struct {
 const maxWorkers = 4
 
 func (l *poolLife) randomStep() {
-	steps := []func(){l.scale, l.scale, l.scale, l.restartServer, l.loseStore, l.loseMachine, l.failProvider}
+	steps := []func(){l.scale, l.scale, l.scale, l.changeLeader, l.loseStore, l.loseMachine, l.failProvider}
 	steps[l.random.IntN(len(steps))]()
 	if l.random.IntN(2) == 0 {
 		l.settle()
@@ -68,7 +64,7 @@ func (l *poolLife) commitReplicas() {
 	l.push(files)
 }
 
-func (l *poolLife) restartServer() {
+func (l *poolLife) changeLeader() {
 	l.t.Log("restart the server")
 	l.restart()
 }

@@ -60,16 +60,14 @@ func TestRandomLivesOfPostgres(t *testing.T) {
 		t.Logf("restores: %d to their time, %d to an earlier one, %d undone; %d rebuilds, %d of them after a warning",
 			n.exact.Load(), n.earlier.Load(), n.undone.Load(), n.rebuilt.Load(), n.warned.Load())
 	})
-	for seed := *firstLife; seed < *firstLife+*lives; seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			onTeamCluster(t, project, func(t *testing.T, c *teamCluster) {
-				l := &postgresLife{teamCluster: c, random: rand.New(rand.NewPCG(seed, 0)), counts: &n}
-				l.db = newRealPostgres(t)
-				defer l.printSteps()
-				l.live()
-			})
+	forEachSeed(t, func(t *testing.T, seed uint64) {
+		onTeamCluster(t, project, func(t *testing.T, c *teamCluster) {
+			l := &postgresLife{teamCluster: c, random: rand.New(rand.NewPCG(seed, 0)), counts: &n}
+			l.db = newRealPostgres(t)
+			defer l.printSteps()
+			l.live()
 		})
-	}
+	})
 }
 
 func (l *postgresLife) printSteps() {

@@ -133,7 +133,7 @@ type lifeRepo struct {
 func newLifeRepo(t *testing.T) *lifeRepo {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "HEAD"), []byte("ref: refs/heads/main\n"), 0o600))
-	return &lifeRepo{t: t, dir: dir, storage: filesystem.NewStorage(osfs.New(dir), cache.NewObjectLRUDefault())}
+	return &lifeRepo{t: t, dir: dir, storage: filesystem.NewStorage(osfs.New(dir), cache.NewObjectLRU(0))}
 }
 
 // commit adds a commit of files to the branch.

@@ -39,7 +39,7 @@ func (l *life) pickStep() lifeStep {
 		{1, (*life).deleteData},
 		{1, (*life).mistake},
 		{2, (*life).killContainer},
-		{1, (*life).restartServer},
+		{1, (*life).changeLeader},
 		{1, (*life).restartAgent},
 		{2, (*life).loseAgent},
 		{2, (*life).runLow},
@@ -108,7 +108,7 @@ func (l *life) interruptBuild() func() {
 	l.commit(l.current.with("site.image", strconv.Itoa(4+len(l.journal))), "change the source")
 	l.healthy = false
 	time.Sleep(time.Duration(l.random.Int64N(int64(12 * time.Second))))
-	step := pick(l, (*life).drain, (*life).edit, (*life).revert, (*life).restartServer, (*life).restartAgent,
+	step := pick(l, (*life).drain, (*life).edit, (*life).revert, (*life).changeLeader, (*life).restartAgent,
 		(*life).reboot, (*life).rebuild)
 	step(l)
 	return nil
@@ -153,7 +153,7 @@ func (l *life) interruptMove() func() {
 	l.commit(l.current.with(volume.node, drainedSpec), "drain")
 	l.healthy = false
 	time.Sleep(time.Duration(l.random.Int64N(int64(4 * peerLatency))))
-	step := pick(l, (*life).drain, (*life).edit, (*life).restartServer, (*life).restartAgent, (*life).reboot,
+	step := pick(l, (*life).drain, (*life).edit, (*life).changeLeader, (*life).restartAgent, (*life).reboot,
 		(*life).rebuild)
 	step(l)
 	return nil
@@ -224,11 +224,8 @@ func (l *life) killContainer() func() {
 // downtime waits while a process is stopped, sometimes for longer than a node may be silent.
 func (l *life) downtime() { time.Sleep(pick(l, time.Second, 5*time.Second, 30*time.Second)) }
 
-func (l *life) restartServer() func() {
-	l.note("restart the server")
-	l.cluster.stop()
-	l.downtime()
-	l.startServer()
+func (l *life) changeLeader() func() {
+	l.cluster.changeLeader(l.random, l.note)
 	return nil
 }
 

@@ -26,27 +26,46 @@ var (
 	lifeSteps = flag.Int("life-steps", 8, "how many steps each life has")
 )
 
+// forEachSeed runs a life for each seed of the flags. The full tier adds the seeds that once found a fault.
+func forEachSeed(t *testing.T, life func(*testing.T, uint64), onceFailed ...uint64) {
+	var seeds []uint64
+	if *firstLife == 0 {
+		seeds = tier.Size(nil, onceFailed)
+	}
+	for i := range *lives {
+		seeds = append(seeds, *firstLife+i)
+	}
+	test := t.Name()
+	for _, seed := range slices.Compact(slices.Sorted(slices.Values(seeds))) {
+		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
+			t.Cleanup(func() {
+				if t.Failed() {
+					t.Logf("to repeat these steps: make lives ONLY=%s FIRST=%d LIVES=1", test, seed)
+				}
+			})
+			life(t, seed)
+		})
+	}
+}
+
 // TestRandomLives finds faults where features meet. A repository that uses them all goes through random edits, reverts,
 // failing commits, drains, restarts and rebuilds. lives_checks_test.go has what must hold after each step.
 //
 // To add a feature, use it in testdata/lives, and add a step that changes it to lives_steps_test.go.
 func TestRandomLives(t *testing.T) {
 	t.Parallel()
-	for i := range *lives {
-		seed := *firstLife + i
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			t.Parallel()
-			inVirtualTime(t, func(t *testing.T) {
-				l := newLife(t, seed)
-				for range *lifeSteps {
-					l.randomStep()
-				}
-				l.finish()
-				l.sufferOnDatabaseNode()
-				l.retireNode()
-			})
+	forEachSeed(t, func(t *testing.T, seed uint64) {
+		t.Parallel()
+		inVirtualTime(t, func(t *testing.T) {
+			l := newLife(t, seed)
+			for range *lifeSteps {
+				l.randomStep()
+			}
+			l.finish()
+			l.sufferOnDatabaseNode()
+			l.retireNode()
 		})
-	}
+	})
 }
 
 // life is a cluster, its repository, and what its user knows about them.
@@ -79,6 +98,9 @@ func newLife(t *testing.T, seed uint64) *life {
 	}
 	l.repo.commit(l.files(l.current), "begin")
 	l.cluster = newLifeCluster(t, l.repo.dir, l.key)
+	if hasThreeServers(seed) {
+		l.cluster.useThreeServers()
+	}
 	l.observer = newObserver(t, l.cluster)
 	l.kubeconfig = l.writeKubeconfig()
 	l.cluster.start()
@@ -87,6 +109,9 @@ func newLife(t *testing.T, seed uint64) *life {
 	l.check()
 	return l
 }
+
+// hasThreeServers reports whether a life has three servers. That takes longer, so half of the lives have one.
+func hasThreeServers(seed uint64) bool { return seed%4 >= 2 }
 
 func (l *life) note(format string, args ...any) {
 	l.journal = append(l.journal, time.Now().Format(time.TimeOnly)+" "+fmt.Sprintf(format, args...))

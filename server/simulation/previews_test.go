@@ -74,6 +74,11 @@ func (p *pullRequest) push(f fault) *pullRequest {
 	p.c.mu.Unlock()
 	p.files[p.dir+"Dockerfile"] = fmt.Appendf(nil, "%sRUN echo %d\n", p.files[p.dir+"Dockerfile"], p.Number)
 	p.head = p.repo.newCommit(p.head, p.files, "feature")
+	return p.publish()
+}
+
+// publish pushes head, and opens the pull request.
+func (p *pullRequest) publish() *pullRequest {
 	if p.repo.others == nil {
 		p.repo.others = map[string]plumbing.Hash{}
 	}
@@ -326,7 +331,7 @@ func TestP11RunningPreviewWithDataHasNoAddressWithoutAPassword(t *testing.T) {
 		c.commit("public again")
 		p.expect(object.PreviewRunning, "(http://shop-pr-1.")
 		if !hasRoute() || c.podsIn(p.namespace()) != pods {
-			t.Errorf("the preview must have its route again, and the same Pods:\n%s", c.cli("get pods,ingressroutes -A"))
+			t.Errorf("want the route again, and the same Pods:\n%s", c.cli("get pods,ingressroutes -A"))
 		}
 	})
 }

@@ -38,6 +38,7 @@ func (f *Fake) EnsureSandbox(ctx context.Context, p *corev1.Pod) (runtime.Sandbo
 	if pod == nil {
 		pod = &fakePod{}
 		f.pods[p.UID] = pod
+		f.spares = slices.DeleteFunc(f.spares, func(uid types.UID) bool { return uid == p.UID })
 	}
 	if f.usable(pod) {
 		return pod.sandbox, nil
@@ -45,7 +46,7 @@ func (f *Fake) EnsureSandbox(ctx context.Context, p *corev1.Pod) (runtime.Sandbo
 	for _, c := range pod.containers {
 		f.terminate(c, exitKilled)
 	}
-	delete(f.usedIPs, pod.sandbox.IP)
+	f.releaseIP(pod.sandbox)
 	ip, err := f.allocateIP(p)
 	if err != nil {
 		return runtime.Sandbox{}, err
@@ -84,7 +85,7 @@ func (f *Fake) EndSandbox(ctx context.Context, uid types.UID) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if pod := f.pods[uid]; pod != nil && pod.sandbox.Held {
-		delete(f.usedIPs, pod.sandbox.IP)
+		f.releaseIP(pod.sandbox)
 		pod.stopSandbox()
 		pod.claims = nil
 		f.emitChange(uid)
@@ -119,12 +120,19 @@ func (f *Fake) allocateIP(p *corev1.Pod) (netip.Addr, error) {
 		return hostIP, nil
 	}
 	for ip := f.network.PodCIDR.Masked().Addr().Next().Next(); f.network.PodCIDR.Contains(ip); ip = ip.Next() {
-		if !f.usedIPs[ip] {
-			f.usedIPs[ip] = true
+		if _, isUsed := f.usedIPs[ip]; !isUsed {
+			f.usedIPs[ip] = p.UID
 			return ip, nil
 		}
 	}
 	return netip.Addr{}, fmt.Errorf("no free address in %s", f.network.PodCIDR)
+}
+
+// releaseIP frees a sandbox's address, unless another Pod has got it since.
+func (f *Fake) releaseIP(s runtime.Sandbox) {
+	if f.usedIPs[s.IP] == s.UID {
+		delete(f.usedIPs, s.IP)
+	}
 }
 
 func (f *Fake) newID(kind string) string {
@@ -415,14 +423,33 @@ func (f *Fake) RemovePod(ctx context.Context, uid types.UID) error {
 	for _, c := range pod.containers {
 		f.terminate(c, exitKilled)
 	}
-	delete(f.usedIPs, pod.sandbox.IP)
+	f.releaseIP(pod.sandbox)
 	delete(f.pods, uid)
 	f.emitChange(uid)
 	return nil
 }
 
-// PrepareSandbox implements runtime.Engine. No other call shows a spare sandbox, so there is nothing to store.
-func (f *Fake) PrepareSandbox(context.Context, *corev1.Pod) error { return nil }
+// PrepareSandbox implements runtime.Engine.
+func (f *Fake) PrepareSandbox(_ context.Context, p *corev1.Pod) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.pods[p.UID] == nil && !slices.Contains(f.spares, p.UID) {
+		f.spares = append(f.spares, p.UID)
+	}
+	return nil
+}
 
 // RemoveSpareSandboxes implements runtime.Engine.
-func (f *Fake) RemoveSpareSandboxes(context.Context, []types.UID) error { return nil }
+func (f *Fake) RemoveSpareSandboxes(_ context.Context, keep []types.UID) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.spares = slices.DeleteFunc(f.spares, func(uid types.UID) bool { return !slices.Contains(keep, uid) })
+	return nil
+}
+
+// SpareSandboxes lists the Pods whose sandboxes were prepared, and have been neither used nor removed.
+func (f *Fake) SpareSandboxes() []types.UID {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.spares)
+}

@@ -54,6 +54,13 @@ func (f *Fake) Calls() []Call {
 	return slices.Clone(f.calls)
 }
 
+// ForgetCalls empties the list of calls.
+func (f *Fake) ForgetCalls() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.calls = nil
+}
+
 // RemoveImage removes an image from the node.
 func (f *Fake) RemoveImage(ref string) {
 	f.mu.Lock()
@@ -197,7 +204,7 @@ func (f *Fake) RemoveSandbox(uid types.UID) {
 	if pod == nil {
 		return
 	}
-	delete(f.usedIPs, pod.sandbox.IP)
+	f.releaseIP(pod.sandbox)
 	pod.sandbox = runtime.Sandbox{}
 	f.forgetIfEmpty(uid)
 	f.emitChange(uid)

@@ -80,11 +80,12 @@ type Fake struct {
 	behave     func(runtime.ContainerConfig) Behaviour
 	onExec     func(runtime.Container, []string) (int, []byte, error)
 	intercept  func(context.Context, Call) error
-	usedIPs    map[netip.Addr]bool
+	usedIPs    map[netip.Addr]types.UID
 
 	freezes       runtime.FreezeGate
 	data          fakeData
 	aborted       []corev1.PersistentVolume // see AbortVolume
+	spares        []types.UID               // see SpareSandboxes
 	foreignNames  []string                  // see SetForeignNames
 	offlineResize bool                      // see RefuseOnlineResize
 	headStart     time.Duration             // see WithHeadStart
@@ -128,7 +129,7 @@ func NewFake(images ...string) *Fake {
 		tags:      map[string]string{},
 		digests:   map[string]string{},
 		listeners: map[*listener]bool{},
-		usedIPs:   map[netip.Addr]bool{},
+		usedIPs:   map[netip.Addr]types.UID{},
 		data:      fakeData{staged: map[string]bool{}, readers: map[string]int{}},
 		behave:    interpret,
 		onExec:    interpretExec,
