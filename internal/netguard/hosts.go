@@ -28,7 +28,9 @@ var hostName = regexp.MustCompile(`^(\*\.)?[a-z0-9]([-a-z0-9.]*[a-z0-9])?$`)
 func ParseHosts(entries []string) (hosts Hosts, err error) {
 	for _, entry := range entries {
 		host, port, err := net.SplitHostPort(entry)
-		if _, portErr := strconv.ParseUint(port, 10, 16); err != nil || portErr != nil {
+		number, portErr := strconv.ParseUint(port, 10, 16)
+		port = fmt.Sprint(number) // as has compares it, without leading zeros
+		if err != nil || portErr != nil {
 			host, port = entry, ""
 		}
 		rule := hostRule{port: port}
