@@ -29,7 +29,7 @@ const (
 )
 
 func readSuperblock(image string) (*superblock, error) {
-	const magic = 0xEF53
+	const magic, maxBlockShift = 0xEF53, 6 // ext4's largest blocks have 64 KiB
 	f, err := os.Open(image)
 	if err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func readSuperblock(image string) (*superblock, error) {
 	if _, err := f.ReadAt(b[:], int64(len(b))); err != nil {
 		return nil, fmt.Errorf("read %s: %w", image, err)
 	}
-	if b.short(magicOffset) != magic {
+	if b.short(magicOffset) != magic || b.number(blockShiftOffset) > maxBlockShift {
 		return nil, fmt.Errorf("%s is not an ext4 image: leaving it untouched", image)
 	}
 	return &b, nil
