@@ -97,7 +97,8 @@ func readHeader(path string) (h header, err error) {
 	}
 	h.size = int64(len(line))
 	info, err := f.Stat()
-	if err == nil && info.Size() != h.fileSize() {
+	isImpossible := func(s section) bool { return s.Size < 0 || s.Size > info.Size() }
+	if err == nil && (info.Size() != h.fileSize() || slices.ContainsFunc(h.Logs, isImpossible)) {
 		err = io.ErrUnexpectedEOF
 	}
 	return h, err
