@@ -23,7 +23,7 @@ var leadingDays = regexp.MustCompile(`^([0-9.]+)d([0-9].*)?$`)
 func (d *dayDuration) Set(text string) error {
 	if parts := leadingDays.FindStringSubmatch(text); parts != nil {
 		days, err := strconv.ParseFloat(parts[1], 64)
-		if err != nil || days > math.MaxInt64/float64(day) {
+		if err != nil || days*float64(day) >= math.MaxInt64 {
 			return errors.New("invalid number of days")
 		}
 		text = time.Duration(days*float64(day)).String() + parts[2]
