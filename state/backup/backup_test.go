@@ -21,7 +21,7 @@ import (
 var testCA = CA{Cert: []byte("a certificate"), Key: []byte("a key")}
 
 // smallSnapshot returns the snapshot of a cluster with one revision and one Secret.
-func smallSnapshot(t *testing.T) *state.Snapshot {
+func smallSnapshot(t testing.TB) *state.Snapshot {
 	t.Helper()
 	cluster := &object.Cluster{
 		ObjectMeta: metav1.ObjectMeta{Name: "prod"},
@@ -35,7 +35,7 @@ func smallSnapshot(t *testing.T) *state.Snapshot {
 	return statetest.New(t, cluster, rev, secret).View()
 }
 
-func backupBytes(t *testing.T) []byte {
+func backupBytes(t testing.TB) []byte {
 	t.Helper()
 	snap := smallSnapshot(t)
 	h, err := Describe(snap, "v1", time.Unix(1e9, 0))
