@@ -12,7 +12,7 @@ TOOL := $(GO) tool -modfile=hack/tools/go.mod
 .PHONY: lint-staticcheck integration-pure integration-commits integration-node integration-race stale current-engine
 .PHONY: e2e-data e2e-releases e2e-compose e2e-network e2e-rest e2e-manual installed-engine integration-server
 .PHONY: frontend-modules e2e-apps
-.PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives age chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
+.PHONY: bench-compare browser-test readers-test sops-test upgrade-test lives age soak chaos demo demo-stop demo-cluster demo-cluster-stop docs clean help
 
 # BIN is where programs are built, PREFIX where they are installed. If DESTDIR is set, it comes before PREFIX.
 BIN := $(CURDIR)/bin
@@ -259,6 +259,10 @@ DAYS ?= 400
 COMMITS ?= 5000
 age: ## let a simulated cluster live for DAYS=400 with COMMITS=5000, and check that it stops growing
 	$(SIMULATE) -v ./server/simulation -run TestClusterGrowsOld -age-days $(DAYS) -age-commits $(COMMITS)
+
+SOAK ?= 1h
+soak: test-prerequisites ## repeat a team's work on a real engine for SOAK=1h, and report what grows on the host
+	$(STATIC) $(GO) test -vet=off -tags integration -count=1 -timeout 0 -v ./test/e2e -run '^TestSoak$$' -soak $(SOAK)
 
 # Options of `make chaos`:
 #   DURATION  how long faults are injected, in all tests together
