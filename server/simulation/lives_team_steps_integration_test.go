@@ -134,7 +134,8 @@ func (l *teamLife) closePull(i int) {
 
 // runOneOff asks for a one-off container, and abandons it.
 func (l *teamLife) runOneOff() {
-	l.note("run a one-off container")
+	l.note("run a one-off container, and leave a dump in the database's volume")
+	l.db.leaveDump()
 	if _, refusal := l.requestOneOff("ada", nodeproto.OneOffRequest{Service: "migrate"}); refusal != "" {
 		l.t.Errorf("the server refuses it: %s", refusal)
 	}

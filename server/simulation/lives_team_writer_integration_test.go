@@ -5,6 +5,7 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -51,7 +52,7 @@ func (w *writer) start(node string, cfg runtime.ContainerConfig) {
 	if !ok { // it restarts on the same volume
 		return
 	}
-	dir := filepath.Join(w.cluster.nodes[node].volumes, volume.Name)
+	dir := filepath.Join(w.cluster.nodes[node].volumes, volume.Name, "pgdata")
 	if w.db == nil {
 		w.db = pgdatatest.New(w.t, dir)
 		w.record()
@@ -97,6 +98,13 @@ func (w *writer) write() {
 		w.db.Commit(fmt.Sprint(len(w.versions)))
 	}
 	w.record()
+}
+
+// leaveDump puts a file beside the data directory, as people do.
+func (w *writer) leaveDump() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	must(w.t, os.WriteFile(filepath.Join(filepath.Dir(w.db.Dir), "dump.sql"), []byte(presentTime()), 0o600))
 }
 
 // expectReplacement lets the database start once on a volume with earlier rows. The result waits for that start.

@@ -17,7 +17,13 @@ import (
 
 var soakTime = flag.Duration("soak", 0, "how long TestSoak repeats its round; it takes at least one")
 
-const soakTask = `  report: {image: "orders:1", command: "true", profiles: [tasks], x-mainstay: {schedule: "* * * * *"}}
+const soakSettings = `
+  rollbackOnFailure: true
+  backups: {repository: %s, schedule: "@every 2m", keep: {last: 3}}
+`
+
+const soakTask = `
+  report: {image: "orders:1", command: "true", profiles: [tasks], x-mainstay: {schedule: "* * * * *"}}
 volumes:`
 
 // soakColumns are in the order of the report. With true, a column must level off within an hour. The others fill up to
@@ -39,10 +45,10 @@ func TestSoak(t *testing.T) {
 	keyed.env = []string{"MAINSTAY_KEY_FILE=" + key}
 	keyed.inRepository(t, "", "key", "create", "--file", key)
 	c := startPreviews(t, keyed)
-	const settings = "\n  rollbackOnFailure: true\n  backups: {repository: %s, schedule: '@every 2m', keep: {last: 3}}\n"
+	project := c.git(t, "show", "HEAD:blog/compose.yaml")
 	c.converge(t, c.commit(t, "backups and a task", map[string]string{
-		"mainstay.yaml":     c.git(t, "show", "HEAD:mainstay.yaml") + fmt.Sprintf(settings, target),
-		"blog/compose.yaml": strings.Replace(c.git(t, "show", "HEAD:blog/compose.yaml"), "\nvolumes:", "\n"+soakTask, 1),
+		"mainstay.yaml":     c.git(t, "show", "HEAD:mainstay.yaml") + fmt.Sprintf(soakSettings, target),
+		"blog/compose.yaml": strings.Replace(project, "\nvolumes:", soakTask, 1),
 	}))
 
 	var rounds []map[string]int
