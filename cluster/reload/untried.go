@@ -7,6 +7,8 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/mainstay-cluster/mainstay/internal/object"
 	"github.com/mainstay-cluster/mainstay/internal/object/podspec"
@@ -28,6 +30,8 @@ func Untried(before, after state.Reader, edited []object.Subject) (all []object.
 		old, existed := state.GetKind(before, kind, key)
 		current, exists := state.GetKind(after, kind, key)
 		switch {
+		case exists && !existed && kind.Workload != nil && adoptsOtherPods(after, current):
+			all = append(all, object.UntriedConfig{Workload: subject, Config: subject})
 		case !existed || !exists:
 		case kind.Workload == nil:
 			changes[subject] = ChangeOf(old, current)
@@ -54,22 +58,56 @@ func Untried(before, after state.Reader, edited []object.Subject) (all []object.
 func hasUntriedTemplate(old, current object.Object) bool {
 	w := object.KindOf(current).Workload
 	before, after := w.Template(old), w.Template(current)
-	keepsPods := false
-	switch current := current.(type) {
-	case *appsv1.ReplicaSet, *corev1.ReplicationController:
-		keepsPods = before.Annotations[object.RestartedAtAnnotation] == after.Annotations[object.RestartedAtAnnotation]
-	case *appsv1.Deployment:
-		keepsPods = current.Spec.Paused
-	case *appsv1.DaemonSet:
-		keepsPods = current.Spec.UpdateStrategy.Type == appsv1.OnDeleteDaemonSetStrategyType
-	case *appsv1.StatefulSet:
-		keepsPods = object.Partition(current) == w.Rollout(current).Desired
-	}
-	if !keepsPods || apiequality.Semantic.DeepEqual(before.Spec, after.Spec) {
+	if !keepsPods(current, before.Annotations) || apiequality.Semantic.DeepEqual(before.Spec, after.Spec) {
 		return false
 	}
 	desired := w.Rollout(current).Desired
 	return desired > 0 && desired <= w.Rollout(old).Desired
+}
+
+// adoptsOtherPods reports whether a new workload finds all its Pods, as in a rebuild, and none runs its template. It
+// compares only images and commands, because a Pod's other fields also have defaults and hidden values.
+func adoptsOtherPods(r state.Reader, workload object.Object) bool {
+	w := object.KindOf(workload).Workload
+	template := w.Template(workload)
+	if !keepsPods(workload, template.Annotations) {
+		return false
+	}
+	selector, err := metav1.LabelSelectorAsSelector(w.Selector(workload))
+	if err != nil {
+		return false
+	}
+	runsSame := func(a, b corev1.Container) bool {
+		return a.Image == b.Image && slices.Equal(a.Command, b.Command) && slices.Equal(a.Args, b.Args)
+	}
+	var adopted int32
+	for pod := range state.List[*corev1.Pod](r, workload.GetNamespace()) {
+		if !selector.Matches(labels.Set(pod.Labels)) || !keepsPods(workload, pod.Annotations) {
+			continue
+		}
+		if slices.EqualFunc(pod.Spec.Containers, template.Spec.Containers, runsSame) {
+			return false
+		}
+		adopted++
+	}
+	desired := w.Rollout(workload).Desired
+	return desired > 0 && adopted >= desired
+}
+
+// keepsPods reports whether a workload keeps the Pods of an earlier template, which has the given annotations.
+func keepsPods(workload object.Object, earlier map[string]string) bool {
+	w := object.KindOf(workload).Workload
+	switch workload := workload.(type) {
+	case *appsv1.ReplicaSet, *corev1.ReplicationController:
+		return earlier[object.RestartedAtAnnotation] == w.Template(workload).Annotations[object.RestartedAtAnnotation]
+	case *appsv1.Deployment:
+		return workload.Spec.Paused
+	case *appsv1.DaemonSet:
+		return workload.Spec.UpdateStrategy.Type == appsv1.OnDeleteDaemonSetStrategyType
+	case *appsv1.StatefulSet:
+		return object.Partition(workload) == w.Rollout(workload).Desired
+	}
+	return false
 }
 
 func untriedOf(before state.Reader, workload object.Object, changes map[object.Subject]Change) []object.UntriedConfig {

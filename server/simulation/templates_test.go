@@ -20,5 +20,9 @@ func TestP15WaitAndStatusNameATemplateThatNoPodRuns(t *testing.T) {
 		}
 		c.expectOutput("wait --commit "+c.git.head.String(), "bare keeps its Pods")
 		c.expectOutput("status", "some Pods keep an older template", "bare keeps its Pods")
+
+		c.rebuild()
+		c.awaitPhase(object.RevisionConverged)
+		c.expectOutput("status", "some Pods keep an older template", "bare keeps its Pods")
 	})
 }
