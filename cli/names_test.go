@@ -135,3 +135,20 @@ func TestDataDirFindsTheClusterAsKubeconfigDoes(t *testing.T) {
 	t.Setenv("KUBECONFIG", c.kubeconfig)
 	wantParts(t, run(t, "ps", "--data-dir", t.TempDir()).err, "not found")
 }
+
+func TestNamesThatGitDoesNotDeclareGetAHint(t *testing.T) {
+	t.Setenv("MAINSTAY_KUBECONFIG", startShop(t, map[string]string{"shop.yaml": shopManifests}).kubeconfig)
+	for line, want := range map[string]string{
+		"history web-1":      "pod/web-1 in namespace shop",
+		"history shop/web-1": "pod/web-1 in namespace shop",
+		"blame pod/web-1":    "pod/web-1 in namespace shop",
+		"restart web-1":      "For a Pod, name its workload",
+		"node drain s2":      "the cluster has no node s2",
+		"top pods":           "-A shows all",
+	} {
+		wantParts(t, run(t, strings.Fields(line)...).err, want)
+	}
+	if got := run(t, "node", "drain", "n1"); strings.Contains(got.err, "Warning") {
+		t.Errorf("a node that exists: %+v", got)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/go-git/go-git/v5/plumbing"
 	gitobject "github.com/go-git/go-git/v5/plumbing/object"
 	"github.com/spf13/cobra"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/mainstay-cluster/mainstay/cli/client"
@@ -235,10 +236,31 @@ func (o *Options) resolveObject(
 	switch {
 	case m.Object != nil:
 		return r, commit, m.OrProject().Ref(), nil
-	case notAnObject == nil && ambiguous == nil: // an earlier commit may declare it
+	case err != nil || ambiguous != nil:
+		return nil, nil, ref, cmp.Or(err, ambiguous)
+	}
+	if pod, ok := o.findPod(ctx, name); ok { // the caller's error then names the Pod's owner
+		return r, commit, pod, nil
+	}
+	if notAnObject == nil { // an earlier commit may declare it
 		return r, commit, t.Ref(r.Namespace, t.Names[0]), nil
 	}
-	return nil, nil, ref, cmp.Or(err, ambiguous, notAnObject)
+	return nil, nil, ref, notAnObject
+}
+
+// findPod looks for a Pod in the cluster, if that responds.
+func (o *Options) findPod(ctx context.Context, name string) (lookup.Ref, bool) {
+	ctx, cancel := context.WithTimeout(client.WithOptionalReads(ctx), clusterTimeout)
+	defer cancel()
+	c, err := o.Open()
+	if err != nil {
+		return lookup.Ref{}, false
+	}
+	m, _ := lookup.Resolve(ctx, c, strings.TrimPrefix(name, "pod/")) // it has no object after an error
+	if _, isPod := m.Object.(*corev1.Pod); !isPod {
+		return lookup.Ref{}, false
+	}
+	return m.Ref(), true
 }
 
 func ObjectsOf(declared []load.Object) (objects []object.Object) {

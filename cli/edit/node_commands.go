@@ -1,16 +1,19 @@
 package edit
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"github.com/mainstay-cluster/mainstay/cli/client"
 	"github.com/mainstay-cluster/mainstay/cli/command"
 	"github.com/mainstay-cluster/mainstay/cli/secrets"
 	"github.com/mainstay-cluster/mainstay/cli/worktree"
@@ -117,12 +120,28 @@ func (e *editSession) editNode(cmd *cobra.Command, action, name string, change f
 			fmt.Fprintln(cmd.ErrOrStderr(), note)
 		}
 	}
+	if e.isUnknownNode(cmd.Context(), name) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "Warning: the cluster has no node %s. `mainstay get nodes` lists them.\n", name)
+	}
 	if len(files) == 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), "No file needs a change.")
 		return nil
 	}
 	printCommitAdvice(cmd, slices.Sorted(maps.Keys(files)), action+" node "+name)
 	return nil
+}
+
+// isUnknownNode reports whether a cluster responds, and has no node of a name. Editing needs no cluster.
+func (e *editSession) isUnknownNode(ctx context.Context, name string) bool {
+	const timeout = 2 * time.Second
+	ctx, cancel := context.WithTimeout(client.WithOptionalReads(ctx), timeout)
+	defer cancel()
+	c, err := e.connection.Open()
+	if err != nil || e.fetcher.Offline {
+		return false
+	}
+	_, err = client.Get[*corev1.Node](ctx, c, "", name)
+	return client.IsNotFound(err)
 }
 
 // taintNote returns what the user must know about a taint that a node has after the edit, or "".

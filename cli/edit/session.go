@@ -173,8 +173,8 @@ func (e *editSession) find(t Target) (Target, error) {
 	}
 	m, err := lookup.Find(commits.ObjectsOf(e.objects), t.Name, t.Namespace, e.workingProject)
 	if m.Object == nil || m.IsNamespace() {
-		const text = "no service or workload is called %s: `mainstay ps` lists them, " +
-			"and `mainstay exec --fresh` runs a service whose profile is off"
+		const text = "no service or workload is called %s: `mainstay ps` lists them. For a Pod, name its workload. " +
+			"`mainstay exec --fresh` runs a service whose profile is off"
 		return t, cmp.Or(err, fmt.Errorf(text, output.OneLine(t.Name)))
 	}
 	t = targetOf(commits.FindObject(e.objects, m.Ref()))

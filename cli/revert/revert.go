@@ -99,7 +99,8 @@ func (o *options) askCluster(ctx context.Context, local clone) (string, error) {
 	suspect := newerFollowed(revisions, &cluster.Status)
 	cluster.Status, revisions = *cluster.Status.Of(submodule), timeline.Of(submodule, revisions)
 	if head != cluster.Status.Head {
-		const text = "this clone is at %s, but the cluster's branch %s is at %s: pull or push first, or use --to"
+		const text = "this clone is at %s, but the cluster's branch %s is at %s: pull or push first. " +
+			"If your push was rejected, `mainstay revert --to %[3]s` brings back the cluster's files"
 		branch := output.OneLine(cluster.Status.Branch)
 		return "", fmt.Errorf(text, display.ShortCommit(head), branch, display.ShortCommit(cluster.Status.Head))
 	}

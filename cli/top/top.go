@@ -198,8 +198,12 @@ func (o *topOptions) run(cmd *cobra.Command, args []string) error {
 		if o.containers {
 			resource = "containers"
 		}
-		const text = "No %s found with metrics. The first metrics take 20 seconds.\n"
-		_, err = fmt.Fprintf(cmd.ErrOrStderr(), text, resource)
+		where := ""
+		if resource != "nodes" && !o.AllNamespaces {
+			where = " in namespace " + output.OneLine(c.Namespace) + " (-A shows all)"
+		}
+		const text = "No %s found with metrics%s. The first metrics take 20 seconds.\n"
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), text, resource, where)
 		return err
 	}
 	cells, err := grid(cmd.Context(), c, rows)
