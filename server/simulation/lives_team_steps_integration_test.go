@@ -112,9 +112,7 @@ func (l *teamLife) changePulls() {
 
 // propose pushes a feature, on top of the commit that production runs.
 func (l *teamLife) propose(p *pullRequest) {
-	if l.shop.commits[len(l.shop.commits)-1] != l.shop.newestGreen() || l.shop.newestGreen().fault != works {
-		l.pushGood(l.shop, "repair")
-	}
+	l.repair(l.shop)
 	l.note("push to pull request %d", p.Number)
 	files := maps.Clone(l.files)
 	files["shop/feature.txt"] = fmt.Append(nil, time.Now())
@@ -158,6 +156,7 @@ func (l *teamLife) restore() {
 	}, time.Time.Compare).Add(time.Minute)
 	at := earliest.Add(l.upTo(time.Since(earliest))).Truncate(time.Second)
 	l.disturb()
+	l.delayUploads(oneOf(l, 0, 10*time.Minute))
 	found := l.db.expectReplacement()
 	l.pushGood(l.shop, "restore\n\nRestore-Volume: shop/data@"+at.UTC().Format(time.RFC3339))
 	l.await("the restore does not begin", func() bool { return l.head().Status.ActivatedAt != nil })
@@ -169,7 +168,16 @@ func (l *teamLife) restore() {
 	if len(done) != 1 || done[0].MissedTime != nil || got.rows != l.db.at(at).rows {
 		l.t.Fatalf("the restores %+v have given the rows %q, want %q (P13)", done, got.rows, l.db.at(at).rows)
 	}
-	oneOf(l, func() {}, func() {}, l.loseDatabaseNode)()
+	oneOf(l, func() {}, l.loseDatabaseNode)()
+	l.delayUploads(0)
+	l.awaitWithin(recoveryLimit, l.whyUnhealthy) // an upload may have begun
+}
+
+func (l *teamLife) delayUploads(d time.Duration) {
+	l.note("an upload takes %s", d)
+	for _, n := range l.nodes {
+		n.restic.SetUploadDelay(d)
+	}
 }
 
 func (l *teamLife) awaitReplacement(found func() (dataVersion, bool)) (got dataVersion) {
@@ -219,7 +227,7 @@ func (l *teamLife) loseDatabaseNodeThen(afterLoss func()) {
 	time.Sleep(time.Minute)
 	l.taint(name, corev1.TaintNodeOutOfService)
 	l.pushGood(l.shop, "abandon "+name)
-	l.mayChangeLeader()
+	oneOf(l, l.mayChangeLeader, l.loseServers)()
 	got := l.awaitReplacement(found)
 
 	losses := volumes.DataLosses(volumes.LastVolume(l.view(), state.Key{Namespace: "shop", Name: "data"}))
@@ -231,8 +239,10 @@ func (l *teamLife) loseDatabaseNodeThen(afterLoss func()) {
 		l.t.Errorf("the rows are said to be of %s, but are %q, want %q", stated, got.rows, l.db.at(stated).rows)
 	}
 	promised := l.db.at(slices.MaxFunc([]time.Time{replacedAt, lostAt.Add(-object.MaxWALAge)}, time.Time.Compare))
-	isKept := strings.HasPrefix(got.rows, promised.rows) && strings.HasPrefix(l.db.at(lostAt).rows, got.rows)
-	if !isKept && !wasWarned {
+	if !strings.HasPrefix(l.db.at(lostAt).rows, got.rows) {
+		l.t.Errorf("the rows %q undo a restore, after which they were %q (P18)", got.rows, l.db.at(lostAt).rows)
+	}
+	if !strings.HasPrefix(got.rows, promised.rows) && !wasWarned {
 		l.t.Errorf("the rows are %q, want at least %q, and health gave no warning", got.rows, promised.rows)
 	}
 	l.startAgent(name)
@@ -241,11 +251,27 @@ func (l *teamLife) loseDatabaseNodeThen(afterLoss func()) {
 
 // rebuildCluster loses all servers, perhaps while commits are on their way.
 func (l *teamLife) rebuildCluster() {
-	l.pushGoodToAll() // a rebuild deploys the heads, so a broken one would have nothing to be rolled back to
+	l.pushGoodToAll()
 	time.Sleep(l.upTo(2 * time.Minute))
-	l.note("rebuild")
+	l.loseServers()
+}
+
+// loseServers rebuilds the cluster. That deploys the heads without their checks, so it repairs those first.
+func (l *teamLife) loseServers() {
 	l.disturb()
+	l.stop()
+	for _, r := range l.repos() {
+		l.repair(r)
+	}
+	l.note("rebuild")
 	l.rebuild()
+}
+
+// repair pushes a good release, unless the head is one.
+func (l *teamLife) repair(r *teamRepo) {
+	if head := r.commits[len(r.commits)-1]; !head.isGreenAt(time.Now()) || head.fault != works {
+		l.pushGood(r, "repair")
+	}
 }
 
 // silenceLimit is how long recurring work may hang before health must say so.
