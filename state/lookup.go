@@ -6,7 +6,7 @@ import "github.com/mainstay-cluster/mainstay/internal/object"
 // same order as List, neighboring objects cost a fraction of a Get each.
 func GetAll(r Reader, kind object.Kind, keys []Key) []object.Object {
 	s := keySearch{keys: keys, found: make([]object.Object, len(keys))}
-	rows := r.table(r.getSchema().tableOfKind(kind)).rows
+	rows := rowsOf(r.table(r.getSchema().tableOfKind(kind)))
 	for s.next < len(keys) {
 		s.skipped = 0
 		from := s.next

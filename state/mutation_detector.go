@@ -22,7 +22,7 @@ var hashTable = crc64.MakeTable(crc64.ECMA)
 func DetectMutations(s *Store, report func(error)) (check func()) {
 	s.mutations = &mutationDetector{hashes: map[object.Object]uint64{}, report: report}
 	for _, t := range s.View().tables {
-		t.rows.Ascend(func(r row) bool { s.mutations.remember(r.obj); return true })
+		rowsOf(t).Ascend(func(r row) bool { s.mutations.remember(r.obj); return true })
 	}
 	return func() {
 		for o := range s.mutations.hashes {

@@ -48,7 +48,7 @@ func (s *Snapshot) Persist(w io.Writer) error {
 
 // isOmitted reports whether to omit the table from snapshots. Older servers reject snapshots with a kind they do not
 // know, so a newer kind appears only once it has objects.
-func (t *table) isOmitted() bool { return t.spec.kind.Since > 0 && t.rows.Len() == 0 }
+func (t *table) isOmitted() bool { return t.spec.kind.Since > 0 && t.len() == 0 }
 
 type encoder struct {
 	w   *bufio.Writer
@@ -58,8 +58,8 @@ type encoder struct {
 
 func (e *encoder) table(t *table) {
 	e.bytes([]byte(t.spec.name))
-	e.uvarint(uint64(t.rows.Len()))
-	t.rows.Ascend(func(r row) bool {
+	e.uvarint(uint64(t.len()))
+	rowsOf(t).Ascend(func(r row) bool {
 		payload, err := marshal(r.obj)
 		if err != nil {
 			e.err = fmt.Errorf("encode %s %s: %w", t.spec.kind.Kind, r.key, err)

@@ -59,7 +59,7 @@ func (t *table) neighbour(o object.Object, earlier []change) object.Object {
 
 // previous returns the object before k in the order of keys, or nil.
 func (t *table) previous(k Key) (found object.Object) {
-	t.rows.DescendLessOrEqual(row{key: k}, func(r row) bool {
+	rowsOf(t).DescendLessOrEqual(row{key: k}, func(r row) bool {
 		if r.key != k {
 			found = r.obj
 		}

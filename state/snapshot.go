@@ -51,13 +51,13 @@ func ListBy[T object.Object](r Reader, ix Index[T], value string) iter.Seq[T] {
 }
 
 // Len returns the number of objects of a kind.
-func Len[T object.Object](r Reader) int { return r.table(tableOf[T](r.getSchema())).rows.Len() }
+func Len[T object.Object](r Reader) int { return r.table(tableOf[T](r.getSchema())).len() }
 
 // ObjectCount returns the number of objects of all kinds.
 func (s *Snapshot) ObjectCount() int {
 	n := 0
 	for _, t := range s.tables {
-		n += t.rows.Len()
+		n += t.len()
 	}
 	return n
 }
@@ -82,7 +82,7 @@ func Unchanged[T object.Object](a, b *Snapshot) bool {
 
 // LenKind is like Len, for a kind that is known only at run time.
 func LenKind(r Reader, kind object.Kind) int {
-	return r.table(r.getSchema().tableOfKind(kind)).rows.Len()
+	return r.table(r.getSchema().tableOfKind(kind)).len()
 }
 
 // GetKind is like Get, for a kind that is known only at run time.
@@ -113,7 +113,7 @@ func HasKind(r Reader, kind object.Kind) bool {
 }
 
 func (t *table) list(namespace string, yield func(object.Object) bool) {
-	t.rows.AscendGreaterOrEqual(row{key: Key{Namespace: namespace}}, func(r row) bool {
+	rowsOf(t).AscendGreaterOrEqual(row{key: Key{Namespace: namespace}}, func(r row) bool {
 		if namespace != "" && r.key.Namespace != namespace {
 			return false
 		}
@@ -136,7 +136,7 @@ const (
 var keyBuffers = sync.Pool{New: func() any { return new([maxKeyBatch]Key) }}
 
 func (t *table) listBy(index, value string, yield func(object.Object) bool) {
-	ix := t.index(index)
+	ix := indexOf(t, index)
 	if ix.Len() == 0 {
 		return
 	}
@@ -170,7 +170,7 @@ func (t *table) yieldObjects(keys []Key, yield func(object.Object) bool) bool {
 	wantsMore := true
 	for len(keys) > 0 && wantsMore {
 		before, skipped := len(keys), 0
-		t.rows.AscendGreaterOrEqual(row{key: keys[0]}, func(r row) bool {
+		rowsOf(t).AscendGreaterOrEqual(row{key: keys[0]}, func(r row) bool {
 			if r.key != keys[0] {
 				skipped++
 				return skipped <= maxSkippedRows && len(keys) < before

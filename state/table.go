@@ -37,10 +37,29 @@ func lessIndexRow(a, b indexRow) bool {
 
 // table holds the objects of one kind and their indexes. A table in a published snapshot is never written; fork it
 // first.
+//
+// No field or method of a table has the type of a B-tree. Otherwise, the compiler would instantiate the B-tree again in
+// every package that imports this one, which would be a quarter of all the code that it generates for Mainstay.
 type table struct {
 	spec    *tableSpec
-	rows    *btree.BTree[row]
-	indexes []*btree.BTree[indexRow]
+	rows    any   // a *rowTree
+	indexes []any // an *indexTree for each index of the spec
+}
+
+type (
+	rowTree   = btree.BTree[row]
+	indexTree = btree.BTree[indexRow]
+)
+
+func rowsOf(t *table) *rowTree { return t.rows.(*rowTree) }
+
+func indexOf(t *table, name string) *indexTree {
+	for i, spec := range t.spec.indexes {
+		if spec.name == name {
+			return t.indexes[i].(*indexTree)
+		}
+	}
+	panic("state: index " + name + " of " + t.spec.kind.Kind + " is not in the schema")
 }
 
 func newTable(spec *tableSpec) *table {
@@ -55,9 +74,9 @@ func newTable(spec *tableSpec) *table {
 // safe to call concurrently on a published table. btree's Clone writes to its receiver, so forkTree clones a copy of
 // the tree's header.
 func (t *table) fork() *table {
-	f := &table{spec: t.spec, rows: forkTree(t.rows), indexes: make([]*btree.BTree[indexRow], len(t.indexes))}
+	f := &table{spec: t.spec, rows: forkTree(rowsOf(t)), indexes: make([]any, len(t.indexes))}
 	for i, ix := range t.indexes {
-		f.indexes[i] = forkTree(ix)
+		f.indexes[i] = forkTree(ix.(*indexTree))
 	}
 	return f
 }
@@ -67,17 +86,22 @@ func forkTree[T any](tree *btree.BTree[T]) *btree.BTree[T] {
 	return header.Clone()
 }
 
-func (t *table) get(k Key) (row, bool) { return t.rows.Get(row{key: k}) }
+// len is not inlined, because that would take the B-tree to other packages.
+//
+//go:noinline
+func (t *table) len() int { return rowsOf(t).Len() }
+
+func (t *table) get(k Key) (row, bool) { return rowsOf(t).Get(row{key: k}) }
 
 // put stores r, updates the indexes, and returns the object that it replaced, or nil.
 func (t *table) put(r row) object.Object {
-	old, _ := t.rows.ReplaceOrInsert(r)
+	old, _ := rowsOf(t).ReplaceOrInsert(r)
 	t.reindex(r.key, old.obj, r.obj)
 	return old.obj
 }
 
 func (t *table) remove(k Key) object.Object {
-	old, _ := t.rows.Delete(row{key: k})
+	old, _ := rowsOf(t).Delete(row{key: k})
 	t.reindex(k, old.obj, nil)
 	return old.obj
 }
@@ -94,20 +118,12 @@ func (t *table) reindex(k Key, old, new object.Object) {
 		if slices.Equal(before, after) {
 			continue
 		}
+		index := t.indexes[i].(*indexTree)
 		for _, value := range before {
-			t.indexes[i].Delete(indexRow{value, k})
+			index.Delete(indexRow{value, k})
 		}
 		for _, value := range after {
-			t.indexes[i].ReplaceOrInsert(indexRow{value, k})
+			index.ReplaceOrInsert(indexRow{value, k})
 		}
 	}
-}
-
-func (t *table) index(name string) *btree.BTree[indexRow] {
-	for i, spec := range t.spec.indexes {
-		if spec.name == name {
-			return t.indexes[i]
-		}
-	}
-	panic("state: index " + name + " of " + t.spec.kind.Kind + " is not in the schema")
 }
