@@ -26,15 +26,18 @@ const soakTask = `
   report: {image: "orders:1", command: "true", profiles: [tasks], x-mainstay: {schedule: "* * * * *"}}
 volumes:`
 
-// soakColumns are in the order of the report. With true, a column must level off within an hour. The others fill up to
-// limits that take longer to reach, such as the build cache's share of the disk.
+// soakColumns are in the order of the report. Each may grow for some time, and must then level off.
 var soakColumns = []struct {
-	name      string
-	levelsOff bool
+	name     string
+	growsFor time.Duration
 }{
-	{"memory/MiB", true}, {"descriptors", true}, {"processes", true}, {"data/MiB", false}, {"engine/MiB", false},
-	{"containers", true}, {"images", false}, {"cache records", false}, {"firewall lines", true}, {"interfaces", true},
+	{"memory/MiB", time.Hour}, // Events are kept for an hour
+	{"descriptors", 0}, {"processes", 0}, {"containers", 0}, {"firewall lines", 0}, {"interfaces", 0},
+	// These fill up to limits that take long to reach, such as the build cache's share of the disk.
+	{"data/MiB", week}, {"engine/MiB", week}, {"images", week}, {"cache records", week},
 }
+
+const week = 7 * 24 * time.Hour
 
 // TestSoak repeats a team's work on a real engine: releases, a bad commit, a preview, backups and a scheduled task.
 // After each round, it reports what Mainstay holds on the host. `make soak` gives it a time.
@@ -158,7 +161,8 @@ func checkSoakLevelsOff(t *testing.T, rounds []map[string]int) {
 	third := len(rounds) / 3
 	for _, column := range soakColumns {
 		early, late := median(rounds[third:2*third], column.name), median(rounds[2*third:], column.name)
-		if column.levelsOff && float64(late) > tolerance*float64(early)+1 {
+		isWarm := *soakTime/3 >= column.growsFor
+		if isWarm && float64(late) > tolerance*float64(early)+1 {
 			t.Errorf("%s has grown from %d to %d", column.name, early, late)
 		}
 	}
