@@ -89,7 +89,7 @@ type syncEnv struct {
 	Config
 	repo    string // the location for display, without credentials
 	store   *state.Store
-	line    submodules.Line // of all repositories
+	line    *submodules.Line // of all repositories
 	metrics *Metrics
 	log     *slog.Logger
 }
@@ -150,6 +150,7 @@ func newFollower(c Config, store *state.Store, metrics *Metrics, log *slog.Logge
 		Config:  c,
 		repo:    repo,
 		store:   store,
+		line:    &submodules.Line{},
 		metrics: metrics,
 		log:     log.With("repo", repo),
 	}
