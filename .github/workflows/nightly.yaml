@@ -20,13 +20,13 @@ jobs:
       matrix:
         include:
           - {target: lives, options: FIRST=$seed LIVES=100}
-          - {target: test integration-pure, options: RAPID_SEED=$seed}
+          - {target: test integration-pure, options: SHORT= RAPID_SEED=$seed}
           - {target: chaos, options: SEED=$seed DURATION=30m}
           - {target: fuzz}
           - {target: age}
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: "1.26"}
       - run: sudo apt-get install debian-archive-keyring
       - name: make ${{ matrix.target }}

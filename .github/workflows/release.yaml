@@ -13,7 +13,7 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: "1.26", check-latest: true, cache: false}
-      - run: make test
+      - run: make test SHORT=
   release:
     needs: test
     runs-on: ubuntu-latest
